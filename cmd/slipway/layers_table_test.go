@@ -81,6 +81,9 @@ var packages = map[string]row{
 	"coordinator/api":        {ring: 3, may: []string{"coordinator/state", "shared/*", "proto/*"}},
 	"coordinator":            {ring: 4, may: []string{"client", "coordinator/*", "shared/*"}},
 
+	"coordinator/forge":           {ring: 1},
+	"coordinator/forge/forgetest": {ring: 1, helper: true},
+
 	"agent/runtime":             {ring: 1},
 	"agent/runtime/runtimetest": {ring: 1, helper: true, may: []string{"agent/runtime", "shared/needs"}},
 	"agent/runtime/cgroup":      {ring: 1},
