@@ -81,8 +81,9 @@ var packages = map[string]row{
 	"coordinator/api":        {ring: 3, may: []string{"coordinator/state", "shared/*", "proto/*"}},
 	"coordinator":            {ring: 4, may: []string{"client", "coordinator/*", "shared/*"}},
 
-	"coordinator/forge":           {ring: 1},
-	"coordinator/forge/forgetest": {ring: 1, helper: true},
+	"coordinator/forge":                 {ring: 1},
+	"coordinator/forge/forgetest":       {ring: 1, helper: true},
+	"coordinator/forge/internal/hosted": {ring: 1, may: []string{"coordinator/forge"}},
 
 	"agent/runtime":             {ring: 1},
 	"agent/runtime/runtimetest": {ring: 1, helper: true, may: []string{"agent/runtime", "shared/needs"}},

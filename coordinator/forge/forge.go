@@ -1,6 +1,6 @@
 // Package forge defines what Slipway needs from a source code host, in terms that
 // are the same for GitHub, Gitea and plain git. The implementations are the
-// packages below this one; package connect opens the one that a Config names.
+// packages below this one; package drivers opens the one that a Config names.
 //
 // Every implementation is a Forge. The other interfaces are optional: test for
 // them with a type assertion. GitHub and Gitea implement all of them (see Hosted),

@@ -1,0 +1,53 @@
+package hosted
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+)
+
+var markerName = regexp.MustCompile(`^[A-Za-z0-9._/:-]{1,400}$`)
+
+// markerLine is an HTML comment, which forges store and do not render.
+func markerLine(marker string) string { return "<!-- slipway:" + marker + " -->" }
+
+// MarkComment returns the text to store for a comment with a marker.
+func MarkComment(marker, body string) (string, error) {
+	if !markerName.MatchString(marker) {
+		return "", fmt.Errorf("%w: comment marker %q", forge.ErrInvalid, marker)
+	}
+	if len(body) > forge.MaxTextSize {
+		return "", fmt.Errorf("comment is %w: %d bytes, the maximum is %d", forge.ErrTooLarge, len(body), forge.MaxTextSize)
+	}
+	// Forges drop trailing white space and JSON replaces invalid UTF-8. Either
+	// would make the stored text differ, and the comment be rewritten each time.
+	return strings.TrimSpace(markerLine(marker) + "\n" + strings.ToValidUTF8(body, "\uFFFD")), nil
+}
+
+// HasMarker reports whether MarkComment produced text for this marker. Only the
+// first line counts, because the rest can quote a build log.
+func HasMarker(text, marker string) bool { return strings.HasPrefix(text, markerLine(marker)) }
+
+// Line returns text as one line of at most limit characters.
+func Line(text string, limit int) string {
+	runes := []rune(strings.Join(strings.Fields(text), " "))
+	if len(runes) > limit {
+		runes = append(runes[:limit-1], '…')
+	}
+	return string(runes)
+}
+
+// Cut returns at most limit bytes of text, as valid UTF-8.
+func Cut(text string, limit int) string {
+	text = strings.ToValidUTF8(text, "\uFFFD")
+	if len(text) <= limit {
+		return text
+	}
+	for limit > 0 && !utf8.RuneStart(text[limit]) {
+		limit--
+	}
+	return text[:limit]
+}
