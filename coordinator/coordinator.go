@@ -24,6 +24,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/rollout"
 	"github.com/slipway-ci/slipway/coordinator/scheduler"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/gossip"
 	"github.com/slipway-ci/slipway/shared/id"
@@ -58,6 +59,7 @@ type coordinator struct {
 	rollout  *rollout.Leader
 	events   *events.Keeper
 	archive  *archive.Keeper
+	submit   *submit.Submitter
 	api      *api.API
 	join     *join.Service
 	refusals refusals
@@ -274,8 +276,9 @@ func (c *coordinator) wire() {
 		Hint: "the first one lies in " + cfg.tokenFile() + " on the coordinator's host",
 		Log:  cfg.Log,
 	})
+	c.submit = submit.New(submit.Config{Store: c.store, Proposer: c.node, First: c.next, Now: c.node.Now, Uploads: c.bucket, Root: c.root})
 	c.api = api.New(api.Config{
-		First: c.next, Store: c.store, Proposer: c.node, Caller: caller, Logs: logReader{reader}, Uploads: c.bucket,
+		Submitter: c.submit, Store: c.store, Proposer: c.node, Caller: caller, Logs: logReader{reader}, Uploads: c.bucket,
 		Install: install.Handler(cfg.Log), InstallPaths: install.Paths,
 		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
 		NewKeys: c.newKeys,

@@ -78,7 +78,8 @@ var packages = map[string]row{
 	"coordinator/metrics":    {ring: 3, may: []string{"coordinator/state", "shared/*"}},
 	"coordinator/events":     {ring: 3, may: []string{"coordinator/state", "shared/*"}},
 	"coordinator/archive":    {ring: 3, may: []string{"coordinator/state", "shared/*"}},
-	"coordinator/api":        {ring: 3, may: []string{"coordinator/state", "shared/*", "proto/*"}},
+	"coordinator/submit":     {ring: 2, may: []string{"coordinator/state", "shared/*"}},
+	"coordinator/api":        {ring: 3, may: []string{"coordinator/state", "coordinator/submit", "shared/*", "proto/*"}},
 	"coordinator":            {ring: 4, may: []string{"client", "coordinator/*", "shared/*"}},
 
 	"coordinator/forge":                 {ring: 1},

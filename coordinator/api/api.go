@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -139,6 +140,8 @@ type Config struct {
 	// Known returns why a call has no good token, before it is read.
 	Known func(*http.Request) error
 	Log   *slog.Logger
+	// Submitter creates runs. If it is nil, New builds one from the fields above.
+	Submitter *submit.Submitter
 }
 
 // API serves RunService, AdminService, EventService and ClusterService. Its long polls wake while Run runs.
@@ -158,6 +161,11 @@ var (
 
 // New returns an API.
 func New(cfg Config) *API {
+	if cfg.Submitter == nil {
+		cfg.Submitter = submit.New(submit.Config{
+			Store: cfg.Store, Proposer: cfg.Proposer, First: cfg.First, Now: cfg.Now, Uploads: cfg.Uploads, Root: cfg.Root,
+		})
+	}
 	return &API{cfg: cfg, changes: newChanges(), readerPatience: 20 * time.Second}
 }
 

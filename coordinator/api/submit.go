@@ -7,9 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/id"
 	"github.com/slipway-ci/slipway/shared/spec"
 	"github.com/slipway-ci/slipway/shared/wire"
 
@@ -26,35 +25,21 @@ func (a *API) SubmitRun(ctx context.Context, req *pb.SubmitRunRequest) (*pb.Subm
 	if err != nil {
 		return nil, err
 	}
-	params, err := spec.Params(w, req.GetParams())
-	if err != nil {
-		return nil, err
-	}
-	if err := spec.Select(w, req.GetOnly(), req.GetSkip()); err != nil {
-		return nil, err
-	}
-	if err := granted(w, tenant); err != nil {
-		return nil, err
-	}
-	source, err := a.source(ctx, tenant.ID, req)
-	if err != nil {
-		return nil, err
-	}
-	run := ci.Run{
-		ID: ci.RunID(id.New()), Tenant: tenant.ID, Source: source,
-		Params: params, Only: req.GetOnly(), Skip: req.GetSkip(),
-	}
-	key := req.GetIdempotencyKey()
-	if err := a.create(ctx, key, run, w); ci.KindOf(err) == ci.Exhausted && err != nil {
+	who, key := a.cfg.Caller(ctx), req.GetIdempotencyKey()
+	res, err := a.cfg.Submitter.Submit(ctx, submit.Request{
+		Tenant: tenant.ID, Actor: who.Actor, Key: key, Workflow: w, HostPaths: who.Tenant == "",
+		Source: ci.Source{
+			Repo: req.GetRepo(), SHA: req.GetSha(), Ref: req.GetRef(),
+			Branch: req.GetBranch(), Tag: req.GetTag(), Archive: req.GetArchive(), Dirty: req.GetDirty(),
+		},
+		Params: req.GetParams(), Only: req.GetOnly(), Skip: req.GetSkip(),
+	})
+	if ci.KindOf(err) == ci.Exhausted && err != nil {
 		return nil, wire.Later(err, queueFull)
 	} else if err != nil {
 		return nil, err
 	}
-	v := a.cfg.Store.View()
-	made := run.ID
-	if earlier, ok := v.Key(tenant.ID, key); key != "" && ok {
-		made = ci.RunID(earlier)
-	}
+	v, made := a.cfg.Store.View(), res.Run
 	r := v.Run(made)
 	if r == nil {
 		if r, err = a.archived(ctx, v, made); err != nil {
@@ -64,92 +49,14 @@ func (a *API) SubmitRun(ctx context.Context, req *pb.SubmitRunRequest) (*pb.Subm
 	if r == nil {
 		return nil, ci.Errorf(ci.NotFound, "the idempotency key %q belongs to run %s, which is not here any more", key, made)
 	}
-	return &pb.SubmitRunResponse{Run: a.render(ctx, v, r), Warnings: warnings, Existed: made != run.ID}, nil
+	return &pb.SubmitRunResponse{Run: a.render(ctx, v, r), Warnings: warnings, Existed: res.Existed}, nil
 }
 
-// create stores the workflow where the state does not have it, then the run.
-func (a *API) create(ctx context.Context, key string, run ci.Run, w *ci.Workflow) error {
-	hash, err := state.HashWorkflow(w)
-	if err != nil {
-		return err
-	}
-	run.WorkflowHash = hash
-	v := a.cfg.Store.View()
-	known := v.Workflow(hash) != nil
-	if _, repeat := v.Key(run.Tenant, key); !repeat {
-		// The state has the last word on the queue, but would keep the workflow for an hour all
-		// the same: who submits in a loop must not fill it.
-		if err := room(v, state.NewRun(&run, w, ci.System, state.Stamp{})); err != nil {
-			return err
-		}
-	}
-	for {
-		if !known {
-			if err := a.keep(ctx, w); err != nil {
-				return err
-			}
-		}
-		err := a.begin(ctx, key, run, w)
-		// A workflow that nobody used for an hour may have gone since we looked.
-		if known && ci.KindOf(err) == ci.NotFound && a.cfg.Store.View().Workflow(hash) == nil {
-			known = false
-			continue
-		}
-		return err
-	}
-}
-
-// keep stores a workflow.
-func (a *API) keep(ctx context.Context, w *ci.Workflow) error {
-	_, parts, err := state.PackWorkflow(w)
-	if err != nil {
-		return err
-	}
-	for i := range parts {
-		if err := a.propose(ctx, "", &parts[i]); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// queueFull is how long those wait who come when their tenant's queue is full.
-const queueFull = 10 * time.Second
-
-// maxTenant is how much memory of each coordinator the runs of a tenant may take, in bytes.
-// Finished ones begin to leave at half of it.
-const maxTenant = 1 << 30
-
-// room refuses a run that its tenant's queue cannot take, or whose runs are too large together.
-func room(v *state.View, r *ci.Run) error {
-	if v.TenantBytes(r.Tenant) > maxTenant {
-		return ci.Errorf(ci.Exhausted, "the runs of tenant %s take more than %d MiB: those that are over are on their way into the bucket; try again later", r.Tenant, maxTenant>>20)
-	}
-	return v.Room(r)
-}
-
-// maxFirst bounds how many ops travel with a new run; the engine sees to the others.
-const maxFirst = 128
-
-// begin creates the run and queues its first steps, in one entry of the log: the
-// engine would do so at once, but a sync to disk later.
-func (a *API) begin(ctx context.Context, key string, run ci.Run, w *ci.Workflow) error {
-	actor := a.cfg.Caller(ctx).Actor
-	c, err := command(key, actor, &state.CreateRun{Run: run})
-	if err != nil {
-		return err
-	}
-	cmds := []state.Command{c}
-	if a.cfg.First != nil {
-		at := state.Stamp{Wall: time.Now().UTC(), Cluster: a.cfg.Now()}
-		first := a.cfg.First(state.NewRun(&run, w, actor, at))
-		for _, op := range first[:min(len(first), maxFirst)] {
-			cmds = append(cmds, state.Command{Actor: ci.System, Op: op})
-		}
-	}
-	// Where the key names an earlier run the rest is refused: there is no such run.
-	return a.cfg.Proposer.ProposeAll(ctx, cmds)[0]
-}
+const (
+	// queueFull is the Retry-After of a submission to a full queue.
+	queueFull = 10 * time.Second
+	maxName   = 1024 // bytes of a file name
+)
 
 // tenant returns the tenant that a call is for: the one it names, else the
 // token's, else the default.
@@ -227,16 +134,4 @@ func messages(problems spec.Problems) []*pb.Problem {
 		})
 	}
 	return out
-}
-
-// granted refuses a workflow that asks for what its tenant was not given.
-func granted(w *ci.Workflow, t *ci.Tenant) error {
-	for i := range w.Steps {
-		if s := &w.Steps[i]; s.Docker == ci.DockerRaw && !t.Granted(ci.GrantDockerRaw) {
-			return ci.FieldErrorf(ci.Forbidden, "workflow_yaml",
-				"cannot submit a run of %s: step %s (line %d) has docker: raw, which gives it the whole host, and tenant %s does not hold the grant %s",
-				w.Name, s.ID, s.Line, t.ID, ci.GrantDockerRaw)
-		}
-	}
-	return nil
 }

@@ -1,0 +1,186 @@
+// Package submit is the only way to create a run. The API, triggers and pipelines
+// authenticate their callers and then pass a Request here, so that every run is
+// checked against the same grants and limits.
+package submit
+
+import (
+	"context"
+	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/shared/objectstore"
+	"github.com/slipway-ci/slipway/shared/spec"
+)
+
+const (
+	maxKey = 256 // bytes of an idempotency key
+	// maxTenant limits the memory that one tenant's runs take on each coordinator, in
+	// bytes. Archiving of finished runs starts at half of it.
+	maxTenant = 1 << 30
+	// maxFirst limits the ops that share a log entry with a new run; the engine
+	// proposes the rest.
+	maxFirst = 128
+)
+
+// Proposer commits commands. ProposeAll commits them in one log entry, in order.
+type Proposer interface {
+	state.Proposer
+	ProposeAll(ctx context.Context, cmds []state.Command) []error
+}
+
+// Config is what a Submitter needs.
+type Config struct {
+	Store    interface{ View() *state.View }
+	Proposer Proposer
+	// First returns the ops that a new run needs immediately. Committing them with the
+	// run saves a disk sync. If it is nil, the engine proposes them.
+	First func(*ci.Run) []state.Op
+	Now   func() ci.ClusterTime
+	// Uploads holds source archives below Root.
+	Uploads interface {
+		Stat(ctx context.Context, key string) (objectstore.Object, error)
+	}
+	Root string // s3://bucket/prefix/<cluster id>
+}
+
+// Request describes a run to create.
+type Request struct {
+	Tenant ci.TenantID
+	Actor  ci.Actor
+	// Key makes the request idempotent within the tenant. It may be empty.
+	Key        string
+	Workflow   *ci.Workflow
+	Source     ci.Source
+	Params     map[string]string // as given; defaults are filled in
+	Only, Skip []string
+	// HostPaths allows Source.Repo to be a path on the build hosts. Other tenants'
+	// sources are there too, so only a caller who sees every tenant may use one.
+	HostPaths bool
+}
+
+// Result identifies the run of a request.
+type Result struct {
+	Run ci.RunID
+	// Existed reports that the key belongs to an earlier run, which may be archived.
+	Existed bool
+}
+
+// Submitter creates runs.
+type Submitter struct{ cfg Config }
+
+// New returns a Submitter.
+func New(cfg Config) *Submitter { return &Submitter{cfg: cfg} }
+
+// Submit validates a request and creates its run. When it returns, the local state
+// contains the run. An error of kind ci.Exhausted means that the tenant's queue is
+// full and nothing was created.
+func (s *Submitter) Submit(ctx context.Context, req Request) (Result, error) {
+	run, err := s.check(ctx, req)
+	if err != nil {
+		return Result{}, err
+	}
+	if err := s.create(ctx, req, run); err != nil {
+		return Result{}, err
+	}
+	if earlier, ok := s.cfg.Store.View().Key(req.Tenant, req.Key); req.Key != "" && ok {
+		return Result{Run: ci.RunID(earlier), Existed: ci.RunID(earlier) != run.ID}, nil
+	}
+	return Result{Run: run.ID}, nil
+}
+
+// check validates a request and returns the fields that state.CreateRun takes.
+func (s *Submitter) check(ctx context.Context, req Request) (ci.Run, error) {
+	if len(req.Key) > maxKey {
+		return ci.Run{}, ci.FieldErrorf(ci.Invalid, "idempotency_key", "the idempotency key has %d bytes, the maximum is %d", len(req.Key), maxKey)
+	}
+	tenant := s.cfg.Store.View().Tenant(req.Tenant)
+	if tenant == nil {
+		return ci.Run{}, ci.FieldErrorf(ci.NotFound, "tenant", "there is no tenant %q", req.Tenant)
+	}
+	params, err := spec.Params(req.Workflow, req.Params)
+	if err != nil {
+		return ci.Run{}, err
+	}
+	if err := spec.Select(req.Workflow, req.Only, req.Skip); err != nil {
+		return ci.Run{}, err
+	}
+	if err := granted(req.Workflow, tenant); err != nil {
+		return ci.Run{}, err
+	}
+	source, err := s.source(ctx, req)
+	if err != nil {
+		return ci.Run{}, err
+	}
+	hash, err := state.HashWorkflow(req.Workflow)
+	if err != nil {
+		return ci.Run{}, err
+	}
+	return ci.Run{
+		ID: ci.RunID(id.New()), Tenant: tenant.ID, WorkflowHash: hash, Source: source,
+		Params: params, Only: req.Only, Skip: req.Skip,
+	}, nil
+}
+
+// create stores the workflow unless the state has it, then the run.
+func (s *Submitter) create(ctx context.Context, req Request, run ci.Run) error {
+	v := s.cfg.Store.View()
+	known := v.Workflow(run.WorkflowHash) != nil
+	if _, repeat := v.Key(run.Tenant, req.Key); !repeat {
+		// The state checks the queue again, but by then it would hold the workflow for
+		// an hour. A client that submits in a loop must not be able to fill it.
+		if err := capacity(v, state.NewRun(&run, req.Workflow, ci.System, state.Stamp{})); err != nil {
+			return err
+		}
+	}
+	for {
+		if !known {
+			if err := s.storeWorkflow(ctx, req); err != nil {
+				return err
+			}
+		}
+		err := s.commit(ctx, req, run)
+		// A workflow that was unused for an hour may have been dropped since the check.
+		if known && ci.KindOf(err) == ci.NotFound && s.cfg.Store.View().Workflow(run.WorkflowHash) == nil {
+			known = false
+			continue
+		}
+		return err
+	}
+}
+
+func (s *Submitter) storeWorkflow(ctx context.Context, req Request) error {
+	_, parts, err := state.PackWorkflow(req.Workflow)
+	if err != nil {
+		return err
+	}
+	for i := range parts {
+		if _, err := s.cfg.Proposer.Propose(ctx, state.Command{Actor: req.Actor, Op: &parts[i]}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// commit creates the run and queues its first steps in one log entry.
+func (s *Submitter) commit(ctx context.Context, req Request, run ci.Run) error {
+	cmds := []state.Command{{Key: req.Key, Actor: req.Actor, Op: &state.CreateRun{Run: run}}}
+	if s.cfg.First != nil {
+		at := state.Stamp{Wall: time.Now().UTC(), Cluster: s.cfg.Now()}
+		first := s.cfg.First(state.NewRun(&run, req.Workflow, req.Actor, at))
+		for _, op := range first[:min(len(first), maxFirst)] {
+			cmds = append(cmds, state.Command{Actor: ci.System, Op: op})
+		}
+	}
+	// If the key names an earlier run, this run does not exist and the other commands fail.
+	return s.cfg.Proposer.ProposeAll(ctx, cmds)[0]
+}
+
+// capacity refuses a run when its tenant's queue or memory share is full.
+func capacity(v *state.View, r *ci.Run) error {
+	if v.TenantBytes(r.Tenant) > maxTenant {
+		return ci.Errorf(ci.Exhausted, "the runs of tenant %s take more than %d MiB: finished runs are being archived; try again later", r.Tenant, maxTenant>>20)
+	}
+	return v.Room(r)
+}
