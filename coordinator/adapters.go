@@ -85,3 +85,12 @@ func (c *coordinator) peers() api.Cluster {
 		Applied: n.WaitApplied, CatchUp: n.CatchUp, HeardLeader: n.HeardLeader,
 	}
 }
+
+// lacking returns this node's key revision and some connected agents with an older one.
+func (c *coordinator) lacking() (revision uint64, agents []string) {
+	revision, _, _ = c.keys.Get()
+	if c.begun() != nil {
+		return revision, nil // no agent is connected yet
+	}
+	return revision, c.dispatch.Behind(revision)
+}

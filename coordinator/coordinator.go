@@ -3,23 +3,26 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"net"
 	"os"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/api"
 	"github.com/slipway-ci/slipway/coordinator/archive"
 	"github.com/slipway-ci/slipway/coordinator/auth"
+	"github.com/slipway-ci/slipway/coordinator/certs"
 	"github.com/slipway-ci/slipway/coordinator/consensus"
 	"github.com/slipway-ci/slipway/coordinator/dispatch"
 	"github.com/slipway-ci/slipway/coordinator/engine"
 	"github.com/slipway-ci/slipway/coordinator/events"
 	"github.com/slipway-ci/slipway/coordinator/install"
 	"github.com/slipway-ci/slipway/coordinator/join"
+	"github.com/slipway-ci/slipway/coordinator/keys"
 	"github.com/slipway-ci/slipway/coordinator/logs"
 	"github.com/slipway-ci/slipway/coordinator/rollout"
 	"github.com/slipway-ci/slipway/coordinator/scheduler"
@@ -44,9 +47,8 @@ type coordinator struct {
 	nodeAddr string // where others reach the node port
 	apiAddr  string // where they reach the API
 	tls      *pki.Source
-	apiCert  ownCert
-	// apiTLS is the API's certificate; nil where it speaks plain HTTP.
-	apiTLS   func(*tls.ClientHelloInfo) (*tls.Certificate, error)
+	certs    *certs.Node
+	scheme   string // of the API: http or https
 	bucket   *objectstore.S3
 	apiLn    net.Listener
 	store    *state.Store
@@ -62,8 +64,9 @@ type coordinator struct {
 	submit   *submit.Submitter
 	api      *api.API
 	join     *join.Service
-	refusals refusals
-	keys     heldKeys
+	refusals auth.Refusals
+	keys     keys.Ring
+	rotator  *keys.Rotator
 	urls     atomic.Pointer[[]string] // of the members' APIs
 	started  chan struct{}            // closed when the state here is what was committed, not a part of it
 }
@@ -75,7 +78,7 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	c := &coordinator{cfg: cfg, store: state.New(), started: make(chan struct{})}
-	c.keys.set(cfg.KeysRevision, cfg.GossipKey, nil)
+	c.keys.Set(cfg.KeysRevision, cfg.GossipKey, nil)
 	if err := c.open(ctx); err != nil {
 		return errors.Join(err, c.closeEarly())
 	}
@@ -95,11 +98,11 @@ func Run(ctx context.Context, cfg Config) error {
 	g.Add("joins", func(ctx context.Context) error { return c.join.Serve(ctx, c.mux.Join()) })
 	g.Add("removals", c.expel)
 	g.Add("dispatch", c.dispatch.Run) // ends the streams: agents go to another coordinator at once
-	g.Add("keys", c.followKeys)
+	g.Add("keys", c.rotator.Follow)
 	g.Add("members", c.learnMembers)
 	g.Add("api", func(ctx context.Context) error { return c.api.Serve(ctx, c.apiLn) })
 	g.Add("long polls", c.api.Run) // ends them first, or the API would wait for them
-	g.Add("certificate", c.renew)
+	g.Add("certificate", c.certs.Renew)
 	g.Add("first start", c.firstStart)
 	if cfg.DebugListen != "" {
 		g.Add("debug", c.serveDebug)
@@ -116,10 +119,17 @@ func (c *coordinator) open(ctx context.Context) error {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return ci.Errorf(ci.Invalid, "cannot make the coordinator's folder: %w", err)
 	}
-	identity, err := c.identity(ctx)
+	var err error
+	c.certs, err = certs.Open(ctx, certs.Config{
+		Identity: cfg.Identity, Authority: cfg.Authority, Life: cfg.NodeCertificates,
+		NodeID:   func() (string, error) { return consensus.NodeID(cfg.raftDir()) },
+		Names:    certs.Names{APIAdvertise: cfg.APIAdvertise, Listen: cfg.Listen, NodeAdvertise: cfg.NodeAdvertise, Seeds: cfg.Seeds},
+		CertFile: cfg.TLSCertFile, KeyFile: cfg.TLSKeyFile, CAFile: filepath.Join(cfg.Dir, "ca.pem"), Log: cfg.Log,
+	})
 	if err != nil {
 		return err
 	}
+	identity := c.certs.Source()
 	c.tls, c.who = identity, identity.Identity()
 	identity.Refuse(c.removed)
 	if cfg.Membership.Removed == nil {
@@ -136,7 +146,7 @@ func (c *coordinator) open(ctx context.Context) error {
 	if err != nil {
 		return ci.FieldErrorf(ci.Unavailable, "node_listen", "cannot listen on %s for nodes: %w", cfg.NodeListen, err)
 	}
-	if c.nodeAddr, err = reachable(nodeLn, cfg.NodeAdvertise, "node_advertise"); err != nil {
+	if c.nodeAddr, err = certs.Reachable(nodeLn, cfg.NodeAdvertise, "node_advertise"); err != nil {
 		return errors.Join(err, nodeLn.Close())
 	}
 	c.mux = consensus.NewMux(nodeLn, identity, cfg.Log)
@@ -154,7 +164,7 @@ func (c *coordinator) open(ctx context.Context) error {
 	c.node, err = consensus.Open(consensus.Config{
 		Dir: cfg.raftDir(), ID: c.who.NodeID, ClusterID: c.who.Cluster,
 		Listener: c.mux.Raft(), TLS: identity, Resolve: c.resolve,
-		Expect: cfg.BootstrapExpect, Seen: c.seen, Claim: c.claim,
+		Expect: cfg.BootstrapExpect, Seen: c.seen, Claim: c.marker().Claim,
 		Addr: c.nodeAddr, Zone: cfg.Zone, API: c.apiURL(),
 		Membership: c.membership(), Keys: c.lacking, Profile: cfg.profile(), Store: c.store, Log: cfg.Log,
 	})
@@ -171,15 +181,18 @@ func (c *coordinator) openAPI() error {
 		return err
 	}
 	c.apiLn = ln // closed also when the rest fails
-	if c.apiAddr, err = reachable(ln, "", "api_advertise"); err != nil && c.cfg.APIAdvertise == "" {
+	if c.apiAddr, err = certs.Reachable(ln, "", "api_advertise"); err != nil && c.cfg.APIAdvertise == "" {
 		return err
 	}
-	c.apiLn, err = c.secureAPI(ln)
+	c.apiLn, c.scheme, err = c.certs.Secure(ln)
 	if err != nil {
 		return errors.Join(err, ln.Close())
 	}
-	return c.writeCA()
+	return c.certs.WriteCA()
 }
+
+// apiURL is where clients reach this node.
+func (c *coordinator) apiURL() string { return cmp.Or(c.cfg.APIAdvertise, c.scheme+"://"+c.apiAddr) }
 
 // closeEarly gives back what open has opened, when nothing will run.
 func (c *coordinator) closeEarly() error {
@@ -194,25 +207,6 @@ func (c *coordinator) closeEarly() error {
 		c.bucket.Close()
 	}
 	return errors.Join(errs...)
-}
-
-// identity is the node's certificate.
-func (c *coordinator) identity(ctx context.Context) (*pki.Source, error) {
-	if c.cfg.Identity != nil {
-		return c.cfg.Identity, nil
-	}
-	nodeID, err := consensus.NodeID(c.cfg.raftDir())
-	if err != nil {
-		return nil, err
-	}
-	bundle, err := c.cfg.Authority.Issue(pki.RoleCoordinator, nodeID, c.hosts(ctx), c.cfg.NodeCertificates)
-	if err != nil {
-		return nil, err
-	}
-	if err := c.apiCert.replace(bundle); err != nil {
-		return nil, err
-	}
-	return pki.NewSource(bundle)
 }
 
 func root(cfg Config, cluster string) string {
@@ -259,6 +253,12 @@ func (c *coordinator) wire() {
 		},
 		Heartbeat: cfg.Heartbeat, SuspectAfter: cfg.SuspectAfter, Checkpoint: cfg.Checkpoint, Fencing: cfg.Fencing, Next: c.next, Log: cfg.Log,
 	})
+	c.rotator = &keys.Rotator{
+		Ring: &c.keys, Store: c.store, Cluster: c.node, Authority: cfg.Authority, Save: cfg.KeepSecret,
+		UseGossip: c.gossip.UseKeys, Reissue: c.certs.Reissue, RenewAgents: c.dispatch.RenewKits,
+		DeadAfter: cfg.Membership.DeadAfter, SuspectAfter: cfg.SuspectAfter, Log: cfg.Log,
+		CertificateLife: max(join.DefaultLife, cfg.NodeCertificates), // the setting may have been longer before
+	}
 	reader := logs.New(logs.Config{Bucket: c.bucket, Tailer: c.dispatch, Log: cfg.Log})
 	c.events = &events.Keeper{Archive: events.New(c.bucket, c.key("events")), Source: c.store, Log: cfg.Log}
 	seed := func() []byte { return c.store.View().Cluster().Seed }
@@ -281,7 +281,7 @@ func (c *coordinator) wire() {
 		Submitter: c.submit, Store: c.store, Proposer: c.node, Caller: caller, Logs: logReader{reader}, Uploads: c.bucket,
 		Install: install.Handler(cfg.Log), InstallPaths: install.Paths,
 		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
-		NewKeys: c.newKeys,
+		NewKeys: c.rotator.Begin,
 		Info:    api.Info{Node: c.who.NodeID, S3Endpoint: cfg.S3Endpoint, Registry: cfg.Registry},
 		Auth:    guard, Known: guard.Known,
 		Log: cfg.Log,

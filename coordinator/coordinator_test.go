@@ -343,7 +343,7 @@ func TestFirstTokenStaysRevoked(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := f.coordinator().bootstrap(ctx); err == nil {
+	if err := f.coordinator().starter().Prepare(ctx); err == nil {
 		t.Error("a token was made without the log")
 	}
 	if _, err := os.Stat(f.cfg.tokenFile()); !errors.Is(err, fs.ErrNotExist) {
@@ -360,27 +360,7 @@ func TestFirstTokenStaysRevoked(t *testing.T) {
 	}
 }
 
-func TestTokenFileIsMendedNotTrusted(t *testing.T) {
-	t.Parallel()
-	c := &coordinator{cfg: Config{Dir: t.TempDir()}}
-	first, lost, err := c.firstSecret()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := writeToken(c.cfg.tokenFile(), first); err != nil {
-		t.Fatal(err)
-	}
-	st, err := os.Stat(c.cfg.tokenFile())
-	if err != nil || st.Mode().Perm() != 0o600 {
-		t.Errorf("mode: %v, %v", st, err)
-	}
-	if second, again, err := c.firstSecret(); err != nil || second != first || !lost || again {
-		t.Errorf("second: %q, lost %v then %v, %v", second, lost, again, err)
-	}
-	if err := os.WriteFile(c.cfg.tokenFile(), []byte("\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, _, err := c.firstSecret(); ci.KindOf(err) != ci.Invalid {
-		t.Errorf("empty file: %v", err)
-	}
+func (c *coordinator) propose(ctx context.Context, op state.Op) error {
+	_, err := c.node.Propose(ctx, state.Command{Actor: ci.System, Op: op})
+	return err
 }

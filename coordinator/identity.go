@@ -3,12 +3,9 @@ package coordinator
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/install"
-	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/join"
 	"github.com/slipway-ci/slipway/shared/pki"
 )
@@ -16,7 +13,7 @@ import (
 // kit is what every node of a role gets alike.
 func (c *coordinator) kit(role pki.Role) (join.Kit, error) {
 	cfg := c.cfg
-	revision, key, other := c.keys.get()
+	revision, key, other := c.keys.Get()
 	k := join.Kit{GossipKey: key, OtherKey: other, Keys: revision, Store: cfg.kitStore()}
 	for _, m := range c.gossip.Members() {
 		if m.Meta.Role == string(pki.RoleCoordinator) {
@@ -82,50 +79,9 @@ func (c *coordinator) expel(ctx context.Context) error {
 	}
 }
 
-const (
-	// refusalPause is how long one principal's refusals share one audit entry.
-	refusalPause = time.Minute
-	// maxRefusals bounds the audit entries of refusals in that time: strangers
-	// must not fill the log.
-	maxRefusals = 60
-)
-
-// refusals audits who was refused, each principal at most once a minute.
-type refusals struct {
-	mu    sync.Mutex
-	since time.Time
-	told  map[string]struct{}
-}
-
-// due reports whether the principal's refusal is worth an entry.
-func (r *refusals) due(principal string, now time.Time) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.told == nil || now.Sub(r.since) >= refusalPause {
-		r.since, r.told = now, map[string]struct{}{}
-	}
-	if _, done := r.told[principal]; done || len(r.told) >= maxRefusals {
-		return false
-	}
-	r.told[principal] = struct{}{}
-	return true
-}
-
-// audit logs and records a refusal. It must not keep the refused one waiting for long, nor
-// fail the call in another way than it has failed.
+// audit returns the function that audits refusals of an action.
 func (c *coordinator) audit(action string) func(ctx context.Context, principal, why string) {
-	return func(ctx context.Context, principal, why string) {
-		if !c.refusals.due(action+" "+principal, time.Now()) {
-			return
-		}
-		c.cfg.Log.WarnContext(ctx, "refused", "action", action, "who", principal, "why", why)
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
-		defer cancel()
-		op := &state.RecordRefusal{Action: action, Principal: principal, Reason: why}
-		if _, err := c.node.Propose(ctx, state.Command{Actor: ci.System, Op: op}); err != nil {
-			c.cfg.Log.WarnContext(ctx, "cannot audit a refusal", "action", action, "who", principal, "error", err)
-		}
-	}
+	return c.refusals.Audit(action, c.node, c.cfg.Log)
 }
 
 // Pin names the cluster's authority in join tokens.

@@ -17,7 +17,7 @@ func TestGossipKeyIsReplaced(t *testing.T) {
 	f := newTrio(t, func(c *Config) { c.KeepSecret = func(*pki.Secret) error { return nil } })
 	first := f.leader()
 	c := first.wired()
-	op, err := c.newKeys(state.KeyGossip)
+	op, err := c.rotator.Begin(state.KeyGossip)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,16 +36,16 @@ func TestGossipKeyIsReplaced(t *testing.T) {
 	first.waitReady()
 	eventually(t, "the key is replaced everywhere", func() bool {
 		for _, s := range f.seats {
-			revision, _, other := s.wired().keys.get()
+			revision, _, other := s.wired().keys.Get()
 			if revision != 3 || other != nil || s.wired().store.View().Keys().Phase != state.KeyRest {
 				return false
 			}
 		}
 		return true
 	})
-	_, key, _ := second.wired().keys.get()
+	_, key, _ := second.wired().keys.Get()
 	for _, s := range f.seats {
-		if _, k, _ := s.wired().keys.get(); !bytes.Equal(k, key) || bytes.Equal(k, s.cfg.GossipKey) {
+		if _, k, _ := s.wired().keys.Get(); !bytes.Equal(k, key) || bytes.Equal(k, s.cfg.GossipKey) {
 			t.Errorf("a member has another key")
 		}
 	}
@@ -76,7 +76,7 @@ func TestAuthorityIsReplaced(t *testing.T) {
 		c.KeepSecret = func(*pki.Secret) error { return nil }
 	})
 	asked := f.followers()[0].wired()
-	op, err := asked.newKeys(state.KeyAuthority)
+	op, err := asked.rotator.Begin(state.KeyAuthority)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -71,42 +70,5 @@ func TestAPIOnAllAddressesSpeaksTLS(t *testing.T) {
 		if res.StatusCode == http.StatusOK {
 			t.Error("it speaks plain HTTP too")
 		}
-	}
-}
-
-// A pair of files that is replaced is used without a restart, and one that is
-// half replaced does no harm.
-func TestCertificateFilesAreReadAgain(t *testing.T) {
-	t.Parallel()
-	dir, secret := t.TempDir(), aSecret(t)
-	f := &fileCert{cert: filepath.Join(dir, "cert"), key: filepath.Join(dir, "key")}
-	put := func() []byte {
-		b, err := secret.Authority.Issue(pki.RoleCoordinator, "a", nil, time.Hour)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, path := range []string{f.cert, f.key} {
-			if err := os.WriteFile(path, b.Pair, 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
-		f.read = time.Time{}
-		pair, err := f.get(nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return pair.Certificate[0]
-	}
-	first := put()
-	second := put()
-	if bytes.Equal(first, second) {
-		t.Error("the first certificate is still in use")
-	}
-	if err := os.WriteFile(f.key, []byte("half"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	f.read = time.Time{}
-	if pair, err := f.get(nil); err != nil || !bytes.Equal(pair.Certificate[0], second) {
-		t.Errorf("with half a pair: %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package coordinator
+package bootstrap
 
 import (
 	"context"

@@ -1,21 +1,21 @@
-package coordinator
+package bootstrap
 
 import (
 	"bytes"
 	"context"
 	"encoding/json"
 	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
 const (
-	// storeRetry is the pause between looks at a bucket that is away.
+	// storeRetry is the pause between checks of an unavailable bucket.
 	storeRetry  = 10 * time.Second
 	storeWithin = 30 * time.Second
 	maxClaim    = 64 << 10
@@ -29,33 +29,35 @@ type claim struct {
 	MadeAt  time.Time `json:"made_at"`
 }
 
-func (c *coordinator) claimKey() string { return c.key("cluster.json") }
-
-// key is that of an object of the whole cluster.
-func (c *coordinator) key(name string) string {
-	return strings.TrimPrefix(c.root, logpath.Scheme+c.cfg.Bucket.Bucket+"/") + "/" + name
+// Marker records in the bucket which cluster owns it, so that two clusters never share one.
+type Marker struct {
+	Bucket  objectstore.Bucket
+	Key     string // of cluster.json
+	Root    string // s3://bucket/prefix/<cluster id>, for messages
+	Cluster string
+	Log     *slog.Logger
 }
 
-// claim marks the bucket for a cluster that the nodes are about to make. It is
-// ci.Conflict when others have made it already.
-func (c *coordinator) claim(ctx context.Context, nodes []string) error {
+// Claim marks the bucket for a cluster that the nodes are about to create. It returns
+// ci.Conflict when other nodes have already created it.
+func (c Marker) Claim(ctx context.Context, nodes []string) error {
 	ctx, cancel := context.WithTimeout(ctx, storeWithin)
 	defer cancel()
 	have, err := c.mark(ctx, nodes)
 	switch {
 	case err != nil:
 		return ci.Errorf(ci.Unavailable, "cannot make the cluster without its bucket: %w", err)
-	case have.Cluster != c.who.Cluster || !slices.Equal(have.Nodes, nodes):
+	case have.Cluster != c.Cluster || !slices.Equal(have.Nodes, nodes):
 		return ci.Errorf(ci.Conflict,
 			"cannot make the cluster: %s/cluster.json says that the nodes %s made it on %s, and none of them was found without state; start this node with the seeds of that cluster, or, should all of its folders be lost, remove the object, and restore a snapshot",
-			c.root, strings.Join(have.Nodes, ", "), have.MadeAt.Format(time.DateTime))
+			c.Root, strings.Join(have.Nodes, ", "), have.MadeAt.Format(time.DateTime))
 	}
 	return nil
 }
 
 // mark puts the mark where there is none, and returns the one that is there.
-func (c *coordinator) mark(ctx context.Context, nodes []string) (claim, error) {
-	return claim{Cluster: c.who.Cluster, Nodes: nodes, MadeAt: time.Now().UTC().Truncate(time.Second)}.leave(ctx, c.bucket, c.claimKey())
+func (c Marker) mark(ctx context.Context, nodes []string) (claim, error) {
+	return claim{Cluster: c.Cluster, Nodes: nodes, MadeAt: time.Now().UTC().Truncate(time.Second)}.leave(ctx, c.Bucket, c.Key)
 }
 
 // leave looks before it puts, and after: a store that takes a second mark all the same, as
@@ -93,25 +95,22 @@ func readClaim(ctx context.Context, b objectstore.Bucket, key string) (claim, er
 	return have, nil
 }
 
-// checkStore compares the bucket's mark with this cluster, once that is here. A
-// bucket that is away is asked again: a cluster lives without it.
-func (c *coordinator) checkStore(ctx context.Context) error {
-	if err := c.node.WaitLeader(ctx); err != nil {
-		return ended(ctx, err)
-	}
+// Check compares the bucket's mark with this cluster. It retries while the bucket is
+// unavailable, because a cluster keeps working without it.
+func (c Marker) Check(ctx context.Context, nodes func() []string) error {
 	for {
 		within, cancel := context.WithTimeout(ctx, storeWithin)
-		have, err := c.mark(within, append(c.node.Others(), c.who.NodeID))
+		have, err := c.mark(within, nodes())
 		cancel()
 		switch {
-		case err == nil && have.Cluster != c.who.Cluster:
-			return ci.Errorf(ci.Conflict, "%s holds what cluster %s has made, and this is cluster %s: name another bucket or prefix", c.root, have.Cluster, c.who.Cluster)
+		case err == nil && have.Cluster != c.Cluster:
+			return ci.Errorf(ci.Conflict, "%s holds what cluster %s has made, and this is cluster %s: name another bucket or prefix", c.Root, have.Cluster, c.Cluster)
 		case err == nil:
 			return nil
 		case ctx.Err() != nil:
 			return nil
 		}
-		c.cfg.Log.WarnContext(ctx, "cannot look whose bucket it is; trying again", "bucket", c.root, "error", err)
+		c.Log.WarnContext(ctx, "cannot check which cluster owns the bucket; trying again", "bucket", c.Root, "error", err)
 		select {
 		case <-ctx.Done():
 			return nil

@@ -1,0 +1,52 @@
+package certs
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/pki"
+)
+
+// A pair of files that is replaced is used without a restart, and one that is
+// half replaced does no harm.
+func TestCertificateFilesAreReadAgain(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	secret, err := pki.CreateSecret(filepath.Join(dir, "cluster.secret"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := &fileCert{cert: filepath.Join(dir, "cert"), key: filepath.Join(dir, "key")}
+	put := func() []byte {
+		b, err := secret.Authority.Issue(pki.RoleCoordinator, "a", nil, time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, path := range []string{f.cert, f.key} {
+			if err := os.WriteFile(path, b.Pair, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		f.read = time.Time{}
+		pair, err := f.get(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return pair.Certificate[0]
+	}
+	first := put()
+	second := put()
+	if bytes.Equal(first, second) {
+		t.Error("the first certificate is still in use")
+	}
+	if err := os.WriteFile(f.key, []byte("half"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	f.read = time.Time{}
+	if pair, err := f.get(nil); err != nil || !bytes.Equal(pair.Certificate[0], second) {
+		t.Errorf("with half a pair: %v", err)
+	}
+}

@@ -1,0 +1,62 @@
+package coordinator
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/auth"
+	"github.com/slipway-ci/slipway/coordinator/bootstrap"
+	"github.com/slipway-ci/slipway/shared/logpath"
+)
+
+// upWithin is how long `systemctl start` waits for a leader.
+const upWithin = 10 * time.Second
+
+// firstStart prepares the cluster and reports that the node is ready.
+func (c *coordinator) firstStart(ctx context.Context) error {
+	if err := c.starter().Start(ctx); err != nil {
+		return ended(ctx, err)
+	}
+	close(c.started)
+	if c.cfg.Ready != nil {
+		c.cfg.Ready(Info{
+			Node: c.who.NodeID, Cluster: c.who.Cluster,
+			Listen: c.apiLn.Addr().String(), URL: c.apiURL(), NodeAddr: c.mux.Addr().String(), Gossip: c.gossip.Addr(),
+			TokenFile: c.cfg.tokenFile(),
+		})
+	}
+	return nil
+}
+
+func (c *coordinator) starter() bootstrap.Starter {
+	return bootstrap.Starter{
+		Node: c.node, Store: c.store, Authority: c.cfg.Authority, Expect: c.cfg.BootstrapExpect,
+		TokenFile: c.cfg.tokenFile(), Hash: auth.Hash, Grants: c.cfg.InitialGrants, Log: c.cfg.Log,
+	}
+}
+
+func (c *coordinator) marker() bootstrap.Marker {
+	return bootstrap.Marker{Bucket: c.bucket, Key: c.key("cluster.json"), Root: c.root, Cluster: c.who.Cluster, Log: c.cfg.Log}
+}
+
+// checkStore verifies, once there is a leader, that the bucket belongs to this cluster.
+func (c *coordinator) checkStore(ctx context.Context) error {
+	if err := c.node.WaitLeader(ctx); err != nil {
+		return ended(ctx, err)
+	}
+	return c.marker().Check(ctx, func() []string { return append(c.node.Others(), c.who.NodeID) })
+}
+
+// key returns the key of a cluster-wide object in the bucket.
+func (c *coordinator) key(name string) string {
+	return strings.TrimPrefix(c.root, logpath.Scheme+c.cfg.Bucket.Bucket+"/") + "/" + name
+}
+
+// ended drops an error that only means that the node is stopping.
+func ended(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
