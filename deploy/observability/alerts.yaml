@@ -9,7 +9,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The coordinators have no leader
-          description: Nothing is submitted or scheduled; steps run on. Most of the coordinators must run and reach each other (slipway cluster status). If their disks are gone, see "When the majority is lost for good" in docs/operations.md.
+          description: Nothing is submitted or scheduled; steps run on. Most of the coordinators must run and reach each other (slipway cluster status). If their disks are gone, see "Recover from permanent loss of quorum" in docs/operations.md.
 
       - alert: SlipwayMemberDown
         expr: min(up{job="slipway"}) by (instance) == 0

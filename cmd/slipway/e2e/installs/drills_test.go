@@ -60,14 +60,14 @@ func TestE2EDrills(t *testing.T) {
 		l.until("ci-1", "slipway cluster status", "3 vote; 3 answer")
 	}
 	var making []block
-	timed("Make a cluster of three", func(b []block) {
+	timed("Create a three-node cluster", func(b []block) {
 		making = b
 		l.follow(b[0])
 		secret("ci-2", "ci-3")
 		found(b)
 	})
 
-	timed("Add and lose a build host", func(b []block) {
+	timed("Add or remove a build host", func(b []block) {
 		token := strings.TrimSpace(l.follow(b[0]))
 		for _, name := range b[1].where {
 			l.on(name, "export JOIN_TOKEN="+token)
@@ -97,7 +97,7 @@ func TestE2EDrills(t *testing.T) {
 		l.until("ci-1", "slipway version; slipway agent ls -o json", "slipway v0.2.0", `"version": "v0.2.0"`)
 	})
 
-	for _, title := range []string{"The key of the gossip", "The certificate authority"} {
+	for _, title := range []string{"Rotate the gossip key", "Rotate the CA"} {
 		timed(title, func(b []block) { l.follow(b[0]) })
 	}
 
@@ -120,7 +120,7 @@ func TestE2EDrills(t *testing.T) {
 		t.Errorf("the step that ran through all of it: %s", out)
 	}
 
-	timed("When the majority is lost for good", func(b []block) {
+	timed("Recover from permanent loss of quorum", func(b []block) {
 		lose("ci-2", "ci-4")
 		l.follow(b[0])
 		l.follow(b[1])
