@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 )
 
 // undocumented lists the verbs and flags that a text does not name.
@@ -52,7 +54,7 @@ func TestShownCommands(t *testing.T) {
 		}
 		for _, m := range shownCommand.FindAllStringSubmatch(string(text), -1) {
 			found++
-			root := newCLI(nil, os.Stdout, os.Stderr).command()
+			root := newRoot(cli.New(nil, os.Stdout, os.Stderr))
 			root.InitDefaultCompletionCmd()
 			if why := untypable(root, strings.Fields(inner.ReplaceAllString(m[1]+m[2], "VALUE"))[1:]); why != "" {
 				t.Errorf("%s: %s: %s", filepath.Base(file), m[1]+m[2], why)

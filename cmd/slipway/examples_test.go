@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/agentd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/coordinatord"
 	"github.com/slipway-ci/slipway/cmd/slipway/settings"
 )
 
@@ -19,13 +21,13 @@ var commentedSetting = regexp.MustCompile(`(?m)^# ((?:  )*[a-z0-9_]+:(?: .*)?)$`
 func TestExampleSettings(t *testing.T) {
 	t.Parallel()
 	for name, load := range map[string]func(file string) (any, error){
-		"coordinator.yaml": func(file string) (any, error) { return loadCoordinator(file, nil) },
+		"coordinator.yaml": func(file string) (any, error) { return coordinatord.Load(file, nil) },
 		"agent.yaml": func(file string) (any, error) {
-			s, err := loadAgent(file, "", nil)
+			s, err := agentd.Load(file, "", nil)
 			if err != nil {
 				return s, err
 			}
-			_, err = s.config()
+			_, err = s.Config()
 			return s, err
 		},
 	} {

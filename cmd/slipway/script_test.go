@@ -8,6 +8,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/slipway-ci/slipway/agent/stepinit"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 )
 
 func TestMain(m *testing.M) {
@@ -53,7 +54,7 @@ func TestEveryVerbIsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	missing := undocumented(newCLI(nil, os.Stdout, os.Stderr).command(), string(text))
+	missing := undocumented(newRoot(cli.New(nil, os.Stdout, os.Stderr)), string(text))
 	for _, m := range missing {
 		t.Errorf("docs/cli.md says nothing of %s", m)
 	}

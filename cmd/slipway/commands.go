@@ -1,0 +1,79 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/agent"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/artifact"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/audit"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/cluster"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/contexts"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/events"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/logs"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pool"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/run"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/runs"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/step"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/tenant"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/token"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/version"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/workflow"
+)
+
+// serverCommands are the commands that need Linux. On other systems they are placeholders,
+// which keeps the server's dependencies out of those builds.
+type serverCommands struct {
+	dev, s3dev, demo, doctor    *cobra.Command
+	coordinator, clusterRecover *cobra.Command
+	agentJoin, agentRun, gate   *cobra.Command
+}
+
+// newRoot builds the command tree, in the groups that --help shows.
+func newRoot(env *cli.Env) *cobra.Command {
+	server := newServerCommands(env)
+	agents, clusters := agent.Command(env), cluster.Command(env)
+	agents.AddCommand(server.agentJoin, server.agentRun)
+	clusters.AddCommand(server.clusterRecover)
+
+	root := cli.Root(env)
+	addGroup(root, "start", "Get started:",
+		server.demo,
+		server.dev,
+		server.doctor,
+		workflow.InitCommand(env),
+		workflow.LintCommand(env),
+	)
+	addGroup(root, "runs", "Run workflows:",
+		artifact.Command(env),
+		logs.Command(env),
+		run.Command(env),
+		runs.Command(env),
+		step.Command(env),
+	)
+	addGroup(root, "access", "Manage access:",
+		audit.Command(env),
+		contexts.Command(env),
+		contexts.WhoamiCommand(env),
+		tenant.Command(env),
+		token.Command(env),
+	)
+	addGroup(root, "fleet", "Operate the fleet:",
+		agents,
+		clusters,
+		events.Command(env),
+		pool.Command(env),
+		server.coordinator,
+		server.s3dev,
+	)
+	root.AddCommand(version.Command(env), server.gate)
+	return root
+}
+
+func addGroup(root *cobra.Command, id, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: id, Title: title})
+	for _, cmd := range commands {
+		cmd.GroupID = id
+		root.AddCommand(cmd)
+	}
+}

@@ -1,0 +1,29 @@
+package main
+
+import (
+	"github.com/slipway-ci/slipway/agent/stepinit"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/agentd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/coordinatord"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/hostcheck"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/demo"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/dev"
+)
+
+// maybeStepInit takes over when the agent has started this binary as the parent of a
+// process step.
+func maybeStepInit() { stepinit.MaybeMain() }
+
+func newServerCommands(env *cli.Env) serverCommands {
+	return serverCommands{
+		dev:            dev.Command(env),
+		s3dev:          dev.S3Command(env),
+		demo:           demo.Command(env),
+		doctor:         hostcheck.Command(env),
+		coordinator:    coordinatord.Command(env),
+		clusterRecover: coordinatord.RecoverCommand(env),
+		agentJoin:      agentd.JoinCommand(env),
+		agentRun:       agentd.RunCommand(env),
+		gate:           agentd.GateCommand(env),
+	}
+}

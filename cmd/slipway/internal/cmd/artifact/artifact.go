@@ -1,0 +1,137 @@
+// Package artifact implements `slipway artifact`.
+package artifact
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/localfile"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runview"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// Command returns `slipway artifact`.
+func Command(env *cli.Env) *cobra.Command {
+	return cli.Noun("artifact", "List and fetch what steps kept", listCommand(env), getCommand(env))
+}
+
+func listCommand(env *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:     "ls RUN[/STEP]",
+		Aliases: []string{"list"},
+		Short:   "List the artifacts of a run or a step",
+		Args:    cli.Exactly(1, "a run or a step"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ref, err := runview.ParseRef(args[0])
+			if err != nil {
+				return err
+			}
+			cl, err := env.Client()
+			if err != nil {
+				return err
+			}
+			res, err := cl.Runs().ListArtifacts(cmd.Context(), &pb.ListArtifactsRequest{Run: ref.Run, Step: ref.Step})
+			if err != nil {
+				return err
+			}
+			return cli.PrintList(env, res, res.GetArtifacts(), (*pb.Artifact).GetPath, func() error {
+				if len(res.GetArtifacts()) == 0 {
+					_, err := fmt.Fprintln(env.Out, "no artifacts")
+					return err
+				}
+				var rows [][]string
+				for _, a := range res.GetArtifacts() {
+					rows = append(rows, []string{fmt.Sprintf("%s#%d", a.GetStep(), a.GetAttempt()), a.GetPath(), render.Size(a.GetSize()), a.GetSha256()[:min(12, len(a.GetSha256()))]})
+				}
+				return render.Table(env.Out, []string{"STEP", "PATH", "SIZE", "SHA256"}, rows)
+			})
+		},
+	}
+}
+
+func getCommand(env *cli.Env) *cobra.Command {
+	var to string
+	cmd := &cobra.Command{
+		Use:   "get RUN[/STEP[#NUMBER]] PATH",
+		Short: "Fetch an artifact and check its sha256",
+		Args:  cli.Exactly(2, "a run or a step, and the artifact's path"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ref, err := runview.ParseRef(args[0])
+			if err != nil {
+				return err
+			}
+			cl, err := env.Client()
+			if err != nil {
+				return err
+			}
+			res, err := cl.Runs().GetArtifact(cmd.Context(), &pb.GetArtifactRequest{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Path: args[1]})
+			if err != nil {
+				return err
+			}
+			return fetch(cmd.Context(), env, res, to)
+		},
+	}
+	cmd.Flags().StringVar(&to, "to", "", "file to write, - for standard output (default: the artifact's name, here)")
+	return cmd
+}
+
+// fetch downloads an artifact. A broken transfer leaves nothing that looks whole.
+func fetch(ctx context.Context, env *cli.Env, res *pb.GetArtifactResponse, to string) error {
+	a := res.GetArtifact()
+	if to == "-" || localfile.IsStdout(to) {
+		return download(ctx, res.GetUrl(), a, env.Out)
+	}
+	if to == "" {
+		to = path.Base(a.GetPath())
+	}
+	if info, err := os.Stat(to); err == nil && info.IsDir() {
+		to = filepath.Join(to, path.Base(a.GetPath()))
+	}
+	err := localfile.Replace(to, 0o644, func(w io.Writer) error { return download(ctx, res.GetUrl(), a, w) })
+	if err != nil {
+		return err
+	}
+	return env.Print(a, a.GetPath(), func() error {
+		if env.Quiet {
+			return nil
+		}
+		_, err := fmt.Fprintf(env.Out, "%s: %s, sha256 %s\n", to, render.Size(a.GetSize()), a.GetSha256())
+		return err
+	})
+}
+
+func download(ctx context.Context, url string, a *pb.Artifact, w io.Writer) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return fmt.Errorf("cannot fetch %s: %w", a.GetPath(), err)
+	}
+	res, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return ci.Errorf(ci.Unavailable, "cannot fetch %s from the store: %w", a.GetPath(), err)
+	}
+	defer res.Body.Close()
+	if res.StatusCode != http.StatusOK {
+		text, _ := io.ReadAll(io.LimitReader(res.Body, 500))
+		return ci.Errorf(ci.Unavailable, "cannot fetch %s: the store says %s: %s", a.GetPath(), res.Status, text)
+	}
+	sum := sha256.New()
+	if _, err := io.Copy(io.MultiWriter(w, sum), res.Body); err != nil {
+		return ci.Errorf(ci.Unavailable, "cannot fetch %s: %w", a.GetPath(), err)
+	}
+	if got := hex.EncodeToString(sum.Sum(nil)); a.GetSha256() != "" && got != a.GetSha256() {
+		return ci.Errorf(ci.Internal, "%s arrived with sha256 %s, its status says %s", a.GetPath(), got, a.GetSha256())
+	}
+	return nil
+}

@@ -1,0 +1,64 @@
+// Package audit implements `slipway audit`.
+package audit
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// Command returns `slipway audit`.
+func Command(env *cli.Env) *cobra.Command {
+	var req pb.ListAuditRequest
+	list := &cobra.Command{
+		Use:     "ls",
+		Aliases: []string{"list"},
+		Short:   "List changes by people and tokens, newest first",
+		Args:    cli.AtMost(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			cl, err := env.Client()
+			if err != nil {
+				return err
+			}
+			res, err := cl.Admin().ListAudit(cmd.Context(), &req)
+			if err != nil {
+				return err
+			}
+			return cli.PrintList(env, res, res.GetEntries(), (*pb.AuditEntry).GetIndex, func() error {
+				defer func() {
+					if res.GetNext() != "" && !env.Quiet {
+						fmt.Fprintf(env.Err, "older ones: slipway audit ls --before %s\n", res.GetNext())
+					}
+				}()
+				if len(res.GetEntries()) == 0 {
+					_, err := fmt.Fprintln(env.Out, "no entries")
+					return err
+				}
+				var rows [][]string
+				for _, e := range res.GetEntries() {
+					object := e.GetRun()
+					if e.GetStep() != "" {
+						object += "/" + e.GetStep()
+					}
+					rows = append(rows, []string{
+						e.GetAt().AsTime().Local().Format(time.DateTime), e.GetActor(), e.GetAction(), cmp.Or(object, "-"),
+						cmp.Or(e.GetReason(), "-"), cmp.Or(e.GetBefore(), "-"), cmp.Or(e.GetAfter(), "-"),
+					})
+				}
+				return render.Table(env.Out, []string{"TIME", "WHO", "ACTION", "OBJECT", "REASON", "BEFORE", "AFTER"}, rows)
+			})
+		},
+	}
+	f := list.Flags()
+	f.StringVar(&req.Run, "run", "", "only changes of this run")
+	f.StringVar(&req.Sha, "sha", "", "only changes of runs of this commit")
+	f.Int32Var(&req.Limit, "limit", 50, "how many, at most 500")
+	f.StringVar(&req.Before, "before", "", "only entries older than this index")
+	return cli.Noun("audit", "The record of who did what", list)
+}

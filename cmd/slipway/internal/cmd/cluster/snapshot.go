@@ -1,0 +1,136 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/localfile"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/wire"
+)
+
+func saveCommand(env *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:   "save FILE",
+		Short: "Save the whole state, as it is at one moment",
+		Long: `Save the whole state: tenants, tokens (hashed), agents, workflows, runs with their
+results, and the audit. Logs and artifacts lie in S3 and are not part of it. The file
+has mode 0600, and is put in place when it is whole.`,
+		Args: cli.Exactly(1, "a file"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cl, err := service(env)
+			if err != nil {
+				return err
+			}
+			stream, err := cl.SaveSnapshot(cmd.Context(), &pb.SaveSnapshotRequest{})
+			if err != nil {
+				return wire.FromConnect(err)
+			}
+			saved, err := writeSnapshot(args[0], stream)
+			if err = errors.Join(err, stream.Close()); err != nil {
+				return err
+			}
+			return env.PrintValue(saved, saved.File, func() error {
+				_, err := fmt.Fprintf(env.Out, "saved cluster %s at index %d of epoch %d: %s, %s\n", saved.Cluster, saved.Index, saved.Epoch, saved.File, render.Size(float64(saved.Bytes)))
+				return err
+			})
+		},
+	}
+}
+
+type savedSnapshot struct {
+	File    string `json:"file"`
+	Cluster string `json:"cluster"`
+	Epoch   uint64 `json:"epoch"`
+	Index   uint64 `json:"index"`
+	Bytes   int64  `json:"bytes"`
+}
+
+// writeSnapshot puts what the stream carries into the file, whole or not at all.
+func writeSnapshot(path string, stream *connect.ServerStreamForClient[pb.SaveSnapshotResponse]) (savedSnapshot, error) {
+	saved := savedSnapshot{File: path}
+	err := localfile.Replace(path, 0o600, func(w io.Writer) error {
+		for stream.Receive() {
+			m := stream.Msg()
+			if m.GetCluster() != "" {
+				saved.Cluster, saved.Epoch, saved.Index = m.GetCluster(), m.GetEpoch(), m.GetIndex()
+			}
+			n, err := w.Write(m.GetData())
+			saved.Bytes += int64(n)
+			if err != nil {
+				return fmt.Errorf("cannot save the state: %w", err)
+			}
+		}
+		if err := stream.Err(); err != nil {
+			return wire.FromConnect(err)
+		}
+		return nil
+	})
+	return saved, err
+}
+
+func restoreCommand(env *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:   "restore FILE",
+		Short: "Put a saved state in place of the present one",
+		Long: `Put a saved state in place of the present one, on all coordinators, while they run.
+What happened after it was saved is forgotten: runs submitted since are gone, tokens
+revoked since are good again; nodes that were removed stay out. Steps that ran when it was saved
+are lost, and run again where their retry rules say so (agent_lost); agents stop what
+they still run of them. Agents and clients follow by themselves: the state begins a
+new epoch.`,
+		Args: cli.Exactly(1, "a file"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			f, err := os.Open(args[0])
+			if err != nil {
+				return fmt.Errorf("cannot restore: %w", err)
+			}
+			defer func() { _ = f.Close() }()
+			if err := env.Confirm(cmd.Context(), "replace the present state by that in "+args[0]); err != nil {
+				return err
+			}
+			cl, err := service(env)
+			if err != nil {
+				return err
+			}
+			stream, err := cl.RestoreSnapshot(cmd.Context())
+			if err != nil {
+				return wire.FromConnect(err)
+			}
+			res, err := sendSnapshot(f, stream)
+			if err != nil {
+				return err
+			}
+			return env.Print(res, fmt.Sprint(res.GetEpoch()), func() error {
+				_, err := fmt.Fprintf(env.Out, "restored the state of index %d; this is epoch %d; steps that ran in it and are lost: %d\n", res.GetIndex(), res.GetEpoch(), res.GetLost())
+				return err
+			})
+		},
+	}
+}
+
+func sendSnapshot(r io.Reader, stream *connect.ClientStreamForClientSimple[pb.RestoreSnapshotRequest, pb.RestoreSnapshotResponse]) (*pb.RestoreSnapshotResponse, error) {
+	part := make([]byte, 256<<10)
+	for {
+		n, err := io.ReadFull(r, part)
+		over := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+		if err != nil && !over {
+			return nil, fmt.Errorf("cannot restore: %w", err)
+		}
+		if stream.Send(&pb.RestoreSnapshotRequest{Data: part[:n]}) != nil || over {
+			break // where sending failed, the answer says why
+		}
+	}
+	res, err := stream.CloseAndReceive()
+	if err != nil {
+		return nil, wire.FromConnect(err)
+	}
+	return res, nil
+}

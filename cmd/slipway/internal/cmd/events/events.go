@@ -1,0 +1,184 @@
+// Package events implements `slipway events`.
+package events
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	slipway "github.com/slipway-ci/slipway/client"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+)
+
+// options are the flags of `slipway events`.
+type options struct {
+	from   string
+	run    string
+	kinds  []string
+	limit  int
+	follow bool
+}
+
+// Command returns `slipway events`.
+func Command(env *cli.Env) *cobra.Command {
+	var f options
+	cmd := &cobra.Command{
+		Use:   "events",
+		Short: "Print what happens in the cluster: runs, steps, attempts, agents, tenants, tokens, members",
+		Long: `Print events in order. Each has a cursor: whoever passes the last one that was
+printed to --from goes on behind it, and misses and repeats nothing. Without
+--from, --follow begins now, and a list with the last 100,000; older ones are read from S3, by their cursors.`,
+		Example: `  slipway events --follow
+  slipway events --follow --kind run.finished -o jsonl
+  slipway events --run 01k3 --from 0`,
+		Args: cli.AtMost(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if f.limit < 1 {
+				return cli.Usagef("--limit takes 1 or more")
+			}
+			if env.Output == "json" || env.Output == "yaml" {
+				if f.follow {
+					return cli.Usagef("--follow prints as it goes: take -o jsonl or table")
+				}
+			}
+			if f.follow {
+				return followEvents(cmd.Context(), env, f)
+			}
+			return listEvents(cmd.Context(), env, f)
+		},
+	}
+	fl := cmd.Flags()
+	fl.StringVar(&f.from, "from", "", "cursor of an event to go on behind; 0 is before the last 100,000, 1.0 before the first of all")
+	fl.StringVar(&f.run, "run", "", "only events of this run")
+	fl.StringSliceVar(&f.kinds, "kind", nil, "only this kind, like run.finished, or a noun for all of its kinds, like run (repeatable)")
+	fl.IntVar(&f.limit, "limit", 1000, "how many at most, without --follow")
+	fl.BoolVarP(&f.follow, "follow", "f", false, "go on with events as they come, also through the loss of a member")
+	return cmd
+}
+
+// listEvents prints what is there, from the oldest.
+func listEvents(ctx context.Context, env *cli.Env, f options) error {
+	cl, err := env.Client()
+	if err != nil {
+		return err
+	}
+	events := slipway.Service(cl, slipwayv1connect.NewEventServiceClient)
+	all := &pb.ListEventsResponse{Cursor: cmp.Or(f.from, "0")}
+	for more := true; more && len(all.Events) < f.limit; {
+		page, err := events.ListEvents(ctx, &pb.ListEventsRequest{
+			From: all.GetCursor(), Run: f.run, Tenant: env.Tenant, Kinds: f.kinds, Limit: int32(min(f.limit-len(all.Events), 5000)),
+		})
+		if err != nil {
+			return err
+		}
+		all.Events = append(all.Events, page.GetEvents()...)
+		all.Cursor, more = page.GetCursor(), page.GetMore()
+		all.More = more
+	}
+	err = cli.PrintList(env, all, all.GetEvents(), (*pb.Event).GetCursor, func() error {
+		if len(all.GetEvents()) == 0 {
+			_, err := fmt.Fprintln(env.Out, "no events")
+			return err
+		}
+		var rows [][]string
+		for _, e := range all.GetEvents() {
+			rows = append(rows, eventCells(e))
+		}
+		return render.Table(env.Out, []string{"CURSOR", "TIME", "EVENT", "OF", "WHAT", "BY"}, rows)
+	})
+	if err == nil && env.Output == "table" && !env.Quiet {
+		next := "go on with"
+		if all.GetMore() {
+			next = "there are more"
+		}
+		fmt.Fprintf(env.Err, "%s: slipway events --from %s\n", next, all.GetCursor())
+	}
+	return err
+}
+
+// followEvents prints events as they come, until Ctrl-C.
+func followEvents(ctx context.Context, env *cli.Env, f options) error {
+	cl, err := env.Client()
+	if err != nil {
+		return err
+	}
+	// Whoever mistyped the server or the token shall hear it, and not wait.
+	if _, err := cl.Info(ctx); err != nil {
+		return err
+	}
+	cursor := f.from
+	err = cl.Events(ctx, slipway.EventsOptions{
+		From: f.from, Run: f.run, Tenant: env.Tenant, Kinds: f.kinds,
+		At: func(at string) error { cursor = at; return nil },
+		Away: func(err error) {
+			if !env.Quiet {
+				fmt.Fprintf(env.Err, "the server is away (%v); waiting for it\n", err)
+			}
+		},
+	}, func(e *pb.Event) error {
+		switch env.Output {
+		case "table":
+			_, err := fmt.Fprintln(env.Out, strings.TrimRight(fmt.Sprintf("%-12s %s  %-18s %-40s %s  %s", oneLines(eventCells(e))...), " "))
+			return err
+		case "name":
+			_, err := fmt.Fprintln(env.Out, e.GetCursor())
+			return err
+		}
+		raw, err := cli.ToJSON(e)
+		if err != nil {
+			return err
+		}
+		return env.PrintRaw(raw)
+	})
+	if ctx.Err() != nil && cursor != "" && !env.Quiet {
+		fmt.Fprintf(env.Err, "go on with: slipway events --follow --from %s\n", cursor)
+	}
+	if errors.Is(err, context.Canceled) {
+		return &cli.ExitError{Code: cli.ExitInterrupted}
+	}
+	return err
+}
+
+func oneLines(cells []string) []any {
+	out := make([]any, len(cells))
+	for i, cell := range cells {
+		out[i] = render.OneLine(cell)
+	}
+	return out
+}
+
+// eventCells are cursor, time, kind, of what, what, and by whom.
+func eventCells(e *pb.Event) []string {
+	of := e.GetRun()
+	if e.GetStep() != "" {
+		of += "/" + e.GetStep()
+	}
+	if e.GetNumber() > 0 {
+		of += fmt.Sprintf("#%d", e.GetNumber())
+	}
+	if of == "" {
+		of = cmp.Or(e.GetAgent(), cmp.Or(e.GetObject(), "-"))
+	}
+	what := e.GetState()
+	if e.GetReason() != "" {
+		what += " (" + e.GetReason() + ")"
+	}
+	if e.GetName() != "" {
+		what += " " + e.GetName()
+	}
+	if e.GetRound() > 1 {
+		what += fmt.Sprintf(", round %d", e.GetRound())
+	}
+	if e.GetMessage() != "" {
+		what += ": " + e.GetMessage()
+	}
+	return []string{e.GetCursor(), e.GetAt().AsTime().Local().Format(time.TimeOnly), e.GetKind(), of, cmp.Or(what, "-"), cmp.Or(e.GetActor(), "-")}
+}

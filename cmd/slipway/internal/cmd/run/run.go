@@ -1,0 +1,229 @@
+// Package run implements `slipway run`.
+package run
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"path/filepath"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runview"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/worktree"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/shared/spec"
+)
+
+// options are the flags of `slipway run`.
+type options struct {
+	file   string
+	repo   string
+	sha    string
+	ref    string
+	local  bool
+	follow bool
+	wait   bool
+	params []string
+	only   []string
+	skip   []string
+	key    string
+}
+
+// Command returns `slipway run`.
+func Command(env *cli.Env) *cobra.Command {
+	var f options
+	cmd := &cobra.Command{
+		Use:   "run [WORKFLOW]",
+		Short: "Start a run of a workflow on a commit, a dirty work tree, or nothing at all",
+		Long: `Start a run. In a git work tree, WORKFLOW names a file of .slipway/ as it is in
+the commit; commit, branch and repository are taken from git, and the agent
+checks out exactly that commit. With --file the workflow's text comes from a
+file (or - for standard input). --local ships the work tree as it is now.`,
+		Example: `  slipway run --follow
+  slipway run release --param dry_run=false --sha v1.2.0
+  slipway run --file try.yaml --follow`,
+		Args: cli.AtMost(1),
+		RunE: func(cmd *cobra.Command, args []string) error { return submit(cmd.Context(), env, f, args) },
+	}
+	fl := cmd.Flags()
+	fl.StringVarP(&f.file, "file", "f", "", "workflow file to run (- is standard input)")
+	fl.StringVar(&f.repo, "repo", "", "repository the agent fetches from (default: taken from git)")
+	fl.StringVar(&f.sha, "sha", "", "commit to run (default: HEAD)")
+	fl.StringVar(&f.ref, "ref", "", "branch or tag to run")
+	fl.BoolVar(&f.local, "local", false, "ship the work tree as it is, with changes that are not committed")
+	fl.BoolVar(&f.follow, "follow", false, "print the logs live and exit with the run's code")
+	fl.BoolVar(&f.wait, "wait", false, "wait for the end and exit with the run's code")
+	fl.StringArrayVar(&f.params, "param", nil, "parameter as NAME=VALUE (repeatable)")
+	fl.StringSliceVar(&f.only, "only", nil, "run only these steps")
+	fl.StringSliceVar(&f.skip, "skip", nil, "leave these steps out")
+	fl.StringVar(&f.key, "idempotency-key", "", "the same key gives the same run for 24 hours")
+	return cmd
+}
+
+func submit(ctx context.Context, env *cli.Env, f options, args []string) error {
+	req, err := submitRequest(ctx, env, f, args)
+	if err != nil {
+		return err
+	}
+	cl, err := env.Client()
+	if err != nil {
+		return err
+	}
+	req.Tenant = env.Tenant // only now: the context that the client comes from may name it
+	if f.local {
+		tree, err := worktree.Read(ctx, ".", "")
+		if err != nil {
+			return err
+		}
+		if tree == nil {
+			return cli.Usagef("cannot use --local: this folder is in no git work tree")
+		}
+		if req.Archive, err = uploadTree(ctx, cl, tree, env.Tenant); err != nil {
+			return err
+		}
+	}
+	res, err := cl.Runs().SubmitRun(ctx, req)
+	if err != nil {
+		return err
+	}
+	for _, w := range res.GetWarnings() {
+		if !env.Quiet {
+			fmt.Fprintf(env.Err, "%s %s:%d:%d: %s\n", env.Style(env.Err).Paint("33", "warning:"), w.GetFile(), w.GetLine(), w.GetColumn(), w.GetMessage())
+		}
+	}
+	run := res.GetRun()
+	if res.GetExisted() && !env.Quiet {
+		fmt.Fprintf(env.Err, "note: run %s was started with the same --idempotency-key before; this starts none\n", run.GetId())
+	}
+	if f.follow {
+		return runview.Follow(ctx, env, cl, run, runview.Logs)
+	}
+	if f.wait {
+		return runview.Follow(ctx, env, cl, run, runview.States)
+	}
+	return env.Print(run, run.GetId(), func() error {
+		if env.Quiet {
+			_, err := fmt.Fprintln(env.Out, run.GetId())
+			return err
+		}
+		_, err := fmt.Fprintf(env.Out, "run %s of %s is %s\nfollow it with: slipway runs watch %s\n", run.GetId(), run.GetWorkflow(), run.GetState(), run.GetId())
+		return err
+	})
+}
+
+func submitRequest(ctx context.Context, env *cli.Env, f options, args []string) (*pb.SubmitRunRequest, error) {
+	params, err := cli.Pairs("--param", f.params)
+	if err != nil {
+		return nil, err
+	}
+	req := &pb.SubmitRunRequest{
+		Params: params, Only: f.only, Skip: f.skip, IdempotencyKey: f.key,
+	}
+	if req.IdempotencyKey == "" {
+		req.IdempotencyKey = id.New() // so that a repeat on a lost answer starts nothing twice
+	}
+	if f.file != "" && len(args) > 0 {
+		return nil, cli.Usagef("name a WORKFLOW of .slipway or a --file, not both")
+	}
+	if f.sha != "" && f.ref != "" {
+		return nil, cli.Usagef("name the commit by --sha or by --ref, not both")
+	}
+	if f.local && (f.sha != "" || f.ref != "" || f.repo != "") {
+		return nil, cli.Usagef("--local ships this work tree; it does not go with --sha, --ref or --repo")
+	}
+	var tree *worktree.Tree
+	if f.file == "" || f.repo == "" || len(f.sha) < 40 { // else nothing of this folder is wanted
+		if tree, err = worktree.Read(ctx, ".", f.sha+f.ref); err != nil {
+			return nil, err
+		}
+	}
+	if tree == nil && (f.ref != "" || f.sha != "") && f.repo == "" {
+		return nil, cli.Usagef("cannot find a commit: this folder is in no git work tree; name the --repo too")
+	}
+	if err := chooseWorkflow(ctx, env, req, f, tree, args); err != nil {
+		return nil, err
+	}
+	return req, chooseSource(ctx, env, req, f, tree)
+}
+
+func chooseWorkflow(ctx context.Context, env *cli.Env, req *pb.SubmitRunRequest, f options, tree *worktree.Tree, args []string) error {
+	if f.file != "" {
+		text, err := env.ReadWorkflow(ctx, f.file)
+		if err != nil {
+			return err
+		}
+		return setWorkflow(req, filepath.Base(f.file), text)
+	}
+	if tree == nil {
+		return cli.Usagef("what shall run? Name a --file, or go to a git work tree with .slipway/*.yaml")
+	}
+	name := ""
+	if len(args) > 0 {
+		name = args[0]
+	}
+	file, err := tree.FindWorkflow(ctx, name, f.local)
+	if err != nil {
+		return err
+	}
+	return setWorkflow(req, file.Name, file.Text)
+}
+
+// setWorkflow puts the text into the request. What cannot travel is refused
+// here, in the server's words: no text, too much of it, or bytes that are none.
+func setWorkflow(req *pb.SubmitRunRequest, file string, text []byte) error {
+	if !utf8.Valid(text) || len(text) > spec.MaxBytes || len(bytes.TrimSpace(text)) == 0 {
+		if _, problems := spec.Parse(text, spec.Options{File: file}); problems.Err() != nil {
+			return problems.Errors()
+		}
+	}
+	req.File, req.WorkflowYaml = file, string(text)
+	return nil
+}
+
+// chooseSource says what the agent checks out. A bare file outside of git
+// needs no source at all.
+func chooseSource(ctx context.Context, env *cli.Env, req *pb.SubmitRunRequest, f options, tree *worktree.Tree) error {
+	if f.repo != "" {
+		req.Repo = f.repo
+		if tree == nil || f.sha != "" {
+			req.Sha = f.sha
+		}
+		if len(req.Sha) < 40 && tree != nil {
+			req.Sha = tree.SHA
+		}
+		if req.Sha == "" {
+			return cli.Usagef("--repo needs the whole commit id in --sha")
+		}
+		return nil
+	}
+	if tree == nil {
+		return nil
+	}
+	req.Sha, req.Ref, req.Branch, req.Tag = tree.SHA, tree.Ref, tree.Branch, tree.Tag
+	if f.local {
+		req.Dirty = tree.Dirty
+		return nil
+	}
+	if tree.SHA == "" {
+		if f.file != "" {
+			return nil
+		}
+		return cli.Usagef("cannot run %s: it has no commit yet; commit, or use --local", tree.Root)
+	}
+	e, err := env.Endpoint()
+	if err != nil {
+		return err
+	}
+	if req.Repo, err = tree.Remote(ctx, e.Local()); err != nil && f.file != "" {
+		req.Sha, req.Ref, req.Branch, req.Tag = "", "", "", ""
+		err = nil // a bare file runs without a checkout
+	}
+	if tree.Dirty && !env.Quiet && err == nil {
+		fmt.Fprintf(env.Err, "note: the work tree has changes that the run will not see; --local ships them\n")
+	}
+	return err
+}

@@ -1,0 +1,68 @@
+package run
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+
+	slipway "github.com/slipway-ci/slipway/client"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/worktree"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// uploadTree ships the work tree as it is, changes and new files included,
+// and returns the archive's sha256. The same content has the same name, so it
+// travels once.
+func uploadTree(ctx context.Context, cl *slipway.Client, t *worktree.Tree, tenant string) (string, error) {
+	list, err := worktree.Git(ctx, t.Root, "ls-files", "--cached", "--others", "--exclude-standard", "-z")
+	if err != nil {
+		return "", err
+	}
+	file, err := os.CreateTemp("", "slipway-src-*.tar.zst")
+	if err != nil {
+		return "", fmt.Errorf("cannot pack the work tree: %w", err)
+	}
+	defer os.Remove(file.Name())
+	defer file.Close()
+	hash := sha256.New()
+	if err := worktree.Pack(io.MultiWriter(file, hash), t.Root, strings.Split(list, "\x00")); err != nil {
+		return "", fmt.Errorf("cannot pack the work tree %s: %w", t.Root, err)
+	}
+	sum := hex.EncodeToString(hash.Sum(nil))
+	length, err := file.Seek(0, io.SeekEnd)
+	if err != nil {
+		return "", fmt.Errorf("cannot pack the work tree: %w", err)
+	}
+	res, err := cl.Runs().CreateUpload(ctx, &pb.CreateUploadRequest{Sha256: sum, Size: float64(length), Tenant: tenant})
+	if err != nil || res.GetExists() {
+		return sum, err
+	}
+	return sum, putFile(ctx, res.GetUrl(), file, length)
+}
+
+func putFile(ctx context.Context, url string, file *os.File, length int64) error {
+	if _, err := file.Seek(0, io.SeekStart); err != nil {
+		return fmt.Errorf("cannot send the work tree: %w", err)
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPut, url, io.NopCloser(file))
+	if err != nil {
+		return fmt.Errorf("cannot send the work tree: %w", err)
+	}
+	req.ContentLength = length
+	res, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return ci.Errorf(ci.Unavailable, "cannot send the work tree: %w", err)
+	}
+	defer res.Body.Close()
+	if res.StatusCode/100 != 2 {
+		text, _ := io.ReadAll(io.LimitReader(res.Body, 500))
+		return ci.Errorf(ci.Unavailable, "cannot send the work tree: the store says %s: %s", res.Status, text)
+	}
+	return nil
+}

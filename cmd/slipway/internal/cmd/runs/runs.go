@@ -1,0 +1,211 @@
+// Package runs implements `slipway runs`.
+package runs
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runview"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// Command returns `slipway runs`.
+func Command(env *cli.Env) *cobra.Command {
+	return cli.Noun("runs", "List, show, watch, cancel and retry runs",
+		listCommand(env), showCommand(env), watchCommand(env), cancelCommand(env), retryCommand(env))
+}
+
+func listCommand(env *cli.Env) *cobra.Command {
+	var req pb.ListRunsRequest
+	cmd := &cobra.Command{
+		Use:     "ls",
+		Aliases: []string{"list"},
+		Short:   "List runs, newest first",
+		Args:    cli.AtMost(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			cl, err := env.Client()
+			if err != nil {
+				return err
+			}
+			req.Tenant = env.Tenant
+			res, err := cl.Runs().ListRuns(cmd.Context(), &req)
+			if err != nil {
+				return err
+			}
+			return cli.PrintList(env, res, res.GetRuns(), (*pb.Run).GetId, func() error { return runTable(env, res) })
+		},
+	}
+	f := cmd.Flags()
+	f.Int32Var(&req.Limit, "limit", 20, "how many, at most 500")
+	f.StringVar(&req.Before, "before", "", "only runs older than this one")
+	f.StringVar(&req.State, "state", "", "only runs in this state")
+	f.StringVar(&req.Workflow, "workflow", "", "only runs of this workflow")
+	f.StringVar(&req.Branch, "branch", "", "only runs of this branch")
+	f.StringVar(&req.Sha, "sha", "", "only runs of commits that begin so")
+	return cmd
+}
+
+func runTable(env *cli.Env, res *pb.ListRunsResponse) error {
+	defer func() {
+		if res.GetNext() != "" && !env.Quiet {
+			fmt.Fprintf(env.Err, "older ones: slipway runs ls --before %s\n", res.GetNext())
+		}
+	}()
+	if len(res.GetRuns()) == 0 {
+		_, err := fmt.Fprintln(env.Out, "no runs")
+		return err
+	}
+	st, now := env.Style(env.Out), time.Now()
+	var rows [][]string
+	for _, r := range res.GetRuns() {
+		rows = append(rows, []string{
+			r.GetId(), r.GetWorkflow(), st.State(r.GetState()), commitOf(r), render.Ago(r.GetCreatedAt(), now),
+			render.Span(r.GetStartedAt(), r.GetFinishedAt(), now),
+		})
+	}
+	return render.Table(env.Out, []string{"RUN", "WORKFLOW", "STATE", "COMMIT", "CREATED", "TOOK"}, rows)
+}
+
+func commitOf(r *pb.Run) string {
+	text := r.GetSha()
+	if len(text) > 8 {
+		text = text[:8]
+	}
+	if r.GetDirty() {
+		text += "+"
+	}
+	if r.GetBranch() != "" {
+		text += " " + r.GetBranch()
+	}
+	if text == "" {
+		return "-"
+	}
+	return text
+}
+
+func showCommand(env *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:   "show RUN",
+		Short: "Show a run with its steps (a unique part of its id is enough)",
+		Args:  cli.Exactly(1, "a run"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if run, step, ok := strings.Cut(args[0], "/"); ok {
+				return cli.Usagef("%q is a step: slipway step show %s/%s", args[0], run, step)
+			}
+			cl, err := env.Client()
+			if err != nil {
+				return err
+			}
+			run, _, err := runview.GetRun(cmd.Context(), cl, args[0])
+			if err != nil {
+				return err
+			}
+			return env.Print(run, run.GetId(), func() error { return showRun(env, run) })
+		},
+	}
+}
+
+func showRun(env *cli.Env, r *pb.Run) error {
+	st, now := env.Style(env.Out), time.Now()
+	fmt.Fprintf(env.Out, "run       %s\nworkflow  %s\nstate     %s%s\n", st.Bold(r.GetId()), r.GetWorkflow(), st.State(r.GetState()), runview.Because(r.GetReason(), r.GetMessage()))
+	fmt.Fprintf(env.Out, "commit    %s\ncreated   %s by %s\ntook      %s\n", commitOf(r), render.Ago(r.GetCreatedAt(), now), r.GetCreatedBy(), render.Span(r.GetStartedAt(), r.GetFinishedAt(), now))
+	for _, k := range slices.Sorted(maps.Keys(r.GetParams())) {
+		fmt.Fprintf(env.Out, "param     %s=%s\n", k, render.OneLine(r.GetParams()[k]))
+	}
+	fmt.Fprintln(env.Out)
+	if err := stepTable(env, r); err != nil {
+		return err
+	}
+	if all := runview.Hints(r.GetSteps()); len(all) > 0 && !env.Quiet {
+		fmt.Fprintln(env.Out)
+		for _, h := range all {
+			fmt.Fprintf(env.Out, "hint      %s\n", h)
+		}
+	}
+	return nil
+}
+
+func stepTable(env *cli.Env, r *pb.Run) error {
+	st, now := env.Style(env.Out), time.Now()
+	var rows [][]string
+	for _, s := range r.GetSteps() {
+		note := runview.Why(s.GetReason(), s.GetMessage())
+		if w := s.GetWaitReason(); w != nil {
+			note = w.GetMessage()
+		}
+		if note == "" {
+			note = runview.Progress(s)
+		}
+		agent, exit, cpu, memory := "-", "-", "-", "-"
+		if n := len(s.GetAttempts()); n > 0 {
+			a := s.GetAttempts()[n-1]
+			agent = cmp.Or(a.GetAgent(), "-")
+			cpu, memory = runview.UsageCells(a)
+			if a.ExitCode != nil {
+				exit = fmt.Sprint(a.GetExitCode())
+			}
+		}
+		rows = append(rows, []string{
+			s.GetId(), st.State(s.GetState()), fmt.Sprint(len(s.GetAttempts())), exit, agent,
+			render.Span(s.GetStartedAt(), s.GetFinishedAt(), now), cpu, memory, note,
+		})
+	}
+	return render.Table(env.Out, []string{"STEP", "STATE", "TRIES", "EXIT", "AGENT", "TOOK", "CPU", "MEMORY", "WHY"}, rows)
+}
+
+func watchCommand(env *cli.Env) *cobra.Command {
+	var logs bool
+	cmd := &cobra.Command{
+		Use:   "watch RUN",
+		Short: "Follow a run's steps until it is over; exits with the run's code",
+		Args:  cli.Exactly(1, "a run"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cl, err := env.Client()
+			if err != nil {
+				return err
+			}
+			run, _, err := runview.GetRun(cmd.Context(), cl, args[0])
+			if err != nil {
+				return err
+			}
+			if !logs {
+				return runview.Follow(cmd.Context(), env, cl, run, runview.States)
+			}
+			return runview.FollowWith(cmd.Context(), env, cl, run, runview.Options{Mode: runview.Logs, Skip: runview.FinishedAttempts(run)})
+		},
+	}
+	cmd.Flags().BoolVar(&logs, "logs", false, "print the logs too, of attempts that are not over yet")
+	return cmd
+}
+
+func cancelCommand(env *cli.Env) *cobra.Command {
+	var req pb.CancelRunRequest
+	cmd := &cobra.Command{
+		Use:   "cancel RUN",
+		Short: "Cancel a run; its finally steps still run unless --hard",
+		Args:  cli.Exactly(1, "a run"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cl, err := env.Client()
+			if err != nil {
+				return err
+			}
+			req.Run = args[0]
+			res, err := cl.Runs().CancelRun(cmd.Context(), &req)
+			if err != nil {
+				return err
+			}
+			return runview.PrintChange(env, res.GetRun(), "run %s is %s", res.GetRun().GetId(), res.GetRun().GetState())
+		},
+	}
+	cmd.Flags().StringVarP(&req.Reason, "message", "m", "", "why, for the record")
+	cmd.Flags().BoolVar(&req.Hard, "hard", false, "leave the finally steps out too")
+	return cmd
+}

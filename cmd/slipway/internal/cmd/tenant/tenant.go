@@ -1,0 +1,104 @@
+// Package tenant implements `slipway tenant`.
+package tenant
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// Command returns `slipway tenant`.
+func Command(env *cli.Env) *cobra.Command {
+	return cli.Noun("tenant", "Tenants: services and their teams", createCommand(env), listCommand(env), quotaCommand(env))
+}
+
+func printTenant(env *cli.Env, t *pb.Tenant, what string) error {
+	return env.Print(t, t.GetId(), func() error {
+		_, err := fmt.Fprintf(env.Out, "tenant %s %s: at most %d waiting steps\n", t.GetId(), what, t.GetMaxQueued())
+		return err
+	})
+}
+
+func createCommand(env *cli.Env) *cobra.Command {
+	var req pb.CreateTenantRequest
+	cmd := &cobra.Command{
+		Use:   "create TENANT",
+		Short: "Make a tenant",
+		Args:  cli.Exactly(1, "a name for the tenant"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ids, err := env.Identities()
+			if err != nil {
+				return err
+			}
+			req.Id = args[0]
+			res, err := ids.CreateTenant(cmd.Context(), &req)
+			if err != nil {
+				return err
+			}
+			return printTenant(env, res.GetTenant(), "is there")
+		},
+	}
+	cmd.Flags().StringSliceVar(&req.Grants, "grant", nil, "what its steps may do beyond the ordinary, like docker_raw, which never changes; may be repeated")
+	cmd.Flags().Int32Var(&req.MaxQueued, "max-queued", 0, "steps that may wait at once (default 100000)")
+	return cmd
+}
+
+func quotaCommand(env *cli.Env) *cobra.Command {
+	var req pb.SetTenantQuotaRequest
+	cmd := &cobra.Command{
+		Use:   "quota TENANT --max-queued N",
+		Short: "Set how many steps of a tenant may wait at once",
+		Args:  cli.Exactly(1, "a tenant"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !cmd.Flags().Changed("max-queued") {
+				return cli.Usagef("say how many steps may wait at once, with --max-queued; 0 is the default of the cluster")
+			}
+			ids, err := env.Identities()
+			if err != nil {
+				return err
+			}
+			req.Tenant = args[0]
+			res, err := ids.SetTenantQuota(cmd.Context(), &req)
+			if err != nil {
+				return err
+			}
+			return printTenant(env, res.GetTenant(), "has a new quota")
+		},
+	}
+	cmd.Flags().Int32Var(&req.MaxQueued, "max-queued", 0, "steps that may wait at once; a run that would make it more is refused")
+	return cmd
+}
+
+func listCommand(env *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:     "ls",
+		Aliases: []string{"list"},
+		Short:   "List the tenants",
+		Args:    cli.AtMost(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ids, err := env.Identities()
+			if err != nil {
+				return err
+			}
+			res, err := ids.ListTenants(cmd.Context(), &pb.ListTenantsRequest{})
+			if err != nil {
+				return err
+			}
+			return cli.PrintList(env, res, res.GetTenants(), (*pb.Tenant).GetId, func() error {
+				var rows [][]string
+				for _, t := range res.GetTenants() {
+					rows = append(rows, []string{
+						t.GetId(), fmt.Sprintf("%d/%d", t.GetQueued(), t.GetMaxQueued()), cmp.Or(strings.Join(t.GetGrants(), ","), "-"),
+					})
+				}
+				return render.Table(env.Out, []string{"TENANT", "WAITING", "GRANTS"}, rows)
+			})
+		},
+	}
+}

@@ -1,0 +1,200 @@
+package agentd
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/slipway-ci/slipway/agent"
+	"github.com/slipway-ci/slipway/agent/disk"
+	"github.com/slipway-ci/slipway/agent/host"
+	"github.com/slipway-ci/slipway/agent/notice"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/localfile"
+	"github.com/slipway-ci/slipway/cmd/slipway/settings"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// Settings is agent.yaml. docs/agent.md tells each key.
+type Settings struct {
+	DataDir   string            `key:"data_dir"`
+	Name      string            `key:"name"`
+	Zone      string            `key:"zone"`
+	Queues    []string          `key:"queues"`
+	Tags      map[string]string `key:"tags"`
+	Executors []string          `key:"executors"`
+	Slots     int               `key:"slots"`
+	Capacity  struct {
+		CPU    string        `key:"cpu"`
+		Memory settings.Size `key:"memory"`
+		Disk   settings.Size `key:"disk"`
+	} `key:"capacity"`
+	StepEnv map[string]string `key:"step_env"`
+	Disk    struct {
+		Start   float64                  `key:"start"`
+		Hard    float64                  `key:"hard"`
+		Refuse  float64                  `key:"refuse"`
+		MinFree settings.Size            `key:"min_free"`
+		Roomy   settings.Size            `key:"roomy"`
+		Fresh   time.Duration            `key:"fresh"`
+		Caps    map[string]settings.Size `key:"caps"`
+	} `key:"disk"`
+	Reclaim        string        `key:"reclaim"`
+	WarmNetworks   int           `key:"warm_networks"`
+	LogLimit       settings.Size `key:"log_limit"`
+	LogSpool       settings.Size `key:"log_spool"`
+	UploadDeadline time.Duration `key:"upload_deadline"`
+	DockerHost     string        `key:"docker_host"`
+	RuntimeDir     string        `key:"runtime_dir"`
+	Gossip         struct {
+		Listen    string `key:"listen"`
+		Advertise string `key:"advertise"`
+	} `key:"gossip"`
+	LogLevel     string        `key:"log_level"`
+	LogFormat    string        `key:"log_format"`
+	ExitWhenIdle time.Duration `key:"exit_when_idle"`
+	MaxSteps     int           `key:"max_steps"`
+	MaxUptime    time.Duration `key:"max_uptime"`
+	Notice       struct {
+		File    string   `key:"file"`
+		Command []string `key:"command"`
+		EC2     string   `key:"ec2"`
+		EC2URL  string   `key:"ec2_url"`
+	} `key:"notice"`
+	Seeds        []string `key:"seeds"`
+	Coordinators []string `key:"coordinators"`
+}
+
+const (
+	agentFile = "agent.yaml"
+	// CredentialsFile holds the node credentials, in the data directory.
+	CredentialsFile = "kit.json"
+	agentLimit      = 1 << 30 // log_limit, as in dev
+)
+
+// agentData is the data folder of an agent when nobody names one.
+func agentData() string {
+	if os.Getuid() == 0 {
+		return "/var/lib/slipway/agent"
+	}
+	return filepath.Join(localfile.XDG("XDG_STATE_HOME", ".local/state"), "slipway", "agent")
+}
+
+// Load reads the settings of an agent: those of file, else of agent.yaml in
+// the data folder, where that is there.
+func Load(file, data string, set []string) (*Settings, error) {
+	s := &Settings{WarmNetworks: 8, LogLimit: agentLimit, LogLevel: "info", LogFormat: "text"}
+	from := settings.Source{File: file, Env: os.Environ(), Set: set}
+	if file == "" {
+		dir := data
+		if dir == "" {
+			dir = cmp.Or(os.Getenv(settings.Variable("data_dir")), agentData())
+		}
+		from.File, from.Optional = filepath.Join(dir, agentFile), true
+	}
+	if err := settings.Load(from, s); err != nil {
+		return nil, err
+	}
+	if data != "" {
+		s.DataDir = data
+	}
+	if s.DataDir == "" && file != "" && filepath.Base(file) == agentFile {
+		if _, err := os.Stat(filepath.Join(filepath.Dir(file), CredentialsFile)); err == nil {
+			s.DataDir = filepath.Dir(file)
+		}
+	}
+	s.DataDir = cmp.Or(s.DataDir, agentData())
+	dir, err := filepath.Abs(s.DataDir)
+	if err != nil {
+		return nil, fmt.Errorf("cannot use %q as data folder: %w", s.DataDir, err)
+	}
+	s.DataDir = dir
+	return s, nil
+}
+
+// Config is what the settings say of a running agent; identity and cluster are
+// laid over it.
+func (s *Settings) Config() (agent.Config, error) {
+	if err := s.check(); err != nil {
+		return agent.Config{}, err
+	}
+	cpu, err := settings.Millis(s.Capacity.CPU)
+	if err != nil {
+		return agent.Config{}, ci.FieldErrorf(ci.Invalid, "capacity.cpu", "cannot use capacity.cpu: %w", err)
+	}
+	if s.Slots < 0 {
+		return agent.Config{}, ci.FieldErrorf(ci.Invalid, "slots", "cannot run %d steps at once: slots must be 1 or more, or left out for one a core", s.Slots)
+	}
+	caps := map[disk.Kind]int64{}
+	for kind, limit := range s.Disk.Caps {
+		if !slices.Contains(disk.Kinds, disk.Kind(kind)) {
+			return agent.Config{}, ci.FieldErrorf(ci.Invalid, "disk.caps", "cannot bound %q: disk.caps knows %v", kind, disk.Kinds)
+		}
+		caps[disk.Kind(kind)] = int64(limit)
+	}
+	warm := s.WarmNetworks
+	if warm == 0 {
+		warm = -1
+	}
+	switch s.Reclaim {
+	case "", "pulled", "used", "all":
+	default:
+		return agent.Config{}, ci.FieldErrorf(ci.Invalid, "reclaim", "cannot reclaim %q: it is pulled, used or all", s.Reclaim)
+	}
+	if s.MaxSteps < 0 || s.ExitWhenIdle < 0 || s.MaxUptime < 0 {
+		return agent.Config{}, ci.FieldErrorf(ci.Invalid, "max_steps", "cannot run an agent that ends before it begins: max_steps, exit_when_idle and max_uptime must be more than 0, or left out for ever")
+	}
+	ec2, err := s.ec2()
+	if err != nil {
+		return agent.Config{}, err
+	}
+	return agent.Config{
+		Life:   agent.Life{Idle: s.ExitWhenIdle, Uptime: s.MaxUptime, Steps: s.MaxSteps},
+		Notice: notice.Config{File: s.Notice.File, Command: s.Notice.Command, EC2: ec2},
+		Dir:    s.DataDir, RuntimeDir: s.RuntimeDir, Name: s.Name, Zone: s.Zone, Queues: s.Queues, Tags: s.Tags, Executors: s.Executors, Slots: s.Slots,
+		Capacity: ci.Resources{MilliCPU: cpu, Memory: int64(s.Capacity.Memory), Disk: int64(s.Capacity.Disk)},
+		StepEnv:  s.StepEnv,
+		Disk: agent.DiskMarks{
+			Start: s.Disk.Start, Hard: s.Disk.Hard, Refuse: s.Disk.Refuse,
+			MinFree: int64(s.Disk.MinFree), Roomy: int64(s.Disk.Roomy), Fresh: s.Disk.Fresh, Caps: caps,
+		},
+		Reclaim: s.Reclaim, WarmNetworks: warm, LogLimit: int64(s.LogLimit), LogSpool: int64(s.LogSpool), UploadDeadline: s.UploadDeadline, DockerHost: s.DockerHost,
+		GossipBind: s.Gossip.Listen, GossipAdvertise: s.Gossip.Advertise,
+		Coordinators: s.Coordinators, Seeds: func() []string { return s.Seeds },
+	}, nil
+}
+
+// check refuses addresses that nobody can be called at.
+func (s *Settings) check() error {
+	for key, addrs := range map[string][]string{
+		"gossip.listen": {s.Gossip.Listen}, "gossip.advertise": {s.Gossip.Advertise}, "seeds": s.Seeds, "coordinators": s.Coordinators,
+	} {
+		for _, addr := range addrs {
+			if _, _, err := net.SplitHostPort(addr); err != nil && addr != "" {
+				return ci.FieldErrorf(ci.Invalid, key, "cannot use %s %q: it must look like HOST:PORT", key, addr)
+			}
+		}
+	}
+	return nil
+}
+
+// ec2 is where the metadata service of EC2 is asked for notices; empty for nowhere.
+func (s *Settings) ec2() (string, error) {
+	url := cmp.Or(s.Notice.EC2URL, notice.EC2URL)
+	switch s.Notice.EC2 {
+	case "on":
+		return url, nil
+	case "off":
+		return "", nil
+	case "", "auto":
+		if host.OnEC2() {
+			return url, nil
+		}
+		return "", nil
+	default:
+		return "", ci.FieldErrorf(ci.Invalid, "notice.ec2", "cannot understand notice.ec2: %q: it is on, off, or auto", s.Notice.EC2)
+	}
+}

@@ -1,0 +1,39 @@
+package agentd
+
+import (
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/agent/gateway"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon"
+	"github.com/slipway-ci/slipway/shared/version"
+)
+
+// GateCommand is what an agent starts to serve the sockets of its steps. It is no
+// verb for people, who would only be in the agent's way.
+func GateCommand(env *cli.Env) *cobra.Command {
+	var dir, socket string
+	cmd := &cobra.Command{
+		Use:    "gate",
+		Short:  "Serve the sockets of an agent's steps (started by the agent)",
+		Hidden: true,
+		Args:   cli.AtMost(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if dir == "" || socket == "" {
+				return cli.Usagef("slipway gate is started by an agent, with --dir and --socket")
+			}
+			if err := gateway.Detach(); err != nil {
+				return err
+			}
+			daemon.UseProcessors(func(there int) int { return there / 2 }) // it only hands on: the steps need the others
+			return gateway.RunProcess(cmd.Context(), gateway.Config{
+				Dir: dir, RuntimeDir: filepath.Dir(filepath.Dir(socket)), Build: version.String(), Log: gateway.NewLog(),
+			}, socket, gateway.Life{})
+		},
+	}
+	cmd.Flags().StringVar(&dir, "dir", "", "the agent's folder")
+	cmd.Flags().StringVar(&socket, "socket", "", "where the agent asks")
+	return cmd
+}

@@ -1,0 +1,268 @@
+package agentd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v4"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/localfile"
+	"github.com/slipway-ci/slipway/cmd/slipway/settings"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/dirlock"
+	"github.com/slipway-ci/slipway/shared/join"
+	"github.com/slipway-ci/slipway/shared/pki"
+)
+
+// joinOptions are the flags of `slipway agent join`.
+type joinOptions struct {
+	token, data, name, zone string
+	queues                  []string
+	tags                    map[string]string
+	force                   bool
+}
+
+// said reports whether the agent.yaml of a folder says all that the flags say.
+func (o *joinOptions) said(dir string) bool {
+	var s Settings
+	if err := settings.Load(settings.Source{File: filepath.Join(dir, agentFile), Optional: true}, &s); err != nil {
+		return false
+	}
+	return (o.name == "" || o.name == s.Name) && (o.zone == "" || o.zone == s.Zone) &&
+		(len(o.queues) == 0 || slices.Equal(o.queues, s.Queues)) && (len(o.tags) == 0 || maps.Equal(o.tags, s.Tags))
+}
+
+// JoinCommand returns `slipway agent join`.
+func JoinCommand(env *cli.Env) *cobra.Command {
+	var o joinOptions
+	cmd := &cobra.Command{
+		Use:   "join HOST:PORT",
+		Short: "Make this host an agent of a cluster",
+		Long: `Join a cluster: HOST:PORT is the node port of any of its coordinators, and the token
+comes from an admin (slipway agent token create). The key of this host is made here and
+never leaves it. What comes back is kept in the data folder, and the token is not needed
+again; slipway agent run then runs the agent.
+
+Where the folder is an agent of that cluster already, nothing is done, and the token is
+as good as before.`,
+		Args: cli.Exactly(1, "the HOST:PORT of a coordinator's node port"),
+		RunE: func(cmd *cobra.Command, args []string) error { return joinAgent(cmd.Context(), env, args[0], o) },
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.token, "token", "", "join token (default $SLIPWAY_JOIN_TOKEN, where a list of processes does not show it)")
+	f.StringVar(&o.data, "data", "", "data folder (default /var/lib/slipway/agent as root, else $XDG_STATE_HOME/slipway/agent)")
+	f.StringVar(&o.name, "name", "", "name of the agent (default the host's)")
+	f.StringVar(&o.zone, "zone", "", "zone of this host; coordinators there are called first")
+	f.StringSliceVar(&o.queues, "queue", nil, "queue to take steps from (default the one called default); may be repeated")
+	f.StringToStringVar(&o.tags, "tag", nil, "KEY=VALUE that steps can ask for; may be repeated")
+	f.BoolVar(&o.force, "force", false, "join anew where this folder is an agent's already")
+	return cmd
+}
+
+func joinAgent(ctx context.Context, env *cli.Env, address string, o joinOptions) error {
+	if _, _, err := net.SplitHostPort(address); err != nil {
+		return cli.Usagef("cannot join at %q: it must be the HOST:PORT of a coordinator's node port", address)
+	}
+	token, err := pki.ParseJoinToken(cmp.Or(o.token, os.Getenv("SLIPWAY_JOIN_TOKEN")))
+	if err != nil {
+		return err
+	}
+	if token.Role != pki.RoleAgent {
+		return cli.Usagef("cannot make this host an agent with a token for a %s: slipway agent token create makes the right one", token.Role)
+	}
+	dir, err := filepath.Abs(cmp.Or(o.data, agentData()))
+	if err != nil {
+		return fmt.Errorf("cannot use the data folder: %w", err)
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return fmt.Errorf("cannot make the data folder: %w", err)
+	}
+	if kit := joined(dir, token, o); kit != nil { // an agent that runs has the lock
+		return showJoined(env, dir, kit, kit)
+	}
+	lock, err := dirlock.Take(filepath.Join(dir, "lock"))
+	if errors.Is(err, dirlock.ErrHeld) {
+		if _, err := mayJoin(dir, o); err != nil {
+			return err // to stop it would not help
+		}
+		return ci.Errorf(ci.Conflict, "cannot join over %s: an agent runs there; stop it first, or choose another folder with --data", dir)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot use the data folder: %w", err)
+	}
+	defer func() { _ = lock.Release() }() // the end of the process does the same
+	old, err := mayJoin(dir, o)
+	if err != nil {
+		return err
+	}
+	kit, err := fetchKit(ctx, env, dir, address, token, o)
+	if err != nil {
+		return err
+	}
+	if err := keepJoined(dir, kit, old, o); err != nil {
+		return err
+	}
+	return showJoined(env, dir, kit, old)
+}
+
+// joined returns the kit of a folder that is all that is asked for: an agent of the
+// token's cluster, whose certificate is good, with that configuration. Else it is nil.
+func joined(dir string, token pki.JoinToken, o joinOptions) *join.Kit {
+	kit, err := agentKit(dir)
+	if err != nil || o.force || !o.said(dir) {
+		return nil // mayJoin says what is wrong
+	}
+	if identity, err := pki.NewSource(kit.Bundle); err != nil || identity.Pin() != token.Pin {
+		return nil
+	}
+	return kit
+}
+
+// mayJoin refuses to overwrite what a folder is already, but for an agent whose
+// certificate has ended: nobody lets that one in again. It returns the kit that is to be
+// replaced, or nil.
+func mayJoin(dir string, o joinOptions) (*join.Kit, error) {
+	old, err := join.Load(filepath.Join(dir, CredentialsFile))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		old = nil
+	case err != nil && !o.force:
+		return nil, fmt.Errorf("%w (--force joins anew)", err)
+	case err != nil:
+		old = &join.Kit{} // nobody can tell any more
+	case !o.force && !ended(old):
+		return nil, ci.Errorf(ci.Conflict, "cannot join over %s: it is agent %s of cluster %s already; run it with: slipway agent run --data %s; --force makes a new agent of it", dir, old.NodeID, old.Cluster, dir)
+	}
+	configured, err := localfile.Exists(filepath.Join(dir, agentFile))
+	if err == nil && configured && !o.said(dir) && !o.force {
+		err = ci.Errorf(ci.Conflict, "cannot write %s: it is there already; say name, zone, queues and tags in it and leave the flags out, or let --force replace it", filepath.Join(dir, agentFile))
+	}
+	return old, err
+}
+
+func ended(k *join.Kit) bool {
+	identity, err := pki.NewSource(k.Bundle)
+	return err == nil && time.Now().After(identity.NotAfter())
+}
+
+// joinTries bounds how often a coordinator that is away is asked.
+const joinTries = 5
+
+// fetchKit trades the token for a kit.
+func fetchKit(ctx context.Context, env *cli.Env, dir, address string, token pki.JoinToken, o joinOptions) (*join.Kit, error) {
+	req, err := daemon.JoinRequest(dir)
+	if err != nil {
+		return nil, err
+	}
+	name := o.name
+	if name == "" {
+		if name, err = os.Hostname(); err != nil {
+			return nil, fmt.Errorf("cannot read the host's name, give one with --name: %w", err)
+		}
+	}
+	for try := 1; ; try++ {
+		kit, err := join.Join(ctx, join.Ask{Address: address, Token: token, Request: req, Name: name})
+		if err == nil {
+			return kit, nil
+		}
+		if ci.KindOf(err) != ci.Unavailable || try == joinTries {
+			return nil, err
+		}
+		if !env.Quiet {
+			fmt.Fprintf(env.Err, "trying again: %v\n", err)
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(time.Duration(try) * time.Second):
+		}
+	}
+}
+
+// keepJoined writes what joining has brought. The kit comes last: with it the
+// folder is an agent's.
+func keepJoined(dir string, kit, old *join.Kit, o joinOptions) error {
+	if old != nil && old.NodeID != kit.NodeID {
+		// It tells of attempts of another agent, and of the log of another cluster.
+		journal := filepath.Join(dir, "journal")
+		if err := os.Rename(journal, journal+"."+cmp.Or(old.NodeID, "before")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("cannot put the old agent's journal aside: %w", err)
+		}
+	}
+	path := filepath.Join(dir, agentFile)
+	configured, err := localfile.Exists(path)
+	if err != nil {
+		return err
+	}
+	if !configured || !o.said(dir) {
+		text, err := agentYAML(dir, o)
+		if err != nil {
+			return err
+		}
+		if err := localfile.Write(path, text, 0o600); err != nil {
+			return err
+		}
+	}
+	if err := kit.Save(filepath.Join(dir, CredentialsFile)); err != nil {
+		return err
+	}
+	return os.Remove(filepath.Join(dir, daemon.JoinKey))
+}
+
+// agentYAML is a first configuration.
+func agentYAML(dir string, o joinOptions) ([]byte, error) {
+	body, err := yaml.Marshal(struct {
+		DataDir string            `yaml:"data_dir"`
+		Name    string            `yaml:"name,omitempty"`
+		Zone    string            `yaml:"zone,omitempty"`
+		Queues  []string          `yaml:"queues,omitempty"`
+		Tags    map[string]string `yaml:"tags,omitempty"`
+	}{dir, o.name, o.zone, o.queues, o.tags})
+	if err != nil {
+		return nil, fmt.Errorf("cannot write the configuration: %w", err)
+	}
+	return append([]byte("# The agent of this host; docs/agent.md tells every key.\n"), body...), nil
+}
+
+// showJoined tells what the folder is now, and before: the same kit when nothing was done.
+func showJoined(env *cli.Env, dir string, kit, old *join.Kit) error {
+	next := "slipway agent run --config " + filepath.Join(dir, agentFile)
+	switch env.Output {
+	case "table":
+		already := ""
+		if old == kit {
+			already = " already"
+		}
+		fmt.Fprintf(env.Out, "this host is agent %s of cluster %s%s, in the pool %s; its certificate ends %s and is renewed by then\n",
+			kit.NodeID, kit.Cluster, already, cmp.Or(kit.Pool.Name, "default"), kit.NotAfter.Local().Format(time.DateTime))
+		if old != nil && old != kit && old.NodeID != "" {
+			fmt.Fprintf(env.Out, "containers of the agent that it was, if any are left: docker ps -a --filter label=io.slipway.agent=%s\n", old.NodeID)
+		}
+		_, err := fmt.Fprintf(env.Out, "next:  %s\n", next)
+		return err
+	case "name":
+		_, err := fmt.Fprintln(env.Out, kit.NodeID)
+		return err
+	}
+	raw, err := json.Marshal(map[string]any{
+		"id": kit.NodeID, "cluster": kit.Cluster, "pool": kit.Pool.Name, "tenant": kit.Pool.Tenant,
+		"not_after": kit.NotAfter.UTC().Format(time.RFC3339), "data": dir, "config": filepath.Join(dir, agentFile), "next": next,
+	})
+	if err != nil {
+		return err
+	}
+	return env.PrintRaw(raw)
+}

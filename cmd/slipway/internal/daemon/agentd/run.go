@@ -1,0 +1,165 @@
+// Package agentd implements the commands that run on an agent's host (agent join, agent
+// run, gate) and reads agent.yaml.
+package agentd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/agent"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/join"
+	"github.com/slipway-ci/slipway/shared/pki"
+	"github.com/slipway-ci/slipway/shared/version"
+)
+
+// runOptions are the flags of `slipway agent run`.
+type runOptions struct {
+	config, data string
+	set          []string
+	cancel       bool
+	check        bool
+	verbose      bool
+}
+
+// RunCommand returns `slipway agent run`.
+func RunCommand(env *cli.Env) *cobra.Command {
+	var o runOptions
+	cmd := &cobra.Command{
+		Use:   "run",
+		Short: "Run this host's agent, which has joined before",
+		Long: `Run the agent of this host. It joined before (slipway agent join), and its
+configuration is agent.yaml in its data folder, or --config. SIGTERM and Ctrl-C end it
+within two seconds, and its steps run on for the next start to take up; with
+--cancel-on-stop they are canceled first.`,
+		Args: cli.AtMost(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			o.set = append(daemon.ChangedFlags(cmd.Flags(), "exit-when-idle", "max-steps", "max-uptime", "log-level", "log-format"), o.set...)
+			return runAgent(cmd.Context(), env, o)
+		},
+	}
+	f := cmd.Flags()
+	f.String("exit-when-idle", "", "end once nothing has run for so long, as 10m")
+	f.String("max-steps", "", "take so many steps and end after them")
+	f.String("max-uptime", "", "take no more steps after so long, and end after those that run")
+	f.StringVar(&o.config, "config", "", "configuration file (default agent.yaml in the data folder)")
+	f.StringVar(&o.data, "data", "", "data folder (default /var/lib/slipway/agent as root, else $XDG_STATE_HOME/slipway/agent)")
+	f.StringArrayVar(&o.set, "set", nil, "KEY=VALUE of the configuration, over the file and SLIPWAY_*; may be repeated")
+	f.BoolVar(&o.cancel, "cancel-on-stop", false, "cancel what runs when the agent is stopped, with reason agent_shutdown, and wait for it")
+	f.BoolVar(&o.check, "check", false, "only look whether it could run: configuration, identity and certificate")
+	daemon.LogFlags(f)
+	f.BoolVarP(&o.verbose, "verbose", "v", false, "log what it does: --log-level debug")
+	return cmd
+}
+
+// runAgent runs the agent until a signal, somebody's order or an end of its
+// membership.
+func runAgent(ctx context.Context, env *cli.Env, o runOptions) error {
+	s, err := Load(o.config, o.data, o.set)
+	if err != nil {
+		return err
+	}
+	cfg, err := s.Config()
+	if err != nil {
+		return err
+	}
+	kit, err := agentKit(s.DataDir)
+	if err != nil {
+		return err
+	}
+	log, err := daemon.Logger(env, s.LogLevel, s.LogFormat, o.verbose)
+	if err != nil {
+		return err
+	}
+	identity, err := pki.NewSource(kit.Bundle)
+	if err != nil {
+		return err
+	}
+	cfg = WithDefaults(cfg, identity, log)
+	cfg.Kit, cfg.KeepKit = kit, func(k *join.Kit) error { return k.Save(filepath.Join(s.DataDir, CredentialsFile)) }
+	cfg.Bucket, cfg.GossipKey = agent.Bucket(kit.Store), kit.GossipKey
+	cfg.GossipBind = cmp.Or(cfg.GossipBind, gossipBind(append(s.Seeds, kit.Seeds...)))
+	if o.check {
+		if err := cfg.Check(); err != nil {
+			return err
+		}
+		_, err := fmt.Fprintf(env.Out, "slipway %s can run this agent\n", version.Version)
+		return err
+	}
+	cfg.CancelOnStop = func() bool { return o.cancel }
+	cfg.Ready = func(i agent.Info) { agentReady(env, kit, i) }
+	cfg.CheckProgram = checkProgram
+	daemon.IgnoreSIGPIPE()
+	return daemon.Permanent(tryAgent(ctx, cfg))
+}
+
+// WithDefaults is what every agent of this program has, in a fleet of one process too.
+func WithDefaults(cfg agent.Config, identity *pki.Source, log *slog.Logger) agent.Config {
+	cfg.Identity, cfg.Log, cfg.Version = identity, log, version.Version
+	cfg.Gate = []string{"/proc/self/exe", "gate"}
+	return cfg
+}
+
+// agentKit reads what joining has left in the data folder.
+func agentKit(dir string) (*join.Kit, error) {
+	kit, err := join.Load(filepath.Join(dir, CredentialsFile))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, ci.Errorf(ci.Invalid, "cannot run an agent over %s: nothing there says that this host has joined a cluster; join with: slipway agent join HOST:PORT --token T --data %s", dir, dir)
+	case err != nil:
+		return nil, err
+	case kit.Role != pki.RoleAgent:
+		return nil, ci.Errorf(ci.Invalid, "cannot run an agent over %s: it is the folder of a %s", dir, kit.Role)
+	}
+	id, err := pki.NewSource(kit.Bundle)
+	if err != nil {
+		return nil, err
+	}
+	if end := id.NotAfter(); time.Now().After(end) {
+		return nil, agent.Expired(end)
+	}
+	return kit, nil
+}
+
+// gossipBind is where gossip listens when nobody says: everywhere, but for a
+// fleet on loopback alone.
+func gossipBind(seeds []string) string {
+	loopback := len(seeds) > 0
+	for _, s := range seeds {
+		host, _, err := net.SplitHostPort(s)
+		ip := net.ParseIP(host)
+		loopback = loopback && err == nil && ip != nil && ip.IsLoopback()
+	}
+	if loopback {
+		return "127.0.0.1:0"
+	}
+	return "0.0.0.0:0"
+}
+
+// agentReady tells that the agent has registered.
+func agentReady(env *cli.Env, kit *join.Kit, i agent.Info) {
+	if env.Output != "table" {
+		// Neither can fail but for a standard output that is gone.
+		raw, _ := json.Marshal(map[string]any{
+			"id": i.ID, "name": i.Name, "cluster": kit.Cluster, "pool": kit.Pool.Name, "executors": i.Executors,
+			"docker": i.Docker, "gossip": i.Gossip, "pid": os.Getpid(),
+		})
+		_, _ = fmt.Fprintf(env.Out, "%s\n", raw)
+		return
+	}
+	fmt.Fprintf(env.Out, "agent %s (%s) is ready; steps run by %s\n", i.Name, i.ID, strings.Join(i.Executors, ", "))
+}

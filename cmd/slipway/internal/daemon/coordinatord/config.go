@@ -1,0 +1,192 @@
+package coordinatord
+
+import (
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/settings"
+	"github.com/slipway-ci/slipway/coordinator"
+	"github.com/slipway-ci/slipway/coordinator/archive"
+	"github.com/slipway-ci/slipway/coordinator/consensus"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/objectstore"
+)
+
+// Settings is the configuration of `slipway coordinator`, explained in
+// docs/cluster.md.
+type Settings struct {
+	DataDir          string        `key:"data_dir"`
+	Zone             string        `key:"zone"`
+	Listen           string        `key:"listen"`
+	APIAdvertise     string        `key:"api_advertise"`
+	NodeListen       string        `key:"node_listen"`
+	NodeAdvertise    string        `key:"node_advertise"`
+	GossipListen     string        `key:"gossip_listen"`
+	GossipAdvertise  string        `key:"gossip_advertise"`
+	Seeds            []string      `key:"seeds"`
+	BootstrapExpect  int           `key:"bootstrap_expect"`
+	SecretFile       string        `key:"secret_file"`
+	Registry         string        `key:"registry"`
+	DebugListen      string        `key:"debug_listen"`
+	RaftMultiplier   int           `key:"raft_multiplier"`
+	LogLevel         string        `key:"log_level"`
+	LogFormat        string        `key:"log_format"`
+	NodeCertificates time.Duration `key:"node_certificates"`
+	TLS              struct {
+		CertFile string `key:"cert_file"`
+		KeyFile  string `key:"key_file"`
+	} `key:"tls"`
+	Store struct {
+		Endpoint  string `key:"endpoint"`
+		Region    string `key:"region"`
+		Bucket    string `key:"bucket"`
+		Prefix    string `key:"prefix"`
+		PathStyle string `key:"path_style"` // true, false, or empty for what suits the endpoint
+		AccessKey string `key:"access_key"`
+		SecretKey string `key:"secret_key"`
+		Withhold  bool   `key:"withhold_keys"`
+	} `key:"store"`
+	Membership struct {
+		Voters    int           `key:"voters"`
+		Stabilise time.Duration `key:"stabilise"`
+		DeadAfter time.Duration `key:"dead_after"`
+	} `key:"membership"`
+	Retention struct {
+		Runs     time.Duration `key:"runs"`
+		MaxRuns  int           `key:"max_runs"`
+		Audit    time.Duration `key:"audit"`
+		MaxAudit int           `key:"max_audit"`
+	} `key:"retention"`
+	Agents struct {
+		Heartbeat     time.Duration `key:"heartbeat"`
+		SuspectAfter  time.Duration `key:"suspect_after"`
+		LostAfter     time.Duration `key:"lost_after"`
+		SelfFence     time.Duration `key:"self_fence"`
+		FenceGrace    time.Duration `key:"fence_grace"`
+		LostAfterStop time.Duration `key:"lost_after_stop"`
+		Checkpoint    time.Duration `key:"checkpoint"`
+	} `key:"agents"`
+}
+
+// minRetention leaves a finished run to those who watch it.
+const minRetention = 10 * time.Minute
+
+// Shorter certificates could end while a cluster elects. That of an agent that left must end
+// before the state forgets, after a week, to which pool it belongs.
+const (
+	minCertificate = 30 * time.Second
+	maxCertificate = 6 * 24 * time.Hour
+)
+
+// unsetExpect tells a bootstrap_expect that nobody has set from 0.
+const unsetExpect = -1
+
+func coordinatorDefaults() *Settings {
+	return &Settings{
+		DataDir: "/var/lib/slipway/coordinator", Listen: "127.0.0.1:7070", NodeListen: "0.0.0.0:7071", GossipListen: "0.0.0.0:7072",
+		BootstrapExpect: unsetExpect, RaftMultiplier: 1, LogLevel: "info", LogFormat: "text",
+	}
+}
+
+// Load reads the file, the environment and the flags, in the order in
+// which each wins over the one before.
+func Load(file string, set []string) (*Settings, error) {
+	f := coordinatorDefaults()
+	if err := settings.Load(settings.Source{File: file, Env: os.Environ(), Set: set}, f); err != nil {
+		return nil, err
+	}
+	if f.SecretFile == "" {
+		f.SecretFile = filepath.Join(f.DataDir, "cluster.secret")
+	}
+	return f, f.check()
+}
+
+func (f *Settings) check() error {
+	for key, addr := range map[string]string{
+		"listen": f.Listen, "node_listen": f.NodeListen, "gossip_listen": f.GossipListen,
+		"node_advertise": f.NodeAdvertise, "gossip_advertise": f.GossipAdvertise, "debug_listen": f.DebugListen,
+	} {
+		if _, _, err := net.SplitHostPort(addr); err != nil && (addr != "" || strings.HasSuffix(key, "listen") && key != "debug_listen") {
+			return ci.FieldErrorf(ci.Invalid, key, "cannot use %s %q: it must look like HOST:PORT", key, addr)
+		}
+	}
+	for _, seed := range f.Seeds {
+		if _, _, err := net.SplitHostPort(seed); err != nil {
+			return ci.FieldErrorf(ci.Invalid, "seeds", "cannot use the seed %q: it must look like HOST:PORT, of another coordinator's gossip", seed)
+		}
+	}
+	if u, err := url.Parse(f.APIAdvertise); f.APIAdvertise != "" && (err != nil || u.Host == "") {
+		return ci.FieldErrorf(ci.Invalid, "api_advertise", "cannot use api_advertise %q: it must be a URL like https://ci.example.com", f.APIAdvertise)
+	}
+	switch {
+	case f.Store.Bucket == "":
+		return ci.FieldErrorf(ci.Invalid, "store.bucket", "a coordinator needs store.bucket: the S3 bucket of logs and artifacts")
+	case !slices.Contains([]string{"", "true", "false"}, f.Store.PathStyle):
+		return ci.FieldErrorf(ci.Invalid, "store.path_style", "cannot use store.path_style %q: it is true or false, or left out for what suits the endpoint", f.Store.PathStyle)
+	case f.RaftMultiplier < 1 || f.RaftMultiplier > 10:
+		return ci.FieldErrorf(ci.Invalid, "raft_multiplier", "cannot use raft_multiplier %d: it is 1 within a region, about 3 across regions, and 10 at most", f.RaftMultiplier)
+	case f.Membership.Voters != 0 && f.Membership.Voters != 1 && f.Membership.Voters != 3 && f.Membership.Voters != 5 && f.Membership.Voters != 7:
+		return ci.FieldErrorf(ci.Invalid, "membership.voters", "cannot use membership.voters %d: it is 1, 3, 5 or 7", f.Membership.Voters)
+	case f.Retention.Runs != 0 && f.Retention.Runs < minRetention:
+		return ci.FieldErrorf(ci.Invalid, "retention.runs", "cannot use retention.runs %s: the state keeps finished runs for at least %s", f.Retention.Runs, minRetention)
+	case f.Retention.Audit != 0 && f.Retention.Audit < minRetention:
+		return ci.FieldErrorf(ci.Invalid, "retention.audit", "cannot use retention.audit %s: the state keeps audit entries for at least %s", f.Retention.Audit, minRetention)
+	case f.Retention.MaxRuns < 0 || f.Retention.MaxAudit < 0:
+		return ci.FieldErrorf(ci.Invalid, "retention.max_runs", "cannot use retention.max_runs %d and retention.max_audit %d: they are numbers of runs and entries that stay", f.Retention.MaxRuns, f.Retention.MaxAudit)
+	case f.NodeCertificates != 0 && (f.NodeCertificates < minCertificate || f.NodeCertificates > maxCertificate):
+		return ci.FieldErrorf(ci.Invalid, "node_certificates", "cannot use node_certificates %s: it is from %s to %s", f.NodeCertificates, minCertificate, maxCertificate)
+	case f.BootstrapExpect < unsetExpect || f.BootstrapExpect > 7:
+		return ci.FieldErrorf(ci.Invalid, "bootstrap_expect", "cannot use bootstrap_expect %d: it is 1, 3 or 5, or 0 for a node that is added to a cluster", f.BootstrapExpect)
+	}
+	return nil
+}
+
+// expect says how many nodes found the cluster. A node whose operator did not say
+// must not guess: guessed wrong, it would stand alone.
+func (f *Settings) expect(joined bool) (int, error) {
+	switch {
+	case f.BootstrapExpect != unsetExpect:
+		return f.BootstrapExpect, nil
+	case joined || len(f.Seeds) > 0:
+		return 0, nil
+	}
+	return 0, ci.FieldErrorf(ci.Invalid, "bootstrap_expect",
+		"a coordinator needs bootstrap_expect: 1 for one that stands alone, 3 or 5 on each of the nodes that found a cluster together; or seeds, to be added to one that is there")
+}
+
+// pathStyle tells whether the bucket stands in the path of URLs. Amazon wants it before the
+// host's name; of another endpoint nobody knows whether such names are there.
+func (f *Settings) pathStyle() bool {
+	if f.Store.PathStyle != "" || f.Store.Endpoint == "" {
+		return f.Store.PathStyle == "true"
+	}
+	u, err := url.Parse(f.Store.Endpoint)
+	return err == nil && !strings.HasSuffix(strings.TrimSuffix(u.Hostname(), ".cn"), ".amazonaws.com")
+}
+
+// Config is the coordinator's own; secrets and seeds come beside.
+func (f *Settings) Config() coordinator.Config {
+	c := coordinator.Config{
+		Dir: f.DataDir, Zone: f.Zone, Listen: f.Listen, NodeListen: f.NodeListen, GossipBind: f.GossipListen,
+		APIAdvertise: strings.TrimRight(f.APIAdvertise, "/"), NodeAdvertise: f.NodeAdvertise, GossipAdvertise: f.GossipAdvertise,
+		TLSCertFile: f.TLS.CertFile, TLSKeyFile: f.TLS.KeyFile, Registry: f.Registry, DebugListen: f.DebugListen, NodeCertificates: f.NodeCertificates,
+		Bucket: objectstore.Config{
+			Endpoint: f.Store.Endpoint, Region: f.Store.Region, Bucket: f.Store.Bucket, PathStyle: f.pathStyle(),
+			AccessKey: f.Store.AccessKey, SecretKey: f.Store.SecretKey,
+		},
+		Prefix: strings.Trim(f.Store.Prefix, "/"), WithholdStoreKeys: f.Store.Withhold,
+		Membership: consensus.Membership{Voters: f.Membership.Voters, Stabilise: f.Membership.Stabilise, DeadAfter: f.Membership.DeadAfter},
+		Heartbeat:  f.Agents.Heartbeat, SuspectAfter: f.Agents.SuspectAfter, Checkpoint: f.Agents.Checkpoint, LostAfter: f.Agents.LostAfter,
+		Retention: archive.Policy{Runs: f.Retention.Runs, MaxRuns: f.Retention.MaxRuns, Audit: f.Retention.Audit, MaxAudit: f.Retention.MaxAudit},
+		Fencing:   ci.Fencing{SelfFence: f.Agents.SelfFence, Grace: f.Agents.FenceGrace, LostAfter: f.Agents.LostAfterStop},
+	}
+	if f.RaftMultiplier > 1 {
+		c.Profile = consensus.Region().Times(f.RaftMultiplier)
+	}
+	return c
+}

@@ -1,0 +1,251 @@
+// Package coordinatord implements the commands that run on a coordinator's host
+// (coordinator, cluster recover) and reads its configuration file.
+package coordinatord
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/localfile"
+	"github.com/slipway-ci/slipway/coordinator"
+	"github.com/slipway-ci/slipway/coordinator/consensus"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/join"
+	"github.com/slipway-ci/slipway/shared/pki"
+)
+
+// options are the flags of `slipway coordinator`.
+type options struct {
+	config  string
+	set     []string
+	join    string
+	token   string
+	verbose bool
+}
+
+// coordinatorFlags are the settings that have a flag of their own.
+var coordinatorFlags = []struct{ flag, key, usage string }{
+	{"data-dir", "data_dir", "the node's own folder (default /var/lib/slipway/coordinator)"},
+	{"zone", "zone", "where the node stands; voters are spread over zones"},
+	{"listen", "listen", "address of the API (default 127.0.0.1:7070); beyond loopback it speaks TLS"},
+	{"node-listen", "node_listen", "address for agents and other coordinators (default 0.0.0.0:7071)"},
+	{"gossip-listen", "gossip_listen", "address of the gossip (default 0.0.0.0:7072)"},
+	{"seeds", "seeds", "gossip addresses of other coordinators, by commas"},
+	{"bootstrap-expect", "bootstrap_expect", "how many nodes found the cluster together: 1, 3 or 5; 0 to be added to one"},
+	{"secret-file", "secret_file", "the cluster's secret (default cluster.secret in the data folder)"},
+}
+
+// Command returns `slipway coordinator`.
+func Command(env *cli.Env) *cobra.Command {
+	var o options
+	cmd := &cobra.Command{
+		Use:   "coordinator",
+		Short: "Run a member of the coordinators' cluster",
+		Long: `Run a coordinator: one of the one, three or five nodes that decide, keep the
+state, and answer people and agents. Its settings come from a YAML file; variables
+SLIPWAY_<KEY>, flags and --set win over it, in this order. docs/cluster.md has all
+keys, and how three nodes become a cluster.
+
+SIGTERM hands leadership to another member and ends the process within two seconds;
+agents and clients go on with the others.`,
+		Args: cli.AtMost(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var set []string
+			for _, f := range coordinatorFlags {
+				if flag := cmd.Flags().Lookup(f.flag); flag.Changed {
+					set = append(set, f.key+"="+flag.Value.String())
+				}
+			}
+			o.set = append(append(set, daemon.ChangedFlags(cmd.Flags(), "log-level", "log-format")...), o.set...)
+			if o.join != "" {
+				o.token = cmp.Or(o.token, os.Getenv("SLIPWAY_JOIN_TOKEN"))
+			}
+			if (o.join == "") != (o.token == "") {
+				return cli.Usagef("--join and --token go together; see %q", "slipway coordinator --help")
+			}
+			return run(cmd.Context(), env, o)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.config, "config", "", "YAML file with the settings")
+	f.StringArrayVar(&o.set, "set", nil, "a setting, as key=value; may be given again")
+	f.StringVar(&o.join, "join", "", "at the first start: HOST:PORT of any coordinator's node port, to get the cluster's secret from")
+	f.StringVar(&o.token, "token", "", "of --join: a join token for coordinators (default $SLIPWAY_JOIN_TOKEN, where a list of processes does not show it)")
+	daemon.LogFlags(f)
+	f.BoolVarP(&o.verbose, "verbose", "v", false, "log what raft and gossip do, too: --log-level debug")
+	for _, own := range coordinatorFlags {
+		f.String(own.flag, "", own.usage)
+	}
+	return cmd
+}
+
+// run runs the node until a signal ends it.
+func run(ctx context.Context, env *cli.Env, o options) error {
+	file, err := Load(o.config, o.set)
+	if err != nil {
+		return err
+	}
+	log, err := daemon.Logger(env, file.LogLevel, file.LogFormat, o.verbose)
+	if err != nil {
+		return err
+	}
+	daemon.IgnoreSIGPIPE()
+	cfg := file.Config()
+	seeds := file.Seeds
+	if o.join != "" {
+		joined, err := joinCoordinators(ctx, file, o)
+		if err != nil {
+			return err
+		}
+		seeds = append(seeds, joined...)
+	}
+	seeds = append(seeds, keptSeeds(file.DataDir)...)
+	if cfg.BootstrapExpect, err = file.expect(len(seeds) > 0); err != nil {
+		return err
+	}
+	secret, err := clusterSecret(file, cfg.BootstrapExpect)
+	if err != nil {
+		return err
+	}
+	cfg.Authority, cfg.GossipKey, cfg.Log = secret.Authority, secret.GossipKey, log
+	cfg.KeysRevision = secret.Revision
+	cfg.KeepSecret = func(s *pki.Secret) error { return s.Save(file.SecretFile) }
+	cfg.Seeds = func() []string { return seeds }
+	announced := make(chan error, 1)
+	cfg.Ready = func(i coordinator.Info) { announced <- announceCoordinator(env, file, i) }
+	if err := coordinator.Run(ctx, TestTimes(cfg)); err != nil {
+		return daemon.Permanent(err)
+	}
+	select {
+	case err := <-announced:
+		if err != nil {
+			return err
+		}
+	default:
+	}
+	if ctx.Err() != nil && !cli.Terminated(ctx) {
+		return &cli.ExitError{Code: cli.ExitInterrupted}
+	}
+	return nil
+}
+
+// clusterSecret reads the secret; a node that founds a cluster alone makes it.
+func clusterSecret(f *Settings, expect int) (*pki.Secret, error) {
+	s, err := pki.OpenSecret(f.SecretFile)
+	switch {
+	case err == nil || !errors.Is(err, fs.ErrNotExist):
+		return s, err
+	case expect == 1:
+		return pki.CreateSecret(f.SecretFile)
+	}
+	return nil, ci.FieldErrorf(ci.Invalid, "secret_file",
+		"there is no cluster secret in %s: make one with `slipway cluster init --secret FILE` and copy it to all nodes, or get it with --join and --token", f.SecretFile)
+}
+
+// joinCoordinators gets the cluster's secret over the join protocol, unless it is
+// here already, and returns where the others gossip.
+func joinCoordinators(ctx context.Context, f *Settings, o options) ([]string, error) {
+	if _, err := os.Stat(f.SecretFile); err == nil {
+		return nil, nil // a later start with the same flags
+	}
+	token, err := pki.ParseJoinToken(o.token)
+	if err != nil {
+		return nil, err
+	}
+	if token.Role != pki.RoleCoordinator {
+		return nil, cli.Usagef("the token is for an %s: make one for coordinators with `slipway cluster token create`", token.Role)
+	}
+	node, err := consensus.NodeID(filepath.Join(f.DataDir, "raft"))
+	if err != nil {
+		return nil, err
+	}
+	req, err := daemon.JoinRequest(f.DataDir)
+	if err != nil {
+		return nil, err
+	}
+	name, err := os.Hostname()
+	if err != nil {
+		name = node
+	}
+	kit, err := join.Join(ctx, join.Ask{Address: o.join, Token: token, Request: req, Name: name, NodeID: node})
+	if err != nil {
+		return nil, err
+	}
+	secret, err := pki.ParseSecret(kit.Secret)
+	if err != nil {
+		return nil, ci.Errorf(ci.Invalid, "cannot join: the cluster's secret did not come along: %w", err)
+	}
+	if err := localfile.Write(seedsPath(f.DataDir), []byte(strings.Join(kit.Seeds, "\n")+"\n"), 0o600); err != nil {
+		return nil, err
+	}
+	if err := secret.Save(f.SecretFile); err != nil {
+		return nil, err
+	}
+	return kit.Seeds, os.Remove(filepath.Join(f.DataDir, daemon.JoinKey))
+}
+
+func seedsPath(dir string) string { return filepath.Join(dir, "seeds") }
+
+// keptSeeds are those that came with the secret, for later starts.
+func keptSeeds(dir string) []string {
+	raw, err := os.ReadFile(seedsPath(dir))
+	if err != nil {
+		return nil // it did not join, or its file names the seeds
+	}
+	return strings.Fields(string(raw))
+}
+
+// Announcement is what a coordinator says once it serves.
+type Announcement struct {
+	Node      string `json:"node"`
+	Cluster   string `json:"cluster"`
+	URL       string `json:"url"`
+	NodeAddr  string `json:"node_address"`
+	Gossip    string `json:"gossip_address"`
+	Zone      string `json:"zone,omitempty"`
+	TokenFile string `json:"token_file"`
+	CAFile    string `json:"ca_file"`
+	PID       int    `json:"pid"`
+}
+
+func announceCoordinator(env *cli.Env, f *Settings, i coordinator.Info) error {
+	a := Announcement{
+		Node: i.Node, Cluster: i.Cluster, URL: i.URL, NodeAddr: i.NodeAddr, Gossip: i.Gossip, Zone: f.Zone,
+		TokenFile: i.TokenFile, CAFile: filepath.Join(f.DataDir, "ca.pem"), PID: os.Getpid(),
+	}
+	if env.Output != "table" {
+		raw, err := json.Marshal(a)
+		if err == nil {
+			_, err = fmt.Fprintf(env.Out, "%s\n", raw)
+		}
+		return err
+	}
+	_, err := fmt.Fprintf(env.Out, `%s
+
+  cluster   %s
+  node      %s%s
+  API       %s
+  nodes     %s
+  gossip    %s
+  token     %s
+`, env.Style(env.Out).Bold("The coordinator is ready."), a.Cluster, a.Node, zoneText(f.Zone), a.URL, a.NodeAddr, a.Gossip, a.TokenFile)
+	return err
+}
+
+func zoneText(zone string) string {
+	if zone == "" {
+		return ""
+	}
+	return " in zone " + zone
+}

@@ -1,0 +1,119 @@
+// Package hostcheck implements `slipway doctor`: it selects the checks for this host's
+// role and prints the findings.
+package hostcheck
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/agent"
+	"github.com/slipway-ci/slipway/cmd/slipway/doctor"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/agentd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/coordinatord"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/localfile"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/join"
+	"github.com/slipway-ci/slipway/shared/pki"
+)
+
+// options are the flags of `slipway doctor`.
+type options struct{ agent, coordinator string }
+
+// Command returns `slipway doctor`.
+func Command(env *cli.Env) *cobra.Command {
+	var o options
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Look whether this host has what slipway needs, and say what to do",
+		Long: `Look at this host: as an agent's where it has joined a cluster, as a coordinator's with
+--coordinator, else for what slipway dev needs. Nothing needs to run. The exit code is 0
+unless a check failed, and 1 then; a warning is none.`,
+		Args: cli.AtMost(0),
+		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), env, o) },
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.agent, "data", "", "data folder of the agent (default that of slipway agent run)")
+	f.StringVar(&o.coordinator, "coordinator", "", "configuration file of the coordinator of this host")
+	return cmd
+}
+
+func run(ctx context.Context, env *cli.Env, o options) error {
+	found := []doctor.Finding{doctor.Kernel(), doctor.Cgroups(), doctor.Files()}
+	var more []doctor.Finding
+	var err error
+	if o.coordinator != "" {
+		more, err = doctorCoordinator(ctx, o.coordinator)
+	} else {
+		more, err = doctorAgent(ctx, o.agent)
+	}
+	if err != nil {
+		return err
+	}
+	found = append(found, more...)
+	err = env.PrintValue(map[string]any{"findings": found}, "", func() error {
+		var rows [][]string
+		for _, f := range found {
+			rows = append(rows, []string{f.Check, env.Style(env.Out).State(string(f.State)), render.OneLine(f.Found), cmp.Or(f.Do, "-")})
+		}
+		return render.Table(env.Out, []string{"CHECK", "STATE", "FOUND", "DO"}, rows)
+	})
+	if err == nil && doctor.Failed(found) {
+		return &cli.ExitError{Code: 1}
+	}
+	return err
+}
+
+// doctorAgent looks at an agent's host; one that has not joined is looked at for what
+// `slipway dev` needs.
+func doctorAgent(ctx context.Context, data string) ([]doctor.Finding, error) {
+	s, err := agentd.Load("", data, nil)
+	if err != nil {
+		return nil, err
+	}
+	kit, err := join.Load(filepath.Join(s.DataDir, agentd.CredentialsFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		if data != "" {
+			return nil, ci.Errorf(ci.NotFound, "there is no agent in %s: slipway agent join makes one", data)
+		}
+		return []doctor.Finding{doctor.Git(ctx), doctor.Docker(ctx, "", false), doctor.Disk("slipway dev", filepath.Join(localfile.XDG("XDG_STATE_HOME", ".local/state"), "slipway", "dev"))}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	found := []doctor.Finding{
+		doctor.Git(ctx), doctor.Docker(ctx, s.DockerHost, len(s.Executors) == 0 || slices.Contains(s.Executors, ci.ExecutorDocker)),
+		doctor.Disk("the agent", s.DataDir),
+	}
+	identity, err := pki.NewSource(kit.Bundle)
+	if err != nil {
+		return nil, err
+	}
+	found = append(found, doctor.Certificate(identity.NotBefore(), identity.NotAfter(), time.Now()))
+	for _, at := range kit.Coordinators {
+		found = append(found, doctor.Coordinator(ctx, at.Address, identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP))...)
+	}
+	return append(found, doctor.Bucket(ctx, agent.Bucket(kit.Store), fmt.Sprintf("%s/%s", kit.Store.Prefix, kit.Cluster))), nil
+}
+
+// doctorCoordinator looks at a coordinator's host.
+func doctorCoordinator(ctx context.Context, config string) ([]doctor.Finding, error) {
+	f, err := coordinatord.Load(config, nil)
+	if err != nil {
+		return nil, err
+	}
+	return []doctor.Finding{
+		doctor.Disk("the coordinator", f.DataDir),
+		doctor.Port(ctx, "the API", f.Listen), doctor.Port(ctx, "nodes", f.NodeListen), doctor.Port(ctx, "gossip", f.GossipListen),
+		doctor.Bucket(ctx, f.Config().Bucket, f.Store.Prefix),
+	}, nil
+}

@@ -1,0 +1,263 @@
+// Package dev implements `slipway dev` and `slipway s3dev`.
+package dev
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"github.com/slipway-ci/slipway/agent/supervisor"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/localfile"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runview"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/spec"
+)
+
+// options are the flags of `slipway dev`.
+type options struct {
+	data     string
+	listen   string
+	noDocker bool
+	open     bool
+	example  bool
+	verbose  bool
+	logLevel string
+	logForm  string
+	pprof    string // address of the profiler; empty: none
+	logLimit string
+	logSpool string
+	s3       string // endpoint of a store of the user's; empty is the embedded one
+	bucket   string
+	reclaim  string
+}
+
+// Command returns `slipway dev`.
+func Command(env *cli.Env) *cobra.Command {
+	var o options
+	cmd := &cobra.Command{
+		Use:   "dev",
+		Short: "A whole fleet in one process, on loopback: coordinator, agent, S3 and registry",
+		Long: `Run a coordinator, an agent, an S3 server and an image registry in one process.
+Everything listens on loopback and lives in one data folder, which survives a
+restart. Ctrl-C cancels the steps that run (their default retry rules start them
+again with the next start); SIGTERM ends the fleet within two
+seconds and lets them run on, for the next start to take up.`,
+		Args: cli.AtMost(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			host, _, err := net.SplitHostPort(o.listen)
+			if err != nil {
+				return cli.Usagef("cannot listen on %q: it must look like 127.0.0.1:7070, or 127.0.0.1:0 for a free port", o.listen)
+			}
+			if ip := net.ParseIP(host); host != "localhost" && (ip == nil || !ip.IsLoopback()) {
+				return cli.Usagef("cannot listen on %s: a fleet in one process is for loopback alone; slipway coordinator serves others, over TLS", o.listen)
+			}
+			for _, flag := range []string{o.logLimit, o.logSpool} {
+				if _, err := logBytes(flag); err != nil {
+					return err
+				}
+			}
+			if o.s3 == "" && o.bucket != Bucket {
+				return cli.Usagef("cannot use the bucket %q: --s3-bucket goes with --s3-endpoint", o.bucket)
+			}
+			if !slices.Contains([]string{"pulled", "used", "all"}, o.reclaim) {
+				return cli.Usagef("cannot reclaim %q: --reclaim is pulled, used or all", o.reclaim)
+			}
+			return run(cmd.Context(), env, o)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.data, "data", "", "data folder (default $XDG_STATE_HOME/slipway/dev)")
+	f.StringVar(&o.listen, "listen", "127.0.0.1:7070", "address of the API; port 0 takes a free one")
+	f.BoolVar(&o.noDocker, "no-docker", false, "run steps as processes only, also where a Docker engine answers")
+	f.StringVar(&o.s3, "s3-endpoint", "", "URL of an S3 service to use instead of the embedded one; credentials and region come from the usual AWS_* variables and files")
+	f.StringVar(&o.bucket, "s3-bucket", Bucket, "bucket of --s3-endpoint; it must be there")
+	f.StringVar(&o.reclaim, "reclaim", "pulled", "what of the Docker engine may be deleted when its disk gets full: pulled (images that the fleet pulled itself), used (and those that steps used, and the build cache) or all")
+	f.BoolVar(&o.open, "open", false, "open the fleet's address in a browser when it is ready")
+	f.BoolVar(&o.example, "example", false, "run a small workflow when it is ready")
+	f.StringVar(&o.pprof, "pprof", "", "serve metrics and Go's profiler at this address")
+	f.StringVar(&o.logLimit, "log-limit", "1Gi", "how much of a step's log is kept; of a longer one the first half of it and the end")
+	f.StringVar(&o.logSpool, "log-spool", "", "how much of the disk logs may take that S3 does not have yet (default 8Gi, or a tenth of the disk; more where long logs need it)")
+	f.StringVar(&o.logLevel, "log-level", "warn", daemon.LogLevelUsage)
+	f.StringVar(&o.logForm, "log-format", "text", daemon.LogFormatUsage)
+	f.BoolVarP(&o.verbose, "verbose", "v", false, "log what the fleet does: --log-level debug")
+	return cmd
+}
+
+// logBytes reads a size such as 512Mi; nothing is 0.
+func logBytes(text string) (int64, error) {
+	if text == "" {
+		return 0, nil
+	}
+	n, err := spec.ParseSize(text)
+	if err != nil || n < 1<<10 {
+		return 0, cli.Usagef("%q is no size for logs: it must look like 512Mi or 8Gi, and be 1Ki at least", text)
+	}
+	return n, nil
+}
+
+// run runs the fleet until a signal ends it.
+func run(ctx context.Context, env *cli.Env, o options) error {
+	log, err := daemon.Logger(env, o.logLevel, o.logForm, o.verbose)
+	if err != nil {
+		return err
+	}
+	daemon.IgnoreSIGPIPE()
+	data, err := openDevData(o.data)
+	if err != nil {
+		return err
+	}
+	defer data.close()
+	fleet := &devFleet{cli: env, opt: o, data: data, log: log}
+	// Without an engine steps run as processes: the fleet is useful all the same.
+	if !o.noDocker {
+		if fleet.docker, err = expectsEngine(data.path("agent"), log); err != nil {
+			return err
+		}
+	}
+	err = fleet.run(ctx)
+	if err == nil && ctx.Err() != nil && !cli.Terminated(ctx) {
+		return &cli.ExitError{Code: cli.ExitInterrupted}
+	}
+	return err
+}
+
+// expectsEngine reports whether a Docker engine is worth waiting for: DOCKER_HOST names its
+// socket, this user may talk to the usual one, or it runs steps of an earlier fleet.
+func expectsEngine(agentDir string, log *slog.Logger) (bool, error) {
+	if strings.HasPrefix(os.Getenv("DOCKER_HOST"), "unix://") || unix.Access(DockerSocket(), unix.W_OK) == nil {
+		return true, nil
+	}
+	return supervisor.Left(agentDir, ci.ExecutorDocker, log)
+}
+
+// announce tells the world that the fleet is ready, once.
+func (f *devFleet) announce(ctx context.Context, a cli.Announcement) error {
+	raw, err := json.Marshal(a)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(cli.AnnouncementPath()), 0o755); err != nil {
+		return fmt.Errorf("cannot announce the fleet: %w", err)
+	}
+	if err := localfile.Write(cli.AnnouncementPath(), append(raw, '\n'), 0o644); err != nil {
+		return err
+	}
+	if f.cli.Output == "table" {
+		f.block(a)
+	} else if _, err := fmt.Fprintf(f.cli.Out, "%s\n", raw); err != nil {
+		return err
+	}
+	if f.opt.open {
+		openBrowser(ctx, a.URL, f.log)
+	}
+	if f.opt.example {
+		return f.runExample(ctx, a)
+	}
+	return nil
+}
+
+// retract takes the announcement away, if it is still this fleet's.
+func retract() error {
+	raw, err := os.ReadFile(cli.AnnouncementPath())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var a cli.Announcement
+	if err != nil || json.Unmarshal(raw, &a) != nil || a.PID != os.Getpid() {
+		return err
+	}
+	return os.Remove(cli.AnnouncementPath())
+}
+
+// block prints where everything is and what to do next.
+func (f *devFleet) block(a cli.Announcement) {
+	how := "in containers of Docker " + f.engine + " and as processes"
+	if f.engine == "" {
+		how = "as processes; with a Docker engine also in containers"
+	}
+	st := f.cli.Style(f.cli.Out)
+	fmt.Fprintf(f.cli.Out, `%s
+
+  API       %s
+  token     %s
+  S3        %s, bucket %s
+  registry  %s
+  data      %s
+  steps     %s
+
+next, in a git work tree with .slipway/*.yaml:  slipway run --follow
+or write one with:                              slipway init
+`, st.Bold("The fleet is ready."), a.URL, a.TokenFile, a.S3Endpoint, a.Bucket, a.Registry, a.DataDir, how)
+}
+
+// openBrowser asks the desktop to show the address; a host without one is told.
+func openBrowser(ctx context.Context, url string, log *slog.Logger) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	for _, opener := range []string{os.Getenv("BROWSER"), "xdg-open", "open"} {
+		if opener == "" {
+			continue
+		}
+		if err := exec.CommandContext(ctx, opener, url).Run(); err == nil {
+			return
+		}
+	}
+	log.Warn("cannot open a browser: set BROWSER, or go there by hand", "url", url)
+}
+
+// exampleWorkflow is what --example runs.
+const exampleWorkflow = `name: example
+timeout: 5m
+steps:
+  - id: hello
+    executor: process
+    run: |
+      echo "hello from $SLIPWAY_STEP of run $SLIPWAY_RUN_ID"
+      echo "greeting=hello" >> "$SLIPWAY_REPORT_DIR/outputs"
+    outputs: [greeting]
+  - id: answer
+    executor: process
+    run: echo "the step before said $STEP_HELLO_GREETING"
+`
+
+// runExample submits the sample and follows it, on standard error where
+// standard output belongs to the announcement.
+func (f *devFleet) runExample(ctx context.Context, a cli.Announcement) error {
+	cl, err := f.client(a)
+	if err != nil {
+		return err
+	}
+	res, err := cl.Runs().SubmitRun(ctx, &pb.SubmitRunRequest{WorkflowYaml: exampleWorkflow, File: "example.yaml"})
+	if err != nil {
+		return fmt.Errorf("cannot run the example: %w", err)
+	}
+	show := *f.cli
+	if show.Output != "table" {
+		show.Out, show.Output = show.Err, "table"
+	}
+	return runview.Follow(ctx, &show, cl, res.GetRun(), runview.Logs)
+}
+
+// DockerSocket returns the path of the Docker engine's socket.
+func DockerSocket() string {
+	if path, ok := strings.CutPrefix(os.Getenv("DOCKER_HOST"), "unix://"); ok {
+		return path
+	}
+	return "/var/run/docker.sock"
+}

@@ -1,0 +1,71 @@
+package worktree
+
+import (
+	"archive/tar"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+// Pack writes the files, in order and without times, as tar.zst.
+func Pack(w io.Writer, root string, paths []string) error {
+	z, err := zstd.NewWriter(w, zstd.WithEncoderConcurrency(1))
+	if err != nil {
+		return err
+	}
+	out := tar.NewWriter(z)
+	slices.Sort(paths)
+	for _, p := range slices.Compact(paths) {
+		if p == "" {
+			continue
+		}
+		if err := packFile(out, root, p); err != nil {
+			return err
+		}
+	}
+	if err := out.Close(); err != nil {
+		return err
+	}
+	return z.Close()
+}
+
+func packFile(out *tar.Writer, root, path string) error {
+	full := filepath.Join(root, path)
+	info, err := os.Lstat(full)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // deleted in the work tree, still in the index
+	}
+	if err != nil {
+		return err
+	}
+	h := &tar.Header{Name: path, Mode: int64(info.Mode().Perm()), Format: tar.FormatPAX}
+	switch {
+	case info.Mode()&fs.ModeSymlink != 0:
+		h.Typeflag = tar.TypeSymlink
+		if h.Linkname, err = os.Readlink(full); err != nil {
+			return err
+		}
+		return out.WriteHeader(h)
+	case info.IsDir():
+		return nil // a submodule's folder: its content belongs to another repository
+	case !info.Mode().IsRegular():
+		return fmt.Errorf("%s is a %s, which no archive of sources can hold; ignore it or delete it", path, info.Mode().Type())
+	}
+	h.Typeflag, h.Size = tar.TypeReg, info.Size()
+	if err := out.WriteHeader(h); err != nil {
+		return err
+	}
+	in, err := os.Open(full)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	_, err = io.Copy(out, in)
+	return err
+}
