@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -33,21 +34,48 @@ func assignment(v *state.View, root string, r *ci.Run, step string, at *ci.Attem
 			outputs[name] = value
 		}
 	}
+	agent := v.Agent(at.Agent)
+	restricted := !v.Tenant(r.Tenant).HasHostAccess(at.Trust, pool(v, agent))
+	requires := v.Requires(r, &def)
+	if restricted {
+		requires = append(requires, ci.CapRestricted)
+	}
+	for _, c := range requires {
+		// The agent may have been downgraded, or the grant revoked, since the placement.
+		if at.State < ci.AttemptAccepted && !slices.Contains(agent.Capabilities, c) {
+			return nil, ci.Errorf(ci.Unsupported, "agent %s lacks the capability %s: upgrade it", agent.Name, c)
+		}
+	}
 	return wire.AssignmentMessage(&wire.Assignment{
 		Attempt: at.ID, Fence: at.Fence, Number: at.Number, Generation: at.Generation,
 		Tenant: r.Tenant, Run: r.ID, RunState: ci.RunState(vars["RUN_STATE"]), RunReason: r.Reason,
 		Workflow: r.Workflow.Name, Step: def, Source: r.Source,
 		Params: expr.Params(r, step), Outputs: outputs,
 		LogPath:   logpath.New(root, r.Tenant, r.ID, step, at.Number, at.Fence).String(),
-		CacheSeed: cacheSeed(v.Cluster().Seed, r.Tenant),
+		CacheSeed: cacheSeed(v.Cluster().Seed, r.Tenant, cacheScope(r, at.Trust)),
 		Want:      at.Want, WantReason: at.WantReason, State: at.State,
+		Trust: at.Trust, Fork: at.Trust == ci.TrustUntrusted, Restricted: restricted, Requires: requires,
+		Credentials: len(def.Secrets)+len(def.IDTokens)+len(def.RegistryAuth) > 0 || slices.Contains(requires, ci.CapGitCredentials),
 	})
 }
 
 // cacheSeed is the secret that names a tenant's caches on every agent. Nobody
 // gets from it to another tenant's, nor to the cluster's own seed.
-func cacheSeed(seed []byte, t ci.TenantID) string {
+func cacheSeed(seed []byte, t ci.TenantID, scope string) string {
 	mac := hmac.New(sha256.New, seed)
-	_, _ = mac.Write([]byte("caches of tenant " + string(t))) // never fails
+	_, _ = mac.Write([]byte("caches of tenant " + string(t) + scope)) // never fails
 	return hex.EncodeToString(mac.Sum(nil))
+}
+
+// cacheScope keeps less trusted runs from writing the caches of more trusted
+// ones. Each fork pull request has caches of its own.
+func cacheScope(r *ci.Run, trust ci.Trust) string {
+	switch trust {
+	case ci.TrustProtected:
+		return "\x00protected"
+	case ci.TrustUntrusted:
+		return "\x00untrusted\x00" + r.Source.Repo + "\x00" + r.Source.Ref
+	default:
+		return ""
+	}
 }

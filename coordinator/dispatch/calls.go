@@ -24,6 +24,9 @@ func (s *Service) Register(ctx context.Context, req *pb.RegisterRequest) (*pb.Re
 	}
 	a := wire.RegisteredAgent(req)
 	a.ID = id
+	if s.cfg.Store.View().Level() < state.CapabilityLevel {
+		a.Capabilities = nil // a heartbeat records them once the level is raised
+	}
 	if a.Name == "" || a.BootID == "" || a.Slots < 1 {
 		return nil, ci.Errorf(ci.Invalid, "cannot register agent %s: it needs a name, a boot id and at least one slot", id)
 	}

@@ -116,7 +116,12 @@ func New(cfg Config) *Service {
 func (s *Service) Handler() (path string, handler http.Handler) {
 	opts := append(wire.HandlerOptions(s.cfg.Log), connect.WithReadMaxBytes(maxMessage))
 	path, inner := slipwayv1connect.NewAgentServiceHandler(calls{s}, opts...)
-	return path, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return path, s.identified(inner)
+}
+
+// identified adds the caller's identity to the request context; see caller.
+func (s *Service) identified(inner http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		who, err := s.cfg.Peer(r)
 		inner.ServeHTTP(w, r.WithContext(withPeer(r.Context(), who, err)))
 	})

@@ -105,7 +105,7 @@ func TestAssignmentsFullThenDeltas(t *testing.T) {
 		},
 		Source: ci.Source{Repo: "/src", SHA: "0123"}, Params: map[string]string{"who": "ada"},
 		LogPath:   "s3://bucket/p/c1/t/shop/r/" + string(run) + "/build/1-1",
-		CacheSeed: cacheSeed([]byte("seed"), "shop"), State: ci.AttemptAssigned,
+		CacheSeed: cacheSeed([]byte("seed"), "shop", ""), State: ci.AttemptAssigned,
 	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)

@@ -176,6 +176,9 @@ func (s *Service) beatsHere(ctx context.Context, batch []*beat) (known []bool, e
 		if why := ci.Cut(b.req.GetRefuses(), state.MaxRefusal); why != a.Refuses {
 			ops = append(ops, &state.AgentRefuses{ID: a.ID, Incarnation: a.Incarnation, Why: why})
 		}
+		if has := wire.CapabilitiesFrom(b.req.GetCapabilities()); v.Level() >= state.CapabilityLevel && len(has) > 0 && !slices.Equal(has, a.Capabilities) {
+			ops = append(ops, &state.SetCapabilities{ID: a.ID, Incarnation: a.Incarnation, Capabilities: has})
+		}
 		switch {
 		case a.State == ci.AgentSilent:
 			ops = append(ops, &state.AgentHeard{ID: a.ID})

@@ -26,12 +26,20 @@ type Need struct {
 	Avoid     []ci.AgentID // preferably not one of these
 	Warm      ci.AgentID   // preferably this one, which ran the step last
 	Passes    []Pass
+
+	Requires  []ci.Capability
+	Host      bool // the step runs on the host or reaches its engine
+	Untrusted bool // the run has no host access in any pool
+	// Restricted says that the tenant has host access in its own pools only. It
+	// can change while the step waits.
+	Restricted bool
 }
 
 // class names the needs that are alike to Place but for their preferences.
 func (n Need) class() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s|%v|%s|%d|%d|%d", n.Executor, n.Docker, n.Queue, n.Resources.MilliCPU, n.Resources.Memory, n.Resources.Disk)
+	fmt.Fprintf(&b, "|%v|%v|%v", n.Requires, n.Host, n.Untrusted)
 	for _, k := range slices.Sorted(maps.Keys(n.Tags)) {
 		fmt.Fprintf(&b, "|%q=%q", k, n.Tags[k])
 	}
@@ -127,6 +135,9 @@ func (f *Fleet) print() (sum uint64) {
 			_ = m.WriteByte(0)
 			_, _ = m.WriteString(e)
 		}
+		for _, c := range h.Agent.Capabilities {
+			_, _ = m.WriteString("+" + string(c))
+		}
 		sum += m.Sum64()
 	}
 	return sum
@@ -154,7 +165,45 @@ func better(n Need, a, b *Host) bool {
 
 // matches reports whether the agent could ever run the step, were it empty.
 func (h *Host) matches(n Need) bool {
-	return h.Pool.Serves(n.Tenant) && h.misses(n, quietly) == ""
+	return h.Pool.Serves(n.Tenant) && h.misses(n, quietly) == "" && !(n.Host && h.restricts(n)) && h.lacks(n) == ""
+}
+
+// restricts reports whether the step would have no host access on this agent.
+func (h *Host) restricts(n Need) bool {
+	return n.Untrusted || n.Restricted && h.Pool.Tenant != n.Tenant
+}
+
+// lacks returns a capability that the step requires and the agent has not
+// declared, or "".
+func (h *Host) lacks(n Need) ci.Capability {
+	for _, c := range n.Requires {
+		if !slices.Contains(h.Agent.Capabilities, c) {
+			return c
+		}
+	}
+	if h.restricts(n) && !slices.Contains(h.Agent.Capabilities, ci.CapRestricted) {
+		return ci.CapRestricted
+	}
+	return ""
+}
+
+// barred explains why an agent that otherwise matches may not run the step.
+func (h *Host) barred(n Need) (WhyNot, bool) {
+	switch c := h.lacks(n); {
+	case n.Host && n.Untrusted:
+		return WhyNot{Code: ci.WaitHostAccess, Message: "the step needs host access, which pull requests from forks never have"}, true
+	case n.Host && h.restricts(n):
+		return WhyNot{
+			Code: ci.WaitHostAccess, Message: fmt.Sprintf("the step needs host access, which tenant %s has only in its own pools", n.Tenant),
+			Detail: fmt.Sprintf("join an agent to a pool of the tenant, or ask an administrator to run `slipway tenant grant %s host_access`", n.Tenant),
+		}, true
+	case c != "":
+		return WhyNot{
+			Code: ci.WaitUpgrade, Message: fmt.Sprintf("no matching agent supports %s: upgrade the agents with `slipway agent upgrade`", c),
+			Detail: fmt.Sprintf("agent %s runs slipway %s", h.Agent.Name, h.Agent.Version),
+		}, true
+	}
+	return WhyNot{}, false
 }
 
 // misses says what keeps the agent from ever running the step.
@@ -204,6 +253,7 @@ func (h *Host) fits(n Need) bool {
 func (f *Fleet) explain(n Need) WhyNot {
 	var ready, away, full, mute, elsewhere int
 	var nearest, best, refusal, silence, kept string
+	var barred WhyNot
 	slots, cpu, memory := 0, int64(0), int64(0)
 	for _, h := range f.hosts {
 		if !h.Pool.Serves(n.Tenant) {
@@ -216,6 +266,12 @@ func (f *Fleet) explain(n Need) WhyNot {
 		if miss := h.misses(n, fmt.Sprintf); miss != "" {
 			if h.Agent.State != ci.AgentGone && nearest == "" {
 				nearest = fmt.Sprintf("agent %s: %s", h.Agent.Name, miss)
+			}
+			continue
+		}
+		if why, is := h.barred(n); is {
+			if barred.Code != ci.WaitUpgrade { // an upgrade is the nearer remedy
+				barred = why
 			}
 			continue
 		}
@@ -258,6 +314,8 @@ func (f *Fleet) explain(n Need) WhyNot {
 		return WhyNot{Code: ci.WaitRefused, Message: refusal, Detail: fmt.Sprintf("%d of %d matching agents refuse", full, full+away)}
 	case away > 0:
 		return WhyNot{Code: ci.WaitDraining, Message: "every matching agent is draining or silent", Detail: best}
+	case barred.Code != "":
+		return barred
 	case elsewhere > 0:
 		return WhyNot{
 			Code: ci.WaitPool, Message: fmt.Sprintf("no agent that fits serves tenant %s", n.Tenant),

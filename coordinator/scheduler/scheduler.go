@@ -156,7 +156,8 @@ func (s *Scheduler) assign(ctx context.Context, placed []*state.AssignAttempt) b
 			s.deps.Log.Debug("an assignment did not go through", "run", op.Run, "step", op.Step, "error", err)
 			s.mu.Lock()
 			delete(s.term.seen, op.Run)
-			s.term.learnRun(op.Run, s.deps.Store.View().Run(op.Run))
+			v := s.deps.Store.View()
+			s.term.learnRun(v, op.Run, v.Run(op.Run))
 			s.mu.Unlock()
 			return err
 		})
@@ -166,22 +167,25 @@ func (s *Scheduler) assign(ctx context.Context, placed []*state.AssignAttempt) b
 
 // learn takes over what changed.
 func (t *term) learn(v *state.View, c state.Changes) {
+	if c.All || len(c.Tenants) > 0 {
+		clear(t.never) // a grant may have changed
+	}
 	if !c.All {
 		for _, id := range c.Runs {
-			t.learnRun(id, v.Run(id))
+			t.learnRun(v, id, v.Run(id))
 		}
 		return
 	}
 	clear(t.seen)
 	for id := range t.byRun {
-		t.learnRun(id, v.Run(id))
+		t.learnRun(v, id, v.Run(id))
 	}
-	v.ActiveRuns(func(r *ci.Run) bool { t.learnRun(r.ID, r); return true })
+	v.ActiveRuns(func(r *ci.Run) bool { t.learnRun(v, r.ID, r); return true })
 }
 
 // learnRun looks at the steps of a run that are not as they were; nil is a run that is
 // gone. A large run changes often, and most of it waits.
-func (t *term) learnRun(id ci.RunID, r *ci.Run) {
+func (t *term) learnRun(v *state.View, id ci.RunID, r *ci.Run) {
 	if r == nil {
 		for step := range t.byRun[id] {
 			t.drop(id, step)
@@ -192,7 +196,7 @@ func (t *term) learnRun(id ci.RunID, r *ci.Run) {
 	seen := t.seen[id]
 	for i, s := range r.Steps {
 		if i >= len(seen) || seen[i] != s {
-			t.learnStep(r, i)
+			t.learnStep(v, r, i)
 		}
 	}
 	if t.seen[id] = r.Steps; r.State.Terminal() {
@@ -221,7 +225,7 @@ func queued(a *ci.Attempt) bool {
 
 // learnStep drops what does not wait any more and takes what does. What an attempt needs
 // never changes, so one that still waits stays as it is.
-func (t *term) learnStep(r *ci.Run, i int) {
+func (t *term) learnStep(v *state.View, r *ci.Run, i int) {
 	s := r.Steps[i]
 	a := s.Last()
 	if old, waits := t.byRun[r.ID][s.ID]; waits && !(queued(a) && a.ID == old) {
@@ -247,6 +251,7 @@ func (t *term) learnStep(r *ci.Run, i int) {
 	n := Need{
 		Attempt: a.ID, Tenant: r.Tenant, Executor: rendered.Executor, Queue: rendered.Queue, Tags: rendered.Tags,
 		Docker: r.Workflow.Steps[i].Docker == ci.DockerHost, Resources: a.Resources,
+		Requires: v.Requires(r, &rendered), Host: rendered.NeedsHost(), Untrusted: r.Trust == ci.TrustUntrusted,
 	}
 	if a.PreferOther {
 		for _, old := range s.Attempts {
@@ -306,7 +311,7 @@ func (t *term) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAt
 			t.refused[key] = true
 			return false
 		}
-		w.need.Warm = t.warm[w.stepName]
+		w.need.Warm, w.need.Restricted = t.warm[w.stepName], restricted(v, w.tenant)
 		agent, ok := Place(w.need, fleet)
 		if !ok {
 			t.refused[key] = true
@@ -323,6 +328,11 @@ func (t *term) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAt
 		return true
 	})
 	return placed, fleet.next
+}
+
+func restricted(v *state.View, id ci.TenantID) bool {
+	tenant := v.Tenant(id)
+	return tenant != nil && tenant.Restricted
 }
 
 // fleet is the agents as a pass sees them.
@@ -349,7 +359,9 @@ func (s *Scheduler) Why(run ci.RunID, step string) (ci.WaitReason, bool) {
 	}
 	t, w := s.term, s.term.waiting[id]
 	if _, known := t.why[w.key()]; !known && t.refused[w.key()] {
-		t.why[w.key()] = t.fleet(s.deps.Store.View(), s.deps.Now()).explain(w.need)
+		v := s.deps.Store.View()
+		w.need.Restricted = restricted(v, w.tenant)
+		t.why[w.key()] = t.fleet(v, s.deps.Now()).explain(w.need)
 	}
 	return t.reason(id, w), true
 }

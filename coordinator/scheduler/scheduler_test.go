@@ -213,7 +213,7 @@ func TestWhatWaitsStays(t *testing.T) {
 		run.Steps = append(run.Steps, &ci.StepRun{ID: id, State: ci.StepQueued, Attempts: []*ci.Attempt{{ID: ci.AttemptID("1" + id), State: ci.AttemptQueued}}})
 	}
 	term := newTerm()
-	term.learnRun("r", run)
+	term.learnRun(state.New().View(), "r", run)
 	term.ready(0)
 	before := term.waiting["1a"]
 	if before == nil || term.fair.Len() != 2 {
@@ -224,7 +224,7 @@ func TestWhatWaitsStays(t *testing.T) {
 		next.Steps = slices.Clone(run.Steps)
 		next.Steps[i] = &ci.StepRun{ID: run.Steps[i].ID, State: ci.StepQueued, Attempts: attempts}
 		run = &next
-		term.learnRun("r", run)
+		term.learnRun(state.New().View(), "r", run)
 	}
 	change(1, &ci.Attempt{ID: "1b", State: ci.AttemptQueued, Want: ci.WantCancel})
 	if term.waiting["1a"] != before || term.waiting["1b"] != nil || term.fair.Len() != 1 || len(term.byRun["r"]) != 1 {
@@ -234,7 +234,7 @@ func TestWhatWaitsStays(t *testing.T) {
 	if term.waiting["1a"] != nil || term.waiting["2a"] == nil || term.byRun["r"]["a"] != "2a" {
 		t.Errorf("a new attempt does not take the old one's place: %v", term.byRun)
 	}
-	term.learnRun("r", nil)
+	term.learnRun(state.New().View(), "r", nil)
 	if len(term.waiting) != 0 || len(term.seen) != 0 || len(term.byRun) != 0 || len(term.paused) != 0 || term.fair.Len() != 0 {
 		t.Errorf("a run that is gone has %d waiting", len(term.waiting))
 	}

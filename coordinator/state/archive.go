@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"time"
 
@@ -44,7 +45,7 @@ func (o *ArchiveRuns) apply(x *tx) error {
 		x.t.runs.delete(r.ID)
 		x.t.give(r.Tenant, share{bytes: -x.t.weight(r)})
 		x.t.useWorkflow(r.WorkflowHash, -1, x.stamp.Cluster)
-		x.t.away.put(r.ID, awayRow{Run: r.ID, Index: r.Index, At: x.stamp.Cluster})
+		x.t.away.put(r.ID, &awayRow{Run: r.ID, Index: r.Index, At: x.stamp.Cluster})
 		x.changes.runs[r.ID] = struct{}{}
 		s, had := spans[r.Tenant]
 		if !had || r.ID < s.Oldest {
@@ -83,8 +84,9 @@ func ReturnRun(r *ci.Run) ([]Op, error) {
 	for i := range workflow {
 		ops = append(ops, &workflow[i])
 	}
+	level := contentLevel(reflect.ValueOf(r))
 	for i, data := range parts {
-		ops = append(ops, &RestoreRun{Run: r.ID, Index: r.Index, Part: i, Parts: len(parts), Data: data})
+		ops = append(ops, &RestoreRun{Run: r.ID, Index: r.Index, Part: i, Parts: len(parts), Data: data, Level: level})
 	}
 	return ops, nil
 }
@@ -110,7 +112,7 @@ func (o *RestoreRun) apply(x *tx) error {
 	}
 	row.Parts[o.Part] = o.Data
 	if !whole(row.Parts) {
-		x.t.away.put(o.Run, row)
+		x.t.away.put(o.Run, &row)
 		return nil
 	}
 	r, err := x.returned(&row)

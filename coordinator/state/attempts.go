@@ -73,7 +73,10 @@ func (o *AssignAttempt) apply(x *tx) error {
 	e := x.edit(r)
 	b := e.attempt(i, j)
 	b.State, b.Agent, b.Fence, b.Resources = ci.AttemptAssigned, o.Agent, x.t.meta.Fence, res
-	b.AssignedAt = x.stamp.Cluster
+	b.AssignedAt, b.Trust = x.stamp.Cluster, r.Trust
+	if len(r.Workflow.Steps[i].IDTokens) > 0 {
+		b.IssuedAt = x.stamp.Wall.Unix()
+	}
 	show(e.step(i))
 	if e.run.Started == 0 {
 		e.run.Started = max(x.stamp.Cluster, 1)

@@ -22,20 +22,6 @@ type recorder struct {
 // begin forgets the events of the entry before.
 func (r *recorder) begin(x *tx) { r.x, r.got = x, r.got[:0] }
 
-// heed makes the tables tell the recorder, and the sums, what changes.
-func (t *tables) heed(r *recorder, s *sums) {
-	t.runs.heed = noted(s, r.run)
-	t.agents.heed = noted(s, r.agent)
-	t.tenants.heed = noted(s, r.tenant)
-	t.tokens.heed = noted(s, r.token)
-	t.nodes.heed = noted(s, r.member)
-	t.pools.heed = noted[*ci.Pool](s, nil)
-	t.joins.heed = noted[*ci.JoinToken](s, nil)
-	t.workflows.heed = noted[*workflowRow](s, nil)
-	t.keys.heed = noted[keyRow](s, nil)
-	t.audit.heed = noted[*ci.AuditEntry](s, nil)
-}
-
 func (r *recorder) emit(e ci.Event) {
 	if a := r.x.actor; a != r.actor {
 		r.actor, r.by = a, ""

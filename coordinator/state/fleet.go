@@ -49,10 +49,10 @@ func (o *CreateTenant) apply(x *tx) error {
 
 // sameTenant lets a repeated creation pass, and no other.
 func sameTenant(old, t *ci.Tenant) error {
-	if slices.Equal(old.Grants, t.Grants) && old.MaxQueued == t.MaxQueued {
+	if slices.Equal(old.Grants, t.Grants) && old.MaxQueued == t.MaxQueued && old.Restricted == t.Restricted {
 		return nil
 	}
-	return ci.FieldErrorf(ci.Conflict, "tenant", "there is a tenant %s already; `slipway tenant quota` changes how many steps may wait, but grants are given only when a tenant is made: make another one for them", t.ID)
+	return ci.FieldErrorf(ci.Conflict, "tenant", "there is a tenant %s already; change it with `slipway tenant quota`, `slipway tenant grant` or `slipway tenant revoke`", t.ID)
 }
 
 func (o *CreateToken) apply(x *tx) error {

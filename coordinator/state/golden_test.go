@@ -215,6 +215,16 @@ func goldenEntries(t *testing.T) [][]Op {
 		},
 		{&RegisterAgent{Agent: ci.Agent{ID: "n1", Name: "host2", BootID: "b"}}, &LeaveAgent{ID: "n1", Incarnation: 1}},
 		{&DropWorkflows{Hashes: []string{"none"}}},
+		{
+			&SetCapabilities{ID: "agent", Incarnation: 1, Capabilities: []ci.Capability{ci.CapSecrets}},
+			&SetGrant{Tenant: "shop", Grant: ci.GrantDockerRaw, Held: true},
+			&PutDataKeys{Keys: []ci.DataKey{{ID: "dk", Tenant: "shop", WrappedBy: "wk", Wrapped: []byte("w"), Retired: true}}, Rotated: "wk"},
+			&SetSecret{
+				ID: ci.SecretID{Tenant: "shop", Kind: ci.SecretGit, Name: "s"}, Target: "https://example.com",
+				Value: ci.Sealed{Key: "dk", Data: []byte("d")}, Protected: new(true), IfAbsent: true,
+			},
+			&RemoveSecret{ID: ci.SecretID{Tenant: "shop", Kind: ci.SecretGit, Name: "s"}}, &PruneSecrets{},
+		},
 	}
 }
 

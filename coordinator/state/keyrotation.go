@@ -61,7 +61,7 @@ func (*AdvanceKeys) Name() string { return "keys.advance" }
 const maxSealed = 16 << 10
 
 func (o *RotateKeys) apply(x *tx) error {
-	k := x.t.secrets
+	k := x.t.clusterKeys
 	if o.What != KeyGossip && o.What != KeyAuthority {
 		return ci.Errorf(ci.Invalid, "cannot replace a %q: there is no such key", o.What)
 	}
@@ -82,7 +82,7 @@ func (o *RotateKeys) apply(x *tx) error {
 }
 
 func (o *AdvanceKeys) apply(x *tx) error {
-	k := x.t.secrets
+	k := x.t.clusterKeys
 	if k.Revision != o.Revision || k.Phase != o.Phase {
 		return nil
 	}
@@ -102,18 +102,18 @@ func (o *AdvanceKeys) apply(x *tx) error {
 
 func (x *tx) setKeys(k Keys) {
 	k.Since = x.stamp.Cluster
-	x.t.secrets = k
+	x.t.clusterKeys = k
 	x.changes.all = true
 }
 
 // Keys returns the secrets of the cluster; their revision is 0 while nodes have those
 // that they began with.
-func (v *View) Keys() Keys { return v.t.secrets }
+func (v *View) Keys() Keys { return v.t.clusterKeys }
 
 // AbsentAgents names the agents that do not answer while the present phase waits for
 // them, too: a certificate of the old authority is all that they have.
 func (v *View) AbsentAgents() (names []string) {
-	if v.t.secrets.What != KeyAuthority || v.t.secrets.Phase != KeyUse {
+	if v.t.clusterKeys.What != KeyAuthority || v.t.clusterKeys.Phase != KeyUse {
 		return nil
 	}
 	v.t.agents.scan(func(_ ci.AgentID, a *ci.Agent) bool {

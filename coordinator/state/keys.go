@@ -103,6 +103,9 @@ func (t *tables) sweep(now ci.ClusterTime, commands int) {
 		t.nodes.delete(split(s)[1])
 	}
 	t.sweepAgents()
+	for _, r := range registry {
+		r.sweepExpired(t, now, most)
+	}
 }
 
 func (t *tables) sweepAgents() {

@@ -1,11 +1,14 @@
 package state
 
-import "github.com/slipway-ci/slipway/shared/ci"
+import (
+	"reflect"
 
-// Level is the newest of what this program can read in the log and in snapshots. A
-// release that adds an op, or a field to one, raises it, and says so in levels; what
-// is older than levels are is 0.
-const Level = 2
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// Level is the newest log level that this binary can read, in the log and in
+// snapshots. The first change to the stored schema after a release raises it.
+const Level = 3
 
 // levels has the ops that not every release can read.
 var levels = map[string]int{
@@ -21,8 +24,32 @@ var levels = map[string]int{
 	"workflow.drop":  2,
 }
 
-// Needs returns the level that all members must have before op may be proposed.
-func Needs(op Op) int { return levels[op.Name()] }
+// addOp registers an op and the level that introduced it. Call it from an init
+// function in the op's own file.
+func addOp[T any, P interface {
+	*T
+	Op
+}](level int) {
+	name := P(new(T)).Name()
+	if makers[name] != nil {
+		panic("op " + name + " is registered twice")
+	}
+	makers[name] = func() Op { return P(new(T)) }
+	levels[name] = level
+}
+
+// Needs returns the level that all members must have before op may be proposed:
+// the highest of the op's own level and those of the fields that it uses.
+func Needs(op Op) int {
+	need := max(levels[op.Name()], contentLevel(reflect.ValueOf(op)))
+	switch o := op.(type) {
+	case *PutWorkflow:
+		return max(need, o.Level)
+	case *RestoreRun:
+		return max(need, o.Level)
+	}
+	return need
+}
 
 // RaiseLevel lets ops of a level into the log; it never goes down. Whoever proposes
 // it has asked every member. Version is the release to name to a program that is

@@ -179,7 +179,7 @@ func TestTenantsAndTokens(t *testing.T) {
 	w := newWorld(t)
 	w.must(&CreateTenant{Tenant: ci.Tenant{ID: "shop", MaxQueued: 3}, New: true})
 	w.must(&CreateTenant{Tenant: ci.Tenant{ID: "shop", MaxQueued: 3}, New: true})
-	w.refused(&CreateTenant{Tenant: ci.Tenant{ID: "shop"}, New: true}, ci.Conflict, "grants are given only when a tenant is made")
+	w.refused(&CreateTenant{Tenant: ci.Tenant{ID: "shop"}, New: true}, ci.Conflict, "slipway tenant grant")
 	w.must(&SetQuota{Tenant: "shop", MaxQueued: 1})
 	hash := w.put(def("a"), def("b"))
 	w.refused(&CreateRun{Run: ci.Run{ID: "r1", Tenant: "shop", WorkflowHash: hash}}, ci.Exhausted, "the limit is 1")

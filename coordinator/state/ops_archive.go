@@ -21,6 +21,8 @@ type RestoreRun struct {
 	Index       uint64 // of the run in its record
 	Part, Parts int    // 0 <= Part < Parts
 	Data        []byte
+	// Level is the log level that the packed run needs. It is not stored.
+	Level int `cbor:"-"`
 }
 
 // ArchiveAudit drops the oldest piece of the audit, which ends with To and lies in

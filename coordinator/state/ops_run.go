@@ -9,6 +9,8 @@ type PutWorkflow struct {
 	Hash        string // hex sha256
 	Part, Parts int    // 0 <= Part < Parts
 	Data        []byte
+	// Level is the log level that the packed workflow needs. It is not stored.
+	Level int `cbor:"-"`
 }
 
 // CreateRun starts a run. The caller fills ID, Tenant, WorkflowHash, Source,

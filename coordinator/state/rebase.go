@@ -37,8 +37,8 @@ func (v *View) Rebase(r io.Reader, by ci.Actor, stamp Stamp) (Snapshot, Rebased,
 	}
 	old.Cluster.Epoch = info.Epoch
 	old.Fence = max(now.Fence, old.Fence) + restoredFences
-	s.t.secrets = v.t.secrets // nodes have the keys of now
-	old.Upgrade = now.Upgrade // and run the program of now
+	s.t.clusterKeys = v.t.clusterKeys // nodes have the keys of now
+	old.Upgrade = now.Upgrade         // and run the program of now
 	if v.t.level.Level > s.t.level.Level {
 		s.t.level = v.t.level
 	}
@@ -92,7 +92,9 @@ func (*rebased) Name() string { return "cluster.restore" }
 // apply keeps what is known of nodes now, and says who restored. An agent that joined
 // since belongs to its pool alone, and one that was removed stays out.
 func (o *rebased) apply(x *tx) error {
-	o.from.t.pools.scan(func(name string, p *ci.Pool) bool { x.t.pools.put(name, p); return true })
+	for _, r := range registry {
+		r.carryOver(x.t, &o.from.t)
+	}
 	o.from.t.nodes.scan(func(id string, n *ci.Node) bool {
 		x.t.nodes.put(id, n)
 		if old, ok := x.t.agents.get(ci.AgentID(id)); ok && n.Removed != nil {

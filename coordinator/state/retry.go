@@ -46,6 +46,11 @@ func (o *RetryRun) apply(x *tx) error {
 			}
 		}
 	}
+	if len(o.Env) > 0 && r.Trust == ci.TrustProtected {
+		// Variables can change what a step executes, and its outputs reach later
+		// steps, so the whole run loses its protection permanently.
+		e.run.Trust = ci.TrustMember
+	}
 	override := ci.Override{Params: maps.Clone(o.Params), Env: maps.Clone(o.Env), By: x.actor}
 	after := behind(r, set)
 	var opened []string

@@ -74,6 +74,7 @@ func NewRun(in *ci.Run, w *ci.Workflow, by ci.Actor, at Stamp) *ci.Run {
 		ID: in.ID, Tenant: in.Tenant, WorkflowHash: in.WorkflowHash, Workflow: w,
 		Source: in.Source, Params: maps.Clone(in.Params),
 		Only: slices.Clone(in.Only), Skip: slices.Clone(in.Skip),
+		Trust: in.Trust, RepoLogin: in.RepoLogin,
 		CreatedBy: by, State: ci.RunQueued, Round: 1,
 		Created: at.Cluster, CreatedAt: at.Wall,
 	}

@@ -76,6 +76,9 @@ func (v *View) write(w io.Writer) error {
 	enc := encMode.NewEncoder(b)
 	var failed error
 	put := func(table string, row any) bool {
+		if failed != nil {
+			return false
+		}
 		var raw []byte
 		if raw, failed = encMode.Marshal(row); failed == nil {
 			failed = enc.Encode(snapItem{table, raw})
@@ -87,32 +90,15 @@ func (v *View) write(w io.Writer) error {
 		put("level", t.level) // first, so that a program that is too old says so, whatever else it cannot read
 	}
 	put("meta", t.meta)
-	if t.secrets.Revision > 0 {
-		put("keys", t.secrets)
+	if t.clusterKeys.Revision > 0 {
+		put("keys", t.clusterKeys)
 	}
-	for _, each := range []func(){
-		func() { t.tenants.scan(func(_ ci.TenantID, r *ci.Tenant) bool { return put("tenant", r) }) },
-		func() { t.tokens.scan(func(_ ci.TokenID, r *ci.Token) bool { return put("token", r) }) },
-		func() { t.pools.scan(func(_ string, r *ci.Pool) bool { return put("pool", r) }) },
-		func() { t.joins.scan(func(_ ci.TokenID, r *ci.JoinToken) bool { return put("join", r) }) },
-		func() { t.nodes.scan(func(_ string, r *ci.Node) bool { return put("node", r) }) },
-		func() { t.agents.scan(func(_ ci.AgentID, r *ci.Agent) bool { return put("agent", r) }) },
-		func() { t.workflows.scan(func(_ string, r *workflowRow) bool { return put("workflow", r) }) },
-		func() { t.runs.scan(func(_ ci.RunID, r *ci.Run) bool { return put("run", r) }) },
-		func() { t.away.scan(func(_ ci.RunID, r awayRow) bool { return put("away", r) }) },
-		func() { t.keys.scan(func(_ keyID, r keyRow) bool { return put("key", r) }) },
-		func() {
-			t.audit.scan(func(k AuditKey, r *ci.AuditEntry) bool { return put("audit", AuditRow{k, r}) })
-		},
-		func() { put("events", eventsRow{Gone: t.events.gone}) },
-		func() { t.events.from(0, func(r *eventBatch) bool { return put("event", r) }) },
-		func() { put("end", nil) },
-	} {
-		if failed != nil {
-			return failed
-		}
-		each()
+	for _, r := range registry {
+		r.write(t, put)
 	}
+	put("events", eventsRow{Gone: t.events.gone})
+	t.events.from(0, func(r *eventBatch) bool { return put("event", r) })
+	put("end", nil)
 	if failed != nil {
 		return failed
 	}
@@ -180,35 +166,18 @@ func (t *tables) readRow(it snapItem) error {
 		}
 		return t.level.readable()
 	case "keys":
-		return decMode.Unmarshal(it.Row, &t.secrets)
+		return decMode.Unmarshal(it.Row, &t.clusterKeys)
 	case "meta":
 		return decMode.Unmarshal(it.Row, &t.meta)
-	case "tenant":
-		return into(it.Row, func(r *ci.Tenant) { t.tenants.put(r.ID, r) })
-	case "token":
-		return into(it.Row, func(r *ci.Token) { t.tokens.put(r.ID, r) })
-	case "pool":
-		return into(it.Row, func(r *ci.Pool) { t.pools.put(r.Name, r) })
-	case "join":
-		return into(it.Row, func(r *ci.JoinToken) { t.joins.put(r.ID, r) })
-	case "node":
-		return into(it.Row, func(r *ci.Node) { t.nodes.put(r.ID, r) })
-	case "agent":
-		return into(it.Row, func(r *ci.Agent) { t.agents.put(r.ID, r) })
-	case "workflow":
-		return t.readWorkflow(it.Row)
-	case "run":
-		return t.readRun(it.Row)
-	case "away":
-		return into(it.Row, func(r *awayRow) { t.away.put(r.Run, *r) })
-	case "key":
-		return into(it.Row, func(r *keyRow) { t.keys.put(keyID{r.Tenant, r.Key}, *r) })
-	case "audit":
-		return into(it.Row, func(r *AuditRow) { t.audit.put(r.Key, r.Entry) })
 	case "events":
 		return into(it.Row, func(r *eventsRow) { t.events.gone = r.Gone })
 	case "event":
 		return into(it.Row, func(r *eventBatch) { t.events.put(r) })
+	}
+	for _, r := range registry {
+		if it.Table != "" && r.snapshotName() == it.Table {
+			return r.read(t, it.Row)
+		}
 	}
 	return errors.New("this program does not know the table")
 }

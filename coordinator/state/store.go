@@ -164,7 +164,7 @@ func (s *Store) replace(t tables) {
 }
 
 // publish makes the state as it is now the one that readers see.
-func (s *Store) publish() { s.view.Store(&View{t: s.t.frozen(&s.view.Load().t)}) }
+func (s *Store) publish() { s.view.Store(s.t.view(s.view.Load())) }
 
 func (s *Store) tell(c *changeSet) {
 	if c.empty() {

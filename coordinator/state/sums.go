@@ -109,7 +109,7 @@ func (s *Store) Sum() (Sum, bool) {
 	if at == nil {
 		return Sum{}, false
 	}
-	meta := encoded([]any{at.t.meta, at.t.level, at.t.secrets})
+	meta := encoded([]any{at.t.meta, at.t.level, at.t.clusterKeys})
 	for _, n := range m.total {
 		meta = binary.BigEndian.AppendUint64(meta, n)
 	}
@@ -149,22 +149,4 @@ func noted[V comparable](s *sums, also func(old, now V)) func(old, now V) {
 			also(old, now)
 		}
 	}
-}
-
-// eachRow calls fn for every row that a snapshot holds, but for events.
-func (t *tables) eachRow(fn func(row any)) {
-	rowsOf(t.tenants, fn)
-	rowsOf(t.tokens, fn)
-	rowsOf(t.pools, fn)
-	rowsOf(t.joins, fn)
-	rowsOf(t.nodes, fn)
-	rowsOf(t.agents, fn)
-	rowsOf(t.workflows, fn)
-	rowsOf(t.runs, fn)
-	rowsOf(t.keys, fn)
-	rowsOf(t.audit, fn)
-}
-
-func rowsOf[K, V any](t *table[K, V], fn func(row any)) {
-	t.scan(func(_ K, v V) bool { fn(v); return true })
 }

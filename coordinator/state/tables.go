@@ -25,21 +25,23 @@ type meta struct {
 // tables is everything there is. What stands under "derived" is computed from
 // the rest and is not part of a snapshot.
 type tables struct {
-	meta      meta
-	level     RaiseLevel // the last one
-	secrets   Keys
-	tenants   *table[ci.TenantID, *ci.Tenant]
-	tokens    *table[ci.TokenID, *ci.Token]
-	agents    *table[ci.AgentID, *ci.Agent]
-	pools     *table[string, *ci.Pool]
-	joins     *table[ci.TokenID, *ci.JoinToken]
-	nodes     *table[string, *ci.Node]
-	workflows *table[string, *workflowRow]
-	runs      *table[ci.RunID, *ci.Run]
-	away      *table[ci.RunID, awayRow]
-	keys      *table[keyID, keyRow]
-	audit     *table[AuditKey, *ci.AuditEntry]
-	events    eventLog
+	meta           meta
+	level          RaiseLevel // the last one
+	clusterKeys    Keys
+	tenants        *table[ci.TenantID, *ci.Tenant]
+	tokens         *table[ci.TokenID, *ci.Token]
+	agents         *table[ci.AgentID, *ci.Agent]
+	pools          *table[string, *ci.Pool]
+	joins          *table[ci.TokenID, *ci.JoinToken]
+	nodes          *table[string, *ci.Node]
+	workflows      *table[string, *workflowRow]
+	runs           *table[ci.RunID, *ci.Run]
+	away           *table[ci.RunID, *awayRow]
+	keys           *table[keyID, keyRow]
+	audit          *table[AuditKey, *ci.AuditEntry]
+	secretVersions *table[secretKey, *ci.Secret]
+	dataKeys       *table[string, *ci.DataKey]
+	events         eventLog
 
 	// derived
 	load   *table[ci.AgentID, Load]
@@ -64,105 +66,116 @@ const (
 	idleByAge    = 0 // workflows that no run uses
 )
 
-func newTables() tables {
-	return tables{
-		tenants: newTable[ci.TenantID, *ci.Tenant](cmp.Less),
-		tokens: newTable(cmp.Less[ci.TokenID], newIndex(func(t *ci.Token, emit func(string)) {
+// registry lists every table, in snapshot order. A new table is a field of
+// tables and one entry here; add it after the last stored table.
+var registry = []registeredTable{
+	register(tableSpec[ci.TenantID, *ci.Tenant]{
+		name: "tenant", field: func(t *tables) **table[ci.TenantID, *ci.Tenant] { return &t.tenants },
+		less: cmp.Less[ci.TenantID], key: func(r *ci.Tenant) ci.TenantID { return r.ID },
+		events: (*recorder).tenant,
+	}),
+	register(tableSpec[ci.TokenID, *ci.Token]{
+		name: "token", field: func(t *tables) **table[ci.TokenID, *ci.Token] { return &t.tokens },
+		less: cmp.Less[ci.TokenID], key: func(r *ci.Token) ci.TokenID { return r.ID },
+		indexes: indexed(func(t *ci.Token, emit func(string)) {
 			emit(join(t.Hash, string(t.ID)))
-		}), newIndex(func(t *ci.Token, emit func(string)) {
+		}, func(t *ci.Token, emit func(string)) {
 			if t.Expires != 0 {
 				emit(join(sortable(t.Expires), string(t.ID)))
 			}
-		})),
-		agents: newTable(cmp.Less[ci.AgentID], newIndex(func(a *ci.Agent, emit func(string)) {
-			if a.State == ci.AgentGone {
-				emit(string(a.ID))
-			}
-		})),
-		pools: newTable[string, *ci.Pool](cmp.Less),
-		joins: newTable(cmp.Less[ci.TokenID],
-			newIndex(func(t *ci.JoinToken, emit func(string)) { emit(join(t.Hash, string(t.ID))) }),
-			newIndex(func(t *ci.JoinToken, emit func(string)) { emit(join(sortable(t.Expires), string(t.ID))) }),
+		}),
+		events: (*recorder).token,
+	}),
+	register(tableSpec[string, *ci.Pool]{
+		name: "pool", field: func(t *tables) **table[string, *ci.Pool] { return &t.pools },
+		less: cmp.Less[string], key: func(r *ci.Pool) string { return r.Name },
+		survivesRestore: true,
+	}),
+	register(tableSpec[ci.TokenID, *ci.JoinToken]{
+		name: "join", field: func(t *tables) **table[ci.TokenID, *ci.JoinToken] { return &t.joins },
+		less: cmp.Less[ci.TokenID], key: func(r *ci.JoinToken) ci.TokenID { return r.ID },
+		indexes: indexed(
+			func(t *ci.JoinToken, emit func(string)) { emit(join(t.Hash, string(t.ID))) },
+			func(t *ci.JoinToken, emit func(string)) { emit(join(sortable(t.Expires), string(t.ID))) },
 		),
-		nodes: newTable(cmp.Less[string], newIndex(func(n *ci.Node, emit func(string)) {
+	}),
+	register(tableSpec[string, *ci.Node]{
+		name: "node", field: func(t *tables) **table[string, *ci.Node] { return &t.nodes },
+		less: cmp.Less[string], key: func(r *ci.Node) string { return r.ID },
+		indexes: indexed(func(n *ci.Node, emit func(string)) {
 			if n.Key != "" {
 				emit(join(string(n.Token), n.Key, n.ID))
 			}
-		}), newIndex(func(n *ci.Node, emit func(string)) {
+		}, func(n *ci.Node, emit func(string)) {
 			if n.Left != 0 && n.Removed == nil {
 				emit(join(sortable(n.Left), n.ID))
 			}
-		})),
-		workflows: newTable(cmp.Less[string], newIndex(func(w *workflowRow, emit func(string)) {
+		}),
+		events: (*recorder).member,
+	}),
+	register(tableSpec[ci.AgentID, *ci.Agent]{
+		name: "agent", field: func(t *tables) **table[ci.AgentID, *ci.Agent] { return &t.agents },
+		less: cmp.Less[ci.AgentID], key: func(r *ci.Agent) ci.AgentID { return r.ID },
+		indexes: indexed(func(a *ci.Agent, emit func(string)) {
+			if a.State == ci.AgentGone {
+				emit(string(a.ID))
+			}
+		}),
+		events: (*recorder).agent,
+	}),
+	register(tableSpec[string, *workflowRow]{
+		name: "workflow", field: func(t *tables) **table[string, *workflowRow] { return &t.workflows },
+		less: cmp.Less[string], decode: (*tables).readWorkflow,
+		indexes: indexed(func(w *workflowRow, emit func(string)) {
 			if w.Runs == 0 {
 				emit(join(sortable(w.At), w.Hash))
 			}
-		})),
-		runs: newTable(cmp.Less[ci.RunID],
-			newIndex(func(r *ci.Run, emit func(string)) {
-				if !quiet(r) {
-					emit(string(r.ID))
-				}
-			}),
-			newIndex(func(r *ci.Run, emit func(string)) { emit(reversed(string(r.ID))) }),
-			newIndexBut(liveKeys),
-		),
-		away: newTable(cmp.Less[ci.RunID], newIndex(func(a awayRow, emit func(string)) {
-			emit(join(sortable(a.At), string(a.Run)))
-		})),
-		keys: newTable(keyID.less, newIndex(func(k keyRow, emit func(string)) {
-			emit(join(sortable(k.At), string(k.Tenant), k.Key))
-		})),
-		audit:  newTable[AuditKey, *ci.AuditEntry](AuditKey.Before),
-		load:   newTable[ci.AgentID, Load](cmp.Less),
-		shares: newTable[ci.TenantID, share](cmp.Less),
-	}
-}
+		}),
+	}),
+	register(tableSpec[ci.RunID, *ci.Run]{
+		name: "run", field: func(t *tables) **table[ci.RunID, *ci.Run] { return &t.runs },
+		less: cmp.Less[ci.RunID], decode: (*tables).readRun,
+		indexes: func() []*index[*ci.Run] {
+			return []*index[*ci.Run]{
+				newIndex(func(r *ci.Run, emit func(string)) {
+					if !quiet(r) {
+						emit(string(r.ID))
+					}
+				}),
+				newIndex(func(r *ci.Run, emit func(string)) { emit(reversed(string(r.ID))) }),
+				newIndexBut(liveKeys),
+			}
+		},
+		events: (*recorder).run,
+	}),
+	register(tableSpec[ci.RunID, *awayRow]{
+		name: "away", field: func(t *tables) **table[ci.RunID, *awayRow] { return &t.away },
+		less: cmp.Less[ci.RunID], key: func(r *awayRow) ci.RunID { return r.Run },
+		indexes:  indexed(func(a *awayRow, emit func(string)) { emit(join(sortable(a.At), string(a.Run))) }),
+		unsummed: true, // released coordinators do not sum it, and members compare sums
+	}),
+	register(tableSpec[keyID, keyRow]{
+		name: "key", field: func(t *tables) **table[keyID, keyRow] { return &t.keys },
+		less: keyID.less, key: func(r keyRow) keyID { return keyID{r.Tenant, r.Key} },
+		indexes: indexed(func(k keyRow, emit func(string)) { emit(join(sortable(k.At), string(k.Tenant), k.Key)) }),
+	}),
+	register(tableSpec[AuditKey, *ci.AuditEntry]{
+		name: "audit", field: func(t *tables) **table[AuditKey, *ci.AuditEntry] { return &t.audit },
+		less:   AuditKey.Before,
+		encode: func(k AuditKey, e *ci.AuditEntry) any { return AuditRow{k, e} },
+		decode: func(t *tables, raw []byte) error {
+			return into(raw, func(r *AuditRow) { t.audit.put(r.Key, r.Entry) })
+		},
+	}),
+	secretTable,
+	dataKeyTable,
 
-func (t *tables) copy() tables {
-	return tables{
-		meta:      t.meta,
-		level:     t.level,
-		secrets:   t.secrets,
-		tenants:   t.tenants.copy(),
-		tokens:    t.tokens.copy(),
-		agents:    t.agents.copy(),
-		pools:     t.pools.copy(),
-		joins:     t.joins.copy(),
-		nodes:     t.nodes.copy(),
-		workflows: t.workflows.copy(),
-		runs:      t.runs.copy(),
-		away:      t.away.copy(),
-		keys:      t.keys.copy(),
-		audit:     t.audit.copy(),
-		events:    t.events,
-		load:      t.load.copy(),
-		shares:    t.shares.copy(),
-	}
-}
-
-// frozen returns tables for readers. Those that did not change since prev was
-// made are the same ones.
-func (t *tables) frozen(prev *tables) tables {
-	return tables{
-		meta:      t.meta,
-		level:     t.level,
-		secrets:   t.secrets,
-		tenants:   t.tenants.frozen(prev.tenants),
-		tokens:    t.tokens.frozen(prev.tokens),
-		agents:    t.agents.frozen(prev.agents),
-		pools:     t.pools.frozen(prev.pools),
-		joins:     t.joins.frozen(prev.joins),
-		nodes:     t.nodes.frozen(prev.nodes),
-		workflows: t.workflows.frozen(prev.workflows),
-		runs:      t.runs.frozen(prev.runs),
-		away:      t.away.frozen(prev.away),
-		keys:      t.keys.frozen(prev.keys),
-		audit:     t.audit.frozen(prev.audit),
-		events:    t.events,
-		load:      t.load.frozen(prev.load),
-		shares:    t.shares.frozen(prev.shares),
-	}
+	register(tableSpec[ci.AgentID, Load]{
+		field: func(t *tables) **table[ci.AgentID, Load] { return &t.load }, less: cmp.Less[ci.AgentID],
+	}),
+	register(tableSpec[ci.TenantID, share]{
+		field: func(t *tables) **table[ci.TenantID, share] { return &t.shares }, less: cmp.Less[ci.TenantID],
+	}),
 }
 
 // liveKeys emits agent, run, step and attempt of each attempt that an agent

@@ -20,6 +20,7 @@ type Changes struct {
 	Tenants []ci.TenantID
 	Events  bool     // there are new ones; see View.Events
 	Nodes   []string // removed ones
+	Tables  []string // snapshot names of the watched tables in which a row changed
 }
 
 // Watcher tells one reader that the state changed. It only wakes: the reader
@@ -39,6 +40,7 @@ type changeSet struct {
 	tenants map[ci.TenantID]struct{}
 	events  bool
 	nodes   map[string]struct{}
+	tables  map[string]struct{} // nil until touched
 }
 
 func newChangeSet() changeSet {
@@ -51,7 +53,14 @@ func newChangeSet() changeSet {
 }
 
 func (c *changeSet) empty() bool {
-	return !c.all && !c.events && len(c.runs) == 0 && len(c.agents) == 0 && len(c.tenants) == 0 && len(c.nodes) == 0
+	return !c.all && !c.events && len(c.runs) == 0 && len(c.agents) == 0 && len(c.tenants) == 0 && len(c.nodes) == 0 && len(c.tables) == 0
+}
+
+func (c *changeSet) touch(table string) {
+	if c.tables == nil {
+		c.tables = make(map[string]struct{})
+	}
+	c.tables[table] = struct{}{}
 }
 
 func (c *changeSet) add(o *changeSet) {
@@ -70,6 +79,9 @@ func (c *changeSet) add(o *changeSet) {
 	}
 	for id := range o.nodes {
 		c.nodes[id] = struct{}{}
+	}
+	for name := range o.tables {
+		c.touch(name)
 	}
 	c.all = len(c.runs)+len(c.agents)+len(c.tenants) > maxChanges
 }
@@ -102,7 +114,7 @@ func (w *Watcher) Changed() Changes {
 	}
 	return Changes{
 		Runs: sorted(got.runs), Agents: sorted(got.agents), Tenants: sorted(got.tenants),
-		Nodes: sorted(got.nodes), Events: got.events,
+		Nodes: sorted(got.nodes), Events: got.events, Tables: sorted(got.tables),
 	}
 }
 

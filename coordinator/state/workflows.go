@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"reflect"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -57,8 +58,9 @@ func PackWorkflow(w *ci.Workflow) (hash string, parts []PutWorkflow, err error) 
 	if len(packed) > maxParts {
 		return "", nil, ci.Errorf(ci.Invalid, "cannot store workflow %s: it takes %d parts of %d bytes packed, the most is %d", w.Name, len(packed), maxPart, maxParts)
 	}
+	level := contentLevel(reflect.ValueOf(w))
 	for i, data := range packed {
-		parts = append(parts, PutWorkflow{Hash: hash, Part: i, Parts: len(packed), Data: data})
+		parts = append(parts, PutWorkflow{Hash: hash, Part: i, Parts: len(packed), Data: data, Level: level})
 	}
 	return hash, parts, nil
 }

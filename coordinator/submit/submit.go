@@ -58,6 +58,8 @@ type Request struct {
 	// HostPaths allows Source.Repo to be a path on the build hosts. Other tenants'
 	// sources are there too, so only a caller who sees every tenant may use one.
 	HostPaths bool
+	// Trust is decided by the server. The zero value is ci.TrustMember.
+	Trust ci.Trust
 }
 
 // Result identifies the run of a request.
@@ -119,7 +121,7 @@ func (s *Submitter) check(ctx context.Context, req Request) (ci.Run, error) {
 	}
 	return ci.Run{
 		ID: ci.RunID(id.New()), Tenant: tenant.ID, WorkflowHash: hash, Source: source,
-		Params: params, Only: req.Only, Skip: req.Skip,
+		Params: params, Only: req.Only, Skip: req.Skip, Trust: req.Trust,
 	}, nil
 }
 

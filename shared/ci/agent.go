@@ -34,6 +34,9 @@ type Agent struct {
 	Seen        ClusterTime
 	Refuses     string // why it takes no new steps by itself; empty when it does
 	Drain       *Drain // set while it takes none because somebody said so
+
+	// Capabilities are recorded once the cluster has reached level 3.
+	Capabilities []Capability `json:",omitempty" level:"3"`
 }
 
 // Drain keeps new steps from an agent; those that run go on.

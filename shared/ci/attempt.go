@@ -134,6 +134,11 @@ type Attempt struct {
 	Note        string  // message of the step's own report
 	Usage       Usage
 
+	// Trust is the run's trust level when the attempt was assigned.
+	Trust Trust `json:",omitempty" level:"3"`
+	// IssuedAt is the Unix time of the attempt's ID tokens; zero without any.
+	IssuedAt int64 `json:",omitempty" level:"3"`
+
 	NotBefore    ClusterTime // backoff: not assigned earlier
 	QueuedSince  ClusterTime
 	AssignedAt   ClusterTime // deadlines count from these

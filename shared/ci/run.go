@@ -99,6 +99,11 @@ type Run struct {
 	Cancel       *CancelRequest
 	Steps        []*StepRun // same order as Workflow.Steps
 
+	// Trust is set by the server, never by the caller.
+	Trust Trust `json:",omitempty" level:"3"`
+	// RepoLogin holds the credentials that were part of the submitted repository URL.
+	RepoLogin *Sealed `json:",omitempty" level:"3"`
+
 	Created    ClusterTime // run timeout counts from Started
 	Started    ClusterTime
 	CreatedAt  time.Time // wall

@@ -8,6 +8,8 @@ type Tenant struct {
 	Grants    []string
 	MaxQueued int // steps that may wait at once; 0 is the cluster's default
 	CreatedAt time.Time
+	// Restricted withholds GrantHostAccess, which tenants otherwise hold.
+	Restricted bool `json:",omitempty" level:"3"`
 }
 
 // DefaultMaxQueued bounds the waiting steps of a tenant without a quota.
@@ -15,6 +17,9 @@ const DefaultMaxQueued = 100_000
 
 // Granted reports whether the tenant holds the grant.
 func (t *Tenant) Granted(grant string) bool {
+	if grant == GrantHostAccess {
+		return !t.Restricted
+	}
 	for _, g := range t.Grants {
 		if g == grant {
 			return true

@@ -89,6 +89,12 @@ type Step struct {
 	OnDisconnect OnDisconnect  // empty is keep
 	LostAfter    time.Duration // of its agent's silence; 0 is the fleet's
 	Network      NetworkMode
+
+	// Secrets, IDTokens and RegistryAuth hold names only, those of the workflow
+	// included. The agent fetches the values; see Credentials.
+	Secrets      []SecretRef `json:",omitempty" level:"3"`
+	IDTokens     []IDToken   `json:",omitempty" level:"3"`
+	RegistryAuth []string    `json:",omitempty" level:"3"`
 }
 
 // DecidesAtFinal reports whether the step's outcome counts only once its
@@ -138,6 +144,11 @@ const (
 
 // GrantDockerRaw is the tenant's grant for docker: raw.
 const GrantDockerRaw = "docker_raw"
+
+// GrantHostAccess lets a tenant use the hosts of shared pools: their Docker
+// engine, process steps, and their git and registry logins. It is stored as
+// the absence of Tenant.Restricted.
+const GrantHostAccess = "host_access"
 
 // Completion says what ends a step.
 type Completion string

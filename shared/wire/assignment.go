@@ -32,7 +32,29 @@ type Assignment struct {
 	Want       ci.Want
 	WantReason ci.Reason
 	State      ci.AttemptState // as the coordinator sees it when it is sent; 0 from an older one
+
+	// Trust is the attempt's trust level. CacheSeed already differs between
+	// levels, and Fork is set for an untrusted attempt.
+	Trust ci.Trust
+	// Restricted denies host access: the Docker engine, process steps, and the
+	// host's git and registry logins, local paths and other tenants' images.
+	Restricted bool
+	// Credentials says that the agent must call FetchCredentials before the
+	// checkout, the pull and the start.
+	Credentials bool
+	// Requires lists the capabilities that the agent must have.
+	Requires []ci.Capability
 }
+
+// strictCBOR refuses unknown fields: an agent that dropped one would run a
+// different step from the one that the workflow describes.
+var strictCBOR = func() cbor.DecMode {
+	m, err := cbor.DecOptions{ExtraReturnErrors: cbor.ExtraDecErrorUnknownField}.DecMode()
+	if err != nil {
+		panic(err) // the options are constant
+	}
+	return m
+}()
 
 // AssignmentMessage renders an assignment. It fails only on a step that cannot
 // be encoded, which no parsed step is.
@@ -54,6 +76,7 @@ func AssignmentMessage(a *Assignment) (*pb.Assignment, error) {
 		Params: a.Params, Outputs: a.Outputs,
 		LogPath: a.LogPath, CacheSeed: a.CacheSeed, Fork: a.Fork,
 		Want: a.Want.String(), WantReason: string(a.WantReason),
+		Trust: string(a.Trust), Restricted: a.Restricted, Credentials: a.Credentials, Requires: CapabilityNames(a.Requires),
 	}
 	if a.State != 0 {
 		m.State = a.State.String()
@@ -72,11 +95,16 @@ func AssignmentFrom(m *pb.Assignment) (*Assignment, error) {
 		Params: m.GetParams(), Outputs: m.GetOutputs(),
 		LogPath: m.GetLogPath(), CacheSeed: m.GetCacheSeed(), Fork: m.GetFork(),
 		WantReason: ci.Reason(m.GetWantReason()),
+		Trust:      ci.Trust(m.GetTrust()), Restricted: m.GetRestricted(), Credentials: m.GetCredentials(),
+		Requires: CapabilitiesFrom(m.GetRequires()),
 	}
-	if err := cbor.Unmarshal(m.GetStepCbor(), &a.Step); err != nil {
+	if len(a.Requires) != len(m.GetRequires()) {
+		return nil, fmt.Errorf("cannot take attempt %s: it needs the capabilities %q; upgrade this agent", a.Attempt, m.GetRequires())
+	}
+	if err := strictCBOR.Unmarshal(m.GetStepCbor(), &a.Step); err != nil {
 		return nil, fmt.Errorf("cannot decode the step of attempt %s: %w", a.Attempt, err)
 	}
-	if err := cbor.Unmarshal(m.GetSourceCbor(), &a.Source); err != nil {
+	if err := strictCBOR.Unmarshal(m.GetSourceCbor(), &a.Source); err != nil {
 		return nil, fmt.Errorf("cannot decode the source of attempt %s: %w", a.Attempt, err)
 	}
 	want, ok := ci.ParseWant(m.GetWant())

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -20,6 +21,7 @@ func Agent(a *ci.Agent, used ci.Resources, attempts []string) *pb.Agent {
 		JoinedAt: stamp(a.JoinedAt), SeenAt: stamp(a.SeenAt),
 		Attempts: attempts, Refuses: a.Refuses,
 		Pool: cmp.Or(a.Pool, ci.DefaultPool), Tenant: string(a.Tenant),
+		Capabilities: CapabilityNames(a.Capabilities),
 	}
 	if d := a.Drain; d != nil {
 		m.Drain = &pb.AgentDrain{By: d.By.String(), Reason: d.Note, Since: stamp(d.Since), Deadline: stamp(d.Until), Stop: d.Stop}
@@ -36,6 +38,7 @@ func RegisterRequest(cluster string, a *ci.Agent) *pb.RegisterRequest {
 			Disk: a.Capacity.Disk, Pids: a.Capacity.Pids,
 		},
 		Slots: int32(a.Slots), Executors: a.Executors, Cluster: cluster, Instance: a.Instance,
+		Capabilities: CapabilityNames(a.Capabilities),
 	}
 }
 
@@ -50,7 +53,29 @@ func RegisteredAgent(m *pb.RegisterRequest) ci.Agent {
 			Disk: m.GetCapacity().GetDisk(), Pids: m.GetCapacity().GetPids(),
 		},
 		Slots: int(m.GetSlots()), Executors: m.GetExecutors(), Instance: m.GetInstance(),
+		Capabilities: CapabilitiesFrom(m.GetCapabilities()),
 	}
+}
+
+// CapabilityNames renders capabilities.
+func CapabilityNames(list []ci.Capability) []string {
+	var names []string
+	for _, c := range list {
+		names = append(names, string(c))
+	}
+	return names
+}
+
+// CapabilitiesFrom returns the named capabilities that this version knows, in
+// the order of ci.Capabilities.
+func CapabilitiesFrom(names []string) []ci.Capability {
+	var known []ci.Capability
+	for _, c := range ci.Capabilities() {
+		if slices.Contains(names, string(c)) {
+			known = append(known, c)
+		}
+	}
+	return known
 }
 
 // AuditEntry renders one change.

@@ -24,7 +24,7 @@ func Tenant(t *ci.Tenant, queued int) *pb.Tenant {
 	if limit == 0 {
 		limit = ci.DefaultMaxQueued
 	}
-	return &pb.Tenant{Id: string(t.ID), Grants: t.Grants, MaxQueued: int32(limit), Queued: int32(queued), CreatedAt: stamp(t.CreatedAt)}
+	return &pb.Tenant{Id: string(t.ID), Grants: t.Grants, MaxQueued: int32(limit), Queued: int32(queued), CreatedAt: stamp(t.CreatedAt), HostAccess: !t.Restricted}
 }
 
 // Pool renders a pool with so many agents in it.

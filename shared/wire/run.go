@@ -22,7 +22,7 @@ func RunRow(r *ci.Run) *pb.Run {
 	m := &pb.Run{
 		Id: string(r.ID), Tenant: string(r.Tenant),
 		State: string(r.State), Reason: string(r.Reason), Message: r.Message,
-		Repo: r.Source.Repo, Sha: r.Source.SHA, Ref: r.Source.Ref,
+		Trust: r.Trust.String(), Repo: ci.RedactRepo(r.Source.Repo), Sha: r.Source.SHA, Ref: r.Source.Ref,
 		Branch: r.Source.Branch, Tag: r.Source.Tag, Dirty: r.Source.Dirty,
 		Params:    r.Params,
 		CreatedBy: r.CreatedBy.String(),

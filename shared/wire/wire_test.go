@@ -11,6 +11,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
 // filler gives every field of a value something that is not zero and that
@@ -102,6 +104,7 @@ func wantAllSet(t *testing.T, m proto.Message, except ...string) {
 func TestAssignmentRoundTrip(t *testing.T) {
 	t.Parallel()
 	want := filled[Assignment]()
+	want.Requires = ci.Capabilities()
 	m, err := AssignmentMessage(want)
 	if err != nil {
 		t.Fatal(err)
@@ -117,6 +120,26 @@ func TestAssignmentRoundTrip(t *testing.T) {
 	m.Want = "explode"
 	if _, err := AssignmentFrom(m); err == nil {
 		t.Error("an unknown want was taken")
+	}
+}
+
+func TestAssignmentFromANewerCoordinator(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*pb.Assignment){
+		"unknown capability": func(m *pb.Assignment) { m.Requires = []string{"teleport"} },
+		"unknown step field": func(m *pb.Assignment) { m.StepCbor = []byte("\xa1\x68Teleport\xf5") },
+	} {
+		m, err := AssignmentMessage(&Assignment{Attempt: "a"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := AssignmentFrom(m); err != nil {
+			t.Fatal(err)
+		}
+		change(m)
+		if _, err := AssignmentFrom(m); err == nil {
+			t.Errorf("an assignment with an %s was accepted", name)
+		}
 	}
 }
 
@@ -185,6 +208,7 @@ func TestProgressRoundTrip(t *testing.T) {
 func TestRegisterRoundTrip(t *testing.T) {
 	t.Parallel()
 	want := filled[ci.Agent]()
+	want.Capabilities = ci.Capabilities()
 	m := RegisterRequest("c1", want)
 	m.Started = true // the session's to say
 	wantAllSet(t, m)

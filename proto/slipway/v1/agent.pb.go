@@ -34,9 +34,10 @@ type RegisterRequest struct {
 	Capacity      *CapacityInfo          `protobuf:"bytes,6,opt,name=capacity,proto3" json:"capacity,omitempty"`
 	Slots         int32                  `protobuf:"varint,7,opt,name=slots,proto3" json:"slots,omitempty"`
 	Executors     []string               `protobuf:"bytes,8,rep,name=executors,proto3" json:"executors,omitempty"`
-	Cluster       string                 `protobuf:"bytes,9,opt,name=cluster,proto3" json:"cluster,omitempty"`    // must equal the coordinator's
-	Started       bool                   `protobuf:"varint,10,opt,name=started,proto3" json:"started,omitempty"`  // the process is new: a stop asked of the one before is done
-	Instance      string                 `protobuf:"bytes,11,opt,name=instance,proto3" json:"instance,omitempty"` // of the process; drawn at its start
+	Cluster       string                 `protobuf:"bytes,9,opt,name=cluster,proto3" json:"cluster,omitempty"`            // must equal the coordinator's
+	Started       bool                   `protobuf:"varint,10,opt,name=started,proto3" json:"started,omitempty"`          // the process is new: a stop asked of the one before is done
+	Instance      string                 `protobuf:"bytes,11,opt,name=instance,proto3" json:"instance,omitempty"`         // of the process; drawn at its start
+	Capabilities  []string               `protobuf:"bytes,12,rep,name=capabilities,proto3" json:"capabilities,omitempty"` // features that this agent implements
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -146,6 +147,13 @@ func (x *RegisterRequest) GetInstance() string {
 		return x.Instance
 	}
 	return ""
+}
+
+func (x *RegisterRequest) GetCapabilities() []string {
+	if x != nil {
+		return x.Capabilities
+	}
+	return nil
 }
 
 type CapacityInfo struct {
@@ -893,7 +901,11 @@ type Assignment struct {
 	CacheSeed     string                 `protobuf:"bytes,17,opt,name=cache_seed,json=cacheSeed,proto3" json:"cache_seed,omitempty"` // secret of the tenant that names its caches
 	Fork          bool                   `protobuf:"varint,18,opt,name=fork,proto3" json:"fork,omitempty"`
 	RunReason     string                 `protobuf:"bytes,19,opt,name=run_reason,json=runReason,proto3" json:"run_reason,omitempty"`
-	State         string                 `protobuf:"bytes,20,opt,name=state,proto3" json:"state,omitempty"` // of the attempt when this is sent: an agent that hears of one for the first time, and it is accepted, has lost its journal
+	State         string                 `protobuf:"bytes,20,opt,name=state,proto3" json:"state,omitempty"`              // of the attempt when this is sent: an agent that hears of one for the first time, and it is accepted, has lost its journal
+	Trust         string                 `protobuf:"bytes,21,opt,name=trust,proto3" json:"trust,omitempty"`              // protected, untrusted; empty is member
+	Restricted    bool                   `protobuf:"varint,22,opt,name=restricted,proto3" json:"restricted,omitempty"`   // the attempt has no host access
+	Credentials   bool                   `protobuf:"varint,23,opt,name=credentials,proto3" json:"credentials,omitempty"` // the agent must call FetchCredentials
+	Requires      []string               `protobuf:"bytes,24,rep,name=requires,proto3" json:"requires,omitempty"`        // capabilities that the agent must have
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1068,12 +1080,41 @@ func (x *Assignment) GetState() string {
 	return ""
 }
 
+func (x *Assignment) GetTrust() string {
+	if x != nil {
+		return x.Trust
+	}
+	return ""
+}
+
+func (x *Assignment) GetRestricted() bool {
+	if x != nil {
+		return x.Restricted
+	}
+	return false
+}
+
+func (x *Assignment) GetCredentials() bool {
+	if x != nil {
+		return x.Credentials
+	}
+	return false
+}
+
+func (x *Assignment) GetRequires() []string {
+	if x != nil {
+		return x.Requires
+	}
+	return nil
+}
+
 type HeartbeatRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Incarnation   uint64                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Attempts      []*AttemptProgress     `protobuf:"bytes,2,rep,name=attempts,proto3" json:"attempts,omitempty"`
 	DiskFree      float64                `protobuf:"fixed64,3,opt,name=disk_free,json=diskFree,proto3" json:"disk_free,omitempty"`
 	Refuses       string                 `protobuf:"bytes,4,opt,name=refuses,proto3" json:"refuses,omitempty"`
+	Capabilities  []string               `protobuf:"bytes,5,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1134,6 +1175,13 @@ func (x *HeartbeatRequest) GetRefuses() string {
 		return x.Refuses
 	}
 	return ""
+}
+
+func (x *HeartbeatRequest) GetCapabilities() []string {
+	if x != nil {
+		return x.Capabilities
+	}
+	return nil
 }
 
 // AttemptProgress is what may travel with a heartbeat.
@@ -2011,7 +2059,7 @@ var File_slipway_v1_agent_proto protoreflect.FileDescriptor
 const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/agent.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15slipway/v1/join.proto\x1a\x16slipway/v1/types.proto\"\x9e\x03\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15slipway/v1/join.proto\x1a\x16slipway/v1/types.proto\"\xc2\x03\n" +
 	"\x0fRegisterRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x18\n" +
@@ -2024,7 +2072,8 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\acluster\x18\t \x01(\tR\acluster\x12\x18\n" +
 	"\astarted\x18\n" +
 	" \x01(\bR\astarted\x12\x1a\n" +
-	"\binstance\x18\v \x01(\tR\binstance\x1a7\n" +
+	"\binstance\x18\v \x01(\tR\binstance\x12\"\n" +
+	"\fcapabilities\x18\f \x03(\tR\fcapabilities\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"k\n" +
@@ -2083,7 +2132,7 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\tR\aattempt\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\x03R\x04from\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\x05R\x05limit\x12!\n" +
-	"\fwait_seconds\x18\x05 \x01(\x01R\vwaitSeconds\"\xd3\x05\n" +
+	"\fwait_seconds\x18\x05 \x01(\x01R\vwaitSeconds\"\xc7\x06\n" +
 	"\n" +
 	"Assignment\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x14\n" +
@@ -2112,18 +2161,25 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\x04fork\x18\x12 \x01(\bR\x04fork\x12\x1d\n" +
 	"\n" +
 	"run_reason\x18\x13 \x01(\tR\trunReason\x12\x14\n" +
-	"\x05state\x18\x14 \x01(\tR\x05state\x1a9\n" +
+	"\x05state\x18\x14 \x01(\tR\x05state\x12\x14\n" +
+	"\x05trust\x18\x15 \x01(\tR\x05trust\x12\x1e\n" +
+	"\n" +
+	"restricted\x18\x16 \x01(\bR\n" +
+	"restricted\x12 \n" +
+	"\vcredentials\x18\x17 \x01(\bR\vcredentials\x12\x1a\n" +
+	"\brequires\x18\x18 \x03(\tR\brequires\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa4\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x01\n" +
 	"\x10HeartbeatRequest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x127\n" +
 	"\battempts\x18\x02 \x03(\v2\x1b.slipway.v1.AttemptProgressR\battempts\x12\x1b\n" +
 	"\tdisk_free\x18\x03 \x01(\x01R\bdiskFree\x12\x18\n" +
-	"\arefuses\x18\x04 \x01(\tR\arefuses\"\x92\x02\n" +
+	"\arefuses\x18\x04 \x01(\tR\arefuses\x12\"\n" +
+	"\fcapabilities\x18\x05 \x03(\tR\fcapabilities\"\x92\x02\n" +
 	"\x0fAttemptProgress\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x14\n" +
 	"\x05fence\x18\x02 \x01(\x04R\x05fence\x12\x14\n" +

@@ -444,6 +444,7 @@ type Tenant struct {
 	MaxQueued     int32                  `protobuf:"varint,3,opt,name=max_queued,json=maxQueued,proto3" json:"max_queued,omitempty"` // steps that may wait at once
 	Queued        int32                  `protobuf:"varint,4,opt,name=queued,proto3" json:"queued,omitempty"`                        // that wait now
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	HostAccess    bool                   `protobuf:"varint,6,opt,name=host_access,json=hostAccess,proto3" json:"host_access,omitempty"` // holds the grant host_access, which grants does not list
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -513,11 +514,19 @@ func (x *Tenant) GetCreatedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Tenant) GetHostAccess() bool {
+	if x != nil {
+		return x.HostAccess
+	}
+	return false
+}
+
 type CreateTenantRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Grants        []string               `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"`
 	MaxQueued     int32                  `protobuf:"varint,3,opt,name=max_queued,json=maxQueued,proto3" json:"max_queued,omitempty"`
+	Restricted    bool                   `protobuf:"varint,4,opt,name=restricted,proto3" json:"restricted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -571,6 +580,13 @@ func (x *CreateTenantRequest) GetMaxQueued() int32 {
 		return x.MaxQueued
 	}
 	return 0
+}
+
+func (x *CreateTenantRequest) GetRestricted() bool {
+	if x != nil {
+		return x.Restricted
+	}
+	return false
 }
 
 type CreateTenantResponse struct {
@@ -1748,7 +1764,7 @@ const file_slipway_v1_identity_proto_rawDesc = "" +
 	"\x12RevokeTokenRequest\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\">\n" +
 	"\x13RevokeTokenResponse\x12'\n" +
-	"\x05token\x18\x01 \x01(\v2\x11.slipway.v1.TokenR\x05token\"\xa2\x01\n" +
+	"\x05token\x18\x01 \x01(\v2\x11.slipway.v1.TokenR\x05token\"\xc3\x01\n" +
 	"\x06Tenant\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06grants\x18\x02 \x03(\tR\x06grants\x12\x1d\n" +
@@ -1756,12 +1772,17 @@ const file_slipway_v1_identity_proto_rawDesc = "" +
 	"max_queued\x18\x03 \x01(\x05R\tmaxQueued\x12\x16\n" +
 	"\x06queued\x18\x04 \x01(\x05R\x06queued\x129\n" +
 	"\n" +
-	"created_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"\\\n" +
+	"created_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1f\n" +
+	"\vhost_access\x18\x06 \x01(\bR\n" +
+	"hostAccess\"|\n" +
 	"\x13CreateTenantRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06grants\x18\x02 \x03(\tR\x06grants\x12\x1d\n" +
 	"\n" +
-	"max_queued\x18\x03 \x01(\x05R\tmaxQueued\"B\n" +
+	"max_queued\x18\x03 \x01(\x05R\tmaxQueued\x12\x1e\n" +
+	"\n" +
+	"restricted\x18\x04 \x01(\bR\n" +
+	"restricted\"B\n" +
 	"\x14CreateTenantResponse\x12*\n" +
 	"\x06tenant\x18\x01 \x01(\v2\x12.slipway.v1.TenantR\x06tenant\"\x14\n" +
 	"\x12ListTenantsRequest\"C\n" +

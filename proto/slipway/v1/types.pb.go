@@ -50,7 +50,8 @@ type Run struct {
 	Final         bool                   `protobuf:"varint,20,opt,name=final,proto3" json:"final,omitempty"`                       // terminal and every log, artifact and status is in the bucket
 	Steps         []*Step                `protobuf:"bytes,21,rep,name=steps,proto3" json:"steps,omitempty"`
 	Description   string                 `protobuf:"bytes,22,opt,name=description,proto3" json:"description,omitempty"`
-	Hint          string                 `protobuf:"bytes,23,opt,name=hint,proto3" json:"hint,omitempty"` // what its reason means and what to do; empty without a reason
+	Hint          string                 `protobuf:"bytes,23,opt,name=hint,proto3" json:"hint,omitempty"`   // what its reason means and what to do; empty without a reason
+	Trust         string                 `protobuf:"bytes,24,opt,name=trust,proto3" json:"trust,omitempty"` // protected, member or untrusted
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -242,6 +243,13 @@ func (x *Run) GetDescription() string {
 func (x *Run) GetHint() string {
 	if x != nil {
 		return x.Hint
+	}
+	return ""
+}
+
+func (x *Run) GetTrust() string {
+	if x != nil {
+		return x.Trust
 	}
 	return ""
 }
@@ -944,7 +952,8 @@ type Agent struct {
 	Refuses       string                 `protobuf:"bytes,15,opt,name=refuses,proto3" json:"refuses,omitempty"`   // why it takes no new steps by itself: its disk is full
 	Drain         *AgentDrain            `protobuf:"bytes,16,opt,name=drain,proto3" json:"drain,omitempty"`       // set while it takes no new steps because somebody said so
 	Pool          string                 `protobuf:"bytes,17,opt,name=pool,proto3" json:"pool,omitempty"`
-	Tenant        string                 `protobuf:"bytes,18,opt,name=tenant,proto3" json:"tenant,omitempty"` // whose its pool is; empty for a shared one
+	Tenant        string                 `protobuf:"bytes,18,opt,name=tenant,proto3" json:"tenant,omitempty"`             // whose its pool is; empty for a shared one
+	Capabilities  []string               `protobuf:"bytes,19,rep,name=capabilities,proto3" json:"capabilities,omitempty"` // empty until the cluster first uses a feature that needs one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1103,6 +1112,13 @@ func (x *Agent) GetTenant() string {
 		return x.Tenant
 	}
 	return ""
+}
+
+func (x *Agent) GetCapabilities() []string {
+	if x != nil {
+		return x.Capabilities
+	}
+	return nil
 }
 
 // AgentDrain says who keeps an agent from new steps, and why.
@@ -2146,7 +2162,7 @@ var File_slipway_v1_types_proto protoreflect.FileDescriptor
 const file_slipway_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/types.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf2\x05\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x88\x06\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
@@ -2175,7 +2191,8 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x05final\x18\x14 \x01(\bR\x05final\x12&\n" +
 	"\x05steps\x18\x15 \x03(\v2\x10.slipway.v1.StepR\x05steps\x12 \n" +
 	"\vdescription\x18\x16 \x01(\tR\vdescription\x12\x12\n" +
-	"\x04hint\x18\x17 \x01(\tR\x04hint\x1a9\n" +
+	"\x04hint\x18\x17 \x01(\tR\x04hint\x12\x14\n" +
+	"\x05trust\x18\x18 \x01(\tR\x05trust\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9a\x05\n" +
@@ -2263,7 +2280,7 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x120\n" +
 	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
-	"\x06detail\x18\x04 \x01(\tR\x06detail\"\x87\x05\n" +
+	"\x06detail\x18\x04 \x01(\tR\x06detail\"\xab\x05\n" +
 	"\x05Agent\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -2283,7 +2300,8 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\arefuses\x18\x0f \x01(\tR\arefuses\x12,\n" +
 	"\x05drain\x18\x10 \x01(\v2\x16.slipway.v1.AgentDrainR\x05drain\x12\x12\n" +
 	"\x04pool\x18\x11 \x01(\tR\x04pool\x12\x16\n" +
-	"\x06tenant\x18\x12 \x01(\tR\x06tenant\x1a7\n" +
+	"\x06tenant\x18\x12 \x01(\tR\x06tenant\x12\"\n" +
+	"\fcapabilities\x18\x13 \x03(\tR\fcapabilities\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb2\x01\n" +

@@ -1,0 +1,56 @@
+package scheduler
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+func TestPlaceByCapabilityAndHostAccess(t *testing.T) {
+	t.Parallel()
+	current := func(h *Host) { h.Agent.Capabilities = ci.Capabilities() }
+	own := func(h *Host) { h.Pool = ci.Pool{Name: "p", Tenant: "t"} }
+	secrets := []ci.Capability{ci.CapSecrets}
+	for name, c := range map[string]struct {
+		need  Need
+		hosts []*Host
+		agent ci.AgentID
+		code  ci.WaitCode
+	}{
+		"old agent":                {Need{Requires: secrets}, []*Host{host("a", nil)}, "", ci.WaitUpgrade},
+		"old and current agent":    {Need{Requires: secrets}, []*Host{host("a", nil), host("b", current)}, "b", ""},
+		"restricted, old agent":    {Need{Restricted: true}, []*Host{host("a", nil)}, "", ci.WaitUpgrade},
+		"restricted container":     {Need{Restricted: true}, []*Host{host("a", current)}, "a", ""},
+		"restricted host step":     {Need{Restricted: true, Host: true}, []*Host{host("a", current)}, "", ci.WaitHostAccess},
+		"restricted, own pool":     {Need{Restricted: true, Host: true}, []*Host{host("a", current), host("b", own)}, "b", ""},
+		"fork host step, own pool": {Need{Untrusted: true, Host: true}, []*Host{host("a", own)}, "", ci.WaitHostAccess},
+		"fork, own old agent":      {Need{Untrusted: true}, []*Host{host("a", own)}, "", ci.WaitUpgrade},
+	} {
+		c.need.Tenant, c.need.Executor, c.need.Queue = "t", "docker", "default"
+		if agent, why := place(c.need, &Fleet{hosts: c.hosts}); agent != c.agent || why.Code != c.code {
+			t.Errorf("%s: got %q, %+v; want %q, %q", name, agent, why, c.agent, c.code)
+		}
+	}
+}
+
+func TestGrantAppliesToWaitingSteps(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		b.agent("a", 4)
+		b.must(&state.SetGrant{Tenant: "t", Grant: ci.GrantHostAccess})
+		b.run("r", 1, 0)
+		b.schedule(func(s *Scheduler) {
+			if why, _ := s.Why("r", "s0"); b.assigned("r") != 0 || why.Code != ci.WaitHostAccess {
+				t.Fatalf("without the grant: %d assigned, %+v", b.assigned("r"), why)
+			}
+			b.must(&state.SetGrant{Tenant: "t", Grant: ci.GrantHostAccess, Held: true})
+			synctest.Wait()
+			if b.assigned("r") != 1 {
+				t.Error("the step still waits after the grant")
+			}
+		})
+	})
+}

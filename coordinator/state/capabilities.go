@@ -1,0 +1,63 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// CapabilityLevel is the log level from which agents' capabilities are recorded.
+// Recording them never raises the level, so that upgrading an agent does not
+// prevent a rollback of the coordinators.
+const CapabilityLevel = 3
+
+func init() { addOp[SetCapabilities](CapabilityLevel) }
+
+// SetCapabilities records what an agent's session can do. It is dropped when
+// the session has ended.
+type SetCapabilities struct {
+	ID           ci.AgentID
+	Incarnation  uint64
+	Capabilities []ci.Capability
+}
+
+// Name returns "agent.capabilities".
+func (*SetCapabilities) Name() string { return "agent.capabilities" }
+
+func (o *SetCapabilities) apply(x *tx) error {
+	old, ok := x.t.agents.get(o.ID)
+	if !ok || old.Incarnation != o.Incarnation || slices.Equal(old.Capabilities, o.Capabilities) {
+		return nil
+	}
+	a := *old
+	a.Capabilities = slices.Clone(o.Capabilities)
+	x.t.agents.put(a.ID, &a)
+	x.changes.agents[a.ID] = struct{}{}
+	return nil
+}
+
+// Requires returns the capabilities that an agent needs to run a step of r,
+// apart from ci.CapRestricted, which depends on the agent's pool.
+func (v *View) Requires(r *ci.Run, s *ci.Step) []ci.Capability {
+	need := s.Requires()
+	if v.NeedsGitCredentials(r, s) {
+		need = append(need, ci.CapGitCredentials)
+	}
+	return need
+}
+
+// NeedsGitCredentials reports whether a step's checkout uses credentials that
+// the coordinators hold.
+func (v *View) NeedsGitCredentials(r *ci.Run, s *ci.Step) bool {
+	if s.Checkout.Disabled || r.Source.Repo == "" {
+		return false
+	}
+	if r.RepoLogin != nil {
+		return true
+	}
+	// Submodules and LFS objects can come from any of the tenant's hosts.
+	anyHost := s.Checkout.Submodules || s.Checkout.LFS
+	return slices.ContainsFunc(v.Secrets(r.Tenant, ci.SecretGit), func(c *ci.Secret) bool {
+		return anyHost || ci.RepoHasPrefix(r.Source.Repo, c.Target)
+	})
+}
