@@ -53,7 +53,7 @@ func TestEveryMethodHasAnEntry(t *testing.T) {
 			if !ok {
 				t.Errorf("%s has no entry in the table: say what it asks for", name)
 			}
-			if roleFor[need] == "" {
+			if roleFor[need] == "" && need != Self && need != Public {
 				t.Errorf("%s asks for %q, which no role has", name, need)
 			}
 		}

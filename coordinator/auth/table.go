@@ -11,6 +11,8 @@ const (
 	Operate Permission = "operate" // start runs and control them
 	Manage  Permission = "manage"  // the fleet itself, and who may do what; within the token's tenant
 	Govern  Permission = "govern"  // the whole cluster: of tokens without a tenant alone
+	Self    Permission = "self"    // the caller's own account; needs credentials but no role
+	Public  Permission = "public"  // needs no credentials
 )
 
 var roleFor = map[Permission]ci.Role{Read: ci.RoleViewer, Operate: ci.RoleMember, Manage: ci.RoleAdmin, Govern: ci.RoleAdmin}
@@ -68,6 +70,35 @@ var methods = map[string]Permission{
 	"/slipway.v1.IdentityService/ListJoinTokens":  Govern,
 	"/slipway.v1.IdentityService/RevokeJoinToken": Govern,
 	"/slipway.v1.IdentityService/RemoveAgent":     Govern,
+
+	"/slipway.v1.SessionService/ListSignInOptions": Public,
+	"/slipway.v1.SessionService/RedeemLogin":       Public,
+	"/slipway.v1.SessionService/GetCurrentUser":    Self,
+	"/slipway.v1.SessionService/SignOut":           Self,
+	"/slipway.v1.SessionService/ApproveLogin":      Self,
+
+	"/slipway.v1.PersonalTokenService/CreatePersonalToken": Self,
+	"/slipway.v1.PersonalTokenService/ListPersonalTokens":  Self,
+	"/slipway.v1.PersonalTokenService/RevokePersonalToken": Self,
+
+	"/slipway.v1.MemberService/ListRoleBindings":  Read,
+	"/slipway.v1.MemberService/SetRoleBinding":    Manage,
+	"/slipway.v1.MemberService/RemoveRoleBinding": Manage,
+
+	"/slipway.v1.UserService/ListUsers":        Govern,
+	"/slipway.v1.UserService/RemoveUser":       Govern,
+	"/slipway.v1.UserService/ReinstateUser":    Govern,
+	"/slipway.v1.UserService/CreateSignInLink": Govern,
+
+	"/slipway.v1.ProviderService/SetProvider":    Govern,
+	"/slipway.v1.ProviderService/ListProviders":  Govern,
+	"/slipway.v1.ProviderService/RemoveProvider": Govern,
+
+	"/slipway.v1.TenantService/CreateOwnTenant":   Self,
+	"/slipway.v1.TenantService/GetTenantTemplate": Self,
+	"/slipway.v1.TenantService/SetTenantTemplate": Govern,
+	"/slipway.v1.TenantService/GetQuota":          Read,
+	"/slipway.v1.TenantService/SetQuota":          Govern,
 
 	"/slipway.v1.EventService/ListEvents":  Read,
 	"/slipway.v1.EventService/WatchEvents": Read,
