@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -42,19 +43,7 @@ func writeRecord(dir string, rec record) error {
 	if err != nil {
 		return fmt.Errorf("cannot write a cache's record: %w", err)
 	}
-	part, err := os.CreateTemp(dir, ".record-*")
-	if err != nil {
-		return fmt.Errorf("cannot write a cache's record: %w", err)
-	}
-	_, err = part.Write(raw)
-	if closing := part.Close(); err == nil {
-		err = closing
-	}
-	if err == nil {
-		err = os.Rename(part.Name(), filepath.Join(dir, "record.json"))
-	}
-	if err != nil {
-		os.Remove(part.Name())
+	if err := atomicfile.WriteUnsynced(filepath.Join(dir, "record.json"), raw, 0o600); err != nil {
 		return fmt.Errorf("cannot write a cache's record: %w", err)
 	}
 	return nil

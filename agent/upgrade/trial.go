@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/program"
 )
 
@@ -54,16 +55,7 @@ func (r record) save(dir string) error {
 	if err != nil {
 		return fmt.Errorf("cannot write down how far the upgrade is: %w", err)
 	}
-	next := recordPath(dir) + ".new"
-	f, err := os.OpenFile(next, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err == nil {
-		_, err = f.Write(raw)
-		err = errors.Join(err, f.Sync(), f.Close())
-	}
-	if err == nil {
-		err = os.Rename(next, recordPath(dir))
-	}
-	if err != nil {
+	if err := atomicfile.Write(recordPath(dir), raw, 0o600); err != nil {
 		return fmt.Errorf("cannot write down how far the upgrade is: %w", err)
 	}
 	return nil

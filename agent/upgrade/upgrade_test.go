@@ -12,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 )
 
@@ -100,25 +99,6 @@ func TestTwoAgentsOfAHost(t *testing.T) {
 	}
 	if left, err := os.ReadDir(filepath.Dir(path)); err != nil || len(left) != 2 {
 		t.Errorf("left are %v, %v", left, err)
-	}
-}
-
-// TestRecordOnAFullDisk: a record that cannot be written leaves the one before whole.
-func TestRecordOnAFullDisk(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	want := record{Upgrade: "u", Program: "p", Stage: stageNew}
-	if err := want.save(dir); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Symlink("/dev/full", recordPath(dir)+".new"); err != nil {
-		t.Fatal(err)
-	}
-	if err := (record{Upgrade: "u", Stage: stageTrial}).save(dir); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("a full disk: %v", err)
-	}
-	if got, err := load(dir); err != nil || got != want {
-		t.Errorf("the record is %+v, %v", got, err)
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
+
+	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/dirlock"
 	"github.com/slipway-ci/slipway/shared/id"
@@ -53,28 +55,8 @@ func NodeID(dir string) (string, error) {
 	return s, nil
 }
 
-// writeOnce writes a small file whole or not at all.
-func writeOnce(path, text string) error {
-	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(text)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(path+".new", path); err != nil {
-		return err
-	}
-	d, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
+// writeOnce writes a small private file atomically and durably.
+func writeOnce(path, text string) error { return atomicfile.Write(path, []byte(text), 0o600) }
 
 // disk is what a node keeps: <dir>/{lock,node-id,wal/,snapshots/}.
 type disk struct {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -74,43 +75,11 @@ func readPrivate(path string) ([]byte, error) {
 
 // WriteCert writes the certificates of the authority, without a key, for all to read.
 // Whoever reads the file meanwhile finds the old ones or the new ones.
-func (a *Authority) WriteCert(path string) error { return write(path, a.CertPEM(), 0o644) }
-
-func writePrivate(path string, data []byte) error { return write(path, data, 0o600) }
-
-// write replaces path in one step; after a crash it holds the old or the new content.
-func write(path string, data []byte, mode os.FileMode) (err error) {
-	tmp, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(tmp.Name()))
-		}
-	}()
-	if _, err = tmp.Write(data); err == nil {
-		err = tmp.Chmod(mode)
-	}
-	if err == nil {
-		err = tmp.Sync()
-	}
-	if err = errors.Join(err, tmp.Close()); err != nil {
-		return err
-	}
-	if err = os.Rename(tmp.Name(), path); err != nil {
-		return err
-	}
-	return syncDir(filepath.Dir(path))
+func (a *Authority) WriteCert(path string) error {
+	return atomicfile.Write(path, a.CertPEM(), 0o644)
 }
 
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
+func writePrivate(path string, data []byte) error { return atomicfile.Write(path, data, 0o600) }
 
 func encodeCert(der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: blockCert, Bytes: der})

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
@@ -102,17 +103,8 @@ func saveReport(dir string, r *http.Request) error {
 	if _, err := logpath.ParseReport(raw); err != nil {
 		return err
 	}
-	part, err := os.CreateTemp(dir, ".report-*")
-	if err != nil {
-		return fmt.Errorf("cannot keep the report: %w", err)
-	}
-	defer os.Remove(part.Name())
-	_, err = part.Write(raw)
-	err = errors.Join(err, shared(part), part.Close())
-	if err == nil {
-		err = os.Rename(part.Name(), filepath.Join(dir, "report.json"))
-	}
-	if err != nil {
+	// The step may write the file too, whichever user it runs as.
+	if err := atomicfile.WriteUnsynced(filepath.Join(dir, "report.json"), raw, 0o666); err != nil {
 		return fmt.Errorf("cannot keep the report: %w", err)
 	}
 	return nil

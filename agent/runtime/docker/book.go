@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/shared/atomicfile"
 )
 
 // book is our own record of the engine's images: which we pulled, and when a
@@ -192,21 +193,9 @@ func (b *book) save() {
 	}
 	data, err := json.Marshal(b.images)
 	if err == nil {
-		err = writeSynced(b.path+".new", data)
-	}
-	if err == nil {
-		err = os.Rename(b.path+".new", b.path)
+		err = atomicfile.Write(b.path, data, 0o600)
 	}
 	if err != nil {
 		b.log.Warn("cannot keep the record of the use of images", "error", fmt.Errorf("cannot write %s: %w", b.path, err))
 	}
-}
-
-func writeSynced(path string, data []byte) error {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	return errors.Join(err, f.Sync(), f.Close())
 }

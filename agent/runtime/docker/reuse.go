@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -183,18 +184,10 @@ func (f namesFile) write(path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	fresh := path + ".new"
-	if err := os.WriteFile(fresh, f.data, f.mode); err != nil {
+	if err := atomicfile.WriteUnsynced(path, f.data, f.mode); err != nil {
 		return err
 	}
-	// Whatever the umask is.
-	if err := os.Chmod(fresh, f.mode); err != nil {
-		return err
-	}
-	if err := os.Chown(fresh, f.uid, f.gid); err != nil {
-		return err
-	}
-	return os.Rename(fresh, path)
+	return os.Chown(path, f.uid, f.gid)
 }
 
 // isNamesFile tells the mounts of ownNames: a container with a network of its own
