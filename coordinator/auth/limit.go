@@ -3,6 +3,8 @@ package auth
 import (
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 // How much of a member one caller may take. Whoever only works stays far below it: it is
@@ -19,42 +21,37 @@ const (
 	maxCallers = 10_000
 )
 
-// limiter gives each caller so many calls a second, and those who were quiet a stock of
-// them. All that it keeps of a caller is until when its calls are paid for: one who is
-// in the past is as good as new, and forgotten.
+// limiter keeps a token bucket per caller. A full bucket equals a new one, so it is dropped.
 type limiter struct {
-	each  time.Duration // that one call pays for
-	stock time.Duration // how far ahead a caller may be
+	perSecond rate.Limit
+	burst     int
 
-	mu    sync.Mutex
-	paid  map[string]time.Time
-	swept time.Time
+	mu      sync.Mutex
+	buckets map[string]*rate.Limiter
+	swept   time.Time
 }
 
-func newLimiter(rate, stock int) *limiter {
-	each := time.Second / time.Duration(rate)
-	return &limiter{each: each, stock: each * time.Duration(stock), paid: map[string]time.Time{}}
+func newLimiter(perSecond, burst int) *limiter {
+	return &limiter{perSecond: rate.Limit(perSecond), burst: burst, buckets: map[string]*rate.Limiter{}}
 }
 
-// take lets a call through, or says how long the caller has to wait.
+// take admits a call, or returns how long the caller has to wait.
 func (l *limiter) take(who string) (wait time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
 	l.sweep(now)
-	paid, known := l.paid[who]
-	if !known && len(l.paid) >= maxCallers {
+	if l.buckets[who] == nil && len(l.buckets) >= maxCallers {
 		who = ""
-		paid = l.paid[who]
 	}
-	if paid.Before(now) {
-		paid = now
+	if l.buckets[who] == nil {
+		l.buckets[who] = rate.NewLimiter(l.perSecond, l.burst)
 	}
-	if paid = paid.Add(l.each); paid.Sub(now) > l.stock {
-		return paid.Sub(now) - l.stock
+	r := l.buckets[who].ReserveN(now, 1)
+	if wait = r.DelayFrom(now); wait > 0 {
+		r.CancelAt(now) // a refused call costs nothing
 	}
-	l.paid[who] = paid
-	return 0
+	return wait
 }
 
 func (l *limiter) sweep(now time.Time) {
@@ -62,9 +59,9 @@ func (l *limiter) sweep(now time.Time) {
 		return
 	}
 	l.swept = now
-	for who, paid := range l.paid {
-		if paid.Before(now) {
-			delete(l.paid, who)
+	for who, b := range l.buckets {
+		if b.TokensAt(now) >= float64(l.burst) {
+			delete(l.buckets, who)
 		}
 	}
 }

@@ -43,14 +43,14 @@ func TestLimiter(t *testing.T) {
 			t.Errorf("%d calls after a second, want 10", n)
 		}
 		time.Sleep(time.Hour)
-		if through("b", 1); len(l.paid) != 1 {
-			t.Errorf("%d callers are kept", len(l.paid))
+		if through("b", 1); len(l.buckets) != 1 {
+			t.Errorf("%d callers are kept", len(l.buckets))
 		}
 		for n := range 2 * maxCallers {
 			l.take(fmt.Sprint("stranger", n))
 		}
-		if len(l.paid) > maxCallers+1 {
-			t.Errorf("%d callers are kept of a flood", len(l.paid))
+		if len(l.buckets) > maxCallers+1 {
+			t.Errorf("%d callers are kept of a flood", len(l.buckets))
 		}
 	})
 }

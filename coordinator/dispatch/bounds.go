@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -59,25 +61,20 @@ const (
 	maxPaced     = 10_000 // agents that are remembered; more make all of them strangers again
 )
 
-// paceTable is when the sessions that agents have opened here will have been paid off.
+// paceTable limits how often each agent opens a session.
 type paceTable struct {
 	mu sync.Mutex
-	at map[ci.AgentID]time.Time
+	of map[ci.AgentID]*rate.Limiter
 }
 
 func (t *paceTable) allow(id ci.AgentID, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.at == nil || len(t.at) >= maxPaced {
-		t.at = map[ci.AgentID]time.Time{}
+	if t.of == nil || len(t.of) >= maxPaced {
+		t.of = map[ci.AgentID]*rate.Limiter{}
 	}
-	from := t.at[id]
-	if from.Before(now) {
-		from = now
+	if t.of[id] == nil {
+		t.of[id] = rate.NewLimiter(rate.Every(sessionEvery), sessionBurst)
 	}
-	if from.Sub(now) > (sessionBurst-1)*sessionEvery {
-		return false
-	}
-	t.at[id] = from.Add(sessionEvery)
-	return true
+	return t.of[id].AllowN(now, 1)
 }

@@ -3,6 +3,8 @@ package join
 import (
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 const (
@@ -19,15 +21,10 @@ const (
 // guessed at any speed; it keeps signatures and log lines cheap.
 type limiter struct {
 	mu      sync.Mutex
-	buckets map[string]*bucket
+	buckets map[string]*rate.Limiter
 }
 
-type bucket struct {
-	left float64
-	at   time.Time
-}
-
-func newLimiter() *limiter { return &limiter{buckets: map[string]*bucket{}} }
+func newLimiter() *limiter { return &limiter{buckets: map[string]*rate.Limiter{}} }
 
 func (l *limiter) allow(host string, now time.Time) bool {
 	l.mu.Lock()
@@ -37,14 +34,8 @@ func (l *limiter) allow(host string, now time.Time) bool {
 		if len(l.buckets) >= maxCallers {
 			clear(l.buckets)
 		}
-		b = &bucket{left: burst, at: now}
+		b = rate.NewLimiter(perSecond, burst)
 		l.buckets[host] = b
 	}
-	b.left = min(burst, b.left+now.Sub(b.at).Seconds()*perSecond)
-	b.at = now
-	if b.left < 1 {
-		return false
-	}
-	b.left--
-	return true
+	return b.AllowN(now, 1)
 }

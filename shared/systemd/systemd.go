@@ -5,12 +5,10 @@ package systemd
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
-	"net"
-	"os"
-	"strconv"
 	"time"
+
+	"github.com/coreos/go-systemd/v22/daemon"
 )
 
 // Service is what is told of a running service.
@@ -31,13 +29,17 @@ func (s Service) Run(ctx context.Context) error {
 	if s.Up != nil {
 		s.Up(ctx)
 	}
-	s.say("READY=1")
-	if every := watchdog(os.Getenv, os.Getpid()); every > 0 {
+	s.say(daemon.SdNotifyReady)
+	every, err := daemon.SdWatchdogEnabled(false)
+	if err != nil {
+		s.Log.Warn("cannot read the settings of systemd's watchdog", "error", err)
+	}
+	if every > 0 {
 		s.live(ctx, every/3) // a round may take long once, and still be in time
 	}
 	<-ctx.Done()
 	if !s.Stays {
-		s.say("STOPPING=1")
+		s.say(daemon.SdNotifyStopping)
 	}
 	return nil
 }
@@ -47,7 +49,7 @@ func (s Service) live(ctx context.Context, every time.Duration) {
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		s.Pulse(ctx)
-		s.say("WATCHDOG=1")
+		s.say(daemon.SdNotifyWatchdog)
 		select {
 		case <-ctx.Done():
 		case <-tick.C:
@@ -56,32 +58,7 @@ func (s Service) live(ctx context.Context, every time.Duration) {
 }
 
 func (s Service) say(what string) {
-	if err := notify(os.Getenv("NOTIFY_SOCKET"), what); err != nil {
-		s.Log.Warn("cannot tell systemd", "what", what, "error", err)
+	if _, err := daemon.SdNotify(false, what); err != nil {
+		s.Log.Warn("cannot notify systemd", "what", what, "error", err)
 	}
-}
-
-func notify(socket, what string) error {
-	if socket == "" {
-		return nil
-	}
-	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: socket, Net: "unixgram"})
-	if err != nil {
-		return fmt.Errorf("cannot reach the service manager: %w", err)
-	}
-	defer conn.Close()
-	if _, err := conn.Write([]byte(what)); err != nil {
-		return fmt.Errorf("cannot write to the service manager: %w", err)
-	}
-	return nil
-}
-
-// watchdog returns within what time this process must say that it is alive; 0 for
-// never. A child has the variables too, but is not meant.
-func watchdog(env func(string) string, pid int) time.Duration {
-	usec, err := strconv.ParseInt(env("WATCHDOG_USEC"), 10, 64)
-	if of := env("WATCHDOG_PID"); err != nil || usec <= 0 || of != "" && of != strconv.Itoa(pid) {
-		return 0
-	}
-	return time.Duration(usec) * time.Microsecond
 }

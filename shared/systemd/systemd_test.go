@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/daemon"
+
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
@@ -79,28 +81,10 @@ func TestServiceStays(t *testing.T) {
 	if err := (Service{Stays: true, Log: slog.New(slog.DiscardHandler)}).Run(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := notify(os.Getenv("NOTIFY_SOCKET"), "over"); err != nil {
+	if _, err := daemon.SdNotify(false, "over"); err != nil {
 		t.Fatal(err)
 	}
 	if first, second := hear(), hear(); first != "READY=1" || second != "over" {
 		t.Errorf("it says %q and %q", first, second)
-	}
-}
-
-func TestWatchdog(t *testing.T) {
-	for name, tc := range map[string]struct {
-		usec, pid string
-		want      time.Duration
-	}{
-		"none":           {"", "", 0},
-		"mine":           {"2000000", "7", 2 * time.Second},
-		"of my parent":   {"2000000", "8", 0},
-		"without a pid":  {"2000000", "", 2 * time.Second},
-		"not a duration": {"soon", "7", 0},
-	} {
-		env := map[string]string{"WATCHDOG_USEC": tc.usec, "WATCHDOG_PID": tc.pid}
-		if got := watchdog(func(k string) string { return env[k] }, 7); got != tc.want {
-			t.Errorf("%s: %s, want %s", name, got, tc.want)
-		}
 	}
 }
