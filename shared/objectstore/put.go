@@ -4,13 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"io"
-	"net/http"
-	"net/url"
-	"sync"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager"
@@ -88,11 +83,7 @@ func (s *S3) putWhole(ctx context.Context, key string, r io.Reader, size int64, 
 		return "", ci.Errorf(ci.Invalid, "cannot put %s of %d bytes: %w", s.at(key), size, errSize)
 	}
 	contentType := cmp.Or(opt.ContentType, "application/octet-stream")
-	whole := func() *io.SectionReader { return io.NewSectionReader(body, body.Size()-size, size) }
-	if etag, ok := s.putPlain(ctx, key, whole, contentType, opt.IfNoneMatch); ok {
-		return etag, nil
-	}
-	in := &s3.PutObjectInput{Bucket: &s.bucket, Key: &key, Body: whole(), ContentLength: &size, ContentType: &contentType}
+	in := &s3.PutObjectInput{Bucket: &s.bucket, Key: &key, Body: io.NewSectionReader(body, body.Size()-size, size), ContentLength: &size, ContentType: &contentType}
 	if opt.IfNoneMatch {
 		in.IfNoneMatch = aws.String("*")
 	}
@@ -101,78 +92,6 @@ func (s *S3) putWhole(ctx context.Context, key string, r io.Reader, size int64, 
 		return "", s.fail("put", key, err)
 	}
 	return aws.ToString(out.ETag), nil
-}
-
-// putPlain puts an object without the library's client, which for a small one takes
-// more processor time than all else. Whatever fails is for that client to try again,
-// and to explain.
-func (s *S3) putPlain(ctx context.Context, key string, whole func() *io.SectionReader, contentType string, ifNoneMatch bool) (etag string, ok bool) {
-	body, sum, err := payload(whole)
-	if err != nil {
-		return "", false
-	}
-	defer body.Close()
-	req := &http.Request{
-		Method: http.MethodPut, URL: &url.URL{Path: "/" + s.bucket + "/" + key},
-		Header: http.Header{"Content-Type": {contentType}, payloadHeader: {hex.EncodeToString(sum)}},
-		Body:   body, ContentLength: whole().Size(),
-	}
-	if ifNoneMatch {
-		req.Header.Set("If-None-Match", "*")
-	}
-	resp, err := s.Do(ctx, req)
-	if err != nil {
-		return "", false
-	}
-	_, err = io.Copy(io.Discard, resp.Body)
-	err = errors.Join(err, resp.Body.Close())
-	return resp.Header.Get("ETag"), err == nil && resp.StatusCode == http.StatusOK
-}
-
-// atOnce is up to which size a body leaves together with its headers, in one write: the
-// HTTP client does that for a body that is known to be in memory.
-const atOnce = 8 << 10
-
-// payload is the body of a request and its SHA-256.
-func payload(whole func() *io.SectionReader) (io.ReadCloser, []byte, error) {
-	size := whole().Size()
-	if size == 0 {
-		sum := sha256.Sum256(nil)
-		return http.NoBody, sum[:], nil // of any other that is empty the length would not be sent
-	}
-	if size <= atOnce {
-		data := make([]byte, size)
-		_, err := io.ReadFull(whole(), data)
-		sum := sha256.Sum256(data)
-		return io.NopCloser(bytes.NewReader(data)), sum[:], err
-	}
-	hash := sha256.New()
-	_, err := io.CopyBuffer(hash, whole(), make([]byte, min(size, 32<<10)))
-	return &lent{r: whole()}, hash.Sum(nil), err
-}
-
-// lent is a body that nobody reads once it is closed: the HTTP client may go on with one
-// whose request has failed, and the caller has it back by then.
-type lent struct {
-	mu     sync.Mutex
-	r      *io.SectionReader
-	closed bool
-}
-
-func (l *lent) Read(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.closed {
-		return 0, io.ErrClosedPipe
-	}
-	return l.r.Read(p)
-}
-
-func (l *lent) Close() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.closed = true
-	return nil
 }
 
 // sized fails a read before the end of a body that turns out longer or shorter

@@ -3,35 +3,29 @@ package dockerproxy
 import (
 	"encoding/json"
 	"os/exec"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 )
 
-// TestOverhead prints what the proxy costs a `docker run`: both ways in turn, so
-// that a noisy machine disturbs both.
-func TestOverhead(t *testing.T) {
-	b := live(t)
-	run := func(cmd *exec.Cmd) time.Duration {
-		begin := time.Now()
-		b.output(cmd)
-		return time.Since(begin)
-	}
-	const rounds = 6
-	var direct, proxied []time.Duration
-	for i := range rounds {
-		ways := []func(){
-			func() { direct = append(direct, run(exec.Command("docker", "run", "--rm", testImage, "true"))) },
-			func() { proxied = append(proxied, run(b.command("docker", "run", "--rm", testImage, "true"))) },
+// BenchmarkRun measures what the proxy adds to a `docker run`. Both paths alternate, so
+// that a noisy machine affects both.
+func BenchmarkRun(b *testing.B) {
+	bed := live(b)
+	var took [2]time.Duration // direct, proxied
+	for i := range b.N {
+		runs := [2]*exec.Cmd{
+			exec.Command("docker", "run", "--rm", testImage, "true"),
+			bed.command("docker", "run", "--rm", testImage, "true"),
 		}
-		ways[i%2]() // neither is always the second
-		ways[1-i%2]()
+		for _, way := range []int{i % 2, 1 - i%2} { // neither is always second
+			begin := time.Now()
+			bed.output(runs[way])
+			took[way] += time.Since(begin)
+		}
 	}
-	slices.Sort(direct)
-	slices.Sort(proxied)
-	t.Logf("docker run --rm, %d times: direct least %v, median %v; through the proxy least %v, median %v",
-		rounds, direct[0], direct[rounds/2], proxied[0], proxied[rounds/2])
+	b.ReportMetric(float64(took[0].Milliseconds())/float64(b.N), "direct-ms/op")
+	b.ReportMetric(float64(took[1].Milliseconds())/float64(b.N), "proxied-ms/op")
 }
 
 // BenchmarkCreate is what the proxy adds to the one request that it reads: creating a
