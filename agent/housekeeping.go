@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -16,7 +15,6 @@ import (
 	"github.com/slipway-ci/slipway/agent/checkout"
 	"github.com/slipway-ci/slipway/agent/disk"
 	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/spares"
 	"github.com/slipway-ci/slipway/agent/supervisor"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/dirsize"
@@ -187,9 +185,6 @@ func (o attemptOwner) Items(context.Context) ([]disk.Item, error) {
 		found, err := filepath.Glob(filepath.Join(o.a.cfg.Dir, pattern))
 		errs = append(errs, err)
 		for _, dir := range found {
-			if strings.HasPrefix(filepath.Base(dir), spares.Prefix) {
-				continue // about to be used, or to go by itself
-			}
 			info, err := os.Lstat(dir)
 			if err != nil {
 				continue // it went just now

@@ -17,12 +17,11 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/runtime/docker"
 	"github.com/slipway-ci/slipway/agent/runtime/runtimetest"
-	"github.com/slipway-ci/slipway/agent/spares"
 	"github.com/slipway-ci/slipway/agent/supervisor"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// Folders that wait for the next step are no leftovers: another takes their place at once.
+// The directory of an unknown attempt is a leftover.
 func TestLeftovers(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -30,10 +29,8 @@ func TestLeftovers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"attempts/01a", "attempts/" + spares.Prefix + "01b", "process/" + spares.Prefix + "01b"} {
-		if err := os.MkdirAll(filepath.Join(dir, name), 0o700); err != nil {
-			t.Fatal(err)
-		}
+	if err := os.MkdirAll(filepath.Join(dir, "attempts", "01a"), 0o700); err != nil {
+		t.Fatal(err)
 	}
 	items, err := attemptOwner{&agent{cfg: Config{Dir: dir}, sup: sup}}.Items(t.Context())
 	if err != nil || len(items) != 1 || items[0].Name != "01a" || items[0].Kind != disk.Leftover {

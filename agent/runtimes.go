@@ -102,24 +102,17 @@ func openRuntimes(ctx context.Context, cfg Config, live func(context.Context) ([
 }
 
 // containerInit puts slipway-init into the agent's folder, for the engine to mount:
-// the one of this build, else the one beside the program. The error says
-// why there is none that works.
+// see embedded.Load. The error says why there is none that works.
 func containerInit(ctx context.Context, dir string) (string, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return "", err
 	}
-	path, err := embedded.Extract(dir)
-	if err == nil && path == "" {
-		beside := stepinit.Find()[0]
-		if filepath.Base(beside) != "slipway-init" {
-			return "", errors.New("this build carries no slipway-init, and none lies beside it; `make build` makes both")
-		}
-		var program []byte
-		if program, err = os.ReadFile(beside); err == nil {
-			path, err = embedded.Place(program, dir)
-		}
+	binary, _, err := embedded.Load()
+	if err != nil {
+		return "", fmt.Errorf("%w; %s", err, embedded.Remedy)
 	}
+	path, err := embedded.Place(binary, dir)
 	if err != nil {
 		return "", err
 	}

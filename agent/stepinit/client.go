@@ -27,12 +27,12 @@ func Find() []string {
 	return []string{"/proc/self/exe"}
 }
 
-// Init is a process that is the init of one step after the other. It lives while its
-// starter holds it; a step that it has by then it sees through.
+// Init is the init process of one step. It ends when its starter does, unless it has been
+// given its step by then.
 type Init struct {
 	process *os.Process
-	folders *os.File // one a write
-	replies *os.File // one a folder
+	folders *os.File
+	replies *os.File
 }
 
 // Launch starts an init, which says its errors in the file said.
@@ -70,8 +70,8 @@ func Launch(argv []string, said string) (*Init, error) {
 var ErrNoInit = errors.New("its init ended without a word")
 
 // Run has the init run the step in dir and returns once the command runs, or is known
-// never to run; mine is false when another init, or a stop, has claimed the step, and
-// this one is free. After an error it must End.
+// never to run; mine is false when another init, or a stop, has claimed the step.
+// An init runs one step: a second Run returns ErrNoInit. The caller must call End.
 func (i *Init) Run(ctx context.Context, dir string) (mine bool, err error) {
 	if _, err := i.folders.WriteString(dir); err != nil {
 		return false, fmt.Errorf("cannot start the step in %s: %w: %w", dir, ErrNoInit, err)

@@ -34,31 +34,26 @@ func reserveExit(dir string, mode os.FileMode) error {
 	return nil
 }
 
-// writeExit writes the record into its room, or beside it where there is none.
+// writeExit writes the record into the reserved file and renames that. Without a usable
+// reserved file it creates a new one.
 func writeExit(dir string, e Exit, mode os.FileMode) error {
-	return fill(dir, roomFile, exitFile, e, mode)
-}
-
-// fill writes a file into the room that was kept for it, or beside that where there is
-// none: it is there at once and whole, by rename.
-func fill(dir, room, name string, v any, mode os.FileMode) error {
-	b, err := json.Marshal(v)
+	b, err := json.Marshal(e)
 	if err != nil {
-		return fmt.Errorf("cannot encode %s: %w", name, err)
+		return fmt.Errorf("cannot encode %s: %w", exitFile, err)
 	}
-	room = filepath.Join(dir, room)
+	room := filepath.Join(dir, roomFile)
 	f, err := os.OpenFile(room, os.O_WRONLY, 0)
 	if err == nil {
 		if _, err = f.WriteAt(b, 0); err == nil {
 			err = f.Truncate(int64(len(b)))
 		}
 		if err = errors.Join(err, f.Close()); err == nil {
-			err = os.Rename(room, filepath.Join(dir, name))
+			err = os.Rename(room, filepath.Join(dir, exitFile))
 		}
 	}
 	if err == nil {
 		return nil
 	}
 	_ = os.Remove(room) // the step may have taken it; what it holds is room
-	return write(dir, name, v, mode)
+	return write(dir, exitFile, e, mode)
 }

@@ -40,21 +40,11 @@ const (
 	replyTaken   = "taken" // another init, or a stop, claimed the step
 )
 
-// MaybeMain makes the process an init, and does not return, when it was started
-// as one. It must be the first thing in main, and in TestMain of a package that
-// runs process steps: a program without a slipway-init beside it starts itself.
-func MaybeMain() {
-	if os.Getenv(Env) == "1" && len(os.Args) == 2 && os.Args[1] == Verb {
-		os.Exit(Main())
-	}
-}
-
 // takeName keeps `pkill slipway`, by which people end an agent, from its steps.
 func takeName() { _ = os.WriteFile("/proc/self/comm", []byte("step-init"), 0) }
 
-// Main is the init of the steps whose folders it reads from its standard input, one
-// after the other, and returns the init's own exit code, which says nothing of the
-// steps'. The end of the input means that there is no agent any more.
+// Main is the init of the step whose directory it reads from its standard input. It returns
+// the init's own exit code, which says nothing about the step's.
 func Main() int {
 	// The kernel kills the command when the thread that started it ends.
 	runtime.LockOSThread()
@@ -70,14 +60,13 @@ func Main() int {
 	if err == nil {
 		err = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 	}
-	folder := make([]byte, unix.PathMax)
-	for again := err == nil; again; {
-		// One write is one read: the next comes after the answer.
-		var n int
-		if n, err = os.Stdin.Read(folder); err != nil || toldToEnd(sigs) {
+	if err == nil {
+		dir := make([]byte, unix.PathMax)
+		n, readErr := os.Stdin.Read(dir) // the agent sends it in one write
+		if readErr != nil || toldToEnd(sigs) {
 			return 0
 		}
-		again, err = run(string(folder[:n]), self, sigs, reply)
+		err = run(string(dir[:n]), self, sigs, reply)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "slipway-init:", err)
@@ -87,7 +76,7 @@ func Main() int {
 	return 0
 }
 
-// toldToEnd tells whether a signal to end has come since the last step.
+// toldToEnd tells whether a signal to end has arrived.
 func toldToEnd(sigs <-chan os.Signal) bool {
 	for {
 		select {
@@ -138,45 +127,32 @@ type keeper struct {
 	used    spent
 }
 
-// run is the life of an init in one step; again is whether it may have another.
-func run(dir string, self Identity, sigs chan os.Signal, reply io.Writer) (again bool, err error) {
+// run claims the step in dir, runs it and records its exit.
+func run(dir string, self Identity, sigs chan os.Signal, reply io.Writer) error {
 	k := &keeper{dir: dir, self: self.Pid, sigs: sigs}
-	// Opened for both ways, a FIFO needs no reader; it stays open until the end of the
-	// step, or of the init if that ends with it.
-	alive, err := os.OpenFile(filepath.Join(dir, aliveFile), os.O_RDWR, 0)
-	if err != nil {
-		return false, fmt.Errorf("cannot open the FIFO: %w", err)
+	// Opened for both directions, a FIFO needs no reader. It stays open until the process ends.
+	if _, err := unix.Open(filepath.Join(dir, aliveFile), unix.O_RDWR|unix.O_CLOEXEC, 0); err != nil {
+		return fmt.Errorf("cannot open the FIFO in %s: %w", dir, err)
 	}
-	defer func() {
-		if again {
-			k.say(alive.Close())
-		}
-		runtime.KeepAlive(alive)
-	}()
 	var spec Spec
 	if ok, err := readAtMost(dir, SpecFile, &spec, mostSpec); err != nil || !ok {
-		return false, fmt.Errorf("cannot run the step in %s: no usable %s: %w", dir, SpecFile, err)
+		return fmt.Errorf("cannot run the step in %s: no usable %s: %w", dir, SpecFile, err)
 	}
 	if mine, err := Claim(dir); err != nil || !mine {
 		if err == nil {
 			_, err = io.WriteString(reply, replyTaken)
 		}
-		return true, err
+		return err
 	}
 	// From here on every end is a record: the agent will not start another init.
 	exit, err := k.live(self, spec, reply)
 	if err != nil {
 		exit = Exit{Code: 126, Error: err.Error(), At: time.Now()}
 	}
-	if err := errors.Join(err, WriteExit(dir, exit)); err != nil {
-		return false, err
+	if err = errors.Join(err, WriteExit(dir, exit)); err == nil && exit.Error != "" {
+		_, err = io.WriteString(reply, replyStarted)
 	}
-	if exit.Error != "" {
-		_, err := io.WriteString(reply, replyStarted)
-		return false, err
-	}
-	// The watch of a lease, and being the parent of what is left, end with the process only.
-	return spec.Lease == "" && !k.left, nil
+	return err
 }
 
 // live runs the command from start to end.
@@ -233,7 +209,7 @@ func (k *keeper) live(id Identity, spec Spec, reply io.Writer) (Exit, error) {
 	return exit, err
 }
 
-// whoAmI is the part of an init's identity that does not change with its steps.
+// whoAmI returns the identity of this process.
 func whoAmI() (Identity, error) {
 	boot, err := BootID()
 	if err != nil {

@@ -128,6 +128,6 @@ func (o *outputs) drain() {
 	}
 	o.pumps.Wait()
 	for i := range o.read {
-		_ = o.read[i].pipe.Close() // an init has other steps to come
+		_ = o.read[i].pipe.Close() // it was only read
 	}
 }

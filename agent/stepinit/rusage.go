@@ -12,7 +12,7 @@ const blockUnit = 512
 
 // spent is what the processes of a step have used that its init has reaped, and those
 // that they had reaped. Whose parent ignores SIGCHLD is reaped by nobody, and is
-// missing: the figures are a floor. The kernel's own sum goes back to earlier steps.
+// missing: the figures are a floor.
 type spent struct {
 	cpu           time.Duration
 	rss           int64 // KiB

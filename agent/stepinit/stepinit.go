@@ -1,7 +1,7 @@
 // Package stepinit is the parent of a step's processes: it starts the command
 // in a session of its own, writes its output into a spool file, keeps its exit
 // code, and leaves nothing of it behind. It outlives the agent; both meet only
-// in files of one folder, but for a pipe that tells an init which folder is next:
+// in files of one folder, but for a pipe that tells an init which folder is its own:
 //
 //	spec.json  what to run; written by the agent before it gives the step to an init
 //	alive      a FIFO that the init holds open: end of file means that it is gone
@@ -13,14 +13,14 @@
 //	           what is before was too much, or is read and kept elsewhere
 //	stop.json  the agent's order to end the step; a SIGTERM says that it is there
 //	exit.json  how it ended; there by rename, after everything is in the log
-//	*.room     what the next spec.json and exit.json are written into, then renamed
+//	exit.room  disk space reserved for exit.json, which is written there and renamed
 //
-// To start a program costs more than most of what an init does, so one that has seen a
-// step through, and has no child left, takes the next. The life of an init:
+// An init runs one step, so nothing of a step remains in the memory of the next one's
+// parent. The life of an init:
 //
 //	read a folder ── the agent is gone ──> end
 //	    │
-//	open alive ── claim taken by another ──> read the next folder
+//	open alive ── claim taken by another ──> end
 //	    │ claimed
 //	init.json, start the command ── cannot ──> exit.json with 126 or 127
 //	    │
@@ -28,7 +28,7 @@
 //	    │ the command ended
 //	  end what it left behind (100 ms after SIGTERM, then SIGKILL), drain the pipes, exit.json
 //	    │
-//	  close alive, read the next folder; with a lease: end
+//	  end, which closes alive
 //
 // In a container it is pid 1 (pid1.go): the engine keeps the exit code, and the kernel
 // ends what is left behind. It writes log and exit.json too, into a folder of the
@@ -50,6 +50,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/slipway-ci/slipway/shared/atomicfile"
 )
 
 // The files of a step's folder.
@@ -89,7 +91,7 @@ type Identity struct {
 	// until the command has started.
 	Main      int
 	MainStart uint64
-	Before    Used // what it had used when this step began
+	Before    Used // what the init had used itself when the step began
 }
 
 // Order is what Stop wants of an init.
@@ -122,7 +124,7 @@ func WriteSpec(dir string, s Spec) error {
 	if err := unix.Mkfifo(filepath.Join(dir, aliveFile), 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("cannot make the FIFO of %s: %w", dir, err)
 	}
-	return fill(dir, specRoom, SpecFile, s, 0o600) // it may hold secrets in Env
+	return writeJSON(dir, SpecFile, s)
 }
 
 // Claim tells whether the caller is the first to claim the step: only the
@@ -214,19 +216,8 @@ func write(dir, name string, v any, mode os.FileMode) error {
 	if err != nil {
 		return fmt.Errorf("cannot encode %s: %w", name, err)
 	}
-	f, err := os.CreateTemp(dir, name+".*")
-	if err != nil {
-		return fmt.Errorf("cannot write %s: %w", name, err)
-	}
-	_, err = f.Write(b)
-	if err == nil && mode != 0o600 { // which is what CreateTemp gives
-		err = f.Chmod(mode)
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), filepath.Join(dir, name))
-	}
-	if err != nil {
-		return fmt.Errorf("cannot write %s in %s: %w", name, dir, errors.Join(err, os.Remove(f.Name())))
+	if err := atomicfile.WriteUnsynced(filepath.Join(dir, name), b, mode); err != nil {
+		return fmt.Errorf("cannot write %s in %s: %w", name, dir, err)
 	}
 	return nil
 }

@@ -277,53 +277,19 @@ func TestRecordOfUse(t *testing.T) {
 	t.Logf("cpu %s, rss %d KiB, read %d, written %d bytes", e.CPU, e.MaxRSS>>10, e.ReadBytes, e.WriteBytes)
 }
 
-// settled prints how many descriptors a step's init has once it has seen to the start.
-const settled = `n=; until [ "$n" = "$(ls /proc/$PPID/fd | wc -l)" ]; do n=$(ls /proc/$PPID/fd | wc -l); sleep 0.1; done; echo $n; `
-
-// An init that has seen a step through takes the next, and nothing of one is in the
-// other: not its use, not its descriptors.
-func TestOneAfterTheOther(t *testing.T) {
+// An init ends with its step, so the next step never has a parent that has seen its secrets.
+func TestOneStepPerInit(t *testing.T) {
 	t.Parallel()
 	i := launch(t)
-	pid, open := 0, ""
-	for n, script := range []string{
-		"i=0; while [ $i -lt 300000 ]; do i=$((i+1)); done; setsid sleep 600 & exit 3", "exit 4", "exit 5",
-	} {
-		dir := step(t, "/bin/sh", "-c", settled+script)
-		if mine, err := i.Run(t.Context(), dir); err != nil || !mine {
-			t.Fatal(mine, err)
-		}
-		e := finish(t, dir)
-		if e.Code != 3+n || e.Stopped {
-			t.Errorf("step %d: %+v", n, e)
-		}
-		id, _, err := ReadIdentity(dir)
-		if err != nil || n > 0 && id.Pid != pid {
-			t.Errorf("step %d has init %+v, %v; the first had %d", n, id, err, pid)
-		}
-		pid = id.Pid
-		if _, text := readAll(t, dir, 0); n > 1 && text != open {
-			t.Errorf("step %d: its init has %s descriptors, before it had %s", n, text, open)
-		} else {
-			open = text
-		}
-		if n == 0 && e.CPU < 20*time.Millisecond || n > 0 && id.Before.CPU == 0 {
-			t.Errorf("step %d used %s, the init %s before", n, e.CPU, id.Before.CPU)
-		}
+	dir := step(t, "/bin/sh", "-c", "exit 3")
+	if mine, err := i.Run(t.Context(), dir); err != nil || !mine {
+		t.Fatal(mine, err)
 	}
-	taken := step(t, "/bin/true")
-	if _, err := Claim(taken); err != nil {
-		t.Fatal(err)
+	if e := finish(t, dir); e.Code != 3 {
+		t.Errorf("exit %+v", e)
 	}
-	if mine, err := i.Run(t.Context(), taken); mine || err != nil {
-		t.Errorf("a step that is claimed: %t, %v", mine, err)
-	}
-	if err := unix.Kill(pid, unix.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
-	dir := step(t, "/bin/true")
-	if _, err := i.Run(t.Context(), dir); !errors.Is(err, ErrNoInit) {
-		t.Errorf("an init that is gone: %v", err)
+	if _, err := i.Run(t.Context(), step(t, "/bin/true")); !errors.Is(err, ErrNoInit) {
+		t.Errorf("a second step: %v", err)
 	}
 	if err := i.End(); err != nil {
 		t.Error(err)

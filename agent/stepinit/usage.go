@@ -29,7 +29,7 @@ func ReadUsed(dir string) (used Used, ok bool, err error) {
 	}
 	used = whole(func() (Used, bool) { return readTree(id.Pid) })
 	if Ended(dir) {
-		return Used{}, false, nil // the init may have another step by now
+		return Used{}, false, nil // it ended during the walk
 	}
 	used.CPU = max(0, used.CPU-id.Before.CPU) // which is in finer units
 	used.ReadBytes = max(0, used.ReadBytes-id.Before.ReadBytes)

@@ -18,7 +18,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/spares"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -79,12 +78,6 @@ type Journal struct {
 	// relieve makes a little room on a full disk; nil is allowed.
 	relieve func() bool
 
-	spares spares.Pool // files of attempts that are over
-	// ends has where the next line goes, in files that this process has begun: those that
-	// were used before are longer.
-	endsMu sync.Mutex
-	ends   map[ci.AttemptID]int64
-
 	indexMu sync.Mutex
 	index   Index // the highest kept
 }
@@ -94,10 +87,7 @@ func OpenJournal(dir string, log *slog.Logger) (*Journal, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("cannot open the agent's journal: %w", err)
 	}
-	if err := spares.Clear(dir); err != nil {
-		log.Warn("cannot tidy the agent's journal", "error", err)
-	}
-	return &Journal{dir: dir, log: log, ends: map[ci.AttemptID]int64{}}, nil
+	return &Journal{dir: dir, log: log}, nil
 }
 
 const (
@@ -158,8 +148,8 @@ func (j *Journal) Load() ([]Entry, error) {
 var errOther = errors.New("it is of another attempt")
 
 // lastEntry reads the newest line of an attempt that is whole; an older one is as good a
-// place to resume from. After a loss of power, lines of an attempt that had the file
-// before may be there again.
+// place to resume from. Older agents reused files, so lines of another
+// attempt may be there too.
 func lastEntry(data []byte, id ci.AttemptID) (Entry, error) {
 	missing := errors.New("no line of it is whole")
 	for _, line := range slices.Backward(bytes.Split(data, []byte("\n"))) {
@@ -203,45 +193,19 @@ func (j *Journal) Put(e *Entry) error {
 // add appends a line, which the newlines around it keep apart from whatever an
 // earlier write that failed has left.
 func (j *Journal) add(id ci.AttemptID, data []byte) error {
-	name := j.name(id)
-	end, begun := j.end(id)
-	flags := os.O_WRONLY | os.O_CREATE
-	if !begun {
-		if _, err := os.Lstat(name); err == nil {
-			flags |= os.O_APPEND // an earlier process has begun it
-		} else {
-			j.spares.Use(name)
-		}
-	}
-	f, err := os.OpenFile(name, flags, 0o600)
+	f, err := os.OpenFile(j.name(id), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}
-	line := make([]byte, 0, len(data)+2)
-	line = append(append(append(line, '\n'), data...), '\n')
-	switch {
-	case flags&os.O_APPEND != 0:
-		_, err = f.Write(line)
-		return errors.Join(err, f.Close())
-	case !begun:
+	line := slices.Concat([]byte("\n"), data, []byte("\n"))
+	info, err := f.Stat()
+	if err == nil && info.Size() == 0 {
 		err = reserve(f, len(line))
 	}
 	if err == nil {
-		_, err = f.WriteAt(line, end)
+		_, err = f.Write(line)
 	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		j.endsMu.Lock()
-		j.ends[id] = end + int64(len(line))
-		j.endsMu.Unlock()
-	}
-	return err
-}
-
-func (j *Journal) end(id ci.AttemptID) (int64, bool) {
-	j.endsMu.Lock()
-	defer j.endsMu.Unlock()
-	end, begun := j.ends[id]
-	return end, begun
+	return errors.Join(err, f.Close())
 }
 
 // reserve takes the room on disk for all lines that will follow a first one of n
@@ -263,13 +227,7 @@ const maxGrowth = 320 << 10
 
 // Remove forgets an attempt. One that is not there is no error.
 func (j *Journal) Remove(id ci.AttemptID) error {
-	j.endsMu.Lock()
-	delete(j.ends, id)
-	j.endsMu.Unlock()
-	left, err := j.spares.Keep(j.name(id), spares.Blank)
-	if left != "" {
-		err = os.Remove(left)
-	}
+	err := os.Remove(j.name(id))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("cannot remove attempt %s from the journal: %w", id, err)
 	}

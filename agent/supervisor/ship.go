@@ -303,7 +303,7 @@ func (w *worker) conclude(ctx context.Context) error {
 	w.closeLog()
 	b := patience()
 	for n := 1; ; n++ {
-		err := errors.Join(w.sup.deps.Workspaces.Release(w.id), w.dropDir())
+		err := errors.Join(w.sup.deps.Workspaces.Release(w.id), w.sup.deps.RemoveAll(w.dir()))
 		if err == nil {
 			break
 		}

@@ -15,7 +15,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/spares"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
@@ -29,7 +28,6 @@ type Supervisor struct {
 
 	// folders keeps the sweep from taking a folder away that a worker has just found.
 	folders sync.RWMutex
-	spares  spares.Pool // folders of attempts that are over, as new
 
 	// mu is never held over a disk or a call: heartbeats need it, and one disk that
 	// hangs would have all that runs here declared lost.
@@ -58,9 +56,6 @@ func New(d Deps) (*Supervisor, error) {
 	}
 	if d.Disk != nil {
 		journal.relieve = d.Disk.Relieve
-	}
-	if err := spares.Clear(filepath.Join(d.Dir, attemptsDir)); err != nil {
-		d.Log.Warn("cannot tidy the folder of attempts", "error", err)
 	}
 	seen, err := journal.LoadIndex()
 	if err != nil {

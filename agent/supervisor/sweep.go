@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/spares"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -113,9 +112,6 @@ func (s *Supervisor) sweepFolders() error {
 	}
 	var errs []error
 	for _, d := range there {
-		if strings.HasPrefix(d.Name(), spares.Prefix) {
-			continue
-		}
 		gone, err := s.outOfReach(dir, d.Name())
 		if err == nil && gone != "" {
 			err = s.deps.RemoveAll(gone)

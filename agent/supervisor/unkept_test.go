@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/spares"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
@@ -116,7 +115,7 @@ func TestNeighbourFillsTheDisk(t *testing.T) {
 		const lines = 300 // more than the disk's last page takes
 		var w *world
 		w = newWorld(t, func(p *proc) {
-			filler := filepath.Join(w.dir, "agent", "attempts", spares.Prefix+"filler") // which no sweep takes
+			filler := filepath.Join(w.dir, "agent", "attempts", "01attempt", "filler") // where no sweep takes it
 			fill(t, filler)
 			for n := range lines {
 				p.print("line %d", n)

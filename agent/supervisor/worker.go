@@ -329,7 +329,6 @@ func (w *worker) reopen() error {
 			return err
 		}
 	}
-	w.sup.spares.Use(w.dir())
 	// Containers of other users pass through it to the report folder.
 	w.sup.folders.RLock()
 	err := os.MkdirAll(w.dir(), 0o755)

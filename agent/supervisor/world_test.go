@@ -6,14 +6,12 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/logship"
 	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/spares"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -301,7 +299,7 @@ func (w *world) clean() {
 			w.t.Error(err)
 		}
 		for _, f := range files {
-			if f.Name() != indexFile && !strings.HasPrefix(f.Name(), spares.Prefix) {
+			if f.Name() != indexFile {
 				w.t.Errorf("%s/%s remains", dir, f.Name())
 			}
 		}

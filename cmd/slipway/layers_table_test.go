@@ -26,7 +26,7 @@ type row struct {
 // everyone may be imported by every package of ring 1 and above that is not pure;
 // pure ones have purest.
 var (
-	everyone = []string{"shared/ci", "shared/id", "shared/version", "shared/lifecycle", "shared/metric"}
+	everyone = []string{"shared/ci", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile"}
 	purest   = []string{"shared/ci", "shared/expr"}
 )
 
@@ -36,6 +36,7 @@ var packages = map[string]row{
 	"shared/version":                     {ring: 0},
 	"shared/lifecycle":                   {ring: 1},
 	"shared/metric":                      {ring: 1},
+	"shared/atomicfile":                  {ring: 0},
 	"shared/failpoint":                   {ring: 0},
 	"shared/dirlock":                     {ring: 1},
 	"shared/dirsize":                     {ring: 1},
@@ -94,11 +95,11 @@ var packages = map[string]row{
 	"agent/runtime/cgroup":      {ring: 1},
 	"agent/runtime/spool":       {ring: 1, may: []string{"agent/runtime", "agent/stepinit"}},
 	"agent/runtime/docker":      {ring: 3, may: []string{"agent/runtime", "agent/runtime/cgroup", "agent/runtime/spool", "agent/stepinit"}},
-	"agent/runtime/process":     {ring: 3, may: []string{"agent/runtime", "agent/runtime/cgroup", "agent/runtime/spool", "agent/spares", "agent/stepinit", "shared/rmtree"}},
+	"agent/runtime/process":     {ring: 3, may: []string{"agent/runtime", "agent/runtime/cgroup", "agent/runtime/spool", "agent/stepinit", "shared/rmtree"}},
 	"agent/spares":              {ring: 0},
-	"agent/stepinit":            {ring: 0, may: []string{"agent/spares"}},
-	"agent/stepinit/embedded":   {ring: 0},
-	"agent/supervisor":          {ring: 3, may: []string{"agent/runtime", "agent/spares", "agent/stepinit", "shared/failpoint", "shared/logpath"}},
+	"agent/stepinit":            {ring: 0, may: []string{"shared/atomicfile"}},
+	"agent/stepinit/embedded":   {ring: 0, may: []string{"agent/stepinit", "shared/atomicfile"}},
+	"agent/supervisor":          {ring: 3, may: []string{"agent/runtime", "agent/stepinit", "shared/failpoint", "shared/logpath"}},
 	"agent/session":             {ring: 3, may: []string{"shared/*", "proto/*"}},
 	"agent/checkout":            {ring: 3, may: []string{"shared/dirsize", "shared/rmtree", "shared/objectstore", "shared/logpath"}},
 	"agent/upgrade":             {ring: 3, may: []string{"shared/dirlock", "shared/program"}},
@@ -160,7 +161,7 @@ var libs = []lib{
 	{"github.com/docker/docker", []string{"agent/runtime/docker", "agent/gateway/dockerproxy"}, "the engine is behind agent/runtime, so that steps run without it too (dockerproxy dials, and ends what a step has started)"},
 	{"github.com/docker/go-connections", []string{"agent/runtime/docker"}, "part of the Docker client"},
 	{"github.com/opencontainers/image-spec", []string{"agent/runtime/docker"}, "part of the Docker client"},
-	{"github.com/coreos/go-systemd", []string{"agent/runtime/cgroup"}, "slices on hosts where systemd has the control groups"},
+	{"github.com/coreos/go-systemd", []string{"agent/runtime/cgroup", "shared/systemd"}, "slices on hosts where systemd has the control groups, and sd_notify"},
 	{"github.com/godbus/dbus", []string{"agent/runtime/cgroup"}, "what go-systemd's values and errors are made of"},
 	{"github.com/docker/go-units", []string{"*"}, "sizes read by people"},
 	{"github.com/expr-lang/expr", []string{"shared/expr"}, "one typed environment for conditions, or two places disagree on what an expression means"},

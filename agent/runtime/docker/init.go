@@ -19,7 +19,7 @@ import (
 
 const (
 	// initTarget is pid 1 of a step.
-	initTarget = "/.slipway/init"
+	initTarget = stepinit.ContainerPath
 	// recordTarget is where pid 1 puts the output and its exit record, leaseTarget
 	// where it finds the lease.
 	recordTarget = "/.slipway/exit"

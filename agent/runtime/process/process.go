@@ -21,7 +21,6 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/spares"
 	"github.com/slipway-ci/slipway/agent/stepinit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/rmtree"
@@ -57,7 +56,6 @@ type Runtime struct {
 	groups  groups
 	watches stepinit.Watches
 	inits   inits
-	spares  spares.Pool // folders of steps that are over
 }
 
 var (
@@ -78,7 +76,7 @@ func New(cfg Config) (*Runtime, error) {
 		return nil, fmt.Errorf("cannot make the folder of process steps: %w", err)
 	}
 	cfg.Root = root
-	if err := errors.Join(tidy(root), spares.Clear(root)); err != nil {
+	if err := tidy(root); err != nil {
 		return nil, err
 	}
 	if len(cfg.Init) == 0 {
@@ -92,21 +90,20 @@ func New(cfg Config) (*Runtime, error) {
 	}
 	return &Runtime{
 		cfg: cfg, groups: findGroups(cfg.Cgroup),
-		inits: inits{argv: cfg.Init, said: cfg.InitLog, log: cfg.Log, busy: map[ci.AttemptID][]*held{}},
+		inits: inits{argv: cfg.Init, said: cfg.InitLog, log: cfg.Log, of: map[ci.AttemptID][]*stepinit.Init{}},
 	}, nil
 }
 
-// Sweep deletes what a removal that failed has left, and ends inits that wait.
+// Sweep deletes what a removal that failed has left.
 func (r *Runtime) Sweep(context.Context) error {
-	r.inits.rest()
 	return tidy(r.cfg.Root)
 }
 
-// tidy deletes what a crash left half removed.
+// tidy deletes what a crash left half removed, and the spare directories of older agents.
 func tidy(root string) error {
 	entries, err := os.ReadDir(root)
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), trashPrefix) {
+		if strings.HasPrefix(e.Name(), trashPrefix) || strings.HasPrefix(e.Name(), ".spare-") {
 			err = errors.Join(err, rmtree.RemoveAll(filepath.Join(root, e.Name())))
 		}
 	}
@@ -152,12 +149,10 @@ func (r *Runtime) Prepare(_ context.Context, s runtime.Spec) (runtime.Handle, er
 	if err := r.write(h.ID, s); err != nil {
 		return h, diskProblem(fmt.Errorf("cannot prepare the process of step %s: %w", s.Step, err))
 	}
-	r.inits.ready()
 	return h, nil
 }
 
 func (r *Runtime) write(dir string, s runtime.Spec) error {
-	r.spares.Use(dir) // whatever one lacks is made below
 	if err := os.MkdirAll(filepath.Join(dir, tmpDir), 0o755); err != nil {
 		return err
 	}

@@ -92,7 +92,7 @@ func (r *Runtime) Wait(ctx context.Context, h runtime.Handle) (runtime.Exit, err
 	switch {
 	case ok:
 		return exit(e, stepinit.Ordered(dir)), nil
-	case !exists(dir): // also where the record was emptied while it was read
+	case !exists(dir):
 		return removed(), nil
 	case err != nil:
 		return runtime.Exit{}, err
@@ -108,8 +108,7 @@ func removed() runtime.Exit {
 
 // lost ends a step whose init was killed.
 func (r *Runtime) lost(ctx context.Context, attempt ci.AttemptID, dir string) (runtime.Exit, error) {
-	r.inits.spend(attempt)
-	r.inits.free(attempt)
+	r.inits.reap(attempt)
 	e := runtime.Exit{
 		Code: -1, Reason: ci.ReasonInfra, At: time.Now(),
 		Message: "the init of the step's process was killed, so nobody knows how it ended; what it left was killed too",
@@ -179,7 +178,6 @@ func (r *Runtime) Stop(ctx context.Context, h runtime.Handle, signal string, gra
 }
 
 func (r *Runtime) stop(ctx context.Context, attempt ci.AttemptID, dir string, o stepinit.Order) error {
-	r.inits.spend(attempt)
 	if err := stepinit.Stop(ctx, dir, o); err != nil {
 		return err
 	}
@@ -213,16 +211,13 @@ func (r *Runtime) Remove(ctx context.Context, h runtime.Handle) error {
 			return err
 		}
 	}
-	left, err := r.spares.Keep(dir, stepinit.Renew)
-	if err != nil && !missing(err) {
-		return fmt.Errorf("cannot remove the folder of attempt %s: %w", h.Attempt, err)
+	r.inits.reap(h.Attempt)
+	// After the rename no reader finds half a directory, and Sweep deletes what is left.
+	trash := filepath.Join(r.cfg.Root, trashPrefix+string(h.Attempt))
+	if err = os.Rename(dir, trash); err == nil || missing(err) {
+		err = rmtree.RemoveAll(trash)
 	}
-	r.inits.free(h.Attempt)
-	if left == "" {
-		return nil
-	}
-	if err := rmtree.RemoveAll(left); err != nil {
-		err = errors.Join(err, os.Rename(left, filepath.Join(r.cfg.Root, trashPrefix+string(h.Attempt)))) // for the sweep
+	if err != nil {
 		return fmt.Errorf("cannot remove the folder of attempt %s: %w", h.Attempt, err)
 	}
 	return nil

@@ -287,35 +287,24 @@ func running(pid int) bool {
 	return err == nil && !strings.Contains(string(b), ") Z ")
 }
 
-// An init takes the next step once the last is removed, but not one to which a stop
-// may still send a signal; without an agent it ends.
-func TestInitsGoOn(t *testing.T) {
+// Removing a step leaves neither its init nor any of its files.
+func TestNothingOutlivesAStep(t *testing.T) {
 	t.Parallel()
-	r := open(t, process.Config{Root: root(t)})
-	var pids []int
-	for i, stop := range []bool{false, true, false} {
-		h := start(t, r, runtime.Spec{Attempt: ci.AttemptID(fmt.Sprint("s", i)), Script: "exit 3"})
-		if _, e := finish(t, r, h); e.Code != 3 {
-			t.Errorf("step %d: %+v", i, e)
-		}
-		pids = append(pids, identity(t, h).Pid)
-		if stop {
-			if err := r.Stop(t.Context(), h, "", 0); err != nil {
-				t.Error(err)
-			}
-		}
-		if err := r.Remove(t.Context(), h); err != nil {
-			t.Error(err)
-		}
+	dir := root(t)
+	r := open(t, process.Config{Root: dir})
+	h := start(t, r, runtime.Spec{Attempt: "a", Script: `touch "$TMPDIR/left"; exit 3`})
+	if _, e := finish(t, r, h); e.Code != 3 {
+		t.Errorf("exit %+v", e)
 	}
-	if pids[0] != pids[1] || pids[1] == pids[2] {
-		t.Errorf("the inits of three steps, of which the second was stopped: %v", pids)
-	}
-	if err := r.Sweep(t.Context()); err != nil {
+	pid := identity(t, h).Pid
+	if err := r.Remove(t.Context(), h); err != nil {
 		t.Error(err)
 	}
-	if err := unix.Kill(pids[2], 0); !errors.Is(err, unix.ESRCH) {
-		t.Errorf("an init without a step outlives a sweep: %v", err)
+	if err := unix.Kill(pid, 0); !errors.Is(err, unix.ESRCH) {
+		t.Errorf("the init outlives its step: %v", err)
+	}
+	if files, err := os.ReadDir(dir); err != nil || len(files) != 1 || files[0].Name() != "init.log" {
+		t.Errorf("%v remain, %v", files, err)
 	}
 }
 

@@ -1,7 +1,6 @@
 // Package embedded carries the program slipway-init inside slipway: `make build`
 // puts it into the folder bin before it compiles what embeds that folder. A plain
-// `go build` or `go run` finds the folder empty; the agent then uses itself as the
-// parent of process steps, and containers go without.
+// `go build` or `go install` finds the folder empty; Load then looks for another init.
 package embedded
 
 import (
@@ -16,6 +15,9 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/slipway-ci/slipway/agent/stepinit"
+	"github.com/slipway-ci/slipway/shared/atomicfile"
 )
 
 // "all:" because the folder must not be empty for the compiler, and what keeps
@@ -24,7 +26,7 @@ import (
 //go:embed all:bin
 var files embed.FS
 
-const name = "slipway-init"
+const name = stepinit.Name
 
 // Extract writes slipway-init into the folder dir, unless the very same program
 // is there already, and returns its path, which no other version ever has: what
@@ -54,7 +56,7 @@ func Place(program []byte, dir string) (string, error) {
 		_ = os.Chtimes(path, time.Time{}, time.Now()) // an upgrade that was taken back: it is the last one again
 		return path, nil
 	}
-	if err := replace(path, program); err != nil {
+	if err := atomicfile.Write(path, program, 0o755); err != nil {
 		return "", fmt.Errorf("cannot write %s: %w", path, err)
 	}
 	tidy(path)
@@ -76,18 +78,4 @@ func tidy(current string) {
 	for _, path := range old[:max(0, len(old)-1)] {
 		_ = os.Remove(path) // or after the next upgrade
 	}
-}
-
-// replace puts a program in place by rename: the old one may be running.
-func replace(path string, program []byte) error {
-	f, err := os.CreateTemp(filepath.Dir(path), name+".*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name()) // gone by rename when all went well
-	_, err = f.Write(program)
-	if err = errors.Join(err, f.Chmod(0o755), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
 }

@@ -18,6 +18,8 @@ import (
 
 	"github.com/docker/go-units"
 	"golang.org/x/sys/unix"
+
+	"github.com/slipway-ci/slipway/agent/stepinit/embedded"
 )
 
 const (
@@ -108,6 +110,17 @@ func Git(ctx context.Context) Finding {
 		return bad(check, Warn, "install git: steps of repositories need it", "cannot run it: %v", err)
 	}
 	return ok(check, "%s", strings.TrimSpace(strings.TrimPrefix(string(out), "git version ")))
+}
+
+// Init checks for a binary that can be pid 1 of containers.
+func Init() Finding {
+	const check = "container init"
+	_, origin, err := embedded.Load()
+	if err != nil {
+		return bad(check, Warn, embedded.Remedy,
+			"%v. Without an init, container steps start more slowly, only their first process receives signals, and they cannot have secrets in variables", err)
+	}
+	return ok(check, "%s", origin)
 }
 
 // Files checks how many files a process may open.
