@@ -10,8 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/dev"
 )
 
-// maybeStepInit takes over when the agent has started this binary as the parent of a
-// process step.
+// maybeStepInit takes over when the agent has started this binary as the init of a step.
 func maybeStepInit() { stepinit.MaybeMain() }
 
 func newServerCommands(env *cli.Env) serverCommands {

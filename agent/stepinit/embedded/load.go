@@ -14,7 +14,7 @@ import (
 )
 
 // Remedy says how to get an init for containers when Load finds none.
-const Remedy = "reinstall with `CGO_ENABLED=0 go install github.com/slipway-ci/slipway/cmd/slipway@VERSION`, or use `make build`"
+const Remedy = "reinstall with `CGO_ENABLED=0 go install`, or use `make build`"
 
 // Load returns the binary to use as pid 1 of containers, and describes where it is from: the
 // embedded slipway-init, else the one beside the running binary, else the running binary

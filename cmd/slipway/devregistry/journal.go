@@ -9,9 +9,9 @@ import (
 	"errors"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 
+	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -113,26 +113,20 @@ func compact(entries []entry) []entry {
 
 // writeJournal puts a new file in the old one's place.
 func writeJournal(path string, entries []entry) (*journal, error) {
-	f, err := os.CreateTemp(filepath.Dir(path), ".manifests-*")
+	var lines bytes.Buffer
+	for _, e := range entries {
+		if err := json.NewEncoder(&lines).Encode(e); err != nil {
+			return nil, err
+		}
+	}
+	if err := atomicfile.Write(path, lines.Bytes(), 0o600); err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return nil, err
 	}
-	j := &journal{file: f}
-	for _, e := range entries {
-		if err = j.write(e); err != nil {
-			break
-		}
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return nil, errors.Join(err, f.Close(), os.Remove(f.Name()))
-	}
-	return j, nil
+	return &journal{file: f, size: int64(lines.Len())}, nil
 }
 
 func (j *journal) write(e entry) error {

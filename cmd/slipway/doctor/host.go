@@ -118,7 +118,7 @@ func Init() Finding {
 	_, origin, err := embedded.Load()
 	if err != nil {
 		return bad(check, Warn, embedded.Remedy,
-			"%v. Without an init, container steps start more slowly, only their first process receives signals, and they cannot have secrets in variables", err)
+			"%v. Without an init, container steps start more slowly and only their first process receives signals", err)
 	}
 	return ok(check, "%s", origin)
 }

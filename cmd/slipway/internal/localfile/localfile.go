@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -43,17 +44,13 @@ func Replace(path string, mode os.FileMode, write func(io.Writer) error) error {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target // the link stays
 	}
-	part, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
-	if err != nil {
-		return fmt.Errorf("cannot write %s: %w", path, err)
-	}
-	defer func() { _, _ = part.Close(), os.Remove(part.Name()) }() // both done already when all went well
-	if err := write(part); err != nil {
-		return err
-	}
-	err = errors.Join(part.Chmod(mode), part.Sync(), part.Close())
-	if err == nil {
-		err = os.Rename(part.Name(), path)
+	var writeErr error
+	err := atomicfile.WriteFunc(path, mode, func(w io.Writer) error {
+		writeErr = write(w)
+		return writeErr
+	})
+	if writeErr != nil {
+		return writeErr // it has its own context
 	}
 	if err != nil {
 		return fmt.Errorf("cannot write %s: %w", path, err)

@@ -85,14 +85,15 @@ func doctorAgent(ctx context.Context, data string) ([]doctor.Finding, error) {
 		if data != "" {
 			return nil, ci.Errorf(ci.NotFound, "there is no agent in %s: slipway agent join makes one", data)
 		}
-		return []doctor.Finding{doctor.Git(ctx), doctor.Docker(ctx, "", false), doctor.Disk("slipway dev", filepath.Join(localfile.XDG("XDG_STATE_HOME", ".local/state"), "slipway", "dev"))}, nil
+		return []doctor.Finding{doctor.Git(ctx), doctor.Docker(ctx, "", false), doctor.Init(), doctor.Disk("slipway dev", filepath.Join(localfile.XDG("XDG_STATE_HOME", ".local/state"), "slipway", "dev"))}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	found := []doctor.Finding{
-		doctor.Git(ctx), doctor.Docker(ctx, s.DockerHost, len(s.Executors) == 0 || slices.Contains(s.Executors, ci.ExecutorDocker)),
-		doctor.Disk("the agent", s.DataDir),
+	containers := len(s.Executors) == 0 || slices.Contains(s.Executors, ci.ExecutorDocker)
+	found := []doctor.Finding{doctor.Git(ctx), doctor.Docker(ctx, s.DockerHost, containers), doctor.Disk("the agent", s.DataDir)}
+	if containers {
+		found = append(found, doctor.Init())
 	}
 	identity, err := pki.NewSource(kit.Bundle)
 	if err != nil {
