@@ -37,6 +37,11 @@ type Assignment struct {
 	Want       ci.Want
 	WantReason ci.Reason
 	State      ci.AttemptState // as the coordinator sees it when it is sent; 0 from an older one
+
+	Trust       ci.Trust        `json:",omitempty"`
+	Restricted  bool            `json:",omitempty"` // no host access
+	Credentials bool            `json:",omitempty"` // Deps.Credentials has values for it
+	Requires    []ci.Capability `json:",omitempty"`
 }
 
 // Phases of a report.
