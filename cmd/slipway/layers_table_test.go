@@ -88,7 +88,12 @@ var packages = map[string]row{
 
 	"coordinator/forge":                 {ring: 1},
 	"coordinator/forge/forgetest":       {ring: 1, helper: true},
-	"coordinator/forge/internal/hosted": {ring: 1, may: []string{"coordinator/forge"}},
+	"coordinator/forge/internal/check":  {ring: 1, may: []string{"coordinator/forge"}},
+	"coordinator/forge/internal/hosted": {ring: 1, may: []string{"coordinator/forge", "coordinator/forge/internal/check"}},
+	"coordinator/forge/git":             {ring: 1, may: []string{"coordinator/forge", "coordinator/forge/internal/check"}},
+	"coordinator/forge/gitea":           {ring: 1, may: []string{"coordinator/forge", "coordinator/forge/internal/*"}},
+	"coordinator/forge/gitea/giteatest": {ring: 1, helper: true},
+	"coordinator/forge/drivers":         {ring: 1, may: []string{"coordinator/forge", "coordinator/forge/*"}},
 
 	"agent/runtime":             {ring: 1},
 	"agent/runtime/runtimetest": {ring: 1, helper: true, may: []string{"agent/runtime", "shared/needs"}},

@@ -51,7 +51,7 @@ type Webhooks interface {
 	// authentic event that Slipway has no use for has the kind EventOther.
 	ParseWebhook(header http.Header, body []byte, secret string) (Event, error)
 	// InstallWebhook makes the forge send the repository's events to url. It
-	// updates an existing webhook with that URL and does not add a second one.
+	// updates or replaces an existing webhook with that URL, so only one remains.
 	InstallWebhook(ctx context.Context, repo, url, secret string) error
 	// RemoveWebhook removes the repository's webhooks with that URL, if any. The
 	// webhook of a GitHub App stays, because it serves other repositories too.
@@ -140,7 +140,9 @@ const (
 type Config struct {
 	Kind Kind
 	// URL is the address of the web interface, such as https://gitea.example.com.
-	// For GitHub it defaults to https://github.com. Plain git does not use it.
+	// For GitHub it defaults to https://github.com. For plain git it is optional:
+	// repositories that are not below it are refused, so that a tenant cannot
+	// direct shared credentials to another server.
 	URL string
 	// Token is the access token of Slipway's account. For plain git it is the
 	// HTTPS password, and optional.

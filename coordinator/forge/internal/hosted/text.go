@@ -3,6 +3,7 @@ package hosted
 import (
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -50,4 +51,28 @@ func Cut(text string, limit int) string {
 		limit--
 	}
 	return text[:limit]
+}
+
+// PlainState returns the state of a commit status, of which both forges have four.
+func PlainState(state forge.State) (string, error) {
+	switch state {
+	case forge.StatePending, forge.StateRunning:
+		return "pending", nil
+	case forge.StateSuccess, forge.StateSkipped:
+		return "success", nil
+	case forge.StateFailure:
+		return "failure", nil
+	case forge.StateCanceled:
+		return "error", nil
+	}
+	return "", fmt.Errorf("%w: unknown state %q", forge.ErrInvalid, state)
+}
+
+// NumberFromURL returns the number at the end of a pull request's address, or zero.
+func NumberFromURL(address string) int {
+	number, err := strconv.Atoi(address[strings.LastIndex(address, "/")+1:])
+	if err != nil {
+		return 0
+	}
+	return number
 }
