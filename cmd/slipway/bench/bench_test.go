@@ -34,14 +34,11 @@ func TestGoals(t *testing.T) {
 	if r := slow.atMost(0.65); !*r.Met || r.Ratio != 0.65 {
 		t.Errorf("0.65 of the floor is %+v", r)
 	}
-	if r := slow.atLeast(1.5); *r.Met {
-		t.Errorf("0.65 of the floor reached 1.5: %+v", r)
+	if r := slow.atMost(0.6); *r.Met {
+		t.Errorf("0.65 of the floor met a goal of 0.6: %+v", r)
 	}
-	if r := slow.below(60); *r.Met {
-		t.Errorf("65 is below 60: %+v", r)
-	}
-	if r := slow.above(60); !*r.Met {
-		t.Errorf("65 is not above 60: %+v", r)
+	if r := slow.withRatio(); r.Ratio != 0.65 || r.Goal != "" || r.Met != nil {
+		t.Errorf("a row without a goal is %+v", r)
 	}
 }
 

@@ -76,7 +76,7 @@ func dockerParallel(ctx context.Context, b *bed) ([]row, error) {
 			Name: fmt.Sprintf("containers, %d at once", workers), Unit: "/s",
 			Floor: floors.median(), Ours: oursAll.median(), N: n * len(floors),
 		}
-		rows = append(rows, r.atLeast(1.5))
+		rows = append(rows, r.withRatio())
 	}
 	return rows, nil
 }

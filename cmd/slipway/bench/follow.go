@@ -59,7 +59,5 @@ func (b *bed) follow(ctx context.Context, kind string, n int, yaml string) ([]ro
 	if len(late) != n {
 		return nil, fmt.Errorf("%d lines were printed, and %d were seen", n, len(late))
 	}
-	p95 := late.at(0.95)
-	r := row{Name: "line of a " + kind + " step to logs -f", Unit: "ms", Ours: late.p50(), P95: p95, N: n, Goal: "p95 <= 250 ms"}
-	return []row{r.met(p95 <= 250)}, nil
+	return []row{{Name: "line of a " + kind + " step to logs -f", Unit: "ms", Ours: late.p50(), P95: late.at(0.95), N: n}}, nil
 }

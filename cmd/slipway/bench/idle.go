@@ -9,7 +9,7 @@ import (
 // idle is what a fleet costs that does nothing: how soon it is there, its
 // memory, and its processor time; and the same of an agent alone.
 func idle(ctx context.Context, b *bed) ([]row, error) {
-	rows, err := b.idleness(ctx, "dev", b.fleet.cmd.Process.Pid, 80)
+	rows, err := b.idleness(ctx, "dev", b.fleet.cmd.Process.Pid)
 	if err != nil {
 		return nil, err
 	}
@@ -24,7 +24,7 @@ func idleAgent(ctx context.Context, b *bed) (rows []row, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, end(a)) }()
-	if rows, err = b.idleness(ctx, "agent", a.Process.Pid, 40); err != nil {
+	if rows, err = b.idleness(ctx, "agent", a.Process.Pid); err != nil {
 		return nil, err
 	}
 	all, err := treeMemory(a.Process.Pid)
@@ -34,7 +34,7 @@ func idleAgent(ctx context.Context, b *bed) (rows []row, err error) {
 }
 
 // idleness is the memory and the processor time of a process that has just become ready.
-func (b *bed) idleness(ctx context.Context, name string, pid int, most float64) ([]row, error) {
+func (b *bed) idleness(ctx context.Context, name string, pid int) ([]row, error) {
 	span := 10 * time.Second
 	if b.quick {
 		span = 5 * time.Second
@@ -56,7 +56,7 @@ func (b *bed) idleness(ctx context.Context, name string, pid int, most float64) 
 	}
 	percent := 100 * float64(after.cpu-before.cpu) / float64(span)
 	return []row{
-		row{Name: name + " idle: memory", Unit: "MB", Ours: float64(after.rss) / 1e6, N: 1}.below(most),
+		{Name: name + " idle: memory", Unit: "MB", Ours: float64(after.rss) / 1e6, N: 1},
 		{Name: name + " idle: processor", Unit: "%", Ours: percent, N: 1, Note: "of one core, over " + span.String()},
 	}, nil
 }

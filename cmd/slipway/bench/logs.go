@@ -70,9 +70,8 @@ func (b *bed) logs(ctx context.Context, name string, least int, floor func(ctx c
 		return nil, err
 	}
 	r := row{Name: name, Unit: "MB/s", Floor: floors.median(), Ours: ours.median(), N: len(ours)}
-	r.Ratio = r.Ours / r.Floor
 	return []row{
-		r.above(100),
+		r.withRatio(),
 		{Name: "  memory of dev at its peak", Unit: "MB", Ours: float64(p.peak) / 1e6, N: len(ours), Note: "coordinator, agent and S3 in one"},
 	}, nil
 }

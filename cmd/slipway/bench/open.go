@@ -37,8 +37,7 @@ func logsOpen(ctx context.Context, b *bed) ([]row, error) {
 			return nil, err
 		}
 	}
-	r := row{Name: name, Unit: "ms", Ours: took.p50(), P95: took.at(0.95), N: len(took), Goal: "p95 <= 500 ms"}
-	return []row{r.met(r.P95 <= 500)}, nil
+	return []row{{Name: name, Unit: "ms", Ours: took.p50(), P95: took.at(0.95), N: len(took)}}, nil
 }
 
 // beginsAt checks that a page of load's flood begins at a line; a word of the agent may

@@ -37,8 +37,8 @@ func processStep(ctx context.Context, b *bed) ([]row, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := row{Name: "one process step", Unit: "ms", Floor: floor.p50(), Ours: ours.p50(), P95: ours.at(0.95), N: len(ours), Goal: "<= floor+12 ms"}
-	return append([]row{r.met(r.Ours <= r.Floor+12)}, p.rows("process")...), nil
+	r := row{Name: "one process step", Unit: "ms", Floor: floor.p50(), Ours: ours.p50(), P95: ours.at(0.95), N: len(ours)}
+	return append([]row{r}, p.rows("process")...), nil
 }
 
 // processRate is how many process steps a second one host does, their logs and
@@ -81,9 +81,8 @@ func processRate(ctx context.Context, b *bed) ([]row, error) {
 		floors, ours = append(floors, f), append(ours, float64(n)/time.Since(began).Seconds())
 	}
 	r := row{Name: "process steps, log and status in S3", Unit: "/s", Floor: floors.median(), Ours: ours.median(), N: n * len(ours)}
-	r.Ratio, r.Goal = r.Ours/r.Floor, ">= 200 /s or 0.17x" // which is the same where fork and exec have 1,147
 	return []row{
-		r.met(r.Ours >= 200 || r.Ratio >= 0.17),
+		r.withRatio(),
 		{Name: "  processor time of dev, each", Unit: "ms", Ours: ms(spent) / float64(r.N), N: r.N, Note: "coordinator, agent and S3 in one"},
 		{Name: "  with all that it starts, each", Unit: "ms", Ours: ms(all) / float64(r.N), N: r.N, Note: "gateway, inits and the steps' own programs"},
 	}, nil

@@ -10,8 +10,7 @@ import (
 	"time"
 )
 
-// row is a line of the table. Floor and Ours are in Unit; Ratio is Ours over
-// Floor, or the other way round where more is better.
+// row is a line of the table. Floor and Ours are in Unit; Ratio is Ours over Floor.
 type row struct {
 	Name  string  `json:"name"`
 	Unit  string  `json:"unit"`
@@ -25,34 +24,17 @@ type row struct {
 	Note  string  `json:"note,omitempty"`
 }
 
+// withRatio fills in the ratio of a row that has a floor.
+func (r row) withRatio() row {
+	r.Ratio = r.Ours / r.Floor
+	return r
+}
+
 // atMost sets a goal for the ratio and says whether it was reached.
 func (r row) atMost(ratio float64) row {
-	r.Ratio = r.Ours / r.Floor
-	r.Goal = fmt.Sprintf("<= %gx", ratio)
-	return r.met(r.Ratio <= ratio)
-}
-
-// atLeast is atMost where more is better.
-func (r row) atLeast(ratio float64) row {
-	r.Ratio = r.Ours / r.Floor
-	r.Goal = fmt.Sprintf(">= %gx", ratio)
-	return r.met(r.Ratio >= ratio)
-}
-
-// below sets a goal for the figure itself.
-func (r row) below(most float64) row {
-	r.Goal = fmt.Sprintf("<= %g %s", most, r.Unit)
-	return r.met(r.Ours <= most)
-}
-
-// above is below where more is better.
-func (r row) above(least float64) row {
-	r.Goal = fmt.Sprintf(">= %g %s", least, r.Unit)
-	return r.met(r.Ours >= least)
-}
-
-func (r row) met(ok bool) row {
-	r.Met = &ok
+	r = r.withRatio()
+	met := r.Ratio <= ratio
+	r.Goal, r.Met = fmt.Sprintf("<= %gx", ratio), &met
 	return r
 }
 

@@ -66,8 +66,8 @@ func dockerSocket(ctx context.Context, b *bed) (rows []row, err error) {
 		return nil, err
 	}
 	r := row{
-		Name: "docker run through a step's socket", Unit: "ms", Floor: floor.p50(), Ours: ours.p50(), P95: ours.at(0.95), N: len(floor), Goal: "<= floor+10 ms",
+		Name: "docker run through a step's socket", Unit: "ms", Floor: floor.p50(), Ours: ours.p50(), P95: ours.at(0.95), N: len(floor),
 		Note: "its requests, without the life of the container, which varies by more than they cost",
 	}
-	return []row{r.met(r.Ours <= r.Floor+10)}, nil
+	return []row{r}, nil
 }

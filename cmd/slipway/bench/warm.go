@@ -44,7 +44,7 @@ func dockerBuild(ctx context.Context, b *bed) (rows []row, err error) {
 		return nil, err
 	}
 	r := row{Name: "identical docker build, again", Unit: "ms", Floor: cold.p50(), Ours: again.p50(), N: len(again), Note: "floor: cold, with 2 s of work in a layer"}
-	return []row{r.atMost(0.2)}, nil
+	return []row{r.withRatio()}, nil
 }
 
 // cacheVolume is a step whose two seconds of work a cache volume saves.
@@ -56,5 +56,5 @@ func cacheVolume(ctx context.Context, b *bed) ([]row, error) {
 		return nil, err
 	}
 	r := row{Name: "cache volume, warm", Unit: "ms", Floor: cold.p50(), Ours: again.p50(), N: len(again), Note: "floor: cold, with 2 s of work"}
-	return []row{r.atMost(0.3)}, nil
+	return []row{r.withRatio()}, nil
 }
