@@ -15,6 +15,7 @@ export CGO_ENABLED := 0
 GOLANGCI_VERSION := v2.15.0
 BUF_VERSION      := v1.75.0
 NFPM_VERSION     := v2.45.2
+APIDIFF_VERSION  := v0.0.0-20261014143641-f0251eb4aa3e
 
 CACHE  := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/slipway
 TOOLS  := $(CACHE)/tools-go$(shell go env GOVERSION | tr -d 'a-z')-lint$(GOLANGCI_VERSION)-buf$(BUF_VERSION)
@@ -153,6 +154,12 @@ lint: $(TOOLS)/golangci-lint $(EMBED) ## golangci-lint with go vet, formatting; 
 stores: build ## a fleet, and all that it asks of a bucket, on MinIO, SeaweedFS and Garage
 	.ci/stores
 
+APIDIFF := $(TOOLS)/apidiff-$(APIDIFF_VERSION)
+
+.PHONY: compat
+compat: build $(TOOLS)/buf $(APIDIFF)/apidiff ## check APIs and a rolling upgrade against the first release (CHECKS="proto api upgrade")
+	PATH="$(TOOLS):$(APIDIFF):$$PATH" .ci/compat $(CHECKS)
+
 .PHONY: terraform
 terraform: ## Terraform's own validation and tests of deploy/terraform
 	.ci/terraform
@@ -184,6 +191,10 @@ $(TOOLS)/golangci-lint:
 $(TOOLS)/buf:
 	@echo "building buf $(BUF_VERSION), once (some minutes)"
 	@GOBIN=$(TOOLS) GOFLAGS= go install github.com/bufbuild/buf/cmd/buf@$(BUF_VERSION)
+
+$(APIDIFF)/apidiff:
+	@echo "building apidiff $(APIDIFF_VERSION), once"
+	@GOBIN=$(APIDIFF) GOFLAGS= go install golang.org/x/exp/cmd/apidiff@$(APIDIFF_VERSION)
 
 $(TOOLS)/nfpm:
 	@echo "building nfpm $(NFPM_VERSION), once"
