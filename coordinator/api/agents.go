@@ -25,12 +25,13 @@ const (
 	orderStop    = "stop"
 )
 
-// findAgent returns the agent of that id or name among those that the caller sees.
+// findAgent returns the agent of that id or name among those that the caller knows.
+// A caller that changes the agent uses manage.
 func findAgent(v *state.View, who Caller, name string) (*ci.Agent, error) {
 	var found []*ci.Agent
 	var have []string
 	for _, ag := range v.Agents() {
-		if ag.Tenant != "" && !who.sees(ag.Tenant) {
+		if ag.Tenant != "" && !who.knows(ag.Tenant) {
 			continue
 		}
 		have = append(have, ag.Name)
@@ -63,8 +64,11 @@ func (a *API) manage(ctx context.Context, name string) (*ci.Agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	if who.Tenant != "" && ag.Tenant != who.Tenant {
-		return nil, ci.Errorf(ci.Forbidden, "cannot change agent %s: it serves every tenant, and the token is of tenant %s alone", ag.Name, who.Tenant)
+	if ag.Tenant == "" && !who.sees("") {
+		return nil, ci.Errorf(ci.Forbidden, "cannot change agent %s: it serves every tenant, and %s does not administer the whole cluster", ag.Name, who.Actor.Name)
+	}
+	if err := who.authorize(ag.Tenant); err != nil {
+		return nil, err
 	}
 	return ag, nil
 }

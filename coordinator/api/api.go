@@ -32,6 +32,9 @@ type Caller struct {
 	Actor  ci.Actor
 	Role   ci.Role
 	Tenant ci.TenantID // the only one visible; empty is every tenant
+	// Access is set if the rights come from a user's role bindings. Role and
+	// Tenant are then its Summary for the called method.
+	Access *ci.Access
 }
 
 // LogQuery says which part of an attempt's log to read.

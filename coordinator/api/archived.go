@@ -46,7 +46,7 @@ func (a *API) archived(ctx context.Context, v *state.View, run ci.RunID) (*ci.Ru
 	g.SetLimit(tenantsAtOnce)
 	for _, t := range v.Tenants() {
 		span, any := v.Archived(t.ID)
-		if !any || run < span.Oldest || run > span.Newest || !who.sees(t.ID) {
+		if !any || run < span.Oldest || run > span.Newest || !who.knows(t.ID) {
 			continue
 		}
 		g.Go(func() error {

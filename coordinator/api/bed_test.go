@@ -129,7 +129,7 @@ func newBed(t *testing.T) *bed {
 	b.why.why = map[string]ci.WaitReason{}
 	b.log = &log{store: b.store, ops: map[string]int{}}
 	quiet := slog.New(slog.DiscardHandler)
-	guard := auth.New(auth.Config{Token: func(h string) *ci.Token { return b.store.View().TokenByHash(h) }, Log: quiet})
+	guard := auth.New(auth.Config{Token: func(h string) *ci.Token { return b.store.View().TokenByHash(h) }, Users: b.store.View, Log: quiet})
 	b.api = New(Config{
 		First: atOnce,
 		Store: b.store, Proposer: b.log,

@@ -9,10 +9,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// sees reports whether the caller may know of a tenant's things. What they may
-// not see does not exist for them: every no is the same as for a wrong name.
-func (c Caller) sees(t ci.TenantID) bool { return c.Tenant == "" || c.Tenant == t }
-
 // find returns the run that a caller names: its id, or a unique beginning or
 // end of it; for one that has left the state, its id alone.
 func (a *API) find(ctx context.Context, v *state.View, name string) (*ci.Run, error) {
@@ -21,15 +17,22 @@ func (a *API) find(ctx context.Context, v *state.View, name string) (*ci.Run, er
 		return nil, ci.FieldErrorf(ci.Invalid, "run", "the call names no run")
 	}
 	who := a.cfg.Caller(ctx)
-	found := v.FindRun(name, func(r *ci.Run) bool { return who.sees(r.Tenant) })
+	found := v.FindRun(name, func(r *ci.Run) bool { return who.knows(r.Tenant) })
 	switch len(found) {
 	case 0:
 		r, err := a.archived(ctx, v, ci.RunID(name))
 		if r == nil && err == nil {
 			err = ci.FieldErrorf(ci.NotFound, "run", "there is no run %q; `slipway runs ls` lists them", name)
 		}
-		return r, err
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, r)
+		fallthrough
 	case 1:
+		if err := who.authorize(found[0].Tenant); err != nil {
+			return nil, err
+		}
 		return found[0], nil
 	}
 	ids := make([]string, len(found))

@@ -39,7 +39,7 @@ func (a *API) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReques
 	}
 	t := ci.JoinToken{
 		ID: ci.TokenID(id.New()), Role: ci.NodeRole(req.GetRole()), Uses: int(req.GetUses()),
-		Pool: req.GetPool(), Tags: req.GetTags(), Note: strings.TrimSpace(req.GetNote()),
+		Pool: req.GetPool(), Tags: req.GetTags(), Note: strings.TrimSpace(req.GetNote()), Owner: a.cfg.Caller(ctx).owner(),
 	}
 	if t.Role == "" {
 		t.Role = ci.NodeAgent

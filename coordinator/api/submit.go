@@ -65,14 +65,19 @@ func (a *API) tenant(ctx context.Context, name string) (*ci.Tenant, error) {
 	want := ci.TenantID(name)
 	switch {
 	case want != "":
+	case who.Tenant == ci.SeveralTenants:
+		return nil, ci.FieldErrorf(ci.Invalid, "tenant", "name a tenant with --tenant; `slipway whoami` lists those of %s", who.Actor.Name)
 	case who.Tenant != "":
 		want = who.Tenant
 	default:
 		want = ci.DefaultTenant
 	}
 	t := a.cfg.Store.View().Tenant(want)
-	if t == nil || !who.sees(want) {
+	if t == nil || !who.knows(want) {
 		return nil, ci.FieldErrorf(ci.NotFound, "tenant", "there is no tenant %q", want)
+	}
+	if err := who.authorize(want); err != nil {
+		return nil, err
 	}
 	return t, nil
 }

@@ -26,7 +26,7 @@ const (
 // once, so a repeat makes another token, and the first can be revoked.
 func (a *API) CreateToken(ctx context.Context, req *pb.CreateTokenRequest) (*pb.CreateTokenResponse, error) {
 	who := a.cfg.Caller(ctx)
-	t := ci.Token{ID: ci.TokenID(id.New()), User: strings.TrimSpace(req.GetUser()), Team: strings.TrimSpace(req.GetTeam()), Role: ci.Role(req.GetRole())}
+	t := ci.Token{ID: ci.TokenID(id.New()), User: strings.TrimSpace(req.GetUser()), Team: strings.TrimSpace(req.GetTeam()), Role: ci.Role(req.GetRole()), Owner: who.owner()}
 	if t.Role == "" {
 		t.Role = ci.RoleMember
 	}

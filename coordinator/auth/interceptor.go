@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -10,8 +11,10 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 
@@ -21,6 +24,9 @@ type Config struct {
 	Ready func() error
 	// Token finds a token by the hex sha256 of its secret; nil when nobody has it.
 	Token func(hash string) *ci.Token
+	// Users returns the state with users, sessions and role bindings. Without it
+	// only tokens authenticate.
+	Users func() *state.View
 	// Now is the cluster time, by which tokens end. Without it none does.
 	Now func() ci.ClusterTime
 	// Refused is told of each caller with a token that nobody knows, to log and
@@ -54,21 +60,25 @@ func Hash(secret string) string { return id.Hash(secret) }
 
 // enter lets a call in until leave.
 func (i *Interceptor) enter(ctx context.Context, method, from string, h http.Header) (in context.Context, leave func(), err error) {
-	token, err := i.known(ctx, method, from, h)
+	if methods[method] == Public {
+		return ctx, func() {}, i.ready()
+	}
+	c, err := i.known(ctx, method, from, h)
 	if err != nil {
 		return nil, nil, err
 	}
-	if wait := i.calls.take(string(token.ID)); wait > 0 {
+	name := c.principal.Actor.Name
+	if wait := i.calls.take(string(c.id)); wait > 0 {
 		return nil, nil, wire.Later(ci.Errorf(ci.Exhausted,
-			"the token of %s calls more than %d times a second; nothing was done: try again later", token.User, callRate), wait)
+			"the token of %s calls more than %d times a second; nothing was done: try again later", name, callRate), wait)
 	}
-	if in, err = allow(ctx, method, token); err != nil {
+	if in, err = allow(ctx, method, c.principal); err != nil {
 		return nil, nil, err
 	}
-	leave, ok := i.open.enter(string(token.ID))
+	leave, ok := i.open.enter(string(c.id))
 	if !ok {
 		return nil, nil, wire.Later(ci.Errorf(ci.Exhausted,
-			"the token of %s has %d calls open at once; nothing was done: try again when some have ended", token.User, maxOpen), time.Second)
+			"the token of %s has %d calls open at once; nothing was done: try again when some have ended", name, maxOpen), time.Second)
 	}
 	return in, leave, nil
 }
@@ -81,22 +91,61 @@ func (i *Interceptor) Known(r *http.Request) error {
 
 // known authenticates before anything else, so that a stranger learns nothing,
 // not even which methods there are.
-func (i *Interceptor) known(ctx context.Context, method, from string, h http.Header) (*ci.Token, error) {
-	if i.cfg.Ready != nil {
-		if err := i.cfg.Ready(); err != nil {
-			return nil, err
-		}
+func (i *Interceptor) known(ctx context.Context, method, from string, h http.Header) (credential, error) {
+	if err := i.ready(); err != nil {
+		return credential{}, err
 	}
 	secret, err := bearer(h)
 	if err != nil {
-		return nil, i.slowed(from, i.refuse(err.Error()))
+		return credential{}, i.slowed(from, i.refuse(err.Error()))
 	}
-	token, err := i.holder(secret)
+	c, err := i.holder(secret)
 	if err != nil {
-		i.refused(ctx, method, from, err)
-		return nil, i.slowed(from, err)
+		if !strings.HasPrefix(secret, ci.SessionPrefix) { // browsers routinely send ended sessions
+			i.refused(ctx, method, from, err)
+		}
+		return credential{}, i.slowed(from, err)
 	}
-	return token, nil
+	return c, nil
+}
+
+func (i *Interceptor) ready() error {
+	if i.cfg.Ready == nil {
+		return nil
+	}
+	return i.cfg.Ready()
+}
+
+// Enter authorizes a plain HTTP request as a call of the given method, such as
+// "/slipway.v1.RunService/ReadLog". The handler uses the returned context, and
+// calls leave when it has finished. The context ends with the caller's access.
+func (i *Interceptor) Enter(r *http.Request, method string) (ctx context.Context, leave func(), err error) {
+	ctx, closeCall, err := i.enter(r.Context(), method, r.RemoteAddr, r.Header)
+	if err != nil {
+		return nil, nil, err
+	}
+	ctx, stop := i.watched(ctx, r.Header)
+	return ctx, func() { _ = stop(); closeCall() }, nil
+}
+
+// watched returns a context that ends with a user's access. Stop returns the
+// reason if that has happened.
+func (i *Interceptor) watched(ctx context.Context, h http.Header) (_ context.Context, stop func() error) {
+	p := From(ctx)
+	if p.Access == nil {
+		return ctx, func() error { return nil }
+	}
+	secret, _ := bearer(h) // it has authenticated the call
+	watched, cancel := context.WithCancelCause(ctx)
+	tasks := lifecycle.NewTasks(watched)
+	tasks.Go("recheck", func(ctx context.Context) { i.watch(ctx, cancel, secret, p) })
+	return watched, func() error {
+		defer cancel(nil)
+		if err := tasks.Stop(); err != nil || ctx.Err() != nil {
+			return err
+		}
+		return context.Cause(watched)
+	}
 }
 
 // slowed is the answer to a call without a good token. Those who have one are not
@@ -109,38 +158,27 @@ func (i *Interceptor) slowed(from string, why error) error {
 }
 
 // allow checks the role, and adds the caller to the context.
-func allow(ctx context.Context, method string, token *ci.Token) (context.Context, error) {
-	p := Principal{
-		Actor:  ci.Actor{Kind: ci.ActorToken, Name: token.User},
-		Role:   token.Role,
-		Tenant: token.Tenant,
-	}
+func allow(ctx context.Context, method string, p Principal) (context.Context, error) {
 	need, known := methods[method]
 	if !known {
 		return nil, ci.Errorf(ci.Forbidden, "nobody may call %s: it has no entry in the table of permissions", method)
 	}
-	if need == Govern && p.Role == ci.RoleAdmin && p.Tenant != "" {
+	p = p.calling(need)
+	switch {
+	case need == Self, p.Can(need):
+		return With(ctx, p), nil
+	case p.Access != nil && need == Govern:
+		return nil, ci.Errorf(ci.Forbidden, "%s may not call %s: it needs the role admin in all tenants", p.Actor.Name, method)
+	case p.Access != nil:
+		return nil, ci.Errorf(ci.Forbidden, "%s may not call %s: it needs the role %s in a tenant; ask an admin to run `slipway member add`",
+			p.Actor.Name, method, roleFor[need])
+	case need == Govern && p.Role == ci.RoleAdmin && p.Tenant != "":
 		return nil, ci.Errorf(ci.Forbidden, "%s may not call %s: it concerns the whole cluster, and the token administers tenant %s alone",
 			p.Actor.Name, method, p.Tenant)
-	}
-	if !p.Can(need) {
+	default:
 		return nil, ci.Errorf(ci.Forbidden, "%s may not call %s: it needs the role %s, and the token has %s",
 			p.Actor.Name, method, roleFor[need], p.Role)
 	}
-	return With(ctx, p), nil
-}
-
-// holder returns the token with this secret, while it is good. The lookup is by
-// hash, so its timing tells nothing about a secret.
-func (i *Interceptor) holder(secret string) (*ci.Token, error) {
-	token := i.cfg.Token(Hash(secret))
-	switch {
-	case token == nil:
-		return nil, i.refuse("the token is not known here: it is mistyped, revoked, or another cluster's")
-	case i.cfg.Now != nil && token.Expired(i.cfg.Now()):
-		return nil, i.refuse("the token has expired")
-	}
-	return token, nil
 }
 
 func (i *Interceptor) refused(ctx context.Context, method, from string, why error) {
@@ -189,7 +227,15 @@ func (i *Interceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 			return nil, err
 		}
 		defer leave()
-		return next(ctx, req)
+		res, err := next(ctx, req)
+		if p := From(ctx); err == nil && p.Access != nil && methods[req.Spec().Procedure] == Read {
+			// A long poll must not deliver what happened after the access ended.
+			secret, _ := bearer(req.Header())
+			if err := i.recheck(secret, p); err != nil {
+				return nil, err
+			}
+		}
+		return res, err
 	}
 }
 
@@ -200,7 +246,7 @@ func (i *Interceptor) WrapStreamingClient(next connect.StreamingClientFunc) conn
 
 // WrapStreamingHandler implements connect.Interceptor.
 func (i *Interceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
-	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
+	return func(ctx context.Context, conn connect.StreamingHandlerConn) (err error) {
 		ctx, leave, err := i.enter(ctx, conn.Spec().Procedure, conn.Peer().Addr, conn.RequestHeader())
 		if err != nil {
 			return err
@@ -213,7 +259,9 @@ func (i *Interceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) co
 		if err != nil {
 			return err
 		}
-		return next(ctx, &guarded{StreamingHandlerConn: conn, guard: i, secret: secret})
+		ctx, stop := i.watched(ctx, conn.RequestHeader())
+		defer func() { err = cmp.Or(stop(), err) }()
+		return next(ctx, &guarded{StreamingHandlerConn: conn, guard: i, secret: secret, caller: From(ctx)})
 	}
 }
 
@@ -222,11 +270,12 @@ type guarded struct {
 	connect.StreamingHandlerConn
 	guard  *Interceptor
 	secret string
+	caller Principal
 }
 
 // Send sends while the token is good.
 func (g *guarded) Send(msg any) error {
-	if _, err := g.guard.holder(g.secret); err != nil {
+	if err := g.guard.recheck(g.secret, g.caller); err != nil {
 		return err
 	}
 	return g.StreamingHandlerConn.Send(msg)

@@ -12,6 +12,9 @@ type Principal struct {
 	Actor  ci.Actor
 	Role   ci.Role
 	Tenant ci.TenantID // the only one the caller sees; empty is every tenant
+	// Access is set if the rights come from a user's role bindings. Role and
+	// Tenant are then its Summary for the called method.
+	Access *ci.Access
 }
 
 type key struct{}
@@ -26,14 +29,23 @@ func From(ctx context.Context) Principal {
 	return p
 }
 
-// ranks order the roles; each has all rights of those below.
-var ranks = map[ci.Role]int{ci.RoleViewer: 1, ci.RoleMember: 2, ci.RoleAdmin: 3}
-
-// Can reports whether the principal holds the permission.
+// Can reports whether the principal holds the permission. For a user, it reports
+// whether the permission holds in every tenant in which the current call may proceed.
 func (p Principal) Can(need Permission) bool {
 	want, known := roleFor[need]
 	if need == Govern && p.Tenant != "" {
 		return false
 	}
-	return known && ranks[p.Role] >= ranks[want]
+	return known && p.Role.Covers(want)
+}
+
+// calling returns the principal as it acts in a method with this permission.
+func (p Principal) calling(need Permission) Principal {
+	if p.Access != nil {
+		access := *p.Access
+		access.Need = roleFor[need]
+		p.Access = &access
+		p.Role, p.Tenant = access.Summary()
+	}
+	return p
 }

@@ -69,6 +69,9 @@ func (o *CreateToken) apply(x *tx) error {
 		}
 		return ci.Errorf(ci.Conflict, "there is another token %s already", t.ID)
 	}
+	if err := x.t.checkOwner(t.Owner); err != nil {
+		return err
+	}
 	if o.TTL < 0 {
 		return ci.FieldErrorf(ci.Invalid, "ttl_seconds", "cannot make a token that lasts %s: it must last longer", o.TTL)
 	}

@@ -48,6 +48,9 @@ func (o *CreateJoinToken) apply(x *tx) error {
 	case len(t.Note) > maxName:
 		return ci.FieldErrorf(ci.Invalid, "note", "the note has %d bytes, the most is %d", len(t.Note), maxName)
 	}
+	if err := x.t.checkOwner(t.Owner); err != nil {
+		return err
+	}
 	if t.Role == ci.NodeAgent {
 		if t.Pool == "" {
 			t.Pool = ci.DefaultPool
@@ -137,6 +140,8 @@ func (t *tables) joinToken(hash string, role ci.NodeRole, now ci.ClusterTime) (*
 		return nil, ci.FieldErrorf(ci.Forbidden, "token", "this join token has expired; make another")
 	case found.Role != role:
 		return nil, ci.FieldErrorf(ci.Forbidden, "token", "this join token lets %ss in, not %ss", found.Role, role)
+	case !t.ownerAdministers(found):
+		return nil, ci.FieldErrorf(ci.Forbidden, "token", "the user who created this join token is no longer an admin; create another")
 	}
 	return found, nil
 }

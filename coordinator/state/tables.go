@@ -41,6 +41,11 @@ type tables struct {
 	audit          *table[AuditKey, *ci.AuditEntry]
 	secretVersions *table[secretKey, *ci.Secret]
 	dataKeys       *table[string, *ci.DataKey]
+	users          *table[string, *ci.User]
+	sessions       *table[string, *ci.Session]
+	bindings       *table[bindingKey, *ci.RoleBinding]
+	providers      *table[string, *ci.Provider]
+	templates      *table[string, *ci.TenantTemplate]
 	events         eventLog
 
 	// derived
@@ -169,6 +174,11 @@ var registry = []registeredTable{
 	}),
 	secretTable,
 	dataKeyTable,
+	userTable,
+	sessionTable,
+	bindingTable,
+	providerTable,
+	templateTable,
 
 	register(tableSpec[ci.AgentID, Load]{
 		field: func(t *tables) **table[ci.AgentID, Load] { return &t.load }, less: cmp.Less[ci.AgentID],

@@ -25,6 +25,7 @@ type JoinToken struct {
 	CreatedAt time.Time   // wall
 	Expires   ClusterTime // admits nobody from then on
 	ExpiresAt time.Time   // the same by the wall clock, for people
+	Owner     string      `json:",omitempty" level:"3"` // see Token.Owner
 }
 
 // Node is who was let in, or must never be let in again. Those that the cluster

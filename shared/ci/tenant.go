@@ -9,7 +9,10 @@ type Tenant struct {
 	MaxQueued int // steps that may wait at once; 0 is the cluster's default
 	CreatedAt time.Time
 	// Restricted withholds GrantHostAccess, which tenants otherwise hold.
-	Restricted bool `json:",omitempty" level:"3"`
+	Restricted bool  `json:",omitempty" level:"3"`
+	Quota      Quota `json:",omitzero" level:"3"`
+	// CreatedBy names the user who created the tenant through self-service.
+	CreatedBy string `json:",omitempty" level:"3"`
 }
 
 // DefaultMaxQueued bounds the waiting steps of a tenant without a quota.
@@ -50,6 +53,9 @@ type Token struct {
 	CreatedAt time.Time
 	Expires   ClusterTime // nobody's from then on; 0 is never
 	ExpiresAt time.Time   // the same by the wall clock, for people
+	// Owner names the user who created the token, directly or through other
+	// tokens. The token never has more rights than that user.
+	Owner string `json:",omitempty" level:"3"`
 }
 
 // Expired reports whether the token is nobody's any more.
