@@ -58,6 +58,9 @@ type Config struct {
 	S3Endpoint string // shown to clients; default that of Bucket
 	Registry   string // shown to clients; may be empty
 
+	// SecretsKeyFile holds the keys that encrypt secrets; default secrets.keys in Dir.
+	SecretsKeyFile string
+
 	InitialGrants []string // of tenant default when it is made
 
 	// DebugListen is where metrics and Go's profiler are served, to anybody; empty is
@@ -134,6 +137,10 @@ func (c Config) withDefaults() (Config, error) {
 
 func (c Config) raftDir() string   { return filepath.Join(c.Dir, "raft") }
 func (c Config) tokenFile() string { return filepath.Join(c.Dir, "token") }
+
+func (c Config) secretsKeyFile() string {
+	return cmp.Or(c.SecretsKeyFile, filepath.Join(c.Dir, "secrets.keys"))
+}
 
 // membership is how the leader keeps the members; who was removed from the state
 // is taken out.

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -26,6 +27,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/logs"
 	"github.com/slipway-ci/slipway/coordinator/rollout"
 	"github.com/slipway-ci/slipway/coordinator/scheduler"
+	"github.com/slipway-ci/slipway/coordinator/secrets"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -60,6 +62,8 @@ type coordinator struct {
 	dispatch *dispatch.Service
 	rollout  *rollout.Leader
 	events   *events.Keeper
+	vault    *secrets.Vault
+	releaser *secrets.Releaser
 	archive  *archive.Keeper
 	submit   *submit.Submitter
 	api      *api.API
@@ -100,6 +104,7 @@ func Run(ctx context.Context, cfg Config) error {
 	g.Add("dispatch", c.dispatch.Run) // ends the streams: agents go to another coordinator at once
 	g.Add("keys", c.rotator.Follow)
 	g.Add("members", c.learnMembers)
+	g.Add("wrapping keys", c.vault.SyncKeys)
 	g.Add("api", func(ctx context.Context) error { return c.api.Serve(ctx, c.apiLn) })
 	g.Add("long polls", c.api.Run) // ends them first, or the API would wait for them
 	g.Add("certificate", c.certs.Renew)
@@ -277,12 +282,19 @@ func (c *coordinator) wire() {
 		Hint: "the first one lies in " + cfg.tokenFile() + " on the coordinator's host",
 		Log:  cfg.Log,
 	})
-	c.submit = submit.New(submit.Config{Store: c.store, Proposer: c.node, First: c.next, Now: c.node.Now, Uploads: c.bucket, Root: c.root})
+	c.vault = secrets.NewVault(secrets.Config{
+		Store: c.store, Proposer: c.node, Now: c.node.Now, KeyFile: cfg.secretsKeyFile(), Peers: c.node.Others, Transport: c.node.Transport(), Log: cfg.Log,
+	})
+	issuer := &secrets.Issuer{Vault: c.vault, URL: c.apiURL}
+	c.releaser = &secrets.Releaser{Vault: c.vault, Issuer: issuer}
+	c.submit = submit.New(submit.Config{Store: c.store, Proposer: c.node, First: c.next, Now: c.node.Now, Uploads: c.bucket, Root: c.root, Seal: c.vault.Seal})
 	c.api = api.New(api.Config{
 		Submitter: c.submit, Store: c.store, Proposer: c.node, Caller: caller, Logs: logReader{reader}, Uploads: c.bucket,
 		Install: install.Handler(cfg.Log), InstallPaths: install.Paths,
 		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
 		NewKeys: c.rotator.Begin,
+		Vault:   c.vault,
+		Public:  map[string]http.Handler{"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer},
 		Info:    api.Info{Node: c.who.NodeID, S3Endpoint: cfg.S3Endpoint, Registry: cfg.Registry},
 		Auth:    guard, Known: guard.Known,
 		Log: cfg.Log,

@@ -19,6 +19,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("liveness", c.dispatch.Liveness)
 	g.Add("events", c.events.Run)
 	g.Add("archive", c.archive.Run)
+	g.Add("old secrets", c.vault.Prune)
 	g.Add("keys", c.rotator.Lead)
 	g.Add("upgrades of agents", c.rollout.Run)
 	return g.Run(ctx)

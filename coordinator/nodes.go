@@ -20,6 +20,9 @@ const drainNodes = 500 * time.Millisecond
 func (c *coordinator) serveNodes(ctx context.Context) error {
 	mux := http.NewServeMux()
 	mux.Handle(c.dispatch.Handler())
+	mux.Handle(c.dispatch.CredentialHandler(c.releaser))
+	keyringPath, keyring := c.vault.PeerHandler()
+	mux.Handle(keyringPath, c.node.Members(keyring))
 	mux.Handle(c.node.PeerHandler())
 	mux.Handle(c.node.MembershipHandler())
 	mux.Handle(install.ProgramPath, install.Handler(c.cfg.Log)) // to agents that are upgraded

@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pool"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/run"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/runs"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/secret"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/step"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/tenant"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/token"
@@ -55,6 +56,8 @@ func newRoot(env *cli.Env) *cobra.Command {
 		audit.Command(env),
 		contexts.Command(env),
 		contexts.WhoamiCommand(env),
+		secret.Command(env),
+		secret.CredentialCommand(env),
 		tenant.Command(env),
 		token.Command(env),
 	)

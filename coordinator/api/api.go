@@ -116,6 +116,9 @@ type Config struct {
 	Explainer Explainer
 	Orders    Orders
 	Joins     Joins // nil: nobody can join
+	Vault     Vault
+	// Public maps mux patterns to handlers that need no token.
+	Public map[string]http.Handler
 	// Install serves InstallPaths: what hosts need to become agents. It needs no token.
 	Install      http.Handler
 	InstallPaths []string

@@ -55,6 +55,9 @@ func (s clusterService) GetCluster(ctx context.Context, _ *pb.GetClusterRequest)
 	if s.a.cfg.Caller(ctx).Tenant != "" && res.GetRotation() != nil {
 		res.Rotation.WaitsFor = nil // it names the agents of other tenants
 	}
+	if s.a.cfg.Caller(ctx).Tenant == "" {
+		res.Warnings = append(res.Warnings, s.a.securityWarnings()...)
+	}
 	return res, nil
 }
 

@@ -65,11 +65,18 @@ func (a *API) services() http.Handler {
 	mux.Handle(slipwayv1connect.NewEventServiceHandler(a, opts...))
 	mux.Handle(slipwayv1connect.NewClusterServiceHandler(clusterService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewIdentityServiceHandler(a, opts...))
-	reflector := grpcreflect.NewStaticReflector(slipwayv1connect.RunServiceName, slipwayv1connect.AdminServiceName, slipwayv1connect.EventServiceName, slipwayv1connect.ClusterServiceName, slipwayv1connect.IdentityServiceName)
+	mux.Handle(slipwayv1connect.NewSecretServiceHandler(secretService{a}, opts...))
+	mux.Handle(slipwayv1connect.NewGrantServiceHandler(grantService{a}, opts...))
+	reflector := grpcreflect.NewStaticReflector(slipwayv1connect.RunServiceName, slipwayv1connect.AdminServiceName, slipwayv1connect.EventServiceName, slipwayv1connect.ClusterServiceName, slipwayv1connect.IdentityServiceName,
+		slipwayv1connect.SecretServiceName, slipwayv1connect.GrantServiceName,
+	)
 	mux.Handle(grpcreflect.NewHandlerV1(reflector, opts...))
 	mux.Handle(grpcreflect.NewHandlerV1Alpha(reflector, opts...))
 	for _, path := range a.cfg.InstallPaths {
 		mux.Handle(path, a.cfg.Install)
+	}
+	for pattern, h := range a.cfg.Public {
+		mux.Handle(pattern, h)
 	}
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { sayOK(w) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {

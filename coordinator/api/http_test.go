@@ -3,6 +3,7 @@ package api
 import (
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -94,7 +95,7 @@ func TestGRPCAndReflection(t *testing.T) {
 	for name, header := range map[string]http.Header{"token": {"Authorization": {"Bearer secret-ada"}}, "none": nil} {
 		stream := grpcreflect.NewClient(client, b.url, connect.WithGRPC()).NewStream(t.Context(), grpcreflect.WithRequestHeaders(header))
 		services, err := stream.ListServices()
-		if name == "token" && (err != nil || len(services) != 5) {
+		if name == "token" && (err != nil || !slices.Contains(services, slipwayv1connect.RunServiceName)) {
 			t.Errorf("reflection: %v, %v", services, err)
 		}
 		if name == "none" && connect.CodeOf(err) != connect.CodeUnauthenticated {

@@ -49,6 +49,7 @@ func (a *API) SubmitRun(ctx context.Context, req *pb.SubmitRunRequest) (*pb.Subm
 	if r == nil {
 		return nil, ci.Errorf(ci.NotFound, "the idempotency key %q belongs to run %s, which is not here any more", key, made)
 	}
+	warnings = append(warnings, secretWarnings(v, r, req.GetFile())...)
 	return &pb.SubmitRunResponse{Run: a.render(ctx, v, r), Warnings: warnings, Existed: res.Existed}, nil
 }
 

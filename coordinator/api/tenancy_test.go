@@ -58,6 +58,12 @@ var crossings = map[string]crossing{
 	"AdminService/GetUpgrade":    {`{}`, governs},
 	"AdminService/CancelUpgrade": {`{}`, governs},
 
+	"SecretService/SetSecret":        {`{"tenant":"shop","name":"a","value":"dmFsdWU="}`, notFound},
+	"SecretService/ListSecrets":      {`{"tenant":"shop"}`, notFound},
+	"SecretService/RemoveSecret":     {`{"tenant":"shop","name":"a"}`, notFound},
+	"SecretService/RotateSecretsKey": {`{}`, governs},
+	"GrantService/SetGrant":          {`{"tenant":"shop","grant":"host_access"}`, governs},
+
 	"EventService/ListEvents":  {`{"run":"RUN"}`, notFound},
 	"EventService/WatchEvents": {`{}`, noObject}, // the same query as ListEvents
 
@@ -79,7 +85,7 @@ var crossings = map[string]crossing{
 // forPeople leaves out the services of the node port, and the cluster's, which
 // names members alone.
 func forPeople(s protoreflect.Name) bool {
-	return s != "AgentService" && s != "JoinService" && s != "ClusterPeerService" && s != "ClusterService" && !strings.HasPrefix(string(s), "Peer")
+	return s != "AgentService" && s != "CredentialService" && s != "KeyringService" && s != "JoinService" && s != "ClusterPeerService" && s != "ClusterService" && !strings.HasPrefix(string(s), "Peer")
 }
 
 func everyMethod() (out []string) {

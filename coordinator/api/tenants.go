@@ -27,12 +27,17 @@ func (a *API) CreateTenant(ctx context.Context, req *pb.CreateTenantRequest) (*p
 	if err := checkName("id", req.GetId()); err != nil {
 		return nil, err
 	}
+	t := ci.Tenant{ID: ci.TenantID(req.GetId()), MaxQueued: int(req.GetMaxQueued()), Restricted: req.GetRestricted()}
 	for _, g := range req.GetGrants() {
-		if g != ci.GrantDockerRaw {
-			return nil, ci.FieldErrorf(ci.Invalid, "grants", "there is no grant %q; there is %s", g, ci.GrantDockerRaw)
+		switch err := checkGrant("grants", g); {
+		case err != nil:
+			return nil, err
+		case g != ci.GrantHostAccess:
+			t.Grants = append(t.Grants, g)
+		case t.Restricted:
+			return nil, ci.FieldErrorf(ci.Invalid, "grants", "a restricted tenant cannot hold the grant %s", g)
 		}
 	}
-	t := ci.Tenant{ID: ci.TenantID(req.GetId()), Grants: req.GetGrants(), MaxQueued: int(req.GetMaxQueued())}
 	if err := a.propose(ctx, "", &state.CreateTenant{Tenant: t, New: true}); err != nil {
 		return nil, err
 	}

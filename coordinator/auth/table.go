@@ -100,6 +100,12 @@ var methods = map[string]Permission{
 	"/slipway.v1.TenantService/GetQuota":          Read,
 	"/slipway.v1.TenantService/SetQuota":          Govern,
 
+	"/slipway.v1.SecretService/SetSecret":        Manage,
+	"/slipway.v1.SecretService/ListSecrets":      Read,
+	"/slipway.v1.SecretService/RemoveSecret":     Manage,
+	"/slipway.v1.SecretService/RotateSecretsKey": Govern,
+	"/slipway.v1.GrantService/SetGrant":          Govern,
+
 	"/slipway.v1.EventService/ListEvents":  Read,
 	"/slipway.v1.EventService/WatchEvents": Read,
 

@@ -36,6 +36,9 @@ func assignment(v *state.View, root string, r *ci.Run, step string, at *ci.Attem
 	}
 	agent := v.Agent(at.Agent)
 	restricted := !v.Tenant(r.Tenant).HasHostAccess(at.Trust, pool(v, agent))
+	if def.Docker == ci.DockerRaw && at.State < ci.AttemptAccepted && !v.Tenant(r.Tenant).Granted(ci.GrantDockerRaw) {
+		return nil, ci.Errorf(ci.Forbidden, "tenant %s no longer holds the grant %s", r.Tenant, ci.GrantDockerRaw)
+	}
 	requires := v.Requires(r, &def)
 	if restricted {
 		requires = append(requires, ci.CapRestricted)

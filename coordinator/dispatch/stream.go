@@ -143,10 +143,18 @@ func (s *Service) message(ctx context.Context, v *state.View, st *stream, full b
 // rendered once before it was queued, so this is rare; but nobody else would
 // ever end it.
 func (s *Service) reject(ctx context.Context, ref state.AttemptRef, at *ci.Attempt, cause error) {
+	reason := ci.ReasonExpression
+	switch ci.KindOf(cause) {
+	case ci.Forbidden:
+		reason = ci.ReasonPolicy
+	case ci.Unsupported:
+		reason = ci.ReasonInfra
+	default:
+	}
 	err := s.propose(ctx, ci.System, &state.ReportAttempt{
 		Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Fence: at.Fence, Agent: at.Agent,
 		Phase: wire.PhaseRejected, Outcome: ci.AttemptRejected,
-		Reason: ci.ReasonExpression, Message: cause.Error(),
+		Reason: reason, Message: cause.Error(),
 	})
 	if err != nil {
 		s.cfg.Log.WarnContext(ctx, "cannot reject an attempt that cannot be assigned", "attempt", ref.Attempt, "cause", cause, "error", err)

@@ -56,7 +56,7 @@ type SetSecret struct {
 func (*SetSecret) Name() string { return "secret.set" }
 
 func (o *SetSecret) apply(x *tx) error {
-	if err := checkID("secret", o.ID.Name); err != nil {
+	if err := ci.CheckSecretName(o.ID.Name); err != nil {
 		return err
 	}
 	if _, ok := x.t.tenants.get(o.ID.Tenant); !ok && o.ID.Kind != ci.SecretSigningKey {
@@ -225,4 +225,30 @@ func (v *View) SecretsAt(tenant ci.TenantID, kind ci.SecretKind, at ci.ClusterTi
 		return true
 	})
 	return list
+}
+
+// UnavailableSecrets describes each credential that a step names and that an
+// attempt with the given trust level and assignment time cannot have.
+func (v *View) UnavailableSecrets(tenant ci.TenantID, s *ci.Step, trust ci.Trust, at ci.ClusterTime) (problems []string) {
+	check := func(kind ci.SecretKind, name, command string) {
+		id := ci.SecretID{Tenant: tenant, Kind: kind, Name: name}
+		switch secret := v.SecretAt(id, at); {
+		case trust == ci.TrustUntrusted:
+			problems = append(problems, fmt.Sprintf("%s is not available to pull requests from forks", id))
+		case secret == nil:
+			problems = append(problems, fmt.Sprintf("tenant %s has no %s: add it with `slipway %s %s`", tenant, id, command, name))
+		case !trust.MayRead(secret):
+			problems = append(problems, fmt.Sprintf("%s is available only to runs of a protected ref", id))
+		}
+	}
+	for _, ref := range s.Secrets {
+		check(ci.SecretValue, ref.Name, "secret set")
+	}
+	for _, name := range s.RegistryAuth {
+		check(ci.SecretRegistry, name, "credential set registry")
+	}
+	if len(s.IDTokens) > 0 && trust == ci.TrustUntrusted {
+		problems = append(problems, "ID tokens are not available to pull requests from forks")
+	}
+	return problems
 }

@@ -43,6 +43,8 @@ type Config struct {
 		Stat(ctx context.Context, key string) (objectstore.Object, error)
 	}
 	Root string // s3://bucket/prefix/<cluster id>
+	// Seal encrypts the login of a repository URL.
+	Seal func(ctx context.Context, tenant ci.TenantID, purpose string, plaintext []byte) (ci.Sealed, error)
 }
 
 // Request describes a run to create.
@@ -111,7 +113,16 @@ func (s *Submitter) check(ctx context.Context, req Request) (ci.Run, error) {
 	if err := granted(req.Workflow, tenant); err != nil {
 		return ci.Run{}, err
 	}
+	if err := checkHostAccess(s.cfg.Store.View(), req, tenant); err != nil {
+		return ci.Run{}, err
+	}
+	var login string
+	req.Source.Repo, login = ci.SplitRepoLogin(req.Source.Repo) // before any error can quote it
 	source, err := s.source(ctx, req)
+	if err != nil {
+		return ci.Run{}, err
+	}
+	sealed, err := s.sealLogin(ctx, req, source, login)
 	if err != nil {
 		return ci.Run{}, err
 	}
@@ -121,7 +132,7 @@ func (s *Submitter) check(ctx context.Context, req Request) (ci.Run, error) {
 	}
 	return ci.Run{
 		ID: ci.RunID(id.New()), Tenant: tenant.ID, WorkflowHash: hash, Source: source,
-		Params: params, Only: req.Only, Skip: req.Skip, Trust: req.Trust,
+		Params: params, Only: req.Only, Skip: req.Skip, Trust: req.Trust, RepoLogin: sealed,
 	}, nil
 }
 

@@ -88,6 +88,7 @@ func (p *parser) common(m *mapping, s *ci.Step, index int) {
 		s.S3, _ = p.boolean(v, "s3")
 	}
 	p.disconnect(m, s)
+	p.credentials(m, s)
 }
 
 // disconnect reads what becomes of a step whose agent is cut off.

@@ -35,7 +35,7 @@ func TestReference(t *testing.T) {
 	}
 	for _, set := range []keySet{
 		workflowKeys, onKeys, paramKeys, stepKeys, defaultsKeys, resourcesKeys, cancelKeys, retryKeys,
-		retryResKeys, backoffKeys, softFailKeys, artifactKeys, cacheKeys, checkoutKeys,
+		retryResKeys, backoffKeys, softFailKeys, artifactKeys, cacheKeys, checkoutKeys, secretKeys, idTokenKeys,
 	} {
 		for _, key := range set.known {
 			named("the key", key)

@@ -60,6 +60,7 @@ func (p *parser) step(n *yaml.Node, number int, finally bool) {
 	if v := m.at("checkout"); v != nil {
 		p.checkout(v, &s.Checkout)
 	}
+	p.distinctVariables(m, &s)
 	p.settle(m, &s)
 	p.w.Steps = append(p.w.Steps, s)
 	p.steps = append(p.steps, sn)

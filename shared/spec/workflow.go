@@ -54,6 +54,7 @@ func (p *parser) workflow(root *yaml.Node) {
 	if v := m.at("checkout"); v != nil {
 		p.checkout(v, &p.defaults.Checkout)
 	}
+	p.credentials(m, &p.defaults)
 	if v := m.at("defaults"); v != nil {
 		p.stepDefaults(v)
 	}

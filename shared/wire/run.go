@@ -21,7 +21,7 @@ type RunContext struct {
 func RunRow(r *ci.Run) *pb.Run {
 	m := &pb.Run{
 		Id: string(r.ID), Tenant: string(r.Tenant),
-		State: string(r.State), Reason: string(r.Reason), Message: r.Message,
+		State: string(r.State), Reason: string(r.Reason), Message: ci.RedactLogin(r.Message, r.Source.Repo),
 		Trust: r.Trust.String(), Repo: ci.RedactRepo(r.Source.Repo), Sha: r.Source.SHA, Ref: r.Source.Ref,
 		Branch: r.Source.Branch, Tag: r.Source.Tag, Dirty: r.Source.Dirty,
 		Params:    r.Params,
@@ -60,7 +60,7 @@ func Step(r *ci.Run, s *ci.StepRun, c RunContext) *pb.Step {
 
 func step(r *ci.Run, s *ci.StepRun, def *ci.Step, c RunContext) *pb.Step {
 	m := &pb.Step{
-		Id: s.ID, State: string(s.State), Reason: string(s.Reason), Message: s.Message,
+		Id: s.ID, State: string(s.State), Reason: string(s.Reason), Message: ci.RedactLogin(s.Message, r.Source.Repo),
 		Generation: int32(s.Generation), Outputs: s.Outputs,
 		StartedAt: stamp(s.StartedAt), FinishedAt: stamp(s.FinishedAt), Hint: s.Reason.Explain(),
 	}
@@ -89,7 +89,7 @@ func step(r *ci.Run, s *ci.StepRun, def *ci.Step, c RunContext) *pb.Step {
 func attempt(r *ci.Run, step string, a *ci.Attempt, c RunContext) *pb.Attempt {
 	m := &pb.Attempt{
 		Id: string(a.ID), Number: int32(a.Number), Generation: int32(a.Generation),
-		State: a.State.String(), Reason: string(a.Reason), Message: a.Message,
+		State: a.State.String(), Reason: string(a.Reason), Message: ci.RedactLogin(a.Message, r.Source.Repo),
 		AgentId: string(a.Agent), Agent: string(a.Agent),
 		ImageDigest: a.ImageDigest, Fence: float64(a.Fence),
 		QueuedAt: stamp(a.QueuedAt), StartedAt: stamp(a.StartedAt), FinishedAt: stamp(a.FinishedAt),

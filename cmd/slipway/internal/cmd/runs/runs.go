@@ -117,6 +117,9 @@ func showRun(env *cli.Env, r *pb.Run) error {
 	st, now := env.Style(env.Out), time.Now()
 	fmt.Fprintf(env.Out, "run       %s\nworkflow  %s\nstate     %s%s\n", st.Bold(r.GetId()), r.GetWorkflow(), st.State(r.GetState()), runview.Because(r.GetReason(), r.GetMessage()))
 	fmt.Fprintf(env.Out, "commit    %s\ncreated   %s by %s\ntook      %s\n", commitOf(r), render.Ago(r.GetCreatedAt(), now), r.GetCreatedBy(), render.Span(r.GetStartedAt(), r.GetFinishedAt(), now))
+	if r.GetTrust() != "" {
+		fmt.Fprintf(env.Out, "trust     %s\n", r.GetTrust())
+	}
 	for _, k := range slices.Sorted(maps.Keys(r.GetParams())) {
 		fmt.Fprintf(env.Out, "param     %s=%s\n", k, render.OneLine(r.GetParams()[k]))
 	}

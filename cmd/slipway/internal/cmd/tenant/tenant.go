@@ -15,7 +15,7 @@ import (
 
 // Command returns `slipway tenant`.
 func Command(env *cli.Env) *cobra.Command {
-	return cli.Noun("tenant", "Tenants: services and their teams", createCommand(env), listCommand(env), quotaCommand(env))
+	return cli.Noun("tenant", "Tenants: services and their teams", createCommand(env), listCommand(env), quotaCommand(env), grantCommand(env), revokeCommand(env))
 }
 
 func printTenant(env *cli.Env, t *pb.Tenant, what string) error {
@@ -44,7 +44,8 @@ func createCommand(env *cli.Env) *cobra.Command {
 			return printTenant(env, res.GetTenant(), "is there")
 		},
 	}
-	cmd.Flags().StringSliceVar(&req.Grants, "grant", nil, "what its steps may do beyond the ordinary, like docker_raw, which never changes; may be repeated")
+	cmd.Flags().StringSliceVar(&req.Grants, "grant", nil, "grant to give the tenant, such as docker_raw (repeatable)")
+	cmd.Flags().BoolVar(&req.Restricted, "restricted", false, "withhold the grant host_access, so that the tenant cannot use the hosts of shared pools")
 	cmd.Flags().Int32Var(&req.MaxQueued, "max-queued", 0, "steps that may wait at once (default 100000)")
 	return cmd
 }
@@ -94,7 +95,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 				var rows [][]string
 				for _, t := range res.GetTenants() {
 					rows = append(rows, []string{
-						t.GetId(), fmt.Sprintf("%d/%d", t.GetQueued(), t.GetMaxQueued()), cmp.Or(strings.Join(t.GetGrants(), ","), "-"),
+						t.GetId(), fmt.Sprintf("%d/%d", t.GetQueued(), t.GetMaxQueued()), cmp.Or(strings.Join(grantsOf(t), ","), "-"),
 					})
 				}
 				return render.Table(env.Out, []string{"TENANT", "WAITING", "GRANTS"}, rows)

@@ -31,6 +31,7 @@ type Settings struct {
 	Seeds            []string      `key:"seeds"`
 	BootstrapExpect  int           `key:"bootstrap_expect"`
 	SecretFile       string        `key:"secret_file"`
+	SecretsKeyFile   string        `key:"secrets_key_file"`
 	Registry         string        `key:"registry"`
 	DebugListen      string        `key:"debug_listen"`
 	RaftMultiplier   int           `key:"raft_multiplier"`
@@ -174,7 +175,8 @@ func (f *Settings) Config() coordinator.Config {
 	c := coordinator.Config{
 		Dir: f.DataDir, Zone: f.Zone, Listen: f.Listen, NodeListen: f.NodeListen, GossipBind: f.GossipListen,
 		APIAdvertise: strings.TrimRight(f.APIAdvertise, "/"), NodeAdvertise: f.NodeAdvertise, GossipAdvertise: f.GossipAdvertise,
-		TLSCertFile: f.TLS.CertFile, TLSKeyFile: f.TLS.KeyFile, Registry: f.Registry, DebugListen: f.DebugListen, NodeCertificates: f.NodeCertificates,
+		SecretsKeyFile: f.SecretsKeyFile,
+		TLSCertFile:    f.TLS.CertFile, TLSKeyFile: f.TLS.KeyFile, Registry: f.Registry, DebugListen: f.DebugListen, NodeCertificates: f.NodeCertificates,
 		Bucket: objectstore.Config{
 			Endpoint: f.Store.Endpoint, Region: f.Store.Region, Bucket: f.Store.Bucket, PathStyle: f.pathStyle(),
 			AccessKey: f.Store.AccessKey, SecretKey: f.Store.SecretKey,

@@ -1,0 +1,137 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// Vault encrypts and stores secrets.
+type Vault interface {
+	Set(ctx context.Context, by ci.Actor, in ci.SecretInput) (ci.SecretID, error)
+	Rotate(ctx context.Context, by ci.Actor) (ci.KeyRotation, error)
+	// MissingKeys returns the wrapping keys that this coordinator lacks.
+	MissingKeys() []string
+}
+
+// secretService serves SecretService.
+type secretService struct{ api *API }
+
+// secretKinds are the kinds that tenants manage.
+var secretKinds = []ci.SecretKind{ci.SecretValue, ci.SecretGit, ci.SecretRegistry}
+
+func secretKind(name string) (ci.SecretKind, error) {
+	kind := ci.SecretKind(name)
+	if !slices.Contains(secretKinds, kind) {
+		return "", ci.FieldErrorf(ci.Invalid, "kind", "there is no kind %q; use secret, git or registry", name)
+	}
+	return kind, nil
+}
+
+// SetSecret stores a new version of a secret or credential.
+func (s secretService) SetSecret(ctx context.Context, req *pb.SetSecretRequest) (*pb.SetSecretResponse, error) {
+	tenant, err := s.api.tenant(ctx, req.GetTenant())
+	if err != nil {
+		return nil, err
+	}
+	in := ci.SecretInput{Tenant: tenant.ID, Name: req.GetName(), Protected: req.Protected, Value: req.GetValue()}
+	if m := req.GetGit(); m != nil {
+		in.Git = new(wire.GitCredentialFrom(m))
+	}
+	if m := req.GetRegistry(); m != nil {
+		in.Registry = new(wire.RegistryLoginFrom(m))
+	}
+	id, err := s.api.cfg.Vault.Set(ctx, s.api.cfg.Caller(ctx).Actor, in)
+	if err != nil {
+		return nil, err
+	}
+	stored := s.api.cfg.Store.View().Secret(id)
+	if stored == nil {
+		return nil, ci.Errorf(ci.Conflict, "%s was stored and has since been removed", id)
+	}
+	res := &pb.SetSecretResponse{Secret: wire.Secret(stored)}
+	if id.Kind == ci.SecretValue && len(in.Value) < ci.MinMaskedSize {
+		res.Warnings = append(res.Warnings, "the value is too short to be masked in logs")
+	}
+	return res, nil
+}
+
+// ListSecrets lists a tenant's secrets and credentials.
+func (s secretService) ListSecrets(ctx context.Context, req *pb.ListSecretsRequest) (*pb.ListSecretsResponse, error) {
+	tenant, err := s.api.tenant(ctx, req.GetTenant())
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range req.GetKinds() {
+		if _, err := secretKind(name); err != nil {
+			return nil, err
+		}
+	}
+	v, res := s.api.cfg.Store.View(), &pb.ListSecretsResponse{}
+	for _, kind := range secretKinds {
+		if len(req.GetKinds()) > 0 && !slices.Contains(req.GetKinds(), string(kind)) {
+			continue
+		}
+		for _, secret := range v.Secrets(tenant.ID, kind) {
+			res.Secrets = append(res.Secrets, wire.Secret(secret))
+		}
+	}
+	return res, nil
+}
+
+// RemoveSecret removes a secret or credential.
+func (s secretService) RemoveSecret(ctx context.Context, req *pb.RemoveSecretRequest) (*pb.RemoveSecretResponse, error) {
+	tenant, err := s.api.tenant(ctx, req.GetTenant())
+	if err != nil {
+		return nil, err
+	}
+	kind, err := secretKind(cmp.Or(req.GetKind(), string(ci.SecretValue)))
+	if err != nil {
+		return nil, err
+	}
+	if err := ci.CheckSecretName(req.GetName()); err != nil {
+		return nil, err
+	}
+	op := &state.RemoveSecret{ID: ci.SecretID{Tenant: tenant.ID, Kind: kind, Name: req.GetName()}}
+	return &pb.RemoveSecretResponse{}, s.api.propose(ctx, "", op)
+}
+
+// RotateSecretsKey replaces the wrapping key and the ID token signing key.
+func (s secretService) RotateSecretsKey(ctx context.Context, _ *pb.RotateSecretsKeyRequest) (*pb.RotateSecretsKeyResponse, error) {
+	r, err := s.api.cfg.Vault.Rotate(ctx, s.api.cfg.Caller(ctx).Actor)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.RotateSecretsKeyResponse{KeyId: r.KeyID, Rewrapped: int32(r.Rewrapped), KeyFile: r.KeyFile}, nil
+}
+
+// maxSecretWarnings bounds the warnings of one submission.
+const maxSecretWarnings = 10
+
+// secretWarnings names the credentials that the steps of a new run would not get.
+// They are not errors: a step may be skipped, or the secret set before it starts.
+func secretWarnings(v *state.View, r *ci.Run, file string) (warnings []*pb.Problem) {
+	seen := map[string]bool{}
+	for i := range r.Workflow.Steps {
+		s := &r.Workflow.Steps[i]
+		if r.Steps[i].State == ci.StepSkipped {
+			continue
+		}
+		for _, problem := range v.UnavailableSecrets(r.Tenant, s, r.Trust, v.Stamp().Cluster) {
+			if !seen[problem] && len(warnings) < maxSecretWarnings {
+				seen[problem] = true
+				warnings = append(warnings, &pb.Problem{
+					File: file, Line: int32(s.Line), Column: 1, Severity: "warning", Code: string(ci.ReasonSecretMissing),
+					Message: "step " + s.ID + " will fail: " + problem,
+				})
+			}
+		}
+	}
+	return warnings
+}

@@ -1,0 +1,123 @@
+package secrets
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"golang.org/x/crypto/ssh"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// Set validates, encrypts and stores a new version of a secret.
+func (v *Vault) Set(ctx context.Context, by ci.Actor, in ci.SecretInput) (ci.SecretID, error) {
+	op := &state.SetSecret{ID: ci.SecretID{Tenant: in.Tenant, Kind: ci.SecretValue, Name: in.Name}, Protected: in.Protected}
+	if err := ci.CheckSecretName(in.Name); err != nil {
+		return op.ID, err
+	}
+	plaintext := in.Value
+	var err error
+	switch {
+	case in.Git != nil:
+		op.ID.Kind = ci.SecretGit
+		op.Target, plaintext, err = encodeGit(*in.Git)
+	case in.Registry != nil:
+		op.ID.Kind = ci.SecretRegistry
+		op.Target, plaintext, err = encodeRegistry(*in.Registry)
+	}
+	switch {
+	case err != nil:
+		return op.ID, err
+	case len(plaintext) == 0:
+		return op.ID, ci.FieldErrorf(ci.Invalid, "value", "the value of %s is empty", op.ID)
+	case len(plaintext) > ci.MaxSecretSize:
+		return op.ID, ci.FieldErrorf(ci.Invalid, "value", "the value of %s has %d bytes; the maximum is %d", op.ID, len(plaintext), ci.MaxSecretSize)
+	}
+	if op.Value, err = v.Seal(ctx, in.Tenant, op.ID.String(), plaintext); err != nil {
+		return op.ID, err
+	}
+	return op.ID, v.propose(ctx, by, op)
+}
+
+// maxTarget bounds the URL of a git credential in bytes.
+const maxTarget = 1024
+
+func encodeGit(c ci.GitCredential) (target string, plaintext []byte, err error) {
+	if _, login := ci.SplitRepoLogin(c.URL); login != "" {
+		return "", nil, ci.FieldErrorf(ci.Invalid, "url", "the URL contains a password or token; pass it separately")
+	}
+	c.URL = ci.CanonicalRepo(c.URL)
+	scheme, _, _ := strings.Cut(c.URL, "://")
+	switch {
+	case len(c.URL) > maxTarget || scheme != "https" && scheme != "http" && scheme != "ssh":
+		err = ci.FieldErrorf(ci.Invalid, "url", "a git credential needs a URL such as https://github.com/acme or git@github.com:acme")
+	case scheme == "ssh" && (c.SSHKey == "" || c.Password != ""):
+		err = ci.FieldErrorf(ci.Invalid, "ssh_key", "an SSH URL needs an SSH key, not a password")
+	case scheme == "ssh":
+		c.SSHKey = strings.TrimSpace(strings.ReplaceAll(c.SSHKey, "\r\n", "\n")) + "\n" // OpenSSH insists on both
+		err = checkSSH(c)
+	case c.Password == "" || c.SSHKey != "" || c.KnownHosts != "":
+		err = ci.FieldErrorf(ci.Invalid, "password", "an HTTP URL needs a password or token, not an SSH key or known hosts")
+	case strings.ContainsAny(c.Username+c.Password, "\r\n\x00"):
+		err = ci.FieldErrorf(ci.Invalid, "password", "the user name and the password must each be one line")
+	case c.Username == "":
+		c.Username = "x-access-token" // GitHub, GitLab and Gitea accept a token with this name
+	}
+	if err != nil {
+		return "", nil, err
+	}
+	plaintext, err = json.Marshal(c)
+	return c.URL, plaintext, err
+}
+
+func checkSSH(c ci.GitCredential) error {
+	_, err := ssh.ParseRawPrivateKey([]byte(c.SSHKey))
+	if _, encrypted := errors.AsType[*ssh.PassphraseMissingError](err); encrypted {
+		return ci.FieldErrorf(ci.Invalid, "ssh_key", "the SSH key has a passphrase; use a deploy key without one")
+	}
+	if err != nil {
+		return ci.FieldErrorf(ci.Invalid, "ssh_key", "the SSH key is not a private key in PEM or OpenSSH format: %w", err)
+	}
+	hosts := 0
+	for i, line := range strings.Split(c.KnownHosts, "\n") {
+		switch _, _, _, _, _, err := ssh.ParseKnownHosts([]byte(line)); {
+		case err == nil:
+			hosts++
+		case !errors.Is(err, io.EOF): // not a blank line or a comment
+			return ci.FieldErrorf(ci.Invalid, "known_hosts", "line %d of the known hosts: %w", i+1, err)
+		}
+	}
+	if hosts == 0 {
+		return ci.FieldErrorf(ci.Invalid, "known_hosts", "an SSH key needs the server's host keys, as `ssh-keyscan HOST` prints them")
+	}
+	return nil
+}
+
+var registryHost = regexp.MustCompile(`^([a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?|\[[0-9a-f:]+\])(:[0-9]{1,5})?$`)
+
+func encodeRegistry(c ci.RegistryLogin) (target string, plaintext []byte, err error) {
+	// Accept what `docker login` accepts: a URL, or a host with a path.
+	address := strings.ToLower(c.Registry)
+	if !strings.Contains(address, "://") {
+		address = "https://" + address
+	}
+	u, err := url.Parse(address)
+	if err != nil || u.User != nil || !registryHost.MatchString(u.Host) {
+		return "", nil, ci.FieldErrorf(ci.Invalid, "registry", "the registry must be a host such as ghcr.io or registry.example.com:5000")
+	}
+	c.Registry = u.Host
+	if c.Registry == "index.docker.io" || c.Registry == "registry-1.docker.io" {
+		c.Registry = "docker.io"
+	}
+	if c.Username == "" || c.Password == "" {
+		return "", nil, ci.FieldErrorf(ci.Invalid, "username", "a registry credential needs a user name and a password or token")
+	}
+	plaintext, err = json.Marshal(c)
+	return c.Registry, plaintext, err
+}
