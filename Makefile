@@ -85,6 +85,20 @@ image: build ## the container image of coordinators and agents (IMAGE=NAME BASE=
 	@mkdir -p bin/image && cp bin/slipway bin/image/slipway
 	docker build -q -t $(or $(IMAGE),slipway:latest) $(if $(BASE),--build-arg BASE=$(BASE)) -f deploy/Dockerfile bin/image
 
+# Client commands only: commands_other.go keeps the server out of these builds.
+CROSS ?= darwin/arm64 windows/amd64
+
+.PHONY: cross
+cross: ## client binaries for macOS and Windows in bin/cross (CROSS="darwin/amd64 ..." selects others)
+	@for target in $(CROSS); do \
+		echo "building bin/cross/$${target/\//-}"; \
+		GOOS=$${target%/*} GOARCH=$${target#*/} $(GOBUILD) -o bin/cross/$${target/\//-}/ ./cmd/slipway; \
+	done
+
+.PHONY: docs
+docs: ## generate the command reference in docs/cli.md
+	$(GOTEST) -count=1 -run '^TestReferenceIsCurrent$$' ./cmd/slipway -update-reference
+
 .PHONY: proto
 proto: $(TOOLS)/buf $(TOOLS)/protoc-gens ## generate Go from proto/slipway/v1
 	cd proto && PATH="$(TOOLS):$$PATH" buf lint && PATH="$(TOOLS):$$PATH" buf generate

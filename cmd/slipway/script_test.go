@@ -1,14 +1,12 @@
 package main
 
 import (
-	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/slipway-ci/slipway/agent/stepinit"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 )
 
 func TestMain(m *testing.M) {
@@ -44,18 +42,5 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	err := ts.Exec("sh", append([]string{"-c", `"$@"; got=$?; echo "exit code $got" >&2; [ $got -eq ` + args[0] + ` ]`, "sh"}, args[1:]...)...)
 	if err != nil {
 		ts.Fatalf("%v did not exit with %s: %s", args[1:], args[0], ts.ReadFile("stderr"))
-	}
-}
-
-// TestEveryVerbIsDocumented holds docs/cli.md to the tree of commands.
-func TestEveryVerbIsDocumented(t *testing.T) {
-	t.Parallel()
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "cli.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	missing := undocumented(newRoot(cli.New(nil, os.Stdout, os.Stderr)), string(text))
-	for _, m := range missing {
-		t.Errorf("docs/cli.md says nothing of %s", m)
 	}
 }

@@ -12,8 +12,16 @@ import (
 // Root returns the root command with the global flags and no subcommands.
 func Root(env *Env) *cobra.Command {
 	root := &cobra.Command{
-		Use:           "slipway",
-		Short:         "A build fleet of your own: from commit to tested, deployed service",
+		Use:   "slipway",
+		Short: "Build, test and ship code on your own fleet",
+		Long: `Slipway is a self-hosted CI/CD platform. This binary is the client, the coordinator and
+the agent.
+
+Refer to a run by its ID or any unique part of it, to a step as RUN/STEP, and to an
+attempt as RUN/STEP#NUMBER.`,
+		Example: `  slipway dev             # start a fleet on this machine
+  slipway init            # create a workflow for this project
+  slipway run --local --follow`,
 		Version:       version.String(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
@@ -37,15 +45,15 @@ func Root(env *Env) *cobra.Command {
 		return &ExitError{Code: ExitUsage, Err: err}
 	})
 	f := root.PersistentFlags()
-	f.StringVarP(&env.Context, "context", "c", "", "context of the config file to use")
-	f.StringVarP(&env.Tenant, "tenant", "t", "", "tenant to act for (default: the token's)")
-	f.StringVar(&env.URL, "url", "", "server to talk to, or several members of a cluster with commas between (default: SLIPWAY_URL, the context, a running dev)")
-	f.StringVar(&env.CAFile, "ca-file", "", "certificates in PEM of who vouches for the server (default: SLIPWAY_CA_FILE, the context's, the system's)")
-	f.StringVarP(&env.Output, "output", "o", "table", "output: table, json, yaml, jsonl or name")
-	f.BoolVar(&env.Quiet, "quiet", false, "print only what was asked for")
-	f.BoolVar(&env.NoColor, "no-color", false, "no colours, also on a terminal (NO_COLOR does the same)")
-	f.BoolVar(&env.Yes, "yes", false, "answer yes to every question")
-	f.DurationVar(&env.timeout, "timeout", 0, "give up after this long (exit code 4)")
+	f.StringVarP(&env.Context, "context", "c", "", "use the saved context `NAME`")
+	f.StringVarP(&env.Tenant, "tenant", "t", "", "act for this `TENANT` (default from the context or the token)")
+	f.StringVar(&env.URL, "url", "", "`URL` of the server, or a comma-separated list of members (default $SLIPWAY_URL, then the context, then a running slipway dev)")
+	f.StringVar(&env.CAFile, "ca-file", "", "PEM `FILE` of CA certificates used to verify the server (default $SLIPWAY_CA_FILE, then the context, then the system's)")
+	f.StringVarP(&env.Output, "output", "o", "table", "output `FORMAT`: table, json, yaml, jsonl (one object per line) or name (IDs only)")
+	f.BoolVar(&env.Quiet, "quiet", false, "print only the requested result, without notes or progress")
+	f.BoolVar(&env.NoColor, "no-color", false, "disable colors, as NO_COLOR does; colors are used only on a terminal")
+	f.BoolVar(&env.Yes, "yes", false, "answer yes to all confirmation prompts")
+	f.DurationVar(&env.timeout, "timeout", 0, "give up after `DURATION` with exit code 4")
 
 	return root
 }

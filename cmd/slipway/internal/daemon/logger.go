@@ -12,9 +12,9 @@ import (
 
 const (
 	// LogLevelUsage describes --log-level.
-	LogLevelUsage = "what is logged: debug, info, warn or error"
+	LogLevelUsage = "minimum log `LEVEL`: debug, info, warn or error"
 	// LogFormatUsage describes --log-format.
-	LogFormatUsage = "of the log: text, or json for programs"
+	LogFormatUsage = "log `FORMAT`: text or json"
 )
 
 // LogFlags are those of services whose other settings lie in a file.

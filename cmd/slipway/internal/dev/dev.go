@@ -52,12 +52,20 @@ func Command(env *cli.Env) *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
 		Use:   "dev",
-		Short: "A whole fleet in one process, on loopback: coordinator, agent, S3 and registry",
-		Long: `Run a coordinator, an agent, an S3 server and an image registry in one process.
-Everything listens on loopback and lives in one data folder, which survives a
-restart. Ctrl-C cancels the steps that run (their default retry rules start them
-again with the next start); SIGTERM ends the fleet within two
-seconds and lets them run on, for the next start to take up.`,
+		Short: "Run a complete fleet in one process",
+		Long: `Run a coordinator, an agent, an S3 server and an image registry in one process, on
+loopback. Client commands on this machine find the fleet without configuration. All
+data is in one directory and survives a restart.
+
+Ctrl-C cancels running steps with reason agent_shutdown; by default the next start
+retries them. SIGTERM stops the fleet within 2 seconds and leaves steps running for the
+next start to adopt.
+
+A separate "slipway gate" process serves the steps' sockets, so their connections
+survive even kill -9 of the fleet. It exits when it has no steps and no fleet.`,
+		Example: `  slipway dev
+  slipway dev --example
+  slipway dev --no-docker --listen 127.0.0.1:0 --data /tmp/fleet`,
 		Args: cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			host, _, err := net.SplitHostPort(o.listen)
@@ -82,20 +90,20 @@ seconds and lets them run on, for the next start to take up.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.data, "data", "", "data folder (default $XDG_STATE_HOME/slipway/dev)")
-	f.StringVar(&o.listen, "listen", "127.0.0.1:7070", "address of the API; port 0 takes a free one")
-	f.BoolVar(&o.noDocker, "no-docker", false, "run steps as processes only, also where a Docker engine answers")
-	f.StringVar(&o.s3, "s3-endpoint", "", "URL of an S3 service to use instead of the embedded one; credentials and region come from the usual AWS_* variables and files")
-	f.StringVar(&o.bucket, "s3-bucket", Bucket, "bucket of --s3-endpoint; it must be there")
-	f.StringVar(&o.reclaim, "reclaim", "pulled", "what of the Docker engine may be deleted when its disk gets full: pulled (images that the fleet pulled itself), used (and those that steps used, and the build cache) or all")
-	f.BoolVar(&o.open, "open", false, "open the fleet's address in a browser when it is ready")
-	f.BoolVar(&o.example, "example", false, "run a small workflow when it is ready")
-	f.StringVar(&o.pprof, "pprof", "", "serve metrics and Go's profiler at this address")
-	f.StringVar(&o.logLimit, "log-limit", "1Gi", "how much of a step's log is kept; of a longer one the first half of it and the end")
-	f.StringVar(&o.logSpool, "log-spool", "", "how much of the disk logs may take that S3 does not have yet (default 8Gi, or a tenth of the disk; more where long logs need it)")
+	f.StringVar(&o.data, "data", "", "keep the fleet's data in `DIR` (default $XDG_STATE_HOME/slipway/dev)")
+	f.StringVar(&o.listen, "listen", "127.0.0.1:7070", "serve the API on this loopback `HOST:PORT`; port 0 selects a free port")
+	f.BoolVar(&o.noDocker, "no-docker", false, "run steps only as processes, even if Docker is available")
+	f.StringVar(&o.s3, "s3-endpoint", "", "use the S3 service at `URL` instead of the embedded one, with credentials and region from the standard AWS variables and files")
+	f.StringVar(&o.bucket, "s3-bucket", Bucket, "use this existing `BUCKET` of --s3-endpoint")
+	f.StringVar(&o.reclaim, "reclaim", "pulled", "`POLICY` for deleting Docker data when the disk fills up: pulled (images the fleet pulled), used (also images that steps used, dangling images and the build cache) or all (everything no container uses)")
+	f.BoolVar(&o.open, "open", false, "open the fleet's URL in a browser when it is ready")
+	f.BoolVar(&o.example, "example", false, "run a small example workflow when the fleet is ready")
+	f.StringVar(&o.pprof, "pprof", "", "serve /metrics and the Go profiler on `HOST:PORT`")
+	f.StringVar(&o.logLimit, "log-limit", "1Gi", "maximum `SIZE` of a step's log; a longer log keeps its beginning (half of the limit) and its end")
+	f.StringVar(&o.logSpool, "log-spool", "", "maximum `SIZE` on disk of logs awaiting upload to S3 (default 8Gi or a tenth of the disk; more if long logs need it)")
 	f.StringVar(&o.logLevel, "log-level", "warn", daemon.LogLevelUsage)
 	f.StringVar(&o.logForm, "log-format", "text", daemon.LogFormatUsage)
-	f.BoolVarP(&o.verbose, "verbose", "v", false, "log what the fleet does: --log-level debug")
+	f.BoolVarP(&o.verbose, "verbose", "v", false, "same as --log-level debug")
 	return cmd
 }
 

@@ -19,10 +19,12 @@ func S3Command(env *cli.Env) *cobra.Command {
 	cfg := s3dev.Config{Region: Region}
 	cmd := &cobra.Command{
 		Use:   "s3dev",
-		Short: "A small S3 server on one folder, to try a cluster with",
-		Long: `Run an S3 server on a folder, for trying things on one machine: nothing is kept
-twice. Its keys are those of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`,
-		Args: cli.AtMost(0),
+		Short: "Run a local S3 server for testing",
+		Long: `Run an S3 server that stores its objects in one directory, without replication. Use it
+to try a cluster on one machine. The server accepts the credentials in
+AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`,
+		Example: `  slipway s3dev --data /tmp/s3 --listen 127.0.0.1:9000`,
+		Args:    cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.AccessKey, cfg.SecretKey = os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_SECRET_ACCESS_KEY")
 			cfg.Region = cmp.Or(os.Getenv("AWS_REGION"), cfg.Region)
@@ -33,9 +35,9 @@ twice. Its keys are those of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&cfg.Dir, "data", "", "folder of the objects")
-	f.StringVar(&cfg.Listen, "listen", "127.0.0.1:0", "address to serve at; port 0 takes a free one")
-	f.StringVar(&cfg.Bucket, "bucket", Bucket, "bucket, made when it is not there")
+	f.StringVar(&cfg.Dir, "data", "", "store objects in `DIR` (required)")
+	f.StringVar(&cfg.Listen, "listen", "127.0.0.1:0", "serve on `HOST:PORT`; port 0 selects a free port")
+	f.StringVar(&cfg.Bucket, "bucket", Bucket, "serve this `BUCKET`, creating it if needed")
 	return cmd
 }
 

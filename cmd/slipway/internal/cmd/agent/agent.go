@@ -19,7 +19,7 @@ import (
 
 // Command returns `slipway agent`. The caller adds the subcommands that need Linux.
 func Command(env *cli.Env) *cobra.Command {
-	return cli.Noun("agent", "The fleet's agents: join, run, list, show, drain, stop, upgrade, make room on their disks",
+	return cli.Noun("agent", "Manage agents (build hosts)",
 		listCommand(env), showCommand(env), drainCommand(env), pauseCommand(env), resumeCommand(env), stopCommand(env), removeCommand(env), upgradeCommand(env),
 		dfCommand(env), gcCommand(env), jointoken.Command(env, jointoken.Agent))
 }
@@ -28,7 +28,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
-		Short:   "List the agents",
+		Short:   "List agents",
 		Args:    cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cl, err := env.Client()
@@ -63,7 +63,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 func showCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show AGENT",
-		Short: "Show an agent by name or id",
+		Short: "Show an agent by name or ID",
 		Args:  cli.Exactly(1, "an agent"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cl, err := env.Client()

@@ -41,8 +41,11 @@ func agentOf(ctx context.Context, env *cli.Env, cl *slipway.Client, args []strin
 func dfCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "df [AGENT]",
-		Short: "What takes room on an agent's disks, and how much of it may go",
-		Args:  cli.AtMost(1),
+		Short: "Show an agent's disk usage",
+		Long: `Show an agent's free space and cleanup thresholds. For each kind of data, show the
+number of items, their size, the reclaimable size and the oldest use. You can omit
+AGENT if there is only one.`,
+		Args: cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cl, err := env.Client()
 			if err != nil {
@@ -89,11 +92,13 @@ func gcCommand(env *cli.Env) *cobra.Command {
 	var req pb.CollectAgentRequest
 	cmd := &cobra.Command{
 		Use:   "gc [AGENT]",
-		Short: "Make room on an agent's disks now",
-		Long: `Make room on an agent's disks, as the agent does by itself from its start mark on: never
-anything in use, what was not used for longest first. Without --all or --kind nothing goes
-while there is room enough.`,
-		Args: cli.AtMost(1),
+		Short: "Free disk space on an agent",
+		Long: `Run an agent's automatic disk cleanup now. It deletes the least recently used data first
+and never deletes data in use. Without --all or --kind, it deletes nothing while usage
+is below the cleanup threshold; see docs/agent.md. You can omit AGENT if there is only
+one.`,
+		Example: `  slipway agent gc build-1 --all --dry-run`,
+		Args:    cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cl, err := env.Client()
 			if err != nil {
@@ -112,9 +117,9 @@ while there is room enough.`,
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&req.DryRun, "dry-run", false, "only tell what would go")
-	f.BoolVar(&req.All, "all", false, "everything that is not in use, however much room there is")
-	f.StringSliceVar(&req.Kinds, "kind", nil, "only this kind, as df names it, however much room there is; may be repeated")
+	f.BoolVar(&req.DryRun, "dry-run", false, "list what would be deleted, and delete nothing")
+	f.BoolVar(&req.All, "all", false, "delete everything that is not in use, regardless of free space")
+	f.StringSliceVar(&req.Kinds, "kind", nil, "delete only this `KIND` of data, as listed by slipway agent df, regardless of free space (repeatable)")
 	return cmd
 }
 

@@ -14,51 +14,63 @@ import (
 	"github.com/slipway-ci/slipway/shared/id"
 )
 
+type drainOptions struct {
+	reason   string
+	deadline time.Duration
+	wait     bool
+}
+
 func drainCommand(env *cli.Env) *cobra.Command {
-	var reason string
-	var deadline time.Duration
-	var wait bool
+	var o drainOptions
 	cmd := &cobra.Command{
 		Use:   "drain AGENT",
-		Short: "Give an agent no new steps; those that run go on",
-		Args:  cli.Exactly(1, "an agent"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if deadline < 0 {
-				return cli.Usagef("cannot drain within %s: --deadline must be more than 0", deadline)
-			}
-			cl, err := env.Client()
-			if err != nil {
-				return err
-			}
-			res, err := cl.Admin().DrainAgent(cmd.Context(), &pb.DrainAgentRequest{
-				Agent: args[0], Reason: reason, DeadlineSeconds: deadline.Seconds(), IdempotencyKey: id.New(),
-			})
-			if err != nil {
-				return err
-			}
-			a := res.GetAgent()
-			if wait {
-				if a, err = drained(cmd.Context(), env, cl, a); err != nil {
-					return err
-				}
-			}
-			return env.Print(a, a.GetName(), func() error {
-				text := fmt.Sprintf("agent %s gets no new steps", a.GetName())
-				if n := a.GetRunning(); n > 0 {
-					text += fmt.Sprintf("; %d still on it, see: slipway agent show %s", n, a.GetName())
-				} else {
-					text += ", and nothing runs there"
-				}
-				_, err := fmt.Fprintf(env.Out, "%s\nundo with: slipway agent resume %s\n", text, a.GetName())
-				return err
-			})
-		},
+		Short: "Stop assigning steps to an agent",
+		Long: `Stop assigning new steps to an agent. Running steps continue. Undo this with
+"slipway agent resume".
+
+Steps canceled at the --deadline get reason agent_shutdown and, by default, are retried
+on another agent.`,
+		Example: `  slipway agent drain build-1 -m "kernel upgrade" --deadline 30m --wait`,
+		Args:    cli.Exactly(1, "an agent"),
+		RunE:    func(cmd *cobra.Command, args []string) error { return runDrain(cmd.Context(), env, &o, args[0]) },
 	}
 	f := cmd.Flags()
-	f.StringVarP(&reason, "message", "m", "", "why, for everybody who looks at the agent")
-	f.DurationVar(&deadline, "deadline", 0, "cancel what still runs after this long, with reason agent_shutdown (default never)")
-	f.BoolVar(&wait, "wait", false, "come back only when nothing runs there any more")
+	f.StringVarP(&o.reason, "message", "m", "", "`REASON` to show with the agent and with the steps that wait for it")
+	f.DurationVar(&o.deadline, "deadline", 0, "cancel steps that are still running after `DURATION` (default never)")
+	f.BoolVar(&o.wait, "wait", false, "wait until the agent has no running steps")
 	return cmd
+}
+
+func runDrain(ctx context.Context, env *cli.Env, o *drainOptions, name string) error {
+	if o.deadline < 0 {
+		return cli.Usagef("cannot drain within %s: --deadline must be more than 0", o.deadline)
+	}
+	cl, err := env.Client()
+	if err != nil {
+		return err
+	}
+	res, err := cl.Admin().DrainAgent(ctx, &pb.DrainAgentRequest{
+		Agent: name, Reason: o.reason, DeadlineSeconds: o.deadline.Seconds(), IdempotencyKey: id.New(),
+	})
+	if err != nil {
+		return err
+	}
+	a := res.GetAgent()
+	if o.wait {
+		if a, err = drained(ctx, env, cl, a); err != nil {
+			return err
+		}
+	}
+	return env.Print(a, a.GetName(), func() error {
+		text := fmt.Sprintf("agent %s gets no new steps", a.GetName())
+		if n := a.GetRunning(); n > 0 {
+			text += fmt.Sprintf("; %d still on it, see: slipway agent show %s", n, a.GetName())
+		} else {
+			text += ", and nothing runs there"
+		}
+		_, err := fmt.Fprintf(env.Out, "%s\nundo with: slipway agent resume %s\n", text, a.GetName())
+		return err
+	})
 }
 
 // drainPoll is the pause between two looks at an agent that is being drained.
@@ -95,7 +107,7 @@ func drained(ctx context.Context, env *cli.Env, cl *slipway.Client, a *pb.Agent)
 func resumeCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "resume AGENT",
-		Short: "Give a drained agent steps again",
+		Short: "Resume assigning steps to a drained agent",
 		Args:  cli.Exactly(1, "an agent"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cl, err := env.Client()
@@ -115,53 +127,65 @@ func resumeCommand(env *cli.Env) *cobra.Command {
 	}
 }
 
+type stopOptions struct {
+	reason string
+	force  bool
+}
+
 func stopCommand(env *cli.Env) *cobra.Command {
-	var reason string
-	var force bool
+	var o stopOptions
 	cmd := &cobra.Command{
 		Use:   "stop AGENT",
-		Short: "End an agent's process once nothing runs there, or with --force at once",
-		Long: `End an agent's process. It gets no new steps; once what runs there has ended, the
-process ends. With --force what runs is canceled, with reason agent_shutdown, for which
-steps are tried again elsewhere by default. An agent that is started again takes
-steps again. The agent of a ` + "`slipway dev`" + ` refuses: Ctrl-C stops it together with its fleet.`,
+		Short: "Drain an agent, then stop its process",
+		Long: `Drain an agent and stop its process when its running steps have finished. The agent
+accepts steps again after a restart.
+
+With --force, the agent cancels its steps with reason agent_shutdown; by default they
+are retried on another agent. It exits within 20 seconds, or within the longest grace
+period of its steps plus 10 seconds. Unfinished uploads resume at the next start.
+
+The agent of "slipway dev" refuses this command. Press Ctrl-C there to stop the fleet.`,
 		Args: cli.Exactly(1, "an agent"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			cl, err := env.Client()
-			if err != nil {
-				return err
-			}
-			res, err := cl.Admin().StopAgent(cmd.Context(), &pb.StopAgentRequest{Agent: args[0], Force: force, Reason: reason, IdempotencyKey: id.New()})
-			if err != nil {
-				return err
-			}
-			a := res.GetAgent()
-			return env.Print(a, a.GetName(), func() error {
-				text := "ends now"
-				if n := a.GetRunning(); n > 0 && !force {
-					text = fmt.Sprintf("ends when what runs there has ended (%d)", n)
-				} else if n > 0 {
-					text = fmt.Sprintf("cancels what runs there (%d) and ends", n)
-				}
-				_, err := fmt.Fprintf(env.Out, "agent %s %s\n", a.GetName(), text)
-				return err
-			})
-		},
+		RunE: func(cmd *cobra.Command, args []string) error { return runStop(cmd.Context(), env, &o, args[0]) },
 	}
-	cmd.Flags().StringVarP(&reason, "message", "m", "", "why, for everybody who looks at the agent")
-	cmd.Flags().BoolVar(&force, "force", false, "cancel what runs there, and end at once")
+	cmd.Flags().StringVarP(&o.reason, "message", "m", "", "`REASON` to show with the agent")
+	cmd.Flags().BoolVar(&o.force, "force", false, "cancel running steps instead of waiting for them")
 	return cmd
+}
+
+func runStop(ctx context.Context, env *cli.Env, o *stopOptions, name string) error {
+	cl, err := env.Client()
+	if err != nil {
+		return err
+	}
+	res, err := cl.Admin().StopAgent(ctx, &pb.StopAgentRequest{Agent: name, Force: o.force, Reason: o.reason, IdempotencyKey: id.New()})
+	if err != nil {
+		return err
+	}
+	a := res.GetAgent()
+	return env.Print(a, a.GetName(), func() error {
+		text := "ends now"
+		if n := a.GetRunning(); n > 0 && !o.force {
+			text = fmt.Sprintf("ends when what runs there has ended (%d)", n)
+		} else if n > 0 {
+			text = fmt.Sprintf("cancels what runs there (%d) and ends", n)
+		}
+		_, err := fmt.Fprintf(env.Out, "agent %s %s\n", a.GetName(), text)
+		return err
+	})
 }
 
 func removeCommand(env *cli.Env) *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
 		Use:   "remove AGENT",
-		Short: "Close the door to an agent for ever, at once",
-		Long: `Close the door to an agent: its certificate is of no use from now on, and it gets no
-new one. What it runs is given up after its lost_after and then tried again elsewhere,
-for nobody can ask the agent any more whether it has ended; to let it end first, drain
-the agent before. The host can join again, with another key and another token.`,
+		Short: "Permanently remove an agent and revoke its access",
+		Long: `Permanently remove an agent. Its certificate is rejected immediately and is not renewed.
+The host can join again with a new key and a new token.
+
+The coordinators can no longer ask the agent about its running steps, so they mark each
+as lost after its lost_after period and retry it on another agent. To let the steps
+finish, drain the agent first.`,
 		Args: cli.Exactly(1, "an agent"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ids, err := env.Identities()
@@ -183,7 +207,7 @@ the agent before. The host can join again, with another key and another token.`,
 			})
 		},
 	}
-	cmd.Flags().StringVarP(&reason, "message", "m", "", "why, for the audit")
+	cmd.Flags().StringVarP(&reason, "message", "m", "", "`REASON` for the audit log")
 	return cmd
 }
 
@@ -191,6 +215,7 @@ the agent before. The host can join again, with another key and another token.`,
 func pauseCommand(env *cli.Env) *cobra.Command {
 	cmd := drainCommand(env)
 	cmd.Use = "pause AGENT"
-	cmd.Short = "The same as drain: no new steps until resume"
+	cmd.Short = "Stop assigning steps to an agent (same as drain)"
+	cmd.Long, cmd.Example = "", ""
 	return cmd
 }

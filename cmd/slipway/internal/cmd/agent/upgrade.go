@@ -26,11 +26,15 @@ func upgradeCommand(env *cli.Env) *cobra.Command {
 	var o upgradeOptions
 	cmd := &cobra.Command{
 		Use:   "upgrade [AGENT...]",
-		Short: "Give agents the program of the coordinators, a few at a time; their steps run on",
-		Long: `Roll the program of the coordinator that leads through agents: all, those of a pool, or
-those that are named. Each gets it from a coordinator, tries it out, and goes on as the
-new program with the steps that it has. One on which the new program does not come up
-goes back to its old one, and counts as failed; at --max-failures no more are begun.`,
+		Short: "Upgrade agents to the coordinators' version",
+		Long: `Roll out the leader's binary to all agents, to one pool, or to the named agents. Each
+agent downloads the binary from a coordinator, tests it and switches to it without
+interrupting its steps. See docs/agent.md.
+
+An agent on which the new binary does not start rolls back and counts as failed. The
+rollout halts when --max-failures agents have failed.`,
+		Example: `  slipway agent upgrade --max-parallel 25% --wait
+  slipway agent upgrade --status`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.req.Agents = args
@@ -44,13 +48,13 @@ goes back to its old one, and counts as failed; at --max-failures no more are be
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.req.Pool, "pool", "", "only agents of this pool")
-	f.StringVar(&o.req.MaxParallel, "max-parallel", "10%", "how many at once: a number, or a share of them")
-	f.Int32Var(&o.req.MaxFailures, "max-failures", 1, "begin with no more once so many have failed")
-	f.StringVar(&o.req.Version, "to", "", "refuse unless this is the version that they would get")
-	f.BoolVar(&o.wait, "wait", false, "come back when it is through; with --status too")
-	f.BoolVar(&o.status, "status", false, "show the last upgrade, and begin none")
-	f.BoolVar(&o.cancel, "cancel", false, "begin with no more agents; those that have begun go on")
+	f.StringVar(&o.req.Pool, "pool", "", "upgrade only the agents of `POOL`")
+	f.StringVar(&o.req.MaxParallel, "max-parallel", "10%", "upgrade at most `N` agents concurrently, as a number or a percentage")
+	f.Int32Var(&o.req.MaxFailures, "max-failures", 1, "halt the rollout after `N` agents have failed")
+	f.StringVar(&o.req.Version, "to", "", "refuse unless the agents would get this `VERSION`")
+	f.BoolVar(&o.wait, "wait", false, "wait for the rollout to finish, and fail if it halts; also works with --status")
+	f.BoolVar(&o.status, "status", false, "show the latest rollout instead of starting one")
+	f.BoolVar(&o.cancel, "cancel", false, "cancel the rollout; agents that are already upgrading continue")
 	return cmd
 }
 

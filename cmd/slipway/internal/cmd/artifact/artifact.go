@@ -24,7 +24,7 @@ import (
 
 // Command returns `slipway artifact`.
 func Command(env *cli.Env) *cobra.Command {
-	return cli.Noun("artifact", "List and fetch what steps kept", listCommand(env), getCommand(env))
+	return cli.Noun("artifact", "List and download artifacts", listCommand(env), getCommand(env))
 }
 
 func listCommand(env *cli.Env) *cobra.Command {
@@ -65,8 +65,10 @@ func getCommand(env *cli.Env) *cobra.Command {
 	var to string
 	cmd := &cobra.Command{
 		Use:   "get RUN[/STEP[#NUMBER]] PATH",
-		Short: "Fetch an artifact and check its sha256",
-		Args:  cli.Exactly(2, "a run or a step, and the artifact's path"),
+		Short: "Download an artifact and verify its SHA-256 checksum",
+		Example: `  slipway artifact get 01k3/build app/out/app
+  slipway artifact get 01k3 report/junit.xml --to -`,
+		Args: cli.Exactly(2, "a run or a step, and the artifact's path"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ref, err := runview.ParseRef(args[0])
 			if err != nil {
@@ -83,7 +85,7 @@ func getCommand(env *cli.Env) *cobra.Command {
 			return fetch(cmd.Context(), env, res, to)
 		},
 	}
-	cmd.Flags().StringVar(&to, "to", "", "file to write, - for standard output (default: the artifact's name, here)")
+	cmd.Flags().StringVar(&to, "to", "", "write to `FILE`, or - for standard output (default the artifact's file name in the current directory)")
 	return cmd
 }
 

@@ -19,7 +19,8 @@ func Command(env *cli.Env) *cobra.Command {
 	list := &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
-		Short:   "List changes by people and tokens, newest first",
+		Short:   "List changes made by users and tokens, newest first",
+		Example: `  slipway audit ls --run 01k3`,
 		Args:    cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cl, err := env.Client()
@@ -56,9 +57,9 @@ func Command(env *cli.Env) *cobra.Command {
 		},
 	}
 	f := list.Flags()
-	f.StringVar(&req.Run, "run", "", "only changes of this run")
-	f.StringVar(&req.Sha, "sha", "", "only changes of runs of this commit")
-	f.Int32Var(&req.Limit, "limit", 50, "how many, at most 500")
-	f.StringVar(&req.Before, "before", "", "only entries older than this index")
-	return cli.Noun("audit", "The record of who did what", list)
+	f.StringVar(&req.Run, "run", "", "show only changes to this `RUN`")
+	f.StringVar(&req.Sha, "sha", "", "show only changes to runs of this `COMMIT`")
+	f.Int32Var(&req.Limit, "limit", 50, "show at most `N` entries, up to 500")
+	f.StringVar(&req.Before, "before", "", "show only entries older than this `INDEX`")
+	return cli.Noun("audit", "Read the audit log", list)
 }

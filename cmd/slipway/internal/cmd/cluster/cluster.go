@@ -19,9 +19,9 @@ import (
 
 // Command returns `slipway cluster`. The caller adds the subcommands that need Linux.
 func Command(env *cli.Env) *cobra.Command {
-	return cli.Noun("cluster", "The coordinators' cluster: make one, look at it, change its members, save and restore its state",
+	return cli.Noun("cluster", "Manage the coordinator cluster",
 		initCommand(env), statusCommand(env), membersCommand(env), transferCommand(env), removeCommand(env), rotateGossipKeyCommand(env), rotateCACommand(env),
-		cli.Noun("snapshot", "The whole state in one file", saveCommand(env), restoreCommand(env)), logCommand(env),
+		cli.Noun("snapshot", "Save and restore the cluster state", saveCommand(env), restoreCommand(env)), logCommand(env),
 		jointoken.Command(env, jointoken.Coordinator))
 }
 
@@ -38,11 +38,12 @@ func initCommand(env *cli.Env) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "init",
-		Short: "Make the secret of a new cluster, to copy to its coordinators",
-		Long: `Make the secret of a new cluster: the key of its certificate authority and that of
-its gossip, in one file of mode 0600. Every coordinator needs the same one, and
-nobody else may have it. A coordinator with bootstrap_expect: 1 makes its own.`,
-		Args: cli.AtMost(0),
+		Short: "Create the secret for a new cluster",
+		Long: `Create the secret for a new cluster: one file with mode 0600 that holds the CA key and
+the gossip key. Copy it to every coordinator and keep it private. A coordinator with
+bootstrap_expect: 1 creates its own secret.`,
+		Example: `  slipway cluster init --secret cluster.secret`,
+		Args:    cli.AtMost(0),
 		RunE: func(*cobra.Command, []string) error {
 			if file == "" {
 				return cli.Usagef("name the file that the secret goes to: --secret FILE")
@@ -61,14 +62,14 @@ nobody else may have it. A coordinator with bootstrap_expect: 1 makes its own.`,
 			})
 		},
 	}
-	cmd.Flags().StringVar(&file, "secret", "", "the file to make")
+	cmd.Flags().StringVar(&file, "secret", "", "write the secret to `FILE` (required)")
 	return cmd
 }
 
 func statusCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "Who leads, how many may fail, and what is not as it should be",
+		Short: "Show the leader, failure tolerance and health warnings",
 		Args:  cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			res, err := getCluster(cmd.Context(), env)
@@ -115,7 +116,7 @@ func getCluster(ctx context.Context, env *cli.Env) (*pb.GetClusterResponse, erro
 func membersCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "members",
-		Short: "List the coordinators",
+		Short: "List coordinators with their zone and replication progress",
 		Args:  cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			res, err := getCluster(cmd.Context(), env)
@@ -150,7 +151,8 @@ func membersCommand(env *cli.Env) *cobra.Command {
 func transferCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer-leader [NODE]",
-		Short: "Make another voter the leader",
+		Short: "Transfer leadership to another voter",
+		Long:  `Transfer leadership to another voter. NODE is a node ID or part of one.`,
 		Args:  cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cl, err := service(env)
@@ -177,11 +179,12 @@ func removeCommand(env *cli.Env) *cobra.Command {
 	req := &pb.RemoveMemberRequest{}
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
-		Short: "Take a coordinator out for good",
-		Long: `Take a coordinator out of the cluster for good: its certificate counts no more, and
-its id never comes back. To have the host back as a member, give it an empty data
-folder. A coordinator that is only away needs no removing: it is a member again as
-soon as it is back.`,
+		Short: "Permanently remove a coordinator",
+		Long: `Permanently remove a coordinator and reject its certificate. Its node ID is never
+reused; to add the host again, start it with an empty data directory. The command asks
+for confirmation unless you pass --yes.
+
+Do not remove a coordinator that is temporarily offline: it rejoins automatically.`,
 		Args: cli.Exactly(1, "a node: its id, or a part of it"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cl, err := service(env)
@@ -202,7 +205,7 @@ soon as it is back.`,
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&req.Force, "force", false, "also where too few voters answer to go on without it")
-	cmd.Flags().StringVar(&req.Reason, "reason", "", "why, for the audit")
+	cmd.Flags().BoolVar(&req.Force, "force", false, "remove the node even if too few other voters are reachable to keep a quorum")
+	cmd.Flags().StringVar(&req.Reason, "reason", "", "`REASON` for the audit log")
 	return cmd
 }

@@ -18,7 +18,7 @@ func logCommand(env *cli.Env) *cobra.Command {
 	var limit int
 	cmd := &cobra.Command{
 		Use:   "log",
-		Short: "Print entries of the replicated log, one JSON object a line",
+		Short: "Print Raft log entries as JSON lines",
 		Args:  cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cl, err := service(env)
@@ -41,8 +41,8 @@ func logCommand(env *cli.Env) *cobra.Command {
 			return errors.Join(errs...)
 		},
 	}
-	cmd.Flags().Uint64Var(&req.From, "from", 0, "index of the first one (default: the last ones)")
-	cmd.Flags().IntVar(&limit, "limit", 100, "how many, at most 1000")
+	cmd.Flags().Uint64Var(&req.From, "from", 0, "start at this `INDEX` (default the latest entries)")
+	cmd.Flags().IntVar(&limit, "limit", 100, "print at most `N` entries, up to 1000")
 	return cmd
 }
 

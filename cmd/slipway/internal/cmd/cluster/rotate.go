@@ -19,12 +19,14 @@ const rotationLook = 500 * time.Millisecond
 func rotateGossipKeyCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "rotate-gossip-key",
-		Short: "Replace the key of the gossip on all nodes, while they work",
-		Long: `Replace the key with which coordinators and agents encrypt their gossip. All nodes
-get the new one, then use it, then forget the old one; the next phase begins when all
-are so far. Nodes that are away have the new key as soon as they are back. The command
-waits for the end; interrupted, it changes nothing: the cluster goes on by itself, and
-"slipway cluster status" shows how far it is.`,
+		Short: "Rotate the gossip encryption key without downtime",
+		Long: `Rotate the key that encrypts gossip between coordinators and agents. All nodes install
+the new key, then use it, then remove the old key. Each phase starts when all nodes have
+completed the previous one. An offline node receives the new key when it reconnects. See
+docs/operations.md.
+
+The command waits for the rotation to finish. If you interrupt it, the rotation
+continues, and "slipway cluster status" shows its progress.`,
 		Args: cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return rotate(cmd.Context(), env, &pb.RotateKeysRequest{What: "gossip-key"})
@@ -36,15 +38,16 @@ func rotateCACommand(env *cli.Env) *cobra.Command {
 	req := &pb.RotateKeysRequest{What: "ca"}
 	cmd := &cobra.Command{
 		Use:   "rotate-ca",
-		Short: "Replace the certificate authority and all certificates, while all work",
-		Long: `Replace the cluster's certificate authority. All nodes trust the new one, which the
-old one vouches for, then all get certificates of the new one, then the old one is
-forgotten. That last phase waits for nodes that are away, until their certificates
-have ended (a day): --force begins it now, and who comes back later has to join anew.
-Join tokens of before are of no use then, and clients need the new ca.pem.
+		Short: "Rotate the CA and all node certificates without downtime",
+		Long: `Rotate the cluster's certificate authority (CA). All nodes trust the new CA, which the
+old CA signs, then get certificates from the new CA, then remove the old CA. Afterwards,
+earlier join tokens are invalid and clients need the new ca.pem. See docs/operations.md.
 
-The command waits for the end; interrupted, it changes nothing: the cluster goes on by
-itself, and "slipway cluster status" shows how far it is.`,
+The last phase waits for offline nodes until their certificates expire (one day by
+default). With --force it starts immediately, and those nodes must join again.
+
+The command waits for the rotation to finish. If you interrupt it, the rotation
+continues, and "slipway cluster status" shows its progress.`,
 		Args: cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if req.GetForce() {
@@ -55,7 +58,7 @@ itself, and "slipway cluster status" shows how far it is.`,
 			return rotate(cmd.Context(), env, req)
 		},
 	}
-	cmd.Flags().BoolVar(&req.Force, "force", false, "go on with a replacement that waits, without the nodes that it waits for")
+	cmd.Flags().BoolVar(&req.Force, "force", false, "continue a waiting rotation without the offline nodes")
 	return cmd
 }
 

@@ -19,11 +19,12 @@ import (
 func saveCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "save FILE",
-		Short: "Save the whole state, as it is at one moment",
-		Long: `Save the whole state: tenants, tokens (hashed), agents, workflows, runs with their
-results, and the audit. Logs and artifacts lie in S3 and are not part of it. The file
-has mode 0600, and is put in place when it is whole.`,
-		Args: cli.Exactly(1, "a file"),
+		Short: "Save the cluster state to a file",
+		Long: `Save a consistent snapshot of the cluster state: tenants, token hashes, agents,
+workflows, runs with their results, and the audit log. Logs and artifacts are in S3 and
+are not included. The file has mode 0600 and appears only when it is complete.`,
+		Example: `  slipway cluster snapshot save slipway.snapshot`,
+		Args:    cli.Exactly(1, "a file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cl, err := service(env)
 			if err != nil {
@@ -79,13 +80,16 @@ func writeSnapshot(path string, stream *connect.ServerStreamForClient[pb.SaveSna
 func restoreCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Put a saved state in place of the present one",
-		Long: `Put a saved state in place of the present one, on all coordinators, while they run.
-What happened after it was saved is forgotten: runs submitted since are gone, tokens
-revoked since are good again; nodes that were removed stay out. Steps that ran when it was saved
-are lost, and run again where their retry rules say so (agent_lost); agents stop what
-they still run of them. Agents and clients follow by themselves: the state begins a
-new epoch.`,
+		Short: "Replace the cluster state with a snapshot",
+		Long: `Replace the state of all coordinators with a snapshot, while they are running. The
+command asks for confirmation unless you pass --yes. The state starts a new epoch, and
+agents and clients adapt automatically.
+
+Changes made after the snapshot are lost: newer runs disappear, and tokens revoked since
+then are valid again. Removed nodes stay removed.
+
+Steps that were running at the time of the snapshot are marked lost, and agents stop any
+that are still running. They are retried if their retry rules cover agent_lost.`,
 		Args: cli.Exactly(1, "a file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f, err := os.Open(args[0])

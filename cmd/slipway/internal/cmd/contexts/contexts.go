@@ -17,14 +17,14 @@ import (
 
 // Command returns `slipway context`.
 func Command(env *cli.Env) *cobra.Command {
-	return cli.Noun("context", "The servers of the config file", listCommand(env), useCommand(env), addCommand(env), removeCommand(env))
+	return cli.Noun("context", "Manage saved server connections", listCommand(env), useCommand(env), addCommand(env), removeCommand(env))
 }
 
 func listCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
-		Short:   "List the contexts",
+		Short:   "List contexts",
 		Args:    cli.AtMost(0),
 		RunE: func(*cobra.Command, []string) error {
 			file, err := cli.LoadContexts()
@@ -79,7 +79,7 @@ func contextsJSON(file cli.ContextFile) []byte {
 func useCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "use NAME",
-		Short: "Make a context the default",
+		Short: "Set the default context",
 		Args:  cli.Exactly(1, "a context"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file, err := cli.LoadContexts()
@@ -100,7 +100,10 @@ func addCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add NAME",
 		Short: "Add or replace a context",
-		Args:  cli.Exactly(1, "a name"),
+		Long: `Save a server connection under a name. The context also stores the global --tenant and
+--ca-file flags. It becomes the default context if there is none yet.`,
+		Example: `  slipway context add prod --server https://ci-1:7070,https://ci-2:7070 --token-file token --ca-file ca.pem`,
+		Args:    cli.Exactly(1, "a name"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := cli.CheckServers("--server", ctx.URL); err != nil {
 				return err
@@ -137,15 +140,15 @@ func addCommand(env *cli.Env) *cobra.Command {
 			return cli.SaveContexts(file)
 		},
 	}
-	cmd.Flags().StringVar(&ctx.URL, "server", "", "URL of the server, or of several members of the cluster with commas between")
-	cmd.Flags().StringVar(&ctx.TokenFile, "token-file", "", "file that holds the token")
+	cmd.Flags().StringVar(&ctx.URL, "server", "", "`URL` of the server, or a comma-separated list of cluster members (required)")
+	cmd.Flags().StringVar(&ctx.TokenFile, "token-file", "", "read the API token from `FILE`")
 	return cmd
 }
 
 func removeCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "rm NAME",
-		Short: "Forget a context",
+		Short: "Remove a context",
 		Args:  cli.Exactly(1, "a context"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file, err := cli.LoadContexts()

@@ -14,7 +14,7 @@ import (
 func WhoamiCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "whoami",
-		Short: "Tell which server answers, and as whom",
+		Short: "Show the current user, tenant and server",
 		Args:  cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cl, err := env.Client()

@@ -32,10 +32,12 @@ func Command(env *cli.Env) *cobra.Command {
 	var f options
 	cmd := &cobra.Command{
 		Use:   "events",
-		Short: "Print what happens in the cluster: runs, steps, attempts, agents, tenants, tokens, members",
-		Long: `Print events in order. Each has a cursor: whoever passes the last one that was
-printed to --from goes on behind it, and misses and repeats nothing. Without
---from, --follow begins now, and a list with the last 100,000; older ones are read from S3, by their cursors.`,
+		Short: "List or follow cluster events",
+		Long: `Print events about runs, steps, attempts, agents, tenants, tokens and members, in order.
+
+Each event has a cursor. Pass the last cursor you saw to --from to resume without
+missing or repeating an event. Without --from, --follow starts at the present, and a
+list starts at the oldest of the latest 100,000 events. Older events are read from S3.`,
 		Example: `  slipway events --follow
   slipway events --follow --kind run.finished -o jsonl
   slipway events --run 01k3 --from 0`,
@@ -56,11 +58,11 @@ printed to --from goes on behind it, and misses and repeats nothing. Without
 		},
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.from, "from", "", "cursor of an event to go on behind; 0 is before the last 100,000, 1.0 before the first of all")
-	fl.StringVar(&f.run, "run", "", "only events of this run")
-	fl.StringSliceVar(&f.kinds, "kind", nil, "only this kind, like run.finished, or a noun for all of its kinds, like run (repeatable)")
-	fl.IntVar(&f.limit, "limit", 1000, "how many at most, without --follow")
-	fl.BoolVarP(&f.follow, "follow", "f", false, "go on with events as they come, also through the loss of a member")
+	fl.StringVar(&f.from, "from", "", "start after `CURSOR`; 0 starts at the oldest of the latest 100,000 events, 1.0 at the first event ever")
+	fl.StringVar(&f.run, "run", "", "show only events of this `RUN`")
+	fl.StringSliceVar(&f.kinds, "kind", nil, "show only this `KIND`, such as run.finished, or all kinds of one object type, such as run (repeatable)")
+	fl.IntVar(&f.limit, "limit", 1000, "show at most `N` events; does not apply to --follow")
+	fl.BoolVarP(&f.follow, "follow", "f", false, "stream new events, switching to another member if one fails; use -o jsonl in scripts")
 	return cmd
 }
 

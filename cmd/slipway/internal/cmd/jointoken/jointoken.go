@@ -3,6 +3,7 @@ package jointoken
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"time"
 
@@ -21,44 +22,55 @@ const (
 
 // Command is `slipway agent token` and `slipway cluster token`.
 func Command(env *cli.Env, role string) *cobra.Command {
-	return cli.Noun("token", "Tokens by which hosts become "+role+"s", createCommand(env, role), listCommand(env, role), revokeCommand(env))
+	return cli.Noun("token", "Manage join tokens for "+role+"s", createCommand(env, role), listCommand(env, role), revokeCommand(env))
+}
+
+type createOptions struct {
+	req  pb.CreateJoinTokenRequest
+	ttl  time.Duration
+	role string
 }
 
 func createCommand(env *cli.Env, role string) *cobra.Command {
-	var req pb.CreateJoinTokenRequest
-	var ttl time.Duration
+	o := createOptions{role: role}
 	cmd := &cobra.Command{
 		Use:   "create",
-		Short: "Make a token, and print the line to type on the new host",
-		Long: `Make a join token and print it once, with the one line to type on the new host. It
-carries a hash of the cluster's authority, so that the host joins no other cluster,
-and lets in as many hosts as it has uses, until it ends.`,
+		Short: "Create a join token and print the command for the new host",
+		Long: `Create a join token and print it once, inside the command to run on the new host. For
+agents, a second command also installs slipway; see docs/agent.md. With --quiet, the
+command prints only the token.
+
+The token contains a hash of the cluster's CA, so a host cannot join the wrong cluster.
+It admits up to --uses hosts until it expires. Anyone who holds a coordinator token can
+obtain the cluster secret.`,
 		Args: cli.AtMost(0),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if ttl <= 0 {
-				return cli.Usagef("cannot make a token that lasts %s: --ttl must be more than 0", ttl)
-			}
-			ids, err := env.Identities()
-			if err != nil {
-				return err
-			}
-			req.Role, req.TtlSeconds = role, ttl.Seconds()
-			res, err := ids.CreateJoinToken(cmd.Context(), &req)
-			if err != nil {
-				return err
-			}
-			return env.Print(res, res.GetJoinToken().GetId(), func() error { return joinLine(env, res) })
-		},
+		RunE: func(cmd *cobra.Command, _ []string) error { return runCreate(cmd.Context(), env, &o) },
 	}
 	f := cmd.Flags()
-	f.DurationVar(&ttl, "ttl", 24*time.Hour, "how long it lasts")
-	f.Int32Var(&req.Uses, "uses", 1, "how many hosts it lets in")
-	f.StringVarP(&req.Note, "message", "m", "", "what it is for, for people")
+	f.DurationVar(&o.ttl, "ttl", 24*time.Hour, "expire the token after `DURATION`")
+	f.Int32Var(&o.req.Uses, "uses", 1, "admit at most `N` hosts")
+	f.StringVarP(&o.req.Note, "message", "m", "", "`NOTE` about the token's purpose")
 	if role == Agent {
-		f.StringVar(&req.Pool, "pool", "", "pool of the agents (default the shared one called default)")
-		f.StringToStringVar(&req.Tags, "tag", nil, "KEY=VALUE that the agents have, whatever they say of themselves; may be repeated")
+		f.StringVar(&o.req.Pool, "pool", "", "add the agents to `POOL` (default the shared pool named \"default\")")
+		f.StringToStringVar(&o.req.Tags, "tag", nil, "give the agents a `KEY=VALUE` tag that overrides their own (repeatable)")
 	}
 	return cmd
+}
+
+func runCreate(ctx context.Context, env *cli.Env, o *createOptions) error {
+	if o.ttl <= 0 {
+		return cli.Usagef("cannot make a token that lasts %s: --ttl must be more than 0", o.ttl)
+	}
+	ids, err := env.Identities()
+	if err != nil {
+		return err
+	}
+	o.req.Role, o.req.TtlSeconds = o.role, o.ttl.Seconds()
+	res, err := ids.CreateJoinToken(ctx, &o.req)
+	if err != nil {
+		return err
+	}
+	return env.Print(res, res.GetJoinToken().GetId(), func() error { return joinLine(env, res) })
 }
 
 // joinLine prints what to type on the new host.
@@ -98,7 +110,7 @@ func listCommand(env *cli.Env, role string) *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
-		Short:   "List the join tokens of " + role + "s, without their secrets",
+		Short:   "List " + role + " join tokens, without their secrets",
 		Args:    cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ids, err := env.Identities()
@@ -132,7 +144,7 @@ func listCommand(env *cli.Env, role string) *cobra.Command {
 func revokeCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "revoke TOKEN",
-		Short: "End a join token at once; TOKEN is its id. Who joined with it stays",
+		Short: "Revoke a join token by ID; hosts that have joined are not affected",
 		Args:  cli.Exactly(1, "the id of a join token"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ids, err := env.Identities()

@@ -17,20 +17,33 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
+type options struct {
+	log             runview.LogOptions
+	timestamps, raw bool
+}
+
 // Command returns `slipway logs`.
 func Command(env *cli.Env) *cobra.Command {
-	var opt runview.LogOptions
-	var stamps, raw bool
+	var o options
 	cmd := &cobra.Command{
 		Use:   "logs RUN[/STEP[#NUMBER]]",
-		Short: "Print the log of a step, or of every step of a run",
-		Args:  cli.Exactly(1, "a run or a step"),
+		Short: "Print the logs of a run or step",
+		Long: `Print the log of one step, or of every step of a run. The latest attempt is shown unless
+you add #NUMBER. Control sequences other than colors are removed unless you pass --raw.
+On a terminal, --follow also shows unfinished lines, such as prompts.
+
+For --from, each agent message counts as a line. So does each fragment of a line that
+was printed in pieces or is longer than 16 KiB.`,
+		Example: `  slipway logs 01k3 --follow
+  slipway logs 01k3/test --tail 50
+  slipway logs 01k3/test#1 --raw > first-attempt.log`,
+		Args: cli.Exactly(1, "a run or a step"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ref, err := runview.ParseRef(args[0])
 			if err != nil {
 				return err
 			}
-			if cmd.Flags().Changed("from") && (opt.From < 1 || opt.Tail > 0 || ref.Step == "") {
+			if cmd.Flags().Changed("from") && (o.log.From < 1 || o.log.Tail > 0 || ref.Step == "") {
 				return cli.Usagef("--from takes the number of a line, the first is 1, in the log of one step, and goes without --tail")
 			}
 			cl, err := env.Client()
@@ -38,20 +51,20 @@ func Command(env *cli.Env) *cobra.Command {
 				return err
 			}
 			if ref.Step == "" {
-				return runLogs(cmd.Context(), env, cl, ref, opt, stamps, raw)
+				return runLogs(cmd.Context(), env, cl, ref, o)
 			}
-			if err := stepLog(cmd.Context(), env, cl, ref, opt, stamps, raw, ""); err != nil {
+			if err := stepLog(cmd.Context(), env, cl, ref, o, ""); err != nil {
 				return err
 			}
 			return logHint(cmd.Context(), env, cl, ref)
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVarP(&opt.Follow, "follow", "f", false, "go on until the log ends")
-	f.Int32Var(&opt.Tail, "tail", 0, "begin this many lines before the end")
-	f.Int64Var(&opt.From, "from", 0, "begin at the line with this number; a part of a line that was printed bit by bit, or is longer than 16 KiB, counts, too, and so does a word of the agent")
-	f.BoolVar(&stamps, "timestamps", false, "put each line's time before it")
-	f.BoolVar(&raw, "raw", false, "the bytes as they are, control characters too: no prefixes, no word of the agent itself")
+	f.BoolVarP(&o.log.Follow, "follow", "f", false, "stream the log until it ends")
+	f.Int32Var(&o.log.Tail, "tail", 0, "start `N` lines before the end")
+	f.Int64Var(&o.log.From, "from", 0, "start at line `N` of one step's log")
+	f.BoolVar(&o.timestamps, "timestamps", false, "prefix each line with its time")
+	f.BoolVar(&o.raw, "raw", false, "print the exact bytes, including control characters, without prefixes or agent messages")
 	return cmd
 }
 
@@ -76,11 +89,11 @@ func logHint(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 }
 
 // stepLog prints one attempt's log.
-func stepLog(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.Ref, opt runview.LogOptions, stamps, raw bool, prefix string) error {
+func stepLog(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.Ref, o options, prefix string) error {
 	out := bufio.NewWriterSize(env.Out, 64<<10)
-	opt.Page = out.Flush
+	o.log.Page = out.Flush
 	if env.Output == "json" || env.Output == "jsonl" || env.Output == "yaml" {
-		return runview.ReadLog(ctx, cl, ref, opt, func(r *pb.LogRecord) error {
+		return runview.ReadLog(ctx, cl, ref, o.log, func(r *pb.LogRecord) error {
 			line, err := cli.ToJSON(r)
 			if err != nil {
 				return err
@@ -92,21 +105,21 @@ func stepLog(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 	var broken error
 	scr := runview.NewScreen(env.Out, env.Style(env.Out))
 	defer scr.Beginning("", "")
-	lines := runview.LineWriter{Stamp: stamps, Emit: func(text string) {
+	lines := runview.LineWriter{Stamp: o.timestamps, Emit: func(text string) {
 		scr.Beginning("", "")
 		if _, err := fmt.Fprintln(out, prefix+text); err != nil {
 			broken = err
 		}
 	}}
-	if opt.Follow && !raw {
-		opt.Page = func() error {
+	if o.log.Follow && !o.raw {
+		o.log.Page = func() error {
 			err := out.Flush()
 			scr.Beginning("", lines.Begun())
 			return err
 		}
 	}
-	err := runview.ReadLog(ctx, cl, ref, opt, func(r *pb.LogRecord) error {
-		if !raw {
+	err := runview.ReadLog(ctx, cl, ref, o.log, func(r *pb.LogRecord) error {
+		if !o.raw {
 			if err := lines.Record(r); err != nil {
 				return err
 			}
@@ -128,15 +141,15 @@ func stepLog(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 
 // runLogs prints the logs of all steps: live and side by side with --follow, but one after
 // the other where nothing says of which step a line is.
-func runLogs(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.Ref, opt runview.LogOptions, stamps, raw bool) error {
+func runLogs(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.Ref, o options) error {
 	run, _, err := runview.GetRun(ctx, cl, ref.Run)
 	if err != nil {
 		return err
 	}
 	var lacking error
-	if opt.Follow && env.Output == "table" && !raw {
+	if o.log.Follow && env.Output == "table" && !o.raw {
 		var one sync.Mutex
-		err := runview.FollowWith(ctx, env, cl, run, runview.Options{Mode: runview.Logs, Timestamps: stamps, Tail: opt.Tail, Incomplete: func(err error) {
+		err := runview.FollowWith(ctx, env, cl, run, runview.Options{Mode: runview.Logs, Timestamps: o.timestamps, Tail: o.log.Tail, Incomplete: func(err error) {
 			one.Lock()
 			defer one.Unlock()
 			lacking = errors.Join(lacking, err)
@@ -149,14 +162,14 @@ func runLogs(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 	}
 	told := map[string]bool{}
 	show := func(run *pb.Run) error {
-		err := attemptLogs(ctx, env, cl, run, opt, stamps, raw, told)
-		opt.Tail = 0 // later logs are new
+		err := attemptLogs(ctx, env, cl, run, o, told)
+		o.log.Tail = 0 // later logs are new
 		if ci.KindOf(err) == ci.Unavailable {
 			lacking, err = errors.Join(lacking, err), nil
 		}
 		return err
 	}
-	if opt.Follow {
+	if o.log.Follow {
 		_, err = cl.Watch(ctx, run.GetId(), show)
 	} else {
 		err = show(run)
@@ -166,7 +179,7 @@ func runLogs(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 
 // attemptLogs prints the log of each step's last attempt, once. One that the store does
 // not give, or not all of, keeps no other from being printed.
-func attemptLogs(ctx context.Context, env *cli.Env, cl *slipway.Client, run *pb.Run, opt runview.LogOptions, stamps, raw bool, told map[string]bool) error {
+func attemptLogs(ctx context.Context, env *cli.Env, cl *slipway.Client, run *pb.Run, o options, told map[string]bool) error {
 	st := env.Style(env.Out)
 	var lacking error
 	for _, s := range run.GetSteps() {
@@ -179,7 +192,7 @@ func attemptLogs(ctx context.Context, env *cli.Env, cl *slipway.Client, run *pb.
 		}
 		told[a.GetId()] = true
 		prefix := st.Bold(s.GetId()) + st.Dim(" | ")
-		err := stepLog(ctx, env, cl, runview.Ref{Run: run.GetId(), Step: s.GetId(), Attempt: a.GetNumber()}, opt, stamps, raw, prefix)
+		err := stepLog(ctx, env, cl, runview.Ref{Run: run.GetId(), Step: s.GetId(), Attempt: a.GetNumber()}, o, prefix)
 		switch {
 		case err == nil || ci.KindOf(err) == ci.NotFound:
 		case ci.KindOf(err) == ci.Unavailable:

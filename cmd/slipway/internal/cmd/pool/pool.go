@@ -13,7 +13,7 @@ import (
 
 // Command returns `slipway pool`.
 func Command(env *cli.Env) *cobra.Command {
-	return cli.Noun("pool", "Pools of agents: whose steps they run", createCommand(env), listCommand(env), removeCommand(env))
+	return cli.Noun("pool", "Manage agent pools", createCommand(env), listCommand(env), removeCommand(env))
 }
 
 // Audience describes whose steps a pool runs.
@@ -28,11 +28,14 @@ func createCommand(env *cli.Env) *cobra.Command {
 	var req pb.CreatePoolRequest
 	cmd := &cobra.Command{
 		Use:   "create POOL --tenant TENANT | --shared",
-		Short: "Make a pool for one tenant, or with --shared for all",
-		Long: `Make a pool. Agents come into it by a join token (slipway agent token create --pool).
-It is one tenant's, and then neither the coordinators nor its agents let a step of
-another run there, or with --shared everybody's. That never changes.`,
-		Args: cli.Exactly(1, "a name for the pool"),
+		Short: "Create a pool for one tenant, or a shared pool",
+		Long: `Create a pool of agents. With --tenant, both the coordinators and the pool's agents
+refuse steps of other tenants. With --shared, the pool runs steps of all tenants. This
+choice is permanent.
+
+To add agents, create a join token with "slipway agent token create --pool POOL".`,
+		Example: `  slipway pool create shop-builders --tenant shop`,
+		Args:    cli.Exactly(1, "a name for the pool"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ids, err := env.Identities()
 			if err != nil {
@@ -54,7 +57,7 @@ another run there, or with --shared everybody's. That never changes.`,
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&req.Shared, "shared", false, "for every tenant")
+	cmd.Flags().BoolVar(&req.Shared, "shared", false, "run steps of all tenants")
 	return cmd
 }
 
@@ -62,7 +65,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
-		Short:   "List the pools that run your steps",
+		Short:   "List the pools that can run your steps",
 		Args:    cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ids, err := env.Identities()
@@ -87,7 +90,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 func removeCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "rm POOL",
-		Short: "Remove a pool that no agent is in",
+		Short: "Remove a pool that has no agents",
 		Args:  cli.Exactly(1, "a pool"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ids, err := env.Identities()

@@ -38,11 +38,17 @@ func Command(env *cli.Env) *cobra.Command {
 	var f options
 	cmd := &cobra.Command{
 		Use:   "run [WORKFLOW]",
-		Short: "Start a run of a workflow on a commit, a dirty work tree, or nothing at all",
-		Long: `Start a run. In a git work tree, WORKFLOW names a file of .slipway/ as it is in
-the commit; commit, branch and repository are taken from git, and the agent
-checks out exactly that commit. With --file the workflow's text comes from a
-file (or - for standard input). --local ships the work tree as it is now.`,
+		Short: "Start a workflow run",
+		Long: `Start a run of a workflow in .slipway/. You can omit WORKFLOW if there is only one, or
+if one is named workflow.yaml.
+
+By default the workflow is read from the current commit, and the agent checks out
+exactly that commit. The commit, branch and repository come from git. With --local, the
+command uploads the work tree instead, including uncommitted changes but without .git.
+With --file, the workflow comes from any file, and no repository is needed.
+
+With --follow or --wait, the exit code is that of the run. Ctrl-C detaches from the run
+and does not cancel it.`,
 		Example: `  slipway run --follow
   slipway run release --param dry_run=false --sha v1.2.0
   slipway run --file try.yaml --follow`,
@@ -50,17 +56,17 @@ file (or - for standard input). --local ships the work tree as it is now.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return submit(cmd.Context(), env, f, args) },
 	}
 	fl := cmd.Flags()
-	fl.StringVarP(&f.file, "file", "f", "", "workflow file to run (- is standard input)")
-	fl.StringVar(&f.repo, "repo", "", "repository the agent fetches from (default: taken from git)")
-	fl.StringVar(&f.sha, "sha", "", "commit to run (default: HEAD)")
-	fl.StringVar(&f.ref, "ref", "", "branch or tag to run")
-	fl.BoolVar(&f.local, "local", false, "ship the work tree as it is, with changes that are not committed")
-	fl.BoolVar(&f.follow, "follow", false, "print the logs live and exit with the run's code")
-	fl.BoolVar(&f.wait, "wait", false, "wait for the end and exit with the run's code")
-	fl.StringArrayVar(&f.params, "param", nil, "parameter as NAME=VALUE (repeatable)")
-	fl.StringSliceVar(&f.only, "only", nil, "run only these steps")
-	fl.StringSliceVar(&f.skip, "skip", nil, "leave these steps out")
-	fl.StringVar(&f.key, "idempotency-key", "", "the same key gives the same run for 24 hours")
+	fl.StringVarP(&f.file, "file", "f", "", "read the workflow from `FILE`, or - for standard input")
+	fl.StringVar(&f.repo, "repo", "", "`URL` of the repository that the agent fetches from (default from git)")
+	fl.StringVar(&f.sha, "sha", "", "run this `COMMIT` (default HEAD)")
+	fl.StringVar(&f.ref, "ref", "", "run this branch or tag `NAME`")
+	fl.BoolVar(&f.local, "local", false, "upload and run the work tree, including uncommitted changes")
+	fl.BoolVar(&f.follow, "follow", false, "stream the logs and exit with the run's exit code")
+	fl.BoolVar(&f.wait, "wait", false, "wait for the run to finish and exit with its exit code")
+	fl.StringArrayVar(&f.params, "param", nil, "set a workflow parameter as `NAME=VALUE` (repeatable)")
+	fl.StringSliceVar(&f.only, "only", nil, "run only these comma-separated `STEPS`")
+	fl.StringSliceVar(&f.skip, "skip", nil, "skip these comma-separated `STEPS`")
+	fl.StringVar(&f.key, "idempotency-key", "", "return the existing run if this `KEY` was used in the last 24 hours")
 	return cmd
 }
 

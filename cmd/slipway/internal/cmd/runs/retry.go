@@ -21,9 +21,9 @@ type RetryOptions struct {
 
 // AddFlags binds the options to flags of cmd.
 func (r *RetryOptions) AddFlags(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&r.params, "param", nil, "other parameter for the retried steps, as NAME=VALUE")
-	cmd.Flags().StringArrayVar(&r.env, "env", nil, "other variable for the retried steps, as NAME=VALUE")
-	cmd.Flags().BoolVar(&r.follow, "follow", false, "print the logs live and exit with the run's code")
+	cmd.Flags().StringArrayVar(&r.params, "param", nil, "override a parameter for the retried steps, as `NAME=VALUE` (repeatable)")
+	cmd.Flags().StringArrayVar(&r.env, "env", nil, "override an environment variable for the retried steps, as `NAME=VALUE` (repeatable)")
+	cmd.Flags().BoolVar(&r.follow, "follow", false, "stream the logs and exit with the run's exit code")
 }
 
 func retryCommand(env *cli.Env) *cobra.Command {
@@ -31,17 +31,22 @@ func retryCommand(env *cli.Env) *cobra.Command {
 	var flags RetryOptions
 	cmd := &cobra.Command{
 		Use:   "retry RUN",
-		Short: "Open steps of a run again: what failed, one step, or a step and all after it",
-		Args:  cli.Exactly(1, "a run"),
+		Short: "Retry steps of a run",
+		Long: `Retry the steps that did not pass and the steps that did not run because of them. Use
+--from or --step to select other steps. A step named with --step runs even if its
+dependencies did not pass.`,
+		Example: `  slipway runs retry 01k3 --follow
+  slipway runs retry 01k3 --from deploy --param dry_run=false`,
+		Args: cli.Exactly(1, "a run"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Run = args[0]
 			return Retry(cmd.Context(), env, &req, flags)
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&req.Failed, "failed", false, "what did not pass, and what did not run because of it (the default)")
-	f.StringVar(&req.From, "from", "", "this step and all that follows it")
-	f.StringSliceVar(&req.Steps, "step", nil, "just these steps (repeatable)")
+	f.BoolVar(&req.Failed, "failed", false, "retry the steps that did not pass and those they blocked (the default)")
+	f.StringVar(&req.From, "from", "", "retry `STEP` and all steps that depend on it")
+	f.StringSliceVar(&req.Steps, "step", nil, "retry this `STEP` (repeatable)")
 	flags.AddFlags(cmd)
 	return cmd
 }

@@ -19,7 +19,7 @@ import (
 
 // Command returns `slipway runs`.
 func Command(env *cli.Env) *cobra.Command {
-	return cli.Noun("runs", "List, show, watch, cancel and retry runs",
+	return cli.Noun("runs", "List, inspect, cancel and retry runs",
 		listCommand(env), showCommand(env), watchCommand(env), cancelCommand(env), retryCommand(env))
 }
 
@@ -29,7 +29,9 @@ func listCommand(env *cli.Env) *cobra.Command {
 		Use:     "ls",
 		Aliases: []string{"list"},
 		Short:   "List runs, newest first",
-		Args:    cli.AtMost(0),
+		Example: `  slipway runs ls
+  slipway runs ls --state failed --branch main -o json`,
+		Args: cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cl, err := env.Client()
 			if err != nil {
@@ -44,12 +46,12 @@ func listCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.Int32Var(&req.Limit, "limit", 20, "how many, at most 500")
-	f.StringVar(&req.Before, "before", "", "only runs older than this one")
-	f.StringVar(&req.State, "state", "", "only runs in this state")
-	f.StringVar(&req.Workflow, "workflow", "", "only runs of this workflow")
-	f.StringVar(&req.Branch, "branch", "", "only runs of this branch")
-	f.StringVar(&req.Sha, "sha", "", "only runs of commits that begin so")
+	f.Int32Var(&req.Limit, "limit", 20, "show at most `N` runs, up to 500")
+	f.StringVar(&req.Before, "before", "", "show only runs older than this `RUN`")
+	f.StringVar(&req.State, "state", "", "show only runs in this `STATE`")
+	f.StringVar(&req.Workflow, "workflow", "", "show only runs of this `WORKFLOW`")
+	f.StringVar(&req.Branch, "branch", "", "show only runs of this `BRANCH`")
+	f.StringVar(&req.Sha, "sha", "", "show only runs whose commit starts with `PREFIX`")
 	return cmd
 }
 
@@ -94,8 +96,11 @@ func commitOf(r *pb.Run) string {
 func showCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show RUN",
-		Short: "Show a run with its steps (a unique part of its id is enough)",
-		Args:  cli.Exactly(1, "a run"),
+		Short: "Show a run and its steps",
+		Long: `Show a run and its steps, with each step's CPU time and peak memory, and a hint for each
+failure reason. RUN is a run ID or any unique part of one.`,
+		Example: `  slipway runs show 01k3`,
+		Args:    cli.Exactly(1, "a run"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if run, step, ok := strings.Cut(args[0], "/"); ok {
 				return cli.Usagef("%q is a step: slipway step show %s/%s", args[0], run, step)
@@ -167,9 +172,10 @@ func stepTable(env *cli.Env, r *pb.Run) error {
 func watchCommand(env *cli.Env) *cobra.Command {
 	var logs bool
 	cmd := &cobra.Command{
-		Use:   "watch RUN",
-		Short: "Follow a run's steps until it is over; exits with the run's code",
-		Args:  cli.Exactly(1, "a run"),
+		Use:     "watch RUN",
+		Short:   "Follow a run until it finishes, and exit with its exit code",
+		Example: `  slipway runs watch 01k3 --logs`,
+		Args:    cli.Exactly(1, "a run"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cl, err := env.Client()
 			if err != nil {
@@ -185,16 +191,18 @@ func watchCommand(env *cli.Env) *cobra.Command {
 			return runview.FollowWith(cmd.Context(), env, cl, run, runview.Options{Mode: runview.Logs, Skip: runview.FinishedAttempts(run)})
 		},
 	}
-	cmd.Flags().BoolVar(&logs, "logs", false, "print the logs too, of attempts that are not over yet")
+	cmd.Flags().BoolVar(&logs, "logs", false, "also stream the logs of unfinished attempts")
 	return cmd
 }
 
 func cancelCommand(env *cli.Env) *cobra.Command {
 	var req pb.CancelRunRequest
 	cmd := &cobra.Command{
-		Use:   "cancel RUN",
-		Short: "Cancel a run; its finally steps still run unless --hard",
-		Args:  cli.Exactly(1, "a run"),
+		Use:     "cancel RUN",
+		Short:   "Cancel a run",
+		Long:    `Cancel a run. Its finally steps still run unless you pass --hard.`,
+		Example: `  slipway runs cancel 01k3 -m "wrong branch"`,
+		Args:    cli.Exactly(1, "a run"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cl, err := env.Client()
 			if err != nil {
@@ -208,7 +216,7 @@ func cancelCommand(env *cli.Env) *cobra.Command {
 			return runview.PrintChange(env, res.GetRun(), "run %s is %s", res.GetRun().GetId(), res.GetRun().GetState())
 		},
 	}
-	cmd.Flags().StringVarP(&req.Reason, "message", "m", "", "why, for the record")
-	cmd.Flags().BoolVar(&req.Hard, "hard", false, "leave the finally steps out too")
+	cmd.Flags().StringVarP(&req.Reason, "message", "m", "", "`REASON` for the audit log")
+	cmd.Flags().BoolVar(&req.Hard, "hard", false, "do not run the finally steps")
 	return cmd
 }

@@ -21,7 +21,7 @@ import (
 
 // Command returns `slipway step`.
 func Command(env *cli.Env) *cobra.Command {
-	return cli.Noun("step", "Show, retry, skip, cancel and explain one step",
+	return cli.Noun("step", "Inspect, retry, skip and cancel steps",
 		showCommand(env), retryCommand(env), skipCommand(env), cancelCommand(env), whyCommand(env))
 }
 
@@ -46,7 +46,7 @@ func subcommand(env *cli.Env, use, short string, act func(cmd *cobra.Command, cl
 }
 
 func showCommand(env *cli.Env) *cobra.Command {
-	return subcommand(env, "show", "Show a step with all its attempts", func(cmd *cobra.Command, cl *slipway.Client, ref runview.Ref) error {
+	return subcommand(env, "show", "Show a step, its attempts and their resource usage", func(cmd *cobra.Command, cl *slipway.Client, ref runview.Ref) error {
 		run, _, err := runview.GetRun(cmd.Context(), cl, ref.Run)
 		if err != nil {
 			return err
@@ -113,8 +113,11 @@ func retryCommand(env *cli.Env) *cobra.Command {
 	var flags runs.RetryOptions
 	cmd := &cobra.Command{
 		Use:   "retry RUN/STEP",
-		Short: "Run one step again, and what did not run because of it, with other parameters if wished",
-		Args:  cli.Exactly(1, "a step as RUN/STEP"),
+		Short: "Retry a step and the steps it blocked",
+		Long: `Retry a step and the steps that did not run because of it. The run's finally steps run
+again afterwards.`,
+		Example: `  slipway step retry 01k3/test --env VERBOSE=1 --follow`,
+		Args:    cli.Exactly(1, "a step as RUN/STEP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ref, err := runview.ParseStepRef(args[0])
 			if err != nil {
@@ -129,38 +132,39 @@ func retryCommand(env *cli.Env) *cobra.Command {
 
 func skipCommand(env *cli.Env) *cobra.Command {
 	var why string
-	cmd := subcommand(env, "skip", "Let a waiting or failed step stand as passed", func(cmd *cobra.Command, cl *slipway.Client, ref runview.Ref) error {
+	cmd := subcommand(env, "skip", "Skip a waiting or failed step and treat it as passed", func(cmd *cobra.Command, cl *slipway.Client, ref runview.Ref) error {
 		res, err := cl.Runs().SkipStep(cmd.Context(), &pb.SkipStepRequest{Run: ref.Run, Step: ref.Step, Reason: why})
 		if err != nil {
 			return err
 		}
 		return runview.PrintChange(env, res.GetRun(), "step %s of run %s is skipped", ref.Step, res.GetRun().GetId())
 	})
+	cmd.Example = `  slipway step skip 01k3/e2e -m "the test environment is down"`
 	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
 		if why == "" {
 			return cli.Usagef("cannot skip %s without a reason: give one with -m", args[0])
 		}
 		return nil
 	}
-	cmd.Flags().StringVarP(&why, "message", "m", "", "why, for the record (needed)")
+	cmd.Flags().StringVarP(&why, "message", "m", "", "`REASON` for the audit log (required)")
 	return cmd
 }
 
 func cancelCommand(env *cli.Env) *cobra.Command {
 	var why string
-	cmd := subcommand(env, "cancel", "Cancel one step; the run goes on as if it had failed", func(cmd *cobra.Command, cl *slipway.Client, ref runview.Ref) error {
+	cmd := subcommand(env, "cancel", "Cancel a step; the run continues as if the step had failed", func(cmd *cobra.Command, cl *slipway.Client, ref runview.Ref) error {
 		res, err := cl.Runs().CancelStep(cmd.Context(), &pb.CancelStepRequest{Run: ref.Run, Step: ref.Step, Reason: why})
 		if err != nil {
 			return err
 		}
 		return runview.PrintChange(env, res.GetRun(), "step %s of run %s is being canceled", ref.Step, res.GetRun().GetId())
 	})
-	cmd.Flags().StringVarP(&why, "message", "m", "", "why, for the record")
+	cmd.Flags().StringVarP(&why, "message", "m", "", "`REASON` for the audit log")
 	return cmd
 }
 
 func whyCommand(env *cli.Env) *cobra.Command {
-	return subcommand(env, "why", "Say why a step waits, or how it ended", func(cmd *cobra.Command, cl *slipway.Client, ref runview.Ref) error {
+	return subcommand(env, "why", "Explain why a step is waiting or how it finished", func(cmd *cobra.Command, cl *slipway.Client, ref runview.Ref) error {
 		res, err := cl.Runs().ExplainStep(cmd.Context(), &pb.ExplainStepRequest{Run: ref.Run, Step: ref.Step})
 		if err != nil {
 			return err

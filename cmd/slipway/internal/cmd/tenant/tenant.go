@@ -15,7 +15,7 @@ import (
 
 // Command returns `slipway tenant`.
 func Command(env *cli.Env) *cobra.Command {
-	return cli.Noun("tenant", "Tenants: services and their teams", createCommand(env), listCommand(env), quotaCommand(env), grantCommand(env), revokeCommand(env))
+	return cli.Noun("tenant", "Manage tenants, their quotas and their grants", createCommand(env), listCommand(env), quotaCommand(env), grantCommand(env), revokeCommand(env))
 }
 
 func printTenant(env *cli.Env, t *pb.Tenant, what string) error {
@@ -28,9 +28,10 @@ func printTenant(env *cli.Env, t *pb.Tenant, what string) error {
 func createCommand(env *cli.Env) *cobra.Command {
 	var req pb.CreateTenantRequest
 	cmd := &cobra.Command{
-		Use:   "create TENANT",
-		Short: "Make a tenant",
-		Args:  cli.Exactly(1, "a name for the tenant"),
+		Use:     "create TENANT",
+		Short:   "Create a tenant",
+		Example: `  slipway tenant create shop --max-queued 500`,
+		Args:    cli.Exactly(1, "a name for the tenant"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ids, err := env.Identities()
 			if err != nil {
@@ -44,9 +45,9 @@ func createCommand(env *cli.Env) *cobra.Command {
 			return printTenant(env, res.GetTenant(), "is there")
 		},
 	}
-	cmd.Flags().StringSliceVar(&req.Grants, "grant", nil, "grant to give the tenant, such as docker_raw (repeatable)")
+	cmd.Flags().StringSliceVar(&req.Grants, "grant", nil, "give the tenant a `GRANT`, such as docker_raw (repeatable)")
 	cmd.Flags().BoolVar(&req.Restricted, "restricted", false, "withhold the grant host_access, so that the tenant cannot use the hosts of shared pools")
-	cmd.Flags().Int32Var(&req.MaxQueued, "max-queued", 0, "steps that may wait at once (default 100000)")
+	cmd.Flags().Int32Var(&req.MaxQueued, "max-queued", 0, "allow at most `N` queued steps (default 100000)")
 	return cmd
 }
 
@@ -54,7 +55,7 @@ func quotaCommand(env *cli.Env) *cobra.Command {
 	var req pb.SetTenantQuotaRequest
 	cmd := &cobra.Command{
 		Use:   "quota TENANT --max-queued N",
-		Short: "Set how many steps of a tenant may wait at once",
+		Short: "Set a tenant's limit on queued steps",
 		Args:  cli.Exactly(1, "a tenant"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !cmd.Flags().Changed("max-queued") {
@@ -72,7 +73,7 @@ func quotaCommand(env *cli.Env) *cobra.Command {
 			return printTenant(env, res.GetTenant(), "has a new quota")
 		},
 	}
-	cmd.Flags().Int32Var(&req.MaxQueued, "max-queued", 0, "steps that may wait at once; a run that would make it more is refused")
+	cmd.Flags().Int32Var(&req.MaxQueued, "max-queued", 0, "allow at most `N` queued steps and refuse runs that would exceed it; 0 restores the default")
 	return cmd
 }
 
@@ -80,7 +81,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
-		Short:   "List the tenants",
+		Short:   "List tenants with their queued steps and grants",
 		Args:    cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ids, err := env.Identities()

@@ -3,6 +3,7 @@ package token
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"time"
 
@@ -15,56 +16,66 @@ import (
 
 // Command returns `slipway token`.
 func Command(env *cli.Env) *cobra.Command {
-	return cli.Noun("token", "Tokens of people and programs", createCommand(env), listCommand(env), revokeCommand(env))
+	return cli.Noun("token", "Manage API tokens", createCommand(env), listCommand(env), revokeCommand(env))
+}
+
+type createOptions struct {
+	req pb.CreateTokenRequest
+	ttl time.Duration
 }
 
 func createCommand(env *cli.Env) *cobra.Command {
-	var req pb.CreateTokenRequest
-	var ttl time.Duration
+	var o createOptions
 	cmd := &cobra.Command{
 		Use:   "create --user USER",
-		Short: "Make a token, and print it once",
-		Long: `Make a token for a person or a program. It is of one tenant (--tenant, or the one
-that you act for), or with --all-tenants of the whole cluster. Its secret is printed
-here and never again: the cluster keeps a hash of it.`,
-		Args: cli.AtMost(0),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if req.GetUser() == "" {
-				return cli.Usagef("a token is somebody's: name them with --user")
-			}
-			if ttl < 0 {
-				return cli.Usagef("cannot make a token that lasts %s: --ttl must be more than 0", ttl)
-			}
-			ids, err := env.Identities()
-			if err != nil {
-				return err
-			}
-			if req.TtlSeconds = ttl.Seconds(); !req.GetAllTenants() {
-				req.Tenant = env.Tenant
-			}
-			res, err := ids.CreateToken(cmd.Context(), &req)
-			if err != nil {
-				return err
-			}
-			return env.Print(res, res.GetToken().GetId(), func() error {
-				if env.Quiet {
-					_, err := fmt.Fprintln(env.Out, res.GetSecret())
-					return err
-				}
-				t := res.GetToken()
-				fmt.Fprintf(env.Err, "token %s of %s: role %s, %s, %s; it is shown once:\n", t.GetId(), t.GetUser(), t.GetRole(), tenantText(t.GetTenant()), render.Expiry(t.GetExpiresAt(), t.GetExpired()))
-				_, err := fmt.Fprintln(env.Out, res.GetSecret())
-				return err
-			})
-		},
+		Short: "Create an API token",
+		Long: `Create an API token for a user or for automation. The token belongs to the current
+tenant (see --tenant), or to the whole cluster with --all-tenants. For roles, see
+docs/identity.md.
+
+The secret is printed only once; the cluster stores a hash. With --quiet, the command
+prints only the secret.`,
+		Example: `  slipway token create --user deploy-bot --tenant shop --ttl 720h`,
+		Args:    cli.AtMost(0),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return runCreate(cmd.Context(), env, &o) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&req.User, "user", "", "whose it is; changes made with it carry the name")
-	f.StringVar(&req.Team, "team", "", "their team, for people")
-	f.StringVar(&req.Role, "role", "member", "viewer (look), member (start and control runs) or admin")
-	f.DurationVar(&ttl, "ttl", 0, "how long it lasts, like 720h (default for ever)")
-	f.BoolVar(&req.AllTenants, "all-tenants", false, "of every tenant, and of the cluster itself")
+	f.StringVar(&o.req.User, "user", "", "`NAME` of the token's owner, recorded with every change (required)")
+	f.StringVar(&o.req.Team, "team", "", "the owner's `TEAM`, for information only")
+	f.StringVar(&o.req.Role, "role", "member", "`ROLE` of the token: viewer (read only), member (start and control runs) or admin")
+	f.DurationVar(&o.ttl, "ttl", 0, "expire the token after `DURATION`, such as 720h (default never)")
+	f.BoolVar(&o.req.AllTenants, "all-tenants", false, "grant access to all tenants and to the cluster itself")
 	return cmd
+}
+
+func runCreate(ctx context.Context, env *cli.Env, o *createOptions) error {
+	if o.req.GetUser() == "" {
+		return cli.Usagef("a token is somebody's: name them with --user")
+	}
+	if o.ttl < 0 {
+		return cli.Usagef("cannot make a token that lasts %s: --ttl must be more than 0", o.ttl)
+	}
+	ids, err := env.Identities()
+	if err != nil {
+		return err
+	}
+	if o.req.TtlSeconds = o.ttl.Seconds(); !o.req.GetAllTenants() {
+		o.req.Tenant = env.Tenant
+	}
+	res, err := ids.CreateToken(ctx, &o.req)
+	if err != nil {
+		return err
+	}
+	return env.Print(res, res.GetToken().GetId(), func() error {
+		if env.Quiet {
+			_, err := fmt.Fprintln(env.Out, res.GetSecret())
+			return err
+		}
+		t := res.GetToken()
+		fmt.Fprintf(env.Err, "token %s of %s: role %s, %s, %s; it is shown once:\n", t.GetId(), t.GetUser(), t.GetRole(), tenantText(t.GetTenant()), render.Expiry(t.GetExpiresAt(), t.GetExpired()))
+		_, err := fmt.Fprintln(env.Out, res.GetSecret())
+		return err
+	})
 }
 
 func tenantText(tenant string) string {
@@ -78,7 +89,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
-		Short:   "List the tokens, without their secrets",
+		Short:   "List the API tokens you administer, without their secrets",
 		Args:    cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ids, err := env.Identities()
@@ -106,7 +117,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 func revokeCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "revoke TOKEN",
-		Short: "End a token at once; TOKEN is its id",
+		Short: "Revoke an API token by ID, effective immediately",
 		Args:  cli.Exactly(1, "the id of a token"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ids, err := env.Identities()

@@ -37,8 +37,10 @@ var starters = []starter{
 func InitCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "init",
-		Short: "Write .slipway/workflow.yaml for the project in this folder",
-		Args:  cli.AtMost(0),
+		Short: "Create .slipway/workflow.yaml for the project in this directory",
+		Example: `  slipway init
+  slipway run --local --follow`,
+		Args: cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			path := filepath.Join(".slipway", "workflow.yaml")
 			if _, err := os.Stat(path); err == nil {

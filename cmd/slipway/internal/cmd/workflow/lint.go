@@ -33,8 +33,12 @@ func LintCommand(env *cli.Env) *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
 		Use:   "lint [FILE...]",
-		Short: "Check workflow files without a server: every error in one pass, exit code 7",
-		Long:  "Check workflow files (default: .slipway/*.yaml). Errors end with exit code 7; warnings alone do not.",
+		Short: "Check workflow files for errors",
+		Long: `Check workflow files without a server, and report all problems in one pass. The default
+is every workflow in .slipway/; a FILE of - reads standard input. The exit code is 7 if
+there are errors, and 0 if there are only warnings.`,
+		Example: `  slipway lint
+  slipway lint --format github .slipway/release.yaml`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if format != "text" && format != "json" && format != "github" {
 				return cli.Usagef("cannot print as %q: --format takes text, json or github", format)
@@ -45,7 +49,7 @@ func LintCommand(env *cli.Env) *cobra.Command {
 			return lint(cmd.Context(), env, args, format)
 		},
 	}
-	cmd.Flags().StringVar(&format, "format", "text", "text, json or github (annotations)")
+	cmd.Flags().StringVar(&format, "format", "text", "report `FORMAT`: text, json or github (annotations)")
 	return cmd
 }
 

@@ -17,7 +17,7 @@ func GateCommand(env *cli.Env) *cobra.Command {
 	var dir, socket string
 	cmd := &cobra.Command{
 		Use:    "gate",
-		Short:  "Serve the sockets of an agent's steps (started by the agent)",
+		Short:  "Serve the step endpoints of an agent",
 		Hidden: true,
 		Args:   cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -33,7 +33,7 @@ func GateCommand(env *cli.Env) *cobra.Command {
 			}, socket, gateway.Life{})
 		},
 	}
-	cmd.Flags().StringVar(&dir, "dir", "", "the agent's folder")
-	cmd.Flags().StringVar(&socket, "socket", "", "where the agent asks")
+	cmd.Flags().StringVar(&dir, "dir", "", "the agent's data directory")
+	cmd.Flags().StringVar(&socket, "socket", "", "path of the control socket that the agent connects to")
 	return cmd
 }

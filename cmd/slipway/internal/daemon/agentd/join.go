@@ -50,25 +50,30 @@ func JoinCommand(env *cli.Env) *cobra.Command {
 	var o joinOptions
 	cmd := &cobra.Command{
 		Use:   "join HOST:PORT",
-		Short: "Make this host an agent of a cluster",
-		Long: `Join a cluster: HOST:PORT is the node port of any of its coordinators, and the token
-comes from an admin (slipway agent token create). The key of this host is made here and
-never leaves it. What comes back is kept in the data folder, and the token is not needed
-again; slipway agent run then runs the agent.
+		Short: "Join this host to a cluster as an agent",
+		Long: `Join this host to a cluster. HOST:PORT is the node port of any coordinator. An admin
+creates the token with "slipway agent token create". Afterwards, start the agent with
+"slipway agent run"; see docs/agent.md.
 
-Where the folder is an agent of that cluster already, nothing is done, and the token is
-as good as before.`,
-		Args: cli.Exactly(1, "the HOST:PORT of a coordinator's node port"),
-		RunE: func(cmd *cobra.Command, args []string) error { return joinAgent(cmd.Context(), env, args[0], o) },
+The private key is generated on this host and never leaves it. The node credentials
+and an initial agent.yaml are saved in the data directory, so the token is needed only
+once.
+
+If the directory already belongs to a matching agent of that cluster, the command
+changes nothing and does not use up the token. It refuses to replace any other agent
+unless you pass --force.`,
+		Example: `  slipway agent join ci-1.example.com:7071 --token TOKEN --zone a --tag gpu=true`,
+		Args:    cli.Exactly(1, "the HOST:PORT of a coordinator's node port"),
+		RunE:    func(cmd *cobra.Command, args []string) error { return joinAgent(cmd.Context(), env, args[0], o) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.token, "token", "", "join token (default $SLIPWAY_JOIN_TOKEN, where a list of processes does not show it)")
-	f.StringVar(&o.data, "data", "", "data folder (default /var/lib/slipway/agent as root, else $XDG_STATE_HOME/slipway/agent)")
-	f.StringVar(&o.name, "name", "", "name of the agent (default the host's)")
-	f.StringVar(&o.zone, "zone", "", "zone of this host; coordinators there are called first")
-	f.StringSliceVar(&o.queues, "queue", nil, "queue to take steps from (default the one called default); may be repeated")
-	f.StringToStringVar(&o.tags, "tag", nil, "KEY=VALUE that steps can ask for; may be repeated")
-	f.BoolVar(&o.force, "force", false, "join anew where this folder is an agent's already")
+	f.StringVar(&o.token, "token", "", "join `TOKEN` (default $SLIPWAY_JOIN_TOKEN, which keeps it out of the process list)")
+	f.StringVar(&o.data, "data", "", "use the data directory `DIR` (default /var/lib/slipway/agent for root, otherwise $XDG_STATE_HOME/slipway/agent)")
+	f.StringVar(&o.name, "name", "", "`NAME` of the agent (default the host name)")
+	f.StringVar(&o.zone, "zone", "", "`ZONE` of this host; the agent prefers coordinators in the same zone")
+	f.StringSliceVar(&o.queues, "queue", nil, "take steps from `QUEUE` (repeatable; default \"default\")")
+	f.StringToStringVar(&o.tags, "tag", nil, "add a `KEY=VALUE` tag that steps can require (repeatable)")
+	f.BoolVar(&o.force, "force", false, "join as a new agent even if the directory belongs to an existing one")
 	return cmd
 }
 

@@ -41,11 +41,20 @@ func RunCommand(env *cli.Env) *cobra.Command {
 	var o runOptions
 	cmd := &cobra.Command{
 		Use:   "run",
-		Short: "Run this host's agent, which has joined before",
-		Long: `Run the agent of this host. It joined before (slipway agent join), and its
-configuration is agent.yaml in its data folder, or --config. SIGTERM and Ctrl-C end it
-within two seconds, and its steps run on for the next start to take up; with
---cancel-on-stop they are canceled first.`,
+		Short: "Run the agent on this host",
+		Long: `Run the agent on a host that has joined a cluster with "slipway agent join". The agent
+reads agent.yaml in its data directory, or the file given by --config; see
+docs/agent.md. When it is ready, it prints one line to standard output (JSON with
+-o json).
+
+SIGTERM or Ctrl-C stops the agent within 2 seconds and leaves its steps running for the
+next start to adopt. With --cancel-on-stop, the agent cancels them first.
+
+The agent exits with an error if another agent has its name. It exits with code 6 if a
+restart cannot help: it was removed, its certificate has expired, or another host uses
+its identity.`,
+		Example: `  slipway agent run
+  slipway agent run --set slots=4 --exit-when-idle 10m`,
 		Args: cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o.set = append(daemon.ChangedFlags(cmd.Flags(), "exit-when-idle", "max-steps", "max-uptime", "log-level", "log-format"), o.set...)
@@ -53,16 +62,16 @@ within two seconds, and its steps run on for the next start to take up; with
 		},
 	}
 	f := cmd.Flags()
-	f.String("exit-when-idle", "", "end once nothing has run for so long, as 10m")
-	f.String("max-steps", "", "take so many steps and end after them")
-	f.String("max-uptime", "", "take no more steps after so long, and end after those that run")
-	f.StringVar(&o.config, "config", "", "configuration file (default agent.yaml in the data folder)")
-	f.StringVar(&o.data, "data", "", "data folder (default /var/lib/slipway/agent as root, else $XDG_STATE_HOME/slipway/agent)")
-	f.StringArrayVar(&o.set, "set", nil, "KEY=VALUE of the configuration, over the file and SLIPWAY_*; may be repeated")
-	f.BoolVar(&o.cancel, "cancel-on-stop", false, "cancel what runs when the agent is stopped, with reason agent_shutdown, and wait for it")
-	f.BoolVar(&o.check, "check", false, "only look whether it could run: configuration, identity and certificate")
+	f.String("exit-when-idle", "", "exit after running no steps for `DURATION`, such as 10m")
+	f.String("max-steps", "", "exit after running `N` steps")
+	f.String("max-uptime", "", "accept no new steps after `DURATION`, and exit when the running steps finish")
+	f.StringVar(&o.config, "config", "", "read the configuration from `FILE` (default agent.yaml in the data directory)")
+	f.StringVar(&o.data, "data", "", "use the data directory `DIR` (default /var/lib/slipway/agent for root, otherwise $XDG_STATE_HOME/slipway/agent)")
+	f.StringArrayVar(&o.set, "set", nil, "set a configuration `KEY=VALUE`, overriding the file and SLIPWAY_* variables (repeatable)")
+	f.BoolVar(&o.cancel, "cancel-on-stop", false, "on shutdown, cancel running steps with reason agent_shutdown and wait for them")
+	f.BoolVar(&o.check, "check", false, "validate the configuration, identity and certificate, then exit")
 	daemon.LogFlags(f)
-	f.BoolVarP(&o.verbose, "verbose", "v", false, "log what it does: --log-level debug")
+	f.BoolVarP(&o.verbose, "verbose", "v", false, "same as --log-level debug")
 	return cmd
 }
 

@@ -2,6 +2,7 @@ package coordinatord
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -32,61 +33,69 @@ type survivorText struct {
 
 var errOnlyLooked = errors.New("only looked")
 
+type recoverOptions struct {
+	dir    string
+	dryRun bool
+}
+
 // RecoverCommand returns `slipway cluster recover`.
 func RecoverCommand(env *cli.Env) *cobra.Command {
-	var dir string
-	var look bool
+	var o recoverOptions
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Go on with one coordinator when the majority is lost for good",
-		Long: `Make this host's coordinator the only voter of its cluster, when so many others are
-lost for good that no majority will ever be there again. It works on the data folder
-of a coordinator that is stopped. If there are several survivors, look at each with
---dry-run first, and recover the one with the highest last term, and of these the
-highest last index; empty the data folders of the others.
+		Short: "Recover a cluster that has permanently lost its quorum",
+		Long: `Make this host's coordinator the only voter, after a majority of the voters has been
+permanently lost. Stop the coordinator first. The command prints what its data
+directory holds and asks for confirmation unless you pass --yes. The full procedure is
+in docs/operations.md.
 
-Changes that this coordinator had received, but no majority had confirmed, count from
-then on; changes that only the lost ones had are lost. The other members can never
-come back: new ones with empty data folders join as always. Make sure that the lost
-ones stay off: two of three that come back together would take themselves for the
-cluster.`,
+If several coordinators survive, inspect each with --dry-run. Recover the one with the
+highest last term and, among those, the highest last index. Empty the data directories
+of the others.
+
+Changes that this coordinator received take effect even if no majority confirmed them.
+Changes that only the lost coordinators had are lost. The other members can never
+rejoin; add new ones with empty data directories. Keep the lost coordinators switched
+off: two of three that return together would form a second cluster.`,
 		Args: cli.AtMost(0),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := ownFolder(dir); err != nil {
-				return err
-			}
-			var found survivorText
-			log := slog.New(slog.NewTextHandler(env.Err, &slog.HandlerOptions{Level: slog.LevelWarn}))
-			err := consensus.Recover(filepath.Join(dir, "raft"), log, func(s consensus.Survivor) error {
-				found = survivorText{
-					Node: s.Node, Cluster: s.Cluster, LastTerm: s.LastTerm, LastIndex: s.LastIndex,
-					Snapshot: s.Snapshot, Epoch: s.Epoch, Runs: s.Runs, Others: s.Others,
-				}
-				tellSurvivor(env, found)
-				if look {
-					return errOnlyLooked
-				}
-				return env.Confirm(cmd.Context(), fmt.Sprintf("make %s the only voter, and shut the others out for ever", s.Node))
-			})
-			if ci.KindOf(err) == ci.Conflict {
-				return fmt.Errorf("nothing was changed: %w", err)
-			}
-			if err != nil && !errors.Is(err, errOnlyLooked) {
-				return err
-			}
-			found.Recovered = err == nil
-			return env.PrintValue(found, found.Node, func() error {
-				if look {
-					return nil
-				}
-				_, err := fmt.Fprintf(env.Out, "%s is the only voter now: start it, then start new coordinators with empty data folders\n", found.Node)
-				return err
-			})
-		},
+		RunE: func(cmd *cobra.Command, _ []string) error { return runRecover(cmd.Context(), env, &o) },
 	}
-	cmd.Flags().StringVar(&dir, "data-dir", coordinatorDefaults().DataDir, "data folder of the coordinator")
-	cmd.Flags().BoolVar(&look, "dry-run", false, "only print what the folder holds")
+	cmd.Flags().StringVar(&o.dir, "data-dir", coordinatorDefaults().DataDir, "the coordinator's data directory `DIR`")
+	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "print what the directory holds and change nothing")
 	return cmd
+}
+
+func runRecover(ctx context.Context, env *cli.Env, o *recoverOptions) error {
+	if err := ownFolder(o.dir); err != nil {
+		return err
+	}
+	var found survivorText
+	log := slog.New(slog.NewTextHandler(env.Err, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	err := consensus.Recover(filepath.Join(o.dir, "raft"), log, func(s consensus.Survivor) error {
+		found = survivorText{
+			Node: s.Node, Cluster: s.Cluster, LastTerm: s.LastTerm, LastIndex: s.LastIndex,
+			Snapshot: s.Snapshot, Epoch: s.Epoch, Runs: s.Runs, Others: s.Others,
+		}
+		tellSurvivor(env, found)
+		if o.dryRun {
+			return errOnlyLooked
+		}
+		return env.Confirm(ctx, fmt.Sprintf("make %s the only voter, and shut the others out for ever", s.Node))
+	})
+	if ci.KindOf(err) == ci.Conflict {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+	if err != nil && !errors.Is(err, errOnlyLooked) {
+		return err
+	}
+	found.Recovered = err == nil
+	return env.PrintValue(found, found.Node, func() error {
+		if o.dryRun {
+			return nil
+		}
+		_, err := fmt.Fprintf(env.Out, "%s is the only voter now: start it, then start new coordinators with empty data folders\n", found.Node)
+		return err
+	})
 }
 
 // ownFolder refuses to work on another user's folder: what is written there would not be

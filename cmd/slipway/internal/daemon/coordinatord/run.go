@@ -36,14 +36,14 @@ type options struct {
 
 // coordinatorFlags are the settings that have a flag of their own.
 var coordinatorFlags = []struct{ flag, key, usage string }{
-	{"data-dir", "data_dir", "the node's own folder (default /var/lib/slipway/coordinator)"},
-	{"zone", "zone", "where the node stands; voters are spread over zones"},
-	{"listen", "listen", "address of the API (default 127.0.0.1:7070); beyond loopback it speaks TLS"},
-	{"node-listen", "node_listen", "address for agents and other coordinators (default 0.0.0.0:7071)"},
-	{"gossip-listen", "gossip_listen", "address of the gossip (default 0.0.0.0:7072)"},
-	{"seeds", "seeds", "gossip addresses of other coordinators, by commas"},
-	{"bootstrap-expect", "bootstrap_expect", "how many nodes found the cluster together: 1, 3 or 5; 0 to be added to one"},
-	{"secret-file", "secret_file", "the cluster's secret (default cluster.secret in the data folder)"},
+	{"data-dir", "data_dir", "use the data directory `DIR` (default /var/lib/slipway/coordinator)"},
+	{"zone", "zone", "`ZONE` of this node; voters are spread across zones"},
+	{"listen", "listen", "serve the API on `HOST:PORT`, with TLS unless it is loopback (default 127.0.0.1:7070)"},
+	{"node-listen", "node_listen", "serve agents and other coordinators on `HOST:PORT` (default 0.0.0.0:7071)"},
+	{"gossip-listen", "gossip_listen", "listen for gossip on `HOST:PORT` (default 0.0.0.0:7072)"},
+	{"seeds", "seeds", "comma-separated gossip `ADDRESSES` of other coordinators"},
+	{"bootstrap-expect", "bootstrap_expect", "form a new cluster of `N` nodes (1, 3 or 5); 0 joins an existing cluster"},
+	{"secret-file", "secret_file", "read the cluster secret from `FILE` (default cluster.secret in the data directory)"},
 }
 
 // Command returns `slipway coordinator`.
@@ -51,14 +51,18 @@ func Command(env *cli.Env) *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
 		Use:   "coordinator",
-		Short: "Run a member of the coordinators' cluster",
-		Long: `Run a coordinator: one of the one, three or five nodes that decide, keep the
-state, and answer people and agents. Its settings come from a YAML file; variables
-SLIPWAY_<KEY>, flags and --set win over it, in this order. docs/cluster.md has all
-keys, and how three nodes become a cluster.
+		Short: "Run a coordinator",
+		Long: `Run a coordinator: one of the one, three or five nodes that store the cluster state,
+schedule steps and serve the API.
 
-SIGTERM hands leadership to another member and ends the process within two seconds;
-agents and clients go on with the others.`,
+Settings come from the YAML file, then SLIPWAY_KEY variables, then flags, then --set;
+later sources override earlier ones. For all keys and for how to form a cluster, see
+docs/cluster.md.
+
+On SIGTERM the coordinator transfers leadership and exits within 2 seconds. Agents and
+clients continue with the other members.`,
+		Example: `  slipway coordinator --config /etc/slipway/coordinator.yaml
+  slipway coordinator --config coordinator.yaml --join ci-1.example.com:7071 --token TOKEN`,
 		Args: cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var set []string
@@ -78,12 +82,12 @@ agents and clients go on with the others.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.config, "config", "", "YAML file with the settings")
-	f.StringArrayVar(&o.set, "set", nil, "a setting, as key=value; may be given again")
-	f.StringVar(&o.join, "join", "", "at the first start: HOST:PORT of any coordinator's node port, to get the cluster's secret from")
-	f.StringVar(&o.token, "token", "", "of --join: a join token for coordinators (default $SLIPWAY_JOIN_TOKEN, where a list of processes does not show it)")
+	f.StringVar(&o.config, "config", "", "read settings from this YAML `FILE`")
+	f.StringArrayVar(&o.set, "set", nil, "set any configuration `KEY=VALUE` (repeatable)")
+	f.StringVar(&o.join, "join", "", "on first start, fetch the cluster secret from the coordinator whose node port is `HOST:PORT`")
+	f.StringVar(&o.token, "token", "", "coordinator join `TOKEN` for --join (default $SLIPWAY_JOIN_TOKEN, which keeps it out of the process list)")
 	daemon.LogFlags(f)
-	f.BoolVarP(&o.verbose, "verbose", "v", false, "log what raft and gossip do, too: --log-level debug")
+	f.BoolVarP(&o.verbose, "verbose", "v", false, "same as --log-level debug; includes Raft and gossip messages")
 	for _, own := range coordinatorFlags {
 		f.String(own.flag, "", own.usage)
 	}

@@ -34,16 +34,23 @@ func Command(env *cli.Env) *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Look whether this host has what slipway needs, and say what to do",
-		Long: `Look at this host: as an agent's where it has joined a cluster, as a coordinator's with
---coordinator, else for what slipway dev needs. Nothing needs to run. The exit code is 0
-unless a check failed, and 1 then; a warning is none.`,
+		Short: "Check this host and suggest fixes",
+		Long: `Check the kernel, cgroups, git, Docker and disk space, and suggest a fix for each
+problem. No fleet needs to be running.
+
+On a host that has joined a cluster, doctor also checks the agent's certificate, the
+connection to the coordinators, the clock and S3. With --coordinator, it checks the
+disk, ports and S3 bucket of a coordinator.
+
+The exit code is 1 if a check fails, and 0 otherwise. Warnings are not failures.`,
+		Example: `  slipway doctor
+  slipway doctor --coordinator /etc/slipway/coordinator.yaml`,
 		Args: cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), env, o) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.agent, "data", "", "data folder of the agent (default that of slipway agent run)")
-	f.StringVar(&o.coordinator, "coordinator", "", "configuration file of the coordinator of this host")
+	f.StringVar(&o.agent, "data", "", "check the agent whose data is in `DIR` (default as for slipway agent run)")
+	f.StringVar(&o.coordinator, "coordinator", "", "check the coordinator that this configuration `FILE` describes")
 	return cmd
 }
 
