@@ -42,8 +42,12 @@ help: ## show this list
 ##@ Run
 
 .PHONY: demo
-demo: build ## the main job, from nothing: a fleet, a real workflow, and what it did
+demo: build ## build, test and package the example service on a temporary fleet (ARGS=--no-docker)
 	bin/slipway demo $(ARGS)
+
+.PHONY: demo-self
+demo-self: build ## the same with Slipway's own commit; takes several minutes and is not part of CI
+	bin/slipway demo --self $(ARGS)
 
 .PHONY: demo-chaos
 demo-chaos: build ## a cluster of three coordinators and two agents, killed one after the other while it builds

@@ -1,4 +1,4 @@
-# Slipway builds itself with this file: `make demo` runs it on the commit that is
+# Slipway builds itself with this file: `make demo-self` runs it on the commit that is
 # checked out, in a fleet of its own. By hand: slipway run slipway --follow
 version: 1
 name: slipway

@@ -20,7 +20,6 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/coordinatord"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/dev"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/worktree"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/id"
 )
@@ -68,7 +67,7 @@ func runChaos(ctx context.Context, env *cli.Env, noDocker bool) error {
 	case errors.As(err, &exit):
 		return &cli.ExitError{Code: max(1, exit.ExitCode())} // it has said why
 	}
-	return fmt.Errorf("cannot give the demo a network of its own, which its Docker engine needs; --no-docker goes without: %w", err)
+	return fmt.Errorf("cannot give the demo a network of its own, which its Docker engine needs; --no-docker runs without one: %w", err)
 }
 
 func playChaos(ctx context.Context, env *cli.Env, docker bool) error {
@@ -93,9 +92,9 @@ func (d *chaosDemo) play(ctx context.Context) error {
 			return err
 		}
 	}
-	d.title("What it did")
-	d.row("from the submit to the end", time.Since(built), "nothing that was killed has cost a build")
-	d.row("all of it", time.Since(begun), "nothing is left behind")
+	d.title("Summary")
+	d.row("submit to finish", time.Since(built), "no build was lost")
+	d.row("total", time.Since(begun), "the demo now removes the cluster and its data")
 	return render.Table(d.cli.Out, []string{"WHAT", "TOOK", "RESULT"}, d.rows)
 }
 
@@ -111,10 +110,10 @@ func (d *chaosDemo) prepare(ctx context.Context) error {
 	d.env = append(os.Environ(), "XDG_STATE_HOME="+d.dir+"/state", "XDG_CONFIG_HOME="+d.dir+"/config",
 		"AWS_ACCESS_KEY_ID=demo", "AWS_SECRET_ACCESS_KEY="+id.Secret(20))
 	if !d.docker {
-		fmt.Fprintln(d.cli.Out, "steps run as processes: as root and with dockerd installed they are docker builds, on an engine that is killed too")
+		fmt.Fprintln(d.cli.Out, "steps run as processes; as root with dockerd installed, they are Docker builds on an engine that the demo also kills")
 		return nil
 	}
-	d.title("A Docker engine of its own (live-restore), and the image of the steps")
+	d.title("Start a private Docker engine with live-restore, and build the step image")
 	begun := time.Now()
 	d.env = append(d.env, "DOCKER_HOST="+engineHost(d.dir+"/e"), "DEMO_IMAGE_GO=no")
 	if err := os.Mkdir(d.dir+"/e", 0o700); err != nil {
@@ -124,11 +123,11 @@ func (d *chaosDemo) prepare(ctx context.Context) error {
 	if err := d.startEngine(ctx); err != nil {
 		return err
 	}
-	script, err := demoScript(ctx)
+	clone, err := findClone()
 	if err != nil {
 		return err
 	}
-	if err := d.program(ctx, script, chaosImage); err != nil {
+	if err := d.program(ctx, filepath.Join(clone, imageScript), chaosImage); err != nil {
 		return err
 	}
 	d.row("engine and image", time.Since(begun), chaosImage)
@@ -137,21 +136,9 @@ func (d *chaosDemo) prepare(ctx context.Context) error {
 
 const chaosImage = "slipway-demo/tools:latest"
 
-// demoScript finds the script that makes the image, in the clone.
-func demoScript(ctx context.Context) (string, error) {
-	tree, err := worktree.Read(ctx, ".", "")
-	if err != nil {
-		return "", err
-	}
-	if tree == nil {
-		return "", cli.Usagef("the demo makes its image with a script of Slipway's clone: go to one")
-	}
-	return filepath.Join(tree.Root, "deploy", "demo-image.sh"), nil
-}
-
 // bringUp starts store, coordinators and agents, as their operators would.
 func (d *chaosDemo) bringUp(ctx context.Context) error {
-	d.title("S3, three coordinators in three zones, two agents")
+	d.title("Start S3, three coordinators in three zones, and two agents")
 	begun := time.Now()
 	if err := d.startStore(ctx); err != nil {
 		return err

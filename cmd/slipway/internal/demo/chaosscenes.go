@@ -57,7 +57,7 @@ const plainBuild = `i=0
 
 // submit starts the run and a client that follows it to its end.
 func (d *chaosDemo) submit(ctx context.Context) error {
-	d.title("A workflow: two builds at once, then a test of what they made; somebody follows it")
+	d.title("Run two concurrent builds and then a test, while a client follows the logs")
 	where, build, soak := "executor: process", plainBuild, "executor: process"
 	if d.docker {
 		where, build = "image: "+chaosImage+"\n    docker: host", dockerBuild
@@ -139,7 +139,7 @@ func (d *chaosDemo) killLeader(ctx context.Context) error {
 		}); err != nil {
 			return err
 		}
-		d.row("leader killed", time.Since(begun), "until the next write was taken, by another member")
+		d.row("leader killed", time.Since(begun), "until another member accepted a write")
 		if err := p.start(); err != nil {
 			return err
 		}
@@ -179,7 +179,7 @@ func (d *chaosDemo) killAgent(ctx context.Context) error {
 	if _, err := p.told(ctx); err != nil {
 		return err
 	}
-	d.row("agent killed", time.Since(begun), "from its new start until it had its step again; the build went on meanwhile")
+	d.row("agent killed", time.Since(begun), "from its restart until it adopted its step; the build kept running")
 	return d.printed(ctx, "api", "Step 7/")
 }
 
@@ -200,7 +200,7 @@ func (d *chaosDemo) killStore(ctx context.Context) error {
 	if _, err := d.store.told(ctx); err != nil {
 		return err
 	}
-	d.row("S3 killed", time.Since(begun), "away so long; the builds went on and their logs were read live")
+	d.row("S3 killed", time.Since(begun), "unavailable this long; the builds continued and their logs stayed live")
 	return nil
 }
 
@@ -219,16 +219,16 @@ func (d *chaosDemo) killEngine(ctx context.Context) error {
 	if err := d.startEngine(ctx); err != nil {
 		return err
 	}
-	d.row("dockerd killed", time.Since(begun), "until it answered again; the container ran on")
+	d.row("dockerd killed", time.Since(begun), "until it responded again; the container kept running")
 	return nil
 }
 
 // judge waits for the end and checks that nobody noticed.
 func (d *chaosDemo) judge(ctx context.Context) error {
-	d.title("Did a build notice?")
+	d.title("Verify that no build was affected")
 	if err := d.fleet.Wait(); err != nil {
 		text, _ := os.ReadFile(d.dir + "/followed.log")
-		return fmt.Errorf("who followed the run saw it fail: %w\n%s", err, lastLines(string(text), 30))
+		return fmt.Errorf("the following client saw the run fail: %w\n%s", err, lastLines(string(text), 30))
 	}
 	run, err := d.show(ctx, d.run)
 	if err != nil {
@@ -259,7 +259,7 @@ func (d *chaosDemo) judge(ctx context.Context) error {
 	}
 	for i := 1; i <= 100; i++ {
 		if n := bytes.Count(followed, fmt.Appendf(nil, "request %d was answered\n", i)); n != 1 {
-			return fmt.Errorf("who followed the run saw line %d of soak %d times", i, n)
+			return fmt.Errorf("the following client saw line %d of soak %d times", i, n)
 		}
 	}
 	d.row("run --follow", 0, "every line once, exit code 0")

@@ -22,46 +22,65 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/dev"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/worktree"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
-// demo does the main job as a user would, with this very binary: every line
-// that begins with $ is a command that really runs.
+// demo runs this binary as a user would: every line that starts with $ is a real command.
 type demo struct {
-	cli    *cli.Env
-	self   string // this binary
-	root   string // the clone
-	dir    string // everything temporary
-	docker bool
-	fleet  *exec.Cmd
-	told   cli.Announcement
-	env    []string
-	rows   [][]string
-	run    string // id of the first run
-	images map[string]bool
+	cli     *cli.Env
+	project project
+	self    string // this binary
+	root    string // the repository that commands run in
+	dir     string // everything temporary
+	docker  bool
+	fleet   *exec.Cmd
+	told    cli.Announcement
+	env     []string
+	rows    [][]string
+	run     string // id of the first run
+	images  map[string]bool
 }
+
+type options struct{ noDocker, chaos, self bool }
 
 // Command returns `slipway demo`.
 func Command(env *cli.Env) *cobra.Command {
-	var noDocker, chaos bool
+	var o options
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "The main job in a temporary fleet: Slipway builds itself (needs a clone of it)",
-		Args:  cli.AtMost(0),
-		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if chaos {
-				return runChaos(cmd.Context(), env, noDocker)
-			}
-			d := &demo{cli: env}
-			defer func() { err = errors.Join(err, d.cleanUp()) }()
-			return d.play(cmd.Context(), noDocker)
-		},
+		Short: "Build an example service in a temporary fleet",
+		Long: `Start a temporary fleet, then build, test and package the service in
+deploy/examples/hello. The demo also skips a step, retries a step, downloads an artifact
+and prints a summary. Run it in a clone of Slipway, with Go and git installed. It pulls
+no images, and removes everything it creates.
+
+With --chaos, the demo starts three coordinators, two agents and S3 on loopback. While
+two builds and a test run, it sends SIGKILL to the leader, an agent, S3 and (as root) a
+Docker engine of its own. It then checks that each step took one attempt and that each
+log is complete, by its SHA-256 checksum.`,
+		Args: cli.AtMost(0),
+		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), env, o) },
 	}
 	f := cmd.Flags()
-	f.BoolVar(&noDocker, "no-docker", false, "run the steps as processes, also where a Docker engine answers")
-	f.BoolVar(&chaos, "chaos", false, "another demo: a cluster of three coordinators and two agents, which are killed while they build")
+	f.BoolVar(&o.noDocker, "no-docker", false, "run steps as processes, even if Docker is available")
+	f.BoolVar(&o.chaos, "chaos", false, "kill parts of a cluster while it builds")
+	f.BoolVar(&o.self, "self", false, "build the clone's own commit instead of the example; takes several minutes")
 	return cmd
+}
+
+func run(ctx context.Context, env *cli.Env, o options) error {
+	if o.chaos && o.self {
+		return cli.Usagef("--chaos and --self are different demos: choose one")
+	}
+	if o.chaos {
+		return runChaos(ctx, env, o.noDocker)
+	}
+	d := &demo{cli: env, project: exampleProject}
+	if o.self {
+		d.project = selfProject
+	}
+	err := d.play(ctx, o.noDocker)
+	return errors.Join(err, d.cleanUp())
 }
 
 // play is the demo from beginning to end.
@@ -80,8 +99,8 @@ func (d *demo) play(ctx context.Context, noDocker bool) error {
 			return err
 		}
 	}
-	d.title("What it did")
-	d.row("all of it", time.Since(begun), "nothing is left behind: the fleet, its data and its images go now")
+	d.title("Summary")
+	d.row("total", time.Since(begun), "the demo now removes the fleet, its data and its images")
 	return render.Table(d.cli.Out, []string{"WHAT", "TOOK", "RESULT"}, d.rows)
 }
 
@@ -93,32 +112,39 @@ func (d *demo) row(what string, took time.Duration, result string) {
 	d.rows = append(d.rows, []string{what, render.Duration(took), result})
 }
 
-// prepare finds the clone, the engine and, with one, makes the step image.
+// prepare creates the repository to build and, if Docker is available, the step image.
 func (d *demo) prepare(ctx context.Context, noDocker bool) error {
-	tree, err := worktree.Read(ctx, ".", "")
+	clone, err := findClone()
 	if err != nil {
 		return err
 	}
-	if tree == nil || tree.SHA == "" {
-		return cli.Usagef("the demo runs Slipway's own workflow on its own commit: go to a clone of it")
+	if _, err := exec.LookPath("go"); err != nil {
+		return cli.Usagef("the demo compiles Go code: install Go and add it to PATH")
 	}
-	d.root = tree.Root
 	if d.self, err = os.Executable(); err != nil {
 		return err
 	}
-	// short, for sockets of the tests that run below it have at most 108 bytes
+	// The path is short because sockets below it are limited to 108 bytes.
 	if d.dir, err = os.MkdirTemp("", "slipway-"); err != nil {
 		return err
 	}
-	d.images = dockerImages(ctx)
+	d.root = clone
+	if source := d.project.source; source != "" {
+		d.root = filepath.Join(d.dir, filepath.Base(source))
+		if err := newRepository(ctx, filepath.Join(clone, source), d.root); err != nil {
+			return err
+		}
+		fmt.Fprintf(d.cli.Out, "copied %s to the git repository %s\n", source, d.root)
+	}
 	d.docker = !noDocker && dockerAnswers(ctx)
 	if !d.docker {
-		fmt.Fprintln(d.cli.Out, "steps run as processes, for no Docker engine is used; with one (deploy/docker-engine.sh starts it) they run in containers")
+		fmt.Fprintln(d.cli.Out, "steps run as processes; with a Docker engine (deploy/docker-engine.sh starts one) they run in containers")
 		return nil
 	}
-	d.title("The step image, made of this host's own Go, git and docker client")
+	d.images = dockerImages(ctx)
+	d.title("Build the step image from this host's Go, git and Docker client")
 	begun := time.Now()
-	if err := d.program(ctx, filepath.Join(d.root, "deploy", "demo-image.sh")); err != nil {
+	if err := d.program(ctx, filepath.Join(clone, imageScript)); err != nil {
 		return err
 	}
 	d.row("step image", time.Since(begun), "slipway-demo/go:latest")
@@ -148,7 +174,7 @@ func dockerAnswersAt(ctx context.Context, socket string) bool {
 
 // startFleet starts a fleet of its own and waits for its announcement.
 func (d *demo) startFleet(ctx context.Context) error {
-	d.title("A fleet: coordinator, agent, S3 and registry in one process")
+	d.title("Start a fleet: coordinator, agent, S3 and registry in one process")
 	begun := time.Now()
 	args := []string{"dev", "--data", filepath.Join(d.dir, "d"), "--listen", "127.0.0.1:0", "-o", "json"}
 	if !d.docker {
@@ -207,7 +233,7 @@ func firstLine(ctx context.Context, out interface{ Read([]byte) (int, error) }) 
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	case <-timer.C:
-		return nil, errors.New("it said nothing for a minute")
+		return nil, errors.New("no output for a minute")
 	}
 }
 

@@ -25,24 +25,22 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
-// demoPackages are what the demo vets and tests: the core of Slipway, whose
-// tests are quick also when nothing is cached. CI tests everything.
-const demoPackages = "./shared/ci ./shared/expr/... ./shared/spec ./shared/lifecycle ./shared/logpath" +
-	" ./coordinator/state ./coordinator/engine ./coordinator/queue ./coordinator/scheduler"
-
-// params are the parameters of the project's own workflow.
+// params returns the command line that runs the project's workflow.
 func (d *demo) params(signoff string) []string {
-	args := []string{"run", "slipway", "--follow", "--param", "signoff=" + signoff, "--param", "packages=" + demoPackages}
+	args := []string{"run", d.project.workflow, "--follow", "--param", "signoff=" + signoff}
+	for _, p := range d.project.params {
+		args = append(args, "--param", p)
+	}
 	if !d.docker {
 		return append(args, "--param", "executor=process")
 	}
 	return append(args, "--param", "registry="+d.told.Registry)
 }
 
-// cold runs the workflow with nothing cached. Its last gate asks for a word of
-// a person, so it ends as failed.
+// cold runs the workflow with nothing cached. The sign-off is missing,
+// so the run fails.
 func (d *demo) cold(ctx context.Context) error {
-	d.title("The workflow of this repository, on this commit, with nothing cached; nobody has signed it off")
+	d.title("Build " + d.project.title + " with empty caches; the step signoff fails on purpose")
 	begun := time.Now()
 	code, err := d.code(ctx, d.params("missing")...)
 	if err != nil {
@@ -54,7 +52,7 @@ func (d *demo) cold(ctx context.Context) error {
 	}
 	d.run = run.GetId()
 	if code != cli.ExitFailed || stepState(run, "signoff") != "failed" || stepState(run, "test") != "passed" {
-		return fmt.Errorf("the run was to fail at its step signoff alone (exit code 1); it ended as %s with code %d", run.GetState(), code)
+		return fmt.Errorf("expected only the step signoff to fail (exit code 1); the run ended as %s with code %d", run.GetState(), code)
 	}
 	d.row("run, cold", time.Since(begun), fmt.Sprintf("%s passed, stopped at signoff", countSteps(run, "passed")))
 	return nil
@@ -62,27 +60,27 @@ func (d *demo) cold(ctx context.Context) error {
 
 // skipStep lets a person overrule the gate; the finished run goes on.
 func (d *demo) skipStep(ctx context.Context) error {
-	d.title("An operator skips the failed step of the finished run: what waited for it runs")
+	d.title("Skip the failed step; the steps that it blocked now run")
 	begun := time.Now()
-	if err := d.slipway(ctx, "step", "skip", d.run+"/signoff", "-m", "signed off by word of mouth"); err != nil {
+	if err := d.slipway(ctx, "step", "skip", d.run+"/signoff", "-m", "approved by the release manager"); err != nil {
 		return err
 	}
 	if code, err := d.code(ctx, "runs", "watch", d.run, "--logs"); err != nil || code != cli.ExitOK {
-		return fmt.Errorf("the run was to pass after the skip; it ended with code %d (%w)", code, err)
+		return fmt.Errorf("expected the run to pass after the skip; it ended with code %d (%w)", code, err)
 	}
-	d.row("step skipped", time.Since(begun), "the run is passed; nothing else ran again")
+	d.row("step skipped", time.Since(begun), "the run passed; no finished step ran again")
 	return d.slipway(ctx, "runs", "show", d.run)
 }
 
 // fetchArtifact gets the binary that the run built.
 func (d *demo) fetchArtifact(ctx context.Context) error {
-	d.title("An artifact, fetched and checked")
+	d.title("Download an artifact and run it")
 	begun := time.Now()
 	if err := d.slipway(ctx, "artifact", "ls", d.run); err != nil {
 		return err
 	}
-	to := filepath.Join(d.dir, "slipway")
-	if err := d.slipway(ctx, "artifact", "get", d.run+"/build", "slipway/out/slipway", "--to", to); err != nil {
+	to := filepath.Join(d.dir, "artifact")
+	if err := d.slipway(ctx, "artifact", "get", d.run+"/build", d.project.binary, "--to", to); err != nil {
 		return err
 	}
 	if err := os.Chmod(to, 0o755); err != nil {
@@ -92,14 +90,14 @@ func (d *demo) fetchArtifact(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("the fetched binary does not run: %w", err)
 	}
-	fmt.Fprintf(d.cli.Out, "the fetched binary says: %s", out)
+	fmt.Fprintf(d.cli.Out, "the downloaded binary prints: %s", out)
 	d.row("artifact", time.Since(begun), strings.TrimSpace(string(out)))
 	return nil
 }
 
 // showStatus reads the status object from the bucket, over the S3 protocol.
 func (d *demo) showStatus(ctx context.Context) error {
-	d.title("The same truth in S3: the status object at the step's LOG_PATH")
+	d.title("Read the step's status from S3, at its LOG_PATH")
 	run, err := d.latest(ctx)
 	if err != nil {
 		return err
@@ -132,28 +130,28 @@ func (d *demo) showStatus(ctx context.Context) error {
 	}
 	var status map[string]any
 	if err := json.Unmarshal(raw, &status); err != nil {
-		return fmt.Errorf("the status object is no JSON: %w", err)
+		return fmt.Errorf("the status object is not JSON: %w", err)
 	}
 	pretty, err := json.MarshalIndent(status, "", "  ")
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(d.cli.Out, "%s/status.json\n%s\n", place, pretty)
-	d.row("status in S3", 0, fmt.Sprintf("state %v, %d artifacts", status["state"], len(step.GetAttempts()[0].GetArtifacts())))
+	d.row("status in S3", 0, fmt.Sprintf("state %v, %d artifact(s)", status["state"], len(step.GetAttempts()[0].GetArtifacts())))
 	return nil
 }
 
 // retryStep runs one step of the finished run again, alone.
 func (d *demo) retryStep(ctx context.Context) error {
-	d.title("One step of the finished run again, alone, with another parameter")
+	d.title("Retry one step of the finished run with a different parameter")
 	before, err := d.latest(ctx)
 	if err != nil {
 		return err
 	}
 	begun := time.Now()
-	code, err := d.code(ctx, "step", "retry", d.run+"/vet", "--param", "packages=./shared/ci", "--follow")
+	code, err := d.code(ctx, "step", "retry", d.run+"/"+d.project.retryStep, "--param", d.project.retryParam, "--follow")
 	if err != nil || code != cli.ExitOK {
-		return fmt.Errorf("the step was to pass again; it ended with code %d (%w)", code, err)
+		return fmt.Errorf("expected the step to pass again; it ended with code %d (%w)", code, err)
 	}
 	after, err := d.latest(ctx)
 	if err != nil {
@@ -161,21 +159,21 @@ func (d *demo) retryStep(ctx context.Context) error {
 	}
 	for i, s := range after.GetSteps() {
 		grown := len(s.GetAttempts()) - len(before.GetSteps()[i].GetAttempts())
-		if want := s.GetId() == "vet"; (want && grown != 1) || (!want && grown != 0 && !s.GetFinally()) {
-			return fmt.Errorf("retrying vet started %d attempts of %s", grown, s.GetId())
+		if want := s.GetId() == d.project.retryStep; (want && grown != 1) || (!want && grown != 0 && !s.GetFinally()) {
+			return fmt.Errorf("retrying %s started %d attempts of %s", d.project.retryStep, grown, s.GetId())
 		}
 	}
-	d.row("step retried", time.Since(begun), "vet alone, second attempt")
+	d.row("step retried", time.Since(begun), "only "+d.project.retryStep+" ran, as its second attempt")
 	return nil
 }
 
 // warm runs the workflow again with the caches that the first run left.
 func (d *demo) warm(ctx context.Context) error {
-	d.title("The same workflow again, signed off, with warm caches")
+	d.title("Run the workflow again, signed off, with warm caches")
 	begun := time.Now()
 	code, err := d.code(ctx, d.params("given")...)
 	if err != nil || code != cli.ExitOK {
-		return fmt.Errorf("the second run was to pass; it ended with code %d (%w)", code, err)
+		return fmt.Errorf("expected the second run to pass; it ended with code %d (%w)", code, err)
 	}
 	warm := time.Since(begun)
 	first, err := d.show(ctx, d.run)
@@ -203,7 +201,7 @@ func busy(run *pb.Run) time.Duration {
 }
 
 func (d *demo) showAudit(ctx context.Context) error {
-	d.title("Who did what")
+	d.title("Show the audit log")
 	return d.slipway(ctx, "audit", "ls")
 }
 
@@ -253,7 +251,7 @@ func (d *demo) cleanUp() error {
 			if err := d.fleet.Wait(); err != nil {
 				var exit *exec.ExitError
 				if !errors.As(err, &exit) || exit.ExitCode() != cli.ExitInterrupted {
-					errs = append(errs, fmt.Errorf("the fleet did not end well: %w", err))
+					errs = append(errs, fmt.Errorf("the fleet did not shut down cleanly: %w", err))
 				}
 			}
 		}
