@@ -35,8 +35,8 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check this host and suggest fixes",
-		Long: `Check the kernel, cgroups, git, Docker and disk space, and suggest a fix for each
-problem. No fleet needs to be running.
+		Long: `Check the kernel, cgroups, git, Docker, the container init and disk space, and suggest a
+fix for each problem. No fleet needs to be running.
 
 On a host that has joined a cluster, doctor also checks the agent's certificate, the
 connection to the coordinators, the clock and S3. With --coordinator, it checks the
