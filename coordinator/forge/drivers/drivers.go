@@ -7,6 +7,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/forge/git"
 	"github.com/slipway-ci/slipway/coordinator/forge/gitea"
+	"github.com/slipway-ci/slipway/coordinator/forge/github"
 )
 
 // Open validates cfg and returns its forge, without sending a request. Keep the
@@ -14,6 +15,8 @@ import (
 // the state of the rate limit.
 func Open(cfg forge.Config) (forge.Forge, error) {
 	switch cfg.Kind {
+	case forge.GitHub:
+		return github.New(cfg)
 	case forge.Gitea:
 		return gitea.New(cfg)
 	case forge.Git:

@@ -132,8 +132,6 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	switch {
 	case revalidate && resp.StatusCode == http.StatusNotModified:
-		// The ETag covers the body only. A full last page keeps its body when the
-		// list grows, so Pages does not rely on the stored Link header alone.
 		resp.StatusCode, resp.Header, body = http.StatusOK, stored.header.Clone(), stored.body
 	case req.Method == http.MethodGet && resp.StatusCode == http.StatusOK && resp.Header.Get("ETag") != "":
 		t.responses.Put(key, storedResponse{resp.Header.Clone(), body}, len(body)+1024)
