@@ -100,6 +100,12 @@ func (u *upgrade) restart(s *seat, bin string) {
 	if code := s.end(syscall.SIGTERM); code != 0 {
 		u.t.Fatalf("coordinator %s exited with %d", s.Node, code)
 	}
+	u.launch(s, bin)
+}
+
+// launch starts a stopped coordinator with the given binary.
+func (u *upgrade) launch(s *seat, bin string) {
+	u.t.Helper()
 	u.c.bin = bin
 	s.start()
 	u.c.bin = u.release
@@ -167,7 +173,9 @@ func TestE2ECompatRollingUpgrade(t *testing.T) {
 	data.verify(u, seats[0])
 	u.lead(seats[1])
 	u.works(u.current, seats[0], "h1")
+	u.refusesNewFeatures()
 	u.lead(seats[0])
+	u.refusesNewFeatures()
 	u.works(u.release, seats[1], "h2")
 	u.works(u.current, seats[0], "h1")
 
@@ -197,17 +205,19 @@ func TestE2ECompatRollingUpgrade(t *testing.T) {
 	u.works(u.release, seats[0], "h2")
 	u.control(u.cli(u.release, seats[0]))
 
-	// An old agent replaces its own binary.
+	// An old agent replaces its own binary, and then gets the step that waited for that.
 	f := u.cli(u.current, seats[0])
+	waiting := u.needsNewAgent(f, "h1", "h2")
 	f.must("agent", "upgrade", "h2", "--wait")
+	f.wait(waiting).ends(t, 0, "s=passed")
 	if h1, h2, h3 := f.named("h1"), f.named("h2"), f.named("h3"); h2.Version != h1.Version || h2.Version == h3.Version {
 		t.Errorf("h2 runs %s after its upgrade; the new agent runs %s and the old one %s", h2.Version, h1.Version, h3.Version)
 	}
 	for _, step := range running {
 		step.finish(f)
 	}
-	u.healthy()
-	data.verify(u, seats[0])
+	u.refusesDowngrade(seats[2])
+	data.verify(u, seats[2])
 	data.retry(f)
 
 	u.restore(snapshot, data)
