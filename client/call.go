@@ -139,6 +139,9 @@ func (c *Client) repeat(ctx context.Context, req connect.AnyRequest, next connec
 			c.members.good(server)
 			return res, nil
 		}
+		if old := tooOld(server, req.Spec().Procedure, err); old != nil {
+			return nil, old
+		}
 		ours := fromServer(c.cfg.Origin, server, err)
 		unreached := refused(err)
 		if late(ctx, ours) {

@@ -37,6 +37,11 @@ func createCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if req.GetRestricted() {
+				if err := canRestrict(cmd.Context(), env); err != nil {
+					return err
+				}
+			}
 			req.Id = args[0]
 			res, err := ids.CreateTenant(cmd.Context(), &req)
 			if err != nil {
