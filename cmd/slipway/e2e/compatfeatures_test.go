@@ -39,7 +39,6 @@ func (u *upgrade) refusesNewFeatures() {
 			if res.code == 0 || !refusal.MatchString(res.stderr) {
 				u.t.Errorf("coordinator %d gives no clear refusal: %s", i, res)
 			}
-			u.t.Logf("%d %s", i, res)
 		}
 	}
 	u.healthy()
@@ -52,6 +51,7 @@ func (u *upgrade) needsNewAgent(f *fleet, upgraded, old string) string {
 	if res := setSecret(f); res.code != 0 {
 		u.t.Fatal(res)
 	}
+	f.must("tenant", "create", "guests", "--restricted") // which the refusals did not create
 	waiting := f.submit(secretWorkflow(old)).ID
 	f.passes(secretWorkflow(upgraded))
 	f.eventually("step why asks for an agent upgrade", func() bool {
