@@ -3,6 +3,7 @@ package s3gate
 import (
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -53,9 +54,11 @@ var objectReads = []string{
 	"response-content-language", "response-content-type", "response-expires",
 }
 
-// fleetObjects are the agent's own below the prefix: the truth about an
-// attempt must not be written by the attempt.
-var fleetObjects = []string{"status.json", "state.json"}
+// fleetObject matches the names below the prefix that only the agent writes: the record of an
+// attempt must not be written by the attempt. It also matches what would block one of them on
+// a store of files: keys below it, and an object in place of the directory log. Artifacts are
+// not listed, because the agent uploads them after it has revoked the step's keys.
+var fleetObject = regexp.MustCompile(`^(?:(?:status\.json|state\.json|log/index\.json|log/[0-9]+\.ndjson\.zst)(?:/|$)|log/?$)`)
 
 // call is a request that is allowed.
 type call struct {
@@ -145,10 +148,8 @@ func (g *grant) holds(key string) bool {
 func (g *grant) name(key string) string { return strings.TrimPrefix(key, g.Prefix+"/") }
 
 func (g *grant) checkFleetObject(key string) error {
-	// Also below: on a store of files, status.json/x bars status.json.
-	first, _, _ := strings.Cut(g.name(key), "/")
-	if slices.Contains(fleetObjects, first) {
-		return denied("%s is written by the agent alone; a step reports through report.json or complete.", first)
+	if name := fleetObject.FindString(g.name(key)); name != "" {
+		return denied("%s is written by the agent alone; a step reports through report.json or complete.", strings.TrimSuffix(name, "/"))
 	}
 	return nil
 }
