@@ -1,0 +1,173 @@
+package mask
+
+import (
+	"bytes"
+	"slices"
+)
+
+const (
+	// wrapWidth is the narrowest line of wrapped base64; tools wrap at 60, 64 or 76 columns.
+	// Matching continues across a line break that follows this many base64 characters.
+	wrapWidth = 60
+	// afterCR is the value of Stream.run between the CR and LF of such a break.
+	afterCR = -1
+	// cutOff is the length from which the beginning of a secret is masked when the stream
+	// ends there, as it does when a step is killed in the middle of a write.
+	cutOff = 8
+)
+
+// Stream masks text that arrives in pieces. Its output does not depend on where the pieces
+// are split: it holds back an ending that may turn out to begin a secret.
+type Stream struct {
+	m       *Masker
+	text    []byte      // input not yet emitted, without the line breaks of wrapped base64
+	hidden  []bool      // for each byte of text
+	breaks  []LineBreak // those line breaks, in order
+	pattern int         // index of a pattern that begins with text
+	run     int         // base64 characters at the end of the input
+	masking bool        // the output ends with Replacement
+}
+
+// LineBreak is a CR or LF that stands before the byte at an offset.
+type LineBreak struct {
+	At   int
+	Char byte
+}
+
+// Stream starts a stream. The Masker must not be nil.
+func (m *Masker) Stream() *Stream { return &Stream{m: m} }
+
+// Write appends to out as much of the masked input as is certain.
+func (s *Stream) Write(out, input []byte) []byte {
+	held := len(s.text)
+	for _, c := range input {
+		switch {
+		case c == '\r' && s.run >= wrapWidth:
+			s.breaks, s.run = append(s.breaks, LineBreak{len(s.text), c}), afterCR
+			continue
+		case c == '\n' && (s.run >= wrapWidth || s.run == afterCR):
+			s.breaks, s.run = append(s.breaks, LineBreak{len(s.text), c}), 0
+			continue
+		case isAlphanumeric(c) || c == '+' || c == '/' || c == '-' || c == '_':
+			s.run = max(s.run, 0) + 1
+		default:
+			s.run = 0
+		}
+		s.text = append(s.text, c)
+	}
+	s.hidden = append(s.hidden, make([]bool, len(s.text)-held)...)
+	s.mark(held)
+	return s.emit(out, s.certain())
+}
+
+// Flush appends what is held back to out, at the end of the input or before a gap in it.
+func (s *Stream) Flush(out []byte) []byte {
+	if len(s.text) >= cutOff {
+		s.hide(0, len(s.text))
+	}
+	out = s.emit(out, len(s.text))
+	s.run, s.masking = 0, false
+	return out
+}
+
+// mark hides every match that ends after the offset from. Matches may overlap.
+func (s *Stream) mark(from int) {
+	for _, p := range s.m.patterns {
+		done := 0
+		for at := max(0, from-len(p)+1); ; at++ {
+			i := bytes.Index(s.text[at:], p)
+			if i < 0 {
+				break
+			}
+			at += i
+			s.hide(max(at, done), at+len(p))
+			done = at + len(p)
+		}
+	}
+}
+
+func (s *Stream) hide(from, to int) {
+	for i := from; i < to; i++ {
+		s.hidden[i] = true
+	}
+}
+
+// certain returns the offset of the longest ending of text that further input could complete
+// to a match.
+func (s *Stream) certain() int {
+	cut := len(s.text)
+	line := bytes.LastIndexByte(s.text, '\n') + 1 // no pattern spans lines
+	if line == cut {
+		return cut
+	}
+	for n, p := range s.m.patterns {
+		for at := max(line, len(s.text)-len(p)+1); at < cut; at++ {
+			if s.text[at] == p[0] && bytes.HasPrefix(p, s.text[at:]) {
+				cut, s.pattern = at, n
+			}
+		}
+	}
+	return cut
+}
+
+// emit moves the first n bytes of text to out.
+func (s *Stream) emit(out []byte, n int) []byte {
+	breaks := s.breaks
+	for i := 0; ; i++ {
+		for ; len(breaks) > 0 && breaks[0].At == i; breaks = breaks[1:] {
+			out, s.masking = append(out, breaks[0].Char), false
+		}
+		if i == n {
+			break
+		}
+		if !s.hidden[i] {
+			out = append(out, s.text[i])
+		} else if !s.masking {
+			out = append(out, Replacement...)
+		}
+		s.masking = s.hidden[i]
+	}
+	s.text, s.hidden = slices.Delete(s.text, 0, n), slices.Delete(s.hidden, 0, n)
+	s.breaks = append(s.breaks[:0], breaks...)
+	for i := range s.breaks {
+		s.breaks[i].At -= n
+	}
+	return out
+}
+
+// State is the position of a Stream, fit for storing on disk. It contains no input: what is
+// held back is the beginning of a pattern, so it is stored as a reference to that pattern.
+type State struct {
+	Run     int  `json:",omitempty"`
+	Masking bool `json:",omitempty"`
+
+	Held     int         `json:",omitempty"` // bytes held back
+	Pattern  int         `json:",omitempty"` // index of the pattern that begins with them
+	Hidden   int         `json:",omitempty"` // how many of the first of them are already masked
+	Breaks   []LineBreak `json:",omitempty"`
+	Patterns int         `json:",omitempty"` // size of all patterns, to recognize another Masker
+}
+
+// State returns the stream's position.
+func (s *Stream) State() State {
+	st := State{Run: min(s.run, wrapWidth), Masking: s.masking, Held: len(s.text)}
+	if st.Held > 0 {
+		st.Pattern, st.Patterns, st.Breaks = s.pattern, s.m.size, slices.Clone(s.breaks)
+		st.Hidden = slices.Index(append(slices.Clip(s.hidden), false), false)
+	}
+	return st
+}
+
+// Resume continues a stream of a Masker for the same values. If the state is from another
+// Masker, the bytes that were held back are dropped.
+func (m *Masker) Resume(st State) *Stream {
+	s := &Stream{m: m, run: st.Run, masking: st.Masking}
+	if st.Held <= 0 || st.Patterns != m.size || st.Pattern < 0 || st.Pattern >= len(m.patterns) || st.Held > len(m.patterns[st.Pattern]) {
+		return s
+	}
+	s.pattern, s.breaks = st.Pattern, slices.Clone(st.Breaks)
+	s.text, s.hidden = slices.Clone(m.patterns[st.Pattern][:st.Held]), make([]bool, st.Held)
+	s.hide(0, min(st.Hidden, st.Held))
+	s.mark(0)
+	return s
+}
