@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -28,6 +29,10 @@ func (l *sessionLine) Accept(ctx context.Context, attempt ci.AttemptID, fence ui
 
 func (l *sessionLine) Report(ctx context.Context, r supervisor.Report) (bool, error) {
 	return l.s.Report(ctx, wire.Report(r))
+}
+
+func (l *sessionLine) Credentials(ctx context.Context, attempt ci.AttemptID, fence uint64) (*ci.Credentials, error) {
+	return l.s.Credentials(ctx, attempt, fence)
 }
 
 // sessionWork is session.Work.
@@ -59,9 +64,14 @@ func (w sessionWork) Progress() []wire.Progress {
 type workspaces struct{ m *checkout.Manager }
 
 func (w workspaces) Prepare(ctx context.Context, a *supervisor.Assignment, tell func(string)) (supervisor.Workspace, error) {
+	return w.PrepareWith(ctx, a, nil, "", tell)
+}
+
+func (w workspaces) PrepareWith(ctx context.Context, a *supervisor.Assignment, git []ci.GitCredential, keyDir string, tell func(string)) (supervisor.Workspace, error) {
 	ws, err := w.m.Prepare(ctx, checkout.Request{
 		Attempt: a.Attempt, Tenant: a.Tenant, Workflow: a.Workflow, Step: a.Step.ID,
 		Source: a.Source, Checkout: a.Step.Checkout, Shown: a.Step.Docker.Reaches(),
+		Access: &checkout.Access{Restricted: a.Restricted, Credentials: git, KeyDir: keyDir},
 	}, tell)
 	return supervisor.Workspace(ws), err
 }
@@ -113,8 +123,17 @@ func (c cacheLeases) Release(attempt ci.AttemptID, passed bool) { c.m.Release(at
 func cacheRequest(a *supervisor.Assignment, specs []ci.CacheSpec) cache.Request {
 	return cache.Request{
 		Attempt: a.Attempt, Seed: []byte(a.CacheSeed), Tenant: a.Tenant,
-		Workflow: a.Workflow, Step: a.Step.ID, Caches: specs,
+		Workflow: a.Workflow, Step: a.Step.ID, Caches: specs, Partition: cachePartition(a),
 	}
+}
+
+// cachePartition gives protected runs caches that no other run writes, and each pull request
+// from a fork its own.
+func cachePartition(a *supervisor.Assignment) string {
+	if a.Trust == ci.TrustUntrusted {
+		return string(a.Trust) + " " + cmp.Or(a.Source.Ref, string(a.Run))
+	}
+	return string(a.Trust)
 }
 
 // logs is supervisor.Logs.

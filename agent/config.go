@@ -25,7 +25,8 @@ type Config struct {
 	// Dir is the agent's own folder: journal, logs, mirrors, workspaces,
 	// caches. Its path is seen inside of containers too. Required.
 	Dir string
-	// RuntimeDir holds sockets, so its path is short; default /run/slipway for
+	// RuntimeDir holds sockets, so its path is short, and the secrets of running
+	// steps, so it should be in memory; default /run/slipway for
 	// root, $XDG_RUNTIME_DIR/slipway, or a folder of the user's below /tmp.
 	RuntimeDir string
 	// Identity is the agent's certificate; it names agent and cluster. Required.

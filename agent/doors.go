@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 
 	"github.com/slipway-ci/slipway/agent/gateway"
 	"github.com/slipway-ci/slipway/agent/gateway/stepapi"
@@ -72,6 +73,12 @@ func (d doors) Open(ctx context.Context, a *supervisor.Assignment, e supervisor.
 	if err != nil {
 		return supervisor.Opened{}, err
 	}
+	if a.Restricted && d.engine != nil {
+		// What other steps have built so far must be known before this one gets its image.
+		if err := d.noteNamedImages(ctx); err != nil {
+			return supervisor.Opened{}, err
+		}
+	}
 	opened := supervisor.Opened{Folder: got.Folder, Docker: got.Docker}
 	if want.S3 != nil {
 		opened.S3 = e.S3
@@ -107,6 +114,15 @@ func (d doors) Close(ctx context.Context, a *supervisor.Assignment) error {
 		if images, err := d.link.Images(ctx, a.Attempt); err == nil {
 			d.engine.Used(ctx, images)
 		}
+		_ = d.noteNamedImages(ctx) // best effort too
 	}
 	return d.link.Close(ctx, a.Attempt)
+}
+
+func (d doors) noteNamedImages(ctx context.Context) error {
+	all, err := d.link.NamedImages(ctx)
+	for _, named := range all {
+		err = errors.Join(err, d.engine.Named(ctx, named))
+	}
+	return err
 }

@@ -18,6 +18,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -78,6 +79,9 @@ type Request struct {
 	Workflow string
 	Step     string
 	Caches   []ci.CacheSpec // rendered, hashes resolved
+	// Partition separates the caches of a trust level from all others, for restore prefixes
+	// too. It is empty for the default level.
+	Partition string
 }
 
 // Mount is a volume and where the step wants it.
@@ -291,6 +295,10 @@ func (m *Manager) Adopt(req Request) {
 
 // scopeOf names who shares a cache within its tenant.
 func scopeOf(req Request, spec ci.CacheSpec) string {
+	if partition := req.Partition; partition != "" {
+		req.Partition = ""
+		return strconv.Quote(partition) + "/" + scopeOf(req, spec)
+	}
 	switch spec.Scope {
 	case "tenant":
 		return "tenant"

@@ -64,6 +64,25 @@ func TestPersistsForItsOwnTenantOnly(t *testing.T) {
 	}
 }
 
+// Neither a key nor a restore prefix leads from one trust level to another.
+func TestPartitions(t *testing.T) {
+	t.Parallel()
+	m := New(Config{Dir: t.TempDir()})
+	partitions := []string{"", "protected", "untrusted 1", "untrusted 2"}
+	for _, key := range []string{"k-1", "k-2"} {
+		for _, partition := range partitions {
+			req := request("1", "a", ci.CacheSpec{Path: "/c", Key: key, Restore: []string{"k-"}})
+			req.Partition = partition
+			dir := use(t, m, req)
+			if got, want := get(dir), map[string]string{"k-2": "of " + partition}[key]; got != want {
+				t.Errorf("%q finds %q under %s, want %q", partition, got, key, want)
+			}
+			put(t, dir, "of "+partition)
+			m.Release("1", true)
+		}
+	}
+}
+
 func TestScopes(t *testing.T) {
 	t.Parallel()
 	for scope, shared := range map[string]bool{"tenant": true, "workflow": true, "": true, "step": false} {

@@ -76,7 +76,8 @@ type Request struct {
 	Step     string
 	Source   ci.Source
 	Checkout ci.Checkout
-	Shown    bool // to containers that the step starts, which have no mirror
+	Shown    bool    // to containers that the step starts, which have no mirror
+	Access   *Access // nil is the zero value
 }
 
 // Workspace is a fresh folder with the code in it. Mirror, when not empty, has

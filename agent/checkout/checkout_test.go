@@ -225,9 +225,6 @@ func TestFailuresSayWhat(t *testing.T) {
 			t.Errorf("%s: got %v, want %q in it", name, err, c.want)
 		}
 	}
-	if got := redact("https://user:secret@host/x.git"); strings.Contains(got, "secret") {
-		t.Errorf("a password shows: %s", got)
-	}
 }
 
 // archive packs the entries and returns the bytes and their sha256.

@@ -12,10 +12,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/mask"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -24,21 +26,31 @@ func (m *Manager) checkout(ctx context.Context, req Request, target string, tell
 	if !hexID(req.Source.SHA) {
 		return "", ci.Errorf(ci.Invalid, "cannot check out %q: it is no whole commit id", req.Source.SHA)
 	}
-	mirror, err := m.fetch(ctx, req, tell)
+	origin, err := m.openRemote(req)
+	if err != nil {
+		return "", err
+	}
+	defer func() {
+		if err := origin.close(); err != nil {
+			m.cfg.Log.Warn("cannot delete the SSH keys of a checkout", "error", err)
+		}
+	}()
+	req.Source.Repo = origin.repo
+	mirror, err := m.fetch(ctx, req, origin, tell)
 	if err != nil {
 		return "", err
 	}
 	if err := m.populate(ctx, req, mirror, target); err != nil {
-		return "", fmt.Errorf("cannot check out %s of %s: %w", req.Source.SHA[:12], redact(req.Source.Repo), err)
+		return "", fmt.Errorf("cannot check out %s of %s: %w", req.Source.SHA[:12], req.Source.Repo, err)
 	}
 	if req.Checkout.Submodules {
-		if err := m.git(ctx, target, "submodule", "--quiet", "update", "--init", "--recursive"); err != nil {
-			return "", fmt.Errorf("cannot check out the submodules of %s: %w", redact(req.Source.Repo), err)
+		if err := origin.git(ctx, target, "submodule", "--quiet", "update", "--init", "--recursive"); err != nil {
+			return "", fmt.Errorf("cannot check out the submodules of %s: %w", req.Source.Repo, err)
 		}
 	}
 	if req.Checkout.LFS {
-		if err := m.largeFiles(ctx, target, req.Checkout.Submodules); err != nil {
-			return "", fmt.Errorf("cannot fetch the large files of %s (is git-lfs on this host?): %w", redact(req.Source.Repo), err)
+		if err := largeFiles(ctx, origin, target, req.Checkout.Submodules); err != nil {
+			return "", fmt.Errorf("cannot fetch the large files of %s (is git-lfs on this host?): %w", req.Source.Repo, err)
 		}
 	}
 	m.mu.Lock()
@@ -49,13 +61,13 @@ func (m *Manager) checkout(ctx context.Context, req Request, target string, tell
 
 // largeFiles fetches what Git LFS keeps elsewhere. Its filter is set up first: without one
 // it leaves the pointers, and says that all is well.
-func (m *Manager) largeFiles(ctx context.Context, target string, submodules bool) error {
-	err := m.git(ctx, target, "lfs", "install", "--local", "--skip-repo")
+func largeFiles(ctx context.Context, origin *remote, target string, submodules bool) error {
+	err := origin.git(ctx, target, "lfs", "install", "--local", "--skip-repo")
 	if err == nil {
-		err = m.git(ctx, target, "lfs", "pull")
+		err = origin.git(ctx, target, "lfs", "pull")
 	}
 	if err == nil && submodules {
-		err = m.git(ctx, target, "submodule", "--quiet", "foreach", "--recursive", "git lfs install --local --skip-repo && git lfs pull")
+		err = origin.git(ctx, target, "submodule", "--quiet", "foreach", "--recursive", "git lfs install --local --skip-repo && git lfs pull")
 	}
 	return err
 }
@@ -158,8 +170,8 @@ func appendTo(name, text string) error {
 }
 
 // fetch brings the commit into the mirror, unless it is there.
-func (m *Manager) fetch(ctx context.Context, req Request, tell func(string)) (string, error) {
-	mirror := m.mirrorDir(req.Tenant, req.Source.Repo)
+func (m *Manager) fetch(ctx context.Context, req Request, origin *remote, tell func(string)) (string, error) {
+	mirror := m.mirrorDir(req.Tenant, origin)
 	unlock, err := m.lock(ctx, mirror, req.Attempt)
 	if err != nil {
 		return "", err
@@ -168,7 +180,7 @@ func (m *Manager) fetch(ctx context.Context, req Request, tell func(string)) (st
 	defer m.touch(mirror)
 	if _, err := os.Stat(filepath.Join(mirror, "HEAD")); errors.Is(err, fs.ErrNotExist) {
 		if err := m.newMirror(ctx, mirror); err != nil {
-			return "", fmt.Errorf("cannot make a mirror of %s: %w", redact(req.Source.Repo), err)
+			return "", fmt.Errorf("cannot make a mirror of %s: %w", req.Source.Repo, err)
 		}
 	}
 	sha := req.Source.SHA
@@ -184,14 +196,14 @@ func (m *Manager) fetch(ctx context.Context, req Request, tell func(string)) (st
 	// The commit itself first: it costs least. A server that gives only what a
 	// branch or tag points to gets asked for everything.
 	all := []string{"fetch", "--quiet", "--no-tags", "--prune", "--no-write-fetch-head", req.Source.Repo, "+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*"}
-	exact := m.git(ctx, mirror, "fetch", "--quiet", "--no-tags", "--no-write-fetch-head", req.Source.Repo, "+"+sha+":refs/slipway/"+sha)
+	exact := origin.git(ctx, mirror, "fetch", "--quiet", "--no-tags", "--no-write-fetch-head", req.Source.Repo, "+"+sha+":refs/slipway/"+sha)
 	if exact != nil {
-		if err := m.git(ctx, mirror, all...); err != nil {
-			return "", fmt.Errorf("cannot fetch from %s: %w", redact(req.Source.Repo), err)
+		if err := origin.git(ctx, mirror, all...); err != nil {
+			return "", fmt.Errorf("cannot fetch from %s: %w%s", req.Source.Repo, err, origin.hint())
 		}
 	} else if req.Checkout.Depth == 0 {
 		within, cancel := context.WithTimeout(ctx, refsWithin)
-		err := m.git(within, mirror, all...)
+		err := origin.git(within, mirror, all...)
 		cancel()
 		if err != nil {
 			m.dropLocks(mirror) // for the next
@@ -199,9 +211,9 @@ func (m *Manager) fetch(ctx context.Context, req Request, tell func(string)) (st
 		}
 	}
 	if !m.has(ctx, mirror, sha) {
-		return "", fmt.Errorf("cannot find commit %s in %s: push it first, or check the repository (%w)", sha[:12], redact(req.Source.Repo), exact)
+		return "", fmt.Errorf("cannot find commit %s in %s: push it first, or check the repository (%w)", sha[:12], req.Source.Repo, exact)
 	}
-	tell(fmt.Sprintf("fetched %s of %s in %.1f s", sha[:12], redact(req.Source.Repo), time.Since(begun).Seconds()))
+	tell(fmt.Sprintf("fetched %s of %s in %.1f s", sha[:12], req.Source.Repo, time.Since(begun).Seconds()))
 	return mirror, nil
 }
 
@@ -240,9 +252,9 @@ func (m *Manager) lock(ctx context.Context, mirror string, attempt ci.AttemptID)
 	}
 }
 
-func (m *Manager) mirrorDir(tenant ci.TenantID, repo string) string {
-	sum := sha256.Sum256([]byte(repo))
-	name := safe(strings.TrimSuffix(filepath.Base(redact(repo)), ".git"))
+func (m *Manager) mirrorDir(tenant ci.TenantID, origin *remote) string {
+	sum := sha256.Sum256([]byte(origin.identity()))
+	name := safe(strings.TrimSuffix(filepath.Base(origin.repo), ".git"))
 	return filepath.Join(m.cfg.Dir, "mirrors", string(tenant), name+"-"+hex.EncodeToString(sum[:8])+".git")
 }
 
@@ -250,8 +262,8 @@ func (m *Manager) has(ctx context.Context, repo, sha string) bool {
 	return m.git(ctx, repo, "cat-file", "-e", sha+"^{commit}") == nil
 }
 
-// git runs git without prompts, and with every folder trusted. Credentials are those of the
-// agent's user.
+// git runs a local command without prompts, and with every folder trusted. Commands that use
+// the network go through remote.
 func (m *Manager) git(ctx context.Context, dir string, args ...string) error {
 	_, err := m.gitOutput(ctx, dir, args...)
 	return err
@@ -262,11 +274,15 @@ func (m *Manager) gitOutput(ctx context.Context, dir string, args ...string) (st
 }
 
 func (m *Manager) gitInput(ctx context.Context, dir string, in io.Reader, args ...string) (string, error) {
+	return m.run(ctx, dir, gitEnv(m.hostEnv(), m.baseConfig()), nil, in, args...)
+}
+
+func (m *Manager) run(ctx context.Context, dir string, env []string, secrets *mask.Masker, in io.Reader, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, m.patience, fmt.Errorf("git %s has not ended within %s", args[0], m.patience))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "git", args...)
 	cmd.Dir = dir
-	cmd.Env = m.environment()
+	cmd.Env = env
 	// A session of its own: ssh finds no terminal to ask at, and what git has
 	// started ends with it. By SIGTERM, so that it takes its locks away.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
@@ -283,7 +299,7 @@ func (m *Manager) gitInput(ctx context.Context, dir string, in io.Reader, args .
 	case errors.Is(err, exec.ErrNotFound):
 		return "", errors.New("git is not on this host: install it")
 	case err != nil:
-		text := strings.TrimSpace(errs.String())
+		text := secrets.String(strings.TrimSpace(errs.String()))
 		if strings.Contains(text, "transport 'file' not allowed") {
 			return "", ci.Errorf(ci.Forbidden, "a folder of the host is no repository for steps in containers: push the commit somewhere, or send the work tree with --local (%s)", text)
 		}
@@ -295,39 +311,38 @@ func (m *Manager) gitInput(ctx context.Context, dir string, in io.Reader, args .
 	return strings.TrimSpace(out.String()), nil
 }
 
-func (m *Manager) environment() []string {
-	var env []string
-	for _, kv := range os.Environ() {
-		if !strings.HasPrefix(kv, "GIT_") { // a GIT_DIR of the caller would lead every call astray
-			env = append(env, kv)
-		}
-	}
+// hostEnv is the agent's own environment for git.
+func (m *Manager) hostEnv() []string {
+	// A GIT_DIR of the caller would redirect every call.
+	env := slices.DeleteFunc(os.Environ(), func(kv string) bool { return strings.HasPrefix(kv, "GIT_") })
+	return append(env, m.cfg.Env...)
+}
+
+// setting is an entry of git's configuration. Of two with one key, the later counts.
+type setting struct{ key, value string }
+
+func (m *Manager) baseConfig() []setting {
 	paths := "never"
 	if m.cfg.Paths {
 		paths = "always"
 	}
-	return append(append(env, m.cfg.Env...), // ours last: they count
-		"GIT_TERMINAL_PROMPT=0", "GIT_CONFIG_COUNT=3", "LC_ALL=C",
-		"GIT_LFS_SKIP_SMUDGE=1", // large files come where they are asked for
-		"GIT_CONFIG_KEY_0=safe.directory", "GIT_CONFIG_VALUE_0=*",
-		"GIT_CONFIG_KEY_1=protocol.file.allow", "GIT_CONFIG_VALUE_1="+paths,
+	return []setting{
+		{"safe.directory", "*"},
+		{"protocol.file.allow", paths},
 		// What is fetched appears as one pack, or not at all. As single objects the
-		// commit comes first, and stays without its files when the line breaks.
-		"GIT_CONFIG_KEY_2=fetch.unpackLimit", "GIT_CONFIG_VALUE_2=1",
-	)
+		// commit comes first, and stays without its files when the connection breaks.
+		{"fetch.unpackLimit", "1"},
+	}
 }
 
-// redact takes the password out of a URL, for messages.
-func redact(repo string) string {
-	scheme, rest, ok := strings.Cut(repo, "://")
-	if !ok {
-		return repo
+// gitEnv completes an environment. Our variables come last, so they take precedence.
+func gitEnv(env []string, config []setting) []string {
+	env = append(env, "GIT_TERMINAL_PROMPT=0", "LC_ALL=C", fmt.Sprint("GIT_CONFIG_COUNT=", len(config)),
+		"GIT_LFS_SKIP_SMUDGE=1") // large files come where they are asked for
+	for i, s := range config {
+		env = append(env, fmt.Sprintf("GIT_CONFIG_KEY_%d=%s", i, s.key), fmt.Sprintf("GIT_CONFIG_VALUE_%d=%s", i, s.value))
 	}
-	host, path, _ := strings.Cut(rest, "/")
-	if at := strings.LastIndexByte(host, '@'); at >= 0 {
-		host = "***" + host[at:]
-	}
-	return scheme + "://" + host + "/" + path
+	return env
 }
 
 func hexID(s string) bool {

@@ -25,7 +25,11 @@ func TestTidy(t *testing.T) {
 	for i := range 12 {
 		write(t, filepath.Join(repo, "a.txt"), fmt.Sprint(i))
 		req.Source.SHA = commit(t, repo)
-		if _, err := m.fetch(t.Context(), req, quiet); err != nil {
+		origin, err := m.openRemote(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := m.fetch(t.Context(), req, origin, quiet); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -47,6 +47,7 @@ func newHandler(s *Server) *handler {
 	route(h.mux, "images", func(ctx context.Context, _ struct{}) (map[ci.AttemptID]dockerproxy.Images, error) {
 		return s.Images(ctx)
 	})
+	route(h.mux, "named-images", func(ctx context.Context, _ struct{}) ([]dockerproxy.Images, error) { return s.namedImages(ctx) })
 	route(h.mux, "engine-lost", s.EngineLost)
 	route(h.mux, "hints", s.Hints)
 	route(h.mux, "stop", func(ctx context.Context, _ struct{}) (struct{}, error) { return struct{}{}, s.Stop(ctx) })

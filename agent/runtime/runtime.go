@@ -84,6 +84,16 @@ type Spec struct {
 	// Shared are such folders that steps of other users write as well: they are
 	// opened for all.
 	Shared []string
+	// EnvFile is a file on the host with secret variables (stepinit.WriteEnv), which replace
+	// those of Env. The runtime avoids storing them anywhere else. Empty without any.
+	EnvFile string `json:",omitempty"`
+	// Registries are the tenant's logins for pulling the image.
+	Registries []ci.RegistryLogin `json:"-"`
+	// Restricted denies the host's registry logins, and cached images that the tenant could
+	// not pull itself.
+	Restricted bool `json:",omitempty"`
+	// OwnNetwork keeps the step out of network sandboxes, which other steps use too.
+	OwnNetwork bool `json:",omitempty"`
 }
 
 // Mount makes a path of the host visible to the step. The process runtime

@@ -31,6 +31,7 @@ type line struct {
 	addr        string
 	incarnation uint64
 	client      slipwayv1connect.AgentServiceClient
+	credentials slipwayv1connect.CredentialServiceClient
 	tails       *lifecycle.Tasks
 	close       func()
 	broken      chan error // capacity 1: a call found that the session is over
@@ -47,12 +48,14 @@ func (s *Session) dial(addr string) *line {
 		// A coordinator that has vanished without a word is noticed by this.
 		HTTP2: &http.HTTP2Config{SendPingTimeout: 3 * time.Second, PingTimeout: 3 * time.Second},
 	}
+	client := &http.Client{Transport: t}
+	options := connect.WithClientOptions(connect.WithInterceptors(wire.ClientErrors()), connect.WithReadMaxBytes(maxMessage))
 	return &line{
-		addr: addr,
-		client: slipwayv1connect.NewAgentServiceClient(&http.Client{Transport: t}, "https://"+addr,
-			connect.WithInterceptors(wire.ClientErrors()), connect.WithReadMaxBytes(maxMessage)),
-		close:  t.CloseIdleConnections,
-		broken: make(chan error, 1),
+		addr:        addr,
+		client:      slipwayv1connect.NewAgentServiceClient(client, "https://"+addr, options),
+		credentials: slipwayv1connect.NewCredentialServiceClient(client, "https://"+addr, options),
+		close:       t.CloseIdleConnections,
+		broken:      make(chan error, 1),
 	}
 }
 

@@ -63,7 +63,7 @@ func Command(args []string) int {
 	case len(args) == 2 && args[0] == SpeaksVerb && args[1] == Protocol:
 		return 0
 	}
-	fmt.Fprintln(os.Stderr, "usage: slipway-init run\n       slipway-init exec [--record=DIR] [--log=DIR] [--lease=DIR] -- COMMAND...\n\nAn agent starts this for every step; it is of no use by hand.")
+	fmt.Fprintln(os.Stderr, "usage: slipway-init run\n       slipway-init exec [--record=DIR] [--log=DIR] [--lease=DIR] [--env=FILE] -- COMMAND...\n\nAn agent starts this for every step; it is of no use by hand.")
 	return 2
 }
 

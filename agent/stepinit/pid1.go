@@ -35,7 +35,9 @@ type Pid1 struct {
 	Record string // folder for the exit record, writable for any user; empty keeps none
 	Log    string // folder for the spool of the output (MakeLog); empty leaves the output to the engine
 	Lease  string // folder that holds the lease; empty is no lease
-	Argv   []string
+	// EnvFile holds secret variables (WriteEnv), which the engine must not store; may be empty.
+	EnvFile string
+	Argv    []string
 }
 
 // Args are the arguments of slipway-init for it.
@@ -49,6 +51,9 @@ func (p Pid1) Args() []string {
 	}
 	if p.Lease != "" {
 		args = append(args, "--lease="+p.Lease)
+	}
+	if p.EnvFile != "" {
+		args = append(args, "--env="+p.EnvFile)
 	}
 	return append(append(args, "--"), p.Argv...)
 }
@@ -82,8 +87,10 @@ func parsePid1(args []string) (p Pid1, err error) {
 			p.Log = value
 		case key == "--lease":
 			p.Lease = value
+		case key == "--env":
+			p.EnvFile = value
 		default:
-			return p, fmt.Errorf("cannot use the argument %q: there are --record=FOLDER, --log=FOLDER and --lease=FOLDER", arg)
+			return p, fmt.Errorf("cannot use the argument %q: there are --record=FOLDER, --log=FOLDER, --lease=FOLDER and --env=FILE", arg)
 		}
 	}
 	return p, errors.New("cannot find the command: it follows `--`")
@@ -131,7 +138,10 @@ func (k *keeper) exec(p Pid1) Exit {
 	if err != nil {
 		dir = "." // only relative folders in PATH need it
 	}
-	spec := Spec{Argv: p.Argv, Env: os.Environ(), Dir: dir, Cgroups: ownCgroups}
+	spec := Spec{Argv: p.Argv, Dir: dir, Cgroups: ownCgroups}
+	if spec.Env, err = AddEnv(os.Environ(), p.EnvFile); err != nil {
+		return startFailure(spec, err)
+	}
 	if p.Lease != "" {
 		if err := k.guard(p.Lease); err != nil {
 			return startFailure(spec, err)

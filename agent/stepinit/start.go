@@ -17,6 +17,10 @@ import (
 
 // start runs the command and returns its outputs.
 func (k *keeper) start(spec Spec) (*outputs, error) {
+	var err error
+	if spec.Env, err = AddEnv(spec.Env, spec.EnvFile); err != nil {
+		return nil, err
+	}
 	null, err := os.Open(os.DevNull)
 	if err != nil {
 		return nil, err

@@ -75,6 +75,8 @@ type Spec struct {
 	Argv []string // Argv[0] is looked up in the PATH of Env
 	Env  []string // complete
 	Dir  string   // working directory
+	// EnvFile holds secret variables (WriteEnv), which must not be stored with the spec.
+	EnvFile string `json:",omitempty"`
 	// Cgroups are folders of control groups, made by the agent, that the command
 	// starts in: one folder per controller of version 1, or one of version 2.
 	Cgroups []string

@@ -22,6 +22,12 @@ type Deps struct {
 	Logs       Logs
 	Store      Store
 	Disk       Disk // nil: disks are never full
+	// Credentials fetches the plaintext credentials of an attempt, with errors as those of
+	// Session. Nil rejects attempts that need any.
+	Credentials func(ctx context.Context, attempt ci.AttemptID, fence uint64) (*ci.Credentials, error)
+	// SecretsPrefix, followed by an attempt's id, is the directory for its plaintext. It should
+	// be on a file system in memory; default Dir/secrets-.
+	SecretsPrefix string
 	// Serves says why steps of a tenant do not run here, or returns nil; nil is
 	// allowed. It is asked of each attempt before anything is made for it, whatever a
 	// coordinator has assigned.
@@ -90,6 +96,13 @@ type Workspaces interface {
 	// Adopt holds a workspace that an earlier agent handed out.
 	Adopt(attempt ci.AttemptID, w Workspace)
 	Release(attempt ci.AttemptID) error
+}
+
+// CredentialWorkspaces are Workspaces that can check out with a tenant's credentials.
+type CredentialWorkspaces interface {
+	// PrepareWith is Prepare with git credentials. It may create keyDir for key files, and
+	// deletes it before it returns.
+	PrepareWith(ctx context.Context, a *Assignment, git []ci.GitCredential, keyDir string, tell func(string)) (Workspace, error)
 }
 
 // CacheLease is one cache volume in use.

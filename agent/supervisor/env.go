@@ -22,13 +22,15 @@ type envInput struct {
 	Workspace Workspace
 	S3        S3Grant // without an endpoint: no credentials
 	Docker    string  // DOCKER_HOST; empty: not set
+	// SecretPaths are the variables that hold paths of secret files.
+	SecretPaths map[string]string
 }
 
 // environment returns the whole environment of a step, sorted, and the names
 // that the workflow sets in vain. Where two layers name a variable the later
 // one counts:
 //
-//	agent's step_env < the fleet's < parameters and outputs < workflow and step < SLIPWAY_* and LOG_PATH
+//	agent's step_env < the fleet's < parameters and outputs < workflow and step < secret files < SLIPWAY_* and LOG_PATH
 func environment(in envInput) (env, refused []string) {
 	all := map[string]string{}
 	put := func(vars map[string]string) {
@@ -43,6 +45,7 @@ func environment(in envInput) (env, refused []string) {
 	}
 	put(in.Outputs)
 	put(in.Step.Env)
+	put(in.SecretPaths)
 	fixed := fixedEnv(in)
 	for k := range fixed {
 		if _, set := in.Step.Env[k]; set {
@@ -99,7 +102,9 @@ func composeProject(step, workspace string) string {
 // fleet sets would send it elsewhere, or with keys that do not belong together.
 func ownAWS(s *ci.Step) string {
 	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_PROFILE", "AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE"} {
-		if _, set := s.Env[name]; set {
+		_, set := s.Env[name]
+		if set || slices.ContainsFunc(s.Secrets, func(r ci.SecretRef) bool { return r.Env == name }) ||
+			slices.ContainsFunc(s.IDTokens, func(t ci.IDToken) bool { return t.Env == name }) {
 			return name
 		}
 	}

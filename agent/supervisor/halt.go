@@ -21,6 +21,9 @@ const (
 // before the exit counts.
 func (s *stretch) exited(ctx context.Context, verdict *Outcome, exit runtime.Exit) error {
 	s.used.take(exit.Usage)
+	if err := s.w.secrets.await(ctx); err != nil {
+		return err
+	}
 	s.w.log.Ending()
 	failpoint.Hit("after exit")
 	if err := s.drain(ctx); err != nil {
@@ -122,6 +125,9 @@ func (w *worker) halt(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
+	if err := w.secrets.await(ctx); err != nil {
+		return err
+	}
 	w.log.Ending()
 	o := *w.entry.Verdict
 	o.FinishedAt = time.Now()
@@ -209,7 +215,7 @@ func (w *worker) finish(o Outcome, s *stretch) error {
 		used = s.used.total()
 	}
 	w.sayMemory(&o, used)
-	o.Message = words(o.Message, maxMessage)
+	o.Message = words(w.secrets.text(o.Message), maxMessage)
 	if o.Message != "" && o.State != ci.AttemptSucceeded {
 		w.log.Say("%s: %s", o.State, o.Message)
 	}

@@ -54,6 +54,8 @@ type Entry struct {
 	Artifacts  []ci.Artifact
 	Usage      ci.Usage
 	Told       bool // the coordinators know the outcome, with its outputs
+	// RepoLoginOmitted: the repository URL was assigned with a password, which is not journalled.
+	RepoLoginOmitted bool `json:",omitempty"`
 }
 
 // Outcome is how an attempt ended.

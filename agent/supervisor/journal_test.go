@@ -93,7 +93,7 @@ func TestReportDirTrustsNothing(t *testing.T) {
 	if err := os.WriteFile(secret, []byte("SUCCESS"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	d := newReportDir(filepath.Join(t.TempDir(), "report"))
+	d := newReportDir(filepath.Join(t.TempDir(), "report"), newMasking())
 	if err := d.make(); err != nil {
 		t.Fatal(err)
 	}

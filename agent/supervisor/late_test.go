@@ -41,9 +41,10 @@ func TestWhatAppearsLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		engine := &lateEngine{from: began.Add(3 * time.Second)}
-		w := &worker{rlog: slog.New(slog.DiscardHandler), sup: &Supervisor{deps: Deps{
+		w := newWorker(&Supervisor{deps: Deps{
+			Log:   slog.New(slog.DiscardHandler),
 			Doors: ajar{}, Caches: noCaches{}, Runtimes: map[string]runtime.Runtime{ci.ExecutorDocker: engine},
-		}}}
+		}}, Entry{})
 		left := &Entry{Assignment: assignment(func(a *Assignment) { a.Step.Executor, a.Step.Docker = ci.ExecutorDocker, ci.DockerHost })}
 		if err := w.remove(t.Context(), left, Outcome{}); err != nil || engine.left {
 			t.Errorf("remove = %v after %s; something is left: %t", err, time.Since(began), engine.left)

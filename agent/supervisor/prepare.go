@@ -50,7 +50,7 @@ func (w *worker) prepare(ctx, wantCtx context.Context) (over bool, err error) {
 	case wantCtx.Err() != nil:
 		return false, w.end(ofWant(w.unwanted()), next)
 	case build != nil && !errors.Is(build, context.Canceled):
-		o := ofPrepare(build)
+		o := ofPrepare(w.secrets.error(build))
 		w.log.Say("cannot start: %s", o.Message)
 		w.blameDisk(&o)
 		return false, w.end(o, next)
@@ -117,7 +117,15 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 	w.tried = true
 	d, a := w.sup.deps, &e.Assignment
 	say := func(line string) { w.log.Say("%s", line) }
-	e.Workspace, err = d.Workspaces.Prepare(ctx, a, say)
+	if err := w.dropSecrets(); err != nil { // an earlier try may have given them to the image's user
+		return err
+	}
+	creds, err := w.fetchCredentials(ctx, a)
+	if err != nil {
+		return err
+	}
+	w.secrets.set(maskerOf(creds))
+	e.Workspace, err = w.checkout(ctx, e, creds.Git, say)
 	if err != nil {
 		return because(ci.ReasonCheckout, fmt.Errorf("cannot check out: %w", err))
 	}
@@ -134,7 +142,7 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 			return because(ci.ReasonCheckout, err)
 		}
 	}
-	if err := newReportDir(w.reportDir()).make(); err != nil {
+	if err := newReportDir(w.reportDir(), w.secrets).make(); err != nil {
 		return err
 	}
 	doors, err := w.open(ctx, e)
@@ -146,15 +154,21 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 	} else if reachesS3(&a.Step) && doors.S3.Endpoint == "" {
 		w.log.Say("%s: the step gets no S3 endpoint, and no credentials for LOG_PATH", doors.NoS3)
 	}
+	secrets, err := w.secretsDir().deliver(&a.Step, creds)
+	if err != nil {
+		return err
+	}
 	env, refused := environment(envInput{
 		Assignment: a, StepEnv: d.StepEnv, URL: apiURL(w.executor(), doors.Folder), Token: e.Token,
 		ReportDir: w.reportDir(), Workspace: e.Workspace, S3: doors.S3, Docker: dockerURL(w.executor(), doors.Docker),
+		SecretPaths: secrets.paths,
 	})
 	if len(refused) > 0 {
 		w.log.Say("env: %s cannot be set by a workflow; the values of the fleet are used", names(refused))
 	}
 	spec := specOf(e, w.dir(), w.reportDir(), doors, env)
-	spec.Say = say
+	spec.Say, spec.Registries = say, creds.Registries
+	secrets.apply(&spec)
 	if w.leased() {
 		spec.Lease = w.leaseDir()
 		if err := os.MkdirAll(spec.Lease, 0o755); err != nil {
@@ -235,6 +249,7 @@ func (w *worker) start(ctx, wantCtx context.Context, rt runtime.Runtime) (*Outco
 	case within.Err() != nil:
 		return nil, errCutShort
 	}
+	err = w.secrets.error(err)
 	w.log.Say("cannot start: %s", words(err.Error(), maxMessage))
 	if ran {
 		// It may have run before; what became of it nobody knows.

@@ -24,9 +24,10 @@ type FileReport struct {
 // reportDir reads a step's report folder. The step owns the folder, so nothing
 // in it is trusted: links out of it, pipes and large files are not read.
 type reportDir struct {
-	path string
-	seen map[string]stamp
-	bad  map[string]error // files that do not parse, yet
+	path    string
+	secrets *masking
+	seen    map[string]stamp
+	bad     map[string]error // files that do not parse, yet
 }
 
 type stamp struct {
@@ -34,8 +35,8 @@ type stamp struct {
 	size int64
 }
 
-func newReportDir(path string) *reportDir {
-	return &reportDir{path: path, seen: map[string]stamp{}, bad: map[string]error{}}
+func newReportDir(path string, secrets *masking) *reportDir {
+	return &reportDir{path: path, secrets: secrets, seen: map[string]stamp{}, bad: map[string]error{}}
 }
 
 // make makes the folder; every user of an image may write into it.
@@ -66,7 +67,7 @@ func (d *reportDir) poll() []parsed {
 		data, err := d.read(name)
 		if err == nil {
 			var r logpath.Report
-			if r, err = logpath.ParseReport(data); err == nil {
+			if r, data, err = d.secrets.report(data); err == nil {
 				found = append(found, parsed{r, FileReport{name, data}})
 			}
 		}
@@ -103,7 +104,7 @@ func (d *reportDir) outputs() (map[string]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot use outputs: %w", err)
 	}
-	return logpath.ParseOutputs(data)
+	return d.secrets.outputs(data)
 }
 
 func (d *reportDir) read(name string) ([]byte, error) {

@@ -13,6 +13,9 @@ import (
 // came although the agent says that it takes none: it was assigned before that was
 // known.
 func (w *worker) room() error {
+	if err := checkHostAccess(&w.entry.Assignment); err != nil {
+		return err
+	}
 	if serves := w.sup.deps.Serves; serves != nil {
 		if err := serves(w.entry.Assignment.Tenant); err != nil {
 			return &runtime.Problem{Reason: ci.ReasonPolicy, Err: err}

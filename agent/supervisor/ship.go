@@ -144,6 +144,10 @@ func (w *worker) remove(ctx context.Context, left *Entry, o Outcome) error {
 			late = left.Assignment.Step.Docker == ci.DockerHost
 		}
 	}
+	w.closeOnce.Do(func() { close(w.closed) })
+	if err := w.dropSecrets(); err != nil { // before the container, whose engine may hang
+		w.rlog.Warn("cannot delete a step's secrets now; they are swept", "error", err)
+	}
 	within, cancel := context.WithTimeout(ctx, removeWait)
 	defer cancel()
 	again := func() error { return w.removeOnce(within, left) }
@@ -156,6 +160,11 @@ func (w *worker) remove(ctx context.Context, left *Entry, o Outcome) error {
 		return err
 	case err != nil:
 		w.rlog.Error("what an attempt left cannot be removed now; it is swept once it can", "error", err)
+	}
+	if hasSecrets(&left.Assignment.Step) { // unmasked, and no reason to wait for the bucket
+		if err := d.RemoveAll(w.reportDir()); err != nil {
+			w.rlog.Warn("cannot delete a step's report directory now", "error", err)
+		}
 	}
 	d.Caches.Release(w.id, o.State == ci.AttemptSucceeded || endedSoftly(&left.Assignment.Step, &o))
 	return nil
@@ -226,6 +235,10 @@ func (w *worker) artifacts(ctx context.Context, e *Entry) error {
 	}
 	if len(specs) == 0 || e.Workspace.Dir == "" || e.StartedAt.IsZero() {
 		return nil
+	}
+	select {
+	case <-w.closed: // from here on, the step's S3 keys cannot replace an artifact
+	case <-ctx.Done():
 	}
 	found, err := w.sup.deps.Store.Artifacts(ctx, w.path, e.Workspace.Dir, specs, w.log.Say)
 	switch {

@@ -54,6 +54,9 @@ func New(d Deps) (*Supervisor, error) {
 	if d.RemoveAll == nil {
 		d.RemoveAll = os.RemoveAll
 	}
+	if d.SecretsPrefix == "" {
+		d.SecretsPrefix = filepath.Join(d.Dir, "secrets-")
+	}
 	if d.Disk != nil {
 		journal.relieve = d.Disk.Relieve
 	}
@@ -165,6 +168,7 @@ func (s *Supervisor) take(a Assignment) {
 	w := s.workers[a.Attempt]
 	switch {
 	case w != nil:
+		w.learnRepo(a.Source.Repo)
 	case a.Attempt == "" || filepath.Base(string(a.Attempt)) != string(a.Attempt):
 		s.deps.Log.Error("an assignment is ignored: its id cannot be a file's name", "attempt", a.Attempt)
 		return

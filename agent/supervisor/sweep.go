@@ -35,6 +35,7 @@ func (s *Supervisor) sweeps() {
 		every("what ran in "+name, func(ctx context.Context) error { return s.sweepRuntime(ctx, name, rt) })
 	}
 	every("folders of attempts", func(context.Context) error { return s.sweepFolders() })
+	every("secrets of attempts", func(context.Context) error { return s.sweepSecrets() })
 	for _, sweep := range s.deps.Sweeps {
 		every(sweep.Name, func(context.Context) error { return sweep.Run(s.live) })
 	}

@@ -63,7 +63,7 @@ func (w *worker) newStretch(ctx context.Context, rt runtime.Runtime) *stretch {
 	s := &stretch{
 		w: w, rt: rt, tasks: lifecycle.NewTasks(ctx),
 		exit: make(chan runtime.Exit, 1), read: make(chan error, 1),
-		files: newReportDir(w.reportDir()), stateAt: time.Now(), stale: true,
+		files: newReportDir(w.reportDir(), w.secrets), stateAt: time.Now(), stale: true,
 		used: newMeter(w, rt),
 	}
 	// The tasks outlast moves of the machine, which replace w.entry.
@@ -121,9 +121,27 @@ func (s spool) Write(batch ...runtime.Record) error {
 
 // readLog reads the runtime's log to its end, through failures of the runtime.
 func (w *worker) readLog(ctx context.Context, rt runtime.Runtime, handle runtime.Handle, log Log) error {
+	if err := w.secrets.await(ctx); err != nil {
+		return err
+	}
+	masker, lost := w.secrets.current()
+	if lost != nil {
+		log.Lacks("the rest of the output is withheld: %v", lost)
+		return nil
+	}
+	read := func() error {
+		if masker == nil {
+			return rt.Logs(ctx, handle, log.Cursor(), spool{log, ctx})
+		}
+		sink := newMaskSink(spool{log, ctx}, masker, log.Cursor())
+		if err := rt.Logs(ctx, handle, sink.at, sink); err != nil {
+			return err
+		}
+		return sink.flush()
+	}
 	var bad *spoolError
 	err := w.sup.forever(ctx, "read the log of attempt "+string(w.id), func() error {
-		err := rt.Logs(ctx, handle, log.Cursor(), spool{log, ctx})
+		err := read()
 		if errors.As(err, &bad) {
 			return nil // no repetition helps
 		}
@@ -219,6 +237,10 @@ func (s *stretch) loop(ctx, wantCtx context.Context) (*Outcome, *runtime.Exit, e
 	defer poll.Stop()
 	cut := w.underLease()
 	for {
+		poke := w.poke
+		if !w.secrets.isKnown() {
+			poke = nil // reports wait until they can be masked
+		}
 		select {
 		case <-ctx.Done():
 			return nil, nil, ctx.Err()
@@ -255,7 +277,7 @@ func (s *stretch) loop(ctx, wantCtx context.Context) (*Outcome, *runtime.Exit, e
 		case <-poll.C:
 			s.look()
 			s.state(ctx)
-		case <-w.poke:
+		case <-poke:
 			if missing := s.fetch(ctx, w.heard()); len(missing) > 0 {
 				w.later(missing)
 			}
@@ -300,6 +322,9 @@ func (s *stretch) reported(ctx context.Context) (*Outcome, *runtime.Exit) {
 
 // look reads what is new in the report folder.
 func (s *stretch) look() {
+	if !s.w.secrets.isKnown() {
+		return
+	}
 	for _, p := range s.files.poll() {
 		s.take(p.Report, &p.file)
 	}
@@ -326,7 +351,7 @@ func (s *stretch) fetch(ctx context.Context, puts map[string][]byte) (missing ma
 				continue
 			}
 		}
-		r, err := logpath.ParseReport(body)
+		r, _, err := w.secrets.report(body)
 		if err != nil {
 			w.log.Say("$LOG_PATH/%s is not used: %v", name, err)
 			continue

@@ -59,6 +59,12 @@ type worker struct {
 
 	forgotten bool // it was accepted once, and the journal does not know it
 
+	secrets   *masking
+	repo      string        // the repository URL as assigned; valid once repoKnown is closed
+	repoKnown chan struct{} // see learnRepo
+	closed    chan struct{} // closed once the step's endpoints are
+	closeOnce sync.Once
+
 	mu     sync.Mutex
 	wanted ci.Want
 	why    ci.Reason
@@ -82,6 +88,15 @@ func newWorker(s *Supervisor, e Entry) *worker {
 		grace: cmp.Or(max(0, e.Assignment.Step.CancelGrace), defaultGrace),
 	}
 	w.badPath = err
+	w.secrets, w.repoKnown, w.closed = newMasking(), make(chan struct{}), make(chan struct{})
+	if !hasSecrets(&e.Assignment.Step) {
+		w.secrets.set(nil)
+	}
+	// Coordinators that are not upgraded yet assign URLs with passwords.
+	if url, login := ci.SplitRepoLogin(e.Assignment.Source.Repo); login != "" {
+		w.learnRepo(e.Assignment.Source.Repo)
+		w.entry.Assignment.Source.Repo, w.entry.RepoLoginOmitted = url, true
+	}
 	return w
 }
 
@@ -340,7 +355,10 @@ func (w *worker) reopen() error {
 	if err != nil {
 		return err
 	}
-	w.log = log
+	w.log = maskedLog{log, w.secrets}
+	if ran && !restarted && !w.secrets.isKnown() {
+		w.restoreMasking()
+	}
 	if restarted && ran {
 		log.Lacks("the host was restarted: what the step printed last may be missing")
 	}

@@ -90,6 +90,7 @@ func (s *worldWork) Prepare(ctx context.Context, a *Assignment, tell func(string
 		if a.Source.Repo == "bad" {
 			return ci.Errorf(ci.Invalid, "no such repository")
 		}
+		w.checkedOut = a.Source.Repo
 		tell("checked out")
 		w.held["workspace "+string(a.Attempt)] = true
 		return os.MkdirAll(ws.Dir, 0o755)

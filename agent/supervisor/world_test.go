@@ -68,6 +68,10 @@ type world struct {
 	killAt   int // the call at which the agent dies; -1 never
 	after    bool
 
+	creds      *ci.Credentials // nil: the coordinator refuses with credsErr
+	credsErr   error
+	checkedOut string // the URL of the last checkout
+
 	engineLost bool // under the step's Docker requests
 
 	// What is done in folders of steps by an agent that is not root; nil for one that is.
@@ -133,7 +137,7 @@ func (w *world) deps() Deps {
 	}
 	return Deps{
 		Dir: filepath.Join(w.dir, "agent"), BootID: w.boot, Runtimes: executors,
-		Session: (*worldSession)(w), Workspaces: (*worldWork)(w), Caches: (*worldCaches)(w),
+		Credentials: w.credentials, Session: (*worldSession)(w), Workspaces: (*worldWork)(w), Caches: (*worldCaches)(w),
 		Doors: (*worldDoors)(w), Logs: worldLogs{ship}, Store: &worldStore{ship, w}, Disk: w.disk, Serves: w.serves,
 		Boottime: w.boottime, UploadDeadline: w.deadline, Refused: w.refused(ship), Sweeps: w.sweeps, TakeOver: w.takeOver, RemoveAll: w.removeAll, Log: log,
 	}
@@ -292,6 +296,9 @@ func (w *world) clean() {
 		if held {
 			w.t.Errorf("%s remains", name)
 		}
+	}
+	if left, _ := filepath.Glob(filepath.Join(w.dir, "agent", "secrets-*")); len(left) > 0 {
+		w.t.Errorf("%v remain", left)
 	}
 	for _, dir := range []string{"journal", "attempts"} {
 		files, err := os.ReadDir(filepath.Join(w.dir, "agent", dir))

@@ -76,7 +76,7 @@ func New(cfg Config) (*Proxy, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	p := &Proxy{cfg: cfg, api: api, address: api.DaemonHost(), reach: api.Dialer(), images: images{names: Images{}}, patience: patience, restart: restartTime}
+	p := &Proxy{cfg: cfg, api: api, address: api.DaemonHost(), reach: api.Dialer(), images: images{names: Images{}, named: Images{}}, patience: patience, restart: restartTime}
 	p.engine = &http.Transport{
 		DialContext:        func(ctx context.Context, _, _ string) (net.Conn, error) { return p.dial(ctx) },
 		DisableKeepAlives:  true,

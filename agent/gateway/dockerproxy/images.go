@@ -44,6 +44,7 @@ type Images map[string]string
 type images struct {
 	mu    sync.Mutex
 	names Images
+	named Images // those that the step has named, with the id from before its first try
 }
 
 // Images returns the images that the step has made or used.
@@ -51,6 +52,25 @@ func (p *Proxy) Images() Images {
 	p.images.mu.Lock()
 	defer p.images.mu.Unlock()
 	return maps.Clone(p.images.names)
+}
+
+// NamedImages returns the names that the step has given to images, or has tried to, by a build,
+// pull, tag, commit or load. Each has the id that it had before, or "".
+func (p *Proxy) NamedImages() Images {
+	p.images.mu.Lock()
+	defer p.images.mu.Unlock()
+	return maps.Clone(p.images.named)
+}
+
+// noteName is note for a name that the step gives to an image.
+func (i *images) noteName(name, before string) {
+	i.note(name, before)
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	_, kept := i.names[name]
+	if _, known := i.named[name]; kept && !known {
+		i.named[name] = before
+	}
 }
 
 func (i *images) note(name, before string) {
@@ -73,7 +93,7 @@ func (p *Proxy) noteMade(ctx context.Context, names ...string) {
 			continue
 		}
 		if before, err := p.imageID(ctx, name); err == nil {
-			p.images.note(name, before)
+			p.images.noteName(name, before)
 		}
 	}
 }
@@ -117,7 +137,7 @@ func (a *loadAnswer) Read(b []byte) (int, error) {
 		switch {
 		case c == '\n':
 			if name := loaded.FindSubmatch(a.message); name != nil {
-				a.images.note(string(name[1]), "")
+				a.images.noteName(string(name[1]), "")
 			}
 			a.message = a.message[:0]
 		case len(a.message) < maxLoadMessage:

@@ -57,6 +57,10 @@ func TestImageOfAContainer(t *testing.T) {
 		}
 		b.send(http.MethodPost, "/containers/create", `{"Image":"db"}`)
 	}
+	b.send(http.MethodPost, "/containers/create", `{"Image":"only-used"}`)
+	if diff := cmp.Diff(Images{"db": "sha256:1"}, b.Proxy.NamedImages()); diff != "" {
+		t.Errorf("named (-want +got)\n%s", diff)
+	}
 }
 
 // The names of what is loaded stand in the answer alone, which passes as it is.

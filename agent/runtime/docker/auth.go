@@ -1,25 +1,43 @@
 package docker
 
 import (
-	"encoding/base64"
-	"encoding/json"
+	"cmp"
+	"context"
+	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
+	"sync"
+	"time"
 
+	"github.com/docker/cli/cli/config"
+	"github.com/docker/cli/cli/config/credentials"
+	"github.com/docker/cli/cli/config/types"
 	"github.com/docker/docker/api/types/registry"
+
+	"github.com/slipway-ci/slipway/agent/runtime"
 )
 
-// login is what `docker login` left for a registry on this host.
+const (
+	dockerHub = "docker.io"
+	// hubConfigKey is how Docker's configuration names Docker Hub.
+	hubConfigKey = "https://index.docker.io/v1/"
+	// helperTimeout bounds a credential helper, which may wait for a desktop session.
+	helperTimeout = 30 * time.Second
+)
+
+// login is what a pull presents to a registry.
 type login struct {
 	encoded string // as the engine wants it; empty is anonymous
 	user    string
-	// helper is the credential helper that has the login. Helpers are not asked: an
-	// agent has no session to unlock them.
-	helper string
+	tenant  bool   // it is the tenant's, or the step may use no other
+	problem string // why the host's login could not be read
 }
 
-func loginOf(domain string) login {
+// loginFor returns the step's own login for a registry, else the host's if the step may use it.
+func loginFor(ctx context.Context, s runtime.Spec, domain string) login {
+	if l := tenantLogin(s, domain); l.encoded != "" || s.Restricted {
+		return l
+	}
 	dir := os.Getenv("DOCKER_CONFIG")
 	if dir == "" {
 		home, err := os.UserHomeDir()
@@ -28,54 +46,63 @@ func loginOf(domain string) login {
 		}
 		dir = filepath.Join(home, ".docker")
 	}
-	b, err := os.ReadFile(filepath.Join(dir, "config.json"))
-	if err != nil {
-		return login{}
+	// The library cannot cancel a helper, so one that hangs is left behind.
+	found := make(chan login, 1)
+	new(sync.WaitGroup).Go(func() { found <- hostLogin(dir, domain) })
+	ctx, cancel := context.WithTimeout(ctx, helperTimeout)
+	defer cancel()
+	select {
+	case l := <-found:
+		return l
+	case <-ctx.Done():
+		return login{problem: fmt.Sprintf("its credential helper did not answer within %s", helperTimeout)}
 	}
-	return loginFrom(b, domain)
 }
 
-func loginFrom(config []byte, domain string) login {
-	var c struct {
-		Auths map[string]struct {
-			Auth          string `json:"auth"`
-			IdentityToken string `json:"identitytoken"`
-		} `json:"auths"`
-		CredsStore  string            `json:"credsStore"`
-		CredHelpers map[string]string `json:"credHelpers"`
+func tenantLogin(s runtime.Spec, domain string) login {
+	var l login
+	for _, r := range s.Registries {
+		if r.Registry == domain {
+			l = encodeLogin(types.AuthConfig{Username: r.Username, Password: r.Password}, domain)
+			break
+		}
 	}
-	if json.Unmarshal(config, &c) != nil {
+	l.tenant = true
+	return l
+}
+
+// hostLogin reads a login from the Docker configuration in dir, or from the credential helper
+// that it names.
+func hostLogin(dir, domain string) login {
+	// A file with one bad entry still yields others.
+	file, loadErr := config.Load(dir)
+	auth, err := file.GetAuthConfig(domain)
+	l := encodeLogin(auth, domain)
+	keys := []string{domain}
+	if domain == dockerHub {
+		keys = append(keys, hubConfigKey)
+	}
+	// The file may hold a login although it names a helper, and may call Docker Hub docker.io.
+	for _, key := range keys {
+		if auth, err := credentials.NewFileStore(file).Get(key); err == nil && l.encoded == "" {
+			l = encodeLogin(auth, domain)
+		}
+	}
+	if err = cmp.Or(loadErr, err); err != nil && l.encoded == "" {
+		l.problem = err.Error()
+	}
+	return l
+}
+
+func encodeLogin(a types.AuthConfig, domain string) login {
+	if a.Password == "" && a.IdentityToken == "" && a.RegistryToken == "" {
 		return login{}
 	}
-	keys := []string{domain, "https://" + domain, "https://" + domain + "/v1/", "https://" + domain + "/v2/"}
-	if domain == "docker.io" {
-		keys = append(keys, "https://index.docker.io/v1/", "index.docker.io")
+	encoded, err := registry.EncodeAuthConfig(registry.AuthConfig{
+		Username: a.Username, Password: a.Password, IdentityToken: a.IdentityToken, RegistryToken: a.RegistryToken, ServerAddress: domain,
+	})
+	if err != nil {
+		return login{problem: err.Error()}
 	}
-	var found login
-	for _, key := range keys {
-		if h := c.CredHelpers[key]; h != "" {
-			found.helper = h
-		}
-		entry, ok := c.Auths[key]
-		if !ok {
-			continue
-		}
-		if entry.Auth == "" && entry.IdentityToken == "" && c.CredsStore != "" {
-			found.helper = c.CredsStore // which leaves an empty entry
-			continue
-		}
-		plain, err := base64.StdEncoding.DecodeString(entry.Auth)
-		if err != nil {
-			continue
-		}
-		user, password, _ := strings.Cut(string(plain), ":")
-		encoded, err := registry.EncodeAuthConfig(registry.AuthConfig{
-			Username: user, Password: strings.TrimRight(password, "\x00"),
-			IdentityToken: entry.IdentityToken, ServerAddress: domain,
-		})
-		if err == nil {
-			return login{encoded: encoded, user: user}
-		}
-	}
-	return found
+	return login{encoded: encoded, user: a.Username}
 }

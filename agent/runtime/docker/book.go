@@ -38,6 +38,9 @@ type imageRecord struct {
 	Seen   time.Time // first
 	Used   time.Time // last, by a step; zero: never
 	Pulled bool      // by us
+
+	PulledBy     []string `json:",omitempty"` // see pullProof
+	NamedBySteps []string `json:",omitempty"` // names that steps gave it through their Docker sockets
 }
 
 // saveEach bounds how often the use of one image is written down.

@@ -179,25 +179,6 @@ func TestPickDigest(t *testing.T) {
 	}
 }
 
-func TestLoginFrom(t *testing.T) {
-	t.Parallel()
-	config := []byte(`{"auths": {"registry.example:5000": {"auth": "dXNlcjpzZWNyZXQ="}, "https://index.docker.io/v1/": {"auth": "aHViOng="}, "broken": {"auth": "%"}}}`)
-	for domain, want := range map[string]bool{"registry.example:5000": true, "docker.io": true, "broken": false, "other": false} {
-		if got := loginFrom(config, domain); (got.encoded != "") != want {
-			t.Errorf("loginFrom(%s) = %+v", domain, got)
-		}
-	}
-	if loginFrom([]byte("no json"), "other") != (login{}) {
-		t.Error("a broken file gives credentials")
-	}
-	helped := []byte(`{"auths": {"registry.example": {}}, "credsStore": "desktop", "credHelpers": {"ecr.example": "ecr-login"}}`)
-	for domain, want := range map[string]string{"registry.example": "desktop", "ecr.example": "ecr-login", "other": ""} {
-		if got := loginFrom(helped, domain); got != (login{helper: want}) {
-			t.Errorf("loginFrom(%s) = %+v", domain, got)
-		}
-	}
-}
-
 func TestParseUser(t *testing.T) {
 	t.Parallel()
 	for user, want := range map[string][3]any{

@@ -22,32 +22,39 @@ type found struct {
 	user   string   // as the image says, may be empty
 	pulled bool     // just now, and it was not here before
 	argv   []string // the image's entry point and its arguments, may be empty
+	names  []string // its tags and digests, as familiar spells them
 }
 
 // resolve makes sure that the image is on the host and tells which one it is.
-func (r *Runtime) resolve(ctx context.Context, name string, policy ci.PullPolicy) (found, error) {
+func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (found, error) {
+	name, policy := s.Image, s.Pull
 	if name == "" {
 		return found{}, pullProblem(ci.Errorf(ci.Invalid, "cannot run a container without an image"))
 	}
 	if policy != ci.PullAlways {
 		f, err := r.inspect(ctx, name)
-		if !errdefs.IsNotFound(err) {
+		if err == nil && r.mayUse(s, f) || err != nil && !errdefs.IsNotFound(err) {
 			return f, err
+		}
+		if policy == ci.PullNever && s.Restricted { // the same answer whether or not it is there
+			return found{}, pullProblem(ci.Errorf(ci.NotFound,
+				"cannot find image %s among those that a run without host access may use on this host, and `pull: never` forbids to fetch it; allow the pull", name))
 		}
 		if policy == ci.PullNever {
 			return f, pullProblem(ci.Errorf(ci.NotFound,
 				"cannot find image %s on this host, and `pull: never` forbids to fetch it; build it there first, or allow the pull", name))
 		}
 	}
-	var before found
-	if policy == ci.PullAlways {
-		before, _ = r.inspect(ctx, name) // what people pulled themselves stays theirs
-	}
-	if err := r.pull(ctx, name); err != nil {
+	before, _ := r.inspect(ctx, name) // what people pulled themselves stays theirs
+	proof, err := r.pull(ctx, s)
+	if err != nil {
 		return found{}, err
 	}
 	f, err := r.inspect(ctx, name)
 	f.pulled = f.id != before.id
+	if err == nil {
+		r.book.notePull(f.id, proof)
+	}
 	if errdefs.IsNotFound(err) {
 		err = pullProblem(ci.Errorf(ci.NotFound, "cannot find image %s right after it was pulled: somebody removes images on this host", name))
 	}
@@ -70,6 +77,9 @@ func (r *Runtime) inspect(ctx context.Context, name string) (found, error) {
 		return found{}, infra(err, "look at image %s", name)
 	}
 	f := found{id: i.ID, digest: pickDigest(name, i.RepoDigests, i.ID)}
+	for _, n := range slices.Concat(i.RepoTags, i.RepoDigests) {
+		f.names = append(f.names, familiar(n))
+	}
 	if i.Config != nil {
 		f.user = i.Config.User
 		f.argv = slices.Concat(i.Config.Entrypoint, i.Config.Cmd)
@@ -97,25 +107,26 @@ func pickDigest(name string, digests []string, id string) string {
 	return id
 }
 
-// pull has the engine fetch the image.
-func (r *Runtime) pull(ctx context.Context, name string) error {
+// pull has the engine fetch the step's image, and returns the pullProof.
+func (r *Runtime) pull(ctx context.Context, s runtime.Spec) (proof string, err error) {
+	name := s.Image
 	named, err := reference.ParseNormalizedNamed(name)
 	if err != nil {
-		return pullProblem(ci.Errorf(ci.Invalid, "cannot use the image name %q: %w", name, err))
+		return "", pullProblem(ci.Errorf(ci.Invalid, "cannot use the image name %q: %w", name, err))
 	}
 	r.cfg.Log.Info("pulling an image", "image", name)
-	with := loginOf(reference.Domain(named))
+	with := loginFor(ctx, s, reference.Domain(named))
 	body, err := r.api().ImagePull(ctx, name, image.PullOptions{RegistryAuth: with.encoded})
 	if err == nil {
 		err = errors.Join(pullEnd(body), body.Close())
 	}
 	if err == nil {
-		return nil
+		return pullProof(s, named, with), nil
 	}
 	if ctx.Err() != nil {
-		return context.Cause(ctx)
+		return "", context.Cause(ctx)
 	}
-	return explainPull(name, named, with, err)
+	return "", explainPull(name, named, with, err)
 }
 
 // pullEnd reads the progress to its end; a failure is its last message.

@@ -24,6 +24,8 @@ const (
 	// where it finds the lease.
 	recordTarget = "/.slipway/exit"
 	leaseTarget  = "/.slipway/lease"
+	// envTarget is where pid 1 finds the secret variables.
+	envTarget = "/.slipway/env"
 	// initThreads are added to a step's limit of processes, which it has for itself.
 	initThreads = stepinit.Threads
 )
@@ -50,6 +52,10 @@ func (r *Runtime) command(s runtime.Spec, argv []string, cfg *container.Config, 
 		p.Lease = leaseTarget
 		bind(s.Lease, leaseTarget, true)
 	}
+	if s.EnvFile != "" {
+		p.EnvFile = envTarget
+		bind(s.EnvFile, envTarget, true)
+	}
 	cfg.Entrypoint, cfg.Cmd = append([]string{initTarget}, p.Args()...), nil
 	// An engine may be configured to add one of its own.
 	host.Init = new(bool)
@@ -57,6 +63,15 @@ func (r *Runtime) command(s runtime.Spec, argv []string, cfg *container.Config, 
 		limit := *host.PidsLimit + initThreads
 		host.PidsLimit = &limit
 	}
+}
+
+// secretEnv gives the secret variables to the engine, which stores them on its disk, if the
+// container has no init to read them from their file.
+func secretEnv(file string, cfg *container.Config) (err error) {
+	if len(cfg.Entrypoint) == 0 || cfg.Entrypoint[0] != initTarget {
+		cfg.Env, err = stepinit.AddEnv(cfg.Env, file)
+	}
+	return err
 }
 
 func recordDir(s runtime.Spec) string { return filepath.Join(s.Dir, "runtime", "exit") }
@@ -113,6 +128,9 @@ func (r *Runtime) without(s runtime.Spec, why string) {
 	if s.Lease != "" {
 		text += "; on_disconnect: stop is kept only by the agent itself, so if the agent hangs the step runs on"
 	}
+	if s.EnvFile != "" {
+		text += "; the Docker engine stores its secret variables until the container is removed"
+	}
 	s.Say(text)
 }
 
@@ -163,12 +181,17 @@ func (r *Runtime) bare(ctx context.Context, h runtime.Handle, c container.Inspec
 	argv := below(c)
 	cfg, host := *c.Config, *c.HostConfig
 	cfg.Entrypoint, cfg.Cmd = argv[:1], argv[1:]
+	if m := mounted(c.Mounts, envTarget); m != nil {
+		if err := secretEnv(m.Source, &cfg); err != nil {
+			return infra(err, "start attempt %s without an init", h.Attempt)
+		}
+	}
 	host.Init = nil
 	if host.NetworkMode.IsContainer() {
 		cfg.Hostname, cfg.Domainname = "", "" // the sandbox's, which must not be said
 	}
 	host.Mounts = slices.DeleteFunc(slices.Clone(host.Mounts), func(m mount.Mount) bool {
-		return m.Target == initTarget || m.Target == recordTarget || m.Target == leaseTarget
+		return m.Target == initTarget || m.Target == recordTarget || m.Target == leaseTarget || m.Target == envTarget
 	})
 	if err := r.api().ContainerRemove(ctx, c.ID, container.RemoveOptions{Force: true, RemoveVolumes: true}); err != nil {
 		return infra(err, "replace the container of attempt %s by one without an init", h.Attempt)

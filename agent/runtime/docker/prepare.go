@@ -101,12 +101,12 @@ func (r *Runtime) patient(ctx context.Context) (context.Context, context.CancelF
 func (r *Runtime) createFor(ctx context.Context, s runtime.Spec, img found, gateway string) (container.CreateResponse, *container.Config, error) {
 	defer r.enter()()
 	m, sandbox := r.memo(s.Attempt), ""
-	if s.Network != ci.NetworkNone && !knowsItself(s) {
+	if s.Network != ci.NetworkNone && !knowsItself(s) && !s.OwnNetwork {
 		sandbox = r.claim(m, s.Tenant)
 	}
 	for {
 		cfg, host := r.container(s, img, gateway, sandbox)
-		if err := errors.Join(r.ownNames(s, sandbox, host), makePoints(host.Mounts)); err != nil {
+		if err := errors.Join(secretEnv(s.EnvFile, cfg), r.ownNames(s, sandbox, host), makePoints(host.Mounts)); err != nil {
 			return container.CreateResponse{}, nil, err
 		}
 		made, err := r.create(ctx, s.Attempt, cfg, host)

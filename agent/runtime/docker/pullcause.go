@@ -111,12 +111,16 @@ func explainPull(name string, named reference.Named, with login, err error) erro
 // refusal says what a registry refused.
 func refusal(registry string, with login) string {
 	switch {
+	case with.tenant && with.encoded != "":
+		return fmt.Sprintf("%s refused the tenant's login %q, or that user may not read the repository, or there is none of this name; check the name, then the credential that registry_auth names", registry, with.user)
+	case with.tenant:
+		return fmt.Sprintf("%s was asked without a login, since this run may not use the host's, and refused: the repository is private, or there is none of this name; check the name, then name a registry credential under registry_auth", registry)
 	case with.encoded != "" && with.user != "":
 		return fmt.Sprintf("%[1]s refused the login of %[2]q that this host has for it, or that user may not read the repository, or there is none of this name; check the name, then run `docker login %[1]s` on the host as the agent's user", registry, with.user)
 	case with.encoded != "":
 		return fmt.Sprintf("%[1]s refused the token that this host has for it, or it may not read the repository, or there is none of this name; check the name, then run `docker login %[1]s` on the host as the agent's user", registry)
-	case with.helper != "":
-		return fmt.Sprintf("%[1]s wants a login, and the one on this host is kept by the credential helper %[2]q, which an agent does not ask; keep it in the agent's user's ~/.docker/config.json itself (remove credsStore or credHelpers there, then `docker login %[1]s`)", registry, with.helper)
+	case with.problem != "":
+		return fmt.Sprintf("%s wants a login, and this host's cannot be read (%s); repair the Docker configuration of the agent's user, or name a registry credential under registry_auth", registry, with.problem)
 	default:
 		return fmt.Sprintf("%[1]s was asked without a login, since this host has none for it, and refused: the repository is private, or there is none of this name; check the name, then run `docker login %[1]s` on the host as the agent's user", registry)
 	}

@@ -159,7 +159,7 @@ func (r *Runtime) take(ctx context.Context, s runtime.Spec) (img found, release 
 	ours := "" // pulled on the way: the next look finds it there
 	for {
 		version := r.book.version()
-		if img, err = r.resolve(ctx, s.Image, s.Pull); err != nil {
+		if img, err = r.resolve(ctx, s); err != nil {
 			return img, nil, err
 		}
 		if img.pulled {

@@ -3,6 +3,7 @@ package process
 import (
 	"context"
 	"log/slog"
+	"os/exec"
 	"sync"
 
 	"github.com/slipway-ci/slipway/agent/stepinit"
@@ -43,4 +44,15 @@ func (p *inits) reap(attempt ci.AttemptID) {
 			p.log.Warn("cannot reap the init of a step", "err", err)
 		}
 	}
+}
+
+// findInit returns the command line of an init of this version. An upgrade replaces only the
+// agent's binary, and an older slipway-init beside it would start steps without their secrets.
+func findInit() []string {
+	self := []string{"/proc/self/exe"}
+	found := stepinit.Find()
+	if found[0] != self[0] && exec.Command(found[0], stepinit.SpeaksVerb, stepinit.Protocol).Run() != nil {
+		return self
+	}
+	return found
 }

@@ -80,7 +80,7 @@ func New(cfg Config) (*Runtime, error) {
 		return nil, err
 	}
 	if len(cfg.Init) == 0 {
-		cfg.Init = stepinit.Find()
+		cfg.Init = findInit()
 	}
 	if cfg.InitLog == "" {
 		cfg.InitLog = filepath.Join(root, "init.log")
@@ -168,7 +168,7 @@ func (r *Runtime) write(dir string, s runtime.Spec) error {
 		}
 		argv = append(shell[:len(shell):len(shell)], script)
 	}
-	spec := stepinit.Spec{Argv: argv, Env: environment(s.Env, dir), Dir: s.WorkDir, Lease: s.Lease}
+	spec := stepinit.Spec{Argv: argv, Env: environment(s.Env, dir), EnvFile: s.EnvFile, Dir: s.WorkDir, Lease: s.Lease}
 	if spec.Dir == "" {
 		spec.Dir = s.Dir
 	}

@@ -1,0 +1,94 @@
+package docker
+
+import (
+	"context"
+	"slices"
+
+	"github.com/distribution/reference"
+
+	"github.com/slipway-ci/slipway/agent/runtime"
+)
+
+// The engine has one image store for all tenants. A restricted step may use a cached image in
+// two cases only: the registry has given that image to an anonymous pull or to the step's own
+// login, or the operator has put it on the host. In all other cases the agent pulls first,
+// which downloads no layers if the registry grants access.
+
+// pullProof names who has pulled from a repository: everyone, or one login of one tenant.
+// It is empty for the host's login, which proves nothing for a restricted step.
+func pullProof(s runtime.Spec, repo reference.Named, with login) string {
+	switch {
+	case with.encoded == "":
+		return repo.Name()
+	case with.tenant:
+		return repo.Name() + " " + string(s.Tenant) + " " + with.user
+	default:
+		return ""
+	}
+}
+
+// mayUse reports whether a step may use a cached image without asking its registry.
+func (r *Runtime) mayUse(s runtime.Spec, img found) bool {
+	if !s.Restricted {
+		return true
+	}
+	named, err := reference.ParseNormalizedNamed(s.Image)
+	if err != nil || !slices.Contains(img.names, familiar(s.Image)) {
+		return false // the engine also resolves IDs and their prefixes
+	}
+	record := r.book.record(img.id)
+	if slices.Contains(record.PulledBy, pullProof(s, named, login{})) ||
+		slices.Contains(record.PulledBy, pullProof(s, named, tenantLogin(s, reference.Domain(named)))) {
+		return true
+	}
+	fromRegistry := img.digest != img.id
+	return !fromRegistry && !slices.Contains(record.NamedBySteps, familiar(s.Image))
+}
+
+// Named records the names that a step has given to images, so that restricted steps do not
+// take those for the operator's. Each name has the id that it had before, as for Used.
+func (r *Runtime) Named(ctx context.Context, before map[string]string) error {
+	ctx, cancel := context.WithTimeout(ctx, usedWait)
+	defer cancel()
+	for name, old := range before {
+		switch i, err := r.api().ImageInspect(ctx, name); {
+		case err == nil && i.ID != old:
+			r.book.noteNamed(i.ID, name)
+		case ctx.Err() != nil:
+			return infra(ctx.Err(), "look at image %s", name)
+		}
+	}
+	return nil
+}
+
+// record returns a copy of what is known of an image.
+func (b *book) record(id string) imageRecord {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if r := b.images[id]; r != nil {
+		return *r
+	}
+	return imageRecord{}
+}
+
+// notePull records a pullProof.
+func (b *book) notePull(id, proof string) {
+	b.note(id, proof, func(r *imageRecord) *[]string { return &r.PulledBy })
+}
+
+// noteNamed records that a step has built, loaded or tagged an image under a name.
+func (b *book) noteNamed(id, name string) {
+	b.note(id, familiar(name), func(r *imageRecord) *[]string { return &r.NamedBySteps })
+}
+
+func (b *book) note(id, entry string, list func(*imageRecord) *[]string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.images[id] == nil {
+		b.images[id] = &imageRecord{Seen: b.now()}
+	}
+	if l := list(b.images[id]); entry != "" && !slices.Contains(*l, entry) {
+		*l = append(slices.Clip(*l), entry) // copies of the record keep their list
+		b.save()
+	}
+}

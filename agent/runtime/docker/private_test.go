@@ -1,0 +1,120 @@
+package docker_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/google/go-containerregistry/pkg/registry"
+
+	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/agent/runtime/runtimetest"
+	"github.com/slipway-ci/slipway/agent/stepinit"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+func TestRestrictedStepsAndCachedImages(t *testing.T) {
+	t.Parallel()
+	id := derive(t, "LABEL private=1")
+	var locked atomic.Bool
+	store := registry.New(registry.Logger(quiet))
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, password, _ := r.BasicAuth(); locked.Load() && password != "right" {
+			w.Header().Set("WWW-Authenticate", `Basic realm="test"`)
+			http.Error(w, `{"errors":[{"code":"UNAUTHORIZED","message":"authentication required"}]}`, http.StatusUnauthorized)
+			return
+		}
+		store.ServeHTTP(w, r)
+	}))
+	t.Cleanup(srv.Close)
+	host := strings.TrimPrefix(srv.URL, "http://")
+	private, built, preloaded := host+"/a/app:v1", "slipway-test/built:"+random(), "slipway-test/preloaded:"+random()
+	for _, name := range []string{private, built, preloaded} {
+		cli(t, "tag", id, name)
+		t.Cleanup(func() { _ = exec.Command("docker", "rmi", "-f", name).Run() })
+	}
+	cli(t, "push", private)
+	locked.Store(true)
+
+	r := open(t, fleet())
+	if err := r.Named(t.Context(), map[string]string{built: "", preloaded: id}); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		tenant   ci.TenantID
+		image    string
+		password string
+		pull     ci.PullPolicy
+		refusal  string
+	}{
+		{"a", private, "right", ci.PullNever, "without host access"}, // it has not proven its access yet
+		{"a", private, "right", "", ""},
+		{"a", private, "right", ci.PullNever, ""},
+		{"a", private, "", "", "asked without a login"},
+		{"b", private, "", "", "asked without a login"},
+		{"b", private, "wrong", "", "refused the tenant's login"},
+		{"b", private, "", ci.PullNever, "without host access"},
+		{"b", id, "", ci.PullNever, "without host access"},
+		{"b", id[7:19], "", ci.PullNever, "without host access"},
+		{"b", built, "", ci.PullNever, "without host access"},
+		{"b", preloaded, "", ci.PullNever, ""},
+	} {
+		s := runtime.Spec{
+			Attempt: ci.AttemptID("test-" + random()), Tenant: c.tenant, Restricted: true,
+			Image: c.image, Pull: c.pull, Command: []string{"true"}, Dir: t.TempDir(),
+		}
+		if c.password != "" {
+			s.Registries = []ci.RegistryLogin{{Registry: host, Username: "robot", Password: c.password}}
+		}
+		h, err := r.Prepare(t.Context(), s)
+		if err == nil {
+			err = r.Remove(t.Context(), h)
+		}
+		if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+// The engine sees secret variables only if the container has no init, and a step with
+// OwnNetwork takes no sandbox.
+func TestSecretVariables(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "env")
+	if err := stepinit.WriteEnv(file, []string{"TOKEN=canary"}); err != nil {
+		t.Fatal(err)
+	}
+	for _, withInit := range []bool{true, false} {
+		cfg := pooled(1)
+		if !withInit {
+			cfg.Init = ""
+		}
+		r := open(t, cfg)
+		if withInit {
+			warm(t, r, 1)
+		}
+		h, err := r.Prepare(t.Context(), runtime.Spec{
+			Attempt: ci.AttemptID("test-" + random()), Image: runtimetest.Image, Dir: t.TempDir(), OwnNetwork: true,
+			Env: []string{"TOKEN=plain"}, EnvFile: file, Script: `[ "$TOKEN" = can"ary" ]`,
+		})
+		if err == nil {
+			err = r.Start(t.Context(), h)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if exit, err := r.Wait(t.Context(), h); err != nil || exit.Code != 0 || h.Sandbox != "" {
+			t.Errorf("init %t: %+v, %v, sandbox %q", withInit, exit, err, h.Sandbox)
+		}
+		if stored := strings.Contains(cli(t, "inspect", h.ID), "canary"); stored == withInit {
+			t.Errorf("init %t: the engine has the value: %t", withInit, stored)
+		}
+		if err := r.Remove(t.Context(), h); err != nil {
+			t.Error(err)
+		}
+	}
+}
