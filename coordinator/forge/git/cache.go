@@ -107,6 +107,12 @@ func removeStaleLocks(dir string) error {
 // sweep removes caches that are no longer in use, and the key files that a killed
 // coordinator left behind. A failure only costs disk space.
 func sweep(cacheDir string) {
+	// A caller may create a client for each poll, so a file records the last sweep.
+	marker := filepath.Join(cacheDir, "swept")
+	if info, err := os.Stat(marker); err == nil && time.Since(info.ModTime()) < commandTimeout {
+		return
+	}
+	_ = os.WriteFile(marker, nil, 0o600)
 	entries, _ := os.ReadDir(cacheDir)
 	for _, entry := range entries {
 		info, err := entry.Info()

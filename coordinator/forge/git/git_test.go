@@ -221,7 +221,7 @@ func TestCacheRecoversAndExpires(t *testing.T) {
 		readers.Wait()
 	}
 	read("1")
-	caches, _ := filepath.Glob(filepath.Join(cfg.CacheDir, "*"))
+	caches, _ := filepath.Glob(filepath.Join(cfg.CacheDir, "*.git"))
 	if len(caches) != 1 {
 		t.Fatalf("cache directory holds %q", caches)
 	}
@@ -230,7 +230,7 @@ func TestCacheRecoversAndExpires(t *testing.T) {
 	}
 	read("2")
 	old := time.Now().AddDate(0, -2, 0)
-	if err := os.Chtimes(caches[0], old, old); err != nil {
+	if err := errors.Join(os.Chtimes(caches[0], old, old), os.Chtimes(filepath.Join(cfg.CacheDir, "swept"), old, old)); err != nil {
 		t.Fatal(err)
 	}
 	open(t, cfg)
