@@ -18,7 +18,9 @@ func (a *API) wait(r *ci.Run, s *ci.StepRun, pending func(step string) []string,
 	why func(ci.RunID, string) (ci.WaitReason, bool),
 ) *ci.WaitReason {
 	switch s.State {
-	case ci.StepPending, ci.StepBlocked:
+	case ci.StepBlocked:
+		return approvalWait(r, s)
+	case ci.StepPending:
 		if ids := pending(s.ID); len(ids) > 0 {
 			return &ci.WaitReason{
 				Code: ci.WaitFor, Message: "waits for " + names(ids), Detail: strings.Join(ids[:min(len(ids), maxDetail)], " "), Since: r.CreatedAt,
@@ -88,7 +90,7 @@ func (a *API) explain(r *ci.Run, s *ci.StepRun, c wire.RunContext) []string {
 	out := []string{sentence("step "+s.ID+" is "+words(string(s.State)), s.Reason, s.Message)}
 	if w := c.Wait(r, s); w != nil {
 		line := "it has not begun: " + w.Message
-		if s.State == ci.StepQueued && w.Detail != "" {
+		if s.State != ci.StepPending && w.Detail != "" {
 			line += " (" + w.Detail + ")"
 		}
 		if !w.Since.IsZero() {

@@ -66,9 +66,10 @@ func (a *API) services() http.Handler {
 	mux.Handle(slipwayv1connect.NewClusterServiceHandler(clusterService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewIdentityServiceHandler(a, opts...))
 	mux.Handle(slipwayv1connect.NewSecretServiceHandler(secretService{a}, opts...))
+	mux.Handle(slipwayv1connect.NewApprovalServiceHandler(approvalService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewGrantServiceHandler(grantService{a}, opts...))
 	reflector := grpcreflect.NewStaticReflector(slipwayv1connect.RunServiceName, slipwayv1connect.AdminServiceName, slipwayv1connect.EventServiceName, slipwayv1connect.ClusterServiceName, slipwayv1connect.IdentityServiceName,
-		slipwayv1connect.SecretServiceName, slipwayv1connect.GrantServiceName,
+		slipwayv1connect.SecretServiceName, slipwayv1connect.GrantServiceName, slipwayv1connect.ApprovalServiceName,
 	)
 	mux.Handle(grpcreflect.NewHandlerV1(reflector, opts...))
 	mux.Handle(grpcreflect.NewHandlerV1Alpha(reflector, opts...))

@@ -58,6 +58,9 @@ var crossings = map[string]crossing{
 	"AdminService/GetUpgrade":    {`{}`, governs},
 	"AdminService/CancelUpgrade": {`{}`, governs},
 
+	"ApprovalService/ApproveStep": {`{"run":"RUN","step":"build"}`, notFound},
+	"ApprovalService/RejectStep":  {`{"run":"RUN","step":"build"}`, notFound},
+
 	"SecretService/SetSecret":        {`{"tenant":"shop","name":"a","value":"dmFsdWU="}`, notFound},
 	"SecretService/ListSecrets":      {`{"tenant":"shop"}`, notFound},
 	"SecretService/RemoveSecret":     {`{"tenant":"shop","name":"a"}`, notFound},

@@ -100,6 +100,9 @@ var methods = map[string]Permission{
 	"/slipway.v1.TenantService/GetQuota":          Read,
 	"/slipway.v1.TenantService/SetQuota":          Govern,
 
+	"/slipway.v1.ApprovalService/ApproveStep": Operate,
+	"/slipway.v1.ApprovalService/RejectStep":  Operate,
+
 	"/slipway.v1.SecretService/SetSecret":        Manage,
 	"/slipway.v1.SecretService/ListSecrets":      Read,
 	"/slipway.v1.SecretService/RemoveSecret":     Manage,

@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -27,6 +28,7 @@ func assignment(v *state.View, root string, r *ci.Run, step string, at *ci.Attem
 	}
 	// What the scheduler reserved counts: a retry rule may have raised it.
 	def.Resources = at.Resources
+	clearCoordinatorFields(&def)
 	vars := expr.Variables(r, step)
 	outputs := map[string]string{}
 	for name, value := range vars {
@@ -80,5 +82,15 @@ func cacheScope(r *ci.Run, trust ci.Trust) string {
 		return "\x00untrusted\x00" + r.Source.Repo + "\x00" + r.Source.Ref
 	default:
 		return ""
+	}
+}
+
+// clearCoordinatorFields empties the fields tagged agent:"-". Agents refuse fields
+// that they do not know, and need no upgrade for those that only coordinators read.
+func clearCoordinatorFields(s *ci.Step) {
+	for field, value := range reflect.ValueOf(s).Elem().Fields() {
+		if field.Tag.Get("agent") == "-" {
+			value.SetZero()
+		}
 	}
 }

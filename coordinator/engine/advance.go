@@ -48,6 +48,7 @@ func Advance(r *ci.Run, now ci.ClusterTime, newID func() ci.AttemptID, enough fu
 		p.finish()
 		return p.ops, 0
 	}
+	p.showBlocked()
 	return p.ops, p.next
 }
 
@@ -139,7 +140,7 @@ func (p *pass) emit(i int, op state.Op) bool {
 // finally steps take as long again end hard.
 func (p *pass) overtime() bool {
 	limit := p.run.Workflow.Timeout
-	if limit <= 0 {
+	if limit <= 0 || p.run.State == ci.RunBlocked {
 		return false
 	}
 	c := p.run.Cancel
@@ -189,6 +190,8 @@ func (p *pass) asked(i int) bool {
 func (p *pass) step(i int) bool {
 	a := p.run.Steps[i].Last()
 	switch {
+	case p.run.Steps[i].Opened != 0:
+		return p.opened(i)
 	case a == nil:
 		return p.pending(i)
 	case decided(p.def(i), a):

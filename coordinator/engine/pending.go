@@ -35,6 +35,9 @@ func (p *pass) pending(i int) bool {
 			return p.end(i, ci.StepSkipped, ci.ReasonIfFalse, def.If, "")
 		}
 	}
+	if !def.OnAgent() {
+		return p.openStep(i)
+	}
 	return p.queue(i, retry{})
 }
 

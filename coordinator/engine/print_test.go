@@ -56,6 +56,8 @@ func (s *stage) print(op state.Op) {
 		s.out.WriteString("\n")
 	case *state.EndStep:
 		s.line("end", o.Step, string(o.State), string(o.Reason), o.Message)
+	case *state.OpenStep:
+		s.line("open", o.Step, o.Message)
 	case *state.SetRun:
 		s.line("run", string(o.State), string(o.Reason), o.Message)
 	case *state.WantAttempt:

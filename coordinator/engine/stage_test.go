@@ -137,6 +137,11 @@ func (s *stage) command(f []string) error {
 		return s.try(someone, &state.SkipStep{Run: theRun, Step: step, Note: "because"})
 	case "cancelstep":
 		return s.try(someone, &state.CancelStep{Run: theRun, Step: step})
+	case "approve", "reject":
+		op := &state.DecideStep{Run: theRun, Step: step, Generation: s.run().Step(step).Generation, Reject: f[0] == "reject", Fields: pairs(f[3:])}
+		return s.try(ci.Actor{Kind: ci.ActorUser, Name: arg(2)}, op)
+	case "reject-attempt":
+		s.must(s.report(step, ci.AttemptRejected, ci.Reason(arg(2)), state.PhaseRejected))
 	case "show":
 		s.show(step)
 	default:

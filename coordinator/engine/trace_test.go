@@ -26,6 +26,8 @@ import (
 //	wait DURATION                        time passes; only deadlines wake the engine
 //	cancel [hard] | retry failed|from S|steps S,S [p=v] [env.E=v]
 //	skip STEP | cancelstep STEP          what people do
+//	approve|reject STEP USER [k=v]       a user decides a block step
+//	reject-attempt STEP REASON           the agent refuses the attempt
 //	show [STEP]                          print attempts, or the run
 func TestTraces(t *testing.T) {
 	t.Parallel()

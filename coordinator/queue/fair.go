@@ -18,10 +18,12 @@ type Item struct {
 	Class   string         // what it asks of an agent: items of one class are alike to the scheduler
 	Since   ci.ClusterTime // the order within a lane
 	Cost    float64        // what running it is charged, 1 for an ordinary step
+	// Priority comes before Since. It gains a tenant no turns.
+	Priority int
 }
 
 func (i Item) less(o Item) bool {
-	if c := cmp.Compare(i.Since, o.Since); c != 0 {
+	if c := cmp.Or(cmp.Compare(o.Priority, i.Priority), cmp.Compare(i.Since, o.Since)); c != 0 {
 		return c < 0
 	}
 	return i.Attempt < o.Attempt

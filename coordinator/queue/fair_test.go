@@ -98,3 +98,22 @@ func TestRefusalShutsOnlyItsLane(t *testing.T) {
 		t.Errorf("%d left", f.Len())
 	}
 }
+
+func TestPriorityOrdersATenantAndGainsNoTurns(t *testing.T) {
+	t.Parallel()
+	f := NewFair()
+	for _, item := range []Item{
+		{Attempt: "low", Tenant: "a", Since: 1, Priority: -1},
+		{Attempt: "old", Tenant: "a", Since: 2, Class: "other"},
+		{Attempt: "high", Tenant: "a", Since: 3, Priority: 9},
+		{Attempt: "higher", Tenant: "a", Since: 4, Priority: 10},
+		{Attempt: "b", Tenant: "b", Since: 5},
+	} {
+		f.Add(item)
+	}
+	order := ""
+	f.Pass(func(item Item) bool { order += " " + string(item.Attempt); return true })
+	if order != " higher b high old low" {
+		t.Errorf("order:%s", order)
+	}
+}

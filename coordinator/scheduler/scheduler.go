@@ -64,6 +64,7 @@ type waiting struct {
 	stepName
 	need      Need
 	class     string
+	priority  int
 	notBefore ci.ClusterTime
 	since     ci.ClusterTime
 	queuedAt  time.Time
@@ -265,7 +266,7 @@ func (t *term) learnStep(v *state.View, r *ci.Run, i int) {
 		t.log.Warn("an agent is connected and does not answer when it is given a step; it is passed over for a while", "agent", p.Agent, "run", r.ID, "step", s.ID)
 	}
 	t.waiting[a.ID] = &waiting{
-		run: r.ID, stepName: name, need: n, class: n.class(),
+		run: r.ID, stepName: name, need: n, class: n.class(), priority: rendered.Priority,
 		notBefore: a.NotBefore, since: a.QueuedSince, queuedAt: a.QueuedAt,
 	}
 	t.paused[a.ID] = true
@@ -285,7 +286,7 @@ func (t *term) ready(now ci.ClusterTime) time.Duration {
 			wait = min(wait, w.notBefore.Sub(now))
 			continue
 		}
-		t.fair.Add(queue.Item{Attempt: id, Tenant: w.tenant, Class: w.class, Since: w.since, Cost: 1})
+		t.fair.Add(queue.Item{Attempt: id, Tenant: w.tenant, Class: w.class, Since: w.since, Cost: 1, Priority: w.priority})
 		delete(t.paused, id)
 	}
 	return max(wait, time.Millisecond)

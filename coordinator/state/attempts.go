@@ -78,15 +78,7 @@ func (o *AssignAttempt) apply(x *tx) error {
 		b.IssuedAt = x.stamp.Wall.Unix()
 	}
 	show(e.step(i))
-	if e.run.Started == 0 {
-		e.run.Started = max(x.stamp.Cluster, 1)
-	}
-	if e.run.StartedAt.IsZero() {
-		e.run.StartedAt = x.stamp.Wall
-	}
-	if e.run.State == ci.RunQueued {
-		e.run.State = ci.RunRunning
-	}
+	e.begin()
 	e.save()
 	return nil
 }

@@ -225,6 +225,7 @@ func goldenEntries(t *testing.T) [][]Op {
 			},
 			&RemoveSecret{ID: ci.SecretID{Tenant: "shop", Kind: ci.SecretGit, Name: "s"}}, &PruneSecrets{},
 		},
+		flowEntry(t),
 		signInOps(),
 	}
 }

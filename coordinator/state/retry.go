@@ -27,6 +27,9 @@ func (o *RetryRun) apply(x *tx) error {
 	if err != nil {
 		return err
 	}
+	if err := checkRetry(r, set); err != nil {
+		return err
+	}
 	if err := addFinally(r, set); err != nil {
 		return err
 	}
@@ -116,8 +119,10 @@ func (o *RetryRun) choose(r *ci.Run) (steps, error) {
 	for i := range reach(r, seeds, o.Mode == RetryFrom) {
 		s := r.Steps[i]
 		switch {
-		case s.State == ci.StepPending || s.State == ci.StepBlocked:
+		case s.State == ci.StepPending:
 			// It sees the new generation anyway.
+		case s.State == ci.StepBlocked:
+			set[i] = true // its approvals were for the earlier results
 		case !s.State.Terminal():
 			return nil, ci.Errorf(ci.Conflict, "cannot retry run %s: step %s, which follows what would run again, is %s; cancel it or wait for its end", r.ID, s.ID, s.State)
 		case o.Mode == RetryFrom, s.State == ci.StepNotRun, s.State == ci.StepCanceled:
@@ -266,6 +271,7 @@ func addFinally(r *ci.Run, set steps) error {
 		case !s.State.Terminal():
 			return ci.Errorf(ci.Conflict, "cannot open steps of run %s again: it is finishing (%s is %s); try again when it is over", r.ID, s.ID, s.State)
 		case s.State == ci.StepSkipped && s.SkipNote != "": // somebody does not want it
+		case r.Workflow.Steps[i].NoManualRetry != "" && ran(s):
 		default:
 			set[i] = true
 		}
@@ -288,6 +294,8 @@ func (o *SkipStep) apply(x *tx) error {
 		return nil
 	case s.State == ci.StepPassed || s.State == ci.StepSoftFailed:
 		return ci.Errorf(ci.Conflict, "cannot skip step %s of run %s: it is over (%s)", s.ID, r.ID, s.State)
+	case r.Workflow.Steps[i].Guarded():
+		return ci.Errorf(ci.Forbidden, "cannot skip step %s of run %s: it needs an approval", s.ID, r.ID)
 	case r.Cancel != nil && !r.State.Terminal():
 		return ci.Errorf(ci.Conflict, "cannot skip step %s of run %s: the run is being canceled", s.ID, r.ID)
 	}

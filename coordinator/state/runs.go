@@ -178,6 +178,7 @@ func (o *SetRun) apply(x *tx) error {
 	if o.State.Terminal() {
 		e.run.FinishedAt = x.stamp.Wall
 	}
+	e.pauseTimeout()
 	e.save()
 	return nil
 }

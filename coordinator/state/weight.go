@@ -27,6 +27,9 @@ func (t *tables) weight(r *ci.Run) int {
 
 func stepWeight(s *ci.StepRun) int {
 	n := rowBytes + textBytes(s.Outputs) + textBytes(s.Override.Params) + textBytes(s.Override.Env)
+	for _, a := range s.Approvals {
+		n += len(a.Note) + textBytes(a.Fields)
+	}
 	for _, a := range s.Attempts {
 		n += rowBytes + textBytes(a.Outputs)
 		for _, f := range a.Artifacts {

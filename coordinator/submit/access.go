@@ -53,3 +53,24 @@ func (s *Submitter) sealLogin(ctx context.Context, req Request, src ci.Source, l
 	sealed, err := s.cfg.Seal(ctx, req.Tenant, ci.RepoLoginPurpose(src.Repo), []byte(login))
 	return &sealed, err
 }
+
+// checkGuards refuses a selection of steps that leaves out a guarded block while
+// a step that waits for it takes part.
+func checkGuards(req Request) error {
+	w := req.Workflow
+	if len(req.Only)+len(req.Skip) == 0 {
+		return nil
+	}
+	left := state.NewRun(&ci.Run{Only: req.Only, Skip: req.Skip}, w, ci.System, state.Stamp{})
+	for i := range w.Steps {
+		if !w.Steps[i].Guarded() || w.Steps[i].Skip != "" || left.Steps[i].State != ci.StepSkipped {
+			continue
+		}
+		for _, j := range state.Dependents(left, i) {
+			if left.Steps[j].State != ci.StepSkipped {
+				return ci.FieldErrorf(ci.Forbidden, "skip", "cannot leave out step %s: step %s needs its approval", w.Steps[i].ID, w.Steps[j].ID)
+			}
+		}
+	}
+	return nil
+}

@@ -116,6 +116,9 @@ func (s *Submitter) check(ctx context.Context, req Request) (ci.Run, error) {
 	if err := checkHostAccess(s.cfg.Store.View(), req, tenant); err != nil {
 		return ci.Run{}, err
 	}
+	if err := checkGuards(req); err != nil {
+		return ci.Run{}, err
+	}
 	var login string
 	req.Source.Repo, login = ci.SplitRepoLogin(req.Source.Repo) // before any error can quote it
 	source, err := s.source(ctx, req)

@@ -129,6 +129,9 @@ var hints = map[Reason]hint{
 		"the agent lost contact with the coordinators and stopped the step, which must never run twice concurrently",
 		"retry the step; `on_disconnect: keep` lets steps continue while the agent is disconnected",
 	},
+	ReasonRejected:    {"a user rejected it", "the message says who and why; `slipway step retry` asks again"},
+	ReasonNotApproved: {"it was not approved within its `timeout`", "`slipway step retry` asks again"},
+	ReasonChildRun:    {"the run that it triggers did not start or did not pass", "the message names the run or the cause; `slipway step retry` starts a new one"},
 }
 
 // Explain says what the reason means and what to do, as two sentences without

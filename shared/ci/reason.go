@@ -38,6 +38,9 @@ const (
 	ReasonNotSelected      Reason = "not_in_only" // left out by --only
 	ReasonExpression       Reason = "expression"  // a ${{ }} or if could not be evaluated
 	ReasonSelfFenced       Reason = "self_fenced"
+	ReasonRejected         Reason = "rejected"     // a block step
+	ReasonNotApproved      Reason = "not_approved" // a block step's timeout
+	ReasonChildRun         Reason = "child_run"    // the run of a trigger step did not start or pass
 )
 
 // Reasons lists every reason that a retry rule may name.

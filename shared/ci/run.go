@@ -103,6 +103,8 @@ type Run struct {
 	Trust Trust `json:",omitempty" level:"3"`
 	// RepoLogin holds the credentials that were part of the submitted repository URL.
 	RepoLogin *Sealed `json:",omitempty" level:"3"`
+	// Paused is since when the run timeout has been stopped for a block step.
+	Paused ClusterTime `json:",omitempty" level:"3"`
 
 	Created    ClusterTime // run timeout counts from Started
 	Started    ClusterTime
@@ -159,6 +161,11 @@ type StepRun struct {
 	SkippedBy  Actor
 	StartedAt  time.Time // wall
 	FinishedAt time.Time // wall
+
+	// Opened is when a block or trigger step began to wait, in this generation.
+	Opened    ClusterTime `json:",omitempty" level:"3"`
+	Approvals []Approval  `json:",omitempty" level:"3"`
+	Child     RunID       `json:",omitempty" level:"3"` // started by a trigger step
 }
 
 // Last returns the latest attempt of the present generation, or nil.

@@ -13,6 +13,7 @@ const (
 	WaitPool        WaitCode = "no_agent_of_tenant"   // those that match are in other tenants' pools
 	WaitUpgrade     WaitCode = "agent_upgrade_needed" // the matching agents lack a capability
 	WaitHostAccess  WaitCode = "no_host_access"       // the step needs the host, and the tenant is restricted
+	WaitApproval    WaitCode = "blocked_on_approval"
 	WaitDraining    WaitCode = "all_matching_agents_draining"
 	WaitRefused     WaitCode = "agents_refuse_work" // their disks are full
 	WaitUnanswered  WaitCode = "agents_do_not_answer"

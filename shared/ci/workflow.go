@@ -95,6 +95,14 @@ type Step struct {
 	Secrets      []SecretRef `json:",omitempty" level:"3"`
 	IDTokens     []IDToken   `json:",omitempty" level:"3"`
 	RegistryAuth []string    `json:",omitempty" level:"3"`
+
+	// A step with Block or Trigger runs on no agent.
+	Block   *Block    `json:",omitempty" level:"3" agent:"-"`
+	Trigger *ChildRun `json:",omitempty" level:"3" agent:"-"`
+	// Priority orders the waiting steps of a tenant, highest first.
+	Priority int `json:",omitempty" level:"3" agent:"-"`
+	// NoManualRetry is why the step may not be retried once it has run; empty allows it.
+	NoManualRetry string `json:",omitempty" level:"3" agent:"-"`
 }
 
 // DecidesAtFinal reports whether the step's outcome counts only once its

@@ -89,6 +89,7 @@ func (p *parser) common(m *mapping, s *ci.Step, index int) {
 	}
 	p.disconnect(m, s)
 	p.credentials(m, s)
+	p.ordering(m, s)
 }
 
 // disconnect reads what becomes of a step whose agent is cut off.

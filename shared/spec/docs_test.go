@@ -17,7 +17,11 @@ func TestReference(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	doc := string(raw)
+	flow, err := os.ReadFile("../../docs/flow-control.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	doc := string(raw) + string(flow)
 	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(doc, -1)
 	if len(blocks) < 4 {
 		t.Errorf("%d examples", len(blocks))
@@ -36,6 +40,7 @@ func TestReference(t *testing.T) {
 	for _, set := range []keySet{
 		workflowKeys, onKeys, paramKeys, stepKeys, defaultsKeys, resourcesKeys, cancelKeys, retryKeys,
 		retryResKeys, backoffKeys, softFailKeys, artifactKeys, cacheKeys, checkoutKeys, secretKeys, idTokenKeys,
+		blockKeys, allowKeys, fieldKeys, childKeys, manualRetryKeys,
 	} {
 		for _, key := range set.known {
 			named("the key", key)

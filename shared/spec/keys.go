@@ -17,8 +17,8 @@ var (
 	workflowKeys = keySet{
 		what: "a workflow",
 		known: words(`version name description on params env timeout queue_timeout fail_fast checkout
-			defaults steps finally secrets id_tokens registry_auth`),
-		later: words(`concurrency priority skip_if_passed include environments notify matrix services`),
+			defaults steps finally secrets id_tokens registry_auth priority`),
+		later: words(`concurrency skip_if_passed include environments notify matrix services`),
 	}
 	onKeys = keySet{
 		what: "on", known: words(`dispatch`),
@@ -32,15 +32,16 @@ var (
 		what: "a step",
 		known: words(`id name needs if skip image pull executor run shell command env queue tags resources
 			timeout queue_timeout cancel retry soft_fail outputs artifacts cache docker completion
-			checkout s3 network on_disconnect lost_after secrets id_tokens registry_auth`),
-		later: words(`matrix shards services block trigger environment concurrency priority uses with
+			checkout s3 network on_disconnect lost_after secrets id_tokens registry_auth
+			block trigger priority manual_retry`),
+		later: words(`matrix shards services environment concurrency uses with
 			notify tests annotations if_changed affinity
-			exclusive manual_retry inputs deploy`),
+			exclusive inputs deploy`),
 	}
 	defaultsKeys = keySet{
 		what: "defaults",
 		known: words(`image pull executor shell queue tags resources timeout queue_timeout cancel retry
-			docker completion s3 network on_disconnect lost_after secrets id_tokens registry_auth`),
+			docker completion s3 network on_disconnect lost_after secrets id_tokens registry_auth priority manual_retry`),
 		later: stepKeys.later,
 	}
 	resourcesKeys = keySet{what: "resources", known: words(`cpu memory disk pids`)}

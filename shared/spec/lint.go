@@ -74,7 +74,7 @@ func (p *parser) timeouts() {
 		return
 	}
 	for i := range p.w.Steps {
-		if s := &p.w.Steps[i]; s.Timeout == 0 && s.Skip == "" {
+		if s := &p.w.Steps[i]; s.Timeout == 0 && s.Skip == "" && s.OnAgent() {
 			p.warnf(p.steps[i].node, codeNoTimeout, "give the workflow, defaults or the step a timeout",
 				"nothing stops step %s if it hangs", s.ID)
 			return // one is enough: the cure is the same for all

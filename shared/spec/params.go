@@ -58,7 +58,12 @@ func (p *parser) param(name string, n *yaml.Node) (ci.Param, bool) {
 		p.errorf(n, codeType, "as in { type: string, default: ... }", "parameter %s must be a mapping, not %s", name, kindName(n))
 		return param, true
 	}
-	m := p.mapping(n, paramKeys)
+	return p.paramOf(name, p.mapping(n, paramKeys)), true
+}
+
+// paramOf reads the keys that parameters and the fields of block steps share.
+func (p *parser) paramOf(name string, m *mapping) ci.Param {
+	param := ci.Param{Name: name, Type: ci.ParamString}
 	before := p.count()
 	if v := m.at("type"); v != nil {
 		if t, ok := p.oneOf(v, "type", paramTypes...); ok {
@@ -74,7 +79,7 @@ func (p *parser) param(name string, n *yaml.Node) (ci.Param, bool) {
 	if v := m.at("default"); v != nil && p.count() == before {
 		p.paramDefault(v, &param)
 	}
-	return param, true
+	return param
 }
 
 // paramBounds reads the keys that only some types have.

@@ -40,6 +40,10 @@ func (p *parser) step(n *yaml.Node, number int, finally bool) {
 	if v := m.at("skip"); v != nil {
 		p.skip(v, &s)
 	}
+	if p.flowStep(m, &s, index) {
+		p.w.Steps, p.steps = append(p.w.Steps, s), append(p.steps, sn)
+		return
+	}
 	p.common(m, &s, index)
 	p.payload(m, &s)
 	if v := m.at("env"); v != nil {

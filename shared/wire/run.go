@@ -66,6 +66,7 @@ func step(r *ci.Run, s *ci.StepRun, def *ci.Step, c RunContext) *pb.Step {
 	}
 	if def != nil {
 		m.Name, m.Needs, m.Finally = def.Name, def.Needs, def.Finally
+		m.Block, m.ChildRun, m.NoManualRetry = block(s, def.Block), string(s.Child), def.NoManualRetry
 	}
 	if s.SkippedBy.Name != "" {
 		m.SkippedBy = s.SkippedBy.String()

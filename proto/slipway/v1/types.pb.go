@@ -271,10 +271,13 @@ type Step struct {
 	FinishedAt    *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
 	Attempts      []*Attempt             `protobuf:"bytes,13,rep,name=attempts,proto3" json:"attempts,omitempty"`
 	SkippedBy     string                 `protobuf:"bytes,14,opt,name=skipped_by,json=skippedBy,proto3" json:"skipped_by,omitempty"`
-	Progress      float64                `protobuf:"fixed64,15,opt,name=progress,proto3" json:"progress,omitempty"`  // 0..1, the step's own word
-	Note          string                 `protobuf:"bytes,16,opt,name=note,proto3" json:"note,omitempty"`            // the step's own word
-	Uploading     bool                   `protobuf:"varint,17,opt,name=uploading,proto3" json:"uploading,omitempty"` // the outcome is known, logs or artifacts are still on their way
-	Hint          string                 `protobuf:"bytes,18,opt,name=hint,proto3" json:"hint,omitempty"`            // what its reason means and what to do; empty without a reason
+	Progress      float64                `protobuf:"fixed64,15,opt,name=progress,proto3" json:"progress,omitempty"`                                // 0..1, the step's own word
+	Note          string                 `protobuf:"bytes,16,opt,name=note,proto3" json:"note,omitempty"`                                          // the step's own word
+	Uploading     bool                   `protobuf:"varint,17,opt,name=uploading,proto3" json:"uploading,omitempty"`                               // the outcome is known, logs or artifacts are still on their way
+	Hint          string                 `protobuf:"bytes,18,opt,name=hint,proto3" json:"hint,omitempty"`                                          // what its reason means and what to do; empty without a reason
+	Block         *Block                 `protobuf:"bytes,30,opt,name=block,proto3" json:"block,omitempty"`                                        // set for a block step; while it is blocked, message is its prompt
+	ChildRun      string                 `protobuf:"bytes,31,opt,name=child_run,json=childRun,proto3" json:"child_run,omitempty"`                  // the run that a trigger step has started
+	NoManualRetry string                 `protobuf:"bytes,32,opt,name=no_manual_retry,json=noManualRetry,proto3" json:"no_manual_retry,omitempty"` // why the step may not be retried once it has run
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -435,6 +438,264 @@ func (x *Step) GetHint() string {
 	return ""
 }
 
+func (x *Step) GetBlock() *Block {
+	if x != nil {
+		return x.Block
+	}
+	return nil
+}
+
+func (x *Step) GetChildRun() string {
+	if x != nil {
+		return x.ChildRun
+	}
+	return ""
+}
+
+func (x *Step) GetNoManualRetry() string {
+	if x != nil {
+		return x.NoManualRetry
+	}
+	return ""
+}
+
+// Block is what a block step asks for, and the approvals that it has.
+type Block struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Fields        []*BlockField          `protobuf:"bytes,1,rep,name=fields,proto3" json:"fields,omitempty"`
+	Required      int32                  `protobuf:"varint,2,opt,name=required,proto3" json:"required,omitempty"` // number of approvals
+	Guarded       bool                   `protobuf:"varint,3,opt,name=guarded,proto3" json:"guarded,omitempty"`   // only signed-in users may decide, and the step cannot be skipped
+	Teams         []string               `protobuf:"bytes,4,rep,name=teams,proto3" json:"teams,omitempty"`
+	Users         []string               `protobuf:"bytes,5,rep,name=users,proto3" json:"users,omitempty"`
+	NotAuthor     bool                   `protobuf:"varint,6,opt,name=not_author,json=notAuthor,proto3" json:"not_author,omitempty"`
+	Approvals     []*BlockApproval       `protobuf:"bytes,7,rep,name=approvals,proto3" json:"approvals,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Block) Reset() {
+	*x = Block{}
+	mi := &file_slipway_v1_types_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Block) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Block) ProtoMessage() {}
+
+func (x *Block) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Block.ProtoReflect.Descriptor instead.
+func (*Block) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Block) GetFields() []*BlockField {
+	if x != nil {
+		return x.Fields
+	}
+	return nil
+}
+
+func (x *Block) GetRequired() int32 {
+	if x != nil {
+		return x.Required
+	}
+	return 0
+}
+
+func (x *Block) GetGuarded() bool {
+	if x != nil {
+		return x.Guarded
+	}
+	return false
+}
+
+func (x *Block) GetTeams() []string {
+	if x != nil {
+		return x.Teams
+	}
+	return nil
+}
+
+func (x *Block) GetUsers() []string {
+	if x != nil {
+		return x.Users
+	}
+	return nil
+}
+
+func (x *Block) GetNotAuthor() bool {
+	if x != nil {
+		return x.NotAuthor
+	}
+	return false
+}
+
+func (x *Block) GetApprovals() []*BlockApproval {
+	if x != nil {
+		return x.Approvals
+	}
+	return nil
+}
+
+type BlockField struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Type          string                 `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"` // string, integer, number, boolean or choice
+	Description   string                 `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`
+	Default       *string                `protobuf:"bytes,4,opt,name=default,proto3,oneof" json:"default,omitempty"` // unset: the field is required
+	Options       []string               `protobuf:"bytes,5,rep,name=options,proto3" json:"options,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BlockField) Reset() {
+	*x = BlockField{}
+	mi := &file_slipway_v1_types_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlockField) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlockField) ProtoMessage() {}
+
+func (x *BlockField) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlockField.ProtoReflect.Descriptor instead.
+func (*BlockField) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *BlockField) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *BlockField) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *BlockField) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
+}
+
+func (x *BlockField) GetDefault() string {
+	if x != nil && x.Default != nil {
+		return *x.Default
+	}
+	return ""
+}
+
+func (x *BlockField) GetOptions() []string {
+	if x != nil {
+		return x.Options
+	}
+	return nil
+}
+
+type BlockApproval struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	By            string                 `protobuf:"bytes,1,opt,name=by,proto3" json:"by,omitempty"`
+	At            *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
+	Note          string                 `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"`
+	Fields        map[string]string      `protobuf:"bytes,4,rep,name=fields,proto3" json:"fields,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BlockApproval) Reset() {
+	*x = BlockApproval{}
+	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlockApproval) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlockApproval) ProtoMessage() {}
+
+func (x *BlockApproval) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlockApproval.ProtoReflect.Descriptor instead.
+func (*BlockApproval) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *BlockApproval) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
+func (x *BlockApproval) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *BlockApproval) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+func (x *BlockApproval) GetFields() map[string]string {
+	if x != nil {
+		return x.Fields
+	}
+	return nil
+}
+
 // Attempt is one try of a step on one agent.
 type Attempt struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -463,7 +724,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_slipway_v1_types_proto_msgTypes[2]
+	mi := &file_slipway_v1_types_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -475,7 +736,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[2]
+	mi := &file_slipway_v1_types_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -488,7 +749,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{2}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Attempt) GetId() string {
@@ -639,7 +900,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_slipway_v1_types_proto_msgTypes[3]
+	mi := &file_slipway_v1_types_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -651,7 +912,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[3]
+	mi := &file_slipway_v1_types_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -664,7 +925,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{3}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Usage) GetCpuSeconds() float64 {
@@ -723,7 +984,7 @@ type LogManifest struct {
 
 func (x *LogManifest) Reset() {
 	*x = LogManifest{}
-	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	mi := &file_slipway_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -735,7 +996,7 @@ func (x *LogManifest) String() string {
 func (*LogManifest) ProtoMessage() {}
 
 func (x *LogManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	mi := &file_slipway_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -748,7 +1009,7 @@ func (x *LogManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogManifest.ProtoReflect.Descriptor instead.
 func (*LogManifest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{4}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LogManifest) GetLines() float64 {
@@ -800,7 +1061,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_slipway_v1_types_proto_msgTypes[5]
+	mi := &file_slipway_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -812,7 +1073,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[5]
+	mi := &file_slipway_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -825,7 +1086,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{5}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Artifact) GetPath() string {
@@ -876,7 +1137,7 @@ type WaitReason struct {
 
 func (x *WaitReason) Reset() {
 	*x = WaitReason{}
-	mi := &file_slipway_v1_types_proto_msgTypes[6]
+	mi := &file_slipway_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -888,7 +1149,7 @@ func (x *WaitReason) String() string {
 func (*WaitReason) ProtoMessage() {}
 
 func (x *WaitReason) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[6]
+	mi := &file_slipway_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -901,7 +1162,7 @@ func (x *WaitReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitReason.ProtoReflect.Descriptor instead.
 func (*WaitReason) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *WaitReason) GetCode() string {
@@ -960,7 +1221,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_slipway_v1_types_proto_msgTypes[7]
+	mi := &file_slipway_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -972,7 +1233,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[7]
+	mi := &file_slipway_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -985,7 +1246,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Agent) GetId() string {
@@ -1135,7 +1396,7 @@ type AgentDrain struct {
 
 func (x *AgentDrain) Reset() {
 	*x = AgentDrain{}
-	mi := &file_slipway_v1_types_proto_msgTypes[8]
+	mi := &file_slipway_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1147,7 +1408,7 @@ func (x *AgentDrain) String() string {
 func (*AgentDrain) ProtoMessage() {}
 
 func (x *AgentDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[8]
+	mi := &file_slipway_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1160,7 +1421,7 @@ func (x *AgentDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentDrain.ProtoReflect.Descriptor instead.
 func (*AgentDrain) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AgentDrain) GetBy() string {
@@ -1217,7 +1478,7 @@ type Upgrade struct {
 
 func (x *Upgrade) Reset() {
 	*x = Upgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[9]
+	mi := &file_slipway_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1229,7 +1490,7 @@ func (x *Upgrade) String() string {
 func (*Upgrade) ProtoMessage() {}
 
 func (x *Upgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[9]
+	mi := &file_slipway_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1242,7 +1503,7 @@ func (x *Upgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upgrade.ProtoReflect.Descriptor instead.
 func (*Upgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Upgrade) GetId() string {
@@ -1329,7 +1590,7 @@ type AgentUpgrade struct {
 
 func (x *AgentUpgrade) Reset() {
 	*x = AgentUpgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[10]
+	mi := &file_slipway_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1341,7 +1602,7 @@ func (x *AgentUpgrade) String() string {
 func (*AgentUpgrade) ProtoMessage() {}
 
 func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[10]
+	mi := &file_slipway_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1354,7 +1615,7 @@ func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentUpgrade.ProtoReflect.Descriptor instead.
 func (*AgentUpgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AgentUpgrade) GetId() string {
@@ -1405,7 +1666,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_slipway_v1_types_proto_msgTypes[11]
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1417,7 +1678,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[11]
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1430,7 +1691,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DiskReport) GetFileSystems() []*FileSystem {
@@ -1480,7 +1741,7 @@ type FileSystem struct {
 
 func (x *FileSystem) Reset() {
 	*x = FileSystem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[12]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1492,7 +1753,7 @@ func (x *FileSystem) String() string {
 func (*FileSystem) ProtoMessage() {}
 
 func (x *FileSystem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[12]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1505,7 +1766,7 @@ func (x *FileSystem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSystem.ProtoReflect.Descriptor instead.
 func (*FileSystem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FileSystem) GetPath() string {
@@ -1592,7 +1853,7 @@ type DiskKind struct {
 
 func (x *DiskKind) Reset() {
 	*x = DiskKind{}
-	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1865,7 @@ func (x *DiskKind) String() string {
 func (*DiskKind) ProtoMessage() {}
 
 func (x *DiskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1878,7 @@ func (x *DiskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskKind.ProtoReflect.Descriptor instead.
 func (*DiskKind) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DiskKind) GetKind() string {
@@ -1669,7 +1930,7 @@ type DiskEviction struct {
 
 func (x *DiskEviction) Reset() {
 	*x = DiskEviction{}
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1681,7 +1942,7 @@ func (x *DiskEviction) String() string {
 func (*DiskEviction) ProtoMessage() {}
 
 func (x *DiskEviction) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1694,7 +1955,7 @@ func (x *DiskEviction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskEviction.ProtoReflect.Descriptor instead.
 func (*DiskEviction) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DiskEviction) GetKind() string {
@@ -1745,7 +2006,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1757,7 +2018,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1770,7 +2031,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Resources) GetCpu() float64 {
@@ -1821,7 +2082,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1833,7 +2094,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1846,7 +2107,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AuditEntry) GetIndex() string {
@@ -1939,7 +2200,7 @@ type LogRecord struct {
 
 func (x *LogRecord) Reset() {
 	*x = LogRecord{}
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1951,7 +2212,7 @@ func (x *LogRecord) String() string {
 func (*LogRecord) ProtoMessage() {}
 
 func (x *LogRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1964,7 +2225,7 @@ func (x *LogRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRecord.ProtoReflect.Descriptor instead.
 func (*LogRecord) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LogRecord) GetAt() *timestamppb.Timestamp {
@@ -2007,7 +2268,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2019,7 +2280,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2032,7 +2293,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ErrorDetail) GetKind() string {
@@ -2073,7 +2334,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2085,7 +2346,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2098,7 +2359,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Problem) GetFile() string {
@@ -2195,7 +2456,7 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x05trust\x18\x18 \x01(\tR\x05trust\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9a\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x88\x06\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -2221,8 +2482,37 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\bprogress\x18\x0f \x01(\x01R\bprogress\x12\x12\n" +
 	"\x04note\x18\x10 \x01(\tR\x04note\x12\x1c\n" +
 	"\tuploading\x18\x11 \x01(\bR\tuploading\x12\x12\n" +
-	"\x04hint\x18\x12 \x01(\tR\x04hint\x1a:\n" +
+	"\x04hint\x18\x12 \x01(\tR\x04hint\x12'\n" +
+	"\x05block\x18\x1e \x01(\v2\x11.slipway.v1.BlockR\x05block\x12\x1b\n" +
+	"\tchild_run\x18\x1f \x01(\tR\bchildRun\x12&\n" +
+	"\x0fno_manual_retry\x18  \x01(\tR\rnoManualRetry\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf1\x01\n" +
+	"\x05Block\x12.\n" +
+	"\x06fields\x18\x01 \x03(\v2\x16.slipway.v1.BlockFieldR\x06fields\x12\x1a\n" +
+	"\brequired\x18\x02 \x01(\x05R\brequired\x12\x18\n" +
+	"\aguarded\x18\x03 \x01(\bR\aguarded\x12\x14\n" +
+	"\x05teams\x18\x04 \x03(\tR\x05teams\x12\x14\n" +
+	"\x05users\x18\x05 \x03(\tR\x05users\x12\x1d\n" +
+	"\n" +
+	"not_author\x18\x06 \x01(\bR\tnotAuthor\x127\n" +
+	"\tapprovals\x18\a \x03(\v2\x19.slipway.v1.BlockApprovalR\tapprovals\"\x9b\x01\n" +
+	"\n" +
+	"BlockField\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04type\x18\x02 \x01(\tR\x04type\x12 \n" +
+	"\vdescription\x18\x03 \x01(\tR\vdescription\x12\x1d\n" +
+	"\adefault\x18\x04 \x01(\tH\x00R\adefault\x88\x01\x01\x12\x18\n" +
+	"\aoptions\x18\x05 \x03(\tR\aoptionsB\n" +
+	"\n" +
+	"\b_default\"\xd9\x01\n" +
+	"\rBlockApproval\x12\x0e\n" +
+	"\x02by\x18\x01 \x01(\tR\x02by\x12*\n" +
+	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x12\n" +
+	"\x04note\x18\x03 \x01(\tR\x04note\x12=\n" +
+	"\x06fields\x18\x04 \x03(\v2%.slipway.v1.BlockApproval.FieldsEntryR\x06fields\x1a9\n" +
+	"\vFieldsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9b\x05\n" +
 	"\aAttempt\x12\x0e\n" +
@@ -2418,73 +2708,82 @@ func file_slipway_v1_types_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_types_proto_rawDescData
 }
 
-var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_slipway_v1_types_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: slipway.v1.Run
 	(*Step)(nil),                  // 1: slipway.v1.Step
-	(*Attempt)(nil),               // 2: slipway.v1.Attempt
-	(*Usage)(nil),                 // 3: slipway.v1.Usage
-	(*LogManifest)(nil),           // 4: slipway.v1.LogManifest
-	(*Artifact)(nil),              // 5: slipway.v1.Artifact
-	(*WaitReason)(nil),            // 6: slipway.v1.WaitReason
-	(*Agent)(nil),                 // 7: slipway.v1.Agent
-	(*AgentDrain)(nil),            // 8: slipway.v1.AgentDrain
-	(*Upgrade)(nil),               // 9: slipway.v1.Upgrade
-	(*AgentUpgrade)(nil),          // 10: slipway.v1.AgentUpgrade
-	(*DiskReport)(nil),            // 11: slipway.v1.DiskReport
-	(*FileSystem)(nil),            // 12: slipway.v1.FileSystem
-	(*DiskKind)(nil),              // 13: slipway.v1.DiskKind
-	(*DiskEviction)(nil),          // 14: slipway.v1.DiskEviction
-	(*Resources)(nil),             // 15: slipway.v1.Resources
-	(*AuditEntry)(nil),            // 16: slipway.v1.AuditEntry
-	(*LogRecord)(nil),             // 17: slipway.v1.LogRecord
-	(*ErrorDetail)(nil),           // 18: slipway.v1.ErrorDetail
-	(*Problem)(nil),               // 19: slipway.v1.Problem
-	nil,                           // 20: slipway.v1.Run.ParamsEntry
-	nil,                           // 21: slipway.v1.Step.OutputsEntry
-	nil,                           // 22: slipway.v1.Agent.TagsEntry
-	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
+	(*Block)(nil),                 // 2: slipway.v1.Block
+	(*BlockField)(nil),            // 3: slipway.v1.BlockField
+	(*BlockApproval)(nil),         // 4: slipway.v1.BlockApproval
+	(*Attempt)(nil),               // 5: slipway.v1.Attempt
+	(*Usage)(nil),                 // 6: slipway.v1.Usage
+	(*LogManifest)(nil),           // 7: slipway.v1.LogManifest
+	(*Artifact)(nil),              // 8: slipway.v1.Artifact
+	(*WaitReason)(nil),            // 9: slipway.v1.WaitReason
+	(*Agent)(nil),                 // 10: slipway.v1.Agent
+	(*AgentDrain)(nil),            // 11: slipway.v1.AgentDrain
+	(*Upgrade)(nil),               // 12: slipway.v1.Upgrade
+	(*AgentUpgrade)(nil),          // 13: slipway.v1.AgentUpgrade
+	(*DiskReport)(nil),            // 14: slipway.v1.DiskReport
+	(*FileSystem)(nil),            // 15: slipway.v1.FileSystem
+	(*DiskKind)(nil),              // 16: slipway.v1.DiskKind
+	(*DiskEviction)(nil),          // 17: slipway.v1.DiskEviction
+	(*Resources)(nil),             // 18: slipway.v1.Resources
+	(*AuditEntry)(nil),            // 19: slipway.v1.AuditEntry
+	(*LogRecord)(nil),             // 20: slipway.v1.LogRecord
+	(*ErrorDetail)(nil),           // 21: slipway.v1.ErrorDetail
+	(*Problem)(nil),               // 22: slipway.v1.Problem
+	nil,                           // 23: slipway.v1.Run.ParamsEntry
+	nil,                           // 24: slipway.v1.Step.OutputsEntry
+	nil,                           // 25: slipway.v1.BlockApproval.FieldsEntry
+	nil,                           // 26: slipway.v1.Agent.TagsEntry
+	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
 }
 var file_slipway_v1_types_proto_depIdxs = []int32{
-	20, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
-	23, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
-	23, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
-	23, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
+	23, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
+	27, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
+	27, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
+	27, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
 	1,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
-	6,  // 5: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
-	21, // 6: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
-	23, // 7: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
-	23, // 8: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
-	2,  // 9: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
-	23, // 10: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
-	23, // 11: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	23, // 12: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	4,  // 13: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
-	5,  // 14: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
-	3,  // 15: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
-	23, // 16: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
-	22, // 17: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
-	15, // 18: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
-	15, // 19: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
-	23, // 20: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
-	23, // 21: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
-	8,  // 22: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
-	23, // 23: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
-	23, // 24: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
-	10, // 25: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
-	23, // 26: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
-	12, // 27: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
-	13, // 28: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
-	23, // 29: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
-	23, // 30: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
-	23, // 31: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	23, // 32: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
-	19, // 33: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	9,  // 5: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
+	24, // 6: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
+	27, // 7: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
+	27, // 8: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
+	5,  // 9: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
+	2,  // 10: slipway.v1.Step.block:type_name -> slipway.v1.Block
+	3,  // 11: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
+	4,  // 12: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
+	27, // 13: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
+	25, // 14: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
+	27, // 15: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
+	27, // 16: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	27, // 17: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	7,  // 18: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
+	8,  // 19: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
+	6,  // 20: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
+	27, // 21: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
+	26, // 22: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
+	18, // 23: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
+	18, // 24: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
+	27, // 25: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
+	27, // 26: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
+	11, // 27: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
+	27, // 28: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
+	27, // 29: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
+	13, // 30: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
+	27, // 31: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
+	15, // 32: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
+	16, // 33: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
+	27, // 34: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
+	27, // 35: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
+	27, // 36: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	27, // 37: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
+	22, // 38: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
+	39, // [39:39] is the sub-list for method output_type
+	39, // [39:39] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_types_proto_init() }
@@ -2492,14 +2791,15 @@ func file_slipway_v1_types_proto_init() {
 	if File_slipway_v1_types_proto != nil {
 		return
 	}
-	file_slipway_v1_types_proto_msgTypes[2].OneofWrappers = []any{}
+	file_slipway_v1_types_proto_msgTypes[3].OneofWrappers = []any{}
+	file_slipway_v1_types_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_types_proto_rawDesc), len(file_slipway_v1_types_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

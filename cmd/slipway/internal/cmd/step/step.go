@@ -22,7 +22,8 @@ import (
 // Command returns `slipway step`.
 func Command(env *cli.Env) *cobra.Command {
 	return cli.Noun("step", "Inspect, retry, skip and cancel steps",
-		showCommand(env), retryCommand(env), skipCommand(env), cancelCommand(env), whyCommand(env))
+		showCommand(env), retryCommand(env), skipCommand(env), cancelCommand(env), whyCommand(env),
+		approveCommand(env), rejectCommand(env))
 }
 
 // subcommand makes a verb that takes RUN/STEP.
@@ -74,6 +75,7 @@ func showStep(env *cli.Env, run *pb.Run, s *pb.Step) error {
 	if len(s.GetNeeds()) > 0 {
 		fmt.Fprintf(env.Out, "needs     %s\n", strings.Join(s.GetNeeds(), ", "))
 	}
+	showFlow(env, s)
 	if s.GetSkippedBy() != "" {
 		fmt.Fprintf(env.Out, "skipped   by %s\n", s.GetSkippedBy())
 	}
