@@ -1,6 +1,9 @@
 package ci
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Workflow is a parsed, validated workflow file. It is immutable: a run keeps
 // a pointer to the one it was made from. Strings marked "template" may hold
@@ -255,6 +258,10 @@ type CacheSpec struct {
 	MaxSize int64
 	TTL     time.Duration
 }
+
+// InHome reports whether Path starts with "~/", which the agent replaces with the home
+// directory of the step's user.
+func (c CacheSpec) InHome() bool { return strings.HasPrefix(c.Path, "~/") }
 
 // Checkout says what lies in the workspace when a step starts.
 type Checkout struct {

@@ -25,6 +25,7 @@ func (p *parser) stepDefaults(n *yaml.Node) {
 		return
 	}
 	p.common(m, &p.defaults, noStep)
+	p.defaultShell = m.at("shell")
 	if p.defaults.Executor == ci.ExecutorProcess && m.has("image") {
 		p.errorf(m.keys["image"], codeValue, "remove the image or the executor", "a step with an image never runs as a process")
 	}

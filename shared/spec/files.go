@@ -58,15 +58,18 @@ func (p *parser) outputList(n *yaml.Node) []*yaml.Node {
 }
 
 func (p *parser) artifacts(n *yaml.Node, index int) []ci.ArtifactSpec {
-	items, ok := p.items(n, "artifacts")
-	if !ok {
-		return nil
-	}
+	items := oneOrMore(n)
 	u := use{kind: expr.Text, step: index}
 	out := make([]ci.ArtifactSpec, 0, len(items))
-	for _, item := range items {
+	for i, item := range items {
 		if item.Kind == yaml.ScalarNode {
-			p.errorf(item, codeType, "as in { paths: ["+short(item.Value)+"] }", "an artifact must be a mapping, not %s", kindName(item))
+			// Plain paths in a row form one artifact, so that an exclusion applies to them.
+			if i == 0 || items[i-1].Kind != yaml.ScalarNode {
+				out = append(out, ci.ArtifactSpec{When: "passed"})
+			}
+			if glob, ok := p.glob(item, "artifacts", u); ok {
+				out[len(out)-1].Paths = append(out[len(out)-1].Paths, glob)
+			}
 			continue
 		}
 		m := p.mapping(item, artifactKeys)
@@ -149,13 +152,14 @@ func outside(s string, abs bool) string {
 }
 
 func (p *parser) caches(n *yaml.Node, index int) []ci.CacheSpec {
-	items, ok := p.items(n, "cache")
-	if !ok {
-		return nil
-	}
+	items := oneOrMore(n)
 	out := make([]ci.CacheSpec, 0, len(items))
 	seen := map[string]bool{}
 	for _, item := range items {
+		if item.Kind == yaml.ScalarNode {
+			p.errorf(item, codeType, "as in { path: "+short(item.Value)+", key: NAME }", "a cache must be a mapping, not %s", kindName(item))
+			continue
+		}
 		m := p.mapping(item, cacheKeys)
 		if m == nil {
 			continue
@@ -181,12 +185,16 @@ func (p *parser) cache(m *mapping, u use) ci.CacheSpec {
 	}
 	if v := m.at("path"); v != nil {
 		if s, ok := p.text(v, "path"); ok {
-			msg := outside(s, true)
-			if clean := path.Clean(s); msg == "" && (clean == "/" || clean == ".") {
+			rooted := s
+			if s == "~" || strings.HasPrefix(s, "~/") { // the agent knows the home directory
+				rooted = "/" + s[1:]
+			}
+			msg := outside(rooted, true)
+			if clean := path.Clean(rooted); msg == "" && (clean == "/" || clean == ".") {
 				msg = "must be a folder of its own"
 			}
 			if msg != "" {
-				p.errorf(v, codeValue, "an absolute path, or one below the workspace", "the path of a cache %s", msg)
+				p.errorf(v, codeValue, "an absolute path, ~/DIR, or a path below the workspace", "the path of a cache %s", msg)
 			}
 			c.Path = s
 		}

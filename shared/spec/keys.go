@@ -5,6 +5,8 @@ import "strings"
 // keySet is what a mapping may hold. Keys of the format that this version does
 // not know yet are refused by name, so that nobody believes they do something.
 type keySet struct {
+	extensions bool // keys that start with x- are ignored; they hold anchors
+
 	what  string // for messages: "a step"
 	known []string
 	later []string
@@ -15,7 +17,7 @@ func words(s string) []string { return strings.Fields(s) }
 // The mappings of a workflow file.
 var (
 	workflowKeys = keySet{
-		what: "a workflow",
+		what: "a workflow", extensions: true,
 		known: words(`version name description on params env timeout queue_timeout fail_fast checkout
 			defaults steps finally secrets id_tokens registry_auth priority`),
 		later: words(`concurrency skip_if_passed include environments notify matrix services`),

@@ -41,7 +41,9 @@ func (p *parser) mapping(n *yaml.Node, set keySet) *mapping {
 			}
 			return false
 		}
-		p.unknownKey(m.keys[k], k, set)
+		if !set.extensions || !strings.HasPrefix(k, "x-") {
+			p.unknownKey(m.keys[k], k, set)
+		}
 		delete(m.vals, k)
 		return true
 	})

@@ -46,6 +46,7 @@ const (
 	codeCached     = "cached_artifact"
 	codeConstantIf = "constant_if"
 	codeOutput     = "undeclared_output"
+	codeErrexit    = "no_errexit"
 	codeMore       = "more"
 )
 

@@ -30,10 +30,10 @@ func defaultRetry() []ci.RetryRule {
 
 // retry reads the rules of a step; an empty list is none at all.
 func (p *parser) retry(n *yaml.Node) []ci.RetryRule {
-	items, ok := p.items(n, "retry")
-	if !ok {
-		return nil
+	if n.Kind == yaml.ScalarNode {
+		return p.retryCount(n)
 	}
+	items := oneOrMore(n)
 	rules := make([]ci.RetryRule, 0, len(items))
 	for _, item := range items {
 		if m := p.mapping(item, retryKeys); m != nil {

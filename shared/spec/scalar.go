@@ -149,8 +149,10 @@ func (p *parser) duration(n *yaml.Node, what string) (time.Duration, bool) {
 }
 
 // ParseDuration reads a duration in Go's syntax, with d for days of 24 hours as
-// the largest unit: 1d12h. A bare 0 needs no unit.
+// the largest unit: 1d12h. Units may be spelled out, as in "30 minutes". A bare 0
+// needs no unit.
 func ParseDuration(s string) (time.Duration, error) {
+	s = compactDuration(s)
 	days, rest, ok := strings.Cut(s, "d")
 	if !ok {
 		return time.ParseDuration(s)
@@ -187,7 +189,6 @@ var sizeUnits = []struct {
 	{"MB", 1e6},
 	{"GB", 1e9},
 	{"TB", 1e12},
-	{"k", 1e3},
 	{"K", 1e3},
 	{"M", 1e6},
 	{"G", 1e9},
@@ -195,11 +196,12 @@ var sizeUnits = []struct {
 	{"B", 1},
 }
 
-// ParseSize reads a size in bytes: 4Gi, 512Mi, 2GB, 1.5G or a plain number.
+// ParseSize reads a size in bytes: 4Gi, 512Mi, 2GB, 1.5G or a plain number. The case
+// of the unit does not matter.
 func ParseSize(s string) (int64, error) {
-	num, unit := strings.TrimSpace(s), 1.0
+	num, unit := strings.ToLower(strings.TrimSpace(s)), 1.0
 	for _, u := range sizeUnits {
-		if rest, ok := strings.CutSuffix(num, u.name); ok {
+		if rest, ok := strings.CutSuffix(num, strings.ToLower(u.name)); ok {
 			num, unit = strings.TrimSpace(rest), u.size
 			break
 		}

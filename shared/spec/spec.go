@@ -74,6 +74,8 @@ type parser struct {
 	order    *graph
 	budget   int // comparisons left for "did you mean"
 	fencing  ci.Fencing
+
+	defaultShell *yaml.Node // of defaults, if it has one
 }
 
 func newParser(src []byte, opt Options) *parser {

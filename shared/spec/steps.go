@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"regexp"
@@ -169,15 +170,8 @@ func (p *parser) payload(m *mapping, s *ci.Step) {
 		p.errorf(m.keys["command"], codeValue, "keep one of them", "a step has run or command, not both")
 	}
 	if run != nil {
-		switch {
-		case run.Kind != yaml.ScalarNode:
-			p.errorf(run, codeType, "write run: | and one command a line", "run must be one script, not %s", kindName(run))
-		case strings.TrimSpace(run.Value) == "":
-			p.errorf(run, codeValue, "", "run is empty")
-		default:
-			s.Run = run.Value
-			p.script(run, "run")
-		}
+		s.Run = p.scriptText(run)
+		p.errexit(cmp.Or(m.at("shell"), p.defaultShell), s)
 	}
 	if command == nil {
 		return
@@ -251,7 +245,7 @@ func (p *parser) settle(m *mapping, s *ci.Step) {
 // its host, where a folder of the fleet's must not appear.
 func (p *parser) processCaches(n *yaml.Node, s *ci.Step) {
 	for _, c := range s.Caches {
-		if path.IsAbs(c.Path) {
+		if path.IsAbs(c.Path) || c.InHome() {
 			p.errorf(n, codeValue, "give a path below the workspace, or run the step in an image",
 				"the cache at %s cannot be mounted: step %s runs as a process, among the files of its host", short(c.Path), s.ID)
 		}

@@ -114,7 +114,7 @@ var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
 // env reads environment variables. u says where they stand.
 func (p *parser) env(n *yaml.Node, u use) map[string]string {
-	m := p.pairs(n, "env")
+	m := p.variables(n)
 	if m == nil {
 		return nil
 	}
