@@ -205,10 +205,11 @@ func TestE2ECompatRollingUpgrade(t *testing.T) {
 	u.works(u.release, seats[0], "h2")
 	u.control(u.cli(u.release, seats[0]))
 
-	// An old agent replaces its own binary.
+	// An old agent replaces its own binary, and then gets the step that waited for that.
 	f := u.cli(u.current, seats[0])
-	f.must("runs", "cancel", u.needsNewAgent(f, "h2"))
+	waiting := u.needsNewAgent(f, "h1", "h2")
 	f.must("agent", "upgrade", "h2", "--wait")
+	f.wait(waiting).ends(t, 0, "s=passed")
 	if h1, h2, h3 := f.named("h1"), f.named("h2"), f.named("h3"); h2.Version != h1.Version || h2.Version == h3.Version {
 		t.Errorf("h2 runs %s after its upgrade; the new agent runs %s and the old one %s", h2.Version, h1.Version, h3.Version)
 	}

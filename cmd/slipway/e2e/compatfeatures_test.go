@@ -44,15 +44,16 @@ func (u *upgrade) refusesNewFeatures() {
 	u.healthy()
 }
 
-// needsNewAgent checks that a step with secrets is not placed on an old agent.
-// It returns the waiting run.
-func (u *upgrade) needsNewAgent(f *fleet, old string) string {
+// needsNewAgent checks that a step with secrets runs on an upgraded agent and is not
+// placed on an old one. It returns the waiting run.
+func (u *upgrade) needsNewAgent(f *fleet, upgraded, old string) string {
 	u.t.Helper()
 	if res := setSecret(f); res.code != 0 {
 		u.t.Fatal(res)
 	}
 	f.must("tenant", "create", "guests", "--restricted") // which the refusals did not create
 	waiting := f.submit(secretWorkflow(old)).ID
+	f.passes(secretWorkflow(upgraded))
 	f.eventually("step why asks for an agent upgrade", func() bool {
 		return strings.Contains(f.must("step", "why", waiting+"/s").stdout, "slipway agent upgrade")
 	})
