@@ -24,6 +24,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/install"
 	"github.com/slipway-ci/slipway/coordinator/join"
 	"github.com/slipway-ci/slipway/coordinator/keys"
+	"github.com/slipway-ci/slipway/coordinator/login"
 	"github.com/slipway-ci/slipway/coordinator/logs"
 	"github.com/slipway-ci/slipway/coordinator/rollout"
 	"github.com/slipway-ci/slipway/coordinator/scheduler"
@@ -296,7 +297,10 @@ func (c *coordinator) wire() {
 		Vault:   c.vault,
 		Public:  map[string]http.Handler{"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer},
 		Info:    api.Info{Node: c.who.NodeID, S3Endpoint: cfg.S3Endpoint, Registry: cfg.Registry},
-		Auth:    guard, Known: guard.Known,
+		SignIn: login.New(login.Config{
+			View: c.store.View, Proposer: c.node, Vault: c.vault, PublicURL: c.apiURL(), Ready: c.begun, Refused: c.audit("user.sign_in_refused"),
+		}),
+		Auth: guard, Known: guard.Known,
 		Log: cfg.Log,
 	})
 }

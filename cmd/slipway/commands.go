@@ -10,14 +10,18 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/cluster"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/contexts"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/events"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/login"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/logs"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/member"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pool"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/provider"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/run"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/runs"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/secret"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/step"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/tenant"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/token"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/user"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/version"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/workflow"
 )
@@ -56,10 +60,15 @@ func newRoot(env *cli.Env) *cobra.Command {
 		audit.Command(env),
 		contexts.Command(env),
 		contexts.WhoamiCommand(env),
+		login.Command(env),
+		login.LogoutCommand(env),
+		member.Command(env),
+		provider.Command(env),
 		secret.Command(env),
 		secret.CredentialCommand(env),
 		tenant.Command(env),
 		token.Command(env),
+		user.Command(env),
 	)
 	addGroup(root, "fleet", "Operate the fleet:",
 		agents,

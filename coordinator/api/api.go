@@ -142,6 +142,7 @@ type Config struct {
 	// Fencing is what lost_after of a workflow's steps must fit.
 	Fencing ci.Fencing
 	Info    Info
+	SignIn  SignIn              // nil: no browser sessions
 	Auth    connect.Interceptor // who calls and may; Caller then knows
 	// Known returns why a call has no good token, before it is read.
 	Known func(*http.Request) error

@@ -20,6 +20,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/auth"
 	"github.com/slipway-ci/slipway/coordinator/engine"
 	"github.com/slipway-ci/slipway/coordinator/events"
+	"github.com/slipway-ci/slipway/coordinator/login"
 	"github.com/slipway-ci/slipway/coordinator/logs"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
@@ -138,7 +139,8 @@ func newBed(t *testing.T) *bed {
 		Old: events.New(b.bucket, "p/c1/events"), Archive: oldRuns{archive.New(b.bucket, "s3://bucket/p/c1", b.seed)}, Explainer: &b.why, Leader: func() (string, bool) { return "127.0.0.1:1", b.leader },
 		Now: func() ci.ClusterTime { return b.store.View().Stamp().Cluster }, Ready: b.ready,
 		Root: "s3://bucket/p/c1", Info: Info{Node: "n1", S3Endpoint: "http://s3", Registry: "localhost:5000"},
-		Auth: guard, Known: guard.Known, Log: quiet,
+		SignIn: login.New(login.Config{View: b.store.View, Proposer: b.log, PublicURL: "http://localhost", Ready: b.ready}),
+		Auth:   guard, Known: guard.Known, Log: quiet,
 	})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -52,3 +52,24 @@ func (c Caller) owner() string {
 	}
 	return c.Access.User
 }
+
+// session returns the browser session or personal token of the call, or nil.
+func (c Caller) session() *ci.Session {
+	if c.Access == nil {
+		return nil
+	}
+	return c.Access.Session
+}
+
+// account returns the session of a caller who may act for the user's whole
+// account, which a personal token that is limited to a tenant or role may not.
+func (c Caller) account() (*ci.Session, error) {
+	s := c.session()
+	switch {
+	case s == nil:
+		return nil, ci.Errorf(ci.Forbidden, "this needs a signed-in user, and the call has an API token; run `slipway login`")
+	case s.Tenant != "" || s.Role != "":
+		return nil, ci.Errorf(ci.Forbidden, "this needs all of the user's rights, and the personal token is limited; run `slipway login`")
+	}
+	return s, nil
+}

@@ -39,6 +39,11 @@ var anywhere = map[string]bool{
 	"/slipway.v1.AdminService/ListAudit":  true,
 	"/slipway.v1.AdminService/GetUpgrade": true,
 
+	"/slipway.v1.SessionService/ListSignInOptions": true,
+	"/slipway.v1.SessionService/GetCurrentUser":    true,
+	"/slipway.v1.MemberService/ListRoleBindings":   true,
+	"/slipway.v1.TenantService/GetQuota":           true,
+
 	"/slipway.v1.EventService/ListEvents":  true,
 	"/slipway.v1.EventService/WatchEvents": true,
 

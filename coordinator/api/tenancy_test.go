@@ -67,6 +67,30 @@ var crossings = map[string]crossing{
 	"SecretService/RotateSecretsKey": {`{}`, governs},
 	"GrantService/SetGrant":          {`{"tenant":"shop","grant":"host_access"}`, governs},
 
+	"SessionService/ListSignInOptions":         {`{}`, noObject},
+	"SessionService/GetCurrentUser":            {`{}`, noObject},
+	"SessionService/SignOut":                   {`{}`, noObject},
+	"SessionService/ApproveLogin":              {`{}`, noObject},
+	"SessionService/RedeemLogin":               {`{}`, noObject},
+	"PersonalTokenService/CreatePersonalToken": {`{}`, noObject}, // the caller's own; see TestPersonalTokens
+	"PersonalTokenService/ListPersonalTokens":  {`{}`, noObject},
+	"PersonalTokenService/RevokePersonalToken": {`{}`, noObject},
+	"MemberService/ListRoleBindings":           {`{"tenant":"shop"}`, notFound},
+	"MemberService/SetRoleBinding":             {`{"tenant":"shop","user":"u"}`, notFound},
+	"MemberService/RemoveRoleBinding":          {`{"tenant":"shop","user":"u"}`, notFound},
+	"UserService/ListUsers":                    {`{}`, governs},
+	"UserService/RemoveUser":                   {`{"user":"u"}`, governs},
+	"UserService/ReinstateUser":                {`{"user":"u"}`, governs},
+	"UserService/CreateSignInLink":             {`{"user":"u"}`, governs},
+	"ProviderService/SetProvider":              {`{}`, governs},
+	"ProviderService/ListProviders":            {`{}`, governs},
+	"ProviderService/RemoveProvider":           {`{}`, governs},
+	"TenantService/CreateOwnTenant":            {`{}`, noObject},
+	"TenantService/GetTenantTemplate":          {`{}`, noObject},
+	"TenantService/SetTenantTemplate":          {`{}`, governs},
+	"TenantService/GetQuota":                   {`{"tenant":"shop"}`, notFound},
+	"TenantService/SetQuota":                   {`{"tenant":"shop"}`, governs},
+
 	"EventService/ListEvents":  {`{"run":"RUN"}`, notFound},
 	"EventService/WatchEvents": {`{}`, noObject}, // the same query as ListEvents
 

@@ -63,6 +63,7 @@ type waiting struct {
 	run ci.RunID
 	stepName
 	need      Need
+	asked     ci.Resources // need.Resources before the defaults of a quota
 	class     string
 	priority  int
 	notBefore ci.ClusterTime
@@ -266,7 +267,7 @@ func (t *term) learnStep(v *state.View, r *ci.Run, i int) {
 		t.log.Warn("an agent is connected and does not answer when it is given a step; it is passed over for a while", "agent", p.Agent, "run", r.ID, "step", s.ID)
 	}
 	t.waiting[a.ID] = &waiting{
-		run: r.ID, stepName: name, need: n, class: n.class(), priority: rendered.Priority,
+		run: r.ID, stepName: name, need: n, asked: n.Resources, class: n.class(), priority: rendered.Priority,
 		notBefore: a.NotBefore, since: a.QueuedSince, queuedAt: a.QueuedAt,
 	}
 	t.paused[a.ID] = true
@@ -305,6 +306,7 @@ func (t *term) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAt
 		t.agents = n
 		clear(t.never)
 	}
+	quota := &quotas{view: v}
 	t.fair.Pass(func(item queue.Item) bool {
 		w := t.waiting[item.Attempt]
 		key := w.key()
@@ -313,6 +315,12 @@ func (t *term) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAt
 			return false
 		}
 		w.need.Warm, w.need.Restricted = t.warm[w.stepName], restricted(v, w.tenant)
+		w.need.Resources = quota.request(w.tenant, w.asked)
+		if why, over := quota.exceeded(w.need); over {
+			t.refused[key], t.why[key] = true, why
+			delete(t.keeps, item.Attempt) // a free agent would not help
+			return false
+		}
 		agent, ok := Place(w.need, fleet)
 		if !ok {
 			t.refused[key] = true
@@ -323,6 +331,7 @@ func (t *term) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAt
 			t.keepFree(item.Attempt, w, fleet)
 			return false
 		}
+		quota.charge(w.need)
 		placed = append(placed, &state.AssignAttempt{Run: w.run, Step: w.step, Attempt: item.Attempt, Agent: agent, Resources: w.need.Resources})
 		delete(t.waiting, item.Attempt)
 		t.unlist(w.run, w.step)
@@ -361,7 +370,7 @@ func (s *Scheduler) Why(run ci.RunID, step string) (ci.WaitReason, bool) {
 	t, w := s.term, s.term.waiting[id]
 	if _, known := t.why[w.key()]; !known && t.refused[w.key()] {
 		v := s.deps.Store.View()
-		w.need.Restricted = restricted(v, w.tenant)
+		w.need.Restricted, w.need.Resources = restricted(v, w.tenant), (&quotas{view: v}).request(w.tenant, w.asked)
 		t.why[w.key()] = t.fleet(v, s.deps.Now()).explain(w.need)
 	}
 	return t.reason(id, w), true

@@ -44,6 +44,12 @@ func (t *tables) bindingsOf(like *ci.RoleBinding) (list []*ci.RoleBinding) {
 	return list
 }
 
+// RoleBinding returns the stored binding with the same tenant and member as like, or nil.
+func (v *View) RoleBinding(like *ci.RoleBinding) *ci.RoleBinding {
+	b, _ := v.t.bindings.get(keyOfBinding(like))
+	return b
+}
+
 // RoleBindings returns a tenant's bindings, groups first. The empty tenant has the
 // cluster-wide ones.
 func (v *View) RoleBindings(tenant ci.TenantID) (list []*ci.RoleBinding) {

@@ -2,6 +2,7 @@ package ci
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -112,6 +113,15 @@ type Provider struct {
 	GroupsClaim   string
 	AllowedGroups []string // PROVIDER:GROUP; empty admits every user
 	Forge         bool     // a sign-in proves ownership of a forge account
+}
+
+// Group returns the name in Slipway of one of the provider's groups. GitHub's
+// names are case-insensitive.
+func (p *Provider) Group(name string) string {
+	if p.Kind == ProviderGitHub {
+		name = strings.ToLower(name)
+	}
+	return p.Name + ":" + name
 }
 
 // Admits reports whether the provider lets the user in at the given time.

@@ -22,6 +22,8 @@ type Announcement struct {
 	Node       string `json:"node"`   // address of the node port, where agents join
 	Gossip     string `json:"gossip"` // address of gossip
 	PID        int    `json:"pid"`
+	// SignInURL signs a browser in once. It is printed, but never written to dev.json.
+	SignInURL string `json:"sign_in_url,omitempty"`
 }
 
 // AnnouncementPath returns the file through which clients find a running `slipway dev`.

@@ -2,6 +2,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,7 +11,6 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,11 +20,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/slipway-ci/slipway/agent/supervisor"
+	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/localfile"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 )
@@ -166,13 +168,17 @@ func (f *devFleet) announce(ctx context.Context, a cli.Announcement) error {
 	if err := localfile.Write(cli.AnnouncementPath(), append(raw, '\n'), 0o644); err != nil {
 		return err
 	}
+	// The link is a credential, so it stays out of the file, which others can read.
+	if a.SignInURL, err = f.signInLink(ctx, a); err != nil {
+		f.log.Warn("cannot create a sign-in link; try `slipway user link NAME --admin`", "error", err)
+	}
 	if f.cli.Output == "table" {
 		f.block(a)
-	} else if _, err := fmt.Fprintf(f.cli.Out, "%s\n", raw); err != nil {
+	} else if err := json.NewEncoder(f.cli.Out).Encode(a); err != nil {
 		return err
 	}
-	if f.opt.open {
-		openBrowser(ctx, a.URL, f.log)
+	if page := cmp.Or(a.SignInURL, a.URL); f.opt.open && !cli.OpenBrowser(ctx, page) {
+		f.log.Warn("cannot open a browser; set BROWSER, or open the address yourself")
 	}
 	if f.opt.example {
 		return f.runExample(ctx, a)
@@ -202,6 +208,7 @@ func (f *devFleet) block(a cli.Announcement) {
 	st := f.cli.Style(f.cli.Out)
 	fmt.Fprintf(f.cli.Out, `%s
 
+  web UI    %s
   API       %s
   token     %s
   S3        %s, bucket %s
@@ -211,22 +218,19 @@ func (f *devFleet) block(a cli.Announcement) {
 
 next, in a git work tree with .slipway/*.yaml:  slipway run --follow
 or write one with:                              slipway init
-`, st.Bold("The fleet is ready."), a.URL, a.TokenFile, a.S3Endpoint, a.Bucket, a.Registry, a.DataDir, how)
+`, st.Bold("The fleet is ready."), cmp.Or(a.SignInURL, a.URL), a.URL, a.TokenFile, a.S3Endpoint, a.Bucket, a.Registry, a.DataDir, how)
 }
 
-// openBrowser asks the desktop to show the address; a host without one is told.
-func openBrowser(ctx context.Context, url string, log *slog.Logger) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	for _, opener := range []string{os.Getenv("BROWSER"), "xdg-open", "open"} {
-		if opener == "" {
-			continue
-		}
-		if err := exec.CommandContext(ctx, opener, url).Run(); err == nil {
-			return
-		}
+// signInLink returns a one-time link that signs a browser in as the local user "admin".
+func (f *devFleet) signInLink(ctx context.Context, a cli.Announcement) (string, error) {
+	cl, err := f.client(a)
+	if err != nil {
+		return "", err
 	}
-	log.Warn("cannot open a browser: set BROWSER, or go there by hand", "url", url)
+	defer cl.Close()
+	req := &pb.CreateSignInLinkRequest{User: "admin", ClusterAdmin: true, TtlSeconds: (24 * time.Hour).Seconds()}
+	res, err := slipway.Service(cl, slipwayv1connect.NewUserServiceClient).CreateSignInLink(ctx, req)
+	return res.GetUrl(), err
 }
 
 // exampleWorkflow is what --example runs.

@@ -11,11 +11,12 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // Command returns `slipway tenant`.
 func Command(env *cli.Env) *cobra.Command {
-	return cli.Noun("tenant", "Manage tenants, their quotas and their grants", createCommand(env), listCommand(env), quotaCommand(env), grantCommand(env), revokeCommand(env))
+	return cli.Noun("tenant", "Manage tenants, their quotas and their grants", createCommand(env), listCommand(env), quotaCommand(env), templateCommand(env), grantCommand(env), revokeCommand(env))
 }
 
 func printTenant(env *cli.Env, t *pb.Tenant, what string) error {
@@ -28,8 +29,10 @@ func printTenant(env *cli.Env, t *pb.Tenant, what string) error {
 func createCommand(env *cli.Env) *cobra.Command {
 	var req pb.CreateTenantRequest
 	cmd := &cobra.Command{
-		Use:     "create TENANT",
-		Short:   "Create a tenant",
+		Use:   "create TENANT",
+		Short: "Create a tenant",
+		Long: `Create a tenant. For a signed-in user who is not a cluster administrator, this creates a
+self-service tenant: restricted, with the template's quota, and with the user as its admin.`,
 		Example: `  slipway tenant create shop --max-queued 500`,
 		Args:    cli.Exactly(1, "a name for the tenant"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -44,6 +47,9 @@ func createCommand(env *cli.Env) *cobra.Command {
 			}
 			req.Id = args[0]
 			res, err := ids.CreateTenant(cmd.Context(), &req)
+			if ci.KindOf(err) == ci.Forbidden {
+				return createOwn(cmd.Context(), env, &req, err)
+			}
 			if err != nil {
 				return err
 			}
@@ -53,32 +59,6 @@ func createCommand(env *cli.Env) *cobra.Command {
 	cmd.Flags().StringSliceVar(&req.Grants, "grant", nil, "give the tenant a `GRANT`, such as docker_raw (repeatable)")
 	cmd.Flags().BoolVar(&req.Restricted, "restricted", false, "withhold the grant host_access, so that the tenant cannot use the hosts of shared pools")
 	cmd.Flags().Int32Var(&req.MaxQueued, "max-queued", 0, "allow at most `N` queued steps (default 100000)")
-	return cmd
-}
-
-func quotaCommand(env *cli.Env) *cobra.Command {
-	var req pb.SetTenantQuotaRequest
-	cmd := &cobra.Command{
-		Use:   "quota TENANT --max-queued N",
-		Short: "Set a tenant's limit on queued steps",
-		Args:  cli.Exactly(1, "a tenant"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if !cmd.Flags().Changed("max-queued") {
-				return cli.Usagef("say how many steps may wait at once, with --max-queued; 0 is the default of the cluster")
-			}
-			ids, err := env.Identities()
-			if err != nil {
-				return err
-			}
-			req.Tenant = args[0]
-			res, err := ids.SetTenantQuota(cmd.Context(), &req)
-			if err != nil {
-				return err
-			}
-			return printTenant(env, res.GetTenant(), "has a new quota")
-		},
-	}
-	cmd.Flags().Int32Var(&req.MaxQueued, "max-queued", 0, "allow at most `N` queued steps and refuse runs that would exceed it; 0 restores the default")
 	return cmd
 }
 

@@ -1,0 +1,107 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+type memberService struct{ a *API }
+
+type scopedRequest interface {
+	GetTenant() string
+	GetAllTenants() bool
+}
+
+// scope returns the tenant whose bindings a call concerns; empty is the cluster.
+func (s memberService) scope(ctx context.Context, req scopedRequest) (ci.TenantID, error) {
+	switch {
+	case !req.GetAllTenants():
+		t, err := s.a.tenant(ctx, req.GetTenant())
+		if err != nil {
+			return "", err
+		}
+		return t.ID, nil
+	case req.GetTenant() != "":
+		return "", ci.FieldErrorf(ci.Invalid, "tenant", "name either a tenant or all tenants")
+	case !s.a.cfg.Caller(ctx).sees(""):
+		return "", ci.FieldErrorf(ci.Forbidden, "all_tenants", "only a cluster administrator manages roles in all tenants")
+	}
+	return "", nil
+}
+
+// ListRoleBindings lists a tenant's members.
+func (s memberService) ListRoleBindings(ctx context.Context, req *pb.ListRoleBindingsRequest) (*pb.ListRoleBindingsResponse, error) {
+	tenant, err := s.scope(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	v, res := s.a.cfg.Store.View(), &pb.ListRoleBindingsResponse{}
+	for _, b := range v.RoleBindings(tenant) {
+		res.Bindings = append(res.Bindings, wire.RoleBinding(b, v.User(b.User)))
+	}
+	return res, nil
+}
+
+// SetRoleBinding adds a member or changes a member's role.
+func (s memberService) SetRoleBinding(ctx context.Context, req *pb.SetRoleBindingRequest) (*pb.SetRoleBindingResponse, error) {
+	b, err := s.set(ctx, req, req.GetUser(), req.GetGroup(), cmp.Or(ci.Role(req.GetRole()), ci.RoleMember))
+	if err != nil {
+		return nil, err
+	}
+	v := s.a.cfg.Store.View()
+	return &pb.SetRoleBindingResponse{Binding: wire.RoleBinding(cmp.Or(v.RoleBinding(&b), &b), v.User(b.User))}, nil
+}
+
+// RemoveRoleBinding removes a member.
+func (s memberService) RemoveRoleBinding(ctx context.Context, req *pb.RemoveRoleBindingRequest) (*pb.RemoveRoleBindingResponse, error) {
+	_, err := s.set(ctx, req, req.GetUser(), req.GetGroup(), "")
+	return &pb.RemoveRoleBindingResponse{}, err
+}
+
+func (s memberService) set(ctx context.Context, req scopedRequest, user, group string, role ci.Role) (b ci.RoleBinding, err error) {
+	b = ci.RoleBinding{User: userName(user), Group: strings.TrimSpace(group), Role: role}
+	if b.Tenant, err = s.scope(ctx, req); err != nil {
+		return b, err
+	}
+	who, v := s.a.cfg.Caller(ctx), s.a.cfg.Store.View()
+	// An existing binding may name a provider that has been removed.
+	if b.Group != "" && v.RoleBinding(&b) == nil {
+		if b.Group, err = qualifyGroup(v, b.Group); err != nil {
+			return b, err
+		}
+	}
+	return b, s.a.propose(ctx, "", &state.SetRoleBinding{Binding: b, KeepAdmin: !who.sees("")})
+}
+
+// userName accepts a user's name also as runs and audit entries show it.
+func userName(typed string) string {
+	return ci.Cut(strings.TrimPrefix(strings.ToLower(strings.TrimSpace(typed)), "user:"), maxLabel)
+}
+
+// qualifyGroup returns a group as PROVIDER:GROUP. The provider is part of the name
+// because anyone may be able to create a group of the same name at another one.
+func qualifyGroup(v *state.View, group string) (string, error) {
+	group = strings.TrimSpace(group)
+	prefix, name, found := strings.Cut(group, ":")
+	p, providers := v.Provider(prefix), v.Providers()
+	switch {
+	case found && p != nil:
+	case len(providers) == 1:
+		p, name = providers[0], group
+	case len(providers) == 0:
+		return "", ci.FieldErrorf(ci.Invalid, "group", "groups come from a sign-in provider, and there is none; add one with `slipway provider set`")
+	default:
+		return "", ci.FieldErrorf(ci.Invalid, "group", "write the group as PROVIDER:GROUP, such as %s:%s", providers[0].Name, ci.Cut(group, maxLabel))
+	}
+	if name == "" || len(name) > maxLabel {
+		return "", ci.FieldErrorf(ci.Invalid, "group", "the name of a group must have 1 to %d bytes", maxLabel)
+	}
+	return p.Group(name), nil
+}

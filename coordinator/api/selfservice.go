@@ -1,0 +1,92 @@
+package api
+
+import (
+	"context"
+	"slices"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+const maxTemplateGroups = 100
+
+type tenantService struct{ a *API }
+
+// CreateOwnTenant creates a tenant from the template, with the caller as its admin.
+func (s tenantService) CreateOwnTenant(ctx context.Context, req *pb.CreateOwnTenantRequest) (*pb.CreateOwnTenantResponse, error) {
+	session, err := s.a.cfg.Caller(ctx).account()
+	if err != nil {
+		return nil, err
+	}
+	if err := checkName("name", req.GetName()); err != nil {
+		return nil, err
+	}
+	id := ci.TenantID(req.GetName())
+	if err := s.a.propose(ctx, "", &state.CreateOwnTenant{Tenant: id, User: session.User}); err != nil {
+		return nil, err
+	}
+	res := &pb.CreateOwnTenantResponse{Tenant: s.a.tenantMessage(id), Pool: string(id)}
+	if t := s.a.cfg.Store.View().Tenant(id); t != nil {
+		res.Quota = wire.TenantQuota(t)
+	}
+	return res, nil
+}
+
+// GetTenantTemplate returns the template of self-service tenants.
+func (s tenantService) GetTenantTemplate(ctx context.Context, _ *pb.GetTenantTemplateRequest) (*pb.GetTenantTemplateResponse, error) {
+	template := s.a.cfg.Store.View().TenantTemplate()
+	if s.a.cfg.Caller(ctx).roleIn("") != ci.RoleAdmin {
+		template.Groups = nil
+	}
+	return &pb.GetTenantTemplateResponse{Template: wire.TenantTemplate(template)}, nil
+}
+
+// SetTenantTemplate replaces the template of self-service tenants.
+func (s tenantService) SetTenantTemplate(ctx context.Context, req *pb.SetTenantTemplateRequest) (*pb.SetTenantTemplateResponse, error) {
+	m, v := req.GetTemplate(), s.a.cfg.Store.View()
+	if len(m.GetGroups()) > maxTemplateGroups {
+		return nil, ci.FieldErrorf(ci.Invalid, "groups", "the template names %d groups, and the limit is %d", len(m.GetGroups()), maxTemplateGroups)
+	}
+	template := ci.TenantTemplate{TenantsPerUser: int(m.GetTenantsPerUser()), OwnAgents: m.GetOwnAgents()}
+	template.Quota, template.MaxQueued = wire.QuotaFrom(m.GetQuota())
+	for _, group := range m.GetGroups() {
+		if !slices.Contains(v.TenantTemplate().Groups, group) { // its provider may have been removed
+			var err error
+			if group, err = qualifyGroup(v, group); err != nil {
+				return nil, err
+			}
+		}
+		template.Groups = append(template.Groups, group)
+	}
+	if err := s.a.propose(ctx, "", &state.SetTenantTemplate{Template: template}); err != nil {
+		return nil, err
+	}
+	return &pb.SetTenantTemplateResponse{Template: wire.TenantTemplate(s.a.cfg.Store.View().TenantTemplate())}, nil
+}
+
+// GetQuota returns a tenant's limits and usage.
+func (s tenantService) GetQuota(ctx context.Context, req *pb.GetQuotaRequest) (*pb.GetQuotaResponse, error) {
+	t, err := s.a.tenant(ctx, req.GetTenant())
+	if err != nil {
+		return nil, err
+	}
+	v := s.a.cfg.Store.View()
+	return &pb.GetQuotaResponse{Tenant: string(t.ID), Limit: wire.TenantQuota(t), Used: wire.Quota(v.Usage()[t.ID], v.QueuedSteps(t.ID))}, nil
+}
+
+// SetQuota replaces a tenant's limits.
+func (s tenantService) SetQuota(ctx context.Context, req *pb.SetQuotaRequest) (*pb.SetQuotaResponse, error) {
+	t, err := s.a.tenant(ctx, req.GetTenant())
+	if err != nil {
+		return nil, err
+	}
+	changed := *t
+	changed.Quota, changed.MaxQueued = wire.QuotaFrom(req.GetLimit())
+	if err := s.a.propose(ctx, "", &state.SetLimits{Tenant: t.ID, Quota: changed.Quota, MaxQueued: changed.MaxQueued}); err != nil {
+		return nil, err
+	}
+	return &pb.SetQuotaResponse{Tenant: string(t.ID), Limit: wire.TenantQuota(&changed)}, nil
+}

@@ -1,0 +1,89 @@
+package scheduler
+
+import (
+	"fmt"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// A step that sets no CPU or memory has no limit, and would escape a quota on
+// it. Under such a quota it gets these, or the complete quota if that is less.
+const (
+	defaultMilliCPU = 1000
+	defaultMemory   = 1 << 30
+)
+
+// quotas tracks the tenants' usage during one pass.
+type quotas struct {
+	view *state.View
+	used map[ci.TenantID]ci.Quota // nil until a tenant with a quota waits
+}
+
+func (q *quotas) limit(tenant ci.TenantID) ci.Quota {
+	if t := q.view.Tenant(tenant); t != nil {
+		return t.Quota
+	}
+	return ci.Quota{}
+}
+
+// request returns what a step reserves under its tenant's quota.
+func (q *quotas) request(tenant ci.TenantID, asked ci.Resources) ci.Resources {
+	limit := q.limit(tenant)
+	if asked.MilliCPU == 0 {
+		asked.MilliCPU = min(limit.MilliCPU, defaultMilliCPU)
+	}
+	if asked.Memory == 0 {
+		asked.Memory = min(limit.Memory, defaultMemory)
+	}
+	return asked
+}
+
+// exceeded reports whether starting the step would exceed its tenant's quota, and how.
+func (q *quotas) exceeded(n Need) (WhyNot, bool) {
+	limit := q.limit(n.Tenant)
+	if limit == (ci.Quota{}) {
+		return WhyNot{}, false
+	}
+	if q.used == nil {
+		q.used = q.view.Usage()
+	}
+	used := q.used[n.Tenant]
+	after := used.With(n.Resources)
+	raise := fmt.Sprintf("an administrator can raise it with `slipway tenant quota %s", n.Tenant)
+	why := WhyNot{Code: ci.WaitTenantQuota}
+	switch {
+	case limit.MilliCPU > 0 && n.Resources.MilliCPU > limit.MilliCPU:
+		why.Message = fmt.Sprintf("the step requests %s, more than the CPU quota of tenant %s, which is %s", cpus(n.Resources.MilliCPU), n.Tenant, cpus(limit.MilliCPU))
+		why.Detail = "lower the step's resources.cpu; or " + raise + " --cpu N`"
+	case limit.Memory > 0 && n.Resources.Memory > limit.Memory:
+		why.Message = fmt.Sprintf("the step requests %d MiB, more than the memory quota of tenant %s, which is %d MiB", n.Resources.Memory>>20, n.Tenant, limit.Memory>>20)
+		why.Detail = "lower the step's resources.memory; or " + raise + " --memory SIZE`"
+	case limit.Running > 0 && after.Running > limit.Running:
+		why.Message = fmt.Sprintf("tenant %s has reached its quota of running steps, which is %d", n.Tenant, limit.Running)
+		why.Detail = fmt.Sprintf("%d running; %s --max-running N`", used.Running, raise)
+	case limit.MilliCPU > 0 && after.MilliCPU > limit.MilliCPU:
+		why.Message = fmt.Sprintf("tenant %s has reached its CPU quota, which is %s", n.Tenant, cpus(limit.MilliCPU))
+		why.Detail = fmt.Sprintf("running steps hold %s and this one requests %s; %s --cpu N`", cpus(used.MilliCPU), cpus(n.Resources.MilliCPU), raise)
+	case limit.Memory > 0 && after.Memory > limit.Memory:
+		why.Message = fmt.Sprintf("tenant %s has reached its memory quota, which is %d MiB", n.Tenant, limit.Memory>>20)
+		why.Detail = fmt.Sprintf("running steps hold %d MiB and this one requests %d MiB; %s --memory SIZE`", used.Memory>>20, n.Resources.Memory>>20, raise)
+	default:
+		return WhyNot{}, false
+	}
+	return why, true
+}
+
+// charge counts a step that this pass has placed.
+func (q *quotas) charge(n Need) {
+	if q.used != nil {
+		q.used[n.Tenant] = q.used[n.Tenant].With(n.Resources)
+	}
+}
+
+func cpus(milli int64) string {
+	if milli == 1000 {
+		return "1 CPU"
+	}
+	return fmt.Sprintf("%g CPUs", float64(milli)/1000)
+}
