@@ -35,6 +35,10 @@ func (l *sessionLine) Credentials(ctx context.Context, attempt ci.AttemptID, fen
 	return l.s.Credentials(ctx, attempt, fence)
 }
 
+func (l *sessionLine) UploadSteps(ctx context.Context, attempt ci.AttemptID, fence uint64, text []byte) ([]string, error) {
+	return l.s.UploadSteps(ctx, attempt, fence, text)
+}
+
 // sessionWork is session.Work.
 type sessionWork struct{ s *supervisor.Supervisor }
 

@@ -12,8 +12,11 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/engine"
 	"github.com/slipway-ci/slipway/coordinator/logs"
 	"github.com/slipway-ci/slipway/coordinator/scheduler"
+	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/spec"
+	"github.com/slipway-ci/slipway/shared/stepupload"
 )
 
 func caller(ctx context.Context) api.Caller { return api.Caller(auth.From(ctx)) }
@@ -93,4 +96,9 @@ func (c *coordinator) lacking() (revision uint64, agents []string) {
 		return revision, nil // no agent is connected yet
 	}
 	return revision, c.dispatch.Behind(revision)
+}
+
+// appendSteps is submit.Submitter.Append as dispatch knows it.
+func (c *coordinator) appendSteps(ctx context.Context, ref state.AttemptRef, fence uint64, text []byte) ([]string, error) {
+	return c.submit.Append(ctx, ref, fence, text, spec.Options{File: stepupload.FileName, Fencing: c.cfg.Fencing})
 }

@@ -32,6 +32,7 @@ type line struct {
 	incarnation uint64
 	client      slipwayv1connect.AgentServiceClient
 	credentials slipwayv1connect.CredentialServiceClient
+	uploads     slipwayv1connect.StepUploadServiceClient
 	tails       *lifecycle.Tasks
 	close       func()
 	broken      chan error // capacity 1: a call found that the session is over
@@ -53,6 +54,7 @@ func (s *Session) dial(addr string) *line {
 	return &line{
 		addr:        addr,
 		client:      slipwayv1connect.NewAgentServiceClient(client, "https://"+addr, options),
+		uploads:     slipwayv1connect.NewStepUploadServiceClient(client, "https://"+addr, options),
 		credentials: slipwayv1connect.NewCredentialServiceClient(client, "https://"+addr, options),
 		close:       t.CloseIdleConnections,
 		broken:      make(chan error, 1),

@@ -36,6 +36,8 @@ func SelfIsInit() bool { return dispatches.Load() }
 // Command runs the command line of slipway-init and returns the exit code.
 func Command(args []string) int {
 	switch {
+	case len(os.Args) > 0 && filepath.Base(os.Args[0]) == "slipway" && os.Getenv(Env) == "":
+		return tool(args)
 	case len(args) == 1 && args[0] == Verb:
 		return Main()
 	case len(args) >= 2 && args[0] == ExecVerb:

@@ -142,6 +142,7 @@ func (k *keeper) exec(p Pid1) Exit {
 	if spec.Env, err = AddEnv(os.Environ(), p.EnvFile); err != nil {
 		return startFailure(spec, err)
 	}
+	spec.Env = withTools(spec.Env)
 	if p.Lease != "" {
 		if err := k.guard(p.Lease); err != nil {
 			return startFailure(spec, err)

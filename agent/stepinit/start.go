@@ -21,6 +21,7 @@ func (k *keeper) start(spec Spec) (*outputs, error) {
 	if spec.Env, err = AddEnv(spec.Env, spec.EnvFile); err != nil {
 		return nil, err
 	}
+	spec.Env = withTools(spec.Env)
 	null, err := os.Open(os.DevNull)
 	if err != nil {
 		return nil, err

@@ -25,6 +25,8 @@ type Deps struct {
 	// Credentials fetches the plaintext credentials of an attempt, with errors as those of
 	// Session. Nil rejects attempts that need any.
 	Credentials func(ctx context.Context, attempt ci.AttemptID, fence uint64) (*ci.Credentials, error)
+	// UploadSteps adds an attempt's dynamic steps to its run and returns their ids.
+	UploadSteps func(ctx context.Context, attempt ci.AttemptID, fence uint64, text []byte) ([]string, error)
 	// SecretsPrefix, followed by an attempt's id, is the directory for its plaintext. It should
 	// be on a file system in memory; default Dir/secrets-.
 	SecretsPrefix string

@@ -5,11 +5,13 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"net/url"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/stepupload"
 )
 
 // envInput is what a step's environment is made of.
@@ -123,6 +125,7 @@ func fixedEnv(in envInput) map[string]string {
 		"SLIPWAY_ATTEMPT_ID":  string(in.Attempt),
 		"SLIPWAY_FENCE":       strconv.FormatUint(in.Fence, 10),
 		"SLIPWAY_REPORT_DIR":  in.ReportDir,
+		stepupload.ToolsEnv:   filepath.Join(in.ReportDir, toolsName),
 		"SLIPWAY_WORKSPACE":   in.Workspace.Dir,
 		"SLIPWAY_REPO":        in.Source.Repo,
 		"SLIPWAY_SHA":         in.Source.SHA,

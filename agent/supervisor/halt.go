@@ -52,6 +52,9 @@ func (s *stretch) exited(ctx context.Context, verdict *Outcome, exit runtime.Exi
 		}
 	}
 	o.FinishedAt = exit.At
+	if err := s.w.uploadSteps(ctx, &o, s.files); err != nil {
+		return err
+	}
 	return s.w.finish(o, s)
 }
 
@@ -154,6 +157,9 @@ func (w *worker) halt(ctx context.Context) error {
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
+	}
+	if err := w.uploadSteps(ctx, &o, s.files); err != nil {
+		return err
 	}
 	return w.finish(o, s)
 }

@@ -145,6 +145,9 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 	if err := newReportDir(w.reportDir(), w.secrets).make(); err != nil {
 		return err
 	}
+	if err := w.linkTools(); err != nil {
+		return err
+	}
 	doors, err := w.open(ctx, e)
 	if err != nil {
 		return err

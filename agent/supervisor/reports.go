@@ -107,7 +107,9 @@ func (d *reportDir) outputs() (map[string]string, error) {
 	return d.secrets.outputs(data)
 }
 
-func (d *reportDir) read(name string) ([]byte, error) {
+func (d *reportDir) read(name string) ([]byte, error) { return d.readUpTo(name, logpath.MaxReport) }
+
+func (d *reportDir) readUpTo(name string, limit int64) ([]byte, error) {
 	root, err := os.OpenRoot(d.path)
 	if err != nil {
 		return nil, err
@@ -125,5 +127,5 @@ func (d *reportDir) read(name string) ([]byte, error) {
 	if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file", name)
 	}
-	return io.ReadAll(io.LimitReader(f, logpath.MaxReport+1)) // the parser says that more is too much
+	return io.ReadAll(io.LimitReader(f, limit+1)) // the parser says that more is too much
 }

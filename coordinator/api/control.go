@@ -68,7 +68,7 @@ func (a *API) RetryRun(ctx context.Context, req *pb.RetryRunRequest) (*pb.RetryR
 	}
 	res := &pb.RetryRunResponse{Run: run}
 	for i, s := range run.GetSteps() {
-		if int(s.GetGeneration()) > r.Steps[i].Generation {
+		if i < len(r.Steps) && int(s.GetGeneration()) > r.Steps[i].Generation {
 			res.Steps = append(res.Steps, s.GetId())
 		}
 	}

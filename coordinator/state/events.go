@@ -57,7 +57,7 @@ func (r *recorder) run(old, now *ci.Run) {
 	}
 	for i, s := range now.Steps {
 		var was *ci.StepRun
-		if old != nil {
+		if old != nil && i < len(old.Steps) {
 			was = old.Steps[i]
 		}
 		if was != s {

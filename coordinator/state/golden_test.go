@@ -226,6 +226,7 @@ func goldenEntries(t *testing.T) [][]Op {
 			&RemoveSecret{ID: ci.SecretID{Tenant: "shop", Kind: ci.SecretGit, Name: "s"}}, &PruneSecrets{},
 		},
 		flowEntry(t),
+		uploadEntry(t),
 		signInOps(),
 	}
 }

@@ -91,3 +91,9 @@ type ChildRun struct {
 
 // OnAgent reports whether the step runs on an agent, as attempts.
 func (s *Step) OnAgent() bool { return s.Block == nil && s.Trigger == nil }
+
+// Upload records the dynamic steps that a step has added.
+type Upload struct {
+	Digest string // hex sha256 of the uploaded text
+	Steps  []string
+}

@@ -131,6 +131,7 @@ var hints = map[Reason]hint{
 	},
 	ReasonRejected:    {"a user rejected it", "the message says who and why; `slipway step retry` asks again"},
 	ReasonNotApproved: {"it was not approved within its `timeout`", "`slipway step retry` asks again"},
+	ReasonStepUpload:  {"the steps that it uploaded were refused", "the end of its log lists the problems"},
 	ReasonChildRun:    {"the run that it triggers did not start or did not pass", "the message names the run or the cause; `slipway step retry` starts a new one"},
 }
 

@@ -40,7 +40,8 @@ const (
 	ReasonSelfFenced       Reason = "self_fenced"
 	ReasonRejected         Reason = "rejected"     // a block step
 	ReasonNotApproved      Reason = "not_approved" // a block step's timeout
-	ReasonChildRun         Reason = "child_run"    // the run of a trigger step did not start or pass
+	ReasonStepUpload       Reason = "step_upload"
+	ReasonChildRun         Reason = "child_run" // the run of a trigger step did not start or pass
 )
 
 // Reasons lists every reason that a retry rule may name.

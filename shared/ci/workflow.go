@@ -106,6 +106,8 @@ type Step struct {
 	Priority int `json:",omitempty" level:"3" agent:"-"`
 	// NoManualRetry is why the step may not be retried once it has run; empty allows it.
 	NoManualRetry string `json:",omitempty" level:"3" agent:"-"`
+	// Upload is set once the step has added dynamic steps to its run.
+	Upload *Upload `json:",omitempty" level:"3" agent:"-"`
 }
 
 // DecidesAtFinal reports whether the step's outcome counts only once its

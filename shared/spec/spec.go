@@ -43,6 +43,11 @@ type Options struct {
 // Parse reads a workflow file. The workflow is nil exactly when a problem is an
 // error; warnings come with a workflow. It never panics.
 func Parse(src []byte, opt Options) (w *ci.Workflow, problems Problems) {
+	return parseWith(src, opt, (*parser).workflow)
+}
+
+// parseWith loads a document and has read fill the parser's workflow from it.
+func parseWith(src []byte, opt Options, read func(*parser, *yaml.Node)) (w *ci.Workflow, problems Problems) {
 	p := newParser(src, opt)
 	defer func() {
 		if r := recover(); r != nil {
@@ -51,7 +56,7 @@ func Parse(src []byte, opt Options) (w *ci.Workflow, problems Problems) {
 		}
 	}()
 	if root := p.load(); root != nil {
-		p.workflow(root)
+		read(p, root)
 	}
 	problems = p.finish()
 	if problems.failed() {
@@ -74,6 +79,7 @@ type parser struct {
 	order    *graph
 	budget   int // comparisons left for "did you mean"
 	fencing  ci.Fencing
+	idPrefix string // of generated step ids, in place of "step"
 
 	defaultShell *yaml.Node // of defaults, if it has one
 }

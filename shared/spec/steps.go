@@ -86,7 +86,7 @@ func (p *parser) stepID(m *mapping, s *ci.Step, number int) {
 		s.ID = slug(s.Name)
 	}
 	if s.ID == "" {
-		s.ID = fmt.Sprintf("step-%d", number)
+		s.ID = fmt.Sprintf("%.56s-%d", cmp.Or(p.idPrefix, "step"), number)
 		if s.Finally {
 			s.ID = fmt.Sprintf("finally-%d", number)
 		}

@@ -46,11 +46,7 @@ func (p *parser) workflow(root *yaml.Node) {
 	if v := m.at("fail_fast"); v != nil {
 		p.w.FailFast, _ = p.boolean(v, "fail_fast")
 	}
-	p.defaults = ci.Step{
-		Pull: ci.PullIfNotPresent, Queue: "default", Shell: []string{"/bin/sh", "-e"},
-		CancelSignal: "SIGTERM", CancelGrace: defaultGrace, Retry: defaultRetry(),
-		Docker: ci.DockerNone, Network: ci.NetworkBridge, Completion: ci.CompletionAuto, Checkout: ci.Checkout{Path: "."}, S3: true,
-	}
+	p.defaults = baseStep()
 	if v := m.at("checkout"); v != nil {
 		p.checkout(v, &p.defaults.Checkout)
 	}
@@ -76,6 +72,15 @@ func (p *parser) on(n *yaml.Node) {
 	m := p.mapping(n, onKeys)
 	if v := m.at("dispatch"); v != nil && !isNull(v) {
 		p.w.Dispatch, _ = p.boolean(v, "dispatch")
+	}
+}
+
+// baseStep returns the built-in defaults of a step.
+func baseStep() ci.Step {
+	return ci.Step{
+		Pull: ci.PullIfNotPresent, Queue: "default", Shell: []string{"/bin/sh", "-e"},
+		CancelSignal: "SIGTERM", CancelGrace: defaultGrace, Retry: defaultRetry(),
+		Docker: ci.DockerNone, Network: ci.NetworkBridge, Completion: ci.CompletionAuto, Checkout: ci.Checkout{Path: "."}, S3: true,
 	}
 }
 

@@ -1,0 +1,73 @@
+package state
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+func init() { addOp[AppendSteps](3) }
+
+// FieldWorkflow is the field of the conflict that says that a run's workflow is
+// no longer the one that an AppendSteps extends.
+const FieldWorkflow = "workflow_hash"
+
+// AppendSteps replaces a run's workflow by a stored one that has the same steps
+// followed by those that a live attempt has uploaded.
+type AppendSteps struct {
+	Run     ci.RunID
+	Step    string
+	Attempt ci.AttemptID
+	Fence   uint64
+	From    string // hash of the workflow that To extends
+	To      string
+}
+
+// Name returns "step.upload".
+func (*AppendSteps) Name() string { return "step.upload" }
+
+func (o *AppendSteps) apply(x *tx) error {
+	r, i, j, err := x.attempt(o.Run, o.Step, o.Attempt)
+	if err != nil {
+		return err
+	}
+	row, _ := x.t.workflows.get(o.To)
+	switch at := r.Steps[i].Attempts[j]; {
+	case r.WorkflowHash == o.To:
+		return nil
+	case at.Fence != o.Fence || !held(at) || at.Outcome != 0 || at.Want != ci.WantRun:
+		return ci.Errorf(ci.Conflict, "attempt %d of step %s is no longer running", at.Number, o.Step)
+	case r.WorkflowHash != o.From || row == nil || row.Workflow == nil:
+		return ci.FieldErrorf(ci.Conflict, FieldWorkflow, "the workflow of run %s has changed; try again", r.ID)
+	case len(row.Workflow.Steps) < len(r.Steps) ||
+		!slices.EqualFunc(r.Steps, row.Workflow.Steps[:len(r.Steps)], func(s *ci.StepRun, def ci.Step) bool { return s.ID == def.ID }):
+		return ci.Errorf(ci.Invalid, "workflow %s does not begin with the steps of run %s", o.To, r.ID)
+	}
+	grown := x.edit(r).run
+	grown.WorkflowHash, grown.Workflow, grown.Index = o.To, row.Workflow, x.index
+	var added []string
+	for k := len(r.Steps); k < len(row.Workflow.Steps); k++ {
+		def := &row.Workflow.Steps[k]
+		added = append(added, def.ID)
+		if len(r.Only) > 0 { // they take part as their uploader does
+			grown.Only = append(slices.Clip(grown.Only), def.ID)
+		}
+		s := &ci.StepRun{ID: def.ID}
+		open(grown, def, s, x.stamp.Wall)
+		grown.Steps = append(grown.Steps, s)
+	}
+	more := share{waiting: waitingSteps(grown) - waitingSteps(r), bytes: x.t.weight(grown) - x.t.weight(r)}
+	if err := x.room(r.Tenant, more.waiting); err != nil {
+		return err
+	}
+	// putRun pairs the steps of two rows by index. No attempt has changed here, so
+	// only the tenant's share needs adjusting.
+	x.t.runs.put(r.ID, grown)
+	x.t.give(r.Tenant, more)
+	x.t.useWorkflow(o.To, 1, x.stamp.Cluster)
+	x.t.useWorkflow(o.From, -1, x.stamp.Cluster)
+	x.changes.runs[r.ID], x.changes.tenants[r.Tenant] = struct{}{}, struct{}{}
+	x.record(ci.AuditEntry{Tenant: r.Tenant, Run: r.ID, Step: o.Step, SHA: r.Source.SHA, After: strings.Join(added, " ")}, true)
+	return nil
+}

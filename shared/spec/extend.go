@@ -1,0 +1,87 @@
+package spec
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+var uploadKeys = keySet{what: "an upload", known: words(`defaults steps`)}
+
+// Extend returns w with the dynamic steps that its step uploader has sent, and
+// their ids. They wait for the uploader, and the steps that wait for the uploader
+// also wait for them. It returns w itself when w has this upload already.
+func Extend(w *ci.Workflow, uploader string, src []byte, opt Options) (*ci.Workflow, []string, error) {
+	from := w.Step(uploader)
+	if from == nil {
+		return nil, nil, ci.Errorf(ci.NotFound, "the workflow has no step %q", uploader)
+	}
+	sum := sha256.Sum256(src)
+	digest := hex.EncodeToString(sum[:])
+	if from.Upload != nil && from.Upload.Digest == digest {
+		return w, from.Upload.Steps, nil
+	}
+	if from.Upload != nil {
+		return nil, nil, ci.Errorf(ci.Conflict, "an earlier attempt of step %s uploaded other steps, and steps cannot be replaced; start a new run", uploader)
+	}
+	upload, problems := parseWith(src, opt, func(p *parser, root *yaml.Node) { p.upload(root, w, from) })
+	if upload == nil {
+		return nil, nil, ci.Errorf(ci.Invalid, "%s", ci.Cut(problems.Errors().Error(), MaxDescription))
+	}
+	var added []string
+	for i := range upload.Steps {
+		s := &upload.Steps[i]
+		s.Finally, s.Needs = from.Finally, append(slices.Clip(s.Needs), uploader)
+		added = append(added, s.ID)
+	}
+	grown, needs := *w, 0
+	grown.Steps = slices.Concat(w.Steps, upload.Steps)
+	for i := range grown.Steps {
+		s := &grown.Steps[i]
+		if i < len(w.Steps) && slices.Contains(s.Needs, uploader) {
+			s.Needs = slices.Concat(s.Needs, added)
+		}
+		if needs += len(s.Needs); needs > maxNeeds {
+			return nil, nil, ci.Errorf(ci.Invalid, "the steps would wait for each other in more than %d ways", maxNeeds)
+		}
+	}
+	grown.Step(uploader).Upload = &ci.Upload{Digest: digest, Steps: added}
+	return &grown, added, nil
+}
+
+// upload reads a list of steps, or a mapping with steps and defaults, into p.w.
+func (p *parser) upload(root *yaml.Node, w *ci.Workflow, from *ci.Step) {
+	p.w.Params, p.w.Env, p.w.Timeout, p.idPrefix = w.Params, w.Env, w.Timeout, from.ID
+	p.defaults = baseStep()
+	d := &p.defaults
+	d.Image, d.Executor, d.Pull, d.Queue, d.Tags = from.Image, from.Executor, from.Pull, from.Queue, from.Tags
+	d.Checkout, d.Timeout, d.Priority = from.Checkout, from.Timeout, from.Priority
+	list := root
+	if root.Kind != yaml.SequenceNode {
+		m := p.mapping(root, uploadKeys)
+		if v := m.at("defaults"); v != nil {
+			p.stepDefaults(v)
+		}
+		if list = m.at("steps"); list == nil {
+			p.errorf(root, codeMissing, "write steps: [] to add none", "the upload has no steps")
+			return
+		}
+	}
+	items, _ := p.items(list, "steps")
+	p.stepList(items, false)
+	if len(w.Steps)+len(p.w.Steps) > MaxSteps {
+		p.errorf(list, codeLimit, "", "the run would have more than %d steps", MaxSteps)
+		return
+	}
+	for i := range p.w.Steps {
+		if id := p.w.Steps[i].ID; w.Step(id) != nil {
+			p.errorf(p.steps[i].node, codeDuplicate, "give it another id", "the run has a step %s already", id)
+		}
+	}
+	p.graph()
+	p.lint()
+}
