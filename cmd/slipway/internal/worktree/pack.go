@@ -2,6 +2,7 @@ package worktree
 
 import (
 	"archive/tar"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,12 +10,29 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/klauspost/compress/zstd"
 )
 
-// Pack writes the files, in order and without times, as tar.zst.
-func Pack(w io.Writer, root string, paths []string) error {
+// Executables returns the files that git's index marks as executable.
+func (t *Tree) Executables(ctx context.Context) (map[string]bool, error) {
+	list, err := Git(ctx, t.Root, "ls-files", "--stage", "-z")
+	if err != nil {
+		return nil, err
+	}
+	found := map[string]bool{}
+	for entry := range strings.SplitSeq(list, "\x00") { // MODE OBJECT STAGE<tab>PATH
+		if _, path, ok := strings.Cut(entry, "\t"); ok && strings.HasPrefix(entry, "100755 ") {
+			found[path] = true
+		}
+	}
+	return found, nil
+}
+
+// Pack writes the files, in order and without times, as tar.zst. Files keep their modes,
+// unless executables is not nil: then those it names get 0755 and the others 0644.
+func Pack(w io.Writer, root string, paths []string, executables map[string]bool) error {
 	z, err := zstd.NewWriter(w, zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		return err
@@ -25,7 +43,7 @@ func Pack(w io.Writer, root string, paths []string) error {
 		if p == "" {
 			continue
 		}
-		if err := packFile(out, root, p); err != nil {
+		if err := packFile(out, root, p, executables); err != nil {
 			return err
 		}
 	}
@@ -35,7 +53,7 @@ func Pack(w io.Writer, root string, paths []string) error {
 	return z.Close()
 }
 
-func packFile(out *tar.Writer, root, path string) error {
+func packFile(out *tar.Writer, root, path string, executables map[string]bool) error {
 	full := filepath.Join(root, path)
 	info, err := os.Lstat(full)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -51,6 +69,7 @@ func packFile(out *tar.Writer, root, path string) error {
 		if h.Linkname, err = os.Readlink(full); err != nil {
 			return err
 		}
+		h.Linkname = filepath.ToSlash(h.Linkname)
 		return out.WriteHeader(h)
 	case info.IsDir():
 		return nil // a submodule's folder: its content belongs to another repository
@@ -58,6 +77,11 @@ func packFile(out *tar.Writer, root, path string) error {
 		return fmt.Errorf("%s is a %s, which no archive of sources can hold; ignore it or delete it", path, info.Mode().Type())
 	}
 	h.Typeflag, h.Size = tar.TypeReg, info.Size()
+	if executables[path] {
+		h.Mode = 0o755
+	} else if executables != nil {
+		h.Mode = 0o644
+	}
 	if err := out.WriteHeader(h); err != nil {
 		return err
 	}

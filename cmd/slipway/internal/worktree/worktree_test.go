@@ -1,11 +1,14 @@
 package worktree
 
 import (
+	"archive/tar"
 	"bytes"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/klauspost/compress/zstd"
 
 	"github.com/slipway-ci/slipway/shared/needs"
 )
@@ -114,7 +117,7 @@ func TestPackTreeIsTheSameForTheSameContent(t *testing.T) {
 	dir := worktree(t)
 	pack := func(paths ...string) []byte {
 		var out bytes.Buffer
-		if err := Pack(&out, dir, paths); err != nil {
+		if err := Pack(&out, dir, paths, nil); err != nil {
 			t.Fatal(err)
 		}
 		return out.Bytes()
@@ -128,5 +131,45 @@ func TestPackTreeIsTheSameForTheSameContent(t *testing.T) {
 	}
 	if bytes.Equal(first, pack("new.txt", ".slipway/one.yaml")) {
 		t.Error("another content has the same archive")
+	}
+}
+
+// Where the file system has no executable bit, the modes come from git's index.
+func TestPackWithModesFromTheIndex(t *testing.T) {
+	t.Parallel()
+	tree := &Tree{Root: t.TempDir()}
+	want := map[string]int64{"my script.sh": 0o755, "notes": 0o644}
+	for name := range want {
+		if err := os.WriteFile(filepath.Join(tree.Root, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, args := range [][]string{{"init"}, {"add", "notes"}, {"add", "--chmod=+x", "my script.sh"}} {
+		if _, err := Git(t.Context(), tree.Root, args...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	executables, err := tree.Executables(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var packed bytes.Buffer
+	if err := Pack(&packed, tree.Root, []string{"my script.sh", "notes"}, executables); err != nil {
+		t.Fatal(err)
+	}
+	z, err := zstd.NewReader(&packed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer z.Close()
+	files := tar.NewReader(z)
+	for range want {
+		h, err := files.Next()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if h.Mode != want[h.Name] {
+			t.Errorf("%s has mode %o, want %o", h.Name, h.Mode, want[h.Name])
+		}
 	}
 }

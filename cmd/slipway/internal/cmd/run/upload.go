@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"runtime"
 	"strings"
 
 	slipway "github.com/slipway-ci/slipway/client"
@@ -24,6 +25,12 @@ func uploadTree(ctx context.Context, cl *slipway.Client, t *worktree.Tree, tenan
 	if err != nil {
 		return "", err
 	}
+	var executables map[string]bool
+	if runtime.GOOS == "windows" { // its files have no executable bit, but the steps' scripts need one
+		if executables, err = t.Executables(ctx); err != nil {
+			return "", err
+		}
+	}
 	file, err := os.CreateTemp("", "slipway-src-*.tar.zst")
 	if err != nil {
 		return "", fmt.Errorf("cannot pack the work tree: %w", err)
@@ -31,7 +38,7 @@ func uploadTree(ctx context.Context, cl *slipway.Client, t *worktree.Tree, tenan
 	defer os.Remove(file.Name())
 	defer file.Close()
 	hash := sha256.New()
-	if err := worktree.Pack(io.MultiWriter(file, hash), t.Root, strings.Split(list, "\x00")); err != nil {
+	if err := worktree.Pack(io.MultiWriter(file, hash), t.Root, strings.Split(list, "\x00"), executables); err != nil {
 		return "", fmt.Errorf("cannot pack the work tree %s: %w", t.Root, err)
 	}
 	sum := hex.EncodeToString(hash.Sum(nil))
