@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"log/slog"
 	"net"
+	"net/url"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/archive"
 	"github.com/slipway-ci/slipway/coordinator/consensus"
+	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/join"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -29,6 +32,11 @@ type Config struct {
 	// for those. APIAdvertise is a URL, the others are HOST:PORT.
 	APIAdvertise, NodeAdvertise, GossipAdvertise string
 	Zone                                         string // where the node stands; voters are spread over zones
+	// PublicURL is where forges and users reach the cluster, such as a load balancer.
+	// Empty is this node's API.
+	PublicURL string
+	// LocalRepos lets a path on this host be linked as a repository. The agents must see the same path.
+	LocalRepos bool
 	// BootstrapExpect is how many nodes without state make a new cluster of
 	// themselves: 1 for this node alone, at once; 0 to wait to be added to one.
 	BootstrapExpect int
@@ -85,7 +93,8 @@ type Config struct {
 	Ready func(Info)
 	Log   *slog.Logger
 
-	inspect func(*coordinator) // of tests: called once everything is wired
+	inspect     func(*coordinator)                      // of tests: called once everything is wired
+	forgeDriver func(forge.Config) (forge.Forge, error) // of tests: replaces the real forges
 }
 
 // Info is what a coordinator found out about itself.
@@ -114,6 +123,10 @@ func (c Config) withDefaults() (Config, error) {
 	case c.Log == nil:
 		return c, ci.FieldErrorf(ci.Invalid, "log", "cannot run a coordinator without a log")
 	}
+	if err := CheckPublicURL(c.PublicURL); err != nil {
+		return c, err
+	}
+	c.PublicURL = strings.TrimRight(c.PublicURL, "/")
 	c.NodeCertificates = cmp.Or(c.NodeCertificates, join.DefaultLife)
 	c.Fencing = c.Fencing.WithDefaults()
 	if err := c.Fencing.Check(c.Fencing.LostAfter); err != nil {
@@ -133,6 +146,15 @@ func (c Config) withDefaults() (Config, error) {
 		c.S3Endpoint = c.Bucket.Endpoint
 	}
 	return c, nil
+}
+
+// CheckPublicURL validates a value of Config.PublicURL.
+func CheckPublicURL(address string) error {
+	u, err := url.Parse(address)
+	if address != "" && (err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || strings.ContainsAny(address, "?#<> ")) {
+		return ci.FieldErrorf(ci.Invalid, "public_url", "cannot use public_url %q: it must be a URL like https://ci.example.com", ci.RedactRepo(address))
+	}
+	return nil
 }
 
 func (c Config) raftDir() string   { return filepath.Join(c.Dir, "raft") }

@@ -26,6 +26,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/keys"
 	"github.com/slipway-ci/slipway/coordinator/login"
 	"github.com/slipway-ci/slipway/coordinator/logs"
+	"github.com/slipway-ci/slipway/coordinator/report"
 	"github.com/slipway-ci/slipway/coordinator/rollout"
 	"github.com/slipway-ci/slipway/coordinator/scheduler"
 	"github.com/slipway-ci/slipway/coordinator/secrets"
@@ -67,6 +68,7 @@ type coordinator struct {
 	releaser *secrets.Releaser
 	archive  *archive.Keeper
 	submit   *submit.Submitter
+	repos    repos
 	api      *api.API
 	join     *join.Service
 	refusals auth.Refusals
@@ -129,7 +131,7 @@ func (c *coordinator) open(ctx context.Context) error {
 	c.certs, err = certs.Open(ctx, certs.Config{
 		Identity: cfg.Identity, Authority: cfg.Authority, Life: cfg.NodeCertificates,
 		NodeID:   func() (string, error) { return consensus.NodeID(cfg.raftDir()) },
-		Names:    certs.Names{APIAdvertise: cfg.APIAdvertise, Listen: cfg.Listen, NodeAdvertise: cfg.NodeAdvertise, Seeds: cfg.Seeds},
+		Names:    certs.Names{APIAdvertise: cfg.APIAdvertise, PublicURL: cfg.PublicURL, Listen: cfg.Listen, NodeAdvertise: cfg.NodeAdvertise, Seeds: cfg.Seeds},
 		CertFile: cfg.TLSCertFile, KeyFile: cfg.TLSKeyFile, CAFile: filepath.Join(cfg.Dir, "ca.pem"), Log: cfg.Log,
 	})
 	if err != nil {
@@ -286,19 +288,21 @@ func (c *coordinator) wire() {
 	c.vault = secrets.NewVault(secrets.Config{
 		Store: c.store, Proposer: c.node, Now: c.node.Now, KeyFile: cfg.secretsKeyFile(), Peers: c.node.Others, Transport: c.node.Transport(), Log: cfg.Log,
 	})
-	issuer := &secrets.Issuer{Vault: c.vault, URL: c.apiURL}
+	issuer := &secrets.Issuer{Vault: c.vault, URL: c.publicURL}
 	c.releaser = &secrets.Releaser{Vault: c.vault, Issuer: issuer}
 	c.submit = submit.New(submit.Config{Store: c.store, Proposer: c.node, First: c.next, Now: c.node.Now, Uploads: c.bucket, Root: c.root, Seal: c.vault.Seal})
+	c.wireRepos(reader)
 	c.api = api.New(api.Config{
 		Submitter: c.submit, Store: c.store, Proposer: c.node, Caller: caller, Logs: logReader{reader}, Uploads: c.bucket,
 		Install: install.Handler(cfg.Log), InstallPaths: install.Paths,
 		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
 		NewKeys: c.rotator.Begin,
 		Vault:   c.vault,
-		Public:  map[string]http.Handler{"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer},
-		Info:    api.Info{Node: c.who.NodeID, S3Endpoint: cfg.S3Endpoint, Registry: cfg.Registry},
+		Public:  map[string]http.Handler{"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer, report.PagePattern: http.HandlerFunc(report.Page)},
+		Links:   c.repos.links, Triggers: c.repos.triggers, Webhooks: c.repos.webhooks,
+		Info: api.Info{Node: c.who.NodeID, S3Endpoint: cfg.S3Endpoint, Registry: cfg.Registry},
 		SignIn: login.New(login.Config{
-			View: c.store.View, Proposer: c.node, Vault: c.vault, PublicURL: c.apiURL(), Ready: c.begun, Refused: c.audit("user.sign_in_refused"),
+			View: c.store.View, Proposer: c.node, Vault: c.vault, PublicURL: c.publicURL(), Ready: c.begun, Refused: c.audit("user.sign_in_refused"),
 		}),
 		Auth: guard, Known: guard.Known,
 		Log: cfg.Log,

@@ -18,6 +18,8 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("scheduler", c.sched.Run)
 	g.Add("liveness", c.dispatch.Liveness)
 	g.Add("events", c.events.Run)
+	g.Add("triggers", c.repos.triggers.Run)
+	g.Add("reports", c.repos.reporter.Run)
 	g.Add("archive", c.archive.Run)
 	g.Add("old secrets", c.vault.Prune)
 	g.Add("keys", c.rotator.Lead)

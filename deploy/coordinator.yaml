@@ -13,6 +13,8 @@
 
 # The URL that clients are told, where it is not that of listen.
 # api_advertise: https://ci.example.com
+# Where forges deliver webhooks and users follow links; the same on all coordinators.
+# public_url: https://ci.example.com
 
 # For agents and other coordinators, over mutual TLS; and what they are told.
 # node_listen: 0.0.0.0:7071

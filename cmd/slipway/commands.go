@@ -10,11 +10,13 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/cluster"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/contexts"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/events"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/forge"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/login"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/logs"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/member"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pool"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/provider"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/repo"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/run"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/runs"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/secret"
@@ -51,7 +53,9 @@ func newRoot(env *cli.Env) *cobra.Command {
 	)
 	addGroup(root, "runs", "Run workflows:",
 		artifact.Command(env),
+		forge.Command(env),
 		logs.Command(env),
+		repo.Command(env),
 		run.Command(env),
 		runs.Command(env),
 		step.Command(env),

@@ -10,8 +10,10 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
+	"github.com/slipway-ci/slipway/coordinator/trigger"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -149,6 +151,10 @@ type Config struct {
 	Log   *slog.Logger
 	// Submitter creates runs. If it is nil, New builds one from the fields above.
 	Submitter *submit.Submitter
+	// Links, Triggers and Webhooks serve linked repositories. Set all or none.
+	Links    *links.Service
+	Triggers *trigger.Service
+	Webhooks http.Handler
 }
 
 // API serves RunService, AdminService, EventService and ClusterService. Its long polls wake while Run runs.

@@ -20,6 +20,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/auth"
 	"github.com/slipway-ci/slipway/coordinator/engine"
 	"github.com/slipway-ci/slipway/coordinator/events"
+	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/login"
 	"github.com/slipway-ci/slipway/coordinator/logs"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -133,6 +134,7 @@ func newBed(t *testing.T) *bed {
 	guard := auth.New(auth.Config{Token: func(h string) *ci.Token { return b.store.View().TokenByHash(h) }, Users: b.store.View, Log: quiet})
 	b.api = New(Config{
 		First: atOnce,
+		Links: links.New(links.Config{Store: b.store, Proposer: b.log}),
 		Store: b.store, Proposer: b.log,
 		Caller: func(ctx context.Context) Caller { return Caller(auth.From(ctx)) },
 		Logs:   adapter{logs.New(logs.Config{Bucket: b.bucket, Tailer: quietAgents{&b.asked}, Log: quiet})}, Uploads: b.bucket,

@@ -21,6 +21,9 @@ func (a *API) wait(r *ci.Run, s *ci.StepRun, pending func(step string) []string,
 	case ci.StepBlocked:
 		return approvalWait(r, s)
 	case ci.StepPending:
+		if r.Held {
+			return groupWait(a.cfg.Store.View(), r)
+		}
 		if ids := pending(s.ID); len(ids) > 0 {
 			return &ci.WaitReason{
 				Code: ci.WaitFor, Message: "waits for " + names(ids), Detail: strings.Join(ids[:min(len(ids), maxDetail)], " "), Since: r.CreatedAt,

@@ -32,8 +32,8 @@ const (
 func (a *API) Handler() http.Handler {
 	// Tokens travel in a header that no form can set; this also keeps other
 	// sites' scripts out, whatever headers they manage to send.
-	return http.NewCrossOriginProtection().Handler(withWriter(unhurried(limitBody(
-		a.stamped(a.fresh(a.withSignIn(a.known(a.routed(a.services())))))))))
+	return http.NewCrossOriginProtection().Handler(a.withWebhooks(withWriter(unhurried(limitBody(
+		a.stamped(a.fresh(a.withSignIn(a.known(a.routed(a.services()))))))))))
 }
 
 // unhurried gives calls that an agent answers the time that it may take, on the member
@@ -68,8 +68,13 @@ func (a *API) services() http.Handler {
 	mux.Handle(slipwayv1connect.NewSecretServiceHandler(secretService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewApprovalServiceHandler(approvalService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewGrantServiceHandler(grantService{a}, opts...))
+	if a.cfg.Links != nil {
+		mux.Handle(slipwayv1connect.NewForgeServiceHandler(forgeService{a}, opts...))
+		mux.Handle(slipwayv1connect.NewRepoServiceHandler(repoService{a}, opts...))
+	}
 	reflector := grpcreflect.NewStaticReflector(append(a.mountSignIn(mux, opts), slipwayv1connect.RunServiceName, slipwayv1connect.AdminServiceName, slipwayv1connect.EventServiceName, slipwayv1connect.ClusterServiceName, slipwayv1connect.IdentityServiceName,
 		slipwayv1connect.SecretServiceName, slipwayv1connect.GrantServiceName, slipwayv1connect.ApprovalServiceName,
+		slipwayv1connect.ForgeServiceName, slipwayv1connect.RepoServiceName,
 	)...)
 	mux.Handle(grpcreflect.NewHandlerV1(reflector, opts...))
 	mux.Handle(grpcreflect.NewHandlerV1Alpha(reflector, opts...))

@@ -44,6 +44,10 @@ var anywhere = map[string]bool{
 	"/slipway.v1.MemberService/ListRoleBindings":   true,
 	"/slipway.v1.TenantService/GetQuota":           true,
 
+	"/slipway.v1.ForgeService/ListForges":    true,
+	"/slipway.v1.RepoService/ListRepos":      true,
+	"/slipway.v1.RepoService/ListDeliveries": true,
+
 	"/slipway.v1.EventService/ListEvents":  true,
 	"/slipway.v1.EventService/WatchEvents": true,
 

@@ -26,7 +26,7 @@ func (a *API) SubmitRun(ctx context.Context, req *pb.SubmitRunRequest) (*pb.Subm
 		return nil, err
 	}
 	who, key := a.cfg.Caller(ctx), req.GetIdempotencyKey()
-	res, err := a.cfg.Submitter.Submit(ctx, submit.Request{
+	return a.submit(ctx, req.GetFile(), warnings, submit.Request{
 		Tenant: tenant.ID, Actor: who.Actor, Key: key, Workflow: w, HostPaths: who.Tenant == "",
 		Source: ci.Source{
 			Repo: req.GetRepo(), SHA: req.GetSha(), Ref: req.GetRef(),
@@ -34,6 +34,11 @@ func (a *API) SubmitRun(ctx context.Context, req *pb.SubmitRunRequest) (*pb.Subm
 		},
 		Params: req.GetParams(), Only: req.GetOnly(), Skip: req.GetSkip(),
 	})
+}
+
+// submit creates a run of a parsed workflow file and renders the answer.
+func (a *API) submit(ctx context.Context, file string, warnings []*pb.Problem, req submit.Request) (*pb.SubmitRunResponse, error) {
+	res, err := a.cfg.Submitter.Submit(ctx, req)
 	if ci.KindOf(err) == ci.Exhausted && err != nil {
 		return nil, wire.Later(err, queueFull)
 	} else if err != nil {
@@ -47,9 +52,9 @@ func (a *API) SubmitRun(ctx context.Context, req *pb.SubmitRunRequest) (*pb.Subm
 		}
 	}
 	if r == nil {
-		return nil, ci.Errorf(ci.NotFound, "the idempotency key %q belongs to run %s, which is not here any more", key, made)
+		return nil, ci.Errorf(ci.NotFound, "the idempotency key %q belongs to run %s, which is not here any more", req.Key, made)
 	}
-	warnings = append(warnings, secretWarnings(v, r, req.GetFile())...)
+	warnings = append(warnings, secretWarnings(v, r, file)...)
 	return &pb.SubmitRunResponse{Run: a.render(ctx, v, r), Warnings: warnings, Existed: res.Existed}, nil
 }
 

@@ -91,6 +91,15 @@ var crossings = map[string]crossing{
 	"TenantService/GetQuota":                   {`{"tenant":"shop"}`, notFound},
 	"TenantService/SetQuota":                   {`{"tenant":"shop"}`, governs},
 
+	"ForgeService/AddForge":      {`{}`, governs},
+	"ForgeService/ListForges":    {`{}`, noObject},
+	"ForgeService/RemoveForge":   {`{"name":"hub"}`, governs},
+	"RepoService/LinkRepo":       {`{"tenant":"shop","url":"https://git.example/a"}`, notFound},
+	"RepoService/ListRepos":      {`{"tenant":"shop"}`, notFound},
+	"RepoService/UnlinkRepo":     {`{"repo":"https://git.example/a"}`, notFound},
+	"RepoService/ListDeliveries": {`{"repo":"https://git.example/a"}`, notFound},
+	"RepoService/RunRepo":        {`{"tenant":"shop","repo":"https://git.example/a"}`, notFound},
+
 	"EventService/ListEvents":  {`{"run":"RUN"}`, notFound},
 	"EventService/WatchEvents": {`{}`, noObject}, // the same query as ListEvents
 
@@ -147,6 +156,7 @@ func ofShop(t *testing.T) (b *bed, fill *strings.Replacer) {
 	b.do(&state.CreateTenant{Tenant: ci.Tenant{ID: "mine"}})
 	b.as("mia", ci.RoleAdmin, "mine")
 	b.keep("n1", "shopper", "shop")
+	b.do(&state.LinkRepo{Repo: ci.Repo{ID: "r1", Tenant: "shop", Name: "https://git.example/a", URL: "https://git.example/a"}})
 	b.do(&state.CreateToken{Token: ci.Token{ID: "tok1", Hash: "h", User: "otto", Tenant: "shop"}})
 	runs, _ := b.as("sue", ci.RoleMember, "shop")
 	old := b.runs

@@ -109,6 +109,16 @@ var methods = map[string]Permission{
 	"/slipway.v1.SecretService/RotateSecretsKey": Govern,
 	"/slipway.v1.GrantService/SetGrant":          Govern,
 
+	"/slipway.v1.ForgeService/AddForge":    Govern,
+	"/slipway.v1.ForgeService/ListForges":  Read,
+	"/slipway.v1.ForgeService/RemoveForge": Govern,
+
+	"/slipway.v1.RepoService/LinkRepo":       Manage,
+	"/slipway.v1.RepoService/ListRepos":      Read,
+	"/slipway.v1.RepoService/UnlinkRepo":     Manage,
+	"/slipway.v1.RepoService/ListDeliveries": Read,
+	"/slipway.v1.RepoService/RunRepo":        Operate,
+
 	"/slipway.v1.EventService/ListEvents":  Read,
 	"/slipway.v1.EventService/WatchEvents": Read,
 

@@ -18,9 +18,9 @@ const resolveTimeout = time.Second
 
 // Names is the configuration from which a certificate's host names are derived.
 type Names struct {
-	APIAdvertise          string          // URL
-	Listen, NodeAdvertise string          // HOST:PORT
-	Seeds                 func() []string // gossip addresses; may be nil
+	APIAdvertise, PublicURL string          // URLs
+	Listen, NodeAdvertise   string          // HOST:PORT
+	Seeds                   func() []string // gossip addresses; may be nil
 }
 
 // hosts returns the subject alternative names of the certificate.
@@ -29,8 +29,10 @@ func (n Names) hosts(ctx context.Context) []string {
 	if name, err := os.Hostname(); err == nil {
 		names = append(names, name)
 	}
-	if u, err := url.Parse(n.APIAdvertise); err == nil && u.Hostname() != "" {
-		names = append(names, u.Hostname())
+	for _, address := range []string{n.APIAdvertise, n.PublicURL} {
+		if u, err := url.Parse(address); err == nil && u.Hostname() != "" {
+			names = append(names, u.Hostname())
+		}
 	}
 	for _, addr := range []string{n.Listen, n.NodeAdvertise} {
 		if host, _, err := net.SplitHostPort(addr); err == nil && host != "" {

@@ -32,7 +32,7 @@ func Advance(r *ci.Run, now ci.ClusterTime, newID func() ci.AttemptID, enough fu
 		p.finish()
 		return p.ops, 0
 	}
-	if p.overtime() {
+	if r.Held && r.Cancel == nil || p.overtime() {
 		return p.ops, 0
 	}
 	// A step's end may let others go on, also earlier ones of the file.
@@ -159,7 +159,8 @@ func (p *pass) overtime() bool {
 // canceling returns why the step has to stop since its run does.
 func (p *pass) canceling(i int) (ci.Reason, bool) {
 	c := p.run.Cancel
-	if c == nil || p.def(i).Finally && !c.Hard {
+	// A held run has no place in its concurrency group, not even for its finally steps.
+	if c == nil || p.def(i).Finally && !c.Hard && !p.run.Held {
 		return ci.ReasonNone, false
 	}
 	return c.Reason, true

@@ -52,7 +52,7 @@ func (v *View) NeedsGitCredentials(r *ci.Run, s *ci.Step) bool {
 	if s.Checkout.Disabled || r.Source.Repo == "" {
 		return false
 	}
-	if r.RepoLogin != nil {
+	if r.RepoLogin != nil || v.ForgeRepoOf(r) != nil {
 		return true
 	}
 	// Submodules and LFS objects can come from any of the tenant's hosts.

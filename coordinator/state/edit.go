@@ -52,6 +52,7 @@ func (e *edit) save() {
 // putRun stores a run in the place of old, which is nil for a new one, and
 // keeps the sums in step.
 func (x *tx) putRun(old, r *ci.Run) {
+	x.enterGroup(old, r)
 	x.t.runs.put(r.ID, r)
 	x.changes.runs[r.ID] = struct{}{}
 	if d := x.t.sum(old, r); d.waiting != 0 {
@@ -70,6 +71,8 @@ func (x *tx) putRun(old, r *ci.Run) {
 			}
 		}
 	}
+	x.triggeredRunChanged(old, r)
+	x.releaseGroup(old, r)
 }
 
 // sum adjusts the derived sums for a run that takes the place of old, and returns what

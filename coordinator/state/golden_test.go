@@ -228,6 +228,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		flowEntry(t),
 		uploadEntry(t),
 		signInOps(),
+		repoOps(),
 	}
 }
 

@@ -38,9 +38,12 @@ func (o *CreateRun) apply(x *tx) error {
 	if err := x.room(r.Tenant, waitingSteps(r)); err != nil {
 		return err
 	}
+	if err := x.resolveConflict(r); err != nil {
+		return err
+	}
 	x.t.useWorkflow(r.WorkflowHash, 1, x.stamp.Cluster)
 	x.putRun(nil, r)
-	x.record(ci.AuditEntry{Tenant: r.Tenant, Run: r.ID, SHA: r.Source.SHA, After: string(r.State)}, false)
+	x.record(ci.AuditEntry{Tenant: r.Tenant, Run: r.ID, SHA: r.Source.SHA, After: string(r.State)}, r.Trigger != nil)
 	return nil
 }
 
@@ -74,7 +77,7 @@ func NewRun(in *ci.Run, w *ci.Workflow, by ci.Actor, at Stamp) *ci.Run {
 		ID: in.ID, Tenant: in.Tenant, WorkflowHash: in.WorkflowHash, Workflow: w,
 		Source: in.Source, Params: maps.Clone(in.Params),
 		Only: slices.Clone(in.Only), Skip: slices.Clone(in.Skip),
-		Trust: in.Trust, RepoLogin: in.RepoLogin,
+		Trust: in.Trust, RepoLogin: in.RepoLogin, Trigger: in.Trigger, Group: in.Group,
 		CreatedBy: by, State: ci.RunQueued, Round: 1,
 		Created: at.Cluster, CreatedAt: at.Wall,
 	}

@@ -20,6 +20,8 @@ type meta struct {
 	AuditGone   uint64               `cbor:",omitempty"` // entries that have left
 	// Upgrade is the last roll of a program through agents. It is replaced whole.
 	Upgrade *ci.Upgrade `cbor:",omitempty"`
+	// Deliveries is the last ci.Delivery.Seq that was given out.
+	Deliveries uint64 `json:",omitempty" level:"3"`
 }
 
 // tables is everything there is. What stands under "derived" is computed from
@@ -46,6 +48,11 @@ type tables struct {
 	bindings       *table[bindingKey, *ci.RoleBinding]
 	providers      *table[string, *ci.Provider]
 	templates      *table[string, *ci.TenantTemplate]
+	forges         *table[string, *ci.Forge]
+	repos          *table[ci.RepoID, *ci.Repo]
+	heads          *table[string, *ci.Head]
+	deliveries     *table[string, *ci.Delivery]
+	reports        *table[string, *Report]
 	events         eventLog
 
 	// derived
@@ -58,6 +65,8 @@ const (
 	runsActive   = 0 // run id, of runs with anything left to do
 	runsReversed = 1 // the run id backwards, to find runs by the end of it
 	runsLive     = 2 // agent, run, step, attempt of what an agent holds
+	runsByGroup  = 3 // see groupKeys
+	runsByCommit = 4 // link, commit, run of those with a commit status
 
 	tokensByHash = 0
 	tokensByEnd  = 1 // of those that end
@@ -149,6 +158,8 @@ var registry = []registeredTable{
 				}),
 				newIndex(func(r *ci.Run, emit func(string)) { emit(reversed(string(r.ID))) }),
 				newIndexBut(liveKeys),
+				newIndex(groupKeys),
+				newIndex(commitKeys),
 			}
 		},
 		events: (*recorder).run,
@@ -179,6 +190,11 @@ var registry = []registeredTable{
 	bindingTable,
 	providerTable,
 	templateTable,
+	forgeTable,
+	repoTable,
+	headTable,
+	deliveryTable,
+	reportTable,
 
 	register(tableSpec[ci.AgentID, Load]{
 		field: func(t *tables) **table[ci.AgentID, Load] { return &t.load }, less: cmp.Less[ci.AgentID],

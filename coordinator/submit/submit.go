@@ -62,6 +62,8 @@ type Request struct {
 	HostPaths bool
 	// Trust is decided by the server. The zero value is ci.TrustMember.
 	Trust ci.Trust
+	// Trigger is set if the server read the workflow from a linked repository.
+	Trigger *ci.Trigger
 }
 
 // Result identifies the run of a request.
@@ -83,6 +85,10 @@ func New(cfg Config) *Submitter { return &Submitter{cfg: cfg} }
 func (s *Submitter) Submit(ctx context.Context, req Request) (Result, error) {
 	run, err := s.check(ctx, req)
 	if err != nil {
+		return Result{}, err
+	}
+	run.Trigger = req.Trigger
+	if run.Group, err = group(run, req.Workflow); err != nil {
 		return Result{}, err
 	}
 	if err := s.create(ctx, req, run); err != nil {
@@ -182,7 +188,7 @@ func (s *Submitter) storeWorkflow(ctx context.Context, req Request) error {
 // commit creates the run and queues its first steps in one log entry.
 func (s *Submitter) commit(ctx context.Context, req Request, run ci.Run) error {
 	cmds := []state.Command{{Key: req.Key, Actor: req.Actor, Op: &state.CreateRun{Run: run}}}
-	if s.cfg.First != nil {
+	if s.cfg.First != nil && run.Group == "" { // only the state knows whether a group has a free place
 		at := state.Stamp{Wall: time.Now().UTC(), Cluster: s.cfg.Now()}
 		first := s.cfg.First(state.NewRun(&run, req.Workflow, req.Actor, at))
 		for _, op := range first[:min(len(first), maxFirst)] {

@@ -112,6 +112,13 @@ type Run struct {
 	StartedAt  time.Time // wall; zero until a first step is assigned
 	FinishedAt time.Time // wall; zero until terminal
 	Index      uint64    // of the log entry that changed the run last
+
+	// Trigger is set for a run whose workflow the server read from a linked repository.
+	Trigger *Trigger `json:",omitempty" level:"3"`
+	// Group is the rendered concurrency group. While it is full the run is Held, and
+	// none of its steps start.
+	Group string `json:",omitempty" level:"3"`
+	Held  bool   `json:",omitempty" level:"3"`
 }
 
 // Step returns the step run with the given id, or nil.

@@ -19,6 +19,9 @@ type Workflow struct {
 	FailFast     bool
 	Dispatch     bool   // on.dispatch; true unless the file says false
 	Steps        []Step // in file order, then the steps of finally
+
+	On          *Triggers    `json:",omitempty" level:"3"` // nil: only a user starts a run
+	Concurrency *Concurrency `json:",omitempty" level:"3"`
 }
 
 // Step returns the step with the given id, or nil.

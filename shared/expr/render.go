@@ -141,5 +141,6 @@ func (r *renderer) env(run *ci.Run, s *ci.Step) map[string]string {
 	}
 	merged = r.textMap("env", merged)
 	maps.Copy(merged, override)
+	maps.Copy(merged, triggerEnv(run.Trigger))
 	return merged
 }

@@ -187,7 +187,7 @@ func (s Scope) text(r Ref) string {
 	case "run.short_sha":
 		return src.SHA[:min(7, len(src.SHA))]
 	case "run.event":
-		return "dispatch"
+		return string(s.run.Event())
 	case "ref.name":
 		if src.Branch != "" {
 			return src.Branch

@@ -41,6 +41,7 @@ func TestReference(t *testing.T) {
 		workflowKeys, onKeys, paramKeys, stepKeys, defaultsKeys, resourcesKeys, cancelKeys, retryKeys,
 		retryResKeys, backoffKeys, softFailKeys, artifactKeys, cacheKeys, checkoutKeys, secretKeys, idTokenKeys,
 		blockKeys, allowKeys, fieldKeys, childKeys, manualRetryKeys,
+		pushKeys, tagKeys, pullRequestKeys, filterKeys, scheduleKeys, upstreamKeys, concurrencyKeys,
 	} {
 		for _, key := range set.known {
 			named("the key", key)

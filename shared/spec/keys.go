@@ -10,6 +10,7 @@ type keySet struct {
 	what  string // for messages: "a step"
 	known []string
 	later []string
+	bare  []string // known keys that need no value
 }
 
 func words(s string) []string { return strings.Fields(s) }
@@ -18,13 +19,9 @@ func words(s string) []string { return strings.Fields(s) }
 var (
 	workflowKeys = keySet{
 		what: "a workflow", extensions: true,
-		known: words(`version name description on params env timeout queue_timeout fail_fast checkout
+		known: words(`version name description on concurrency params env timeout queue_timeout fail_fast checkout
 			defaults steps finally secrets id_tokens registry_auth priority`),
-		later: words(`concurrency skip_if_passed include environments notify matrix services`),
-	}
-	onKeys = keySet{
-		what: "on", known: words(`dispatch`),
-		later: words(`push pull_request tag schedule workflow environment`),
+		later: words(`skip_if_passed include environments notify matrix services`),
 	}
 	paramKeys = keySet{
 		what:  "a parameter",

@@ -34,7 +34,7 @@ func (p *parser) mapping(n *yaml.Node, set keySet) *mapping {
 	}
 	m.list = slices.DeleteFunc(m.list, func(k string) bool {
 		if slices.Contains(set.known, k) {
-			if isNull(m.vals[k]) && k != "dispatch" {
+			if isNull(m.vals[k]) && !slices.Contains(set.bare, k) {
 				p.errorf(m.keys[k], codeType, "write a value or remove the key", "%s has no value", k)
 				delete(m.vals, k)
 				return true

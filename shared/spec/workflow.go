@@ -28,11 +28,14 @@ func (p *parser) workflow(root *yaml.Node) {
 	if v := m.at("description"); v != nil {
 		p.w.Description, _ = p.brief(v, "description", MaxDescription)
 	}
+	if v := m.at("params"); v != nil {
+		p.params(v)
+	}
 	if v := m.at("on"); v != nil {
 		p.on(v)
 	}
-	if v := m.at("params"); v != nil {
-		p.params(v)
+	if v := m.at("concurrency"); v != nil {
+		p.concurrency(v)
 	}
 	if v := m.at("env"); v != nil {
 		p.w.Env = p.env(v, use{step: noStep})
@@ -57,22 +60,6 @@ func (p *parser) workflow(root *yaml.Node) {
 	}
 	p.allSteps(m)
 	p.lint()
-}
-
-// on reads the triggers: so far a run only starts when somebody asks for it.
-func (p *parser) on(n *yaml.Node) {
-	if n.Kind == yaml.ScalarNode && n.Value == "dispatch" {
-		p.errorf(n, codeType, "as in { dispatch: true }", "on must be a mapping, not %s", kindName(n))
-		return
-	}
-	if n.Kind != yaml.MappingNode {
-		p.errorf(n, codeLater, "a run starts with slipway run or through the API", "%s as a trigger is not available yet", kindName(n))
-		return
-	}
-	m := p.mapping(n, onKeys)
-	if v := m.at("dispatch"); v != nil && !isNull(v) {
-		p.w.Dispatch, _ = p.boolean(v, "dispatch")
-	}
 }
 
 // baseStep returns the built-in defaults of a step.

@@ -30,6 +30,10 @@ func RunRow(r *ci.Run) *pb.Run {
 		Round:    int32(r.Round),
 		ExitCode: uint32(ci.ExitCode(r)), Final: Final(r), Hint: r.Reason.Explain(),
 	}
+	m.Event, m.ConcurrencyGroup = string(r.Event()), r.Group
+	if r.Trigger != nil {
+		m.PullRequest = int32(r.Trigger.PullRequest)
+	}
 	if r.Workflow != nil {
 		m.Workflow, m.Description = r.Workflow.Name, r.Workflow.Description
 	}

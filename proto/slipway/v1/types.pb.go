@@ -27,33 +27,36 @@ const (
 
 // Run is one run of a workflow.
 type Run struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Workflow      string                 `protobuf:"bytes,3,opt,name=workflow,proto3" json:"workflow,omitempty"` // name
-	State         string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`       // queued, running, blocked, canceling, passed, failed, canceled, timed_out, expired
-	Reason        string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
-	Message       string                 `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
-	Repo          string                 `protobuf:"bytes,7,opt,name=repo,proto3" json:"repo,omitempty"`
-	Sha           string                 `protobuf:"bytes,8,opt,name=sha,proto3" json:"sha,omitempty"`
-	Ref           string                 `protobuf:"bytes,9,opt,name=ref,proto3" json:"ref,omitempty"`
-	Branch        string                 `protobuf:"bytes,10,opt,name=branch,proto3" json:"branch,omitempty"`
-	Tag           string                 `protobuf:"bytes,11,opt,name=tag,proto3" json:"tag,omitempty"`
-	Dirty         bool                   `protobuf:"varint,12,opt,name=dirty,proto3" json:"dirty,omitempty"`
-	Params        map[string]string      `protobuf:"bytes,13,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	CreatedBy     string                 `protobuf:"bytes,14,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
-	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	FinishedAt    *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
-	Round         int32                  `protobuf:"varint,18,opt,name=round,proto3" json:"round,omitempty"`
-	ExitCode      uint32                 `protobuf:"varint,19,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"` // what a client that follows the run exits with, once final
-	Final         bool                   `protobuf:"varint,20,opt,name=final,proto3" json:"final,omitempty"`                       // terminal and every log, artifact and status is in the bucket
-	Steps         []*Step                `protobuf:"bytes,21,rep,name=steps,proto3" json:"steps,omitempty"`
-	Description   string                 `protobuf:"bytes,22,opt,name=description,proto3" json:"description,omitempty"`
-	Hint          string                 `protobuf:"bytes,23,opt,name=hint,proto3" json:"hint,omitempty"`   // what its reason means and what to do; empty without a reason
-	Trust         string                 `protobuf:"bytes,24,opt,name=trust,proto3" json:"trust,omitempty"` // protected, member or untrusted
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Id               string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Tenant           string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Workflow         string                 `protobuf:"bytes,3,opt,name=workflow,proto3" json:"workflow,omitempty"` // name
+	State            string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`       // queued, running, blocked, canceling, passed, failed, canceled, timed_out, expired
+	Reason           string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	Message          string                 `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
+	Repo             string                 `protobuf:"bytes,7,opt,name=repo,proto3" json:"repo,omitempty"`
+	Sha              string                 `protobuf:"bytes,8,opt,name=sha,proto3" json:"sha,omitempty"`
+	Ref              string                 `protobuf:"bytes,9,opt,name=ref,proto3" json:"ref,omitempty"`
+	Branch           string                 `protobuf:"bytes,10,opt,name=branch,proto3" json:"branch,omitempty"`
+	Tag              string                 `protobuf:"bytes,11,opt,name=tag,proto3" json:"tag,omitempty"`
+	Dirty            bool                   `protobuf:"varint,12,opt,name=dirty,proto3" json:"dirty,omitempty"`
+	Params           map[string]string      `protobuf:"bytes,13,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	CreatedBy        string                 `protobuf:"bytes,14,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
+	CreatedAt        *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	StartedAt        *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	FinishedAt       *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	Round            int32                  `protobuf:"varint,18,opt,name=round,proto3" json:"round,omitempty"`
+	ExitCode         uint32                 `protobuf:"varint,19,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"` // what a client that follows the run exits with, once final
+	Final            bool                   `protobuf:"varint,20,opt,name=final,proto3" json:"final,omitempty"`                       // terminal and every log, artifact and status is in the bucket
+	Steps            []*Step                `protobuf:"bytes,21,rep,name=steps,proto3" json:"steps,omitempty"`
+	Description      string                 `protobuf:"bytes,22,opt,name=description,proto3" json:"description,omitempty"`
+	Hint             string                 `protobuf:"bytes,23,opt,name=hint,proto3" json:"hint,omitempty"`                                   // what its reason means and what to do; empty without a reason
+	Trust            string                 `protobuf:"bytes,24,opt,name=trust,proto3" json:"trust,omitempty"`                                 // protected, member or untrusted
+	Event            string                 `protobuf:"bytes,25,opt,name=event,proto3" json:"event,omitempty"`                                 // push, tag, pull_request, schedule, workflow or dispatch
+	PullRequest      int32                  `protobuf:"varint,26,opt,name=pull_request,json=pullRequest,proto3" json:"pull_request,omitempty"` // its number, for that event
+	ConcurrencyGroup string                 `protobuf:"bytes,27,opt,name=concurrency_group,json=concurrencyGroup,proto3" json:"concurrency_group,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Run) Reset() {
@@ -250,6 +253,27 @@ func (x *Run) GetHint() string {
 func (x *Run) GetTrust() string {
 	if x != nil {
 		return x.Trust
+	}
+	return ""
+}
+
+func (x *Run) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *Run) GetPullRequest() int32 {
+	if x != nil {
+		return x.PullRequest
+	}
+	return 0
+}
+
+func (x *Run) GetConcurrencyGroup() string {
+	if x != nil {
+		return x.ConcurrencyGroup
 	}
 	return ""
 }
@@ -2423,7 +2447,7 @@ var File_slipway_v1_types_proto protoreflect.FileDescriptor
 const file_slipway_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/types.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x88\x06\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xee\x06\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
@@ -2453,7 +2477,10 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x05steps\x18\x15 \x03(\v2\x10.slipway.v1.StepR\x05steps\x12 \n" +
 	"\vdescription\x18\x16 \x01(\tR\vdescription\x12\x12\n" +
 	"\x04hint\x18\x17 \x01(\tR\x04hint\x12\x14\n" +
-	"\x05trust\x18\x18 \x01(\tR\x05trust\x1a9\n" +
+	"\x05trust\x18\x18 \x01(\tR\x05trust\x12\x14\n" +
+	"\x05event\x18\x19 \x01(\tR\x05event\x12!\n" +
+	"\fpull_request\x18\x1a \x01(\x05R\vpullRequest\x12+\n" +
+	"\x11concurrency_group\x18\x1b \x01(\tR\x10concurrencyGroup\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x88\x06\n" +

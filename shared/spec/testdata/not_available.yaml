@@ -1,7 +1,7 @@
 on:
-  push: { branches: [main] }
-  schedule: []
-concurrency: { group: x }
+  environment: beta
+  pull_request: { types: [labeled] }
+concurrency: { group: "org:x" }
 priority: 3
 include: []
 environments: {}

@@ -33,20 +33,21 @@ import (
 
 // options are the flags of `slipway dev`.
 type options struct {
-	data     string
-	listen   string
-	noDocker bool
-	open     bool
-	example  bool
-	verbose  bool
-	logLevel string
-	logForm  string
-	pprof    string // address of the profiler; empty: none
-	logLimit string
-	logSpool string
-	s3       string // endpoint of a store of the user's; empty is the embedded one
-	bucket   string
-	reclaim  string
+	data      string
+	listen    string
+	noDocker  bool
+	open      bool
+	example   bool
+	verbose   bool
+	logLevel  string
+	logForm   string
+	publicURL string // where forges reach the API; empty: at listen
+	pprof     string // address of the profiler; empty: none
+	logLimit  string
+	logSpool  string
+	s3        string // endpoint of a store of the user's; empty is the embedded one
+	bucket    string
+	reclaim   string
 }
 
 // Command returns `slipway dev`.
@@ -100,6 +101,7 @@ survive even kill -9 of the fleet. It exits when it has no steps and no fleet.`,
 	f.StringVar(&o.reclaim, "reclaim", "pulled", "`POLICY` for deleting Docker data when the disk fills up: pulled (images the fleet pulled), used (also images that steps used, dangling images and the build cache) or all (everything no container uses)")
 	f.BoolVar(&o.open, "open", false, "open the fleet's URL in a browser when it is ready")
 	f.BoolVar(&o.example, "example", false, "run a small example workflow when the fleet is ready")
+	f.StringVar(&o.publicURL, "public-url", "", "`URL` at which forges deliver webhooks, such as a tunnel to --listen")
 	f.StringVar(&o.pprof, "pprof", "", "serve /metrics and the Go profiler on `HOST:PORT`")
 	f.StringVar(&o.logLimit, "log-limit", "1Gi", "maximum `SIZE` of a step's log; a longer log keeps its beginning (half of the limit) and its end")
 	f.StringVar(&o.logSpool, "log-spool", "", "maximum `SIZE` on disk of logs awaiting upload to S3 (default 8Gi or a tenth of the disk; more if long logs need it)")

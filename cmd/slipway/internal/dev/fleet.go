@@ -152,6 +152,8 @@ func (f *devFleet) runCoordinator(ctx context.Context) error {
 		GossipBind:      "127.0.0.1:0",
 		GossipKey:       f.data.secret.GossipKey,
 		Registry:        f.registry.Addr().String(),
+		LocalRepos:      true,
+		PublicURL:       f.opt.publicURL,
 		InitialGrants:   []string{ci.GrantDockerRaw},
 		Retention:       archive.Policy{MaxRuns: devRuns},
 		Log:             f.log.With("part", "coordinator"),

@@ -24,6 +24,7 @@ type options struct {
 	repo   string
 	sha    string
 	ref    string
+	path   string
 	local  bool
 	follow bool
 	wait   bool
@@ -48,10 +49,13 @@ command uploads the work tree instead, including uncommitted changes but without
 With --file, the workflow comes from any file, and no repository is needed.
 
 With --follow or --wait, the exit code is that of the run. Ctrl-C detaches from the run
-and does not cancel it.`,
+and does not cancel it.
+
+With --repo and --ref the server reads the workflow, so no clone is needed.`,
 		Example: `  slipway run --follow
   slipway run release --param dry_run=false --sha v1.2.0
-  slipway run --file try.yaml --follow`,
+  slipway run --file try.yaml --follow
+  slipway run --repo https://github.com/acme/api --ref main`,
 		Args: cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return submit(cmd.Context(), env, f, args) },
 	}
@@ -60,6 +64,7 @@ and does not cancel it.`,
 	fl.StringVar(&f.repo, "repo", "", "`URL` of the repository that the agent fetches from (default from git)")
 	fl.StringVar(&f.sha, "sha", "", "run this `COMMIT` (default HEAD)")
 	fl.StringVar(&f.ref, "ref", "", "run this branch or tag `NAME`")
+	fl.StringVar(&f.path, "path", "", "with --repo, the directory of a monorepo that holds .slipway/")
 	fl.BoolVar(&f.local, "local", false, "upload and run the work tree, including uncommitted changes")
 	fl.BoolVar(&f.follow, "follow", false, "stream the logs and exit with the run's exit code")
 	fl.BoolVar(&f.wait, "wait", false, "wait for the run to finish and exit with its exit code")
@@ -71,28 +76,14 @@ and does not cancel it.`,
 }
 
 func submit(ctx context.Context, env *cli.Env, f options, args []string) error {
-	req, err := submitRequest(ctx, env, f, args)
+	res, err := submitRemote(ctx, env, f, args)
+	if res == nil && err == nil {
+		res, err = submitLocal(ctx, env, f, args)
+	}
 	if err != nil {
 		return err
 	}
 	cl, err := env.Client()
-	if err != nil {
-		return err
-	}
-	req.Tenant = env.Tenant // only now: the context that the client comes from may name it
-	if f.local {
-		tree, err := worktree.Read(ctx, ".", "")
-		if err != nil {
-			return err
-		}
-		if tree == nil {
-			return cli.Usagef("cannot use --local: this folder is in no git work tree")
-		}
-		if req.Archive, err = uploadTree(ctx, cl, tree, env.Tenant); err != nil {
-			return err
-		}
-	}
-	res, err := cl.Runs().SubmitRun(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -119,6 +110,32 @@ func submit(ctx context.Context, env *cli.Env, f options, args []string) error {
 		_, err := fmt.Fprintf(env.Out, "run %s of %s is %s\nfollow it with: slipway runs watch %s\n", run.GetId(), run.GetWorkflow(), run.GetState(), run.GetId())
 		return err
 	})
+}
+
+// submitLocal sends a workflow from a file or from the work tree.
+func submitLocal(ctx context.Context, env *cli.Env, f options, args []string) (*pb.SubmitRunResponse, error) {
+	req, err := submitRequest(ctx, env, f, args)
+	if err != nil {
+		return nil, err
+	}
+	cl, err := env.Client()
+	if err != nil {
+		return nil, err
+	}
+	req.Tenant = env.Tenant // only now: the context that the client comes from may name it
+	if f.local {
+		tree, err := worktree.Read(ctx, ".", "")
+		if err != nil {
+			return nil, err
+		}
+		if tree == nil {
+			return nil, cli.Usagef("cannot use --local: this folder is in no git work tree")
+		}
+		if req.Archive, err = uploadTree(ctx, cl, tree, env.Tenant); err != nil {
+			return nil, err
+		}
+	}
+	return cl.Runs().SubmitRun(ctx, req)
 }
 
 func submitRequest(ctx context.Context, env *cli.Env, f options, args []string) (*pb.SubmitRunRequest, error) {

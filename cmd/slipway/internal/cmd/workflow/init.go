@@ -81,7 +81,7 @@ func detect(dir string) starter {
 }
 
 func starterText(s starter) string {
-	text := "# docs/workflow.md tells every key. Check this file with `slipway lint`.\nversion: 1\nsteps:\n  - id: test\n    image: " + s.image + "\n    timeout: 30m\n    run: |\n"
+	text := "# docs/workflow.md tells every key. Check this file with `slipway lint`.\nversion: 1\non:\n  push:\n    branches: [main, master]\n  pull_request:\nsteps:\n  - id: test\n    image: " + s.image + "\n    timeout: 30m\n    run: |\n"
 	line := ""
 	for _, r := range s.run + "\n" {
 		if r != '\n' {

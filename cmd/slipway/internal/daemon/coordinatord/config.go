@@ -24,6 +24,7 @@ type Settings struct {
 	Zone             string        `key:"zone"`
 	Listen           string        `key:"listen"`
 	APIAdvertise     string        `key:"api_advertise"`
+	PublicURL        string        `key:"public_url"`
 	NodeListen       string        `key:"node_listen"`
 	NodeAdvertise    string        `key:"node_advertise"`
 	GossipListen     string        `key:"gossip_listen"`
@@ -121,6 +122,9 @@ func (f *Settings) check() error {
 			return ci.FieldErrorf(ci.Invalid, "seeds", "cannot use the seed %q: it must look like HOST:PORT, of another coordinator's gossip", seed)
 		}
 	}
+	if err := coordinator.CheckPublicURL(f.PublicURL); err != nil {
+		return err
+	}
 	if u, err := url.Parse(f.APIAdvertise); f.APIAdvertise != "" && (err != nil || u.Host == "") {
 		return ci.FieldErrorf(ci.Invalid, "api_advertise", "cannot use api_advertise %q: it must be a URL like https://ci.example.com", f.APIAdvertise)
 	}
@@ -175,8 +179,8 @@ func (f *Settings) Config() coordinator.Config {
 	c := coordinator.Config{
 		Dir: f.DataDir, Zone: f.Zone, Listen: f.Listen, NodeListen: f.NodeListen, GossipBind: f.GossipListen,
 		APIAdvertise: strings.TrimRight(f.APIAdvertise, "/"), NodeAdvertise: f.NodeAdvertise, GossipAdvertise: f.GossipAdvertise,
-		SecretsKeyFile: f.SecretsKeyFile,
-		TLSCertFile:    f.TLS.CertFile, TLSKeyFile: f.TLS.KeyFile, Registry: f.Registry, DebugListen: f.DebugListen, NodeCertificates: f.NodeCertificates,
+		SecretsKeyFile: f.SecretsKeyFile, PublicURL: f.PublicURL,
+		TLSCertFile: f.TLS.CertFile, TLSKeyFile: f.TLS.KeyFile, Registry: f.Registry, DebugListen: f.DebugListen, NodeCertificates: f.NodeCertificates,
 		Bucket: objectstore.Config{
 			Endpoint: f.Store.Endpoint, Region: f.Store.Region, Bucket: f.Store.Bucket, PathStyle: f.pathStyle(),
 			AccessKey: f.Store.AccessKey, SecretKey: f.Store.SecretKey,

@@ -1,0 +1,78 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/slipway-ci/slipway/coordinator/links"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// forgeService serves ForgeService.
+type forgeService struct{ a *API }
+
+// AddForge verifies and stores a forge.
+func (s forgeService) AddForge(ctx context.Context, req *pb.AddForgeRequest) (*pb.AddForgeResponse, error) {
+	app := req.GetAppId() != ""
+	if app != (req.GetAppPrivateKey() != "") || app && req.GetToken() != "" {
+		return nil, ci.FieldErrorf(ci.Invalid, "app_id", "give either a token, or an App ID with its private key")
+	}
+	appID, err := strconv.ParseInt(cmp.Or(req.GetAppId(), "0"), 10, 64)
+	if err != nil || app && appID <= 0 {
+		return nil, ci.FieldErrorf(ci.Invalid, "app_id", "the App ID is the number on the App's settings page, not %q", ci.Cut(req.GetAppId(), 40))
+	}
+	f, err := s.a.cfg.Links.AddForge(ctx, links.ForgeRequest{
+		Actor: s.a.cfg.Caller(ctx).Actor, Name: req.GetName(), Kind: req.GetKind(), URL: req.GetUrl(), CACert: req.GetCaCertificates(),
+		AppID: appID, Credential: cmp.Or(req.GetToken(), req.GetAppPrivateKey()), WebhookSecret: req.GetWebhookSecret(),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &pb.AddForgeResponse{Forge: s.message(f)}, nil
+}
+
+// ListForges lists the forges.
+func (s forgeService) ListForges(context.Context, *pb.ListForgesRequest) (*pb.ListForgesResponse, error) {
+	res := &pb.ListForgesResponse{}
+	for _, f := range s.a.cfg.Store.View().Forges() {
+		res.Forges = append(res.Forges, s.message(f))
+	}
+	return res, nil
+}
+
+// RemoveForge removes a forge that no repository uses.
+func (s forgeService) RemoveForge(ctx context.Context, req *pb.RemoveForgeRequest) (*pb.RemoveForgeResponse, error) {
+	if err := s.a.propose(ctx, "", &state.RemoveForge{Forge: ci.Cut(req.GetName(), maxName)}); err != nil {
+		return nil, err
+	}
+	return &pb.RemoveForgeResponse{}, nil
+}
+
+func (s forgeService) message(f *ci.Forge) *pb.Forge {
+	m := &pb.Forge{Name: f.Name, Kind: f.Kind, Url: f.URL, Account: f.Account, WebhookUrl: s.a.cfg.Links.HookURL(f.Name)}
+	if f.AppID != 0 {
+		m.AppId = strconv.FormatInt(f.AppID, 10)
+	}
+	return m
+}
+
+// withWebhooks routes deliveries past the API's token check and size limit: they carry
+// a signature, and have a limit of their own.
+func (a *API) withWebhooks(next http.Handler) http.Handler {
+	if a.cfg.Webhooks == nil {
+		return next
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, links.HookPath) {
+			a.cfg.Webhooks.ServeHTTP(w, r)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}

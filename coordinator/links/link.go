@@ -1,0 +1,285 @@
+package links
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/bmatcuk/doublestar/v4"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/id"
+)
+
+// The poll intervals.
+const (
+	DefaultPoll     = 30 * time.Second // without a webhook
+	DefaultBackstop = 5 * time.Minute  // with one
+	minPoll         = time.Second
+	maxPoll         = 24 * time.Hour
+)
+
+const (
+	maxList = 20 // protected patterns, and upstream tenants
+	// readyTimeout is how long Link waits for the leader to record the existing refs.
+	readyTimeout = 15 * time.Second
+)
+
+// LinkRequest describes a link to create or update.
+type LinkRequest struct {
+	Actor  ci.Actor
+	Tenant ci.TenantID
+	// ClusterAdmin says that the caller administers the whole cluster. Any other caller
+	// proves with ForgeToken that they administer the repository.
+	ClusterAdmin bool
+	ForgeToken   string
+	URL          string
+	Forge        string // a name, PlainGit, or empty to choose by the URL
+	Dir          string
+	Protected    []string // globs of branch names or of full refs
+	Upstreams    []ci.TenantID
+	Poll         time.Duration // 0 is the default
+	NoWebhook    bool
+}
+
+// Link checks that the caller may link a repository, installs its webhook and stores the
+// link. It waits briefly for the link to be Ready; every push after that starts its runs.
+func (s *Service) Link(ctx context.Context, req LinkRequest) (*ci.Repo, error) {
+	r, err := s.Locate(req.Tenant, req.URL, req.Forge, req.ClusterAdmin)
+	if err == nil {
+		err = req.settings(r)
+	}
+	if err != nil {
+		return nil, err
+	}
+	client, err := s.Client(ctx, r)
+	if err != nil {
+		return nil, Explain("url", err)
+	}
+	// This comes first, or errors would reveal which private repositories Slipway can see.
+	if err := s.mayLink(ctx, client, r, req); err != nil {
+		return nil, err
+	}
+	info, err := client.Repository(ctx, r.Name)
+	if err != nil {
+		hint := "check the URL; for a private repository, store a credential with `slipway credential`"
+		if r.Forge != "" {
+			hint = "check the URL, and that Slipway's account or App has access to the repository"
+		}
+		return nil, ci.FieldErrorf(ci.Invalid, "url", "cannot read %s: %w; %s", r.Name, err, hint)
+	}
+	r.ID, r.Name, r.ForgeID = ci.RepoID(id.New()), info.Name, info.ID
+	r.URL, r.WebURL, r.DefaultBranch = info.CloneURL, info.WebURL, info.DefaultBranch
+	old := s.cfg.Store.View().SameRepo(r)
+	if r.Forge != "" && !req.NoWebhook {
+		if r.Webhook, err = s.install(ctx, r); err != nil {
+			return nil, ci.Errorf(ci.Invalid, "cannot install the webhook of %s: %w; give Slipway's account admin access to the repository, or link with --no-webhook", r.Name, err)
+		}
+	}
+	if err := s.propose(ctx, req.Actor, &state.LinkRepo{Repo: *r}); err != nil {
+		return nil, err
+	}
+	if old != nil {
+		s.logUninstall(ctx, old)
+	}
+	return s.awaitReady(ctx, r)
+}
+
+// Locate returns an unstored link with the forge and the name that a URL refers to.
+func (s *Service) Locate(tenant ci.TenantID, url, forgeName string, clusterAdmin bool) (*ci.Repo, error) {
+	if _, login := ci.SplitRepoLogin(url); login != "" {
+		return nil, ci.FieldErrorf(ci.Invalid, "url", "the URL contains a password or token: remove it, and store it with `slipway credential`")
+	}
+	v, r := s.cfg.Store.View(), &ci.Repo{Tenant: tenant, Name: url, URL: url}
+	if forgeName != "" && forgeName != PlainGit && v.Forge(forgeName) == nil {
+		return nil, ci.FieldErrorf(ci.NotFound, "forge", "there is no forge %q; `slipway forge ls` lists them", forgeName)
+	}
+	for _, f := range v.Forges() {
+		name, ok := forge.RepoFromURL(f.URL, url)
+		if _, _, err := forge.SplitRepo(url); err == nil && f.Name == forgeName {
+			name, ok = url, true
+		}
+		switch {
+		case forgeName != "" && f.Name != forgeName:
+		case ok && r.Forge != "":
+			return nil, ci.FieldErrorf(ci.Invalid, "forge", "the forges %s and %s both serve %s: choose one with --forge", r.Forge, f.Name, url)
+		case ok:
+			r.Forge, r.Name = f.Name, name
+		case forgeName != "":
+			return nil, ci.FieldErrorf(ci.Invalid, "url", "%s is not a repository on %s, the server of forge %s", url, f.URL, f.Name)
+		}
+	}
+	if IsLocal(url) && !clusterAdmin {
+		return nil, ci.FieldErrorf(ci.Forbidden, "url", "%s is a path on the coordinator's host, and the caller is limited to tenant %s: name the repository by its URL", url, tenant)
+	}
+	return r, nil
+}
+
+// Matches reports whether a user's name for a repository means a link: its ID, its
+// owner/name, or any of its URLs.
+func Matches(v *state.View, r *ci.Repo, name string) bool {
+	if f := v.Forge(r.Forge); f != nil {
+		if repo, ok := forge.RepoFromURL(f.URL, name); ok && strings.EqualFold(repo, r.Name) || strings.EqualFold(name, r.Name) {
+			return true
+		}
+	}
+	url := ci.CanonicalRepo(name)
+	return name == string(r.ID) || name == r.URL || url != "" && url == ci.CanonicalRepo(r.URL)
+}
+
+// CleanDir returns a directory of a repository in the form that links store.
+func CleanDir(dir string) (string, error) {
+	if len(dir) > 200 || strings.ContainsFunc(dir, unicode.IsControl) || slices.Contains(strings.Split(dir, "/"), "..") {
+		return "", ci.FieldErrorf(ci.Invalid, "path", "%q is not a directory inside the repository, of at most 200 bytes", ci.Cut(dir, 80))
+	}
+	return strings.TrimPrefix(path.Clean("/"+dir), "/"), nil
+}
+
+// settings validates the request's settings and copies them to r.
+func (req LinkRequest) settings(r *ci.Repo) (err error) {
+	if r.Dir, err = CleanDir(req.Dir); err != nil {
+		return err
+	}
+	r.Upstreams, r.Poll = req.Upstreams, cmp.Or(req.Poll, DefaultPoll)
+	if req.Poll == 0 && r.Forge != "" && !req.NoWebhook {
+		r.Poll = DefaultBackstop
+	}
+	switch {
+	case r.Poll < minPoll || r.Poll > maxPoll:
+		return ci.FieldErrorf(ci.Invalid, "poll", "the poll interval must be between %s and %s, not %s", minPoll, maxPoll, r.Poll)
+	case max(len(req.Protected), len(req.Upstreams)) > maxList:
+		return ci.Errorf(ci.Invalid, "a link has at most %d protected patterns and %[1]d upstream tenants", maxList)
+	}
+	for _, glob := range req.Protected {
+		if glob == "" || glob[0] == '!' || len(glob) > 200 || strings.Contains(glob, "{") || !doublestar.ValidatePattern(glob) {
+			return ci.FieldErrorf(ci.Invalid, "protected", "%q is not a pattern such as release/* or refs/tags/v*", ci.Cut(glob, 80))
+		}
+		if !strings.HasPrefix(glob, "refs/") {
+			glob = forge.BranchPrefix + glob
+		}
+		r.Protected = append(r.Protected, glob)
+	}
+	return nil
+}
+
+// mayLink keeps a tenant from reading, through the forge's shared credentials, a
+// repository that is not its own. Plain git uses only the tenant's credentials.
+func (s *Service) mayLink(ctx context.Context, client forge.Forge, r *ci.Repo, req LinkRequest) error {
+	access, hosted := client.(forge.Access)
+	switch {
+	case !hosted || req.ClusterAdmin && req.ForgeToken == "":
+		return nil
+	case req.ForgeToken == "":
+		return ci.FieldErrorf(ci.Forbidden, "forge_token",
+			"to link %s, prove that you administer it: pass your own access token for %s with --token-file. Slipway uses it once and does not store it", r.Name, r.Forge)
+	}
+	_, err := access.VerifyAdmin(ctx, r.Name, req.ForgeToken)
+	if errors.Is(err, forge.ErrDenied) {
+		return ci.FieldErrorf(ci.Forbidden, "forge_token", "cannot link %s: the token's owner does not administer it", r.Name)
+	}
+	return Explain("forge_token", err)
+}
+
+func (s *Service) awaitReady(ctx context.Context, want *ci.Repo) (*ci.Repo, error) {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
+	watch := s.cfg.Store.Watch()
+	defer watch.Close()
+	for {
+		r := s.cfg.Store.View().SameRepo(want)
+		if r == nil {
+			return nil, ci.Errorf(ci.Conflict, "%s was unlinked meanwhile", want)
+		}
+		if r.Ready || r.ReadError != "" {
+			return r, nil
+		}
+		select {
+		case <-ctx.Done():
+			return r, nil
+		case <-watch.C():
+			watch.Changed()
+		}
+	}
+}
+
+// Unlink removes a link. warning says why its webhook is still installed, if it is.
+func (s *Service) Unlink(ctx context.Context, by ci.Actor, r *ci.Repo) (warning string, _ error) {
+	if err := s.propose(ctx, by, &state.UnlinkRepo{ID: r.ID}); err != nil {
+		return "", err
+	}
+	if err := s.uninstall(ctx, r); err != nil {
+		return fmt.Sprintf("cannot remove the webhook %s: %v; delete it in the repository's settings", r.Webhook, err), nil
+	}
+	return "", nil
+}
+
+func (s *Service) install(ctx context.Context, r *ci.Repo) (url string, _ error) {
+	o, err := s.Open(ctx, r.Forge)
+	if err != nil {
+		return "", err
+	}
+	url = s.HookURL(r.Forge)
+	return url, o.InstallWebhook(ctx, r.Name, url, o.WebhookSecret)
+}
+
+// uninstall removes the webhook of a former link unless a current link uses it.
+func (s *Service) uninstall(ctx context.Context, old *ci.Repo) error {
+	used := slices.ContainsFunc(s.cfg.Store.View().ReposNamed(old.Forge, old.Name), func(r *ci.Repo) bool { return r.Webhook == old.Webhook })
+	if old.Webhook == "" || used {
+		return nil
+	}
+	o, err := s.Open(ctx, old.Forge)
+	if err != nil {
+		return err
+	}
+	return o.RemoveWebhook(ctx, old.Name, old.Webhook)
+}
+
+// logUninstall is for a webhook that was replaced; if it stays, it only sends duplicates.
+func (s *Service) logUninstall(ctx context.Context, old *ci.Repo) {
+	if err := s.uninstall(ctx, old); err != nil {
+		s.cfg.Log.WarnContext(ctx, "cannot remove a replaced webhook", "repo", old.Name, "url", old.Webhook, "error", err)
+	}
+}
+
+// Refresh updates a link after its repository was renamed or got another default branch.
+// It refuses a different repository that has taken the name.
+func (s *Service) Refresh(ctx context.Context, client forge.Forge, r *ci.Repo) error {
+	info, err := client.Repository(ctx, r.Name)
+	switch {
+	case err != nil:
+		return err
+	case info.ID != r.ForgeID:
+		return ci.Errorf(ci.Conflict, "%s is not the repository that was linked under that name: unlink it and link it again", r.Name)
+	case info.Name == r.Name && info.CloneURL == r.URL && info.WebURL == r.WebURL && info.DefaultBranch == r.DefaultBranch:
+		return nil
+	}
+	return s.propose(ctx, ci.System, &state.RefreshRepo{
+		ID: r.ID, RepoName: info.Name, URL: info.CloneURL, WebURL: info.WebURL, DefaultBranch: info.DefaultBranch,
+	})
+}
+
+// RepairWebhook installs a link's webhook again after the public URL or the secret changed.
+func (s *Service) RepairWebhook(ctx context.Context, r *ci.Repo) error {
+	moved := s.cfg.PublicURL != "" && r.Webhook != s.HookURL(r.Forge)
+	if r.Webhook == "" || !moved && !r.WebhookStale {
+		return nil
+	}
+	url, err := s.install(ctx, r)
+	if err == nil {
+		err = s.propose(ctx, ci.System, &state.SetWebhook{ID: r.ID, URL: url})
+	}
+	if err != nil {
+		return fmt.Errorf("cannot update the webhook: %w", err)
+	}
+	s.logUninstall(ctx, r)
+	return nil
+}

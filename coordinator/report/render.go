@@ -1,0 +1,168 @@
+package report
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+const (
+	maxLogs   = 3 // quoted in one report
+	tailLines = 30
+	maxTail   = 4 << 10 // bytes
+	maxRows   = 50      // steps of one run
+	// maxBody leaves room for the replies and the footer.
+	maxBody = forge.MaxTextSize - 8<<10
+)
+
+// result is a check with what there is to show of it.
+type result struct {
+	ci.Check
+	Title string
+	URL   string
+	Logs  map[string]string // by step
+	run   *ci.Run           // nil if the check has none, or it was deleted
+}
+
+// marker identifies the comment of a link. It survives unlinking and linking again.
+func marker(r *ci.Repo) string {
+	return fmt.Sprintf("%.8x", sha256.Sum256([]byte(string(r.Tenant)+"\x00"+r.Dir)))
+}
+
+// summarize returns a result's state and one line of plain text.
+func summarize(res result) (forge.State, string) {
+	switch r := res.run; {
+	case res.State == ci.CheckSkipped:
+		return forge.StateSkipped, "Skipped: " + res.Message
+	case res.State == ci.CheckApproval:
+		return forge.StatePending, "Not started: " + res.Message
+	case res.State == ci.CheckInvalid:
+		return forge.StateFailure, res.Message
+	case res.State == ci.CheckRefused:
+		return forge.StateFailure, "Not started: " + res.Message
+	case r == nil:
+		return forge.StateCanceled, "The run's record was deleted"
+	case r.Held && r.Cancel == nil:
+		return forge.StatePending, "Waiting for its concurrency group"
+	case r.State == ci.RunQueued:
+		return forge.StatePending, "Queued"
+	case r.State == ci.RunBlocked:
+		return forge.StatePending, "Waiting for an approval in Slipway"
+	case !r.State.Terminal():
+		return forge.StateRunning, "Running"
+	case r.State == ci.RunPassed:
+		return forge.StateSuccess, passed(r)
+	case r.State == ci.RunCanceled:
+		return forge.StateCanceled, strings.TrimSuffix("Canceled: "+r.Message, ": ")
+	default:
+		what := map[ci.RunState]string{ci.RunTimedOut: "Timed out", ci.RunExpired: "Expired"}[r.State]
+		return forge.StateFailure, strings.TrimSuffix(cmp.Or(what, "Failed")+": "+r.Message, ": ")
+	}
+}
+
+// passed says when a run is green only because a user skipped a step.
+func passed(r *ci.Run) string {
+	if i := slices.IndexFunc(r.Steps, func(s *ci.StepRun) bool { return s.State == ci.StepSkipped && s.SkipNote != "" }); i >= 0 {
+		return fmt.Sprintf("Passed; %s skipped %s", r.Steps[i].SkippedBy.Name, r.Steps[i].ID)
+	}
+	return "Passed"
+}
+
+func status(res result) forge.Status {
+	s := forge.Status{Name: res.Name, URL: res.URL, ExternalID: string(res.Run)}
+	s.State, s.Description = summarize(res)
+	s.Description = oneLine(s.Description)
+	if s.State != forge.StatePending && s.State != forge.StateRunning { // the steps would be out of date
+		s.Summary = section(res)
+	}
+	for _, p := range res.Problems {
+		s.Annotations = append(s.Annotations, forge.Annotation{Path: res.File, Line: p.Line, Column: p.Column, Message: p.Message})
+	}
+	return s
+}
+
+// comment renders a pull request's summary. Every text that a user controls is in a code
+// span or a code block, where Markdown, HTML, mentions and commands have no effect.
+func comment(r *ci.Repo, h *ci.Head, results []result) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "### Slipway results for %s\n\nCommit %s\n\n", code(path.Join(string(r.Tenant), r.Dir)), h.Commit)
+	if len(results) == 0 {
+		b.WriteString("No workflow runs for this commit.\n\n")
+	}
+	for i, res := range results {
+		text := section(res)
+		if b.Len()+len(text) > maxBody {
+			fmt.Fprintf(&b, "%d more workflows do not fit here; see the commit's checks.\n\n", len(results)-i)
+			break
+		}
+		b.WriteString(text)
+	}
+	if slices.ContainsFunc(results, func(res result) bool { return res.State == ci.CheckApproval }) {
+		fmt.Fprintf(&b, "This pull request comes from a fork. After reviewing it, a maintainer can start it with %s.\n\n", code("/ok-to-test "+h.Commit))
+	}
+	for _, reply := range h.Pull.Replies {
+		fmt.Fprintf(&b, "- %s\n", code(reply))
+	}
+	b.WriteString("\nCommands for users with write access: `/retry [STEP...]`, `/skip STEP REASON`, `/cancel`\n")
+	return b.String()
+}
+
+var icons = map[forge.State]string{
+	forge.StatePending: "⏳", forge.StateRunning: "⏳", forge.StateSuccess: "✅",
+	forge.StateFailure: "❌", forge.StateCanceled: "🚫", forge.StateSkipped: "⏭️",
+}
+
+// section renders one workflow as Markdown.
+func section(res result) string {
+	var b strings.Builder
+	state, text := summarize(res)
+	fmt.Fprintf(&b, "#### %s %s\n\n%s", icons[state], code(res.Title), code(text))
+	if res.URL != "" {
+		fmt.Fprintf(&b, " · [run %s](<%s>)", res.Run, res.URL)
+	}
+	b.WriteString("\n\n")
+	for _, p := range res.Problems[min(1, len(res.Problems)):] { // the first is in the text
+		b.WriteString(code(fmt.Sprintf("%s:%d:%d: %s", path.Base(res.File), p.Line, p.Column, p.Message)) + "\n\n")
+	}
+	if res.run == nil {
+		return b.String()
+	}
+	steps(&b, res.run)
+	for _, s := range res.run.Steps {
+		if log := tail(res.Logs[s.ID]); log != "" {
+			fmt.Fprintf(&b, "End of the log of %s (all of it: %s):\n\n%s\n", code(s.ID), code("slipway logs "+string(res.Run)+"/"+s.ID), block(log))
+		}
+	}
+	return b.String()
+}
+
+func steps(b *strings.Builder, r *ci.Run) {
+	shown := r.Steps
+	if len(shown) > maxRows { // failures first
+		shown = slices.Concat(
+			slices.DeleteFunc(slices.Clone(shown), func(s *ci.StepRun) bool { return !s.State.Failing() }),
+			slices.DeleteFunc(slices.Clone(shown), func(s *ci.StepRun) bool { return s.State.Failing() }))[:maxRows]
+	}
+	b.WriteString("| Step | Result | Time | Detail |\n|---|---|---|---|\n")
+	for _, s := range shown {
+		state, took, detail := "pending", "", ""
+		if s.State.Terminal() {
+			state, detail = strings.ReplaceAll(string(s.State), "_", " "), cmp.Or(s.SkipNote, s.Message, string(s.Reason))
+			if !s.StartedAt.IsZero() {
+				took = s.FinishedAt.Sub(s.StartedAt).Round(time.Second).String()
+			}
+		}
+		fmt.Fprintf(b, "| %s | %s | %s | %s |\n", cell(s.ID), state, took, cell(ci.Cut(detail, 200)))
+	}
+	if more := len(r.Steps) - len(shown); more > 0 {
+		fmt.Fprintf(b, "| %d more | | | |\n", more)
+	}
+	b.WriteString("\n")
+}

@@ -1,0 +1,239 @@
+// Package report writes commit statuses and pull request comments. The replicated state
+// lists those that are out of date (state.Report). The leader renders each from the
+// current state, writes it and removes it from the list. Writes are idempotent, so a new
+// leader can repeat one.
+package report
+
+import (
+	"context"
+	"errors"
+	"path"
+	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/links"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/logpath"
+)
+
+const (
+	// commentInterval is the shortest time between two edits of one comment.
+	commentInterval = 2 * time.Second
+	sendTimeout     = time.Minute
+	logTimeout      = 5 * time.Second
+	// logAttempts is how often a report is sent while a log that it quotes is unavailable.
+	logAttempts = 5
+)
+
+var errNoLog = errors.New("a log is unavailable")
+
+// Config is what a Reporter needs.
+type Config struct {
+	Store    links.Store
+	Proposer state.Proposer
+	Links    *links.Service
+	// Archived returns a run that has left the state, or ci.NotFound.
+	Archived func(context.Context, ci.TenantID, ci.RunID) (*ci.Run, error)
+	// Tail returns the last records of an attempt's log. The agent has masked secrets in them.
+	Tail func(ctx context.Context, r *ci.Run, step string, a *ci.Attempt, records int) ([]logpath.Record, error)
+}
+
+// Reporter sends reports while Run runs.
+type Reporter struct{ cfg Config }
+
+// New returns a Reporter.
+func New(cfg Config) *Reporter { return &Reporter{cfg: cfg} }
+
+// Run sends reports until ctx ends. It runs on the leader, with one writer for each link.
+func (r *Reporter) Run(ctx context.Context) error {
+	return links.Each(ctx, r.cfg.Store, state.ReportsTable, (*state.View).HasReport, func(id ci.RepoID) links.Pass {
+		return (&sender{cfg: &r.cfg, id: id, delays: map[string]*delay{}}).pass
+	})
+}
+
+type sender struct {
+	cfg *Config
+	id  ci.RepoID
+	// paused holds back all reports after a failure, and delays the one that failed for
+	// longer, so that it cannot starve the others.
+	paused delay
+	delays map[string]*delay // by key
+}
+
+type delay struct {
+	until    time.Time
+	backoff  links.Backoff
+	failures int
+	err      error
+}
+
+// pass sends the oldest report that is due, and returns when to send the next.
+func (s *sender) pass(ctx context.Context) time.Time {
+	now, v := time.Now(), s.cfg.Store.View()
+	if now.Before(s.paused.until) {
+		return s.paused.until
+	}
+	var errs []error
+	for key, d := range s.delays {
+		if v.Report(key) == nil && !now.Before(d.until) {
+			delete(s.delays, key)
+		} else if d.err != nil {
+			errs = append(errs, d.err)
+		}
+	}
+	s.cfg.Links.SetError(ctx, s.id, true, errs...)
+	next := now.Add(time.Minute)
+	for _, report := range v.Reports(s.id) {
+		d := s.delays[report.Key()]
+		if d == nil || !now.Before(d.until) {
+			s.attempt(ctx, report)
+			return now
+		}
+		if d.until.Before(next) {
+			next = d.until
+		}
+	}
+	return next
+}
+
+func (s *sender) attempt(ctx context.Context, report *state.Report) {
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	d := s.delays[report.Key()]
+	if d == nil {
+		d = &delay{}
+		s.delays[report.Key()] = d
+	}
+	err := s.send(ctx, report)
+	if errors.Is(err, errNoLog) {
+		if d.failures++; d.failures < logAttempts {
+			d.until, d.err = time.Now().Add(commentInterval<<d.failures), nil
+			return
+		}
+		err = nil
+	}
+	if rejected := errors.Is(err, forge.ErrInvalid) || errors.Is(err, forge.ErrTooLarge); err == nil || rejected {
+		*d = delay{err: err}
+		switch {
+		case rejected: // repeating it is useless; show the error for a while
+			d.until = time.Now().Add(time.Minute)
+		case report.PullRequest != 0:
+			d.until = time.Now().Add(commentInterval)
+		}
+		sent := &state.ReportSent{Key: report.Key(), Version: report.Version}
+		if _, err = s.cfg.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: sent}); err == nil {
+			s.paused = delay{}
+			return
+		}
+	}
+	limit := 5 * time.Minute
+	if forge.Temporary(err) || ci.KindOf(err) == ci.Unavailable {
+		limit = 15 * time.Second
+	}
+	s.paused.until = time.Now().Add(s.paused.backoff.Next(5 * time.Second))
+	d.until, d.err = s.paused.until.Add(d.backoff.Next(limit)), err
+	if until, ok := forge.RetryAt(err); ok && until.After(s.paused.until) {
+		s.paused.until = until
+	}
+	s.cfg.Links.SetError(ctx, s.id, true, err)
+}
+
+// send writes one status or comment. After errNoLog it has been written without that log.
+func (s *sender) send(ctx context.Context, report *state.Report) error {
+	v := s.cfg.Store.View()
+	r := v.Repo(s.id)
+	if r == nil {
+		return nil
+	}
+	f, err := s.cfg.Links.Open(ctx, r.Forge)
+	if err != nil {
+		return err
+	}
+	g := gatherer{cfg: s.cfg, view: v, repo: r}
+	if report.PullRequest != 0 {
+		h := v.Head(r.ID, ci.PullRef(report.PullRequest))
+		if h == nil {
+			return nil
+		}
+		g.logs = maxLogs
+		results, err := g.results(ctx, h.Checks)
+		if err != nil {
+			return err
+		}
+		if _, err := f.UpsertComment(ctx, r.Name, report.PullRequest, marker(r), comment(r, h, results)); err != nil {
+			return err
+		}
+		return g.missing
+	}
+	check := report.Check
+	if newest := v.CheckRun(r.ID, report.Commit, check.Name); newest != nil && check.Run != "" {
+		check.Run = max(check.Run, newest.ID) // two refs can be at one commit
+	}
+	if row := v.Forge(r.Forge); row != nil && row.AppID != 0 {
+		g.logs = maxLogs // only a check run has a summary to show them in
+	}
+	results, err := g.results(ctx, []ci.Check{check})
+	if err != nil {
+		return err
+	}
+	if err := f.SetStatus(ctx, r.Name, report.Commit, status(results[0])); err != nil {
+		return err
+	}
+	return g.missing
+}
+
+// gatherer collects what a report shows.
+type gatherer struct {
+	cfg     *Config
+	view    *state.View
+	repo    *ci.Repo
+	logs    int // how many more may be quoted
+	missing error
+}
+
+func (g *gatherer) results(ctx context.Context, checks []ci.Check) (results []result, _ error) {
+	for _, c := range checks {
+		res := result{Check: c, Title: path.Base(c.File)}
+		if c.Run != "" {
+			var err error
+			if res.run = g.view.Run(c.Run); res.run == nil {
+				res.run, err = g.cfg.Archived(ctx, g.repo.Tenant, c.Run)
+			}
+			if err != nil && ci.KindOf(err) != ci.NotFound {
+				return nil, err
+			}
+			res.URL = g.cfg.Links.URL() + RunPath + string(c.Run)
+		}
+		if res.run != nil {
+			res.Title, res.Logs = res.run.Workflow.Name, g.tails(ctx, res.run)
+		}
+		results = append(results, res)
+	}
+	return results, nil
+}
+
+// tails returns the ends of the logs of failed steps, by step.
+func (g *gatherer) tails(ctx context.Context, r *ci.Run) map[string]string {
+	tails := map[string]string{}
+	for _, s := range r.Steps {
+		a := s.Last()
+		if g.logs == 0 || !s.State.Failing() || a == nil || a.Fence == 0 {
+			continue
+		}
+		g.logs--
+		ctx, cancel := context.WithTimeout(ctx, logTimeout)
+		records, err := g.cfg.Tail(ctx, r, s.ID, a, tailLines)
+		cancel()
+		if err != nil {
+			tails[s.ID], g.missing = "(the log is unavailable)", errNoLog
+			continue
+		}
+		var text []byte
+		for _, record := range records {
+			text = record.AppendText(text)
+		}
+		tails[s.ID] = string(text)
+	}
+	return tails
+}

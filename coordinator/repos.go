@@ -1,0 +1,75 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"path/filepath"
+
+	"github.com/slipway-ci/slipway/coordinator/forge/drivers"
+	"github.com/slipway-ci/slipway/coordinator/links"
+	"github.com/slipway-ci/slipway/coordinator/logs"
+	"github.com/slipway-ci/slipway/coordinator/report"
+	"github.com/slipway-ci/slipway/coordinator/trigger"
+	"github.com/slipway-ci/slipway/coordinator/webhook"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/logpath"
+)
+
+// repos are the parts that serve linked repositories.
+type repos struct {
+	links    *links.Service
+	triggers *trigger.Service
+	reporter *report.Reporter
+	webhooks http.Handler
+}
+
+// publicURL is where forges and users reach the cluster.
+func (c *coordinator) publicURL() string { return cmp.Or(c.cfg.PublicURL, c.apiURL()) }
+
+// wireRepos needs the vault, the submitter and the archive.
+func (c *coordinator) wireRepos(reader *logs.Reader) {
+	cfg, driver := c.cfg, drivers.Open
+	if cfg.forgeDriver != nil {
+		driver = cfg.forgeDriver
+	}
+	l := links.New(links.Config{
+		Store: c.store, Proposer: c.node, Vault: c.vault, Driver: driver, PublicURL: cfg.PublicURL, NodeURL: c.apiURL(),
+		CacheDir: filepath.Join(cfg.Dir, "git"), AllowLocal: cfg.LocalRepos, Log: cfg.Log,
+	})
+	c.releaser.Linked = l.CloneCredential
+	c.repos = repos{
+		links: l,
+		triggers: trigger.New(trigger.Config{
+			Store: c.store, Proposer: c.node, Submitter: c.submit, Links: l, Archived: c.archive.Archive.Run, Fencing: cfg.Fencing,
+		}),
+		reporter: report.New(report.Config{
+			Store: c.store, Proposer: c.node, Links: l, Archived: c.archive.Archive.Run, Tail: logTail{reader, c.root}.read,
+		}),
+		webhooks: webhook.New(webhook.Config{
+			Store: c.store, Proposer: c.node, Links: l, Current: c.current, Refused: c.audit("webhook.receive"),
+		}),
+	}
+}
+
+// current returns once this node's state has everything that the leader has.
+func (c *coordinator) current(ctx context.Context) error {
+	if err := c.begun(); err != nil {
+		return err
+	}
+	return c.node.CatchUp(ctx)
+}
+
+// logTail is logs.Reader as the reporter knows it.
+type logTail struct {
+	reader *logs.Reader
+	root   string
+}
+
+func (t logTail) read(ctx context.Context, r *ci.Run, step string, a *ci.Attempt, n int) ([]logpath.Record, error) {
+	page, err := t.reader.Read(ctx, logs.Log{
+		Path: logpath.New(t.root, r.Tenant, r.ID, step, a.Number, a.Fence), Attempt: a.ID,
+		Over: func() (ci.LogManifest, bool) { return a.WholeLog(), !a.Live() },
+	}, logs.Query{Tail: n, Limit: n})
+	return page.Records, err
+}

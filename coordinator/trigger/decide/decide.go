@@ -1,0 +1,212 @@
+// Package decide holds the decisions of triggers as pure functions: which workflows an
+// event starts, at what trust level, and what a comment asks for.
+package decide
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/bmatcuk/doublestar/v4"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+const branchPrefix = "refs/heads/"
+
+// File is a workflow file at a commit. It has either a Workflow or Problems.
+type File struct {
+	Path     string
+	Workflow *ci.Workflow
+	Problems []ci.FileProblem
+}
+
+// Changes lists the paths that an event changed.
+type Changes struct {
+	Paths      []string
+	Incomplete bool // other paths may have changed too
+}
+
+// Event is a commit to decide on.
+type Event struct {
+	Head *ci.Head // with the checks that the commit already has
+	// Action is what just happened to a pull request. A workflow that lists it starts
+	// again, even if it has a run for this commit. It may be empty.
+	Action  string
+	Changes Changes
+	// Base holds the files of the base branch, for a pull request from a fork.
+	Base []File
+}
+
+// Kind returns the event that a change of the head is.
+func Kind(h *ci.Head) ci.TriggerEvent {
+	switch {
+	case h.Pull != nil:
+		return ci.OnPullRequest
+	case strings.HasPrefix(h.Ref, branchPrefix):
+		return ci.OnPush
+	default:
+		return ci.OnTag
+	}
+}
+
+// ShortName returns a branch's or tag's name without its prefix.
+func ShortName(ref string) string {
+	parts := strings.SplitN(ref, "/", 3)
+	return parts[len(parts)-1]
+}
+
+// Trust returns the trust level of runs whose workflow the server read at a head.
+func Trust(r *ci.Repo, h *ci.Head) ci.Trust {
+	switch {
+	case h.Pull != nil && h.Pull.Fork:
+		return ci.TrustUntrusted
+	case !strings.HasPrefix(h.Ref, branchPrefix) && !strings.HasPrefix(h.Ref, "refs/tags/"):
+		return ci.TrustMember
+	case h.Ref == branchPrefix+r.DefaultBranch, len(r.Protected) > 0 && Match(r.Protected, h.Ref):
+		return ci.TrustProtected
+	default:
+		return ci.TrustMember
+	}
+}
+
+// Match reports whether a filter selects a name. The empty filter selects every name.
+func Match(f ci.Filter, name string) bool {
+	for _, pattern := range slices.Backward(f) {
+		glob, excludes := strings.CutPrefix(pattern, "!")
+		if doublestar.MatchUnvalidated(glob, name) {
+			return !excludes
+		}
+	}
+	return !includes(f)
+}
+
+func includes(f ci.Filter) bool {
+	return slices.ContainsFunc(f, func(pattern string) bool { return !strings.HasPrefix(pattern, "!") })
+}
+
+// filters returns a workflow's filters for an event, and false if it does not list the event.
+func filters(w *ci.Workflow, event ci.TriggerEvent) (names, paths ci.Filter, listed bool) {
+	switch on := w.On; {
+	case on == nil:
+	case event == ci.OnPush && on.Push != nil:
+		return on.Push.Names, on.Push.Paths, true
+	case event == ci.OnTag && on.Tag != nil:
+		return on.Tag.Names, nil, true
+	case event == ci.OnPullRequest && on.PullRequest != nil:
+		return on.PullRequest.Branches, on.PullRequest.Paths, true
+	}
+	return nil, nil, false
+}
+
+// NeedsChanges reports whether Checks reads Event.Changes, which costs a request.
+func NeedsChanges(r *ci.Repo, h *ci.Head, files []File) bool {
+	return Kind(h) != ci.OnTag && slices.ContainsFunc(files, func(f File) bool {
+		if f.Workflow == nil {
+			return false
+		}
+		_, paths, listed := filters(f.Workflow, Kind(h))
+		return listed && (len(paths) > 0 || r.Dir != "")
+	})
+}
+
+// Checks returns one check for each file that lists the event or is invalid. A check in
+// the state ci.CheckRun without a Run is a run to create.
+func Checks(r *ci.Repo, e Event, files []File) (checks []ci.Check) {
+	for _, f := range files {
+		c := ci.Check{Name: checkName(r, f.Path, Kind(e.Head), files), File: f.Path}
+		if f.Workflow == nil {
+			c.State, c.Problems, c.Message = ci.CheckInvalid, f.Problems, Describe(f)
+		} else if _, _, listed := filters(f.Workflow, Kind(e.Head)); !listed {
+			continue
+		} else if c.Run = keptRun(e, f); c.Run != "" {
+			c.State = ci.CheckRun
+		} else {
+			c.State, c.Message = verdict(r, e, f)
+		}
+		checks = append(checks, c)
+	}
+	return checks
+}
+
+// Describe returns the first problem of an invalid file as FILE:LINE:COLUMN: MESSAGE.
+func Describe(f File) string {
+	p := f.Problems[0]
+	if p.Line == 0 {
+		return path.Base(f.Path) + ": " + p.Message
+	}
+	return fmt.Sprintf("%s:%d:%d: %s", path.Base(f.Path), p.Line, p.Column, p.Message)
+}
+
+// checkName uses the file's name, which an invalid file has too. The tenant and the
+// event keep one link's or event's result from replacing another's.
+func checkName(r *ci.Repo, file string, event ci.TriggerEvent, files []File) string {
+	stem := strings.TrimSuffix(file, path.Ext(file))
+	if file != stem+".yaml" && slices.ContainsFunc(files, func(f File) bool { return f.Path == stem+".yaml" }) {
+		stem = file
+	}
+	return fmt.Sprintf("%s (%s)", path.Join("slipway", string(r.Tenant), r.Dir, path.Base(stem)), event)
+}
+
+// keptRun returns the run that the file already has for this commit, unless the action
+// asks for a new one.
+func keptRun(e Event, f File) ci.RunID {
+	if e.Head.Pull != nil && slices.Contains(f.Workflow.On.PullRequest.Actions, e.Action) {
+		return ""
+	}
+	for _, c := range e.Head.Checks {
+		if c.File == f.Path {
+			return c.Run
+		}
+	}
+	return ""
+}
+
+func verdict(r *ci.Repo, e Event, f File) (ci.CheckState, string) {
+	event, pull := Kind(e.Head), e.Head.Pull
+	names, paths, _ := filters(f.Workflow, event)
+	name, subject := ShortName(e.Head.Ref), map[ci.TriggerEvent]string{ci.OnPush: "branch", ci.OnTag: "tag", ci.OnPullRequest: "base branch"}[event]
+	if pull != nil {
+		name = pull.BaseBranch
+		on := f.Workflow.On.PullRequest
+		// A skipped check counts as passed, and the fork's author wrote this file. Until
+		// a maintainer has approved the commit, only the base branch may skip it.
+		switch {
+		case pull.Fork && baseRefusesForks(e.Base, f.Path):
+			return ci.CheckSkipped, "the workflow does not run for forks"
+		case pull.Fork && pull.ApprovedBy == "":
+			return ci.CheckApproval, "waiting for a maintainer to comment /ok-to-test"
+		case pull.Fork && on.NoForks:
+			return ci.CheckSkipped, "the workflow does not run for forks"
+		case !slices.ContainsFunc(pull.Actions, func(a string) bool { return slices.Contains(on.Actions, a) }):
+			return ci.CheckSkipped, "types does not list " + strings.Join(pull.Actions, " or ")
+		}
+	}
+	if !Match(names, name) {
+		return ci.CheckSkipped, fmt.Sprintf("the %s filter does not match %s", subject, name)
+	}
+	if event == ci.OnTag || e.Changes.Incomplete || len(paths) == 0 && r.Dir == "" {
+		return ci.CheckRun, ""
+	}
+	// The linked directory is the default for what a filter includes.
+	within := ""
+	if r.Dir != "" && !includes(paths) {
+		within = r.Dir + "/"
+	}
+	switch {
+	case slices.ContainsFunc(e.Changes.Paths, func(p string) bool { return strings.HasPrefix(p, within) && Match(paths, p) }):
+		return ci.CheckRun, ""
+	case len(paths) == 0:
+		return ci.CheckSkipped, "no file changed in " + r.Dir
+	default:
+		return ci.CheckSkipped, "no changed file matches the path filter"
+	}
+}
+
+func baseRefusesForks(base []File, file string) bool {
+	return slices.ContainsFunc(base, func(f File) bool {
+		w := f.Workflow
+		return f.Path == file && w != nil && w.On != nil && w.On.PullRequest != nil && w.On.PullRequest.NoForks
+	})
+}

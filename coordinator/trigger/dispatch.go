@@ -1,0 +1,158 @@
+package trigger
+
+import (
+	"context"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/links"
+	"github.com/slipway-ci/slipway/coordinator/submit"
+	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/spec"
+)
+
+// Lookup names a workflow in a repository, for a run that a user starts.
+type Lookup struct {
+	Tenant   ci.TenantID
+	URL, Dir string
+	Ref      string // a branch, a tag, a full ref or a commit; empty is the default branch
+	Workflow string // a file's name, with or without its extension; empty if there is one obvious file
+	// LinkedOnly refuses a repository that the tenant has not linked.
+	LinkedOnly bool
+	// AllTenants says that the caller is not limited to one tenant.
+	AllTenants bool
+}
+
+// Found is a workflow file that the server has read.
+type Found struct {
+	File string
+	Text []byte
+	// Request lacks the parsed workflow and what the user chooses.
+	Request submit.Request
+}
+
+// Find reads a workflow from a repository. Only a linked repository can give a protected
+// run; any other is read with plain git and the tenant's own credentials. An error about
+// the field "repo" or "ref" means that the server cannot read that.
+func (s *Service) Find(ctx context.Context, l Lookup) (Found, error) {
+	r, err := s.link(l)
+	if err != nil {
+		return Found{}, err
+	}
+	client, err := s.cfg.Links.Client(ctx, r)
+	if err != nil {
+		return Found{}, links.Explain("repo", err)
+	}
+	info, err := client.Repository(ctx, r.Name)
+	if err != nil {
+		return Found{}, ci.FieldErrorf(ci.Invalid, "repo",
+			"cannot read %s: %w; a private repository needs `slipway repo link` or `slipway credential`", r.Name, err)
+	}
+	if r.ID != "" && info.ID != r.ForgeID {
+		return Found{}, ci.Errorf(ci.Conflict, "%s is not the repository that was linked under that name: unlink it and link it again", r.Name)
+	}
+	r.DefaultBranch = info.DefaultBranch
+	head, err := resolve(ctx, client, r, l.Ref)
+	if err != nil {
+		return Found{}, err
+	}
+	paths, err := workflowPaths(ctx, client, r, head.Commit)
+	if err != nil {
+		return Found{}, links.Explain("repo", err)
+	}
+	found := Found{}
+	if found.File, err = choose(paths, l.Workflow, path.Join(r.Dir, workflowDir)+" of commit "+short(head.Commit)); err != nil {
+		return Found{}, err
+	}
+	if found.Text, err = client.ReadFile(ctx, r.Name, head.Commit, found.File, spec.MaxBytes); err != nil {
+		return Found{}, links.Explain("workflow", err)
+	}
+	found.Request = request(r, head, ci.OnDispatch, decide.File{Path: found.File})
+	if r.ID == "" {
+		found.Request.Trust, found.Request.Trigger = ci.TrustMember, nil
+	}
+	return found, nil
+}
+
+// link returns a copy of the tenant's link to a repository, or an unstored link for plain git.
+func (s *Service) link(l Lookup) (*ci.Repo, error) {
+	dir, err := links.CleanDir(l.Dir)
+	if err != nil {
+		return nil, err
+	}
+	v := s.cfg.Store.View()
+	found := slices.DeleteFunc(v.ReposOf(l.Tenant), func(r *ci.Repo) bool { return !links.Matches(v, r, l.URL) })
+	if i := slices.IndexFunc(found, func(r *ci.Repo) bool { return r.Dir == dir }); i >= 0 {
+		return new(*found[i]), nil
+	}
+	switch {
+	case len(found) == 1 && l.Dir == "":
+		return new(*found[0]), nil
+	case len(found) > 0:
+		var dirs []string
+		for _, r := range found {
+			dirs = append(dirs, "./"+r.Dir)
+		}
+		return nil, ci.FieldErrorf(ci.Invalid, "path", "choose a linked directory of %s with --path: %s", found[0].Name, strings.Join(dirs, ", "))
+	case l.LinkedOnly:
+		return nil, ci.FieldErrorf(ci.NotFound, "repo", "tenant %s has not linked %s", l.Tenant, ci.RedactRepo(l.URL))
+	}
+	r, err := s.cfg.Links.Locate(l.Tenant, l.URL, links.PlainGit, l.AllTenants)
+	if err != nil {
+		return nil, ci.FieldErrorf(ci.KindOf(err), "repo", "%w", err)
+	}
+	r.Dir = dir
+	return r, nil
+}
+
+// resolve prefers a branch to a tag of the same name. A bare commit has no ref, and so is
+// never protected: on a forge it could belong to a fork.
+func resolve(ctx context.Context, client forge.Forge, r *ci.Repo, rev string) (*ci.Head, error) {
+	candidates := []string{forge.BranchPrefix + rev, forge.TagPrefix + rev}
+	switch {
+	case rev == "":
+		candidates = []string{forge.BranchPrefix + r.DefaultBranch}
+	case forge.IsCommit(rev), strings.HasPrefix(rev, forge.BranchPrefix), strings.HasPrefix(rev, forge.TagPrefix):
+		candidates = []string{rev}
+	}
+	for _, ref := range candidates {
+		if !forge.IsCommit(ref) && !forge.IsRef(ref) {
+			continue
+		}
+		commit, err := client.Commit(ctx, r.Name, ref)
+		switch {
+		case errors.Is(err, forge.ErrNotFound):
+		case err != nil:
+			return nil, links.Explain("repo", err)
+		case forge.IsCommit(ref):
+			return &ci.Head{Commit: commit.SHA}, nil
+		default:
+			return &ci.Head{Ref: ref, Commit: commit.SHA}, nil
+		}
+	}
+	return nil, ci.FieldErrorf(ci.NotFound, "ref", "%s has no branch, tag or commit %q", r.Name, ci.Cut(strings.TrimPrefix(candidates[0], forge.BranchPrefix), 100))
+}
+
+// choose follows `slipway run` in a work tree: the named file, the only one, or workflow.yaml.
+func choose(paths []string, name, where string) (string, error) {
+	var names []string
+	for _, p := range paths {
+		if name == "" && (len(paths) == 1 || path.Base(p) == "workflow.yaml") || name != "" && (name == p || name == path.Base(p) || name == stem(p)) {
+			return p, nil
+		}
+		names = append(names, stem(p))
+	}
+	list := brief(strings.Join(names, ", "))
+	switch {
+	case len(paths) == 0:
+		return "", ci.FieldErrorf(ci.NotFound, "workflow", "there is no workflow in %s; `slipway init` writes one", where)
+	case name == "":
+		return "", ci.FieldErrorf(ci.Invalid, "workflow", "name one of the workflows in %s: %s", where, list)
+	default:
+		return "", ci.FieldErrorf(ci.NotFound, "workflow", "there is no workflow %q in %s; there are: %s", ci.Cut(name, 100), where, list)
+	}
+}

@@ -1,0 +1,174 @@
+package trigger
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"reflect"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/cron"
+)
+
+// defaultCommit returns the last processed commit of the default branch, or "".
+func (w *worker) defaultCommit() string {
+	if h := w.defaultHead(); h != nil {
+		return h.Commit
+	}
+	return ""
+}
+
+// automate copies the schedules and listeners of the default branch into the link.
+func (w *worker) automate(ctx context.Context) (err error) {
+	r, commit := w.repo(), w.defaultCommit()
+	var files []decide.File
+	if commit != "" {
+		if files, err = w.workflows(ctx, commit); err != nil {
+			return err
+		}
+	}
+	var a state.Automation
+	for _, f := range files {
+		if f.Workflow == nil || f.Workflow.On == nil {
+			continue
+		}
+		for _, s := range f.Workflow.On.Schedules {
+			next := ci.RepoSchedule{File: f.Path, Name: s.Name, Cron: s.Cron, Timezone: s.Timezone, Last: time.Now().UTC()}
+			for _, old := range r.Schedules {
+				if old.File == next.File && old.Name == next.Name && old.Cron == next.Cron && old.Timezone == next.Timezone {
+					next = old
+				}
+			}
+			a.Schedules = append(a.Schedules, next)
+		}
+		for _, on := range f.Workflow.On.Workflows {
+			on.Tenant = cmp.Or(on.Tenant, r.Tenant)
+			a.Listeners = append(a.Listeners, ci.RepoListener{File: f.Path, On: on})
+		}
+	}
+	if !reflect.DeepEqual(a, state.Automation{Schedules: r.Schedules, Listeners: r.Listeners}) {
+		if err := w.advance(ctx, ci.System, &state.AdvanceRepo{Automation: &a}); err != nil {
+			return err
+		}
+	}
+	w.automated = commit
+	return nil
+}
+
+// NextRun returns when a link's schedule fires next, or false if it never does. After
+// an outage that is in the past: a missed schedule fires once.
+func NextRun(r *ci.Repo, s ci.RepoSchedule) (time.Time, bool) {
+	zone, err := cron.Zone(s.Timezone)
+	if err != nil {
+		return time.Time{}, false
+	}
+	parsed, err := cron.Parse(s.Cron, zone, fmt.Sprint(r.Tenant, r.URL, s.File, s.Name))
+	if err != nil {
+		return time.Time{}, false
+	}
+	next := parsed.Next(s.Last)
+	return next, !next.IsZero()
+}
+
+// scheduleDue returns when the method schedule has something to do.
+func (w *worker) scheduleDue() (due time.Time, any bool) {
+	r := w.repo()
+	if !r.Ready || w.automated != w.defaultCommit() {
+		return time.Time{}, r.Ready
+	}
+	for _, s := range r.Schedules {
+		if next, ok := NextRun(r, s); ok && (!any || next.Before(due)) {
+			due, any = next, true
+		}
+	}
+	return due, any
+}
+
+// schedule keeps the schedules current and fires those that are due.
+func (w *worker) schedule(ctx context.Context) error {
+	if w.automated != w.defaultCommit() {
+		if err := within(ctx, w.automate); err != nil {
+			return err
+		}
+	}
+	r := w.repo()
+	for _, s := range r.Schedules {
+		if due, ok := NextRun(r, s); ok && !due.After(time.Now()) {
+			if err := within(ctx, func(ctx context.Context) error { return w.fire(ctx, s, due) }); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (w *worker) fire(ctx context.Context, s ci.RepoSchedule, due time.Time) error {
+	d := &ci.Delivery{Kind: ci.DeliverySchedule, Event: "schedule " + s.Name, File: s.File}
+	effect := key(w.id, "schedule", s.File, s.Name, strconv.FormatInt(due.Unix(), 10))
+	err := w.startOnDefault(ctx, d, ci.OnSchedule, effect, func(on *ci.Triggers) (map[string]string, bool) {
+		i := slices.IndexFunc(on.Schedules, func(o ci.Schedule) bool { return o.Name == s.Name })
+		if i < 0 {
+			return nil, false
+		}
+		return on.Schedules[i].Params, true
+	})
+	if err != nil {
+		return err
+	}
+	s.Last = time.Now().UTC()
+	return w.advance(ctx, ci.System, &state.AdvanceRepo{Fired: &s, Delivery: d})
+}
+
+// downstream starts the workflow that waited for the run d.Run to finish.
+func (w *worker) downstream(ctx context.Context, d *ci.Delivery) error {
+	effect := key(w.id, "workflow", string(d.Run), strconv.FormatUint(d.Seq, 10))
+	err := w.startOnDefault(ctx, d, ci.OnWorkflow, effect, func(on *ci.Triggers) (map[string]string, bool) {
+		return nil, len(on.Workflows) > 0
+	})
+	if err != nil {
+		return err
+	}
+	return w.advance(ctx, ci.System, &state.AdvanceRepo{Delivery: d})
+}
+
+// startOnDefault runs d.File at the current commit of the default branch, if listed finds
+// the trigger still in it, and notes the outcome in d.
+func (w *worker) startOnDefault(ctx context.Context, d *ci.Delivery, event ci.TriggerEvent, key string,
+	listed func(*ci.Triggers) (params map[string]string, ok bool),
+) error {
+	r := w.repo()
+	d.Ref = forge.BranchPrefix + r.DefaultBranch
+	commit, err := w.forge.Commit(ctx, r.Name, d.Ref)
+	if err != nil {
+		return err
+	}
+	d.Commit = commit.SHA
+	files, err := w.workflows(ctx, commit.SHA)
+	if err != nil {
+		return err
+	}
+	f, ok := find(files, d.File), false
+	req := request(r, &ci.Head{Ref: d.Ref, Commit: commit.SHA}, event, f)
+	if f.Workflow != nil && f.Workflow.On != nil {
+		req.Params, ok = listed(f.Workflow.On)
+	}
+	if !ok {
+		d.Outcome = append(d.Outcome, path.Base(d.File)+": not started: the file is invalid or no longer has this trigger")
+		return nil
+	}
+	if req.Key = key; d.Run != "" {
+		req.Trigger.Upstream, req.Trigger.Depth = d.Run, d.Depth+1
+	}
+	if _, err = w.start(ctx, d, req); err != nil && !temporary(err) {
+		d.Outcome = append(d.Outcome, path.Base(d.File)+": not started: "+brief(err.Error()))
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,151 @@
+package trigger
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// syncRef brings the head of the branch or tag d.Ref up to date with the forge.
+func (w *worker) syncRef(ctx context.Context, d *ci.Delivery) error {
+	commit, err := w.commitOf(ctx, d.Ref)
+	if err != nil {
+		return err
+	}
+	old := w.view().Head(w.id, d.Ref)
+	next := decide.Ref(old, d.Ref, commit)
+	if next == nil {
+		return w.unchanged(ctx, d, old, commit)
+	}
+	w.noteMoved(d, commit)
+	c := &change{head: *next, delivery: d, by: w.actor(d.Sender)}
+	if commit == "" {
+		c.note("the ref was deleted")
+	} else if err := w.evaluate(ctx, c, old, ""); err != nil {
+		return err
+	}
+	return w.record(ctx, c)
+}
+
+// commitOf returns the commit of a ref, or "" if the ref does not exist.
+func (w *worker) commitOf(ctx context.Context, ref string) (string, error) {
+	commit, err := w.forge.Commit(ctx, w.repo().Name, ref)
+	if !errors.Is(err, forge.ErrNotFound) {
+		return commit.SHA, err
+	}
+	// A forge gives the same answer when Slipway has lost access to the repository.
+	refs, err := w.forge.Refs(ctx, w.repo().Name)
+	if i := slices.IndexFunc(refs, func(r forge.Ref) bool { return r.Name == ref }); i >= 0 {
+		return refs[i].Commit, nil
+	}
+	return "", err
+}
+
+// syncPull brings the head of the pull request d.PullRequest up to date with the forge.
+func (w *worker) syncPull(ctx context.Context, d *ci.Delivery) error {
+	pulls, ok := w.forge.(forge.PullRequests)
+	if !ok {
+		return forge.ErrInvalid
+	}
+	now, err := pulls.PullRequest(ctx, w.repo().Name, d.PullRequest)
+	if err != nil {
+		return err
+	}
+	old := w.view().Head(w.id, now.Ref())
+	next, action := decide.Pull(old, pullState(now))
+	if next == nil {
+		return w.unchanged(ctx, d, old, now.HeadCommit)
+	}
+	w.noteMoved(d, now.HeadCommit)
+	c := &change{head: *next, delivery: d, by: w.actor(d.Sender)}
+	if !next.Open() {
+		c.note("the pull request is closed")
+		return w.record(ctx, c)
+	}
+	if now.Fork && (old == nil || old.Commit != next.Commit) {
+		if c.head.Pull.LastComment, err = w.lastComment(ctx); err != nil {
+			return err
+		}
+	}
+	if err := w.evaluate(ctx, c, old, action); err != nil {
+		return err
+	}
+	return w.record(ctx, c)
+}
+
+func pullState(p forge.PullRequest) decide.PullRequest {
+	return decide.PullRequest{
+		Number: p.Number, Commit: p.HeadCommit, HeadBranch: p.HeadBranch, BaseBranch: p.BaseBranch,
+		Fork: p.Fork, Draft: p.Draft, Closed: !p.Open,
+	}
+}
+
+// noteMoved makes a delivery describe the current commit.
+func (w *worker) noteMoved(d *ci.Delivery, commit string) {
+	if d.Commit == commit {
+		return
+	}
+	if d.Seq != 0 {
+		w.recheck()
+		d.Sender = "" // who sent this delivery did not push that commit
+		if d.Commit != "" && commit != "" {
+			d.Outcome = append(d.Outcome, fmt.Sprintf("the head has moved from %s to %s", short(d.Commit), short(commit)))
+		}
+	}
+	d.Commit = commit
+}
+
+// unchanged explains a delivery that has nothing new. A poll leaves no record.
+func (w *worker) unchanged(ctx context.Context, d *ci.Delivery, head *ci.Head, commit string) error {
+	if d.Seq == 0 {
+		return nil
+	}
+	if d.Commit != commit {
+		w.recheck()
+	}
+	switch {
+	case !head.Open() && d.PullRequest != 0:
+		return w.finish(ctx, d, "the pull request is closed")
+	case !head.Open():
+		return w.finish(ctx, d, "the ref does not exist")
+	case d.Commit != commit:
+		return w.finish(ctx, d, fmt.Sprintf("superseded: the head is %s, which was already processed", short(commit)))
+	default:
+		return w.finish(ctx, d, fmt.Sprintf("commit %s was already processed", short(commit)))
+	}
+}
+
+func short(commit string) string { return commit[:min(len(commit), 7)] }
+
+// actor names a user of the link's forge in runs and in the audit log.
+func (w *worker) actor(login string) ci.Actor {
+	if login == "" {
+		return ci.System
+	}
+	return ci.Actor{Kind: ci.ActorUser, Name: w.repo().Forge + "/" + login}
+}
+
+// change is a new head on its way into the state.
+type change struct {
+	head     ci.Head
+	delivery *ci.Delivery
+	by       ci.Actor
+	statuses []ci.Check
+	comment  int64
+}
+
+func (c *change) note(format string, args ...any) {
+	c.delivery.Outcome = append(c.delivery.Outcome, fmt.Sprintf(format, args...))
+}
+
+func (w *worker) record(ctx context.Context, c *change) error {
+	return w.advance(ctx, c.by, &state.AdvanceRepo{
+		Heads: []ci.Head{c.head}, Statuses: c.statuses, Delivery: c.delivery, Comment: c.comment,
+	})
+}

@@ -1,0 +1,385 @@
+package spec
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/bmatcuk/doublestar/v4"
+	"go.yaml.in/yaml/v4"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/cron"
+	"github.com/slipway-ci/slipway/shared/expr"
+)
+
+// The limits of on.
+const (
+	MaxPatterns = 100 // globs of one filter
+	MaxTriggers = 10  // entries of schedule, and of workflow
+	maxPattern  = 256 // bytes
+	// maxAlternatives bounds what the braces of one glob expand to; matching tries them all.
+	maxAlternatives = 64
+)
+
+var (
+	onKeys = keySet{
+		what: "on", known: words(`push pull_request tag schedule workflow dispatch workflow_dispatch`),
+		later: words(`environment`), bare: words(`push pull_request tag dispatch workflow_dispatch`),
+	}
+	pushKeys        = keySet{what: "push", known: words(`branches branches-ignore tags tags-ignore paths paths-ignore`)}
+	tagKeys         = keySet{what: "tag", known: words(`patterns`)}
+	pullRequestKeys = keySet{what: "pull_request", known: words(`types branches branches-ignore paths paths-ignore forks`)}
+	filterKeys      = keySet{what: "a filter", known: words(`include exclude`)}
+	scheduleKeys    = keySet{what: "a schedule", known: words(`name cron timezone params`), later: words(`environment`)}
+	upstreamKeys    = keySet{what: "an upstream workflow", known: words(`tenant workflow states`)}
+	concurrencyKeys = keySet{what: "concurrency", known: words(`group limit on_conflict cancel-in-progress`)}
+)
+
+// on reads the triggers: one event, a list of events, or a mapping of events to their
+// filters. The parameters must have been read.
+func (p *parser) on(n *yaml.Node) {
+	var on ci.Triggers
+	if n.Kind == yaml.MappingNode {
+		m := p.mapping(n, onKeys)
+		for _, event := range m.list {
+			p.event(&on, event, m.keys[event], m.vals[event])
+		}
+	} else {
+		p.texts(n, "on", func(n *yaml.Node, what string) (string, bool) {
+			event, ok := p.oneOf(n, what, onKeys.known...)
+			if ok && !slices.Contains(onKeys.bare, event) {
+				p.errorf(n, codeType, "write on: { "+event+": ... }", "%s needs a value", event)
+			} else if ok {
+				p.event(&on, event, n, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null"})
+			}
+			return event, ok
+		})
+	}
+	if on.Push != nil || on.Tag != nil || on.PullRequest != nil || len(on.Schedules)+len(on.Workflows) > 0 {
+		p.w.On = &on
+	}
+}
+
+func (p *parser) event(on *ci.Triggers, event string, key, n *yaml.Node) {
+	switch event {
+	case "dispatch":
+		if !isNull(n) {
+			p.w.Dispatch, _ = p.boolean(n, event)
+		}
+		return
+	case "workflow_dispatch":
+		if !isNull(n) && (n.Kind != yaml.MappingNode || len(n.Content) > 0) {
+			p.errorf(n, codeType, "declare inputs as params at the top of the file", "workflow_dispatch takes no value")
+		}
+		return
+	case "schedule":
+		on.Schedules = p.schedules(n)
+		return
+	case "workflow":
+		on.Workflows = p.upstreams(n)
+	case "push":
+		p.push(on, n)
+	case "tag":
+		if m, enabled := p.eventFilters(n, tagKeys, "patterns"); enabled {
+			p.setTag(on, key, p.filter(m, "patterns"))
+		}
+	case "pull_request":
+		on.PullRequest = p.pullRequest(n)
+	}
+	if n.ShortTag() != "!!bool" || strings.EqualFold(n.Value, "true") {
+		p.triggerParams(key, event, nil)
+	}
+}
+
+// eventFilters reads the value of an event: nothing, a boolean, a mapping, or globs
+// that stand for the mapping's key short.
+func (p *parser) eventFilters(n *yaml.Node, keys keySet, short string) (m *mapping, enabled bool) {
+	switch {
+	case isNull(n):
+		return nil, true
+	case n.Kind == yaml.MappingNode:
+		return p.mapping(n, keys), true
+	case n.ShortTag() == "!!bool":
+		enabled, _ = p.boolean(n, keys.what)
+		return nil, enabled
+	default:
+		return &mapping{vals: map[string]*yaml.Node{short: n}}, true
+	}
+}
+
+// push follows GitHub Actions: a tag filter without a branch filter selects tags only.
+func (p *parser) push(on *ci.Triggers, n *yaml.Node) {
+	m, enabled := p.eventFilters(n, pushKeys, "branches")
+	if !enabled {
+		return
+	}
+	branches, tags, paths := p.filter(m, "branches"), p.filter(m, "tags"), p.filter(m, "paths")
+	if tags != nil {
+		p.setTag(on, n, tags)
+	}
+	if tags == nil || branches != nil {
+		on.Push = &ci.RefTrigger{Names: branches, Paths: paths}
+	} else if paths != nil {
+		p.errorf(n, codeValue, "add branches, or remove the path filter", "a path filter does not apply to tags")
+	}
+}
+
+func (p *parser) setTag(on *ci.Triggers, at *yaml.Node, names ci.Filter) {
+	if on.Tag != nil {
+		p.errorf(at, codeDuplicate, "keep one of them", "both on.tag and on.push.tags select tags")
+	}
+	on.Tag = &ci.RefTrigger{Names: names}
+}
+
+func (p *parser) pullRequest(n *yaml.Node) *ci.PullRequestTrigger {
+	m, enabled := p.eventFilters(n, pullRequestKeys, "branches")
+	if !enabled {
+		return nil
+	}
+	t := &ci.PullRequestTrigger{
+		Actions:  []string{ci.ActionOpened, ci.ActionSynchronize, ci.ActionReopened},
+		Branches: p.filter(m, "branches"), Paths: p.filter(m, "paths"),
+	}
+	if v := m.at("types"); v != nil {
+		t.Actions = p.nonEmpty(v, "types", func(n *yaml.Node, what string) (string, bool) {
+			if slices.Contains(words(`labeled unlabeled closed edited`), n.Value) {
+				p.errorf(n, codeLater, "", "%s is not available yet", n.Value)
+				return "", false
+			}
+			return p.oneOf(n, what, ci.ActionOpened, ci.ActionSynchronize, ci.ActionReopened, ci.ActionReadyForReview)
+		})
+	}
+	if v := m.at("forks"); v != nil && v.Value == "run" {
+		p.errorf(v, codeValue, "use approve or never", "forks cannot be run: a maintainer must approve each commit of a fork")
+	} else if v != nil {
+		forks, _ := p.oneOf(v, "forks", "approve", "never")
+		t.NoForks = forks == "never"
+	}
+	return t
+}
+
+// nonEmpty is texts for a list that would silently match nothing if it were empty.
+func (p *parser) nonEmpty(n *yaml.Node, what string, read func(*yaml.Node, string) (string, bool)) []string {
+	if n.Kind == yaml.SequenceNode && len(n.Content) == 0 {
+		p.errorf(n, codeValue, "add an entry or remove the key", "%s is empty", what)
+	}
+	return p.texts(n, what, read)
+}
+
+// filter reads key and key-ignore. The first holds globs, or include and exclude.
+func (p *parser) filter(m *mapping, key string) (f ci.Filter) {
+	add := func(n *yaml.Node, what string, exclude bool) {
+		if n == nil {
+			return
+		}
+		for _, glob := range p.nonEmpty(n, what, p.pattern) {
+			if rest, negated := strings.CutPrefix(glob, "!"); exclude && negated {
+				glob = rest
+			} else if exclude {
+				glob = "!" + glob
+			}
+			f = append(f, glob)
+		}
+		if len(f) > MaxPatterns {
+			p.errorf(n, codeLimit, "", "%s has more than %d patterns", key, MaxPatterns)
+		}
+	}
+	if n := m.at(key); n != nil && n.Kind == yaml.MappingNode {
+		both := p.mapping(n, filterKeys)
+		add(both.at("include"), key, false)
+		add(both.at("exclude"), key, true)
+	} else {
+		add(n, key, false)
+	}
+	add(m.at(key+"-ignore"), key+"-ignore", true)
+	return f
+}
+
+func (p *parser) pattern(n *yaml.Node, what string) (string, bool) {
+	s, ok := p.brief(n, what, maxPattern)
+	if !ok {
+		return "", false
+	}
+	glob, negated := strings.CutPrefix(s, "!")
+	alternatives := 1
+	for _, group := range strings.Split(glob, "{")[1:] {
+		alternatives = min(alternatives*(strings.Count(group, ",")+1), maxAlternatives+1)
+	}
+	switch {
+	case glob == "" || !doublestar.ValidatePattern(glob):
+		p.errorf(n, codeValue, "as in main, release/** or docs/*.md", "%s: %s is not a valid glob", what, short(s))
+	case alternatives > maxAlternatives:
+		p.errorf(n, codeLimit, "write several patterns", "%s: the braces expand to more than %d alternatives", what, maxAlternatives)
+	case !strings.HasPrefix(what, "paths") && strings.HasPrefix(glob, "refs/"):
+		p.errorf(n, codeValue, "leave out refs/heads/ or refs/tags/", "%s matches short names, such as main", what)
+	default:
+		// Paths are relative to the root, and a trailing slash means a directory.
+		glob = strings.TrimLeft(strings.TrimPrefix(glob, "./"), "/")
+		if glob == "" || strings.HasSuffix(glob, "/") {
+			glob += "**"
+		}
+		if negated {
+			glob = "!" + glob
+		}
+		return glob, true
+	}
+	return "", false
+}
+
+// entries reads a list of at most MaxTriggers entries, or a single one.
+func (p *parser) entries(n *yaml.Node, what string) []*yaml.Node {
+	if n.Kind != yaml.SequenceNode {
+		return []*yaml.Node{n}
+	}
+	items, _ := p.items(n, what)
+	if len(items) > MaxTriggers {
+		p.errorf(items[MaxTriggers], codeLimit, "", "%s has more than %d entries", what, MaxTriggers)
+		return nil
+	}
+	return items
+}
+
+// entry reads a mapping that must have the key main. A scalar is that key's value.
+func (p *parser) entry(n *yaml.Node, keys keySet, main string) *mapping {
+	if n.Kind == yaml.ScalarNode {
+		return &mapping{vals: map[string]*yaml.Node{main: n}}
+	}
+	m := p.mapping(n, keys)
+	if m != nil && m.keys[main] == nil {
+		p.errorf(n, codeMissing, "", "%s needs %s", keys.what, main)
+	}
+	if !m.has(main) {
+		return nil
+	}
+	return m
+}
+
+func (p *parser) schedules(n *yaml.Node) (all []ci.Schedule) {
+	for i, item := range p.entries(n, "schedule") {
+		m := p.entry(item, scheduleKeys, "cron")
+		if m == nil {
+			continue
+		}
+		s := ci.Schedule{Name: "schedule-" + strconv.Itoa(i+1)}
+		if v := m.at("name"); v != nil {
+			s.Name, _ = p.brief(v, "name", MaxName)
+		}
+		if slices.ContainsFunc(all, func(o ci.Schedule) bool { return o.Name == s.Name }) {
+			p.errorf(item, codeDuplicate, "", "two schedules are named %s", short(s.Name))
+		}
+		if v := m.at("timezone"); v != nil {
+			s.Timezone, _ = p.brief(v, "timezone", MaxName)
+			if _, err := cron.Zone(s.Timezone); err != nil {
+				p.errorf(v, codeValue, "as in UTC or Europe/Berlin", "timezone: %s", err)
+			}
+		}
+		var ok bool
+		if s.Cron, ok = p.text(m.at("cron"), "cron"); ok {
+			if _, err := cron.Parse(s.Cron, time.UTC, ""); err != nil {
+				p.errorf(m.at("cron"), codeValue, `as in "H 3 * * 1-5"`, "cron: %s", err)
+			}
+		}
+		if v := m.at("params"); v != nil {
+			s.Params = p.paramValues(v)
+		}
+		p.triggerParams(cmp.Or(m.at("params"), item), "schedule", s.Params)
+		all = append(all, s)
+	}
+	return all
+}
+
+func (p *parser) paramValues(n *yaml.Node) map[string]string {
+	m, values := p.pairs(n, "params"), map[string]string{}
+	if m == nil {
+		return nil
+	}
+	for _, name := range m.list {
+		if v := m.vals[name]; v.Kind != yaml.ScalarNode || isNull(v) {
+			p.errorf(v, codeType, "", "the parameter %s must be a value, not %s", short(name), kindName(v))
+		} else {
+			values[name] = v.Value
+		}
+	}
+	return values
+}
+
+// triggerParams checks the parameters of an event. No user is there to supply a missing one.
+func (p *parser) triggerParams(at *yaml.Node, event string, given map[string]string) {
+	for i := range p.w.Params {
+		param := &p.w.Params[i]
+		if text, ok := given[param.Name]; ok {
+			if _, err := canonical(param, text); err != nil {
+				p.errorf(at, codeValue, "", "parameter %s: %s", param.Name, err)
+			}
+		} else if param.Default == nil {
+			p.errorf(at, codeMissing, "give the parameter a default", "%s cannot start a run without a value for the parameter %s", event, param.Name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(given)) {
+		if !slices.ContainsFunc(p.w.Params, func(param ci.Param) bool { return param.Name == name }) {
+			p.errorf(at, codeValue, "", "the workflow has no parameter %s", short(name))
+		}
+	}
+}
+
+func (p *parser) upstreams(n *yaml.Node) (all []ci.WorkflowTrigger) {
+	for _, item := range p.entries(n, "workflow") {
+		m := p.entry(item, upstreamKeys, "workflow")
+		if m == nil {
+			continue
+		}
+		t := ci.WorkflowTrigger{States: []ci.RunState{ci.RunPassed}}
+		t.Workflow, _ = p.brief(m.at("workflow"), "workflow", MaxName)
+		if v := m.at("tenant"); v != nil {
+			tenant, _ := p.brief(v, "tenant", MaxName)
+			t.Tenant = ci.TenantID(tenant)
+		}
+		if v := m.at("states"); v != nil {
+			t.States = nil
+			for _, s := range p.nonEmpty(v, "states", func(n *yaml.Node, what string) (string, bool) {
+				return p.oneOf(n, what, "passed", "failed", "canceled", "timed_out", "expired")
+			}) {
+				if !slices.Contains(t.States, ci.RunState(s)) {
+					t.States = append(t.States, ci.RunState(s))
+				}
+			}
+		}
+		all = append(all, t)
+	}
+	return all
+}
+
+// concurrency reads a group's name, or a mapping.
+func (p *parser) concurrency(n *yaml.Node) {
+	m := p.entry(n, concurrencyKeys, "group")
+	if m == nil {
+		return
+	}
+	c := &ci.Concurrency{Limit: 1, OnConflict: ci.ConflictQueue}
+	var ok bool
+	c.Group, ok = p.template(m.at("group"), "group", use{kind: expr.Text, step: noStep})
+	if ok && strings.TrimSpace(c.Group) == "" {
+		p.errorf(m.at("group"), codeValue, "", "group is empty")
+	} else if strings.HasPrefix(c.Group, "org:") {
+		p.errorf(m.at("group"), codeLater, "a group belongs to one tenant", "an org: group is not available yet")
+	}
+	if v := m.at("limit"); v != nil {
+		c.Limit, _ = p.integer(v, "limit", 1, 1000)
+	}
+	if v := m.at("on_conflict"); v != nil {
+		policy, _ := p.oneOf(v, "on_conflict", "queue", "cancel_queued", "cancel_running", "reject")
+		c.OnConflict = ci.OnConflict(policy)
+	}
+	if v := m.at("cancel-in-progress"); v != nil && m.has("on_conflict") {
+		p.errorf(v, codeDuplicate, "keep on_conflict", "cancel-in-progress and on_conflict set the same policy")
+	} else if v != nil {
+		if cancel, _ := p.boolean(v, "cancel-in-progress"); cancel {
+			c.OnConflict = ci.ConflictCancelRunning
+		}
+	}
+	p.w.Concurrency = c
+}
