@@ -21,6 +21,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("triggers", c.repos.triggers.Run)
 	g.Add("reports", c.repos.reporter.Run)
 	g.Add("archive", c.archive.Run)
+	g.Add("child runs", c.repos.children.Run)
 	g.Add("old secrets", c.vault.Prune)
 	g.Add("keys", c.rotator.Lead)
 	g.Add("upgrades of agents", c.rollout.Run)

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"path/filepath"
 
+	"github.com/slipway-ci/slipway/coordinator/childrun"
 	"github.com/slipway-ci/slipway/coordinator/forge/drivers"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/logs"
@@ -21,6 +22,7 @@ type repos struct {
 	links    *links.Service
 	triggers *trigger.Service
 	reporter *report.Reporter
+	children *childrun.Loop
 	webhooks http.Handler
 }
 
@@ -50,6 +52,7 @@ func (c *coordinator) wireRepos(reader *logs.Reader) {
 			Store: c.store, Proposer: c.node, Links: l, Current: c.current, Refused: c.audit("webhook.receive"),
 		}),
 	}
+	c.repos.children = &childrun.Loop{Store: c.store, Proposer: c.node, Start: c.repos.triggers.StartChild, Archived: c.archive.Archive.Run, Log: cfg.Log}
 }
 
 // current returns once this node's state has everything that the leader has.

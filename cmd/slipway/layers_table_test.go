@@ -77,6 +77,7 @@ var packages = map[string]row{
 	"coordinator/auth":       {ring: 3, may: []string{"coordinator/state", "shared/*"}},
 	"coordinator/secrets":    {ring: 3, may: []string{"coordinator/state", "shared/*", "proto/*"}},
 	"coordinator/login":      {ring: 3, may: []string{"coordinator/state", "proto/*"}},
+	"coordinator/childrun":   {ring: 3, may: []string{"coordinator/state", "shared/expr"}},
 	"coordinator/logs":       {ring: 3, may: []string{"coordinator/state", "shared/*"}},
 	"coordinator/join":       {ring: 3, may: []string{"coordinator/state", "shared/*", "proto/*"}},
 	"coordinator/install":    {ring: 3, may: []string{"deploy", "shared/*"}},

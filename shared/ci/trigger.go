@@ -10,6 +10,7 @@ const (
 	OnPullRequest TriggerEvent = "pull_request"
 	OnSchedule    TriggerEvent = "schedule"
 	OnWorkflow    TriggerEvent = "workflow"
+	OnStep        TriggerEvent = "trigger" // a trigger step of another run
 	OnDispatch    TriggerEvent = "dispatch"
 )
 
@@ -77,6 +78,8 @@ type Trigger struct {
 	// Upstream is the run whose end started this one. Depth is the length of that chain.
 	Upstream RunID `json:",omitempty"`
 	Depth    int   `json:",omitempty"`
+	// Step is the trigger step of Upstream that started this run, if one did.
+	Step string `json:",omitempty"`
 }
 
 // Event returns what started the run.

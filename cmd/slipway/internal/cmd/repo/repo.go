@@ -130,7 +130,7 @@ Any other URL is polled with plain git and the tenant's "slipway credential".
 	fl.DurationVar(&poll, "poll", 0, "interval between polls (default: 5m with a webhook, else 30s)")
 	fl.BoolVar(&req.NoWebhook, "no-webhook", false, "install no webhook, and rely on polling")
 	fl.StringArrayVar(&req.Protected, "protect", nil, "also protect the refs that match, as in release/* or refs/tags/v* (repeatable)")
-	fl.StringArrayVar(&req.Upstreams, "upstream", nil, "let on.workflow name this other tenant (repeatable)")
+	fl.StringArrayVar(&req.Upstreams, "upstream", nil, "let this other tenant start workflows, through on.workflow and trigger steps (repeatable)")
 	fl.StringVar(&tokenFile, "token-file", "", "file with your own forge token, to prove that you administer the repository (- is standard input)")
 	return cmd
 }

@@ -1,0 +1,85 @@
+package trigger
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/slipway-ci/slipway/coordinator/links"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// maxChildDepth bounds a chain of runs that start each other, which may be a loop.
+const maxChildDepth = 5
+
+// StartChild creates the run of a trigger step. The child is never more trusted than its
+// parent. Another tenant's workflow needs a protected parent and that tenant's consent.
+func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, child ci.ChildRun, key string) (ci.RunID, error) {
+	depth := 1
+	if parent.Trigger != nil {
+		depth += parent.Trigger.Depth
+	}
+	tenant := cmp.Or(child.Tenant, parent.Tenant)
+	switch {
+	case parent.Trust == ci.TrustUntrusted:
+		return "", ci.Errorf(ci.Forbidden, "a pull request from a fork cannot start other workflows")
+	case tenant != parent.Tenant && parent.Trust != ci.TrustProtected:
+		return "", ci.Errorf(ci.Forbidden, "only a run of a protected ref can start a workflow of another tenant")
+	case depth > maxChildDepth:
+		return "", ci.Errorf(ci.Invalid, "more than %d runs have started each other in a chain", maxChildDepth)
+	}
+	if earlier, ok := s.cfg.Store.View().Key(tenant, key); ok {
+		return ci.RunID(earlier), nil
+	}
+	r, err := s.childRepo(parent, tenant, child.Repo)
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, itemTimeout)
+	defer cancel()
+	found, err := s.Find(ctx, Lookup{Tenant: tenant, URL: r.URL, Dir: r.Dir, Ref: child.Ref, Workflow: child.Workflow, LinkedOnly: true})
+	if err != nil && temporary(err) {
+		return "", ci.Errorf(ci.Unavailable, "%w", err)
+	}
+	if err != nil {
+		return "", err
+	}
+	req := found.Request
+	file := parse(found.File, found.Text, s.cfg.Fencing)
+	if req.Workflow = file.Workflow; req.Workflow == nil {
+		return "", ci.Errorf(ci.Invalid, "%s:%d: %s", found.File, file.Problems[0].Line, file.Problems[0].Message)
+	}
+	if !req.Workflow.Dispatch {
+		return "", ci.Errorf(ci.Conflict, "%s says on.dispatch: false, so only events start it", found.File)
+	}
+	if parent.Trust != ci.TrustProtected {
+		req.Trust = ci.TrustMember
+	}
+	req.Actor, req.Key, req.Params = parent.CreatedBy, key, child.Params
+	req.Trigger.Event, req.Trigger.Upstream, req.Trigger.Step, req.Trigger.Depth = ci.OnStep, parent.ID, step, depth
+	res, err := s.cfg.Submitter.Submit(ctx, req)
+	return res.Run, err
+}
+
+// childRepo returns the link that a trigger step means: the named one, the parent's own, or
+// the only one. A link that the parent's tenant may not use counts as absent.
+func (s *Service) childRepo(parent *ci.Run, tenant ci.TenantID, name string) (*ci.Repo, error) {
+	v := s.cfg.Store.View()
+	found := slices.DeleteFunc(v.ReposOf(tenant), func(r *ci.Repo) bool {
+		return tenant != parent.Tenant && !slices.Contains(r.Upstreams, parent.Tenant) ||
+			name != "" && name != string(r.ID) && !links.Matches(v, r, name)
+	})
+	if i := slices.IndexFunc(found, func(r *ci.Repo) bool { return parent.Trigger != nil && r.ID == parent.Trigger.Repo }); i >= 0 {
+		return found[i], nil
+	}
+	switch {
+	case len(found) == 1:
+		return found[0], nil
+	case len(found) > 1:
+		return nil, ci.Errorf(ci.Invalid, "tenant %s has several linked repositories: name one with repo, by its URL or its link's id", tenant)
+	case tenant != parent.Tenant:
+		return nil, ci.Errorf(ci.NotFound, "tenant %s has no such linked repository with %s as an upstream; see `slipway repo link --help`", tenant, parent.Tenant)
+	default:
+		return nil, ci.Errorf(ci.NotFound, "tenant %s has no such linked repository: link it with `slipway repo link`", tenant)
+	}
+}
