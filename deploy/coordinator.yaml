@@ -33,6 +33,8 @@
 
 # The cluster's secret, of `slipway cluster init`; mode 0600.
 # secret_file: /var/lib/slipway/coordinator/cluster.secret
+# The keys that encrypt the tenants' secrets. The coordinator creates it; back it up.
+# secrets_key_file: /var/lib/slipway/coordinator/secrets.keys
 
 # How long certificates of nodes last; they are renewed at half of that.
 # node_certificates: 24h
