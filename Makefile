@@ -123,6 +123,7 @@ test: $(EMBED) ## the tests, on any Linux machine; what is missing there is skip
 .PHONY: e2e
 e2e: build ## real processes, Docker, namespaces, the real binary (RUN=NAME narrows it)
 	@.ci/forges
+	@.ci/providers
 	@packages=$$(grep -rlE '^//go:build .*\be2e\b' --include='*_test.go' agent cmd coordinator shared | xargs -rn1 dirname | sort -u | sed 's#^#./#'); \
 	test -n "$$packages" || { echo "e2e: no end-to-end tests found" >&2; exit 1; }; \
 	$(GOBUILD) -tags failpoint -o bin/slipway-failpoint ./cmd/slipway; \

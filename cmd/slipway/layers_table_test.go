@@ -99,6 +99,7 @@ var packages = map[string]row{
 	"coordinator/report":         {ring: 3, may: []string{"coordinator/forge", "coordinator/links", "coordinator/state", "shared/logpath"}},
 
 	"coordinator/forge":                   {ring: 1},
+	"coordinator/login/logintest":         {ring: 1, helper: true, may: []string{"coordinator/forge/*", "shared/needs"}},
 	"coordinator/forge/forgetest":         {ring: 1, helper: true},
 	"coordinator/forge/internal/check":    {ring: 1, may: []string{"coordinator/forge"}},
 	"coordinator/forge/internal/hosted":   {ring: 1, may: []string{"coordinator/forge", "coordinator/forge/internal/check"}},

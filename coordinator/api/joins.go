@@ -34,6 +34,9 @@ type Joins interface {
 
 // CreateJoinToken makes a join token.
 func (a *API) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenRequest) (*pb.CreateJoinTokenResponse, error) {
+	if !a.cfg.Caller(ctx).managesAnyPool(a.cfg.Store.View()) {
+		return nil, errNotOwnPool
+	}
 	if a.cfg.Joins == nil {
 		return nil, ci.Errorf(ci.Unsupported, "nobody can join this server")
 	}
@@ -55,6 +58,9 @@ func (a *API) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReques
 		}
 	}
 	if err := checkTags(t.Tags); err != nil {
+		return nil, err
+	}
+	if err := a.cfg.Caller(ctx).checkJoinToken(a.cfg.Store.View(), &t); err != nil {
 		return nil, err
 	}
 	secret := pki.NewJoinToken(pki.Role(t.Role), a.cfg.Joins.Pin())
@@ -93,10 +99,15 @@ func checkTags(tags map[string]string) error {
 }
 
 // ListJoinTokens lists join tokens.
-func (a *API) ListJoinTokens(context.Context, *pb.ListJoinTokensRequest) (*pb.ListJoinTokensResponse, error) {
-	res := &pb.ListJoinTokensResponse{}
-	for _, t := range a.cfg.Store.View().JoinTokens() {
-		res.JoinTokens = append(res.JoinTokens, wire.JoinToken(t, a.cfg.Now()))
+func (a *API) ListJoinTokens(ctx context.Context, _ *pb.ListJoinTokensRequest) (*pb.ListJoinTokensResponse, error) {
+	v, who, res := a.cfg.Store.View(), a.cfg.Caller(ctx), &pb.ListJoinTokensResponse{}
+	if !who.managesAnyPool(v) {
+		return nil, errNotOwnPool
+	}
+	for _, t := range v.JoinTokens() {
+		if who.managesPool(v, t.Pool) {
+			res.JoinTokens = append(res.JoinTokens, wire.JoinToken(t, a.cfg.Now()))
+		}
 	}
 	return res, nil
 }
@@ -104,7 +115,11 @@ func (a *API) ListJoinTokens(context.Context, *pb.ListJoinTokensRequest) (*pb.Li
 // RevokeJoinToken ends a join token. Who joined with it stays.
 func (a *API) RevokeJoinToken(ctx context.Context, req *pb.RevokeJoinTokenRequest) (*pb.RevokeJoinTokenResponse, error) {
 	id := ci.TokenID(strings.ToLower(req.GetJoinToken()))
-	if a.cfg.Store.View().JoinToken(id) == nil {
+	v, who := a.cfg.Store.View(), a.cfg.Caller(ctx)
+	if !who.managesAnyPool(v) {
+		return nil, errNotOwnPool
+	}
+	if t := v.JoinToken(id); t == nil || !who.managesPool(v, t.Pool) {
 		return nil, ci.FieldErrorf(ci.NotFound, "join_token", "there is no join token %q; `slipway agent token ls` lists their ids", req.GetJoinToken())
 	}
 	return &pb.RevokeJoinTokenResponse{}, a.propose(ctx, "", &state.RevokeJoinToken{ID: id})
@@ -114,16 +129,22 @@ func (a *API) RevokeJoinToken(ctx context.Context, req *pb.RevokeJoinTokenReques
 // found by its id.
 func (a *API) RemoveAgent(ctx context.Context, req *pb.RemoveAgentRequest) (*pb.RemoveAgentResponse, error) {
 	v, who := a.cfg.Store.View(), a.cfg.Caller(ctx)
+	if !who.managesAnyPool(v) {
+		return nil, errNotOwnPool
+	}
 	note, err := reason(req.GetReason())
 	if err != nil {
 		return nil, err
 	}
 	var m *pb.Agent
 	nodeID := strings.ToLower(req.GetAgent())
-	if n := v.Node(nodeID); n == nil || n.Role != ci.NodeAgent || v.Agent(ci.AgentID(nodeID)) != nil {
+	if n := v.Node(nodeID); n == nil || n.Role != ci.NodeAgent || v.Agent(ci.AgentID(nodeID)) != nil || !who.managesPool(v, n.Pool) {
 		ag, err := findAgent(v, who, req.GetAgent())
 		if err != nil {
 			return nil, err
+		}
+		if !who.managesPool(v, ag.Pool) {
+			return nil, errNotOwnPool
 		}
 		m, nodeID = agentMessage(v, who, ag), string(ag.ID)
 	} else {

@@ -6,6 +6,7 @@ package join
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"log/slog"
 	"maps"
 	"time"
@@ -203,7 +204,20 @@ func (s *Service) kit(role pki.Role, nodeID string, csr []byte) (*pb.Kit, error)
 			k.Pool, k.Tags = *p, maps.Clone(n.Tags)
 		}
 	}
+	if k.Pool.Isolated {
+		isolate(&k)
+	}
 	return join.Message(&k, cert), nil
+}
+
+// isolate removes the credentials that reach beyond an agent's own tenant. The
+// bucket's keys open every tenant's logs, and with the gossip key an agent could
+// announce false addresses. An agent needs some gossip key to start, so it gets
+// one that no other node has, and finds the coordinators in k.Coordinators.
+func isolate(k *join.Kit) {
+	k.Store.AccessKey, k.Store.SecretKey, k.Store.SessionToken = "", "", ""
+	k.GossipKey, k.OtherKey, k.Seeds = make([]byte, len(k.GossipKey)), nil, nil
+	_, _ = rand.Read(k.GossipKey) // never fails
 }
 
 // refused tells of a refusal. Whoever showed the secret of a token is known by

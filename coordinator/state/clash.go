@@ -14,7 +14,7 @@ func (x *tx) nameFree(a *ci.Agent) error {
 	}
 	var taken *ci.Agent
 	for _, o := range (&View{t: *x.t}).Agents() {
-		if o.ID != a.ID && o.Name == a.Name && o.State != ci.AgentSilent && o.State != ci.AgentGone {
+		if o.ID != a.ID && o.Name == a.Name && o.State != ci.AgentSilent && o.State != ci.AgentGone && x.t.nameScope(o.ID) == x.t.nameScope(a.ID) {
 			taken = o
 			break
 		}
@@ -25,6 +25,17 @@ func (x *tx) nameFree(a *ci.Agent) error {
 	return ci.FieldErrorf(ci.Conflict, FieldName,
 		"cannot register agent %s as %q: that is the name of agent %s on host %s, which was heard at %s; give this one another name (key name of its configuration), or stop the other",
 		a.ID, a.Name, taken.ID, HostOf(taken), taken.SeenAt.UTC().Format("15:04:05 MST"))
+}
+
+// nameScope returns the isolated pool within which an agent's name is unique, or ""
+// for the rest of the cluster. A tenant's own agent must not block another's name.
+func (t *tables) nameScope(id ci.AgentID) string {
+	if n, ok := t.nodes.get(string(id)); ok {
+		if p := t.pool(n.Pool); p != nil && p.Isolated {
+			return p.Name
+		}
+	}
+	return ""
 }
 
 // HostOf names the host that an agent is on, for messages.

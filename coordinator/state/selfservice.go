@@ -82,8 +82,8 @@ func (v *View) CheckCreateTenant(user string, now time.Time) error {
 	return nil
 }
 
-// CreateOwnTenant creates a restricted tenant from the template, with a pool of
-// the same name and the user as its admin.
+// CreateOwnTenant creates a restricted tenant from the template, with an isolated
+// pool of the same name and the user as its admin.
 type CreateOwnTenant struct {
 	Tenant ci.TenantID
 	User   string
@@ -118,7 +118,7 @@ func (o *CreateOwnTenant) apply(x *tx) error {
 	}
 	x.t.tenants.put(t.ID, t)
 	x.changes.tenants[t.ID] = struct{}{}
-	x.t.pools.put(string(t.ID), &ci.Pool{Name: string(t.ID), Tenant: t.ID})
+	x.t.pools.put(string(t.ID), &ci.Pool{Name: string(t.ID), Tenant: t.ID, Isolated: true})
 	x.record(ci.AuditEntry{Action: "tenant.create", Tenant: t.ID, After: "self-service; " + describeLimits(t.Quota, t.MaxQueued)}, false)
 	x.bind(admin)
 	return nil

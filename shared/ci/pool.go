@@ -9,6 +9,9 @@ type Pool struct {
 	Name   string
 	Tenant TenantID // the only one that it serves; empty for a shared pool
 	Shared bool     // serves every tenant
+	// Isolated marks the pool of a self-service tenant. The cluster's operators do
+	// not control its hosts, so they receive neither the bucket's keys nor the gossip key.
+	Isolated bool `json:",omitempty" level:"3"`
 }
 
 // Serves reports whether steps of the tenant may run in the pool. A pool that is

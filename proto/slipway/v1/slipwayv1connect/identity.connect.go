@@ -93,7 +93,8 @@ type IdentityServiceClient interface {
 	ListPools(context.Context, *v1.ListPoolsRequest) (*v1.ListPoolsResponse, error)
 	RemovePool(context.Context, *v1.RemovePoolRequest) (*v1.RemovePoolResponse, error)
 	// CreateJoinToken makes a token that lets hosts become nodes. It is shown here
-	// and never again.
+	// and never again. The admin of a self-service tenant may use the calls for join
+	// tokens, and RemoveAgent, within the tenant's own pool.
 	CreateJoinToken(context.Context, *v1.CreateJoinTokenRequest) (*v1.CreateJoinTokenResponse, error)
 	ListJoinTokens(context.Context, *v1.ListJoinTokensRequest) (*v1.ListJoinTokensResponse, error)
 	RevokeJoinToken(context.Context, *v1.RevokeJoinTokenRequest) (*v1.RevokeJoinTokenResponse, error)
@@ -349,7 +350,8 @@ type IdentityServiceHandler interface {
 	ListPools(context.Context, *v1.ListPoolsRequest) (*v1.ListPoolsResponse, error)
 	RemovePool(context.Context, *v1.RemovePoolRequest) (*v1.RemovePoolResponse, error)
 	// CreateJoinToken makes a token that lets hosts become nodes. It is shown here
-	// and never again.
+	// and never again. The admin of a self-service tenant may use the calls for join
+	// tokens, and RemoveAgent, within the tenant's own pool.
 	CreateJoinToken(context.Context, *v1.CreateJoinTokenRequest) (*v1.CreateJoinTokenResponse, error)
 	ListJoinTokens(context.Context, *v1.ListJoinTokensRequest) (*v1.ListJoinTokensResponse, error)
 	RevokeJoinToken(context.Context, *v1.RevokeJoinTokenRequest) (*v1.RevokeJoinTokenResponse, error)
