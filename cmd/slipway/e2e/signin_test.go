@@ -107,7 +107,7 @@ const (
 )
 
 // A team signs in through Gitea and goes from nothing to a passed run on its own
-// agent. The administrator only sets up the provider and the template.
+// agent. The administrator only sets up the provider, the forge and the template.
 func TestE2ESignInSelfService(t *testing.T) {
 	t.Parallel()
 	f, gitea := startFleet(t, noDocker()), giteatest.Start(t, giteatest.Options{})
@@ -129,6 +129,9 @@ func TestE2ESignInSelfService(t *testing.T) {
 	lead.slipway(0, "you as its admin", "tenant", "create", "shop")
 	lead.slipway(0, "", "secret", "set", "api-key")
 	lead.slipway(0, "", "member", "add", forgetest.Reader, "--role", "viewer")
+	f.must("forge", "add", "gitea", "--url", gitea.URL, "--token-file", lead.file("bot-token", gitea.Config().Token))
+	repo := gitea.URL + "/" + gitea.CreateRepo(t, "shop")
+	lead.slipway(0, "to tenant shop", "repo", "link", repo, "--token-file", lead.file("token", gitea.Token(forgetest.Owner)))
 	lead.slipway(exitNotFound, "no run", "runs", "show", others.ID)
 	lead.slipway(exitRefused, "", "tenant", "quota", "shop", "--max-running", "100")
 
@@ -162,7 +165,7 @@ steps:
 	mate.slipway(0, run, "runs", "show", run)
 	mate.slipway(exitRefused, "needs the role member", "runs", "cancel", run)
 	f.touch("release")
-	f.wait(run).ends(t, 0, "a=passed", "b=passed")
+	f.wait(run).ends(t, 0, "a=passed b=passed")
 	lead.slipway(0, "user:owner", "audit", "ls")
 
 	f.must("user", "rm", forgetest.Owner, "--yes")
