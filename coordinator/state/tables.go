@@ -67,6 +67,7 @@ const (
 	runsLive     = 2 // agent, run, step, attempt of what an agent holds
 	runsByGroup  = 3 // see groupKeys
 	runsByCommit = 4 // link, commit, run of those with a commit status
+	runsListed   = 5 // filter, value, run; see runlist.go
 
 	tokensByHash = 0
 	tokensByEnd  = 1 // of those that end
@@ -160,6 +161,7 @@ var registry = []registeredTable{
 				newIndexBut(liveKeys),
 				newIndex(groupKeys),
 				newIndex(commitKeys),
+				newIndexBut(listKeys),
 			}
 		},
 		events: (*recorder).run,
