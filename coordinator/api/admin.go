@@ -94,11 +94,15 @@ func (a *API) ListAudit(ctx context.Context, req *pb.ListAuditRequest) (*pb.List
 		}
 		run = r.ID
 	}
-	sha := strings.ToLower(req.GetSha())
+	if req.GetTenant() != "" {
+		if _, err := a.tenant(ctx, req.GetTenant()); err != nil {
+			return nil, err
+		}
+	}
 	res := &pb.ListAuditResponse{}
 	last, full := state.AuditKey{}, false
 	add := func(k state.AuditKey, e *ci.AuditEntry) bool {
-		if !who.sees(e.Tenant) || run != "" && e.Run != run || !strings.HasPrefix(e.SHA, sha) {
+		if !who.sees(e.Tenant) || run != "" && e.Run != run || !auditMatches(req, e) {
 			return true
 		}
 		if full = len(res.GetEntries()) == limit; full {
@@ -132,6 +136,16 @@ func (a *API) ListAudit(ctx context.Context, req *pb.ListAuditRequest) (*pb.List
 		res.Next = fmt.Sprintf("%d.%d", last.Index, last.N)
 	}
 	return res, nil
+}
+
+// auditMatches applies the filters of a request that need no lookup.
+func auditMatches(req *pb.ListAuditRequest, e *ci.AuditEntry) bool {
+	return (req.GetTenant() == "" || string(e.Tenant) == req.GetTenant()) &&
+		strings.HasPrefix(e.SHA, strings.ToLower(req.GetSha())) &&
+		(req.GetActor() == "" || strings.Contains(strings.ToLower(e.Actor.String()), strings.ToLower(req.GetActor()))) &&
+		(req.GetAction() == "" || e.Action == req.GetAction() || strings.HasPrefix(e.Action, req.GetAction()+".")) &&
+		(req.GetSince() == nil || !e.At.Before(req.GetSince().AsTime())) &&
+		(req.GetUntil() == nil || e.At.Before(req.GetUntil().AsTime()))
 }
 
 // auditKey parses the cursor of a page: index.n.

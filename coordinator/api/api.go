@@ -155,6 +155,8 @@ type Config struct {
 	Links    *links.Service
 	Triggers *trigger.Service
 	Webhooks http.Handler
+	// Web serves the web UI at every path that the API does not use. Optional.
+	Web http.Handler
 }
 
 // API serves RunService, AdminService, EventService and ClusterService. Its long polls wake while Run runs.

@@ -60,6 +60,7 @@ func (a *API) services() http.Handler {
 		connect.WithReadMaxBytes(maxBody))
 	opts = append(opts, jsonCodecs()...)
 	mux := http.NewServeMux()
+	a.mountViews(mux, opts)
 	mux.Handle(slipwayv1connect.NewRunServiceHandler(a, opts...))
 	mux.Handle(slipwayv1connect.NewAdminServiceHandler(a, opts...))
 	mux.Handle(slipwayv1connect.NewEventServiceHandler(a, opts...))
@@ -75,6 +76,7 @@ func (a *API) services() http.Handler {
 	reflector := grpcreflect.NewStaticReflector(append(a.mountSignIn(mux, opts), slipwayv1connect.RunServiceName, slipwayv1connect.AdminServiceName, slipwayv1connect.EventServiceName, slipwayv1connect.ClusterServiceName, slipwayv1connect.IdentityServiceName,
 		slipwayv1connect.SecretServiceName, slipwayv1connect.GrantServiceName, slipwayv1connect.ApprovalServiceName,
 		slipwayv1connect.ForgeServiceName, slipwayv1connect.RepoServiceName,
+		slipwayv1connect.LogServiceName, slipwayv1connect.WorkflowServiceName, slipwayv1connect.DashboardServiceName,
 	)...)
 	mux.Handle(grpcreflect.NewHandlerV1(reflector, opts...))
 	mux.Handle(grpcreflect.NewHandlerV1Alpha(reflector, opts...))

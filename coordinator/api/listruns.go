@@ -31,6 +31,7 @@ type runQuery struct {
 	state            ci.RunState
 	workflow, branch string
 	sha              string
+	createdBy        string
 	before           ci.RunID
 	limit            int
 }
@@ -43,7 +44,7 @@ func (a *API) runQuery(ctx context.Context, req *pb.ListRunsRequest) (*runQuery,
 	q := &runQuery{
 		who: a.cfg.Caller(ctx), tenant: ci.TenantID(req.GetTenant()), state: ci.RunState(req.GetState()),
 		workflow: req.GetWorkflow(), branch: req.GetBranch(), sha: strings.ToLower(req.GetSha()),
-		before: ci.RunID(strings.ToLower(req.GetBefore())), limit: limit,
+		before: ci.RunID(strings.ToLower(req.GetBefore())), limit: limit, createdBy: req.GetCreatedBy(),
 	}
 	if err := knownState(q.state); err != nil {
 		return nil, err
@@ -63,13 +64,11 @@ func (q *runQuery) sees(t ci.TenantID) bool {
 	return q.who.sees(t) && (q.tenant == "" || q.tenant == t)
 }
 
-func (q *runQuery) wants(r *ci.Run) bool {
-	return q.sees(r.Tenant) &&
-		(q.state == "" || r.State == q.state) &&
-		(q.workflow == "" || r.Workflow != nil && r.Workflow.Name == q.workflow) &&
-		(q.branch == "" || r.Source.Branch == q.branch) &&
-		strings.HasPrefix(r.Source.SHA, q.sha)
+func (q *runQuery) filter() state.RunFilter {
+	return state.RunFilter{State: q.state, Workflow: q.workflow, Branch: q.branch, SHA: q.sha, CreatedBy: q.createdBy}
 }
+
+func (q *runQuery) wants(r *ci.Run) bool { return q.sees(r.Tenant) && q.filter().Matches(r) }
 
 // ListRuns lists runs, newest first.
 func (a *API) ListRuns(ctx context.Context, req *pb.ListRunsRequest) (*pb.ListRunsResponse, error) {
@@ -79,17 +78,21 @@ func (a *API) ListRuns(ctx context.Context, req *pb.ListRunsRequest) (*pb.ListRu
 	}
 	v := a.cfg.Store.View()
 	var runs []*ci.Run // one more than fits: there is another page
-	v.RunsDesc(q.before, func(r *ci.Run) bool {
-		if q.wants(r) {
-			runs = append(runs, r)
-		}
+	v.MatchingRuns(q.sees, q.filter(), q.before, func(r *ci.Run) bool {
+		runs = append(runs, r)
 		return len(runs) <= q.limit
 	})
-	runs, rest, err := a.withArchived(ctx, v, q, runs)
-	if err != nil {
-		return nil, err
+	res := &pb.ListRunsResponse{}
+	if req.GetSkipArchive() {
+		old, _ := archiveQuery(v, q, runs)
+		res.ArchiveSkipped = len(old.Tenants) > 0
+	} else {
+		var rest ci.RunID
+		if runs, rest, err = a.withArchived(ctx, v, q, runs); err != nil {
+			return nil, err
+		}
+		res.Next = string(rest)
 	}
-	res := &pb.ListRunsResponse{Next: string(rest)}
 	if len(runs) > q.limit {
 		runs = runs[:q.limit]
 		res.Next = string(runs[q.limit-1].ID)
@@ -106,10 +109,10 @@ func (a *API) ListRuns(ctx context.Context, req *pb.ListRunsRequest) (*pb.ListRu
 	return res, nil
 }
 
-// withArchived adds archived runs to a page of those that the state has. With a rest
-// the page ends there, though there may be more.
-func (a *API) withArchived(ctx context.Context, v *state.View, q *runQuery, runs []*ci.Run) (all []*ci.Run, rest ci.RunID, err error) {
-	old := ArchiveQuery{
+// archiveQuery returns the query for the archived runs that may belong on a page, and
+// the newest of them. Its Tenants is empty if there are none.
+func archiveQuery(v *state.View, q *runQuery, runs []*ci.Run) (old ArchiveQuery, newest ci.RunID) {
+	old = ArchiveQuery{
 		Tenants: map[ci.TenantID]state.Span{}, Before: q.before, Limit: q.limit + 1,
 		// What is back in the state counts as it is there.
 		Want: func(r *ci.Run) bool { return v.Run(r.ID) == nil && q.wants(r) },
@@ -117,12 +120,18 @@ func (a *API) withArchived(ctx context.Context, v *state.View, q *runQuery, runs
 	if len(runs) > q.limit {
 		old.After = runs[q.limit].ID
 	}
-	var newest ci.RunID
 	for _, t := range v.Tenants() {
 		if span, any := v.Archived(t.ID); any && q.sees(t.ID) && span.Newest > old.After && (q.before == "" || span.Oldest < q.before) {
 			old.Tenants[t.ID], newest = span, max(newest, span.Newest)
 		}
 	}
+	return old, newest
+}
+
+// withArchived adds archived runs to a page of those that the state has. With a rest
+// the page ends there, though there may be more.
+func (a *API) withArchived(ctx context.Context, v *state.View, q *runQuery, runs []*ci.Run) (all []*ci.Run, rest ci.RunID, err error) {
+	old, newest := archiveQuery(v, q, runs)
 	if len(old.Tenants) == 0 {
 		return runs, "", nil
 	}

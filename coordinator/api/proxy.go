@@ -48,6 +48,13 @@ var anywhere = map[string]bool{
 	"/slipway.v1.RepoService/ListRepos":      true,
 	"/slipway.v1.RepoService/ListDeliveries": true,
 
+	"/slipway.v1.LogService/SearchLog":            true,
+	"/slipway.v1.LogService/GetLogDownload":       true,
+	"/slipway.v1.WorkflowService/GetRunWorkflow":  true,
+	"/slipway.v1.WorkflowService/InspectWorkflow": true,
+	"/slipway.v1.DashboardService/GetHome":        true,
+	"/slipway.v1.DashboardService/GetRunStats":    true,
+
 	"/slipway.v1.EventService/ListEvents":  true,
 	"/slipway.v1.EventService/WatchEvents": true,
 

@@ -100,6 +100,16 @@ var crossings = map[string]crossing{
 	"RepoService/ListDeliveries": {`{"repo":"https://git.example/a"}`, notFound},
 	"RepoService/RunRepo":        {`{"tenant":"shop","repo":"https://git.example/a"}`, notFound},
 
+	"LogService/SearchLog":              {`{"run":"RUN","step":"build","query":"x"}`, notFound},
+	"LogService/GetLogDownload":         {`{"run":"RUN","step":"build"}`, notFound},
+	"WorkflowService/GetRunWorkflow":    {`{"run":"RUN"}`, notFound},
+	"WorkflowService/InspectWorkflow":   {`{}`, noObject},
+	"WorkflowService/ListRepoWorkflows": {`{"tenant":"shop","repo":"r"}`, notFound},
+	"WorkflowService/RepeatRun":         {`{"run":"RUN"}`, notFound},
+	"DashboardService/GetHome":          {`{}`, noObject},
+	"DashboardService/GetRunStats":      {`{"tenant":"shop"}`, notFound},
+	"DashboardService/ListQueue":        {`{"tenant":"shop"}`, notFound},
+
 	"EventService/ListEvents":  {`{"run":"RUN"}`, notFound},
 	"EventService/WatchEvents": {`{}`, noObject}, // the same query as ListEvents
 

@@ -119,6 +119,16 @@ var methods = map[string]Permission{
 	"/slipway.v1.RepoService/ListDeliveries": Read,
 	"/slipway.v1.RepoService/RunRepo":        Operate,
 
+	"/slipway.v1.LogService/SearchLog":              Read,
+	"/slipway.v1.LogService/GetLogDownload":         Read,
+	"/slipway.v1.WorkflowService/GetRunWorkflow":    Read,
+	"/slipway.v1.WorkflowService/InspectWorkflow":   Operate,
+	"/slipway.v1.WorkflowService/ListRepoWorkflows": Operate,
+	"/slipway.v1.WorkflowService/RepeatRun":         Operate,
+	"/slipway.v1.DashboardService/GetHome":          Read,
+	"/slipway.v1.DashboardService/GetRunStats":      Read,
+	"/slipway.v1.DashboardService/ListQueue":        Read,
+
 	"/slipway.v1.EventService/ListEvents":  Read,
 	"/slipway.v1.EventService/WatchEvents": Read,
 

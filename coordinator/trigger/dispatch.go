@@ -39,24 +39,7 @@ type Found struct {
 // run; any other is read with plain git and the tenant's own credentials. An error about
 // the field "repo" or "ref" means that the server cannot read that.
 func (s *Service) Find(ctx context.Context, l Lookup) (Found, error) {
-	r, err := s.link(l)
-	if err != nil {
-		return Found{}, err
-	}
-	client, err := s.cfg.Links.Client(ctx, r)
-	if err != nil {
-		return Found{}, links.Explain("repo", err)
-	}
-	info, err := client.Repository(ctx, r.Name)
-	if err != nil {
-		return Found{}, ci.FieldErrorf(ci.Invalid, "repo",
-			"cannot read %s: %w; a private repository needs `slipway repo link` or `slipway credential`", r.Name, err)
-	}
-	if r.ID != "" && info.ID != r.ForgeID {
-		return Found{}, ci.Errorf(ci.Conflict, "%s is not the repository that was linked under that name: unlink it and link it again", r.Name)
-	}
-	r.DefaultBranch = info.DefaultBranch
-	head, err := resolve(ctx, client, r, l.Ref)
+	r, client, head, err := s.open(ctx, l)
 	if err != nil {
 		return Found{}, err
 	}
@@ -76,6 +59,49 @@ func (s *Service) Find(ctx context.Context, l Lookup) (Found, error) {
 		found.Request.Trust, found.Request.Trigger = ci.TrustMember, nil
 	}
 	return found, nil
+}
+
+// EachWorkflow calls fn for each workflow file of a linked repository at a ref, and returns the commit.
+func (s *Service) EachWorkflow(ctx context.Context, tenant ci.TenantID, repo, ref string, fn func(file string, text []byte)) (commit string, _ error) {
+	r, client, head, err := s.open(ctx, Lookup{Tenant: tenant, URL: repo, Ref: ref, LinkedOnly: true})
+	if err != nil {
+		return "", err
+	}
+	paths, err := workflowPaths(ctx, client, r, head.Commit)
+	if err != nil {
+		return "", links.Explain("repo", err)
+	}
+	for _, file := range paths[:min(len(paths), maxFiles)] {
+		text, err := client.ReadFile(ctx, r.Name, head.Commit, file, spec.MaxBytes)
+		if err != nil {
+			return "", links.Explain("workflow", err)
+		}
+		fn(file, text)
+	}
+	return head.Commit, nil
+}
+
+// open returns the repository of a lookup, its client, and the commit that the ref names.
+func (s *Service) open(ctx context.Context, l Lookup) (*ci.Repo, forge.Forge, *ci.Head, error) {
+	r, err := s.link(l)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	client, err := s.cfg.Links.Client(ctx, r)
+	if err != nil {
+		return nil, nil, nil, links.Explain("repo", err)
+	}
+	info, err := client.Repository(ctx, r.Name)
+	if err != nil {
+		return nil, nil, nil, ci.FieldErrorf(ci.Invalid, "repo",
+			"cannot read %s: %w; a private repository needs `slipway repo link` or `slipway credential`", r.Name, err)
+	}
+	if r.ID != "" && info.ID != r.ForgeID {
+		return nil, nil, nil, ci.Errorf(ci.Conflict, "%s is not the repository that was linked under that name: unlink it and link it again", r.Name)
+	}
+	r.DefaultBranch = info.DefaultBranch
+	head, err := resolve(ctx, client, r, l.Ref)
+	return r, client, head, err
 }
 
 // link returns a copy of the tenant's link to a repository, or an unstored link for plain git.

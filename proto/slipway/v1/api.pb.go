@@ -338,6 +338,8 @@ type ListRunsRequest struct {
 	Branch        string                 `protobuf:"bytes,5,opt,name=branch,proto3" json:"branch,omitempty"`
 	Sha           string                 `protobuf:"bytes,6,opt,name=sha,proto3" json:"sha,omitempty"` // prefix
 	Tenant        string                 `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	CreatedBy     string                 `protobuf:"bytes,8,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`        // name of the user, without its kind
+	SkipArchive   bool                   `protobuf:"varint,9,opt,name=skip_archive,json=skipArchive,proto3" json:"skip_archive,omitempty"` // answer from the index alone; filtering archived runs reads each of them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -421,12 +423,27 @@ func (x *ListRunsRequest) GetTenant() string {
 	return ""
 }
 
+func (x *ListRunsRequest) GetCreatedBy() string {
+	if x != nil {
+		return x.CreatedBy
+	}
+	return ""
+}
+
+func (x *ListRunsRequest) GetSkipArchive() bool {
+	if x != nil {
+		return x.SkipArchive
+	}
+	return false
+}
+
 type ListRunsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Runs          []*Run                 `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"`
-	Next          string                 `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Runs           []*Run                 `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"` // without steps
+	Next           string                 `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
+	ArchiveSkipped bool                   `protobuf:"varint,3,opt,name=archive_skipped,json=archiveSkipped,proto3" json:"archive_skipped,omitempty"` // skip_archive was set, and archived runs might match
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListRunsResponse) Reset() {
@@ -471,6 +488,13 @@ func (x *ListRunsResponse) GetNext() string {
 		return x.Next
 	}
 	return ""
+}
+
+func (x *ListRunsResponse) GetArchiveSkipped() bool {
+	if x != nil {
+		return x.ArchiveSkipped
+	}
+	return false
 }
 
 type WatchRunRequest struct {
@@ -2031,6 +2055,11 @@ type ListAuditRequest struct {
 	Sha           string                 `protobuf:"bytes,2,opt,name=sha,proto3" json:"sha,omitempty"`
 	Limit         int32                  `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	Before        string                 `protobuf:"bytes,4,opt,name=before,proto3" json:"before,omitempty"`
+	Tenant        string                 `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Actor         string                 `protobuf:"bytes,6,opt,name=actor,proto3" json:"actor,omitempty"`   // part of KIND:NAME, in any case
+	Action        string                 `protobuf:"bytes,7,opt,name=action,proto3" json:"action,omitempty"` // an action such as run.retry, or a noun such as run for all of its actions
+	Since         *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=since,proto3" json:"since,omitempty"`   // inclusive
+	Until         *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=until,proto3" json:"until,omitempty"`   // exclusive
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2091,6 +2120,41 @@ func (x *ListAuditRequest) GetBefore() string {
 		return x.Before
 	}
 	return ""
+}
+
+func (x *ListAuditRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *ListAuditRequest) GetActor() string {
+	if x != nil {
+		return x.Actor
+	}
+	return ""
+}
+
+func (x *ListAuditRequest) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *ListAuditRequest) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *ListAuditRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
 }
 
 type ListAuditResponse struct {
@@ -3018,7 +3082,7 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x03run\x18\x01 \x01(\tR\x03run\"I\n" +
 	"\x0eGetRunResponse\x12!\n" +
 	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\tR\x05index\"\xb3\x01\n" +
+	"\x05index\x18\x02 \x01(\tR\x05index\"\xf5\x01\n" +
 	"\x0fListRunsRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\x05R\x05limit\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\tR\x06before\x12\x14\n" +
@@ -3026,10 +3090,14 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\bworkflow\x18\x04 \x01(\tR\bworkflow\x12\x16\n" +
 	"\x06branch\x18\x05 \x01(\tR\x06branch\x12\x10\n" +
 	"\x03sha\x18\x06 \x01(\tR\x03sha\x12\x16\n" +
-	"\x06tenant\x18\a \x01(\tR\x06tenant\"K\n" +
+	"\x06tenant\x18\a \x01(\tR\x06tenant\x12\x1d\n" +
+	"\n" +
+	"created_by\x18\b \x01(\tR\tcreatedBy\x12!\n" +
+	"\fskip_archive\x18\t \x01(\bR\vskipArchive\"t\n" +
 	"\x10ListRunsResponse\x12#\n" +
 	"\x04runs\x18\x01 \x03(\v2\x0f.slipway.v1.RunR\x04runs\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\tR\x04next\"r\n" +
+	"\x04next\x18\x02 \x01(\tR\x04next\x12'\n" +
+	"\x0farchive_skipped\x18\x03 \x01(\bR\x0earchiveSkipped\"r\n" +
 	"\x0fWatchRunRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\tR\x05index\x12!\n" +
@@ -3141,12 +3209,17 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x0fGetAgentRequest\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\";\n" +
 	"\x10GetAgentResponse\x12'\n" +
-	"\x05agent\x18\x01 \x01(\v2\x11.slipway.v1.AgentR\x05agent\"d\n" +
+	"\x05agent\x18\x01 \x01(\v2\x11.slipway.v1.AgentR\x05agent\"\x8e\x02\n" +
 	"\x10ListAuditRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x10\n" +
 	"\x03sha\x18\x02 \x01(\tR\x03sha\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\x05R\x05limit\x12\x16\n" +
-	"\x06before\x18\x04 \x01(\tR\x06before\"Y\n" +
+	"\x06before\x18\x04 \x01(\tR\x06before\x12\x16\n" +
+	"\x06tenant\x18\x05 \x01(\tR\x06tenant\x12\x14\n" +
+	"\x05actor\x18\x06 \x01(\tR\x05actor\x12\x16\n" +
+	"\x06action\x18\a \x01(\tR\x06action\x120\n" +
+	"\x05since\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
+	"\x05until\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"Y\n" +
 	"\x11ListAuditResponse\x120\n" +
 	"\aentries\x18\x01 \x03(\v2\x16.slipway.v1.AuditEntryR\aentries\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\"\x95\x01\n" +
@@ -3334,71 +3407,73 @@ var file_slipway_v1_api_proto_depIdxs = []int32{
 	58, // 16: slipway.v1.GetArtifactResponse.expires_at:type_name -> google.protobuf.Timestamp
 	59, // 17: slipway.v1.ListAgentsResponse.agents:type_name -> slipway.v1.Agent
 	59, // 18: slipway.v1.GetAgentResponse.agent:type_name -> slipway.v1.Agent
-	60, // 19: slipway.v1.ListAuditResponse.entries:type_name -> slipway.v1.AuditEntry
-	59, // 20: slipway.v1.DrainAgentResponse.agent:type_name -> slipway.v1.Agent
-	59, // 21: slipway.v1.ResumeAgentResponse.agent:type_name -> slipway.v1.Agent
-	59, // 22: slipway.v1.StopAgentResponse.agent:type_name -> slipway.v1.Agent
-	61, // 23: slipway.v1.GetAgentDiskResponse.disk:type_name -> slipway.v1.DiskReport
-	62, // 24: slipway.v1.CollectAgentResponse.evicted:type_name -> slipway.v1.DiskEviction
-	61, // 25: slipway.v1.CollectAgentResponse.disk:type_name -> slipway.v1.DiskReport
-	63, // 26: slipway.v1.UpgradeAgentsResponse.upgrade:type_name -> slipway.v1.Upgrade
-	63, // 27: slipway.v1.GetUpgradeResponse.upgrade:type_name -> slipway.v1.Upgrade
-	63, // 28: slipway.v1.CancelUpgradeResponse.upgrade:type_name -> slipway.v1.Upgrade
-	0,  // 29: slipway.v1.RunService.SubmitRun:input_type -> slipway.v1.SubmitRunRequest
-	2,  // 30: slipway.v1.RunService.GetRun:input_type -> slipway.v1.GetRunRequest
-	4,  // 31: slipway.v1.RunService.ListRuns:input_type -> slipway.v1.ListRunsRequest
-	6,  // 32: slipway.v1.RunService.WatchRun:input_type -> slipway.v1.WatchRunRequest
-	8,  // 33: slipway.v1.RunService.CancelRun:input_type -> slipway.v1.CancelRunRequest
-	10, // 34: slipway.v1.RunService.RetryRun:input_type -> slipway.v1.RetryRunRequest
-	12, // 35: slipway.v1.RunService.SkipStep:input_type -> slipway.v1.SkipStepRequest
-	14, // 36: slipway.v1.RunService.CancelStep:input_type -> slipway.v1.CancelStepRequest
-	16, // 37: slipway.v1.RunService.ExplainStep:input_type -> slipway.v1.ExplainStepRequest
-	18, // 38: slipway.v1.RunService.ReadLog:input_type -> slipway.v1.ReadLogRequest
-	20, // 39: slipway.v1.RunService.ListArtifacts:input_type -> slipway.v1.ListArtifactsRequest
-	22, // 40: slipway.v1.RunService.GetArtifact:input_type -> slipway.v1.GetArtifactRequest
-	24, // 41: slipway.v1.RunService.CreateUpload:input_type -> slipway.v1.CreateUploadRequest
-	26, // 42: slipway.v1.AdminService.GetInfo:input_type -> slipway.v1.GetInfoRequest
-	28, // 43: slipway.v1.AdminService.ListAgents:input_type -> slipway.v1.ListAgentsRequest
-	30, // 44: slipway.v1.AdminService.GetAgent:input_type -> slipway.v1.GetAgentRequest
-	32, // 45: slipway.v1.AdminService.ListAudit:input_type -> slipway.v1.ListAuditRequest
-	34, // 46: slipway.v1.AdminService.DrainAgent:input_type -> slipway.v1.DrainAgentRequest
-	36, // 47: slipway.v1.AdminService.ResumeAgent:input_type -> slipway.v1.ResumeAgentRequest
-	38, // 48: slipway.v1.AdminService.StopAgent:input_type -> slipway.v1.StopAgentRequest
-	40, // 49: slipway.v1.AdminService.GetAgentDisk:input_type -> slipway.v1.GetAgentDiskRequest
-	42, // 50: slipway.v1.AdminService.CollectAgent:input_type -> slipway.v1.CollectAgentRequest
-	44, // 51: slipway.v1.AdminService.UpgradeAgents:input_type -> slipway.v1.UpgradeAgentsRequest
-	46, // 52: slipway.v1.AdminService.GetUpgrade:input_type -> slipway.v1.GetUpgradeRequest
-	48, // 53: slipway.v1.AdminService.CancelUpgrade:input_type -> slipway.v1.CancelUpgradeRequest
-	1,  // 54: slipway.v1.RunService.SubmitRun:output_type -> slipway.v1.SubmitRunResponse
-	3,  // 55: slipway.v1.RunService.GetRun:output_type -> slipway.v1.GetRunResponse
-	5,  // 56: slipway.v1.RunService.ListRuns:output_type -> slipway.v1.ListRunsResponse
-	7,  // 57: slipway.v1.RunService.WatchRun:output_type -> slipway.v1.WatchRunResponse
-	9,  // 58: slipway.v1.RunService.CancelRun:output_type -> slipway.v1.CancelRunResponse
-	11, // 59: slipway.v1.RunService.RetryRun:output_type -> slipway.v1.RetryRunResponse
-	13, // 60: slipway.v1.RunService.SkipStep:output_type -> slipway.v1.SkipStepResponse
-	15, // 61: slipway.v1.RunService.CancelStep:output_type -> slipway.v1.CancelStepResponse
-	17, // 62: slipway.v1.RunService.ExplainStep:output_type -> slipway.v1.ExplainStepResponse
-	19, // 63: slipway.v1.RunService.ReadLog:output_type -> slipway.v1.ReadLogResponse
-	21, // 64: slipway.v1.RunService.ListArtifacts:output_type -> slipway.v1.ListArtifactsResponse
-	23, // 65: slipway.v1.RunService.GetArtifact:output_type -> slipway.v1.GetArtifactResponse
-	25, // 66: slipway.v1.RunService.CreateUpload:output_type -> slipway.v1.CreateUploadResponse
-	27, // 67: slipway.v1.AdminService.GetInfo:output_type -> slipway.v1.GetInfoResponse
-	29, // 68: slipway.v1.AdminService.ListAgents:output_type -> slipway.v1.ListAgentsResponse
-	31, // 69: slipway.v1.AdminService.GetAgent:output_type -> slipway.v1.GetAgentResponse
-	33, // 70: slipway.v1.AdminService.ListAudit:output_type -> slipway.v1.ListAuditResponse
-	35, // 71: slipway.v1.AdminService.DrainAgent:output_type -> slipway.v1.DrainAgentResponse
-	37, // 72: slipway.v1.AdminService.ResumeAgent:output_type -> slipway.v1.ResumeAgentResponse
-	39, // 73: slipway.v1.AdminService.StopAgent:output_type -> slipway.v1.StopAgentResponse
-	41, // 74: slipway.v1.AdminService.GetAgentDisk:output_type -> slipway.v1.GetAgentDiskResponse
-	43, // 75: slipway.v1.AdminService.CollectAgent:output_type -> slipway.v1.CollectAgentResponse
-	45, // 76: slipway.v1.AdminService.UpgradeAgents:output_type -> slipway.v1.UpgradeAgentsResponse
-	47, // 77: slipway.v1.AdminService.GetUpgrade:output_type -> slipway.v1.GetUpgradeResponse
-	49, // 78: slipway.v1.AdminService.CancelUpgrade:output_type -> slipway.v1.CancelUpgradeResponse
-	54, // [54:79] is the sub-list for method output_type
-	29, // [29:54] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	58, // 19: slipway.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	58, // 20: slipway.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	60, // 21: slipway.v1.ListAuditResponse.entries:type_name -> slipway.v1.AuditEntry
+	59, // 22: slipway.v1.DrainAgentResponse.agent:type_name -> slipway.v1.Agent
+	59, // 23: slipway.v1.ResumeAgentResponse.agent:type_name -> slipway.v1.Agent
+	59, // 24: slipway.v1.StopAgentResponse.agent:type_name -> slipway.v1.Agent
+	61, // 25: slipway.v1.GetAgentDiskResponse.disk:type_name -> slipway.v1.DiskReport
+	62, // 26: slipway.v1.CollectAgentResponse.evicted:type_name -> slipway.v1.DiskEviction
+	61, // 27: slipway.v1.CollectAgentResponse.disk:type_name -> slipway.v1.DiskReport
+	63, // 28: slipway.v1.UpgradeAgentsResponse.upgrade:type_name -> slipway.v1.Upgrade
+	63, // 29: slipway.v1.GetUpgradeResponse.upgrade:type_name -> slipway.v1.Upgrade
+	63, // 30: slipway.v1.CancelUpgradeResponse.upgrade:type_name -> slipway.v1.Upgrade
+	0,  // 31: slipway.v1.RunService.SubmitRun:input_type -> slipway.v1.SubmitRunRequest
+	2,  // 32: slipway.v1.RunService.GetRun:input_type -> slipway.v1.GetRunRequest
+	4,  // 33: slipway.v1.RunService.ListRuns:input_type -> slipway.v1.ListRunsRequest
+	6,  // 34: slipway.v1.RunService.WatchRun:input_type -> slipway.v1.WatchRunRequest
+	8,  // 35: slipway.v1.RunService.CancelRun:input_type -> slipway.v1.CancelRunRequest
+	10, // 36: slipway.v1.RunService.RetryRun:input_type -> slipway.v1.RetryRunRequest
+	12, // 37: slipway.v1.RunService.SkipStep:input_type -> slipway.v1.SkipStepRequest
+	14, // 38: slipway.v1.RunService.CancelStep:input_type -> slipway.v1.CancelStepRequest
+	16, // 39: slipway.v1.RunService.ExplainStep:input_type -> slipway.v1.ExplainStepRequest
+	18, // 40: slipway.v1.RunService.ReadLog:input_type -> slipway.v1.ReadLogRequest
+	20, // 41: slipway.v1.RunService.ListArtifacts:input_type -> slipway.v1.ListArtifactsRequest
+	22, // 42: slipway.v1.RunService.GetArtifact:input_type -> slipway.v1.GetArtifactRequest
+	24, // 43: slipway.v1.RunService.CreateUpload:input_type -> slipway.v1.CreateUploadRequest
+	26, // 44: slipway.v1.AdminService.GetInfo:input_type -> slipway.v1.GetInfoRequest
+	28, // 45: slipway.v1.AdminService.ListAgents:input_type -> slipway.v1.ListAgentsRequest
+	30, // 46: slipway.v1.AdminService.GetAgent:input_type -> slipway.v1.GetAgentRequest
+	32, // 47: slipway.v1.AdminService.ListAudit:input_type -> slipway.v1.ListAuditRequest
+	34, // 48: slipway.v1.AdminService.DrainAgent:input_type -> slipway.v1.DrainAgentRequest
+	36, // 49: slipway.v1.AdminService.ResumeAgent:input_type -> slipway.v1.ResumeAgentRequest
+	38, // 50: slipway.v1.AdminService.StopAgent:input_type -> slipway.v1.StopAgentRequest
+	40, // 51: slipway.v1.AdminService.GetAgentDisk:input_type -> slipway.v1.GetAgentDiskRequest
+	42, // 52: slipway.v1.AdminService.CollectAgent:input_type -> slipway.v1.CollectAgentRequest
+	44, // 53: slipway.v1.AdminService.UpgradeAgents:input_type -> slipway.v1.UpgradeAgentsRequest
+	46, // 54: slipway.v1.AdminService.GetUpgrade:input_type -> slipway.v1.GetUpgradeRequest
+	48, // 55: slipway.v1.AdminService.CancelUpgrade:input_type -> slipway.v1.CancelUpgradeRequest
+	1,  // 56: slipway.v1.RunService.SubmitRun:output_type -> slipway.v1.SubmitRunResponse
+	3,  // 57: slipway.v1.RunService.GetRun:output_type -> slipway.v1.GetRunResponse
+	5,  // 58: slipway.v1.RunService.ListRuns:output_type -> slipway.v1.ListRunsResponse
+	7,  // 59: slipway.v1.RunService.WatchRun:output_type -> slipway.v1.WatchRunResponse
+	9,  // 60: slipway.v1.RunService.CancelRun:output_type -> slipway.v1.CancelRunResponse
+	11, // 61: slipway.v1.RunService.RetryRun:output_type -> slipway.v1.RetryRunResponse
+	13, // 62: slipway.v1.RunService.SkipStep:output_type -> slipway.v1.SkipStepResponse
+	15, // 63: slipway.v1.RunService.CancelStep:output_type -> slipway.v1.CancelStepResponse
+	17, // 64: slipway.v1.RunService.ExplainStep:output_type -> slipway.v1.ExplainStepResponse
+	19, // 65: slipway.v1.RunService.ReadLog:output_type -> slipway.v1.ReadLogResponse
+	21, // 66: slipway.v1.RunService.ListArtifacts:output_type -> slipway.v1.ListArtifactsResponse
+	23, // 67: slipway.v1.RunService.GetArtifact:output_type -> slipway.v1.GetArtifactResponse
+	25, // 68: slipway.v1.RunService.CreateUpload:output_type -> slipway.v1.CreateUploadResponse
+	27, // 69: slipway.v1.AdminService.GetInfo:output_type -> slipway.v1.GetInfoResponse
+	29, // 70: slipway.v1.AdminService.ListAgents:output_type -> slipway.v1.ListAgentsResponse
+	31, // 71: slipway.v1.AdminService.GetAgent:output_type -> slipway.v1.GetAgentResponse
+	33, // 72: slipway.v1.AdminService.ListAudit:output_type -> slipway.v1.ListAuditResponse
+	35, // 73: slipway.v1.AdminService.DrainAgent:output_type -> slipway.v1.DrainAgentResponse
+	37, // 74: slipway.v1.AdminService.ResumeAgent:output_type -> slipway.v1.ResumeAgentResponse
+	39, // 75: slipway.v1.AdminService.StopAgent:output_type -> slipway.v1.StopAgentResponse
+	41, // 76: slipway.v1.AdminService.GetAgentDisk:output_type -> slipway.v1.GetAgentDiskResponse
+	43, // 77: slipway.v1.AdminService.CollectAgent:output_type -> slipway.v1.CollectAgentResponse
+	45, // 78: slipway.v1.AdminService.UpgradeAgents:output_type -> slipway.v1.UpgradeAgentsResponse
+	47, // 79: slipway.v1.AdminService.GetUpgrade:output_type -> slipway.v1.GetUpgradeResponse
+	49, // 80: slipway.v1.AdminService.CancelUpgrade:output_type -> slipway.v1.CancelUpgradeResponse
+	56, // [56:81] is the sub-list for method output_type
+	31, // [31:56] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_api_proto_init() }

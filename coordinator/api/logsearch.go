@@ -1,0 +1,153 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+const (
+	defaultMatches = 100
+	maxMatches     = 1000
+	maxQuery       = 1024 // bytes
+	// logSearchFor is how long one call scans. The caller continues from the cursor, so it
+	// can show progress and abandon the search of a large log.
+	logSearchFor = time.Second
+	// A match's text has at most maxExcerpt bytes. In a longer record it starts
+	// excerptLead bytes before the match.
+	maxExcerpt, excerptLead = 300, 60
+)
+
+// logService serves LogService.
+type logService struct{ a *API }
+
+// SearchLog returns the records of a log that match a query.
+func (s logService) SearchLog(ctx context.Context, req *pb.SearchLogRequest) (*pb.SearchLogResponse, error) {
+	limit, err := bounded(req.GetLimit(), defaultMatches, maxMatches)
+	if err != nil {
+		return nil, err
+	}
+	from, err := number(req.GetCursor(), "cursor")
+	if err != nil {
+		return nil, err
+	}
+	find, err := logMatcher(req)
+	if err != nil {
+		return nil, err
+	}
+	r, err := s.a.find(ctx, s.a.cfg.Store.View(), req.GetRun())
+	if err != nil {
+		return nil, err
+	}
+	q, _, err := s.locate(r, req.GetStep(), int(req.GetAttempt()))
+	if err != nil {
+		return nil, err
+	}
+	q.From = int64(from)
+	res, deadline := &pb.SearchLogResponse{}, time.Now().Add(logSearchFor)
+	for stop := false; !stop && !res.GetDone(); {
+		page, err := s.page(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		for _, record := range page.Records {
+			q.From++
+			text := stripANSI(record.Data)
+			if at := find(text); at >= 0 {
+				res.Matches = append(res.Matches, &pb.LogMatch{Line: float64(q.From), Text: excerpt(text, at)})
+			}
+			// The clock is read per record: an expression may be slow on long ones.
+			if stop = len(res.GetMatches()) == limit || time.Now().After(deadline); stop {
+				break
+			}
+		}
+		res.Done = q.From >= page.Next && (page.End || len(page.Records) == 0)
+	}
+	res.Cursor = strconv.FormatInt(q.From, 10)
+	return res, nil
+}
+
+// locate returns the query for the first page of an attempt's log.
+func (s logService) locate(r *ci.Run, step string, number int) (LogQuery, *ci.Attempt, error) {
+	sr, err := findStep(r, step)
+	if err != nil {
+		return LogQuery{}, nil, err
+	}
+	at, err := findAttempt(r, sr, number)
+	if err != nil {
+		return LogQuery{}, nil, err
+	}
+	if at == nil || at.Fence == 0 {
+		return LogQuery{}, nil, ci.FieldErrorf(ci.NotFound, "attempt", "step %s of run %s has no log: no agent has started it", step, r.ID)
+	}
+	return LogQuery{
+		Path: s.a.path(r, step, at), Attempt: at.ID, Limit: maxRecords,
+		Over: func() (ci.LogManifest, bool) { return s.a.over(r.ID, step, at) },
+	}, at, nil
+}
+
+// page reads one page. Unlike a follower of a log, a search or a download must not skip
+// records that are unavailable.
+func (s logService) page(ctx context.Context, q LogQuery) (LogPage, error) {
+	page, err := s.a.cfg.Logs.Read(ctx, q)
+	if err == nil && page.Missing > 0 {
+		err = ci.Errorf(ci.Unavailable, "%d lines of the log are in the object store, which is unavailable; try again later", page.Missing)
+	}
+	return page, err
+}
+
+// logMatcher returns a function that finds the offset of the query in a record, or -1.
+func logMatcher(req *pb.SearchLogRequest) (func([]byte) int, error) {
+	query := req.GetQuery()
+	switch {
+	case query == "" || len(query) > maxQuery:
+		return nil, ci.FieldErrorf(ci.Invalid, "query", "the query has %d bytes; it must have 1 to %d", len(query), maxQuery)
+	case req.GetRegex():
+		re, err := regexp.Compile(query)
+		if err == nil && !req.GetCaseSensitive() {
+			re, err = regexp.Compile("(?i)" + query)
+		}
+		if err != nil {
+			return nil, ci.FieldErrorf(ci.Invalid, "query", "the query is not an RE2 expression: %w", err)
+		}
+		return func(text []byte) int {
+			if at := re.FindIndex(text); at != nil {
+				return at[0]
+			}
+			return -1
+		}, nil
+	case req.GetCaseSensitive():
+		want := []byte(query)
+		return func(text []byte) int { return bytes.Index(text, want) }, nil
+	default:
+		// Many times faster than a case-insensitive expression. Lowercasing changes the
+		// length of a few characters, so the offset is approximate.
+		want := bytes.ToLower([]byte(query))
+		return func(text []byte) int { return bytes.Index(bytes.ToLower(text), want) }, nil
+	}
+}
+
+// ansiEscape matches CSI sequences, OSC strings and two-character escapes.
+var ansiEscape = regexp.MustCompile(`\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)?|[ -/]*[0-~])`)
+
+func stripANSI(text []byte) []byte {
+	if bytes.IndexByte(text, '\x1b') < 0 {
+		return text
+	}
+	return ansiEscape.ReplaceAll(text, nil)
+}
+
+func excerpt(text []byte, at int) string {
+	if len(text) > maxExcerpt {
+		start := min(max(0, at-excerptLead), len(text)-maxExcerpt)
+		text = text[start : start+maxExcerpt]
+	}
+	return strings.ToValidUTF8(string(text), "")
+}

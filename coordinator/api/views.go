@@ -1,0 +1,20 @@
+package api
+
+import (
+	"net/http"
+
+	"connectrpc.com/connect"
+
+	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+)
+
+// mountViews adds the web UI and the services that it is built on.
+func (a *API) mountViews(mux *http.ServeMux, opts []connect.HandlerOption) {
+	mux.Handle(slipwayv1connect.NewLogServiceHandler(logService{a}, opts...))
+	mux.Handle(slipwayv1connect.NewWorkflowServiceHandler(workflowService{a}, opts...))
+	mux.Handle(slipwayv1connect.NewDashboardServiceHandler(dashboardService{a}, opts...))
+	mux.HandleFunc("GET "+logDownloadPath, logService{a}.download)
+	if a.cfg.Web != nil {
+		mux.Handle("/", a.cfg.Web)
+	}
+}

@@ -1,0 +1,121 @@
+package api
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/slipway-ci/slipway/coordinator/submit"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/spec"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// workflowService serves WorkflowService.
+type workflowService struct{ a *API }
+
+// GetRunWorkflow returns the stored workflow of a run.
+func (s workflowService) GetRunWorkflow(ctx context.Context, req *pb.GetRunWorkflowRequest) (*pb.GetRunWorkflowResponse, error) {
+	r, err := s.a.find(ctx, s.a.cfg.Store.View(), req.GetRun())
+	if err != nil {
+		return nil, err
+	}
+	res := &pb.GetRunWorkflowResponse{Name: r.Workflow.Name, Params: paramSpecs(r.Workflow)}
+	for _, step := range r.Steps {
+		if o := step.Override; len(o.Params)+len(o.Env) > 0 && (req.GetStep() == "" || req.GetStep() == step.ID) {
+			res.Overrides = append(res.Overrides, &pb.StepOverride{
+				Step: step.ID, Params: o.Params, Env: slices.Sorted(maps.Keys(o.Env)), By: o.By.String(),
+			})
+		}
+	}
+	switch {
+	case req.GetParamsOnly():
+	case req.GetStep() == "":
+		res.Resolved, err = spec.Describe(r.Workflow)
+	default:
+		if _, err = findStep(r, req.GetStep()); err == nil {
+			res.Resolved, err = spec.Describe(r.Workflow.Step(req.GetStep()))
+		}
+	}
+	return res, err
+}
+
+// InspectWorkflow validates a workflow file.
+func (s workflowService) InspectWorkflow(_ context.Context, req *pb.InspectWorkflowRequest) (*pb.InspectWorkflowResponse, error) {
+	if len(req.GetFile()) > maxName {
+		return nil, ci.FieldErrorf(ci.Invalid, "file", "the file name has %d bytes, the maximum is %d", len(req.GetFile()), maxName)
+	}
+	return s.inspect(req.GetFile(), []byte(req.GetWorkflowYaml())), nil
+}
+
+func (s workflowService) inspect(file string, text []byte) *pb.InspectWorkflowResponse {
+	w, problems := spec.Parse(text, spec.Options{File: file, Fencing: s.a.cfg.Fencing})
+	res := &pb.InspectWorkflowResponse{File: file, Problems: messages(problems), Valid: problems.Err() == nil}
+	if res.GetValid() {
+		res.Name, res.Params = w.Name, paramSpecs(w)
+	}
+	return res
+}
+
+// ListRepoWorkflows validates the workflow files of a linked repository.
+func (s workflowService) ListRepoWorkflows(ctx context.Context, req *pb.ListRepoWorkflowsRequest) (*pb.ListRepoWorkflowsResponse, error) {
+	tenant, err := s.a.tenant(ctx, req.GetTenant())
+	if err != nil {
+		return nil, err
+	}
+	res := &pb.ListRepoWorkflowsResponse{}
+	res.Sha, err = s.a.cfg.Triggers.EachWorkflow(ctx, tenant.ID, req.GetRepo(), req.GetRef(), func(file string, text []byte) {
+		res.Workflows = append(res.Workflows, s.inspect(file, text))
+	})
+	return res, err
+}
+
+// RepeatRun starts a new run like an earlier one.
+func (s workflowService) RepeatRun(ctx context.Context, req *pb.RepeatRunRequest) (*pb.RepeatRunResponse, error) {
+	r, err := s.a.find(ctx, s.a.cfg.Store.View(), req.GetRun())
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case !r.Workflow.Dispatch:
+		return nil, ci.Errorf(ci.Conflict, "cannot repeat run %s: its workflow sets on.dispatch to false; retry the run instead", r.ID)
+	case r.Trust == ci.TrustUntrusted:
+		return nil, ci.Errorf(ci.Conflict, "cannot repeat run %s: it runs untrusted code; retry the run instead", r.ID)
+	case slices.ContainsFunc(r.Workflow.Steps, func(s ci.Step) bool { return s.Upload != nil }):
+		return nil, ci.Errorf(ci.Conflict, "cannot repeat run %s: its steps have changed its workflow; retry it, or start the workflow again", r.ID)
+	case r.RepoLogin != nil:
+		return nil, ci.Errorf(ci.Conflict, "cannot repeat run %s: the credentials in its repository URL belong to that run; retry it, or submit the workflow again", r.ID)
+	}
+	params := map[string]string{}
+	maps.Copy(params, r.Params)
+	maps.Copy(params, req.GetParams())
+	var trigger *ci.Trigger
+	if t := r.Trigger; t != nil { // the link and its directory, but not the event or the commit status
+		trigger = &ci.Trigger{Repo: t.Repo, Event: ci.OnDispatch, File: t.File, Dir: t.Dir}
+	}
+	who := s.a.cfg.Caller(ctx)
+	created, err := s.a.cfg.Submitter.Submit(ctx, submit.Request{
+		Tenant: r.Tenant, Actor: who.Actor, Key: req.GetIdempotencyKey(), Workflow: r.Workflow, Source: r.Source,
+		Params: params, Only: r.Only, Skip: r.Skip, HostPaths: who.Tenant == "", Trigger: trigger,
+	})
+	if err != nil {
+		return nil, err
+	}
+	v := s.a.cfg.Store.View()
+	if r, err = s.a.find(ctx, v, string(created.Run)); err != nil {
+		return nil, err
+	}
+	return &pb.RepeatRunResponse{Run: s.a.render(ctx, v, r)}, nil
+}
+
+func paramSpecs(w *ci.Workflow) []*pb.ParamSpec {
+	var out []*pb.ParamSpec
+	for _, p := range w.Params {
+		out = append(out, &pb.ParamSpec{
+			Name: p.Name, Type: string(p.Type), Description: p.Description, DefaultValue: p.Default, Options: p.Options,
+			Min: p.Min, Max: p.Max, MinLength: int32(p.MinLength), MaxLength: int32(p.MaxLength), Pattern: p.Pattern,
+		})
+	}
+	return out
+}
