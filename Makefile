@@ -111,7 +111,32 @@ proto: $(TOOLS)/buf $(TOOLS)/protoc-gens ## generate Go from proto/slipway/v1
 proto-check: $(TOOLS)/buf $(TOOLS)/protoc-gens ## fail when generated code is not fresh
 	PATH="$(TOOLS):$$PATH" .ci/proto-check
 
+# The web UI needs Node.js only when it changes: its build output is committed.
+UI := coordinator/web/ui
+
+.PHONY: ui
+ui: $(TOOLS)/buf $(UI)/node_modules ## regenerate the web UI's API bindings and rebuild coordinator/web/dist
+	cd $(UI) && $(TOOLS)/buf generate && npm run --silent build
+
+.PHONY: ui-check
+ui-check: $(UI)/node_modules ## tsc, ESLint and Prettier on the web UI; fail when coordinator/web/dist is not fresh
+	.ci/ui-check
+
+$(UI)/node_modules: $(UI)/package-lock.json
+	cd $(UI) && npm ci --ignore-scripts --loglevel=error
+	@touch $@
+
 ##@ Test
+
+.PHONY: ui-test
+ui-test: build $(UI)/node_modules ## the web UI in Chromium against the real binary (ARGS="-g NAME" narrows it)
+	@.ci/forges
+	cd $(UI) && npm run --silent test -- $(ARGS)
+
+.PHONY: ui-bench
+ui-bench: build $(UI)/node_modules ## the web UI with large logs, runs and run lists, beside small ones
+	$(GOTEST) -run '^$$' -bench FilteredRunList ./coordinator/api
+	cd $(UI) && npm run --silent bench
 
 .PHONY: test
 test: $(EMBED) ## the tests, on any Linux machine; what is missing there is skipped loudly

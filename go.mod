@@ -2,6 +2,9 @@ module github.com/slipway-ci/slipway
 
 go 1.26.8
 
+// Some npm packages contain Go files.
+ignore ./coordinator/web/ui
+
 require (
 	charm.land/lipgloss/v2 v2.0.6
 	connectrpc.com/connect v1.21.1

@@ -26,12 +26,12 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/keys"
 	"github.com/slipway-ci/slipway/coordinator/login"
 	"github.com/slipway-ci/slipway/coordinator/logs"
-	"github.com/slipway-ci/slipway/coordinator/report"
 	"github.com/slipway-ci/slipway/coordinator/rollout"
 	"github.com/slipway-ci/slipway/coordinator/scheduler"
 	"github.com/slipway-ci/slipway/coordinator/secrets"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
+	"github.com/slipway-ci/slipway/coordinator/web"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/gossip"
 	"github.com/slipway-ci/slipway/shared/id"
@@ -294,11 +294,11 @@ func (c *coordinator) wire() {
 	c.wireRepos(reader)
 	c.api = api.New(api.Config{
 		Submitter: c.submit, Store: c.store, Proposer: c.node, Caller: caller, Logs: logReader{reader}, Uploads: c.bucket,
-		Install: install.Handler(cfg.Log), InstallPaths: install.Paths,
+		Install: install.Handler(cfg.Log), InstallPaths: install.Paths, Web: web.Handler(),
 		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
 		NewKeys: c.rotator.Begin,
 		Vault:   c.vault,
-		Public:  map[string]http.Handler{"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer, report.PagePattern: http.HandlerFunc(report.Page)},
+		Public:  map[string]http.Handler{"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer},
 		Links:   c.repos.links, Triggers: c.repos.triggers, Webhooks: c.repos.webhooks,
 		Info: api.Info{Node: c.who.NodeID, S3Endpoint: cfg.S3Endpoint, Registry: cfg.Registry},
 		SignIn: login.New(login.Config{

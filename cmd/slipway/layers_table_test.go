@@ -86,6 +86,7 @@ var packages = map[string]row{
 	"coordinator/events":     {ring: 3, may: []string{"coordinator/state", "shared/*"}},
 	"coordinator/archive":    {ring: 3, may: []string{"coordinator/state", "shared/*"}},
 	"coordinator/bootstrap":  {ring: 3, may: []string{"coordinator/state", "shared/*"}},
+	"coordinator/web":        {ring: 3},
 	"coordinator/certs":      {ring: 3, may: []string{"shared/pki"}},
 	"coordinator/keys":       {ring: 3, may: []string{"coordinator/state", "shared/pki"}},
 	"coordinator/submit":     {ring: 2, may: []string{"coordinator/state", "shared/*"}},

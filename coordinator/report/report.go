@@ -203,7 +203,7 @@ func (g *gatherer) results(ctx context.Context, checks []ci.Check) (results []re
 			if err != nil && ci.KindOf(err) != ci.NotFound {
 				return nil, err
 			}
-			res.URL = g.cfg.Links.URL() + RunPath + string(c.Run)
+			res.URL = g.cfg.Links.URL() + "/runs/" + string(c.Run)
 		}
 		if res.run != nil {
 			res.Title, res.Logs = res.run.Workflow.Name, g.tails(ctx, res.run)

@@ -96,6 +96,9 @@ func FollowWith(ctx context.Context, env *cli.Env, cl *slipway.Client, run *pb.R
 	if err != nil {
 		return err
 	}
+	if last.GetExitCode() != cli.ExitOK {
+		defer PrintLink(ctx, env, cl, last)
+	}
 	return finish(env, last)
 }
 

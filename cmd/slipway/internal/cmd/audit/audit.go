@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
@@ -16,6 +17,7 @@ import (
 // Command returns `slipway audit`.
 func Command(env *cli.Env) *cobra.Command {
 	var req pb.ListAuditRequest
+	var since time.Duration
 	list := &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
@@ -26,6 +28,9 @@ func Command(env *cli.Env) *cobra.Command {
 			cl, err := env.Client()
 			if err != nil {
 				return err
+			}
+			if since > 0 {
+				req.Since = timestamppb.New(time.Now().Add(-since))
 			}
 			res, err := cl.Admin().ListAudit(cmd.Context(), &req)
 			if err != nil {
@@ -59,6 +64,9 @@ func Command(env *cli.Env) *cobra.Command {
 	f := list.Flags()
 	f.StringVar(&req.Run, "run", "", "show only changes to this `RUN`")
 	f.StringVar(&req.Sha, "sha", "", "show only changes to runs of this `COMMIT`")
+	f.StringVar(&req.Actor, "actor", "", "show only changes by actors whose name contains `TEXT`")
+	f.StringVar(&req.Action, "action", "", "show only this `ACTION`, such as run.retry, or all of a noun, such as run")
+	f.DurationVar(&since, "since", 0, "show only changes of the last `DURATION`")
 	f.Int32Var(&req.Limit, "limit", 50, "show at most `N` entries, up to 500")
 	f.StringVar(&req.Before, "before", "", "show only entries older than this `INDEX`")
 	return cli.Noun("audit", "Read the audit log", list)

@@ -102,6 +102,7 @@ func submit(ctx context.Context, env *cli.Env, f options, args []string) error {
 	if f.wait {
 		return runview.Follow(ctx, env, cl, run, runview.States)
 	}
+	defer runview.PrintLink(ctx, env, cl, run)
 	return env.Print(run, run.GetId(), func() error {
 		if env.Quiet {
 			_, err := fmt.Fprintln(env.Out, run.GetId())

@@ -20,7 +20,7 @@ import (
 // Command returns `slipway runs`.
 func Command(env *cli.Env) *cobra.Command {
 	return cli.Noun("runs", "List, inspect, cancel and retry runs",
-		listCommand(env), showCommand(env), watchCommand(env), cancelCommand(env), retryCommand(env))
+		listCommand(env), showCommand(env), openCommand(env), watchCommand(env), cancelCommand(env), retryCommand(env))
 }
 
 func listCommand(env *cli.Env) *cobra.Command {
@@ -51,6 +51,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 	f.StringVar(&req.State, "state", "", "show only runs in this `STATE`")
 	f.StringVar(&req.Workflow, "workflow", "", "show only runs of this `WORKFLOW`")
 	f.StringVar(&req.Branch, "branch", "", "show only runs of this `BRANCH`")
+	f.StringVar(&req.CreatedBy, "created-by", "", "show only runs that `USER` started")
 	f.StringVar(&req.Sha, "sha", "", "show only runs whose commit starts with `PREFIX`")
 	return cmd
 }
@@ -113,6 +114,7 @@ failure reason. RUN is a run ID or any unique part of one.`,
 			if err != nil {
 				return err
 			}
+			defer runview.PrintLink(cmd.Context(), env, cl, run)
 			return env.Print(run, run.GetId(), func() error { return showRun(env, run) })
 		},
 	}

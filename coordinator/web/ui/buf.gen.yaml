@@ -1,0 +1,19 @@
+# TypeScript bindings of the public API. `make ui` regenerates them.
+version: v2
+clean: true
+inputs:
+  - directory: ../../../proto
+    paths:
+      - ../../../proto/slipway/v1/api.proto
+      - ../../../proto/slipway/v1/approvals.proto
+      - ../../../proto/slipway/v1/cluster.proto
+      - ../../../proto/slipway/v1/repos.proto
+      - ../../../proto/slipway/v1/secrets.proto
+      - ../../../proto/slipway/v1/selfservice.proto
+      - ../../../proto/slipway/v1/signin.proto
+      - ../../../proto/slipway/v1/views.proto
+plugins:
+  - local: node_modules/.bin/protoc-gen-es
+    out: src/gen
+    include_imports: true
+    opt: [target=ts]

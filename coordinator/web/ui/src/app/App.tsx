@@ -1,0 +1,77 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { TriangleAlert } from "lucide-react";
+import { Component, type ReactNode, Suspense, useEffect } from "react";
+import { Route, Switch, useLocation } from "wouter";
+import { SessionService } from "@proto/signin_pb";
+import { Button } from "@/components/Button";
+import { Empty, Failure, Loading, NotFound } from "@/components/States";
+import { Toasts } from "@/components/Toasts";
+import { SignInPage } from "@/features/account/SignInPage";
+import { routes } from "./routes";
+import { SessionContext } from "./session";
+import { TopBar } from "./TopBar";
+import "./app.css";
+
+export function App() {
+  return (
+    <Switch>
+      <Route path="/signin" component={SignInPage} />
+      <Route component={SignedIn} />
+    </Switch>
+  );
+}
+
+function SignedIn() {
+  const [path] = useLocation();
+  const page = path.split("/", 3).join("/");
+  useEffect(() => {
+    scrollTo(0, 0);
+  }, [page]);
+  const session = useQuery(SessionService.method.getCurrentUser, {}, { refetchInterval: 60_000 });
+  if (!session.data) return <main>{session.error ? <Failure error={session.error} retry={session.refetch} /> : <Loading />}</main>;
+  return (
+    <SessionContext value={session.data}>
+      <a className="skip-link" href="#content">
+        Skip to content
+      </a>
+      <TopBar />
+      <main id="content" tabIndex={-1}>
+        {/* The key starts each run and tenant with fresh state. */}
+        <CrashBoundary key={page}>
+          <Suspense fallback={<Loading />}>
+            <Switch>
+              {routes.map(({ path, page: Page }) => (
+                <Route key={path} path={path}>
+                  <Page />
+                </Route>
+              ))}
+              <Route>
+                <NotFound what="Page" />
+              </Route>
+            </Switch>
+          </Suspense>
+        </CrashBoundary>
+      </main>
+      <Toasts />
+    </SessionContext>
+  );
+}
+
+/** Catches rendering errors. The usual one is a script that an upgrade has replaced. */
+class CrashBoundary extends Component<{ children: ReactNode }, { crashed: boolean }> {
+  override state = { crashed: false };
+
+  static getDerivedStateFromError() {
+    return { crashed: true };
+  }
+
+  override render() {
+    if (!this.state.crashed) return this.props.children;
+    return (
+      <Empty icon={TriangleAlert} title="This page could not be displayed">
+        <p>Slipway may have been upgraded since you opened it.</p>
+        <Button onClick={() => location.reload()}>Reload</Button>
+      </Empty>
+    );
+  }
+}

@@ -1,0 +1,127 @@
+import { ChevronDown, Keyboard, KeyRound, LogOut, Plus } from "lucide-react";
+import { useState } from "react";
+import { Link, useLocation } from "wouter";
+import { SessionService } from "@proto/signin_pb";
+import { callUnaryMethod } from "@connectrpc/connect-query";
+import { report } from "@/api/action";
+import { transport } from "@/api/client";
+import { Button } from "@/components/Button";
+import { Dialog, useDialog } from "@/components/Dialog";
+import { Facts } from "@/components/Layout";
+import { Menu, MenuChoice, MenuItem, MenuLabel, MenuSeparator } from "@/components/Menu";
+import { actorName } from "@/lib/format";
+import { useShortcut } from "@/lib/hooks";
+import { paths } from "@/lib/paths";
+import { navigation } from "./routes";
+import { useSession } from "./session";
+import { applyTheme, storedTheme, type Theme } from "./theme";
+
+export function TopBar() {
+  const [path, navigate] = useLocation();
+  const { tenants, canCreateTenant } = useSession();
+  const [, section = "", name] = path.split("/");
+  return (
+    <header className="top-bar">
+      <Link href="/" className="brand" aria-label="Slipway">
+        <img src="/favicon.svg" alt="" width={24} height={24} />
+        <span>Slipway</span>
+      </Link>
+      <nav aria-label="Main">
+        {navigation.map(({ href, title }) => (
+          <Link key={href} href={href} aria-current={href === `/${section}` ? "page" : undefined}>
+            {title}
+          </Link>
+        ))}
+        {(tenants.length > 0 || canCreateTenant) && (
+          <Menu
+            align="start"
+            trigger={
+              <Button variant="quiet">
+                Tenants <ChevronDown size={14} />
+              </Button>
+            }
+          >
+            <MenuChoice
+              label="Your tenants"
+              value={section === "tenants" ? name : undefined}
+              options={tenants.map(({ tenant }) => [tenant, tenant])}
+              onChange={(tenant) => navigate(paths.tenant(tenant))}
+            />
+            {canCreateTenant && (
+              <MenuItem icon={Plus} onSelect={() => navigate("/new-tenant")}>
+                New tenant
+              </MenuItem>
+            )}
+          </Menu>
+        )}
+      </nav>
+      <UserMenu />
+    </header>
+  );
+}
+
+const themes: [Theme, string][] = [
+  ["system", "System"],
+  ["light", "Light"],
+  ["dark", "Dark"],
+];
+
+const shortcuts: [string, string][] = [
+  ["Next step", "j"],
+  ["Previous step", "k"],
+  ["Next failed step", "f"],
+  ["Search the log", "/"],
+  ["Show timestamps", "t"],
+  ["Wrap lines", "w"],
+  ["Show this list", "?"],
+];
+
+async function signOut() {
+  await callUnaryMethod(transport, SessionService.method.signOut, {});
+  location.assign("/signin");
+}
+
+function UserMenu() {
+  const [, navigate] = useLocation();
+  const session = useSession();
+  const [theme, setTheme] = useState(storedTheme);
+  const [dialog, open, close] = useDialog();
+  const name = session.user?.displayName || actorName(session.actor);
+  const showShortcuts = () =>
+    open(
+      <Dialog title="Keyboard shortcuts" description="These keys work on the page of a run." onClose={close}>
+        <Facts rows={shortcuts.map(([action, key]) => [action, <kbd>{key}</kbd>])} />
+      </Dialog>,
+    );
+  useShortcut("?", showShortcuts);
+  const chooseTheme = (next: Theme) => {
+    applyTheme(next);
+    setTheme(next);
+  };
+  return (
+    <>
+      <Menu
+        trigger={
+          <button type="button" className="avatar" aria-label={`Account of ${name}`}>
+            {Array.from(name)[0]?.toUpperCase()}
+          </button>
+        }
+      >
+        <MenuLabel>Signed in as {actorName(session.actor)}</MenuLabel>
+        <MenuItem icon={KeyRound} onSelect={() => navigate("/account")}>
+          Account and tokens
+        </MenuItem>
+        <MenuItem icon={Keyboard} onSelect={showShortcuts}>
+          Keyboard shortcuts
+        </MenuItem>
+        <MenuSeparator />
+        <MenuChoice label="Theme" value={theme} options={themes} onChange={chooseTheme} />
+        <MenuSeparator />
+        <MenuItem icon={LogOut} onSelect={() => void report(signOut())}>
+          Sign out
+        </MenuItem>
+      </Menu>
+      {dialog}
+    </>
+  );
+}

@@ -1,0 +1,94 @@
+import {
+  Ban,
+  CircleAlert,
+  CircleCheck,
+  CircleDashed,
+  CircleMinus,
+  CirclePause,
+  CircleX,
+  Clock,
+  LoaderCircle,
+  type LucideIcon,
+  SkipForward,
+  TimerOff,
+} from "lucide-react";
+import type { ReactNode } from "react";
+import { words } from "@/lib/format";
+import { type Tone, toneOf } from "@/lib/states";
+
+const byTone: Record<Tone, LucideIcon> = {
+  success: CircleCheck,
+  danger: CircleX,
+  warning: CircleAlert,
+  active: LoaderCircle,
+  neutral: CircleDashed,
+};
+const byState: Record<string, LucideIcon> = {
+  queued: Clock,
+  blocked: CirclePause,
+  canceled: Ban,
+  skipped: SkipForward,
+  not_run: CircleMinus,
+  timed_out: TimerOff,
+};
+
+/** Shows the state of a run, step or attempt by shape as well as by colour. */
+export function StatusIcon({ state, size = 16 }: { state: string; size?: number }) {
+  const tone = toneOf(state);
+  const Icon = byState[state] ?? byTone[tone];
+  return (
+    <Icon size={size} className={`status-icon tone-${tone} ${tone === "active" ? "spin" : ""}`} role="img" aria-label={words(state)} />
+  );
+}
+
+export function Badge({ tone = "neutral", title, children }: { tone?: Tone; title?: string; children: ReactNode }) {
+  return (
+    <span className={`badge tone-${tone}`} title={title}>
+      {children}
+    </span>
+  );
+}
+
+export function StatusBadge({ state }: { state: string }) {
+  return <Badge tone={toneOf(state)}>{words(state)}</Badge>;
+}
+
+export function Callout({
+  tone,
+  title,
+  role,
+  children,
+}: {
+  tone: Tone;
+  title?: ReactNode;
+  role?: "alert" | "status";
+  children?: ReactNode;
+}) {
+  return (
+    <div className={`callout tone-${tone}`} role={role}>
+      {title && <strong>{title}</strong>}
+      {children}
+    </div>
+  );
+}
+
+/** A usage bar. Without a limit it shows the text alone. */
+export function Meter({ label, used, limit, text }: { label: string; used: number; limit: number; text: string }) {
+  const share = limit > 0 ? Math.min(used / limit, 1) : 0;
+  return (
+    <div className="meter">
+      <span>{text}</span>
+      {limit > 0 && (
+        <div
+          role="meter"
+          aria-label={label}
+          aria-valuenow={Math.round(share * 100)}
+          aria-valuetext={text}
+          className={share >= 0.9 ? "tone-warning" : "tone-active"}
+        >
+          <div style={{ width: `${share * 100}%` }} />
+        </div>
+      )}
+    </div>
+  );
+}

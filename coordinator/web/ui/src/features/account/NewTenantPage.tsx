@@ -1,0 +1,55 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { Lock } from "lucide-react";
+import { useLocation } from "wouter";
+import { TenantService } from "@proto/selfservice_pb";
+import { act } from "@/api/action";
+import { queryClient } from "@/api/client";
+import { useSession } from "@/app/session";
+import { Form, Input, type Values } from "@/components/Form";
+import { Card, Facts, Page } from "@/components/Layout";
+import { Empty } from "@/components/States";
+import { bytes } from "@/lib/format";
+import { paths } from "@/lib/paths";
+
+export default function NewTenantPage() {
+  const [, navigate] = useLocation();
+  const { canCreateTenant } = useSession();
+  const quota = useQuery(TenantService.method.getTenantTemplate, {}).data?.template?.quota;
+  const create = async (values: Values) => {
+    await act(TenantService.method.createOwnTenant, { name: values("name") });
+    await queryClient.invalidateQueries(); // the tenant's page needs the new role
+    navigate(paths.tenant(values("name")));
+  };
+  return (
+    <Page title="Create a tenant" lead="A tenant holds a team’s repositories, runs and secrets. You become its admin." narrow>
+      <Card padded>
+        {canCreateTenant ? (
+          <Form submit="Create tenant" onSubmit={create}>
+            <Input
+              name="name"
+              label="Name"
+              required
+              maxLength={63}
+              pattern="[a-z0-9\-]+"
+              placeholder="payments"
+              hint="Lowercase letters, digits and hyphens. It cannot be changed."
+            />
+            {quota && (
+              <Facts
+                rows={[
+                  ["Running steps", quota.runningSteps || "No limit"],
+                  ["CPUs", Number(quota.cpuMillis) / 1000 || "No limit"],
+                  ["Memory", quota.memoryBytes ? bytes(Number(quota.memoryBytes)) : "No limit"],
+                ]}
+              />
+            )}
+          </Form>
+        ) : (
+          <Empty icon={Lock} title="You cannot create a tenant">
+            <p>Self-service is not open to your groups, or you have reached your limit. Ask a cluster administrator.</p>
+          </Empty>
+        )}
+      </Card>
+    </Page>
+  );
+}

@@ -1,0 +1,29 @@
+import type { ComponentType } from "react";
+import { useParams } from "wouter";
+import { Page, Tabs } from "@/components/Layout";
+import { NotFound } from "@/components/States";
+import { AgentsTab } from "./AgentsTab";
+import { ClusterTab } from "./ClusterTab";
+import { QueueTab } from "./QueueTab";
+
+/** The tabs at /fleet/ID. The first is the default. */
+const tabs: { id: string; title: string; view: ComponentType }[] = [
+  { id: "queue", title: "Queue", view: QueueTab },
+  { id: "agents", title: "Agents", view: AgentsTab },
+  { id: "cluster", title: "Cluster", view: ClusterTab },
+];
+
+export default function FleetPage() {
+  const { tab: id } = useParams<{ tab?: string }>();
+  const current = id ? tabs.find((tab) => tab.id === id) : tabs[0];
+  if (!current) return <NotFound what="Page" />;
+  return (
+    <Page title="Fleet">
+      <Tabs
+        label="Fleet"
+        tabs={tabs.map((tab, i) => ({ title: tab.title, href: i > 0 ? `/fleet/${tab.id}` : "/fleet", current: tab === current }))}
+      />
+      <current.view />
+    </Page>
+  );
+}

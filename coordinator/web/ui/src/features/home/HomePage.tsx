@@ -1,0 +1,120 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { Boxes, CircleCheck, Play, Plus } from "lucide-react";
+import { Link } from "wouter";
+import { DashboardService, type GetHomeResponse } from "@proto/views_pb";
+import { live } from "@/api/client";
+import { useSession } from "@/app/session";
+import { Snippet } from "@/components/Button";
+import { Card, Page } from "@/components/Layout";
+import { Empty, Loaded } from "@/components/States";
+import { Badge } from "@/components/Status";
+import { Ago } from "@/components/Time";
+import { RunList } from "@/features/run/RunList";
+import { actorName } from "@/lib/format";
+import { paths } from "@/lib/paths";
+import "./home.css";
+
+export function HomePage() {
+  const { tenants, canCreateTenant, actor } = useSession();
+  const home = useQuery(DashboardService.method.getHome, {}, { ...live, enabled: tenants.length > 0 });
+  if (tenants.length === 0) {
+    return (
+      <Page title="Welcome to Slipway" narrow>
+        <Card>
+          <Empty icon={Boxes} title="You are not a member of any tenant yet">
+            <p>
+              A tenant holds a team’s repositories, runs and secrets. To join one, ask its admin to add the user{" "}
+              <strong>{actorName(actor)}</strong>.
+            </p>
+            {canCreateTenant && (
+              <Link className="button primary" href="/new-tenant">
+                Create a tenant
+              </Link>
+            )}
+          </Empty>
+        </Card>
+      </Page>
+    );
+  }
+  return (
+    <Page title="Home">
+      <div className="home">
+        <div className="stack">
+          <Loaded query={home}>{(data) => <Overview home={data} />}</Loaded>
+        </div>
+        <Card
+          title="Tenants"
+          actions={
+            canCreateTenant && (
+              <Link className="button" href="/new-tenant">
+                <Plus size={15} />
+                New
+              </Link>
+            )
+          }
+        >
+          <ul className="tenant-list">
+            {tenants.map(({ tenant, role }) => (
+              <li key={tenant}>
+                <Link href={paths.tenant(tenant)}>
+                  <strong className="truncate">{tenant}</strong>
+                  <Badge>{role}</Badge>
+                </Link>
+              </li>
+            ))}
+          </ul>
+        </Card>
+      </div>
+    </Page>
+  );
+}
+
+function AllClear({ children }: { children: string }) {
+  return (
+    <p className="all-clear">
+      <CircleCheck size={18} className="status-icon tone-success" />
+      {children}
+    </p>
+  );
+}
+
+function Overview({ home: { mine, broken, blocked } }: { home: GetHomeResponse }) {
+  const streaks = new Map(broken.map((entry) => [entry.run, entry]));
+  return (
+    <>
+      <Card title="Waiting for you">
+        {blocked.length > 0 ? <RunList runs={blocked} showTenant /> : <AllClear>Nothing needs your approval.</AllClear>}
+      </Card>
+      <Card title="Broken default branches">
+        {broken.length > 0 ? (
+          <RunList
+            runs={broken.flatMap(({ run }) => run ?? [])}
+            showTenant
+            note={(run) => {
+              const { failures = 1, since } = streaks.get(run) ?? {};
+              return failures > 1 ? (
+                <>
+                  {failures} failures in a row, the first <Ago at={since} />
+                </>
+              ) : (
+                "First failure"
+              );
+            }}
+          />
+        ) : (
+          <AllClear>No default branch is failing.</AllClear>
+        )}
+      </Card>
+      <Card title="Your runs">
+        {mine.length > 0 ? (
+          <RunList runs={mine} showTenant note={() => null} />
+        ) : (
+          <Empty icon={Play} title="You have no runs yet">
+            <p>Push to a linked repository, start a run on a tenant’s page, or run this in a work tree:</p>
+            <Snippet text="slipway run --follow" />
+          </Empty>
+        )}
+      </Card>
+    </>
+  );
+}

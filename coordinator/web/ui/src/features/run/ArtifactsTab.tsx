@@ -1,0 +1,75 @@
+import { Download, Package } from "lucide-react";
+import { Link } from "wouter";
+import type { Artifact, Run } from "@proto/types_pb";
+import { report } from "@/api/action";
+import { runClient } from "@/api/client";
+import { Button, CopyButton } from "@/components/Button";
+import { Card } from "@/components/Layout";
+import { Empty } from "@/components/States";
+import { Table } from "@/components/Table";
+import { bytes } from "@/lib/format";
+import { httpUrl, paths } from "@/lib/paths";
+import type { RunTabProps } from "./RunPage";
+
+/** Returns, for each step, the artifacts of the latest attempt that has any. */
+export function runArtifacts(run: Run): Artifact[] {
+  return run.steps.flatMap((step) => step.attempts.findLast(({ artifacts }) => artifacts.length > 0)?.artifacts ?? []);
+}
+
+export function ArtifactsTab({ run }: RunTabProps) {
+  const artifacts = runArtifacts(run);
+  return (
+    <div className="run-scroll">
+      <Card>
+        {artifacts.length > 0 ? (
+          <ArtifactTable run={run} artifacts={artifacts} />
+        ) : (
+          <Empty icon={Package} title="No artifacts">
+            <p>
+              To keep files of a step, list them under <code>artifacts</code> in the workflow.
+            </p>
+          </Empty>
+        )}
+      </Card>
+    </div>
+  );
+}
+
+/** The browser fetches an artifact from the object store, so its content never has this origin. */
+async function download(run: Run, { step, path, attempt }: Artifact) {
+  const url = httpUrl((await runClient.getArtifact({ run: run.id, step, path, attempt })).url);
+  if (!url) throw new Error("the object store has no HTTP address; use slipway artifact get");
+  const link = document.createElement("a");
+  Object.assign(link, { href: url, download: "", target: "_blank", rel: "noreferrer" });
+  link.click();
+}
+
+export function ArtifactTable({ run, artifacts }: { run: Run; artifacts: Artifact[] }) {
+  return (
+    <Table
+      rows={artifacts}
+      rowKey={({ step, path }) => `${step}/${path}`}
+      columns={[
+        { title: "File", cell: ({ path }) => <code>{path}</code> },
+        { title: "Step", cell: ({ step, attempt }) => <Link href={paths.step(run.id, step, { attempt })}>{step}</Link> },
+        { title: "Size", cell: ({ size }) => <span className="numeric">{bytes(size)}</span> },
+        {
+          title: "SHA-256",
+          cell: ({ sha256 }) => (
+            <span className="inline">
+              <code className="muted">{sha256.slice(0, 12)}</code>
+              <CopyButton text={sha256} label="Copy the checksum" />
+            </span>
+          ),
+        },
+        {
+          cell: (artifact) => (
+            <Button icon={Download} label={`Download ${artifact.path}`} onClick={() => report(download(run, artifact))}>
+              Download
+            </Button>
+          ),
+        },
+      ]}
+    />
+  );
+}

@@ -1,0 +1,101 @@
+import { Ban, Ellipsis, Play, RotateCw, ScrollText, SlidersHorizontal, Timer, User } from "lucide-react";
+import { Link, useLocation } from "wouter";
+import { RunService } from "@proto/api_pb";
+import type { Run } from "@proto/types_pb";
+import { act, report } from "@/api/action";
+import { useAccess } from "@/app/session";
+import { Button } from "@/components/Button";
+import { useDialog } from "@/components/Dialog";
+import { Menu, MenuItem } from "@/components/Menu";
+import { Badge, StatusBadge, StatusIcon } from "@/components/Status";
+import { Ago, Elapsed } from "@/components/Time";
+import { actorName, sentence, shortId } from "@/lib/format";
+import { paths, withQuery } from "@/lib/paths";
+import { isFailed, isFinished } from "@/lib/states";
+import { CancelRunDialog, RepeatDialog, RetryDialog } from "./dialogs";
+import { RunSource } from "./RunSource";
+
+export function RunHeader({ run }: { run: Run }) {
+  const failing = run.steps.some((step) => isFailed(step.state));
+  return (
+    <div className="run-header">
+      <StatusIcon state={run.state} size={26} />
+      <div className="run-title">
+        <div className="run-name">
+          <h1>
+            <Link href={paths.tenant(run.tenant)}>{run.tenant}</Link> <span className="muted">/</span>{" "}
+            <Link href={withQuery(paths.tenant(run.tenant), { workflow: run.workflow })}>{run.workflow}</Link>
+          </h1>
+          <code className="muted" title={run.id}>
+            {shortId(run.id)}
+          </code>
+          <span role="status" aria-label="Run state" className="inline">
+            <StatusBadge state={run.state} />
+          </span>
+          {failing && !isFinished(run.state) && <Badge tone="danger">Failing</Badge>}
+          {run.trust === "protected" && <Badge title="The workflow was read from a protected ref">Protected</Badge>}
+          {run.trust === "untrusted" && (
+            <Badge tone="warning" title="The run has no secrets and no host access">
+              Untrusted
+            </Badge>
+          )}
+        </div>
+        <div className="meta">
+          <RunSource run={run} />
+          <span className="inline">
+            <User size={14} />
+            <span>
+              {actorName(run.createdBy)}, <Ago at={run.createdAt} />
+            </span>
+          </span>
+          {run.startedAt && (
+            <span className="inline">
+              <Timer size={14} />
+              <Elapsed of={run} />
+            </span>
+          )}
+          {run.message && !(failing && run.state === "failed") && <span>{sentence(run.message)}</span>}
+        </div>
+      </div>
+      <RunActions run={run} failing={failing} />
+    </div>
+  );
+}
+
+function RunActions({ run, failing }: { run: Run; failing: boolean }) {
+  const [, navigate] = useLocation();
+  const { operate } = useAccess(run.tenant);
+  const [dialog, open, close] = useDialog();
+  const finished = isFinished(run.state);
+  const retryable = operate && run.state !== "canceling" && (failing || (finished && run.state !== "passed"));
+  return (
+    <div className="actions">
+      {retryable && (
+        <Button variant="primary" icon={RotateCw} onClick={() => report(act(RunService.method.retryRun, { run: run.id, failed: true }))}>
+          {failing ? "Retry failed" : "Retry"}
+        </Button>
+      )}
+      {operate && !finished && (
+        <Button icon={Ban} onClick={() => open(<CancelRunDialog run={run} onClose={close} />)}>
+          Cancel
+        </Button>
+      )}
+      <Menu trigger={<Button icon={Ellipsis} label="More run actions" />}>
+        {retryable && (
+          <MenuItem icon={SlidersHorizontal} onSelect={() => open(<RetryDialog run={run} onClose={close} />)}>
+            Retry with changes…
+          </MenuItem>
+        )}
+        {operate && run.trust !== "untrusted" && (
+          <MenuItem icon={Play} onSelect={() => open(<RepeatDialog run={run} onClose={close} />)}>
+            Run again…
+          </MenuItem>
+        )}
+        <MenuItem icon={ScrollText} onSelect={() => navigate(withQuery("/audit", { run: run.id }))}>
+          Show in the audit log
+        </MenuItem>
+      </Menu>
+      {dialog}
+    </div>
+  );
+}

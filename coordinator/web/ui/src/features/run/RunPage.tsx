@@ -1,0 +1,88 @@
+import { Code, ConnectError } from "@connectrpc/connect";
+import { type ComponentType, useEffect } from "react";
+import { useParams } from "wouter";
+import type { Run } from "@proto/types_pb";
+import { isTransient } from "@/api/client";
+import { Tabs } from "@/components/Layout";
+import { Failure, Loading, NotFound, Stale } from "@/components/States";
+import { words } from "@/lib/format";
+import { useTitle } from "@/lib/hooks";
+import { paths } from "@/lib/paths";
+import { type Tone, toneOf } from "@/lib/states";
+import { ArtifactsTab, runArtifacts } from "./ArtifactsTab";
+import { CompareTab } from "./CompareTab";
+import { GraphTab } from "./GraphTab";
+import { RunHeader } from "./RunHeader";
+import { StepsTab } from "./StepsTab";
+import { TimelineTab } from "./TimelineTab";
+import { useRun } from "./useRun";
+import { WorkflowTab } from "./WorkflowTab";
+import "./run.css";
+
+export interface RunTabProps {
+  run: Run;
+  /** The path segment after the tab's. */
+  item: string | undefined;
+}
+
+/** The tabs of a run, at /runs/RUN/ID. The first is the default. */
+const tabs: { id: string; title: string; view: ComponentType<RunTabProps>; count?: (run: Run) => number }[] = [
+  { id: "steps", title: "Steps", view: StepsTab, count: (run) => run.steps.length },
+  { id: "graph", title: "Graph", view: GraphTab },
+  { id: "timeline", title: "Timeline", view: TimelineTab },
+  { id: "artifacts", title: "Artifacts", view: ArtifactsTab, count: (run) => runArtifacts(run).length },
+  { id: "workflow", title: "Workflow", view: WorkflowTab },
+  { id: "compare", title: "Compare", view: CompareTab },
+];
+
+export function RunPage() {
+  const params = useParams<{ run: string; tab?: string; item?: string }>();
+  const { run, error, retry } = useRun(params.run);
+  useTitle(run ? `${words(run.state)}: ${run.workflow}${run.branch && ` on ${run.branch}`}` : "Run");
+  useStateIcon(run && toneOf(run.state));
+
+  if (error && ConnectError.from(error).code === Code.NotFound) return <NotFound what="Run" />;
+  if (error && (!run || !isTransient(error))) return <Failure error={error} retry={retry} />;
+  if (!run) return <Loading />;
+  const current = params.tab ? tabs.find((tab) => tab.id === params.tab) : tabs[0];
+  return (
+    <div className="run">
+      <div className={`run-top tone-${toneOf(run.state)}`}>
+        <RunHeader run={run} />
+        {error ? <Stale /> : null}
+        <Tabs
+          label="Run"
+          tabs={tabs.map((tab, i) => ({
+            title: tab.title,
+            href: paths.run(run.id, i > 0 ? tab.id : undefined),
+            current: tab === current,
+            count: tab.count?.(run),
+          }))}
+        />
+      </div>
+      {current ? <current.view run={run} item={params.item} /> : <NotFound what="Page" />}
+    </div>
+  );
+}
+
+const stateIcons: Partial<Record<Tone, [colour: string, path: string]>> = {
+  success: ["#1f9450", "m9 16.5 5 5 9-10"],
+  danger: ["#d63340", "m11 11 10 10m0-10L11 21"],
+  active: ["#2457d6", "M16 8a8 8 0 1 1-8 8"],
+  warning: ["#c98a0c", "M12.5 10v12m7-12v12"],
+};
+
+/** Shows the state of the run in the browser tab's icon. */
+function useStateIcon(tone: Tone | undefined) {
+  useEffect(() => {
+    const link = document.querySelector<HTMLLinkElement>("link[rel=icon]");
+    const icon = tone && stateIcons[tone];
+    if (!link || !icon) return;
+    const before = link.href;
+    const svg = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32"><circle cx="16" cy="16" r="16" fill="${icon[0]}"/><path d="${icon[1]}" fill="none" stroke="#fff" stroke-width="3.5" stroke-linecap="round"/></svg>`;
+    link.href = `data:image/svg+xml,${encodeURIComponent(svg)}`;
+    return () => {
+      link.href = before;
+    };
+  }, [tone]);
+}

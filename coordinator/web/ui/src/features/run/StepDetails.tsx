@@ -1,0 +1,97 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { Link } from "wouter";
+import type { Attempt, Run, Step, Usage } from "@proto/types_pb";
+import { WorkflowService } from "@proto/views_pb";
+import { Snippet } from "@/components/Button";
+import { Card, Facts, Stat } from "@/components/Layout";
+import { Loaded } from "@/components/States";
+import { StatusIcon } from "@/components/Status";
+import { Table } from "@/components/Table";
+import { Elapsed, ExactTime } from "@/components/Time";
+import { Yaml } from "@/components/Yaml";
+import { bytes, duration, elapsed, words } from "@/lib/format";
+import { paths } from "@/lib/paths";
+import { ArtifactTable } from "./ArtifactsTab";
+import { stepRef } from "./dialogs";
+import { Overrides } from "./WorkflowTab";
+
+export function StepDetails({ run, step, attempt }: { run: Run; step: Step; attempt: Attempt | undefined }) {
+  const definition = useQuery(WorkflowService.method.getRunWorkflow, { run: run.id, step: step.id });
+  const outputs = Object.entries(step.outputs).sort();
+  return (
+    <div className="run-scroll stack">
+      {attempt?.usage && <Resources usage={attempt.usage} seconds={attempt.finishedAt && elapsed(attempt, 0)} />}
+      {attempt && (
+        <Card title={`Attempt ${attempt.number}`} padded>
+          <Facts
+            rows={[
+              ["State", words(attempt.state)],
+              ["Exit code", attempt.exitCode?.toString()],
+              ["Agent", attempt.agent],
+              ["Started", attempt.startedAt && <ExactTime at={attempt.startedAt} />],
+              ["Time to start", attempt.startedAt && <Elapsed of={{ startedAt: attempt.queuedAt, finishedAt: attempt.startedAt }} />],
+              ["Image digest", attempt.imageDigest && <code>{attempt.imageDigest}</code>],
+              ["Log", attempt.logPath && <code>{attempt.logPath}</code>],
+            ]}
+          />
+          <Snippet text={`slipway logs ${stepRef(run, step)}#${attempt.number}`} />
+        </Card>
+      )}
+      {step.attempts.length > 1 && (
+        <Card title="All attempts">
+          <Table
+            rows={step.attempts}
+            rowKey={({ id }) => id}
+            columns={[
+              {
+                title: "Attempt",
+                cell: ({ number, state }) => (
+                  <Link className="inline" href={paths.step(run.id, step.id, { attempt: number })}>
+                    <StatusIcon state={state} />
+                    Attempt {number}
+                  </Link>
+                ),
+              },
+              { title: "Result", cell: ({ message, state }) => message || words(state) },
+              { title: "Agent", cell: ({ agent }) => agent },
+              { title: "Duration", cell: (each) => <Elapsed of={each} /> },
+            ]}
+          />
+        </Card>
+      )}
+      {outputs.length > 0 && (
+        <Card title="Outputs" padded>
+          <Facts rows={outputs.map(([name, value]) => [name, <code className="pre-wrap">{value}</code>])} />
+        </Card>
+      )}
+      {attempt && attempt.artifacts.length > 0 && (
+        <Card title="Artifacts">
+          <ArtifactTable run={run} artifacts={attempt.artifacts} />
+        </Card>
+      )}
+      <Overrides run={run} overrides={definition.data?.overrides ?? []} />
+      <Card title="Definition" lead="As the server stored it, with defaults applied.">
+        <Loaded query={definition}>{({ resolved }) => <Yaml text={resolved} label="the definition" />}</Loaded>
+      </Card>
+    </div>
+  );
+}
+
+function Resources({ usage, seconds }: { usage: Usage; seconds: number | undefined }) {
+  return (
+    <div className="stats">
+      <Stat
+        label="CPU time"
+        value={duration(usage.cpuSeconds)}
+        note={seconds ? `${(usage.cpuSeconds / seconds).toFixed(2)} CPUs on average` : undefined}
+      />
+      <Stat
+        label="Peak memory"
+        value={bytes(usage.maxMemory)}
+        note={usage.memoryLimit > 0 ? `of ${bytes(usage.memoryLimit)}` : "no limit"}
+      />
+      <Stat label="Disk read" value={bytes(usage.readBytes)} />
+      <Stat label="Disk written" value={bytes(usage.writeBytes)} />
+    </div>
+  );
+}

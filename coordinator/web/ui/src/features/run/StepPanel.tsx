@@ -1,0 +1,240 @@
+import {
+  Ban,
+  Ellipsis,
+  FastForward,
+  Hourglass,
+  RotateCw,
+  ScrollText,
+  SearchX,
+  SkipForward,
+  SlidersHorizontal,
+  Workflow,
+} from "lucide-react";
+import { Link, useLocation, useSearchParams } from "wouter";
+import { RunService } from "@proto/api_pb";
+import type { Attempt, Run, Step } from "@proto/types_pb";
+import { act, report } from "@/api/action";
+import { useAccess } from "@/app/session";
+import { Button } from "@/components/Button";
+import { useDialog } from "@/components/Dialog";
+import { Options } from "@/components/Form";
+import { Tabs } from "@/components/Layout";
+import { Menu, MenuItem } from "@/components/Menu";
+import { Empty } from "@/components/States";
+import { Callout, StatusIcon } from "@/components/Status";
+import { Ago, Elapsed } from "@/components/Time";
+import { LogViewer } from "@/features/log/LogViewer";
+import { actorName, sentence, shortId, words } from "@/lib/format";
+import { paths } from "@/lib/paths";
+import { isFailed, isFinished, isWaiting, toneOf } from "@/lib/states";
+import { Approval } from "./Approval";
+import { CancelStepDialog, RetryDialog, SkipDialog } from "./dialogs";
+import { StepDetails } from "./StepDetails";
+import { stepName } from "./useRun";
+
+export function StepPanel({ run, step }: { run: Run; step: Step }) {
+  const [, navigate] = useLocation();
+  const [query] = useSearchParams();
+  const chosen = Number(query.get("attempt")) || undefined;
+  const details = query.get("view") === "details";
+  const latest = step.attempts.at(-1);
+  const attempt = chosen ? step.attempts.find(({ number }) => number === chosen) : latest;
+  const href = (number: number | undefined, showDetails: boolean) =>
+    paths.step(run.id, step.id, { attempt: number, view: showDetails ? "details" : undefined });
+  return (
+    <>
+      <div className="step-header">
+        <div className="step-title">
+          <StatusIcon state={step.state} size={18} />
+          <h2 className="truncate">{stepName(step)}</h2>
+          {attempt?.startedAt && (
+            <small className="truncate">
+              <Elapsed of={attempt} /> on {attempt.agent}
+            </small>
+          )}
+        </div>
+        <Tabs
+          label="Step"
+          tabs={[
+            { title: step.block ? "Approval" : "Log", href: href(chosen, false), current: !details },
+            { title: "Details", href: href(chosen, true), current: details },
+          ]}
+        />
+        <div className="actions">
+          {step.attempts.length > 1 && (
+            <select
+              aria-label="Attempt"
+              value={attempt?.number}
+              onChange={({ target }) => navigate(href(Number(target.value) === latest?.number ? undefined : Number(target.value), details))}
+            >
+              <Options
+                options={step.attempts.map(({ number, state }) => [String(number), `Attempt ${number}: ${words(state).toLowerCase()}`])}
+              />
+            </select>
+          )}
+          <StepActions run={run} step={step} />
+        </div>
+      </div>
+      <div className="step-notes">
+        {attempt && attempt !== latest ? (
+          <Callout
+            tone={toneOf(attempt.state)}
+            title={`Attempt ${attempt.number} ${words(attempt.state).toLowerCase()}${attempt.message && `: ${attempt.message}`}`}
+          >
+            <span>
+              This is an earlier attempt. <Link href={href(undefined, details)}>Show the latest</Link>
+            </span>
+          </Callout>
+        ) : (
+          <StepReason run={run} step={step} />
+        )}
+        {attempt?.usage?.warning && (
+          <Callout tone="warning">{sentence(attempt.usage.warning)}. Raise resources.memory before the step runs out.</Callout>
+        )}
+        {attempt?.log?.truncated && <Callout tone="warning">The log is incomplete. A system line marks where output was dropped.</Callout>}
+      </div>
+      {chosen && !attempt ? (
+        <Empty icon={SearchX} title="Attempt not found">
+          <Link href={href(undefined, details)}>Show the latest attempt</Link>
+        </Empty>
+      ) : details ? (
+        <StepDetails run={run} step={step} attempt={attempt} />
+      ) : (
+        <StepLog run={run} step={step} attempt={attempt} />
+      )}
+    </>
+  );
+}
+
+function StepLog({ run, step, attempt }: { run: Run; step: Step; attempt: Attempt | undefined }) {
+  if (step.block) return <Approval run={run} step={step} block={step.block} />;
+  if (step.childRun) {
+    return (
+      <Empty icon={Workflow} title="This step started another run">
+        <Link className="button" href={paths.run(step.childRun)}>
+          Open run {shortId(step.childRun)}
+        </Link>
+      </Empty>
+    );
+  }
+  if (!attempt?.fence) {
+    return isWaiting(step.state) ? (
+      <Empty icon={Hourglass} title="No log yet">
+        <p>Output appears here as soon as an agent starts the step.</p>
+      </Empty>
+    ) : (
+      <Empty icon={ScrollText} title="No log">
+        <p>No agent started this step.</p>
+      </Empty>
+    );
+  }
+  const { log, state } = attempt;
+  const complete = isFinished(state) && state !== "lost" && log?.sha256 && !log.truncated;
+  return (
+    <LogViewer
+      key={attempt.id}
+      log={{ run: run.id, step: step.id, attempt: attempt.number }}
+      lines={complete ? log.lines : undefined}
+      failed={isFailed(state)}
+    />
+  );
+}
+
+/** Renders the `code` spans of a message from the server. */
+function WithCode({ text }: { text: string }) {
+  return (
+    <span>
+      {sentence(text)
+        .split("`")
+        .map((part, i) => (i % 2 === 1 ? <code key={i}>{part}</code> : part))}
+    </span>
+  );
+}
+
+/** Explains why a step waits or did not pass. */
+function StepReason({ run, step }: { run: Run; step: Step }) {
+  const wait = step.waitReason;
+  if (step.block && step.state === "blocked") return null;
+  if (wait) {
+    const forSteps = wait.code === "waiting_for";
+    return (
+      <Callout
+        tone={forSteps || wait.code === "fair_share" ? "neutral" : "warning"}
+        title={forSteps ? "Waiting for other steps" : `Waiting: ${wait.message}`}
+      >
+        {forSteps ? <WithCode text={`this step ${wait.message}`} /> : wait.detail && <WithCode text={wait.detail} />}
+        {step.state === "queued" && (
+          <small>
+            Queued <Ago at={wait.since} />. <Link href="/fleet">See the queue</Link>
+          </small>
+        )}
+      </Callout>
+    );
+  }
+  if (step.skippedBy)
+    return (
+      <Callout tone="neutral" title={`Skipped by ${actorName(step.skippedBy)}`}>
+        {step.message}
+      </Callout>
+    );
+  if (!isFinished(step.state)) {
+    if (step.uploading) return <Callout tone="active">The step has finished and is uploading its log and artifacts.</Callout>;
+    return step.note || step.progress > 0 ? (
+      <Callout tone="active">{[step.progress > 0 && `${Math.round(step.progress * 100)}%`, step.note].filter(Boolean).join(" · ")}</Callout>
+    ) : null;
+  }
+  if (step.state === "passed") return null;
+  const cause = step.state === "not_run" ? run.steps.find(({ state }) => isFailed(state)) : undefined;
+  const detail = step.message || step.reason.replaceAll("_", " ");
+  return (
+    <Callout tone={toneOf(step.state)} title={`${words(step.state)}${detail && `: ${detail}`}`}>
+      {/* The hint for an exit code points to the log, which is right below. */}
+      {step.hint && step.reason !== "exit_code" && <WithCode text={step.hint} />}
+      {step.state === "soft_failed" && <span>This failure does not fail the run.</span>}
+      {cause && <Link href={paths.step(run.id, cause.id)}>Show {stepName(cause)}</Link>}
+    </Callout>
+  );
+}
+
+function StepActions({ run, step }: { run: Run; step: Step }) {
+  const [, navigate] = useLocation();
+  const [dialog, open, close] = useDialog();
+  if (!useAccess(run.tenant).operate || run.state === "canceling") return null;
+  const props = { run, step, onClose: close };
+  const finished = isFinished(step.state);
+  const forbidden = step.attempts.length > 0 ? step.noManualRetry : "";
+  const retry = (scope: { steps: string[] } | { from: string }) =>
+    report(act(RunService.method.retryRun, { run: run.id, ...scope }).then(() => navigate(paths.step(run.id, step.id))));
+  return (
+    <>
+      {finished && (
+        <Button icon={RotateCw} disabled={forbidden !== ""} title={forbidden} onClick={() => retry({ steps: [step.id] })}>
+          Retry step
+        </Button>
+      )}
+      <Menu trigger={<Button icon={Ellipsis} label="More step actions" />}>
+        {finished && (
+          <MenuItem icon={FastForward} onSelect={() => void retry({ from: step.id })}>
+            Retry from here
+          </MenuItem>
+        )}
+        {finished && (
+          <MenuItem icon={SlidersHorizontal} onSelect={() => open(<RetryDialog {...props} />)}>
+            Retry with changes…
+          </MenuItem>
+        )}
+        {!step.block?.guarded && !["passed", "soft_failed", "skipped"].includes(step.state) && (
+          <MenuItem icon={SkipForward} onSelect={() => open(<SkipDialog {...props} />)}>
+            Skip…
+          </MenuItem>
+        )}
+        {!finished && (
+          <MenuItem icon={Ban} onSelect={() => open(<CancelStepDialog {...props} />)}>
+            Cancel step…
+          </MenuItem>
+        )}
+      </Menu>
+      {dialog}
+    </>
+  );
+}

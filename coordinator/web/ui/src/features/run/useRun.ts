@@ -1,0 +1,65 @@
+import { useCallback, useEffect, useState } from "react";
+import type { Run, Step } from "@proto/types_pb";
+import { isTransient, runClient } from "@/api/client";
+import { backoff, longPoll, pause } from "@/api/poll";
+import { isActive, isFailed } from "@/lib/states";
+
+/** Wait reasons are not replicated, so a change of one does not end a long poll. */
+const waitWhileQueued = 2;
+
+/** Follows a run, through coordinator failures, for as long as the component is mounted. */
+export function useRun(id: string): { run: Run | undefined; error: unknown; retry: () => void } {
+  const [state, setState] = useState<{ run?: Run; error?: unknown }>({});
+  const [round, setRound] = useState(0);
+  useEffect(() => {
+    const controller = new AbortController();
+    const { signal } = controller;
+    const stopped = () => signal.aborted;
+    const follow = async () => {
+      let index = "";
+      let queued = false;
+      for (let failures = 0; !stopped();) {
+        try {
+          const request = { run: id, index };
+          const longest: number = queued ? waitWhileQueued : Infinity;
+          const response =
+            index === ""
+              ? await runClient.watchRun(request, { signal, timeoutMs: 30_000 })
+              : await longPoll(signal, (wait, options) =>
+                  runClient.watchRun({ ...request, waitSeconds: Math.min(wait, longest) }, options),
+                );
+          if (!response?.run) continue;
+          if (response.changed || queued) setState({ run: response.run });
+          index = response.index;
+          queued = response.run.steps.some((step) => step.state === "queued");
+          failures = 0;
+          await pause(50 + response.run.steps.length / 4, signal);
+        } catch (error) {
+          if (stopped()) return;
+          setState((before) => ({ ...before, error }));
+          if (!isTransient(error)) return;
+          index = "";
+          await pause(backoff(failures++), signal);
+        }
+      }
+    };
+    void follow();
+    return () => controller.abort();
+  }, [id, round]);
+  return { run: state.run, error: state.error, retry: useCallback(() => setRound((n) => n + 1), []) };
+}
+
+/** Returns the step that a visitor most likely came for. */
+export function stepOfInterest({ steps }: Run): Step | undefined {
+  return (
+    steps.find((step) => isFailed(step.state)) ??
+    steps.find((step) => isActive(step.state)) ??
+    steps.find((step) => step.state === "blocked" || step.state === "queued") ??
+    steps.findLast((step) => step.attempts.length > 0 && !step.finally) ??
+    steps[0]
+  );
+}
+
+export function stepName(step: Step): string {
+  return step.name || step.id;
+}

@@ -1,0 +1,157 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { KeyRound, Pencil, Plus } from "lucide-react";
+import { useState } from "react";
+import { type Secret, SecretService } from "@proto/secrets_pb";
+import { act } from "@/api/action";
+import { useAccess } from "@/app/session";
+import { Button } from "@/components/Button";
+import { FormDialog, useDialog } from "@/components/Dialog";
+import { Checkbox, Input, Select, TextArea, type Values } from "@/components/Form";
+import { Card } from "@/components/Layout";
+import { RemoveButton } from "@/components/RemoveButton";
+import { Empty, Loaded } from "@/components/States";
+import { Badge } from "@/components/Status";
+import { Table } from "@/components/Table";
+import { Ago } from "@/components/Time";
+import { warn } from "@/components/Toasts";
+import { actorName } from "@/lib/format";
+
+const kinds: Record<string, string> = { secret: "Secret", git: "Git credential", registry: "Registry login" };
+
+export function Secrets({ tenant }: { tenant: string }) {
+  const { manage } = useAccess(tenant);
+  const [dialog, open, close] = useDialog();
+  const secrets = useQuery(SecretService.method.listSecrets, { tenant });
+  const edit = (secret?: Secret) => open(<SecretDialog tenant={tenant} secret={secret} onClose={close} />);
+  return (
+    <Card
+      title="Secrets"
+      lead="Values are encrypted, masked in logs and never shown again."
+      actions={
+        manage && (
+          <Button icon={Plus} onClick={() => edit()}>
+            Add secret
+          </Button>
+        )
+      }
+    >
+      <Loaded query={secrets}>
+        {({ secrets: rows }) =>
+          rows.length === 0 ? (
+            <Empty icon={KeyRound} title="No secrets">
+              <p>
+                {manage ? "Add one" : "Ask an admin of this tenant to add one"}, then name it under <code>secrets</code> in a workflow.
+              </p>
+            </Empty>
+          ) : (
+            <Table
+              rows={rows}
+              rowKey={({ kind, name }) => `${kind}/${name}`}
+              columns={[
+                {
+                  title: "Name",
+                  cell: ({ name, kind, target }) => (
+                    <div className="lines">
+                      <strong>{name}</strong>
+                      {kind !== "secret" && (
+                        <small>
+                          {kinds[kind] ?? kind} for {target}
+                        </small>
+                      )}
+                    </div>
+                  ),
+                },
+                {
+                  title: "Available to",
+                  cell: (secret) => (secret.protected ? <Badge tone="warning">Protected runs</Badge> : <Badge>All trusted runs</Badge>),
+                },
+                { title: "Version", cell: ({ version }) => version },
+                {
+                  title: "Updated",
+                  cell: ({ setAt, setBy }) => (
+                    <>
+                      <Ago at={setAt} /> by {actorName(setBy)}
+                    </>
+                  ),
+                },
+                manage && {
+                  cell: (secret) => (
+                    <div className="actions">
+                      <Button variant="quiet" icon={Pencil} label={`Replace ${secret.name}`} onClick={() => edit(secret)} />
+                      <RemoveButton
+                        verb="Remove"
+                        name={secret.name}
+                        consequence="Steps that use it will fail. Running steps keep their copy."
+                        onConfirm={() => act(SecretService.method.removeSecret, { tenant, kind: secret.kind, name: secret.name })}
+                      />
+                    </div>
+                  ),
+                },
+              ]}
+            />
+          )
+        }
+      </Loaded>
+      {dialog}
+    </Card>
+  );
+}
+
+function content(kind: string, values: Values) {
+  const login = { username: values("username"), password: values("password") };
+  if (kind === "git") return { case: "git" as const, value: { url: values("target").trim(), ...login } };
+  if (kind === "registry") return { case: "registry" as const, value: { registry: values("target").trim(), ...login } };
+  return { case: "value" as const, value: new TextEncoder().encode(values("value")) };
+}
+
+function SecretDialog({ tenant, secret, onClose }: { tenant: string; secret: Secret | undefined; onClose: () => void }) {
+  const [kind, setKind] = useState(secret?.kind ?? "secret");
+  const save = (values: Values) =>
+    act(SecretService.method.setSecret, {
+      tenant,
+      name: secret?.name ?? values("name").trim(),
+      protected: values("protected") !== "",
+      content: content(kind, values),
+    }).then(warn);
+  return (
+    <FormDialog
+      title={secret ? `Replace ${secret.name}` : "Add a secret"}
+      description="Steps that start from now on receive this value."
+      submit="Save"
+      onSubmit={save}
+      onClose={onClose}
+      command={kind === "secret" ? `slipway secret set ${secret?.name ?? "NAME"} --tenant ${tenant}` : undefined}
+    >
+      {!secret && (
+        <div className="field-row">
+          <Input name="name" label="Name" required placeholder="deploy-key" />
+          <Select label="Type" value={kind} onChange={(event) => setKind(event.target.value)} options={Object.entries(kinds)} />
+        </div>
+      )}
+      {kind === "secret" ? (
+        <TextArea name="value" label="Value" required rows={3} />
+      ) : (
+        <>
+          <Input
+            name="target"
+            label={kind === "git" ? "URL prefix" : "Registry host"}
+            required
+            defaultValue={secret?.target}
+            placeholder={kind === "git" ? "https://github.com/acme" : "ghcr.io"}
+            hint={kind === "git" && "To store an SSH key, use the CLI."}
+          />
+          <div className="field-row">
+            <Input name="username" label="User name" required />
+            <Input name="password" label="Password or token" type="password" autoComplete="new-password" required />
+          </div>
+        </>
+      )}
+      <Checkbox
+        name="protected"
+        label="Protected"
+        defaultChecked={secret?.protected}
+        hint="Only runs of a linked repository’s protected branches receive it."
+      />
+    </FormDialog>
+  );
+}

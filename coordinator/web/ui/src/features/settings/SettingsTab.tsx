@@ -1,0 +1,39 @@
+import type { ComponentType } from "react";
+import { useParams } from "wouter";
+import { Tabs } from "@/components/Layout";
+import { NotFound } from "@/components/States";
+import { paths } from "@/lib/paths";
+import { Agents } from "./Agents";
+import { Deliveries } from "./Deliveries";
+import { Members } from "./Members";
+import { Quota } from "./Quota";
+import { Repositories } from "./Repositories";
+import { Secrets } from "./Secrets";
+import { Tokens } from "./Tokens";
+import "./settings.css";
+
+/** The sections at /tenants/TENANT/settings/ID. The first is the default. */
+const sections: { id: string; title: string; view: ComponentType<{ tenant: string }> }[] = [
+  { id: "repositories", title: "Repositories", view: Repositories },
+  { id: "deliveries", title: "Deliveries", view: Deliveries },
+  { id: "secrets", title: "Secrets", view: Secrets },
+  { id: "members", title: "Members", view: Members },
+  { id: "tokens", title: "Tokens", view: Tokens },
+  { id: "agents", title: "Agents", view: Agents },
+  { id: "quota", title: "Quota", view: Quota },
+];
+
+export function SettingsTab({ tenant }: { tenant: string }) {
+  const { section: id } = useParams<{ section?: string }>();
+  const current = id ? sections.find((section) => section.id === id) : sections[0];
+  return (
+    <div className="settings">
+      <Tabs
+        vertical
+        label="Settings"
+        tabs={sections.map((section) => ({ title: section.title, href: paths.settings(tenant, section.id), current: section === current }))}
+      />
+      <div className="stack">{current ? <current.view tenant={tenant} /> : <NotFound what="Page" />}</div>
+    </div>
+  );
+}

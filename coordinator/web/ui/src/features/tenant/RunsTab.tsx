@@ -1,0 +1,124 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { keepPreviousData } from "@tanstack/react-query";
+import { Archive, Rocket, SearchX } from "lucide-react";
+import { Link } from "wouter";
+import { RunService } from "@proto/api_pb";
+import { DashboardService } from "@proto/views_pb";
+import { live } from "@/api/client";
+import { useAccess } from "@/app/session";
+import { Button, Snippet } from "@/components/Button";
+import { TextFilter } from "@/components/Filters";
+import { type Option, Options } from "@/components/Form";
+import { Card } from "@/components/Layout";
+import { Empty, Loaded } from "@/components/States";
+import { Pager } from "@/components/Table";
+import { RunList } from "@/features/run/RunList";
+import { words } from "@/lib/format";
+import { useFilters } from "@/lib/hooks";
+import { paths } from "@/lib/paths";
+import { runStates } from "@/lib/states";
+import { Charts } from "./Charts";
+
+const states: Option[] = [["", "Any state"], ...runStates.map((state): Option => [state, words(state)])];
+const noFilters = { workflow: "", branch: "", state: "", author: "", commit: "", archive: "" };
+
+export function RunsTab({ tenant }: { tenant: string }) {
+  const [filter, setFilters] = useFilters();
+  const scope = { tenant, workflow: filter("workflow"), branch: filter("branch") };
+  const days = Number(filter("days")) || 14;
+  const stats = useQuery(
+    DashboardService.method.getRunStats,
+    { ...scope, days, utcOffsetMinutes: -new Date().getTimezoneOffset() },
+    { refetchInterval: 15_000, placeholderData: keepPreviousData },
+  );
+  const archive = filter("archive") !== "";
+  const runs = useQuery(
+    RunService.method.listRuns,
+    {
+      ...scope,
+      state: filter("state"),
+      createdBy: filter("author"),
+      sha: filter("commit"),
+      before: filter("before"),
+      limit: 25,
+      skipArchive: !archive,
+    },
+    { ...(archive ? {} : live), placeholderData: keepPreviousData },
+  );
+  const filtered = [...Object.keys(noFilters), "before"].some(filter);
+  if (!filtered && runs.data?.runs.length === 0 && !runs.data.archiveSkipped && !runs.isPlaceholderData)
+    return <FirstRun tenant={tenant} />;
+
+  const text = (name: string, label: string, suggestions?: string[]) => (
+    <TextFilter label={label} value={filter(name)} suggestions={suggestions} onChange={(value) => setFilters({ [name]: value })} />
+  );
+  return (
+    <>
+      <Loaded query={stats}>{(data) => <Charts stats={data} days={days} onDays={(next) => setFilters({ days: next })} />}</Loaded>
+      <Card>
+        <div className="filters" role="search" aria-label="Filter runs">
+          {text("workflow", "Workflow", stats.data?.workflows)}
+          {text("branch", "Branch", stats.data?.branches)}
+          {text("author", "Started by")}
+          {text("commit", "Commit")}
+          <select aria-label="State" value={filter("state")} onChange={(event) => setFilters({ state: event.target.value })}>
+            <Options options={states} />
+          </select>
+          {filtered && (
+            <Button variant="quiet" onClick={() => setFilters(noFilters)}>
+              Clear
+            </Button>
+          )}
+        </div>
+        <Loaded query={runs}>
+          {({ runs: rows, next, archiveSkipped }) => (
+            <>
+              {rows.length > 0 ? (
+                <RunList runs={rows} />
+              ) : (
+                <Empty icon={SearchX} title="No run matches">
+                  <p>
+                    {next
+                      ? "Older runs were not searched yet. Choose “Older” to continue."
+                      : "Workflow, branch and user names must match exactly. Change or clear the filters."}
+                  </p>
+                </Empty>
+              )}
+              {archiveSkipped && !next && (
+                <div className="pager">
+                  <Button icon={Archive} onClick={() => setFilters({ archive: "1", before: filter("before") })}>
+                    Include archived runs
+                  </Button>
+                </div>
+              )}
+              <Pager before={filter("before")} next={next} onPage={(before) => setFilters({ before })} />
+            </>
+          )}
+        </Loaded>
+      </Card>
+    </>
+  );
+}
+
+function FirstRun({ tenant }: { tenant: string }) {
+  const { operate, manage } = useAccess(tenant);
+  return (
+    <Card>
+      <Empty icon={Rocket} title="No runs yet">
+        {operate ? (
+          <>
+            <p>Link a repository to run its workflows on every push, or start a run from a work tree:</p>
+            <Snippet text={`slipway run --tenant ${tenant} --follow`} />
+            {manage && (
+              <Link className="button" href={paths.settings(tenant, "repositories")}>
+                Link a repository
+              </Link>
+            )}
+          </>
+        ) : (
+          <p>Runs appear here when a member of this tenant starts one.</p>
+        )}
+      </Empty>
+    </Card>
+  );
+}

@@ -1,0 +1,188 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { keepPreviousData } from "@tanstack/react-query";
+import { Lock } from "lucide-react";
+import { useState } from "react";
+import { useLocation, useSearchParams } from "wouter";
+import { RunService, type SubmitRunResponse } from "@proto/api_pb";
+import { type Repo, RepoService } from "@proto/repos_pb";
+import type { Problem } from "@proto/types_pb";
+import { type InspectWorkflowResponse, WorkflowService } from "@proto/views_pb";
+import { act } from "@/api/action";
+import { errorText } from "@/api/client";
+import { useAccess } from "@/app/session";
+import { Form, Input, Select, TextArea, type Values } from "@/components/Form";
+import { Card, Tabs } from "@/components/Layout";
+import { Empty, Loaded } from "@/components/States";
+import { Callout } from "@/components/Status";
+import { changedParams, ParamFields } from "@/features/run/ParamFields";
+import { sentence } from "@/lib/format";
+import { useDebounced } from "@/lib/hooks";
+import { paths } from "@/lib/paths";
+
+export function StartRun({ tenant }: { tenant: string }) {
+  const [query] = useSearchParams();
+  const repos = useQuery(RepoService.method.listRepos, { tenant });
+  if (!useAccess(tenant).operate) {
+    return (
+      <Empty icon={Lock} title="Viewers cannot start runs">
+        <p>Ask an admin of this tenant for the member role.</p>
+      </Empty>
+    );
+  }
+  const href = paths.tenant(tenant, "new");
+  const pasted = query.get("source") === "file";
+  return (
+    <div className="start-run">
+      <Card title="Start a run">
+        <Loaded query={repos}>
+          {({ repos: linked }) => (
+            <>
+              {linked.length > 0 && (
+                <Tabs
+                  label="Workflow source"
+                  tabs={[
+                    { title: "From a repository", href, current: !pasted },
+                    { title: "Paste a workflow", href: `${href}?source=file`, current: pasted },
+                  ]}
+                />
+              )}
+              <div className="card-body">
+                {pasted || linked.length === 0 ? <FromFile tenant={tenant} /> : <FromRepo tenant={tenant} repos={linked} />}
+              </div>
+            </>
+          )}
+        </Loaded>
+      </Card>
+    </div>
+  );
+}
+
+function useOpenRun() {
+  const [, navigate] = useLocation();
+  return ({ run }: SubmitRunResponse) => {
+    if (run) navigate(paths.run(run.id));
+  };
+}
+
+function FromRepo({ tenant, repos }: { tenant: string; repos: Repo[] }) {
+  const openRun = useOpenRun();
+  const [id, setId] = useState("");
+  const [typedRef, setRef] = useState("");
+  const [chosenFile, setFile] = useState("");
+  const repo = repos.find((each) => each.id === id) ?? repos[0];
+  const ref = useDebounced(typedRef.trim(), 400);
+  const source = { tenant, repo: repo?.id, ref };
+  const found = useQuery(WorkflowService.method.listRepoWorkflows, source, { refetchOnWindowFocus: false, retry: false });
+  const files = found.data?.workflows ?? [];
+  const workflow = files.find(({ file }) => file === chosenFile) ?? files[0];
+  const start = (values: Values) =>
+    act(RepoService.method.runRepo, {
+      ...source,
+      workflow: workflow?.file,
+      params: changedParams(workflow?.params ?? [], values),
+      linkedOnly: true,
+    }).then(openRun);
+  return (
+    <Form submit="Start run" onSubmit={start} disabled={!workflow?.valid || ref !== typedRef.trim()}>
+      <div className="field-row">
+        <Select
+          label="Repository"
+          value={repo?.id}
+          onChange={(event) => setId(event.target.value)}
+          options={repos.map((each) => [each.id, each.path ? `${each.name} (${each.path})` : each.name])}
+        />
+        <Input
+          label="Branch, tag or commit"
+          placeholder={repo?.defaultBranch}
+          value={typedRef}
+          onChange={(event) => setRef(event.target.value)}
+        />
+      </div>
+      {found.error ? (
+        <Callout tone="danger" role="alert">
+          {errorText(found.error)}
+        </Callout>
+      ) : (
+        <Loaded query={found}>
+          {({ sha }) =>
+            workflow ? (
+              <>
+                <Select
+                  label="Workflow"
+                  hint={`At commit ${sha.slice(0, 8)}`}
+                  value={workflow.file}
+                  onChange={(event) => setFile(event.target.value)}
+                  options={files.map(({ file }) => file)}
+                />
+                <Inspection key={`${sha} ${workflow.file}`} workflow={workflow} />
+              </>
+            ) : (
+              <Callout tone="warning">
+                This commit has no workflow in <code>.slipway</code>. Run <code>slipway init</code> in the repository and push the result.
+              </Callout>
+            )
+          }
+        </Loaded>
+      )}
+    </Form>
+  );
+}
+
+const example = `name: hello
+params:
+  greeting: { default: Hello, description: What to print }
+steps:
+  - id: greet
+    image: alpine:3.22
+    timeout: 5m
+    run: echo "$PARAM_GREETING from Slipway"
+`;
+
+function FromFile({ tenant }: { tenant: string }) {
+  const openRun = useOpenRun();
+  const [text, setText] = useState(example);
+  const file = { workflowYaml: useDebounced(text, 300), file: "workflow.yaml" };
+  const inspected = useQuery(WorkflowService.method.inspectWorkflow, file, {
+    placeholderData: keepPreviousData,
+    refetchOnWindowFocus: false,
+  });
+  const current = file.workflowYaml === text && !inspected.isPlaceholderData;
+  const start = (values: Values) =>
+    act(RunService.method.submitRun, { ...file, tenant, params: changedParams(inspected.data?.params ?? [], values) }).then(openRun);
+  return (
+    <Form submit="Start run" onSubmit={start} disabled={!current || !inspected.data?.valid}>
+      <TextArea
+        label="Workflow file"
+        hint="The steps start with an empty workspace."
+        rows={12}
+        value={text}
+        onChange={(event) => setText(event.target.value)}
+      />
+      <Loaded query={inspected}>{(workflow) => <Inspection workflow={workflow} />}</Loaded>
+    </Form>
+  );
+}
+
+function Inspection({ workflow }: { workflow: InspectWorkflowResponse }) {
+  return (
+    <>
+      {workflow.problems.map((problem, i) => (
+        <ProblemNote key={i} problem={problem} />
+      ))}
+      {/* The key resets the controls when the declarations change. */}
+      <ParamFields key={JSON.stringify(workflow.params)} specs={workflow.params} />
+    </>
+  );
+}
+
+function ProblemNote({ problem: { line, column, severity, message, hint, excerpt } }: { problem: Problem }) {
+  return (
+    <Callout
+      tone={severity === "error" ? "danger" : "warning"}
+      title={line > 0 ? `Line ${line}, column ${column}: ${message}` : sentence(message)}
+    >
+      {excerpt && <pre className="pre-wrap">{excerpt}</pre>}
+      {sentence(hint)}
+    </Callout>
+  );
+}

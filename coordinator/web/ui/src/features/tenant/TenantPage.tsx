@@ -1,0 +1,42 @@
+import { Play } from "lucide-react";
+import type { ComponentType } from "react";
+import { Link, useParams } from "wouter";
+import { useAccess } from "@/app/session";
+import { Page, Tabs } from "@/components/Layout";
+import { NotFound } from "@/components/States";
+import { SettingsTab } from "@/features/settings/SettingsTab";
+import { paths } from "@/lib/paths";
+import { RunsTab } from "./RunsTab";
+import { StartRun } from "./StartRun";
+import "./tenant.css";
+
+/** The tabs of a tenant, at /tenants/TENANT/ID. The first is the default. One without a title is reached by a button. */
+const tabs: { id: string; title?: string; view: ComponentType<{ tenant: string }> }[] = [
+  { id: "runs", title: "Runs", view: RunsTab },
+  { id: "settings", title: "Settings", view: SettingsTab },
+  { id: "new", view: StartRun },
+];
+
+export default function TenantPage() {
+  const { tenant, tab: id } = useParams<{ tenant: string; tab?: string }>();
+  const { role, operate } = useAccess(tenant);
+  const current = id ? tabs.find((tab) => tab.id === id) : tabs[0];
+  if (!role || !current) return <NotFound what={role ? "Page" : "Tenant"} />;
+  const start = operate && id !== "new" && (
+    <Link className="button primary" href={paths.tenant(tenant, "new")}>
+      <Play size={15} />
+      Start a run
+    </Link>
+  );
+  return (
+    <Page title={tenant} actions={start}>
+      <Tabs
+        label="Tenant"
+        tabs={tabs.flatMap((tab, i) =>
+          tab.title ? { title: tab.title, href: paths.tenant(tenant, i > 0 ? tab.id : undefined), current: tab === current } : [],
+        )}
+      />
+      <current.view tenant={tenant} />
+    </Page>
+  );
+}

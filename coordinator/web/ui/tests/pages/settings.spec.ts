@@ -1,0 +1,53 @@
+import { AdminService } from "@proto/api_pb";
+import { UserService } from "@proto/signin_pb";
+import { button, expect, submitDialog, test } from "../support/test";
+
+test("an admin manages members, tokens and secrets", async ({ page, fleet, tenant, signIn }) => {
+  const teammate = `${tenant}-teammate`;
+  await fleet.api(UserService).createSignInLink({ user: teammate });
+  await signIn("admin");
+  await page.goto(`/tenants/${tenant}/settings/members`);
+
+  await button(page, "Add member").click();
+  await page.getByLabel("Name").fill("unknown-user");
+  await button(page, "Save").click();
+  await expect(page.getByRole("dialog").getByRole("alert")).toContainText("unknown-user");
+  await submitDialog(page, "Save", { Name: teammate, Role: "viewer" });
+  await expect(page.getByRole("row", { name: teammate })).toContainText("viewer");
+  await expect(button(page, "Add member")).toBeFocused();
+  await button(page, `Remove ${teammate}`).click();
+  await submitDialog(page, "Remove");
+  await expect(page.getByRole("row", { name: teammate })).toBeHidden();
+
+  await page.getByRole("link", { name: "Tokens" }).click();
+  await button(page, "Create token").click();
+  await submitDialog(page, "Create", { Name: "release-bot", Role: "viewer" });
+  const bot = fleet.api(AdminService, await page.getByRole("status").locator("code").innerText());
+  expect(await bot.getInfo({})).toMatchObject({ tenant, role: "viewer" });
+  await button(page, "Revoke release-bot").click();
+  await submitDialog(page, "Revoke");
+  await expect(bot.getInfo({})).rejects.toThrow("unauthenticated");
+
+  await page.getByRole("link", { name: "Secrets" }).click();
+  await button(page, "Add secret").click();
+  await page.getByLabel("Protected").check();
+  await submitDialog(page, "Save", {
+    Name: "mirror",
+    Type: "registry",
+    "Registry host": "registry.example.com",
+    "User name": "bot",
+    "Password or token": "first-password",
+  });
+  await button(page, "Replace mirror").click();
+  await submitDialog(page, "Save", { "User name": "bot", "Password or token": "second-password" });
+  await expect(page.getByRole("row", { name: "mirror" })).toHaveText(/registry\.example\.com\s*Protected runs\s*2/);
+});
+
+test("a cluster administrator sets a quota", async ({ page, fleet, tenant }) => {
+  const { url } = await fleet.api(UserService).createSignInLink({ user: `${tenant}-operator`, clusterAdmin: true });
+  await page.goto(`${url}&next=/tenants/${tenant}/settings/quota`);
+  await button(page, "Edit").click();
+  await submitDialog(page, "Save", { CPUs: "2.5", "Memory in GiB": "8" });
+  await expect(page.getByRole("meter", { name: "CPUs" })).toHaveAttribute("aria-valuetext", "of 2.5");
+  await expect(page.getByRole("meter", { name: "Memory" })).toHaveAttribute("aria-valuetext", "of 8 GiB");
+});

@@ -1,0 +1,76 @@
+import { test as base, expect, type Page } from "@playwright/test";
+import { IdentityService } from "@proto/identity_pb";
+import { MemberService, UserService } from "@proto/signin_pb";
+import { Fleet } from "./fleet";
+
+export { expect };
+
+interface Fixtures {
+  /** A new tenant. */
+  tenant: string;
+  /** Signs the page in as a new user with a role in the tenant, and returns the user's name. */
+  signIn: (role: "viewer" | "member" | "admin") => Promise<string>;
+}
+
+let serial = 0;
+
+export const test = base.extend<Fixtures, { fleet: Fleet }>({
+  fleet: [
+    // eslint-disable-next-line no-empty-pattern -- Playwright reads a fixture's dependencies from this pattern
+    async ({}, use) => {
+      const fleet = new Fleet();
+      await fleet.start();
+      await use(fleet);
+      await fleet.stop();
+    },
+    { scope: "worker", timeout: 120_000 },
+  ],
+
+  baseURL: ({ fleet }, use) => use(fleet.url),
+
+  // Every test also checks that no script fails and that nothing violates the content security policy.
+  page: async ({ page, fleet }, use) => {
+    const problems: string[] = [];
+    const ours = () => page.url().startsWith(fleet.url);
+    page.on("pageerror", (error) => ours() && problems.push(error.message));
+    page.on("console", (message) => ours() && /Content Security Policy|Trusted/.test(message.text()) && problems.push(message.text()));
+    await use(page);
+    expect(problems).toEqual([]);
+  },
+
+  tenant: async ({ fleet }, use) => {
+    const id = `team-${++serial}`;
+    await fleet.api(IdentityService).createTenant({ id });
+    await use(id);
+  },
+
+  signIn: ({ fleet, page, tenant }, use) =>
+    use(async (role) => {
+      const user = `${role}-${++serial}`;
+      const { url } = await fleet.api(UserService).createSignInLink({ user });
+      await fleet.api(MemberService).setRoleBinding({ tenant, user, role });
+      await page.request.get(url, { maxRedirects: 0 });
+      return user;
+    }),
+});
+
+export const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
+export const runState = (page: Page) => page.getByRole("status", { name: "Run state" });
+export const logLines = (page: Page) => page.getByRole("region", { name: "Log lines" });
+
+export async function chooseFromMenu(page: Page, menu: string, item: string): Promise<void> {
+  await button(page, menu).click();
+  await page.getByRole("menuitem", { name: item }).click();
+}
+
+/** Fills in the open dialog by label, submits it and waits until it has closed. */
+export async function submitDialog(page: Page, submit: string, fields: Record<string, string> = {}): Promise<void> {
+  const dialog = page.getByRole("dialog");
+  for (const [label, value] of Object.entries(fields)) {
+    const control = dialog.getByLabel(label, { exact: true });
+    if (await control.evaluate((element) => element instanceof HTMLSelectElement)) await control.selectOption(value);
+    else await control.fill(value);
+  }
+  await dialog.getByRole("button", { name: submit, exact: true }).click();
+  await expect(dialog).toBeHidden();
+}

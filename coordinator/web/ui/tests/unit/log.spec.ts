@@ -1,0 +1,67 @@
+import { expect, test } from "@playwright/test";
+import { parseAnsi } from "@/features/log/ansi";
+import { failurePattern } from "@/features/log/failures";
+import { groupsOf, hides, lineAt, rowOf } from "@/features/log/folds";
+
+const text = (line: string) =>
+  parseAnsi(line)
+    .spans.map((span) => span.text)
+    .join("");
+
+test("ANSI colours and attributes are parsed", () => {
+  const styles: [string, object][] = [
+    ["1;31", { bold: true, foreground: 1 }],
+    ["92;104", { foreground: 10, background: 12 }],
+    ["38;5;196;4", { foreground: "rgb(255 0 0)", underline: true }],
+    ["48;2;1;2;3;3", { background: "rgb(1 2 3)", italic: true }],
+    ["38:2::1:2:999", { foreground: "rgb(1 2 255)" }],
+    ["38;5;232", { foreground: "rgb(8 8 8)" }],
+    ["31;0", {}],
+    ["38;5", {}],
+  ];
+  for (const [parameters, style] of styles) expect(parseAnsi(`\x1b[${parameters}mx`).spans, parameters).toEqual([{ text: "x", style }]);
+  expect(parseAnsi("next line", parseAnsi("\x1b[32mgreen").style).spans[0]?.style).toEqual({ foreground: 2 });
+});
+
+test("other escape sequences are dropped", () => {
+  expect(text("\x1b]8;;https://example.com\x07link\x1b]8;;\x1b\\\x1b[2K\x1b[?25l\x1b(B\x07\tend\x1b")).toBe("link\tend");
+  expect(text("10%\r50%\x1b[1G100%\r")).toBe("100%");
+});
+
+test("rows and lines map to each other around any folds", () => {
+  const kinds = ["", "::group::a", "##[endgroup]"];
+  for (let log = 0; log < 3 ** 6; log++) {
+    const lines = Array.from({ length: 6 }, (_, line) => ({ line, text: kinds[Math.floor(log / 3 ** line) % 3] ?? "" }));
+    const folds = groupsOf(lines.filter((line) => line.text));
+    const visible = lines.map(({ line }) => line).filter((line) => !folds.some((fold) => hides(fold, line)));
+    const got = { lines: visible.map((_, row) => lineAt(folds, row)), rows: lines.map(({ line }) => rowOf(folds, line)) };
+    expect(got).toEqual({ lines: visible, rows: lines.map(({ line }) => visible.findLastIndex((shown) => shown <= line)) });
+  }
+});
+
+test("failure lines of common tools are recognized", () => {
+  const pattern = new RegExp(failurePattern);
+  const failures = [
+    "--- FAIL: TestRefund (0.21s)",
+    "./main.go:7:2: undefined: x",
+    "panic: runtime error: index out of range",
+    "error[E0308]: mismatched types",
+    "main.c:3:10: fatal error: x.h: No such file or directory",
+    "src/a.ts(3,1): error TS2304: Cannot find name 'x'.",
+    "FAILED tests/test_a.py::test_b - assert 1 == 2",
+    "E       assert 1 == 2",
+    "TypeError: x is not a function",
+    "npm error code ELIFECYCLE",
+    "make: *** [Makefile:3: all] Error 2",
+    "sh: 1: gcc: not found",
+  ];
+  const ordinary = [
+    "ok  \texample.com/errors\t0.1s",
+    "go: downloading github.com/pkg/errors v0.9.1",
+    "0 errors, 0 failures",
+    "--- PASS: TestError (0.00s)",
+    "FAIL",
+  ];
+  expect(failures.filter((line) => !pattern.test(line))).toEqual([]);
+  expect(ordinary.filter((line) => pattern.test(line))).toEqual([]);
+});

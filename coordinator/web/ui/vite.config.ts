@@ -1,0 +1,26 @@
+import { defineConfig } from "vite";
+
+// `npm run dev` forwards API calls to a running coordinator and adds the CLI's token.
+const token = process.env.SLIPWAY_TOKEN;
+const coordinator = {
+  target: process.env.SLIPWAY_URL ?? "http://127.0.0.1:7070",
+  headers: token ? { Authorization: `Bearer ${token}` } : undefined,
+};
+
+export default defineConfig({
+  resolve: { tsconfigPaths: true },
+  build: {
+    outDir: "../dist",
+    emptyOutDir: true,
+    target: ["chrome123", "firefox124", "safari17.5"],
+    modulePreload: { polyfill: false },
+    chunkSizeWarningLimit: 1000, // web_test.go checks the compressed size of the first load
+    license: { fileName: "licenses.txt" },
+    rolldownOptions: {
+      checks: { moduleLevelDirective: false }, // "use client" concerns server rendering only
+      // Libraries get a chunk of their own, so that a change of the UI leaves it untouched in git and in caches.
+      output: { codeSplitting: { groups: [{ name: "vendor", test: /node_modules/ }] } },
+    },
+  },
+  server: { proxy: { "/slipway.v1.": coordinator, "/auth/": coordinator, "/download/": coordinator } },
+});
