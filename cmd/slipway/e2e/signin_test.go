@@ -149,7 +149,7 @@ func TestE2ESignInSelfService(t *testing.T) {
 	store := f.embedded()
 	f.host("own", dir, true, "AWS_ACCESS_KEY_ID="+store.AccessKey, "AWS_SECRET_ACCESS_KEY="+store.SecretKey, "AWS_EC2_METADATA_DISABLED=true")
 
-	release := f.path("release")
+	release := filepath.Join(f.DataDir, "agent", "release") // see touch
 	workflow := lead.file("two.yaml", `
 timeout: 5m
 defaults: { executor: process }
