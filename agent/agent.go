@@ -198,7 +198,7 @@ func (a *agent) wire(ctx context.Context) error {
 	a.work = work
 	a.sup, err = supervisor.New(supervisor.Deps{
 		Dir: cfg.Dir, BootID: a.host.BootID, Runtimes: a.runtimes.byExecutor,
-		Credentials: line.Credentials, UploadSteps: line.UploadSteps, SecretsPrefix: filepath.Join(cfg.RuntimeDir, "secrets-"+me.NodeID+"-"),
+		Credentials: line.Credentials, UploadSteps: line.UploadSteps, SecretsPrefix: cfg.secretsPrefix(),
 		Session: line, Workspaces: workspaces{work}, Caches: cacheLeases{caches},
 		Doors: doors{a.link, cfg.Bucket.Region, me.Cluster, a.id(), a.runtimes.engine, a.wall}, Logs: logs{ship}, Store: ship, Disk: a.disk, Trouble: ship.Trouble, Refused: ship.Refused, Serves: a.member.serves,
 		Sweeps: sweeps(work, caches, cfg.Log), RemoveAll: a.removeAll(ctx), TakeOver: takeOver,

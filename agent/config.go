@@ -3,6 +3,8 @@ package agent
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"log/slog"
 	"os"
 	"os/user"
@@ -247,4 +249,11 @@ func capacity(host, configured ci.Resources) ci.Resources {
 		Disk:     cmp.Or(configured.Disk, host.Disk),
 		Pids:     cmp.Or(configured.Pids, host.Pids),
 	}
+}
+
+// secretsPrefix begins the path of each attempt's plaintext. Several agents may share the
+// runtime directory, and one that has joined again must still find what it left there.
+func (c Config) secretsPrefix() string {
+	sum := sha256.Sum256([]byte(c.Dir))
+	return filepath.Join(c.RuntimeDir, fmt.Sprintf("secrets-%x-", sum[:4]))
 }

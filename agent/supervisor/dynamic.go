@@ -49,12 +49,15 @@ func (w *worker) uploadSteps(ctx context.Context, o *Outcome, files *reportDir) 
 	}
 	text, refusal := files.readUpTo(stepupload.FileName, stepupload.MaxBytes)
 	var added []string
+	_, unmaskable := w.secrets.current()
 	switch upload := w.sup.deps.UploadSteps; {
 	case errors.Is(refusal, fs.ErrNotExist):
 		return nil
 	case refusal != nil:
 	case upload == nil:
 		refusal = errors.New("this agent cannot upload steps")
+	case unmaskable != nil:
+		refusal = unmaskable
 	case w.secrets.text(string(text)) != string(text):
 		refusal = errors.New("they contain the value of a secret; name it under secrets instead")
 	default:
