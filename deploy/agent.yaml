@@ -64,7 +64,7 @@
 # The engine, where it is not at the usual socket.
 # docker_host: unix:///var/run/docker.sock
 
-# For sockets; its path must be short.
+# For sockets and the secrets of running steps. Its path must be short, and it should be in memory.
 # runtime_dir: /run/slipway
 
 # Gossip. By default any free port, on every address.
