@@ -298,8 +298,10 @@ func (c *coordinator) wire() {
 		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
 		NewKeys: c.rotator.Begin,
 		Vault:   c.vault,
-		Public:  map[string]http.Handler{"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer},
-		Links:   c.repos.links, Triggers: c.repos.triggers, Webhooks: c.repos.webhooks,
+		Public: map[string]http.Handler{
+			api.SchemaPattern:              api.SchemaHandler(),
+			"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer},
+		Links: c.repos.links, Triggers: c.repos.triggers, Webhooks: c.repos.webhooks,
 		Info: api.Info{Node: c.who.NodeID, S3Endpoint: cfg.S3Endpoint, Registry: cfg.Registry},
 		SignIn: login.New(login.Config{
 			View: c.store.View, Proposer: c.node, Vault: c.vault, PublicURL: c.publicURL(), Ready: c.begun, Refused: c.audit("user.sign_in_refused"),

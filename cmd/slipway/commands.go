@@ -50,6 +50,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		server.doctor,
 		workflow.InitCommand(env),
 		workflow.LintCommand(env),
+		workflow.SchemaCommand(env),
 	)
 	addGroup(root, "runs", "Run workflows:",
 		artifact.Command(env),

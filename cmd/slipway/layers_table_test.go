@@ -213,6 +213,7 @@ var libs = []lib{
 	{"github.com/versity/versitygw", []string{"shared/objectstore/s3dev"}, "18 MB of server that only dev and tests want"},
 	{"github.com/gofiber/fiber", []string{"shared/objectstore/s3dev"}, "part of the embedded S3 server"},
 	{"go.uber.org/goleak", nil, "a check of tests"},
+	{"github.com/santhosh-tekuri/jsonschema", []string{"shared/spec"}, "tests validate the examples against the published schema"},
 	{"go.yaml.in/yaml", []string{"shared/spec", "cmd/*"}, "everything else sees a parsed workflow; the command line prints and reads its own configuration"},
 	{"golang.org/x/crypto", []string{"coordinator/secrets"}, "checks SSH keys and known hosts before they are stored"},
 	{"golang.org/x/mod", []string{"cmd/*"}, "versions of modules"},

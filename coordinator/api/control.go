@@ -101,7 +101,7 @@ func retryOp(r *ci.Run, req *pb.RetryRunRequest) (*state.RetryRun, error) {
 		if id == "" {
 			continue
 		}
-		if _, err := findStep(r, id); err != nil {
+		if err := findStepOrGroup(r, id); err != nil {
 			return nil, err
 		}
 	}
@@ -162,6 +162,9 @@ func (a *API) CancelStep(ctx context.Context, req *pb.CancelStepRequest) (*pb.Ca
 	if err != nil {
 		return nil, err
 	}
+	if _, err := findStep(r, req.GetStep()); err != nil { // a group cannot be canceled
+		return nil, err
+	}
 	run, err := a.change(ctx, req.GetIdempotencyKey(), r, &state.CancelStep{Run: r.ID, Step: req.GetStep(), Note: note})
 	if err != nil {
 		return nil, err
@@ -174,7 +177,7 @@ func (a *API) stepAndReason(ctx context.Context, run, step, why string) (*ci.Run
 	if err != nil {
 		return nil, "", err
 	}
-	if _, err := findStep(r, step); err != nil {
+	if err := findStepOrGroup(r, step); err != nil {
 		return nil, "", err
 	}
 	note, err := reason(why)

@@ -29,6 +29,9 @@ func (a *API) wait(r *ci.Run, s *ci.StepRun, pending func(step string) []string,
 				Code: ci.WaitFor, Message: "waits for " + names(ids), Detail: strings.Join(ids[:min(len(ids), maxDetail)], " "), Since: r.CreatedAt,
 			}
 		}
+		if w := parallelWait(r, s); w != nil {
+			return w
+		}
 	case ci.StepQueued:
 		w, ok := why(r.ID, s.ID)
 		if ok && w.Code != ci.WaitBackoff {

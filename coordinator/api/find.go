@@ -50,6 +50,9 @@ func findStep(r *ci.Run, id string) (*ci.StepRun, error) {
 	if s := r.Step(id); s != nil {
 		return s, nil
 	}
+	if steps := groupSteps(r, id); steps != nil {
+		return nil, ci.FieldErrorf(ci.Invalid, "step", "%s of run %s is a group of steps; name one of %s", id, r.ID, names(steps))
+	}
 	ids := make([]string, 0, len(r.Steps))
 	for _, s := range r.Steps {
 		ids = append(ids, s.ID)

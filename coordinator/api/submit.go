@@ -21,7 +21,7 @@ func (a *API) SubmitRun(ctx context.Context, req *pb.SubmitRunRequest) (*pb.Subm
 	if err != nil {
 		return nil, err
 	}
-	w, warnings, err := a.parse(req)
+	w, warnings, err := a.parse(req, sentIncludes(req.GetIncludes()))
 	if err != nil {
 		return nil, err
 	}
@@ -33,6 +33,7 @@ func (a *API) SubmitRun(ctx context.Context, req *pb.SubmitRunRequest) (*pb.Subm
 			Branch: req.GetBranch(), Tag: req.GetTag(), Archive: req.GetArchive(), Dirty: req.GetDirty(),
 		},
 		Params: req.GetParams(), Only: req.GetOnly(), Skip: req.GetSkip(),
+		Environment: req.GetEnvironment(), Changes: sentChanges(req.GetChanges()),
 	})
 }
 
@@ -89,7 +90,7 @@ func (a *API) tenant(ctx context.Context, name string) (*ci.Tenant, error) {
 }
 
 // parse reads the workflow file; what is wrong with it travels in the error.
-func (a *API) parse(req *pb.SubmitRunRequest) (*ci.Workflow, []*pb.Problem, error) {
+func (a *API) parse(req *pb.SubmitRunRequest, include func(spec.Include) ([]byte, error)) (*ci.Workflow, []*pb.Problem, error) {
 	src := req.GetWorkflowYaml()
 	if strings.TrimSpace(src) == "" {
 		return nil, nil, ci.FieldErrorf(ci.Invalid, "workflow_yaml", "cannot submit a run: the workflow file is empty")
@@ -101,7 +102,7 @@ func (a *API) parse(req *pb.SubmitRunRequest) (*ci.Workflow, []*pb.Problem, erro
 		return nil, nil, ci.FieldErrorf(ci.Invalid, "workflow_yaml",
 			"cannot submit a run: the workflow file has %d bytes, the most is %d; move scripts into files of the repository", len(src), spec.MaxBytes)
 	}
-	w, problems := spec.Parse([]byte(src), spec.Options{File: req.GetFile(), Fencing: a.cfg.Fencing})
+	w, problems := spec.Parse([]byte(src), spec.Options{File: req.GetFile(), Fencing: a.cfg.Fencing, Include: include})
 	if err := problems.Err(); err != nil {
 		return nil, nil, wire.WithProblems(shortened(err, problems), messages(problems))
 	}

@@ -71,8 +71,9 @@ type pass struct {
 	since   time.Time      // when the last that had ended
 	seen    []int          // marks of walks over needs
 	walk    int
-	waits   []int         // what a walk found; kept between walks
-	past    map[int][]int // what steps that were left out would have waited for
+	waits   []int            // what a walk found; kept between walks
+	past    map[int][]int    // what steps that were left out would have waited for
+	slots   map[string][]int // by group, the steps that count against max_parallel
 	copied  bool
 }
 

@@ -35,6 +35,9 @@ func (p *pass) pending(i int) bool {
 			return p.end(i, ci.StepSkipped, ci.ReasonIfFalse, def.If, "")
 		}
 	}
+	if !p.takeSlot(i) {
+		return false
+	}
 	if !def.OnAgent() {
 		return p.openStep(i)
 	}

@@ -38,8 +38,9 @@ func (o *RetryRun) apply(x *tx) error {
 	}
 	e := x.edit(r)
 	// A step that is asked for by name takes part from now on.
+	named := o.named(r)
 	if o.Mode != RetryFailed {
-		named := append([]string{o.From}, o.Steps...)
+		e.run.Unchanged = slices.DeleteFunc(slices.Clone(r.Unchanged), func(id string) bool { return slices.Contains(named, id) })
 		e.run.Skip = slices.DeleteFunc(slices.Clone(r.Skip), func(id string) bool { return slices.Contains(named, id) })
 		if len(r.Only) > 0 {
 			for _, id := range named {
@@ -62,9 +63,8 @@ func (o *RetryRun) apply(x *tx) error {
 			continue
 		}
 		e.reopen(i)
-		named := slices.Contains(o.Steps, s.ID) || o.From == s.ID
-		if !r.Workflow.Steps[i].Finally || named {
-			override.Alone = named && !after[i]
+		if asked := slices.Contains(named, s.ID); !r.Workflow.Steps[i].Finally || asked {
+			override.Alone = asked && !after[i]
 			e.step(i).Override = override
 		}
 		opened = append(opened, s.ID)
@@ -149,9 +149,9 @@ func (o *RetryRun) seeds(r *ci.Run) (steps, error) {
 		}
 		return set, nil
 	case RetryFrom:
-		named = []string{o.From}
+		named = withGroups(r, []string{o.From})
 	case RetrySteps:
-		named = o.Steps
+		named = withGroups(r, o.Steps)
 	default:
 		return nil, ci.FieldErrorf(ci.Invalid, "mode", "cannot retry run %s in the mode %q: there are failed, from and steps", r.ID, o.Mode)
 	}
@@ -167,7 +167,7 @@ func (o *RetryRun) seeds(r *ci.Run) (steps, error) {
 		if !s.State.Terminal() {
 			return nil, ci.Errorf(ci.Conflict, "cannot retry step %s of run %s: it is %s", id, r.ID, s.State)
 		}
-		if why := r.Workflow.Steps[i].Skip; why != "" {
+		if why := r.FileSkip(&r.Workflow.Steps[i]); why != "" {
 			return nil, ci.Errorf(ci.Conflict, "cannot retry step %s of run %s: the workflow file leaves it out (%s)", id, r.ID, why)
 		}
 		set[i] = true
@@ -282,6 +282,11 @@ func addFinally(r *ci.Run, set steps) error {
 func (o *SkipStep) subject(t *tables) (ci.TenantID, string, bool) { return runSubject(t, o.Run) }
 
 func (o *SkipStep) apply(x *tx) error {
+	if r, err := x.run(o.Run); err == nil {
+		if places := members(r, o.Step); len(places) > 0 {
+			return o.skipGroup(x, r, places)
+		}
+	}
 	r, i, err := x.step(o.Run, o.Step)
 	if err != nil {
 		return err

@@ -78,6 +78,7 @@ func NewRun(in *ci.Run, w *ci.Workflow, by ci.Actor, at Stamp) *ci.Run {
 		Source: in.Source, Params: maps.Clone(in.Params),
 		Only: slices.Clone(in.Only), Skip: slices.Clone(in.Skip),
 		Trust: in.Trust, RepoLogin: in.RepoLogin, Trigger: in.Trigger, Group: in.Group,
+		Environment: in.Environment, Unchanged: slices.Clone(in.Unchanged),
 		CreatedBy: by, State: ci.RunQueued, Round: 1,
 		Created: at.Cluster, CreatedAt: at.Wall,
 	}
@@ -111,8 +112,10 @@ func leftOut(r *ci.Run, def *ci.Step) (ci.Reason, string) {
 		return ci.ReasonSkippedByUser, "left out at submit"
 	case len(r.Only) > 0 && !slices.Contains(r.Only, def.ID):
 		return ci.ReasonNotSelected, "not among the steps chosen at submit"
-	case def.Skip != "":
-		return ci.ReasonSkipKey, def.Skip
+	case r.FileSkip(def) != "":
+		return ci.ReasonSkipKey, r.FileSkip(def)
+	case slices.Contains(r.Unchanged, def.ID):
+		return ci.ReasonIfFalse, "no changed file matches if_changed"
 	}
 	return ci.ReasonNone, ""
 }

@@ -18,7 +18,7 @@ func checkHostAccess(v *state.View, req Request, t *ci.Tenant) error {
 	}
 	for i := range req.Workflow.Steps {
 		s := &req.Workflow.Steps[i]
-		leftOut := s.Skip != "" || slices.Contains(req.Skip, s.ID) || len(req.Only) > 0 && !slices.Contains(req.Only, s.ID)
+		leftOut := s.Skip != "" || req.Workflow.Environment(req.Environment).Skips(s) || slices.Contains(req.Skip, s.ID) || len(req.Only) > 0 && !slices.Contains(req.Only, s.ID)
 		if !s.NeedsHost() || leftOut || s.If != "" {
 			continue
 		}
@@ -61,9 +61,9 @@ func checkGuards(req Request) error {
 	if len(req.Only)+len(req.Skip) == 0 {
 		return nil
 	}
-	left := state.NewRun(&ci.Run{Only: req.Only, Skip: req.Skip}, w, ci.System, state.Stamp{})
+	left := state.NewRun(&ci.Run{Only: req.Only, Skip: req.Skip, Environment: req.Environment}, w, ci.System, state.Stamp{})
 	for i := range w.Steps {
-		if !w.Steps[i].Guarded() || w.Steps[i].Skip != "" || left.Steps[i].State != ci.StepSkipped {
+		if !w.Steps[i].Guarded() || left.FileSkip(&w.Steps[i]) != "" || left.Steps[i].State != ci.StepSkipped {
 			continue
 		}
 		for _, j := range state.Dependents(left, i) {

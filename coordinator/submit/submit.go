@@ -56,7 +56,11 @@ type Request struct {
 	Workflow   *ci.Workflow
 	Source     ci.Source
 	Params     map[string]string // as given; defaults are filled in
-	Only, Skip []string
+	Only, Skip []string          // ids of steps and groups
+	// Environment selects the workflow's parameters and skipped steps. It grants nothing.
+	Environment string
+	// Changes decides if_changed. If it is nil, the changes are unknown and every step runs.
+	Changes *Changes
 	// HostPaths allows Source.Repo to be a path on the build hosts. Other tenants'
 	// sources are there too, so only a caller who sees every tenant may use one.
 	HostPaths bool
@@ -109,11 +113,15 @@ func (s *Submitter) check(ctx context.Context, req Request) (ci.Run, error) {
 	if tenant == nil {
 		return ci.Run{}, ci.FieldErrorf(ci.NotFound, "tenant", "there is no tenant %q", req.Tenant)
 	}
-	params, err := spec.Params(req.Workflow, req.Params)
+	given, err := spec.EnvironmentParams(req.Workflow, req.Environment, req.Params)
 	if err != nil {
 		return ci.Run{}, err
 	}
-	if err := spec.Select(req.Workflow, req.Only, req.Skip); err != nil {
+	params, err := spec.Params(req.Workflow, given)
+	if err != nil {
+		return ci.Run{}, err
+	}
+	if err := selectSteps(&req); err != nil {
 		return ci.Run{}, err
 	}
 	if err := granted(req.Workflow, tenant); err != nil {
@@ -142,6 +150,7 @@ func (s *Submitter) check(ctx context.Context, req Request) (ci.Run, error) {
 	return ci.Run{
 		ID: ci.RunID(id.New()), Tenant: tenant.ID, WorkflowHash: hash, Source: source,
 		Params: params, Only: req.Only, Skip: req.Skip, Trust: req.Trust, RepoLogin: sealed,
+		Environment: req.Environment, Unchanged: unchanged(req),
 	}, nil
 }
 

@@ -45,7 +45,10 @@ func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, c
 		return "", err
 	}
 	req := found.Request
-	file := parse(found.File, found.Text, s.cfg.Fencing)
+	file := parse(ctx, found.File, found.Text, found.includer)
+	if err := found.includer.outage; err != nil {
+		return "", ci.Errorf(ci.Unavailable, "%w", err)
+	}
 	if req.Workflow = file.Workflow; req.Workflow == nil {
 		return "", ci.Errorf(ci.Invalid, "%s:%d: %s", found.File, file.Problems[0].Line, file.Problems[0].Message)
 	}

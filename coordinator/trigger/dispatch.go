@@ -33,6 +33,13 @@ type Found struct {
 	Text []byte
 	// Request lacks the parsed workflow and what the user chooses.
 	Request submit.Request
+
+	includer *includer
+}
+
+// Includes returns the function that reads the files that the workflow includes.
+func (f Found) Includes(ctx context.Context) func(spec.Include) ([]byte, error) {
+	return f.includer.reader(ctx)
 }
 
 // Find reads a workflow from a repository. Only a linked repository can give a protected
@@ -47,7 +54,7 @@ func (s *Service) Find(ctx context.Context, l Lookup) (Found, error) {
 	if err != nil {
 		return Found{}, links.Explain("repo", err)
 	}
-	found := Found{}
+	found := Found{includer: newIncluder(&s.cfg, r, client, head.Commit)}
 	if found.File, err = choose(paths, l.Workflow, path.Join(r.Dir, workflowDir)+" of commit "+short(head.Commit)); err != nil {
 		return Found{}, err
 	}

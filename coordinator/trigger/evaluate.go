@@ -40,6 +40,9 @@ func (w *worker) evaluate(ctx context.Context, c *change, old *ci.Head, action s
 		if e.Changes, err = w.changes(ctx, h, old); err != nil {
 			return err
 		}
+		if !e.Changes.Incomplete {
+			c.changes = &submit.Changes{Paths: e.Changes.Paths}
+		}
 	}
 	h.Checks = decide.Checks(r, e, files)
 	switch {
@@ -97,6 +100,7 @@ func (w *worker) settle(ctx context.Context, c *change, check *ci.Check, files [
 	if check.State == ci.CheckRun {
 		req := request(w.repo(), h, decide.Kind(h), find(files, check.File))
 		req.Actor, req.Key = c.by, key(w.id, h.Ref, strconv.Itoa(h.Generation), h.Commit, check.File)
+		req.Changes = c.changes
 		if w.repo().Forge != "" {
 			req.Trigger.Check = check.Name
 		}
@@ -149,6 +153,9 @@ func request(r *ci.Repo, h *ci.Head, event ci.TriggerEvent, f decide.File) submi
 		Source:    ci.Source{Repo: r.URL, SHA: h.Commit, Ref: h.Ref},
 		HostPaths: links.IsLocal(r.URL), // checked when the link was created
 		Trigger:   &ci.Trigger{Repo: r.ID, Event: event, File: f.Path, Dir: r.Dir},
+	}
+	if f.Workflow != nil && f.Workflow.On != nil {
+		req.Environment = f.Workflow.On.Environments[event]
 	}
 	if p := h.Pull; p != nil {
 		req.Trigger.PullRequest, req.Trigger.BaseBranch, req.Source.Branch = p.Number, p.BaseBranch, p.HeadBranch

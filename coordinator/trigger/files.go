@@ -60,6 +60,7 @@ func (w *worker) workflows(ctx context.Context, commit string) (files []decide.F
 	if err != nil {
 		return nil, err
 	}
+	in := newIncluder(w.cfg, r, w.forge, commit)
 	for i, file := range paths {
 		if name := path.Base(file); len(name) > maxFileName {
 			files = append(files, invalid(path.Join(path.Dir(file), ci.Cut(name, maxFileName)), "the file name has more than %d bytes", maxFileName))
@@ -70,11 +71,14 @@ func (w *worker) workflows(ctx context.Context, commit string) (files []decide.F
 		} else if err != nil {
 			return nil, err
 		} else {
-			files = append(files, parse(file, src, w.cfg.Fencing))
+			files = append(files, parse(ctx, file, src, in))
 		}
 		if i >= maxFiles {
 			break
 		}
+	}
+	if in.outage != nil {
+		return nil, in.outage
 	}
 	w.files = fileCache{commit, files}
 	return files, nil
@@ -84,10 +88,13 @@ func invalid(file, format string, args ...any) decide.File {
 	return decide.File{Path: file, Problems: []ci.FileProblem{{Message: fmt.Sprintf(format, args...)}}}
 }
 
-func parse(file string, src []byte, fencing ci.Fencing) decide.File {
-	workflow, problems := spec.Parse(src, spec.Options{File: file, Fencing: fencing})
+func parse(ctx context.Context, file string, src []byte, in *includer) decide.File {
+	workflow, problems := spec.Parse(src, spec.Options{File: file, Fencing: in.cfg.Fencing, Include: in.reader(ctx)})
 	f, errs := decide.File{Path: file, Workflow: workflow}, problems.Errors()
 	for _, p := range errs[:min(len(errs), maxProblems)] {
+		if p.File != file {
+			p = in.attribute(p)
+		}
 		if p.Hint != "" {
 			p.Msg += " (" + p.Hint + ")"
 		}

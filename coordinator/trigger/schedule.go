@@ -12,6 +12,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cron"
@@ -112,12 +113,12 @@ func (w *worker) schedule(ctx context.Context) error {
 func (w *worker) fire(ctx context.Context, s ci.RepoSchedule, due time.Time) error {
 	d := &ci.Delivery{Kind: ci.DeliverySchedule, Event: "schedule " + s.Name, File: s.File}
 	effect := key(w.id, "schedule", s.File, s.Name, strconv.FormatInt(due.Unix(), 10))
-	err := w.startOnDefault(ctx, d, ci.OnSchedule, effect, func(on *ci.Triggers) (map[string]string, bool) {
+	err := w.startOnDefault(ctx, d, ci.OnSchedule, effect, func(on *ci.Triggers, req *submit.Request) bool {
 		i := slices.IndexFunc(on.Schedules, func(o ci.Schedule) bool { return o.Name == s.Name })
-		if i < 0 {
-			return nil, false
+		if i >= 0 {
+			req.Params, req.Environment = on.Schedules[i].Params, on.Schedules[i].Environment
 		}
-		return on.Schedules[i].Params, true
+		return i >= 0
 	})
 	if err != nil {
 		return err
@@ -129,8 +130,8 @@ func (w *worker) fire(ctx context.Context, s ci.RepoSchedule, due time.Time) err
 // downstream starts the workflow that waited for the run d.Run to finish.
 func (w *worker) downstream(ctx context.Context, d *ci.Delivery) error {
 	effect := key(w.id, "workflow", string(d.Run), strconv.FormatUint(d.Seq, 10))
-	err := w.startOnDefault(ctx, d, ci.OnWorkflow, effect, func(on *ci.Triggers) (map[string]string, bool) {
-		return nil, len(on.Workflows) > 0
+	err := w.startOnDefault(ctx, d, ci.OnWorkflow, effect, func(on *ci.Triggers, _ *submit.Request) bool {
+		return len(on.Workflows) > 0
 	})
 	if err != nil {
 		return err
@@ -139,9 +140,9 @@ func (w *worker) downstream(ctx context.Context, d *ci.Delivery) error {
 }
 
 // startOnDefault runs d.File at the current commit of the default branch, if listed finds
-// the trigger still in it, and notes the outcome in d.
+// the trigger still in it, and notes the outcome in d. listed may complete the request.
 func (w *worker) startOnDefault(ctx context.Context, d *ci.Delivery, event ci.TriggerEvent, key string,
-	listed func(*ci.Triggers) (params map[string]string, ok bool),
+	listed func(*ci.Triggers, *submit.Request) bool,
 ) error {
 	r := w.repo()
 	d.Ref = forge.BranchPrefix + r.DefaultBranch
@@ -157,7 +158,7 @@ func (w *worker) startOnDefault(ctx context.Context, d *ci.Delivery, event ci.Tr
 	f, ok := find(files, d.File), false
 	req := request(r, &ci.Head{Ref: d.Ref, Commit: commit.SHA}, event, f)
 	if f.Workflow != nil && f.Workflow.On != nil {
-		req.Params, ok = listed(f.Workflow.On)
+		ok = listed(f.Workflow.On, &req)
 	}
 	if !ok {
 		d.Outcome = append(d.Outcome, path.Base(d.File)+": not started: the file is invalid or no longer has this trigger")

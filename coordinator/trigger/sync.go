@@ -8,6 +8,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -138,6 +139,7 @@ type change struct {
 	by       ci.Actor
 	statuses []ci.Check
 	comment  int64
+	changes  *submit.Changes // nil if they are unknown
 }
 
 func (c *change) note(format string, args ...any) {

@@ -98,7 +98,7 @@ var hints = map[Reason]hint{
 		"`slipway step why` shows what it waited for; add agents or raise `queue_timeout`",
 	},
 	ReasonIfFalse: {
-		"the step's `if` condition was false",
+		"the step's `if` condition was false, or no changed file matched its `if_changed`",
 		"no action is needed",
 	},
 	ReasonDependencyFailed: {
@@ -114,7 +114,7 @@ var hints = map[Reason]hint{
 		"no action is needed; `slipway audit ls` shows who skipped it and why",
 	},
 	ReasonSkipKey: {
-		"the workflow file sets `skip` on the step",
+		"the workflow file sets `skip` on the step, or for the run's environment",
 		"remove `skip` to run it",
 	},
 	ReasonNotSelected: {

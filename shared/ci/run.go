@@ -106,6 +106,12 @@ type Run struct {
 	// Paused is since when the run timeout has been stopped for a block step.
 	Paused ClusterTime `json:",omitempty" level:"3"`
 
+	// Environment selects parameters and skipped steps. Any caller can choose it, so it
+	// must never grant access to anything.
+	Environment string `json:",omitempty" level:"3"`
+	// Unchanged lists the steps whose if_changed matched no changed file.
+	Unchanged []string `json:",omitempty" level:"3"`
+
 	Created    ClusterTime // run timeout counts from Started
 	Started    ClusterTime
 	CreatedAt  time.Time // wall

@@ -21,6 +21,8 @@ type Triggers struct {
 	PullRequest *PullRequestTrigger `json:",omitempty"`
 	Schedules   []Schedule          `json:",omitempty"`
 	Workflows   []WorkflowTrigger   `json:",omitempty"`
+	// Environments holds the environment of each event's runs. A schedule has its own.
+	Environments map[TriggerEvent]string `json:",omitempty"`
 }
 
 // Filter is a list of globs in which a leading "!" excludes. The last glob that
@@ -51,10 +53,11 @@ type PullRequestTrigger struct {
 
 // Schedule starts a workflow on the default branch at fixed times.
 type Schedule struct {
-	Name     string
-	Cron     string
-	Timezone string            `json:",omitempty"` // IANA name; empty is UTC
-	Params   map[string]string `json:",omitempty"`
+	Name        string
+	Cron        string
+	Timezone    string            `json:",omitempty"` // IANA name; empty is UTC
+	Params      map[string]string `json:",omitempty"`
+	Environment string            `json:",omitempty"`
 }
 
 // WorkflowTrigger starts a workflow on the default branch when a protected run of

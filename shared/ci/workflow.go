@@ -20,8 +20,9 @@ type Workflow struct {
 	Dispatch     bool   // on.dispatch; true unless the file says false
 	Steps        []Step // in file order, then the steps of finally
 
-	On          *Triggers    `json:",omitempty" level:"3"` // nil: only a user starts a run
-	Concurrency *Concurrency `json:",omitempty" level:"3"`
+	On           *Triggers             `json:",omitempty" level:"3"` // nil: only a user starts a run
+	Concurrency  *Concurrency          `json:",omitempty" level:"3"`
+	Environments []WorkflowEnvironment `json:",omitempty" level:"3"`
 }
 
 // Step returns the step with the given id, or nil.
@@ -101,6 +102,11 @@ type Step struct {
 	Secrets      []SecretRef `json:",omitempty" level:"3"`
 	IDTokens     []IDToken   `json:",omitempty" level:"3"`
 	RegistryAuth []string    `json:",omitempty" level:"3"`
+
+	// Variant is set for a step that a matrix or shards produced.
+	Variant *Variant `json:",omitempty" level:"3" agent:"-"`
+	// IfChanged skips the step if the run's changed files are known and none matches.
+	IfChanged Filter `json:",omitempty" level:"3" agent:"-"`
 
 	// A step with Block or Trigger runs on no agent.
 	Block   *Block    `json:",omitempty" level:"3" agent:"-"`

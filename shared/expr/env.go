@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/expr-lang/expr/types"
 
@@ -16,6 +15,7 @@ import (
 type Env struct {
 	params map[string]ci.ParamType
 	steps  map[string]map[string]string // step to its outputs: name to key
+	groups map[string]string            // a group to one of its steps, for messages
 	digest string                       // of all of it: equal environments share programs
 }
 
@@ -25,6 +25,7 @@ func NewEnv(w *ci.Workflow) *Env {
 	e := &Env{
 		params: make(map[string]ci.ParamType, len(w.Params)),
 		steps:  make(map[string]map[string]string, len(w.Steps)),
+		groups: map[string]string{},
 	}
 	h := sha256.New()
 	for _, p := range w.Params {
@@ -40,6 +41,9 @@ func NewEnv(w *ci.Workflow) *Env {
 			names = append(names, name)
 		}
 		e.steps[s.ID] = outputs
+		if group := s.Group(); group != "" && e.groups[group] == "" {
+			e.groups[group] = s.ID
+		}
 		slices.Sort(names)
 		fmt.Fprintf(h, "s%q%q", s.ID, names)
 	}
@@ -96,6 +100,8 @@ func (r Ref) Variable() string {
 		return "SLIPWAY_REF"
 	case "tenant.id":
 		return "SLIPWAY_TENANT"
+	case "environment.name":
+		return "SLIPWAY_ENVIRONMENT"
 	case "shard.index":
 		return "SHARD_INDEX"
 	case "shard.count":
@@ -104,8 +110,10 @@ func (r Ref) Variable() string {
 	switch r.Root {
 	case "params":
 		return ci.ParamEnv(r.Name)
-	case "matrix":
-		return "MATRIX_" + strings.TrimPrefix(ci.ParamEnv(r.Name), "PARAM_")
+	case RootMatrix:
+		return ci.MatrixEnv(r.Name)
+	case RootWith:
+		return ci.WithEnv(r.Name)
 	default:
 		return ""
 	}
@@ -121,10 +129,12 @@ var fixed = map[string]map[string]types.Type{
 	"ref":    {"name": types.String, "branch": types.String, "tag": types.String, "full": types.String},
 	"shard":  {"index": types.Int, "count": types.Int},
 	"tenant": {"id": types.String},
+
+	"environment": {"name": types.String},
 }
 
 // later are roots that the format has and this version has not.
-var later = map[string]bool{"matrix": true, "environment": true, "pr": true, "commit": true, "secrets": true, "services": true}
+var later = map[string]bool{"pr": true, "commit": true, "secrets": true, "services": true}
 
 func rootNames() []string {
 	names := []string{"params", "steps"}

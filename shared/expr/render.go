@@ -131,6 +131,7 @@ func (r *renderer) env(run *ci.Run, s *ci.Step) map[string]string {
 	if run.Workflow != nil {
 		maps.Copy(merged, run.Workflow.Env)
 	}
+	maps.Copy(merged, variantEnv(s.Variant))
 	maps.Copy(merged, s.Env)
 	var override map[string]string
 	if sr := run.Step(s.ID); sr != nil {
@@ -142,5 +143,8 @@ func (r *renderer) env(run *ci.Run, s *ci.Step) map[string]string {
 	merged = r.textMap("env", merged)
 	maps.Copy(merged, override)
 	maps.Copy(merged, triggerEnv(run.Trigger))
+	if run.Environment != "" {
+		merged["SLIPWAY_ENVIRONMENT"] = run.Environment
+	}
 	return merged
 }

@@ -165,7 +165,7 @@ func (s Scope) value(r Ref) (any, error) {
 			return string(sr.State), nil
 		}
 	case "shard":
-		return map[string]int{"index": 0, "count": 1}[r.Name], nil
+		return s.shard(r.Name), nil
 	default:
 		return s.text(r), nil
 	}
@@ -199,6 +199,8 @@ func (s Scope) text(r Ref) string {
 		return src.Tag
 	case "ref.full":
 		return src.Ref
+	case "environment.name":
+		return s.run.Environment
 	case "tenant.id":
 		return string(s.run.Tenant)
 	default:

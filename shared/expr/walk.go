@@ -151,6 +151,8 @@ func (a *analysis) checkRoot(x *ast.IdentifierNode) bool {
 	switch {
 	case x.Value == "params" || x.Value == "steps" || fixed[x.Value] != nil:
 		return true
+	case unbound[x.Value] != "":
+		a.fail(x, "", "%s", unbound[x.Value])
 	case later[x.Value]:
 		a.fail(x, "", "%s is not available yet", x.Value)
 	default:
@@ -270,6 +272,10 @@ func (a *analysis) resolve(root *ast.IdentifierNode, chain []*ast.MemberNode, ke
 	}
 	r.Step = keys[0]
 	outputs, ok := a.env.steps[r.Step]
+	if member := a.env.groups[r.Step]; !ok && member != "" {
+		a.fail(root, "name one of them, such as "+member, "%s expands to several steps", r.Step)
+		return
+	}
 	if !ok {
 		a.fail(root, suggest.Hint(r.Step, a.fieldNames("steps")), "no step has the id %s", r.Step)
 		return

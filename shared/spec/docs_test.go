@@ -9,20 +9,37 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
+// referencePages describe the keys of workflow files.
+var referencePages = words(`workflow.md flow-control.md matrix.md reuse.md`)
+
+var yamlBlock = regexp.MustCompile("(?s)```yaml\n(.*?)```")
+
+func docPage(t *testing.T, name string) string {
+	t.Helper()
+	raw, err := os.ReadFile("../../docs/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(raw)
+}
+
+func docExamples(t *testing.T, name string) (examples []string) {
+	t.Helper()
+	for _, block := range yamlBlock.FindAllStringSubmatch(docPage(t, name), -1) {
+		examples = append(examples, block[1])
+	}
+	return examples
+}
+
 // The reference says the truth: its examples are workflows without a problem,
 // and it names every key, every refusal and every reason.
 func TestReference(t *testing.T) {
 	t.Parallel()
-	raw, err := os.ReadFile("../../docs/workflow.md")
-	if err != nil {
-		t.Fatal(err)
+	var doc string
+	for _, page := range referencePages {
+		doc += docPage(t, page)
 	}
-	flow, err := os.ReadFile("../../docs/flow-control.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	doc := string(raw) + string(flow)
-	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(doc, -1)
+	blocks := yamlBlock.FindAllStringSubmatch(doc, -1)
 	if len(blocks) < 4 {
 		t.Errorf("%d examples", len(blocks))
 	}
@@ -42,6 +59,7 @@ func TestReference(t *testing.T) {
 		retryResKeys, backoffKeys, softFailKeys, artifactKeys, cacheKeys, checkoutKeys, secretKeys, idTokenKeys,
 		blockKeys, allowKeys, fieldKeys, childKeys, manualRetryKeys,
 		pushKeys, tagKeys, pullRequestKeys, filterKeys, scheduleKeys, upstreamKeys, concurrencyKeys,
+		matrixKeys, environmentKeys, templateKeys, includeKeys, libraryKeys,
 	} {
 		for _, key := range set.known {
 			named("the key", key)

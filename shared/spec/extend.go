@@ -77,9 +77,18 @@ func (p *parser) upload(root *yaml.Node, w *ci.Workflow, from *ci.Step) {
 		p.errorf(list, codeLimit, "", "the run would have more than %d steps", MaxSteps)
 		return
 	}
+	taken := map[string]bool{}
+	for _, id := range selectable(w) {
+		taken[id] = true
+	}
 	for i := range p.w.Steps {
-		if id := p.w.Steps[i].ID; w.Step(id) != nil {
-			p.errorf(p.steps[i].node, codeDuplicate, "give it another id", "the run has a step %s already", id)
+		for _, id := range []string{p.w.Steps[i].ID, p.w.Steps[i].Group()} {
+			if taken[id] {
+				p.errorf(p.steps[i].node, codeDuplicate, "give it another id", "the run has a step %s already", id)
+			}
+		}
+		if p.steps[i].m.has("if_changed") {
+			p.errorf(p.steps[i].m.keys["if_changed"], codeValue, "upload only the steps that should run", "an uploaded step cannot have if_changed")
 		}
 	}
 	p.graph()

@@ -23,7 +23,7 @@ var (
 	manualRetryKeys = keySet{what: "manual_retry", known: words(`allowed reason`)}
 
 	// flowStepKeys are the keys that a step without an agent may have beside block or trigger.
-	flowStepKeys = words(`id name needs if if_changed skip soft_fail timeout manual_retry matrix`)
+	flowStepKeys = words(`id name needs if if_changed skip soft_fail timeout manual_retry matrix shards uses with`)
 )
 
 // ordering reads priority and manual_retry over what s has inherited.
@@ -87,6 +87,9 @@ func (p *parser) flowStep(m *mapping, s *ci.Step, index int) bool {
 	}
 	s.Block = &ci.Block{Prompt: s.Name, Timeout: s.Timeout}
 	p.block(m.vals[kind], s, index)
+	if s.Guarded() && m.has("if_changed") {
+		p.errorf(m.keys["if_changed"], codeValue, "remove if_changed or allow", "with if_changed, the steps after %s could run without an approval", s.ID)
+	}
 	if s.Guarded() && s.SoftFail.Any {
 		p.errorf(m.keys["soft_fail"], codeValue, "remove soft_fail or allow", "with soft_fail, the steps after %s would run without an approval", s.ID)
 	}

@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -35,6 +36,8 @@ func (g *graph) step(i int) bool { return i < len(g.steps) }
 // graph checks the ids and needs of all steps and makes every need explicit.
 func (p *parser) graph() {
 	index := p.ids()
+	p.groupIDs(index)
+	total := 0
 	g := &graph{steps: p.w.Steps, edges: make([][]int, 2*len(p.w.Steps))}
 	n := len(g.steps)
 	for i := range g.steps {
@@ -44,14 +47,16 @@ func (p *parser) graph() {
 		if !first {
 			g.edges[n+i] = append(g.edges[n+i], n+i-1)
 		}
-		switch {
+		switch above := i - p.steps[i].siblings - 1; {
+		case total > maxNeeds: // spellOut reports it
 		case p.steps[i].has:
 			s.Needs = p.checkNeeds(i, index)
+			total += len(s.Needs)
 			for _, id := range s.Needs {
 				g.edges[i] = append(g.edges[i], index[id])
 			}
-		case !first:
-			g.edges[i] = append(g.edges[i], n+i-1)
+		case above >= 0 && g.steps[above].Finally == s.Finally:
+			g.edges[i] = append(g.edges[i], n+above)
 		}
 	}
 	p.cycles(g)
@@ -86,19 +91,27 @@ func (p *parser) checkNeeds(i int, index map[string]int) []string {
 	s, sn := &p.w.Steps[i], p.steps[i]
 	out := make([]string, 0, len(s.Needs))
 	for _, id := range s.Needs {
-		at := sn.needs[id]
-		j, ok := index[id]
+		at, steps := sn.needs[id], p.needed(id)
+		if len(steps) == 0 {
+			continue // a group with errors
+		}
+		j, ok := index[steps[0]]
 		switch {
 		case !ok:
 			p.errorf(at, codeUnknownID, p.suggestion(id, p.stepIDs()), "no step has the id %s", short(id))
-		case j == i:
+		case j == i || id == s.Group():
 			p.errorf(at, codeCycle, "", "step %s needs itself", id)
 		case s.Finally && !p.w.Steps[j].Finally:
 			p.errorf(at, codeValue, "remove it", "a step of finally waits for all steps anyway, so for %s", id)
 		case !s.Finally && p.w.Steps[j].Finally:
 			p.errorf(at, codeValue, "", "step %s of finally runs after all others: nothing can need it", id)
 		default:
-			out = append(out, id)
+			// A step that is also named by itself is added there.
+			for _, step := range steps {
+				if step == id || sn.needs[step] == nil {
+					out = append(out, step)
+				}
+			}
 		}
 	}
 	return out
@@ -109,6 +122,7 @@ func (p *parser) stepIDs() []string {
 		for i := range p.w.Steps {
 			p.allIDs = append(p.allIDs, p.w.Steps[i].ID)
 		}
+		p.allIDs = append(p.allIDs, slices.Sorted(maps.Keys(p.groups))...)
 	}
 	return p.allIDs
 }
@@ -186,13 +200,14 @@ func (p *parser) spellOut() {
 			above = 0
 		}
 		if !p.steps[i].has {
-			total += above
+			total += above - p.steps[i].siblings
 		}
 		above++
 	}
 	all := total <= maxSpelledOut
 	total = 0
 	var group, leaves []string // steps above; those nobody above waits for
+	var waits []string         // what a step without needs waits for
 	covered := map[string]bool{}
 	for i := range p.w.Steps {
 		s := &p.w.Steps[i]
@@ -200,21 +215,27 @@ func (p *parser) spellOut() {
 			group, leaves = nil, nil
 		}
 		switch {
-		case p.steps[i].has:
+		case p.steps[i].has || p.steps[i].siblings > 0:
 		case all:
-			s.Needs = slices.Clone(group)
+			waits = slices.Clone(group)
 		default:
-			s.Needs = slices.Clone(leaves)
+			waits = slices.Clone(leaves)
+		}
+		if !p.steps[i].has {
+			s.Needs = slices.Clip(waits)
 		}
 		if total += len(s.Needs); total > maxNeeds {
 			p.errorf(p.steps[i].node, codeLimit, "give steps needs of their own", "the steps wait for each other in more than %d ways", maxNeeds)
 			return
 		}
 		if s.Skip == "" { // one that is left out holds nobody up
+			before := len(covered)
 			for _, id := range s.Needs {
 				covered[id] = true
 			}
-			leaves = slices.DeleteFunc(leaves, func(id string) bool { return covered[id] })
+			if len(covered) > before {
+				leaves = slices.DeleteFunc(leaves, func(id string) bool { return covered[id] })
+			}
 		}
 		group = append(group, s.ID)
 		if !covered[s.ID] {

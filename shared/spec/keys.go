@@ -20,8 +20,9 @@ var (
 	workflowKeys = keySet{
 		what: "a workflow", extensions: true,
 		known: words(`version name description on concurrency params env timeout queue_timeout fail_fast checkout
-			defaults steps finally secrets id_tokens registry_auth priority`),
-		later: words(`skip_if_passed include environments notify matrix services`),
+			defaults steps finally secrets id_tokens registry_auth priority
+			include templates environments`),
+		later: words(`skip_if_passed notify services`),
 	}
 	paramKeys = keySet{
 		what:  "a parameter",
@@ -32,9 +33,9 @@ var (
 		known: words(`id name needs if skip image pull executor run shell command env queue tags resources
 			timeout queue_timeout cancel retry soft_fail outputs artifacts cache docker completion
 			checkout s3 network on_disconnect lost_after secrets id_tokens registry_auth
-			block trigger priority manual_retry`),
-		later: words(`matrix shards services environment concurrency uses with
-			notify tests annotations if_changed affinity
+			block trigger priority manual_retry
+			matrix shards uses with if_changed`),
+		later: words(`services environment concurrency notify tests annotations affinity
 			exclusive inputs deploy`),
 	}
 	defaultsKeys = keySet{
@@ -67,5 +68,6 @@ var foreign = map[string]string{
 	"continue-on-error": "soft_fail", "allow_failure": "soft_fail", "failure": "soft_fail",
 	"retries": "retry", "artifact_paths": "artifacts", "caches": "cache",
 	"always": "finally", "after_script": "finally", "inputs": "params", "parameters": "params",
+	"strategy": "matrix", "parallelism": "shards", "parallel": "shards", "extends": "uses",
 	"clone": "checkout", "cpus": "cpu", "mem": "memory", "required": "default",
 }

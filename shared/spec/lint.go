@@ -3,6 +3,7 @@ package spec
 import (
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -29,6 +30,7 @@ type use struct {
 
 // lint checks what concerns the workflow as a whole.
 func (p *parser) lint() {
+	p.environmentSkips()
 	p.collisions()
 	p.expressions()
 	p.timeouts()
@@ -136,6 +138,8 @@ func (p *parser) useError(u use, off int, code, hint, format string, args ...any
 	p.errorAt(line, col, code, hint, format, args...)
 }
 
+var boundRef = regexp.MustCompile(`^\$\{\{\s*(matrix|with)\.([\w-]+)`)
+
 // scriptUse refuses each ${{ of a script and says how to get at the value.
 func (p *parser) scriptUse(u use, refs []expr.Ref) {
 	for off := 0; ; {
@@ -150,6 +154,9 @@ func (p *parser) scriptUse(u use, refs []expr.Ref) {
 			end = off + next
 		}
 		hint := "set a variable in env: and use that"
+		if ref := boundRef.FindStringSubmatch(u.src[at:end]); ref != nil {
+			hint = "use $" + expr.Ref{Root: ref[1], Name: ref[2]}.Variable()
+		}
 		for _, r := range refs {
 			if r.Off > at && r.Off < end && r.Variable() != "" {
 				hint = "use $" + r.Variable()
@@ -193,6 +200,7 @@ func (p *parser) constantIf(u use) {
 	switch {
 	case err != nil:
 		p.errorAt(line, col, codeExpr, "", "%s", err)
+	case p.bound[u.node]: // it depends on matrix or with values
 	case v:
 		p.add(Warning, line, col, codeConstantIf, "remove it", "if is always true")
 	default:

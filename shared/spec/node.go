@@ -60,6 +60,10 @@ func (p *parser) unknownKey(n *yaml.Node, key string, set keySet) {
 		p.errorf(n, codeUnknownKey, "say it in each step, or at the top of the file", "%s has no default", key)
 	case set.what == stepKeys.what && slices.Contains(workflowKeys.known, key):
 		p.errorf(n, codeUnknownKey, "it belongs at the top of the file", "unknown key %s in %s", key, set.what)
+	case set.what == workflowKeys.what && key == "matrix":
+		p.errorf(n, codeUnknownKey, "it belongs in a step", "unknown key %s in %s", key, set.what)
+	case set.what == libraryKeys.what && slices.Contains(workflowKeys.known, key):
+		p.errorf(n, codeUnknownKey, "it can hold only templates and include", "unknown key %s in %s", key, set.what)
 	case set.what == workflowKeys.what && slices.Contains(stepKeys.known, key):
 		p.errorf(n, codeUnknownKey, "it belongs in a step, or in defaults", "unknown key %s in %s", key, set.what)
 	default:
@@ -89,7 +93,7 @@ func (p *parser) pairs(n *yaml.Node, what string) *mapping {
 			continue
 		}
 		if first, ok := m.keys[k.Value]; ok {
-			p.errorf(n.Content[i], codeDuplicate, "", "the key %s is already there in line %d", short(k.Value), first.Line)
+			p.errorf(n.Content[i], codeDuplicate, "", "the key %s is already there in line %d", short(k.Value), first.Line%fileLines)
 			continue
 		}
 		m.put(n.Content[i], k.Value, v)

@@ -18,17 +18,20 @@ var (
 	}
 )
 
-func (p *parser) params(n *yaml.Node) {
+func (p *parser) params(n *yaml.Node) { p.w.Params = p.paramList(n) }
+
+// paramList reads the parameters of a workflow or a template.
+func (p *parser) paramList(n *yaml.Node) (params []ci.Param) {
 	m := p.pairs(n, "params")
 	if m == nil {
-		return
+		return nil
 	}
 	vars := map[string]string{}
 	for i, name := range m.list {
 		key := m.keys[name]
 		if i == MaxParams {
 			p.errorf(key, codeLimit, "", "more than %d parameters", MaxParams)
-			return
+			return params
 		}
 		if !identifier.MatchString(name) {
 			hint := "letters, digits and _, not starting with a digit"
@@ -45,9 +48,10 @@ func (p *parser) params(n *yaml.Node) {
 		}
 		vars[v] = name
 		if param, ok := p.param(name, m.vals[name]); ok {
-			p.w.Params = append(p.w.Params, param)
+			params = append(params, param)
 		}
 	}
+	return params
 }
 
 // param reads one parameter. When it is not right, a parameter of some type

@@ -119,11 +119,11 @@ func prune(v any) any {
 
 func TestProblemsErr(t *testing.T) {
 	t.Parallel()
-	_, ps := Parse([]byte("steps: [{run: x, image: 'a:1', timeout: 1m, matrix: {}}]"), Options{})
+	_, ps := Parse([]byte("steps: [{run: x, image: 'a:1', timeout: 1m, affinity: {}}]"), Options{})
 	if err := ps.Err(); ci.KindOf(err) != ci.Unsupported {
 		t.Errorf("only later keys: %v, %v", ci.KindOf(err), err)
 	}
-	_, ps = Parse([]byte("steps: [{run: x, image: 'a:1', timeout: 1m, matrix: {}, nope: 1}]"), Options{})
+	_, ps = Parse([]byte("steps: [{run: x, image: 'a:1', timeout: 1m, affinity: {}, nope: 1}]"), Options{})
 	err := ps.Err()
 	if ci.KindOf(err) != ci.Invalid {
 		t.Errorf("got %v", ci.KindOf(err))

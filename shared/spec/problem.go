@@ -47,6 +47,8 @@ const (
 	codeConstantIf = "constant_if"
 	codeOutput     = "undeclared_output"
 	codeErrexit    = "no_errexit"
+	codeExclude    = "unused_exclude"
+	codeInclude    = "include"
 	codeMore       = "more"
 )
 
@@ -148,8 +150,21 @@ func (p *parser) full(sev Severity) bool {
 	return true
 }
 
+// warning identifies a warning, which each copy of an expanded step would repeat.
+type warning struct {
+	line, col int
+	code      string
+}
+
 // add notes a problem, which is worded only when it is kept.
 func (p *parser) add(sev Severity, line, col int, code, hint, format string, args ...any) {
+	if sev == Error {
+		p.errors++
+	} else if p.warned[warning{line, col, code}] {
+		return
+	} else {
+		p.warned[warning{line, col, code}] = true
+	}
 	if p.full(sev) {
 		return
 	}
@@ -182,7 +197,8 @@ func (p *parser) finish() Problems {
 	all := slices.CompactFunc(p.found, func(a, b Problem) bool { return a == b })
 	listed := all[:min(len(all), MaxProblems)]
 	for i := range listed {
-		listed[i].Excerpt = p.source.excerpt(listed[i].Line, listed[i].Col)
+		file, line := p.source.locate(listed[i].Line)
+		listed[i].File, listed[i].Line, listed[i].Excerpt = file.file, line, file.excerpt(line, listed[i].Col)
 	}
 	more := len(all) - len(listed) + p.beyond
 	if more == 0 {

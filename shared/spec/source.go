@@ -16,6 +16,8 @@ type source struct {
 	starts []int32 // offset of each line
 	shown  int     // the line of text: a file of one long line has every problem on it
 	text   []rune
+
+	included []*source // see attach
 }
 
 func newSource(file string, src []byte) source {
@@ -40,6 +42,7 @@ func (s *source) index() {
 
 // line returns the text of a line, 1-based, or "".
 func (s *source) line(n int) string {
+	s, n = s.locate(n)
 	s.index()
 	if n < 1 || n > len(s.starts) {
 		return ""

@@ -1,7 +1,7 @@
 // Package spec reads workflow files: bytes to a validated ci.Workflow, or every
 // problem of the file at once, each with its place, an excerpt and what to do.
 //
-// It is pure: the same bytes give the same answer, wherever and whenever. Any
+// It is pure: the same bytes, and the same included files, give the same answer. Any
 // input is bounded in time and memory by the limits below, whatever it holds.
 package spec
 
@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/expr"
 )
 
 // The limits of a workflow file.
@@ -38,6 +39,9 @@ type Options struct {
 	// Fencing is the fleet's, which lost_after of a step must fit; default that of
 	// a fleet that has none configured.
 	Fencing ci.Fencing
+	// Include returns the content of an included file. Its error is shown at the
+	// include entry. If it is nil, include is an error.
+	Include func(Include) ([]byte, error)
 }
 
 // Parse reads a workflow file. The workflow is nil exactly when a problem is an
@@ -81,14 +85,25 @@ type parser struct {
 	fencing  ci.Fencing
 	idPrefix string // of generated step ids, in place of "step"
 
-	defaultShell *yaml.Node // of defaults, if it has one
+	defaultShell  *yaml.Node // of defaults, if it has one
+	errors        int        // how many were reported, repetitions included
+	warned        map[warning]bool
+	skipped       []*yaml.Node // the step ids in environments
+	onEnvironment string       // the environment directly under on
+	expansion
+	inclusion
 }
 
 func newParser(src []byte, opt Options) *parser {
 	return &parser{
 		source: newSource(opt.File, src),
 		w:      &ci.Workflow{Version: 1, Name: defaultName(opt.File), Dispatch: true},
-		budget: 50_000, fencing: opt.Fencing.WithDefaults(),
+		budget: 50_000, fencing: opt.Fencing.WithDefaults(), warned: map[warning]bool{},
+		expansion: expansion{
+			binder: expr.Binder{Limit: MaxExpressions}, groups: map[string]*group{},
+			bound: map[*yaml.Node]bool{}, templates: map[string]*stepTemplate{},
+		},
+		inclusion: inclusion{readInclude: opt.Include, included: map[Include]bool{}},
 	}
 }
 
@@ -108,4 +123,6 @@ type stepNode struct {
 	m     *mapping
 	needs map[string]*yaml.Node // each id of needs
 	has   bool                  // needs was written
+	// siblings is how many steps of the same group precede it. It does not wait for them.
+	siblings int
 }

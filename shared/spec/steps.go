@@ -15,12 +15,9 @@ import (
 
 var stepID = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,63}$`)
 
-// step reads one step; number is its place in its list, from 1.
-func (p *parser) step(n *yaml.Node, number int, finally bool) {
-	m := p.mapping(n, stepKeys)
-	if m == nil {
-		return
-	}
+// step reads one step, after expansion; number is its place in its list, from 1.
+func (p *parser) step(m *mapping, number int, finally bool) {
+	n := m.node
 	s := p.defaults // its maps and lists are replaced, never written to
 	s.Line, s.Finally = n.Line, finally
 	if v := m.at("name"); v != nil {
@@ -40,6 +37,9 @@ func (p *parser) step(n *yaml.Node, number int, finally bool) {
 	}
 	if v := m.at("skip"); v != nil {
 		p.skip(v, &s)
+	}
+	if m.has("if_changed") {
+		s.IfChanged = p.changeFilter(m.at("if_changed"))
 	}
 	if p.flowStep(m, &s, index) {
 		p.w.Steps, p.steps = append(p.w.Steps, s), append(p.steps, sn)

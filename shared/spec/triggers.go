@@ -27,14 +27,14 @@ const (
 
 var (
 	onKeys = keySet{
-		what: "on", known: words(`push pull_request tag schedule workflow dispatch workflow_dispatch`),
-		later: words(`environment`), bare: words(`push pull_request tag dispatch workflow_dispatch`),
+		what: "on", known: words(`push pull_request tag schedule workflow dispatch workflow_dispatch environment`),
+		bare: words(`push pull_request tag dispatch workflow_dispatch`),
 	}
-	pushKeys        = keySet{what: "push", known: words(`branches branches-ignore tags tags-ignore paths paths-ignore`)}
-	tagKeys         = keySet{what: "tag", known: words(`patterns`)}
-	pullRequestKeys = keySet{what: "pull_request", known: words(`types branches branches-ignore paths paths-ignore forks`)}
+	pushKeys        = keySet{what: "push", known: words(`branches branches-ignore tags tags-ignore paths paths-ignore environment`)}
+	tagKeys         = keySet{what: "tag", known: words(`patterns environment`)}
+	pullRequestKeys = keySet{what: "pull_request", known: words(`types branches branches-ignore paths paths-ignore forks environment`)}
 	filterKeys      = keySet{what: "a filter", known: words(`include exclude`)}
-	scheduleKeys    = keySet{what: "a schedule", known: words(`name cron timezone params`), later: words(`environment`)}
+	scheduleKeys    = keySet{what: "a schedule", known: words(`name cron timezone params environment`)}
 	upstreamKeys    = keySet{what: "an upstream workflow", known: words(`tenant workflow states`)}
 	concurrencyKeys = keySet{what: "concurrency", known: words(`group limit on_conflict cancel-in-progress`)}
 )
@@ -45,6 +45,7 @@ func (p *parser) on(n *yaml.Node) {
 	var on ci.Triggers
 	if n.Kind == yaml.MappingNode {
 		m := p.mapping(n, onKeys)
+		p.onEnvironment = p.triggerEnvironment(n)
 		for _, event := range m.list {
 			p.event(&on, event, m.keys[event], m.vals[event])
 		}
@@ -61,11 +62,16 @@ func (p *parser) on(n *yaml.Node) {
 	}
 	if on.Push != nil || on.Tag != nil || on.PullRequest != nil || len(on.Schedules)+len(on.Workflows) > 0 {
 		p.w.On = &on
+	} else if p.onEnvironment != "" {
+		p.errorf(n, codeValue, "`slipway run --environment` chooses one for a manual run", "on.environment applies only to events, and on lists none")
 	}
 }
 
 func (p *parser) event(on *ci.Triggers, event string, key, n *yaml.Node) {
+	events, tag := []ci.TriggerEvent{ci.TriggerEvent(event)}, on.Tag
 	switch event {
+	case "environment":
+		return
 	case "dispatch":
 		if !isNull(n) {
 			p.w.Dispatch, _ = p.boolean(n, event)
@@ -82,7 +88,9 @@ func (p *parser) event(on *ci.Triggers, event string, key, n *yaml.Node) {
 	case "workflow":
 		on.Workflows = p.upstreams(n)
 	case "push":
-		p.push(on, n)
+		if p.push(on, n); on.Tag != tag {
+			events = append(events, ci.OnTag)
+		}
 	case "tag":
 		if m, enabled := p.eventFilters(n, tagKeys, "patterns"); enabled {
 			p.setTag(on, key, p.filter(m, "patterns"))
@@ -91,7 +99,7 @@ func (p *parser) event(on *ci.Triggers, event string, key, n *yaml.Node) {
 		on.PullRequest = p.pullRequest(n)
 	}
 	if n.ShortTag() != "!!bool" || strings.EqualFold(n.Value, "true") {
-		p.triggerParams(key, event, nil)
+		p.triggerParams(key, event, p.eventEnvironment(on, n, events...))
 	}
 }
 
@@ -214,7 +222,7 @@ func (p *parser) pattern(n *yaml.Node, what string) (string, bool) {
 		p.errorf(n, codeValue, "as in main, release/** or docs/*.md", "%s: %s is not a valid glob", what, short(s))
 	case alternatives > maxAlternatives:
 		p.errorf(n, codeLimit, "write several patterns", "%s: the braces expand to more than %d alternatives", what, maxAlternatives)
-	case !strings.HasPrefix(what, "paths") && strings.HasPrefix(glob, "refs/"):
+	case !strings.HasPrefix(what, "paths") && what != "if_changed" && strings.HasPrefix(glob, "refs/"):
 		p.errorf(n, codeValue, "leave out refs/heads/ or refs/tags/", "%s matches short names, such as main", what)
 	default:
 		// Paths are relative to the root, and a trailing slash means a directory.
@@ -286,7 +294,9 @@ func (p *parser) schedules(n *yaml.Node) (all []ci.Schedule) {
 		if v := m.at("params"); v != nil {
 			s.Params = p.paramValues(v)
 		}
-		p.triggerParams(cmp.Or(m.at("params"), item), "schedule", s.Params)
+		s.Environment = p.triggerEnvironment(item)
+		params, _ := EnvironmentParams(p.w, s.Environment, s.Params) // triggerEnvironment has reported it
+		p.triggerParams(cmp.Or(m.at("params"), item), "schedule", params)
 		all = append(all, s)
 	}
 	return all

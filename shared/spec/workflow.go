@@ -31,6 +31,9 @@ func (p *parser) workflow(root *yaml.Node) {
 	if v := m.at("params"); v != nil {
 		p.params(v)
 	}
+	if v := m.at("environments"); v != nil {
+		p.environments(v)
+	}
 	if v := m.at("on"); v != nil {
 		p.on(v)
 	}
@@ -58,6 +61,7 @@ func (p *parser) workflow(root *yaml.Node) {
 	if v := m.at("defaults"); v != nil {
 		p.stepDefaults(v)
 	}
+	p.library(m)
 	p.allSteps(m)
 	p.lint()
 }
@@ -75,7 +79,9 @@ func baseStep() ci.Step {
 func (p *parser) allSteps(m *mapping) {
 	n := m.at("steps")
 	if n == nil {
-		if m.keys["steps"] == nil {
+		if m.keys["steps"] == nil && m.has("templates") {
+			p.errorf(m.node, codeMissing, "keep files of templates in a subdirectory, such as .slipway/lib", "the workflow has no steps")
+		} else if m.keys["steps"] == nil {
 			p.errorf(m.node, codeMissing, "the least is steps: with one run: and image:", "the workflow has no steps")
 		}
 	} else if items, ok := p.items(n, "steps"); ok {
@@ -94,11 +100,11 @@ func (p *parser) allSteps(m *mapping) {
 
 func (p *parser) stepList(items []*yaml.Node, finally bool) {
 	for i, n := range items {
-		if i == MaxSteps || len(p.steps) == MaxSteps { // what is no step counts too
+		if i == MaxSteps || len(p.steps) >= MaxSteps { // what is no step counts too
 			p.errorf(n, codeLimit, "", "more than %d steps", MaxSteps)
 			return
 		}
-		p.step(n, i+1, finally)
+		p.expand(n, i+1, finally)
 	}
 }
 

@@ -24,7 +24,7 @@ func RunRow(r *ci.Run) *pb.Run {
 		State: string(r.State), Reason: string(r.Reason), Message: ci.RedactLogin(r.Message, r.Source.Repo),
 		Trust: r.Trust.String(), Repo: ci.RedactRepo(r.Source.Repo), Sha: r.Source.SHA, Ref: r.Source.Ref,
 		Branch: r.Source.Branch, Tag: r.Source.Tag, Dirty: r.Source.Dirty,
-		Params:    r.Params,
+		Params: r.Params, Environment: r.Environment,
 		CreatedBy: r.CreatedBy.String(),
 		CreatedAt: stamp(r.CreatedAt), StartedAt: stamp(r.StartedAt), FinishedAt: stamp(r.FinishedAt),
 		Round:    int32(r.Round),
@@ -70,6 +70,9 @@ func step(r *ci.Run, s *ci.StepRun, def *ci.Step, c RunContext) *pb.Step {
 	}
 	if def != nil {
 		m.Name, m.Needs, m.Finally = def.Name, def.Needs, def.Finally
+		if v := def.Variant; v != nil {
+			m.Group, m.Matrix, m.ShardIndex, m.ShardCount = v.Group, v.Matrix, int32(v.Shard), int32(v.Shards)
+		}
 		m.Block, m.ChildRun, m.NoManualRetry = block(s, def.Block), string(s.Child), def.NoManualRetry
 	}
 	if s.SkippedBy.Name != "" {

@@ -17,6 +17,7 @@ var figures = []figure{
 	{"idle agent", false, idleAgent},
 	{"process step", false, processStep},
 	{"process rate", false, processRate},
+	{"matrix", false, matrixScale},
 	{"docker step", true, dockerStep},
 	{"docker series", true, dockerSeries},
 	{"docker parallel", true, dockerParallel},

@@ -60,18 +60,8 @@ func poisoned() map[string]struct{ yaml, at, says string } {
 
 // notYet are the keys of the format that this version refuses by name.
 func notYet() map[string]string {
-	all := map[string]string{}
-	for _, key := range []string{"concurrency", "priority", "skip_if_passed", "include", "environments", "notify", "matrix", "services", "secrets"} {
-		all[key] = "timeout: 1m\n" + key + ": {}\nsteps: [{ run: x, image: 'a:1' }]\n"
-	}
-	for _, key := range []string{"push", "pull_request", "tag", "schedule", "workflow", "environment"} {
-		all["on."+key] = "timeout: 1m\non: { " + key + ": {} }\nsteps: [{ run: x, image: 'a:1' }]\n"
-	}
-	for _, key := range []string{
-		"matrix", "shards", "services", "secrets", "block", "trigger", "environment", "concurrency", "priority", "uses", "with", "notify",
-		"tests", "annotations", "id_tokens", "registry_auth", "if_changed", "affinity", "exclusive",
-		"manual_retry", "inputs", "deploy",
-	} {
+	all := map[string]string{"skip_if_passed": "timeout: 1m\nskip_if_passed: true\nsteps: [{ run: x, image: 'a:1' }]\n"}
+	for _, key := range []string{"affinity", "exclusive"} {
 		all["step "+key] = "timeout: 1m\nsteps:\n  - { run: x, image: 'a:1', " + key + ": 1 }\n"
 	}
 	return all

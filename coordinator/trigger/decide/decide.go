@@ -107,7 +107,7 @@ func NeedsChanges(r *ci.Repo, h *ci.Head, files []File) bool {
 			return false
 		}
 		_, paths, listed := filters(f.Workflow, Kind(h))
-		return listed && (len(paths) > 0 || r.Dir != "")
+		return listed && (len(paths) > 0 || r.Dir != "" || slices.ContainsFunc(f.Workflow.Steps, func(s ci.Step) bool { return len(s.IfChanged) > 0 }))
 	})
 }
 

@@ -40,9 +40,13 @@ type SubmitRunRequest struct {
 	Only           []string               `protobuf:"bytes,11,rep,name=only,proto3" json:"only,omitempty"`
 	Skip           []string               `protobuf:"bytes,12,rep,name=skip,proto3" json:"skip,omitempty"`
 	IdempotencyKey string                 `protobuf:"bytes,13,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	Tenant         string                 `protobuf:"bytes,14,opt,name=tenant,proto3" json:"tenant,omitempty"` // default: the token's, else "default"
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	Tenant         string                 `protobuf:"bytes,14,opt,name=tenant,proto3" json:"tenant,omitempty"`           // default: the token's, else "default"
+	Environment    string                 `protobuf:"bytes,20,opt,name=environment,proto3" json:"environment,omitempty"` // selects parameters and skipped steps; it grants nothing
+	// The text of each included file, by its path or by REPO@REF:PATH.
+	Includes      map[string]string `protobuf:"bytes,21,rep,name=includes,proto3" json:"includes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Changes       *ChangedFiles     `protobuf:"bytes,22,opt,name=changes,proto3" json:"changes,omitempty"` // for if_changed; if absent, every step runs
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubmitRunRequest) Reset() {
@@ -173,6 +177,72 @@ func (x *SubmitRunRequest) GetTenant() string {
 	return ""
 }
 
+func (x *SubmitRunRequest) GetEnvironment() string {
+	if x != nil {
+		return x.Environment
+	}
+	return ""
+}
+
+func (x *SubmitRunRequest) GetIncludes() map[string]string {
+	if x != nil {
+		return x.Includes
+	}
+	return nil
+}
+
+func (x *SubmitRunRequest) GetChanges() *ChangedFiles {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+// ChangedFiles lists every file that a commit changes, from the root of the repository.
+type ChangedFiles struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Paths         []string               `protobuf:"bytes,1,rep,name=paths,proto3" json:"paths,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangedFiles) Reset() {
+	*x = ChangedFiles{}
+	mi := &file_slipway_v1_api_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangedFiles) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangedFiles) ProtoMessage() {}
+
+func (x *ChangedFiles) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_api_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangedFiles.ProtoReflect.Descriptor instead.
+func (*ChangedFiles) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ChangedFiles) GetPaths() []string {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
 type SubmitRunResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           *Run                   `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
@@ -184,7 +254,7 @@ type SubmitRunResponse struct {
 
 func (x *SubmitRunResponse) Reset() {
 	*x = SubmitRunResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[1]
+	mi := &file_slipway_v1_api_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -196,7 +266,7 @@ func (x *SubmitRunResponse) String() string {
 func (*SubmitRunResponse) ProtoMessage() {}
 
 func (x *SubmitRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[1]
+	mi := &file_slipway_v1_api_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -209,7 +279,7 @@ func (x *SubmitRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRunResponse.ProtoReflect.Descriptor instead.
 func (*SubmitRunResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{1}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *SubmitRunResponse) GetRun() *Run {
@@ -242,7 +312,7 @@ type GetRunRequest struct {
 
 func (x *GetRunRequest) Reset() {
 	*x = GetRunRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[2]
+	mi := &file_slipway_v1_api_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -254,7 +324,7 @@ func (x *GetRunRequest) String() string {
 func (*GetRunRequest) ProtoMessage() {}
 
 func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[2]
+	mi := &file_slipway_v1_api_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -267,7 +337,7 @@ func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunRequest.ProtoReflect.Descriptor instead.
 func (*GetRunRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{2}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *GetRunRequest) GetRun() string {
@@ -287,7 +357,7 @@ type GetRunResponse struct {
 
 func (x *GetRunResponse) Reset() {
 	*x = GetRunResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[3]
+	mi := &file_slipway_v1_api_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -299,7 +369,7 @@ func (x *GetRunResponse) String() string {
 func (*GetRunResponse) ProtoMessage() {}
 
 func (x *GetRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[3]
+	mi := &file_slipway_v1_api_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -312,7 +382,7 @@ func (x *GetRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunResponse.ProtoReflect.Descriptor instead.
 func (*GetRunResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{3}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetRunResponse) GetRun() *Run {
@@ -346,7 +416,7 @@ type ListRunsRequest struct {
 
 func (x *ListRunsRequest) Reset() {
 	*x = ListRunsRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[4]
+	mi := &file_slipway_v1_api_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -358,7 +428,7 @@ func (x *ListRunsRequest) String() string {
 func (*ListRunsRequest) ProtoMessage() {}
 
 func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[4]
+	mi := &file_slipway_v1_api_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -371,7 +441,7 @@ func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsRequest.ProtoReflect.Descriptor instead.
 func (*ListRunsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{4}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListRunsRequest) GetLimit() int32 {
@@ -448,7 +518,7 @@ type ListRunsResponse struct {
 
 func (x *ListRunsResponse) Reset() {
 	*x = ListRunsResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[5]
+	mi := &file_slipway_v1_api_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -460,7 +530,7 @@ func (x *ListRunsResponse) String() string {
 func (*ListRunsResponse) ProtoMessage() {}
 
 func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[5]
+	mi := &file_slipway_v1_api_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -473,7 +543,7 @@ func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsResponse.ProtoReflect.Descriptor instead.
 func (*ListRunsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{5}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListRunsResponse) GetRuns() []*Run {
@@ -509,7 +579,7 @@ type WatchRunRequest struct {
 
 func (x *WatchRunRequest) Reset() {
 	*x = WatchRunRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[6]
+	mi := &file_slipway_v1_api_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -521,7 +591,7 @@ func (x *WatchRunRequest) String() string {
 func (*WatchRunRequest) ProtoMessage() {}
 
 func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[6]
+	mi := &file_slipway_v1_api_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -534,7 +604,7 @@ func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRunRequest.ProtoReflect.Descriptor instead.
 func (*WatchRunRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{6}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *WatchRunRequest) GetRun() string {
@@ -576,7 +646,7 @@ type WatchRunResponse struct {
 
 func (x *WatchRunResponse) Reset() {
 	*x = WatchRunResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[7]
+	mi := &file_slipway_v1_api_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -588,7 +658,7 @@ func (x *WatchRunResponse) String() string {
 func (*WatchRunResponse) ProtoMessage() {}
 
 func (x *WatchRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[7]
+	mi := &file_slipway_v1_api_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -601,7 +671,7 @@ func (x *WatchRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRunResponse.ProtoReflect.Descriptor instead.
 func (*WatchRunResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{7}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *WatchRunResponse) GetRun() *Run {
@@ -637,7 +707,7 @@ type CancelRunRequest struct {
 
 func (x *CancelRunRequest) Reset() {
 	*x = CancelRunRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[8]
+	mi := &file_slipway_v1_api_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +719,7 @@ func (x *CancelRunRequest) String() string {
 func (*CancelRunRequest) ProtoMessage() {}
 
 func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[8]
+	mi := &file_slipway_v1_api_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +732,7 @@ func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRunRequest.ProtoReflect.Descriptor instead.
 func (*CancelRunRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{8}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CancelRunRequest) GetRun() string {
@@ -702,7 +772,7 @@ type CancelRunResponse struct {
 
 func (x *CancelRunResponse) Reset() {
 	*x = CancelRunResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[9]
+	mi := &file_slipway_v1_api_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -714,7 +784,7 @@ func (x *CancelRunResponse) String() string {
 func (*CancelRunResponse) ProtoMessage() {}
 
 func (x *CancelRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[9]
+	mi := &file_slipway_v1_api_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -727,7 +797,7 @@ func (x *CancelRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRunResponse.ProtoReflect.Descriptor instead.
 func (*CancelRunResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{9}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CancelRunResponse) GetRun() *Run {
@@ -752,7 +822,7 @@ type RetryRunRequest struct {
 
 func (x *RetryRunRequest) Reset() {
 	*x = RetryRunRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[10]
+	mi := &file_slipway_v1_api_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -764,7 +834,7 @@ func (x *RetryRunRequest) String() string {
 func (*RetryRunRequest) ProtoMessage() {}
 
 func (x *RetryRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[10]
+	mi := &file_slipway_v1_api_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -777,7 +847,7 @@ func (x *RetryRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRunRequest.ProtoReflect.Descriptor instead.
 func (*RetryRunRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{10}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RetryRunRequest) GetRun() string {
@@ -839,7 +909,7 @@ type RetryRunResponse struct {
 
 func (x *RetryRunResponse) Reset() {
 	*x = RetryRunResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[11]
+	mi := &file_slipway_v1_api_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -851,7 +921,7 @@ func (x *RetryRunResponse) String() string {
 func (*RetryRunResponse) ProtoMessage() {}
 
 func (x *RetryRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[11]
+	mi := &file_slipway_v1_api_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -864,7 +934,7 @@ func (x *RetryRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRunResponse.ProtoReflect.Descriptor instead.
 func (*RetryRunResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{11}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RetryRunResponse) GetRun() *Run {
@@ -893,7 +963,7 @@ type SkipStepRequest struct {
 
 func (x *SkipStepRequest) Reset() {
 	*x = SkipStepRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[12]
+	mi := &file_slipway_v1_api_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -905,7 +975,7 @@ func (x *SkipStepRequest) String() string {
 func (*SkipStepRequest) ProtoMessage() {}
 
 func (x *SkipStepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[12]
+	mi := &file_slipway_v1_api_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -918,7 +988,7 @@ func (x *SkipStepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkipStepRequest.ProtoReflect.Descriptor instead.
 func (*SkipStepRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{12}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SkipStepRequest) GetRun() string {
@@ -958,7 +1028,7 @@ type SkipStepResponse struct {
 
 func (x *SkipStepResponse) Reset() {
 	*x = SkipStepResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[13]
+	mi := &file_slipway_v1_api_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -970,7 +1040,7 @@ func (x *SkipStepResponse) String() string {
 func (*SkipStepResponse) ProtoMessage() {}
 
 func (x *SkipStepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[13]
+	mi := &file_slipway_v1_api_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -983,7 +1053,7 @@ func (x *SkipStepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkipStepResponse.ProtoReflect.Descriptor instead.
 func (*SkipStepResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SkipStepResponse) GetRun() *Run {
@@ -1005,7 +1075,7 @@ type CancelStepRequest struct {
 
 func (x *CancelStepRequest) Reset() {
 	*x = CancelStepRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[14]
+	mi := &file_slipway_v1_api_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1017,7 +1087,7 @@ func (x *CancelStepRequest) String() string {
 func (*CancelStepRequest) ProtoMessage() {}
 
 func (x *CancelStepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[14]
+	mi := &file_slipway_v1_api_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1030,7 +1100,7 @@ func (x *CancelStepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelStepRequest.ProtoReflect.Descriptor instead.
 func (*CancelStepRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CancelStepRequest) GetRun() string {
@@ -1070,7 +1140,7 @@ type CancelStepResponse struct {
 
 func (x *CancelStepResponse) Reset() {
 	*x = CancelStepResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[15]
+	mi := &file_slipway_v1_api_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1082,7 +1152,7 @@ func (x *CancelStepResponse) String() string {
 func (*CancelStepResponse) ProtoMessage() {}
 
 func (x *CancelStepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[15]
+	mi := &file_slipway_v1_api_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1095,7 +1165,7 @@ func (x *CancelStepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelStepResponse.ProtoReflect.Descriptor instead.
 func (*CancelStepResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CancelStepResponse) GetRun() *Run {
@@ -1115,7 +1185,7 @@ type ExplainStepRequest struct {
 
 func (x *ExplainStepRequest) Reset() {
 	*x = ExplainStepRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[16]
+	mi := &file_slipway_v1_api_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1127,7 +1197,7 @@ func (x *ExplainStepRequest) String() string {
 func (*ExplainStepRequest) ProtoMessage() {}
 
 func (x *ExplainStepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[16]
+	mi := &file_slipway_v1_api_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1140,7 +1210,7 @@ func (x *ExplainStepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainStepRequest.ProtoReflect.Descriptor instead.
 func (*ExplainStepRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ExplainStepRequest) GetRun() string {
@@ -1167,7 +1237,7 @@ type ExplainStepResponse struct {
 
 func (x *ExplainStepResponse) Reset() {
 	*x = ExplainStepResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[17]
+	mi := &file_slipway_v1_api_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1179,7 +1249,7 @@ func (x *ExplainStepResponse) String() string {
 func (*ExplainStepResponse) ProtoMessage() {}
 
 func (x *ExplainStepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[17]
+	mi := &file_slipway_v1_api_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1192,7 +1262,7 @@ func (x *ExplainStepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainStepResponse.ProtoReflect.Descriptor instead.
 func (*ExplainStepResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ExplainStepResponse) GetStep() *Step {
@@ -1224,7 +1294,7 @@ type ReadLogRequest struct {
 
 func (x *ReadLogRequest) Reset() {
 	*x = ReadLogRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[18]
+	mi := &file_slipway_v1_api_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1236,7 +1306,7 @@ func (x *ReadLogRequest) String() string {
 func (*ReadLogRequest) ProtoMessage() {}
 
 func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[18]
+	mi := &file_slipway_v1_api_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1249,7 +1319,7 @@ func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReadLogRequest) GetRun() string {
@@ -1314,7 +1384,7 @@ type ReadLogResponse struct {
 
 func (x *ReadLogResponse) Reset() {
 	*x = ReadLogResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[19]
+	mi := &file_slipway_v1_api_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1326,7 +1396,7 @@ func (x *ReadLogResponse) String() string {
 func (*ReadLogResponse) ProtoMessage() {}
 
 func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[19]
+	mi := &file_slipway_v1_api_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1339,7 +1409,7 @@ func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReadLogResponse) GetRecords() []*LogRecord {
@@ -1387,7 +1457,7 @@ type ListArtifactsRequest struct {
 
 func (x *ListArtifactsRequest) Reset() {
 	*x = ListArtifactsRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[20]
+	mi := &file_slipway_v1_api_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1399,7 +1469,7 @@ func (x *ListArtifactsRequest) String() string {
 func (*ListArtifactsRequest) ProtoMessage() {}
 
 func (x *ListArtifactsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[20]
+	mi := &file_slipway_v1_api_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1412,7 +1482,7 @@ func (x *ListArtifactsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListArtifactsRequest.ProtoReflect.Descriptor instead.
 func (*ListArtifactsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListArtifactsRequest) GetRun() string {
@@ -1438,7 +1508,7 @@ type ListArtifactsResponse struct {
 
 func (x *ListArtifactsResponse) Reset() {
 	*x = ListArtifactsResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[21]
+	mi := &file_slipway_v1_api_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1450,7 +1520,7 @@ func (x *ListArtifactsResponse) String() string {
 func (*ListArtifactsResponse) ProtoMessage() {}
 
 func (x *ListArtifactsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[21]
+	mi := &file_slipway_v1_api_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1463,7 +1533,7 @@ func (x *ListArtifactsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListArtifactsResponse.ProtoReflect.Descriptor instead.
 func (*ListArtifactsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListArtifactsResponse) GetArtifacts() []*Artifact {
@@ -1485,7 +1555,7 @@ type GetArtifactRequest struct {
 
 func (x *GetArtifactRequest) Reset() {
 	*x = GetArtifactRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[22]
+	mi := &file_slipway_v1_api_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1497,7 +1567,7 @@ func (x *GetArtifactRequest) String() string {
 func (*GetArtifactRequest) ProtoMessage() {}
 
 func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[22]
+	mi := &file_slipway_v1_api_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1510,7 +1580,7 @@ func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactRequest.ProtoReflect.Descriptor instead.
 func (*GetArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetArtifactRequest) GetRun() string {
@@ -1552,7 +1622,7 @@ type GetArtifactResponse struct {
 
 func (x *GetArtifactResponse) Reset() {
 	*x = GetArtifactResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[23]
+	mi := &file_slipway_v1_api_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1564,7 +1634,7 @@ func (x *GetArtifactResponse) String() string {
 func (*GetArtifactResponse) ProtoMessage() {}
 
 func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[23]
+	mi := &file_slipway_v1_api_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1577,7 +1647,7 @@ func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactResponse.ProtoReflect.Descriptor instead.
 func (*GetArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetArtifactResponse) GetUrl() string {
@@ -1612,7 +1682,7 @@ type CreateUploadRequest struct {
 
 func (x *CreateUploadRequest) Reset() {
 	*x = CreateUploadRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[24]
+	mi := &file_slipway_v1_api_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1624,7 +1694,7 @@ func (x *CreateUploadRequest) String() string {
 func (*CreateUploadRequest) ProtoMessage() {}
 
 func (x *CreateUploadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[24]
+	mi := &file_slipway_v1_api_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1637,7 +1707,7 @@ func (x *CreateUploadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUploadRequest.ProtoReflect.Descriptor instead.
 func (*CreateUploadRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CreateUploadRequest) GetSha256() string {
@@ -1671,7 +1741,7 @@ type CreateUploadResponse struct {
 
 func (x *CreateUploadResponse) Reset() {
 	*x = CreateUploadResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[25]
+	mi := &file_slipway_v1_api_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1683,7 +1753,7 @@ func (x *CreateUploadResponse) String() string {
 func (*CreateUploadResponse) ProtoMessage() {}
 
 func (x *CreateUploadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[25]
+	mi := &file_slipway_v1_api_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1696,7 +1766,7 @@ func (x *CreateUploadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUploadResponse.ProtoReflect.Descriptor instead.
 func (*CreateUploadResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CreateUploadResponse) GetUrl() string {
@@ -1721,7 +1791,7 @@ type GetInfoRequest struct {
 
 func (x *GetInfoRequest) Reset() {
 	*x = GetInfoRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[26]
+	mi := &file_slipway_v1_api_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1733,7 +1803,7 @@ func (x *GetInfoRequest) String() string {
 func (*GetInfoRequest) ProtoMessage() {}
 
 func (x *GetInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[26]
+	mi := &file_slipway_v1_api_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1746,7 +1816,7 @@ func (x *GetInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetInfoRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{27}
 }
 
 type GetInfoResponse struct {
@@ -1769,7 +1839,7 @@ type GetInfoResponse struct {
 
 func (x *GetInfoResponse) Reset() {
 	*x = GetInfoResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[27]
+	mi := &file_slipway_v1_api_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +1851,7 @@ func (x *GetInfoResponse) String() string {
 func (*GetInfoResponse) ProtoMessage() {}
 
 func (x *GetInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[27]
+	mi := &file_slipway_v1_api_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +1864,7 @@ func (x *GetInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetInfoResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{27}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetInfoResponse) GetVersion() string {
@@ -1889,7 +1959,7 @@ type ListAgentsRequest struct {
 
 func (x *ListAgentsRequest) Reset() {
 	*x = ListAgentsRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[28]
+	mi := &file_slipway_v1_api_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1901,7 +1971,7 @@ func (x *ListAgentsRequest) String() string {
 func (*ListAgentsRequest) ProtoMessage() {}
 
 func (x *ListAgentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[28]
+	mi := &file_slipway_v1_api_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1914,7 +1984,7 @@ func (x *ListAgentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAgentsRequest.ProtoReflect.Descriptor instead.
 func (*ListAgentsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{28}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{29}
 }
 
 type ListAgentsResponse struct {
@@ -1926,7 +1996,7 @@ type ListAgentsResponse struct {
 
 func (x *ListAgentsResponse) Reset() {
 	*x = ListAgentsResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[29]
+	mi := &file_slipway_v1_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1938,7 +2008,7 @@ func (x *ListAgentsResponse) String() string {
 func (*ListAgentsResponse) ProtoMessage() {}
 
 func (x *ListAgentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[29]
+	mi := &file_slipway_v1_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1951,7 +2021,7 @@ func (x *ListAgentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAgentsResponse.ProtoReflect.Descriptor instead.
 func (*ListAgentsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{29}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListAgentsResponse) GetAgents() []*Agent {
@@ -1970,7 +2040,7 @@ type GetAgentRequest struct {
 
 func (x *GetAgentRequest) Reset() {
 	*x = GetAgentRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[30]
+	mi := &file_slipway_v1_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1982,7 +2052,7 @@ func (x *GetAgentRequest) String() string {
 func (*GetAgentRequest) ProtoMessage() {}
 
 func (x *GetAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[30]
+	mi := &file_slipway_v1_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1995,7 +2065,7 @@ func (x *GetAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAgentRequest.ProtoReflect.Descriptor instead.
 func (*GetAgentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{30}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetAgentRequest) GetAgent() string {
@@ -2014,7 +2084,7 @@ type GetAgentResponse struct {
 
 func (x *GetAgentResponse) Reset() {
 	*x = GetAgentResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[31]
+	mi := &file_slipway_v1_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2096,7 @@ func (x *GetAgentResponse) String() string {
 func (*GetAgentResponse) ProtoMessage() {}
 
 func (x *GetAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[31]
+	mi := &file_slipway_v1_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2109,7 @@ func (x *GetAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAgentResponse.ProtoReflect.Descriptor instead.
 func (*GetAgentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{31}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetAgentResponse) GetAgent() *Agent {
@@ -2066,7 +2136,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[32]
+	mi := &file_slipway_v1_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2078,7 +2148,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[32]
+	mi := &file_slipway_v1_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2091,7 +2161,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{32}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListAuditRequest) GetRun() string {
@@ -2167,7 +2237,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[33]
+	mi := &file_slipway_v1_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2179,7 +2249,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[33]
+	mi := &file_slipway_v1_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2192,7 +2262,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{33}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -2221,7 +2291,7 @@ type DrainAgentRequest struct {
 
 func (x *DrainAgentRequest) Reset() {
 	*x = DrainAgentRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[34]
+	mi := &file_slipway_v1_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2233,7 +2303,7 @@ func (x *DrainAgentRequest) String() string {
 func (*DrainAgentRequest) ProtoMessage() {}
 
 func (x *DrainAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[34]
+	mi := &file_slipway_v1_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2246,7 +2316,7 @@ func (x *DrainAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainAgentRequest.ProtoReflect.Descriptor instead.
 func (*DrainAgentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{34}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DrainAgentRequest) GetAgent() string {
@@ -2286,7 +2356,7 @@ type DrainAgentResponse struct {
 
 func (x *DrainAgentResponse) Reset() {
 	*x = DrainAgentResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[35]
+	mi := &file_slipway_v1_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2298,7 +2368,7 @@ func (x *DrainAgentResponse) String() string {
 func (*DrainAgentResponse) ProtoMessage() {}
 
 func (x *DrainAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[35]
+	mi := &file_slipway_v1_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2311,7 +2381,7 @@ func (x *DrainAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainAgentResponse.ProtoReflect.Descriptor instead.
 func (*DrainAgentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{35}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DrainAgentResponse) GetAgent() *Agent {
@@ -2331,7 +2401,7 @@ type ResumeAgentRequest struct {
 
 func (x *ResumeAgentRequest) Reset() {
 	*x = ResumeAgentRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[36]
+	mi := &file_slipway_v1_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2343,7 +2413,7 @@ func (x *ResumeAgentRequest) String() string {
 func (*ResumeAgentRequest) ProtoMessage() {}
 
 func (x *ResumeAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[36]
+	mi := &file_slipway_v1_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2356,7 +2426,7 @@ func (x *ResumeAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeAgentRequest.ProtoReflect.Descriptor instead.
 func (*ResumeAgentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{36}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ResumeAgentRequest) GetAgent() string {
@@ -2382,7 +2452,7 @@ type ResumeAgentResponse struct {
 
 func (x *ResumeAgentResponse) Reset() {
 	*x = ResumeAgentResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[37]
+	mi := &file_slipway_v1_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2394,7 +2464,7 @@ func (x *ResumeAgentResponse) String() string {
 func (*ResumeAgentResponse) ProtoMessage() {}
 
 func (x *ResumeAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[37]
+	mi := &file_slipway_v1_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2407,7 +2477,7 @@ func (x *ResumeAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeAgentResponse.ProtoReflect.Descriptor instead.
 func (*ResumeAgentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{37}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ResumeAgentResponse) GetAgent() *Agent {
@@ -2429,7 +2499,7 @@ type StopAgentRequest struct {
 
 func (x *StopAgentRequest) Reset() {
 	*x = StopAgentRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[38]
+	mi := &file_slipway_v1_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2441,7 +2511,7 @@ func (x *StopAgentRequest) String() string {
 func (*StopAgentRequest) ProtoMessage() {}
 
 func (x *StopAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[38]
+	mi := &file_slipway_v1_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2454,7 +2524,7 @@ func (x *StopAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAgentRequest.ProtoReflect.Descriptor instead.
 func (*StopAgentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{38}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *StopAgentRequest) GetAgent() string {
@@ -2494,7 +2564,7 @@ type StopAgentResponse struct {
 
 func (x *StopAgentResponse) Reset() {
 	*x = StopAgentResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[39]
+	mi := &file_slipway_v1_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2506,7 +2576,7 @@ func (x *StopAgentResponse) String() string {
 func (*StopAgentResponse) ProtoMessage() {}
 
 func (x *StopAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[39]
+	mi := &file_slipway_v1_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2519,7 +2589,7 @@ func (x *StopAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAgentResponse.ProtoReflect.Descriptor instead.
 func (*StopAgentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{39}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *StopAgentResponse) GetAgent() *Agent {
@@ -2538,7 +2608,7 @@ type GetAgentDiskRequest struct {
 
 func (x *GetAgentDiskRequest) Reset() {
 	*x = GetAgentDiskRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[40]
+	mi := &file_slipway_v1_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2550,7 +2620,7 @@ func (x *GetAgentDiskRequest) String() string {
 func (*GetAgentDiskRequest) ProtoMessage() {}
 
 func (x *GetAgentDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[40]
+	mi := &file_slipway_v1_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2563,7 +2633,7 @@ func (x *GetAgentDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAgentDiskRequest.ProtoReflect.Descriptor instead.
 func (*GetAgentDiskRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{40}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetAgentDiskRequest) GetAgent() string {
@@ -2583,7 +2653,7 @@ type GetAgentDiskResponse struct {
 
 func (x *GetAgentDiskResponse) Reset() {
 	*x = GetAgentDiskResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[41]
+	mi := &file_slipway_v1_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2595,7 +2665,7 @@ func (x *GetAgentDiskResponse) String() string {
 func (*GetAgentDiskResponse) ProtoMessage() {}
 
 func (x *GetAgentDiskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[41]
+	mi := &file_slipway_v1_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2608,7 +2678,7 @@ func (x *GetAgentDiskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAgentDiskResponse.ProtoReflect.Descriptor instead.
 func (*GetAgentDiskResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{41}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GetAgentDiskResponse) GetAgent() string {
@@ -2637,7 +2707,7 @@ type CollectAgentRequest struct {
 
 func (x *CollectAgentRequest) Reset() {
 	*x = CollectAgentRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[42]
+	mi := &file_slipway_v1_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2649,7 +2719,7 @@ func (x *CollectAgentRequest) String() string {
 func (*CollectAgentRequest) ProtoMessage() {}
 
 func (x *CollectAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[42]
+	mi := &file_slipway_v1_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2662,7 +2732,7 @@ func (x *CollectAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectAgentRequest.ProtoReflect.Descriptor instead.
 func (*CollectAgentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{42}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CollectAgentRequest) GetAgent() string {
@@ -2704,7 +2774,7 @@ type CollectAgentResponse struct {
 
 func (x *CollectAgentResponse) Reset() {
 	*x = CollectAgentResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[43]
+	mi := &file_slipway_v1_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2716,7 +2786,7 @@ func (x *CollectAgentResponse) String() string {
 func (*CollectAgentResponse) ProtoMessage() {}
 
 func (x *CollectAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[43]
+	mi := &file_slipway_v1_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2729,7 +2799,7 @@ func (x *CollectAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectAgentResponse.ProtoReflect.Descriptor instead.
 func (*CollectAgentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{43}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CollectAgentResponse) GetAgent() string {
@@ -2767,7 +2837,7 @@ type UpgradeAgentsRequest struct {
 
 func (x *UpgradeAgentsRequest) Reset() {
 	*x = UpgradeAgentsRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[44]
+	mi := &file_slipway_v1_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2779,7 +2849,7 @@ func (x *UpgradeAgentsRequest) String() string {
 func (*UpgradeAgentsRequest) ProtoMessage() {}
 
 func (x *UpgradeAgentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[44]
+	mi := &file_slipway_v1_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2792,7 +2862,7 @@ func (x *UpgradeAgentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAgentsRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeAgentsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{44}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *UpgradeAgentsRequest) GetPool() string {
@@ -2846,7 +2916,7 @@ type UpgradeAgentsResponse struct {
 
 func (x *UpgradeAgentsResponse) Reset() {
 	*x = UpgradeAgentsResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[45]
+	mi := &file_slipway_v1_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2858,7 +2928,7 @@ func (x *UpgradeAgentsResponse) String() string {
 func (*UpgradeAgentsResponse) ProtoMessage() {}
 
 func (x *UpgradeAgentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[45]
+	mi := &file_slipway_v1_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2871,7 +2941,7 @@ func (x *UpgradeAgentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAgentsResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeAgentsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{45}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *UpgradeAgentsResponse) GetUpgrade() *Upgrade {
@@ -2889,7 +2959,7 @@ type GetUpgradeRequest struct {
 
 func (x *GetUpgradeRequest) Reset() {
 	*x = GetUpgradeRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[46]
+	mi := &file_slipway_v1_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2901,7 +2971,7 @@ func (x *GetUpgradeRequest) String() string {
 func (*GetUpgradeRequest) ProtoMessage() {}
 
 func (x *GetUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[46]
+	mi := &file_slipway_v1_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2914,7 +2984,7 @@ func (x *GetUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*GetUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{46}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{47}
 }
 
 type GetUpgradeResponse struct {
@@ -2926,7 +2996,7 @@ type GetUpgradeResponse struct {
 
 func (x *GetUpgradeResponse) Reset() {
 	*x = GetUpgradeResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[47]
+	mi := &file_slipway_v1_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2938,7 +3008,7 @@ func (x *GetUpgradeResponse) String() string {
 func (*GetUpgradeResponse) ProtoMessage() {}
 
 func (x *GetUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[47]
+	mi := &file_slipway_v1_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2951,7 +3021,7 @@ func (x *GetUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*GetUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{47}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GetUpgradeResponse) GetUpgrade() *Upgrade {
@@ -2970,7 +3040,7 @@ type CancelUpgradeRequest struct {
 
 func (x *CancelUpgradeRequest) Reset() {
 	*x = CancelUpgradeRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[48]
+	mi := &file_slipway_v1_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2982,7 +3052,7 @@ func (x *CancelUpgradeRequest) String() string {
 func (*CancelUpgradeRequest) ProtoMessage() {}
 
 func (x *CancelUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[48]
+	mi := &file_slipway_v1_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2995,7 +3065,7 @@ func (x *CancelUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*CancelUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{48}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CancelUpgradeRequest) GetIdempotencyKey() string {
@@ -3014,7 +3084,7 @@ type CancelUpgradeResponse struct {
 
 func (x *CancelUpgradeResponse) Reset() {
 	*x = CancelUpgradeResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[49]
+	mi := &file_slipway_v1_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3026,7 +3096,7 @@ func (x *CancelUpgradeResponse) String() string {
 func (*CancelUpgradeResponse) ProtoMessage() {}
 
 func (x *CancelUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[49]
+	mi := &file_slipway_v1_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3039,7 +3109,7 @@ func (x *CancelUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*CancelUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{49}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CancelUpgradeResponse) GetUpgrade() *Upgrade {
@@ -3054,7 +3124,7 @@ var File_slipway_v1_api_proto protoreflect.FileDescriptor
 const file_slipway_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"\x14slipway/v1/api.proto\x12\n" +
-	"slipway.v1\x1a\x16slipway/v1/types.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc3\x03\n" +
+	"slipway.v1\x1a\x16slipway/v1/types.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9e\x05\n" +
 	"\x10SubmitRunRequest\x12#\n" +
 	"\rworkflow_yaml\x18\x01 \x01(\tR\fworkflowYaml\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12\x12\n" +
@@ -3070,10 +3140,18 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x04only\x18\v \x03(\tR\x04only\x12\x12\n" +
 	"\x04skip\x18\f \x03(\tR\x04skip\x12'\n" +
 	"\x0fidempotency_key\x18\r \x01(\tR\x0eidempotencyKey\x12\x16\n" +
-	"\x06tenant\x18\x0e \x01(\tR\x06tenant\x1a9\n" +
+	"\x06tenant\x18\x0e \x01(\tR\x06tenant\x12 \n" +
+	"\venvironment\x18\x14 \x01(\tR\venvironment\x12F\n" +
+	"\bincludes\x18\x15 \x03(\v2*.slipway.v1.SubmitRunRequest.IncludesEntryR\bincludes\x122\n" +
+	"\achanges\x18\x16 \x01(\v2\x18.slipway.v1.ChangedFilesR\achanges\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x81\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
+	"\rIncludesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"$\n" +
+	"\fChangedFiles\x12\x14\n" +
+	"\x05paths\x18\x01 \x03(\tR\x05paths\"\x81\x01\n" +
 	"\x11SubmitRunResponse\x12!\n" +
 	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\x12/\n" +
 	"\bwarnings\x18\x02 \x03(\v2\x13.slipway.v1.ProblemR\bwarnings\x12\x18\n" +
@@ -3320,160 +3398,164 @@ func file_slipway_v1_api_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_api_proto_rawDescData
 }
 
-var file_slipway_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_slipway_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_slipway_v1_api_proto_goTypes = []any{
 	(*SubmitRunRequest)(nil),      // 0: slipway.v1.SubmitRunRequest
-	(*SubmitRunResponse)(nil),     // 1: slipway.v1.SubmitRunResponse
-	(*GetRunRequest)(nil),         // 2: slipway.v1.GetRunRequest
-	(*GetRunResponse)(nil),        // 3: slipway.v1.GetRunResponse
-	(*ListRunsRequest)(nil),       // 4: slipway.v1.ListRunsRequest
-	(*ListRunsResponse)(nil),      // 5: slipway.v1.ListRunsResponse
-	(*WatchRunRequest)(nil),       // 6: slipway.v1.WatchRunRequest
-	(*WatchRunResponse)(nil),      // 7: slipway.v1.WatchRunResponse
-	(*CancelRunRequest)(nil),      // 8: slipway.v1.CancelRunRequest
-	(*CancelRunResponse)(nil),     // 9: slipway.v1.CancelRunResponse
-	(*RetryRunRequest)(nil),       // 10: slipway.v1.RetryRunRequest
-	(*RetryRunResponse)(nil),      // 11: slipway.v1.RetryRunResponse
-	(*SkipStepRequest)(nil),       // 12: slipway.v1.SkipStepRequest
-	(*SkipStepResponse)(nil),      // 13: slipway.v1.SkipStepResponse
-	(*CancelStepRequest)(nil),     // 14: slipway.v1.CancelStepRequest
-	(*CancelStepResponse)(nil),    // 15: slipway.v1.CancelStepResponse
-	(*ExplainStepRequest)(nil),    // 16: slipway.v1.ExplainStepRequest
-	(*ExplainStepResponse)(nil),   // 17: slipway.v1.ExplainStepResponse
-	(*ReadLogRequest)(nil),        // 18: slipway.v1.ReadLogRequest
-	(*ReadLogResponse)(nil),       // 19: slipway.v1.ReadLogResponse
-	(*ListArtifactsRequest)(nil),  // 20: slipway.v1.ListArtifactsRequest
-	(*ListArtifactsResponse)(nil), // 21: slipway.v1.ListArtifactsResponse
-	(*GetArtifactRequest)(nil),    // 22: slipway.v1.GetArtifactRequest
-	(*GetArtifactResponse)(nil),   // 23: slipway.v1.GetArtifactResponse
-	(*CreateUploadRequest)(nil),   // 24: slipway.v1.CreateUploadRequest
-	(*CreateUploadResponse)(nil),  // 25: slipway.v1.CreateUploadResponse
-	(*GetInfoRequest)(nil),        // 26: slipway.v1.GetInfoRequest
-	(*GetInfoResponse)(nil),       // 27: slipway.v1.GetInfoResponse
-	(*ListAgentsRequest)(nil),     // 28: slipway.v1.ListAgentsRequest
-	(*ListAgentsResponse)(nil),    // 29: slipway.v1.ListAgentsResponse
-	(*GetAgentRequest)(nil),       // 30: slipway.v1.GetAgentRequest
-	(*GetAgentResponse)(nil),      // 31: slipway.v1.GetAgentResponse
-	(*ListAuditRequest)(nil),      // 32: slipway.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),     // 33: slipway.v1.ListAuditResponse
-	(*DrainAgentRequest)(nil),     // 34: slipway.v1.DrainAgentRequest
-	(*DrainAgentResponse)(nil),    // 35: slipway.v1.DrainAgentResponse
-	(*ResumeAgentRequest)(nil),    // 36: slipway.v1.ResumeAgentRequest
-	(*ResumeAgentResponse)(nil),   // 37: slipway.v1.ResumeAgentResponse
-	(*StopAgentRequest)(nil),      // 38: slipway.v1.StopAgentRequest
-	(*StopAgentResponse)(nil),     // 39: slipway.v1.StopAgentResponse
-	(*GetAgentDiskRequest)(nil),   // 40: slipway.v1.GetAgentDiskRequest
-	(*GetAgentDiskResponse)(nil),  // 41: slipway.v1.GetAgentDiskResponse
-	(*CollectAgentRequest)(nil),   // 42: slipway.v1.CollectAgentRequest
-	(*CollectAgentResponse)(nil),  // 43: slipway.v1.CollectAgentResponse
-	(*UpgradeAgentsRequest)(nil),  // 44: slipway.v1.UpgradeAgentsRequest
-	(*UpgradeAgentsResponse)(nil), // 45: slipway.v1.UpgradeAgentsResponse
-	(*GetUpgradeRequest)(nil),     // 46: slipway.v1.GetUpgradeRequest
-	(*GetUpgradeResponse)(nil),    // 47: slipway.v1.GetUpgradeResponse
-	(*CancelUpgradeRequest)(nil),  // 48: slipway.v1.CancelUpgradeRequest
-	(*CancelUpgradeResponse)(nil), // 49: slipway.v1.CancelUpgradeResponse
-	nil,                           // 50: slipway.v1.SubmitRunRequest.ParamsEntry
-	nil,                           // 51: slipway.v1.RetryRunRequest.ParamsEntry
-	nil,                           // 52: slipway.v1.RetryRunRequest.EnvEntry
-	(*Run)(nil),                   // 53: slipway.v1.Run
-	(*Problem)(nil),               // 54: slipway.v1.Problem
-	(*Step)(nil),                  // 55: slipway.v1.Step
-	(*LogRecord)(nil),             // 56: slipway.v1.LogRecord
-	(*Artifact)(nil),              // 57: slipway.v1.Artifact
-	(*timestamppb.Timestamp)(nil), // 58: google.protobuf.Timestamp
-	(*Agent)(nil),                 // 59: slipway.v1.Agent
-	(*AuditEntry)(nil),            // 60: slipway.v1.AuditEntry
-	(*DiskReport)(nil),            // 61: slipway.v1.DiskReport
-	(*DiskEviction)(nil),          // 62: slipway.v1.DiskEviction
-	(*Upgrade)(nil),               // 63: slipway.v1.Upgrade
+	(*ChangedFiles)(nil),          // 1: slipway.v1.ChangedFiles
+	(*SubmitRunResponse)(nil),     // 2: slipway.v1.SubmitRunResponse
+	(*GetRunRequest)(nil),         // 3: slipway.v1.GetRunRequest
+	(*GetRunResponse)(nil),        // 4: slipway.v1.GetRunResponse
+	(*ListRunsRequest)(nil),       // 5: slipway.v1.ListRunsRequest
+	(*ListRunsResponse)(nil),      // 6: slipway.v1.ListRunsResponse
+	(*WatchRunRequest)(nil),       // 7: slipway.v1.WatchRunRequest
+	(*WatchRunResponse)(nil),      // 8: slipway.v1.WatchRunResponse
+	(*CancelRunRequest)(nil),      // 9: slipway.v1.CancelRunRequest
+	(*CancelRunResponse)(nil),     // 10: slipway.v1.CancelRunResponse
+	(*RetryRunRequest)(nil),       // 11: slipway.v1.RetryRunRequest
+	(*RetryRunResponse)(nil),      // 12: slipway.v1.RetryRunResponse
+	(*SkipStepRequest)(nil),       // 13: slipway.v1.SkipStepRequest
+	(*SkipStepResponse)(nil),      // 14: slipway.v1.SkipStepResponse
+	(*CancelStepRequest)(nil),     // 15: slipway.v1.CancelStepRequest
+	(*CancelStepResponse)(nil),    // 16: slipway.v1.CancelStepResponse
+	(*ExplainStepRequest)(nil),    // 17: slipway.v1.ExplainStepRequest
+	(*ExplainStepResponse)(nil),   // 18: slipway.v1.ExplainStepResponse
+	(*ReadLogRequest)(nil),        // 19: slipway.v1.ReadLogRequest
+	(*ReadLogResponse)(nil),       // 20: slipway.v1.ReadLogResponse
+	(*ListArtifactsRequest)(nil),  // 21: slipway.v1.ListArtifactsRequest
+	(*ListArtifactsResponse)(nil), // 22: slipway.v1.ListArtifactsResponse
+	(*GetArtifactRequest)(nil),    // 23: slipway.v1.GetArtifactRequest
+	(*GetArtifactResponse)(nil),   // 24: slipway.v1.GetArtifactResponse
+	(*CreateUploadRequest)(nil),   // 25: slipway.v1.CreateUploadRequest
+	(*CreateUploadResponse)(nil),  // 26: slipway.v1.CreateUploadResponse
+	(*GetInfoRequest)(nil),        // 27: slipway.v1.GetInfoRequest
+	(*GetInfoResponse)(nil),       // 28: slipway.v1.GetInfoResponse
+	(*ListAgentsRequest)(nil),     // 29: slipway.v1.ListAgentsRequest
+	(*ListAgentsResponse)(nil),    // 30: slipway.v1.ListAgentsResponse
+	(*GetAgentRequest)(nil),       // 31: slipway.v1.GetAgentRequest
+	(*GetAgentResponse)(nil),      // 32: slipway.v1.GetAgentResponse
+	(*ListAuditRequest)(nil),      // 33: slipway.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),     // 34: slipway.v1.ListAuditResponse
+	(*DrainAgentRequest)(nil),     // 35: slipway.v1.DrainAgentRequest
+	(*DrainAgentResponse)(nil),    // 36: slipway.v1.DrainAgentResponse
+	(*ResumeAgentRequest)(nil),    // 37: slipway.v1.ResumeAgentRequest
+	(*ResumeAgentResponse)(nil),   // 38: slipway.v1.ResumeAgentResponse
+	(*StopAgentRequest)(nil),      // 39: slipway.v1.StopAgentRequest
+	(*StopAgentResponse)(nil),     // 40: slipway.v1.StopAgentResponse
+	(*GetAgentDiskRequest)(nil),   // 41: slipway.v1.GetAgentDiskRequest
+	(*GetAgentDiskResponse)(nil),  // 42: slipway.v1.GetAgentDiskResponse
+	(*CollectAgentRequest)(nil),   // 43: slipway.v1.CollectAgentRequest
+	(*CollectAgentResponse)(nil),  // 44: slipway.v1.CollectAgentResponse
+	(*UpgradeAgentsRequest)(nil),  // 45: slipway.v1.UpgradeAgentsRequest
+	(*UpgradeAgentsResponse)(nil), // 46: slipway.v1.UpgradeAgentsResponse
+	(*GetUpgradeRequest)(nil),     // 47: slipway.v1.GetUpgradeRequest
+	(*GetUpgradeResponse)(nil),    // 48: slipway.v1.GetUpgradeResponse
+	(*CancelUpgradeRequest)(nil),  // 49: slipway.v1.CancelUpgradeRequest
+	(*CancelUpgradeResponse)(nil), // 50: slipway.v1.CancelUpgradeResponse
+	nil,                           // 51: slipway.v1.SubmitRunRequest.ParamsEntry
+	nil,                           // 52: slipway.v1.SubmitRunRequest.IncludesEntry
+	nil,                           // 53: slipway.v1.RetryRunRequest.ParamsEntry
+	nil,                           // 54: slipway.v1.RetryRunRequest.EnvEntry
+	(*Run)(nil),                   // 55: slipway.v1.Run
+	(*Problem)(nil),               // 56: slipway.v1.Problem
+	(*Step)(nil),                  // 57: slipway.v1.Step
+	(*LogRecord)(nil),             // 58: slipway.v1.LogRecord
+	(*Artifact)(nil),              // 59: slipway.v1.Artifact
+	(*timestamppb.Timestamp)(nil), // 60: google.protobuf.Timestamp
+	(*Agent)(nil),                 // 61: slipway.v1.Agent
+	(*AuditEntry)(nil),            // 62: slipway.v1.AuditEntry
+	(*DiskReport)(nil),            // 63: slipway.v1.DiskReport
+	(*DiskEviction)(nil),          // 64: slipway.v1.DiskEviction
+	(*Upgrade)(nil),               // 65: slipway.v1.Upgrade
 }
 var file_slipway_v1_api_proto_depIdxs = []int32{
-	50, // 0: slipway.v1.SubmitRunRequest.params:type_name -> slipway.v1.SubmitRunRequest.ParamsEntry
-	53, // 1: slipway.v1.SubmitRunResponse.run:type_name -> slipway.v1.Run
-	54, // 2: slipway.v1.SubmitRunResponse.warnings:type_name -> slipway.v1.Problem
-	53, // 3: slipway.v1.GetRunResponse.run:type_name -> slipway.v1.Run
-	53, // 4: slipway.v1.ListRunsResponse.runs:type_name -> slipway.v1.Run
-	53, // 5: slipway.v1.WatchRunResponse.run:type_name -> slipway.v1.Run
-	53, // 6: slipway.v1.CancelRunResponse.run:type_name -> slipway.v1.Run
-	51, // 7: slipway.v1.RetryRunRequest.params:type_name -> slipway.v1.RetryRunRequest.ParamsEntry
-	52, // 8: slipway.v1.RetryRunRequest.env:type_name -> slipway.v1.RetryRunRequest.EnvEntry
-	53, // 9: slipway.v1.RetryRunResponse.run:type_name -> slipway.v1.Run
-	53, // 10: slipway.v1.SkipStepResponse.run:type_name -> slipway.v1.Run
-	53, // 11: slipway.v1.CancelStepResponse.run:type_name -> slipway.v1.Run
-	55, // 12: slipway.v1.ExplainStepResponse.step:type_name -> slipway.v1.Step
-	56, // 13: slipway.v1.ReadLogResponse.records:type_name -> slipway.v1.LogRecord
-	57, // 14: slipway.v1.ListArtifactsResponse.artifacts:type_name -> slipway.v1.Artifact
-	57, // 15: slipway.v1.GetArtifactResponse.artifact:type_name -> slipway.v1.Artifact
-	58, // 16: slipway.v1.GetArtifactResponse.expires_at:type_name -> google.protobuf.Timestamp
-	59, // 17: slipway.v1.ListAgentsResponse.agents:type_name -> slipway.v1.Agent
-	59, // 18: slipway.v1.GetAgentResponse.agent:type_name -> slipway.v1.Agent
-	58, // 19: slipway.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	58, // 20: slipway.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	60, // 21: slipway.v1.ListAuditResponse.entries:type_name -> slipway.v1.AuditEntry
-	59, // 22: slipway.v1.DrainAgentResponse.agent:type_name -> slipway.v1.Agent
-	59, // 23: slipway.v1.ResumeAgentResponse.agent:type_name -> slipway.v1.Agent
-	59, // 24: slipway.v1.StopAgentResponse.agent:type_name -> slipway.v1.Agent
-	61, // 25: slipway.v1.GetAgentDiskResponse.disk:type_name -> slipway.v1.DiskReport
-	62, // 26: slipway.v1.CollectAgentResponse.evicted:type_name -> slipway.v1.DiskEviction
-	61, // 27: slipway.v1.CollectAgentResponse.disk:type_name -> slipway.v1.DiskReport
-	63, // 28: slipway.v1.UpgradeAgentsResponse.upgrade:type_name -> slipway.v1.Upgrade
-	63, // 29: slipway.v1.GetUpgradeResponse.upgrade:type_name -> slipway.v1.Upgrade
-	63, // 30: slipway.v1.CancelUpgradeResponse.upgrade:type_name -> slipway.v1.Upgrade
-	0,  // 31: slipway.v1.RunService.SubmitRun:input_type -> slipway.v1.SubmitRunRequest
-	2,  // 32: slipway.v1.RunService.GetRun:input_type -> slipway.v1.GetRunRequest
-	4,  // 33: slipway.v1.RunService.ListRuns:input_type -> slipway.v1.ListRunsRequest
-	6,  // 34: slipway.v1.RunService.WatchRun:input_type -> slipway.v1.WatchRunRequest
-	8,  // 35: slipway.v1.RunService.CancelRun:input_type -> slipway.v1.CancelRunRequest
-	10, // 36: slipway.v1.RunService.RetryRun:input_type -> slipway.v1.RetryRunRequest
-	12, // 37: slipway.v1.RunService.SkipStep:input_type -> slipway.v1.SkipStepRequest
-	14, // 38: slipway.v1.RunService.CancelStep:input_type -> slipway.v1.CancelStepRequest
-	16, // 39: slipway.v1.RunService.ExplainStep:input_type -> slipway.v1.ExplainStepRequest
-	18, // 40: slipway.v1.RunService.ReadLog:input_type -> slipway.v1.ReadLogRequest
-	20, // 41: slipway.v1.RunService.ListArtifacts:input_type -> slipway.v1.ListArtifactsRequest
-	22, // 42: slipway.v1.RunService.GetArtifact:input_type -> slipway.v1.GetArtifactRequest
-	24, // 43: slipway.v1.RunService.CreateUpload:input_type -> slipway.v1.CreateUploadRequest
-	26, // 44: slipway.v1.AdminService.GetInfo:input_type -> slipway.v1.GetInfoRequest
-	28, // 45: slipway.v1.AdminService.ListAgents:input_type -> slipway.v1.ListAgentsRequest
-	30, // 46: slipway.v1.AdminService.GetAgent:input_type -> slipway.v1.GetAgentRequest
-	32, // 47: slipway.v1.AdminService.ListAudit:input_type -> slipway.v1.ListAuditRequest
-	34, // 48: slipway.v1.AdminService.DrainAgent:input_type -> slipway.v1.DrainAgentRequest
-	36, // 49: slipway.v1.AdminService.ResumeAgent:input_type -> slipway.v1.ResumeAgentRequest
-	38, // 50: slipway.v1.AdminService.StopAgent:input_type -> slipway.v1.StopAgentRequest
-	40, // 51: slipway.v1.AdminService.GetAgentDisk:input_type -> slipway.v1.GetAgentDiskRequest
-	42, // 52: slipway.v1.AdminService.CollectAgent:input_type -> slipway.v1.CollectAgentRequest
-	44, // 53: slipway.v1.AdminService.UpgradeAgents:input_type -> slipway.v1.UpgradeAgentsRequest
-	46, // 54: slipway.v1.AdminService.GetUpgrade:input_type -> slipway.v1.GetUpgradeRequest
-	48, // 55: slipway.v1.AdminService.CancelUpgrade:input_type -> slipway.v1.CancelUpgradeRequest
-	1,  // 56: slipway.v1.RunService.SubmitRun:output_type -> slipway.v1.SubmitRunResponse
-	3,  // 57: slipway.v1.RunService.GetRun:output_type -> slipway.v1.GetRunResponse
-	5,  // 58: slipway.v1.RunService.ListRuns:output_type -> slipway.v1.ListRunsResponse
-	7,  // 59: slipway.v1.RunService.WatchRun:output_type -> slipway.v1.WatchRunResponse
-	9,  // 60: slipway.v1.RunService.CancelRun:output_type -> slipway.v1.CancelRunResponse
-	11, // 61: slipway.v1.RunService.RetryRun:output_type -> slipway.v1.RetryRunResponse
-	13, // 62: slipway.v1.RunService.SkipStep:output_type -> slipway.v1.SkipStepResponse
-	15, // 63: slipway.v1.RunService.CancelStep:output_type -> slipway.v1.CancelStepResponse
-	17, // 64: slipway.v1.RunService.ExplainStep:output_type -> slipway.v1.ExplainStepResponse
-	19, // 65: slipway.v1.RunService.ReadLog:output_type -> slipway.v1.ReadLogResponse
-	21, // 66: slipway.v1.RunService.ListArtifacts:output_type -> slipway.v1.ListArtifactsResponse
-	23, // 67: slipway.v1.RunService.GetArtifact:output_type -> slipway.v1.GetArtifactResponse
-	25, // 68: slipway.v1.RunService.CreateUpload:output_type -> slipway.v1.CreateUploadResponse
-	27, // 69: slipway.v1.AdminService.GetInfo:output_type -> slipway.v1.GetInfoResponse
-	29, // 70: slipway.v1.AdminService.ListAgents:output_type -> slipway.v1.ListAgentsResponse
-	31, // 71: slipway.v1.AdminService.GetAgent:output_type -> slipway.v1.GetAgentResponse
-	33, // 72: slipway.v1.AdminService.ListAudit:output_type -> slipway.v1.ListAuditResponse
-	35, // 73: slipway.v1.AdminService.DrainAgent:output_type -> slipway.v1.DrainAgentResponse
-	37, // 74: slipway.v1.AdminService.ResumeAgent:output_type -> slipway.v1.ResumeAgentResponse
-	39, // 75: slipway.v1.AdminService.StopAgent:output_type -> slipway.v1.StopAgentResponse
-	41, // 76: slipway.v1.AdminService.GetAgentDisk:output_type -> slipway.v1.GetAgentDiskResponse
-	43, // 77: slipway.v1.AdminService.CollectAgent:output_type -> slipway.v1.CollectAgentResponse
-	45, // 78: slipway.v1.AdminService.UpgradeAgents:output_type -> slipway.v1.UpgradeAgentsResponse
-	47, // 79: slipway.v1.AdminService.GetUpgrade:output_type -> slipway.v1.GetUpgradeResponse
-	49, // 80: slipway.v1.AdminService.CancelUpgrade:output_type -> slipway.v1.CancelUpgradeResponse
-	56, // [56:81] is the sub-list for method output_type
-	31, // [31:56] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	51, // 0: slipway.v1.SubmitRunRequest.params:type_name -> slipway.v1.SubmitRunRequest.ParamsEntry
+	52, // 1: slipway.v1.SubmitRunRequest.includes:type_name -> slipway.v1.SubmitRunRequest.IncludesEntry
+	1,  // 2: slipway.v1.SubmitRunRequest.changes:type_name -> slipway.v1.ChangedFiles
+	55, // 3: slipway.v1.SubmitRunResponse.run:type_name -> slipway.v1.Run
+	56, // 4: slipway.v1.SubmitRunResponse.warnings:type_name -> slipway.v1.Problem
+	55, // 5: slipway.v1.GetRunResponse.run:type_name -> slipway.v1.Run
+	55, // 6: slipway.v1.ListRunsResponse.runs:type_name -> slipway.v1.Run
+	55, // 7: slipway.v1.WatchRunResponse.run:type_name -> slipway.v1.Run
+	55, // 8: slipway.v1.CancelRunResponse.run:type_name -> slipway.v1.Run
+	53, // 9: slipway.v1.RetryRunRequest.params:type_name -> slipway.v1.RetryRunRequest.ParamsEntry
+	54, // 10: slipway.v1.RetryRunRequest.env:type_name -> slipway.v1.RetryRunRequest.EnvEntry
+	55, // 11: slipway.v1.RetryRunResponse.run:type_name -> slipway.v1.Run
+	55, // 12: slipway.v1.SkipStepResponse.run:type_name -> slipway.v1.Run
+	55, // 13: slipway.v1.CancelStepResponse.run:type_name -> slipway.v1.Run
+	57, // 14: slipway.v1.ExplainStepResponse.step:type_name -> slipway.v1.Step
+	58, // 15: slipway.v1.ReadLogResponse.records:type_name -> slipway.v1.LogRecord
+	59, // 16: slipway.v1.ListArtifactsResponse.artifacts:type_name -> slipway.v1.Artifact
+	59, // 17: slipway.v1.GetArtifactResponse.artifact:type_name -> slipway.v1.Artifact
+	60, // 18: slipway.v1.GetArtifactResponse.expires_at:type_name -> google.protobuf.Timestamp
+	61, // 19: slipway.v1.ListAgentsResponse.agents:type_name -> slipway.v1.Agent
+	61, // 20: slipway.v1.GetAgentResponse.agent:type_name -> slipway.v1.Agent
+	60, // 21: slipway.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	60, // 22: slipway.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	62, // 23: slipway.v1.ListAuditResponse.entries:type_name -> slipway.v1.AuditEntry
+	61, // 24: slipway.v1.DrainAgentResponse.agent:type_name -> slipway.v1.Agent
+	61, // 25: slipway.v1.ResumeAgentResponse.agent:type_name -> slipway.v1.Agent
+	61, // 26: slipway.v1.StopAgentResponse.agent:type_name -> slipway.v1.Agent
+	63, // 27: slipway.v1.GetAgentDiskResponse.disk:type_name -> slipway.v1.DiskReport
+	64, // 28: slipway.v1.CollectAgentResponse.evicted:type_name -> slipway.v1.DiskEviction
+	63, // 29: slipway.v1.CollectAgentResponse.disk:type_name -> slipway.v1.DiskReport
+	65, // 30: slipway.v1.UpgradeAgentsResponse.upgrade:type_name -> slipway.v1.Upgrade
+	65, // 31: slipway.v1.GetUpgradeResponse.upgrade:type_name -> slipway.v1.Upgrade
+	65, // 32: slipway.v1.CancelUpgradeResponse.upgrade:type_name -> slipway.v1.Upgrade
+	0,  // 33: slipway.v1.RunService.SubmitRun:input_type -> slipway.v1.SubmitRunRequest
+	3,  // 34: slipway.v1.RunService.GetRun:input_type -> slipway.v1.GetRunRequest
+	5,  // 35: slipway.v1.RunService.ListRuns:input_type -> slipway.v1.ListRunsRequest
+	7,  // 36: slipway.v1.RunService.WatchRun:input_type -> slipway.v1.WatchRunRequest
+	9,  // 37: slipway.v1.RunService.CancelRun:input_type -> slipway.v1.CancelRunRequest
+	11, // 38: slipway.v1.RunService.RetryRun:input_type -> slipway.v1.RetryRunRequest
+	13, // 39: slipway.v1.RunService.SkipStep:input_type -> slipway.v1.SkipStepRequest
+	15, // 40: slipway.v1.RunService.CancelStep:input_type -> slipway.v1.CancelStepRequest
+	17, // 41: slipway.v1.RunService.ExplainStep:input_type -> slipway.v1.ExplainStepRequest
+	19, // 42: slipway.v1.RunService.ReadLog:input_type -> slipway.v1.ReadLogRequest
+	21, // 43: slipway.v1.RunService.ListArtifacts:input_type -> slipway.v1.ListArtifactsRequest
+	23, // 44: slipway.v1.RunService.GetArtifact:input_type -> slipway.v1.GetArtifactRequest
+	25, // 45: slipway.v1.RunService.CreateUpload:input_type -> slipway.v1.CreateUploadRequest
+	27, // 46: slipway.v1.AdminService.GetInfo:input_type -> slipway.v1.GetInfoRequest
+	29, // 47: slipway.v1.AdminService.ListAgents:input_type -> slipway.v1.ListAgentsRequest
+	31, // 48: slipway.v1.AdminService.GetAgent:input_type -> slipway.v1.GetAgentRequest
+	33, // 49: slipway.v1.AdminService.ListAudit:input_type -> slipway.v1.ListAuditRequest
+	35, // 50: slipway.v1.AdminService.DrainAgent:input_type -> slipway.v1.DrainAgentRequest
+	37, // 51: slipway.v1.AdminService.ResumeAgent:input_type -> slipway.v1.ResumeAgentRequest
+	39, // 52: slipway.v1.AdminService.StopAgent:input_type -> slipway.v1.StopAgentRequest
+	41, // 53: slipway.v1.AdminService.GetAgentDisk:input_type -> slipway.v1.GetAgentDiskRequest
+	43, // 54: slipway.v1.AdminService.CollectAgent:input_type -> slipway.v1.CollectAgentRequest
+	45, // 55: slipway.v1.AdminService.UpgradeAgents:input_type -> slipway.v1.UpgradeAgentsRequest
+	47, // 56: slipway.v1.AdminService.GetUpgrade:input_type -> slipway.v1.GetUpgradeRequest
+	49, // 57: slipway.v1.AdminService.CancelUpgrade:input_type -> slipway.v1.CancelUpgradeRequest
+	2,  // 58: slipway.v1.RunService.SubmitRun:output_type -> slipway.v1.SubmitRunResponse
+	4,  // 59: slipway.v1.RunService.GetRun:output_type -> slipway.v1.GetRunResponse
+	6,  // 60: slipway.v1.RunService.ListRuns:output_type -> slipway.v1.ListRunsResponse
+	8,  // 61: slipway.v1.RunService.WatchRun:output_type -> slipway.v1.WatchRunResponse
+	10, // 62: slipway.v1.RunService.CancelRun:output_type -> slipway.v1.CancelRunResponse
+	12, // 63: slipway.v1.RunService.RetryRun:output_type -> slipway.v1.RetryRunResponse
+	14, // 64: slipway.v1.RunService.SkipStep:output_type -> slipway.v1.SkipStepResponse
+	16, // 65: slipway.v1.RunService.CancelStep:output_type -> slipway.v1.CancelStepResponse
+	18, // 66: slipway.v1.RunService.ExplainStep:output_type -> slipway.v1.ExplainStepResponse
+	20, // 67: slipway.v1.RunService.ReadLog:output_type -> slipway.v1.ReadLogResponse
+	22, // 68: slipway.v1.RunService.ListArtifacts:output_type -> slipway.v1.ListArtifactsResponse
+	24, // 69: slipway.v1.RunService.GetArtifact:output_type -> slipway.v1.GetArtifactResponse
+	26, // 70: slipway.v1.RunService.CreateUpload:output_type -> slipway.v1.CreateUploadResponse
+	28, // 71: slipway.v1.AdminService.GetInfo:output_type -> slipway.v1.GetInfoResponse
+	30, // 72: slipway.v1.AdminService.ListAgents:output_type -> slipway.v1.ListAgentsResponse
+	32, // 73: slipway.v1.AdminService.GetAgent:output_type -> slipway.v1.GetAgentResponse
+	34, // 74: slipway.v1.AdminService.ListAudit:output_type -> slipway.v1.ListAuditResponse
+	36, // 75: slipway.v1.AdminService.DrainAgent:output_type -> slipway.v1.DrainAgentResponse
+	38, // 76: slipway.v1.AdminService.ResumeAgent:output_type -> slipway.v1.ResumeAgentResponse
+	40, // 77: slipway.v1.AdminService.StopAgent:output_type -> slipway.v1.StopAgentResponse
+	42, // 78: slipway.v1.AdminService.GetAgentDisk:output_type -> slipway.v1.GetAgentDiskResponse
+	44, // 79: slipway.v1.AdminService.CollectAgent:output_type -> slipway.v1.CollectAgentResponse
+	46, // 80: slipway.v1.AdminService.UpgradeAgents:output_type -> slipway.v1.UpgradeAgentsResponse
+	48, // 81: slipway.v1.AdminService.GetUpgrade:output_type -> slipway.v1.GetUpgradeResponse
+	50, // 82: slipway.v1.AdminService.CancelUpgrade:output_type -> slipway.v1.CancelUpgradeResponse
+	58, // [58:83] is the sub-list for method output_type
+	33, // [33:58] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_api_proto_init() }
@@ -3488,7 +3570,7 @@ func file_slipway_v1_api_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_api_proto_rawDesc), len(file_slipway_v1_api_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   53,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -1290,6 +1290,7 @@ type RunRepoRequest struct {
 	Skip           []string               `protobuf:"bytes,8,rep,name=skip,proto3" json:"skip,omitempty"`
 	IdempotencyKey string                 `protobuf:"bytes,9,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	LinkedOnly     bool                   `protobuf:"varint,10,opt,name=linked_only,json=linkedOnly,proto3" json:"linked_only,omitempty"` // answer not_found for a repository that is not linked
+	Environment    string                 `protobuf:"bytes,11,opt,name=environment,proto3" json:"environment,omitempty"`                  // selects parameters and skipped steps; it grants nothing
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1392,6 +1393,13 @@ func (x *RunRepoRequest) GetLinkedOnly() bool {
 		return x.LinkedOnly
 	}
 	return false
+}
+
+func (x *RunRepoRequest) GetEnvironment() string {
+	if x != nil {
+		return x.Environment
+	}
+	return ""
 }
 
 var File_slipway_v1_repos_proto protoreflect.FileDescriptor
@@ -1504,7 +1512,7 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\x16ListDeliveriesResponse\x124\n" +
 	"\n" +
 	"deliveries\x18\x01 \x03(\v2\x14.slipway.v1.DeliveryR\n" +
-	"deliveries\"\xeb\x02\n" +
+	"deliveries\"\x8d\x03\n" +
 	"\x0eRunRepoRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04repo\x18\x02 \x01(\tR\x04repo\x12\x12\n" +
@@ -1517,7 +1525,8 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\x0fidempotency_key\x18\t \x01(\tR\x0eidempotencyKey\x12\x1f\n" +
 	"\vlinked_only\x18\n" +
 	" \x01(\bR\n" +
-	"linkedOnly\x1a9\n" +
+	"linkedOnly\x12 \n" +
+	"\venvironment\x18\v \x01(\tR\venvironment\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\xf7\x01\n" +

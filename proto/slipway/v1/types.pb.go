@@ -55,6 +55,7 @@ type Run struct {
 	Event            string                 `protobuf:"bytes,25,opt,name=event,proto3" json:"event,omitempty"`                                 // push, tag, pull_request, schedule, workflow or dispatch
 	PullRequest      int32                  `protobuf:"varint,26,opt,name=pull_request,json=pullRequest,proto3" json:"pull_request,omitempty"` // its number, for that event
 	ConcurrencyGroup string                 `protobuf:"bytes,27,opt,name=concurrency_group,json=concurrencyGroup,proto3" json:"concurrency_group,omitempty"`
+	Environment      string                 `protobuf:"bytes,40,opt,name=environment,proto3" json:"environment,omitempty"` // chosen at submit; empty for none
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -278,6 +279,13 @@ func (x *Run) GetConcurrencyGroup() string {
 	return ""
 }
 
+func (x *Run) GetEnvironment() string {
+	if x != nil {
+		return x.Environment
+	}
+	return ""
+}
+
 // Step is a step of a run, in its present generation.
 type Step struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -295,10 +303,14 @@ type Step struct {
 	FinishedAt    *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
 	Attempts      []*Attempt             `protobuf:"bytes,13,rep,name=attempts,proto3" json:"attempts,omitempty"`
 	SkippedBy     string                 `protobuf:"bytes,14,opt,name=skipped_by,json=skippedBy,proto3" json:"skipped_by,omitempty"`
-	Progress      float64                `protobuf:"fixed64,15,opt,name=progress,proto3" json:"progress,omitempty"`                                // 0..1, the step's own word
-	Note          string                 `protobuf:"bytes,16,opt,name=note,proto3" json:"note,omitempty"`                                          // the step's own word
-	Uploading     bool                   `protobuf:"varint,17,opt,name=uploading,proto3" json:"uploading,omitempty"`                               // the outcome is known, logs or artifacts are still on their way
-	Hint          string                 `protobuf:"bytes,18,opt,name=hint,proto3" json:"hint,omitempty"`                                          // what its reason means and what to do; empty without a reason
+	Progress      float64                `protobuf:"fixed64,15,opt,name=progress,proto3" json:"progress,omitempty"`                                                                     // 0..1, the step's own word
+	Note          string                 `protobuf:"bytes,16,opt,name=note,proto3" json:"note,omitempty"`                                                                               // the step's own word
+	Uploading     bool                   `protobuf:"varint,17,opt,name=uploading,proto3" json:"uploading,omitempty"`                                                                    // the outcome is known, logs or artifacts are still on their way
+	Hint          string                 `protobuf:"bytes,18,opt,name=hint,proto3" json:"hint,omitempty"`                                                                               // what its reason means and what to do; empty without a reason
+	Group         string                 `protobuf:"bytes,40,opt,name=group,proto3" json:"group,omitempty"`                                                                             // the id of the matrix or sharded step that this step came from
+	Matrix        map[string]string      `protobuf:"bytes,41,rep,name=matrix,proto3" json:"matrix,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // its combination
+	ShardIndex    int32                  `protobuf:"varint,42,opt,name=shard_index,json=shardIndex,proto3" json:"shard_index,omitempty"`
+	ShardCount    int32                  `protobuf:"varint,43,opt,name=shard_count,json=shardCount,proto3" json:"shard_count,omitempty"`           // 0 if it is not sharded
 	Block         *Block                 `protobuf:"bytes,30,opt,name=block,proto3" json:"block,omitempty"`                                        // set for a block step; while it is blocked, message is its prompt
 	ChildRun      string                 `protobuf:"bytes,31,opt,name=child_run,json=childRun,proto3" json:"child_run,omitempty"`                  // the run that a trigger step has started
 	NoManualRetry string                 `protobuf:"bytes,32,opt,name=no_manual_retry,json=noManualRetry,proto3" json:"no_manual_retry,omitempty"` // why the step may not be retried once it has run
@@ -460,6 +472,34 @@ func (x *Step) GetHint() string {
 		return x.Hint
 	}
 	return ""
+}
+
+func (x *Step) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *Step) GetMatrix() map[string]string {
+	if x != nil {
+		return x.Matrix
+	}
+	return nil
+}
+
+func (x *Step) GetShardIndex() int32 {
+	if x != nil {
+		return x.ShardIndex
+	}
+	return 0
+}
+
+func (x *Step) GetShardCount() int32 {
+	if x != nil {
+		return x.ShardCount
+	}
+	return 0
 }
 
 func (x *Step) GetBlock() *Block {
@@ -2447,7 +2487,7 @@ var File_slipway_v1_types_proto protoreflect.FileDescriptor
 const file_slipway_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/types.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xee\x06\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x90\a\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
@@ -2480,10 +2520,11 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x05trust\x18\x18 \x01(\tR\x05trust\x12\x14\n" +
 	"\x05event\x18\x19 \x01(\tR\x05event\x12!\n" +
 	"\fpull_request\x18\x1a \x01(\x05R\vpullRequest\x12+\n" +
-	"\x11concurrency_group\x18\x1b \x01(\tR\x10concurrencyGroup\x1a9\n" +
+	"\x11concurrency_group\x18\x1b \x01(\tR\x10concurrencyGroup\x12 \n" +
+	"\venvironment\x18( \x01(\tR\venvironment\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x88\x06\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd1\a\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -2509,11 +2550,20 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\bprogress\x18\x0f \x01(\x01R\bprogress\x12\x12\n" +
 	"\x04note\x18\x10 \x01(\tR\x04note\x12\x1c\n" +
 	"\tuploading\x18\x11 \x01(\bR\tuploading\x12\x12\n" +
-	"\x04hint\x18\x12 \x01(\tR\x04hint\x12'\n" +
+	"\x04hint\x18\x12 \x01(\tR\x04hint\x12\x14\n" +
+	"\x05group\x18( \x01(\tR\x05group\x124\n" +
+	"\x06matrix\x18) \x03(\v2\x1c.slipway.v1.Step.MatrixEntryR\x06matrix\x12\x1f\n" +
+	"\vshard_index\x18* \x01(\x05R\n" +
+	"shardIndex\x12\x1f\n" +
+	"\vshard_count\x18+ \x01(\x05R\n" +
+	"shardCount\x12'\n" +
 	"\x05block\x18\x1e \x01(\v2\x11.slipway.v1.BlockR\x05block\x12\x1b\n" +
 	"\tchild_run\x18\x1f \x01(\tR\bchildRun\x12&\n" +
 	"\x0fno_manual_retry\x18  \x01(\tR\rnoManualRetry\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
+	"\vMatrixEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf1\x01\n" +
 	"\x05Block\x12.\n" +
@@ -2735,7 +2785,7 @@ func file_slipway_v1_types_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_types_proto_rawDescData
 }
 
-var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_slipway_v1_types_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: slipway.v1.Run
 	(*Step)(nil),                  // 1: slipway.v1.Step
@@ -2762,55 +2812,57 @@ var file_slipway_v1_types_proto_goTypes = []any{
 	(*Problem)(nil),               // 22: slipway.v1.Problem
 	nil,                           // 23: slipway.v1.Run.ParamsEntry
 	nil,                           // 24: slipway.v1.Step.OutputsEntry
-	nil,                           // 25: slipway.v1.BlockApproval.FieldsEntry
-	nil,                           // 26: slipway.v1.Agent.TagsEntry
-	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
+	nil,                           // 25: slipway.v1.Step.MatrixEntry
+	nil,                           // 26: slipway.v1.BlockApproval.FieldsEntry
+	nil,                           // 27: slipway.v1.Agent.TagsEntry
+	(*timestamppb.Timestamp)(nil), // 28: google.protobuf.Timestamp
 }
 var file_slipway_v1_types_proto_depIdxs = []int32{
 	23, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
-	27, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
-	27, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
-	27, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
+	28, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
+	28, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
+	28, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
 	1,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
 	9,  // 5: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
 	24, // 6: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
-	27, // 7: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
-	27, // 8: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
+	28, // 7: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
+	28, // 8: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
 	5,  // 9: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
-	2,  // 10: slipway.v1.Step.block:type_name -> slipway.v1.Block
-	3,  // 11: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
-	4,  // 12: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
-	27, // 13: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
-	25, // 14: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
-	27, // 15: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
-	27, // 16: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	27, // 17: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	7,  // 18: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
-	8,  // 19: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
-	6,  // 20: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
-	27, // 21: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
-	26, // 22: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
-	18, // 23: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
-	18, // 24: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
-	27, // 25: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
-	27, // 26: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
-	11, // 27: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
-	27, // 28: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
-	27, // 29: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
-	13, // 30: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
-	27, // 31: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
-	15, // 32: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
-	16, // 33: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
-	27, // 34: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
-	27, // 35: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
-	27, // 36: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	27, // 37: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
-	22, // 38: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
-	39, // [39:39] is the sub-list for method output_type
-	39, // [39:39] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	25, // 10: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
+	2,  // 11: slipway.v1.Step.block:type_name -> slipway.v1.Block
+	3,  // 12: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
+	4,  // 13: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
+	28, // 14: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
+	26, // 15: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
+	28, // 16: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
+	28, // 17: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	28, // 18: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	7,  // 19: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
+	8,  // 20: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
+	6,  // 21: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
+	28, // 22: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
+	27, // 23: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
+	18, // 24: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
+	18, // 25: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
+	28, // 26: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
+	28, // 27: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
+	11, // 28: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
+	28, // 29: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
+	28, // 30: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
+	13, // 31: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
+	28, // 32: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
+	15, // 33: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
+	16, // 34: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
+	28, // 35: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
+	28, // 36: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
+	28, // 37: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	28, // 38: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
+	22, // 39: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
+	40, // [40:40] is the sub-list for method output_type
+	40, // [40:40] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_types_proto_init() }
@@ -2826,7 +2878,7 @@ func file_slipway_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_types_proto_rawDesc), len(file_slipway_v1_types_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -34,6 +34,9 @@ func submitRemote(ctx context.Context, env *cli.Env, f options, args []string) (
 	if haveLocal && f.ref == "" {
 		return nil, nil
 	}
+	if f.changedSince != "" {
+		return nil, cli.Usagef("--changed-since does not apply when the server reads the workflow from --repo")
+	}
 	params, err := cli.Pairs("--param", f.params)
 	if err != nil {
 		return nil, err
@@ -45,7 +48,7 @@ func submitRemote(ctx context.Context, env *cli.Env, f options, args []string) (
 	address := repo.Address(f.repo)
 	res, err := slipway.Service(cl, slipwayv1connect.NewRepoServiceClient).RunRepo(ctx, &pb.RunRepoRequest{
 		Tenant: env.Tenant, Repo: address, Path: f.path, Ref: f.ref + f.sha, Workflow: strings.Join(args, ""),
-		Params: params, Only: f.only, Skip: f.skip, IdempotencyKey: cmp.Or(f.key, id.New()),
+		Params: params, Only: f.only, Skip: f.skip, IdempotencyKey: cmp.Or(f.key, id.New()), Environment: f.environment,
 		LinkedOnly: haveLocal && isClone(ctx, tree, address),
 	})
 	if e, ok := errors.AsType[*ci.Error](err); ok && haveLocal && (e.Kind == ci.Unsupported || e.Field == "repo" || e.Field == "ref") {

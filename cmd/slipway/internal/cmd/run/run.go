@@ -32,6 +32,9 @@ type options struct {
 	only   []string
 	skip   []string
 	key    string
+
+	environment  string
+	changedSince string
 }
 
 // Command returns `slipway run`.
@@ -71,6 +74,8 @@ With --repo and --ref the server reads the workflow, so no clone is needed.`,
 	fl.StringArrayVar(&f.params, "param", nil, "set a workflow parameter as `NAME=VALUE` (repeatable)")
 	fl.StringSliceVar(&f.only, "only", nil, "run only these comma-separated `STEPS`")
 	fl.StringSliceVar(&f.skip, "skip", nil, "skip these comma-separated `STEPS`")
+	fl.StringVar(&f.environment, "environment", "", "use the parameters and skipped steps of this `ENVIRONMENT`")
+	fl.StringVar(&f.changedSince, "changed-since", "", "decide if_changed against this `COMMIT` (default: the default branch)")
 	fl.StringVar(&f.key, "idempotency-key", "", "return the existing run if this `KEY` was used in the last 24 hours")
 	return cmd
 }
@@ -145,7 +150,7 @@ func submitRequest(ctx context.Context, env *cli.Env, f options, args []string) 
 		return nil, err
 	}
 	req := &pb.SubmitRunRequest{
-		Params: params, Only: f.only, Skip: f.skip, IdempotencyKey: f.key,
+		Params: params, Only: f.only, Skip: f.skip, IdempotencyKey: f.key, Environment: f.environment,
 	}
 	if req.IdempotencyKey == "" {
 		req.IdempotencyKey = id.New() // so that a repeat on a lost answer starts nothing twice
@@ -171,7 +176,13 @@ func submitRequest(ctx context.Context, env *cli.Env, f options, args []string) 
 	if err := chooseWorkflow(ctx, env, req, f, tree, args); err != nil {
 		return nil, err
 	}
-	return req, chooseSource(ctx, env, req, f, tree)
+	if err := attachIncludes(ctx, env, req, f, tree); err != nil {
+		return nil, err
+	}
+	if err := chooseSource(ctx, env, req, f, tree); err != nil {
+		return nil, err
+	}
+	return req, attachChanges(ctx, req, f, tree)
 }
 
 func chooseWorkflow(ctx context.Context, env *cli.Env, req *pb.SubmitRunRequest, f options, tree *worktree.Tree, args []string) error {

@@ -1,4 +1,4 @@
-// Package workflow implements `slipway init` and `slipway lint`, which need no server.
+// Package workflow implements `slipway init`, `slipway lint` and `slipway schema`, which need no server.
 package workflow
 
 import (
@@ -103,8 +103,11 @@ func lintFile(ctx context.Context, env *cli.Env, file string) (spec.Problems, er
 	if err != nil {
 		return nil, err
 	}
-	_, problems := spec.Parse(text, spec.Options{File: file})
-	return problems, nil
+	in := worktree.IncludesOfFile(ctx, file)
+	if !env.Quiet {
+		in.Fetching = func(repo, ref string) { fmt.Fprintf(env.Err, "fetching %s at %s\n", repo, ref) }
+	}
+	return in.Parse(ctx, file, text), nil
 }
 
 func printProblems(env *cli.Env, all spec.Problems, format string) error {

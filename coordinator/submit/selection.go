@@ -1,0 +1,73 @@
+package submit
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/bmatcuk/doublestar/v4"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/spec"
+)
+
+// maxMatches bounds the glob matches for if_changed in one run. Steps beyond it run.
+const maxMatches = 1_000_000
+
+// Changes is the complete list of the files that a run's commit changes, as paths from
+// the root of the repository.
+type Changes struct{ Paths []string }
+
+// selectSteps checks Only and Skip, and replaces the groups in them with their steps. With
+// a group in one list and some of its steps in the other, Skip wins.
+func selectSteps(req *Request) error {
+	w := req.Workflow
+	if err := spec.Select(w, req.Only, req.Skip); err != nil {
+		return err
+	}
+	env := w.Environment(req.Environment)
+	for _, id := range req.Only {
+		if def := w.Step(id); def != nil && env.Skips(def) || env != nil && slices.Contains(env.Skip, id) {
+			return ci.FieldErrorf(ci.Invalid, "only", "cannot run step %s: the environment %s skips it", id, env.Name)
+		}
+	}
+	req.Only, req.Skip = w.StepIDs(req.Only...), w.StepIDs(req.Skip...)
+	return nil
+}
+
+// unchanged returns the steps whose if_changed matches no changed file. Steps that the
+// caller named in Only run regardless.
+func unchanged(req Request) (ids []string) {
+	if req.Changes == nil || len(req.Only) > 0 {
+		return nil
+	}
+	budget, matched := maxMatches, map[string]bool{}
+	for i := range req.Workflow.Steps {
+		s := &req.Workflow.Steps[i]
+		if len(s.IfChanged) == 0 {
+			continue
+		}
+		key := strings.Join(s.IfChanged, "\x00")
+		if _, known := matched[key]; !known {
+			budget -= len(s.IfChanged) * len(req.Changes.Paths)
+			matched[key] = budget < 0 || slices.ContainsFunc(req.Changes.Paths, func(path string) bool { return selects(s.IfChanged, path) })
+		}
+		if !matched[key] {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}
+
+// selects reports whether a filter selects a file. A glob that matches a directory matches
+// all files below it, so that `if_changed: docs` does not silently skip the step.
+func selects(f ci.Filter, path string) bool {
+	included := false
+	for _, pattern := range slices.Backward(f) {
+		glob, excludes := strings.CutPrefix(pattern, "!")
+		if doublestar.MatchUnvalidated(glob, path) || doublestar.MatchUnvalidated(glob+"/**", path) {
+			return !excludes
+		}
+		included = included || !excludes
+	}
+	return !included
+}
