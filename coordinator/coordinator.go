@@ -300,7 +300,8 @@ func (c *coordinator) wire() {
 		Vault:   c.vault,
 		Public: map[string]http.Handler{
 			api.SchemaPattern:              api.SchemaHandler(),
-			"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer},
+			"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer,
+		},
 		Links: c.repos.links, Triggers: c.repos.triggers, Webhooks: c.repos.webhooks,
 		Info: api.Info{Node: c.who.NodeID, S3Endpoint: cfg.S3Endpoint, Registry: cfg.Registry},
 		SignIn: login.New(login.Config{

@@ -26,20 +26,23 @@ type options struct {
 func Command(env *cli.Env) *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
-		Use:   "logs RUN[/STEP[#NUMBER]]",
+		Use:   "logs [RUN[/STEP[#NUMBER]]]",
 		Short: "Print the logs of a run or step",
-		Long: `Print the log of one step, or of every step of a run. The latest attempt is shown unless
-you add #NUMBER. Control sequences other than colors are removed unless you pass --raw.
+		Long: `Print the log of one step, or of every step of a run. RUN defaults to "latest", the newest
+run. The latest attempt is shown unless you add #NUMBER.
+
+Control sequences other than colors are removed unless you pass --raw.
 On a terminal, --follow also shows unfinished lines, such as prompts.
 
 For --from, each agent message counts as a line. So does each fragment of a line that
 was printed in pieces or is longer than 16 KiB.`,
-		Example: `  slipway logs 01k3 --follow
+		Example: `  slipway logs --follow
+  slipway logs latest/test
   slipway logs 01k3/test --tail 50
   slipway logs 01k3/test#1 --raw > first-attempt.log`,
-		Args: cli.Exactly(1, "a run or a step"),
+		Args: cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ref, err := runview.ParseRef(args[0])
+			ref, err := runview.ParseRef(runview.RunArg(args))
 			if err != nil {
 				return err
 			}
@@ -48,6 +51,9 @@ was printed in pieces or is longer than 16 KiB.`,
 			}
 			cl, err := env.Client()
 			if err != nil {
+				return err
+			}
+			if ref.Run, err = runview.ResolveLatest(cmd.Context(), env, cl, ref.Run); err != nil {
 				return err
 			}
 			if ref.Step == "" {

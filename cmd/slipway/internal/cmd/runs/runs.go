@@ -71,10 +71,10 @@ func runTable(env *cli.Env, res *pb.ListRunsResponse) error {
 	for _, r := range res.GetRuns() {
 		rows = append(rows, []string{
 			r.GetId(), r.GetWorkflow(), st.State(r.GetState()), commitOf(r), render.Ago(r.GetCreatedAt(), now),
-			render.Span(r.GetStartedAt(), r.GetFinishedAt(), now),
+			render.Span(r.GetStartedAt(), r.GetFinishedAt(), now), repoOf(r),
 		})
 	}
-	return render.Table(env.Out, []string{"RUN", "WORKFLOW", "STATE", "COMMIT", "CREATED", "TOOK"}, rows)
+	return render.Table(env.Out, []string{"RUN", "WORKFLOW", "STATE", "COMMIT", "CREATED", "TOOK", "REPO"}, rows)
 }
 
 func commitOf(r *pb.Run) string {
@@ -96,21 +96,25 @@ func commitOf(r *pb.Run) string {
 
 func showCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "show RUN",
+		Use:   "show [RUN]",
 		Short: "Show a run and its steps",
 		Long: `Show a run and its steps, with each step's CPU time and peak memory, and a hint for each
-failure reason. RUN is a run ID or any unique part of one.`,
+failure reason. RUN is a run ID or any unique part of one, and defaults to the newest run.`,
 		Example: `  slipway runs show 01k3`,
-		Args:    cli.Exactly(1, "a run"),
+		Args:    cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if run, step, ok := strings.Cut(args[0], "/"); ok {
+			if run, step, ok := strings.Cut(runview.RunArg(args), "/"); ok {
 				return cli.Usagef("%q is a step: slipway step show %s/%s", args[0], run, step)
 			}
 			cl, err := env.Client()
 			if err != nil {
 				return err
 			}
-			run, _, err := runview.GetRun(cmd.Context(), cl, args[0])
+			id, err := runview.ResolveLatest(cmd.Context(), env, cl, runview.RunArg(args))
+			if err != nil {
+				return err
+			}
+			run, _, err := runview.GetRun(cmd.Context(), cl, id)
 			if err != nil {
 				return err
 			}
@@ -124,6 +128,9 @@ func showRun(env *cli.Env, r *pb.Run) error {
 	st, now := env.Style(env.Out), time.Now()
 	fmt.Fprintf(env.Out, "run       %s\nworkflow  %s\nstate     %s%s\n", st.Bold(r.GetId()), r.GetWorkflow(), st.State(r.GetState()), runview.Because(r.GetReason(), r.GetMessage()))
 	fmt.Fprintf(env.Out, "commit    %s\ncreated   %s by %s\ntook      %s\n", commitOf(r), render.Ago(r.GetCreatedAt(), now), r.GetCreatedBy(), render.Span(r.GetStartedAt(), r.GetFinishedAt(), now))
+	if r.GetEnvironment() != "" {
+		fmt.Fprintf(env.Out, "env       %s\n", r.GetEnvironment())
+	}
 	if r.GetTrust() != "" {
 		fmt.Fprintf(env.Out, "trust     %s\n", r.GetTrust())
 	}
@@ -146,7 +153,13 @@ func showRun(env *cli.Env, r *pb.Run) error {
 func stepTable(env *cli.Env, r *pb.Run) error {
 	st, now := env.Style(env.Out), time.Now()
 	var rows [][]string
-	for _, s := range r.GetSteps() {
+	for i, s := range r.GetSteps() {
+		id := s.GetId()
+		if s.GetGroup() != "" {
+			if id = "  " + id; i == 0 || r.GetSteps()[i-1].GetGroup() != s.GetGroup() {
+				rows = append(rows, []string{s.GetGroup(), "", "", "", "", "", "", "", groupSummary(r.GetSteps()[i:])})
+			}
+		}
 		note := runview.Why(s.GetReason(), s.GetMessage())
 		if w := s.GetWaitReason(); w != nil {
 			note = w.GetMessage()
@@ -164,7 +177,7 @@ func stepTable(env *cli.Env, r *pb.Run) error {
 			}
 		}
 		rows = append(rows, []string{
-			s.GetId(), st.State(s.GetState()), fmt.Sprint(len(s.GetAttempts())), exit, agent,
+			id, st.State(s.GetState()), fmt.Sprint(len(s.GetAttempts())), exit, agent,
 			render.Span(s.GetStartedAt(), s.GetFinishedAt(), now), cpu, memory, note,
 		})
 	}
@@ -174,16 +187,20 @@ func stepTable(env *cli.Env, r *pb.Run) error {
 func watchCommand(env *cli.Env) *cobra.Command {
 	var logs bool
 	cmd := &cobra.Command{
-		Use:     "watch RUN",
+		Use:     "watch [RUN]",
 		Short:   "Follow a run until it finishes, and exit with its exit code",
 		Example: `  slipway runs watch 01k3 --logs`,
-		Args:    cli.Exactly(1, "a run"),
+		Args:    cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cl, err := env.Client()
 			if err != nil {
 				return err
 			}
-			run, _, err := runview.GetRun(cmd.Context(), cl, args[0])
+			id, err := runview.ResolveLatest(cmd.Context(), env, cl, runview.RunArg(args))
+			if err != nil {
+				return err
+			}
+			run, _, err := runview.GetRun(cmd.Context(), cl, id)
 			if err != nil {
 				return err
 			}
