@@ -24,6 +24,6 @@ export default defineConfig({
   projects: [
     { name: "unit", testDir: "tests/unit" },
     { name: "pages", testDir: "tests/pages" },
-    { name: "bench", testDir: "tests/bench", workers: 1, timeout: 900_000 },
+    { name: "bench", testDir: "tests/bench", workers: 1, timeout: 900_000, use: { screenshot: "off" } },
   ],
 });

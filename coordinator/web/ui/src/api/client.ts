@@ -15,7 +15,11 @@ function newer(a: string, b: string): boolean {
 /** Behind a load balancer, this keeps a lagging coordinator from answering with older state. */
 const monotonicReads: Interceptor = (next) => async (request) => {
   if (seen) request.header.set("Slipway-Seen", seen);
-  const response = await next(request);
+  const response = await next(request).catch((error: unknown) => {
+    // A cluster that was created again at this address would never catch up.
+    if (ConnectError.from(error).code === Code.Unavailable) seen = undefined;
+    throw error;
+  });
   const index = response.header.get("Slipway-Index");
   if (index && (!seen || newer(index, seen))) seen = index;
   return response;

@@ -42,7 +42,9 @@ export function NotFound({ what }: { what: string }) {
 }
 
 export function Failure({ error, retry }: { error: unknown; retry?: () => unknown }) {
-  if (ConnectError.from(error).code === Code.PermissionDenied) {
+  const { code } = ConnectError.from(error);
+  if (code === Code.Unauthenticated) return <Loading />; // the sign-in page is about to load
+  if (code === Code.PermissionDenied) {
     return (
       <Empty icon={Lock} title="Your role does not allow this">
         <p>{errorText(error)}</p>

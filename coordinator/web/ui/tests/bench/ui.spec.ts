@@ -1,6 +1,6 @@
 import type { Browser, Locator, Page } from "@playwright/test";
 import { RunService } from "@proto/api_pb";
-import { expect, logLines, test } from "../support/test";
+import { expect, logLines, reportNetworkChanges, test } from "../support/test";
 
 const median = (values: number[]) => values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? NaN;
 
@@ -12,6 +12,7 @@ function row(name: string, value: string, goal?: string, met?: boolean) {
 async function open(browser: Browser, signedIn: Page, url: string, shown: (page: Page) => Locator) {
   const context = await browser.newContext({ storageState: await signedIn.context().storageState() });
   const page = await context.newPage();
+  reportNetworkChanges(page);
   await page.goto(url, { waitUntil: "commit" });
   // Playwright's own polling backs off, so the page notes the time of each change itself.
   await page.evaluate(() => new MutationObserver(() => performance.mark("changed")).observe(document, { childList: true, subtree: true }));

@@ -1,16 +1,12 @@
-import { join } from "node:path";
 import type { Page } from "@playwright/test";
-import axe from "axe-core";
 import { IdentityService } from "@proto/identity_pb";
 import { SecretService } from "@proto/secrets_pb";
 import { TenantService } from "@proto/selfservice_pb";
 import { MemberService, UserService } from "@proto/signin_pb";
+import { checkAppearance, screenshots } from "../support/appearance";
 import { commit, serviceBuild } from "../support/examples";
 import type { Fleet } from "../support/fleet";
 import { chooseFromMenu, expect, test } from "../support/test";
-
-/** If set, a screenshot of every page is saved in this directory. */
-const screenshots = process.env.SCREENSHOTS;
 
 const desktop = { width: 1360, height: 820 };
 const phone = { width: 390, height: 844 };
@@ -79,21 +75,6 @@ async function populate(fleet: Fleet, page: Page, tenant: string): Promise<[name
   ];
 }
 
-async function check(page: Page, name: string) {
-  if (screenshots) await page.screenshot({ path: join(screenshots, `${name}.png`) });
-  if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axe.source);
-  const violations = await page.evaluate(async () => {
-    const results = await (window as unknown as { axe: typeof axe }).axe.run({ resultTypes: ["violations"], preload: false });
-    return results.violations
-      .filter(({ impact }) => impact === "serious" || impact === "critical")
-      .flatMap(({ id, nodes }) => nodes.slice(0, 3).map(({ html, failureSummary }) => `${id}: ${html}: ${failureSummary ?? ""}`));
-  });
-  expect.soft(violations, `accessibility of ${name}`).toEqual([]);
-  expect
-    .soft(await page.evaluate(() => document.documentElement.scrollWidth - innerWidth), `horizontal overflow of ${name}`)
-    .toBeLessThanOrEqual(0);
-}
-
 const variants = [
   { tenant: "payments", colorScheme: "light", viewport: desktop },
   { tenant: "checkout", colorScheme: "dark", viewport: phone },
@@ -115,14 +96,14 @@ for (const { tenant, colorScheme, viewport } of variants) {
     await page.goto(pages[0]?.[1] ?? "");
     await chooseFromMenu(page, "More run actions", "Retry with changes");
     await expect(page.getByLabel("suite")).toBeVisible();
-    await check(page, `${variant}-dialog`);
+    await checkAppearance(page, `${variant}-dialog`);
     await page.keyboard.press("Escape");
     await page.getByRole("heading", { level: 2 }).first().click(); // no focus ring in the screenshots
     for (const [name, path, loaded] of pages) {
       await page.evaluate((url) => history.pushState(null, "", url), path); // much faster than loading the page and axe again
       await expect(page.getByRole("main")).toContainText(loaded);
       await expect(page.getByRole("status", { name: "Loading" })).toHaveCount(0);
-      await check(page, `${variant}-${name}`);
+      await checkAppearance(page, `${variant}-${name}`);
     }
   });
 }

@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { ForgeService } from "@proto/repos_pb";
 import { TenantService } from "@proto/selfservice_pb";
 import { MemberService, ProviderService } from "@proto/signin_pb";
+import { checkAppearance } from "../support/appearance";
 import { Gitea, password } from "../support/gitea";
 import { startOidcProvider } from "../support/oidc";
 import { button, chooseFromMenu, expect, logLines, runState, submitDialog, test } from "../support/test";
@@ -49,6 +50,7 @@ test("a new team goes from its first sign-in through Gitea to a green run", asyn
       await page.getByRole("button", { name: "Authorize Application" }).click();
       await page.getByRole("link", { name: "Create a tenant" }).click();
       await page.getByLabel("Name").fill("shop");
+      await checkAppearance(page, "team-new-tenant");
       await button(page, "Create tenant").click();
     });
 
@@ -57,6 +59,7 @@ test("a new team goes from its first sign-in through Gitea to a green run", asyn
       await button(page, "Link repository").click();
       await submitDialog(page, "Link", { "Repository URL": `${gitea.url}/acme/shop`, "Your forge token": await gitea.token("dev") });
       await expect(page.getByRole("row", { name: "acme/shop" })).toContainText("Connected");
+      await checkAppearance(page, "team-repositories");
       await page.getByRole("link", { name: "Secrets" }).click();
       await button(page, "Add secret").click();
       await submitDialog(page, "Save", { Name: "deploy-token", Value: "do-not-print-this" });
@@ -64,6 +67,7 @@ test("a new team goes from its first sign-in through Gitea to a green run", asyn
       await button(page, "Add agents").click();
       await submitDialog(page, "Create join token");
       const [, ...args] = (await page.getByText(/^slipway agent join/).innerText()).split(" ");
+      await checkAppearance(page, "team-join");
       const data = ["--data", join(fleet.directory, "shop-agent")];
       await fleet.spawn("agent", ...args, ...data, "--name", "shop-1").exited;
       fleet.spawn("agent", "agent", "run", ...data, "--set", "executors=process");
@@ -72,10 +76,16 @@ test("a new team goes from its first sign-in through Gitea to a green run", asyn
     await test.step("a push starts a run, and its commit status links to the page", async () => {
       await gitea.call("dev", "POST /repos/acme/shop/contents/.slipway/ci.yaml", { content: btoa(workflow) });
       await page.getByRole("link", { name: "Deliveries" }).click();
-      await page.getByRole("row", { name: "Push" }).getByRole("link").first().click();
+      const started = page.getByRole("row", { name: "Push" }).getByRole("link").first();
+      await expect(started).toBeVisible();
+      await checkAppearance(page, "team-deliveries");
+      await started.click();
       await expect(runState(page)).toHaveText("Passed");
       await expect(logLines(page)).toContainText("hello, the token is");
       await expect(logLines(page)).not.toContainText("do-not-print-this");
+      const commitPage = await page.getByRole("link", { name: "Commit in acme/shop" }).getAttribute("href");
+      expect(await (await fetch(commitPage ?? "")).text()).toContain(".slipway/ci.yaml");
+      await checkAppearance(page, "team-run");
       const statuses = () => gitea.call<{ target_url: string }[]>("dev", "GET /repos/acme/shop/commits/main/statuses");
       await expect.poll(async () => (await statuses()).map((status) => status.target_url)).toContain(page.url());
     });
@@ -83,6 +93,7 @@ test("a new team goes from its first sign-in through Gitea to a green run", asyn
     await test.step("the form starts the repository's workflow with a parameter", async () => {
       await page.goto("/tenants/shop/new");
       await page.getByLabel("greeting").fill("ahoy");
+      await checkAppearance(page, "team-start");
       await button(page, "Start run").click();
       await expect(logLines(page)).toContainText("ahoy, the token is");
       await page.goto("/");

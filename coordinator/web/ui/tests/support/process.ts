@@ -29,21 +29,23 @@ export function scratchDirectory(): string {
 export class Process {
   output = "";
   private readonly child: ChildProcess;
+  private closed = false;
   readonly exited: Promise<unknown>;
 
   constructor(binary: string, args: string[], options: SpawnOptions) {
     this.child = spawn(binary, args, { ...options, stdio: ["ignore", "pipe", "pipe"] });
     this.exited = once(this.child, "exit");
+    this.child.on("close", () => (this.closed = true));
     for (const stream of [this.child.stdout, this.child.stderr]) stream?.on("data", (data: Buffer) => (this.output += data.toString()));
   }
 
   /** Polls until the check returns a value, and fails if the process exits first. */
   async until<T>(check: () => T | Promise<T>): Promise<NonNullable<T>> {
     for (;;) {
+      const { closed } = this;
       const value = await check();
       if (value) return value;
-      if (this.child.exitCode !== null || this.child.signalCode !== null)
-        throw new Error(`${this.child.spawnfile} exited:\n${this.output}`);
+      if (closed) throw new Error(`${this.child.spawnfile} exited:\n${this.output}`);
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
   }

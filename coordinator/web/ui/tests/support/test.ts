@@ -12,6 +12,13 @@ interface Fixtures {
   signIn: (role: "viewer" | "member" | "admin") => Promise<string>;
 }
 
+/** Chromium aborts even loopback requests when an interface of the host changes, for example when a container starts. */
+export function reportNetworkChanges(page: Page): void {
+  page.on("requestfailed", (request) => {
+    if (request.failure()?.errorText.includes("NETWORK_CHANGED")) console.warn(`a change of the host's network aborted ${request.url()}`);
+  });
+}
+
 let serial = 0;
 
 export const test = base.extend<Fixtures, { fleet: Fleet }>({
@@ -34,6 +41,7 @@ export const test = base.extend<Fixtures, { fleet: Fleet }>({
     const ours = () => page.url().startsWith(fleet.url);
     page.on("pageerror", (error) => ours() && problems.push(error.message));
     page.on("console", (message) => ours() && /Content Security Policy|Trusted/.test(message.text()) && problems.push(message.text()));
+    reportNetworkChanges(page);
     await use(page);
     expect(problems).toEqual([]);
   },

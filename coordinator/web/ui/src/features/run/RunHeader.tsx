@@ -13,6 +13,7 @@ import { actorName, sentence, shortId } from "@/lib/format";
 import { paths, withQuery } from "@/lib/paths";
 import { isFailed, isFinished } from "@/lib/states";
 import { CancelRunDialog, RepeatDialog, RetryDialog } from "./dialogs";
+import { ForgeLink } from "./ForgeLink";
 import { RunSource } from "./RunSource";
 
 export function RunHeader({ run }: { run: Run }) {
@@ -54,6 +55,7 @@ export function RunHeader({ run }: { run: Run }) {
               <Elapsed of={run} />
             </span>
           )}
+          <ForgeLink run={run} />
           {run.message && !(failing && run.state === "failed") && <span>{sentence(run.message)}</span>}
         </div>
       </div>

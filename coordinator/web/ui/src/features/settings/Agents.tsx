@@ -51,7 +51,7 @@ export function Agents({ tenant }: { tenant: string }) {
         </>
       }
     >
-      <NewToken title="Run this command on the new host" secret={command} />
+      <NewToken title="Run this on the new host, then slipway agent run" secret={command} />
       <Loaded query={pools}>
         {(rows) => (
           <Table
