@@ -116,18 +116,6 @@ func (i *Interceptor) ready() error {
 	return i.cfg.Ready()
 }
 
-// Enter authorizes a plain HTTP request as a call of the given method, such as
-// "/slipway.v1.RunService/ReadLog". The handler uses the returned context, and
-// calls leave when it has finished. The context ends with the caller's access.
-func (i *Interceptor) Enter(r *http.Request, method string) (ctx context.Context, leave func(), err error) {
-	ctx, closeCall, err := i.enter(r.Context(), method, r.RemoteAddr, r.Header)
-	if err != nil {
-		return nil, nil, err
-	}
-	ctx, stop := i.watched(ctx, r.Header)
-	return ctx, func() { _ = stop(); closeCall() }, nil
-}
-
 // watched returns a context that ends with a user's access. Stop returns the
 // reason if that has happened.
 func (i *Interceptor) watched(ctx context.Context, h http.Header) (_ context.Context, stop func() error) {

@@ -18,8 +18,7 @@ import (
 //go:embed oidc-provider.mjs
 var script []byte
 
-// StartOIDC runs the npm package oidc-provider until the test ends. Tests in
-// other languages run oidc-provider.mjs themselves.
+// StartOIDC runs the npm package oidc-provider until the test ends.
 func StartOIDC(t testing.TB, redirectURIs ...string) Provider {
 	t.Helper()
 	node := needs.Program(t, "node")
