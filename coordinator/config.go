@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"log/slog"
 	"net"
+	"net/netip"
 	"net/url"
 	"path/filepath"
 	"strings"
@@ -68,6 +69,9 @@ type Config struct {
 
 	// SecretsKeyFile holds the keys that encrypt secrets; default secrets.keys in Dir.
 	SecretsKeyFile string
+
+	// NotifyAllowNetworks are the non-public networks that may receive notifications.
+	NotifyAllowNetworks []netip.Prefix
 
 	InitialGrants []string // of tenant default when it is made
 

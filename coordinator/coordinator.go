@@ -26,6 +26,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/keys"
 	"github.com/slipway-ci/slipway/coordinator/login"
 	"github.com/slipway-ci/slipway/coordinator/logs"
+	"github.com/slipway-ci/slipway/coordinator/results"
 	"github.com/slipway-ci/slipway/coordinator/rollout"
 	"github.com/slipway-ci/slipway/coordinator/scheduler"
 	"github.com/slipway-ci/slipway/coordinator/secrets"
@@ -67,6 +68,7 @@ type coordinator struct {
 	vault    *secrets.Vault
 	releaser *secrets.Releaser
 	archive  *archive.Keeper
+	results  *results.Reader
 	submit   *submit.Submitter
 	repos    repos
 	api      *api.API
@@ -291,12 +293,14 @@ func (c *coordinator) wire() {
 	issuer := &secrets.Issuer{Vault: c.vault, URL: c.publicURL}
 	c.releaser = &secrets.Releaser{Vault: c.vault, Issuer: issuer}
 	c.submit = submit.New(submit.Config{Store: c.store, Proposer: c.node, First: c.next, Now: c.node.Now, Uploads: c.bucket, Root: c.root, Seal: c.vault.Seal})
+	c.results = results.New(c.bucket, c.root)
 	c.wireRepos(reader)
 	c.api = api.New(api.Config{
 		Submitter: c.submit, Store: c.store, Proposer: c.node, Caller: caller, Logs: logReader{reader}, Uploads: c.bucket,
 		Install: install.Handler(cfg.Log), InstallPaths: install.Paths, Web: web.Handler(),
 		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
 		NewKeys: c.rotator.Begin,
+		Results: c.results,
 		Vault:   c.vault,
 		Public: map[string]http.Handler{
 			api.SchemaPattern:              api.SchemaHandler(),

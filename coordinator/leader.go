@@ -20,6 +20,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("events", c.events.Run)
 	g.Add("triggers", c.repos.triggers.Run)
 	g.Add("reports", c.repos.reporter.Run)
+	g.Add("notifications", c.notifier().Run)
 	g.Add("archive", c.archive.Run)
 	g.Add("child runs", c.repos.children.Run)
 	g.Add("old secrets", c.vault.Prune)

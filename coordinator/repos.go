@@ -46,7 +46,7 @@ func (c *coordinator) wireRepos(reader *logs.Reader) {
 			Store: c.store, Proposer: c.node, Submitter: c.submit, Links: l, Archived: c.archive.Archive.Run, Fencing: cfg.Fencing,
 		}),
 		reporter: report.New(report.Config{
-			Store: c.store, Proposer: c.node, Links: l, Archived: c.archive.Archive.Run, Tail: logTail{reader, c.root}.read,
+			Store: c.store, Proposer: c.node, Links: l, Archived: c.archive.Archive.Run, Tail: logTail{reader, c.root}.read, Results: c.results,
 		}),
 		webhooks: webhook.New(webhook.Config{
 			Store: c.store, Proposer: c.node, Links: l, Current: c.current, Refused: c.audit("webhook.receive"),

@@ -36,6 +36,10 @@
 # The keys that encrypt the tenants' secrets. The coordinator creates it; back it up.
 # secrets_key_file: /var/lib/slipway/coordinator/secrets.keys
 
+# Private networks that may receive the webhooks and Slack messages of workflows.
+# notify:
+#   allow_networks: [10.20.0.0/16]
+
 # How long certificates of nodes last; they are renewed at half of that.
 # node_certificates: 24h
 

@@ -14,9 +14,11 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/login"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/logs"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/member"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/notification"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pool"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/provider"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/repo"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/results"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/run"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/runs"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/secret"
@@ -53,13 +55,16 @@ func newRoot(env *cli.Env) *cobra.Command {
 		workflow.SchemaCommand(env),
 	)
 	addGroup(root, "runs", "Run workflows:",
+		results.AnnotationsCommand(env),
 		artifact.Command(env),
 		forge.Command(env),
 		logs.Command(env),
+		notification.Command(env),
 		repo.Command(env),
 		run.Command(env),
 		runs.Command(env),
 		step.Command(env),
+		results.TestsCommand(env),
 	)
 	addGroup(root, "access", "Manage access:",
 		audit.Command(env),

@@ -90,14 +90,16 @@ var packages = map[string]row{
 	"coordinator/certs":      {ring: 3, may: []string{"shared/pki"}},
 	"coordinator/keys":       {ring: 3, may: []string{"coordinator/state", "shared/pki"}},
 	"coordinator/submit":     {ring: 2, may: []string{"coordinator/state", "shared/*"}},
-	"coordinator/api":        {ring: 3, may: []string{"coordinator/links", "coordinator/state", "coordinator/submit", "coordinator/trigger", "shared/*", "proto/*"}},
+	"coordinator/results":    {ring: 2, may: []string{"coordinator/state", "shared/*"}},
+	"coordinator/notify":     {ring: 3, may: []string{"coordinator/state", "shared/*"}},
+	"coordinator/api":        {ring: 3, may: []string{"coordinator/results", "coordinator/links", "coordinator/state", "coordinator/submit", "coordinator/trigger", "shared/*", "proto/*"}},
 	"coordinator":            {ring: 4, may: []string{"client", "coordinator/*", "shared/*"}},
 
 	"coordinator/links":          {ring: 2, may: []string{"coordinator/forge", "coordinator/state"}},
 	"coordinator/trigger/decide": {ring: 1, pure: true},
 	"coordinator/trigger":        {ring: 3, may: []string{"coordinator/forge", "coordinator/links", "coordinator/state", "coordinator/submit", "coordinator/trigger/decide", "shared/cron", "shared/spec"}},
 	"coordinator/webhook":        {ring: 3, may: []string{"coordinator/forge", "coordinator/links", "coordinator/state", "coordinator/trigger/decide"}},
-	"coordinator/report":         {ring: 3, may: []string{"coordinator/forge", "coordinator/links", "coordinator/state", "shared/logpath"}},
+	"coordinator/report":         {ring: 3, may: []string{"coordinator/results", "coordinator/forge", "coordinator/links", "coordinator/state", "shared/logpath"}},
 
 	"coordinator/forge":                   {ring: 1},
 	"coordinator/login/logintest":         {ring: 1, helper: true, may: []string{"coordinator/forge/*", "shared/needs"}},

@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/slipway-ci/slipway/coordinator/links"
+	"github.com/slipway-ci/slipway/coordinator/results"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/coordinator/trigger"
@@ -119,6 +120,7 @@ type Config struct {
 	Orders    Orders
 	Joins     Joins // nil: nobody can join
 	Vault     Vault
+	Results   *results.Reader
 	// Public maps mux patterns to handlers that need no token.
 	Public map[string]http.Handler
 	// Install serves InstallPaths: what hosts need to become agents. It needs no token.

@@ -92,6 +92,9 @@ func (a *API) GetArtifact(ctx context.Context, req *pb.GetArtifactRequest) (*pb.
 	if err != nil {
 		return nil, err
 	}
+	if err := a.cfg.Caller(ctx).checkReportDownload(r, found.step.ID, found.file.Path); err != nil {
+		return nil, err
+	}
 	expires := time.Now().Add(artifactTTL)
 	url, err := a.cfg.Logs.ArtifactURL(ctx, a.path(r, found.step.ID, found.at), found.file.Path, artifactTTL)
 	if err != nil {

@@ -23,6 +23,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/login"
 	"github.com/slipway-ci/slipway/coordinator/logs"
+	"github.com/slipway-ci/slipway/coordinator/results"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -133,7 +134,7 @@ func newBed(t *testing.T) *bed {
 	quiet := slog.New(slog.DiscardHandler)
 	guard := auth.New(auth.Config{Token: func(h string) *ci.Token { return b.store.View().TokenByHash(h) }, Users: b.store.View, Log: quiet})
 	b.api = New(Config{
-		First: atOnce,
+		First: atOnce, Results: results.New(b.bucket, "s3://bucket/p/c1"),
 		Links: links.New(links.Config{Store: b.store, Proposer: b.log}),
 		Store: b.store, Proposer: b.log,
 		Caller: func(ctx context.Context) Caller { return Caller(auth.From(ctx)) },

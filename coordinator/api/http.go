@@ -68,12 +68,15 @@ func (a *API) services() http.Handler {
 	mux.Handle(slipwayv1connect.NewIdentityServiceHandler(a, opts...))
 	mux.Handle(slipwayv1connect.NewSecretServiceHandler(secretService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewApprovalServiceHandler(approvalService{a}, opts...))
+	mux.Handle(slipwayv1connect.NewResultServiceHandler(resultService{a}, opts...))
+	mux.Handle(slipwayv1connect.NewNotificationServiceHandler(notificationService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewGrantServiceHandler(grantService{a}, opts...))
 	if a.cfg.Links != nil {
 		mux.Handle(slipwayv1connect.NewForgeServiceHandler(forgeService{a}, opts...))
 		mux.Handle(slipwayv1connect.NewRepoServiceHandler(repoService{a}, opts...))
 	}
 	reflector := grpcreflect.NewStaticReflector(append(a.mountSignIn(mux, opts), slipwayv1connect.RunServiceName, slipwayv1connect.AdminServiceName, slipwayv1connect.EventServiceName, slipwayv1connect.ClusterServiceName, slipwayv1connect.IdentityServiceName,
+		slipwayv1connect.ResultServiceName, slipwayv1connect.NotificationServiceName,
 		slipwayv1connect.SecretServiceName, slipwayv1connect.GrantServiceName, slipwayv1connect.ApprovalServiceName,
 		slipwayv1connect.ForgeServiceName, slipwayv1connect.RepoServiceName,
 		slipwayv1connect.LogServiceName, slipwayv1connect.WorkflowServiceName, slipwayv1connect.DashboardServiceName,

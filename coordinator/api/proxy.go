@@ -55,6 +55,10 @@ var anywhere = map[string]bool{
 	"/slipway.v1.DashboardService/GetHome":        true,
 	"/slipway.v1.DashboardService/GetRunStats":    true,
 
+	"/slipway.v1.ResultService/ListTests":               true,
+	"/slipway.v1.ResultService/ListAnnotations":         true,
+	"/slipway.v1.NotificationService/ListNotifications": true,
+
 	"/slipway.v1.EventService/ListEvents":  true,
 	"/slipway.v1.EventService/WatchEvents": true,
 

@@ -110,6 +110,11 @@ var crossings = map[string]crossing{
 	"DashboardService/GetRunStats":      {`{"tenant":"shop"}`, notFound},
 	"DashboardService/ListQueue":        {`{"tenant":"shop"}`, notFound},
 
+	"ResultService/ListTests":               {`{"run":"RUN"}`, notFound},
+	"ResultService/ListAnnotations":         {`{"run":"RUN"}`, notFound},
+	"NotificationService/ListNotifications": {`{"run":"RUN"}`, notFound},
+	"NotificationService/RetryNotification": {`{"id":"RUN"}`, notFound},
+
 	"EventService/ListEvents":  {`{"run":"RUN"}`, notFound},
 	"EventService/WatchEvents": {`{}`, noObject}, // the same query as ListEvents
 

@@ -103,6 +103,11 @@ var methods = map[string]Permission{
 	"/slipway.v1.ApprovalService/ApproveStep": Operate,
 	"/slipway.v1.ApprovalService/RejectStep":  Operate,
 
+	"/slipway.v1.ResultService/ListTests":               Read,
+	"/slipway.v1.ResultService/ListAnnotations":         Read,
+	"/slipway.v1.NotificationService/ListNotifications": Read,
+	"/slipway.v1.NotificationService/RetryNotification": Operate,
+
 	"/slipway.v1.SecretService/SetSecret":        Manage,
 	"/slipway.v1.SecretService/ListSecrets":      Read,
 	"/slipway.v1.SecretService/RemoveSecret":     Manage,

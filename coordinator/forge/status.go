@@ -40,4 +40,6 @@ type Annotation struct {
 	Line    int
 	Column  int
 	Message string
+	// Warning lowers the level from failure.
+	Warning bool
 }

@@ -29,6 +29,8 @@ type result struct {
 	URL   string
 	Logs  map[string]string // by step
 	run   *ci.Run           // nil if the check has none, or it was deleted
+
+	findings findings
 }
 
 // marker identifies the comment of a link. It survives unlinking and linking again.
@@ -80,7 +82,7 @@ func status(res result) forge.Status {
 	s.State, s.Description = summarize(res)
 	s.Description = oneLine(s.Description)
 	if s.State != forge.StatePending && s.State != forge.StateRunning { // the steps would be out of date
-		s.Summary = section(res)
+		s.Summary, s.Annotations = section(res), slices.Clone(res.findings.marks)
 	}
 	for _, p := range res.Problems {
 		s.Annotations = append(s.Annotations, forge.Annotation{Path: res.File, Line: p.Line, Column: p.Column, Message: p.Message})
@@ -135,6 +137,7 @@ func section(res result) string {
 		return b.String()
 	}
 	steps(&b, res.run)
+	b.WriteString(res.findings.markdown)
 	for _, s := range res.run.Steps {
 		if log := tail(res.Logs[s.ID]); log != "" {
 			fmt.Fprintf(&b, "End of the log of %s (all of it: %s):\n\n%s\n", code(s.ID), code("slipway logs "+string(res.Run)+"/"+s.ID), block(log))

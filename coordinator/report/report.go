@@ -12,6 +12,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/links"
+	"github.com/slipway-ci/slipway/coordinator/results"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -35,6 +36,7 @@ type Config struct {
 	Links    *links.Service
 	// Archived returns a run that has left the state, or ci.NotFound.
 	Archived func(context.Context, ci.TenantID, ci.RunID) (*ci.Run, error)
+	Results  *results.Reader
 	// Tail returns the last records of an attempt's log. The agent has masked secrets in them.
 	Tail func(ctx context.Context, r *ci.Run, step string, a *ci.Attempt, records int) ([]logpath.Record, error)
 }
@@ -207,6 +209,7 @@ func (g *gatherer) results(ctx context.Context, checks []ci.Check) (results []re
 		}
 		if res.run != nil {
 			res.Title, res.Logs = res.run.Workflow.Name, g.tails(ctx, res.run)
+			res.findings = g.findings(ctx, res.run, c.File)
 		}
 		results = append(results, res)
 	}

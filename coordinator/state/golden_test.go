@@ -229,6 +229,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		uploadEntry(t),
 		signInOps(),
 		repoOps(),
+		notificationOps(t),
 	}
 }
 

@@ -53,6 +53,8 @@ type tables struct {
 	heads          *table[string, *ci.Head]
 	deliveries     *table[string, *ci.Delivery]
 	reports        *table[string, *Report]
+	notifications  *table[string, *ci.Notification]
+	failures       *table[string, *failureRow]
 	events         eventLog
 
 	// derived
@@ -197,6 +199,8 @@ var registry = []registeredTable{
 	headTable,
 	deliveryTable,
 	reportTable,
+	notificationTable,
+	failureTable,
 
 	register(tableSpec[ci.AgentID, Load]{
 		field: func(t *tables) **table[ci.AgentID, Load] { return &t.load }, less: cmp.Less[ci.AgentID],

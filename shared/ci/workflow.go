@@ -23,6 +23,8 @@ type Workflow struct {
 	On           *Triggers             `json:",omitempty" level:"3"` // nil: only a user starts a run
 	Concurrency  *Concurrency          `json:",omitempty" level:"3"`
 	Environments []WorkflowEnvironment `json:",omitempty" level:"3"`
+
+	Notify []NotifyTarget `json:",omitempty" level:"3"`
 }
 
 // Step returns the step with the given id, or nil.

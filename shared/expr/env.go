@@ -124,7 +124,7 @@ var fixed = map[string]map[string]types.Type{
 	"workflow": {"name": types.String},
 	"run": {
 		"id": types.String, "short_id": types.String, "state": types.String,
-		"sha": types.String, "short_sha": types.String, "event": types.String,
+		"sha": types.String, "short_sha": types.String, "event": types.String, "fixed": types.Bool,
 	},
 	"ref":    {"name": types.String, "branch": types.String, "tag": types.String, "full": types.String},
 	"shard":  {"index": types.Int, "count": types.Int},

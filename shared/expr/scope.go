@@ -16,6 +16,7 @@ type Scope struct {
 	run    *ci.Run
 	step   string
 	params map[string]string
+	fixed  bool // see ForNotification
 }
 
 var noEnv = NewEnv(&ci.Workflow{})
@@ -148,6 +149,9 @@ func subValues(m map[string]any, key string) map[string]any {
 }
 
 func (s Scope) value(r Ref) (any, error) {
+	if r.Root == "run" && r.Name == "fixed" {
+		return s.fixed, nil
+	}
 	switch r.Root {
 	case "params":
 		return s.param(r.Name)

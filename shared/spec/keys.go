@@ -20,9 +20,9 @@ var (
 	workflowKeys = keySet{
 		what: "a workflow", extensions: true,
 		known: words(`version name description on concurrency params env timeout queue_timeout fail_fast checkout
-			defaults steps finally secrets id_tokens registry_auth priority
+			defaults steps finally notify secrets id_tokens registry_auth priority
 			include templates environments`),
-		later: words(`skip_if_passed notify services`),
+		later: words(`skip_if_passed services`),
 	}
 	paramKeys = keySet{
 		what:  "a parameter",
@@ -32,10 +32,10 @@ var (
 		what: "a step",
 		known: words(`id name needs if skip image pull executor run shell command env queue tags resources
 			timeout queue_timeout cancel retry soft_fail outputs artifacts cache docker completion
-			checkout s3 network on_disconnect lost_after secrets id_tokens registry_auth
+			tests annotations checkout s3 network on_disconnect lost_after secrets id_tokens registry_auth
 			block trigger priority manual_retry
 			matrix shards uses with if_changed`),
-		later: words(`services environment concurrency notify tests annotations affinity
+		later: words(`services environment concurrency notify affinity
 			exclusive inputs deploy`),
 	}
 	defaultsKeys = keySet{

@@ -26,6 +26,7 @@ type use struct {
 	step    int        // index, or noStep
 	guarded bool       // decides what runs where: no untrusted values
 	script  bool       // never templated: every ${{ is an error
+	notify  bool       // the condition of a notification
 }
 
 // lint checks what concerns the workflow as a whole.
@@ -46,7 +47,7 @@ func (p *parser) cachedArtifacts() {
 			for _, file := range a.Paths {
 				for _, c := range s.Caches {
 					if !path.IsAbs(c.Path) && strings.HasPrefix(path.Clean(file)+"/", path.Clean(c.Path)+"/") {
-						p.warnf(p.steps[i].m.keys["artifacts"], codeCached, "copy it out of there at the end of the step",
+						p.warnf(firstKey(p.steps[i].m, "artifacts", "tests", "annotations"), codeCached, "copy it out of there at the end of the step",
 							"the artifact %s of step %s lies in the cache %s, of which nothing is kept", file, s.ID, c.Path)
 					}
 				}
@@ -176,7 +177,7 @@ func (p *parser) reference(u use, r expr.Ref, index map[string]int) {
 		p.useError(u, r.Off, codeUntrusted, "use a parameter",
 			"%s: %s is chosen by whoever pushes and cannot decide what runs where", u.what, r)
 	}
-	if r.Root != "steps" {
+	if p.notifyReference(u, r) || r.Root != "steps" {
 		return
 	}
 	if u.step == noStep {

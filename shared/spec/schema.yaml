@@ -54,6 +54,7 @@ properties:
   defaults: { description: Default values for the keys of steps, allOf: [{ $ref: "#/definitions/defaults" }] }
   steps: { description: "The steps, which run in series unless they set needs", type: array, minItems: 1, items: { $ref: "#/definitions/step" } }
   finally: { description: Steps that run after all others regardless of their outcome, type: array, items: { $ref: "#/definitions/step" } }
+  notify: { description: Webhooks and Slack messages, anyOf: [{ $ref: "#/definitions/notification" }, { type: array, items: { $ref: "#/definitions/notification" } }] }
 
 definitions:
   defaults:
@@ -104,6 +105,8 @@ definitions:
       artifacts:
         description: Files to keep
         anyOf: [*text, { $ref: "#/definitions/artifact" }, { type: array, items: { anyOf: [*text, { $ref: "#/definitions/artifact" }] } }]
+      tests: { description: JUnit reports, anyOf: [*texts, { $ref: "#/definitions/tests" }] }
+      annotations: { description: Lint findings and notes, allOf: [{ $ref: "#/definitions/annotations" }] }
       cache: { description: Directories kept between runs, anyOf: [{ $ref: "#/definitions/cache" }, { type: array, items: { $ref: "#/definitions/cache" } }] }
       checkout: *checkout
       matrix: { description: Run the step once for each combination of values, anyOf: [{ type: array }, { $ref: "#/definitions/matrix" }] }
@@ -229,6 +232,30 @@ definitions:
       name: { description: Directory prefix of the stored paths, <<: *text }
       when: { description: The outcomes for which files are kept, anyOf: [enum: [passed, failed, always], *expression] }
       expire: { description: Age after which the files may be deleted, <<: *duration }
+
+  tests:
+    title: tests
+    <<: *object
+    properties:
+      junit: { description: Globs of JUnit XML files, <<: *texts }
+
+  annotations:
+    title: annotations
+    <<: *object
+    properties:
+      checkstyle: { description: Globs of Checkstyle XML files, <<: *texts }
+      markdown: { description: Globs of Markdown notes, <<: *texts }
+      text: { description: Globs of plain text notes, <<: *texts }
+
+  notification:
+    title: a notification
+    <<: *object
+    properties:
+      webhook: { description: URL that receives a signed POST, type: string }
+      slack: { description: Name of a Slack channel, type: string }
+      secret: { description: The secret with the signing key or the Slack URL, <<: *text }
+      events: { description: "Any of run.started, run.blocked, run.finished (the default), step.failed and step.finished", <<: *texts }
+      if: { description: Condition for sending, <<: *text }
 
   cache:
     title: a cache

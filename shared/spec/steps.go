@@ -59,6 +59,7 @@ func (p *parser) step(m *mapping, number int, finally bool) {
 	if v := m.at("artifacts"); v != nil {
 		s.Artifacts = p.artifacts(v, index)
 	}
+	p.reports(m, &s, index)
 	if v := m.at("cache"); v != nil {
 		s.Caches = p.caches(v, index)
 	}

@@ -63,6 +63,9 @@ func (p *parser) workflow(root *yaml.Node) {
 	}
 	p.library(m)
 	p.allSteps(m)
+	if v := m.at("notify"); v != nil {
+		p.notify(v)
+	}
 	p.lint()
 }
 

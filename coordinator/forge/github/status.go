@@ -124,6 +124,9 @@ func checkRun(commit string, status forge.Status) gh.CreateCheckRunOptions {
 	for _, a := range status.Annotations[:min(len(status.Annotations), maxAnnotations)] {
 		line := max(a.Line, 1)
 		annotation := &gh.CheckRunAnnotation{Path: &a.Path, StartLine: &line, EndLine: &line, AnnotationLevel: new("failure"), Message: new(hosted.Cut(a.Message, 4096))}
+		if a.Warning {
+			annotation.AnnotationLevel = new("warning")
+		}
 		if a.Column > 0 {
 			annotation.StartColumn, annotation.EndColumn = &a.Column, &a.Column
 		}

@@ -2,7 +2,6 @@ on:
   pull_request: { types: [labeled] }
 concurrency: { group: "org:x" }
 priority: 3
-notify: []
 skip_if_passed: true
 defaults: { image: "golang:1.26", timeout: 5m, exclusive: true }
 steps:
@@ -10,8 +9,6 @@ steps:
     run: x
     services: []
     secrets: {}
-    tests: {}
-    annotations: {}
     affinity: {}
     exclusive: true
     environment: staging

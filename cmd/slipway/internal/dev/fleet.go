@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -157,7 +158,10 @@ func (f *devFleet) runCoordinator(ctx context.Context) error {
 		InitialGrants:   []string{ci.GrantDockerRaw},
 		Retention:       archive.Policy{MaxRuns: devRuns},
 		Log:             f.log.With("part", "coordinator"),
-		Ready:           f.lead.tell,
+
+		NotifyAllowNetworks: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")},
+
+		Ready: f.lead.tell,
 	}))
 }
 

@@ -73,6 +73,9 @@ type Settings struct {
 		LostAfterStop time.Duration `key:"lost_after_stop"`
 		Checkpoint    time.Duration `key:"checkpoint"`
 	} `key:"agents"`
+	Notify struct {
+		AllowNetworks []string `key:"allow_networks"`
+	} `key:"notify"`
 }
 
 // minRetention leaves a finished run to those who watch it.
@@ -121,6 +124,9 @@ func (f *Settings) check() error {
 		if _, _, err := net.SplitHostPort(seed); err != nil {
 			return ci.FieldErrorf(ci.Invalid, "seeds", "cannot use the seed %q: it must look like HOST:PORT, of another coordinator's gossip", seed)
 		}
+	}
+	if _, err := f.notifyNetworks(); err != nil {
+		return err
 	}
 	if err := coordinator.CheckPublicURL(f.PublicURL); err != nil {
 		return err
@@ -191,6 +197,7 @@ func (f *Settings) Config() coordinator.Config {
 		Retention: archive.Policy{Runs: f.Retention.Runs, MaxRuns: f.Retention.MaxRuns, Audit: f.Retention.Audit, MaxAudit: f.Retention.MaxAudit},
 		Fencing:   ci.Fencing{SelfFence: f.Agents.SelfFence, Grace: f.Agents.FenceGrace, LostAfter: f.Agents.LostAfterStop},
 	}
+	c.NotifyAllowNetworks, _ = f.notifyNetworks() // check has validated them
 	if f.RaftMultiplier > 1 {
 		c.Profile = consensus.Region().Times(f.RaftMultiplier)
 	}

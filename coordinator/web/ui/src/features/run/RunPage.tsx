@@ -9,11 +9,13 @@ import { words } from "@/lib/format";
 import { useTitle } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
 import { type Tone, toneOf } from "@/lib/states";
+import { AnnotationsTab } from "./AnnotationsTab";
 import { ArtifactsTab, runArtifacts } from "./ArtifactsTab";
 import { CompareTab } from "./CompareTab";
 import { GraphTab } from "./GraphTab";
 import { RunHeader } from "./RunHeader";
 import { StepsTab } from "./StepsTab";
+import { TestsTab } from "./TestsTab";
 import { TimelineTab } from "./TimelineTab";
 import { useRun } from "./useRun";
 import { WorkflowTab } from "./WorkflowTab";
@@ -30,6 +32,8 @@ const tabs: { id: string; title: string; view: ComponentType<RunTabProps>; count
   { id: "steps", title: "Steps", view: StepsTab, count: (run) => run.steps.length },
   { id: "graph", title: "Graph", view: GraphTab },
   { id: "timeline", title: "Timeline", view: TimelineTab },
+  { id: "tests", title: "Tests", view: TestsTab },
+  { id: "annotations", title: "Annotations", view: AnnotationsTab },
   { id: "artifacts", title: "Artifacts", view: ArtifactsTab, count: (run) => runArtifacts(run).length },
   { id: "workflow", title: "Workflow", view: WorkflowTab },
   { id: "compare", title: "Compare", view: CompareTab },

@@ -1,0 +1,94 @@
+// Package notification implements `slipway notification`.
+package notification
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runview"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+)
+
+// Command returns `slipway notification`.
+func Command(env *cli.Env) *cobra.Command {
+	return cli.Noun("notification", "List and retry the webhooks and Slack messages of runs", listCommand(env), retryCommand(env))
+}
+
+func listCommand(env *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:     "ls [RUN]",
+		Aliases: []string{"list"},
+		Short:   "List the notifications of a run (default the latest) with their results",
+		Example: "  slipway notification ls 01k3",
+		Args:    cli.AtMost(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cl, err := env.Client()
+			if err != nil {
+				return err
+			}
+			run, err := runview.ResolveLatest(cmd.Context(), env, cl, runview.RunArg(args))
+			if err != nil {
+				return err
+			}
+			service, err := cli.Service(env, slipwayv1connect.NewNotificationServiceClient)
+			if err != nil {
+				return err
+			}
+			res, err := service.ListNotifications(cmd.Context(), &pb.ListNotificationsRequest{Run: run})
+			if err != nil {
+				return err
+			}
+			return cli.PrintList(env, res, res.GetNotifications(), (*pb.Notification).GetId, func() error { return table(env, res.GetNotifications()) })
+		},
+	}
+}
+
+func table(env *cli.Env, list []*pb.Notification) error {
+	if len(list) == 0 {
+		return env.Line("no notifications; results are kept for 7 days, and pull requests from forks send none")()
+	}
+	var rows [][]string
+	for _, n := range list {
+		detail := n.GetError()
+		switch {
+		case n.GetState() == "skipped":
+			detail = "its condition is false"
+		case n.GetState() == "delivered":
+			detail = fmt.Sprintf("HTTP %d", n.GetHttpStatus())
+		case n.GetState() == "pending" && detail != "":
+			detail += "; next attempt in " + render.Duration(max(time.Until(n.GetNextAttemptAt().AsTime()), 0))
+		}
+		rows = append(rows, []string{
+			n.GetId(), strings.TrimSpace(n.GetEvent() + " " + n.GetStep()), n.GetKind() + " " + n.GetTarget(),
+			n.GetState(), strconv.Itoa(int(n.GetAttempts())), detail,
+		})
+	}
+	return render.Table(env.Out, []string{"ID", "EVENT", "TARGET", "STATE", "ATTEMPTS", "DETAIL"}, rows)
+}
+
+func retryCommand(env *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:   "retry ID",
+		Short: "Send a failed or pending notification again",
+		Args:  cli.Exactly(1, "the ID of a notification"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			service, err := cli.Service(env, slipwayv1connect.NewNotificationServiceClient)
+			if err != nil {
+				return err
+			}
+			res, err := service.RetryNotification(cmd.Context(), &pb.RetryNotificationRequest{Id: args[0]})
+			if err != nil {
+				return err
+			}
+			n := res.GetNotification()
+			return env.Print(n, n.GetId(), env.Line("queued %s; `slipway notification ls %s` shows the result", n.GetId(), n.GetRun()))
+		},
+	}
+}

@@ -1,0 +1,105 @@
+package api
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+const reportingStep = `
+name: main
+params: { suite: { default: fast } }
+steps:
+  - { id: unit, run: x, executor: process, tests: [out/*.xml, more.xml], annotations: { text: note.txt }, id_tokens: { TOKEN: aud } }
+notify: { webhook: "https://hooks.example.com/private-path" }
+`
+
+// reported finishes a run of someSHA in which the test "racy" has the given child element.
+func (b *bed) reported(racy string) *ci.Run {
+	b.t.Helper()
+	id := b.submit(func(r *pb.SubmitRunRequest) {
+		r.WorkflowYaml, r.Repo, r.Sha = reportingStep, "https://git.example/a", someSHA
+	}).GetId()
+	at := b.attempt(id, "unit")
+	files := []ci.Artifact{{Path: "_reports/junit/out/huge.xml", Size: 1 << 30}, {Path: "_reports/junit/out/gone.xml", Size: 1}}
+	for name, text := range map[string]string{
+		"_reports/junit/out/a.xml": `<testsuite name="s"><testcase name="steady"/><testcase name="racy">` + racy + `</testcase></testsuite>`,
+		"_reports/text/note.txt":   "hush",
+	} {
+		b.put(b.api.path(b.store.View().Run(ci.RunID(id)), "unit", at).Artifact(name), []byte(text))
+		files = append(files, ci.Artifact{Path: name, Size: int64(len(text)), SHA256: fmt.Sprintf("%x", sha256.Sum256([]byte(text)))})
+	}
+	b.finish(id, "unit", at, 1, files...)
+	b.do(&state.SetRun{Run: ci.RunID(id), State: ci.RunFailed})
+	return b.store.View().Run(ci.RunID(id))
+}
+
+// answer calls a method as a user, checks the body for texts, and returns it without spaces.
+func (b *bed) answer(user, method, request string, wants ...string) string {
+	b.t.Helper()
+	_, body := b.post("/slipway.v1."+method, "secret-"+user, request)
+	body = strings.ReplaceAll(body, " ", "")
+	for _, want := range wants {
+		if !strings.Contains(body, strings.ReplaceAll(want, " ", "")) {
+			b.t.Errorf("%s %s lacks %s:\n%s", method, request, want, body)
+		}
+	}
+	return body
+}
+
+func TestListTestsOfACommit(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	first, second := b.reported(`<failure message="hush"/>`), b.reported("")
+	b.answer("ada", "ResultService/ListTests", fmt.Sprintf(`{"run":%q}`, second.ID),
+		`"passed":2`, `"flaky":1`, "no file matches more.xml", "out/huge.xml: the file exceeds", "out/gone.xml: the file is no longer")
+	b.archive(0)
+	b.answer("ada", "ResultService/ListTests", `{"sha":"ABAB"}`,
+		`"passed":3,"failed":1`, `"flaky":2`, `"message":"hush"`, `"agent":"builder"`, `"suite":"fast"`, string(first.ID), string(second.ID))
+	for _, filter := range []string{`"result":"flaky"`, `"name":"RACY"`, `"limit":2`} {
+		if body := b.answer("ada", "ResultService/ListTests", `{"sha":"abab",`+filter+`}`, "racy"); strings.Contains(body, "steady") {
+			t.Errorf("%s has no effect: %s", filter, body)
+		}
+	}
+	b.answer("ada", "ResultService/ListTests", `{"sha":"HEAD"}`, "not a commit ID")
+	b.as("sue", ci.RoleAdmin, "shop")
+	if body := b.answer("sue", "ResultService/ListTests", `{"sha":"abab"}`, "totals"); strings.Contains(body, "racy") {
+		t.Errorf("another tenant sees the tests: %s", body)
+	}
+}
+
+func TestViewersDoNotReadReportsOfStepsWithSecrets(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	id := b.reported(`<failure message="hush">hush</failure>`).ID
+	b.as("vic", ci.RoleViewer, ci.DefaultTenant)
+	b.as("max", ci.RoleMember, ci.DefaultTenant)
+	run, file := fmt.Sprintf(`{"run":%q}`, id), fmt.Sprintf(`{"run":%q,"path":"_reports/text/note.txt"}`, id)
+	for method, want := range map[string]string{"ResultService/ListTests": "racy", "ResultService/ListAnnotations": "needs the role member"} {
+		b.answer("max", method, run, "hush")
+		if body := b.answer("vic", method, run, want); strings.Contains(body, "hush") {
+			t.Errorf("a viewer reads %s", body)
+		}
+	}
+	b.answer("max", "RunService/GetArtifact", file, `"url"`)
+	b.answer("vic", "RunService/GetArtifact", file, "permission_denied")
+}
+
+func TestRetryNotificationStaysInItsTenant(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	run := b.reported("").ID
+	id := b.store.View().Notifications(run)[0].ID
+	b.do(&state.RecordNotification{ID: id, State: ci.NotificationFailed, Status: 404})
+	b.answer("ada", "NotificationService/ListNotifications", fmt.Sprintf(`{"run":%q}`, run), `"target":"hooks.example.com"`, `"state":"failed"`)
+	b.as("sue", ci.RoleAdmin, "shop")
+	request := fmt.Sprintf(`{"id":%q}`, id)
+	b.answer("sue", "NotificationService/RetryNotification", request, "not_found")
+	b.answer("ada", "NotificationService/RetryNotification", request, `"state":"pending"`)
+}

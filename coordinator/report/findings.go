@@ -1,0 +1,229 @@
+package report
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/results"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+const (
+	findingsTimeout = 20 * time.Second
+	maxListed       = 10       // entries of one list
+	maxFindings     = 16 << 10 // bytes of Markdown for one run
+	maxExcerpt      = 1 << 10  // bytes of a failure's details
+	maxNoteExcerpt  = 4 << 10
+	maxMarks        = 50 // annotations of a check run
+)
+
+// findings are the test results and annotations of a run, rendered for a forge.
+type findings struct {
+	markdown string
+	marks    []forge.Annotation
+}
+
+// findings reads a run's reports. If they are unavailable, the caller sends the report again.
+func (g *gatherer) findings(ctx context.Context, r *ci.Run, workflowFile string) findings {
+	declared := false
+	for i, s := range r.Steps {
+		if results.HasReports(&r.Workflow.Steps[i]) {
+			declared = true
+			if a := s.Last(); a != nil && a.Live() && s.State.Terminal() {
+				g.missing = errNoLog // a stopped step finishes before its upload
+			}
+		}
+	}
+	if !declared {
+		return findings{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, findingsTimeout)
+	defer cancel()
+	reports, err := g.cfg.Results.Read(ctx, results.WithSiblings(g.view, r))
+	if err != nil {
+		g.missing = errNoLog
+		return findings{markdown: "Test results and annotations are unavailable.\n\n"}
+	}
+	return renderFindings(r, reports, workflowFile)
+}
+
+// digest collects the entries of a run's findings.
+type digest struct {
+	workflowFile string
+	flaky        func(*results.Report, *results.Test) bool
+
+	counts                                       map[string]int // by test result
+	failed, unstable, lint, notes, problems, hid list
+	marks                                        []forge.Annotation
+}
+
+// list keeps the first entries, and counts all.
+type list struct {
+	entries []string
+	total   int
+}
+
+func (l *list) add(render func() string) {
+	if l.total++; l.total <= maxListed {
+		l.entries = append(l.entries, render())
+	}
+}
+
+func renderFindings(run *ci.Run, reports []*results.Report, workflowFile string) findings {
+	d := digest{workflowFile: workflowFile, flaky: results.Flakes(reports), counts: map[string]int{}}
+	var annotations []*results.Annotation
+	for _, r := range reports {
+		if r.Run != run || !r.Latest() {
+			continue
+		}
+		d.tests(r)
+		for _, p := range r.Problems {
+			d.problems.add(func() string { return fmt.Sprintf("- %s: %s\n", code(r.Step.ID), code(p.String())) })
+		}
+		// Reports are not masked, and a pull request may be public.
+		if r.Def.ReceivesSecrets() {
+			d.hide(r)
+			continue
+		}
+		for i := range r.Annotations {
+			annotations = append(annotations, &r.Annotations[i])
+		}
+	}
+	slices.SortStableFunc(annotations, func(a, b *results.Annotation) int { return cmp.Compare(a.Rank(), b.Rank()) })
+	for _, a := range annotations {
+		d.annotation(a)
+	}
+	return findings{markdown: d.markdown(run.ID), marks: d.marks}
+}
+
+func (d *digest) tests(r *results.Report) {
+	for i := range r.Tests {
+		t := &r.Tests[i]
+		d.counts[t.Result]++
+		flaky, label := d.flaky(r, t), ""
+		if flaky {
+			d.counts["flaky"]++
+			label = " (flaky)"
+		}
+		if r.Def.ReceivesSecrets() || !flaky && t.Result != results.Failed {
+			continue
+		}
+		name := strings.TrimSpace(t.Suite + " " + t.Name)
+		if t.Result != results.Failed {
+			d.unstable.add(func() string { return fmt.Sprintf("- %s in %s\n", code(name), code(r.Step.ID)) })
+			continue
+		}
+		text := t.Details
+		if !strings.Contains(text, t.Message) {
+			text = strings.TrimSpace(t.Message + "\n" + text)
+		}
+		d.failed.add(func() string {
+			return fmt.Sprintf("%s in %s%s\n\n%s\n", code(name), code(r.Step.ID), label, excerpt(text, maxExcerpt))
+		})
+		mark := forge.Annotation{Path: t.File, Line: t.Line, Message: name + " failed" + label + "\n" + text}
+		if !inRepo(t.File) {
+			mark.Path, mark.Line = d.workflowFile, r.Def.Line
+		}
+		d.mark(mark)
+	}
+}
+
+func (d *digest) hide(r *results.Report) {
+	failed := 0
+	for _, t := range r.Tests {
+		if t.Result == results.Failed {
+			failed++
+		}
+	}
+	if failed > 0 || len(r.Annotations) > 0 {
+		d.hid.add(func() string {
+			return fmt.Sprintf("- %s: failed tests: %d, annotations: %d\n", code(r.Step.ID), failed, len(r.Annotations))
+		})
+	}
+}
+
+func (d *digest) annotation(a *results.Annotation) {
+	if a.Format != ci.ReportCheckstyle {
+		d.notes.add(func() string { return code(a.File) + "\n\n" + excerpt(a.Message, maxNoteExcerpt) + "\n" })
+		return
+	}
+	message := a.Message
+	if a.Rule != "" {
+		message += " (" + a.Rule + ")"
+	}
+	d.lint.add(func() string {
+		return fmt.Sprintf("- %s: %s\n", a.Level, code(fmt.Sprintf("%s:%d: %s", a.File, a.Line, message)))
+	})
+	if inRepo(a.File) {
+		d.mark(forge.Annotation{Path: a.File, Line: a.Line, Column: a.Column, Message: cmp.Or(message, a.Level), Warning: a.Level != results.LevelError})
+	}
+}
+
+func (d *digest) mark(a forge.Annotation) {
+	if len(d.marks) < maxMarks {
+		a.Message = plain(a.Message)
+		d.marks = append(d.marks, a)
+	}
+}
+
+func inRepo(file string) bool {
+	return file != "" && !path.IsAbs(file) && !strings.HasPrefix(file, "../")
+}
+
+// excerpt returns the beginning of a text as a code block.
+func excerpt(text string, limit int) string {
+	if text = plain(text); len(text) > limit {
+		text = ci.Cut(text, limit) + "…"
+	}
+	if text == "" {
+		return ""
+	}
+	return block(text)
+}
+
+func (d *digest) markdown(run ci.RunID) string {
+	var b strings.Builder
+	var counts []string
+	for _, result := range []string{results.Failed, results.Passed, results.Skipped, "flaky"} {
+		if n := d.counts[result]; n > 0 {
+			counts = append(counts, fmt.Sprintf("%d %s", n, result))
+		}
+	}
+	if len(counts) > 0 {
+		fmt.Fprintf(&b, "**Tests:** %s (%s)\n\n", strings.Join(counts, ", "), code("slipway tests "+string(run)))
+	}
+	for _, part := range []struct {
+		title string
+		list
+	}{
+		{"Report problems", d.problems},
+		{"Shown only in Slipway, because these steps receive secrets", d.hid},
+		{"Failed tests", d.failed},
+		{"Flaky tests that passed this time", d.unstable},
+		{"Annotations", d.lint},
+		{"Notes", d.notes},
+	} {
+		if part.total == 0 {
+			continue
+		}
+		fmt.Fprintf(&b, "**%s**\n\n", part.title)
+		more := part.total
+		for _, entry := range part.entries {
+			if b.Len()+len(entry) <= maxFindings {
+				b.WriteString(entry)
+				more--
+			}
+		}
+		if more > 0 {
+			fmt.Fprintf(&b, "\n%d more on the run's page.\n", more)
+		}
+		b.WriteString("\n")
+	}
+	return b.String()
+}

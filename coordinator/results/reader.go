@@ -1,0 +1,283 @@
+package results
+
+import (
+	"container/list"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/bmatcuk/doublestar/v4"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/expr"
+	"github.com/slipway-ci/slipway/shared/logpath"
+)
+
+// Limits in bytes. A size counts the files that are read, a weight the memory that their
+// content takes.
+const (
+	maxFileSize      = 16 << 20
+	maxAttemptSize   = 64 << 20
+	maxQuerySize     = 512 << 20
+	maxAttemptWeight = 32 << 20
+	maxQueryWeight   = 128 << 20
+	cacheWeight      = 128 << 20
+	itemWeight       = 160 // of a test, annotation or problem without its text
+)
+
+const parallelReads = 8 // attempts of a query, and files of an attempt
+
+// Bucket is the part of the object store that a Reader uses.
+type Bucket interface {
+	Get(ctx context.Context, key string, off, n int64) (io.ReadCloser, error)
+}
+
+// Reader reads reports. It is safe for concurrent use.
+type Reader struct {
+	bucket  Bucket
+	root    string
+	cache   cache
+	parsing *semaphore.Weighted // bytes of the files in memory
+}
+
+// New returns a Reader for the cluster whose objects are below root.
+func New(bucket Bucket, root string) *Reader {
+	return &Reader{
+		bucket: bucket, root: root, parsing: semaphore.NewWeighted(maxAttemptSize),
+		cache: cache{limit: cacheWeight, entries: map[string]*list.Element{}},
+	}
+}
+
+// HasReports reports whether a step sets tests or annotations.
+func HasReports(s *ci.Step) bool {
+	return slices.ContainsFunc(s.Artifacts, func(a ci.ArtifactSpec) bool { return a.Report() != "" })
+}
+
+// Read returns a Report for each finished attempt of the steps that declare reports, in the
+// order of runs, steps and attempts. A file that is missing, invalid or beyond a limit is a
+// Problem of its Report. An error means that the bucket is unavailable.
+func (rd *Reader) Read(ctx context.Context, runs []*ci.Run) ([]*Report, error) {
+	var all []*Report
+	for _, r := range runs {
+		for i, s := range r.Steps {
+			for _, a := range s.Attempts {
+				if def := &r.Workflow.Steps[i]; HasReports(def) && !a.Live() && (!a.StartedAt.IsZero() || len(a.Artifacts) > 0) {
+					all = append(all, &Report{Run: r, Def: def, Step: s, Attempt: a})
+				}
+			}
+		}
+	}
+	var size int64
+	var weight int
+	for batch := range slices.Chunk(all, parallelReads) {
+		g, ctx := errgroup.WithContext(ctx)
+		for _, r := range batch {
+			files, total := reportFiles(r)
+			if size += total; size > maxQuerySize || weight > maxQueryWeight {
+				r.Content = &Content{}
+				r.eachFormat(func(a ci.ArtifactSpec) {
+					r.problem(a.Report(), "", "not read: the reports of this query exceed its size limit; query a single run, or download the artifacts")
+				})
+				continue
+			}
+			g.Go(func() (err error) {
+				r.Content, err = rd.content(ctx, r, files, total)
+				return err
+			})
+		}
+		if err := g.Wait(); err != nil {
+			return nil, ci.Errorf(ci.Unavailable, "cannot read test reports and annotations: %w", err)
+		}
+		for _, r := range batch {
+			weight += r.weight
+		}
+	}
+	return all, nil
+}
+
+func (r *Report) eachFormat(fn func(ci.ArtifactSpec)) {
+	for _, a := range r.Def.Artifacts {
+		if a.Report() != "" {
+			fn(a)
+		}
+	}
+}
+
+// file is a report in the bucket.
+type file struct {
+	ci.Artifact
+	format  ci.ReportFormat
+	name    string // in the workspace
+	data    []byte
+	problem string // why there is no data
+}
+
+// reportFiles lists an attempt's reports, and returns the size of those within the limits.
+func reportFiles(r *Report) (files []*file, total int64) {
+	for _, a := range r.Attempt.Artifacts {
+		f := &file{Artifact: a}
+		switch f.format, f.name = r.Def.ReportFile(a.Path); {
+		case f.format == "":
+			continue
+		case a.Size < 0 || a.Size > maxFileSize:
+			f.problem = fmt.Sprintf("the file exceeds the limit of %d MiB; split it or leave out captured output", maxFileSize>>20)
+		case total+a.Size > maxAttemptSize:
+			f.problem = fmt.Sprintf("the reports of the step exceed the limit of %d MiB; use shards", maxAttemptSize>>20)
+		default:
+			total += a.Size
+		}
+		files = append(files, f)
+	}
+	return files, total
+}
+
+func (rd *Reader) content(ctx context.Context, r *Report, files []*file, size int64) (*Content, error) {
+	at := logpath.New(rd.root, r.Run.Tenant, r.Run.ID, r.Step.ID, r.Attempt.Number, r.Attempt.Fence)
+	key := at.String() + " " + string(r.Attempt.ID)
+	if c := rd.cache.get(key); c != nil {
+		return c, nil
+	}
+	if err := rd.parsing.Acquire(ctx, size); err != nil {
+		return nil, err
+	}
+	defer rd.parsing.Release(size)
+	if c := rd.cache.get(key); c != nil { // another query has read it in the meantime
+		return c, nil
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(parallelReads)
+	for _, f := range files {
+		if f.problem == "" {
+			g.Go(func() error { return rd.fetch(ctx, at.Artifact(f.Path), f) })
+		}
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	c := &Content{weight: itemWeight + len(key)}
+	r.eachFormat(func(a ci.ArtifactSpec) { c.checkPatterns(a, files, r.Attempt) })
+	for _, f := range files {
+		c.parse(f, r)
+		f.data = nil
+	}
+	rd.cache.put(key, c)
+	return c, nil
+}
+
+func (rd *Reader) fetch(ctx context.Context, key string, f *file) error {
+	body, err := rd.bucket.Get(ctx, key, 0, -1)
+	if ci.KindOf(err) == ci.NotFound {
+		f.problem = "the file is no longer in the bucket"
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer func() { _ = body.Close() }()
+	if f.data, err = io.ReadAll(io.LimitReader(body, f.Size+1)); err != nil {
+		return err
+	}
+	if sum := sha256.Sum256(f.data); hex.EncodeToString(sum[:]) != f.SHA256 {
+		f.data, f.problem = nil, "the file in the bucket does not have the checksum that the agent recorded"
+	}
+	return nil
+}
+
+func (c *Content) problem(format ci.ReportFormat, file, message string) {
+	c.Problems = append(c.Problems, Problem{format, file, message})
+	c.weight += itemWeight + len(file) + len(message)
+}
+
+// checkPatterns reports the patterns of a spec that matched no file.
+func (c *Content) checkPatterns(spec ci.ArtifactSpec, files []*file, a *ci.Attempt) {
+	format := spec.Report()
+	if !slices.ContainsFunc(files, func(f *file) bool { return f.format == format }) {
+		message := "no file matches " + ci.Cut(strings.Join(spec.Paths, ", "), maxMessage)
+		if a.State == ci.AttemptLost || a.Reason == ci.ReasonArtifactUpload {
+			message = "the reports were not uploaded: " + string(a.Reason)
+		}
+		c.problem(format, "", message)
+		return
+	}
+	for _, pattern := range spec.Paths {
+		// The step's log names the unmatched patterns that only the agent has seen rendered.
+		if expr.HasTemplate(pattern) || strings.HasPrefix(pattern, "!") {
+			continue
+		}
+		glob := path.Clean(pattern)
+		if !slices.ContainsFunc(files, func(f *file) bool {
+			return f.format == format && (doublestar.MatchUnvalidated(glob, f.name) || doublestar.MatchUnvalidated(path.Join(glob, "**"), f.name))
+		}) {
+			c.problem(format, "", "no file matches "+ci.Cut(pattern, maxMessage))
+		}
+	}
+}
+
+var errTooMany = fmt.Errorf("the step's results exceed the limit of %d MiB, and the rest is not listed; use shards", maxAttemptWeight>>20)
+
+// parse adds the content of one file.
+func (c *Content) parse(f *file, r *Report) {
+	if f.problem == "" && c.weight > maxAttemptWeight {
+		f.problem = errTooMany.Error()
+	}
+	if f.problem != "" {
+		c.problem(f.format, f.name, f.problem)
+		return
+	}
+	charge := func(texts ...string) error {
+		c.weight += itemWeight
+		for _, text := range texts {
+			c.weight += len(text)
+		}
+		if c.weight > maxAttemptWeight {
+			return errTooMany
+		}
+		return nil
+	}
+	annotate := func(a Annotation) error {
+		a.Format, a.File = f.format, r.repoPath(a.File)
+		c.Annotations = append(c.Annotations, a)
+		return charge(a.File, a.Rule, a.Message)
+	}
+	var err error
+	switch before := len(c.Tests); f.format {
+	case ci.ReportJUnit:
+		err = parseJUnit(f.data, func(t Test) error {
+			t.File = r.repoPath(t.File)
+			c.Tests = append(c.Tests, t)
+			return charge(t.Suite, t.Name, t.Message, t.Details, t.File)
+		})
+		markReruns(c.Tests[before:])
+	case ci.ReportCheckstyle:
+		err = parseCheckstyle(f.data, annotate)
+	default:
+		if text := clip(string(decode(f.data)), maxNote); text != "" {
+			err = annotate(Annotation{Level: LevelNotice, File: f.name, Message: text})
+		}
+	}
+	if err != nil {
+		c.problem(f.format, f.name, err.Error())
+	}
+}
+
+// repoPath makes a path from a report relative to the repository's root where it can.
+// Many tools write absolute paths, and a forge shows annotations only for relative ones.
+func (r *Report) repoPath(name string) string {
+	if name == "" {
+		return ""
+	}
+	name = path.Clean(name)
+	// A workspace is DATA_DIR/work/TENANT/WORKFLOW/STEP, in containers too.
+	if _, rest, ok := strings.Cut(name, "/work/"+string(r.Run.Tenant)+"/"); ok && path.IsAbs(name) {
+		if parts := strings.SplitN(rest, "/", 3); len(parts) == 3 {
+			name = parts[2]
+		}
+	}
+	return strings.TrimPrefix(name, path.Clean(r.Def.Checkout.Path)+"/")
+}

@@ -1,0 +1,201 @@
+// Package results reads the test reports and annotations that steps leave as artifacts.
+// Nothing of them is in the replicated state: any coordinator parses them from the bucket
+// on demand, within fixed limits, and caches the result.
+package results
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/expr"
+)
+
+// The results of a test. A JUnit error counts as a failure.
+const (
+	Passed  = "passed"
+	Failed  = "failed"
+	Skipped = "skipped"
+)
+
+// The levels of an annotation.
+const (
+	LevelError   = "error"
+	LevelWarning = "warning"
+	LevelNotice  = "notice"
+)
+
+// Test is one execution of a test case.
+type Test struct {
+	Suite, Name      string
+	Result           string
+	Seconds          float64
+	Message, Details string
+	File             string
+	Line             int
+	// Flaky reports that one report shows both a failure and a pass. See also Flakes.
+	Flaky bool
+}
+
+// Annotation is a linter's finding or, in the formats Markdown and text, a note.
+type Annotation struct {
+	Format       ci.ReportFormat
+	Level        string
+	File         string // of a note, the file that holds it
+	Line, Column int
+	Rule         string
+	Message      string
+}
+
+// Rank orders annotations for display: notes, then findings by severity.
+func (a *Annotation) Rank() int {
+	if a.Format != ci.ReportCheckstyle {
+		return -1
+	}
+	return slices.Index([]string{LevelError, LevelWarning, LevelNotice}, a.Level)
+}
+
+// Problem explains why results are missing.
+type Problem struct {
+	Format  ci.ReportFormat
+	File    string // the report; empty if the problem is not about one
+	Message string // contains no text of the report
+}
+
+// String returns the problem on one line.
+func (p Problem) String() string {
+	if p.File == "" {
+		return p.Message
+	}
+	return p.File + ": " + p.Message
+}
+
+// Content is what the reports of one attempt hold. It is shared and must not be modified.
+type Content struct {
+	Tests       []Test
+	Annotations []Annotation
+	Problems    []Problem
+	weight      int // estimated bytes in memory
+}
+
+// Report is the content of one finished attempt, and where that attempt ran.
+type Report struct {
+	Run     *ci.Run
+	Def     *ci.Step
+	Step    *ci.StepRun
+	Attempt *ci.Attempt
+	*Content
+}
+
+// Latest reports whether no later attempt of the step has replaced this one.
+func (r *Report) Latest() bool { return r.Step.Last() == r.Attempt }
+
+// Params returns the attempt's parameters. A run records only the overrides of a step's
+// current generation, so for a replaced retry it returns those of the run, and false.
+func (r *Report) Params() (params map[string]string, exact bool) {
+	if r.Attempt.Generation == r.Step.Generation {
+		return expr.Params(r.Run, r.Step.ID), true
+	}
+	return r.Run.Params, r.Attempt.Generation == 1 || len(r.Run.Params) == 0
+}
+
+// maxSiblings limits the other runs that WithSiblings returns.
+const maxSiblings = 20
+
+// WithSiblings returns r, followed by the newest runs in the state that have the same
+// tenant, workflow and code. Their results show which of r's tests are flaky.
+func WithSiblings(v *state.View, r *ci.Run) []*ci.Run {
+	runs := []*ci.Run{r}
+	own := func(t ci.TenantID) bool { return t == r.Tenant }
+	v.MatchingRuns(own, state.RunFilter{Workflow: r.Workflow.Name, SHA: r.Source.SHA}, "", func(o *ci.Run) bool {
+		if o.ID != r.ID && code(o) == code(r) {
+			runs = append(runs, o)
+		}
+		return len(runs) <= maxSiblings
+	})
+	return runs
+}
+
+// code identifies the files that a run works on. Local changes count as other code than
+// their commit.
+func code(r *ci.Run) string {
+	switch s := r.Source; {
+	case s.SHA != "" && !s.Dirty:
+		return s.SHA
+	case s.Archive != "":
+		return s.Archive
+	}
+	return string(r.ID)
+}
+
+// setup identifies the conditions under which a test should always have the same result.
+func (r *Report) setup() string {
+	params, _ := r.Params()
+	var env map[string]string
+	if r.Attempt.Generation == r.Step.Generation {
+		env = r.Step.Override.Env
+	}
+	return fmt.Sprintf("%q %q %q", []string{string(r.Run.Tenant), code(r.Run), r.Run.Workflow.Name, r.Run.Environment, r.Def.ID}, params, env)
+}
+
+type testID struct{ suite, name string }
+
+// Flakes finds the tests that failed in one attempt and passed in another with the same
+// code, step and parameters. A test that fails in only one matrix combination is not flaky.
+func Flakes(reports []*Report) func(*Report, *Test) bool {
+	groups, groupOf := map[string][]*Report{}, map[*Report]string{}
+	for _, r := range reports {
+		key := r.setup()
+		groups[key], groupOf[r] = append(groups[key], r), key
+	}
+	flaky := map[string]map[testID]bool{}
+	for key, group := range groups {
+		failedIn := map[testID][]*Report{}
+		for _, r := range group {
+			for i := range r.Tests {
+				if t := &r.Tests[i]; t.Result == Failed {
+					id := testID{t.Suite, t.Name}
+					if in := failedIn[id]; len(in) == 0 || in[len(in)-1] != r {
+						failedIn[id] = append(in, r)
+					}
+				}
+			}
+		}
+		flaky[key] = map[testID]bool{}
+		for _, r := range group {
+			for i := range r.Tests {
+				id := testID{r.Tests[i].Suite, r.Tests[i].Name}
+				if in := failedIn[id]; r.Tests[i].Result == Passed && len(in) > 0 && !slices.Contains(in, r) {
+					flaky[key][id] = true
+				}
+			}
+		}
+	}
+	bySetup := make(map[*Report]map[testID]bool, len(reports))
+	for r, key := range groupOf {
+		bySetup[r] = flaky[key]
+	}
+	return func(r *Report, t *Test) bool {
+		return t.Flaky || t.Result != Skipped && bySetup[r][testID{t.Suite, t.Name}]
+	}
+}
+
+// markReruns flags the tests that one file lists as both failed and passed, as runners do
+// that repeat failed tests.
+func markReruns(tests []Test) {
+	failed, flaky := map[testID]bool{}, map[testID]bool{}
+	for _, t := range tests {
+		if t.Result == Failed {
+			failed[testID{t.Suite, t.Name}] = true
+		}
+	}
+	for _, t := range tests {
+		if id := (testID{t.Suite, t.Name}); t.Result == Passed && failed[id] {
+			flaky[id] = true
+		}
+	}
+	for i, t := range tests {
+		tests[i].Flaky = t.Flaky || flaky[testID{t.Suite, t.Name}]
+	}
+}
