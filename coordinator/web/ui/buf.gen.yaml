@@ -8,6 +8,7 @@ inputs:
       - ../../../proto/slipway/v1/approvals.proto
       - ../../../proto/slipway/v1/cluster.proto
       - ../../../proto/slipway/v1/repos.proto
+      - ../../../proto/slipway/v1/results.proto
       - ../../../proto/slipway/v1/secrets.proto
       - ../../../proto/slipway/v1/selfservice.proto
       - ../../../proto/slipway/v1/signin.proto

@@ -17,7 +17,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/api.proto.
  */
 export const file_slipway_v1_api: GenFile = /*@__PURE__*/
-  fileDesc("ChRzbGlwd2F5L3YxL2FwaS5wcm90bxIKc2xpcHdheS52MSLKAgoQU3VibWl0UnVuUmVxdWVzdBIVCg13b3JrZmxvd195YW1sGAEgASgJEgwKBGZpbGUYAiABKAkSDAoEcmVwbxgDIAEoCRILCgNzaGEYBCABKAkSCwoDcmVmGAUgASgJEg4KBmJyYW5jaBgGIAEoCRILCgN0YWcYByABKAkSDwoHYXJjaGl2ZRgIIAEoCRINCgVkaXJ0eRgJIAEoCBI4CgZwYXJhbXMYCiADKAsyKC5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuUGFyYW1zRW50cnkSDAoEb25seRgLIAMoCRIMCgRza2lwGAwgAygJEhcKD2lkZW1wb3RlbmN5X2tleRgNIAEoCRIOCgZ0ZW5hbnQYDiABKAkaLQoLUGFyYW1zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJpChFTdWJtaXRSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1bhIlCgh3YXJuaW5ncxgCIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRIPCgdleGlzdGVkGAMgASgIIhwKDUdldFJ1blJlcXVlc3QSCwoDcnVuGAEgASgJIj0KDkdldFJ1blJlc3BvbnNlEhwKA3J1bhgBIAEoCzIPLnNsaXB3YXkudjEuUnVuEg0KBWluZGV4GAIgASgJIqgBCg9MaXN0UnVuc1JlcXVlc3QSDQoFbGltaXQYASABKAUSDgoGYmVmb3JlGAIgASgJEg0KBXN0YXRlGAMgASgJEhAKCHdvcmtmbG93GAQgASgJEg4KBmJyYW5jaBgFIAEoCRILCgNzaGEYBiABKAkSDgoGdGVuYW50GAcgASgJEhIKCmNyZWF0ZWRfYnkYCCABKAkSFAoMc2tpcF9hcmNoaXZlGAkgASgIIlgKEExpc3RSdW5zUmVzcG9uc2USHQoEcnVucxgBIAMoCzIPLnNsaXB3YXkudjEuUnVuEgwKBG5leHQYAiABKAkSFwoPYXJjaGl2ZV9za2lwcGVkGAMgASgIIlIKD1dhdGNoUnVuUmVxdWVzdBILCgNydW4YASABKAkSDQoFaW5kZXgYAiABKAkSFAoMd2FpdF9zZWNvbmRzGAMgASgBEg0KBWZpbmFsGAQgASgIIlAKEFdhdGNoUnVuUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SDQoFaW5kZXgYAiABKAkSDwoHY2hhbmdlZBgDIAEoCCJWChBDYW5jZWxSdW5SZXF1ZXN0EgsKA3J1bhgBIAEoCRIOCgZyZWFzb24YAiABKAkSDAoEaGFyZBgDIAEoCBIXCg9pZGVtcG90ZW5jeV9rZXkYBCABKAkiMQoRQ2FuY2VsUnVuUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4iqwIKD1JldHJ5UnVuUmVxdWVzdBILCgNydW4YASABKAkSDgoGZmFpbGVkGAIgASgIEgwKBGZyb20YAyABKAkSDQoFc3RlcHMYBCADKAkSNwoGcGFyYW1zGAUgAygLMicuc2xpcHdheS52MS5SZXRyeVJ1blJlcXVlc3QuUGFyYW1zRW50cnkSMQoDZW52GAYgAygLMiQuc2xpcHdheS52MS5SZXRyeVJ1blJlcXVlc3QuRW52RW50cnkSFwoPaWRlbXBvdGVuY3lfa2V5GAcgASgJGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaKgoIRW52RW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASI/ChBSZXRyeVJ1blJlc3BvbnNlEhwKA3J1bhgBIAEoCzIPLnNsaXB3YXkudjEuUnVuEg0KBXN0ZXBzGAIgAygJIlUKD1NraXBTdGVwUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIOCgZyZWFzb24YAyABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJIjAKEFNraXBTdGVwUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4iVwoRQ2FuY2VsU3RlcFJlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSDgoGcmVhc29uGAMgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgEIAEoCSIyChJDYW5jZWxTdGVwUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4iLwoSRXhwbGFpblN0ZXBSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJIkoKE0V4cGxhaW5TdGVwUmVzcG9uc2USHgoEc3RlcBgBIAEoCzIQLnNsaXB3YXkudjEuU3RlcBITCgtleHBsYW5hdGlvbhgCIAMoCSJ/Cg5SZWFkTG9nUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIPCgdhdHRlbXB0GAMgASgFEg4KBmN1cnNvchgEIAEoCRINCgVsaW1pdBgFIAEoBRIUCgx3YWl0X3NlY29uZHMYBiABKAESDAoEdGFpbBgHIAEoBSJ4Cg9SZWFkTG9nUmVzcG9uc2USJgoHcmVjb3JkcxgBIAMoCzIVLnNsaXB3YXkudjEuTG9nUmVjb3JkEg4KBmN1cnNvchgCIAEoCRILCgNlbmQYAyABKAgSDwoHYXR0ZW1wdBgEIAEoBRIPCgdtaXNzaW5nGAUgASgBIjEKFExpc3RBcnRpZmFjdHNSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJIkAKFUxpc3RBcnRpZmFjdHNSZXNwb25zZRInCglhcnRpZmFjdHMYASADKAsyFC5zbGlwd2F5LnYxLkFydGlmYWN0Ik4KEkdldEFydGlmYWN0UmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIMCgRwYXRoGAMgASgJEg8KB2F0dGVtcHQYBCABKAUiegoTR2V0QXJ0aWZhY3RSZXNwb25zZRILCgN1cmwYASABKAkSJgoIYXJ0aWZhY3QYAiABKAsyFC5zbGlwd2F5LnYxLkFydGlmYWN0Ei4KCmV4cGlyZXNfYXQYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIkMKE0NyZWF0ZVVwbG9hZFJlcXVlc3QSDgoGc2hhMjU2GAEgASgJEgwKBHNpemUYAiABKAESDgoGdGVuYW50GAMgASgJIjMKFENyZWF0ZVVwbG9hZFJlc3BvbnNlEgsKA3VybBgBIAEoCRIOCgZleGlzdHMYAiABKAgiEAoOR2V0SW5mb1JlcXVlc3Qi1AEKD0dldEluZm9SZXNwb25zZRIPCgd2ZXJzaW9uGAEgASgJEg8KB2NsdXN0ZXIYAiABKAkSDAoEdXNlchgDIAEoCRIMCgRyb2xlGAQgASgJEg4KBnRlbmFudBgFIAEoCRIOCgZsZWFkZXIYBiABKAkSDQoFaW5kZXgYByABKAkSDgoGYnVja2V0GAggASgJEhMKC3MzX2VuZHBvaW50GAkgASgJEhAKCHJlZ2lzdHJ5GAogASgJEgwKBG5vZGUYCyABKAkSDwoHbWVtYmVycxgMIAMoCSITChFMaXN0QWdlbnRzUmVxdWVzdCI3ChJMaXN0QWdlbnRzUmVzcG9uc2USIQoGYWdlbnRzGAEgAygLMhEuc2xpcHdheS52MS5BZ2VudCIgCg9HZXRBZ2VudFJlcXVlc3QSDQoFYWdlbnQYASABKAkiNAoQR2V0QWdlbnRSZXNwb25zZRIgCgVhZ2VudBgBIAEoCzIRLnNsaXB3YXkudjEuQWdlbnQi0AEKEExpc3RBdWRpdFJlcXVlc3QSCwoDcnVuGAEgASgJEgsKA3NoYRgCIAEoCRINCgVsaW1pdBgDIAEoBRIOCgZiZWZvcmUYBCABKAkSDgoGdGVuYW50GAUgASgJEg0KBWFjdG9yGAYgASgJEg4KBmFjdGlvbhgHIAEoCRIpCgVzaW5jZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFdW50aWwYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIkoKEUxpc3RBdWRpdFJlc3BvbnNlEicKB2VudHJpZXMYASADKAsyFi5zbGlwd2F5LnYxLkF1ZGl0RW50cnkSDAoEbmV4dBgCIAEoCSJlChFEcmFpbkFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCRIOCgZyZWFzb24YAiABKAkSGAoQZGVhZGxpbmVfc2Vjb25kcxgDIAEoARIXCg9pZGVtcG90ZW5jeV9rZXkYBCABKAkiNgoSRHJhaW5BZ2VudFJlc3BvbnNlEiAKBWFnZW50GAEgASgLMhEuc2xpcHdheS52MS5BZ2VudCI8ChJSZXN1bWVBZ2VudFJlcXVlc3QSDQoFYWdlbnQYASABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAIgASgJIjcKE1Jlc3VtZUFnZW50UmVzcG9uc2USIAoFYWdlbnQYASABKAsyES5zbGlwd2F5LnYxLkFnZW50IlkKEFN0b3BBZ2VudFJlcXVlc3QSDQoFYWdlbnQYASABKAkSDQoFZm9yY2UYAiABKAgSDgoGcmVhc29uGAMgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgEIAEoCSI1ChFTdG9wQWdlbnRSZXNwb25zZRIgCgVhZ2VudBgBIAEoCzIRLnNsaXB3YXkudjEuQWdlbnQiJAoTR2V0QWdlbnREaXNrUmVxdWVzdBINCgVhZ2VudBgBIAEoCSJLChRHZXRBZ2VudERpc2tSZXNwb25zZRINCgVhZ2VudBgBIAEoCRIkCgRkaXNrGAIgASgLMhYuc2xpcHdheS52MS5EaXNrUmVwb3J0IlEKE0NvbGxlY3RBZ2VudFJlcXVlc3QSDQoFYWdlbnQYASABKAkSDwoHZHJ5X3J1bhgCIAEoCBILCgNhbGwYAyABKAgSDQoFa2luZHMYBCADKAkidgoUQ29sbGVjdEFnZW50UmVzcG9uc2USDQoFYWdlbnQYASABKAkSKQoHZXZpY3RlZBgCIAMoCzIYLnNsaXB3YXkudjEuRGlza0V2aWN0aW9uEiQKBGRpc2sYAyABKAsyFi5zbGlwd2F5LnYxLkRpc2tSZXBvcnQiigEKFFVwZ3JhZGVBZ2VudHNSZXF1ZXN0EgwKBHBvb2wYASABKAkSDgoGYWdlbnRzGAIgAygJEhQKDG1heF9wYXJhbGxlbBgDIAEoCRIUCgxtYXhfZmFpbHVyZXMYBCABKAUSDwoHdmVyc2lvbhgFIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYBiABKAkiPQoVVXBncmFkZUFnZW50c1Jlc3BvbnNlEiQKB3VwZ3JhZGUYASABKAsyEy5zbGlwd2F5LnYxLlVwZ3JhZGUiEwoRR2V0VXBncmFkZVJlcXVlc3QiOgoSR2V0VXBncmFkZVJlc3BvbnNlEiQKB3VwZ3JhZGUYASABKAsyEy5zbGlwd2F5LnYxLlVwZ3JhZGUiLwoUQ2FuY2VsVXBncmFkZVJlcXVlc3QSFwoPaWRlbXBvdGVuY3lfa2V5GAEgASgJIj0KFUNhbmNlbFVwZ3JhZGVSZXNwb25zZRIkCgd1cGdyYWRlGAEgASgLMhMuc2xpcHdheS52MS5VcGdyYWRlMvoHCgpSdW5TZXJ2aWNlEkgKCVN1Ym1pdFJ1bhIcLnNsaXB3YXkudjEuU3VibWl0UnVuUmVxdWVzdBodLnNsaXB3YXkudjEuU3VibWl0UnVuUmVzcG9uc2USRAoGR2V0UnVuEhkuc2xpcHdheS52MS5HZXRSdW5SZXF1ZXN0Ghouc2xpcHdheS52MS5HZXRSdW5SZXNwb25zZSIDkAIBEkoKCExpc3RSdW5zEhsuc2xpcHdheS52MS5MaXN0UnVuc1JlcXVlc3QaHC5zbGlwd2F5LnYxLkxpc3RSdW5zUmVzcG9uc2UiA5ACARJKCghXYXRjaFJ1bhIbLnNsaXB3YXkudjEuV2F0Y2hSdW5SZXF1ZXN0Ghwuc2xpcHdheS52MS5XYXRjaFJ1blJlc3BvbnNlIgOQAgESSAoJQ2FuY2VsUnVuEhwuc2xpcHdheS52MS5DYW5jZWxSdW5SZXF1ZXN0Gh0uc2xpcHdheS52MS5DYW5jZWxSdW5SZXNwb25zZRJFCghSZXRyeVJ1bhIbLnNsaXB3YXkudjEuUmV0cnlSdW5SZXF1ZXN0Ghwuc2xpcHdheS52MS5SZXRyeVJ1blJlc3BvbnNlEkUKCFNraXBTdGVwEhsuc2xpcHdheS52MS5Ta2lwU3RlcFJlcXVlc3QaHC5zbGlwd2F5LnYxLlNraXBTdGVwUmVzcG9uc2USSwoKQ2FuY2VsU3RlcBIdLnNsaXB3YXkudjEuQ2FuY2VsU3RlcFJlcXVlc3QaHi5zbGlwd2F5LnYxLkNhbmNlbFN0ZXBSZXNwb25zZRJTCgtFeHBsYWluU3RlcBIeLnNsaXB3YXkudjEuRXhwbGFpblN0ZXBSZXF1ZXN0Gh8uc2xpcHdheS52MS5FeHBsYWluU3RlcFJlc3BvbnNlIgOQAgESRwoHUmVhZExvZxIaLnNsaXB3YXkudjEuUmVhZExvZ1JlcXVlc3QaGy5zbGlwd2F5LnYxLlJlYWRMb2dSZXNwb25zZSIDkAIBElkKDUxpc3RBcnRpZmFjdHMSIC5zbGlwd2F5LnYxLkxpc3RBcnRpZmFjdHNSZXF1ZXN0GiEuc2xpcHdheS52MS5MaXN0QXJ0aWZhY3RzUmVzcG9uc2UiA5ACARJTCgtHZXRBcnRpZmFjdBIeLnNsaXB3YXkudjEuR2V0QXJ0aWZhY3RSZXF1ZXN0Gh8uc2xpcHdheS52MS5HZXRBcnRpZmFjdFJlc3BvbnNlIgOQAgESUQoMQ3JlYXRlVXBsb2FkEh8uc2xpcHdheS52MS5DcmVhdGVVcGxvYWRSZXF1ZXN0GiAuc2xpcHdheS52MS5DcmVhdGVVcGxvYWRSZXNwb25zZTLUBwoMQWRtaW5TZXJ2aWNlEkcKB0dldEluZm8SGi5zbGlwd2F5LnYxLkdldEluZm9SZXF1ZXN0Ghsuc2xpcHdheS52MS5HZXRJbmZvUmVzcG9uc2UiA5ACARJQCgpMaXN0QWdlbnRzEh0uc2xpcHdheS52MS5MaXN0QWdlbnRzUmVxdWVzdBoeLnNsaXB3YXkudjEuTGlzdEFnZW50c1Jlc3BvbnNlIgOQAgESSgoIR2V0QWdlbnQSGy5zbGlwd2F5LnYxLkdldEFnZW50UmVxdWVzdBocLnNsaXB3YXkudjEuR2V0QWdlbnRSZXNwb25zZSIDkAIBEk0KCUxpc3RBdWRpdBIcLnNsaXB3YXkudjEuTGlzdEF1ZGl0UmVxdWVzdBodLnNsaXB3YXkudjEuTGlzdEF1ZGl0UmVzcG9uc2UiA5ACARJLCgpEcmFpbkFnZW50Eh0uc2xpcHdheS52MS5EcmFpbkFnZW50UmVxdWVzdBoeLnNsaXB3YXkudjEuRHJhaW5BZ2VudFJlc3BvbnNlEk4KC1Jlc3VtZUFnZW50Eh4uc2xpcHdheS52MS5SZXN1bWVBZ2VudFJlcXVlc3QaHy5zbGlwd2F5LnYxLlJlc3VtZUFnZW50UmVzcG9uc2USSAoJU3RvcEFnZW50Ehwuc2xpcHdheS52MS5TdG9wQWdlbnRSZXF1ZXN0Gh0uc2xpcHdheS52MS5TdG9wQWdlbnRSZXNwb25zZRJWCgxHZXRBZ2VudERpc2sSHy5zbGlwd2F5LnYxLkdldEFnZW50RGlza1JlcXVlc3QaIC5zbGlwd2F5LnYxLkdldEFnZW50RGlza1Jlc3BvbnNlIgOQAgESUQoMQ29sbGVjdEFnZW50Eh8uc2xpcHdheS52MS5Db2xsZWN0QWdlbnRSZXF1ZXN0GiAuc2xpcHdheS52MS5Db2xsZWN0QWdlbnRSZXNwb25zZRJUCg1VcGdyYWRlQWdlbnRzEiAuc2xpcHdheS52MS5VcGdyYWRlQWdlbnRzUmVxdWVzdBohLnNsaXB3YXkudjEuVXBncmFkZUFnZW50c1Jlc3BvbnNlElAKCkdldFVwZ3JhZGUSHS5zbGlwd2F5LnYxLkdldFVwZ3JhZGVSZXF1ZXN0Gh4uc2xpcHdheS52MS5HZXRVcGdyYWRlUmVzcG9uc2UiA5ACARJUCg1DYW5jZWxVcGdyYWRlEiAuc2xpcHdheS52MS5DYW5jZWxVcGdyYWRlUmVxdWVzdBohLnNsaXB3YXkudjEuQ2FuY2VsVXBncmFkZVJlc3BvbnNlQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_slipway_v1_types, file_google_protobuf_timestamp]);
+  fileDesc("ChRzbGlwd2F5L3YxL2FwaS5wcm90bxIKc2xpcHdheS52MSL5AwoQU3VibWl0UnVuUmVxdWVzdBIVCg13b3JrZmxvd195YW1sGAEgASgJEgwKBGZpbGUYAiABKAkSDAoEcmVwbxgDIAEoCRILCgNzaGEYBCABKAkSCwoDcmVmGAUgASgJEg4KBmJyYW5jaBgGIAEoCRILCgN0YWcYByABKAkSDwoHYXJjaGl2ZRgIIAEoCRINCgVkaXJ0eRgJIAEoCBI4CgZwYXJhbXMYCiADKAsyKC5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuUGFyYW1zRW50cnkSDAoEb25seRgLIAMoCRIMCgRza2lwGAwgAygJEhcKD2lkZW1wb3RlbmN5X2tleRgNIAEoCRIOCgZ0ZW5hbnQYDiABKAkSEwoLZW52aXJvbm1lbnQYFCABKAkSPAoIaW5jbHVkZXMYFSADKAsyKi5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuSW5jbHVkZXNFbnRyeRIpCgdjaGFuZ2VzGBYgASgLMhguc2xpcHdheS52MS5DaGFuZ2VkRmlsZXMaLQoLUGFyYW1zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARovCg1JbmNsdWRlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiHQoMQ2hhbmdlZEZpbGVzEg0KBXBhdGhzGAEgAygJImkKEVN1Ym1pdFJ1blJlc3BvbnNlEhwKA3J1bhgBIAEoCzIPLnNsaXB3YXkudjEuUnVuEiUKCHdhcm5pbmdzGAIgAygLMhMuc2xpcHdheS52MS5Qcm9ibGVtEg8KB2V4aXN0ZWQYAyABKAgiHAoNR2V0UnVuUmVxdWVzdBILCgNydW4YASABKAkiPQoOR2V0UnVuUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SDQoFaW5kZXgYAiABKAkiqAEKD0xpc3RSdW5zUmVxdWVzdBINCgVsaW1pdBgBIAEoBRIOCgZiZWZvcmUYAiABKAkSDQoFc3RhdGUYAyABKAkSEAoId29ya2Zsb3cYBCABKAkSDgoGYnJhbmNoGAUgASgJEgsKA3NoYRgGIAEoCRIOCgZ0ZW5hbnQYByABKAkSEgoKY3JlYXRlZF9ieRgIIAEoCRIUCgxza2lwX2FyY2hpdmUYCSABKAgiWAoQTGlzdFJ1bnNSZXNwb25zZRIdCgRydW5zGAEgAygLMg8uc2xpcHdheS52MS5SdW4SDAoEbmV4dBgCIAEoCRIXCg9hcmNoaXZlX3NraXBwZWQYAyABKAgiUgoPV2F0Y2hSdW5SZXF1ZXN0EgsKA3J1bhgBIAEoCRINCgVpbmRleBgCIAEoCRIUCgx3YWl0X3NlY29uZHMYAyABKAESDQoFZmluYWwYBCABKAgiUAoQV2F0Y2hSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1bhINCgVpbmRleBgCIAEoCRIPCgdjaGFuZ2VkGAMgASgIIlYKEENhbmNlbFJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEg4KBnJlYXNvbhgCIAEoCRIMCgRoYXJkGAMgASgIEhcKD2lkZW1wb3RlbmN5X2tleRgEIAEoCSIxChFDYW5jZWxSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biKrAgoPUmV0cnlSdW5SZXF1ZXN0EgsKA3J1bhgBIAEoCRIOCgZmYWlsZWQYAiABKAgSDAoEZnJvbRgDIAEoCRINCgVzdGVwcxgEIAMoCRI3CgZwYXJhbXMYBSADKAsyJy5zbGlwd2F5LnYxLlJldHJ5UnVuUmVxdWVzdC5QYXJhbXNFbnRyeRIxCgNlbnYYBiADKAsyJC5zbGlwd2F5LnYxLlJldHJ5UnVuUmVxdWVzdC5FbnZFbnRyeRIXCg9pZGVtcG90ZW5jeV9rZXkYByABKAkaLQoLUGFyYW1zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARoqCghFbnZFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIj8KEFJldHJ5UnVuUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SDQoFc3RlcHMYAiADKAkiVQoPU2tpcFN0ZXBSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg4KBnJlYXNvbhgDIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYBCABKAkiMAoQU2tpcFN0ZXBSZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biJXChFDYW5jZWxTdGVwUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIOCgZyZWFzb24YAyABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJIjIKEkNhbmNlbFN0ZXBSZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biIvChJFeHBsYWluU3RlcFJlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkiSgoTRXhwbGFpblN0ZXBSZXNwb25zZRIeCgRzdGVwGAEgASgLMhAuc2xpcHdheS52MS5TdGVwEhMKC2V4cGxhbmF0aW9uGAIgAygJIn8KDlJlYWRMb2dSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg8KB2F0dGVtcHQYAyABKAUSDgoGY3Vyc29yGAQgASgJEg0KBWxpbWl0GAUgASgFEhQKDHdhaXRfc2Vjb25kcxgGIAEoARIMCgR0YWlsGAcgASgFIngKD1JlYWRMb2dSZXNwb25zZRImCgdyZWNvcmRzGAEgAygLMhUuc2xpcHdheS52MS5Mb2dSZWNvcmQSDgoGY3Vyc29yGAIgASgJEgsKA2VuZBgDIAEoCBIPCgdhdHRlbXB0GAQgASgFEg8KB21pc3NpbmcYBSABKAEiMQoUTGlzdEFydGlmYWN0c1JlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkiQAoVTGlzdEFydGlmYWN0c1Jlc3BvbnNlEicKCWFydGlmYWN0cxgBIAMoCzIULnNsaXB3YXkudjEuQXJ0aWZhY3QiTgoSR2V0QXJ0aWZhY3RSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEgwKBHBhdGgYAyABKAkSDwoHYXR0ZW1wdBgEIAEoBSJ6ChNHZXRBcnRpZmFjdFJlc3BvbnNlEgsKA3VybBgBIAEoCRImCghhcnRpZmFjdBgCIAEoCzIULnNsaXB3YXkudjEuQXJ0aWZhY3QSLgoKZXhwaXJlc19hdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiQwoTQ3JlYXRlVXBsb2FkUmVxdWVzdBIOCgZzaGEyNTYYASABKAkSDAoEc2l6ZRgCIAEoARIOCgZ0ZW5hbnQYAyABKAkiMwoUQ3JlYXRlVXBsb2FkUmVzcG9uc2USCwoDdXJsGAEgASgJEg4KBmV4aXN0cxgCIAEoCCIQCg5HZXRJbmZvUmVxdWVzdCLUAQoPR2V0SW5mb1Jlc3BvbnNlEg8KB3ZlcnNpb24YASABKAkSDwoHY2x1c3RlchgCIAEoCRIMCgR1c2VyGAMgASgJEgwKBHJvbGUYBCABKAkSDgoGdGVuYW50GAUgASgJEg4KBmxlYWRlchgGIAEoCRINCgVpbmRleBgHIAEoCRIOCgZidWNrZXQYCCABKAkSEwoLczNfZW5kcG9pbnQYCSABKAkSEAoIcmVnaXN0cnkYCiABKAkSDAoEbm9kZRgLIAEoCRIPCgdtZW1iZXJzGAwgAygJIhMKEUxpc3RBZ2VudHNSZXF1ZXN0IjcKEkxpc3RBZ2VudHNSZXNwb25zZRIhCgZhZ2VudHMYASADKAsyES5zbGlwd2F5LnYxLkFnZW50IiAKD0dldEFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCSI0ChBHZXRBZ2VudFJlc3BvbnNlEiAKBWFnZW50GAEgASgLMhEuc2xpcHdheS52MS5BZ2VudCLQAQoQTGlzdEF1ZGl0UmVxdWVzdBILCgNydW4YASABKAkSCwoDc2hhGAIgASgJEg0KBWxpbWl0GAMgASgFEg4KBmJlZm9yZRgEIAEoCRIOCgZ0ZW5hbnQYBSABKAkSDQoFYWN0b3IYBiABKAkSDgoGYWN0aW9uGAcgASgJEikKBXNpbmNlGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiSgoRTGlzdEF1ZGl0UmVzcG9uc2USJwoHZW50cmllcxgBIAMoCzIWLnNsaXB3YXkudjEuQXVkaXRFbnRyeRIMCgRuZXh0GAIgASgJImUKEURyYWluQWdlbnRSZXF1ZXN0Eg0KBWFnZW50GAEgASgJEg4KBnJlYXNvbhgCIAEoCRIYChBkZWFkbGluZV9zZWNvbmRzGAMgASgBEhcKD2lkZW1wb3RlbmN5X2tleRgEIAEoCSI2ChJEcmFpbkFnZW50UmVzcG9uc2USIAoFYWdlbnQYASABKAsyES5zbGlwd2F5LnYxLkFnZW50IjwKElJlc3VtZUFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYAiABKAkiNwoTUmVzdW1lQWdlbnRSZXNwb25zZRIgCgVhZ2VudBgBIAEoCzIRLnNsaXB3YXkudjEuQWdlbnQiWQoQU3RvcEFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCRINCgVmb3JjZRgCIAEoCBIOCgZyZWFzb24YAyABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJIjUKEVN0b3BBZ2VudFJlc3BvbnNlEiAKBWFnZW50GAEgASgLMhEuc2xpcHdheS52MS5BZ2VudCIkChNHZXRBZ2VudERpc2tSZXF1ZXN0Eg0KBWFnZW50GAEgASgJIksKFEdldEFnZW50RGlza1Jlc3BvbnNlEg0KBWFnZW50GAEgASgJEiQKBGRpc2sYAiABKAsyFi5zbGlwd2F5LnYxLkRpc2tSZXBvcnQiUQoTQ29sbGVjdEFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCRIPCgdkcnlfcnVuGAIgASgIEgsKA2FsbBgDIAEoCBINCgVraW5kcxgEIAMoCSJ2ChRDb2xsZWN0QWdlbnRSZXNwb25zZRINCgVhZ2VudBgBIAEoCRIpCgdldmljdGVkGAIgAygLMhguc2xpcHdheS52MS5EaXNrRXZpY3Rpb24SJAoEZGlzaxgDIAEoCzIWLnNsaXB3YXkudjEuRGlza1JlcG9ydCKKAQoUVXBncmFkZUFnZW50c1JlcXVlc3QSDAoEcG9vbBgBIAEoCRIOCgZhZ2VudHMYAiADKAkSFAoMbWF4X3BhcmFsbGVsGAMgASgJEhQKDG1heF9mYWlsdXJlcxgEIAEoBRIPCgd2ZXJzaW9uGAUgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgGIAEoCSI9ChVVcGdyYWRlQWdlbnRzUmVzcG9uc2USJAoHdXBncmFkZRgBIAEoCzITLnNsaXB3YXkudjEuVXBncmFkZSITChFHZXRVcGdyYWRlUmVxdWVzdCI6ChJHZXRVcGdyYWRlUmVzcG9uc2USJAoHdXBncmFkZRgBIAEoCzITLnNsaXB3YXkudjEuVXBncmFkZSIvChRDYW5jZWxVcGdyYWRlUmVxdWVzdBIXCg9pZGVtcG90ZW5jeV9rZXkYASABKAkiPQoVQ2FuY2VsVXBncmFkZVJlc3BvbnNlEiQKB3VwZ3JhZGUYASABKAsyEy5zbGlwd2F5LnYxLlVwZ3JhZGUy+gcKClJ1blNlcnZpY2USSAoJU3VibWl0UnVuEhwuc2xpcHdheS52MS5TdWJtaXRSdW5SZXF1ZXN0Gh0uc2xpcHdheS52MS5TdWJtaXRSdW5SZXNwb25zZRJECgZHZXRSdW4SGS5zbGlwd2F5LnYxLkdldFJ1blJlcXVlc3QaGi5zbGlwd2F5LnYxLkdldFJ1blJlc3BvbnNlIgOQAgESSgoITGlzdFJ1bnMSGy5zbGlwd2F5LnYxLkxpc3RSdW5zUmVxdWVzdBocLnNsaXB3YXkudjEuTGlzdFJ1bnNSZXNwb25zZSIDkAIBEkoKCFdhdGNoUnVuEhsuc2xpcHdheS52MS5XYXRjaFJ1blJlcXVlc3QaHC5zbGlwd2F5LnYxLldhdGNoUnVuUmVzcG9uc2UiA5ACARJICglDYW5jZWxSdW4SHC5zbGlwd2F5LnYxLkNhbmNlbFJ1blJlcXVlc3QaHS5zbGlwd2F5LnYxLkNhbmNlbFJ1blJlc3BvbnNlEkUKCFJldHJ5UnVuEhsuc2xpcHdheS52MS5SZXRyeVJ1blJlcXVlc3QaHC5zbGlwd2F5LnYxLlJldHJ5UnVuUmVzcG9uc2USRQoIU2tpcFN0ZXASGy5zbGlwd2F5LnYxLlNraXBTdGVwUmVxdWVzdBocLnNsaXB3YXkudjEuU2tpcFN0ZXBSZXNwb25zZRJLCgpDYW5jZWxTdGVwEh0uc2xpcHdheS52MS5DYW5jZWxTdGVwUmVxdWVzdBoeLnNsaXB3YXkudjEuQ2FuY2VsU3RlcFJlc3BvbnNlElMKC0V4cGxhaW5TdGVwEh4uc2xpcHdheS52MS5FeHBsYWluU3RlcFJlcXVlc3QaHy5zbGlwd2F5LnYxLkV4cGxhaW5TdGVwUmVzcG9uc2UiA5ACARJHCgdSZWFkTG9nEhouc2xpcHdheS52MS5SZWFkTG9nUmVxdWVzdBobLnNsaXB3YXkudjEuUmVhZExvZ1Jlc3BvbnNlIgOQAgESWQoNTGlzdEFydGlmYWN0cxIgLnNsaXB3YXkudjEuTGlzdEFydGlmYWN0c1JlcXVlc3QaIS5zbGlwd2F5LnYxLkxpc3RBcnRpZmFjdHNSZXNwb25zZSIDkAIBElMKC0dldEFydGlmYWN0Eh4uc2xpcHdheS52MS5HZXRBcnRpZmFjdFJlcXVlc3QaHy5zbGlwd2F5LnYxLkdldEFydGlmYWN0UmVzcG9uc2UiA5ACARJRCgxDcmVhdGVVcGxvYWQSHy5zbGlwd2F5LnYxLkNyZWF0ZVVwbG9hZFJlcXVlc3QaIC5zbGlwd2F5LnYxLkNyZWF0ZVVwbG9hZFJlc3BvbnNlMtQHCgxBZG1pblNlcnZpY2USRwoHR2V0SW5mbxIaLnNsaXB3YXkudjEuR2V0SW5mb1JlcXVlc3QaGy5zbGlwd2F5LnYxLkdldEluZm9SZXNwb25zZSIDkAIBElAKCkxpc3RBZ2VudHMSHS5zbGlwd2F5LnYxLkxpc3RBZ2VudHNSZXF1ZXN0Gh4uc2xpcHdheS52MS5MaXN0QWdlbnRzUmVzcG9uc2UiA5ACARJKCghHZXRBZ2VudBIbLnNsaXB3YXkudjEuR2V0QWdlbnRSZXF1ZXN0Ghwuc2xpcHdheS52MS5HZXRBZ2VudFJlc3BvbnNlIgOQAgESTQoJTGlzdEF1ZGl0Ehwuc2xpcHdheS52MS5MaXN0QXVkaXRSZXF1ZXN0Gh0uc2xpcHdheS52MS5MaXN0QXVkaXRSZXNwb25zZSIDkAIBEksKCkRyYWluQWdlbnQSHS5zbGlwd2F5LnYxLkRyYWluQWdlbnRSZXF1ZXN0Gh4uc2xpcHdheS52MS5EcmFpbkFnZW50UmVzcG9uc2USTgoLUmVzdW1lQWdlbnQSHi5zbGlwd2F5LnYxLlJlc3VtZUFnZW50UmVxdWVzdBofLnNsaXB3YXkudjEuUmVzdW1lQWdlbnRSZXNwb25zZRJICglTdG9wQWdlbnQSHC5zbGlwd2F5LnYxLlN0b3BBZ2VudFJlcXVlc3QaHS5zbGlwd2F5LnYxLlN0b3BBZ2VudFJlc3BvbnNlElYKDEdldEFnZW50RGlzaxIfLnNsaXB3YXkudjEuR2V0QWdlbnREaXNrUmVxdWVzdBogLnNsaXB3YXkudjEuR2V0QWdlbnREaXNrUmVzcG9uc2UiA5ACARJRCgxDb2xsZWN0QWdlbnQSHy5zbGlwd2F5LnYxLkNvbGxlY3RBZ2VudFJlcXVlc3QaIC5zbGlwd2F5LnYxLkNvbGxlY3RBZ2VudFJlc3BvbnNlElQKDVVwZ3JhZGVBZ2VudHMSIC5zbGlwd2F5LnYxLlVwZ3JhZGVBZ2VudHNSZXF1ZXN0GiEuc2xpcHdheS52MS5VcGdyYWRlQWdlbnRzUmVzcG9uc2USUAoKR2V0VXBncmFkZRIdLnNsaXB3YXkudjEuR2V0VXBncmFkZVJlcXVlc3QaHi5zbGlwd2F5LnYxLkdldFVwZ3JhZGVSZXNwb25zZSIDkAIBElQKDUNhbmNlbFVwZ3JhZGUSIC5zbGlwd2F5LnYxLkNhbmNlbFVwZ3JhZGVSZXF1ZXN0GiEuc2xpcHdheS52MS5DYW5jZWxVcGdyYWRlUmVzcG9uc2VCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_slipway_v1_types, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message slipway.v1.SubmitRunRequest
@@ -100,6 +100,27 @@ export type SubmitRunRequest = Message<"slipway.v1.SubmitRunRequest"> & {
    * @generated from field: string tenant = 14;
    */
   tenant: string;
+
+  /**
+   * selects parameters and skipped steps; it grants nothing
+   *
+   * @generated from field: string environment = 20;
+   */
+  environment: string;
+
+  /**
+   * The text of each included file, by its path or by REPO@REF:PATH.
+   *
+   * @generated from field: map<string, string> includes = 21;
+   */
+  includes: { [key: string]: string };
+
+  /**
+   * for if_changed; if absent, every step runs
+   *
+   * @generated from field: slipway.v1.ChangedFiles changes = 22;
+   */
+  changes?: ChangedFiles | undefined;
 };
 
 /**
@@ -108,6 +129,25 @@ export type SubmitRunRequest = Message<"slipway.v1.SubmitRunRequest"> & {
  */
 export const SubmitRunRequestSchema: GenMessage<SubmitRunRequest> = /*@__PURE__*/
   messageDesc(file_slipway_v1_api, 0);
+
+/**
+ * ChangedFiles lists every file that a commit changes, from the root of the repository.
+ *
+ * @generated from message slipway.v1.ChangedFiles
+ */
+export type ChangedFiles = Message<"slipway.v1.ChangedFiles"> & {
+  /**
+   * @generated from field: repeated string paths = 1;
+   */
+  paths: string[];
+};
+
+/**
+ * Describes the message slipway.v1.ChangedFiles.
+ * Use `create(ChangedFilesSchema)` to create a new message.
+ */
+export const ChangedFilesSchema: GenMessage<ChangedFiles> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_api, 1);
 
 /**
  * @generated from message slipway.v1.SubmitRunResponse
@@ -136,7 +176,7 @@ export type SubmitRunResponse = Message<"slipway.v1.SubmitRunResponse"> & {
  * Use `create(SubmitRunResponseSchema)` to create a new message.
  */
 export const SubmitRunResponseSchema: GenMessage<SubmitRunResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 1);
+  messageDesc(file_slipway_v1_api, 2);
 
 /**
  * @generated from message slipway.v1.GetRunRequest
@@ -153,7 +193,7 @@ export type GetRunRequest = Message<"slipway.v1.GetRunRequest"> & {
  * Use `create(GetRunRequestSchema)` to create a new message.
  */
 export const GetRunRequestSchema: GenMessage<GetRunRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 2);
+  messageDesc(file_slipway_v1_api, 3);
 
 /**
  * @generated from message slipway.v1.GetRunResponse
@@ -175,7 +215,7 @@ export type GetRunResponse = Message<"slipway.v1.GetRunResponse"> & {
  * Use `create(GetRunResponseSchema)` to create a new message.
  */
 export const GetRunResponseSchema: GenMessage<GetRunResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 3);
+  messageDesc(file_slipway_v1_api, 4);
 
 /**
  * @generated from message slipway.v1.ListRunsRequest
@@ -242,7 +282,7 @@ export type ListRunsRequest = Message<"slipway.v1.ListRunsRequest"> & {
  * Use `create(ListRunsRequestSchema)` to create a new message.
  */
 export const ListRunsRequestSchema: GenMessage<ListRunsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 4);
+  messageDesc(file_slipway_v1_api, 5);
 
 /**
  * @generated from message slipway.v1.ListRunsResponse
@@ -273,7 +313,7 @@ export type ListRunsResponse = Message<"slipway.v1.ListRunsResponse"> & {
  * Use `create(ListRunsResponseSchema)` to create a new message.
  */
 export const ListRunsResponseSchema: GenMessage<ListRunsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 5);
+  messageDesc(file_slipway_v1_api, 6);
 
 /**
  * @generated from message slipway.v1.WatchRunRequest
@@ -309,7 +349,7 @@ export type WatchRunRequest = Message<"slipway.v1.WatchRunRequest"> & {
  * Use `create(WatchRunRequestSchema)` to create a new message.
  */
 export const WatchRunRequestSchema: GenMessage<WatchRunRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 6);
+  messageDesc(file_slipway_v1_api, 7);
 
 /**
  * @generated from message slipway.v1.WatchRunResponse
@@ -336,7 +376,7 @@ export type WatchRunResponse = Message<"slipway.v1.WatchRunResponse"> & {
  * Use `create(WatchRunResponseSchema)` to create a new message.
  */
 export const WatchRunResponseSchema: GenMessage<WatchRunResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 7);
+  messageDesc(file_slipway_v1_api, 8);
 
 /**
  * @generated from message slipway.v1.CancelRunRequest
@@ -368,7 +408,7 @@ export type CancelRunRequest = Message<"slipway.v1.CancelRunRequest"> & {
  * Use `create(CancelRunRequestSchema)` to create a new message.
  */
 export const CancelRunRequestSchema: GenMessage<CancelRunRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 8);
+  messageDesc(file_slipway_v1_api, 9);
 
 /**
  * @generated from message slipway.v1.CancelRunResponse
@@ -385,7 +425,7 @@ export type CancelRunResponse = Message<"slipway.v1.CancelRunResponse"> & {
  * Use `create(CancelRunResponseSchema)` to create a new message.
  */
 export const CancelRunResponseSchema: GenMessage<CancelRunResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 9);
+  messageDesc(file_slipway_v1_api, 10);
 
 /**
  * @generated from message slipway.v1.RetryRunRequest
@@ -438,7 +478,7 @@ export type RetryRunRequest = Message<"slipway.v1.RetryRunRequest"> & {
  * Use `create(RetryRunRequestSchema)` to create a new message.
  */
 export const RetryRunRequestSchema: GenMessage<RetryRunRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 10);
+  messageDesc(file_slipway_v1_api, 11);
 
 /**
  * @generated from message slipway.v1.RetryRunResponse
@@ -460,7 +500,7 @@ export type RetryRunResponse = Message<"slipway.v1.RetryRunResponse"> & {
  * Use `create(RetryRunResponseSchema)` to create a new message.
  */
 export const RetryRunResponseSchema: GenMessage<RetryRunResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 11);
+  messageDesc(file_slipway_v1_api, 12);
 
 /**
  * @generated from message slipway.v1.SkipStepRequest
@@ -492,7 +532,7 @@ export type SkipStepRequest = Message<"slipway.v1.SkipStepRequest"> & {
  * Use `create(SkipStepRequestSchema)` to create a new message.
  */
 export const SkipStepRequestSchema: GenMessage<SkipStepRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 12);
+  messageDesc(file_slipway_v1_api, 13);
 
 /**
  * @generated from message slipway.v1.SkipStepResponse
@@ -509,7 +549,7 @@ export type SkipStepResponse = Message<"slipway.v1.SkipStepResponse"> & {
  * Use `create(SkipStepResponseSchema)` to create a new message.
  */
 export const SkipStepResponseSchema: GenMessage<SkipStepResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 13);
+  messageDesc(file_slipway_v1_api, 14);
 
 /**
  * @generated from message slipway.v1.CancelStepRequest
@@ -541,7 +581,7 @@ export type CancelStepRequest = Message<"slipway.v1.CancelStepRequest"> & {
  * Use `create(CancelStepRequestSchema)` to create a new message.
  */
 export const CancelStepRequestSchema: GenMessage<CancelStepRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 14);
+  messageDesc(file_slipway_v1_api, 15);
 
 /**
  * @generated from message slipway.v1.CancelStepResponse
@@ -558,7 +598,7 @@ export type CancelStepResponse = Message<"slipway.v1.CancelStepResponse"> & {
  * Use `create(CancelStepResponseSchema)` to create a new message.
  */
 export const CancelStepResponseSchema: GenMessage<CancelStepResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 15);
+  messageDesc(file_slipway_v1_api, 16);
 
 /**
  * @generated from message slipway.v1.ExplainStepRequest
@@ -580,7 +620,7 @@ export type ExplainStepRequest = Message<"slipway.v1.ExplainStepRequest"> & {
  * Use `create(ExplainStepRequestSchema)` to create a new message.
  */
 export const ExplainStepRequestSchema: GenMessage<ExplainStepRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 16);
+  messageDesc(file_slipway_v1_api, 17);
 
 /**
  * @generated from message slipway.v1.ExplainStepResponse
@@ -602,7 +642,7 @@ export type ExplainStepResponse = Message<"slipway.v1.ExplainStepResponse"> & {
  * Use `create(ExplainStepResponseSchema)` to create a new message.
  */
 export const ExplainStepResponseSchema: GenMessage<ExplainStepResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 17);
+  messageDesc(file_slipway_v1_api, 18);
 
 /**
  * @generated from message slipway.v1.ReadLogRequest
@@ -659,7 +699,7 @@ export type ReadLogRequest = Message<"slipway.v1.ReadLogRequest"> & {
  * Use `create(ReadLogRequestSchema)` to create a new message.
  */
 export const ReadLogRequestSchema: GenMessage<ReadLogRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 18);
+  messageDesc(file_slipway_v1_api, 19);
 
 /**
  * @generated from message slipway.v1.ReadLogResponse
@@ -704,7 +744,7 @@ export type ReadLogResponse = Message<"slipway.v1.ReadLogResponse"> & {
  * Use `create(ReadLogResponseSchema)` to create a new message.
  */
 export const ReadLogResponseSchema: GenMessage<ReadLogResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 19);
+  messageDesc(file_slipway_v1_api, 20);
 
 /**
  * @generated from message slipway.v1.ListArtifactsRequest
@@ -726,7 +766,7 @@ export type ListArtifactsRequest = Message<"slipway.v1.ListArtifactsRequest"> & 
  * Use `create(ListArtifactsRequestSchema)` to create a new message.
  */
 export const ListArtifactsRequestSchema: GenMessage<ListArtifactsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 20);
+  messageDesc(file_slipway_v1_api, 21);
 
 /**
  * @generated from message slipway.v1.ListArtifactsResponse
@@ -743,7 +783,7 @@ export type ListArtifactsResponse = Message<"slipway.v1.ListArtifactsResponse"> 
  * Use `create(ListArtifactsResponseSchema)` to create a new message.
  */
 export const ListArtifactsResponseSchema: GenMessage<ListArtifactsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 21);
+  messageDesc(file_slipway_v1_api, 22);
 
 /**
  * @generated from message slipway.v1.GetArtifactRequest
@@ -775,7 +815,7 @@ export type GetArtifactRequest = Message<"slipway.v1.GetArtifactRequest"> & {
  * Use `create(GetArtifactRequestSchema)` to create a new message.
  */
 export const GetArtifactRequestSchema: GenMessage<GetArtifactRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 22);
+  messageDesc(file_slipway_v1_api, 23);
 
 /**
  * @generated from message slipway.v1.GetArtifactResponse
@@ -802,7 +842,7 @@ export type GetArtifactResponse = Message<"slipway.v1.GetArtifactResponse"> & {
  * Use `create(GetArtifactResponseSchema)` to create a new message.
  */
 export const GetArtifactResponseSchema: GenMessage<GetArtifactResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 23);
+  messageDesc(file_slipway_v1_api, 24);
 
 /**
  * @generated from message slipway.v1.CreateUploadRequest
@@ -829,7 +869,7 @@ export type CreateUploadRequest = Message<"slipway.v1.CreateUploadRequest"> & {
  * Use `create(CreateUploadRequestSchema)` to create a new message.
  */
 export const CreateUploadRequestSchema: GenMessage<CreateUploadRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 24);
+  messageDesc(file_slipway_v1_api, 25);
 
 /**
  * @generated from message slipway.v1.CreateUploadResponse
@@ -851,7 +891,7 @@ export type CreateUploadResponse = Message<"slipway.v1.CreateUploadResponse"> & 
  * Use `create(CreateUploadResponseSchema)` to create a new message.
  */
 export const CreateUploadResponseSchema: GenMessage<CreateUploadResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 25);
+  messageDesc(file_slipway_v1_api, 26);
 
 /**
  * @generated from message slipway.v1.GetInfoRequest
@@ -864,7 +904,7 @@ export type GetInfoRequest = Message<"slipway.v1.GetInfoRequest"> & {
  * Use `create(GetInfoRequestSchema)` to create a new message.
  */
 export const GetInfoRequestSchema: GenMessage<GetInfoRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 26);
+  messageDesc(file_slipway_v1_api, 27);
 
 /**
  * @generated from message slipway.v1.GetInfoResponse
@@ -940,7 +980,7 @@ export type GetInfoResponse = Message<"slipway.v1.GetInfoResponse"> & {
  * Use `create(GetInfoResponseSchema)` to create a new message.
  */
 export const GetInfoResponseSchema: GenMessage<GetInfoResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 27);
+  messageDesc(file_slipway_v1_api, 28);
 
 /**
  * @generated from message slipway.v1.ListAgentsRequest
@@ -953,7 +993,7 @@ export type ListAgentsRequest = Message<"slipway.v1.ListAgentsRequest"> & {
  * Use `create(ListAgentsRequestSchema)` to create a new message.
  */
 export const ListAgentsRequestSchema: GenMessage<ListAgentsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 28);
+  messageDesc(file_slipway_v1_api, 29);
 
 /**
  * @generated from message slipway.v1.ListAgentsResponse
@@ -970,7 +1010,7 @@ export type ListAgentsResponse = Message<"slipway.v1.ListAgentsResponse"> & {
  * Use `create(ListAgentsResponseSchema)` to create a new message.
  */
 export const ListAgentsResponseSchema: GenMessage<ListAgentsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 29);
+  messageDesc(file_slipway_v1_api, 30);
 
 /**
  * @generated from message slipway.v1.GetAgentRequest
@@ -987,7 +1027,7 @@ export type GetAgentRequest = Message<"slipway.v1.GetAgentRequest"> & {
  * Use `create(GetAgentRequestSchema)` to create a new message.
  */
 export const GetAgentRequestSchema: GenMessage<GetAgentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 30);
+  messageDesc(file_slipway_v1_api, 31);
 
 /**
  * @generated from message slipway.v1.GetAgentResponse
@@ -1004,7 +1044,7 @@ export type GetAgentResponse = Message<"slipway.v1.GetAgentResponse"> & {
  * Use `create(GetAgentResponseSchema)` to create a new message.
  */
 export const GetAgentResponseSchema: GenMessage<GetAgentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 31);
+  messageDesc(file_slipway_v1_api, 32);
 
 /**
  * @generated from message slipway.v1.ListAuditRequest
@@ -1069,7 +1109,7 @@ export type ListAuditRequest = Message<"slipway.v1.ListAuditRequest"> & {
  * Use `create(ListAuditRequestSchema)` to create a new message.
  */
 export const ListAuditRequestSchema: GenMessage<ListAuditRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 32);
+  messageDesc(file_slipway_v1_api, 33);
 
 /**
  * @generated from message slipway.v1.ListAuditResponse
@@ -1091,7 +1131,7 @@ export type ListAuditResponse = Message<"slipway.v1.ListAuditResponse"> & {
  * Use `create(ListAuditResponseSchema)` to create a new message.
  */
 export const ListAuditResponseSchema: GenMessage<ListAuditResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 33);
+  messageDesc(file_slipway_v1_api, 34);
 
 /**
  * @generated from message slipway.v1.DrainAgentRequest
@@ -1127,7 +1167,7 @@ export type DrainAgentRequest = Message<"slipway.v1.DrainAgentRequest"> & {
  * Use `create(DrainAgentRequestSchema)` to create a new message.
  */
 export const DrainAgentRequestSchema: GenMessage<DrainAgentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 34);
+  messageDesc(file_slipway_v1_api, 35);
 
 /**
  * @generated from message slipway.v1.DrainAgentResponse
@@ -1144,7 +1184,7 @@ export type DrainAgentResponse = Message<"slipway.v1.DrainAgentResponse"> & {
  * Use `create(DrainAgentResponseSchema)` to create a new message.
  */
 export const DrainAgentResponseSchema: GenMessage<DrainAgentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 35);
+  messageDesc(file_slipway_v1_api, 36);
 
 /**
  * @generated from message slipway.v1.ResumeAgentRequest
@@ -1166,7 +1206,7 @@ export type ResumeAgentRequest = Message<"slipway.v1.ResumeAgentRequest"> & {
  * Use `create(ResumeAgentRequestSchema)` to create a new message.
  */
 export const ResumeAgentRequestSchema: GenMessage<ResumeAgentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 36);
+  messageDesc(file_slipway_v1_api, 37);
 
 /**
  * @generated from message slipway.v1.ResumeAgentResponse
@@ -1183,7 +1223,7 @@ export type ResumeAgentResponse = Message<"slipway.v1.ResumeAgentResponse"> & {
  * Use `create(ResumeAgentResponseSchema)` to create a new message.
  */
 export const ResumeAgentResponseSchema: GenMessage<ResumeAgentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 37);
+  messageDesc(file_slipway_v1_api, 38);
 
 /**
  * @generated from message slipway.v1.StopAgentRequest
@@ -1215,7 +1255,7 @@ export type StopAgentRequest = Message<"slipway.v1.StopAgentRequest"> & {
  * Use `create(StopAgentRequestSchema)` to create a new message.
  */
 export const StopAgentRequestSchema: GenMessage<StopAgentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 38);
+  messageDesc(file_slipway_v1_api, 39);
 
 /**
  * @generated from message slipway.v1.StopAgentResponse
@@ -1232,7 +1272,7 @@ export type StopAgentResponse = Message<"slipway.v1.StopAgentResponse"> & {
  * Use `create(StopAgentResponseSchema)` to create a new message.
  */
 export const StopAgentResponseSchema: GenMessage<StopAgentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 39);
+  messageDesc(file_slipway_v1_api, 40);
 
 /**
  * @generated from message slipway.v1.GetAgentDiskRequest
@@ -1249,7 +1289,7 @@ export type GetAgentDiskRequest = Message<"slipway.v1.GetAgentDiskRequest"> & {
  * Use `create(GetAgentDiskRequestSchema)` to create a new message.
  */
 export const GetAgentDiskRequestSchema: GenMessage<GetAgentDiskRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 40);
+  messageDesc(file_slipway_v1_api, 41);
 
 /**
  * @generated from message slipway.v1.GetAgentDiskResponse
@@ -1271,7 +1311,7 @@ export type GetAgentDiskResponse = Message<"slipway.v1.GetAgentDiskResponse"> & 
  * Use `create(GetAgentDiskResponseSchema)` to create a new message.
  */
 export const GetAgentDiskResponseSchema: GenMessage<GetAgentDiskResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 41);
+  messageDesc(file_slipway_v1_api, 42);
 
 /**
  * @generated from message slipway.v1.CollectAgentRequest
@@ -1307,7 +1347,7 @@ export type CollectAgentRequest = Message<"slipway.v1.CollectAgentRequest"> & {
  * Use `create(CollectAgentRequestSchema)` to create a new message.
  */
 export const CollectAgentRequestSchema: GenMessage<CollectAgentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 42);
+  messageDesc(file_slipway_v1_api, 43);
 
 /**
  * @generated from message slipway.v1.CollectAgentResponse
@@ -1334,7 +1374,7 @@ export type CollectAgentResponse = Message<"slipway.v1.CollectAgentResponse"> & 
  * Use `create(CollectAgentResponseSchema)` to create a new message.
  */
 export const CollectAgentResponseSchema: GenMessage<CollectAgentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 43);
+  messageDesc(file_slipway_v1_api, 44);
 
 /**
  * @generated from message slipway.v1.UpgradeAgentsRequest
@@ -1386,7 +1426,7 @@ export type UpgradeAgentsRequest = Message<"slipway.v1.UpgradeAgentsRequest"> & 
  * Use `create(UpgradeAgentsRequestSchema)` to create a new message.
  */
 export const UpgradeAgentsRequestSchema: GenMessage<UpgradeAgentsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 44);
+  messageDesc(file_slipway_v1_api, 45);
 
 /**
  * @generated from message slipway.v1.UpgradeAgentsResponse
@@ -1403,7 +1443,7 @@ export type UpgradeAgentsResponse = Message<"slipway.v1.UpgradeAgentsResponse"> 
  * Use `create(UpgradeAgentsResponseSchema)` to create a new message.
  */
 export const UpgradeAgentsResponseSchema: GenMessage<UpgradeAgentsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 45);
+  messageDesc(file_slipway_v1_api, 46);
 
 /**
  * @generated from message slipway.v1.GetUpgradeRequest
@@ -1416,7 +1456,7 @@ export type GetUpgradeRequest = Message<"slipway.v1.GetUpgradeRequest"> & {
  * Use `create(GetUpgradeRequestSchema)` to create a new message.
  */
 export const GetUpgradeRequestSchema: GenMessage<GetUpgradeRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 46);
+  messageDesc(file_slipway_v1_api, 47);
 
 /**
  * @generated from message slipway.v1.GetUpgradeResponse
@@ -1433,7 +1473,7 @@ export type GetUpgradeResponse = Message<"slipway.v1.GetUpgradeResponse"> & {
  * Use `create(GetUpgradeResponseSchema)` to create a new message.
  */
 export const GetUpgradeResponseSchema: GenMessage<GetUpgradeResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 47);
+  messageDesc(file_slipway_v1_api, 48);
 
 /**
  * @generated from message slipway.v1.CancelUpgradeRequest
@@ -1450,7 +1490,7 @@ export type CancelUpgradeRequest = Message<"slipway.v1.CancelUpgradeRequest"> & 
  * Use `create(CancelUpgradeRequestSchema)` to create a new message.
  */
 export const CancelUpgradeRequestSchema: GenMessage<CancelUpgradeRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 48);
+  messageDesc(file_slipway_v1_api, 49);
 
 /**
  * @generated from message slipway.v1.CancelUpgradeResponse
@@ -1467,7 +1507,7 @@ export type CancelUpgradeResponse = Message<"slipway.v1.CancelUpgradeResponse"> 
  * Use `create(CancelUpgradeResponseSchema)` to create a new message.
  */
 export const CancelUpgradeResponseSchema: GenMessage<CancelUpgradeResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 49);
+  messageDesc(file_slipway_v1_api, 50);
 
 /**
  * RunService submits runs and controls them.

@@ -1,0 +1,78 @@
+import { MessageSquareText } from "lucide-react";
+import { Link } from "wouter";
+import type { ListAnnotationsResponse } from "@proto/results_pb";
+import { Card } from "@/components/Layout";
+import { Empty, Loaded } from "@/components/States";
+import { Badge } from "@/components/Status";
+import { Table } from "@/components/Table";
+import { count } from "@/lib/format";
+import { paths } from "@/lib/paths";
+import type { Tone } from "@/lib/states";
+import { ReportProblems, resultClient, useReports } from "./reports";
+import type { RunTabProps } from "./RunPage";
+
+const tones: Record<string, Tone> = { error: "danger", warning: "warning" };
+
+export function AnnotationsTab({ run }: RunTabProps) {
+  const query = useReports(run, ["annotations"], (signal) => resultClient.listAnnotations({ run: run.id }, { signal }));
+  return (
+    <div className="run-scroll reports">
+      <Loaded query={query}>{(data) => <Annotations run={run.id} data={data} />}</Loaded>
+    </div>
+  );
+}
+
+function Annotations({ run, data: { annotations, omitted, problems } }: { run: string; data: ListAnnotationsResponse }) {
+  const findings = annotations.filter(({ format }) => format === "checkstyle");
+  const notes = annotations.filter(({ format }) => format !== "checkstyle");
+  return (
+    <>
+      <ReportProblems problems={problems} />
+      {annotations.length === 0 && (
+        <Card>
+          <Empty icon={MessageSquareText} title="No annotations">
+            <p>
+              To show lint findings or notes here, name their files under <code>annotations</code> in a step.
+            </p>
+          </Empty>
+        </Card>
+      )}
+      {notes.map(({ step, file, format, message }) => (
+        <Card key={`${step}/${format}/${file}`} title={`${step}: ${file}`} padded>
+          <div className="report-text">
+            <pre>{message}</pre>
+          </div>
+        </Card>
+      ))}
+      {findings.length > 0 && (
+        <Card title="Findings">
+          <Table
+            rows={findings}
+            rowKey={(_, index) => String(index)}
+            columns={[
+              { title: "Level", cell: ({ level }) => <Badge tone={tones[level] ?? "neutral"}>{level}</Badge> },
+              {
+                title: "Location",
+                cell: ({ file, line, column }) => <code>{[file, line, line && column].filter(Boolean).join(":")}</code>,
+              },
+              {
+                title: "Message",
+                cell: ({ message, rule }) => (
+                  <div className="report-text">
+                    {message} <span className="muted">{rule}</span>
+                  </div>
+                ),
+              },
+              { title: "Step", cell: ({ step, attempt }) => <Link href={paths.step(run, step, { attempt })}>{step}</Link> },
+            ]}
+          />
+        </Card>
+      )}
+      {omitted > 0 && (
+        <p className="muted">
+          {count(omitted, "more annotation")}. <code>slipway annotations {run}</code> lists all.
+        </p>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,36 @@
+import { createClient } from "@connectrpc/connect";
+import { useQuery } from "@tanstack/react-query";
+import { type ReportProblem, ResultService } from "@proto/results_pb";
+import type { Run } from "@proto/types_pb";
+import { transport } from "@/api/client";
+import { Callout } from "@/components/Status";
+import { isFinished } from "@/lib/states";
+import "./reports.css";
+
+export const resultClient = createClient(ResultService, transport);
+
+/** Loads the reports of a run, and again whenever one of its attempts finishes. */
+export function useReports<T>(run: Run, key: unknown[], load: (signal: AbortSignal) => Promise<T>) {
+  const finished = run.steps.flatMap(({ attempts }) => attempts).filter(({ state }) => isFinished(state)).length;
+  return useQuery<T>({
+    queryKey: [run.id, ...key, finished, run.state],
+    queryFn: ({ signal }) => load(signal),
+    placeholderData: (previous, query) => (query?.queryKey[0] === run.id ? previous : undefined),
+  });
+}
+
+const maxProblems = 20;
+
+export function ReportProblems({ problems }: { problems: ReportProblem[] }) {
+  if (problems.length === 0) return null;
+  return (
+    <Callout tone="warning" title="Some reports are missing">
+      <ul className="report-text">
+        {problems.slice(0, maxProblems).map(({ step, attempt, message }, index) => (
+          <li key={index}>{`${step}#${attempt}: ${message}`}</li>
+        ))}
+        {problems.length > maxProblems && <li>{problems.length - maxProblems} more</li>}
+      </ul>
+    </Callout>
+  );
+}

@@ -1,0 +1,36 @@
+import { button, expect, runState, test } from "../support/test";
+
+test("a run shows failed and flaky tests, findings and notes as text", async ({ page, fleet, tenant, signIn }) => {
+  const fixed = fleet.gate();
+  const failure = `<failure message="want &lt;b&gt;4">at cart.go:12</failure>`;
+  const script = `
+    echo '<checkstyle><file name="cart.go"><error line="3" column="2" message="unused x" source="vet"/></file></checkstyle>' > lint.xml
+    echo '<h1>Coverage</h1> is 81%' > note.md
+    failure='${failure}'
+    if ${fixed.isOpen}; then failure=; fi
+    echo "<testsuite name='cart'><testcase name='empty'/><testcase name='total' time='1.5'>$failure</testcase></testsuite>" > junit.xml
+    [ -z "$failure" ]`;
+  const annotations = { checkstyle: "lint.xml", markdown: "note.md" };
+  const run = await fleet.submit(tenant, { steps: [{ id: "unit", run: script, tests: ["junit.xml", "more.xml"], annotations }] });
+  await fleet.finished(run);
+  await signIn("member");
+
+  await page.goto(`/runs/${run}/annotations`);
+  await expect(page.getByText("<h1>Coverage</h1> is 81%")).toBeVisible();
+  await expect(page.getByRole("row", { name: /cart\.go:3:2/ })).toContainText("unused x");
+
+  await page.getByRole("link", { name: "Tests" }).click();
+  await expect(page.getByText("no file matches more.xml")).toBeVisible();
+  await page.getByText("want <b>4").click();
+  await expect(page.getByText("at cart.go:12")).toBeVisible();
+
+  fixed.open();
+  await button(page, "Retry failed").click();
+  await expect(runState(page)).toHaveText("Passed");
+  await page.getByRole("link", { name: "Tests" }).click();
+  await expect(page.getByRole("row", { name: /total/ })).toContainText("flaky");
+  await page.getByLabel("Include earlier attempts").click();
+  await expect(page.getByText("1 failed, 3 passed, 0 skipped, 2 flaky")).toBeVisible();
+  await page.getByLabel("Result", { exact: true }).selectOption("failed");
+  await expect(page.getByRole("row", { name: /cart/ })).toHaveCount(1);
+});
