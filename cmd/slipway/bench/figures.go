@@ -22,6 +22,7 @@ var figures = []figure{
 	{"docker series", true, dockerSeries},
 	{"docker parallel", true, dockerParallel},
 	{"docker socket", true, dockerSocket},
+	{"webhook step", true, webhookStep},
 	{"logs process", false, logsProcess},
 	{"logs together", false, logsTogether},
 	{"logs docker", true, logsDocker},
@@ -30,4 +31,5 @@ var figures = []figure{
 	{"follow docker", true, followDocker},
 	{"docker build", true, dockerBuild},
 	{"cache volume", false, cacheVolume},
+	{"webhook burst", false, webhookBurst},
 }

@@ -6,16 +6,19 @@ import (
 	"encoding/json"
 	"os/exec"
 	"testing"
+
+	"github.com/slipway-ci/slipway/shared/needs"
 )
 
 // TestE2EBench keeps the benchmark of the fleet alive: what it prints is a
 // measurement, and that it prints one is what can be tested.
 func TestE2EBench(t *testing.T) {
+	needs.Image(t, busybox)
 	bin, err := binary()
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command("go", "run", "../bench", "-bin", bin, "-quick", "-run", "^(process step|follow process)$", "-o", "json").Output()
+	out, err := exec.Command("go", "run", "../bench", "-bin", bin, "-quick", "-run", "^(process step|follow process|webhook step)$", "-o", "json").Output()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -35,7 +38,7 @@ func TestE2EBench(t *testing.T) {
 		found[r.Name] = r.Ours > 0 && r.N > 0
 		t.Logf("%s: floor %.1f, ours %.1f %s, n=%d", r.Name, r.Floor, r.Ours, r.Unit, r.N)
 	}
-	for _, name := range []string{"one process step", "line of a process step to logs -f"} {
+	for _, name := range []string{"one process step", "line of a process step to logs -f", "webhook to status"} {
 		if !found[name] {
 			t.Errorf("no figure for %q in:\n%s", name, out)
 		}
