@@ -38,6 +38,7 @@ type demo struct {
 	env     []string
 	rows    [][]string
 	run     string // id of the first run
+	pushes  int
 	images  map[string]bool
 }
 
@@ -49,8 +50,9 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Build an example service in a temporary fleet",
-		Long: `Start a temporary fleet, then build, test and package the service in
-deploy/examples/hello. The demo also skips a step, retries a step, downloads an artifact
+		Long: `Start a temporary fleet, link a git repository and push the service in
+deploy/examples/hello to it, which builds, tests and packages the service.
+The demo also skips a step, retries a step, downloads an artifact
 and prints a summary. Run it in a clone of Slipway, with Go and git installed. It pulls
 no images, and removes everything it creates.
 
@@ -93,7 +95,7 @@ func (d *demo) play(ctx context.Context, noDocker bool) error {
 		return err
 	}
 	for _, scene := range []func(context.Context) error{
-		d.cold, d.skipStep, d.fetchArtifact, d.showStatus, d.retryStep, d.warm, d.showAudit,
+		d.link, d.cold, d.skipStep, d.fetchArtifact, d.showStatus, d.retryStep, d.warm, d.showAudit,
 	} {
 		if err := scene(ctx); err != nil {
 			return err

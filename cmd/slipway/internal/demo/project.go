@@ -23,6 +23,10 @@ type project struct {
 	retryParam string // NAME=VALUE for the retry of that step
 }
 
+// pushed reports whether a git push starts the project's runs. The demo commits only to
+// a repository of its own.
+func (p project) pushed() bool { return p.source != "" }
+
 var exampleProject = project{
 	title:     "the example service",
 	source:    "deploy/examples/hello",
@@ -70,15 +74,22 @@ func newRepository(ctx context.Context, source, dir string) error {
 		{"init", "--quiet"},
 		{"symbolic-ref", "HEAD", "refs/heads/main"},
 		{"add", "--all"},
-		{"-c", "user.name=Slipway demo", "-c", "user.email=demo@example.com", "commit", "--quiet", "-m", "Add the example service"},
+		{"commit", "--quiet", "-m", "Add the example service"},
 	} {
-		git := exec.CommandContext(ctx, "git", args...)
-		git.Dir = dir
-		// The user's hooks, signing key and ignore rules must not apply to this commit.
-		git.Env = []string{"PATH=" + os.Getenv("PATH"), "GIT_CONFIG_NOSYSTEM=1"}
-		if out, err := git.CombinedOutput(); err != nil {
-			return fmt.Errorf("cannot create the example's git repository: %w: %s", err, bytes.TrimSpace(out))
+		if err := git(ctx, dir, args...); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+// git runs git in the example's repository. The user's hooks, signing key and ignore
+// rules must not apply there.
+func git(ctx context.Context, dir string, args ...string) error {
+	cmd := exec.CommandContext(ctx, "git", append([]string{"-c", "user.name=Slipway demo", "-c", "user.email=demo@example.com"}, args...)...)
+	cmd.Dir, cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "GIT_CONFIG_NOSYSTEM=1"}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("git %s failed in the example's repository: %w: %s", shellWords(args), err, bytes.TrimSpace(out))
 	}
 	return nil
 }

@@ -65,3 +65,21 @@ func TestOutsideAClone(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestPushedRunsGetTheDemosParameters(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile(filepath.Join("../../../..", exampleProject.source, ".slipway", exampleProject.workflow+".yaml"))
+	if err == nil {
+		text, err = withDefaults(text, []string{"signoff=missing", "executor=process", "registry=127.0.0.1:5000"})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	w, problems := spec.Parse(text, spec.Options{})
+	if w == nil || w.On == nil || w.On.Push == nil {
+		t.Fatalf("a push does not start the workflow: %v", problems)
+	}
+	if got, err := spec.Params(w, nil); err != nil || got["signoff"] != "missing" || got["executor"] != "process" || got["registry"] != "127.0.0.1:5000" {
+		t.Errorf("parameters %v, %v", got, err)
+	}
+}

@@ -25,16 +25,13 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
-// params returns the command line that runs the project's workflow.
+// params returns the parameters of a run, as NAME=VALUE.
 func (d *demo) params(signoff string) []string {
-	args := []string{"run", d.project.workflow, "--follow", "--param", "signoff=" + signoff}
-	for _, p := range d.project.params {
-		args = append(args, "--param", p)
-	}
+	params := append([]string{"signoff=" + signoff}, d.project.params...)
 	if !d.docker {
-		return append(args, "--param", "executor=process")
+		return append(params, "executor=process")
 	}
-	return append(args, "--param", "registry="+d.told.Registry)
+	return append(params, "registry="+d.told.Registry)
 }
 
 // cold runs the workflow with nothing cached. The sign-off is missing,
@@ -42,7 +39,7 @@ func (d *demo) params(signoff string) []string {
 func (d *demo) cold(ctx context.Context) error {
 	d.title("Build " + d.project.title + " with empty caches; the step signoff fails on purpose")
 	begun := time.Now()
-	code, err := d.code(ctx, d.params("missing")...)
+	code, err := d.start(ctx, "missing", "Configure the build")
 	if err != nil {
 		return err
 	}
@@ -171,7 +168,7 @@ func (d *demo) retryStep(ctx context.Context) error {
 func (d *demo) warm(ctx context.Context) error {
 	d.title("Run the workflow again, signed off, with warm caches")
 	begun := time.Now()
-	code, err := d.code(ctx, d.params("given")...)
+	code, err := d.start(ctx, "given", "Sign off the release")
 	if err != nil || code != cli.ExitOK {
 		return fmt.Errorf("expected the second run to pass; it ended with code %d (%w)", code, err)
 	}

@@ -2,6 +2,8 @@ version: 1
 name: build
 description: Build, test and package the hello service
 
+on: [push, pull_request]
+
 params:
   executor: { type: choice, options: [docker, process], default: docker, description: How the steps run }
   image: { type: string, default: "slipway-demo/go:latest", description: Image with Go and a Docker client }
