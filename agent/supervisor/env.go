@@ -132,7 +132,7 @@ func fixedEnv(in envInput) map[string]string {
 		"SLIPWAY_REF":         in.Source.Ref,
 		"SLIPWAY_BRANCH":      in.Source.Branch,
 		"SLIPWAY_TAG":         in.Source.Tag,
-		"SLIPWAY_PR":          "",
+		"SLIPWAY_PR":          ci.PullNumber(in.Source.Ref),
 		"SLIPWAY_ENVIRONMENT": "",
 	}
 	if in.Docker != "" {

@@ -24,7 +24,9 @@ const (
 	DefaultPoll     = 30 * time.Second // without a webhook
 	DefaultBackstop = 5 * time.Minute  // with one
 	minPoll         = time.Second
-	maxPoll         = 24 * time.Hour
+	// minTenantPoll keeps one tenant from occupying the leader or a forge's shared rate limit.
+	minTenantPoll = 10 * time.Second
+	maxPoll       = 24 * time.Hour
 )
 
 const (
@@ -155,6 +157,8 @@ func (req LinkRequest) settings(r *ci.Repo) (err error) {
 	switch {
 	case r.Poll < minPoll || r.Poll > maxPoll:
 		return ci.FieldErrorf(ci.Invalid, "poll", "the poll interval must be between %s and %s, not %s", minPoll, maxPoll, r.Poll)
+	case r.Poll < minTenantPoll && !req.ClusterAdmin:
+		return ci.FieldErrorf(ci.Forbidden, "poll", "only an administrator of the cluster may poll more often than every %s", minTenantPoll)
 	case max(len(req.Protected), len(req.Upstreams)) > maxList:
 		return ci.Errorf(ci.Invalid, "a link has at most %d protected patterns and %[1]d upstream tenants", maxList)
 	}

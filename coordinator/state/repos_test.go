@@ -1,9 +1,13 @@
 package state
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -51,11 +55,24 @@ func (w *world) link(id ci.RepoID, tenant ci.TenantID) {
 	w.must(&LinkRepo{Repo: ci.Repo{ID: id, Tenant: tenant, Forge: "hub", Name: "a/" + string(id), URL: "https://hub.example/a/" + string(id) + ".git"}})
 }
 
-func TestUnlinkLeavesNothing(t *testing.T) {
+func TestLinksSurviveSnapshotsAndUnlinkLeavesNothing(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	for _, op := range repoOps() {
 		if _, ok := op.(*UnlinkRepo); ok {
+			var snapshot bytes.Buffer
+			restored := New()
+			if err := errors.Join(w.s.Snapshot().Persist(&snapshot), restored.Restore(&snapshot)); err != nil {
+				t.Fatal(err)
+			}
+			for _, rows := range []func(*View) any{
+				func(v *View) any { return v.Forges() }, func(v *View) any { return v.ReposNamed("hub", "a/c") }, func(v *View) any { return v.Heads("r1") },
+				func(v *View) any { return v.Deliveries("r1") }, func(v *View) any { return v.Reports("r1") },
+			} {
+				if diff := cmp.Diff(rows(w.s.View()), rows(restored.View())); diff != "" {
+					t.Errorf("a snapshot changes rows:\n%s", diff)
+				}
+			}
 			w.fails(&RemoveForge{Forge: "hub"}, ci.Conflict)
 			if v := w.s.View(); len(v.Heads("r1")) != 1 || len(v.Deliveries("r1")) != 1 || len(v.Reports("r1")) != 2 {
 				t.Fatalf("before the unlink: %v, %v, %v", v.Heads("r1"), v.Deliveries("r1"), v.Reports("r1"))

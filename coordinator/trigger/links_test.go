@@ -29,6 +29,7 @@ func TestWhoMayLink(t *testing.T) {
 			"password":           {links.LinkRequest{URL: "https://a:b@forge.test/" + repo, ForgeToken: owner}, ci.Invalid},
 			"outside directory":  {links.LinkRequest{URL: repoURL, ForgeToken: owner, Dir: "a/../.."}, ci.Invalid},
 			"another server":     {links.LinkRequest{URL: "https://other.test/" + repo, Forge: "gitea"}, ci.Invalid},
+			"tenant's interval":  {links.LinkRequest{URL: repoURL, ForgeToken: owner, Poll: time.Second}, ci.Forbidden},
 			"short interval":     {links.LinkRequest{URL: repoURL, ForgeToken: owner, Poll: time.Millisecond}, ci.Invalid},
 		} {
 			c.Tenant = "shop"

@@ -2,6 +2,7 @@ package ci
 
 import (
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -105,6 +106,15 @@ func (h *Head) Open() bool { return h != nil && h.Commit != "" && (h.Pull == nil
 
 // PullRef returns the ref of a pull request's head in its base repository.
 func PullRef(number int) string { return "refs/pull/" + strconv.Itoa(number) + "/head" }
+
+// PullNumber returns the number in a ref that PullRef returned, and "" for any other ref.
+func PullNumber(ref string) string {
+	text := strings.TrimSuffix(strings.TrimPrefix(ref, "refs/pull/"), "/head")
+	if n, err := strconv.Atoi(text); err != nil || PullRef(n) != ref {
+		return ""
+	}
+	return text
+}
 
 // PullHead is what a Head records of a pull request.
 type PullHead struct {

@@ -63,7 +63,11 @@ func name(r *pb.Repo) string {
 
 // events says how Slipway learns of a repository's changes.
 func events(r *pb.Repo) string {
-	poll := "poll every " + render.Duration(time.Duration(r.GetPollSeconds()*float64(time.Second)))
+	interval := time.Duration(r.GetPollSeconds() * float64(time.Second))
+	poll := "poll every " + interval.String()
+	if interval%time.Minute == 0 {
+		poll = strings.TrimSuffix(poll, "0s")
+	}
 	if r.GetWebhookUrl() != "" {
 		return "webhook, " + poll
 	}

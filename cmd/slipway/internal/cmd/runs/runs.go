@@ -131,6 +131,11 @@ func showRun(env *cli.Env, r *pb.Run) error {
 	if r.GetEnvironment() != "" {
 		fmt.Fprintf(env.Out, "env       %s\n", r.GetEnvironment())
 	}
+	if n := r.GetPullRequest(); n != 0 {
+		fmt.Fprintf(env.Out, "event     %s #%d\n", r.GetEvent(), n)
+	} else if event := r.GetEvent(); event != "" && event != "dispatch" {
+		fmt.Fprintf(env.Out, "event     %s\n", event)
+	}
 	if r.GetTrust() != "" {
 		fmt.Fprintf(env.Out, "trust     %s\n", r.GetTrust())
 	}
