@@ -34,6 +34,7 @@ type Access struct {
 type remote struct {
 	m      *Manager
 	repo   string // without a password
+	sha256 bool   // the repository's object format
 	access Access // its Credentials are sorted, shortest URL first
 	env    []string
 	masker *mask.Masker // for error text, in which a server may echo a password
@@ -41,7 +42,7 @@ type remote struct {
 
 // openRemote prepares the environment for a request. The caller must call close.
 func (m *Manager) openRemote(req Request) (*remote, error) {
-	r := &remote{m: m}
+	r := &remote{m: m, sha256: len(req.Source.SHA) == sha256Length}
 	if req.Access != nil {
 		r.access = *req.Access
 	}
@@ -93,6 +94,9 @@ func (r *remote) identity() string {
 	id := r.repo
 	if r.access.Restricted {
 		id += "\nrestricted"
+	}
+	if r.sha256 { // a mirror has one object format
+		id += "\nsha256"
 	}
 	if c := r.credential(); c != nil {
 		id += "\n" + ci.CanonicalRepo(c.URL)

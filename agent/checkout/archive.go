@@ -54,7 +54,7 @@ func (m *Manager) unpack(ctx context.Context, req Request, target string, tell f
 		return fmt.Errorf("cannot open the workspace: %w", err)
 	}
 	defer root.Close()
-	files, err := extract(ctx, root, in)
+	files, err := extract(ctx, root, in, submoduleFilter(req.Checkout.Submodules, tell))
 	if err != nil {
 		return fmt.Errorf("cannot unpack the source archive: %w", err)
 	}
@@ -138,7 +138,7 @@ func save(name string, in io.Reader, want string) error {
 	return out.Sync()
 }
 
-func extract(ctx context.Context, root *os.Root, r io.Reader) (int, error) {
+func extract(ctx context.Context, root *os.Root, r io.Reader, wanted func(*tar.Header) bool) (int, error) {
 	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(256<<20))
 	if err != nil {
 		return 0, err
@@ -159,6 +159,9 @@ func extract(ctx context.Context, root *os.Root, r io.Reader) (int, error) {
 		}
 		if err := ctx.Err(); err != nil {
 			return n, err
+		}
+		if !wanted(h) {
+			continue
 		}
 		if err := extractOne(root, in, h); err != nil {
 			return n, fmt.Errorf("%s: %w", h.Name, err)

@@ -52,6 +52,7 @@ type Manager struct {
 	uses    map[string]map[ci.AttemptID]bool // mirrors in use
 	grown   map[string]bool                  // mirrors to tidy up
 	trees   map[ci.AttemptID]string          // work trees of repositories
+	current []refresh                        // the latest updates of refs, oldest first
 }
 
 // New returns a manager; the folders are made when first needed.
@@ -78,6 +79,8 @@ type Request struct {
 	Checkout ci.Checkout
 	Shown    bool    // to containers that the step starts, which have no mirror
 	Access   *Access // nil is the zero value
+	// Run lets the steps of a run share one update of the mirror's branches and tags.
+	Run ci.RunID
 }
 
 // Workspace is a fresh folder with the code in it. Mirror, when not empty, has

@@ -44,7 +44,7 @@ func (m *Manager) checkout(ctx context.Context, req Request, target string, tell
 		return "", fmt.Errorf("cannot check out %s of %s: %w", req.Source.SHA[:12], req.Source.Repo, err)
 	}
 	if req.Checkout.Submodules {
-		if err := origin.git(ctx, target, "submodule", "--quiet", "update", "--init", "--recursive"); err != nil {
+		if err := origin.submodules(ctx, target, origin.workTree()); err != nil {
 			return "", fmt.Errorf("cannot check out the submodules of %s: %w", req.Source.Repo, err)
 		}
 	}
@@ -59,19 +59,6 @@ func (m *Manager) checkout(ctx context.Context, req Request, target string, tell
 	return mirror, nil
 }
 
-// largeFiles fetches what Git LFS keeps elsewhere. Its filter is set up first: without one
-// it leaves the pointers, and says that all is well.
-func largeFiles(ctx context.Context, origin *remote, target string, submodules bool) error {
-	err := origin.git(ctx, target, "lfs", "install", "--local", "--skip-repo")
-	if err == nil {
-		err = origin.git(ctx, target, "lfs", "pull")
-	}
-	if err == nil && submodules {
-		err = origin.git(ctx, target, "submodule", "--quiet", "foreach", "--recursive", "git lfs install --local --skip-repo && git lfs pull")
-	}
-	return err
-}
-
 // workspaceConfig has git know unchanged files by size and time alone: they change their
 // owner when the step's user gets them.
 const workspaceConfig = "[core]\n\tcheckStat = minimal\n\ttrustctime = false\n"
@@ -80,7 +67,7 @@ const workspaceConfig = "[core]\n\tcheckStat = minimal\n\ttrustctime = false\n"
 // with a depth, a shallow clone of it.
 func (m *Manager) populate(ctx context.Context, req Request, mirror, target string) error {
 	sha := req.Source.SHA
-	if err := m.git(ctx, target, "init", "--quiet", "--initial-branch=slipway", "."); err != nil {
+	if err := m.git(ctx, target, "init", "--quiet", "--initial-branch=slipway", objectFormat(sha), "."); err != nil {
 		return err
 	}
 	if err := m.git(ctx, target, "remote", "add", "origin", req.Source.Repo); err != nil {
@@ -89,9 +76,8 @@ func (m *Manager) populate(ctx context.Context, req Request, mirror, target stri
 	if err := appendTo(filepath.Join(target, ".git", "config"), workspaceConfig); err != nil {
 		return err
 	}
-	if depth := req.Checkout.Depth; depth > 0 {
-		// -c stands above the environment
-		if err := m.git(ctx, target, "-c", "protocol.file.allow=always", "fetch", "--quiet", "--no-tags", fmt.Sprintf("--depth=%d", depth), "file://"+mirror, sha); err != nil {
+	if req.Checkout.Depth > 0 {
+		if err := m.shallow(ctx, req, mirror, target); err != nil {
 			return err
 		}
 	} else {
@@ -115,9 +101,11 @@ func (m *Manager) populate(ctx context.Context, req Request, mirror, target stri
 		// a local branch of the same name, so that tools which ask git see it
 		if err := m.git(ctx, target, "checkout", "--quiet", "-B", req.Source.Branch, sha); err != nil {
 			m.cfg.Log.Debug("no local branch", "branch", req.Source.Branch, "error", err)
+		} else if err := m.git(ctx, target, "branch", "--quiet", "--set-upstream-to=refs/remotes/origin/"+req.Source.Branch); err != nil {
+			m.cfg.Log.Debug("no upstream branch", "branch", req.Source.Branch, "error", err)
 		}
 	}
-	if req.Source.Tag != "" && !m.tagged(ctx, target, req.Source.Tag, sha) { // it came after the mirror had its commit
+	if req.Source.Tag != "" && !m.tagged(ctx, target, req.Source.Tag, sha) { // it has not been pushed
 		if err := m.git(ctx, target, "update-ref", "refs/tags/"+req.Source.Tag, sha); err != nil {
 			m.cfg.Log.Debug("no local tag", "tag", req.Source.Tag, "error", err)
 		}
@@ -125,20 +113,48 @@ func (m *Manager) populate(ctx context.Context, req Request, mirror, target stri
 	return nil
 }
 
-// refsWithin bounds the fetch of branches and tags, which few steps need.
-const refsWithin = 2 * time.Minute
-
 // tagged tells whether a tag is there, of whatever kind, and the commit's.
 func (m *Manager) tagged(ctx context.Context, target, tag, sha string) bool {
 	at, err := m.gitOutput(ctx, target, "rev-parse", "--quiet", "--verify", "refs/tags/"+tag+"^{commit}")
 	return err == nil && at == sha
 }
 
-// refs gives target the branches and tags of its mirror, as a clone has them.
+// shallow fetches the last commits from the mirror, with the tags that point to them.
+func (m *Manager) shallow(ctx context.Context, req Request, mirror, target string) error {
+	// Git follows tags only for a refspec with a destination. -c overrides the environment.
+	const temporary = "refs/slipway/head"
+	sha := req.Source.SHA
+	err := m.git(ctx, target, "-c", "protocol.file.allow=always", "fetch", "--quiet", "--update-shallow",
+		fmt.Sprintf("--depth=%d", req.Checkout.Depth), "file://"+mirror, sha+":"+temporary)
+	if err != nil {
+		return err
+	}
+	edits := "delete " + temporary + "\n"
+	if branch := req.Source.Branch; branch != "" && m.git(ctx, mirror, "show-ref", "--verify", "--quiet", "refs/heads/"+branch) == nil {
+		edits += "update refs/remotes/origin/" + branch + " " + sha + "\n"
+	}
+	_, err = m.gitInput(ctx, target, strings.NewReader(edits), "update-ref", "--stdin")
+	return err
+}
+
+// refs gives target the branches, tags and history limits of its mirror, as a clone has them.
 func (m *Manager) refs(ctx context.Context, mirror, target string) error {
+	limits, err := os.ReadFile(filepath.Join(mirror, "shallow"))
+	if err == nil {
+		err = os.WriteFile(filepath.Join(target, ".git", "shallow"), limits, 0o644)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
 	list, err := m.gitOutput(ctx, mirror, "for-each-ref", "--format=%(objectname) %(refname)", "refs/heads", "refs/tags")
 	if err != nil || list == "" {
 		return err
+	}
+	head, _ := os.ReadFile(filepath.Join(mirror, defaultBranchFile)) // absent if the origin names none
+	if branch := string(head); strings.Contains(list+"\n", " refs/heads/"+branch+"\n") {
+		if err := m.git(ctx, target, "symbolic-ref", "refs/remotes/origin/HEAD", "refs/remotes/origin/"+branch); err != nil {
+			return err
+		}
 	}
 	list = strings.ReplaceAll(list, " refs/heads/", " refs/remotes/origin/")
 	return os.WriteFile(filepath.Join(target, ".git", "packed-refs"), []byte(list+"\n"), 0o644)
@@ -169,71 +185,6 @@ func appendTo(name, text string) error {
 	return errors.Join(err, f.Close())
 }
 
-// fetch brings the commit into the mirror, unless it is there.
-func (m *Manager) fetch(ctx context.Context, req Request, origin *remote, tell func(string)) (string, error) {
-	mirror := m.mirrorDir(req.Tenant, origin)
-	unlock, err := m.lock(ctx, mirror, req.Attempt)
-	if err != nil {
-		return "", err
-	}
-	defer unlock()
-	defer m.touch(mirror)
-	if _, err := os.Stat(filepath.Join(mirror, "HEAD")); errors.Is(err, fs.ErrNotExist) {
-		if err := m.newMirror(ctx, mirror); err != nil {
-			return "", fmt.Errorf("cannot make a mirror of %s: %w", req.Source.Repo, err)
-		}
-	}
-	sha := req.Source.SHA
-	if m.has(ctx, mirror, sha) {
-		return mirror, nil
-	}
-	defer func() {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.grown[mirror] = true
-	}()
-	begun := time.Now()
-	// The commit itself first: it costs least. A server that gives only what a
-	// branch or tag points to gets asked for everything.
-	all := []string{"fetch", "--quiet", "--no-tags", "--prune", "--no-write-fetch-head", req.Source.Repo, "+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*"}
-	exact := origin.git(ctx, mirror, "fetch", "--quiet", "--no-tags", "--no-write-fetch-head", req.Source.Repo, "+"+sha+":refs/slipway/"+sha)
-	if exact != nil {
-		if err := origin.git(ctx, mirror, all...); err != nil {
-			return "", fmt.Errorf("cannot fetch from %s: %w%s", req.Source.Repo, err, origin.hint())
-		}
-	} else if req.Checkout.Depth == 0 {
-		within, cancel := context.WithTimeout(ctx, refsWithin)
-		err := origin.git(within, mirror, all...)
-		cancel()
-		if err != nil {
-			m.dropLocks(mirror) // for the next
-			tell(fmt.Sprintf("the branches and tags are not those of now: %v", err))
-		}
-	}
-	if !m.has(ctx, mirror, sha) {
-		return "", fmt.Errorf("cannot find commit %s in %s: push it first, or check the repository (%w)", sha[:12], req.Source.Repo, exact)
-	}
-	tell(fmt.Sprintf("fetched %s of %s in %.1f s", sha[:12], req.Source.Repo, time.Since(begun).Seconds()))
-	return mirror, nil
-}
-
-// newMirror makes a bare repository beside its place and renames it, so that a
-// crash leaves no half of one.
-func (m *Manager) newMirror(ctx context.Context, mirror string) error {
-	part := mirror + ".new"
-	if err := m.empty(part); err != nil {
-		return err
-	}
-	if err := m.git(ctx, part, "init", "--quiet", "--bare", "."); err != nil {
-		return err
-	}
-	// gc would take objects away from work trees that borrow them
-	if err := m.git(ctx, part, "config", "gc.auto", "0"); err != nil {
-		return err
-	}
-	return os.Rename(part, mirror)
-}
-
 // lock takes the mirror for one fetch and notes who uses it.
 func (m *Manager) lock(ctx context.Context, mirror string, attempt ci.AttemptID) (func(), error) {
 	m.mu.Lock()
@@ -262,8 +213,8 @@ func (m *Manager) has(ctx context.Context, repo, sha string) bool {
 	return m.git(ctx, repo, "cat-file", "-e", sha+"^{commit}") == nil
 }
 
-// git runs a local command without prompts, and with every folder trusted. Commands that use
-// the network go through remote.
+// git runs a local command without prompts or the host's configuration, and with every
+// directory trusted. Commands that use the network go through remote.
 func (m *Manager) git(ctx context.Context, dir string, args ...string) error {
 	_, err := m.gitOutput(ctx, dir, args...)
 	return err
@@ -274,7 +225,8 @@ func (m *Manager) gitOutput(ctx context.Context, dir string, args ...string) (st
 }
 
 func (m *Manager) gitInput(ctx context.Context, dir string, in io.Reader, args ...string) (string, error) {
-	return m.run(ctx, dir, gitEnv(m.hostEnv(), m.baseConfig()), nil, in, args...)
+	env := append(m.hostEnv(), "GIT_CONFIG_NOSYSTEM=1", "GIT_CONFIG_GLOBAL="+os.DevNull)
+	return m.run(ctx, dir, gitEnv(env, m.baseConfig()), nil, in, args...)
 }
 
 func (m *Manager) run(ctx context.Context, dir string, env []string, secrets *mask.Masker, in io.Reader, args ...string) (string, error) {
@@ -332,6 +284,14 @@ func (m *Manager) baseConfig() []setting {
 		// What is fetched appears as one pack, or not at all. As single objects the
 		// commit comes first, and stays without its files when the connection breaks.
 		{"fetch.unpackLimit", "1"},
+		// The host's configuration supplies logins and proxies, but must not change the files.
+		{"core.autocrlf", "false"},
+		{"core.eol", "lf"},
+		{"core.symlinks", "true"},
+		{"core.attributesFile", os.DevNull},
+		{"core.hooksPath", os.DevNull},
+		{"core.fsmonitor", ""},
+		{"clone.defaultRemoteName", "origin"},
 	}
 }
 

@@ -13,17 +13,60 @@ import (
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/slipway-ci/slipway/shared/ci"
 )
+
+// Files returns the tracked and untracked files that git does not ignore. With submodules it
+// includes those of the checked-out submodules.
+func (t *Tree) Files(ctx context.Context, submodules bool) ([]string, error) {
+	list, err := Git(ctx, t.Root, "ls-files", "--cached", "--others", "--exclude-standard", "-z")
+	if err != nil {
+		return nil, err
+	}
+	files := strings.FieldsFunc(list, func(r rune) bool { return r == 0 })
+	if !submodules {
+		return files, nil
+	}
+	dirs, err := t.indexed(ctx, "160000")
+	if err != nil {
+		return nil, err
+	}
+	for dir := range dirs {
+		sub := &Tree{Root: filepath.Join(t.Root, dir)}
+		if !isRepository(sub.Root) {
+			continue
+		}
+		inner, err := sub.Files(ctx, true)
+		if err != nil {
+			return nil, fmt.Errorf("cannot list the files of submodule %s: %w", dir, err)
+		}
+		for _, name := range inner {
+			files = append(files, dir+"/"+name)
+		}
+	}
+	return files, nil
+}
+
+func isRepository(dir string) bool {
+	_, err := os.Lstat(filepath.Join(dir, ".git"))
+	return err == nil
+}
 
 // Executables returns the files that git's index marks as executable.
 func (t *Tree) Executables(ctx context.Context) (map[string]bool, error) {
-	list, err := Git(ctx, t.Root, "ls-files", "--stage", "-z")
+	return t.indexed(ctx, "100755", "--recurse-submodules")
+}
+
+// indexed returns the paths that have a mode in git's index.
+func (t *Tree) indexed(ctx context.Context, mode string, flags ...string) (map[string]bool, error) {
+	list, err := Git(ctx, t.Root, append([]string{"ls-files", "--stage", "-z"}, flags...)...)
 	if err != nil {
 		return nil, err
 	}
 	found := map[string]bool{}
 	for entry := range strings.SplitSeq(list, "\x00") { // MODE OBJECT STAGE<tab>PATH
-		if _, path, ok := strings.Cut(entry, "\t"); ok && strings.HasPrefix(entry, "100755 ") {
+		if _, path, ok := strings.Cut(entry, "\t"); ok && strings.HasPrefix(entry, mode+" ") {
 			found[path] = true
 		}
 	}
@@ -72,7 +115,14 @@ func packFile(out *tar.Writer, root, path string, executables map[string]bool) e
 		h.Linkname = filepath.ToSlash(h.Linkname)
 		return out.WriteHeader(h)
 	case info.IsDir():
-		return nil // a submodule's folder: its content belongs to another repository
+		// Git lists a directory only for another repository, or in place of a deleted file.
+		h.Typeflag, h.Mode = tar.TypeDir, 0o755
+		if entries, err := os.ReadDir(full); err == nil && len(entries) == 0 {
+			h.PAXRecords = map[string]string{ci.SubmoduleRecord: ci.SubmoduleMissing}
+		} else if isRepository(full) {
+			h.PAXRecords = map[string]string{ci.SubmoduleRecord: ci.SubmodulePresent}
+		}
+		return out.WriteHeader(h)
 	case !info.Mode().IsRegular():
 		return fmt.Errorf("%s is a %s, which no archive of sources can hold; ignore it or delete it", path, info.Mode().Type())
 	}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
@@ -23,6 +24,8 @@ type Tree struct {
 	Branch string
 	Tag    string
 	Dirty  bool
+
+	remote string // the one whose branch was named, if any
 }
 
 // Git runs git in dir and returns what it printed, without the last newline.
@@ -57,14 +60,24 @@ func Read(ctx context.Context, dir, rev string) (*Tree, error) {
 	if rev == "" {
 		rev = "HEAD"
 	}
-	if tree.SHA, err = Git(ctx, root, "rev-parse", "--verify", "--quiet", rev+"^{commit}"); err != nil {
+	tree.SHA, err = Git(ctx, root, "rev-parse", "--verify", "--quiet", rev+"^{commit}")
+	if err != nil && rev != "HEAD" { // a fetched branch without a local one, as git switch finds it
+		for _, remote := range tree.remotes(ctx) {
+			full := "refs/remotes/" + remote + "/" + rev
+			if tree.SHA, err = Git(ctx, root, "rev-parse", "--verify", "--quiet", full+"^{commit}"); err == nil {
+				rev = full
+				break
+			}
+		}
+	}
+	if err != nil {
 		if rev == "HEAD" {
 			return tree, nil // no commit yet: only --local can work
 		}
 		return nil, cli.Usagef("cannot find the commit %q in %s: fetch it first, or check its name", rev, root)
 	}
 	tree.name(ctx, rev)
-	status, err := Git(ctx, root, "status", "--porcelain")
+	status, err := Git(ctx, root, "status", "--porcelain", "--untracked-files=normal")
 	if err != nil {
 		return nil, err
 	}
@@ -77,6 +90,14 @@ func (t *Tree) name(ctx context.Context, rev string) {
 	if full, err := Git(ctx, t.Root, "rev-parse", "--symbolic-full-name", rev); err == nil && strings.HasPrefix(full, "refs/") {
 		t.Ref = full
 	}
+	if rest, ok := strings.CutPrefix(t.Ref, "refs/remotes/"); ok {
+		for _, remote := range t.remotes(ctx) {
+			if branch, ok := strings.CutPrefix(rest, remote+"/"); ok {
+				t.Ref, t.remote = "refs/heads/"+branch, remote
+				break
+			}
+		}
+	}
 	if branch, ok := strings.CutPrefix(t.Ref, "refs/heads/"); ok {
 		t.Branch = branch
 	}
@@ -87,11 +108,26 @@ func (t *Tree) name(ctx context.Context, rev string) {
 	}
 }
 
+// remotes returns the names of the remotes, the preferred ones first.
+func (t *Tree) remotes(ctx context.Context) []string {
+	list, _ := Git(ctx, t.Root, "remote") // none, if git fails
+	names := strings.Fields(list)
+	for _, first := range []string{"origin", t.remote} {
+		if i := slices.Index(names, first); i > 0 {
+			names = slices.Insert(slices.Delete(names, i, i+1), 0, first)
+		}
+	}
+	return names
+}
+
 // Remote says from where an agent can fetch the commit: origin where the
 // commit has been pushed, else the work tree itself for a fleet on this host.
 func (t *Tree) Remote(ctx context.Context, local bool) (string, error) {
-	if pushed, err := Git(ctx, t.Root, "branch", "--remotes", "--contains", t.SHA); err == nil && pushed != "" {
-		name, _, _ := strings.Cut(strings.TrimSpace(strings.SplitN(pushed, "\n", 2)[0]), "/")
+	for _, name := range t.remotes(ctx) {
+		// The output of git branch depends on the user's color and column settings.
+		if pushed, err := Git(ctx, t.Root, "for-each-ref", "--count=1", "--contains", t.SHA, "refs/remotes/"+name+"/"); err != nil || pushed == "" {
+			continue
+		}
 		if u, err := Git(ctx, t.Root, "remote", "get-url", name); err == nil {
 			return absolute(t.Root, u), nil
 		}
@@ -170,11 +206,11 @@ func (t *Tree) workflows(ctx context.Context, local bool) ([]string, error) {
 			all = append(all, ".slipway/"+f.Name())
 		}
 	} else {
-		list, err := Git(ctx, t.Root, "ls-tree", "--name-only", t.SHA, ".slipway/")
+		list, err := Git(ctx, t.Root, "ls-tree", "-z", "--name-only", t.SHA, ".slipway/")
 		if err != nil {
 			return nil, err
 		}
-		all = strings.Split(list, "\n")
+		all = strings.Split(list, "\x00")
 	}
 	for _, p := range all {
 		if (strings.HasSuffix(p, ".yaml") || strings.HasSuffix(p, ".yml")) && filepath.Base(p) != "service.yaml" {

@@ -14,7 +14,7 @@ import (
 )
 
 // mentions reports whether the workflow or an included file contains a key. A false match
-// costs only a few git commands.
+// costs only time.
 func mentions(req *pb.SubmitRunRequest, key string) bool {
 	texts := append(slices.Collect(maps.Values(req.GetIncludes())), req.GetWorkflowYaml())
 	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, key) })

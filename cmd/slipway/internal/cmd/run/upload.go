@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"os"
 	"runtime"
-	"strings"
 
 	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/worktree"
@@ -20,8 +19,8 @@ import (
 // uploadTree ships the work tree as it is, changes and new files included,
 // and returns the archive's sha256. The same content has the same name, so it
 // travels once.
-func uploadTree(ctx context.Context, cl *slipway.Client, t *worktree.Tree, tenant string) (string, error) {
-	list, err := worktree.Git(ctx, t.Root, "ls-files", "--cached", "--others", "--exclude-standard", "-z")
+func uploadTree(ctx context.Context, cl *slipway.Client, t *worktree.Tree, tenant string, submodules bool) (string, error) {
+	list, err := t.Files(ctx, submodules)
 	if err != nil {
 		return "", err
 	}
@@ -38,7 +37,7 @@ func uploadTree(ctx context.Context, cl *slipway.Client, t *worktree.Tree, tenan
 	defer os.Remove(file.Name())
 	defer file.Close()
 	hash := sha256.New()
-	if err := worktree.Pack(io.MultiWriter(file, hash), t.Root, strings.Split(list, "\x00"), executables); err != nil {
+	if err := worktree.Pack(io.MultiWriter(file, hash), t.Root, list, executables); err != nil {
 		return "", fmt.Errorf("cannot pack the work tree %s: %w", t.Root, err)
 	}
 	sum := hex.EncodeToString(hash.Sum(nil))

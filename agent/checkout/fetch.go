@@ -1,0 +1,153 @@
+package checkout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/atomicfile"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+const (
+	// refsWithin limits the fetch of branches and tags, which few steps need.
+	refsWithin = 2 * time.Minute
+	// listWithin limits the wait for the origin's first answer when the commit is there already.
+	listWithin = 20 * time.Second
+	// maxRefreshes is how many updates of refs are remembered.
+	maxRefreshes = 256
+	// defaultBranchFile, in a mirror, holds the name of the origin's default branch.
+	defaultBranchFile = "slipway-default-branch"
+	sha256Length      = 64
+)
+
+// refresh records that a mirror's refs were updated for a run.
+type refresh struct {
+	mirror string
+	run    ci.RunID
+}
+
+// fetch brings the commit into the mirror, and updates its branches and tags once for each run.
+func (m *Manager) fetch(ctx context.Context, req Request, origin *remote, tell func(string)) (string, error) {
+	mirror, sha := m.mirrorDir(req.Tenant, origin), req.Source.SHA
+	unlock, err := m.lock(ctx, mirror, req.Attempt)
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	defer m.touch(mirror)
+	if _, err := os.Stat(filepath.Join(mirror, "HEAD")); errors.Is(err, fs.ErrNotExist) {
+		if err := m.newMirror(ctx, mirror, sha); err != nil {
+			return "", fmt.Errorf("cannot make a mirror of %s: %w", req.Source.Repo, err)
+		}
+	}
+	had, done := m.has(ctx, mirror, sha), refresh{mirror, req.Run}
+	m.mu.Lock()
+	current := had && req.Run != "" && slices.Contains(m.current, done)
+	m.mu.Unlock()
+	if current {
+		return mirror, nil
+	}
+	defer func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.grown[mirror] = true
+		if ctx.Err() == nil { // also after a failure, so that not every step waits for the origin
+			m.current = append(m.current[max(0, len(m.current)+1-maxRefreshes):], done)
+		}
+	}()
+	begun := time.Now()
+	// The commit itself comes first because it costs least. A server that serves only what a
+	// branch or tag points to is asked for everything.
+	var exact error
+	if !had {
+		exact = origin.fetch(ctx, mirror, "+"+sha+":refs/slipway/"+sha)
+	}
+	if exact != nil {
+		if err := origin.fetchRefs(ctx, mirror); err != nil {
+			return "", fmt.Errorf("cannot fetch from %s: %w%s", req.Source.Repo, err, origin.hint())
+		}
+	}
+	if err := origin.refresh(ctx, mirror, exact == nil); err != nil {
+		m.dropLocks(mirror) // for the next fetch
+		tell(fmt.Sprintf("the branches and tags may be out of date: %v", err))
+	}
+	if had {
+		return mirror, nil
+	}
+	if !m.has(ctx, mirror, sha) {
+		return "", fmt.Errorf("cannot find commit %s in %s: push it first, or check the repository (%w)", sha[:12], req.Source.Repo, exact)
+	}
+	tell(fmt.Sprintf("fetched %s of %s in %.1f s", sha[:12], req.Source.Repo, time.Since(begun).Seconds()))
+	return mirror, nil
+}
+
+// refresh records the origin's default branch and, with refs, fetches its branches and tags.
+func (r *remote) refresh(ctx context.Context, mirror string, refs bool) error {
+	listing, cancel := context.WithTimeoutCause(ctx, listWithin, fmt.Errorf("%s has not answered within %s", r.repo, listWithin))
+	defer cancel()
+	list, err := r.m.run(listing, mirror, r.env, r.masker, nil, "ls-remote", "--symref", r.repo, "HEAD")
+	if err != nil {
+		return err
+	}
+	file := filepath.Join(mirror, defaultBranchFile)
+	head, _, _ := strings.Cut(list, "\t")
+	branch, ok := strings.CutPrefix(head, "ref: refs/heads/")
+	if !ok {
+		branch = ""
+	}
+	if old, _ := os.ReadFile(file); string(old) != branch {
+		err = atomicfile.WriteUnsynced(file, []byte(branch), 0o644)
+	}
+	if err != nil || !refs {
+		return err
+	}
+	fetching, cancel := context.WithTimeout(ctx, refsWithin)
+	defer cancel()
+	return r.fetchRefs(fetching, mirror)
+}
+
+func (r *remote) fetchRefs(ctx context.Context, mirror string) error {
+	return r.fetch(ctx, mirror, "--prune", "+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*")
+}
+
+// fetch gives the mirror as much history as the origin has. Without the shallow flags, git
+// would store the commits of a shallow origin without recording where their history ends.
+func (r *remote) fetch(ctx context.Context, mirror string, args ...string) error {
+	shallow := "--update-shallow"
+	if _, err := os.Stat(filepath.Join(mirror, "shallow")); err == nil {
+		shallow = "--unshallow"
+	}
+	return r.git(ctx, mirror, append([]string{"fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-recurse-submodules", shallow, r.repo}, args...)...)
+}
+
+// newMirror creates a bare repository beside its place and renames it, so that a crash leaves
+// no partial one.
+func (m *Manager) newMirror(ctx context.Context, mirror, sha string) error {
+	part := mirror + ".new"
+	if err := m.empty(part); err != nil {
+		return err
+	}
+	if err := m.git(ctx, part, "init", "--quiet", "--bare", objectFormat(sha), "."); err != nil {
+		return err
+	}
+	// gc would take objects away from work trees that borrow them
+	if err := m.git(ctx, part, "config", "gc.auto", "0"); err != nil {
+		return err
+	}
+	return os.Rename(part, mirror)
+}
+
+// objectFormat returns the flag of git init for a repository with this commit id.
+func objectFormat(sha string) string {
+	if len(sha) == sha256Length {
+		return "--object-format=sha256"
+	}
+	return "--object-format=sha1"
+}
