@@ -104,6 +104,9 @@ type Mount struct {
 	ReadOnly       bool
 }
 
+// HomePrefix starts a Mount's Target that is below the home directory of the image's user.
+const HomePrefix = "~/"
+
 // Handle names what a runtime made for an attempt; it is journalled as JSON.
 type Handle struct {
 	Attempt     ci.AttemptID

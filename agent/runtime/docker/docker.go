@@ -115,6 +115,8 @@ type Runtime struct {
 	mu    sync.Mutex
 	memos map[ci.AttemptID]*memo
 
+	accounts sync.Map // of accountKey to account
+
 	users sync.Map // of shared folders: the image's user who had each last
 }
 

@@ -20,6 +20,7 @@ type found struct {
 	id     string
 	digest string   // repository@sha256:..., or the id
 	user   string   // as the image says, may be empty
+	home   string   // its HOME variable, may be empty
 	pulled bool     // just now, and it was not here before
 	argv   []string // the image's entry point and its arguments, may be empty
 	names  []string // its tags and digests, as familiar spells them
@@ -81,7 +82,7 @@ func (r *Runtime) inspect(ctx context.Context, name string) (found, error) {
 		f.names = append(f.names, familiar(n))
 	}
 	if i.Config != nil {
-		f.user = i.Config.User
+		f.user, f.home = i.Config.User, homeIn(i.Config.Env)
 		f.argv = slices.Concat(i.Config.Entrypoint, i.Config.Cmd)
 	}
 	return f, nil

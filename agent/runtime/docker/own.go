@@ -13,9 +13,9 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 )
 
-// own makes folders writable for the image's user. A numeric user gets them; a
-// name, or any user of an engine that maps them, means nothing on the host, so the
-// folders are opened for all.
+// own makes folders writable for the image's user. A numeric user gets them. A name that
+// the image does not define, or any user of an engine that maps them, means nothing on the
+// host, so the directories are opened for all.
 func own(ctx context.Context, dirs []string, user string, remapped bool) error {
 	uid, gid, numeric := parseUser(user)
 	numeric = numeric && !remapped

@@ -40,6 +40,11 @@ func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, 
 		return runtime.Handle{}, err
 	}
 	defer release()
+	user, err := r.account(ctx, s, img)
+	if err != nil {
+		return runtime.Handle{}, err
+	}
+	img.user, s.Mounts = user.owner, user.mounts(s.Mounts)
 	if err := own(ctx, append(makePointsBelow(s.Writable, s.Mounts), s.Writable...), img.user, r.remapped.Load()); err != nil {
 		return runtime.Handle{}, infra(err, "give the step's folders to the image's user %s", img.user)
 	}
@@ -74,6 +79,7 @@ func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, 
 	if err != nil {
 		return runtime.Handle{}, infra(err, "create the container of step %s", s.Step)
 	}
+	r.giveParents(ctx, s, made.ID, user)
 	r.memo(s.Attempt).keeper.Store(int32(keeperOf(cfg.Entrypoint)))
 	r.memo(s.Attempt).fresh.Store(true)
 	for _, w := range made.Warnings {
