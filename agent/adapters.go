@@ -12,7 +12,6 @@ import (
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/agent/supervisor"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/expr"
 	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
@@ -73,7 +72,7 @@ func (w workspaces) Prepare(ctx context.Context, a *supervisor.Assignment, tell 
 
 func (w workspaces) PrepareWith(ctx context.Context, a *supervisor.Assignment, git []ci.GitCredential, keyDir string, tell func(string)) (supervisor.Workspace, error) {
 	ws, err := w.m.Prepare(ctx, checkout.Request{
-		Attempt: a.Attempt, Tenant: a.Tenant, Workflow: a.Workflow, Step: a.Step.ID,
+		Attempt: a.Attempt, Tenant: a.Tenant, Run: a.Run, Workflow: a.Workflow, Step: a.Step.ID,
 		Source: a.Source, Checkout: a.Step.Checkout, Shown: a.Step.Docker.Reaches(),
 		Access: &checkout.Access{Restricted: a.Restricted, Credentials: git, KeyDir: keyDir},
 	}, tell)
@@ -96,11 +95,10 @@ type cacheLeases struct{ m *cache.Manager }
 func (c cacheLeases) Acquire(ctx context.Context, a *supervisor.Assignment, workspace string, tell func(string)) ([]supervisor.CacheLease, error) {
 	specs := make([]ci.CacheSpec, 0, len(a.Step.Caches))
 	for _, spec := range a.Step.Caches {
-		key, err := expr.ResolveHashes(spec.Key, func(globs []string) (string, error) { return hashFiles(workspace, globs) })
+		spec, err := resolveKeys(ctx, spec, workspace, tell)
 		if err != nil {
 			return nil, err
 		}
-		spec.Key = key
 		specs = append(specs, spec)
 	}
 	mounts, err := c.m.Acquire(ctx, cacheRequest(a, specs), tell)

@@ -91,7 +91,7 @@ func TestHashFiles(t *testing.T) {
 	}
 	hash := func(globs ...string) string {
 		t.Helper()
-		sum, err := hashFiles(dir, globs)
+		sum, err := hashFiles(t.Context(), dir, globs, func(string) {})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -110,7 +110,7 @@ func TestHashFiles(t *testing.T) {
 		t.Error("another content has the same hash")
 	}
 	for _, bad := range []string{"../x", "/etc/passwd", "[", "a/../../x"} {
-		if sum, err := hashFiles(dir, []string{bad}); err == nil {
+		if sum, err := hashFiles(t.Context(), dir, []string{bad}, func(string) {}); err == nil {
 			t.Errorf("%s is hashed: %s", bad, sum)
 		}
 	}

@@ -24,6 +24,8 @@ func caller(ctx context.Context) api.Caller { return api.Caller(auth.From(ctx)) 
 // logReader is logs.Reader as the API knows it.
 type logReader struct{ *logs.Reader }
 
+var _ api.ArtifactLogs = logReader{}
+
 func (r logReader) Read(ctx context.Context, q api.LogQuery) (api.LogPage, error) {
 	page, err := r.Reader.Read(ctx,
 		logs.Log{Path: q.Path, Attempt: q.Attempt, Over: q.Over},

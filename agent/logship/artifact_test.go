@@ -68,7 +68,7 @@ func TestArtifacts(t *testing.T) {
 	if string(get(t, b, place.Artifact("out/deep/b.txt"))) != "beta" {
 		t.Error("the bucket has something else")
 	}
-	if len(warned) != 4 {
+	if len(warned) != 3 {
 		t.Errorf("warnings %q", warned)
 	}
 }
@@ -111,7 +111,7 @@ func TestArtifactsRefuse(t *testing.T) {
 	}
 	for _, say := range []string{
 		"out/abs is left out: it is a link that leaves", "out/up is left out: it is a link that leaves",
-		"out/gone is left out: it is a link to nothing", "out/folder is left out", "out/pipe is left out: it is not a regular file",
+		"out/gone is left out: it is a link to nothing", "out/pipe is left out: it is not a regular file",
 		`"out/caf\xe9" is left out: its name is not UTF-8`,
 	} {
 		if !strings.Contains(warned.String(), say) {
@@ -134,19 +134,6 @@ func TestArtifactsBesideBadFolder(t *testing.T) {
 		if want := `"out/caf\xe9" is left out: its name is not UTF-8`; !strings.Contains(warned.String(), want) {
 			t.Errorf("%s: no warning says %q:\n%s", pattern, want, warned.String())
 		}
-	}
-}
-
-func TestTooManyArtifacts(t *testing.T) {
-	t.Parallel()
-	files := map[string]string{}
-	for i := range maxArtifacts + 1 {
-		files[fmt.Sprintf("f/%d", i)] = ""
-	}
-	_, err := newShipper(t, objectstoretest.Memory()).Artifacts(t.Context(), place, workspace(t, files),
-		[]ci.ArtifactSpec{{Paths: []string{"f/*"}}}, t.Logf)
-	if ci.KindOf(err) != ci.Exhausted {
-		t.Errorf("got %v", err)
 	}
 }
 

@@ -27,6 +27,9 @@ type Deps struct {
 	Credentials func(ctx context.Context, attempt ci.AttemptID, fence uint64) (*ci.Credentials, error)
 	// UploadSteps adds an attempt's dynamic steps to its run and returns their ids.
 	UploadSteps func(ctx context.Context, attempt ci.AttemptID, fence uint64, text []byte) ([]string, error)
+	// Inputs restores the artifacts of other steps into a workspace. A ci.Invalid error is a
+	// mistake in the workflow. Nil rejects attempts with inputs.
+	Inputs func(ctx context.Context, inputs []ci.Input, workspace string, say func(string)) error
 	// SecretsPrefix, followed by an attempt's id, is the directory for its plaintext. It should
 	// be on a file system in memory; default Dir/secrets-.
 	SecretsPrefix string

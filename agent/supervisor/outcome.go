@@ -101,16 +101,19 @@ func (o *Outcome) settle(files map[string]string, unreadable error, r *logpath.R
 	if r != nil {
 		maps.Copy(o.Outputs, r.Outputs)
 	}
-	size := 0
-	for k, v := range o.Outputs {
-		size += len(k) + len(v)
-	}
-	if size > logpath.MaxReport {
+	if size := outputSize(o.Outputs); size > logpath.MaxOutputs {
 		o.Outputs = map[string]string{}
-		unreadable = fmt.Errorf("cannot use outputs: those of the file and of the report have %d bytes together, at most %d are kept", size, logpath.MaxReport)
+		unreadable = fmt.Errorf("cannot use outputs: those of the file and of the report have %d bytes together, at most %d are kept", size, logpath.MaxOutputs)
 	}
 	if unreadable != nil && o.State == ci.AttemptSucceeded {
 		o.State, o.Reason, o.Message = ci.AttemptFailed, ci.ReasonReportedFailure, unreadable.Error()
 	}
 	return unreadable
+}
+
+func outputSize(outputs map[string]string) (size int) {
+	for k, v := range outputs {
+		size += len(k) + len(v)
+	}
+	return size
 }

@@ -129,6 +129,9 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 	if err != nil {
 		return because(ci.ReasonCheckout, fmt.Errorf("cannot check out: %w", err))
 	}
+	if err := w.prepareFiles(ctx, e, say); err != nil {
+		return err
+	}
 	if len(a.Step.Caches) > 0 {
 		// An exclusive volume that a failed try of this process still holds
 		// would be waited for without end.

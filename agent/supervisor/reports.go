@@ -97,7 +97,7 @@ func (d *reportDir) problems() []error {
 
 // outputs reads the file of outputs; none is no error.
 func (d *reportDir) outputs() (map[string]string, error) {
-	data, err := d.read(outputsName)
+	data, err := d.readUpTo(outputsName, logpath.MaxOutputs)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -247,11 +247,11 @@ func (w *worker) artifacts(ctx context.Context, e *Entry) error {
 	case ctx.Err() != nil && !overdue(ctx):
 		return ctx.Err()
 	}
-	e.Artifacts = found
+	e.Artifacts = logpath.Reportable(found, outputSize(o.Outputs)) // one report may carry both
 	if err != nil {
 		w.log.Say("%v", err)
 		if o.State == ci.AttemptSucceeded {
-			o.State, o.Reason, o.Message = ci.AttemptFailed, ci.ReasonArtifactUpload, err.Error()
+			o.State, o.Reason, o.Message = ci.AttemptFailed, reasonOfFiles(err, ci.ReasonArtifactUpload), err.Error()
 			e.Outcome = &o
 		}
 	}

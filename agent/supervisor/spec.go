@@ -74,7 +74,9 @@ func specOf(e *Entry, dir, reportDir string, doors Opened, env []string) runtime
 	}
 	for _, c := range e.Caches {
 		target := c.Target
-		if !filepath.IsAbs(target) {
+		if dir, ok := ci.HomePath(target); ok && docker {
+			target = runtime.HomePrefix + dir
+		} else if !filepath.IsAbs(target) {
 			target = filepath.Join(e.Workspace.Dir, target)
 		}
 		s.Mounts = append(s.Mounts, runtime.Mount{Source: c.Source, Target: target})

@@ -61,13 +61,13 @@ func TestTooManyOutputs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, func(p *proc) {
 			p.report("report.json", `{"state":"succeeded","outputs":{"a":"`+half+`"}}`)
-			p.report("outputs", "b="+half)
+			p.report("outputs", "b="+half+half+half)
 			p.end(runtime.Exit{})
 		})
 		w.set = []Assignment{assignment()}
 		w.agent()
 		w.clean()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptFailed || len(r.Outputs) != 0 || !strings.Contains(r.Message, "at most 65536") {
+		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptFailed || len(r.Outputs) != 0 || !strings.Contains(r.Message, "at most 130048") {
 			t.Errorf("%v, %d outputs, %q", r.Outcome, len(r.Outputs), r.Message)
 		}
 	})

@@ -2,11 +2,15 @@ package api
 
 import (
 	"context"
+	"path"
+	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/wire"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -15,16 +19,34 @@ import (
 // artifactTTL is how long an artifact's URL is good.
 const artifactTTL = 10 * time.Minute
 
+// A page of URLs must be small enough to download before they expire.
+const (
+	urlPageFiles = 500
+	urlPageBytes = 64 << 20
+	// maxListedArtifacts keeps a list within the message size that clients accept.
+	maxListedArtifacts = 2 * logpath.MaxArtifacts
+)
+
+// ArtifactLogs are Logs that also read artifact manifests. Without them the API knows neither
+// modes nor the files of a long list.
+type ArtifactLogs interface {
+	// Manifest returns ci.NotFound for an attempt without one.
+	Manifest(ctx context.Context, p logpath.Path, digest string) (*logpath.Manifest, error)
+	PresignArtifact(ctx context.Context, p logpath.Path, name string, ttl time.Duration) (string, error)
+}
+
 // kept is an artifact and the attempt that kept it.
 type kept struct {
 	step *ci.StepRun
 	at   *ci.Attempt
 	file ci.Artifact
+	// index is the file's position in the attempt's list and in its manifest.
+	index int
 }
 
 // artifacts lists what steps kept: of each step the latest attempt that kept
 // anything, or the one with the given number.
-func artifacts(r *ci.Run, step string, number int) ([]kept, error) {
+func (a *API) artifacts(ctx context.Context, r *ci.Run, step string, number int) ([]kept, error) {
 	steps := r.Steps
 	if step != "" {
 		s, err := findStep(r, step)
@@ -42,11 +64,47 @@ func artifacts(r *ci.Run, step string, number int) ([]kept, error) {
 		if at == nil {
 			continue
 		}
-		for _, f := range at.Artifacts {
-			out = append(out, kept{s, at, f})
+		files := at.Artifacts
+		if logpath.Summarized(files) {
+			m, err := a.manifest(ctx, r, s, at)
+			if err != nil {
+				return nil, err
+			}
+			files = m.Artifacts()
+		}
+		if len(out)+len(files) > maxListedArtifacts {
+			return nil, ci.FieldErrorf(ci.Invalid, "step", "run %s kept more than %d files: name a step", r.ID, maxListedArtifacts)
+		}
+		for i, f := range files {
+			out = append(out, kept{s, at, f, i})
 		}
 	}
 	return out, nil
+}
+
+func (a *API) manifest(ctx context.Context, r *ci.Run, s *ci.StepRun, at *ci.Attempt) (*logpath.Manifest, error) {
+	logs, ok := a.cfg.Logs.(ArtifactLogs)
+	if !ok {
+		return nil, ci.Errorf(ci.NotFound, "this server reads no artifact manifests")
+	}
+	return logs.Manifest(ctx, a.path(r, s.ID, at), logpath.ArtifactDigest(at.Artifacts))
+}
+
+// withMode renders an artifact for a download. Older agents recorded no modes.
+func (a *API) withMode(ctx context.Context, r *ci.Run, k kept, manifests map[*ci.Attempt]*logpath.Manifest) (*pb.Artifact, error) {
+	m, ok := manifests[k.at]
+	if !ok {
+		var err error
+		if m, err = a.manifest(ctx, r, k.step, k.at); err != nil && ci.KindOf(err) != ci.NotFound {
+			return nil, err
+		}
+		manifests[k.at] = m
+	}
+	file := wire.Artifact(k.step.ID, k.at.Number, k.file)
+	if m != nil {
+		file.Mode = uint32(m.Files[k.index].Mode.Perm())
+	}
+	return file, nil
 }
 
 func keeper(r *ci.Run, s *ci.StepRun, number int) (*ci.Attempt, error) {
@@ -67,13 +125,54 @@ func (a *API) ListArtifacts(ctx context.Context, req *pb.ListArtifactsRequest) (
 	if err != nil {
 		return nil, err
 	}
-	all, err := artifacts(r, req.GetStep(), 0)
+	all, err := a.artifacts(ctx, r, req.GetStep(), int(req.GetAttempt()))
 	if err != nil {
 		return nil, err
+	}
+	if dir := path.Clean(req.GetDirectory()); dir != "." {
+		all = slices.DeleteFunc(all, func(k kept) bool { return !strings.HasPrefix(k.file.Path, dir+"/") })
+	}
+	if req.GetWithUrls() {
+		return a.downloads(ctx, r, all, int(req.GetOffset()))
 	}
 	res := &pb.ListArtifactsResponse{}
 	for _, k := range all {
 		res.Artifacts = append(res.Artifacts, wire.Artifact(k.step.ID, k.at.Number, k.file))
+	}
+	return res, nil
+}
+
+// downloads returns the page of all that starts at offset, with modes and URLs.
+func (a *API) downloads(ctx context.Context, r *ci.Run, all []kept, offset int) (*pb.ListArtifactsResponse, error) {
+	if offset < 0 || offset > len(all) {
+		return nil, ci.FieldErrorf(ci.Invalid, "offset", "offset %d is outside of the list of %d artifacts", offset, len(all))
+	}
+	first := make(map[string]kept, len(all))
+	for _, k := range all {
+		if other, ok := first[k.file.Path]; ok && other.file != k.file {
+			return nil, ci.FieldErrorf(ci.Invalid, "step", "steps %s and %s kept different files at %q: name one of them", other.step.ID, k.step.ID, k.file.Path)
+		}
+		first[k.file.Path] = k
+	}
+	presign := a.cfg.Logs.ArtifactURL
+	if logs, ok := a.cfg.Logs.(ArtifactLogs); ok {
+		presign = logs.PresignArtifact
+	}
+	res, manifests := &pb.ListArtifactsResponse{Total: int32(len(all))}, map[*ci.Attempt]*logpath.Manifest{}
+	var size int64
+	for _, k := range all[offset:] {
+		file, err := a.withMode(ctx, r, k, manifests)
+		if err != nil {
+			return nil, err
+		}
+		url, err := presign(ctx, a.path(r, k.step.ID, k.at), k.file.Path, artifactTTL)
+		if err != nil {
+			return nil, err
+		}
+		res.Artifacts, res.Urls = append(res.Artifacts, file), append(res.Urls, url)
+		if size += k.file.Size; size >= urlPageBytes || len(res.Urls) == urlPageFiles {
+			break
+		}
 	}
 	return res, nil
 }
@@ -84,7 +183,7 @@ func (a *API) GetArtifact(ctx context.Context, req *pb.GetArtifactRequest) (*pb.
 	if err != nil {
 		return nil, err
 	}
-	all, err := artifacts(r, req.GetStep(), int(req.GetAttempt()))
+	all, err := a.artifacts(ctx, r, req.GetStep(), int(req.GetAttempt()))
 	if err != nil {
 		return nil, err
 	}
@@ -100,9 +199,11 @@ func (a *API) GetArtifact(ctx context.Context, req *pb.GetArtifactRequest) (*pb.
 	if err != nil {
 		return nil, err
 	}
-	return &pb.GetArtifactResponse{
-		Url: url, Artifact: wire.Artifact(found.step.ID, found.at.Number, found.file), ExpiresAt: timestamppb.New(expires),
-	}, nil
+	file, err := a.withMode(ctx, r, found, map[*ci.Attempt]*logpath.Manifest{})
+	if err != nil {
+		return nil, err
+	}
+	return &pb.GetArtifactResponse{Url: url, Artifact: file, ExpiresAt: timestamppb.New(expires)}, nil
 }
 
 func pick(r *ci.Run, all []kept, path string) (kept, error) {

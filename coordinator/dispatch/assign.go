@@ -28,6 +28,7 @@ func assignment(v *state.View, root string, r *ci.Run, step string, at *ci.Attem
 	}
 	// What the scheduler reserved counts: a retry rule may have raised it.
 	def.Resources = at.Resources
+	def.Inputs = locateInputs(root, r, def.Inputs)
 	clearCoordinatorFields(&def)
 	vars := expr.Variables(r, step)
 	outputs := map[string]string{}

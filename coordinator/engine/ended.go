@@ -155,9 +155,9 @@ func plan(def *ci.Step, s *ci.StepRun) retry {
 		case outcome == ci.AttemptUnaccepted:
 			re.again, re.other = true, true
 		// An empty list means no retry at all, not even of these.
-		// Another agent would be refused a secret or a grant just the same.
+		// Another agent would be refused a secret, a grant or a path just the same.
 		case outcome == ci.AttemptRejected && rejected < maxRejected && len(def.Retry) > 0 &&
-			f.reason != ci.ReasonSecretMissing && f.reason != ci.ReasonPolicy:
+			f.reason != ci.ReasonSecretMissing && f.reason != ci.ReasonPolicy && f.reason != ci.ReasonInvalidPath:
 			re.again, re.other, re.after = true, true, rejectedBackoff.After(rejected)
 			rejected++
 		default:

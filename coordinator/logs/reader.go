@@ -48,6 +48,7 @@ type Config struct {
 type Reader struct {
 	cfg       Config
 	chunks    chunkCache
+	manifests manifestCache
 	unpackers sync.Pool
 	reads     chan struct{}
 }

@@ -69,6 +69,10 @@ var hints = map[Reason]hint{
 		"an infrastructure error occurred; the step is not at fault",
 		"retry the step; if the error recurs, check the message and the agent's log",
 	},
+	ReasonInvalidPath: {
+		"a path under the step's `inputs`, `cache` or `artifacts` cannot be used",
+		"correct the workflow; the message names the path and the cause",
+	},
 	ReasonArtifactUpload: {
 		"the agent could not upload the step's artifacts",
 		"check the paths under `artifacts`; the end of the log names the file and the cause",

@@ -40,6 +40,7 @@ const (
 	ReasonSelfFenced       Reason = "self_fenced"
 	ReasonRejected         Reason = "rejected"     // a block step
 	ReasonNotApproved      Reason = "not_approved" // a block step's timeout
+	ReasonInvalidPath      Reason = "invalid_path"
 	ReasonStepUpload       Reason = "step_upload"
 	ReasonChildRun         Reason = "child_run" // the run of a trigger step did not start or pass
 )

@@ -110,6 +110,11 @@ type Step struct {
 	// IfChanged skips the step if the run's changed files are known and none matches.
 	IfChanged Filter `json:",omitempty" level:"3" agent:"-"`
 
+	// Inputs are the steps whose artifacts appear in this step's workspace.
+	Inputs []Input `json:",omitempty" level:"3"`
+	// Provides is set if the step is an input of another, which needs its artifact manifest.
+	Provides bool `json:",omitempty" level:"3"`
+
 	// A step with Block or Trigger runs on no agent.
 	Block   *Block    `json:",omitempty" level:"3" agent:"-"`
 	Trigger *ChildRun `json:",omitempty" level:"3" agent:"-"`
@@ -270,6 +275,9 @@ type CacheSpec struct {
 	Mode    string // shared | exclusive
 	MaxSize int64
 	TTL     time.Duration
+	// Home repeats InHome as a stored field. It raises the cluster to the level that records
+	// capabilities, without which no agent would qualify for the step.
+	Home bool `json:",omitempty" level:"3"`
 }
 
 // InHome reports whether Path starts with "~/", which the agent replaces with the home

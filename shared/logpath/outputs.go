@@ -8,6 +8,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
+// MaxOutputs is the maximum size of a step's outputs in bytes. Each becomes an environment
+// variable, which Linux limits to 128 KiB including its name.
+const MaxOutputs = 127 << 10
+
 // ParseOutputs reads the file in which a step leaves its outputs:
 //
 //	key=value
@@ -18,10 +22,10 @@ import (
 //
 // Keys are of [A-Za-z0-9._-]; a later line replaces an earlier one of its key;
 // empty lines are skipped; values are UTF-8 without NUL, since they become
-// environment variables. The file may have MaxReport bytes in all.
+// environment variables. The file may have MaxOutputs bytes in all.
 func ParseOutputs(data []byte) (map[string]string, error) {
-	if len(data) > MaxReport {
-		return nil, ci.Errorf(ci.Invalid, "cannot use outputs: %d bytes, at most %d are read", len(data), MaxReport)
+	if len(data) > MaxOutputs {
+		return nil, ci.Errorf(ci.Invalid, "cannot use outputs: %d bytes, at most %d are read; pass larger data as an artifact", len(data), MaxOutputs)
 	}
 	out := map[string]string{}
 	lines := strings.Split(string(data), "\n")

@@ -8,7 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// MaxReport is the largest report and the largest output file in bytes.
+// MaxReport is the largest report in bytes.
 const MaxReport = 64 << 10
 
 // ReportNames are how a step may name a report, in its report folder and below LOG_PATH, in the

@@ -64,14 +64,14 @@ func TestParseOutputs(t *testing.T) {
 		}
 	}
 	for in, say := range map[string]string{
-		"a=b\nnonsense":                       "line 2",
-		"=b":                                  "line 1",
-		"a b=c":                               "output name",
-		"a<<EOF\nb\n":                         "nothing closes",
-		"a<<\nb\n":                            "nothing closes",
-		"a=\xff":                              "UTF-8",
-		"a=\x00":                              "NUL",
-		"a=" + strings.Repeat("x", MaxReport): "at most",
+		"a=b\nnonsense":                        "line 2",
+		"=b":                                   "line 1",
+		"a b=c":                                "output name",
+		"a<<EOF\nb\n":                          "nothing closes",
+		"a<<\nb\n":                             "nothing closes",
+		"a=\xff":                               "UTF-8",
+		"a=\x00":                               "NUL",
+		"a=" + strings.Repeat("x", MaxOutputs): "at most",
 	} {
 		if got, err := ParseOutputs([]byte(in)); err == nil || !strings.Contains(err.Error(), say) {
 			t.Errorf("%.40q: %v, %v: want %q", in, got, err, say)

@@ -110,7 +110,7 @@ func (p *parser) glob(n *yaml.Node, what string, u use) (string, bool) {
 	if !ok {
 		return "", false
 	}
-	if msg := badGlob(literal(s)); msg != "" {
+	if msg := badGlob(strings.TrimPrefix(literal(s), "!")); msg != "" {
 		p.errorf(n, codeValue, "it is below the workspace", "%s: %s %s", what, short(s), msg)
 		return "", false
 	}
@@ -197,6 +197,7 @@ func (p *parser) cache(m *mapping, u use) ci.CacheSpec {
 				p.errorf(v, codeValue, "an absolute path, ~/DIR, or a path below the workspace", "the path of a cache %s", msg)
 			}
 			c.Path = s
+			c.Home = c.InHome()
 		}
 	}
 	if v := m.at("key"); v != nil {

@@ -37,6 +37,7 @@ func (g *graph) step(i int) bool { return i < len(g.steps) }
 func (p *parser) graph() {
 	index := p.ids()
 	p.groupIDs(index)
+	p.inputs(index)
 	total := 0
 	g := &graph{steps: p.w.Steps, edges: make([][]int, 2*len(p.w.Steps))}
 	n := len(g.steps)

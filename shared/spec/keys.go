@@ -31,12 +31,12 @@ var (
 	stepKeys = keySet{
 		what: "a step",
 		known: words(`id name needs if skip image pull executor run shell command env queue tags resources
-			timeout queue_timeout cancel retry soft_fail outputs artifacts cache docker completion
+			timeout queue_timeout cancel retry soft_fail outputs inputs artifacts cache docker completion
 			tests annotations checkout s3 network on_disconnect lost_after secrets id_tokens registry_auth
 			block trigger priority manual_retry
 			matrix shards uses with if_changed`),
 		later: words(`services environment concurrency notify affinity
-			exclusive inputs deploy`),
+			exclusive deploy`),
 	}
 	defaultsKeys = keySet{
 		what: "defaults",

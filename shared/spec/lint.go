@@ -37,6 +37,7 @@ func (p *parser) lint() {
 	p.timeouts()
 	p.undeclared()
 	p.cachedArtifacts()
+	p.literalCachePaths()
 }
 
 // cachedArtifacts warns of what is kept from nowhere: a cache is mounted for the step alone.

@@ -94,6 +94,7 @@ definitions:
       id: { description: Identifier for needs and references, <<: *text }
       name: { description: Display name, <<: *text }
       needs: { description: "Steps and groups to wait for; [] starts immediately", <<: *texts }
+      inputs: { description: Steps and groups whose artifacts appear in the workspace, <<: *texts }
       if: { description: Condition; the step is skipped if it is false, <<: *text }
       if_changed: { description: Skip the step unless a changed file matches these globs, <<: *globs }
       skip: { description: Skip the step and show this reason, <<: *text }

@@ -58,7 +58,7 @@ var objectReads = []string{
 // attempt must not be written by the attempt. It also matches what would block one of them on
 // a store of files: keys below it, and an object in place of the directory log. Artifacts are
 // not listed, because the agent uploads them after it has revoked the step's keys.
-var fleetObject = regexp.MustCompile(`^(?:(?:status\.json|state\.json|log/index\.json|log/[0-9]+\.ndjson\.zst)(?:/|$)|log/?$)`)
+var fleetObject = regexp.MustCompile(`^(?:(?:status\.json|state\.json|artifacts\.json|log/index\.json|log/[0-9]+\.ndjson\.zst)(?:/|$)|log/?$)`)
 
 // call is a request that is allowed.
 type call struct {

@@ -19,8 +19,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
-// maxBody bounds a call, in bytes; outputs and reports are capped alike.
-const maxBody = logpath.MaxReport
+// maxBody bounds a call, in bytes. Reports have a lower limit of their own.
+const maxBody = logpath.MaxOutputs
 
 // outputsName is the file in the report folder that outputs are kept in.
 const outputsName = "outputs"
@@ -59,8 +59,8 @@ func appendOutputs(dir, text string) error {
 		return fmt.Errorf("cannot keep the outputs: %w", err)
 	case !info.Mode().IsRegular():
 		return ci.Errorf(ci.Invalid, "cannot keep the outputs: $SLIPWAY_REPORT_DIR/%s is not a regular file", outputsName)
-	case info.Size()+int64(len(text)) > logpath.MaxReport:
-		return ci.Errorf(ci.Invalid, "cannot keep the outputs: they would be above %d bytes in all", logpath.MaxReport)
+	case info.Size()+int64(len(text)) > logpath.MaxOutputs:
+		return ci.Errorf(ci.Invalid, "cannot keep the outputs: they would be above %d bytes in all", logpath.MaxOutputs)
 	}
 	if _, err := f.WriteString(text); err != nil {
 		return fmt.Errorf("cannot keep the outputs: %w", err)

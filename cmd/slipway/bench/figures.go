@@ -32,4 +32,5 @@ var figures = []figure{
 	{"docker build", true, dockerBuild},
 	{"cache volume", false, cacheVolume},
 	{"webhook burst", false, webhookBurst},
+	{"inputs", false, passFile},
 }

@@ -1451,6 +1451,10 @@ type ListArtifactsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Step          string                 `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
+	Attempt       int32                  `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`                   // default: the latest that kept anything
+	Directory     string                 `protobuf:"bytes,4,opt,name=directory,proto3" json:"directory,omitempty"`                // only the artifacts below it
+	WithUrls      bool                   `protobuf:"varint,5,opt,name=with_urls,json=withUrls,proto3" json:"with_urls,omitempty"` // return one page, with modes and download URLs
+	Offset        int32                  `protobuf:"varint,6,opt,name=offset,proto3" json:"offset,omitempty"`                     // with_urls: the number of artifacts on earlier pages
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1499,9 +1503,39 @@ func (x *ListArtifactsRequest) GetStep() string {
 	return ""
 }
 
+func (x *ListArtifactsRequest) GetAttempt() int32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *ListArtifactsRequest) GetDirectory() string {
+	if x != nil {
+		return x.Directory
+	}
+	return ""
+}
+
+func (x *ListArtifactsRequest) GetWithUrls() bool {
+	if x != nil {
+		return x.WithUrls
+	}
+	return false
+}
+
+func (x *ListArtifactsRequest) GetOffset() int32 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
 type ListArtifactsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Artifacts     []*Artifact            `protobuf:"bytes,1,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
+	Urls          []string               `protobuf:"bytes,2,rep,name=urls,proto3" json:"urls,omitempty"`    // with_urls: one for each artifact, valid for ten minutes
+	Total         int32                  `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"` // with_urls: the number of artifacts on all pages
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1541,6 +1575,20 @@ func (x *ListArtifactsResponse) GetArtifacts() []*Artifact {
 		return x.Artifacts
 	}
 	return nil
+}
+
+func (x *ListArtifactsResponse) GetUrls() []string {
+	if x != nil {
+		return x.Urls
+	}
+	return nil
+}
+
+func (x *ListArtifactsResponse) GetTotal() int32 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
 }
 
 type GetArtifactRequest struct {
@@ -3242,12 +3290,18 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x10\n" +
 	"\x03end\x18\x03 \x01(\bR\x03end\x12\x18\n" +
 	"\aattempt\x18\x04 \x01(\x05R\aattempt\x12\x18\n" +
-	"\amissing\x18\x05 \x01(\x01R\amissing\"<\n" +
+	"\amissing\x18\x05 \x01(\x01R\amissing\"\xa9\x01\n" +
 	"\x14ListArtifactsRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
-	"\x04step\x18\x02 \x01(\tR\x04step\"K\n" +
+	"\x04step\x18\x02 \x01(\tR\x04step\x12\x18\n" +
+	"\aattempt\x18\x03 \x01(\x05R\aattempt\x12\x1c\n" +
+	"\tdirectory\x18\x04 \x01(\tR\tdirectory\x12\x1b\n" +
+	"\twith_urls\x18\x05 \x01(\bR\bwithUrls\x12\x16\n" +
+	"\x06offset\x18\x06 \x01(\x05R\x06offset\"u\n" +
 	"\x15ListArtifactsResponse\x122\n" +
-	"\tartifacts\x18\x01 \x03(\v2\x14.slipway.v1.ArtifactR\tartifacts\"h\n" +
+	"\tartifacts\x18\x01 \x03(\v2\x14.slipway.v1.ArtifactR\tartifacts\x12\x12\n" +
+	"\x04urls\x18\x02 \x03(\tR\x04urls\x12\x14\n" +
+	"\x05total\x18\x03 \x01(\x05R\x05total\"h\n" +
 	"\x12GetArtifactRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x12\n" +

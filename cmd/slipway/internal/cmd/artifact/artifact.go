@@ -65,8 +65,10 @@ func getCommand(env *cli.Env) *cobra.Command {
 	var to string
 	cmd := &cobra.Command{
 		Use:   "get RUN[/STEP[#NUMBER]] PATH",
-		Short: "Download an artifact and verify its SHA-256 checksum",
+		Short: "Download an artifact or a directory of them, and verify checksums",
 		Example: `  slipway artifact get 01k3/build app/out/app
+  slipway artifact get 01k3/build dist --to site
+  slipway artifact get 01k3/build .
   slipway artifact get 01k3 report/junit.xml --to -`,
 		Args: cli.Exactly(2, "a run or a step, and the artifact's path"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -78,14 +80,20 @@ func getCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			res, err := cl.Runs().GetArtifact(cmd.Context(), &pb.GetArtifactRequest{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Path: args[1]})
+			res, err := cl.Runs().GetArtifact(cmd.Context(), &pb.GetArtifactRequest{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Path: path.Clean(args[1])})
+			if ci.KindOf(err) == ci.NotFound {
+				list := &pb.ListArtifactsRequest{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Directory: path.Clean(args[1]), WithUrls: true}
+				if found, err := fetchDirectory(cmd.Context(), env, cl.Runs().ListArtifacts, list, to); found || err != nil {
+					return err
+				}
+			}
 			if err != nil {
 				return err
 			}
 			return fetch(cmd.Context(), env, res, to)
 		},
 	}
-	cmd.Flags().StringVar(&to, "to", "", "write to `FILE`, or - for standard output (default the artifact's file name in the current directory)")
+	cmd.Flags().StringVar(&to, "to", "", "write to the file or directory `PATH`, or - for standard output (default the artifact's base name in the current directory)")
 	return cmd
 }
 
@@ -101,7 +109,7 @@ func fetch(ctx context.Context, env *cli.Env, res *pb.GetArtifactResponse, to st
 	if info, err := os.Stat(to); err == nil && info.IsDir() {
 		to = filepath.Join(to, path.Base(a.GetPath()))
 	}
-	err := localfile.Replace(to, 0o644, func(w io.Writer) error { return download(ctx, res.GetUrl(), a, w) })
+	err := localfile.Replace(to, modeOf(a), func(w io.Writer) error { return download(ctx, res.GetUrl(), a, w) })
 	if err != nil {
 		return err
 	}
@@ -114,12 +122,20 @@ func fetch(ctx context.Context, env *cli.Env, res *pb.GetArtifactResponse, to st
 	})
 }
 
+// modeOf returns the permissions of a downloaded file, which only its owner may write.
+func modeOf(a *pb.Artifact) os.FileMode {
+	if a.GetMode() == 0 { // an older agent recorded none
+		return 0o644
+	}
+	return os.FileMode(a.GetMode()) & 0o755
+}
+
 func download(ctx context.Context, url string, a *pb.Artifact, w io.Writer) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return fmt.Errorf("cannot fetch %s: %w", a.GetPath(), err)
 	}
-	res, err := http.DefaultClient.Do(req)
+	res, err := storeClient.Do(req)
 	if err != nil {
 		return ci.Errorf(ci.Unavailable, "cannot fetch %s from the store: %w", a.GetPath(), err)
 	}

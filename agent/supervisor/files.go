@@ -1,0 +1,72 @@
+package supervisor
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// prepareFiles restores the step's inputs into the checked-out workspace, and checks what its
+// caches would cover. It precedes the caches so that hash() sees the inputs.
+func (w *worker) prepareFiles(ctx context.Context, e *Entry, say func(string)) error {
+	step := &e.Assignment.Step
+	if len(step.Inputs) > 0 {
+		if w.sup.deps.Inputs == nil {
+			return ci.Errorf(ci.Unsupported, "this agent cannot restore inputs")
+		}
+		if err := w.sup.deps.Inputs(ctx, step.Inputs, e.Workspace.Dir, say); err != nil {
+			return because(reasonOfFiles(err, ci.ReasonInfra), err)
+		}
+	}
+	for _, c := range step.Caches {
+		if err := checkCachePath(e.Workspace.Dir, c.Path, executorOf(step), say); err != nil {
+			return because(ci.ReasonInvalidPath, err)
+		}
+	}
+	return nil
+}
+
+// checkCachePath warns of files that a cache hides, and refuses a cache that cannot be mounted.
+func checkCachePath(workspace, name, executor string, say func(string)) error {
+	if _, home := ci.HomePath(name); home || filepath.IsAbs(name) {
+		return nil
+	}
+	f, err := openIn(workspace, name)
+	if err != nil {
+		return nil //nolint:nilerr // nothing is there, or the runtime reports what is
+	}
+	defer func() { _ = f.Close() }()
+	if info, err := f.Stat(); err == nil && !info.IsDir() {
+		return fmt.Errorf("cannot mount the cache at %s: the workspace has a file there, and a cache is a directory", name)
+	}
+	hidden, _ := f.Readdirnames(1)
+	switch {
+	case len(hidden) == 0:
+	case executor == ci.ExecutorProcess:
+		return fmt.Errorf("cannot mount the cache at %s: the workspace has files there, such as %s; cache a directory without committed files or inputs", name, hidden[0])
+	default:
+		say(fmt.Sprintf("warning: the cache at %s hides the workspace's files there, such as %s; cache a directory without committed files or inputs", name, hidden[0]))
+	}
+	return nil
+}
+
+func openIn(dir, name string) (*os.File, error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = root.Close() }()
+	return root.OpenFile(filepath.Clean(name), os.O_RDONLY|syscall.O_NONBLOCK, 0)
+}
+
+// reasonOfFiles separates a mistake in the workflow's paths from a failure of the fleet.
+func reasonOfFiles(err error, fleet ci.Reason) ci.Reason {
+	if kind := ci.KindOf(err); kind == ci.Invalid || kind == ci.Exhausted {
+		return ci.ReasonInvalidPath
+	}
+	return fleet
+}

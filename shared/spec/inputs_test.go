@@ -1,0 +1,64 @@
+package spec
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+const providersFile = `
+defaults: { image: "a:1", timeout: 1m }
+steps:
+  - { id: build, run: x, artifacts: [out] }
+  - { id: cross, run: x, artifacts: [out], matrix: { os: [a, b] } }
+  - { id: test, run: x }
+`
+
+func TestInputs(t *testing.T) {
+	t.Parallel()
+	for step, want := range map[string]string{
+		"  - { id: use, run: x, inputs: build }":                          "[build] [build cross-a cross-b test]",
+		"  - { id: use, run: x, needs: [], inputs: [build] }":             "[build] [build]",
+		"  - { id: use, run: x, needs: [build], inputs: [cross, build] }": "[cross-a cross-b build] [build cross-a cross-b]",
+		"finally: [{ id: use, run: x, needs: [], inputs: [build] }]":      "[build] []",
+	} {
+		w, problems := Parse([]byte(providersFile+step), Options{})
+		if w == nil {
+			t.Fatal(problems)
+		}
+		use := w.Step("use")
+		var inputs []string
+		for _, in := range use.Inputs {
+			inputs = append(inputs, in.Step)
+		}
+		if got := fmt.Sprint(inputs, use.Needs); got != want {
+			t.Errorf("%s: inputs and needs are %s, want %s", step, got, want)
+		}
+		if !slices.Contains(use.Requires(), ci.CapInputs) || !slices.Contains(w.Step("build").Requires(), ci.CapInputs) || len(w.Step("test").Requires()) > 0 {
+			t.Errorf("%s: the wrong steps require the capability", step)
+		}
+	}
+}
+
+func TestFileProblems(t *testing.T) {
+	t.Parallel()
+	for keys, want := range map[string]string{
+		"inputs: [biuld]":      "no step has the id",
+		"inputs: [test]":       "step test has no artifacts",
+		"inputs: [use]":        "its own input",
+		"inputs: [below]":      "is below step use",
+		"inputs: { a: build }": "must be a list of step ids",
+
+		"cache: { path: $GOPATH/pkg, key: k }":                   "is used literally",
+		"cache: { path: '**/node_modules', key: k }":             "is used literally",
+		"executor: process, cache: { path: $HOME/.npm, key: k }": "is used literally",
+	} {
+		_, problems := Parse([]byte(providersFile+"  - { id: use, run: x, "+keys+" }\n  - { id: below, run: x, artifacts: [a] }"), Options{})
+		if !strings.Contains(fmt.Sprint(problems), want) {
+			t.Errorf("%s: got %v, want %q", keys, problems, want)
+		}
+	}
+}
