@@ -93,7 +93,9 @@ func collect(ctx context.Context, root *os.Root, specs []ci.ArtifactSpec, warn f
 			m.Files, sources = append(m.Files, file), append(sources, f.Source)
 		}
 		for _, l := range set.Links {
-			m.Links = append(m.Links, logpath.ManifestLink(l))
+			if spec.Report() == "" { // reports are not restored as inputs
+				m.Links = append(m.Links, logpath.ManifestLink(l))
+			}
 		}
 		if len(m.Files)+len(m.Links) > logpath.MaxArtifacts {
 			return nil, nil, ci.Errorf(ci.Exhausted, "cannot keep artifacts: more than %d files match; pack them into an archive", logpath.MaxArtifacts)

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -103,6 +104,9 @@ func (s *Shipper) planInputs(ctx context.Context, inputs []ci.Input, say func(st
 		}
 		for _, f := range m.Files {
 			name := cmp.Or(f.Source, f.Path)
+			if spec := (ci.ArtifactSpec{Name: strings.TrimSuffix(f.Path, "/"+f.Source)}); f.Source != "" && spec.Report() != "" {
+				continue // the steps of a matrix all write their test reports to one path
+			}
 			if other, ok := files[name]; ok && other.SHA256 != f.SHA256 {
 				return nil, nil, ci.Errorf(ci.Invalid,
 					"cannot restore inputs: steps %s and %s kept different files at %s; write them to different paths", other.step, in.Step, name)

@@ -79,7 +79,12 @@ func (rd *Reader) Read(ctx context.Context, runs []*ci.Run) ([]*Report, error) {
 	for batch := range slices.Chunk(all, parallelReads) {
 		g, ctx := errgroup.WithContext(ctx)
 		for _, r := range batch {
-			files, total := reportFiles(r)
+			kept, err := rd.artifacts(ctx, r)
+			if err != nil {
+				g.Go(func() error { return err })
+				break
+			}
+			files, total := reportFiles(r, kept)
 			if size += total; size > maxQuerySize || weight > maxQueryWeight {
 				r.Content = &Content{}
 				r.eachFormat(func(a ci.ArtifactSpec) {
@@ -119,9 +124,33 @@ type file struct {
 	problem string // why there is no data
 }
 
+// artifacts returns all that an attempt kept. A long list is only in its manifest; if that is
+// missing or damaged, the reports count as missing.
+func (rd *Reader) artifacts(ctx context.Context, r *Report) ([]ci.Artifact, error) {
+	a := r.Attempt
+	if !logpath.Summarized(a.Artifacts) {
+		return a.Artifacts, nil
+	}
+	body, err := rd.bucket.Get(ctx, logpath.New(rd.root, r.Run.Tenant, r.Run.ID, r.Step.ID, a.Number, a.Fence).Manifest(), 0, -1)
+	if ci.KindOf(err) == ci.NotFound {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	defer func() { _ = body.Close() }()
+	m, err := logpath.ReadManifest(body, logpath.ArtifactDigest(a.Artifacts))
+	if err == nil {
+		return m.Artifacts(), nil
+	}
+	if ci.KindOf(err) == ci.Unavailable {
+		return nil, err
+	}
+	return nil, nil
+}
+
 // reportFiles lists an attempt's reports, and returns the size of those within the limits.
-func reportFiles(r *Report) (files []*file, total int64) {
-	for _, a := range r.Attempt.Artifacts {
+func reportFiles(r *Report, kept []ci.Artifact) (files []*file, total int64) {
+	for _, a := range kept {
 		f := &file{Artifact: a}
 		switch f.format, f.name = r.Def.ReportFile(a.Path); {
 		case f.format == "":

@@ -59,7 +59,7 @@ func (p *parser) providers(i int, item *yaml.Node, index map[string]int) (found 
 		p.errorf(item, codeValue, "move it up, or set needs", "the input %s is below step %s, which runs in series", id, s.ID)
 	default:
 		for _, step := range steps {
-			if j := index[step]; len(p.w.Steps[j].Artifacts) > 0 {
+			if j := index[step]; slices.ContainsFunc(p.w.Steps[j].Artifacts, func(a ci.ArtifactSpec) bool { return a.Report() == "" }) {
 				found = append(found, j)
 			}
 		}

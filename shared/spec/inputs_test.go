@@ -14,7 +14,7 @@ defaults: { image: "a:1", timeout: 1m }
 steps:
   - { id: build, run: x, artifacts: [out] }
   - { id: cross, run: x, artifacts: [out], matrix: { os: [a, b] } }
-  - { id: test, run: x }
+  - { id: test, run: x, tests: { junit: junit.xml } }
 `
 
 func TestInputs(t *testing.T) {
