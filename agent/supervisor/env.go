@@ -69,6 +69,7 @@ func fleetEnv(in envInput) map[string]string {
 	env := map[string]string{
 		"CI": "true", "SLIPWAY": "true",
 		"SHARD_INDEX": "0", "SHARD_COUNT": "1",
+		"SLIPWAY_ENVIRONMENT": "", // the coordinator sends the run's, never the workflow's own value
 	}
 	if in.RunState != "" {
 		env["RUN_STATE"] = string(in.RunState)
@@ -116,24 +117,23 @@ func ownAWS(s *ci.Step) string {
 // fixedEnv says who and where the step is; nothing may say otherwise.
 func fixedEnv(in envInput) map[string]string {
 	env := map[string]string{
-		"LOG_PATH":            in.LogPath,
-		"SLIPWAY_TENANT":      string(in.Tenant),
-		"SLIPWAY_WORKFLOW":    in.Workflow,
-		"SLIPWAY_RUN_ID":      string(in.Run),
-		"SLIPWAY_STEP":        in.Step.ID,
-		"SLIPWAY_ATTEMPT":     strconv.Itoa(in.Number),
-		"SLIPWAY_ATTEMPT_ID":  string(in.Attempt),
-		"SLIPWAY_FENCE":       strconv.FormatUint(in.Fence, 10),
-		"SLIPWAY_REPORT_DIR":  in.ReportDir,
-		stepupload.ToolsEnv:   filepath.Join(in.ReportDir, toolsName),
-		"SLIPWAY_WORKSPACE":   in.Workspace.Dir,
-		"SLIPWAY_REPO":        in.Source.Repo,
-		"SLIPWAY_SHA":         in.Source.SHA,
-		"SLIPWAY_REF":         in.Source.Ref,
-		"SLIPWAY_BRANCH":      in.Source.Branch,
-		"SLIPWAY_TAG":         in.Source.Tag,
-		"SLIPWAY_PR":          ci.PullNumber(in.Source.Ref),
-		"SLIPWAY_ENVIRONMENT": "",
+		"LOG_PATH":           in.LogPath,
+		"SLIPWAY_TENANT":     string(in.Tenant),
+		"SLIPWAY_WORKFLOW":   in.Workflow,
+		"SLIPWAY_RUN_ID":     string(in.Run),
+		"SLIPWAY_STEP":       in.Step.ID,
+		"SLIPWAY_ATTEMPT":    strconv.Itoa(in.Number),
+		"SLIPWAY_ATTEMPT_ID": string(in.Attempt),
+		"SLIPWAY_FENCE":      strconv.FormatUint(in.Fence, 10),
+		"SLIPWAY_REPORT_DIR": in.ReportDir,
+		stepupload.ToolsEnv:  filepath.Join(in.ReportDir, toolsName),
+		"SLIPWAY_WORKSPACE":  in.Workspace.Dir,
+		"SLIPWAY_REPO":       in.Source.Repo,
+		"SLIPWAY_SHA":        in.Source.SHA,
+		"SLIPWAY_REF":        in.Source.Ref,
+		"SLIPWAY_BRANCH":     in.Source.Branch,
+		"SLIPWAY_TAG":        in.Source.Tag,
+		"SLIPWAY_PR":         ci.PullNumber(in.Source.Ref),
 	}
 	if in.Docker != "" {
 		env["DOCKER_HOST"] = in.Docker

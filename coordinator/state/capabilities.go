@@ -43,6 +43,9 @@ func (v *View) Requires(r *ci.Run, s *ci.Step) []ci.Capability {
 	if v.NeedsGitCredentials(r, s) {
 		need = append(need, ci.CapGitCredentials)
 	}
+	if r.Environment != "" {
+		need = append(need, ci.CapEnvironment)
+	}
 	return need
 }
 

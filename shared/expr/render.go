@@ -143,7 +143,7 @@ func (r *renderer) env(run *ci.Run, s *ci.Step) map[string]string {
 	merged = r.textMap("env", merged)
 	maps.Copy(merged, override)
 	maps.Copy(merged, triggerEnv(run.Trigger))
-	if run.Environment != "" {
+	if delete(merged, "SLIPWAY_ENVIRONMENT"); run.Environment != "" {
 		merged["SLIPWAY_ENVIRONMENT"] = run.Environment
 	}
 	return merged

@@ -194,7 +194,10 @@ func TestEnvironments(t *testing.T) {
 	if err != nil || fmt.Sprint(s.Env) != "map[E:dev SLIPWAY_ENVIRONMENT:dev]" {
 		t.Errorf("env: %v, %v", s.Env, err)
 	}
-	plain := parse(t, oneStep("run: x"))
+	plain := parse(t, oneStep("env: [SLIPWAY_ENVIRONMENT=prod]"))
+	if s, err := expr.RenderStep(&ci.Run{Workflow: plain}, &plain.Steps[0]); err != nil || len(s.Env) > 0 {
+		t.Errorf("a workflow sets its own environment: %v, %v", s.Env, err)
+	}
 	for name, valid := range map[string]bool{"beta": true, "no good": false} {
 		if _, err := EnvironmentParams(plain, name, nil); (err == nil) != valid {
 			t.Errorf("%q without environments: %v", name, err)
