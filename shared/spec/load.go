@@ -145,6 +145,8 @@ func (p *parser) syntax(err error) {
 		switch {
 		case strings.HasPrefix(c, "\t"):
 			msg, hint = "a tab cannot indent YAML", "use spaces"
+		case strings.HasPrefix(c, "```"):
+			msg, hint = "a Markdown code fence is not YAML", "remove the lines with ```"
 		case c != "":
 			msg, hint = "a value cannot start with "+c[:1], "quote it"
 		}

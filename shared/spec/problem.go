@@ -199,6 +199,9 @@ func (p *parser) finish() Problems {
 	for i := range listed {
 		file, line := p.source.locate(listed[i].Line)
 		listed[i].File, listed[i].Line, listed[i].Excerpt = file.file, line, file.excerpt(line, listed[i].Col)
+		if listed[i].Severity == Error {
+			listed[i].Hint = cmp.Or(file.invisibleCause(line, listed[i].Code), listed[i].Hint)
+		}
 	}
 	more := len(all) - len(listed) + p.beyond
 	if more == 0 {

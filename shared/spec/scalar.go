@@ -97,7 +97,7 @@ func (p *parser) boolean(n *yaml.Node, what string) (bool, bool) {
 }
 
 func (p *parser) integer(n *yaml.Node, what string, low, high int) (int, bool) {
-	if n.Kind == yaml.ScalarNode && n.ShortTag() == "!!int" {
+	if n.Kind == yaml.ScalarNode && (n.ShortTag() == "!!int" || n.ShortTag() == "!!str") {
 		if i, err := strconv.Atoi(n.Value); err == nil {
 			if i >= low && i <= high {
 				return i, true

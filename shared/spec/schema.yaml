@@ -9,7 +9,7 @@ x-anchors:
   # A matrix or a template can supply any scalar through ${{ }}.
   - &expression { type: string, pattern: '\$\{\{' }
   - &boolean { anyOf: [{ type: boolean }, *expression] }
-  - &integer { anyOf: [{ type: integer }, *expression] }
+  - &integer { anyOf: [{ type: integer }, { type: string, pattern: '^[-+]?[0-9]+$' }, *expression] }
   - &integers { anyOf: [*integer, { type: array, items: *integer }] }
   - &duration { anyOf: [{ type: string }, { const: 0 }], examples: [90s, 20m, 1h30m, 7d] }
   - &size { type: [string, number], examples: [512Mi, 4Gi, 2GB] }
@@ -22,7 +22,7 @@ description: A Slipway workflow, or a file of templates that a workflow includes
 <<: *object
 patternProperties: { "^x-": { description: Ignored; holds YAML anchors } }
 properties:
-  version: &version { description: Format version, const: 1 }
+  version: &version { description: Format version, enum: [1, "1"] }
   name: { description: Workflow name; the default is the file name, <<: *text }
   description: &description { description: One-line description, <<: *text }
   "on":
@@ -134,8 +134,8 @@ definitions:
       options: { description: Allowed values of a choice, type: array, items: *text }
       min: { description: Lowest value, type: number }
       max: { description: Highest value, type: number }
-      min_length: { description: Fewest characters, type: integer }
-      max_length: { description: Most characters, type: integer }
+      min_length: { description: Fewest characters, <<: *integer }
+      max_length: { description: Most characters, <<: *integer }
       pattern: { description: Regular expression that the entire string must match, <<: *text }
 
   environment:
@@ -153,7 +153,7 @@ definitions:
       axes: { description: The values of each axis, type: object, additionalProperties: *texts }
       include: { description: "Values to add to matching combinations, or further combinations", anyOf: &combinations [*values, { type: array, items: *values }] }
       exclude: { description: Combinations to remove, anyOf: *combinations }
-      max_parallel: &max_parallel { description: How many of the steps may be queued or running, type: integer }
+      max_parallel: &max_parallel { description: How many of the steps may be queued or running, <<: *integer }
       max-parallel: *max_parallel
 
   template:
@@ -419,6 +419,6 @@ definitions:
     required: [group]
     properties:
       group: { description: Name of the group, <<: *text }
-      limit: { description: Active runs of the group, type: integer }
+      limit: { description: Active runs of the group, <<: *integer }
       on_conflict: { description: What a new run does when the group is full, enum: [queue, cancel_queued, cancel_running, reject] }
       cancel-in-progress: { description: "The same as on_conflict: cancel_running", type: boolean }

@@ -2,6 +2,7 @@ package spec
 
 import (
 	"regexp"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -78,7 +79,7 @@ func (p *parser) retryCount(n *yaml.Node) []ci.RetryRule {
 	if n.ShortTag() == "!!bool" && strings.EqualFold(n.Value, "false") {
 		return []ci.RetryRule{}
 	}
-	if n.ShortTag() != "!!int" {
+	if _, err := strconv.Atoi(n.Value); err != nil {
 		p.errorf(n, codeType, "as in retry: 2", "retry must be a number of retries or a list of rules, not %s", kindName(n))
 		return nil
 	}

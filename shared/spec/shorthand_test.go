@@ -32,6 +32,7 @@ func TestShorthandEqualsLongForm(t *testing.T) {
 		`artifacts: [a, b, {paths: c, when: always}, d]`: `artifacts: [{paths: [a, b]}, {paths: [c], when: always}, {paths: [d]}]`,
 		`artifacts: {paths: a}`:                          `artifacts: [{paths: [a]}]`,
 		`cache: {path: a, key: k}`:                       `cache: [{path: a, key: k}]`,
+		`retry: "0", shards: "2"`:                        `retry: [], shards: 2`,
 		`retry: 0`:                                       `retry: []`,
 		`retry: false`:                                   `retry: []`,
 		`retry: {exit_codes: 3}`:                         `retry: [{exit_codes: [3]}]`,
@@ -74,6 +75,13 @@ func TestAmbiguousShorthandIsRefused(t *testing.T) {
 	} {
 		refused(t, oneStep(keys), Options{}, want)
 	}
+}
+
+func TestPastedTextNamesItsCause(t *testing.T) {
+	t.Parallel()
+	refused(t, "timeout:\u00a01h\nsteps: []", Options{}, "line 1 has a no-break space")
+	refused(t, "steps:\n  -\u00a0run: x", Options{}, "line 2 has a no-break space")
+	refused(t, "```yaml\nsteps: []\n```", Options{}, "Markdown code fence")
 }
 
 func TestExtensionKeysHoldAnchors(t *testing.T) {

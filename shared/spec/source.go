@@ -131,3 +131,15 @@ func byteOf(s string, n int) int {
 	}
 	return len(s)
 }
+
+// invisibleCause returns a hint if a no-break space, which text copied from a web page often
+// has, stands where YAML needs a space. A syntax error can surface one line later.
+func (s *source) invisibleCause(line int, code string) string {
+	for n := line; n == line || n == line-1 && code == codeSyntax; n-- {
+		text := strings.TrimLeft(s.line(n), " -")
+		if strings.HasPrefix(text, "\u00a0") || strings.Contains(text, ":\u00a0") {
+			return fmt.Sprintf("line %d has a no-break space, U+00A0; replace it with a space", n)
+		}
+	}
+	return ""
+}

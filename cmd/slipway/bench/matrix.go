@@ -11,21 +11,29 @@ import (
 // matrixScale compares a matrix of 1,000 process steps with one of 100, each from submit
 // until the client sees the final state.
 func matrixScale(ctx context.Context, b *bed) ([]row, error) {
-	var small, large rates
+	took, cpu := map[int]rates{}, map[int]rates{}
 	for range b.times(3, 1) {
-		for _, side := range []struct {
-			steps int
-			times *rates
-		}{{100, &small}, {1000, &large}, {100, &small}} {
-			began := time.Now()
-			if _, err := b.fleet.pass(ctx, b.matrix(side.steps), nil); err != nil {
+		for _, steps := range []int{100, 1000, 100} {
+			before, err := b.fleet.cpu()
+			if err != nil {
 				return nil, err
 			}
-			*side.times = append(*side.times, ms(time.Since(began)))
+			began := time.Now()
+			if _, err := b.fleet.pass(ctx, b.matrix(steps), nil); err != nil {
+				return nil, err
+			}
+			took[steps] = append(took[steps], ms(time.Since(began)))
+			after, err := b.fleet.cpu()
+			if err != nil {
+				return nil, err
+			}
+			cpu[steps] = append(cpu[steps], ms(after-before))
 		}
 	}
-	r := row{Name: "matrix of 1,000", Unit: "ms", Floor: small.median(), Ours: large.median(), N: len(large), Note: "the floor is a matrix of 100"}
-	return []row{r.atMost(12)}, nil
+	compare := func(name string, of map[int]rates) row {
+		return row{Name: name, Unit: "ms", Floor: of[100].median(), Ours: of[1000].median(), N: len(of[1000]), Note: "the floor is a matrix of 100"}
+	}
+	return []row{compare("matrix of 1,000", took).atMost(12), compare("  CPU time of dev", cpu).withRatio()}, nil
 }
 
 // matrix returns a workflow with n combinations. Its name is unique, so that the
