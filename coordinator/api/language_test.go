@@ -63,6 +63,10 @@ func TestEnvironmentSetsParamsAndCannotBeOverridden(t *testing.T) {
 	if run.GetEnvironment() != "prod" || run.GetParams()["replicas"] != "6" || run.GetTrust() != "member" {
 		t.Errorf("run: %v", run)
 	}
+	v := b.store.View()
+	if r := v.Run(ci.RunID(run.GetId())); fmt.Sprint(v.Requires(r, r.Workflow.Step("docs"))) != "[environment]" {
+		t.Error("an agent that clears SLIPWAY_ENVIRONMENT can get the step")
+	}
 	_, err := b.runs.RetryRun(t.Context(), &pb.RetryRunRequest{Run: run.GetId(), Steps: []string{"unit"}})
 	wantErr(t, "retry", err, ci.Conflict, "skipped in the environment prod")
 	_, err = b.runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{WorkflowYaml: grouped, Environment: "prod", Only: []string{"unit-pg"}})
@@ -99,6 +103,16 @@ func TestSubmitTakesIncludesFromTheRequest(t *testing.T) {
 	wantErr(t, "missing", err, ci.Invalid, "the request does not contain it")
 	req.Includes = map[string]string{"example.com/ci@v1:a.yaml": "templates: {a: {step: {name: Shared, image: 'a:1'}}}"}
 	if res, err := b.runs.SubmitRun(t.Context(), req); err != nil || res.GetRun().GetSteps()[0].GetName() != "Shared" {
+		t.Errorf("got %v, %v", res, err)
+	}
+}
+
+func TestRepeatRunKeepsTheEnvironment(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	run := b.submit(func(r *pb.SubmitRunRequest) { r.WorkflowYaml, r.Environment = grouped, "prod" })
+	res, err := workflowService{b.api}.RepeatRun(callerContext(t, "bob", ""), &pb.RepeatRunRequest{Run: run.GetId()})
+	if err != nil || res.GetRun().GetEnvironment() != "prod" || skippedSteps(res.GetRun()) != skippedSteps(run) {
 		t.Errorf("got %v, %v", res, err)
 	}
 }

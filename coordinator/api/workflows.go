@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/submit"
+	"github.com/slipway-ci/slipway/coordinator/trigger"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 
@@ -46,14 +47,17 @@ func (s workflowService) InspectWorkflow(_ context.Context, req *pb.InspectWorkf
 	if len(req.GetFile()) > maxName {
 		return nil, ci.FieldErrorf(ci.Invalid, "file", "the file name has %d bytes, the maximum is %d", len(req.GetFile()), maxName)
 	}
-	return s.inspect(req.GetFile(), []byte(req.GetWorkflowYaml())), nil
+	return s.inspect(req.GetFile(), []byte(req.GetWorkflowYaml()), sentIncludes(nil)), nil
 }
 
-func (s workflowService) inspect(file string, text []byte) *pb.InspectWorkflowResponse {
-	w, problems := spec.Parse(text, spec.Options{File: file, Fencing: s.a.cfg.Fencing})
+func (s workflowService) inspect(file string, text []byte, include func(spec.Include) ([]byte, error)) *pb.InspectWorkflowResponse {
+	w, problems := spec.Parse(text, spec.Options{File: file, Fencing: s.a.cfg.Fencing, Include: include})
 	res := &pb.InspectWorkflowResponse{File: file, Problems: messages(problems), Valid: problems.Err() == nil}
 	if res.GetValid() {
 		res.Name, res.Params = w.Name, paramSpecs(w)
+		for _, e := range w.Environments {
+			res.Environments = append(res.Environments, &pb.WorkflowEnvironment{Name: e.Name, Params: e.Params, Skip: e.Skip})
+		}
 	}
 	return res
 }
@@ -65,8 +69,8 @@ func (s workflowService) ListRepoWorkflows(ctx context.Context, req *pb.ListRepo
 		return nil, err
 	}
 	res := &pb.ListRepoWorkflowsResponse{}
-	res.Sha, err = s.a.cfg.Triggers.EachWorkflow(ctx, tenant.ID, req.GetRepo(), req.GetRef(), func(file string, text []byte) {
-		res.Workflows = append(res.Workflows, s.inspect(file, text))
+	res.Sha, err = s.a.cfg.Triggers.EachWorkflow(ctx, tenant.ID, req.GetRepo(), req.GetRef(), func(f trigger.Found) {
+		res.Workflows = append(res.Workflows, s.inspect(f.File, f.Text, f.Includes(ctx)))
 	})
 	return res, err
 }
@@ -90,14 +94,14 @@ func (s workflowService) RepeatRun(ctx context.Context, req *pb.RepeatRunRequest
 	params := map[string]string{}
 	maps.Copy(params, r.Params)
 	maps.Copy(params, req.GetParams())
-	var trigger *ci.Trigger
+	var link *ci.Trigger
 	if t := r.Trigger; t != nil { // the link and its directory, but not the event or the commit status
-		trigger = &ci.Trigger{Repo: t.Repo, Event: ci.OnDispatch, File: t.File, Dir: t.Dir}
+		link = &ci.Trigger{Repo: t.Repo, Event: ci.OnDispatch, File: t.File, Dir: t.Dir}
 	}
 	who := s.a.cfg.Caller(ctx)
 	created, err := s.a.cfg.Submitter.Submit(ctx, submit.Request{
 		Tenant: r.Tenant, Actor: who.Actor, Key: req.GetIdempotencyKey(), Workflow: r.Workflow, Source: r.Source,
-		Params: params, Only: r.Only, Skip: r.Skip, HostPaths: who.Tenant == "", Trigger: trigger,
+		Params: params, Only: r.Only, Skip: r.Skip, HostPaths: who.Tenant == "", Trigger: link, Environment: r.Environment,
 	})
 	if err != nil {
 		return nil, err

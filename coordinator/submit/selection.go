@@ -25,12 +25,18 @@ func selectSteps(req *Request) error {
 		return err
 	}
 	env := w.Environment(req.Environment)
+	skipped := map[string]bool{}
+	for i := range w.Steps {
+		skipped[w.Steps[i].ID] = env.Skips(&w.Steps[i])
+	}
+	runs := func(id string) bool { return !skipped[id] }
 	for _, id := range req.Only {
-		if def := w.Step(id); def != nil && env.Skips(def) || env != nil && slices.Contains(env.Skip, id) {
+		if env != nil && !slices.ContainsFunc(w.StepIDs(id), runs) {
 			return ci.FieldErrorf(ci.Invalid, "only", "cannot run step %s: the environment %s skips it", id, env.Name)
 		}
 	}
-	req.Only, req.Skip = w.StepIDs(req.Only...), w.StepIDs(req.Skip...)
+	req.Only = slices.DeleteFunc(w.StepIDs(req.Only...), func(id string) bool { return skipped[id] })
+	req.Skip = w.StepIDs(req.Skip...)
 	return nil
 }
 

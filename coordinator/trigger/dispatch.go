@@ -69,7 +69,8 @@ func (s *Service) Find(ctx context.Context, l Lookup) (Found, error) {
 }
 
 // EachWorkflow calls fn for each workflow file of a linked repository at a ref, and returns the commit.
-func (s *Service) EachWorkflow(ctx context.Context, tenant ci.TenantID, repo, ref string, fn func(file string, text []byte)) (commit string, _ error) {
+// The Found has no Request.
+func (s *Service) EachWorkflow(ctx context.Context, tenant ci.TenantID, repo, ref string, fn func(Found)) (commit string, _ error) {
 	r, client, head, err := s.open(ctx, Lookup{Tenant: tenant, URL: repo, Ref: ref, LinkedOnly: true})
 	if err != nil {
 		return "", err
@@ -78,12 +79,13 @@ func (s *Service) EachWorkflow(ctx context.Context, tenant ci.TenantID, repo, re
 	if err != nil {
 		return "", links.Explain("repo", err)
 	}
+	in := newIncluder(&s.cfg, r, client, head.Commit)
 	for _, file := range paths[:min(len(paths), maxFiles)] {
 		text, err := client.ReadFile(ctx, r.Name, head.Commit, file, spec.MaxBytes)
 		if err != nil {
 			return "", links.Explain("workflow", err)
 		}
-		fn(file, text)
+		fn(Found{File: file, Text: text, includer: in})
 	}
 	return head.Commit, nil
 }

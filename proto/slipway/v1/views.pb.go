@@ -729,6 +729,7 @@ type InspectWorkflowResponse struct {
 	Problems      []*Problem             `protobuf:"bytes,3,rep,name=problems,proto3" json:"problems,omitempty"`
 	Valid         bool                   `protobuf:"varint,4,opt,name=valid,proto3" json:"valid,omitempty"` // no problem is an error
 	File          string                 `protobuf:"bytes,5,opt,name=file,proto3" json:"file,omitempty"`
+	Environments  []*WorkflowEnvironment `protobuf:"bytes,6,rep,name=environments,proto3" json:"environments,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -798,6 +799,74 @@ func (x *InspectWorkflowResponse) GetFile() string {
 	return ""
 }
 
+func (x *InspectWorkflowResponse) GetEnvironments() []*WorkflowEnvironment {
+	if x != nil {
+		return x.Environments
+	}
+	return nil
+}
+
+// WorkflowEnvironment is what a workflow changes for one environment.
+type WorkflowEnvironment struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Params        map[string]string      `protobuf:"bytes,2,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // replace the defaults
+	Skip          []string               `protobuf:"bytes,3,rep,name=skip,proto3" json:"skip,omitempty"`                                                                               // steps and groups
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WorkflowEnvironment) Reset() {
+	*x = WorkflowEnvironment{}
+	mi := &file_slipway_v1_views_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkflowEnvironment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkflowEnvironment) ProtoMessage() {}
+
+func (x *WorkflowEnvironment) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_views_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkflowEnvironment.ProtoReflect.Descriptor instead.
+func (*WorkflowEnvironment) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *WorkflowEnvironment) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *WorkflowEnvironment) GetParams() map[string]string {
+	if x != nil {
+		return x.Params
+	}
+	return nil
+}
+
+func (x *WorkflowEnvironment) GetSkip() []string {
+	if x != nil {
+		return x.Skip
+	}
+	return nil
+}
+
 type ListRepoWorkflowsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -809,7 +878,7 @@ type ListRepoWorkflowsRequest struct {
 
 func (x *ListRepoWorkflowsRequest) Reset() {
 	*x = ListRepoWorkflowsRequest{}
-	mi := &file_slipway_v1_views_proto_msgTypes[11]
+	mi := &file_slipway_v1_views_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -821,7 +890,7 @@ func (x *ListRepoWorkflowsRequest) String() string {
 func (*ListRepoWorkflowsRequest) ProtoMessage() {}
 
 func (x *ListRepoWorkflowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[11]
+	mi := &file_slipway_v1_views_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -834,7 +903,7 @@ func (x *ListRepoWorkflowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepoWorkflowsRequest.ProtoReflect.Descriptor instead.
 func (*ListRepoWorkflowsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{11}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListRepoWorkflowsRequest) GetTenant() string {
@@ -868,7 +937,7 @@ type ListRepoWorkflowsResponse struct {
 
 func (x *ListRepoWorkflowsResponse) Reset() {
 	*x = ListRepoWorkflowsResponse{}
-	mi := &file_slipway_v1_views_proto_msgTypes[12]
+	mi := &file_slipway_v1_views_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -880,7 +949,7 @@ func (x *ListRepoWorkflowsResponse) String() string {
 func (*ListRepoWorkflowsResponse) ProtoMessage() {}
 
 func (x *ListRepoWorkflowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[12]
+	mi := &file_slipway_v1_views_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -893,7 +962,7 @@ func (x *ListRepoWorkflowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepoWorkflowsResponse.ProtoReflect.Descriptor instead.
 func (*ListRepoWorkflowsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{12}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListRepoWorkflowsResponse) GetSha() string {
@@ -921,7 +990,7 @@ type RepeatRunRequest struct {
 
 func (x *RepeatRunRequest) Reset() {
 	*x = RepeatRunRequest{}
-	mi := &file_slipway_v1_views_proto_msgTypes[13]
+	mi := &file_slipway_v1_views_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -933,7 +1002,7 @@ func (x *RepeatRunRequest) String() string {
 func (*RepeatRunRequest) ProtoMessage() {}
 
 func (x *RepeatRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[13]
+	mi := &file_slipway_v1_views_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -946,7 +1015,7 @@ func (x *RepeatRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepeatRunRequest.ProtoReflect.Descriptor instead.
 func (*RepeatRunRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RepeatRunRequest) GetRun() string {
@@ -979,7 +1048,7 @@ type RepeatRunResponse struct {
 
 func (x *RepeatRunResponse) Reset() {
 	*x = RepeatRunResponse{}
-	mi := &file_slipway_v1_views_proto_msgTypes[14]
+	mi := &file_slipway_v1_views_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -991,7 +1060,7 @@ func (x *RepeatRunResponse) String() string {
 func (*RepeatRunResponse) ProtoMessage() {}
 
 func (x *RepeatRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[14]
+	mi := &file_slipway_v1_views_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1004,7 +1073,7 @@ func (x *RepeatRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepeatRunResponse.ProtoReflect.Descriptor instead.
 func (*RepeatRunResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RepeatRunResponse) GetRun() *Run {
@@ -1022,7 +1091,7 @@ type GetHomeRequest struct {
 
 func (x *GetHomeRequest) Reset() {
 	*x = GetHomeRequest{}
-	mi := &file_slipway_v1_views_proto_msgTypes[15]
+	mi := &file_slipway_v1_views_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1034,7 +1103,7 @@ func (x *GetHomeRequest) String() string {
 func (*GetHomeRequest) ProtoMessage() {}
 
 func (x *GetHomeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[15]
+	mi := &file_slipway_v1_views_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1047,7 +1116,7 @@ func (x *GetHomeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHomeRequest.ProtoReflect.Descriptor instead.
 func (*GetHomeRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{16}
 }
 
 type GetHomeResponse struct {
@@ -1061,7 +1130,7 @@ type GetHomeResponse struct {
 
 func (x *GetHomeResponse) Reset() {
 	*x = GetHomeResponse{}
-	mi := &file_slipway_v1_views_proto_msgTypes[16]
+	mi := &file_slipway_v1_views_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1073,7 +1142,7 @@ func (x *GetHomeResponse) String() string {
 func (*GetHomeResponse) ProtoMessage() {}
 
 func (x *GetHomeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[16]
+	mi := &file_slipway_v1_views_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1086,7 +1155,7 @@ func (x *GetHomeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHomeResponse.ProtoReflect.Descriptor instead.
 func (*GetHomeResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetHomeResponse) GetMine() []*Run {
@@ -1122,7 +1191,7 @@ type BrokenBranch struct {
 
 func (x *BrokenBranch) Reset() {
 	*x = BrokenBranch{}
-	mi := &file_slipway_v1_views_proto_msgTypes[17]
+	mi := &file_slipway_v1_views_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1134,7 +1203,7 @@ func (x *BrokenBranch) String() string {
 func (*BrokenBranch) ProtoMessage() {}
 
 func (x *BrokenBranch) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[17]
+	mi := &file_slipway_v1_views_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1147,7 +1216,7 @@ func (x *BrokenBranch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokenBranch.ProtoReflect.Descriptor instead.
 func (*BrokenBranch) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *BrokenBranch) GetRun() *Run {
@@ -1184,7 +1253,7 @@ type GetRunStatsRequest struct {
 
 func (x *GetRunStatsRequest) Reset() {
 	*x = GetRunStatsRequest{}
-	mi := &file_slipway_v1_views_proto_msgTypes[18]
+	mi := &file_slipway_v1_views_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1196,7 +1265,7 @@ func (x *GetRunStatsRequest) String() string {
 func (*GetRunStatsRequest) ProtoMessage() {}
 
 func (x *GetRunStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[18]
+	mi := &file_slipway_v1_views_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1209,7 +1278,7 @@ func (x *GetRunStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunStatsRequest.ProtoReflect.Descriptor instead.
 func (*GetRunStatsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetRunStatsRequest) GetTenant() string {
@@ -1259,7 +1328,7 @@ type GetRunStatsResponse struct {
 
 func (x *GetRunStatsResponse) Reset() {
 	*x = GetRunStatsResponse{}
-	mi := &file_slipway_v1_views_proto_msgTypes[19]
+	mi := &file_slipway_v1_views_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1271,7 +1340,7 @@ func (x *GetRunStatsResponse) String() string {
 func (*GetRunStatsResponse) ProtoMessage() {}
 
 func (x *GetRunStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[19]
+	mi := &file_slipway_v1_views_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1284,7 +1353,7 @@ func (x *GetRunStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunStatsResponse.ProtoReflect.Descriptor instead.
 func (*GetRunStatsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetRunStatsResponse) GetTotal() *RunStats {
@@ -1330,7 +1399,7 @@ type RunStats struct {
 
 func (x *RunStats) Reset() {
 	*x = RunStats{}
-	mi := &file_slipway_v1_views_proto_msgTypes[20]
+	mi := &file_slipway_v1_views_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1342,7 +1411,7 @@ func (x *RunStats) String() string {
 func (*RunStats) ProtoMessage() {}
 
 func (x *RunStats) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[20]
+	mi := &file_slipway_v1_views_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1355,7 +1424,7 @@ func (x *RunStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunStats.ProtoReflect.Descriptor instead.
 func (*RunStats) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RunStats) GetStart() *timestamppb.Timestamp {
@@ -1410,7 +1479,7 @@ type ListQueueRequest struct {
 
 func (x *ListQueueRequest) Reset() {
 	*x = ListQueueRequest{}
-	mi := &file_slipway_v1_views_proto_msgTypes[21]
+	mi := &file_slipway_v1_views_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1422,7 +1491,7 @@ func (x *ListQueueRequest) String() string {
 func (*ListQueueRequest) ProtoMessage() {}
 
 func (x *ListQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[21]
+	mi := &file_slipway_v1_views_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1435,7 +1504,7 @@ func (x *ListQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueRequest.ProtoReflect.Descriptor instead.
 func (*ListQueueRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListQueueRequest) GetTenant() string {
@@ -1463,7 +1532,7 @@ type ListQueueResponse struct {
 
 func (x *ListQueueResponse) Reset() {
 	*x = ListQueueResponse{}
-	mi := &file_slipway_v1_views_proto_msgTypes[22]
+	mi := &file_slipway_v1_views_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1475,7 +1544,7 @@ func (x *ListQueueResponse) String() string {
 func (*ListQueueResponse) ProtoMessage() {}
 
 func (x *ListQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[22]
+	mi := &file_slipway_v1_views_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1488,7 +1557,7 @@ func (x *ListQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueResponse.ProtoReflect.Descriptor instead.
 func (*ListQueueResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListQueueResponse) GetSteps() []*QueuedStep {
@@ -1526,7 +1595,7 @@ type QueuedStep struct {
 
 func (x *QueuedStep) Reset() {
 	*x = QueuedStep{}
-	mi := &file_slipway_v1_views_proto_msgTypes[23]
+	mi := &file_slipway_v1_views_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1538,7 +1607,7 @@ func (x *QueuedStep) String() string {
 func (*QueuedStep) ProtoMessage() {}
 
 func (x *QueuedStep) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[23]
+	mi := &file_slipway_v1_views_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1551,7 +1620,7 @@ func (x *QueuedStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuedStep.ProtoReflect.Descriptor instead.
 func (*QueuedStep) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *QueuedStep) GetTenant() string {
@@ -1666,13 +1735,21 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Q\n" +
 	"\x16InspectWorkflowRequest\x12#\n" +
 	"\rworkflow_yaml\x18\x01 \x01(\tR\fworkflowYaml\x12\x12\n" +
-	"\x04file\x18\x02 \x01(\tR\x04file\"\xb7\x01\n" +
+	"\x04file\x18\x02 \x01(\tR\x04file\"\xfc\x01\n" +
 	"\x17InspectWorkflowResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x06params\x18\x02 \x03(\v2\x15.slipway.v1.ParamSpecR\x06params\x12/\n" +
 	"\bproblems\x18\x03 \x03(\v2\x13.slipway.v1.ProblemR\bproblems\x12\x14\n" +
 	"\x05valid\x18\x04 \x01(\bR\x05valid\x12\x12\n" +
-	"\x04file\x18\x05 \x01(\tR\x04file\"X\n" +
+	"\x04file\x18\x05 \x01(\tR\x04file\x12C\n" +
+	"\fenvironments\x18\x06 \x03(\v2\x1f.slipway.v1.WorkflowEnvironmentR\fenvironments\"\xbd\x01\n" +
+	"\x13WorkflowEnvironment\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12C\n" +
+	"\x06params\x18\x02 \x03(\v2+.slipway.v1.WorkflowEnvironment.ParamsEntryR\x06params\x12\x12\n" +
+	"\x04skip\x18\x03 \x03(\tR\x04skip\x1a9\n" +
+	"\vParamsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"X\n" +
 	"\x18ListRepoWorkflowsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04repo\x18\x02 \x01(\tR\x04repo\x12\x10\n" +
@@ -1765,7 +1842,7 @@ func file_slipway_v1_views_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_views_proto_rawDescData
 }
 
-var file_slipway_v1_views_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_slipway_v1_views_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_slipway_v1_views_proto_goTypes = []any{
 	(*SearchLogRequest)(nil),          // 0: slipway.v1.SearchLogRequest
 	(*SearchLogResponse)(nil),         // 1: slipway.v1.SearchLogResponse
@@ -1778,73 +1855,77 @@ var file_slipway_v1_views_proto_goTypes = []any{
 	(*StepOverride)(nil),              // 8: slipway.v1.StepOverride
 	(*InspectWorkflowRequest)(nil),    // 9: slipway.v1.InspectWorkflowRequest
 	(*InspectWorkflowResponse)(nil),   // 10: slipway.v1.InspectWorkflowResponse
-	(*ListRepoWorkflowsRequest)(nil),  // 11: slipway.v1.ListRepoWorkflowsRequest
-	(*ListRepoWorkflowsResponse)(nil), // 12: slipway.v1.ListRepoWorkflowsResponse
-	(*RepeatRunRequest)(nil),          // 13: slipway.v1.RepeatRunRequest
-	(*RepeatRunResponse)(nil),         // 14: slipway.v1.RepeatRunResponse
-	(*GetHomeRequest)(nil),            // 15: slipway.v1.GetHomeRequest
-	(*GetHomeResponse)(nil),           // 16: slipway.v1.GetHomeResponse
-	(*BrokenBranch)(nil),              // 17: slipway.v1.BrokenBranch
-	(*GetRunStatsRequest)(nil),        // 18: slipway.v1.GetRunStatsRequest
-	(*GetRunStatsResponse)(nil),       // 19: slipway.v1.GetRunStatsResponse
-	(*RunStats)(nil),                  // 20: slipway.v1.RunStats
-	(*ListQueueRequest)(nil),          // 21: slipway.v1.ListQueueRequest
-	(*ListQueueResponse)(nil),         // 22: slipway.v1.ListQueueResponse
-	(*QueuedStep)(nil),                // 23: slipway.v1.QueuedStep
-	nil,                               // 24: slipway.v1.StepOverride.ParamsEntry
-	nil,                               // 25: slipway.v1.RepeatRunRequest.ParamsEntry
-	nil,                               // 26: slipway.v1.ListQueueResponse.ReasonsEntry
-	(*timestamppb.Timestamp)(nil),     // 27: google.protobuf.Timestamp
-	(*Problem)(nil),                   // 28: slipway.v1.Problem
-	(*Run)(nil),                       // 29: slipway.v1.Run
-	(*WaitReason)(nil),                // 30: slipway.v1.WaitReason
+	(*WorkflowEnvironment)(nil),       // 11: slipway.v1.WorkflowEnvironment
+	(*ListRepoWorkflowsRequest)(nil),  // 12: slipway.v1.ListRepoWorkflowsRequest
+	(*ListRepoWorkflowsResponse)(nil), // 13: slipway.v1.ListRepoWorkflowsResponse
+	(*RepeatRunRequest)(nil),          // 14: slipway.v1.RepeatRunRequest
+	(*RepeatRunResponse)(nil),         // 15: slipway.v1.RepeatRunResponse
+	(*GetHomeRequest)(nil),            // 16: slipway.v1.GetHomeRequest
+	(*GetHomeResponse)(nil),           // 17: slipway.v1.GetHomeResponse
+	(*BrokenBranch)(nil),              // 18: slipway.v1.BrokenBranch
+	(*GetRunStatsRequest)(nil),        // 19: slipway.v1.GetRunStatsRequest
+	(*GetRunStatsResponse)(nil),       // 20: slipway.v1.GetRunStatsResponse
+	(*RunStats)(nil),                  // 21: slipway.v1.RunStats
+	(*ListQueueRequest)(nil),          // 22: slipway.v1.ListQueueRequest
+	(*ListQueueResponse)(nil),         // 23: slipway.v1.ListQueueResponse
+	(*QueuedStep)(nil),                // 24: slipway.v1.QueuedStep
+	nil,                               // 25: slipway.v1.StepOverride.ParamsEntry
+	nil,                               // 26: slipway.v1.WorkflowEnvironment.ParamsEntry
+	nil,                               // 27: slipway.v1.RepeatRunRequest.ParamsEntry
+	nil,                               // 28: slipway.v1.ListQueueResponse.ReasonsEntry
+	(*timestamppb.Timestamp)(nil),     // 29: google.protobuf.Timestamp
+	(*Problem)(nil),                   // 30: slipway.v1.Problem
+	(*Run)(nil),                       // 31: slipway.v1.Run
+	(*WaitReason)(nil),                // 32: slipway.v1.WaitReason
 }
 var file_slipway_v1_views_proto_depIdxs = []int32{
 	2,  // 0: slipway.v1.SearchLogResponse.matches:type_name -> slipway.v1.LogMatch
-	27, // 1: slipway.v1.GetLogDownloadResponse.expires_at:type_name -> google.protobuf.Timestamp
+	29, // 1: slipway.v1.GetLogDownloadResponse.expires_at:type_name -> google.protobuf.Timestamp
 	5,  // 2: slipway.v1.GetRunWorkflowResponse.params:type_name -> slipway.v1.ParamSpec
 	8,  // 3: slipway.v1.GetRunWorkflowResponse.overrides:type_name -> slipway.v1.StepOverride
-	24, // 4: slipway.v1.StepOverride.params:type_name -> slipway.v1.StepOverride.ParamsEntry
+	25, // 4: slipway.v1.StepOverride.params:type_name -> slipway.v1.StepOverride.ParamsEntry
 	5,  // 5: slipway.v1.InspectWorkflowResponse.params:type_name -> slipway.v1.ParamSpec
-	28, // 6: slipway.v1.InspectWorkflowResponse.problems:type_name -> slipway.v1.Problem
-	10, // 7: slipway.v1.ListRepoWorkflowsResponse.workflows:type_name -> slipway.v1.InspectWorkflowResponse
-	25, // 8: slipway.v1.RepeatRunRequest.params:type_name -> slipway.v1.RepeatRunRequest.ParamsEntry
-	29, // 9: slipway.v1.RepeatRunResponse.run:type_name -> slipway.v1.Run
-	29, // 10: slipway.v1.GetHomeResponse.mine:type_name -> slipway.v1.Run
-	17, // 11: slipway.v1.GetHomeResponse.broken:type_name -> slipway.v1.BrokenBranch
-	29, // 12: slipway.v1.GetHomeResponse.blocked:type_name -> slipway.v1.Run
-	29, // 13: slipway.v1.BrokenBranch.run:type_name -> slipway.v1.Run
-	27, // 14: slipway.v1.BrokenBranch.since:type_name -> google.protobuf.Timestamp
-	20, // 15: slipway.v1.GetRunStatsResponse.total:type_name -> slipway.v1.RunStats
-	20, // 16: slipway.v1.GetRunStatsResponse.days:type_name -> slipway.v1.RunStats
-	27, // 17: slipway.v1.RunStats.start:type_name -> google.protobuf.Timestamp
-	23, // 18: slipway.v1.ListQueueResponse.steps:type_name -> slipway.v1.QueuedStep
-	26, // 19: slipway.v1.ListQueueResponse.reasons:type_name -> slipway.v1.ListQueueResponse.ReasonsEntry
-	27, // 20: slipway.v1.QueuedStep.queued_at:type_name -> google.protobuf.Timestamp
-	30, // 21: slipway.v1.QueuedStep.reason:type_name -> slipway.v1.WaitReason
-	0,  // 22: slipway.v1.LogService.SearchLog:input_type -> slipway.v1.SearchLogRequest
-	3,  // 23: slipway.v1.LogService.GetLogDownload:input_type -> slipway.v1.GetLogDownloadRequest
-	6,  // 24: slipway.v1.WorkflowService.GetRunWorkflow:input_type -> slipway.v1.GetRunWorkflowRequest
-	9,  // 25: slipway.v1.WorkflowService.InspectWorkflow:input_type -> slipway.v1.InspectWorkflowRequest
-	11, // 26: slipway.v1.WorkflowService.ListRepoWorkflows:input_type -> slipway.v1.ListRepoWorkflowsRequest
-	13, // 27: slipway.v1.WorkflowService.RepeatRun:input_type -> slipway.v1.RepeatRunRequest
-	15, // 28: slipway.v1.DashboardService.GetHome:input_type -> slipway.v1.GetHomeRequest
-	18, // 29: slipway.v1.DashboardService.GetRunStats:input_type -> slipway.v1.GetRunStatsRequest
-	21, // 30: slipway.v1.DashboardService.ListQueue:input_type -> slipway.v1.ListQueueRequest
-	1,  // 31: slipway.v1.LogService.SearchLog:output_type -> slipway.v1.SearchLogResponse
-	4,  // 32: slipway.v1.LogService.GetLogDownload:output_type -> slipway.v1.GetLogDownloadResponse
-	7,  // 33: slipway.v1.WorkflowService.GetRunWorkflow:output_type -> slipway.v1.GetRunWorkflowResponse
-	10, // 34: slipway.v1.WorkflowService.InspectWorkflow:output_type -> slipway.v1.InspectWorkflowResponse
-	12, // 35: slipway.v1.WorkflowService.ListRepoWorkflows:output_type -> slipway.v1.ListRepoWorkflowsResponse
-	14, // 36: slipway.v1.WorkflowService.RepeatRun:output_type -> slipway.v1.RepeatRunResponse
-	16, // 37: slipway.v1.DashboardService.GetHome:output_type -> slipway.v1.GetHomeResponse
-	19, // 38: slipway.v1.DashboardService.GetRunStats:output_type -> slipway.v1.GetRunStatsResponse
-	22, // 39: slipway.v1.DashboardService.ListQueue:output_type -> slipway.v1.ListQueueResponse
-	31, // [31:40] is the sub-list for method output_type
-	22, // [22:31] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	30, // 6: slipway.v1.InspectWorkflowResponse.problems:type_name -> slipway.v1.Problem
+	11, // 7: slipway.v1.InspectWorkflowResponse.environments:type_name -> slipway.v1.WorkflowEnvironment
+	26, // 8: slipway.v1.WorkflowEnvironment.params:type_name -> slipway.v1.WorkflowEnvironment.ParamsEntry
+	10, // 9: slipway.v1.ListRepoWorkflowsResponse.workflows:type_name -> slipway.v1.InspectWorkflowResponse
+	27, // 10: slipway.v1.RepeatRunRequest.params:type_name -> slipway.v1.RepeatRunRequest.ParamsEntry
+	31, // 11: slipway.v1.RepeatRunResponse.run:type_name -> slipway.v1.Run
+	31, // 12: slipway.v1.GetHomeResponse.mine:type_name -> slipway.v1.Run
+	18, // 13: slipway.v1.GetHomeResponse.broken:type_name -> slipway.v1.BrokenBranch
+	31, // 14: slipway.v1.GetHomeResponse.blocked:type_name -> slipway.v1.Run
+	31, // 15: slipway.v1.BrokenBranch.run:type_name -> slipway.v1.Run
+	29, // 16: slipway.v1.BrokenBranch.since:type_name -> google.protobuf.Timestamp
+	21, // 17: slipway.v1.GetRunStatsResponse.total:type_name -> slipway.v1.RunStats
+	21, // 18: slipway.v1.GetRunStatsResponse.days:type_name -> slipway.v1.RunStats
+	29, // 19: slipway.v1.RunStats.start:type_name -> google.protobuf.Timestamp
+	24, // 20: slipway.v1.ListQueueResponse.steps:type_name -> slipway.v1.QueuedStep
+	28, // 21: slipway.v1.ListQueueResponse.reasons:type_name -> slipway.v1.ListQueueResponse.ReasonsEntry
+	29, // 22: slipway.v1.QueuedStep.queued_at:type_name -> google.protobuf.Timestamp
+	32, // 23: slipway.v1.QueuedStep.reason:type_name -> slipway.v1.WaitReason
+	0,  // 24: slipway.v1.LogService.SearchLog:input_type -> slipway.v1.SearchLogRequest
+	3,  // 25: slipway.v1.LogService.GetLogDownload:input_type -> slipway.v1.GetLogDownloadRequest
+	6,  // 26: slipway.v1.WorkflowService.GetRunWorkflow:input_type -> slipway.v1.GetRunWorkflowRequest
+	9,  // 27: slipway.v1.WorkflowService.InspectWorkflow:input_type -> slipway.v1.InspectWorkflowRequest
+	12, // 28: slipway.v1.WorkflowService.ListRepoWorkflows:input_type -> slipway.v1.ListRepoWorkflowsRequest
+	14, // 29: slipway.v1.WorkflowService.RepeatRun:input_type -> slipway.v1.RepeatRunRequest
+	16, // 30: slipway.v1.DashboardService.GetHome:input_type -> slipway.v1.GetHomeRequest
+	19, // 31: slipway.v1.DashboardService.GetRunStats:input_type -> slipway.v1.GetRunStatsRequest
+	22, // 32: slipway.v1.DashboardService.ListQueue:input_type -> slipway.v1.ListQueueRequest
+	1,  // 33: slipway.v1.LogService.SearchLog:output_type -> slipway.v1.SearchLogResponse
+	4,  // 34: slipway.v1.LogService.GetLogDownload:output_type -> slipway.v1.GetLogDownloadResponse
+	7,  // 35: slipway.v1.WorkflowService.GetRunWorkflow:output_type -> slipway.v1.GetRunWorkflowResponse
+	10, // 36: slipway.v1.WorkflowService.InspectWorkflow:output_type -> slipway.v1.InspectWorkflowResponse
+	13, // 37: slipway.v1.WorkflowService.ListRepoWorkflows:output_type -> slipway.v1.ListRepoWorkflowsResponse
+	15, // 38: slipway.v1.WorkflowService.RepeatRun:output_type -> slipway.v1.RepeatRunResponse
+	17, // 39: slipway.v1.DashboardService.GetHome:output_type -> slipway.v1.GetHomeResponse
+	20, // 40: slipway.v1.DashboardService.GetRunStats:output_type -> slipway.v1.GetRunStatsResponse
+	23, // 41: slipway.v1.DashboardService.ListQueue:output_type -> slipway.v1.ListQueueResponse
+	33, // [33:42] is the sub-list for method output_type
+	24, // [24:33] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_views_proto_init() }
@@ -1860,7 +1941,7 @@ func file_slipway_v1_views_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_views_proto_rawDesc), len(file_slipway_v1_views_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -34,6 +34,7 @@ export function RunHeader({ run }: { run: Run }) {
             <StatusBadge state={run.state} />
           </span>
           {failing && !isFinished(run.state) && <Badge tone="danger">Failing</Badge>}
+          {run.environment && <Badge title="The environment that selected the parameters">{run.environment}</Badge>}
           {run.trust === "protected" && <Badge title="The workflow was read from a protected ref">Protected</Badge>}
           {run.trust === "untrusted" && (
             <Badge tone="warning" title="The run has no secrets and no host access">

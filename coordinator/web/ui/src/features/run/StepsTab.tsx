@@ -10,6 +10,8 @@ import { words } from "@/lib/format";
 import { useNarrow, useShortcut } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
 import { isFailed, toneOf } from "@/lib/states";
+import { GroupRow } from "./GroupRow";
+import { groupRows } from "./groups";
 import type { RunTabProps } from "./RunPage";
 import { StepPanel } from "./StepPanel";
 import { stepName, stepOfInterest } from "./useRun";
@@ -65,6 +67,8 @@ function StepList({ run, selected }: { run: Run; selected: Step | undefined }) {
   const steps = wanted
     ? run.steps.filter((step) => `${step.id} ${step.name} ${words(step.state)}`.toLowerCase().includes(wanted))
     : run.steps;
+  const [closed, setClosed] = useState<Record<string, boolean>>({});
+  const rows = wanted ? steps : groupRows(steps, (group) => closed[group] !== true);
   const counts = new Map<string, number>();
   for (const { state } of run.steps) counts.set(state, (counts.get(state) ?? 0) + 1);
   return (
@@ -87,23 +91,31 @@ function StepList({ run, selected }: { run: Run; selected: Step | undefined }) {
         )}
         {steps.length === 0 && <small>No step matches.</small>}
       </div>
-      <VirtualList items={steps} rowHeight={34} focus={selected ? steps.indexOf(selected) : -1}>
-        {(step) => (
-          <Link href={paths.step(run.id, step.id)} aria-current={step === selected ? "page" : undefined}>
-            <StatusIcon state={step.state} />
-            <span className="truncate" title={stepName(step)}>
-              {stepName(step)}
-            </span>
-            {step.attempts.length > 1 && (
-              <span className="count" title={`${step.attempts.length} attempts`}>
-                ×{step.attempts.length}
+      <VirtualList items={rows} rowHeight={34} focus={selected ? rows.indexOf(selected) : -1}>
+        {(step) =>
+          "open" in step ? (
+            <GroupRow group={step} onToggle={() => setClosed({ ...closed, [step.id]: step.open })} />
+          ) : (
+            <Link
+              href={paths.step(run.id, step.id)}
+              className={step.group && !wanted ? "grouped" : undefined}
+              aria-current={step === selected ? "page" : undefined}
+            >
+              <StatusIcon state={step.state} />
+              <span className="truncate" title={stepName(step)}>
+                {stepName(step)}
               </span>
-            )}
-            <small>
-              <Elapsed of={step} />
-            </small>
-          </Link>
-        )}
+              {step.attempts.length > 1 && (
+                <span className="count" title={`${step.attempts.length} attempts`}>
+                  ×{step.attempts.length}
+                </span>
+              )}
+              <small>
+                <Elapsed of={step} />
+              </small>
+            </Link>
+          )
+        }
       </VirtualList>
     </nav>
   );

@@ -14,10 +14,10 @@ import { Form, Input, Select, TextArea, type Values } from "@/components/Form";
 import { Card, Tabs } from "@/components/Layout";
 import { Empty, Loaded } from "@/components/States";
 import { Callout } from "@/components/Status";
-import { changedParams, ParamFields } from "@/features/run/ParamFields";
 import { sentence } from "@/lib/format";
 import { useDebounced } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
+import { RunInputs, runInputs } from "./RunInputs";
 
 export function StartRun({ tenant }: { tenant: string }) {
   const [query] = useSearchParams();
@@ -79,7 +79,7 @@ function FromRepo({ tenant, repos }: { tenant: string; repos: Repo[] }) {
     act(RepoService.method.runRepo, {
       ...source,
       workflow: workflow?.file,
-      params: changedParams(workflow?.params ?? [], values),
+      ...runInputs(workflow, values),
       linkedOnly: true,
     }).then(openRun);
   return (
@@ -148,7 +148,7 @@ function FromFile({ tenant }: { tenant: string }) {
   });
   const current = file.workflowYaml === text && !inspected.isPlaceholderData;
   const start = (values: Values) =>
-    act(RunService.method.submitRun, { ...file, tenant, params: changedParams(inspected.data?.params ?? [], values) }).then(openRun);
+    act(RunService.method.submitRun, { ...file, tenant, ...runInputs(inspected.data, values) }).then(openRun);
   return (
     <Form submit="Start run" onSubmit={start} disabled={!current || !inspected.data?.valid}>
       <TextArea
@@ -167,19 +167,19 @@ function Inspection({ workflow }: { workflow: InspectWorkflowResponse }) {
   return (
     <>
       {workflow.problems.map((problem, i) => (
-        <ProblemNote key={i} problem={problem} />
+        <ProblemNote key={i} problem={problem} included={problem.file !== workflow.file} />
       ))}
-      {/* The key resets the controls when the declarations change. */}
-      <ParamFields key={JSON.stringify(workflow.params)} specs={workflow.params} />
+      <RunInputs workflow={workflow} />
     </>
   );
 }
 
-function ProblemNote({ problem: { line, column, severity, message, hint, excerpt } }: { problem: Problem }) {
+function ProblemNote({ problem, included }: { problem: Problem; included: boolean }) {
+  const { file, line, column, severity, message, hint, excerpt } = problem;
   return (
     <Callout
       tone={severity === "error" ? "danger" : "warning"}
-      title={line > 0 ? `Line ${line}, column ${column}: ${message}` : sentence(message)}
+      title={line > 0 ? `${included ? `${file}, line` : "Line"} ${line}, column ${column}: ${message}` : sentence(message)}
     >
       {excerpt && <pre className="pre-wrap">{excerpt}</pre>}
       {sentence(hint)}

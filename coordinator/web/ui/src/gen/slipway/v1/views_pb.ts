@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/views.proto.
  */
 export const file_slipway_v1_views: GenFile = /*@__PURE__*/
-  fileDesc("ChZzbGlwd2F5L3YxL3ZpZXdzLnByb3RvEgpzbGlwd2F5LnYxIpMBChBTZWFyY2hMb2dSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg8KB2F0dGVtcHQYAyABKAUSDQoFcXVlcnkYBCABKAkSDQoFcmVnZXgYBSABKAgSFgoOY2FzZV9zZW5zaXRpdmUYBiABKAgSDgoGY3Vyc29yGAcgASgJEg0KBWxpbWl0GAggASgFIlgKEVNlYXJjaExvZ1Jlc3BvbnNlEiUKB21hdGNoZXMYASADKAsyFC5zbGlwd2F5LnYxLkxvZ01hdGNoEg4KBmN1cnNvchgCIAEoCRIMCgRkb25lGAMgASgIIiYKCExvZ01hdGNoEgwKBGxpbmUYASABKAESDAoEdGV4dBgCIAEoCSJXChVHZXRMb2dEb3dubG9hZFJlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSDwoHYXR0ZW1wdBgDIAEoBRISCgp0aW1lc3RhbXBzGAQgASgIIlYKFkdldExvZ0Rvd25sb2FkUmVzcG9uc2USDAoEcGF0aBgBIAEoCRIuCgpleHBpcmVzX2F0GAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLoAQoJUGFyYW1TcGVjEgwKBG5hbWUYASABKAkSDAoEdHlwZRgCIAEoCRITCgtkZXNjcmlwdGlvbhgDIAEoCRIaCg1kZWZhdWx0X3ZhbHVlGAQgASgJSACIAQESDwoHb3B0aW9ucxgFIAMoCRIQCgNtaW4YBiABKAFIAYgBARIQCgNtYXgYByABKAFIAogBARISCgptaW5fbGVuZ3RoGAggASgFEhIKCm1heF9sZW5ndGgYCSABKAUSDwoHcGF0dGVybhgKIAEoCUIQCg5fZGVmYXVsdF92YWx1ZUIGCgRfbWluQgYKBF9tYXgiRwoVR2V0UnVuV29ya2Zsb3dSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEhMKC3BhcmFtc19vbmx5GAMgASgIIowBChZHZXRSdW5Xb3JrZmxvd1Jlc3BvbnNlEgwKBG5hbWUYASABKAkSJQoGcGFyYW1zGAIgAygLMhUuc2xpcHdheS52MS5QYXJhbVNwZWMSEAoIcmVzb2x2ZWQYAyABKAkSKwoJb3ZlcnJpZGVzGAQgAygLMhguc2xpcHdheS52MS5TdGVwT3ZlcnJpZGUimgEKDFN0ZXBPdmVycmlkZRIMCgRzdGVwGAEgASgJEjQKBnBhcmFtcxgCIAMoCzIkLnNsaXB3YXkudjEuU3RlcE92ZXJyaWRlLlBhcmFtc0VudHJ5EgsKA2VudhgDIAMoCRIKCgJieRgEIAEoCRotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIj0KFkluc3BlY3RXb3JrZmxvd1JlcXVlc3QSFQoNd29ya2Zsb3dfeWFtbBgBIAEoCRIMCgRmaWxlGAIgASgJIpIBChdJbnNwZWN0V29ya2Zsb3dSZXNwb25zZRIMCgRuYW1lGAEgASgJEiUKBnBhcmFtcxgCIAMoCzIVLnNsaXB3YXkudjEuUGFyYW1TcGVjEiUKCHByb2JsZW1zGAMgAygLMhMuc2xpcHdheS52MS5Qcm9ibGVtEg0KBXZhbGlkGAQgASgIEgwKBGZpbGUYBSABKAkiRQoYTGlzdFJlcG9Xb3JrZmxvd3NSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIMCgRyZXBvGAIgASgJEgsKA3JlZhgDIAEoCSJgChlMaXN0UmVwb1dvcmtmbG93c1Jlc3BvbnNlEgsKA3NoYRgBIAEoCRI2Cgl3b3JrZmxvd3MYAiADKAsyIy5zbGlwd2F5LnYxLkluc3BlY3RXb3JrZmxvd1Jlc3BvbnNlIqEBChBSZXBlYXRSdW5SZXF1ZXN0EgsKA3J1bhgBIAEoCRI4CgZwYXJhbXMYAiADKAsyKC5zbGlwd2F5LnYxLlJlcGVhdFJ1blJlcXVlc3QuUGFyYW1zRW50cnkSFwoPaWRlbXBvdGVuY3lfa2V5GAMgASgJGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiMQoRUmVwZWF0UnVuUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4iEAoOR2V0SG9tZVJlcXVlc3QifAoPR2V0SG9tZVJlc3BvbnNlEh0KBG1pbmUYASADKAsyDy5zbGlwd2F5LnYxLlJ1bhIoCgZicm9rZW4YAiADKAsyGC5zbGlwd2F5LnYxLkJyb2tlbkJyYW5jaBIgCgdibG9ja2VkGAMgAygLMg8uc2xpcHdheS52MS5SdW4iaQoMQnJva2VuQnJhbmNoEhwKA3J1bhgBIAEoCzIPLnNsaXB3YXkudjEuUnVuEhAKCGZhaWx1cmVzGAIgASgFEikKBXNpbmNlGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJwChJHZXRSdW5TdGF0c1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhAKCHdvcmtmbG93GAIgASgJEg4KBmJyYW5jaBgDIAEoCRIMCgRkYXlzGAQgASgFEhoKEnV0Y19vZmZzZXRfbWludXRlcxgFIAEoBSKDAQoTR2V0UnVuU3RhdHNSZXNwb25zZRIjCgV0b3RhbBgBIAEoCzIULnNsaXB3YXkudjEuUnVuU3RhdHMSIgoEZGF5cxgCIAMoCzIULnNsaXB3YXkudjEuUnVuU3RhdHMSEQoJd29ya2Zsb3dzGAMgAygJEhAKCGJyYW5jaGVzGAQgAygJIpEBCghSdW5TdGF0cxIpCgVzdGFydBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGcGFzc2VkGAIgASgFEg4KBmZhaWxlZBgDIAEoBRINCgVvdGhlchgEIAEoBRIWCg5tZWRpYW5fc2Vjb25kcxgFIAEoARITCgtwOTVfc2Vjb25kcxgGIAEoASIxChBMaXN0UXVldWVSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRINCgVsaW1pdBgCIAEoBSK2AQoRTGlzdFF1ZXVlUmVzcG9uc2USJQoFc3RlcHMYASADKAsyFi5zbGlwd2F5LnYxLlF1ZXVlZFN0ZXASDQoFdG90YWwYAiABKAUSOwoHcmVhc29ucxgDIAMoCzIqLnNsaXB3YXkudjEuTGlzdFF1ZXVlUmVzcG9uc2UuUmVhc29uc0VudHJ5Gi4KDFJlYXNvbnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAU6AjgBIqABCgpRdWV1ZWRTdGVwEg4KBnRlbmFudBgBIAEoCRILCgNydW4YAiABKAkSEAoId29ya2Zsb3cYAyABKAkSDAoEc3RlcBgEIAEoCRItCglxdWV1ZWRfYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiYKBnJlYXNvbhgGIAEoCzIWLnNsaXB3YXkudjEuV2FpdFJlYXNvbjK5AQoKTG9nU2VydmljZRJNCglTZWFyY2hMb2cSHC5zbGlwd2F5LnYxLlNlYXJjaExvZ1JlcXVlc3QaHS5zbGlwd2F5LnYxLlNlYXJjaExvZ1Jlc3BvbnNlIgOQAgESXAoOR2V0TG9nRG93bmxvYWQSIS5zbGlwd2F5LnYxLkdldExvZ0Rvd25sb2FkUmVxdWVzdBoiLnNsaXB3YXkudjEuR2V0TG9nRG93bmxvYWRSZXNwb25zZSIDkAIBMvcCCg9Xb3JrZmxvd1NlcnZpY2USXAoOR2V0UnVuV29ya2Zsb3cSIS5zbGlwd2F5LnYxLkdldFJ1bldvcmtmbG93UmVxdWVzdBoiLnNsaXB3YXkudjEuR2V0UnVuV29ya2Zsb3dSZXNwb25zZSIDkAIBEloKD0luc3BlY3RXb3JrZmxvdxIiLnNsaXB3YXkudjEuSW5zcGVjdFdvcmtmbG93UmVxdWVzdBojLnNsaXB3YXkudjEuSW5zcGVjdFdvcmtmbG93UmVzcG9uc2USYAoRTGlzdFJlcG9Xb3JrZmxvd3MSJC5zbGlwd2F5LnYxLkxpc3RSZXBvV29ya2Zsb3dzUmVxdWVzdBolLnNsaXB3YXkudjEuTGlzdFJlcG9Xb3JrZmxvd3NSZXNwb25zZRJICglSZXBlYXRSdW4SHC5zbGlwd2F5LnYxLlJlcGVhdFJ1blJlcXVlc3QaHS5zbGlwd2F5LnYxLlJlcGVhdFJ1blJlc3BvbnNlMv8BChBEYXNoYm9hcmRTZXJ2aWNlEkcKB0dldEhvbWUSGi5zbGlwd2F5LnYxLkdldEhvbWVSZXF1ZXN0Ghsuc2xpcHdheS52MS5HZXRIb21lUmVzcG9uc2UiA5ACARJTCgtHZXRSdW5TdGF0cxIeLnNsaXB3YXkudjEuR2V0UnVuU3RhdHNSZXF1ZXN0Gh8uc2xpcHdheS52MS5HZXRSdW5TdGF0c1Jlc3BvbnNlIgOQAgESTQoJTGlzdFF1ZXVlEhwuc2xpcHdheS52MS5MaXN0UXVldWVSZXF1ZXN0Gh0uc2xpcHdheS52MS5MaXN0UXVldWVSZXNwb25zZSIDkAIBQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_slipway_v1_types]);
+  fileDesc("ChZzbGlwd2F5L3YxL3ZpZXdzLnByb3RvEgpzbGlwd2F5LnYxIpMBChBTZWFyY2hMb2dSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg8KB2F0dGVtcHQYAyABKAUSDQoFcXVlcnkYBCABKAkSDQoFcmVnZXgYBSABKAgSFgoOY2FzZV9zZW5zaXRpdmUYBiABKAgSDgoGY3Vyc29yGAcgASgJEg0KBWxpbWl0GAggASgFIlgKEVNlYXJjaExvZ1Jlc3BvbnNlEiUKB21hdGNoZXMYASADKAsyFC5zbGlwd2F5LnYxLkxvZ01hdGNoEg4KBmN1cnNvchgCIAEoCRIMCgRkb25lGAMgASgIIiYKCExvZ01hdGNoEgwKBGxpbmUYASABKAESDAoEdGV4dBgCIAEoCSJXChVHZXRMb2dEb3dubG9hZFJlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSDwoHYXR0ZW1wdBgDIAEoBRISCgp0aW1lc3RhbXBzGAQgASgIIlYKFkdldExvZ0Rvd25sb2FkUmVzcG9uc2USDAoEcGF0aBgBIAEoCRIuCgpleHBpcmVzX2F0GAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLoAQoJUGFyYW1TcGVjEgwKBG5hbWUYASABKAkSDAoEdHlwZRgCIAEoCRITCgtkZXNjcmlwdGlvbhgDIAEoCRIaCg1kZWZhdWx0X3ZhbHVlGAQgASgJSACIAQESDwoHb3B0aW9ucxgFIAMoCRIQCgNtaW4YBiABKAFIAYgBARIQCgNtYXgYByABKAFIAogBARISCgptaW5fbGVuZ3RoGAggASgFEhIKCm1heF9sZW5ndGgYCSABKAUSDwoHcGF0dGVybhgKIAEoCUIQCg5fZGVmYXVsdF92YWx1ZUIGCgRfbWluQgYKBF9tYXgiRwoVR2V0UnVuV29ya2Zsb3dSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEhMKC3BhcmFtc19vbmx5GAMgASgIIowBChZHZXRSdW5Xb3JrZmxvd1Jlc3BvbnNlEgwKBG5hbWUYASABKAkSJQoGcGFyYW1zGAIgAygLMhUuc2xpcHdheS52MS5QYXJhbVNwZWMSEAoIcmVzb2x2ZWQYAyABKAkSKwoJb3ZlcnJpZGVzGAQgAygLMhguc2xpcHdheS52MS5TdGVwT3ZlcnJpZGUimgEKDFN0ZXBPdmVycmlkZRIMCgRzdGVwGAEgASgJEjQKBnBhcmFtcxgCIAMoCzIkLnNsaXB3YXkudjEuU3RlcE92ZXJyaWRlLlBhcmFtc0VudHJ5EgsKA2VudhgDIAMoCRIKCgJieRgEIAEoCRotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIj0KFkluc3BlY3RXb3JrZmxvd1JlcXVlc3QSFQoNd29ya2Zsb3dfeWFtbBgBIAEoCRIMCgRmaWxlGAIgASgJIskBChdJbnNwZWN0V29ya2Zsb3dSZXNwb25zZRIMCgRuYW1lGAEgASgJEiUKBnBhcmFtcxgCIAMoCzIVLnNsaXB3YXkudjEuUGFyYW1TcGVjEiUKCHByb2JsZW1zGAMgAygLMhMuc2xpcHdheS52MS5Qcm9ibGVtEg0KBXZhbGlkGAQgASgIEgwKBGZpbGUYBSABKAkSNQoMZW52aXJvbm1lbnRzGAYgAygLMh8uc2xpcHdheS52MS5Xb3JrZmxvd0Vudmlyb25tZW50Ip0BChNXb3JrZmxvd0Vudmlyb25tZW50EgwKBG5hbWUYASABKAkSOwoGcGFyYW1zGAIgAygLMisuc2xpcHdheS52MS5Xb3JrZmxvd0Vudmlyb25tZW50LlBhcmFtc0VudHJ5EgwKBHNraXAYAyADKAkaLQoLUGFyYW1zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJFChhMaXN0UmVwb1dvcmtmbG93c1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEgwKBHJlcG8YAiABKAkSCwoDcmVmGAMgASgJImAKGUxpc3RSZXBvV29ya2Zsb3dzUmVzcG9uc2USCwoDc2hhGAEgASgJEjYKCXdvcmtmbG93cxgCIAMoCzIjLnNsaXB3YXkudjEuSW5zcGVjdFdvcmtmbG93UmVzcG9uc2UioQEKEFJlcGVhdFJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEjgKBnBhcmFtcxgCIAMoCzIoLnNsaXB3YXkudjEuUmVwZWF0UnVuUmVxdWVzdC5QYXJhbXNFbnRyeRIXCg9pZGVtcG90ZW5jeV9rZXkYAyABKAkaLQoLUGFyYW1zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASIxChFSZXBlYXRSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biIQCg5HZXRIb21lUmVxdWVzdCJ8Cg9HZXRIb21lUmVzcG9uc2USHQoEbWluZRgBIAMoCzIPLnNsaXB3YXkudjEuUnVuEigKBmJyb2tlbhgCIAMoCzIYLnNsaXB3YXkudjEuQnJva2VuQnJhbmNoEiAKB2Jsb2NrZWQYAyADKAsyDy5zbGlwd2F5LnYxLlJ1biJpCgxCcm9rZW5CcmFuY2gSHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SEAoIZmFpbHVyZXMYAiABKAUSKQoFc2luY2UYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInAKEkdldFJ1blN0YXRzUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSEAoId29ya2Zsb3cYAiABKAkSDgoGYnJhbmNoGAMgASgJEgwKBGRheXMYBCABKAUSGgoSdXRjX29mZnNldF9taW51dGVzGAUgASgFIoMBChNHZXRSdW5TdGF0c1Jlc3BvbnNlEiMKBXRvdGFsGAEgASgLMhQuc2xpcHdheS52MS5SdW5TdGF0cxIiCgRkYXlzGAIgAygLMhQuc2xpcHdheS52MS5SdW5TdGF0cxIRCgl3b3JrZmxvd3MYAyADKAkSEAoIYnJhbmNoZXMYBCADKAkikQEKCFJ1blN0YXRzEikKBXN0YXJ0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZwYXNzZWQYAiABKAUSDgoGZmFpbGVkGAMgASgFEg0KBW90aGVyGAQgASgFEhYKDm1lZGlhbl9zZWNvbmRzGAUgASgBEhMKC3A5NV9zZWNvbmRzGAYgASgBIjEKEExpc3RRdWV1ZVJlcXVlc3QSDgoGdGVuYW50GAEgASgJEg0KBWxpbWl0GAIgASgFIrYBChFMaXN0UXVldWVSZXNwb25zZRIlCgVzdGVwcxgBIAMoCzIWLnNsaXB3YXkudjEuUXVldWVkU3RlcBINCgV0b3RhbBgCIAEoBRI7CgdyZWFzb25zGAMgAygLMiouc2xpcHdheS52MS5MaXN0UXVldWVSZXNwb25zZS5SZWFzb25zRW50cnkaLgoMUmVhc29uc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoBToCOAEioAEKClF1ZXVlZFN0ZXASDgoGdGVuYW50GAEgASgJEgsKA3J1bhgCIAEoCRIQCgh3b3JrZmxvdxgDIAEoCRIMCgRzdGVwGAQgASgJEi0KCXF1ZXVlZF9hdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoGcmVhc29uGAYgASgLMhYuc2xpcHdheS52MS5XYWl0UmVhc29uMrkBCgpMb2dTZXJ2aWNlEk0KCVNlYXJjaExvZxIcLnNsaXB3YXkudjEuU2VhcmNoTG9nUmVxdWVzdBodLnNsaXB3YXkudjEuU2VhcmNoTG9nUmVzcG9uc2UiA5ACARJcCg5HZXRMb2dEb3dubG9hZBIhLnNsaXB3YXkudjEuR2V0TG9nRG93bmxvYWRSZXF1ZXN0GiIuc2xpcHdheS52MS5HZXRMb2dEb3dubG9hZFJlc3BvbnNlIgOQAgEy9wIKD1dvcmtmbG93U2VydmljZRJcCg5HZXRSdW5Xb3JrZmxvdxIhLnNsaXB3YXkudjEuR2V0UnVuV29ya2Zsb3dSZXF1ZXN0GiIuc2xpcHdheS52MS5HZXRSdW5Xb3JrZmxvd1Jlc3BvbnNlIgOQAgESWgoPSW5zcGVjdFdvcmtmbG93EiIuc2xpcHdheS52MS5JbnNwZWN0V29ya2Zsb3dSZXF1ZXN0GiMuc2xpcHdheS52MS5JbnNwZWN0V29ya2Zsb3dSZXNwb25zZRJgChFMaXN0UmVwb1dvcmtmbG93cxIkLnNsaXB3YXkudjEuTGlzdFJlcG9Xb3JrZmxvd3NSZXF1ZXN0GiUuc2xpcHdheS52MS5MaXN0UmVwb1dvcmtmbG93c1Jlc3BvbnNlEkgKCVJlcGVhdFJ1bhIcLnNsaXB3YXkudjEuUmVwZWF0UnVuUmVxdWVzdBodLnNsaXB3YXkudjEuUmVwZWF0UnVuUmVzcG9uc2Uy/wEKEERhc2hib2FyZFNlcnZpY2USRwoHR2V0SG9tZRIaLnNsaXB3YXkudjEuR2V0SG9tZVJlcXVlc3QaGy5zbGlwd2F5LnYxLkdldEhvbWVSZXNwb25zZSIDkAIBElMKC0dldFJ1blN0YXRzEh4uc2xpcHdheS52MS5HZXRSdW5TdGF0c1JlcXVlc3QaHy5zbGlwd2F5LnYxLkdldFJ1blN0YXRzUmVzcG9uc2UiA5ACARJNCglMaXN0UXVldWUSHC5zbGlwd2F5LnYxLkxpc3RRdWV1ZVJlcXVlc3QaHS5zbGlwd2F5LnYxLkxpc3RRdWV1ZVJlc3BvbnNlIgOQAgFCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp, file_slipway_v1_types]);
 
 /**
  * @generated from message slipway.v1.SearchLogRequest
@@ -418,6 +418,11 @@ export type InspectWorkflowResponse = Message<"slipway.v1.InspectWorkflowRespons
    * @generated from field: string file = 5;
    */
   file: string;
+
+  /**
+   * @generated from field: repeated slipway.v1.WorkflowEnvironment environments = 6;
+   */
+  environments: WorkflowEnvironment[];
 };
 
 /**
@@ -426,6 +431,39 @@ export type InspectWorkflowResponse = Message<"slipway.v1.InspectWorkflowRespons
  */
 export const InspectWorkflowResponseSchema: GenMessage<InspectWorkflowResponse> = /*@__PURE__*/
   messageDesc(file_slipway_v1_views, 10);
+
+/**
+ * WorkflowEnvironment is what a workflow changes for one environment.
+ *
+ * @generated from message slipway.v1.WorkflowEnvironment
+ */
+export type WorkflowEnvironment = Message<"slipway.v1.WorkflowEnvironment"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * replace the defaults
+   *
+   * @generated from field: map<string, string> params = 2;
+   */
+  params: { [key: string]: string };
+
+  /**
+   * steps and groups
+   *
+   * @generated from field: repeated string skip = 3;
+   */
+  skip: string[];
+};
+
+/**
+ * Describes the message slipway.v1.WorkflowEnvironment.
+ * Use `create(WorkflowEnvironmentSchema)` to create a new message.
+ */
+export const WorkflowEnvironmentSchema: GenMessage<WorkflowEnvironment> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_views, 11);
 
 /**
  * @generated from message slipway.v1.ListRepoWorkflowsRequest
@@ -456,7 +494,7 @@ export type ListRepoWorkflowsRequest = Message<"slipway.v1.ListRepoWorkflowsRequ
  * Use `create(ListRepoWorkflowsRequestSchema)` to create a new message.
  */
 export const ListRepoWorkflowsRequestSchema: GenMessage<ListRepoWorkflowsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 11);
+  messageDesc(file_slipway_v1_views, 12);
 
 /**
  * @generated from message slipway.v1.ListRepoWorkflowsResponse
@@ -478,7 +516,7 @@ export type ListRepoWorkflowsResponse = Message<"slipway.v1.ListRepoWorkflowsRes
  * Use `create(ListRepoWorkflowsResponseSchema)` to create a new message.
  */
 export const ListRepoWorkflowsResponseSchema: GenMessage<ListRepoWorkflowsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 12);
+  messageDesc(file_slipway_v1_views, 13);
 
 /**
  * @generated from message slipway.v1.RepeatRunRequest
@@ -507,7 +545,7 @@ export type RepeatRunRequest = Message<"slipway.v1.RepeatRunRequest"> & {
  * Use `create(RepeatRunRequestSchema)` to create a new message.
  */
 export const RepeatRunRequestSchema: GenMessage<RepeatRunRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 13);
+  messageDesc(file_slipway_v1_views, 14);
 
 /**
  * @generated from message slipway.v1.RepeatRunResponse
@@ -524,7 +562,7 @@ export type RepeatRunResponse = Message<"slipway.v1.RepeatRunResponse"> & {
  * Use `create(RepeatRunResponseSchema)` to create a new message.
  */
 export const RepeatRunResponseSchema: GenMessage<RepeatRunResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 14);
+  messageDesc(file_slipway_v1_views, 15);
 
 /**
  * @generated from message slipway.v1.GetHomeRequest
@@ -537,7 +575,7 @@ export type GetHomeRequest = Message<"slipway.v1.GetHomeRequest"> & {
  * Use `create(GetHomeRequestSchema)` to create a new message.
  */
 export const GetHomeRequestSchema: GenMessage<GetHomeRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 15);
+  messageDesc(file_slipway_v1_views, 16);
 
 /**
  * @generated from message slipway.v1.GetHomeResponse
@@ -568,7 +606,7 @@ export type GetHomeResponse = Message<"slipway.v1.GetHomeResponse"> & {
  * Use `create(GetHomeResponseSchema)` to create a new message.
  */
 export const GetHomeResponseSchema: GenMessage<GetHomeResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 16);
+  messageDesc(file_slipway_v1_views, 17);
 
 /**
  * BrokenBranch is a workflow whose latest result on a default branch is a failure.
@@ -603,7 +641,7 @@ export type BrokenBranch = Message<"slipway.v1.BrokenBranch"> & {
  * Use `create(BrokenBranchSchema)` to create a new message.
  */
 export const BrokenBranchSchema: GenMessage<BrokenBranch> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 17);
+  messageDesc(file_slipway_v1_views, 18);
 
 /**
  * @generated from message slipway.v1.GetRunStatsRequest
@@ -644,7 +682,7 @@ export type GetRunStatsRequest = Message<"slipway.v1.GetRunStatsRequest"> & {
  * Use `create(GetRunStatsRequestSchema)` to create a new message.
  */
 export const GetRunStatsRequestSchema: GenMessage<GetRunStatsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 18);
+  messageDesc(file_slipway_v1_views, 19);
 
 /**
  * @generated from message slipway.v1.GetRunStatsResponse
@@ -682,7 +720,7 @@ export type GetRunStatsResponse = Message<"slipway.v1.GetRunStatsResponse"> & {
  * Use `create(GetRunStatsResponseSchema)` to create a new message.
  */
 export const GetRunStatsResponseSchema: GenMessage<GetRunStatsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 19);
+  messageDesc(file_slipway_v1_views, 20);
 
 /**
  * RunStats counts the runs that were created in a period.
@@ -732,7 +770,7 @@ export type RunStats = Message<"slipway.v1.RunStats"> & {
  * Use `create(RunStatsSchema)` to create a new message.
  */
 export const RunStatsSchema: GenMessage<RunStats> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 20);
+  messageDesc(file_slipway_v1_views, 21);
 
 /**
  * @generated from message slipway.v1.ListQueueRequest
@@ -758,7 +796,7 @@ export type ListQueueRequest = Message<"slipway.v1.ListQueueRequest"> & {
  * Use `create(ListQueueRequestSchema)` to create a new message.
  */
 export const ListQueueRequestSchema: GenMessage<ListQueueRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 21);
+  messageDesc(file_slipway_v1_views, 22);
 
 /**
  * @generated from message slipway.v1.ListQueueResponse
@@ -787,7 +825,7 @@ export type ListQueueResponse = Message<"slipway.v1.ListQueueResponse"> & {
  * Use `create(ListQueueResponseSchema)` to create a new message.
  */
 export const ListQueueResponseSchema: GenMessage<ListQueueResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 22);
+  messageDesc(file_slipway_v1_views, 23);
 
 /**
  * @generated from message slipway.v1.QueuedStep
@@ -829,7 +867,7 @@ export type QueuedStep = Message<"slipway.v1.QueuedStep"> & {
  * Use `create(QueuedStepSchema)` to create a new message.
  */
 export const QueuedStepSchema: GenMessage<QueuedStep> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 23);
+  messageDesc(file_slipway_v1_views, 24);
 
 /**
  * LogService searches and exports logs on the server, so that a client need not read them.

@@ -1,0 +1,19 @@
+import { ChevronDown, ChevronRight } from "lucide-react";
+import { StatusIcon } from "@/components/Status";
+import { type Group, groupState } from "./groups";
+
+/** The row of a matrix in the step list. It shows and hides the matrix's steps. */
+export function GroupRow({ group, onToggle }: { group: Group; onToggle: () => void }) {
+  const passed = group.steps.filter((step) => step.state === "passed").length;
+  const Chevron = group.open ? ChevronDown : ChevronRight;
+  return (
+    <button type="button" className="step-group" aria-expanded={group.open} onClick={onToggle}>
+      <StatusIcon state={groupState(group)} />
+      <span className="truncate">{group.id}</span>
+      <small>
+        {passed}/{group.steps.length} passed
+      </small>
+      <Chevron size={14} aria-hidden />
+    </button>
+  );
+}

@@ -1,0 +1,38 @@
+import type { Step } from "@proto/types_pb";
+
+/** The steps that one matrix or sharded step expanded into. */
+export interface Group {
+  id: string;
+  steps: Step[];
+  open: boolean;
+}
+
+/** Puts a row for each group before its steps, and leaves out the steps of closed groups. */
+export function groupRows(steps: Step[], isOpen: (group: string) => boolean): (Step | Group)[] {
+  const rows: (Step | Group)[] = [];
+  let group: Group | undefined;
+  for (const step of steps) {
+    if (step.group === "") group = undefined;
+    else if (step.group !== group?.id) rows.push((group = { id: step.group, steps: [], open: isOpen(step.group) }));
+    group?.steps.push(step);
+    if (!group || group.open) rows.push(step);
+  }
+  return rows;
+}
+
+const urgency = [
+  ["failed", "timed_out", "lost", "expired"],
+  ["running", "preparing", "reporting", "canceling", "assigned"],
+  ["blocked"],
+  ["queued"],
+  ["pending"],
+  ["canceled", "not_run"],
+  ["soft_failed"],
+  ["passed"],
+].flat();
+
+/** Returns the state that most needs attention. */
+export function groupState({ steps }: Group): string {
+  const states = new Set(steps.map((step) => step.state));
+  return urgency.find((state) => states.has(state)) ?? "skipped";
+}
