@@ -78,7 +78,7 @@ func TestE2EDevBlock(t *testing.T) {
 	}
 	f.eventually("the browser is opened", func() bool {
 		opened, err := os.ReadFile(f.path("opened"))
-		return err == nil && strings.TrimSpace(string(opened)) == a.URL
+		return err == nil && strings.HasPrefix(string(opened), a.URL+"/") && strings.Contains(block, strings.TrimSpace(string(opened)))
 	})
 	if info, err := os.Stat(a.TokenFile); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the token file: %v, %v", info, err)
@@ -112,8 +112,8 @@ func TestE2EDevJSON(t *testing.T) {
 	if err := json.Unmarshal([]byte(line), &a); err != nil {
 		t.Fatalf("%v: %s", err, line)
 	}
-	shape(t, "the announcement", a, "url", "token_file", "s3_endpoint", "bucket", "registry", "data_dir", "node", "gossip", "pid")
-	if len(a) != 9 || a["data_dir"] != f.path("data") || a["pid"] != float64(s.cmd.Process.Pid) {
+	shape(t, "the announcement", a, "url", "token_file", "s3_endpoint", "bucket", "registry", "data_dir", "node", "gossip", "pid", "sign_in_url")
+	if len(a) != 10 || a["data_dir"] != f.path("data") || a["pid"] != float64(s.cmd.Process.Pid) {
 		t.Errorf("the announcement is %s", line)
 	}
 	for _, path := range []string{"/healthz", "/readyz"} {
