@@ -62,7 +62,13 @@ steps:
 	}
 	f.kill()
 	t.Logf("ready %s after the kill", f.readyIn())
-	if diff := cmp.Diff(before, remember()); diff != "" {
+	after := remember()
+	// Each start creates a sign-in link, which is the newest audit entry.
+	newest, older, _ := strings.Cut(after.Audit, "\n")
+	if after.Audit = older; !strings.Contains(newest, `"user.sign_in_link"`) {
+		t.Errorf("the newest audit entry after a restart: %s", newest)
+	}
+	if diff := cmp.Diff(before, after); diff != "" {
 		t.Errorf("after kill -9 and a restart (-before +after):\n%s", diff)
 	}
 	if again := f.run(chain, "--param", "n=3"); again.State != "passed" {
