@@ -27,7 +27,7 @@ func SchemaHandler() http.Handler {
 
 // sentIncludes reads included files from a request. The server fetches nothing for a
 // submitted workflow, so a caller gains no access through it.
-func sentIncludes(files map[string]string) func(spec.Include) ([]byte, error) {
+func sentIncludes(files map[string]string) spec.IncludeFunc {
 	return func(file spec.Include) ([]byte, error) {
 		text, ok := files[file.String()]
 		if !ok {

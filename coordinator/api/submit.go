@@ -90,7 +90,7 @@ func (a *API) tenant(ctx context.Context, name string) (*ci.Tenant, error) {
 }
 
 // parse reads the workflow file; what is wrong with it travels in the error.
-func (a *API) parse(req *pb.SubmitRunRequest, include func(spec.Include) ([]byte, error)) (*ci.Workflow, []*pb.Problem, error) {
+func (a *API) parse(req *pb.SubmitRunRequest, include spec.IncludeFunc) (*ci.Workflow, []*pb.Problem, error) {
 	src := req.GetWorkflowYaml()
 	if strings.TrimSpace(src) == "" {
 		return nil, nil, ci.FieldErrorf(ci.Invalid, "workflow_yaml", "cannot submit a run: the workflow file is empty")

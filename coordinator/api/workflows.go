@@ -50,7 +50,7 @@ func (s workflowService) InspectWorkflow(_ context.Context, req *pb.InspectWorkf
 	return s.inspect(req.GetFile(), []byte(req.GetWorkflowYaml()), sentIncludes(nil)), nil
 }
 
-func (s workflowService) inspect(file string, text []byte, include func(spec.Include) ([]byte, error)) *pb.InspectWorkflowResponse {
+func (s workflowService) inspect(file string, text []byte, include spec.IncludeFunc) *pb.InspectWorkflowResponse {
 	w, problems := spec.Parse(text, spec.Options{File: file, Fencing: s.a.cfg.Fencing, Include: include})
 	res := &pb.InspectWorkflowResponse{File: file, Problems: messages(problems), Valid: problems.Err() == nil}
 	if res.GetValid() {

@@ -38,7 +38,7 @@ type Found struct {
 }
 
 // Includes returns the function that reads the files that the workflow includes.
-func (f Found) Includes(ctx context.Context) func(spec.Include) ([]byte, error) {
+func (f Found) Includes(ctx context.Context) spec.IncludeFunc {
 	return f.includer.reader(ctx)
 }
 

@@ -47,7 +47,7 @@ func newIncluder(cfg *Config, link *ci.Repo, client forge.Forge, commit string) 
 }
 
 // reader returns a function for spec.Options.Include.
-func (in *includer) reader(ctx context.Context) func(spec.Include) ([]byte, error) {
+func (in *includer) reader(ctx context.Context) spec.IncludeFunc {
 	return func(f spec.Include) ([]byte, error) {
 		file, known := in.files[f]
 		switch {

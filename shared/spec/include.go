@@ -34,6 +34,18 @@ type Include struct {
 	File string
 }
 
+// IncludeReader reads the files that a workflow includes.
+type IncludeReader interface {
+	// ReadInclude returns the content of a file. Its error is shown at the include entry.
+	ReadInclude(Include) ([]byte, error)
+}
+
+// IncludeFunc adapts a function to IncludeReader.
+type IncludeFunc func(Include) ([]byte, error)
+
+// ReadInclude calls f.
+func (f IncludeFunc) ReadInclude(file Include) ([]byte, error) { return f(file) }
+
 // String returns FILE or REPO@REF:FILE. It is the file's name in problems and in the API.
 func (i Include) String() string {
 	if i.Repo == "" {
@@ -71,7 +83,7 @@ func (i Include) Path(dir string) string {
 
 // inclusion is the parser's state for included files.
 type inclusion struct {
-	readInclude   func(Include) ([]byte, error)
+	includeReader IncludeReader
 	included      map[Include]bool
 	chain         []Include // the files being read, outermost first
 	includedBytes int
@@ -184,13 +196,13 @@ func (p *parser) loadInclude(at *yaml.Node, file Include) *yaml.Node {
 
 func (p *parser) fetch(file Include) ([]byte, error) {
 	switch {
-	case p.readInclude == nil:
+	case p.includeReader == nil:
 		return nil, errors.New("only a workflow file can include other files")
 	case len(p.included) > MaxIncludes:
 		return nil, fmt.Errorf("a workflow includes at most %d files", MaxIncludes)
 	}
 	if p.includedBytes <= MaxBytes && p.includedNodes <= MaxNodes {
-		src, err := p.readInclude(file)
+		src, err := p.includeReader.ReadInclude(file)
 		if err != nil {
 			return nil, err
 		}

@@ -39,9 +39,9 @@ type Options struct {
 	// Fencing is the fleet's, which lost_after of a step must fit; default that of
 	// a fleet that has none configured.
 	Fencing ci.Fencing
-	// Include returns the content of an included file. Its error is shown at the
-	// include entry. If it is nil, include is an error.
-	Include func(Include) ([]byte, error)
+	// Include reads included files. If it is nil, include is an error.
+	// It is an interface, not a function, so that Options stays comparable.
+	Include IncludeReader
 }
 
 // Parse reads a workflow file. The workflow is nil exactly when a problem is an
@@ -103,7 +103,7 @@ func newParser(src []byte, opt Options) *parser {
 			binder: expr.Binder{Limit: MaxExpressions}, groups: map[string]*group{},
 			bound: map[*yaml.Node]bool{}, templates: map[string]*stepTemplate{},
 		},
-		inclusion: inclusion{readInclude: opt.Include, included: map[Include]bool{}},
+		inclusion: inclusion{includeReader: opt.Include, included: map[Include]bool{}},
 	}
 }
 

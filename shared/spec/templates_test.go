@@ -13,13 +13,13 @@ import (
 
 // withFiles serves includes from a map and lists what was read.
 func withFiles(files map[string]string, read *[]string) Options {
-	return Options{File: "w.yaml", Include: func(f Include) ([]byte, error) {
+	return Options{File: "w.yaml", Include: IncludeFunc(func(f Include) ([]byte, error) {
 		*read = append(*read, f.String())
 		if text, ok := files[f.String()]; ok {
 			return []byte(text), nil
 		}
 		return nil, errors.New("no such file")
-	}}
+	})}
 }
 
 const buildTemplate = `

@@ -56,13 +56,13 @@ func (t *Tree) Includes(local bool) *Includes {
 // Parse parses a workflow with its includes.
 func (in *Includes) Parse(ctx context.Context, file string, text []byte) spec.Problems {
 	in.Files, in.fetched = map[string]string{}, map[string]string{}
-	_, problems := spec.Parse(text, spec.Options{File: file, Include: func(f spec.Include) ([]byte, error) {
+	_, problems := spec.Parse(text, spec.Options{File: file, Include: spec.IncludeFunc(func(f spec.Include) ([]byte, error) {
 		src, err := in.read(ctx, f)
 		if in.Failed = in.Failed || err != nil; err == nil {
 			in.Files[f.String()] = string(src)
 		}
 		return src, err
-	}})
+	})})
 	for _, dir := range in.fetched {
 		_ = os.RemoveAll(dir) // temporary
 	}
