@@ -72,6 +72,7 @@ func TestPullRequestActions(t *testing.T) {
 	for on, want := range map[string]string{
 		"pull_request":         "R-KKR-R",
 		"{pull_request: main}": "S-RKR-R",
+
 		"{pull_request: {types: ready_for_review}}":      "S-SRS-S",
 		"{pull_request: {types: [opened, synchronize]}}": "R-KKR-K",
 	} {
