@@ -38,7 +38,7 @@ func Image(t testing.TB, ref string) {
 	t.Helper()
 	Docker(t)
 	if err := ask(t.Context(), os.Getenv("DOCKER_HOST"), "/images/"+ref+"/json"); err != nil {
-		missing(t, "image "+ref, "deploy/test-images.sh makes the test images: %v", err)
+		missing(t, "image "+ref, "deploy/test-images.sh and deploy/test-databases.sh build the test images: %v", err)
 	}
 }
 
