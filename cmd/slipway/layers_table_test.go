@@ -101,6 +101,9 @@ var packages = map[string]row{
 	"coordinator/webhook":        {ring: 3, may: []string{"coordinator/forge", "coordinator/links", "coordinator/state", "coordinator/trigger/decide"}},
 	"coordinator/report":         {ring: 3, may: []string{"coordinator/results", "coordinator/forge", "coordinator/links", "coordinator/state", "shared/logpath"}},
 
+	"shared/policy":      {ring: 1, pure: true},
+	"coordinator/policy": {ring: 2, pure: true, may: []string{"shared/policy"}},
+
 	"coordinator/forge":                   {ring: 1},
 	"coordinator/login/logintest":         {ring: 1, helper: true, may: []string{"coordinator/forge/*", "shared/needs"}},
 	"coordinator/forge/forgetest":         {ring: 1, helper: true},

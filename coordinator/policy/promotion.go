@@ -1,0 +1,324 @@
+// Package policy evaluates review rules and promotion gates. It is pure: the caller
+// supplies every fact, including the time. All applicable policies must hold, and a
+// gate that cannot be evaluated is closed.
+package policy
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/policy"
+)
+
+// Promotion is a request to put a release into an environment, with the facts that its gates need.
+type Promotion struct {
+	Now time.Time
+	// Policies may include policies that do not apply.
+	Policies    []*policy.Policy
+	Tenant      ci.TenantID
+	Service     string
+	Environment string
+	Tier        string
+	Release     Release
+
+	// Automatic is set if the pipeline made the request. Otherwise Requester made it.
+	Automatic bool
+	// Requester has no name if the request came from an API token.
+	Requester User
+	// Rollback asks to return to a release that was verified in Environment.
+	Rollback bool
+	// BreakGlass asks to bypass the gates, for the given Reason.
+	BreakGlass bool
+	Reason     string
+
+	// Upstream lists the environments that directly precede Environment in the service's pipeline.
+	Upstream []string
+	// ServiceApprovals is the service file's rule. It is a gate of its own, so it cannot weaken a policy.
+	ServiceApprovals *policy.Approvals
+	// Approvals were given for this request by users who still may operate the tenant.
+	Approvals []Approval
+	// Hold is the reason why automatic promotion to Environment is paused, or empty.
+	Hold string
+	// Unreviewed lists the service's earlier break-glass deployments to Environment that have no review.
+	Unreviewed []PendingReview
+}
+
+// Release describes the release to deploy.
+type Release struct {
+	ID, Image, SHA, Ref string
+	// Built is set if a run of this cluster built the release. Protected is set if that run had
+	// the protected trust level, and DefaultBranch if it ran on the repository's default branch.
+	Built, Protected, DefaultBranch bool
+	// Authors names the users who wrote the changes that would ship, or who created the release.
+	Authors []string
+	// Commits are the commits that would ship, and Files the paths that they change.
+	// An expression that reads them cannot be evaluated unless ChangesKnown is set.
+	Commits      []Commit
+	Files        []string
+	ChangesKnown bool
+	// Verified holds the release's verification in each environment where it passed.
+	Verified map[string]Verification
+	// Blocked is the reason why the release is blocked, or empty.
+	Blocked string
+}
+
+// Commit is a commit that would ship.
+type Commit struct{ SHA, Author, Message string }
+
+// Verification says when a release was verified in an environment. Until is when
+// another release replaced it there, and zero while it is still deployed.
+type Verification struct{ At, Until time.Time }
+
+// User is a signed-in user with the groups (PROVIDER:GROUP) that count now.
+type User struct {
+	Name   string
+	Groups []string
+}
+
+// Approval is a user's approval of a promotion.
+type Approval struct {
+	User User
+	At   time.Time
+}
+
+// PendingReview is a break-glass deployment that must be reviewed by Due.
+type PendingReview struct {
+	ID  string
+	Due time.Time
+}
+
+// Decision is the verdict on a promotion, with the settings that the policies give it.
+type Decision struct {
+	policy.Verdict
+	// AutoRollback says whether a failed verification rolls back.
+	AutoRollback bool
+	// ReviewWithin is the time allowed for the review of a break-glass request.
+	ReviewWithin time.Duration
+}
+
+// EvaluatePromotion evaluates every gate of a promotion.
+func EvaluatePromotion(in Promotion) Decision {
+	d := Decision{AutoRollback: true}
+	policies := in.applicable()
+	for _, p := range policies {
+		d.Policies = append(d.Policies, p.String())
+		d.AutoRollback = d.AutoRollback && (p.Promote == nil || !p.Promote.NoAutoRollback)
+	}
+	out := &results{verdict: &d.Verdict, source: policy.SourceBuiltIn}
+	in.builtIn(out)
+	if in.Rollback && in.Automatic {
+		// It restores what was running, and no user is there to clear a gate.
+		return d
+	}
+
+	bypassed := map[*policy.Policy]bool{}
+	if in.BreakGlass {
+		d.ReviewWithin = in.breakGlass(out, policies, bypassed)
+	}
+
+	out.source, out.waive = policy.SourceServiceFile, in.waiver(len(bypassed) > 0, nil)
+	for _, env := range in.Upstream {
+		out.add(in.upstream(env))
+	}
+	if a := in.ServiceApprovals; a != nil && (a.Count > 0 || len(a.Require) > 0) {
+		out.add(in.approvals(a))
+	}
+	for _, p := range policies {
+		if p.Promote != nil {
+			out.source, out.waive = p.String(), in.waiver(bypassed[p], p.Promote.RollbackSkips)
+			in.gates(out, p.Promote)
+		}
+	}
+	return d
+}
+
+func (in *Promotion) applicable() (list []*policy.Policy) {
+	for _, p := range in.Policies {
+		if s := p.Applies; (p.Promote != nil || p.BreakGlass != nil) && p.Covers(in.Tenant) &&
+			policy.Matches(s.Tiers, in.Tier) && policy.Matches(s.Environments, in.Environment) && policy.Matches(s.Services, in.Service) {
+			list = append(list, p)
+		}
+	}
+	return list
+}
+
+// waiver returns a function that names the reason to bypass a closed gate, if there is one.
+func (in *Promotion) waiver(breakGlass bool, rollbackSkips []policy.Gate) func(policy.Gate) string {
+	return func(g policy.Gate) string {
+		switch {
+		case breakGlass:
+			return "break-glass"
+		case in.Rollback && (g == policy.GateUpstream || g == policy.GateSoak || slices.Contains(rollbackSkips, g)):
+			return "rollback"
+		}
+		return ""
+	}
+}
+
+// builtIn adds the gates that hold without a policy. They are listed only when they have something to say.
+func (in *Promotion) builtIn(out *results) {
+	if in.Release.Blocked != "" {
+		out.add(unmet(policy.GateBlocked, "an operator can run `slipway release unblock`", "the release is blocked: %s", in.Release.Blocked))
+	}
+	if in.Rollback {
+		if _, ok := in.Release.Verified[in.Environment]; !ok {
+			out.add(unmet(policy.GateRollback, "promote the release instead", "the release was never verified in %s, so it is not a rollback target", in.Environment))
+		}
+		return
+	}
+	if in.Hold != "" && in.Automatic {
+		out.add(unmet(policy.GateHold, in.promoteRemedy(), "automatic promotion is on hold: %s", in.Hold))
+	}
+	if in.BreakGlass {
+		return
+	}
+	for _, r := range in.Unreviewed {
+		c := unmet(policy.GateBreakGlassReview, "a tenant administrator other than its requester can review it",
+			"the review of break-glass deployment %s is overdue since %s", r.ID, stamp(r.Due))
+		if in.Now.Before(r.Due) {
+			c = met(policy.GateBreakGlassReview, "the review of break-glass deployment %s is due at %s", r.ID, stamp(r.Due))
+			c.Changes = r.Due
+		}
+		out.add(c)
+	}
+}
+
+func (in *Promotion) promoteRemedy() string {
+	return fmt.Sprintf("an operator can run `slipway promote %s`", in.Environment)
+}
+
+// gates adds the conditions of one policy.
+func (in *Promotion) gates(out *results, p *policy.Promote) {
+	if p.Manual && in.Automatic {
+		out.add(unmet(policy.GateManual, in.promoteRemedy(), "automatic promotion to %s is off", in.Environment))
+	}
+	// A policy that also covers its own upstream must not make that environment wait for itself.
+	from := slices.DeleteFunc(slices.Clone(p.From), func(env string) bool { return env == in.Environment })
+	for _, env := range from {
+		out.add(in.upstream(env))
+	}
+	if p.Soak > 0 {
+		if len(p.From) == 0 {
+			from = in.Upstream
+		}
+		if len(p.From) == 0 && len(from) == 0 {
+			out.add(unmet(policy.GateSoak, "add an earlier environment to the service's pipeline",
+				"the release must soak for %s, but no environment precedes %s", span(p.Soak), in.Environment))
+		}
+		for _, env := range from {
+			out.add(in.soak(env, p.Soak))
+		}
+	}
+	if p.Approvals != nil {
+		out.add(in.approvals(p.Approvals))
+	}
+	if len(p.Allow) > 0 {
+		out.addTimed(allowWindows(p.Allow, in.Now))
+	}
+	if len(p.Freezes) > 0 {
+		out.addTimed(freezes(p.Freezes, in.Now))
+	}
+	if p.BuiltHere || p.Ref != "" {
+		out.add(in.provenance(p.Ref))
+	}
+	for _, rule := range p.Deny {
+		out.addTimed(in.deny(rule))
+	}
+}
+
+func (in *Promotion) upstream(env string) policy.Condition {
+	if _, ok := in.Release.Verified[env]; ok {
+		return met(policy.GateUpstream, "verified in %s", env)
+	}
+	return unmet(policy.GateUpstream, fmt.Sprintf("an operator can promote the release to %s", env), "not verified in %s", env)
+}
+
+func (in *Promotion) soak(env string, want time.Duration) policy.Condition {
+	v, ok := in.Release.Verified[env]
+	done := v.At.Add(want)
+	switch {
+	case !ok || v.At.IsZero():
+		return unmet(policy.GateSoak, fmt.Sprintf("an operator can promote the release to %s", env), "the soak time of %s in %s has not started", span(want), env)
+	case !v.Until.IsZero() && v.Until.Before(done):
+		return unmet(policy.GateSoak, fmt.Sprintf("an operator can promote the release to %s again", env),
+			"replaced in %s after %s of the soak time of %s", env, span(v.Until.Sub(v.At)), span(want))
+	case in.Now.Before(done):
+		c := unmet(policy.GateSoak, "", "soaking in %s for %s, until %s", env, span(want), stamp(done))
+		c.Changes = done
+		return c
+	}
+	return met(policy.GateSoak, "soaked in %s for %s", env, span(want))
+}
+
+func (in *Promotion) provenance(ref string) policy.Condition {
+	const remedy = "merge the change and promote the release that is built from it"
+	r := in.Release
+	from := cmp.Or(r.Ref, "an unknown ref")
+	switch {
+	case !r.Built:
+		return unmet(policy.GateProvenance, remedy, "the release was not built by this cluster")
+	case ref == "":
+		return met(policy.GateProvenance, "built by this cluster")
+	case !r.Protected:
+		return unmet(policy.GateProvenance, remedy, "the release was not built by a protected run (%s)", from)
+	case ref != policy.RefProtected && !r.DefaultBranch:
+		return unmet(policy.GateProvenance, remedy, "the release was built from %s, not from the default branch", from)
+	}
+	return met(policy.GateProvenance, "built from protected ref %s", from)
+}
+
+// results collects the conditions of one source after another.
+type results struct {
+	verdict *policy.Verdict
+	source  string
+	waive   func(policy.Gate) string
+}
+
+func (r *results) add(c policy.Condition) { r.addTimed(c, time.Time{}) }
+
+// addTimed adds a condition whose next change was searched for only up to recheck.
+func (r *results) addTimed(c policy.Condition, recheck time.Time) {
+	c.Source = r.source
+	if r.waive != nil && r.waive(c.Gate) != "" {
+		c.Changes, recheck = time.Time{}, time.Time{}
+		if !c.Met {
+			c.Met, c.Waived, c.Remedy, c.Why = true, true, "", fmt.Sprintf("%s (bypassed by %s)", c.Why, r.waive(c.Gate))
+		}
+	}
+	r.verdict.Recheck = earliest(r.verdict.Recheck, cmp.Or(c.Changes, recheck))
+	r.verdict.Conditions = append(r.verdict.Conditions, c)
+}
+
+func met(g policy.Gate, format string, args ...any) policy.Condition {
+	return policy.Condition{Gate: g, Met: true, Why: fmt.Sprintf(format, args...)}
+}
+
+func unmet(g policy.Gate, remedy, format string, args ...any) policy.Condition {
+	return policy.Condition{Gate: g, Remedy: remedy, Why: fmt.Sprintf(format, args...)}
+}
+
+// earliest returns the earlier time, where zero means never.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b.UTC()
+	}
+	return a
+}
+
+func stamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 MST") }
+
+// span formats a duration without zero units at its end.
+func span(d time.Duration) string {
+	s := d.Round(time.Second).String()
+	if strings.HasSuffix(s, "m0s") {
+		s = strings.TrimSuffix(s, "0s")
+	}
+	if strings.HasSuffix(s, "h0m") {
+		s = strings.TrimSuffix(s, "0m")
+	}
+	return s
+}
