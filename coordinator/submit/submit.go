@@ -59,6 +59,9 @@ type Request struct {
 	Only, Skip []string          // ids of steps and groups
 	// Environment selects the workflow's parameters and skipped steps. It grants nothing.
 	Environment string
+	// Target is the deployed service for steps with runs_in: environment. It must never come
+	// from an API caller, because Target.Granted releases the deployment's secrets.
+	Target *ci.Target
 	// Changes decides if_changed. If it is nil, the changes are unknown and every step runs.
 	Changes *Changes
 	// HostPaths allows Source.Repo to be a path on the build hosts. Other tenants'
@@ -150,7 +153,7 @@ func (s *Submitter) check(ctx context.Context, req Request) (ci.Run, error) {
 	return ci.Run{
 		ID: ci.RunID(id.New()), Tenant: tenant.ID, WorkflowHash: hash, Source: source,
 		Params: params, Only: req.Only, Skip: req.Skip, Trust: req.Trust, RepoLogin: sealed,
-		Environment: req.Environment, Unchanged: unchanged(req),
+		Environment: req.Environment, Target: req.Target, Unchanged: unchanged(req),
 	}, nil
 }
 

@@ -42,5 +42,5 @@ func (s *Step) ReportFile(artifact string) (ReportFormat, string) {
 // ReceivesSecrets reports whether the files that the step writes can contain credentials
 // that Slipway gave it.
 func (s *Step) ReceivesSecrets() bool {
-	return len(s.Secrets)+len(s.IDTokens)+len(s.RegistryAuth) > 0
+	return len(s.AllSecrets())+len(s.IDTokens)+len(s.RegistryAuth) > 0 || s.RunsIn != ""
 }

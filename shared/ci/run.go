@@ -109,6 +109,8 @@ type Run struct {
 	// Environment selects parameters and skipped steps. Any caller can choose it, so it
 	// must never grant access to anything.
 	Environment string `json:",omitempty" level:"3"`
+	// Target is the deployed service that the run verifies. Only the server sets it.
+	Target *Target `json:",omitempty" level:"3"`
 	// Unchanged lists the steps whose if_changed matched no changed file.
 	Unchanged []string `json:",omitempty" level:"3"`
 

@@ -115,6 +115,13 @@ type Step struct {
 	// Provides is set if the step is an input of another, which needs its artifact manifest.
 	Provides bool `json:",omitempty" level:"3"`
 
+	// Services are containers that run beside each attempt, in start order.
+	Services []StepService `json:",omitempty" level:"3"`
+	// RunsIn places the step beside a deployed service. TargetService names that service if
+	// the run's Target does not.
+	RunsIn        RunsIn `json:",omitempty" level:"3"`
+	TargetService string `json:",omitempty" level:"3" agent:"-"`
+
 	// A step with Block or Trigger runs on no agent.
 	Block   *Block    `json:",omitempty" level:"3" agent:"-"`
 	Trigger *ChildRun `json:",omitempty" level:"3" agent:"-"`
