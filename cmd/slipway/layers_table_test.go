@@ -26,12 +26,13 @@ type row struct {
 // everyone may be imported by every package of ring 1 and above that is not pure;
 // pure ones have purest.
 var (
-	everyone = []string{"shared/ci", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile"}
-	purest   = []string{"shared/ci", "shared/expr"}
+	everyone = []string{"shared/ci", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/service"}
+	purest   = []string{"shared/ci", "shared/expr", "shared/service"}
 )
 
 var packages = map[string]row{
 	"shared/ci":                          {ring: 0, pure: true},
+	"shared/service":                     {ring: 1, pure: true},
 	"shared/id":                          {ring: 1},
 	"shared/version":                     {ring: 0},
 	"shared/lifecycle":                   {ring: 1},

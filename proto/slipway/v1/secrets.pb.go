@@ -35,6 +35,7 @@ type Secret struct {
 	Target        string                 `protobuf:"bytes,6,opt,name=target,proto3" json:"target,omitempty"`        // URL prefix of a git credential, host of a registry credential
 	SetBy         string                 `protobuf:"bytes,7,opt,name=set_by,json=setBy,proto3" json:"set_by,omitempty"`
 	SetAt         *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=set_at,json=setAt,proto3" json:"set_at,omitempty"`
+	Environment   string                 `protobuf:"bytes,9,opt,name=environment,proto3" json:"environment,omitempty"` // set for a secret that only this environment's deployments receive
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -125,6 +126,13 @@ func (x *Secret) GetSetAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Secret) GetEnvironment() string {
+	if x != nil {
+		return x.Environment
+	}
+	return ""
+}
+
 type SetSecretRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Tenant    string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"` // default: the caller's
@@ -136,6 +144,7 @@ type SetSecretRequest struct {
 	//	*SetSecretRequest_Git
 	//	*SetSecretRequest_Registry
 	Content       isSetSecretRequest_Content `protobuf_oneof:"content"`
+	Environment   string                     `protobuf:"bytes,7,opt,name=environment,proto3" json:"environment,omitempty"` // limits a value to this environment's deployments
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -223,6 +232,13 @@ func (x *SetSecretRequest) GetRegistry() *RegistryLogin {
 		}
 	}
 	return nil
+}
+
+func (x *SetSecretRequest) GetEnvironment() string {
+	if x != nil {
+		return x.Environment
+	}
+	return ""
 }
 
 type isSetSecretRequest_Content interface {
@@ -400,6 +416,7 @@ type RemoveSecretRequest struct {
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"` // default: secret
 	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	Environment   string                 `protobuf:"bytes,4,opt,name=environment,proto3" json:"environment,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -451,6 +468,13 @@ func (x *RemoveSecretRequest) GetKind() string {
 func (x *RemoveSecretRequest) GetName() string {
 	if x != nil {
 		return x.Name
+	}
+	return ""
+}
+
+func (x *RemoveSecretRequest) GetEnvironment() string {
+	if x != nil {
+		return x.Environment
 	}
 	return ""
 }
@@ -696,7 +720,7 @@ var File_slipway_v1_secrets_proto protoreflect.FileDescriptor
 const file_slipway_v1_secrets_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/secrets.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1cslipway/v1/credentials.proto\x1a\x19slipway/v1/identity.proto\"\xe2\x01\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1cslipway/v1/credentials.proto\x1a\x19slipway/v1/identity.proto\"\x84\x02\n" +
 	"\x06Secret\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -705,14 +729,16 @@ const file_slipway_v1_secrets_proto_rawDesc = "" +
 	"\tprotected\x18\x05 \x01(\bR\tprotected\x12\x16\n" +
 	"\x06target\x18\x06 \x01(\tR\x06target\x12\x15\n" +
 	"\x06set_by\x18\a \x01(\tR\x05setBy\x121\n" +
-	"\x06set_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05setAt\"\xfa\x01\n" +
+	"\x06set_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05setAt\x12 \n" +
+	"\venvironment\x18\t \x01(\tR\venvironment\"\x9c\x02\n" +
 	"\x10SetSecretRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
 	"\tprotected\x18\x03 \x01(\bH\x01R\tprotected\x88\x01\x01\x12\x16\n" +
 	"\x05value\x18\x04 \x01(\fH\x00R\x05value\x12-\n" +
 	"\x03git\x18\x05 \x01(\v2\x19.slipway.v1.GitCredentialH\x00R\x03git\x127\n" +
-	"\bregistry\x18\x06 \x01(\v2\x19.slipway.v1.RegistryLoginH\x00R\bregistryB\t\n" +
+	"\bregistry\x18\x06 \x01(\v2\x19.slipway.v1.RegistryLoginH\x00R\bregistry\x12 \n" +
+	"\venvironment\x18\a \x01(\tR\venvironmentB\t\n" +
 	"\acontentB\f\n" +
 	"\n" +
 	"_protected\"[\n" +
@@ -723,11 +749,12 @@ const file_slipway_v1_secrets_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05kinds\x18\x02 \x03(\tR\x05kinds\"C\n" +
 	"\x13ListSecretsResponse\x12,\n" +
-	"\asecrets\x18\x01 \x03(\v2\x12.slipway.v1.SecretR\asecrets\"U\n" +
+	"\asecrets\x18\x01 \x03(\v2\x12.slipway.v1.SecretR\asecrets\"w\n" +
 	"\x13RemoveSecretRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name\"\x16\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12 \n" +
+	"\venvironment\x18\x04 \x01(\tR\venvironment\"\x16\n" +
 	"\x14RemoveSecretResponse\"\x19\n" +
 	"\x17RotateSecretsKeyRequest\"j\n" +
 	"\x18RotateSecretsKeyResponse\x12\x15\n" +

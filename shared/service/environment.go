@@ -1,0 +1,74 @@
+package service
+
+import (
+	"slices"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// Tier classifies an environment for policies and placement.
+type Tier string
+
+// The tiers.
+const (
+	TierDevelopment Tier = "development"
+	TierStaging     Tier = "staging"
+	// TierProduction hosts take no steps with host access.
+	TierProduction Tier = "production"
+)
+
+// Environment is a cluster-wide place to run services. Its hosts are the
+// agents of its pools.
+type Environment struct {
+	Name  string
+	Tier  Tier
+	Pools []string
+	// Reserved keeps other environments and ordinary steps off the pools.
+	Reserved bool `json:",omitempty"`
+	// Domain is the suffix of the services' host names. It defaults to NAME.localhost.
+	Domain      string
+	Certificate *Certificate `json:",omitempty"`
+	// Roles maps a tenant to the ARN of the IAM role that its instances may assume.
+	Roles     map[ci.TenantID]string `json:",omitempty"`
+	CreatedAt time.Time
+}
+
+// Certificate is the TLS certificate of an environment's host names.
+type Certificate struct {
+	Chain    string    // PEM
+	Key      ci.Sealed // PEM, sealed without a tenant for CertificatePurpose
+	Names    []string
+	NotAfter time.Time
+}
+
+// CertificatePurpose is the purpose with which Certificate.Key is sealed.
+func CertificatePurpose(environment string) string { return "TLS key of environment " + environment }
+
+// HasPool reports whether the agents of a pool are hosts of the environment.
+func (e *Environment) HasPool(pool string) bool {
+	if pool == "" {
+		pool = ci.DefaultPool
+	}
+	return slices.Contains(e.Pools, pool)
+}
+
+// HostName returns the default host name of a service or sandbox.
+func (e *Environment) HostName(k Key) string {
+	if k.Sandbox != "" {
+		return k.Service + "--" + k.Sandbox + "." + e.Domain
+	}
+	return k.Service + "." + e.Domain
+}
+
+// Host is the proxy of an agent, as that agent reported it.
+type Host struct {
+	Agent ci.AgentID
+	// Address is the HOST:PORT at which other proxies reach this one.
+	Address string
+	// Fingerprint is the hex SHA-256 of the proxy's public key. Proxies pin each
+	// other's keys, so their traffic does not depend on node certificates.
+	Fingerprint string
+	HTTPPort    int
+	HTTPSPort   int
+}

@@ -1,0 +1,107 @@
+package service
+
+import (
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// InstanceID identifies an instance in the cluster.
+type InstanceID string
+
+// Want is what the coordinator asks of an instance. It only moves down this list.
+type Want string
+
+// The wants.
+const (
+	// WantPrepare: pull the image and create missing volumes. No capacity is held.
+	WantPrepare Want = "prepare"
+	// WantRun: run the container and restart it with backoff. A task runs at most once.
+	WantRun Want = "run"
+	// WantKeep: out of rotation, but available for logs and exec. It is not restarted.
+	WantKeep Want = "keep"
+	// WantStop: drain connections, stop the container and remove it.
+	WantStop Want = "stop"
+)
+
+// State is what an agent observes of an instance.
+type State string
+
+// The states.
+const (
+	StatePending State = ""
+	StatePulling State = "pulling"
+	// StatePrepared: the image and the volumes are on the host.
+	StatePrepared State = "prepared"
+	// StateStarting: the container runs and is not healthy yet. A running task stays here.
+	StateStarting State = "starting"
+	StateHealthy  State = "healthy"
+	// StateUnhealthy: the container was healthy and now fails its check.
+	StateUnhealthy State = "unhealthy"
+	// StateRestarting: the container exited or was removed, and waits for its backoff.
+	StateRestarting State = "restarting"
+	StateDraining   State = "draining"
+	// StateCompleted: a task exited with 0.
+	StateCompleted State = "completed"
+	// StateFailed: the image cannot be pulled, a volume or secret is missing, the
+	// container cannot be created, or a task failed. Except for a task, the agent
+	// retries with backoff.
+	StateFailed State = "failed"
+	// StateStopped answers WantStop: no container is left.
+	StateStopped State = "stopped"
+)
+
+// String returns the state's name.
+func (s State) String() string {
+	if s == StatePending {
+		return "pending"
+	}
+	return string(s)
+}
+
+// MaxMessage bounds Status.Message in bytes.
+const MaxMessage = 2 << 10
+
+// Status is the agent's report on one instance.
+type Status struct {
+	State State `json:",omitempty"`
+	// Message gives the cause of a state other than healthy, with the last lines
+	// of output after an exit. Secrets are masked.
+	Message  string `json:",omitempty"`
+	Restarts int    `json:",omitempty"`
+	// Digest is the image's REPOSITORY@sha256:... or ID, from StatePrepared on.
+	Digest string `json:",omitempty"`
+}
+
+// Instance is one container of a service on one host.
+type Instance struct {
+	ID         InstanceID
+	Deployment int
+	Agent      ci.AgentID
+	// Task marks the one-off container that runs Config.Before.
+	Task      bool `json:",omitempty"`
+	Resources ci.Resources
+	Want      Want
+	WantSince ci.ClusterTime
+	// KeepUntil ends WantKeep.
+	KeepUntil ci.ClusterTime `json:",omitempty"`
+	// Standby marks an instance of the verified deployment that serves only sandboxes.
+	Standby bool `json:",omitempty"`
+	Status  Status
+	// WasHealthy is set once the instance has been healthy.
+	WasHealthy bool `json:",omitempty"`
+	// Epoch is the cluster's epoch at placement. It tells an instance that a
+	// restore has forgotten from one that was replaced.
+	Epoch     uint64
+	CreatedAt time.Time
+}
+
+// Holds reports whether the instance occupies capacity on its host.
+func (in *Instance) Holds() bool {
+	return in.Want != WantPrepare && in.Status.State != StateStopped && in.Status.State != StateCompleted
+}
+
+// Serves reports whether the instance can receive traffic.
+func (in *Instance) Serves() bool {
+	return !in.Task && in.Want == WantRun && in.Status.State == StateHealthy
+}

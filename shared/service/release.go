@@ -1,0 +1,114 @@
+package service
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// Release is an immutable version of a service: an image or artifacts, and the
+// service file that goes with them.
+type Release struct {
+	ID      string
+	Service string
+	Number  int // within the service; assigned by the state
+	Tenant  ci.TenantID
+	File    File
+	// Image is the reference as it was given.
+	Image string `json:",omitempty"`
+	// Digest is what instances run: REPOSITORY@sha256:..., or the image ID of an
+	// image that is in no registry. For a tag, the first host that pulls it sets
+	// Digest, once.
+	Digest string `json:",omitempty"`
+
+	Trust  ci.Trust  `json:",omitempty"`
+	Run    ci.RunID  `json:",omitempty"` // that built it
+	Repo   ci.RepoID `json:",omitempty"`
+	Source ci.Source `json:",omitzero"`
+
+	CreatedBy ci.Actor
+	CreatedAt time.Time
+}
+
+// Name returns the short name that users see, such as r12.
+func (r *Release) Name() string { return "r" + strconv.Itoa(r.Number) }
+
+// DeploymentKind says why a deployment was made.
+type DeploymentKind string
+
+// The kinds of deployment.
+const (
+	KindDeploy DeploymentKind = "deploy"
+	// KindRollback restores an earlier deployment's release, configuration and
+	// secret versions. It skips Before and the canary.
+	KindRollback DeploymentKind = "rollback"
+	// KindRestart replaces the instances of the current release, with the current
+	// secret versions. It skips Before and the canary.
+	KindRestart DeploymentKind = "restart"
+)
+
+// Phase is the stage of a deployment.
+type Phase string
+
+// The phases, in order.
+const (
+	PhasePulling   Phase = "pulling"
+	PhaseMigrating Phase = "migrating" // Config.Before runs
+	PhaseCanary    Phase = "canary"
+	PhaseRolling   Phase = "rolling"
+	// PhaseWorkflow waits for the outcome of Config.Workflow.
+	PhaseWorkflow  Phase = "workflow"
+	PhaseSucceeded Phase = "succeeded"
+	PhaseFailed    Phase = "failed"
+	PhaseCanceled  Phase = "canceled"
+)
+
+// Terminal reports whether the deployment has ended.
+func (p Phase) Terminal() bool { return p == PhaseSucceeded || p == PhaseFailed || p == PhaseCanceled }
+
+// Deployment is one rollout of a release to an environment.
+type Deployment struct {
+	ID      string
+	Key     Key
+	Number  int // within the key
+	Tenant  ci.TenantID
+	Kind    DeploymentKind
+	Release string // ID
+	Config  Config
+	Secrets []PinnedSecret `json:",omitempty"`
+	// Restores is the number of the deployment that a rollback restores.
+	Restores int `json:",omitempty"`
+	// ResetsScale says that success ends the service's Scale override.
+	ResetsScale bool `json:",omitempty"`
+	// KeepFailed keeps an instance for investigation, out of rotation: one of this
+	// deployment if it fails, or for a rollback one of the deployment it replaces.
+	KeepFailed time.Duration `json:",omitempty"`
+	Note       string        `json:",omitempty"`
+
+	Phase Phase
+	// PhaseSince is when the phase began; in PhaseCanary, when the canaries became healthy.
+	PhaseSince ci.ClusterTime
+	// Reason says why the deployment failed or was canceled.
+	Reason       string       `json:",omitempty"`
+	Verification Verification `json:",omitempty"`
+
+	By         ci.Actor
+	StartedAt  time.Time
+	FinishedAt time.Time `json:",omitzero"`
+}
+
+// Verification is the outcome of verifying a deployment. It is empty until then.
+type Verification string
+
+// The outcomes of verification.
+const (
+	VerificationPassed Verification = "passed"
+	VerificationFailed Verification = "failed"
+)
+
+// PinnedSecret is the version of a secret or registry credential that a deployment uses.
+type PinnedSecret struct {
+	ID      ci.SecretID
+	Version int
+}
