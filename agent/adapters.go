@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/cache"
@@ -122,10 +123,25 @@ func (c cacheLeases) Adopt(a *supervisor.Assignment, leases []supervisor.CacheLe
 
 func (c cacheLeases) Release(attempt ci.AttemptID, passed bool) { c.m.Release(attempt, passed) }
 
+// Save implements supervisor.RemoteCaches.
+func (c cacheLeases) Save(ctx context.Context, attempt ci.AttemptID, say func(string)) {
+	c.m.Save(ctx, attempt, say)
+}
+
+// rootOf reads the cluster's place in the bucket from LOG_PATH, because a restarted agent
+// adopts attempts before it reaches a coordinator.
+func rootOf(a *supervisor.Assignment) string {
+	if i := strings.LastIndex(a.LogPath, "/t/"+string(a.Tenant)+"/r/"+string(a.Run)+"/"); i >= 0 {
+		return a.LogPath[:i]
+	}
+	return ""
+}
+
 func cacheRequest(a *supervisor.Assignment, specs []ci.CacheSpec) cache.Request {
 	return cache.Request{
 		Attempt: a.Attempt, Seed: []byte(a.CacheSeed), Tenant: a.Tenant,
 		Workflow: a.Workflow, Step: a.Step.ID, Caches: specs, Partition: cachePartition(a),
+		Trust: a.Trust, Root: rootOf(a),
 	}
 }
 

@@ -178,7 +178,6 @@ func (a *agent) wire(ctx context.Context) error {
 		Dir: cfg.Dir, Env: append(assignments(cfg.StepEnv), helps), Archive: a.archive, RemoveAll: a.removeAll(ctx), Log: cfg.Log,
 		Paths: cfg.has(ci.ExecutorProcess), // whose steps read what the agent may read
 	})
-	caches := cache.New(cache.Config{Dir: filepath.Join(cfg.Dir, "cache"), Env: []string{helps}, RemoveAll: a.removeAll(ctx), Log: cfg.Log})
 	ship := logship.New(logship.Config{
 		Bucket: a.bucket, Log: cfg.Log, MaxLog: cfg.LogLimit, Quota: cfg.logSpool(host.DiskSize(cfg.Dir), host.DiskFree(cfg.Dir)),
 		Relieve: func() bool { return a.disk.Relieve() }, // which is made below
@@ -187,6 +186,9 @@ func (a *agent) wire(ctx context.Context) error {
 	if os.Geteuid() == 0 {
 		takeOver = nil // root reads everything
 	}
+	caches := cache.New(cache.Config{
+		Dir: filepath.Join(cfg.Dir, "cache"), Env: []string{helps}, RemoveAll: a.removeAll(ctx), Log: cfg.Log, Bucket: a.bucket, TakeOver: takeOver,
+	})
 	if e := a.runtimes.engine; e != nil && a.runtimes.gateway != nowhere {
 		a.wall = newFirewall(filepath.Join(cfg.Dir, "firewall"), e.Reach, func() string { return a.link.Endpoint(ci.ExecutorDocker) }, cfg.Log)
 	}
@@ -275,7 +277,7 @@ func (a *agent) describe() ci.Agent {
 		ID: a.id(), Name: name, BootID: a.host.BootID, Version: a.cfg.Version, Queues: a.cfg.Queues,
 		Tags: tags, Capacity: capacity(a.host.Capacity, a.cfg.Capacity),
 		Slots: a.cfg.Slots, Executors: a.runtimes.offers(a.cfg.Executors),
-		Capabilities: []ci.Capability{ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapInputs, ci.CapEnvironment},
+		Capabilities: []ci.Capability{ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs, ci.CapEnvironment},
 	}
 }
 

@@ -22,6 +22,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("reports", c.repos.reporter.Run)
 	g.Add("notifications", c.notifier().Run)
 	g.Add("archive", c.archive.Run)
+	g.Add("remote caches", c.archive.PruneCaches)
 	g.Add("child runs", c.repos.children.Run)
 	g.Add("old secrets", c.vault.Prune)
 	g.Add("keys", c.rotator.Lead)

@@ -91,9 +91,12 @@
 #   lost_after_stop: 90s
 
 # How long, and how many, finished runs and audit entries stay in memory. Older ones
-# are in the bucket alone, and shown from there.
+# are in the bucket alone, and shown from there. Remote caches are deleted from the
+# bucket by age, and above a total size for each tenant.
 # retention:
 #   runs: 720h
 #   max_runs: 10000
 #   audit: 2160h
 #   max_audit: 100000
+#   caches: 168h
+#   max_caches: 50Gi

@@ -25,6 +25,7 @@ import (
 
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/dirsize"
+	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
 // Config says where the volumes lie.
@@ -35,6 +36,10 @@ type Config struct {
 	// RemoveAll deletes what steps have left; default os.RemoveAll.
 	RemoveAll func(path string) error
 	Log       *slog.Logger
+	// Bucket holds the copies of remote caches. Nil keeps all caches on the host.
+	Bucket objectstore.Bucket
+	// TakeOver makes the files of a container's user readable for the agent. It may be nil.
+	TakeOver func(ctx context.Context, dirs ...string) error
 }
 
 // Manager owns the cache volumes of a host.
@@ -55,6 +60,7 @@ type volume struct {
 	scope     string
 	spec      ci.CacheSpec
 	exclusive bool
+	remote    *remote // nil for a cache that stays on the host
 }
 
 // New returns a manager; the folder is made when first needed.
@@ -82,6 +88,8 @@ type Request struct {
 	// Partition separates the caches of a trust level from all others, for restore prefixes
 	// too. It is empty for the default level.
 	Partition string
+	Trust     ci.Trust // labels the copies of remote caches
+	Root      string   // the cluster's place in the bucket
 }
 
 // Mount is a volume and where the step wants it.
@@ -118,6 +126,9 @@ func (m *Manager) volumesOf(req Request) []*volume {
 			byDir[dir] = &volume{dir: dir, scope: scope, spec: spec}
 		}
 		byDir[dir].exclusive = byDir[dir].exclusive || spec.Mode == "exclusive"
+		if spec.Remote {
+			byDir[dir].remote = m.remoteOf(req, spec)
+		}
 	}
 	return slices.SortedFunc(maps.Values(byDir), func(a, b *volume) int { return cmp.Compare(a.dir, b.dir) })
 }
@@ -170,20 +181,16 @@ func (m *Manager) create(ctx context.Context, req Request, v *volume, tell func(
 		}
 	}()
 	data := filepath.Join(part, "data")
-	restored, err := m.restore(ctx, req, v, data, tell)
+	restored, synced, err := m.fill(ctx, req, v, data, tell)
 	if err != nil {
 		return err
 	}
 	if !restored {
-		if err := os.Mkdir(data, 0o777); err != nil {
-			return err
-		}
-		// the step's user is the image's; within a tenant a cache is shared
-		if err := os.Chmod(data, 0o777); err != nil {
+		if err := makeData(data); err != nil {
 			return err
 		}
 	}
-	rec := record{Tenant: req.Tenant, Scope: v.scope, Key: v.spec.Key, Created: m.cfg.Now(), Used: m.cfg.Now()}
+	rec := record{Tenant: req.Tenant, Scope: v.scope, Key: v.spec.Key, Created: m.cfg.Now(), Used: m.cfg.Now(), Synced: synced}
 	if err := writeRecord(part, rec); err != nil {
 		return err
 	}

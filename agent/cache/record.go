@@ -24,6 +24,8 @@ type record struct {
 	Created time.Time
 	Used    time.Time
 	Passed  bool // a step that used it has passed
+	// Synced is the volume's fingerprint when it was last uploaded or downloaded.
+	Synced string `json:",omitempty"`
 }
 
 func readRecord(dir string) (record, error) {

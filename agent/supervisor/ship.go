@@ -166,7 +166,7 @@ func (w *worker) remove(ctx context.Context, left *Entry, o Outcome) error {
 			w.rlog.Warn("cannot delete a step's report directory now", "error", err)
 		}
 	}
-	d.Caches.Release(w.id, o.State == ci.AttemptSucceeded || endedSoftly(&left.Assignment.Step, &o))
+	w.releaseCaches(ctx, left, &o)
 	return nil
 }
 
@@ -212,6 +212,7 @@ func (w *worker) upload(ctx context.Context, e *Entry, kept chan<- Entry) error 
 			return err
 		}
 	}
+	w.awaitSavedCaches(ctx)
 	manifest, err := w.log.Finish(ctx)
 	if err != nil {
 		return err

@@ -133,7 +133,7 @@ var packages = map[string]row{
 	"agent/checkout":            {ring: 3, may: []string{"agent/mask", "shared/dirsize", "shared/rmtree", "shared/objectstore", "shared/logpath"}},
 	"agent/upgrade":             {ring: 3, may: []string{"shared/dirlock", "shared/program"}},
 	"agent/notice":              {ring: 3},
-	"agent/cache":               {ring: 3, may: []string{"shared/dirsize"}},
+	"agent/cache":               {ring: 3, may: []string{"shared/dirsize", "shared/logpath", "shared/objectstore"}},
 	"agent/logship":             {ring: 3, may: []string{"agent/fileset", "agent/runtime", "shared/objectstore", "shared/logpath"}},
 	"agent/host":                {ring: 3},
 	"agent/disk":                {ring: 3},

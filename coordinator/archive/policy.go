@@ -16,6 +16,9 @@ type Policy struct {
 	MaxIdle  int           // how much memory workflows take that no run uses; they count for no tenant
 	Audit    time.Duration // how long an audit entry stays
 	MaxAudit int           // how many audit entries stay, however young
+
+	Caches        time.Duration // how long a remote cache stays in the bucket after its last upload
+	MaxCacheBytes int64         // the total size of one tenant's remote caches
 }
 
 // WithDefaults fills what is left out.
@@ -25,6 +28,7 @@ func (p Policy) WithDefaults() Policy {
 		Runs: cmp.Or(p.Runs, 30*day), MaxRuns: cmp.Or(p.MaxRuns, 10_000), MaxBytes: cmp.Or(p.MaxBytes, 512<<20),
 		MaxIdle: cmp.Or(p.MaxIdle, 256<<20),
 		Audit:   cmp.Or(p.Audit, 90*day), MaxAudit: cmp.Or(p.MaxAudit, 100_000),
+		Caches: cmp.Or(p.Caches, 7*day), MaxCacheBytes: cmp.Or(p.MaxCacheBytes, 50<<30),
 	}
 }
 

@@ -27,6 +27,8 @@ type Need struct {
 	Warm      ci.AgentID   // preferably this one, which ran the step last
 	Passes    []Pass
 
+	Cached map[ci.AgentID]int // how much of the step's caches each agent has; it ranks above Warm
+
 	Requires  []ci.Capability
 	Host      bool // the step runs on the host or reaches its engine
 	Untrusted bool // the run has no host access in any pool
@@ -94,8 +96,8 @@ type WhyNot struct {
 }
 
 // Place returns the agent that takes a step with this need; false when none does.
-// Of those that can, it prefers one not to be avoided, then the warm one, then
-// the one with the most free slots and memory.
+// Of those that can, it prefers one not to be avoided, then one with the step's caches,
+// then the warm one, then the one with the most free slots and memory.
 func Place(n Need, f *Fleet) (agent ci.AgentID, ok bool) {
 	var best *Host
 	for _, h := range f.hosts {
@@ -153,6 +155,9 @@ func (f *Fleet) open(n Need, h *Host) bool {
 func better(n Need, a, b *Host) bool {
 	if x, y := slices.Contains(n.Avoid, a.Agent.ID), slices.Contains(n.Avoid, b.Agent.ID); x != y {
 		return y
+	}
+	if x, y := n.Cached[a.Agent.ID], n.Cached[b.Agent.ID]; x != y {
+		return x > y
 	}
 	if x, y := a.Agent.ID == n.Warm, b.Agent.ID == n.Warm; x != y {
 		return x

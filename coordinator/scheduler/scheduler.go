@@ -52,6 +52,7 @@ type term struct {
 	never   map[string]bool                      // the same, of those that no agent could run
 	agents  uint64                               // which agents never is about
 	warm    map[stepName]ci.AgentID
+	caches  cacheIndex
 	keeps   map[ci.AttemptID]*keep
 
 	session func(ci.AgentID) uint64 // that an agent has now
@@ -63,6 +64,7 @@ type waiting struct {
 	run ci.RunID
 	stepName
 	need      Need
+	caches    []cacheUse
 	asked     ci.Resources // need.Resources before the defaults of a quota
 	class     string
 	priority  int
@@ -81,7 +83,7 @@ func newTerm() *term {
 	return &term{
 		fair: queue.NewFair(), waiting: map[ci.AttemptID]*waiting{}, byRun: map[ci.RunID]map[string]ci.AttemptID{}, seen: map[ci.RunID][]*ci.StepRun{},
 		paused: map[ci.AttemptID]bool{}, refused: map[string]bool{}, why: map[string]WhyNot{}, never: map[string]bool{}, warm: map[stepName]ci.AgentID{},
-		keeps: map[ci.AttemptID]*keep{},
+		keeps: map[ci.AttemptID]*keep{}, caches: cacheIndex{},
 	}
 }
 
@@ -98,6 +100,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 	defer w.Close()
 	t := newTerm()
 	t.session, t.log = s.session, s.deps.Log
+	t.caches.recall(s.deps.Store.View())
 	s.mu.Lock()
 	s.term = t
 	s.mu.Unlock()
@@ -242,6 +245,7 @@ func (t *term) learnStep(v *state.View, r *ci.Run, i int) {
 			clear(t.warm) // it is a preference only
 		}
 		t.warm[name] = a.Agent
+		t.caches.add(cachesOf(r, &r.Workflow.Steps[i], a), a.Agent)
 	}
 	if !queued(a) || t.waiting[a.ID] != nil {
 		return
@@ -268,7 +272,7 @@ func (t *term) learnStep(v *state.View, r *ci.Run, i int) {
 	}
 	t.waiting[a.ID] = &waiting{
 		run: r.ID, stepName: name, need: n, asked: n.Resources, class: n.class(), priority: rendered.Priority,
-		notBefore: a.NotBefore, since: a.QueuedSince, queuedAt: a.QueuedAt,
+		notBefore: a.NotBefore, since: a.QueuedSince, queuedAt: a.QueuedAt, caches: cachesOf(r, &r.Workflow.Steps[i], a),
 	}
 	t.paused[a.ID] = true
 	if t.byRun[r.ID] == nil {
@@ -321,6 +325,7 @@ func (t *term) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAt
 			delete(t.keeps, item.Attempt) // a free agent would not help
 			return false
 		}
+		w.need.Cached = t.caches.scores(w.caches)
 		agent, ok := Place(w.need, fleet)
 		if !ok {
 			t.refused[key] = true

@@ -285,6 +285,8 @@ type CacheSpec struct {
 	// Home repeats InHome as a stored field. It raises the cluster to the level that records
 	// capabilities, without which no agent would qualify for the step.
 	Home bool `json:",omitempty" level:"3"`
+	// Remote keeps a copy in the bucket, from which other hosts start.
+	Remote bool `json:",omitempty" level:"3"`
 }
 
 // InHome reports whether Path starts with "~/", which the agent replaces with the home

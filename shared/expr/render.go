@@ -25,15 +25,7 @@ func RenderStep(run *ci.Run, s *ci.Step) (ci.Step, error) {
 		a.Name = r.text("artifacts", a.Name)
 		a.Paths = r.list("artifacts", a.Paths)
 	}
-	out.Caches = slices.Clone(s.Caches)
-	for i := range out.Caches {
-		c := &out.Caches[i]
-		c.Key = r.render(CacheKey, "cache", c.Key)
-		c.Restore = slices.Clone(c.Restore)
-		for j := range c.Restore {
-			c.Restore[j] = r.render(CacheKey, "cache", c.Restore[j])
-		}
-	}
+	out.Caches = r.caches(s)
 	if r.err == nil {
 		r.err = settleExecutor(&out)
 	}
@@ -49,6 +41,30 @@ func RenderPlace(run *ci.Run, s *ci.Step) (ci.Step, error) {
 	r := renderer{scope: ForRun(run, s.ID)}
 	out := r.place(s)
 	return out, r.err
+}
+
+// RenderCaches returns the step's caches as RenderStep renders them, within the smaller work limit
+// of RenderPlace.
+func RenderCaches(run *ci.Run, s *ci.Step) ([]ci.CacheSpec, error) {
+	if len(s.Caches) == 0 {
+		return nil, nil
+	}
+	r := renderer{scope: ForRun(run, s.ID), budget: budget{limit: maxPlace}}
+	caches := r.caches(s)
+	return caches, r.err
+}
+
+func (r *renderer) caches(s *ci.Step) []ci.CacheSpec {
+	caches := slices.Clone(s.Caches)
+	for i := range caches {
+		c := &caches[i]
+		c.Key = r.render(CacheKey, "cache", c.Key)
+		c.Restore = slices.Clone(c.Restore)
+		for j := range c.Restore {
+			c.Restore[j] = r.render(CacheKey, "cache", c.Restore[j])
+		}
+	}
+	return caches
 }
 
 func (r *renderer) place(s *ci.Step) ci.Step {

@@ -93,6 +93,9 @@ func Source(root string, t ci.TenantID, sha256 string) string {
 	return rootKey(root, "t/"+string(t)+"/src/"+sha256+".tar.zst")
 }
 
+// Caches returns the prefix of the keys of a tenant's remote caches.
+func Caches(root string, t ci.TenantID) string { return rootKey(root, "t/"+string(t)+"/cache/") }
+
 // RunRecord returns the key of the record of a finished run.
 func RunRecord(root string, t ci.TenantID, r ci.RunID) string {
 	return runKey(root, t, r) + "/run.json.zst"

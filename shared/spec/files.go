@@ -227,5 +227,8 @@ func (p *parser) cache(m *mapping, u use) ci.CacheSpec {
 	if v := m.at("ttl"); v != nil {
 		c.TTL, _ = p.duration(v, "ttl")
 	}
+	if v := m.at("remote"); v != nil {
+		c.Remote, _ = p.boolean(v, "remote")
+	}
 	return c
 }

@@ -51,7 +51,7 @@ var (
 	backoffKeys   = keySet{what: "backoff", known: words(`initial factor max`)}
 	softFailKeys  = keySet{what: "soft_fail", known: words(`exit_codes`)}
 	artifactKeys  = keySet{what: "an artifact", known: words(`paths name when expire`)}
-	cacheKeys     = keySet{what: "a cache", known: words(`path key restore scope mode max_size ttl`)}
+	cacheKeys     = keySet{what: "a cache", known: words(`path key restore scope mode max_size ttl remote`)}
 	checkoutKeys  = keySet{what: "checkout", known: words(`depth submodules lfs path`)}
 )
 

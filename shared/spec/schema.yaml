@@ -270,6 +270,7 @@ definitions:
       mode: { description: Whether concurrent steps may use the cache, anyOf: [enum: [shared, exclusive], *expression] }
       max_size: { description: Size limit, <<: *size }
       ttl: { description: Idle time after which the cache may be deleted, <<: *duration }
+      remote: { description: Keep a copy in the bucket for other hosts, <<: *boolean }
 
   checkout:
     title: checkout

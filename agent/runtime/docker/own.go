@@ -140,6 +140,7 @@ func (r *Runtime) share(ctx context.Context, dirs []string, img found) error {
 		user += "@" + img.id // a name is another user in another image
 	}
 	for _, dir := range dirs {
+		user := user + changeTime(dir) // the directory may have been evicted and restored since
 		last, known := r.users.Swap(dir, user)
 		if numeric && uid == 0 || known && last == user {
 			continue
@@ -160,6 +161,14 @@ func (r *Runtime) share(ctx context.Context, dirs []string, img found) error {
 		}
 	}
 	return nil
+}
+
+func changeTime(dir string) string {
+	var st syscall.Stat_t
+	if err := syscall.Stat(dir, &st); err != nil {
+		return ""
+	}
+	return " " + strconv.FormatInt(st.Ctim.Nano(), 10)
 }
 
 func owns(in *os.Root, e fs.DirEntry, uid int) bool {

@@ -63,6 +63,9 @@ type Settings struct {
 		MaxRuns  int           `key:"max_runs"`
 		Audit    time.Duration `key:"audit"`
 		MaxAudit int           `key:"max_audit"`
+
+		Caches    time.Duration `key:"caches"`
+		MaxCaches settings.Size `key:"max_caches"`
 	} `key:"retention"`
 	Agents struct {
 		Heartbeat     time.Duration `key:"heartbeat"`
@@ -147,6 +150,8 @@ func (f *Settings) check() error {
 		return ci.FieldErrorf(ci.Invalid, "retention.runs", "cannot use retention.runs %s: the state keeps finished runs for at least %s", f.Retention.Runs, minRetention)
 	case f.Retention.Audit != 0 && f.Retention.Audit < minRetention:
 		return ci.FieldErrorf(ci.Invalid, "retention.audit", "cannot use retention.audit %s: the state keeps audit entries for at least %s", f.Retention.Audit, minRetention)
+	case f.Retention.Caches != 0 && f.Retention.Caches < minRetention:
+		return ci.FieldErrorf(ci.Invalid, "retention.caches", "cannot use retention.caches %s: the minimum is %s", f.Retention.Caches, minRetention)
 	case f.Retention.MaxRuns < 0 || f.Retention.MaxAudit < 0:
 		return ci.FieldErrorf(ci.Invalid, "retention.max_runs", "cannot use retention.max_runs %d and retention.max_audit %d: they are numbers of runs and entries that stay", f.Retention.MaxRuns, f.Retention.MaxAudit)
 	case f.NodeCertificates != 0 && (f.NodeCertificates < minCertificate || f.NodeCertificates > maxCertificate):
@@ -197,6 +202,7 @@ func (f *Settings) Config() coordinator.Config {
 		Retention: archive.Policy{Runs: f.Retention.Runs, MaxRuns: f.Retention.MaxRuns, Audit: f.Retention.Audit, MaxAudit: f.Retention.MaxAudit},
 		Fencing:   ci.Fencing{SelfFence: f.Agents.SelfFence, Grace: f.Agents.FenceGrace, LostAfter: f.Agents.LostAfterStop},
 	}
+	c.Retention.Caches, c.Retention.MaxCacheBytes = f.Retention.Caches, int64(f.Retention.MaxCaches)
 	c.NotifyAllowNetworks, _ = f.notifyNetworks() // check has validated them
 	if f.RaftMultiplier > 1 {
 		c.Profile = consensus.Region().Times(f.RaftMultiplier)

@@ -1,0 +1,46 @@
+package supervisor
+
+import (
+	"context"
+	"slices"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// RemoteCaches are Caches that can keep a copy in the bucket.
+type RemoteCaches interface {
+	// Save uploads the attempt's remote caches and reports failures to say.
+	Save(ctx context.Context, attempt ci.AttemptID, say func(string))
+}
+
+// fillsCaches reports whether what the step left in its caches is worth keeping.
+func fillsCaches(s *ci.Step, o *Outcome) bool {
+	return o.State == ci.AttemptSucceeded || endedSoftly(s, o)
+}
+
+// savesCaches is false once the attempt has shipped, because its log is complete by then.
+func savesCaches(e *Entry, o *Outcome) bool {
+	return !o.Dropped && e.Stage != StageShipped && fillsCaches(&e.Assignment.Step, o) &&
+		slices.ContainsFunc(e.Caches, func(c CacheLease) bool { return c.Spec.Remote })
+}
+
+// releaseCaches saves the remote caches of a step whose container is gone, and releases all.
+func (w *worker) releaseCaches(ctx context.Context, e *Entry, o *Outcome) {
+	caches := w.sup.deps.Caches
+	if remote, ok := caches.(RemoteCaches); ok && savesCaches(e, o) {
+		remote.Save(ctx, w.id, func(line string) { w.log.Say("%s", line) })
+	}
+	caches.Release(w.id, fillsCaches(&e.Assignment.Step, o))
+}
+
+// awaitSavedCaches keeps the log open for the result of releaseCaches. The attempt stays open
+// too, so an agent that exits after its last step finishes the upload first.
+func (w *worker) awaitSavedCaches(ctx context.Context) {
+	if !savesCaches(&w.entry, w.entry.Outcome) {
+		return
+	}
+	select {
+	case <-w.cleared:
+	case <-ctx.Done():
+	}
+}

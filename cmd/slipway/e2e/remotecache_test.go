@@ -1,0 +1,39 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// A remote cache reaches a second agent through the bucket, and a cache without the key does not.
+func TestE2ERemoteCache(t *testing.T) {
+	t.Parallel()
+	f := startFleet(t, noDocker())
+	dir := f.path("second")
+	f.kit(dir)
+	f.host("second", dir, true)
+	run := func(step, run string, want ...string) {
+		t.Helper()
+		r := f.passes(fmt.Sprintf(`
+name: cached
+defaults: { executor: process, timeout: 5m }
+steps:
+  - { %s, run: %q, cache: [{ path: remote, key: r, remote: true }, { path: local, key: l }] }
+`, step, run))
+		log := f.allLogs(r)
+		for _, text := range want {
+			if !strings.Contains(log, text) {
+				t.Errorf("the log lacks %q:\n%s", text, log)
+			}
+		}
+	}
+	run("id: fill, tags: { host: second }", "echo 'echo warm' > remote/tool; chmod 750 remote/tool; ln -s tool remote/link; touch local/only",
+		`cache "r" saved to the bucket`)
+	// Another step id, and the other agent has at least as many free slots.
+	run("id: follow", "echo found $(ls local/)", "found only")
+	f.must("agent", "drain", "second")
+	run("id: move", "echo $(remote/link) $(stat -c %a remote/tool) local=$(ls local/).", `cache "r" restored from the bucket`, "warm 750 local=.")
+}

@@ -1,0 +1,70 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/objectstore"
+)
+
+// pruneInterval is the time between two checks of the remote caches.
+const pruneInterval = 10 * time.Minute
+
+// PruneCaches keeps each tenant's remote caches within the policy until ctx ends.
+func (k *Keeper) PruneCaches(ctx context.Context) error {
+	return lifecycle.Every(ctx, pruneInterval, func() {
+		for _, t := range k.Source.View().Tenants() {
+			if err := k.pruneCaches(ctx, t.ID, time.Now()); err != nil && ctx.Err() == nil {
+				k.Log.WarnContext(ctx, "cannot delete old caches from the bucket", "tenant", t.ID, "error", err)
+			}
+		}
+	})
+}
+
+func (k *Keeper) pruneCaches(ctx context.Context, tenant ci.TenantID, now time.Time) error {
+	ctx, cancel := context.WithTimeout(ctx, pruneInterval)
+	defer cancel()
+	var all []objectstore.Object
+	for after := ""; ; after = all[len(all)-1].Key {
+		page, err := k.Archive.bucket.List(ctx, logpath.Caches(k.Archive.root, tenant), after)
+		if err != nil {
+			return err
+		}
+		if all = append(all, page...); len(page) < objectstore.ListPage {
+			break
+		}
+	}
+	if due := k.Policy.caches(all, now); len(due) > 0 {
+		return k.Archive.bucket.Delete(ctx, due...)
+	}
+	return nil
+}
+
+// caches returns the keys of one tenant's caches that are too old or do not fit. Caches of more
+// trusted runs are kept first, so that pull requests cannot displace those of the default branch.
+func (p Policy) caches(all []objectstore.Object, now time.Time) (due []string) {
+	order := []string{ci.TrustUntrusted.String(), ci.TrustMember.String(), ci.TrustProtected.String()}
+	rank := func(o objectstore.Object) int {
+		trust, _, _ := strings.Cut(path.Base(o.Key), "-")
+		return slices.Index(order, trust)
+	}
+	slices.SortFunc(all, func(a, b objectstore.Object) int {
+		return cmp.Or(cmp.Compare(rank(b), rank(a)), b.ModTime.Compare(a.ModTime))
+	})
+	left := p.MaxCacheBytes
+	for _, o := range all {
+		if o.Size > left || now.Sub(o.ModTime) > p.Caches {
+			due = append(due, o.Key)
+		} else {
+			left -= o.Size
+		}
+	}
+	return due
+}

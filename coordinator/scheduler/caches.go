@@ -1,0 +1,126 @@
+package scheduler
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/expr"
+)
+
+const (
+	// maxCacheHolders is how many agents are remembered for each cache.
+	maxCacheHolders = 16
+	// recallRuns is how many recent runs a new leader reads to learn where caches are.
+	recallRuns = 500
+)
+
+// cacheName identifies a cache as far as a coordinator can. Only agents resolve hash(), so keys
+// that differ in nothing but a hash have the same name.
+type cacheName struct {
+	tenant         ci.TenantID
+	trust          ci.Trust
+	fork           string // the pull request, for untrusted runs
+	workflow, step string // as far as the cache's scope includes them
+	key            string
+	prefix         bool // key is a restore prefix
+}
+
+// cacheIndex lists the agents on which steps with a cache have passed, the latest first. It is
+// a preference only: an agent may have evicted the cache since.
+type cacheIndex map[cacheName][]ci.AgentID
+
+// cacheUse is one cache of a step.
+type cacheUse struct {
+	name    cacheName
+	restore []cacheName
+}
+
+// cachesOf returns the caches of a step's attempt.
+func cachesOf(r *ci.Run, step *ci.Step, a *ci.Attempt) []cacheUse {
+	specs, err := expr.RenderCaches(r, step)
+	if err != nil {
+		return nil // the step has no preference
+	}
+	var uses []cacheUse
+	for _, c := range specs {
+		use := cacheUse{name: cacheName{tenant: r.Tenant, trust: a.Trust, key: c.Key}}
+		if a.Trust == ci.TrustUntrusted {
+			use.name.fork = r.Source.Repo + " " + r.Source.Ref
+		}
+		if c.Scope != "tenant" {
+			use.name.workflow = r.Workflow.Name
+		}
+		if c.Scope == "step" {
+			use.name.step = step.ID
+		}
+		for _, prefix := range c.Restore {
+			name := use.name
+			name.key, name.prefix = prefix, true
+			use.restore = append(use.restore, name)
+		}
+		uses = append(uses, use)
+	}
+	return uses
+}
+
+// add records that an agent has these caches.
+func (x cacheIndex) add(uses []cacheUse, agent ci.AgentID) {
+	if len(x) >= maxWarm {
+		clear(x)
+	}
+	for _, use := range uses {
+		x.put(use.name, agent)
+		for _, prefix := range use.restore {
+			if strings.HasPrefix(use.name.key, prefix.key) {
+				x.put(prefix, agent)
+			}
+		}
+	}
+}
+
+func (x cacheIndex) put(name cacheName, agent ci.AgentID) {
+	others := slices.DeleteFunc(x[name], func(a ci.AgentID) bool { return a == agent })
+	x[name] = slices.Insert(others[:min(len(others), maxCacheHolders-1)], 0, agent)
+}
+
+// scores rates the agents for a step: 2 for each cache with its key, and 1 for each cache that
+// the agent can restore from a prefix.
+func (x cacheIndex) scores(uses []cacheUse) map[ci.AgentID]int {
+	if len(uses) == 0 {
+		return nil
+	}
+	total := map[ci.AgentID]int{}
+	for _, use := range uses {
+		best := map[ci.AgentID]int{}
+		for _, prefix := range use.restore {
+			for _, agent := range x[prefix] {
+				best[agent] = 1
+			}
+		}
+		for _, agent := range x[use.name] {
+			best[agent] = 2
+		}
+		for agent, score := range best {
+			total[agent] += score
+		}
+	}
+	return total
+}
+
+// recall reads the latest runs, so that the preference survives a leader change.
+func (x cacheIndex) recall(v *state.View) {
+	var runs []*ci.Run
+	v.RunsDesc("", func(r *ci.Run) bool {
+		runs = append(runs, r)
+		return len(runs) < recallRuns
+	})
+	for _, r := range slices.Backward(runs) {
+		for i, s := range r.Steps {
+			if a := s.Last(); a != nil && a.State == ci.AttemptSucceeded {
+				x.add(cachesOf(r, &r.Workflow.Steps[i], a), a.Agent)
+			}
+		}
+	}
+}
