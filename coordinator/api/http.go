@@ -75,7 +75,7 @@ func (a *API) services() http.Handler {
 		mux.Handle(slipwayv1connect.NewForgeServiceHandler(forgeService{a}, opts...))
 		mux.Handle(slipwayv1connect.NewRepoServiceHandler(repoService{a}, opts...))
 	}
-	reflector := grpcreflect.NewStaticReflector(append(a.mountSignIn(mux, opts), slipwayv1connect.RunServiceName, slipwayv1connect.AdminServiceName, slipwayv1connect.EventServiceName, slipwayv1connect.ClusterServiceName, slipwayv1connect.IdentityServiceName,
+	reflector := grpcreflect.NewStaticReflector(append(append(a.mountSignIn(mux, opts), a.mountHosting(mux, opts)...), slipwayv1connect.RunServiceName, slipwayv1connect.AdminServiceName, slipwayv1connect.EventServiceName, slipwayv1connect.ClusterServiceName, slipwayv1connect.IdentityServiceName,
 		slipwayv1connect.ResultServiceName, slipwayv1connect.NotificationServiceName,
 		slipwayv1connect.SecretServiceName, slipwayv1connect.GrantServiceName, slipwayv1connect.ApprovalServiceName,
 		slipwayv1connect.ForgeServiceName, slipwayv1connect.RepoServiceName,
