@@ -72,6 +72,9 @@ var anywhere = map[string]bool{
 	"/slipway.v1.ResultService/ListAnnotations":         true,
 	"/slipway.v1.NotificationService/ListNotifications": true,
 
+	"/slipway.v1.ConsoleService/ReadExec":  true,
+	"/slipway.v1.ConsoleService/WriteExec": true,
+
 	"/slipway.v1.EventService/ListEvents":  true,
 	"/slipway.v1.EventService/WatchEvents": true,
 

@@ -139,6 +139,11 @@ var crossings = map[string]crossing{
 	"NotificationService/ListNotifications": {`{"run":"RUN"}`, notFound},
 	"NotificationService/RetryNotification": {`{"id":"RUN"}`, notFound},
 
+	"ConsoleService/StreamServiceLogs": {`{}`, noObject}, // a stream; see TestConsoleRoles
+	"ConsoleService/StartExec":         {`{}`, noObject},
+	"ConsoleService/ReadExec":          {`{}`, noObject},
+	"ConsoleService/WriteExec":         {`{}`, noObject},
+
 	"EventService/ListEvents":  {`{"run":"RUN"}`, notFound},
 	"EventService/WatchEvents": {`{}`, noObject}, // the same query as ListEvents
 

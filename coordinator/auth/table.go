@@ -158,6 +158,11 @@ var methods = map[string]Permission{
 	"/slipway.v1.DashboardService/GetRunStats":      Read,
 	"/slipway.v1.DashboardService/ListQueue":        Read,
 
+	"/slipway.v1.ConsoleService/StreamServiceLogs": Read,
+	"/slipway.v1.ConsoleService/StartExec":         Operate,
+	"/slipway.v1.ConsoleService/ReadExec":          Operate,
+	"/slipway.v1.ConsoleService/WriteExec":         Operate,
+
 	"/slipway.v1.EventService/ListEvents":  Read,
 	"/slipway.v1.EventService/WatchEvents": Read,
 

@@ -586,6 +586,7 @@ type AgentOrder struct {
 	Reason        string   `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`                // stop: why
 	Program       string   `protobuf:"bytes,8,opt,name=program,proto3" json:"program,omitempty"`              // upgrade: hex sha256 of the program, which some coordinator serves
 	Upgrade       string   `protobuf:"bytes,9,opt,name=upgrade,proto3" json:"upgrade,omitempty"`              // upgrade: its id; a program that failed is tried again for another one alone
+	Console       []byte   `protobuf:"bytes,10,opt,name=console,proto3" json:"console,omitempty"`             // console: a service.ConsoleRequest in JSON
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -683,6 +684,13 @@ func (x *AgentOrder) GetUpgrade() string {
 	return ""
 }
 
+func (x *AgentOrder) GetConsole() []byte {
+	if x != nil {
+		return x.Console
+	}
+	return nil
+}
+
 type AnswerRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -691,6 +699,7 @@ type AnswerRequest struct {
 	Disk          *DiskReport            `protobuf:"bytes,4,opt,name=disk,proto3" json:"disk,omitempty"`
 	Evicted       []*DiskEviction        `protobuf:"bytes,5,rep,name=evicted,proto3" json:"evicted,omitempty"`
 	Program       string                 `protobuf:"bytes,6,opt,name=program,proto3" json:"program,omitempty"` // hex sha256 of the program that runs
+	Console       []byte                 `protobuf:"bytes,7,opt,name=console,proto3" json:"console,omitempty"` // a service.ConsoleResponse in JSON
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -765,6 +774,13 @@ func (x *AnswerRequest) GetProgram() string {
 		return x.Program
 	}
 	return ""
+}
+
+func (x *AnswerRequest) GetConsole() []byte {
+	if x != nil {
+		return x.Console
+	}
+	return nil
 }
 
 type AnswerResponse struct {
@@ -2107,7 +2123,7 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\aremoved\x18\x04 \x03(\tR\aremoved\x12+\n" +
 	"\x05tails\x18\x05 \x03(\v2\x15.slipway.v1.TailOrderR\x05tails\x12.\n" +
 	"\x06orders\x18\x06 \x03(\v2\x16.slipway.v1.AgentOrderR\x06orders\x12\x14\n" +
-	"\x05store\x18\a \x01(\tR\x05store\"\xd3\x01\n" +
+	"\x05store\x18\a \x01(\tR\x05store\"\xed\x01\n" +
 	"\n" +
 	"AgentOrder\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -2118,14 +2134,17 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\x05force\x18\x06 \x01(\bR\x05force\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x18\n" +
 	"\aprogram\x18\b \x01(\tR\aprogram\x12\x18\n" +
-	"\aupgrade\x18\t \x01(\tR\aupgrade\"\xd6\x01\n" +
+	"\aupgrade\x18\t \x01(\tR\aupgrade\x12\x18\n" +
+	"\aconsole\x18\n" +
+	" \x01(\fR\aconsole\"\xf0\x01\n" +
 	"\rAnswerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12!\n" +
 	"\fproblem_kind\x18\x03 \x01(\tR\vproblemKind\x12*\n" +
 	"\x04disk\x18\x04 \x01(\v2\x16.slipway.v1.DiskReportR\x04disk\x122\n" +
 	"\aevicted\x18\x05 \x03(\v2\x18.slipway.v1.DiskEvictionR\aevicted\x12\x18\n" +
-	"\aprogram\x18\x06 \x01(\tR\aprogram\"\x10\n" +
+	"\aprogram\x18\x06 \x01(\tR\aprogram\x12\x18\n" +
+	"\aconsole\x18\a \x01(\fR\aconsole\"\x10\n" +
 	"\x0eAnswerResponse\"\x82\x01\n" +
 	"\tTailOrder\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
