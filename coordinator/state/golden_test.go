@@ -230,6 +230,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		signInOps(),
 		repoOps(),
 		notificationOps(t),
+		hostingOps(),
 	}
 }
 

@@ -192,6 +192,13 @@ func checkDerived(v *View) error {
 		}
 		return true
 	})
+	for _, s := range v.Services() {
+		for _, in := range s.Instances {
+			if l := load[in.Agent]; in.Holds() {
+				load[in.Agent] = Load{l.Slots, l.Resources.Add(in.Resources)}
+			}
+		}
+	}
 	for _, t := range v.Tenants() {
 		if said, _ := v.t.shares.get(t.ID); said != shares[t.ID] {
 			return fmt.Errorf("tenant %s has %+v, %+v is said", t.ID, shares[t.ID], said)

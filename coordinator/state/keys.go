@@ -118,7 +118,7 @@ func (t *tables) sweepAgents() {
 	})
 	for _, id := range empty {
 		t.agents.delete(id)
-		t.load.delete(id)
+		t.forgetLoad(id)
 	}
 }
 

@@ -25,7 +25,7 @@ func (o *LeaveAgent) apply(x *tx) error {
 		return ci.Errorf(ci.Conflict, "agent %s (%s) cannot leave: it still holds %d attempts", o.ID, a.Name, n)
 	}
 	x.t.agents.delete(o.ID)
-	x.t.load.delete(o.ID)
+	x.t.forgetLoad(o.ID)
 	x.changes.agents[o.ID] = struct{}{}
 	if old, ok := x.t.nodes.get(string(o.ID)); ok {
 		n := *old

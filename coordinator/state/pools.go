@@ -178,6 +178,9 @@ func (o *RemovePool) apply(x *tx) error {
 		}
 		return in == ""
 	})
+	if users := x.view().EnvironmentsOf(o.Pool); len(users) > 0 {
+		return ci.FieldErrorf(ci.Conflict, "name", "cannot remove pool %s: environment %s uses it", o.Pool, users[0].Name)
+	}
 	if in != "" {
 		return ci.FieldErrorf(ci.Conflict, "name", "cannot remove pool %s: %s is in it; remove that first", o.Pool, in)
 	}

@@ -96,6 +96,7 @@ func (o *rebased) apply(x *tx) error {
 		r.carryOver(x.t, &o.from.t)
 	}
 	x.t.keepSignIn(&o.from.t)
+	x.t.keepHosting(&o.from.t)
 	o.from.t.nodes.scan(func(id string, n *ci.Node) bool {
 		x.t.nodes.put(id, n)
 		if old, ok := x.t.agents.get(ci.AgentID(id)); ok && n.Removed != nil {

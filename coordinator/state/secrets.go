@@ -62,6 +62,9 @@ func (o *SetSecret) apply(x *tx) error {
 	if _, ok := x.t.tenants.get(o.ID.Tenant); !ok && o.ID.Kind != ci.SecretSigningKey {
 		return ci.FieldErrorf(ci.NotFound, "tenant", "there is no tenant %q", o.ID.Tenant)
 	}
+	if name, scoped := o.ID.Kind.Environment(); scoped && x.view().Environment(name) == nil {
+		return noEnvironment(name)
+	}
 	if _, ok := x.t.dataKeys.get(o.Value.Key); !ok {
 		return ci.Errorf(ci.Conflict, "cannot store %s: its data key %s is not in the state; try again", o.ID, o.Value.Key)
 	}
@@ -144,11 +147,15 @@ func (*PruneSecrets) apply(x *tx) error {
 // UnusedSecrets returns the retired versions that can be deleted at the given
 // time. A version stays while an attempt that may have received it is live,
 // because a restarted agent needs the same value to mask output. A signing
-// key also stays until the tokens that it signed have expired.
+// key also stays until the tokens that it signed have expired, and a version
+// that a deployment has pinned stays for rollbacks.
 func (v *View) UnusedSecrets(now ci.ClusterTime) (unused []*ci.Secret) {
 	var oldest map[ci.TenantID]ci.ClusterTime
 	v.t.secretVersions.scan(func(_ secretKey, s *ci.Secret) bool {
 		if s.Retired == 0 || s.ID.Kind == ci.SecretSigningKey && now.Sub(s.Retired) < ci.MaxIDTokenTTL+time.Minute {
+			return true
+		}
+		if v.t.deployments.indexes[deploymentsBySecret].has(secretVersionKey(s.ID, s.Version)) {
 			return true
 		}
 		if oldest == nil {

@@ -182,9 +182,15 @@ func describeLimits(q ci.Quota, maxQueued int) string {
 	return "at most " + strings.Join(parts, ", ")
 }
 
-// Usage returns what each tenant's attempts hold on agents.
+// Usage returns what each tenant's attempts and service instances hold on agents.
 func (v *View) Usage() map[ci.TenantID]ci.Quota {
 	used := map[ci.TenantID]ci.Quota{}
+	v.t.hosted.scan(func(tenant ci.TenantID, r ci.Resources) bool {
+		if r != (ci.Resources{}) {
+			used[tenant] = ci.Quota{MilliCPU: r.MilliCPU, Memory: r.Memory}
+		}
+		return true
+	})
 	v.t.runs.indexes[runsLive].ascend("", func(s string) bool {
 		p := split(s)
 		r := v.Run(ci.RunID(p[1]))

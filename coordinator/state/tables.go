@@ -56,6 +56,7 @@ type tables struct {
 	notifications  *table[string, *ci.Notification]
 	failures       *table[string, *failureRow]
 	events         eventLog
+	hostingTables
 
 	// derived
 	load   *table[ci.AgentID, Load]
@@ -201,6 +202,13 @@ var registry = []registeredTable{
 	reportTable,
 	notificationTable,
 	failureTable,
+	environmentTable,
+	hostTable,
+	releaseTable,
+	serviceTable,
+	deploymentTable,
+	volumeTable,
+	hostedTable,
 
 	register(tableSpec[ci.AgentID, Load]{
 		field: func(t *tables) **table[ci.AgentID, Load] { return &t.load }, less: cmp.Less[ci.AgentID],

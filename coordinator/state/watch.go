@@ -2,10 +2,12 @@ package state
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
 )
 
 // maxChanges is how many changed ids a watcher collects before it says All.
@@ -21,6 +23,8 @@ type Changes struct {
 	Events  bool     // there are new ones; see View.Events
 	Nodes   []string // removed ones
 	Tables  []string // snapshot names of the watched tables in which a row changed
+	// Services are the keys whose service, deployments or volumes changed.
+	Services []service.Key
 }
 
 // Watcher tells one reader that the state changed. It only wakes: the reader
@@ -34,13 +38,14 @@ type Watcher struct {
 }
 
 type changeSet struct {
-	all     bool
-	runs    map[ci.RunID]struct{}
-	agents  map[ci.AgentID]struct{}
-	tenants map[ci.TenantID]struct{}
-	events  bool
-	nodes   map[string]struct{}
-	tables  map[string]struct{} // nil until touched
+	all      bool
+	runs     map[ci.RunID]struct{}
+	agents   map[ci.AgentID]struct{}
+	tenants  map[ci.TenantID]struct{}
+	events   bool
+	nodes    map[string]struct{}
+	tables   map[string]struct{}      // nil until touched
+	services map[service.Key]struct{} // likewise
 }
 
 func newChangeSet() changeSet {
@@ -53,7 +58,7 @@ func newChangeSet() changeSet {
 }
 
 func (c *changeSet) empty() bool {
-	return !c.all && !c.events && len(c.runs) == 0 && len(c.agents) == 0 && len(c.tenants) == 0 && len(c.nodes) == 0 && len(c.tables) == 0
+	return !c.all && !c.events && len(c.runs) == 0 && len(c.agents) == 0 && len(c.tenants) == 0 && len(c.nodes) == 0 && len(c.tables) == 0 && len(c.services) == 0
 }
 
 func (c *changeSet) touch(table string) {
@@ -61,6 +66,13 @@ func (c *changeSet) touch(table string) {
 		c.tables = make(map[string]struct{})
 	}
 	c.tables[table] = struct{}{}
+}
+
+func (c *changeSet) touchService(k service.Key) {
+	if c.services == nil {
+		c.services = make(map[service.Key]struct{})
+	}
+	c.services[k] = struct{}{}
 }
 
 func (c *changeSet) add(o *changeSet) {
@@ -83,7 +95,10 @@ func (c *changeSet) add(o *changeSet) {
 	for name := range o.tables {
 		c.touch(name)
 	}
-	c.all = len(c.runs)+len(c.agents)+len(c.tenants) > maxChanges
+	for k := range o.services {
+		c.touchService(k)
+	}
+	c.all = len(c.runs)+len(c.agents)+len(c.tenants)+len(c.services) > maxChanges
 }
 
 // Watch returns a watcher that is awake at once and says All the first time.
@@ -115,6 +130,7 @@ func (w *Watcher) Changed() Changes {
 	return Changes{
 		Runs: sorted(got.runs), Agents: sorted(got.agents), Tenants: sorted(got.tenants),
 		Nodes: sorted(got.nodes), Events: got.events, Tables: sorted(got.tables),
+		Services: slices.SortedFunc(maps.Keys(got.services), service.Key.Compare),
 	}
 }
 

@@ -118,6 +118,9 @@ type Config struct {
 	Buckets []string `json:",omitempty"`
 }
 
+// Exclusive reports whether an old instance must stop before its replacement starts.
+func (c *Config) Exclusive() bool { return c.Update.StopFirst || len(c.Volumes) > 0 }
+
 // Mount places a named volume in an instance.
 type Mount struct{ Name, Path string }
 

@@ -71,6 +71,9 @@ type Status struct {
 	Restarts int    `json:",omitempty"`
 	// Digest is the image's REPOSITORY@sha256:... or ID, from StatePrepared on.
 	Digest string `json:",omitempty"`
+	// Routed says that the host's proxy has applied a table that lists the instance
+	// as a backend. A rollout succeeds only then, so its URL answers immediately.
+	Routed bool `json:",omitempty"`
 }
 
 // Instance is one container of a service on one host.
@@ -88,8 +91,8 @@ type Instance struct {
 	// Standby marks an instance of the verified deployment that serves only sandboxes.
 	Standby bool `json:",omitempty"`
 	Status  Status
-	// WasHealthy is set once the instance has been healthy.
-	WasHealthy bool `json:",omitempty"`
+	// HealthySince is when the instance first became healthy.
+	HealthySince ci.ClusterTime `json:",omitempty"`
 	// Epoch is the cluster's epoch at placement. It tells an instance that a
 	// restore has forgotten from one that was replaced.
 	Epoch     uint64
@@ -104,4 +107,9 @@ func (in *Instance) Holds() bool {
 // Serves reports whether the instance can receive traffic.
 func (in *Instance) Serves() bool {
 	return !in.Task && in.Want == WantRun && in.Status.State == StateHealthy
+}
+
+// Fits reports whether the CPU and memory that are asked for are free.
+func Fits(ask, free ci.Resources) bool {
+	return ask.MilliCPU <= max(free.MilliCPU, 0) && ask.Memory <= max(free.Memory, 0)
 }

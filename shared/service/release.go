@@ -86,8 +86,7 @@ type Deployment struct {
 	KeepFailed time.Duration `json:",omitempty"`
 	Note       string        `json:",omitempty"`
 
-	Phase Phase
-	// PhaseSince is when the phase began; in PhaseCanary, when the canaries became healthy.
+	Phase      Phase
 	PhaseSince ci.ClusterTime
 	// Reason says why the deployment failed or was canceled.
 	Reason       string       `json:",omitempty"`

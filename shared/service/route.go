@@ -26,7 +26,7 @@ type Route struct {
 	Stable []Backend `json:",omitempty"`
 }
 
-// Backend is a healthy instance.
+// Backend is a healthy instance. Its Port is 0 for a worker.
 type Backend struct {
 	Instance InstanceID
 	Agent    ci.AgentID

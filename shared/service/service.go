@@ -66,7 +66,7 @@ type Service struct {
 	// These are deployment numbers; 0 means none.
 	Current  int // the deployment that serves: the last one that succeeded
 	Target   int // the deployment that is rolling out
-	Verified int // the last deployment that passed verification
+	Verified int // the last that passed verification, or succeeded and has no verify workflow
 	Last     int // the highest number so far
 
 	// Scale overrides the configured number of replicas. It lasts until a
@@ -78,6 +78,10 @@ type Service struct {
 	// Removing is set while the instances of a removed service stop.
 	Removing  bool `json:",omitempty"`
 	CreatedAt time.Time
+
+	// The state derives these from the current and target deployments.
+	Claims      []string `json:",omitempty"` // custom host names and public ports
+	StablePeers []Key    `json:",omitempty"` // of a sandbox
 }
 
 // Replicas returns how many instances of a deployment should run.

@@ -1,0 +1,241 @@
+package state
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+const (
+	// An instance without limits would escape a quota. Under one it gets these.
+	defaultInstanceCPU    = 250
+	defaultInstanceMemory = 256 << 20
+	// MaxSandboxes is the maximum number of sandboxes of one tenant.
+	MaxSandboxes = 200
+)
+
+// PlanDeployment returns the deployment that an op would start, without its
+// number and times, or the reason why the state would refuse it.
+func (v *View) PlanDeployment(o *StartDeployment) (*service.Deployment, error) {
+	if v.Environment(o.Key.Environment) == nil {
+		return nil, noEnvironment(o.Key.Environment)
+	}
+	if o.Key.Sandbox != "" {
+		if err := service.CheckName("sandbox", o.Key.Sandbox); err != nil {
+			return nil, err
+		}
+	}
+	s := v.Service(o.Key)
+	if s == nil {
+		s = &service.Service{Key: o.Key}
+	}
+	switch {
+	case s.Removing:
+		return nil, ci.Errorf(ci.Conflict, "service %s is being removed; try again when it is gone", o.Key)
+	case s.Target != 0 && !o.Supersede:
+		return nil, ci.Errorf(ci.Conflict, "deployment %d of %s is still rolling out; wait for it to end", s.Target, o.Key)
+	}
+	d, err := v.describeDeployment(o, s)
+	if err != nil {
+		return nil, err
+	}
+	if current := v.Deployment(s.Key, s.Current); current != nil {
+		d.ResetsScale = d.Config.Replicas != current.Config.Replicas || len(d.Config.Volumes) > 0 && s.Scale != nil && *s.Scale > 1
+	}
+	quota := v.Tenant(d.Tenant).Quota
+	if d.Config.Resources.MilliCPU == 0 {
+		d.Config.Resources.MilliCPU = min(quota.MilliCPU, defaultInstanceCPU)
+	}
+	if d.Config.Resources.Memory == 0 {
+		d.Config.Resources.Memory = min(quota.Memory, defaultInstanceMemory)
+	}
+	replicas := d.Config.Replicas
+	if s.Scale != nil && !d.ResetsScale {
+		replicas = *s.Scale
+	}
+	if err := v.admitReplicas(d, replicas); err != nil {
+		return nil, err
+	}
+	return d, v.admitNames(d)
+}
+
+// describeDeployment selects the release, configuration and secret versions.
+func (v *View) describeDeployment(o *StartDeployment, s *service.Service) (*service.Deployment, error) {
+	d := &service.Deployment{ID: o.ID, Key: o.Key, Kind: o.Kind, KeepFailed: o.KeepFailed, Note: ci.Cut(o.Note, service.MaxMessage), Phase: service.PhasePulling}
+	var from *service.Deployment
+	switch o.Kind {
+	case service.KindDeploy:
+		d.Release = o.Release
+	case service.KindRestart:
+		if from = v.Deployment(s.Key, s.Current); from == nil {
+			return nil, ci.Errorf(ci.Conflict, "cannot restart %s: no deployment has succeeded there", o.Key)
+		}
+	case service.KindRollback:
+		if from = v.Deployment(s.Key, o.Restores); o.Restores == 0 {
+			from = v.RollbackTarget(s.Key)
+		}
+		if from == nil || from.Phase != service.PhaseSucceeded {
+			return nil, ci.FieldErrorf(ci.NotFound, "deployment", "cannot roll back %s: there is no such earlier successful deployment; see `slipway service history`", o.Key)
+		}
+		d.Restores = from.Number
+	default:
+		return nil, ci.Errorf(ci.Invalid, "unknown kind of deployment %q", o.Kind)
+	}
+	if from != nil {
+		d.Release, d.Config, d.Secrets, d.Verification = from.Release, from.Config, from.Secrets, from.Verification
+	}
+	r := v.Release(d.Release)
+	if r == nil || r.Service != o.Key.Service {
+		return nil, ci.FieldErrorf(ci.NotFound, "release", "service %s has no release %s", o.Key.Service, d.Release)
+	}
+	if d.Tenant = r.Tenant; v.Tenant(d.Tenant) == nil {
+		return nil, ci.FieldErrorf(ci.NotFound, "tenant", "there is no tenant %q", d.Tenant)
+	}
+	if from == nil {
+		d.Config = r.File.For(o.Key.Environment).Config
+		if o.Key.Sandbox != "" { // the sandboxes of one service cannot share these
+			d.Config.Hosts, d.Config.PublicPort = nil, 0
+		}
+	}
+	if d.Config.Workflow != "" {
+		d.Phase = service.PhaseWorkflow
+	} else if r.Image == "" {
+		return nil, ci.FieldErrorf(ci.Invalid, "image", "release %s has no image, and environment %s runs %s as containers", r.Name(), o.Key.Environment, r.Service)
+	}
+	var err error
+	if o.Kind != service.KindRollback {
+		d.Secrets, err = v.pinSecrets(d, r.Trust)
+	}
+	return d, err
+}
+
+// RollbackTarget returns the deployment that a rollback restores by default, or
+// nil: the newest successful one before the current that did not fail
+// verification. A second rollback continues backwards.
+func (v *View) RollbackTarget(k service.Key) *service.Deployment {
+	s := v.Service(k)
+	if s == nil {
+		return nil
+	}
+	if s.Target != 0 {
+		return v.Deployment(k, s.Current)
+	}
+	before := s.Current
+	for _, d := range v.Deployments(k) {
+		switch {
+		case d.Number > before || d.Phase != service.PhaseSucceeded:
+		case d.Number == before && d.Kind == service.KindRollback:
+			before = d.Restores
+		case d.Number < before && d.Verification != service.VerificationFailed:
+			return d
+		}
+	}
+	return nil
+}
+
+// pinSecrets resolves a deployment's secret names. A secret of the environment
+// hides a tenant-wide one of the same name.
+func (v *View) pinSecrets(d *service.Deployment, trust ci.Trust) (pinned []service.PinnedSecret, err error) {
+	var problems []string
+	pin := func(name, remedy string, kinds ...ci.SecretKind) {
+		for _, kind := range kinds {
+			s := v.Secret(ci.SecretID{Tenant: d.Tenant, Kind: kind, Name: name})
+			if s == nil {
+				continue
+			}
+			if !trust.MayRead(s) {
+				problems = append(problems, s.ID.String()+" is available only to releases built from a protected ref")
+			}
+			pinned = append(pinned, service.PinnedSecret{ID: s.ID, Version: s.Version})
+			return
+		}
+		problems = append(problems, ci.SecretID{Kind: kinds[len(kinds)-1], Name: name}.String()+" is missing: add it with `slipway "+remedy+"`")
+	}
+	for _, name := range slices.Compact(slices.Sorted(maps.Values(d.Config.Secrets))) {
+		pin(name, "secret set "+name+" --environment "+d.Key.Environment, ci.EnvironmentSecret(d.Key.Environment), ci.SecretValue)
+	}
+	for _, name := range d.Config.Registry {
+		pin(name, "credential set registry "+name, ci.SecretRegistry)
+	}
+	if len(problems) > 0 {
+		return nil, ci.FieldErrorf(ci.NotFound, ci.FieldSecret, "cannot deploy %s: %s", d.Key, strings.Join(problems, "; "))
+	}
+	return pinned, nil
+}
+
+// admitReplicas checks a number of replicas against the limits and the tenant's
+// quota. The extra instances of a rollout are not counted.
+func (v *View) admitReplicas(d *service.Deployment, replicas int) error {
+	switch {
+	case d.Config.Workflow != "":
+		return nil
+	case replicas < 0 || replicas > service.MaxReplicas:
+		return ci.FieldErrorf(ci.Invalid, "replicas", "a service has 0 to %d replicas", service.MaxReplicas)
+	case replicas > 1 && len(d.Config.Volumes) > 0:
+		return ci.FieldErrorf(ci.Invalid, "replicas", "service %s has a volume, so it can have only one replica", d.Key.Service)
+	}
+	cpu, memory := int64(replicas)*d.Config.Resources.MilliCPU, int64(replicas)*d.Config.Resources.Memory
+	sandboxes := 0
+	for _, s := range v.ServicesOf(d.Tenant) {
+		if s.Key == d.Key || s.Removing {
+			continue
+		}
+		if s.Key.Sandbox != "" {
+			sandboxes++
+		}
+		var mostCPU, mostMemory int64
+		for _, other := range v.activeDeployments(s) {
+			n := int64(s.Replicas(other))
+			mostCPU, mostMemory = max(mostCPU, n*other.Config.Resources.MilliCPU), max(mostMemory, n*other.Config.Resources.Memory)
+		}
+		cpu, memory = cpu+mostCPU, memory+mostMemory
+	}
+	const remedy = "lower the replicas or resources, or ask an administrator to run `slipway tenant quota`"
+	switch quota := v.Tenant(d.Tenant).Quota; {
+	case d.Key.Sandbox != "" && sandboxes >= MaxSandboxes:
+		return ci.Errorf(ci.Exhausted, "tenant %s has reached the limit of %d sandboxes", d.Tenant, MaxSandboxes)
+	case replicas == 0:
+	case quota.MilliCPU > 0 && cpu > quota.MilliCPU:
+		return ci.FieldErrorf(ci.Invalid, "replicas", "the services of tenant %s would need %g CPUs, and its quota is %g; %s",
+			d.Tenant, float64(cpu)/1000, float64(quota.MilliCPU)/1000, remedy)
+	case quota.Memory > 0 && memory > quota.Memory:
+		return ci.FieldErrorf(ci.Invalid, "replicas", "the services of tenant %s would need %d MiB of memory, and its quota is %d MiB; %s",
+			d.Tenant, memory>>20, quota.Memory>>20, remedy)
+	}
+	return nil
+}
+
+// admitNames refuses host names and ports of other services, and peers that a sandbox may not use.
+func (v *View) admitNames(d *service.Deployment) error {
+	for _, claim := range claims(&d.Config) {
+		for _, other := range v.servicesBy(servicesByClaim, claim) {
+			if other.Key != d.Key {
+				return ci.FieldErrorf(ci.Conflict, "hosts", "%s is used by another service or environment", claim)
+			}
+		}
+	}
+	for _, e := range v.Environments() {
+		for _, host := range d.Config.Hosts {
+			if _, domain, _ := strings.Cut(host, "."); domain == e.Domain {
+				return ci.FieldErrorf(ci.Invalid, "hosts", "the names below %s are assigned to the services of environment %s; remove %s from hosts", e.Domain, e.Name, host)
+			}
+		}
+	}
+	if from := d.Config.PeersFrom; from != "" {
+		switch base := v.Environment(from); {
+		case base == nil:
+			return noEnvironment(from)
+		case d.Key.Sandbox == "":
+			return ci.FieldErrorf(ci.Invalid, "peers_from", "environment %s holds the sandboxes of pull requests; deploy to another environment", d.Key.Environment)
+		case base.Tier == service.TierProduction:
+			return ci.FieldErrorf(ci.Forbidden, "peers_from", "a sandbox cannot take its peers from the production environment %s", from)
+		}
+	}
+	if d.Key.Sandbox != "" && v.Environment(d.Key.Environment).Tier == service.TierProduction {
+		return ci.Errorf(ci.Forbidden, "the production environment %s cannot hold sandboxes", d.Key.Environment)
+	}
+	return nil
+}

@@ -1,0 +1,65 @@
+package state
+
+import (
+	"strings"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+func init() { addOp[CreateRelease](3) }
+
+const (
+	// MaxServices is the maximum number of service names that one tenant owns.
+	MaxServices = 100
+	// keptReleases is how many releases of a service are retained beside those
+	// that a retained deployment uses.
+	keptReleases = 50
+)
+
+// CreateRelease stores a release, and claims the service's name for its tenant.
+// It is idempotent by Release.ID. The state sets Service, Number, CreatedBy,
+// CreatedAt, and Digest if Image names one.
+type CreateRelease struct{ Release service.Release }
+
+// Name returns "release.create".
+func (*CreateRelease) Name() string { return "release.create" }
+
+func (o *CreateRelease) apply(x *tx) error {
+	r, v := o.Release, x.view()
+	r.Service, r.Number, r.CreatedBy, r.CreatedAt = r.File.Service, 1, x.actor, x.stamp.Wall
+	if err := checkID("release", r.ID); err != nil {
+		return err
+	}
+	if err := service.CheckName("service", r.Service); err != nil {
+		return err
+	}
+	switch owner := v.ServiceOwner(r.Service); {
+	case v.Tenant(r.Tenant) == nil:
+		return ci.FieldErrorf(ci.NotFound, "tenant", "there is no tenant %q", r.Tenant)
+	case r.Trust == ci.TrustUntrusted:
+		return ci.Errorf(ci.Forbidden, "a pull request from a fork cannot create a release")
+	case owner != "" && owner != r.Tenant:
+		return ci.FieldErrorf(ci.Conflict, "service", "the service name %s belongs to another tenant; choose a different name", r.Service)
+	case owner == "" && len(v.ServiceNames(r.Tenant)) >= MaxServices:
+		return ci.Errorf(ci.Exhausted, "tenant %s has reached the limit of %d services", r.Tenant, MaxServices)
+	}
+	if old := v.Release(r.ID); old != nil {
+		if old.Service != r.Service {
+			return ci.Errorf(ci.Conflict, "release %s belongs to another service", r.ID)
+		}
+		return nil
+	}
+	if strings.Contains(r.Image, "@sha256:") || strings.HasPrefix(r.Image, "sha256:") {
+		r.Digest = r.Image
+	}
+	for i, old := range v.Releases(r.Service) {
+		r.Number = max(r.Number, old.Number+1)
+		if i+1 >= keptReleases && !x.t.deployments.indexes[deploymentsByRelease].has(old.ID) {
+			x.t.releases.delete(old.ID)
+		}
+	}
+	x.t.releases.put(r.ID, &r)
+	x.record(ci.AuditEntry{Tenant: r.Tenant, SHA: r.Source.SHA, Run: r.Run, After: strings.TrimSpace(r.Service + " " + r.Name() + " " + r.Image)}, true)
+	return nil
+}

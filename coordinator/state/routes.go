@@ -1,0 +1,100 @@
+package state
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+// Route returns the route of a service, or nil. During a rollout it has the
+// names, peers and callers of both deployments.
+func (v *View) Route(k service.Key) *service.Route {
+	s, env := v.Service(k), v.Environment(k.Environment)
+	if s == nil || env == nil {
+		return nil
+	}
+	r := &service.Route{Key: k, Tenant: s.Tenant}
+	active := v.activeDeployments(s)
+	if last := v.Deployment(k, s.Last); len(active) == 0 && last != nil {
+		active = append(active, last) // a failed instance that is kept still needs its peers
+	}
+	for i, d := range active {
+		c := &d.Config
+		if i == 0 {
+			r.Protocol, r.Port, r.PublicPort, r.PeersFrom = c.Protocol, c.Port, c.PublicPort, c.PeersFrom
+		}
+		if c.Public {
+			r.Hosts = append(r.Hosts, env.HostName(k))
+			if s.Current+s.Target != 0 { // only then are the names claimed
+				r.Hosts = append(r.Hosts, c.Hosts...)
+			}
+		}
+		r.Allow = append(r.Allow, c.Allow...)
+		for _, p := range c.Peers {
+			if !slices.ContainsFunc(r.Peers, func(o service.Peer) bool { return o.Name == p.Name }) {
+				r.Peers = append(r.Peers, p)
+			}
+		}
+	}
+	if s.Current+s.Target == 0 {
+		r.PublicPort = 0
+	}
+	r.Hosts, r.Allow = slices.Compact(slices.Sorted(slices.Values(r.Hosts))), slices.Compact(slices.Sorted(slices.Values(r.Allow)))
+	v.addBackends(r, s)
+	return r
+}
+
+func (v *View) addBackends(r *service.Route, s *service.Service) {
+	stable := v.Deployment(s.Key, s.Verified)
+	if stable == nil {
+		stable = v.Deployment(s.Key, s.Current)
+	}
+	for i := range s.Instances {
+		in := &s.Instances[i]
+		d, agent := v.Deployment(s.Key, in.Deployment), v.Agent(in.Agent)
+		if !in.Serves() || d == nil || agent == nil || agent.State == ci.AgentGone {
+			continue
+		}
+		b := service.Backend{Instance: in.ID, Agent: in.Agent, Port: d.Config.Port, Protocol: d.Config.Protocol, Suspect: agent.Away()}
+		if !in.Standby {
+			r.Backends = append(r.Backends, b)
+		}
+		// A service that cannot run two releases at once has only one copy to offer.
+		if stable != nil && (stable == d || stable.Config.Exclusive() || d.Config.Exclusive()) {
+			r.Stable = append(r.Stable, b)
+		}
+	}
+}
+
+// URL returns the public address of a service, or "" if it has none.
+func (v *View) URL(k service.Key) string {
+	r, env := v.Route(k), v.Environment(k.Environment)
+	switch {
+	case r == nil:
+		return ""
+	case r.PublicPort != 0:
+		return "tcp://" + env.HostName(k) + ":" + strconv.Itoa(r.PublicPort)
+	case len(r.Hosts) == 0:
+		return ""
+	}
+	scheme, name := "http://", env.HostName(k)
+	if env.Certificate != nil {
+		scheme = "https://"
+	}
+	if !strings.HasSuffix(name, ".localhost") {
+		return scheme + name // a load balancer listens on the standard port
+	}
+	for _, h := range v.Hosts() {
+		if a := v.Agent(h.Agent); env.HasPool(a.Pool) && !a.Away() {
+			port := h.HTTPPort
+			if env.Certificate != nil {
+				port = h.HTTPSPort
+			}
+			return scheme + name + ":" + strconv.Itoa(port)
+		}
+	}
+	return scheme + name
+}

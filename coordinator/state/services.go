@@ -1,0 +1,216 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+func init() {
+	addOp[ScaleService](3)
+	addOp[RemoveService](3)
+	addOp[DeleteVolume](3)
+	addOp[ReconcileService](3)
+}
+
+// ScaleService overrides the number of replicas; see service.Service.Scale.
+type ScaleService struct {
+	Key      service.Key
+	Replicas int
+}
+
+// Name returns "service.scale".
+func (*ScaleService) Name() string { return "service.scale" }
+
+func (o *ScaleService) apply(x *tx) error {
+	old, err := x.service(o.Key)
+	if err != nil {
+		return err
+	}
+	v := x.view()
+	current := v.Deployment(o.Key, old.Current)
+	switch {
+	case current == nil || old.Removing:
+		return ci.Errorf(ci.Conflict, "cannot scale %s: it has no running deployment", o.Key)
+	case old.Target != 0:
+		return ci.Errorf(ci.Conflict, "cannot scale %s while deployment %d is rolling out", o.Key, old.Target)
+	case current.Config.Workflow != "":
+		return ci.Errorf(ci.Invalid, "cannot scale %s: a workflow deploys it, so it has no instances", o.Key)
+	case o.Replicas == old.Replicas(current):
+		return nil
+	case o.Replicas < 0 || o.Replicas > old.Replicas(current): // scaling down is allowed above the quota
+		if err := v.admitReplicas(current, o.Replicas); err != nil {
+			return err
+		}
+	}
+	s := editService(old)
+	s.Scale = new(o.Replicas)
+	x.putService(s)
+	x.record(ci.AuditEntry{
+		Tenant: s.Tenant, Before: fmt.Sprintf("%s: %d replicas", s.Key, old.Replicas(current)), After: fmt.Sprintf("%s: %d replicas", s.Key, o.Replicas),
+	}, true)
+	return nil
+}
+
+// RemoveService stops a service's instances and then deletes its history in that
+// environment. Its volumes stay, except those of a sandbox.
+type RemoveService struct {
+	Key    service.Key
+	Reason string `json:",omitempty"`
+}
+
+// Name returns "service.remove".
+func (*RemoveService) Name() string { return "service.remove" }
+
+func (o *RemoveService) apply(x *tx) error {
+	old, err := x.service(o.Key)
+	if err != nil || old.Removing {
+		return err
+	}
+	s := editService(old)
+	if s.Target != 0 {
+		x.endDeployment(s, service.PhaseCanceled, "the service was removed")
+	}
+	s.Removing = true
+	x.putService(s)
+	x.record(ci.AuditEntry{Tenant: s.Tenant, Before: s.Key.String(), Reason: o.Reason}, true)
+	return nil
+}
+
+// deleteService deletes a removed service whose instances have stopped.
+func (x *tx) deleteService(s *service.Service) {
+	v := x.view()
+	for _, d := range v.Deployments(s.Key) {
+		x.t.deployments.delete(deploymentKey{d.Key, d.Number})
+	}
+	if s.Key.Sandbox != "" {
+		for _, volume := range v.VolumesOf(s.Key) {
+			x.deleteVolume(volume)
+		}
+	}
+	x.t.services.delete(s.Key)
+	x.serviceChanged(s, nil)
+}
+
+// DeleteVolume permanently deletes a volume's data. If its host has left the
+// cluster, the volume is only forgotten, so that the service can start elsewhere.
+type DeleteVolume struct {
+	Key    service.Key
+	Volume string // name
+}
+
+// Name returns "volume.delete".
+func (*DeleteVolume) Name() string { return "volume.delete" }
+
+func (o *DeleteVolume) apply(x *tx) error {
+	v := x.view()
+	volume := v.Volume(o.Key, o.Volume)
+	if volume == nil {
+		return ci.FieldErrorf(ci.NotFound, "volume", "service %s has no volume %q", o.Key, o.Volume)
+	}
+	if s := v.Service(o.Key); s != nil {
+		mounts := func(d *service.Deployment) bool {
+			return d != nil && slices.ContainsFunc(d.Config.Volumes, func(m service.Mount) bool { return m.Name == o.Volume })
+		}
+		used := slices.ContainsFunc(s.Instances, func(in service.Instance) bool { return mounts(v.Deployment(o.Key, in.Deployment)) })
+		if used || slices.ContainsFunc(v.activeDeployments(s), func(d *service.Deployment) bool { return mounts(d) && s.Replicas(d) > 0 }) {
+			return ci.Errorf(ci.Conflict, "volume %s is in use by %s; scale the service to 0 or remove it, and wait for it to stop", o.Volume, o.Key)
+		}
+	}
+	x.deleteVolume(volume)
+	return nil
+}
+
+func (x *tx) deleteVolume(old *service.Volume) {
+	if a, ok := x.t.agents.get(old.Agent); !ok || a.State == ci.AgentGone {
+		x.t.volumes.delete(old.ID)
+	} else {
+		volume := *old
+		volume.Deleting = true
+		x.t.volumes.put(volume.ID, &volume)
+	}
+	if !old.Deleting {
+		x.record(ci.AuditEntry{
+			Action: "volume.delete", Tenant: old.Tenant, Before: fmt.Sprintf("volume %s of %s on agent %s", old.Name, old.Key, old.AgentName),
+		}, true)
+	}
+}
+
+// ReconcileService applies one decision of the rollout planner, if the service
+// is still at the version that the planner read.
+type ReconcileService struct {
+	Key       service.Key
+	Version   uint64
+	Instances []service.Instance // replaces the list
+	Volumes   []service.Volume   `json:",omitempty"` // new ones
+	// Phase, if set, is the new phase of the target deployment.
+	Phase   service.Phase `json:",omitempty"`
+	Reason  string        `json:",omitempty"`
+	Waiting string        `json:",omitempty"`
+	// Delete completes the removal of the service.
+	Delete bool `json:",omitempty"`
+}
+
+// Name returns "service.reconcile".
+func (*ReconcileService) Name() string { return "service.reconcile" }
+
+func (o *ReconcileService) apply(x *tx) error {
+	old, err := x.service(o.Key)
+	if err != nil {
+		return err
+	}
+	if old.Version != o.Version || o.Delete && !old.Removing || o.Phase != "" && old.Target == 0 {
+		return ci.Errorf(ci.Conflict, "service %s has changed", o.Key)
+	}
+	if o.Delete {
+		x.deleteService(old)
+		return nil
+	}
+	s := editService(old)
+	s.Instances, s.Waiting = slices.Clone(o.Instances), o.Waiting
+	if err := x.checkPlacement(old, s, o.Volumes); err != nil {
+		return err
+	}
+	for i := range s.Instances {
+		if in := &s.Instances[i]; in.CreatedAt.IsZero() {
+			in.CreatedAt, in.Epoch = x.stamp.Wall, x.t.meta.Cluster.Epoch
+		}
+	}
+	for _, volume := range o.Volumes {
+		volume.CreatedAt = x.stamp.Wall
+		x.t.volumes.put(volume.ID, &volume)
+	}
+	if o.Phase.Terminal() {
+		x.endDeployment(s, o.Phase, o.Reason)
+	} else if o.Phase != "" {
+		d := *x.view().Deployment(s.Key, s.Target)
+		d.Phase, d.PhaseSince = o.Phase, x.stamp.Cluster
+		x.t.deployments.put(deploymentKey{d.Key, d.Number}, &d)
+	}
+	x.putService(s)
+	return nil
+}
+
+// checkPlacement refuses a decision that the scheduler or a volume report has overtaken.
+func (x *tx) checkPlacement(old, s *service.Service, created []service.Volume) error {
+	v := x.view()
+	for _, volume := range created {
+		if v.Volume(s.Key, volume.Name) != nil {
+			return ci.Errorf(ci.Conflict, "service %s already has a volume %s", s.Key, volume.Name)
+		}
+	}
+	added := map[ci.AgentID]ci.Resources{}
+	for i := range s.Instances {
+		in := &s.Instances[i]
+		if was := old.Instance(in.ID); !in.Holds() || was != nil && was.Holds() {
+			continue
+		}
+		added[in.Agent] = added[in.Agent].Add(in.Resources)
+		if a := v.Agent(in.Agent); a == nil || !service.Fits(added[in.Agent], a.Capacity.Sub(v.Load(a.ID).Resources)) {
+			return ci.Errorf(ci.Conflict, "agent %s has no capacity for instance %s", in.Agent, in.ID)
+		}
+	}
+	return nil
+}
