@@ -17,11 +17,13 @@ import (
 const SchemaPattern = "GET /schemas/workflow.v1.json"
 
 // SchemaHandler serves the JSON Schema of workflow files, which editors fetch without a token.
-func SchemaHandler() http.Handler {
+func SchemaHandler() http.Handler { return serveSchema(spec.Schema) }
+
+func serveSchema(schema func() []byte) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/schema+json")
 		w.Header().Set("Access-Control-Allow-Origin", "*") // for editors that run in a browser
-		_, _ = w.Write(spec.Schema())                      // the client may be gone
+		_, _ = w.Write(schema())                           // the client may be gone
 	})
 }
 

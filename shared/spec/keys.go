@@ -10,7 +10,8 @@ type keySet struct {
 	what  string // for messages: "a step"
 	known []string
 	later []string
-	bare  []string // known keys that need no value
+	bare  []string          // known keys that need no value
+	hints map[string]string // for particular unknown keys
 }
 
 func words(s string) []string { return strings.Fields(s) }

@@ -54,6 +54,8 @@ func (p *parser) unknownKey(n *yaml.Node, key string, set keySet) {
 	switch {
 	case slices.Contains(set.later, key):
 		p.errorf(n, codeLater, "", "%s is not available yet", key)
+	case set.hints[key] != "":
+		p.errorf(n, codeUnknownKey, set.hints[key], "unknown key %s in %s", key, set.what)
 	case slices.Contains(set.known, foreign[key]):
 		p.errorf(n, codeUnknownKey, "did you mean "+foreign[key]+"?", "unknown key %s in %s", key, set.what)
 	case set.what == defaultsKeys.what && slices.Contains(stepKeys.known, key):

@@ -12,9 +12,11 @@ import (
 //go:embed schema.yaml
 var schemaSource []byte
 
-var schemaJSON = sync.OnceValue(func() []byte {
+var schemaJSON = sync.OnceValue(func() []byte { return schemaAsJSON(schemaSource) })
+
+func schemaAsJSON(source []byte) []byte {
 	var schema map[string]any
-	if err := yaml.Load(schemaSource, &schema); err != nil {
+	if err := yaml.Load(source, &schema); err != nil {
 		panic("schema.yaml: " + err.Error())
 	}
 	delete(schema, "x-anchors")
@@ -23,7 +25,7 @@ var schemaJSON = sync.OnceValue(func() []byte {
 		panic("schema.yaml: " + err.Error())
 	}
 	return append(out, '\n')
-})
+}
 
 // Schema returns the JSON Schema (draft 7) of workflow files and included files. It accepts
 // every file that Parse accepts, and checks keys and types only.

@@ -89,12 +89,14 @@ func titled(v any, into map[string]map[string]any) {
 
 func TestSchemaHasTheParsersKeys(t *testing.T) {
 	t.Parallel()
-	var schema any
-	if err := json.Unmarshal(Schema(), &schema); err != nil {
-		t.Fatal(err)
-	}
 	objects := map[string]map[string]any{}
-	titled(schema, objects)
+	for _, source := range [][]byte{Schema(), ServiceSchema()} {
+		var schema any
+		if err := json.Unmarshal(source, &schema); err != nil {
+			t.Fatal(err)
+		}
+		titled(schema, objects)
+	}
 	sets := declaredKeySets(t)
 	for what, keys := range sets {
 		properties, ok := objects[what]

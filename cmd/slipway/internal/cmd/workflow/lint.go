@@ -33,10 +33,10 @@ func LintCommand(env *cli.Env) *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
 		Use:   "lint [FILE...]",
-		Short: "Check workflow files for errors",
-		Long: `Check workflow files without a server, and report all problems in one pass. The default
-is every workflow in .slipway/; a FILE of - reads standard input. The exit code is 7 if
-there are errors, and 0 if there are only warnings.`,
+		Short: "Check workflow and service files for errors",
+		Long: `Check workflow and service files without a server, and report all problems in one pass.
+The default is every file in .slipway/; a FILE of - reads standard input. The exit code
+is 7 if there are errors, and 0 if there are only warnings.`,
 		Example: `  slipway lint
   slipway lint --format github .slipway/release.yaml`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -68,7 +68,7 @@ func lint(ctx context.Context, env *cli.Env, files []string, format string) erro
 			}
 			files = append(files, hits...)
 		}
-		files = slices.DeleteFunc(files, func(f string) bool { return filepath.Base(f) == "service.yaml" })
+		files = slices.DeleteFunc(files, ignored)
 		if len(files) == 0 {
 			return cli.Usagef("no workflow to check: there is no .slipway/*.yaml here; name a file, or `slipway init` writes one")
 		}
@@ -102,6 +102,9 @@ func lintFile(ctx context.Context, env *cli.Env, file string) (spec.Problems, er
 	text, err := env.ReadWorkflow(ctx, file)
 	if err != nil {
 		return nil, err
+	}
+	if spec.IsService(file, text) {
+		return spec.LintService(text, spec.Options{File: file}, workflowsBeside(file)), nil
 	}
 	in := worktree.IncludesOfFile(ctx, file)
 	if !env.Quiet {

@@ -9,16 +9,25 @@ import (
 
 // SchemaCommand returns `slipway schema`.
 func SchemaCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	var service bool
+	cmd := &cobra.Command{
 		Use:   "schema",
-		Short: "Print the JSON Schema of workflow files",
-		Long: `Print the JSON Schema of workflow files, which editors use to complete and check keys.
-Every coordinator also serves it at /schemas/workflow.v1.json.`,
-		Example: `  slipway schema > workflow.v1.json`,
-		Args:    cli.AtMost(0),
+		Short: "Print the JSON Schema of workflow or service files",
+		Long: `Print the JSON Schema of workflow or service files, which editors use to complete and
+check keys. Every coordinator also serves them at /schemas/workflow.v1.json and
+/schemas/service.v1.json.`,
+		Example: `  slipway schema > workflow.v1.json
+  slipway schema --service > service.v1.json`,
+		Args: cli.AtMost(0),
 		RunE: func(*cobra.Command, []string) error {
-			_, err := env.Out.Write(spec.Schema())
+			schema := spec.Schema
+			if service {
+				schema = spec.ServiceSchema
+			}
+			_, err := env.Out.Write(schema())
 			return err
 		},
 	}
+	cmd.Flags().BoolVar(&service, "service", false, "print the schema of .slipway/service.yaml")
+	return cmd
 }

@@ -1,0 +1,343 @@
+package spec
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/expr"
+	"github.com/slipway-ci/slipway/shared/expr/suggest"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+// ServicePath is where a repository keeps its service file.
+const ServicePath = ".slipway/service.yaml"
+
+// maxServiceBytes limits the stored form of a service file, in which every environment
+// has its own copy of the settings.
+const maxServiceBytes = 256 << 10
+
+var (
+	serviceFileKeys = keySet{
+		what: "a service file", extensions: true,
+		known: words(`version service release deploy peers allow resources verify environments pipeline`),
+		hints: map[string]string{
+			"name": "did you mean service?", "image": imageHint, "steps": "steps belong in a workflow; name it under release or verify",
+			"services": "a file describes one service", "depends_on": "did you mean peers?",
+		},
+	}
+	releaseKeys = keySet{what: "release", known: words(`workflow image artifacts`)}
+	bucketKeys  = keySet{what: "a cloud resource", known: words(`type`)}
+
+	// serviceHints replaces the loader's hints that are specific to workflows.
+	serviceHints = map[string]string{
+		"the least is a list of steps:": "it needs at least service and deploy",
+		"one file is one workflow":      "a file describes one service",
+		"split the workflow":            "",
+	}
+)
+
+const imageHint = "name the image in release.image, or with `slipway deploy --image`"
+
+// serviceReader reads a service file.
+type serviceReader struct {
+	*parser
+	file      service.File
+	workflows map[string]*ci.Workflow // nil if they are unknown
+}
+
+// ParseService reads a service file and applies its defaults. The file is nil exactly when
+// a problem is an error. Only opt.File is used. It never panics.
+func ParseService(src []byte, opt Options) (*service.File, Problems) {
+	return parseService(src, opt, nil)
+}
+
+// LintService reports the problems of a service file, and checks its references to the
+// workflows beside it. A nil workflow exists but could not be read.
+func LintService(src []byte, opt Options, workflows map[string]*ci.Workflow) Problems {
+	_, problems := parseService(src, opt, workflows)
+	return problems
+}
+
+func parseService(src []byte, opt Options, workflows map[string]*ci.Workflow) (*service.File, Problems) {
+	opt = Options{File: cmp.Or(opt.File, path.Base(ServicePath))}
+	if len(src) > service.MaxFileSize {
+		p := newParser(src[:service.MaxFileSize], opt)
+		p.errorAt(1, 1, codeLimit, "", "the file is larger than %d KiB", service.MaxFileSize>>10)
+		return nil, p.finish()
+	}
+	r := &serviceReader{workflows: workflows}
+	valid, problems := parseWith(src, opt, func(p *parser, root *yaml.Node) {
+		r.parser = p
+		r.read(root)
+	})
+	for i := range problems {
+		if hint, ok := serviceHints[problems[i].Hint]; ok {
+			problems[i].Hint = hint
+		}
+	}
+	if valid == nil {
+		return nil, problems
+	}
+	return &r.file, problems
+}
+
+// IsService reports whether a file is a service file rather than a workflow. The top-level
+// keys decide. If they do not, as after a syntax error, the name does.
+func IsService(name string, src []byte) bool {
+	p := newParser(src, Options{})
+	if root := p.load(); root != nil {
+		switch m := p.pairs(root, "the file"); {
+		case m.has("service") && m.has("deploy"):
+			return true
+		case m.has("steps") || m.has("templates"):
+			return false
+		case m.has("service") || m.has("deploy"):
+			return true
+		}
+	}
+	return defaultName(name) == "service"
+}
+
+func (r *serviceReader) read(root *yaml.Node) {
+	if textBytes(root) > 2*service.MaxFileSize {
+		r.errorAt(1, 1, codeAlias, "", "with its aliases the file is larger than %d KiB", 2*service.MaxFileSize>>10)
+		return
+	}
+	m := r.section(root, serviceFileKeys)
+	if m == nil {
+		return
+	}
+	if v := m.at("version"); v != nil {
+		r.oneOf(v, "version", "1")
+	}
+	if v := m.at("service"); v != nil {
+		r.file.Service, _ = r.label(v, "service")
+	} else if m.keys["service"] == nil {
+		r.errorf(m.node, codeMissing, "as in service: api", "the file does not name its service")
+	}
+	if v := m.at("release"); v != nil {
+		r.release(v)
+	}
+	base := newDraft()
+	if v := m.at("deploy"); v != nil {
+		r.config(r.section(v, deployKeys), base)
+	} else if m.keys["deploy"] == nil {
+		r.errorf(m.node, codeMissing, "as in deploy: { port: 8080 }, or deploy: {} for a worker", "the file has no deploy section")
+	}
+	r.relations(m, base)
+	if v := m.at("resources"); v != nil {
+		base.Config.Buckets = r.buckets(v)
+	}
+	drafts := r.overrides(m.at("environments"), base)
+	r.file.Default = r.settle(base.clone())
+	for _, d := range drafts {
+		if r.file.Environments == nil {
+			r.file.Environments = map[string]service.Settings{}
+		}
+		r.file.Environments[d.name] = r.settle(d)
+	}
+	r.acrossEnvironments(m, base, drafts)
+	if v := m.at("pipeline"); v != nil {
+		r.pipeline(v)
+	}
+	if stored, err := json.Marshal(r.file); err != nil || len(stored) > maxServiceBytes {
+		r.errorAt(1, 1, codeLimit, "move long values into the image or into secrets", "the settings of all environments take more than %d KiB", maxServiceBytes>>10)
+	}
+}
+
+// textBytes is the length of a tree's scalars with aliases expanded. The loader has bounded
+// the number of nodes.
+func textBytes(n *yaml.Node) int {
+	n = deref(n)
+	total := len(n.Value)
+	for _, c := range n.Content {
+		total += textBytes(c)
+	}
+	return total
+}
+
+// section reads a mapping, and points keys of another section to the right one.
+func (r *serviceReader) section(n *yaml.Node, set keySet) *mapping {
+	hints := map[string]string{}
+	for _, place := range []struct {
+		keys []string
+		hint string
+	}{
+		{targetKeys.known, "it belongs in an entry of environments"},
+		{serviceFileKeys.known, "it belongs at the top of the file"},
+		{deployKeys.known, "it belongs in deploy"},
+	} {
+		for _, key := range place.keys {
+			hints[key] = place.hint
+		}
+	}
+	maps.Copy(hints, deployKeys.hints)
+	maps.Copy(hints, set.hints)
+	set.hints = hints
+	return r.mapping(n, set)
+}
+
+// label reads the name of a service, environment, volume or resource.
+func (r *serviceReader) label(n *yaml.Node, what string) (string, bool) {
+	name, ok := r.text(n, what)
+	if !ok {
+		return "", false
+	}
+	if err := service.CheckName(what, name); err != nil {
+		hint := ""
+		if fixed := strings.ToLower(strings.NewReplacer("_", "-", " ", "-", ".", "-").Replace(name)); service.CheckName(what, fixed) == nil {
+			hint = "did you mean " + fixed + "?"
+		}
+		r.errorf(n, codeValue, hint, "%s", err)
+		return "", false
+	}
+	return name, true
+}
+
+// workflowName reads a reference to a workflow: its name, or the name of its file.
+func (r *serviceReader) workflowName(n *yaml.Node) string {
+	name, ok := r.brief(n, "workflow", MaxName)
+	if ext := path.Ext(name); ext == ".yaml" || ext == ".yml" {
+		name = defaultName(name)
+	}
+	if _, found := r.workflows[name]; ok && r.workflows != nil && !found {
+		r.errorf(n, codeValue, r.suggestion(name, slices.Sorted(maps.Keys(r.workflows))), "there is no workflow %s beside this file", short(name))
+	}
+	return name
+}
+
+func (r *serviceReader) release(n *yaml.Node) {
+	source := &service.ReleaseSource{}
+	r.file.Release = source
+	if n.Kind == yaml.ScalarNode {
+		source.Workflow = r.workflowName(n)
+		return
+	}
+	m := r.mapping(n, releaseKeys)
+	if v := m.at("workflow"); v != nil {
+		source.Workflow = r.workflowName(v)
+	} else if m != nil && m.keys["workflow"] == nil {
+		r.errorf(n, codeMissing, "to deploy an existing image, remove release and use `slipway deploy --image`", "release does not name the workflow that builds it")
+	}
+	w := r.workflows[source.Workflow]
+	if v := m.at("image"); v != nil {
+		source.Image = r.image(v, use{})
+		r.releaseImage(v, source.Image, w)
+	}
+	if v := m.at("artifacts"); v != nil {
+		source.Artifacts = r.texts(v, "artifacts", func(n *yaml.Node, what string) (string, bool) {
+			id, ok := r.text(n, what)
+			if ok && w != nil && !slices.Contains(selectable(w), id) {
+				r.errorf(n, codeUnknownID, r.suggestion(id, selectable(w)), "workflow %s has no step %s", source.Workflow, short(id))
+			}
+			return id, ok
+		})
+	}
+}
+
+var runValue = regexp.MustCompile(`\bsteps\.([\w-]+)\.outputs\.([\w.-]+)|\bparams\.(\w+)`)
+
+// releaseImage checks the expressions of release.image. If the workflow is unknown, it
+// assumes that the outputs and parameters they name exist.
+func (r *serviceReader) releaseImage(n *yaml.Node, template string, w *ci.Workflow) {
+	if len(template) > expr.MaxSource {
+		r.errorf(n, codeLimit, "", "image is longer than %d KiB", expr.MaxSource>>10)
+		return
+	}
+	if w == nil {
+		w = &ci.Workflow{}
+		for _, ref := range runValue.FindAllStringSubmatch(template, -1) {
+			if ref[3] != "" {
+				w.Params = append(w.Params, ci.Param{Name: ref[3], Type: ci.ParamString})
+			} else if i := slices.IndexFunc(w.Steps, func(s ci.Step) bool { return s.ID == ref[1] }); i >= 0 {
+				w.Steps[i].Outputs[ref[2]] = ref[2]
+			} else {
+				w.Steps = append(w.Steps, ci.Step{ID: ref[1], Outputs: map[string]string{ref[2]: ref[2]}})
+			}
+		}
+	}
+	_, errs := expr.NewEnv(w).Check(expr.Text, template)
+	for _, e := range errs {
+		r.useError(use{node: n}, e.Off, codeExpr, e.Hint, "image: %s", e.Msg)
+	}
+}
+
+// buckets reads the top-level resources: NAME: s3, or NAME: { type: s3 }.
+func (r *serviceReader) buckets(n *yaml.Node) (names []string) {
+	const maxBuckets = 10
+	m := r.pairs(n, "resources")
+	if m == nil {
+		return nil
+	}
+	if len(m.list) > maxBuckets {
+		r.errorf(n, codeLimit, "", "more than %d resources", maxBuckets)
+		return nil
+	}
+	for _, key := range m.list {
+		kind := m.vals[key]
+		if slices.Contains(limitKeys.known, key) && kind.Kind == yaml.ScalarNode {
+			r.errorf(m.keys[key], codeUnknownKey, "CPU and memory limits belong in deploy.resources", "unknown key %s in resources", key)
+			continue
+		}
+		if kind.Kind == yaml.MappingNode {
+			kind = r.mapping(kind, bucketKeys).at("type")
+		}
+		if kind == nil || isNull(kind) {
+			r.errorf(m.keys[key], codeMissing, "as in { type: s3 }", "resource %s has no type", short(key))
+		} else {
+			r.oneOf(kind, "type", "s3")
+		}
+		if name, ok := r.label(m.keys[key], "resource"); ok {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func (r *serviceReader) pipeline(n *yaml.Node) {
+	items := oneOrMore(n)
+	if len(items) > maxEnvironments {
+		r.errorf(n, codeLimit, "", "more than %d environments", maxEnvironments)
+		return
+	}
+	for _, item := range items {
+		name, ok := r.label(item, "environment")
+		settings, listed := r.file.Environments[name]
+		switch {
+		case !ok:
+			continue
+		case slices.Contains(r.file.Pipeline, name):
+			r.errorf(item, codeDuplicate, "", "pipeline has %s twice", name)
+		case settings.Sandbox != nil:
+			r.errorf(item, codeValue, "remove it from pipeline", "%s holds the sandboxes of pull requests, so releases are not promoted to it", name)
+		case !listed:
+			unused := slices.DeleteFunc(slices.Sorted(maps.Keys(r.file.Environments)), func(env string) bool {
+				return slices.ContainsFunc(items, func(n *yaml.Node) bool { return n.Value == env })
+			})
+			if near := suggest.Nearest(name, unused); near != "" {
+				r.warnf(item, codeValue, "did you mean "+near+"?", "%s is not listed in environments", name)
+			}
+		}
+		r.file.Pipeline = append(r.file.Pipeline, name)
+	}
+}
+
+// WorkflowName returns the name of the workflow in a file, without validating the rest of it.
+func WorkflowName(file string, src []byte) string {
+	p := newParser(src, Options{})
+	if root := p.load(); root != nil {
+		if name := p.pairs(root, "the file").at("name"); name != nil && name.Value != "" {
+			return name.Value
+		}
+	}
+	return defaultName(file)
+}

@@ -1,0 +1,155 @@
+# The JSON Schema of service files. It follows the conventions of schema.yaml.
+x-anchors:
+  - &object { type: object, additionalProperties: false }
+  - &text { type: [string, number, boolean] }
+  - &texts { type: [string, number, boolean, array], items: *text }
+  - &values { type: object, additionalProperties: *text }
+  - &integer { anyOf: [{ type: integer }, { type: string, pattern: '^[-+]?[0-9]+$' }] }
+  - &duration { anyOf: [{ type: string }, { const: 0 }], examples: [10s, 2m, 72h] }
+  - &secrets { anyOf: [*text, { type: object, additionalProperties: { type: [string, number, boolean, object, "null"] } }] }
+  - &volume { anyOf: [{ type: string, pattern: ":" }, { $ref: "#/definitions/volume" }, { type: object, additionalProperties: { type: string, pattern: "^/" } }] }
+  - &peer
+    anyOf:
+      - { type: string }
+      - { $ref: "#/definitions/peer" }
+      - { type: object, additionalProperties: { anyOf: [{ type: [string, "null"] }, { $ref: "#/definitions/peer" }] } }
+  - &environments { type: object, additionalProperties: { anyOf: [{ type: "null" }, { $ref: "#/definitions/environment" }] } }
+
+$schema: http://json-schema.org/draft-07/schema#
+title: a service file
+description: A service that Slipway hosts
+<<: *object
+required: [service, deploy]
+patternProperties: { "^x-": { description: Ignored; holds YAML anchors } }
+properties:
+  version: { description: Format version, enum: [1, "1"] }
+  service: { description: "Name of the service, unique in the cluster", type: string }
+  release: { description: The workflow whose runs produce releases, anyOf: [{ type: string }, { $ref: "#/definitions/release" }] }
+  deploy: &deploy { description: How the service runs, allOf: [{ $ref: "#/definitions/deploy" }] }
+  peers: &peers { description: The services and external URLs that this service calls by name, anyOf: [*peer, { type: array, items: *peer }] }
+  allow: &allow { description: "Callers from other tenants or environments, as SERVICE or SERVICE@ENVIRONMENT", <<: *texts }
+  resources:
+    description: Cloud resources by name
+    type: object
+    additionalProperties: { anyOf: [{ const: s3 }, { $ref: "#/definitions/resource" }] }
+  verify: &verify { description: "The workflow that verifies a deployment, or none", anyOf: [*text, { $ref: "#/definitions/verify" }] }
+  environments:
+    description: Settings by environment, merged over deploy
+    anyOf: [{ type: string }, *environments, { type: array, items: { anyOf: [{ type: string }, *environments] } }]
+  pipeline: { description: The environments through which a release is promoted, <<: *texts }
+
+definitions:
+  deploy:
+    title: deploy
+    <<: *object
+    properties: &config
+      workflow: { description: Deploy by running this workflow instead of containers, <<: *text }
+      command: { description: Replaces the image's entrypoint and arguments, <<: *texts }
+      before: { description: "A command that runs once before the rollout, such as a migration", anyOf: [*texts, { $ref: "#/definitions/before" }] }
+      user: { description: "USER or UID:GID; the default is the image's", <<: *text }
+      env: { description: Environment variables, anyOf: [*values, { type: array, items: { anyOf: [{ type: string, pattern: "=" }, *values] } }] }
+      secrets: { description: "Secrets by name, or by variable", anyOf: [*secrets, { type: array, items: *secrets }] }
+      registry_auth: { description: Names of registry credentials, <<: *texts }
+      volumes: { description: "Persistent volumes, as NAME:/PATH", anyOf: [*volume, { type: array, items: *volume }] }
+      resources: { description: CPU and memory of each instance, allOf: [{ $ref: "#/definitions/limits" }] }
+      replicas: { description: Number of instances; the default is 1, <<: *integer }
+      spread: { description: What replicas are distributed over, enum: [zone, host] }
+      health: { description: "A path, tcp, none or a mapping", anyOf: [*text, { $ref: "#/definitions/health" }] }
+      update: { description: How instances are replaced, allOf: [{ $ref: "#/definitions/update" }] }
+      stop: { description: How an instance is stopped, allOf: [{ $ref: "#/definitions/stop" }] }
+      port: { description: The port on which the container listens, <<: *integer }
+      protocol: { description: What the service speaks on its port, type: string, examples: [http, http2, grpc, tcp] }
+      public: { description: Whether clients outside the cluster can reach the service, type: boolean }
+      hosts: { description: Additional public host names, <<: *texts }
+      public_port: { description: "Host port of a TCP service, from 20000 to 29999", <<: *integer }
+  environment:
+    title: the environment of a service
+    <<: *object
+    properties:
+      <<: *config
+      deploy: *deploy
+      peers: *peers
+      allow: *allow
+      verify: *verify
+      approvals: { description: Approvals that a promotion needs, anyOf: [*integer, { $ref: "#/definitions/approvals" }] }
+      from: { description: Run a sandbox for each pull request, const: pull_request }
+      peers_from: { description: The environment in which a sandbox finds its peers, type: string }
+      ttl: { description: How long a sandbox lives after its last update, <<: *duration }
+  release:
+    title: release
+    <<: *object
+    required: [workflow]
+    properties:
+      workflow: { description: The workflow that builds the release, <<: *text }
+      image: { description: "The image, such as ${{ steps.image.outputs.ref }}", <<: *text }
+      artifacts: { description: The steps whose artifacts belong to the release, <<: *texts }
+  resource:
+    title: a cloud resource
+    <<: *object
+    required: [type]
+    properties:
+      type: { description: Kind of resource, const: s3 }
+  limits:
+    title: the resources of a service
+    <<: *object
+    properties:
+      cpu: { description: "Cores, as 2, 0.5 or 500m", type: [string, number] }
+      memory: { description: "Memory, as 256Mi or 2GB", type: [string, number] }
+  before:
+    title: before
+    <<: *object
+    properties:
+      command: { description: The command, <<: *texts }
+      timeout: { description: Time limit; the default is 10m, <<: *duration }
+  health:
+    title: health
+    <<: *object
+    properties:
+      http: { description: A path that answers with 2xx or 3xx, type: string, pattern: ^/ }
+      tcp: { description: Check that the port accepts connections, type: boolean }
+      command: { description: A command in the container that exits with 0, <<: *texts }
+      interval: { description: Time between checks, <<: *duration }
+      timeout: { description: Time limit for one check, <<: *duration }
+      healthy_after: { description: How long a new instance must pass without interruption, <<: *duration }
+      deadline: { description: How long a new instance may take to become healthy, <<: *duration }
+  update:
+    title: update
+    <<: *object
+    properties:
+      order: { description: Whether a new instance starts before the old one stops, enum: [start-first, stop-first, start_first, stop_first] }
+      max_parallel: { description: Instances replaced concurrently, <<: *integer }
+      canary: { description: New instances that serve beside the old ones first, <<: *integer }
+      canary_wait: { description: How long the canaries must stay healthy, <<: *duration }
+  stop:
+    title: stop
+    <<: *object
+    properties:
+      drain: { description: Longest wait for open requests and connections, <<: *duration }
+      signal: { description: Stop signal; the default is the image's, <<: *text }
+      grace: { description: Time between the signal and SIGKILL, <<: *duration }
+  volume:
+    title: a volume
+    <<: *object
+    required: [name, path]
+    properties:
+      name: { description: Name of the volume, type: string }
+      path: { description: Mount point in the container, type: string }
+  peer:
+    title: a peer
+    <<: *object
+    properties:
+      name: { description: The name by which this service calls the peer, type: string }
+      environment: { description: "The peer's environment, if it is not this service's", type: string }
+      url: { description: "Address of an external peer: http://, https:// or tcp://", type: string }
+  verify:
+    title: verify
+    <<: *object
+    properties:
+      workflow: { description: The workflow to run, <<: *text }
+      params: { description: Its parameters, <<: *values }
+  approvals:
+    title: the approvals of a service
+    <<: *object
+    properties:
+      count: { description: Number of distinct approvers, <<: *integer }
+      groups: { description: Approvers must be in one of these groups, <<: *texts }
