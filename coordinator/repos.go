@@ -70,9 +70,12 @@ type logTail struct {
 }
 
 func (t logTail) read(ctx context.Context, r *ci.Run, step string, a *ci.Attempt, n int) ([]logpath.Record, error) {
-	page, err := t.reader.Read(ctx, logs.Log{
+	log := logs.Log{
 		Path: logpath.New(t.root, r.Tenant, r.ID, step, a.Number, a.Fence), Attempt: a.ID,
 		Over: func() (ci.LogManifest, bool) { return a.WholeLog(), !a.Live() },
-	}, logs.Query{Tail: n, Limit: n})
-	return page.Records, err
+	}
+	return logpath.TailWithoutServices(n, func(n int) ([]logpath.Record, error) {
+		page, err := t.reader.Read(ctx, log, logs.Query{Tail: n, Limit: n})
+		return page.Records, err
+	}, func(r logpath.Record) bool { return r.Stream == logpath.System && logpath.InServiceGroup(r.Data) })
 }

@@ -94,6 +94,8 @@ type Spec struct {
 	Restricted bool `json:",omitempty"`
 	// OwnNetwork keeps the step out of network sandboxes, which other steps use too.
 	OwnNetwork bool `json:",omitempty"`
+	// Services run beside the step; see ServiceRunner.
+	Services []Service `json:",omitempty"`
 }
 
 // Mount makes a path of the host visible to the step. The process runtime
@@ -121,6 +123,8 @@ type Handle struct {
 	Sandbox string `json:",omitempty"`
 	// DockerSocket is Spec.DockerSocket: there may be things that the step made.
 	DockerSocket bool `json:",omitempty"`
+	// Services says that the attempt may have services and a network of its own.
+	Services bool `json:",omitempty"`
 }
 
 // Exit is how user code ended. Reason is set where the runtime knows better

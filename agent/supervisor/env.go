@@ -55,7 +55,7 @@ func environment(in envInput) (env, refused []string) {
 		}
 	}
 	put(fixed)
-	noProxy(all, in.S3.Endpoint)
+	noProxy(all, in.S3.Endpoint, serviceNames(&in.Step)...)
 	for k, v := range all {
 		env = append(env, k+"="+v)
 	}
@@ -147,7 +147,7 @@ func fixedEnv(in envInput) map[string]string {
 
 // noProxy keeps a proxy out of the way to the agent's host: it would look for these addresses
 // on its own. Some tools read one spelling, some the other, some both.
-func noProxy(env map[string]string, endpoint string) {
+func noProxy(env map[string]string, endpoint string, peers ...string) {
 	if cmp.Or(env["HTTP_PROXY"], env["http_proxy"], env["HTTPS_PROXY"], env["https_proxy"], env["ALL_PROXY"], env["all_proxy"]) == "" {
 		return
 	}
@@ -155,9 +155,10 @@ func noProxy(env map[string]string, endpoint string) {
 	if u, err := url.Parse(endpoint); err == nil {
 		host = u.Hostname()
 	}
+	hosts := append([]string{host, "host.docker.internal", "localhost", "127.0.0.1"}, peers...)
 	upper, lower := env["NO_PROXY"], env["no_proxy"]
-	env["NO_PROXY"] = withHosts(cmp.Or(upper, lower), host, "host.docker.internal", "localhost", "127.0.0.1")
-	env["no_proxy"] = withHosts(cmp.Or(lower, upper), host, "host.docker.internal", "localhost", "127.0.0.1")
+	env["NO_PROXY"] = withHosts(cmp.Or(upper, lower), hosts...)
+	env["no_proxy"] = withHosts(cmp.Or(lower, upper), hosts...)
 }
 
 // withHosts adds to the hosts of a NO_PROXY those that it lacks.

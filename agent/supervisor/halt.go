@@ -55,6 +55,7 @@ func (s *stretch) exited(ctx context.Context, verdict *Outcome, exit runtime.Exi
 	if err := s.w.uploadSteps(ctx, &o, s.files); err != nil {
 		return err
 	}
+	s.w.appendServiceLogs(ctx, "")
 	return s.w.finish(o, s)
 }
 
@@ -161,6 +162,7 @@ func (w *worker) halt(ctx context.Context) error {
 	if err := w.uploadSteps(ctx, &o, s.files); err != nil {
 		return err
 	}
+	w.appendServiceLogs(ctx, "")
 	return w.finish(o, s)
 }
 

@@ -40,6 +40,9 @@ func (w *worker) prepare(ctx, wantCtx context.Context) (over bool, err error) {
 	})
 	_ = g.Wait() // both errors are looked at below
 	if accept == nil && build == nil {
+		build = w.startServices(ctx, wantCtx)
+	}
+	if accept == nil && build == nil {
 		build = w.beginLease(wantCtx)
 	}
 	switch {
@@ -110,7 +113,7 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 	if w.tried {
 		// What an earlier try made has the keys and folders of that one, which may be
 		// another attempt's by now. No user code has run in it.
-		if err := rt.Remove(ctx, runtime.Handle{Attempt: w.id}); err != nil {
+		if err := rt.Remove(ctx, runtime.Handle{Attempt: w.id, Services: len(e.Assignment.Step.Services) > 0}); err != nil {
 			return because(ci.ReasonInfra, fmt.Errorf("cannot prepare the step anew: %w", err))
 		}
 	}
@@ -175,6 +178,9 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 	spec := specOf(e, w.dir(), w.reportDir(), doors, env)
 	spec.Say, spec.Registries = say, creds.Registries
 	secrets.apply(&spec)
+	if spec.Services, err = servicesOf(&a.Step, creds); err != nil {
+		return err
+	}
 	if w.leased() {
 		spec.Lease = w.leaseDir()
 		if err := os.MkdirAll(spec.Lease, 0o755); err != nil {

@@ -179,7 +179,7 @@ func endedSoftly(s *ci.Step, o *Outcome) bool {
 func (w *worker) removeOnce(ctx context.Context, left *Entry) error {
 	step, handle := &left.Assignment.Step, left.Handle
 	// Where Prepare did not come back, it may have made something all the same.
-	handle.Attempt, handle.DockerSocket = w.id, step.Docker == ci.DockerHost
+	handle.Attempt, handle.DockerSocket, handle.Services = w.id, step.Docker == ci.DockerHost, len(step.Services) > 0
 	failpoint.Hit("before remove")
 	err := w.removeFrom(ctx, executorOf(step), handle)
 	if handle.DockerSocket && executorOf(step) != ci.ExecutorDocker {

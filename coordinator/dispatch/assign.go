@@ -27,7 +27,7 @@ func assignment(v *state.View, root string, r *ci.Run, step string, at *ci.Attem
 		return nil, err
 	}
 	// What the scheduler reserved counts: a retry rule may have raised it.
-	def.Resources = at.Resources
+	def.Resources = def.OwnResources(at.Resources)
 	def.Inputs = locateInputs(root, r, def.Inputs)
 	clearCoordinatorFields(&def)
 	vars := expr.Variables(r, step)
@@ -61,7 +61,7 @@ func assignment(v *state.View, root string, r *ci.Run, step string, at *ci.Attem
 		CacheSeed: cacheSeed(v.Cluster().Seed, r.Tenant, cacheScope(r, at.Trust)),
 		Want:      at.Want, WantReason: at.WantReason, State: at.State,
 		Trust: at.Trust, Fork: at.Trust == ci.TrustUntrusted, Restricted: restricted, Requires: requires,
-		Credentials: len(def.Secrets)+len(def.IDTokens)+len(def.RegistryAuth) > 0 || slices.Contains(requires, ci.CapGitCredentials),
+		Credentials: def.ReceivesSecrets() || slices.Contains(requires, ci.CapGitCredentials),
 	})
 }
 

@@ -155,9 +155,9 @@ func plan(def *ci.Step, s *ci.StepRun) retry {
 		case outcome == ci.AttemptUnaccepted:
 			re.again, re.other = true, true
 		// An empty list means no retry at all, not even of these.
-		// Another agent would be refused a secret, a grant or a path just the same.
+		// Another agent would be refused a secret, a grant or a path just the same, and a service would fail there too.
 		case outcome == ci.AttemptRejected && rejected < maxRejected && len(def.Retry) > 0 &&
-			f.reason != ci.ReasonSecretMissing && f.reason != ci.ReasonPolicy && f.reason != ci.ReasonInvalidPath:
+			f.reason != ci.ReasonSecretMissing && f.reason != ci.ReasonPolicy && f.reason != ci.ReasonInvalidPath && f.reason != ci.ReasonServiceUnready:
 			re.again, re.other, re.after = true, true, rejectedBackoff.After(rejected)
 			rejected++
 		default:

@@ -59,7 +59,7 @@ func (p *pass) queue(i int, re retry) bool {
 	}
 	op := &state.QueueAttempt{
 		Run: p.run.ID, Step: s.ID, Attempt: p.newID(), Generation: s.Generation,
-		Resources: re.resources(rendered.Resources), PreferOther: re.other,
+		Resources: rendered.Reservation(re.resources(rendered.Resources)), PreferOther: re.other,
 	}
 	if re.after > 0 {
 		op.NotBefore = p.now.Add(re.after)

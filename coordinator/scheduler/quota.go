@@ -8,7 +8,7 @@ import (
 )
 
 // A step that sets no CPU or memory has no limit, and would escape a quota on
-// it. Under such a quota it gets these, or the complete quota if that is less.
+// it. Under such a quota it gets these, or what its services leave of the quota if that is less.
 const (
 	defaultMilliCPU = 1000
 	defaultMemory   = 1 << 30
@@ -28,15 +28,23 @@ func (q *quotas) limit(tenant ci.TenantID) ci.Quota {
 }
 
 // request returns what a step reserves under its tenant's quota.
-func (q *quotas) request(tenant ci.TenantID, asked ci.Resources) ci.Resources {
-	limit := q.limit(tenant)
-	if asked.MilliCPU == 0 {
-		asked.MilliCPU = min(limit.MilliCPU, defaultMilliCPU)
+func (q *quotas) request(tenant ci.TenantID, step *ci.Step, asked ci.Resources) ci.Resources {
+	limit, own := q.limit(tenant), step.OwnResources(asked)
+	limited := ci.Resources{MilliCPU: 1, Memory: 1}
+	services := step.Reservation(limited).Sub(limited)
+	share := func(quota, services, fallback int64) int64 {
+		if quota > services {
+			quota -= services
+		}
+		return min(quota, fallback)
 	}
-	if asked.Memory == 0 {
-		asked.Memory = min(limit.Memory, defaultMemory)
+	if own.MilliCPU == 0 {
+		own.MilliCPU = share(limit.MilliCPU, services.MilliCPU, defaultMilliCPU)
 	}
-	return asked
+	if own.Memory == 0 {
+		own.Memory = share(limit.Memory, services.Memory, defaultMemory)
+	}
+	return step.Reservation(own)
 }
 
 // exceeded reports whether starting the step would exceed its tenant's quota, and how.

@@ -60,3 +60,26 @@ func TestStepLargerThanQuota(t *testing.T) {
 		}
 	}
 }
+
+func TestServicesCountTowardQuota(t *testing.T) {
+	t.Parallel()
+	const mi = 1 << 20
+	step := &ci.Step{Services: []ci.StepService{{Resources: ci.Resources{MilliCPU: 250, Memory: 100 * mi}}, {}}}
+	for name, c := range map[string]struct {
+		quota               ci.Quota
+		asked, own, reserve ci.Resources
+	}{
+		"no limits":   {reserve: ci.Resources{MilliCPU: 250, Memory: 100 * mi}},
+		"step limit":  {asked: ci.Resources{Memory: 64 * mi}, own: ci.Resources{Memory: 64 * mi}, reserve: ci.Resources{MilliCPU: 250, Memory: 676 * mi}},
+		"large quota": {quota: ci.Quota{MilliCPU: 8000}, own: ci.Resources{MilliCPU: 1000}, reserve: ci.Resources{MilliCPU: 1750, Memory: 100 * mi}},
+		"small quota": {quota: ci.Quota{MilliCPU: 1000}, own: ci.Resources{MilliCPU: 250}, reserve: ci.Resources{MilliCPU: 1000, Memory: 100 * mi}},
+		"too small":   {quota: ci.Quota{MilliCPU: 750}, own: ci.Resources{MilliCPU: 750}, reserve: ci.Resources{MilliCPU: 1500, Memory: 100 * mi}},
+	} {
+		b := newBed(t)
+		b.must(&state.SetLimits{Tenant: "t", Quota: c.quota})
+		got := (&quotas{view: b.store.View()}).request("t", step, step.Reservation(c.asked))
+		if own := step.OwnResources(got); got != c.reserve || own != c.own {
+			t.Errorf("%s: reserves %+v, of which %+v for the step; want %+v and %+v", name, got, own, c.reserve, c.own)
+		}
+	}
+}

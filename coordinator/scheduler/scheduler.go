@@ -63,6 +63,7 @@ type term struct {
 type waiting struct {
 	run ci.RunID
 	stepName
+	def       *ci.Step
 	need      Need
 	caches    []cacheUse
 	asked     ci.Resources // need.Resources before the defaults of a quota
@@ -271,7 +272,7 @@ func (t *term) learnStep(v *state.View, r *ci.Run, i int) {
 		t.log.Warn("an agent is connected and does not answer when it is given a step; it is passed over for a while", "agent", p.Agent, "run", r.ID, "step", s.ID)
 	}
 	t.waiting[a.ID] = &waiting{
-		run: r.ID, stepName: name, need: n, asked: n.Resources, class: n.class(), priority: rendered.Priority,
+		run: r.ID, stepName: name, def: &r.Workflow.Steps[i], need: n, asked: n.Resources, class: n.class(), priority: rendered.Priority,
 		notBefore: a.NotBefore, since: a.QueuedSince, queuedAt: a.QueuedAt, caches: cachesOf(r, &r.Workflow.Steps[i], a),
 	}
 	t.paused[a.ID] = true
@@ -319,7 +320,7 @@ func (t *term) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAt
 			return false
 		}
 		w.need.Warm, w.need.Restricted = t.warm[w.stepName], restricted(v, w.tenant)
-		w.need.Resources = quota.request(w.tenant, w.asked)
+		w.need.Resources = quota.request(w.tenant, w.def, w.asked)
 		if why, over := quota.exceeded(w.need); over {
 			t.refused[key], t.why[key] = true, why
 			delete(t.keeps, item.Attempt) // a free agent would not help
@@ -375,7 +376,7 @@ func (s *Scheduler) Why(run ci.RunID, step string) (ci.WaitReason, bool) {
 	t, w := s.term, s.term.waiting[id]
 	if _, known := t.why[w.key()]; !known && t.refused[w.key()] {
 		v := s.deps.Store.View()
-		w.need.Restricted, w.need.Resources = restricted(v, w.tenant), (&quotas{view: v}).request(w.tenant, w.asked)
+		w.need.Restricted, w.need.Resources = restricted(v, w.tenant), (&quotas{view: v}).request(w.tenant, w.def, w.asked)
 		t.why[w.key()] = t.fleet(v, s.deps.Now()).explain(w.need)
 	}
 	return t.reason(id, w), true

@@ -30,7 +30,7 @@ func (l *Releaser) Release(ctx context.Context, v *state.View, r *ci.Run, s *ci.
 		return nil, missing("%s", strings.Join(problems, "; "))
 	}
 	c := &ci.Credentials{Secrets: map[string][]byte{}, IDTokens: map[string]string{}}
-	for _, ref := range s.Secrets {
+	for _, ref := range s.AllSecrets() {
 		value, err := l.Vault.open(ctx, v.SecretAt(ci.SecretID{Tenant: r.Tenant, Kind: ci.SecretValue, Name: ref.Name}, at.AssignedAt))
 		if err != nil {
 			return nil, undecryptable(err)

@@ -248,7 +248,7 @@ func (v *View) UnavailableSecrets(tenant ci.TenantID, s *ci.Step, trust ci.Trust
 			problems = append(problems, fmt.Sprintf("%s is available only to runs of a protected ref", id))
 		}
 	}
-	for _, ref := range s.Secrets {
+	for _, ref := range s.AllSecrets() {
 		check(ci.SecretValue, ref.Name, "secret set")
 	}
 	for _, name := range s.RegistryAuth {

@@ -58,7 +58,7 @@ var Reasons = []Reason{
 func (r Reason) Infrastructure() bool {
 	switch r {
 	case ReasonAgentLost, ReasonAgentShutdown, ReasonImagePull, ReasonCheckout, ReasonCache,
-		ReasonServiceUnready, ReasonNoAgent, ReasonInfra, ReasonArtifactUpload, ReasonLogUpload,
+		ReasonNoAgent, ReasonInfra, ReasonArtifactUpload, ReasonLogUpload,
 		ReasonDiskFull, ReasonDockerRestarted, ReasonSelfFenced:
 		return true
 	default:

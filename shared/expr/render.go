@@ -19,6 +19,12 @@ func RenderStep(run *ci.Run, s *ci.Step) (ci.Step, error) {
 	out := r.place(s)
 	out.Image = image
 	out.Env = r.env(run, s)
+	out.Services = slices.Clone(s.Services)
+	for i := range out.Services {
+		svc := &out.Services[i]
+		svc.Image = r.text("services."+svc.ID+".image", svc.Image)
+		svc.Env = r.textMap("services."+svc.ID+".env", svc.Env)
+	}
 	out.Artifacts = slices.Clone(s.Artifacts)
 	for i := range out.Artifacts {
 		a := &out.Artifacts[i]
@@ -87,6 +93,9 @@ func settleExecutor(s *ci.Step) error {
 		}
 	case ci.ExecutorProcess:
 		s.Image = ""
+		if len(s.Services) > 0 {
+			return ci.FieldErrorf(ci.Invalid, "services", "step %s cannot have services: it runs as a process of its host", s.ID)
+		}
 		if s.Run == "" && len(s.Command) == 0 {
 			return ci.FieldErrorf(ci.Invalid, "run", "step %s has nothing to run: the process executor needs run or command", s.ID)
 		}

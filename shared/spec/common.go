@@ -90,6 +90,7 @@ func (p *parser) common(m *mapping, s *ci.Step, index int) {
 	}
 	p.disconnect(m, s)
 	p.credentials(m, s)
+	p.stepServices(m, s, index)
 	p.ordering(m, s)
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // referencePages describe the keys of workflow files.
-var referencePages = words(`workflow.md flow-control.md matrix.md reuse.md`)
+var referencePages = words(`workflow.md flow-control.md matrix.md reuse.md step-services.md`)
 
 var yamlBlock = regexp.MustCompile("(?s)```yaml\n(.*?)```")
 
@@ -60,6 +60,7 @@ func TestReference(t *testing.T) {
 		blockKeys, allowKeys, fieldKeys, childKeys, manualRetryKeys,
 		pushKeys, tagKeys, pullRequestKeys, filterKeys, scheduleKeys, upstreamKeys, concurrencyKeys,
 		matrixKeys, environmentKeys, templateKeys, includeKeys, libraryKeys,
+		stepServiceKeys, stepServiceResKeys, readyKeys,
 	} {
 		for _, key := range set.known {
 			named("the key", key)

@@ -22,8 +22,8 @@ var (
 		what: "a workflow", extensions: true,
 		known: words(`version name description on concurrency params env timeout queue_timeout fail_fast checkout
 			defaults steps finally notify secrets id_tokens registry_auth priority
-			include templates environments`),
-		later: words(`skip_if_passed services`),
+			include templates environments services`),
+		later: words(`skip_if_passed`),
 	}
 	paramKeys = keySet{
 		what:  "a parameter",
@@ -31,18 +31,18 @@ var (
 	}
 	stepKeys = keySet{
 		what: "a step",
-		known: words(`id name needs if skip image pull executor run shell command env queue tags resources
+		known: words(`id name needs if skip image pull executor run shell command env queue tags resources services
 			timeout queue_timeout cancel retry soft_fail outputs inputs artifacts cache docker completion
 			tests annotations checkout s3 network on_disconnect lost_after secrets id_tokens registry_auth
 			block trigger priority manual_retry
 			matrix shards uses with if_changed`),
-		later: words(`services environment concurrency notify affinity
+		later: words(`environment concurrency notify affinity
 			exclusive deploy`),
 	}
 	defaultsKeys = keySet{
 		what: "defaults",
 		known: words(`image pull executor shell queue tags resources timeout queue_timeout cancel retry
-			docker completion s3 network on_disconnect lost_after secrets id_tokens registry_auth priority manual_retry`),
+			docker completion s3 network on_disconnect lost_after secrets id_tokens registry_auth priority manual_retry services`),
 		later: stepKeys.later,
 	}
 	resourcesKeys = keySet{what: "resources", known: words(`cpu memory disk pids`)}

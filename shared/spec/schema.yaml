@@ -47,6 +47,12 @@ properties:
       - { $ref: "#/definitions/idToken" }
       - { type: object, additionalProperties: { anyOf: [*text, { $ref: "#/definitions/idToken" }] } }
   registry_auth: &registry_auth { description: Names of registry credentials, <<: *texts }
+  services: &services
+    description: Containers that run beside the step, such as databases
+    anyOf:
+      - { $ref: "#/definitions/stepServiceOrImage" }
+      - { type: array, items: { $ref: "#/definitions/stepServiceOrImage" } }
+      - { type: object, additionalProperties: { $ref: "#/definitions/stepServiceOrImage" } }
   include: &include
     description: Files of templates
     anyOf: [{ type: string }, { $ref: "#/definitions/include" }, { type: array, items: { anyOf: [{ type: string }, { $ref: "#/definitions/include" }] } }]
@@ -62,7 +68,7 @@ definitions:
     <<: *object
     properties: &inheritable
       image: { description: Container image, <<: *text }
-      pull: { description: When to pull the image, anyOf: [enum: [if-not-present, always, never], *expression] }
+      pull: &pull { description: When to pull the image, anyOf: [enum: [if-not-present, always, never], *expression] }
       executor: { description: Run in a container or as a process of the host, anyOf: [enum: [docker, process], *expression] }
       shell: { description: The command line that executes run; the default is /bin/sh -e, <<: *texts }
       queue: { description: Agent queue, <<: *text }
@@ -83,6 +89,7 @@ definitions:
       secrets: *secrets
       id_tokens: *id_tokens
       registry_auth: *registry_auth
+      services: *services
       priority: *priority
       manual_retry: { description: Whether users may retry the step, anyOf: [*boolean, { $ref: "#/definitions/manualRetry" }] }
 
@@ -188,6 +195,29 @@ definitions:
       memory: &memory { description: Memory limit, <<: *size }
       disk: { description: Disk space, <<: *size }
       pids: { description: Number of processes, <<: *integer }
+
+  stepServiceOrImage: { anyOf: [{ type: string }, { $ref: "#/definitions/stepService" }] }
+  stepService:
+    title: a step's service
+    <<: *object
+    required: [image]
+    properties:
+      id: { description: Host name; the default is the image's name, <<: *text }
+      image: { description: Container image, <<: *text }
+      pull: *pull
+      entrypoint: { description: Replaces the image's entry point and command, <<: *texts }
+      command: { description: Replaces the image's command, <<: *texts }
+      env: { description: Environment variables, <<: *env }
+      secrets: *secrets
+      resources: { description: CPU and memory limits, title: the resources of a step's service, <<: *object, properties: { cpu: *cpu, memory: *memory } }
+      ready:
+        description: When the service can be used
+        title: ready
+        <<: *object
+        properties:
+          cmd: { description: Command in the service's container that exits with 0, <<: *texts }
+          tcp: { description: Port that accepts connections, <<: *integer }
+          timeout: { description: How long to wait; the default is 1m, <<: *duration }
 
   cancel:
     title: cancel

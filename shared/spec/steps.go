@@ -68,6 +68,7 @@ func (p *parser) step(m *mapping, number int, finally bool) {
 	}
 	p.distinctVariables(m, &s)
 	p.settle(m, &s)
+	p.settleServices(m, &s)
 	p.w.Steps = append(p.w.Steps, s)
 	p.steps = append(p.steps, sn)
 }

@@ -57,6 +57,7 @@ func (p *parser) workflow(root *yaml.Node) {
 		p.checkout(v, &p.defaults.Checkout)
 	}
 	p.credentials(m, &p.defaults)
+	p.stepServices(m, &p.defaults, noStep)
 	p.ordering(m, &p.defaults)
 	if v := m.at("defaults"); v != nil {
 		p.stepDefaults(v)

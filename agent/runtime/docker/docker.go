@@ -105,6 +105,8 @@ type Runtime struct {
 	netMu   sync.Mutex
 	gateway string // of the network, once it is known to be there
 
+	subnetTurn chan struct{} // holds a value while an attempt network is created
+
 	// tasks are calls that outlive who asked for them.
 	tasks *lifecycle.Tasks
 
@@ -182,7 +184,7 @@ func New(cfg Config) (*Runtime, error) {
 	}
 	r := &Runtime{
 		cfg: cfg, connect: connect, answers: 5 * time.Minute, book: openBook(cfg.Records, cfg.Log), memos: map[ci.AttemptID]*memo{},
-		pool:  newSandboxes(cfg.Sandboxes),
+		pool: newSandboxes(cfg.Sandboxes), subnetTurn: make(chan struct{}, 1),
 		tasks: lifecycle.NewTasks(context.Background()), //nolint:forbidigo // until Close
 	}
 	r.pool.servers = hostServers

@@ -56,6 +56,9 @@ func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, 
 			return runtime.Handle{}, infra(err, "write the script of step %s", s.Step)
 		}
 	}
+	if err := r.prepareServices(ctx, s); err != nil {
+		return runtime.Handle{}, err
+	}
 	ctx, cancel := r.patient(ctx)
 	defer cancel()
 	gateway, err := r.Gateway(ctx)
@@ -87,7 +90,7 @@ func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, 
 	}
 	h := runtime.Handle{
 		Attempt: s.Attempt, Runtime: Name, ID: made.ID, ImageDigest: img.digest, Image: img.id, Record: recordDir(s),
-		Sandbox: cfg.Labels[LabelSandbox], DockerSocket: s.DockerSocket,
+		Sandbox: cfg.Labels[LabelSandbox], DockerSocket: s.DockerSocket, Services: len(s.Services) > 0,
 	}
 	if len(cfg.Entrypoint) == 0 || cfg.Entrypoint[0] != initTarget {
 		h.Record = ""
@@ -107,7 +110,7 @@ func (r *Runtime) patient(ctx context.Context) (context.Context, context.CancelF
 func (r *Runtime) createFor(ctx context.Context, s runtime.Spec, img found, gateway string) (container.CreateResponse, *container.Config, error) {
 	defer r.enter()()
 	m, sandbox := r.memo(s.Attempt), ""
-	if s.Network != ci.NetworkNone && !knowsItself(s) && !s.OwnNetwork {
+	if s.Network != ci.NetworkNone && !knowsItself(s) && !s.OwnNetwork && len(s.Services) == 0 {
 		sandbox = r.claim(m, s.Tenant)
 	}
 	for {
@@ -226,7 +229,7 @@ func (r *Runtime) adopt(ctx context.Context, s runtime.Spec, env []string, confl
 		return runtime.Handle{}, errOutdated
 	}
 	h := handle(c.ID, c.Image, c.Config.Labels, c.Mounts)
-	h.DockerSocket = s.DockerSocket
+	h.DockerSocket, h.Services = s.DockerSocket, len(s.Services) > 0
 	if m := r.memo(id); h.Sandbox != r.held(m) {
 		r.unclaim(m, true) // claimed now, and not needed
 	}
@@ -290,6 +293,9 @@ func (r *Runtime) container(s runtime.Spec, img found, gateway, sandbox string) 
 		cfg.Labels[LabelSandbox] = sandbox
 	default:
 		r.attach(host, gateway)
+		if len(s.Services) > 0 {
+			host.NetworkMode = container.NetworkMode(attemptNetwork(s.Attempt))
+		}
 	}
 	if s.DockerSocket {
 		host.CgroupParent = r.CgroupParent(s.Attempt)

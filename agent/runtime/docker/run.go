@@ -345,6 +345,11 @@ func (r *Runtime) Remove(ctx context.Context, h runtime.Handle) error {
 	if err := dropSpool(h); err != nil {
 		return fmt.Errorf("cannot remove the log of attempt %s: %w", h.Attempt, err)
 	}
+	if h.Services && !h.DockerSocket {
+		if err := r.removeChildren(ctx, h.Attempt); err != nil {
+			return err
+		}
+	}
 	if h.DockerSocket {
 		if err := errors.Join(r.removeChildren(ctx, h.Attempt), r.removeStrays(ctx, h.Attempt)); err != nil {
 			return err

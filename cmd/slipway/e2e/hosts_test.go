@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -33,6 +34,8 @@ type host struct {
 	tasks  *lifecycle.Tasks
 	exited chan struct{}
 	log    string
+
+	executors string // default process
 }
 
 // kit lets a folder be an agent's, as joining does: the certificate is of the
@@ -82,7 +85,20 @@ func (f *fleet) host(name, dir string, await bool, env ...string) *host {
 // hostOf is host with a program of its own.
 func (f *fleet) hostOf(bin, name, dir string, await bool, env ...string) *host {
 	f.t.Helper()
-	h := &host{f: f, bin: bin, name: name, dir: dir, env: env, log: f.path(name + ".log")}
+	return f.launch(&host{bin: bin, name: name, dir: dir, env: env}, await)
+}
+
+// dockerHost joins an agent that runs containers.
+func (f *fleet) dockerHost(name string) *host {
+	f.t.Helper()
+	f.kit(f.path(name))
+	return f.launch(&host{bin: f.bin, name: name, dir: f.path(name), executors: "docker"}, true)
+}
+
+func (f *fleet) launch(h *host, await bool) *host {
+	f.t.Helper()
+	name, dir := h.name, h.dir
+	h.f, h.log = f, f.path(name+".log")
 	f.t.Cleanup(func() {
 		h.end(syscall.SIGKILL)
 		_ = os.RemoveAll(socketFolder(dir))
@@ -110,7 +126,7 @@ func (h *host) start(await bool) {
 	}
 	defer stdout.Close()
 	h.cmd = exec.Command(h.bin, "agent", "run", "--data", h.dir, "-o", "json",
-		"--set", "name="+h.name, "--set", "tags=host="+h.name, "--set", "executors=process", "--set", "slots=2")
+		"--set", "name="+h.name, "--set", "tags=host="+h.name, "--set", "executors="+cmp.Or(h.executors, "process"), "--set", "slots=2")
 	h.cmd.Env, h.cmd.Dir, h.cmd.Stdout, h.cmd.Stderr = h.f.environ(h.env...), h.f.home, stdout, out
 	if err := h.cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -7,7 +7,6 @@ defaults: { image: "golang:1.26", timeout: 5m, exclusive: true }
 steps:
   - id: a
     run: x
-    services: []
     secrets: {}
     affinity: {}
     exclusive: true

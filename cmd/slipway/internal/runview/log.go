@@ -2,12 +2,14 @@ package runview
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"strings"
 
 	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
 // LogOptions say how a log is read.
@@ -46,8 +48,21 @@ const heldLimit = 1 << 20
 
 const stampFormat = "2006-01-02T15:04:05.000000Z "
 
-// Record adds a log record, and emits the line once it is complete.
+// InServiceGroup reports whether a record belongs to the log of one of the step's services.
+func InServiceGroup(r *pb.LogRecord) bool {
+	return r.GetStream() == logpath.System.String() && logpath.InServiceGroup(r.GetData())
+}
+
+// Record adds a log record, and emits the line once it is complete. The log of a service is
+// reduced to one line that says how to get it.
 func (l *LineWriter) Record(r *pb.LogRecord) error {
+	if InServiceGroup(r) {
+		return nil
+	}
+	data := r.GetData()
+	if id, summary, ok := logpath.CutServiceGroupStart(data); ok && r.GetStream() == logpath.System.String() {
+		data = fmt.Appendf(nil, "service %s: `slipway logs RUN/STEP --service %[1]s` prints %s", id, summary)
+	}
 	b := l.held[r.GetStream()]
 	if b == nil {
 		if l.held == nil {
@@ -59,7 +74,7 @@ func (l *LineWriter) Record(r *pb.LogRecord) error {
 	if b.Len() == 0 && l.Stamp {
 		b.WriteString(r.GetAt().AsTime().Format(stampFormat))
 	}
-	b.Write(r.GetData())
+	b.Write(data)
 	if r.GetPartial() && b.Len() < heldLimit {
 		return nil
 	}

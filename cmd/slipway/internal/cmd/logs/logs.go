@@ -20,6 +20,7 @@ import (
 type options struct {
 	log             runview.LogOptions
 	timestamps, raw bool
+	service         string
 }
 
 // Command returns `slipway logs`.
@@ -39,6 +40,7 @@ was printed in pieces or is longer than 16 KiB.`,
 		Example: `  slipway logs --follow
   slipway logs latest/test
   slipway logs 01k3/test --tail 50
+  slipway logs latest/test --service db
   slipway logs 01k3/test#1 --raw > first-attempt.log`,
 		Args: cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,6 +50,9 @@ was printed in pieces or is longer than 16 KiB.`,
 			}
 			if cmd.Flags().Changed("from") && (o.log.From < 1 || o.log.Tail > 0 || ref.Step == "") {
 				return cli.Usagef("--from takes the number of a line, the first is 1, in the log of one step, and goes without --tail")
+			}
+			if o.service != "" && (ref.Step == "" || o.log.From > 0 || o.timestamps) {
+				return cli.Usagef("--service needs one step, as in latest/test, and cannot be used with --from or --timestamps")
 			}
 			cl, err := env.Client()
 			if err != nil {
@@ -69,6 +74,7 @@ was printed in pieces or is longer than 16 KiB.`,
 	f.BoolVarP(&o.log.Follow, "follow", "f", false, "stream the log until it ends")
 	f.Int32Var(&o.log.Tail, "tail", 0, "start `N` lines before the end")
 	f.Int64Var(&o.log.From, "from", 0, "start at line `N` of one step's log")
+	f.StringVar(&o.service, "service", "", "print the log of the step's service `ID` instead")
 	f.BoolVar(&o.timestamps, "timestamps", false, "prefix each line with its time")
 	f.BoolVar(&o.raw, "raw", false, "print the exact bytes, including control characters, without prefixes or agent messages")
 	return cmd
@@ -99,7 +105,7 @@ func stepLog(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 	out := bufio.NewWriterSize(env.Out, 64<<10)
 	o.log.Page = out.Flush
 	if env.Output == "json" || env.Output == "jsonl" || env.Output == "yaml" {
-		return runview.ReadLog(ctx, cl, ref, o.log, func(r *pb.LogRecord) error {
+		return readLog(ctx, cl, ref, o, func(r *pb.LogRecord) error {
 			line, err := cli.ToJSON(r)
 			if err != nil {
 				return err
@@ -124,7 +130,7 @@ func stepLog(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 			return err
 		}
 	}
-	err := runview.ReadLog(ctx, cl, ref, o.log, func(r *pb.LogRecord) error {
+	err := readLog(ctx, cl, ref, o, func(r *pb.LogRecord) error {
 		if !o.raw {
 			if err := lines.Record(r); err != nil {
 				return err

@@ -1,0 +1,166 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/network"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// labelStepService holds the id of a step's service.
+const labelStepService = "io.slipway.step-service"
+
+var _ runtime.ServiceRunner = (*Runtime)(nil)
+
+func serviceName(attempt ci.AttemptID, id string) string { return name(attempt) + "-" + id }
+
+// prepareServices creates the attempt's network and the containers of its services.
+func (r *Runtime) prepareServices(ctx context.Context, s runtime.Spec) error {
+	if len(s.Services) == 0 {
+		return nil
+	}
+	if err := r.createAttemptNetwork(ctx, s); err != nil {
+		return infra(err, "create the network of step %s", s.Step)
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	for _, svc := range s.Services {
+		g.Go(func() error {
+			err := r.createService(ctx, s, svc)
+			if p, ok := errors.AsType[*runtime.Problem](err); ok {
+				return &runtime.Problem{Reason: p.Reason, Err: fmt.Errorf("service %s: %w", svc.ID, p.Err)}
+			}
+			return err
+		})
+	}
+	return g.Wait()
+}
+
+func (r *Runtime) createService(ctx context.Context, s runtime.Spec, svc runtime.Service) error {
+	s.Image, s.Pull = svc.Image, svc.Pull // with the step's logins and restrictions
+	img, release, err := r.take(ctx, s)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if len(img.argv)+len(svc.Entrypoint)+len(svc.Command) == 0 {
+		return unready("image %s has no command; set the service's command", svc.Image)
+	}
+	cfg := &container.Config{
+		Image: img.id, Hostname: svc.ID, Env: svc.Env, Entrypoint: svc.Entrypoint, Cmd: svc.Command, Labels: r.childLabels(s),
+	}
+	cfg.Labels[labelStepService], cfg.Labels[labelImage] = svc.ID, svc.Image
+	host := &container.HostConfig{
+		NetworkMode: container.NetworkMode(attemptNetwork(s.Attempt)), ShmSize: sharedMemory,
+		LogConfig: container.LogConfig{Type: "json-file", Config: map[string]string{"max-size": "5m", "max-file": "2"}},
+		Resources: container.Resources{NanoCPUs: svc.Resources.MilliCPU * 1e6, Memory: svc.Resources.Memory, MemorySwap: svc.Resources.Memory},
+	}
+	if s.Resources.Pids > 0 {
+		host.PidsLimit = &s.Resources.Pids
+	}
+	if svc.Ready.TCP != 0 && r.init() != "" {
+		host.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: r.init(), Target: initTarget, ReadOnly: true}}
+		host.SecurityOpt = r.readsHost()
+	}
+	endpoints := &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{
+		attemptNetwork(s.Attempt): {Aliases: []string{svc.ID}},
+	}}
+	ctx, cancel := r.patient(ctx)
+	defer cancel()
+	long, stop := linger(ctx) // so that Remove finds what the engine has created
+	defer stop()
+	for pause := (backoff{}); ; {
+		_, err = r.api().ContainerCreate(long, cfg, host, endpoints, nil, serviceName(s.Attempt, svc.ID))
+		switch {
+		case err == nil:
+			return nil
+		case r.invisible(err):
+			host.Mounts, err = nil, nil
+		case errdefs.IsConflict(err): // of an earlier try
+			if err = r.removeContainer(ctx, serviceName(s.Attempt, svc.ID)); err == nil {
+				err = pause.wait(ctx)
+			}
+		case errdefs.IsInvalidArgument(err):
+			return unready("cannot create the container: %w", err)
+		}
+		if err != nil {
+			return infra(err, "create the container")
+		}
+	}
+}
+
+func unready(format string, args ...any) error {
+	return &runtime.Problem{Reason: ci.ReasonServiceUnready, Err: fmt.Errorf(format, args...)}
+}
+
+// StartService implements runtime.ServiceRunner.
+func (r *Runtime) StartService(ctx context.Context, attempt ci.AttemptID, svc runtime.Service) error {
+	id := serviceName(attempt, svc.ID)
+	starting, cancel := r.patient(ctx)
+	defer cancel()
+	if err := r.api().ContainerStart(starting, id, container.StartOptions{}); err != nil {
+		if c, inspectErr := r.api().ContainerInspect(starting, id); inspectErr == nil && unstartable(c) {
+			return unready("service %s cannot start: %s", svc.ID, unstartableText(c, c.Path, c.State.Error))
+		}
+		return infra(err, "start service %s", svc.ID)
+	}
+	waiting, cancel := context.WithTimeout(ctx, svc.Ready.Timeout)
+	defer cancel()
+	last := "its check did not finish"
+	for pause := (backoff{d: 25 * time.Millisecond}); ; {
+		c, err := r.api().ContainerInspect(waiting, id)
+		switch {
+		case err != nil && waiting.Err() == nil:
+			return infra(err, "inspect service %s", svc.ID)
+		case err != nil:
+		case !c.State.Running:
+			return unready("service %s %s before it was ready", svc.ID, serviceExit(c))
+		default:
+			why := r.checkService(waiting, c, svc.Ready)
+			if why == "" {
+				return nil
+			}
+			if waiting.Err() == nil {
+				last = why
+			}
+		}
+		pause.d = min(pause.d, maxCheckPause/2)
+		if pause.wait(waiting) == nil {
+			continue
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		return unready("service %s was not ready within %s: %s", svc.ID, svc.Ready.Timeout, last)
+	}
+}
+
+func serviceExit(c container.InspectResponse) string {
+	if c.State.OOMKilled {
+		return "ran out of memory"
+	}
+	return fmt.Sprintf("exited with code %d", c.State.ExitCode)
+}
+
+// ServiceLog implements runtime.ServiceRunner.
+func (r *Runtime) ServiceLog(ctx context.Context, attempt ci.AttemptID, id string, sink runtime.Sink) (exit string, err error) {
+	c, err := r.api().ContainerInspect(ctx, serviceName(attempt, id))
+	switch {
+	case errdefs.IsNotFound(err) || err == nil && !begun(c):
+		return "", ci.Errorf(ci.NotFound, "service %s was not started", id)
+	case err != nil:
+		return "", err
+	case !c.State.Running:
+		exit = serviceExit(c)
+	}
+	_, err = r.read(ctx, c.ID, &place{}, false, sink)
+	return exit, err
+}
