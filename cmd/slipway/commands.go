@@ -15,7 +15,9 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/logs"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/member"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/notification"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/policy"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pool"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pr"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/provider"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/repo"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/results"
@@ -60,6 +62,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		forge.Command(env),
 		logs.Command(env),
 		notification.Command(env),
+		pr.Command(env),
 		repo.Command(env),
 		run.Command(env),
 		runs.Command(env),
@@ -73,6 +76,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		login.Command(env),
 		login.LogoutCommand(env),
 		member.Command(env),
+		policy.Command(env),
 		provider.Command(env),
 		secret.Command(env),
 		secret.CredentialCommand(env),

@@ -56,6 +56,10 @@ var anywhere = map[string]bool{
 	"/slipway.v1.HostingService/ListReleases":         true,
 	"/slipway.v1.HostingService/GetRelease":           true,
 	"/slipway.v1.SandboxService/ListSandboxes":        true,
+	"/slipway.v1.PolicyService/ListPolicies":          true,
+	"/slipway.v1.PolicyService/GetPolicy":             true,
+	"/slipway.v1.MergeService/ListPullRequests":       true,
+	"/slipway.v1.MergeService/GetPullRequest":         true,
 
 	"/slipway.v1.ForgeService/ListForges":    true,
 	"/slipway.v1.RepoService/ListRepos":      true,

@@ -114,6 +114,13 @@ var crossings = map[string]crossing{
 	"DeployService/Rollback":               {`{}`, noObject},
 	"SandboxService/ListSandboxes":         {`{}`, noObject},
 	"SandboxService/RemoveSandbox":         {`{}`, noObject},
+	"PolicyService/ApplyPolicy":            {`{"tenant":"shop","text":"policy: p"}`, notFound},
+	"PolicyService/ListPolicies":           {`{"tenant":"shop"}`, notFound},
+	"PolicyService/GetPolicy":              {`{"tenant":"shop","name":"p"}`, notFound},
+	"PolicyService/RemovePolicy":           {`{"tenant":"shop","name":"p"}`, notFound},
+	"MergeService/ListPullRequests":        {`{"tenant":"shop"}`, notFound},
+	"MergeService/GetPullRequest":          {`{"repo":"https://git.example/a","number":1}`, notFound},
+	"MergeService/DequeuePullRequest":      {`{"repo":"https://git.example/a","number":1}`, notFound},
 
 	"ForgeService/AddForge":      {`{}`, governs},
 	"ForgeService/ListForges":    {`{}`, noObject},

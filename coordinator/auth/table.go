@@ -137,6 +137,13 @@ var methods = map[string]Permission{
 	"/slipway.v1.DeployService/Rollback":               Operate,
 	"/slipway.v1.SandboxService/ListSandboxes":         Read,
 	"/slipway.v1.SandboxService/RemoveSandbox":         Operate,
+	"/slipway.v1.PolicyService/ApplyPolicy":            Manage,
+	"/slipway.v1.PolicyService/ListPolicies":           Read,
+	"/slipway.v1.PolicyService/GetPolicy":              Read,
+	"/slipway.v1.PolicyService/RemovePolicy":           Manage,
+	"/slipway.v1.MergeService/ListPullRequests":        Read,
+	"/slipway.v1.MergeService/GetPullRequest":          Read,
+	"/slipway.v1.MergeService/DequeuePullRequest":      Operate,
 
 	"/slipway.v1.ForgeService/AddForge":    Govern,
 	"/slipway.v1.ForgeService/ListForges":  Read,

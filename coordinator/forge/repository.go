@@ -131,6 +131,8 @@ type PullRequest struct {
 	BaseBranch string
 	BaseCommit string
 	Updated    time.Time
+	// MergeCommit is the commit of the base branch that the merge produced. It is empty unless Merged is set.
+	MergeCommit string
 }
 
 // Ref returns the ref of the base repository that holds the head commit. It works

@@ -138,8 +138,7 @@ func EvaluatePromotion(in Promotion) Decision {
 
 func (in *Promotion) applicable() (list []*policy.Policy) {
 	for _, p := range in.Policies {
-		if s := p.Applies; (p.Promote != nil || p.BreakGlass != nil) && p.Covers(in.Tenant) &&
-			policy.Matches(s.Tiers, in.Tier) && policy.Matches(s.Environments, in.Environment) && policy.Matches(s.Services, in.Service) {
+		if p.Governs(in.Tenant, in.Service, in.Environment, in.Tier) {
 			list = append(list, p)
 		}
 	}

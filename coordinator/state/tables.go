@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/policy"
 )
 
 // meta is the one row of things that there is one of. It is replaced like any
@@ -55,6 +56,8 @@ type tables struct {
 	reports        *table[string, *Report]
 	notifications  *table[string, *ci.Notification]
 	failures       *table[string, *failureRow]
+	policies       *table[string, *policy.Revision]
+	pulls          *table[string, *policy.Pull]
 	events         eventLog
 	hostingTables
 
@@ -209,6 +212,8 @@ var registry = []registeredTable{
 	deploymentTable,
 	volumeTable,
 	hostedTable,
+	policyTable,
+	pullTable,
 
 	register(tableSpec[ci.AgentID, Load]{
 		field: func(t *tables) **table[ci.AgentID, Load] { return &t.load }, less: cmp.Less[ci.AgentID],

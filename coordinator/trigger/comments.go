@@ -101,7 +101,8 @@ func (w *worker) execute(ctx context.Context, d *ci.Delivery, comment forge.Comm
 		return err
 	}
 	old := w.view().Head(w.id, ci.PullRef(comment.Number))
-	if !old.Open() {
+	commands := decide.Commands(comment.Body)
+	if !old.Open() && !slices.ContainsFunc(commands, func(c decide.Command) bool { return decide.Delegated(c.Name) }) {
 		d.Outcome = append(d.Outcome, "ignored: the pull request is closed")
 		return w.advance(ctx, ci.System, &state.AdvanceRepo{Delivery: d, Comment: comment.ID})
 	}
@@ -110,11 +111,20 @@ func (w *worker) execute(ctx context.Context, d *ci.Delivery, comment forge.Comm
 	if denied != nil && !errors.Is(denied, errPermission) {
 		return denied
 	}
-	c := &change{head: *old, delivery: d, by: w.actor(login), comment: comment.ID}
-	c.head.Pull, c.head.Checks, d.Commit = new(*old.Pull), slices.Clone(old.Checks), old.Commit
-	for i, command := range decide.Commands(comment.Body) {
+	c := &change{head: ci.Head{Pull: &ci.PullHead{}}, delivery: d, by: w.actor(login), comment: comment.ID}
+	if old.Open() {
+		c.head = *old
+		c.head.Pull, c.head.Checks, d.Commit = new(*old.Pull), slices.Clone(old.Checks), old.Commit
+	}
+	for i, command := range commands {
 		result, err := "", denied
-		if err == nil {
+		switch {
+		case err != nil:
+		case decide.Delegated(command.Name):
+			result, err = w.delegate(ctx, comment, i, command)
+		case !old.Open():
+			err = refusal("the pull request is closed")
+		default:
 			result, err = w.command(ctx, c, command, "comment "+strconv.FormatInt(comment.ID, 10)+" "+strconv.Itoa(i), login)
 		}
 		if refusal, ok := errors.AsType[refusal](err); ok {
@@ -126,6 +136,9 @@ func (w *worker) execute(ctx context.Context, d *ci.Delivery, comment forge.Comm
 		c.note("%s", reply)
 		replies := append(slices.Clone(c.head.Pull.Replies), reply)
 		c.head.Pull.Replies = replies[max(0, len(replies)-maxReplies):]
+	}
+	if !old.Open() {
+		return w.advance(ctx, ci.System, &state.AdvanceRepo{Delivery: d, Comment: comment.ID})
 	}
 	return w.record(ctx, c)
 }

@@ -44,7 +44,10 @@ type Config struct {
 }
 
 // Service starts the runs of linked repositories.
-type Service struct{ cfg Config }
+type Service struct {
+	cfg      Config
+	handlers []links.CommandHandler
+}
 
 // New returns a Service.
 func New(cfg Config) *Service { return &Service{cfg: cfg} }
@@ -53,15 +56,16 @@ func New(cfg Config) *Service { return &Service{cfg: cfg} }
 // Each link has a goroutine, so a slow forge delays only its own repositories.
 func (s *Service) Run(ctx context.Context) error {
 	return links.Each(ctx, s.cfg.Store, state.DeliveriesTable, (*state.View).HasPendingDelivery, func(id ci.RepoID) links.Pass {
-		w := &worker{cfg: &s.cfg, id: id, failures: map[uint64]int{}}
+		w := &worker{cfg: &s.cfg, id: id, handlers: s.handlers, failures: map[uint64]int{}}
 		return w.pass
 	})
 }
 
 // worker is the only writer of one link's heads. It keeps nothing that a new leader needs.
 type worker struct {
-	cfg *Config
-	id  ci.RepoID
+	cfg      *Config
+	id       ci.RepoID
+	handlers []links.CommandHandler
 
 	forge     forge.Forge
 	refreshed time.Time

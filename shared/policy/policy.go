@@ -76,6 +76,13 @@ func (p *Policy) Covers(tenant ci.TenantID) bool {
 	return (p.Tenant == "" || p.Tenant == tenant) && Matches(p.Applies.Tenants, string(tenant))
 }
 
+// Governs reports whether the policy has rules for the promotions of a service to an environment.
+func (p *Policy) Governs(tenant ci.TenantID, service, environment, tier string) bool {
+	s := p.Applies
+	return (p.Promote != nil || p.BreakGlass != nil) && p.Covers(tenant) &&
+		Matches(s.Tiers, tier) && Matches(s.Environments, environment) && Matches(s.Services, service)
+}
+
 // Review holds the conditions for merging a pull request.
 type Review struct {
 	Approvals        int      `json:",omitempty"`
@@ -86,7 +93,18 @@ type Review struct {
 	Checks           []string `json:",omitempty"`
 	// AutoMerge, if true, queues a pull request without /merge. A false in any applicable policy wins.
 	AutoMerge *bool `json:",omitempty"`
+	// Method is MethodMerge, MethodSquash or empty. The first applicable policy that sets it wins.
+	Method string `json:",omitempty"`
 }
+
+// The values of Review.Method.
+const (
+	MethodMerge  = "merge"
+	MethodSquash = "squash"
+)
+
+// ExternalCheck is the prefix of a required check that another system reports to the forge.
+const ExternalCheck = "status:"
 
 // Promote holds the gates of a deployment.
 type Promote struct {

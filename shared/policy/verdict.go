@@ -28,6 +28,7 @@ const (
 // The gates of a pull request.
 const (
 	GateDraft          Gate = "draft"
+	GateFork           Gate = "fork"
 	GateReviews        Gate = "reviews"
 	GateCodeOwners     Gate = "code_owners"
 	GateChangeRequests Gate = "change_requests"

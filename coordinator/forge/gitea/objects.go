@@ -42,15 +42,16 @@ type pullBranch struct {
 }
 
 type pullRequest struct {
-	Number     int
-	Title      string
-	User       user
-	HTMLURL    string `json:"html_url"`
-	State      string
-	Merged     bool
-	Draft      bool
-	Head, Base pullBranch
-	Updated    time.Time `json:"updated_at"`
+	Number      int
+	Title       string
+	User        user
+	HTMLURL     string `json:"html_url"`
+	State       string
+	Merged      bool
+	Draft       bool
+	Head, Base  pullBranch
+	MergeCommit string    `json:"merge_commit_sha"`
+	Updated     time.Time `json:"updated_at"`
 }
 
 func (p pullRequest) convert() forge.PullRequest {
@@ -61,7 +62,7 @@ func (p pullRequest) convert() forge.PullRequest {
 		// repository itself. It has no branch there, and counts as a fork.
 		Fork:     p.Head.Repo.ID == 0 || p.Head.Repo.ID != p.Base.Repo.ID || p.Head.Label == "",
 		HeadRepo: p.Head.Repo.FullName, HeadBranch: p.Head.Label, HeadCommit: p.Head.SHA,
-		BaseBranch: p.Base.Label, BaseCommit: p.Base.SHA, Updated: p.Updated,
+		BaseBranch: p.Base.Label, BaseCommit: p.Base.SHA, Updated: p.Updated, MergeCommit: p.MergeCommit,
 	}
 }
 

@@ -16,12 +16,16 @@ import (
 
 func convertPull(p *gh.PullRequest) forge.PullRequest {
 	head, base := p.GetHead(), p.GetBase()
+	mergeCommit := ""
+	if !p.GetMergedAt().IsZero() { // before that, the field names GitHub's test merge
+		mergeCommit = p.GetMergeCommitSHA()
+	}
 	return forge.PullRequest{
 		Number: p.GetNumber(), Title: p.GetTitle(), Author: convertUser(p.GetUser()), WebURL: p.GetHTMLURL(),
 		Open: p.GetState() == "open", Merged: !p.GetMergedAt().IsZero(), Draft: p.GetDraft(),
 		Fork:     head.GetRepo().GetID() == 0 || head.GetRepo().GetID() != base.GetRepo().GetID(),
 		HeadRepo: head.GetRepo().GetFullName(), HeadBranch: head.GetRef(), HeadCommit: head.GetSHA(),
-		BaseBranch: base.GetRef(), BaseCommit: base.GetSHA(), Updated: p.GetUpdatedAt().Time,
+		BaseBranch: base.GetRef(), BaseCommit: base.GetSHA(), Updated: p.GetUpdatedAt().Time, MergeCommit: mergeCommit,
 	}
 }
 

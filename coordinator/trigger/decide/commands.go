@@ -17,6 +17,12 @@ const (
 	Cancel   = "/cancel"
 )
 
+// Delegated reports whether a command is left to a links.CommandHandler. Such a command
+// also works on a closed pull request.
+func Delegated(name string) bool {
+	return slices.Contains([]string{"/merge", "/why", "/promote", "/rollback"}, name)
+}
+
 const (
 	maxCommands = 5  // of one comment
 	maxArgs     = 50 // of one command
@@ -54,7 +60,7 @@ func Commands(body string) (commands []Command) {
 			continue
 		case strings.HasPrefix(line, "/") && len(commands) < maxCommands:
 			words := strings.Fields(line)
-			if name := strings.ToLower(words[0]); slices.Contains([]string{OKToTest, Retry, Skip, Cancel}, name) {
+			if name := strings.ToLower(words[0]); slices.Contains([]string{OKToTest, Retry, Skip, Cancel}, name) || Delegated(name) {
 				commands = append(commands, Command{Name: name, Args: words[1:min(len(words), maxArgs+1)]})
 			}
 		}

@@ -1,0 +1,113 @@
+package policy
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// RepoKey identifies a repository on its forge. All links to the repository share it, and so share one merge queue.
+func RepoKey(r *ci.Repo) string { return r.Forge + "/" + strconv.FormatInt(r.ForgeID, 10) }
+
+// PullState is the place of a pull request in the merge queue.
+type PullState string
+
+// The states of a pull request.
+const (
+	PullWaiting PullState = "waiting" // for its conditions, or for /merge
+	PullQueued  PullState = "queued"
+	PullTesting PullState = "testing"
+	PullMerging PullState = "merging"
+	PullRemoved PullState = "removed" // from the queue, until a push or /merge
+	PullMerged  PullState = "merged"
+	PullClosed  PullState = "closed" // without a merge, or no longer under a review policy
+)
+
+// Active reports whether the pull request holds its base branch's queue. At most one does.
+func (s PullState) Active() bool { return s == PullTesting || s == PullMerging }
+
+// Ended reports whether the queue has nothing left to decide.
+func (s PullState) Ended() bool { return s == PullMerged || s == PullClosed }
+
+// Pull is the merge state of a pull request to which a review policy applies.
+type Pull struct {
+	Repo   string // see RepoKey
+	Number int
+	// Version is the index of the log entry that wrote the row.
+	Version uint64 `json:",omitempty"`
+
+	Title, Author, URL string
+	// Head is the commit, and Base the branch, that Verdict and the request are for.
+	Head, Base string
+	Verdict    Verdict
+	State      PullState
+	// Message says why the pull request was removed, or what delays it.
+	Message string `json:",omitempty"`
+
+	// RequestedBy asked to merge Head. It is ci.System for auto-merge, and zero without a request.
+	RequestedBy ci.Actor `json:",omitzero"`
+	// Withdrawn is set when a user asks to leave the queue, until the queue has let go.
+	Withdrawn ci.Actor `json:",omitzero"`
+	// Comment is the ID of the latest comment that was executed.
+	Comment  int64     `json:",omitempty"`
+	QueuedAt time.Time `json:",omitzero"`
+	Test     Test      `json:",omitzero"`
+	// MergeSince is when the first merge request for this test was sent.
+	MergeSince time.Time `json:",omitzero"`
+	// Unsettled is the time until which an unanswered merge request may still take effect.
+	Unsettled   time.Time `json:",omitzero"`
+	MergeCommit string    `json:",omitempty"`
+
+	// Commented is set once the pull request has a comment about the queue.
+	Commented bool `json:",omitempty"`
+	// Reported is set once the forge shows the final state.
+	Reported  bool           `json:",omitempty"`
+	UpdatedAt time.Time      `json:",omitzero"`
+	Ended     ci.ClusterTime `json:",omitempty"`
+}
+
+// Test is one test of a pull request's head against a commit of its base branch.
+type Test struct {
+	BaseCommit string
+	Since      time.Time
+	// Commit is the merge of the two. It is the head itself if that contains BaseCommit.
+	Commit string `json:",omitempty"`
+	// Started is set once Runs is complete.
+	Started bool      `json:",omitempty"`
+	Runs    []TestRun `json:",omitempty"`
+}
+
+// TestRun is the run of one workflow in a Test.
+type TestRun struct {
+	Tenant   ci.TenantID
+	Workflow string
+	Run      ci.RunID
+}
+
+// Before orders the queue: the active pull request first, then the others in the order of their arrival.
+func (p *Pull) Before(other *Pull) bool {
+	switch {
+	case p.State.Active() != other.State.Active():
+		return p.State.Active()
+	case !p.QueuedAt.Equal(other.QueuedAt):
+		return p.QueuedAt.Before(other.QueuedAt)
+	}
+	return p.Number < other.Number
+}
+
+// Position returns the place in the base branch's queue, starting at 1, or 0 outside
+// the queue. all holds the pull requests of the repository.
+func (p *Pull) Position(all []*Pull) int {
+	inQueue := func(p *Pull) bool { return p.State == PullQueued || p.State.Active() }
+	if !inQueue(p) {
+		return 0
+	}
+	position := 1
+	for _, other := range all {
+		if other.Number != p.Number && other.Base == p.Base && inQueue(other) && other.Before(p) {
+			position++
+		}
+	}
+	return position
+}
