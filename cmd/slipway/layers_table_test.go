@@ -26,8 +26,8 @@ type row struct {
 // everyone may be imported by every package of ring 1 and above that is not pure;
 // pure ones have purest.
 var (
-	everyone = []string{"shared/ci", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/service"}
-	purest   = []string{"shared/ci", "shared/expr", "shared/service"}
+	everyone = []string{"shared/ci", "shared/policy", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/service"}
+	purest   = []string{"shared/ci", "shared/expr", "shared/service", "shared/policy"}
 )
 
 var packages = map[string]row{
@@ -103,7 +103,7 @@ var packages = map[string]row{
 	"coordinator/report":         {ring: 3, may: []string{"coordinator/results", "coordinator/forge", "coordinator/links", "coordinator/state", "shared/logpath"}},
 
 	"shared/policy":      {ring: 1, pure: true},
-	"coordinator/policy": {ring: 2, pure: true, may: []string{"shared/policy"}},
+	"coordinator/policy": {ring: 2, pure: true},
 
 	"coordinator/forge":                   {ring: 1},
 	"coordinator/login/logintest":         {ring: 1, helper: true, may: []string{"coordinator/forge/*", "shared/needs"}},

@@ -231,6 +231,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		repoOps(),
 		notificationOps(t),
 		hostingOps(),
+		policyOps(),
 	}
 }
 
