@@ -90,10 +90,11 @@ var packages = map[string]row{
 	"coordinator/web":        {ring: 3},
 	"coordinator/certs":      {ring: 3, may: []string{"shared/pki"}},
 	"coordinator/keys":       {ring: 3, may: []string{"coordinator/state", "shared/pki"}},
+	"coordinator/deploy":     {ring: 2, may: []string{"coordinator/state", "shared/spec"}},
 	"coordinator/submit":     {ring: 2, may: []string{"coordinator/state", "shared/*"}},
 	"coordinator/results":    {ring: 2, may: []string{"coordinator/state", "shared/*"}},
 	"coordinator/notify":     {ring: 3, may: []string{"coordinator/state", "shared/*"}},
-	"coordinator/api":        {ring: 3, may: []string{"coordinator/results", "coordinator/links", "coordinator/state", "coordinator/submit", "coordinator/trigger", "shared/*", "proto/*"}},
+	"coordinator/api":        {ring: 3, may: []string{"coordinator/deploy", "coordinator/results", "coordinator/links", "coordinator/state", "coordinator/submit", "coordinator/trigger", "shared/*", "proto/*"}},
 	"coordinator":            {ring: 4, may: []string{"client", "coordinator/*", "shared/*"}},
 
 	"coordinator/links":          {ring: 2, may: []string{"coordinator/forge", "coordinator/state"}},

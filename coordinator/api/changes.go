@@ -15,6 +15,7 @@ type changes struct {
 	waiting map[ci.RunID]*waiters
 	calls   map[*context.CancelFunc]struct{} // to end with the server
 	events  chan struct{}                    // closed at the next event
+	tables  chan struct{}                    // closed when a service, an agent or a watched table changes
 	watched int                              // streams of events
 	stopped bool
 }
@@ -25,7 +26,7 @@ type waiters struct {
 }
 
 func newChanges() *changes {
-	return &changes{waiting: map[ci.RunID]*waiters{}, calls: map[*context.CancelFunc]struct{}{}, events: make(chan struct{})}
+	return &changes{waiting: map[ci.RunID]*waiters{}, calls: map[*context.CancelFunc]struct{}{}, events: make(chan struct{}), tables: make(chan struct{})}
 }
 
 // ofEvents returns a channel that is closed at the next event. Take it before
@@ -34,6 +35,19 @@ func (c *changes) ofEvents() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.events
+}
+
+// ofTables returns a channel that is closed when a service, an agent or a watched table
+// changes. Take it before reading the state.
+func (c *changes) ofTables() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.tables
+}
+
+func (c *changes) wakeTables() {
+	close(c.tables)
+	c.tables = make(chan struct{})
 }
 
 // enter counts a stream of events until leave.
@@ -102,6 +116,9 @@ func (c *changes) tell(what state.Changes) {
 	if what.Events {
 		c.wakeEvents()
 	}
+	if len(what.Services)+len(what.Agents)+len(what.Tables) > 0 {
+		c.wakeTables()
+	}
 	for _, id := range what.Runs {
 		if w := c.waiting[id]; w != nil {
 			close(w.changed)
@@ -116,6 +133,7 @@ func (c *changes) wakeEvents() {
 }
 
 func (c *changes) wakeAll() {
+	c.wakeTables()
 	c.wakeEvents()
 	for id, w := range c.waiting {
 		close(w.changed)

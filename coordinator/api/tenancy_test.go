@@ -91,27 +91,27 @@ var crossings = map[string]crossing{
 	"TenantService/GetQuota":                   {`{"tenant":"shop"}`, notFound},
 	"TenantService/SetQuota":                   {`{"tenant":"shop"}`, governs},
 
-	"EnvironmentService/CreateEnvironment": {`{}`, noObject},
-	"EnvironmentService/UpdateEnvironment": {`{}`, noObject},
+	"EnvironmentService/CreateEnvironment": {`{"name":"a"}`, governs},
+	"EnvironmentService/UpdateEnvironment": {`{"name":"beta"}`, governs},
 	"EnvironmentService/ListEnvironments":  {`{}`, noObject},
-	"EnvironmentService/GetEnvironment":    {`{}`, noObject},
-	"EnvironmentService/DiffEnvironments":  {`{}`, noObject},
-	"EnvironmentService/RemoveEnvironment": {`{}`, noObject},
-	"HostingService/ListServices":          {`{}`, noObject},
-	"HostingService/GetService":            {`{}`, noObject},
-	"HostingService/ListDeployments":       {`{}`, noObject},
-	"HostingService/GetDeployment":         {`{}`, noObject},
-	"HostingService/DiffDeployments":       {`{}`, noObject},
-	"HostingService/ScaleService":          {`{}`, noObject},
-	"HostingService/RestartService":        {`{}`, noObject},
-	"HostingService/CancelDeployment":      {`{}`, noObject},
-	"HostingService/RemoveService":         {`{}`, noObject},
-	"HostingService/ListVolumes":           {`{}`, noObject},
-	"HostingService/RemoveVolume":          {`{}`, noObject},
-	"HostingService/ListReleases":          {`{}`, noObject},
-	"HostingService/GetRelease":            {`{}`, noObject},
-	"DeployService/Deploy":                 {`{}`, noObject},
-	"DeployService/Rollback":               {`{}`, noObject},
+	"EnvironmentService/GetEnvironment":    {`{"name":"beta","tenant":"shop"}`, notFound},
+	"EnvironmentService/DiffEnvironments":  {`{"from":"beta","to":"beta","service":"shop-api"}`, notFound},
+	"EnvironmentService/RemoveEnvironment": {`{"name":"beta"}`, governs},
+	"HostingService/ListServices":          {`{"tenant":"shop"}`, notFound},
+	"HostingService/GetService":            {`{"environment":"beta","service":"shop-api"}`, notFound},
+	"HostingService/ListDeployments":       {`{"environment":"beta","service":"shop-api"}`, notFound},
+	"HostingService/GetDeployment":         {`{"environment":"beta","service":"shop-api"}`, notFound},
+	"HostingService/DiffDeployments":       {`{"environment":"beta","service":"shop-api"}`, notFound},
+	"HostingService/ScaleService":          {`{"environment":"beta","service":"shop-api"}`, notFound},
+	"HostingService/RestartService":        {`{"environment":"beta","service":"shop-api"}`, notFound},
+	"HostingService/CancelDeployment":      {`{"environment":"beta","service":"shop-api"}`, notFound},
+	"HostingService/RemoveService":         {`{"environment":"none","service":"shop-api"}`, notFound},
+	"HostingService/ListVolumes":           {`{"tenant":"shop"}`, notFound},
+	"HostingService/RemoveVolume":          {`{"environment":"beta","service":"shop-api","name":"data"}`, notFound},
+	"HostingService/ListReleases":          {`{"service":"shop-api"}`, notFound},
+	"HostingService/GetRelease":            {`{"service":"shop-api"}`, notFound},
+	"DeployService/Deploy":                 {`{"environment":"beta","service":"shop-api","release":"r1"}`, notFound},
+	"DeployService/Rollback":               {`{"environment":"beta","service":"shop-api"}`, notFound},
 	"SandboxService/ListSandboxes":         {`{}`, noObject},
 	"SandboxService/RemoveSandbox":         {`{}`, noObject},
 	"PolicyService/ApplyPolicy":            {`{"tenant":"shop","text":"policy: p"}`, notFound},
@@ -209,6 +209,7 @@ func ofShop(t *testing.T) (b *bed, fill *strings.Replacer) {
 	b.keep("n1", "shopper", "shop")
 	b.do(&state.LinkRepo{Repo: ci.Repo{ID: "r1", Tenant: "shop", Name: "https://git.example/a", URL: "https://git.example/a"}})
 	b.do(&state.CreateToken{Token: ci.Token{ID: "tok1", Hash: "h", User: "otto", Tenant: "shop"}})
+	b.hostShop()
 	runs, _ := b.as("sue", ci.RoleMember, "shop")
 	old := b.runs
 	b.runs = runs
@@ -261,6 +262,7 @@ func TestListsOfOtherTenants(t *testing.T) {
 	for path, name := range map[string]string{
 		"RunService/ListRuns": "sue", "AdminService/ListAgents": "shopper", "AdminService/ListAudit": "sue", "EventService/ListEvents": "otto",
 		"IdentityService/ListTokens": "otto", "IdentityService/ListTenants": "shop", "IdentityService/ListPools": "shop-hosts",
+		"HostingService/ListServices": "shop-api", "HostingService/ListVolumes": "shop-api", "EnvironmentService/ListEnvironments": "role/shop",
 	} {
 		body := `{}`
 		if path == "EventService/ListEvents" {

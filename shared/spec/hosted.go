@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/distribution/reference"
 	"go.yaml.in/yaml/v4"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -340,4 +341,12 @@ func WorkflowName(file string, src []byte) string {
 		}
 	}
 	return defaultName(file)
+}
+
+// CheckImage validates the image of a release: a reference, or the ID of a local image.
+func CheckImage(image string) error {
+	if _, err := reference.ParseAnyReference(image); err != nil {
+		return ci.FieldErrorf(ci.Invalid, "image", "%q is not an image such as registry.example.com/team/api:1.2: %s", short(image), err)
+	}
+	return nil
 }
