@@ -21,6 +21,7 @@ func (c *coordinator) serveNodes(ctx context.Context) error {
 	mux := http.NewServeMux()
 	mux.Handle(c.dispatch.Handler())
 	mux.Handle(c.dispatch.CredentialHandler(c.releaser))
+	mux.Handle(c.dispatch.InstanceHandler(c.vault))
 	mux.Handle(c.dispatch.UploadHandler(c.appendSteps))
 	keyringPath, keyring := c.vault.PeerHandler()
 	mux.Handle(keyringPath, c.node.Members(keyring))

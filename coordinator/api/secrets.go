@@ -40,7 +40,7 @@ func (s secretService) SetSecret(ctx context.Context, req *pb.SetSecretRequest) 
 	if err != nil {
 		return nil, err
 	}
-	in := ci.SecretInput{Tenant: tenant.ID, Name: req.GetName(), Protected: req.Protected, Value: req.GetValue()}
+	in := ci.SecretInput{Tenant: tenant.ID, Name: req.GetName(), Protected: req.Protected, Value: req.GetValue(), Environment: req.GetEnvironment()}
 	if m := req.GetGit(); m != nil {
 		in.Git = new(wire.GitCredentialFrom(m))
 	}
@@ -56,7 +56,7 @@ func (s secretService) SetSecret(ctx context.Context, req *pb.SetSecretRequest) 
 		return nil, ci.Errorf(ci.Conflict, "%s was stored and has since been removed", id)
 	}
 	res := &pb.SetSecretResponse{Secret: wire.Secret(stored)}
-	if id.Kind == ci.SecretValue && len(in.Value) < ci.MinMaskedSize {
+	if in.Git == nil && in.Registry == nil && len(in.Value) < ci.MinMaskedSize {
 		res.Warnings = append(res.Warnings, "the value is too short to be masked in logs")
 	}
 	return res, nil
@@ -78,7 +78,13 @@ func (s secretService) ListSecrets(ctx context.Context, req *pb.ListSecretsReque
 		if len(req.GetKinds()) > 0 && !slices.Contains(req.GetKinds(), string(kind)) {
 			continue
 		}
-		for _, secret := range v.Secrets(tenant.ID, kind) {
+		secrets := v.Secrets(tenant.ID, kind)
+		if kind == ci.SecretValue {
+			for _, e := range v.Environments() {
+				secrets = append(secrets, v.Secrets(tenant.ID, ci.EnvironmentSecret(e.Name))...)
+			}
+		}
+		for _, secret := range secrets {
 			res.Secrets = append(res.Secrets, wire.Secret(secret))
 		}
 	}
@@ -97,6 +103,9 @@ func (s secretService) RemoveSecret(ctx context.Context, req *pb.RemoveSecretReq
 	}
 	if err := ci.CheckSecretName(req.GetName()); err != nil {
 		return nil, err
+	}
+	if environment := req.GetEnvironment(); environment != "" && kind == ci.SecretValue {
+		kind = ci.EnvironmentSecret(environment)
 	}
 	op := &state.RemoveSecret{ID: ci.SecretID{Tenant: tenant.ID, Kind: kind, Name: req.GetName()}}
 	return &pb.RemoveSecretResponse{}, s.api.propose(ctx, "", op)

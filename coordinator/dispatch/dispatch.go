@@ -79,6 +79,7 @@ type Config struct {
 type Service struct {
 	cfg    Config
 	hub    *hub
+	hosts  *hostFeed
 	tails  *tailTable
 	orders *orderTable
 	heard  *heardTable
@@ -105,6 +106,7 @@ func New(cfg Config) *Service {
 	return &Service{
 		cfg:    cfg,
 		hub:    newHub(),
+		hosts:  newHostFeed(),
 		tails:  newTailTable(),
 		orders: &orderTable{pending: map[string]*pendingOrder{}},
 		heard:  newHeardTable(),
@@ -131,6 +133,7 @@ func (s *Service) identified(inner http.Handler) http.Handler {
 // stream, so that agents go to another coordinator at once.
 func (s *Service) Run(ctx context.Context) error {
 	defer s.hub.stop()
+	defer s.hosts.stop()
 	var g lifecycle.Group
 	g.Add("wake streams", s.watch)
 	g.Add("answer heartbeats", s.answerBeats)
@@ -145,7 +148,9 @@ func (s *Service) watch(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-w.C():
-			s.hub.wake(w.Changed())
+			c := w.Changed()
+			s.hub.wake(c)
+			s.hosts.publish(c, s.cfg.Store.View())
 		}
 	}
 }

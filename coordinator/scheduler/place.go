@@ -12,6 +12,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
 )
 
 // Need is what a step asks of an agent.
@@ -35,13 +36,15 @@ type Need struct {
 	// Restricted says that the tenant has host access in its own pools only. It
 	// can change while the step waits.
 	Restricted bool
+	// Environment is set for a step that runs in one.
+	Environment string
 }
 
 // class names the needs that are alike to Place but for their preferences.
 func (n Need) class() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s|%v|%s|%d|%d|%d", n.Executor, n.Docker, n.Queue, n.Resources.MilliCPU, n.Resources.Memory, n.Resources.Disk)
-	fmt.Fprintf(&b, "|%v|%v|%v", n.Requires, n.Host, n.Untrusted)
+	fmt.Fprintf(&b, "|%v|%v|%v|%s", n.Requires, n.Host, n.Untrusted, n.Environment)
 	for _, k := range slices.Sorted(maps.Keys(n.Tags)) {
 		fmt.Fprintf(&b, "|%q=%q", k, n.Tags[k])
 	}
@@ -58,6 +61,8 @@ type Host struct {
 	Free  ci.Resources
 	Slots int
 	Kept  ci.AttemptID // takes no other until this one fits; empty for none
+
+	Environments []*service.Environment // that use its pool
 }
 
 // Fleet is the agents as one pass sees them; places it gives are taken off.
@@ -77,11 +82,17 @@ func (f *Fleet) wake(t ci.ClusterTime) {
 // NewFleet reads the agents and what they carry.
 func NewFleet(v *state.View, now ci.ClusterTime) *Fleet {
 	f := &Fleet{now: now}
+	environments := map[string][]*service.Environment{}
+	for _, e := range v.Environments() {
+		for _, pool := range e.Pools {
+			environments[pool] = append(environments[pool], e)
+		}
+	}
 	for _, a := range v.Agents() {
 		load := v.Load(a.ID)
 		h := &Host{Agent: a, Free: a.Capacity.Sub(load.Resources), Slots: a.Slots - load.Slots}
 		if p := v.Pool(a.Pool); p != nil { // an agent of no pool runs nobody's steps
-			h.Pool = *p
+			h.Pool, h.Environments = *p, environments[p.Name]
 		}
 		f.hosts = append(f.hosts, h)
 	}
@@ -170,7 +181,7 @@ func better(n Need, a, b *Host) bool {
 
 // matches reports whether the agent could ever run the step, were it empty.
 func (h *Host) matches(n Need) bool {
-	return h.Pool.Serves(n.Tenant) && h.misses(n, quietly) == "" && !(n.Host && h.restricts(n)) && h.lacks(n) == ""
+	return h.Pool.Serves(n.Tenant) && h.misses(n, quietly) == "" && !(n.Host && h.restricts(n)) && h.lacks(n) == "" && h.excludedBy(n) == nil
 }
 
 // restricts reports whether the step would have no host access on this agent.
@@ -194,6 +205,9 @@ func (h *Host) lacks(n Need) ci.Capability {
 
 // barred explains why an agent that otherwise matches may not run the step.
 func (h *Host) barred(n Need) (WhyNot, bool) {
+	if e := h.excludedBy(n); e != nil {
+		return excluded(e, h.Pool.Name), true
+	}
 	switch c := h.lacks(n); {
 	case n.Host && n.Untrusted:
 		return WhyNot{Code: ci.WaitHostAccess, Message: "the step needs host access, which pull requests from forks never have"}, true

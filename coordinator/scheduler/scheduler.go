@@ -3,6 +3,7 @@ package scheduler
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -173,8 +174,8 @@ func (s *Scheduler) assign(ctx context.Context, placed []*state.AssignAttempt) b
 
 // learn takes over what changed.
 func (t *term) learn(v *state.View, c state.Changes) {
-	if c.All || len(c.Tenants) > 0 {
-		clear(t.never) // a grant may have changed
+	if c.All || len(c.Tenants) > 0 || slices.Contains(c.Tables, state.EnvironmentsTable) {
+		clear(t.never) // a grant or a reservation may have changed
 	}
 	if !c.All {
 		for _, id := range c.Runs {

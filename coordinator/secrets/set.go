@@ -24,6 +24,10 @@ func (v *Vault) Set(ctx context.Context, by ci.Actor, in ci.SecretInput) (ci.Sec
 	plaintext := in.Value
 	var err error
 	switch {
+	case in.Environment != "" && (in.Git != nil || in.Registry != nil):
+		err = ci.FieldErrorf(ci.Invalid, "environment", "a credential cannot be limited to an environment")
+	case in.Environment != "":
+		op.ID.Kind = ci.EnvironmentSecret(in.Environment)
 	case in.Git != nil:
 		op.ID.Kind = ci.SecretGit
 		op.Target, plaintext, err = encodeGit(*in.Git)

@@ -33,18 +33,33 @@ func (v *View) Route(k service.Key) *service.Route {
 			}
 		}
 		r.Allow = append(r.Allow, c.Allow...)
-		for _, p := range c.Peers {
-			if !slices.ContainsFunc(r.Peers, func(o service.Peer) bool { return o.Name == p.Name }) {
-				r.Peers = append(r.Peers, p)
-			}
-		}
 	}
+	r.Peers = v.peersOf(s, active)
 	if s.Current+s.Target == 0 {
 		r.PublicPort = 0
 	}
 	r.Hosts, r.Allow = slices.Compact(slices.Sorted(slices.Values(r.Hosts))), slices.Compact(slices.Sorted(slices.Values(r.Allow)))
 	v.addBackends(r, s)
 	return r
+}
+
+// peersOf returns the peers of the active deployments and of those whose
+// instances are still running. For a name in several, the first definition counts.
+func (v *View) peersOf(s *service.Service, active []*service.Deployment) (peers []service.Peer) {
+	deployments := slices.Clone(active)
+	for i := range s.Instances {
+		if d := v.Deployment(s.Key, s.Instances[i].Deployment); d != nil && !slices.Contains(deployments, d) {
+			deployments = append(deployments, d)
+		}
+	}
+	for _, d := range deployments {
+		for _, p := range d.Config.Peers {
+			if !slices.ContainsFunc(peers, func(o service.Peer) bool { return o.Name == p.Name }) {
+				peers = append(peers, p)
+			}
+		}
+	}
+	return peers
 }
 
 func (v *View) addBackends(r *service.Route, s *service.Service) {

@@ -14,7 +14,7 @@ type Tier string
 const (
 	TierDevelopment Tier = "development"
 	TierStaging     Tier = "staging"
-	// TierProduction hosts take no steps with host access.
+	// TierProduction protects its hosts; see Environment.Shields.
 	TierProduction Tier = "production"
 )
 
@@ -51,6 +51,13 @@ func (e *Environment) HasPool(pool string) bool {
 		pool = ci.DefaultPool
 	}
 	return slices.Contains(e.Pools, pool)
+}
+
+// Shields reports whether the environment keeps steps with host access off one of
+// its pools. The default pool is exempt, because builds would have nowhere to run;
+// `cluster status` warns about a production environment there.
+func (e *Environment) Shields(pool string) bool {
+	return e.Tier == TierProduction && pool != ci.DefaultPool && pool != ""
 }
 
 // HostName returns the default host name of a service or sandbox.

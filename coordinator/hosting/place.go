@@ -1,0 +1,177 @@
+package hosting
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+// start runs one more instance of d, preferably on a host that has prepared for
+// it. It returns nil and sets the reason to wait if it cannot.
+func (p *planner) start(d *service.Deployment) *service.Instance {
+	candidates := p.selectInstances(func(in *service.Instance) bool { return prepared(in) && in.Deployment == d.Number })
+	if !p.volumesExist(d) { // the agent creates them while it prepares
+		if len(candidates) == 0 {
+			p.place(d, service.WantPrepare, false)
+		}
+		return nil
+	}
+	for _, in := range candidates {
+		if a := p.View.Agent(in.Agent); !p.displaced(in) && !a.Away() && service.Fits(in.Resources, p.free(a)) {
+			in.Want, in.WantSince = service.WantRun, p.Now
+			return in
+		}
+	}
+	return p.place(d, service.WantRun, false)
+}
+
+// volumesExist reports whether the agent has created all volumes of d.
+func (p *planner) volumesExist(d *service.Deployment) bool {
+	return !slices.ContainsFunc(d.Config.Volumes, func(m service.Mount) bool {
+		v := p.View.Volume(d.Key, m.Name)
+		return v == nil || !v.Created || v.Deleting
+	})
+}
+
+// place adds an instance or task of d on the best host. It returns nil and sets
+// the reason to wait if there is none.
+func (p *planner) place(d *service.Deployment, want service.Want, task bool) *service.Instance {
+	mounts := d.Config.Volumes
+	if task {
+		mounts = nil
+	}
+	hosts, reason := p.hosts(d, mounts)
+	var best *candidate
+	for _, a := range hosts {
+		c := p.rate(a, d, task)
+		// A host that is full now may have room by the time a prepared instance starts.
+		possible := c.fits || want == service.WantPrepare && service.Fits(d.Config.Resources, a.Capacity)
+		if possible && (best == nil || c.compare(best) < 0) {
+			best = &c
+		}
+	}
+	if best == nil {
+		r := d.Config.Resources
+		p.op.Waiting = cmp.Or(reason, fmt.Sprintf("no host of environment %s has %g CPUs and %d MiB free for another instance",
+			p.env.Name, float64(r.MilliCPU)/1000, r.Memory>>20))
+		return nil
+	}
+	for _, m := range mounts {
+		if p.View.Volume(d.Key, m.Name) == nil && !slices.ContainsFunc(p.op.Volumes, func(v service.Volume) bool { return v.Name == m.Name }) {
+			p.op.Volumes = append(p.op.Volumes, service.Volume{
+				ID: p.NewID(), Key: d.Key, Name: m.Name, Tenant: d.Tenant, Agent: best.agent.ID, AgentName: best.agent.Name,
+			})
+		}
+	}
+	in := &service.Instance{
+		ID: service.InstanceID(p.NewID()), Deployment: d.Number, Agent: best.agent.ID, Task: task,
+		Resources: d.Config.Resources, Want: want, WantSince: p.Now,
+	}
+	p.instances = append(p.instances, in)
+	return in
+}
+
+// hosts returns the agents that may take an instance, or why there is none.
+func (p *planner) hosts(d *service.Deployment, mounts []service.Mount) (hosts []*ci.Agent, reason string) {
+	var pinned *ci.Agent
+	for _, m := range mounts {
+		v := p.View.Volume(d.Key, m.Name)
+		if v == nil {
+			continue
+		}
+		switch a := p.View.Agent(v.Agent); {
+		case v.Deleting:
+			return nil, fmt.Sprintf("volume %s is being deleted on agent %s", v.Name, v.AgentName)
+		case a == nil || a.State == ci.AgentGone:
+			return nil, fmt.Sprintf("volume %s is on agent %s, which has left the cluster; bring that host back, or give up the data with `slipway volume rm`", v.Name, v.AgentName)
+		case a.Away():
+			return nil, fmt.Sprintf("volume %s is on agent %s, which is unreachable", v.Name, a.Name)
+		case pinned != nil && pinned != a:
+			return nil, fmt.Sprintf("the volumes are on different hosts, %s and %s", pinned.Name, a.Name)
+		default:
+			pinned = a
+		}
+	}
+	if pinned != nil {
+		return []*ci.Agent{pinned}, ""
+	}
+	reason = fmt.Sprintf("environment %s has no host: no agent of pool %s serves tenant %s", p.env.Name, strings.Join(p.env.Pools, " or "), d.Tenant)
+	for _, a := range p.View.Agents() {
+		switch pool := p.View.Pool(a.Pool); {
+		case !p.env.HasPool(a.Pool) || pool == nil || !pool.Serves(d.Tenant) || a.State == ci.AgentGone:
+		case a.State != ci.AgentReady:
+			reason = fmt.Sprintf("agent %s is %s", a.Name, a.State)
+		case !a.Has(ci.ExecutorDocker):
+			reason = fmt.Sprintf("hosting needs Docker, and agent %s has no Docker engine", a.Name)
+		case a.Refuses != "":
+			reason = fmt.Sprintf("agent %s refuses work: %s", a.Name, a.Refuses)
+		case p.View.Host(a.ID) == nil:
+			reason = fmt.Sprintf("agent %s has not started its proxy yet; if this lasts, check its log and its version", a.Name)
+		default:
+			hosts = append(hosts, a)
+		}
+	}
+	if len(hosts) > 0 {
+		reason = ""
+	}
+	return hosts, reason
+}
+
+// candidate is a host as one placement sees it.
+type candidate struct {
+	agent *ci.Agent
+	fits  bool
+	// inZone and onHost count the deployment's instances; fewer is better.
+	inZone, onHost int
+	free           ci.Resources
+}
+
+func (c *candidate) compare(o *candidate) int {
+	if c.fits != o.fits {
+		if c.fits {
+			return -1
+		}
+		return 1
+	}
+	return cmp.Or(cmp.Compare(c.inZone, o.inZone), cmp.Compare(c.onHost, o.onHost), cmp.Compare(o.free.Memory, c.free.Memory))
+}
+
+func (p *planner) rate(a *ci.Agent, d *service.Deployment, task bool) candidate {
+	c := candidate{agent: a, free: p.free(a)}
+	c.fits = service.Fits(d.Config.Resources, c.free)
+	for _, in := range p.instances {
+		if in.Deployment != d.Number || !running(in) && !prepared(in) || p.displaced(in) {
+			continue
+		}
+		if in.Agent == a.ID {
+			c.onHost++
+		}
+		if d.Config.Spread != service.SpreadHost && p.zone(in.Agent) == p.zone(a.ID) {
+			c.inZone++
+		}
+	}
+	if task { // a host that has the image starts it sooner
+		c.inZone, c.onHost = 0, -c.onHost
+	}
+	return c
+}
+
+// free returns an agent's free capacity after the instances that this plan has started.
+func (p *planner) free(a *ci.Agent) ci.Resources {
+	free := a.Capacity.Sub(p.View.Load(a.ID).Resources)
+	for _, in := range p.instances {
+		if in.Agent != a.ID || !in.Holds() {
+			continue
+		}
+		if was := p.service.Instance(in.ID); was == nil || !was.Holds() {
+			free = free.Sub(in.Resources)
+		}
+	}
+	return free
+}
+
+func (p *planner) zone(id ci.AgentID) string { return p.View.Agent(id).Tags["zone"] }

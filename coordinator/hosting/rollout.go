@@ -1,0 +1,204 @@
+package hosting
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+const (
+	// pullTimeout bounds pulling a release's image on its hosts.
+	pullTimeout = 15 * time.Minute
+	// maxRestarts is how often a new instance may crash before its rollout fails.
+	maxRestarts = 2
+)
+
+// rollout advances one deployment through its phases.
+type rollout struct {
+	*planner
+	current, target *service.Deployment // current may be nil
+	phase           service.Phase
+	since           ci.ClusterTime
+}
+
+func (p *planner) rollOut(current, target *service.Deployment) {
+	r := &rollout{planner: p, current: current, target: target, phase: target.Phase, since: target.PhaseSince}
+	// A canceled or superseded deployment leaves these behind.
+	p.stop(p.selectInstances(func(in *service.Instance) bool {
+		return in.Deployment != target.Number && (in.Task || in.Want == service.WantPrepare && in.Deployment != p.service.Current)
+	})...)
+	if r.phase == service.PhaseWorkflow {
+		return
+	}
+	if culprit, reason := r.failure(); reason != "" {
+		r.fail(culprit, reason)
+		return
+	}
+	if r.phase == service.PhasePulling && r.pull() {
+		r.enter(service.PhaseMigrating)
+	}
+	if r.phase == service.PhaseMigrating && r.migrate() {
+		r.enter(service.PhaseCanary)
+	}
+	if r.phase == service.PhaseCanary && r.canary() {
+		r.enter(service.PhaseRolling)
+	}
+	if r.phase == service.PhaseRolling {
+		complete := p.converge(target, max(target.Config.Update.MaxParallel, 1), nil)
+		p.keepStandby(target)
+		if complete {
+			r.enter(service.PhaseSucceeded)
+			return
+		}
+	} else if current != nil {
+		p.converge(current, service.MaxReplicas, target)
+		p.keepStandby(current)
+	}
+	if reason := r.stalled(); reason != "" {
+		r.fail(nil, reason)
+	}
+}
+
+func (r *rollout) enter(phase service.Phase) { r.phase, r.op.Phase, r.since = phase, phase, r.Now }
+
+func (r *rollout) own(match func(*service.Instance) bool) []*service.Instance {
+	return r.selectInstances(func(in *service.Instance) bool { return in.Deployment == r.target.Number && match(in) })
+}
+
+func prepared(in *service.Instance) bool { return in.Want == service.WantPrepare }
+
+// pull prepares every replica's host, and reports whether all have the image. A
+// deployment without replicas still pulls once, to check the image.
+func (r *rollout) pull() bool {
+	r.stop(r.own(func(in *service.Instance) bool { return prepared(in) && r.displaced(in) })...)
+	want := max(r.service.Replicas(r.target), 1)
+	for len(r.own(prepared)) < want {
+		if r.place(r.target, service.WantPrepare, false) == nil {
+			return false
+		}
+	}
+	return r.View.Release(r.target.Release).Digest != "" && r.volumesExist(r.target) &&
+		len(r.own(func(in *service.Instance) bool { return prepared(in) && in.Status.State == service.StatePrepared })) >= want
+}
+
+// migrate runs Config.Before, and reports whether it has completed.
+func (r *rollout) migrate() bool {
+	if len(r.target.Config.Before) == 0 || r.target.Kind != service.KindDeploy {
+		return true
+	}
+	tasks := r.own(func(in *service.Instance) bool { return in.Task })
+	if len(tasks) > 0 {
+		if tasks[0].Status.State != service.StateCompleted {
+			return false
+		}
+		r.stop(tasks...)
+		return true
+	}
+	if slices.ContainsFunc(r.instances, func(in *service.Instance) bool { return in.Task && !r.lost(in) }) {
+		r.op.Waiting = "the `before` command of an earlier deployment is still stopping"
+		return false
+	}
+	r.place(r.target, service.WantRun, true)
+	return false
+}
+
+// canary runs the first instances beside all old ones, and reports whether they
+// have stayed healthy for long enough.
+func (r *rollout) canary() bool {
+	update := r.target.Config.Update
+	want := min(update.Canary, r.service.Replicas(r.target))
+	if want == 0 || r.current == nil || r.target.Kind != service.KindDeploy || r.target.Config.Exclusive() {
+		return true
+	}
+	r.stop(r.own(func(in *service.Instance) bool { return running(in) && r.displaced(in) })...)
+	for len(r.own(running)) < want {
+		if r.start(r.target) == nil {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(r.own(running), func(in *service.Instance) bool {
+		return !isReady(in) || !r.due(in.HealthySince.Add(update.CanaryWait))
+	})
+}
+
+// failure returns why the deployment has failed, or "".
+func (r *rollout) failure() (culprit *service.Instance, reason string) {
+	for _, in := range r.service.Instances {
+		if in.Task && in.Deployment == r.target.Number && in.Want == service.WantRun && len(r.own(func(o *service.Instance) bool { return o.ID == in.ID })) == 0 {
+			return nil, "the agent that ran the `before` command left the cluster; its outcome is unknown"
+		}
+	}
+	for _, in := range r.own(func(in *service.Instance) bool { return in.Want == service.WantPrepare || in.Want == service.WantRun }) {
+		if problem := r.problem(in); problem != "" {
+			reason = fmt.Sprintf("%s on agent %s", problem, r.View.Agent(in.Agent).Name)
+			if in.Status.Message != "" {
+				reason += ": " + in.Status.Message
+			}
+			return in, reason
+		}
+	}
+	return nil, ""
+}
+
+func (r *rollout) problem(in *service.Instance) string {
+	c, status := &r.target.Config, in.Status
+	switch {
+	case in.Task && status.State == service.StateCompleted:
+	case in.Task && status.State == service.StateFailed:
+		return "the `before` command failed"
+	case in.Task && r.lost(in):
+		return "the outcome of the `before` command is unknown: contact was lost while it ran"
+	case in.Task:
+		if c.Update.BeforeTimeout > 0 && r.due(in.WantSince.Add(c.Update.BeforeTimeout)) {
+			return fmt.Sprintf("the `before` command did not finish within %s", c.Update.BeforeTimeout)
+		}
+	case r.displaced(in):
+	case status.State == service.StateFailed && prepared(in):
+		return "cannot prepare the release"
+	case status.State == service.StateFailed:
+		return "cannot start an instance"
+	case prepared(in):
+		if status.State != service.StatePrepared && r.due(in.WantSince.Add(pullTimeout)) {
+			return fmt.Sprintf("the image was not pulled within %s", pullTimeout)
+		}
+	case status.State == service.StateHealthy:
+	case in.HealthySince != 0:
+		return "a new instance stopped being healthy"
+	case status.Restarts >= maxRestarts:
+		return "a new instance keeps exiting"
+	case r.due(in.WantSince.Add(c.Health.Deadline)):
+		return fmt.Sprintf("a new instance did not become healthy within %s", c.Health.Deadline)
+	}
+	return ""
+}
+
+// stalled returns why a rollout that has made no progress for too long fails, or "".
+func (r *rollout) stalled() string {
+	c := &r.target.Config
+	progress := r.since
+	for _, in := range r.instances {
+		progress = max(progress, in.WantSince, in.HealthySince)
+	}
+	limit := c.Health.Deadline
+	if r.op.Waiting == "" { // the instances' own deadlines come first
+		limit += pullTimeout + c.Update.BeforeTimeout + c.Update.CanaryWait + c.Stop.Drain + c.Stop.Grace
+	}
+	if !r.due(progress.Add(limit)) {
+		return ""
+	}
+	return fmt.Sprintf("no progress for %s: %s", limit, cmp.Or(r.op.Waiting, "a host does not report on its instances"))
+}
+
+// fail ends the deployment. Its healthy instances serve until the next plan has
+// restored those of the current deployment.
+func (r *rollout) fail(culprit *service.Instance, reason string) {
+	r.op.Phase, r.op.Reason, r.op.Waiting = service.PhaseFailed, reason, ""
+	if culprit != nil && running(culprit) && r.target.Kind == service.KindDeploy {
+		r.keepFailed(culprit, r.target.KeepFailed)
+	}
+	r.stop(r.own(func(in *service.Instance) bool { return !in.Serves() && in.Want != service.WantKeep })...)
+}

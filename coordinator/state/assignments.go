@@ -1,0 +1,76 @@
+package state
+
+import (
+	"cmp"
+	"maps"
+	"strconv"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+// Entry returns what an agent must know about one key: its own instances and
+// volumes, and with routed also the route.
+func (v *View) Entry(a *ci.Agent, k service.Key, routed bool) service.Entry {
+	e := service.Entry{Key: k}
+	if routed {
+		e.Route = v.Route(k)
+	}
+	for _, volume := range v.VolumesOf(k) {
+		if volume.Deleting && volume.Agent == a.ID {
+			e.DeleteVolumes = append(e.DeleteVolumes, volume.ID)
+		}
+	}
+	if s := v.Service(k); s != nil {
+		for i := range s.Instances {
+			if in := &s.Instances[i]; in.Agent == a.ID {
+				e.Assignments = append(e.Assignments, v.assignment(a, v.Deployment(k, in.Deployment), in))
+			}
+		}
+	}
+	return e
+}
+
+func (v *View) assignment(agent *ci.Agent, d *service.Deployment, in *service.Instance) service.Assignment {
+	r := v.Release(d.Release)
+	a := service.Assignment{
+		ID: in.ID, Key: d.Key, Tenant: d.Tenant, Deployment: d.Number, Release: r.Name(), Commit: r.Source.SHA,
+		Epoch: in.Epoch, Want: in.Want, Task: in.Task, Image: cmp.Or(r.Digest, r.Image), Config: d.Config,
+		Env: v.DeploymentEnv(d), Credentials: len(d.Secrets) > 0, Restricted: true,
+	}
+	a.Env["SLIPWAY_INSTANCE"] = string(in.ID)
+	switch in.Status.State {
+	case service.StatePending, service.StatePulling, service.StatePrepared:
+	default:
+		a.Started = true
+	}
+	if tenant, pool := v.Tenant(d.Tenant), v.Pool(agent.Pool); tenant != nil && pool != nil {
+		a.Restricted = !tenant.HasHostAccess(r.Trust, *pool)
+	}
+	if in.Task {
+		return a
+	}
+	for _, m := range d.Config.Volumes {
+		mount := service.VolumeMount{Mount: m, MustExist: true}
+		if volume := v.Volume(d.Key, m.Name); volume != nil {
+			mount.ID, mount.MustExist = volume.ID, volume.Created
+		}
+		a.Volumes = append(a.Volumes, mount)
+	}
+	return a
+}
+
+// DeploymentEnv returns the variables of a deployment's instances, without secrets.
+func (v *View) DeploymentEnv(d *service.Deployment) map[string]string {
+	r := v.Release(d.Release)
+	env := map[string]string{}
+	if d.Config.Port != 0 {
+		env["PORT"] = strconv.Itoa(d.Config.Port)
+	}
+	maps.Copy(env, d.Config.Env)
+	maps.Copy(env, map[string]string{
+		"SLIPWAY_TENANT": string(d.Tenant), "SLIPWAY_SERVICE": d.Key.Service, "SLIPWAY_ENVIRONMENT": d.Key.Environment,
+		"SLIPWAY_SANDBOX": d.Key.Sandbox, "SLIPWAY_RELEASE": r.Name(), "SLIPWAY_RELEASE_SHA": r.Source.SHA,
+	})
+	return env
+}
