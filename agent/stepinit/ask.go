@@ -26,8 +26,11 @@ type asking struct {
 	old   map[int]uint64 // who ran then, and when each began: who comes later was started to clean up
 	told  map[int]uint64 // when each began
 	cares map[int]uint64 // likewise, of who cares for its own
-	again <-chan time.Time
-	pause time.Duration // until then
+	// handled is set once a signalled process may react by starting others. Until
+	// then, a new process was forked just before its parent was signalled.
+	handled bool
+	again   <-chan time.Time
+	pause   time.Duration // until then
 }
 
 // It is looked for who has lost the one that cared for it: soon, since many programs of Go
@@ -74,14 +77,16 @@ func (a *asking) round(root int) error {
 	children := make(map[int][]process, len(all))
 	for _, p := range all {
 		children[p.parent] = append(children[p.parent], p)
-		if first {
+		if first || !a.handled {
 			a.old[p.pid] = p.start
 		}
 	}
 	var errs []error
 	for queue := children[root]; len(queue) > 0; queue = queue[1:] {
 		p := queue[0]
-		if a.sig == unix.SIGTERM && catches(p.pid, a.sig) { // make does so no more once it was told
+		handles, cares := disposition(p.pid, a.sig)
+		a.handled = a.handled || handles
+		if a.sig == unix.SIGTERM && cares { // make does so no more once it was told
 			a.cares[p.pid] = p.start
 		}
 		if a.told[p.pid] != p.start && a.old[p.pid] == p.start {
@@ -97,23 +102,29 @@ func (a *asking) round(root int) error {
 	return errors.Join(errs...)
 }
 
-// catches tells whether a process has a handler for a signal, and cares for its own.
-func catches(pid int, sig unix.Signal) bool {
+// disposition reports whether a process may survive a signal and react to it,
+// and whether it has a handler that is trusted to stop its children.
+func disposition(pid int, sig unix.Signal) (handles, cares bool) {
 	f, err := os.Open("/proc/" + strconv.Itoa(pid) + "/status")
 	if err != nil {
-		return false
+		return false, false
 	}
 	defer f.Close()
+	trusted := true
 	for lines := bufio.NewScanner(f); lines.Scan(); {
-		switch key, value, _ := strings.Cut(lines.Text(), ":"); key {
+		key, value, _ := strings.Cut(lines.Text(), ":")
+		mask, err := strconv.ParseUint(strings.TrimSpace(value), 16, 64)
+		set := err == nil && mask>>(sig-1)&1 == 1
+		switch key {
 		case "Name":
-			if slices.Contains(careless, strings.TrimSpace(value)) {
-				return false
-			}
+			trusted = !slices.Contains(careless, strings.TrimSpace(value))
+		case "SigBlk": // it may use sigwait; a shell blocks signals only while it forks
+			handles = set && trusted
+		case "SigIgn":
+			handles = handles || set
 		case "SigCgt":
-			mask, err := strconv.ParseUint(strings.TrimSpace(value), 16, 64)
-			return err == nil && mask>>(sig-1)&1 == 1
+			return handles || set, set && trusted
 		}
 	}
-	return false
+	return handles, false
 }

@@ -95,6 +95,7 @@ func TestExec(t *testing.T) {
 		{"its own SIGKILL", 0, sh("kill -KILL $$"), ended{code: 137}},
 		{"leader of session and group", 0, sh("trap 'exit 4' USR1; kill -USR1 0; exit 5"), ended{code: 4}},
 		{"a shell that waits", unix.SIGTERM, sh("echo up; sleep 300; echo no"), ended{code: 143}},
+		{"a shell that is forking", unix.SIGTERM, sh("echo up; while :; do sleep 300 & [ $((i += 1)) -lt 200 ] || wait; done"), ended{code: 143}},
 		{"interrupt", unix.SIGINT, sh("trap 'echo told; exit 6' INT; echo up; " + loop), ended{6, "told\n", ""}},
 		{"another signal is the command's", unix.SIGUSR1, sh("trap 'echo told; exit 7' USR1; echo up; " + loop), ended{7, "told\n", ""}},
 		{"deaf", unix.SIGTERM, sh("trap '' TERM; echo up; sleep 1; exit 8"), ended{code: 8}},
