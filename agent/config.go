@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/notice"
+	"github.com/slipway-ci/slipway/agent/proxy"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/join"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -58,6 +59,10 @@ type Config struct {
 	// Gate is the command line that starts the gateway of steps' sockets, which
 	// outlives the agent; nil: they are served by the agent and end with it.
 	Gate []string
+	// Proxy configures the proxy of hosted services. ProxyCommand starts it as a
+	// process that outlives the agent; if nil, the proxy ends with the agent.
+	Proxy        proxy.Settings
+	ProxyCommand []string
 
 	Bucket objectstore.Config
 

@@ -72,6 +72,16 @@
 #   listen: 0.0.0.0:7072
 #   advertise: 10.0.2.17:7072
 
+# The proxy of hosted services. It runs only on hosts that are in an environment.
+# proxy:
+#   listen: 0.0.0.0
+#   advertise: 10.0.2.17
+#   http_port: 7080
+#   https_port: 7443
+#   mesh_port: 7073
+#   trusted_proxies: [10.0.0.0/20]
+#   allow_external: [127.0.0.1]
+
 # Further gossip addresses and node ports, over those that joining gave.
 # seeds: [ci-1.internal:7072]
 # coordinators: [ci-1.internal:7071]

@@ -38,6 +38,7 @@ type serverCommands struct {
 	dev, s3dev, demo, doctor    *cobra.Command
 	coordinator, clusterRecover *cobra.Command
 	agentJoin, agentRun, gate   *cobra.Command
+	proxy                       *cobra.Command
 }
 
 // newRoot builds the command tree, in the groups that --help shows.
@@ -92,7 +93,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		server.coordinator,
 		server.s3dev,
 	)
-	root.AddCommand(version.Command(env), server.gate)
+	root.AddCommand(version.Command(env), server.gate, server.proxy)
 	return root
 }
 

@@ -24,5 +24,6 @@ func newServerCommands(env *cli.Env) serverCommands {
 		agentJoin:      agentd.JoinCommand(env),
 		agentRun:       agentd.RunCommand(env),
 		gate:           agentd.GateCommand(env),
+		proxy:          agentd.ProxyCommand(),
 	}
 }

@@ -8,7 +8,8 @@ func maybeStepInit() {}
 
 func newServerCommands(*cli.Env) serverCommands {
 	gate := cli.NeedsLinux("gate", "Serve the step endpoints of an agent")
-	gate.Hidden = true
+	proxy := cli.NeedsLinux("proxy", "Carry the traffic of an agent's services")
+	gate.Hidden, proxy.Hidden = true, true
 	return serverCommands{
 		dev:            cli.NeedsLinux("dev", "Run a complete fleet in one process"),
 		s3dev:          cli.NeedsLinux("s3dev", "Run a local S3 server for testing"),
@@ -19,5 +20,6 @@ func newServerCommands(*cli.Env) serverCommands {
 		agentJoin:      cli.NeedsLinux("join", "Join this host to a cluster as an agent"),
 		agentRun:       cli.NeedsLinux("run", "Run the agent on this host"),
 		gate:           gate,
+		proxy:          proxy,
 	}
 }

@@ -140,6 +140,8 @@ var packages = map[string]row{
 	"agent/host":                {ring: 3},
 	"agent/disk":                {ring: 3},
 	"agent/gateway":             {ring: 3, may: []string{"agent/gateway/*", "agent/stepinit", "shared/*"}},
+	"agent/proxy":               {ring: 3, may: []string{"agent/proxy/table", "shared/connlimit", "shared/dirlock"}},
+	"agent/proxy/table":         {ring: 1},
 	"agent/gateway/connquota":   {ring: 1},
 	"agent/gateway/dockerproxy": {ring: 3},
 	"agent/gateway/s3gate":      {ring: 3, may: []string{"shared/objectstore", "shared/logpath"}},

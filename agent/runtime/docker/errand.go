@@ -45,7 +45,9 @@ func (r *Runtime) errand(ctx context.Context, what string, args []string, cfg *c
 	r.pool.ours[name] = &sandbox{}
 	r.pool.mu.Unlock()
 	defer r.disown(name)
-	cfg.Entrypoint = append([]string{initTarget}, args...)
+	if cfg.Entrypoint == nil {
+		cfg.Entrypoint = append([]string{initTarget}, args...)
+	}
 	cfg.Labels = map[string]string{LabelCluster: r.cfg.Cluster, LabelAgent: string(r.cfg.Agent), LabelSandbox: name}
 	// The image has an init too, but only the file on the host tells whose agent this is.
 	pid1 := bind(r.init(), initTarget)

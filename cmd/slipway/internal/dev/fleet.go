@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent"
+	"github.com/slipway-ci/slipway/agent/proxy"
 	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/devregistry"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
@@ -198,6 +199,7 @@ func (f *devFleet) runAgent(ctx, fleet context.Context) error {
 		Dir: f.data.path("agent"), Name: name,
 		Executors: executors, StepEnv: stepEnv(), Bucket: f.bucket(endpoint), Slots: devSlots,
 		GossipBind: "127.0.0.1:0", GossipKey: f.data.secret.GossipKey, Seeds: func() []string { return []string{lead.Gossip} },
+		Proxy:        proxy.Settings{AllowExternal: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}},
 		Reclaim:      f.opt.reclaim,
 		NoStop:       "it is a part of `slipway dev`; press Ctrl-C there, or send SIGTERM to let its steps run on",
 		CancelOnStop: func() bool { return !cli.Terminated(fleet) },

@@ -53,6 +53,7 @@ type Settings struct {
 		Listen    string `key:"listen"`
 		Advertise string `key:"advertise"`
 	} `key:"gossip"`
+	Proxy        ProxySettings `key:"proxy"`
 	LogLevel     string        `key:"log_level"`
 	LogFormat    string        `key:"log_format"`
 	ExitWhenIdle time.Duration `key:"exit_when_idle"`
@@ -151,6 +152,10 @@ func (s *Settings) Config() (agent.Config, error) {
 	if err != nil {
 		return agent.Config{}, err
 	}
+	proxy, err := s.Proxy.parse()
+	if err != nil {
+		return agent.Config{}, err
+	}
 	return agent.Config{
 		Life:   agent.Life{Idle: s.ExitWhenIdle, Uptime: s.MaxUptime, Steps: s.MaxSteps},
 		Notice: notice.Config{File: s.Notice.File, Command: s.Notice.Command, EC2: ec2},
@@ -162,7 +167,7 @@ func (s *Settings) Config() (agent.Config, error) {
 			MinFree: int64(s.Disk.MinFree), Roomy: int64(s.Disk.Roomy), Fresh: s.Disk.Fresh, Caps: caps,
 		},
 		Reclaim: s.Reclaim, WarmNetworks: warm, LogLimit: int64(s.LogLimit), LogSpool: int64(s.LogSpool), UploadDeadline: s.UploadDeadline, DockerHost: s.DockerHost,
-		GossipBind: s.Gossip.Listen, GossipAdvertise: s.Gossip.Advertise,
+		GossipBind: s.Gossip.Listen, GossipAdvertise: s.Gossip.Advertise, Proxy: proxy,
 		Coordinators: s.Coordinators, Seeds: func() []string { return s.Seeds },
 	}, nil
 }

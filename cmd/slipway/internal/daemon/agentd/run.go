@@ -112,6 +112,7 @@ func runAgent(ctx context.Context, env *cli.Env, o runOptions) error {
 	cfg.CancelOnStop = func() bool { return o.cancel }
 	cfg.Ready = func(i agent.Info) { agentReady(env, kit, i) }
 	cfg.CheckProgram = checkProgram
+	cfg.ProxyCommand = []string{"/proc/self/exe", "proxy"}
 	daemon.IgnoreSIGPIPE()
 	return daemon.Permanent(tryAgent(ctx, cfg))
 }

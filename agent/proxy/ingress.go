@@ -1,0 +1,107 @@
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"net/netip"
+	"strings"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// healthPath answers load balancers, under any host name.
+const healthPath = "/.slipway/health"
+
+func (s *server) servePublic(w http.ResponseWriter, req *http.Request) {
+	rs := s.routes.Load()
+	if req.URL.Path == healthPath {
+		if len(rs.environments) == 0 {
+			http.Error(w, "slipway: this host is in no environment", http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ok")
+		return
+	}
+	name := hostName(req.Host)
+	r := rs.byHost[name]
+	if r == nil {
+		http.Error(w, fmt.Sprintf("slipway: no service has the host name %q", ci.Cut(name, 255)), http.StatusNotFound)
+		return
+	}
+	s.forward(w, req, call{target: r.Key}, "", s.setForwardingHeaders)
+}
+
+func hostName(host string) string {
+	if i := strings.LastIndexByte(host, ':'); i >= 0 {
+		host = host[:i]
+	}
+	return strings.ToLower(strings.TrimSuffix(host, "."))
+}
+
+// setForwardingHeaders describes the client. What the request itself claims counts only from a trusted proxy.
+func (s *server) setForwardingHeaders(r *httputil.ProxyRequest) {
+	if !s.trusts(r.In.RemoteAddr) {
+		deleteHeaders(r.Out.Header, "X-Forwarded-")
+		deleteHeaders(r.Out.Header, "X-Real-Ip")
+		r.SetXForwarded()
+		return
+	}
+	r.Out.Header["X-Forwarded-For"] = r.In.Header["X-Forwarded-For"]
+	r.SetXForwarded() // appends to it
+	chain := r.Out.Header["X-Forwarded-For"]
+	keepForwardingHeaders(r)
+	r.Out.Header["X-Forwarded-For"] = chain
+}
+
+func (s *server) trusts(remote string) bool {
+	if len(s.settings.TrustedProxies) == 0 {
+		return false
+	}
+	addr, err := netip.ParseAddrPort(remote)
+	ip := addr.Addr().Unmap()
+	// A range as wide as 10.0.0.0/8 may include the containers.
+	return err == nil && contains(s.settings.TrustedProxies, ip) && !s.routes.Load().inServiceNetwork(ip)
+}
+
+// certificate picks that of the service's environment. Health checks send no
+// server name, and get any certificate.
+func (s *server) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	rs := s.routes.Load()
+	if r := rs.byHost[hostName(hello.ServerName)]; r != nil {
+		if cert := rs.certificates[r.Key.Environment]; cert != nil {
+			return cert, nil
+		}
+		return nil, errors.New("environment " + r.Key.Environment + " has no certificate")
+	}
+	for _, e := range rs.environments {
+		if cert := rs.certificates[e]; cert != nil && (hello.ServerName == "" || hello.SupportsCertificate(cert) == nil) {
+			return cert, nil
+		}
+	}
+	return nil, errors.New("no environment has a certificate for this name")
+}
+
+func (s *server) acceptHTTP(_ context.Context, conn net.Conn) { s.front.serve(conn) }
+
+func (s *server) acceptHTTPS(_ context.Context, conn net.Conn) {
+	s.front.serve(tls.Server(conn, s.publicTLS))
+}
+
+func (s *server) acceptPublicTCP(ctx context.Context, conn net.Conn) {
+	r := s.routes.Load().byPort[int(addrOf(conn.LocalAddr()).Port())]
+	if r == nil {
+		_ = conn.Close()
+		return
+	}
+	s.tunnel(ctx, conn, call{target: r.Key})
+}
+
+func addrOf(addr net.Addr) netip.AddrPort {
+	a := addr.(*net.TCPAddr).AddrPort()
+	return netip.AddrPortFrom(a.Addr().Unmap(), a.Port())
+}
