@@ -9,6 +9,8 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/audit"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/cluster"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/contexts"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/deploy"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/environment"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/events"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/forge"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/login"
@@ -19,16 +21,19 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pool"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pr"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/provider"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/release"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/repo"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/results"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/run"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/runs"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/secret"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/service"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/step"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/tenant"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/token"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/user"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/version"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/volume"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/workflow"
 )
 
@@ -69,6 +74,14 @@ func newRoot(env *cli.Env) *cobra.Command {
 		runs.Command(env),
 		step.Command(env),
 		results.TestsCommand(env),
+	)
+	addGroup(root, "hosting", "Host services:",
+		deploy.Command(env),
+		environment.Command(env),
+		release.Command(env),
+		deploy.RollbackCommand(env),
+		service.Command(env),
+		volume.Command(env),
 	)
 	addGroup(root, "access", "Manage access:",
 		audit.Command(env),

@@ -126,7 +126,7 @@ func environmentWarnings(e *service.Environment, rendered *pb.Environment) (warn
 		warnings = append(warnings, fmt.Sprintf("environment %s has no hosts yet: join an agent to pool %s", e.Name, e.Pools[0]))
 	}
 	if e.Tier == service.TierProduction && e.HasPool(ci.DefaultPool) {
-		warnings = append(warnings, "the default pool now hosts production, so its agents take no steps with host access; give production a pool of its own with --pool")
+		warnings = append(warnings, "production shares the default pool with builds, and a step with host access can reach its containers and secrets; give it a pool of its own with --pool")
 	}
 	if e.Certificate != nil && !slices.Contains(e.Certificate.Names, "*."+e.Domain) {
 		warnings = append(warnings, fmt.Sprintf("the certificate does not cover *.%s; it is valid for %s", e.Domain, names(e.Certificate.Names)))

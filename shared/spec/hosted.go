@@ -334,13 +334,20 @@ func (r *serviceReader) pipeline(n *yaml.Node) {
 
 // WorkflowName returns the name of the workflow in a file, without validating the rest of it.
 func WorkflowName(file string, src []byte) string {
+	return cmp.Or(topLevelValue(src, "name"), defaultName(file))
+}
+
+// ServiceName returns the name in a service file without validating the rest of it, or "".
+func ServiceName(src []byte) string { return topLevelValue(src, "service") }
+
+func topLevelValue(src []byte, key string) string {
 	p := newParser(src, Options{})
 	if root := p.load(); root != nil {
-		if name := p.pairs(root, "the file").at("name"); name != nil && name.Value != "" {
-			return name.Value
+		if v := p.pairs(root, "the file").at(key); v != nil {
+			return v.Value
 		}
 	}
-	return defaultName(file)
+	return ""
 }
 
 // CheckImage validates the image of a release: a reference, or the ID of a local image.

@@ -1,0 +1,101 @@
+// Package release implements `slipway release`.
+package release
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// Command returns `slipway release`.
+func Command(env *cli.Env) *cobra.Command {
+	return cli.Noun("release", "Inspect the releases of a service", listCommand(env), showCommand(env))
+}
+
+func listCommand(env *cli.Env) *cobra.Command {
+	var req pb.ListReleasesRequest
+	cmd := &cobra.Command{
+		Use:     "ls",
+		Aliases: []string{"list"},
+		Short:   "List a service's releases and where they run",
+		Args:    cli.AtMost(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			hosting, err := serviceview.Hosting(env)
+			if err != nil {
+				return err
+			}
+			req.Tenant = env.Tenant
+			if req.Service, err = serviceview.DefaultService(cmd.Context(), req.GetService()); err != nil {
+				return err
+			}
+			res, err := hosting.ListReleases(cmd.Context(), &req)
+			if err != nil {
+				return err
+			}
+			return cli.PrintList(env, res, res.GetReleases(), (*pb.Release).GetName, func() error {
+				var rows [][]string
+				for _, r := range res.GetReleases() {
+					rows = append(rows, []string{
+						r.GetName(), serviceview.Short(cmp.Or(r.GetImage(), "-")), serviceview.Short(cmp.Or(r.GetCommit(), "-")),
+						cmp.Or(strings.Join(r.GetEnvironments(), ", "), "-"), render.Ago(r.GetCreatedAt(), time.Now()), r.GetCreatedBy(),
+					})
+				}
+				return render.Table(env.Out, []string{"RELEASE", "IMAGE", "COMMIT", "RUNS IN", "CREATED", "BY"}, rows)
+			})
+		},
+	}
+	serviceview.ServiceFlag(cmd, &req.Service)
+	cmd.Flags().Int32Var(&req.Limit, "limit", 20, "list at most `N` releases; 0 lists all")
+	return cmd
+}
+
+func showCommand(env *cli.Env) *cobra.Command {
+	var req pb.GetReleaseRequest
+	cmd := &cobra.Command{
+		Use:     "show [RELEASE]",
+		Short:   "Show a release and its deployments; the default is the newest",
+		Example: `  slipway release show r12`,
+		Args:    cli.AtMost(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			hosting, err := serviceview.Hosting(env)
+			if err != nil {
+				return err
+			}
+			req.Release, req.Tenant = strings.Join(args, ""), env.Tenant
+			if req.Service, err = serviceview.DefaultService(cmd.Context(), req.GetService()); err != nil {
+				return err
+			}
+			res, err := hosting.GetRelease(cmd.Context(), &req)
+			if err != nil {
+				return err
+			}
+			return env.Print(res, res.GetRelease().GetName(), func() error { return printRelease(env, res) })
+		},
+	}
+	serviceview.ServiceFlag(cmd, &req.Service)
+	return cmd
+}
+
+func printRelease(env *cli.Env, res *pb.GetReleaseResponse) error {
+	r := res.GetRelease()
+	serviceview.Fields(env.Out,
+		"Release", fmt.Sprintf("%s of %s (tenant %s)", r.GetName(), r.GetService(), r.GetTenant()), "Image", r.GetImage(), "Digest", r.GetDigest(),
+		"Repository", r.GetRepo(), "Branch", r.GetBranch(), "Commit", r.GetCommit(), "Run", r.GetRun(), "Trust", r.GetTrust(),
+		"Pipeline", strings.Join(r.GetPipeline(), ", "), "Runs in", strings.Join(r.GetEnvironments(), ", "),
+		"Created", render.Ago(r.GetCreatedAt(), time.Now())+" by "+r.GetCreatedBy())
+	if len(res.GetDeployments()) == 0 {
+		return nil
+	}
+	fmt.Fprintln(env.Out)
+	return serviceview.Deployments(env, res.GetDeployments(), func(d *pb.Deployment) string {
+		return fmt.Sprintf("%d in %s", d.GetNumber(), serviceview.Place(d))
+	})
+}

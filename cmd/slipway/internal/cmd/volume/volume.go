@@ -1,0 +1,73 @@
+// Package volume implements `slipway volume`.
+package volume
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// Command returns `slipway volume`.
+func Command(env *cli.Env) *cobra.Command {
+	return cli.Noun("volume", "List and delete the volumes of services", listCommand(env), removeCommand(env))
+}
+
+func listCommand(env *cli.Env) *cobra.Command {
+	var req pb.ListVolumesRequest
+	cmd := &cobra.Command{
+		Use:     "ls [ENV]",
+		Aliases: []string{"list"},
+		Short:   "List volumes, including those of removed services",
+		Args:    cli.AtMost(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			hosting, err := serviceview.Hosting(env)
+			if err != nil {
+				return err
+			}
+			req.Environment, req.Tenant = strings.Join(args, ""), env.Tenant
+			res, err := hosting.ListVolumes(cmd.Context(), &req)
+			if err != nil {
+				return err
+			}
+			return cli.PrintList(env, res, res.GetVolumes(), serviceview.VolumePath, func() error { return serviceview.Volumes(env, res.GetVolumes()) })
+		},
+	}
+	cmd.Flags().StringVarP(&req.Service, "service", "s", "", "list only the volumes of the service with this `NAME`")
+	return cmd
+}
+
+func removeCommand(env *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:     "rm ENV/SERVICE/NAME",
+		Aliases: []string{"remove"},
+		Short:   "Permanently delete a volume and its data",
+		Long: `Permanently delete a volume and its data. No instance may be using it: remove the service
+or scale it to 0 first. The command asks for confirmation unless you pass --yes.`,
+		Example: `  slipway volume rm beta/postgres/data`,
+		Args:    cli.Exactly(1, "a volume as ENV/SERVICE/NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			parts := strings.Split(args[0], "/")
+			if len(parts) != 3 {
+				return cli.Usagef("name the volume as ENV/SERVICE/NAME, as `slipway volume ls` does; a sandbox's volumes are deleted with the sandbox")
+			}
+			hosting, err := serviceview.Hosting(env)
+			if err != nil {
+				return err
+			}
+			if err := env.Confirm(cmd.Context(), "permanently delete the data in volume "+args[0]); err != nil {
+				return err
+			}
+			res, err := hosting.RemoveVolume(cmd.Context(), &pb.RemoveVolumeRequest{
+				Environment: parts[0], Service: parts[1], Name: parts[2], Tenant: env.Tenant, Confirm: args[0],
+			})
+			if err != nil {
+				return err
+			}
+			return env.Print(res, args[0], env.Line("deleting volume %s", args[0]))
+		},
+	}
+}

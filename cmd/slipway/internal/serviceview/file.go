@@ -1,0 +1,55 @@
+// Package serviceview holds what the hosting commands share: finding the service file,
+// tables, and following a rollout.
+package serviceview
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/worktree"
+	"github.com/slipway-ci/slipway/shared/spec"
+)
+
+// FilePath returns where the service file is expected: in this directory if it has a
+// .slipway, else at the root of its git work tree.
+func FilePath(ctx context.Context) string {
+	path := filepath.FromSlash(spec.ServicePath)
+	if _, err := os.Stat(filepath.Dir(path)); err != nil {
+		if up, err := worktree.Git(ctx, ".", "rev-parse", "--show-cdup"); err == nil {
+			return filepath.Join(up, path)
+		}
+	}
+	return path
+}
+
+// ServiceFlag adds --service to a command. Pass its value to DefaultService.
+func ServiceFlag(cmd *cobra.Command, name *string) {
+	cmd.Flags().StringVarP(name, "service", "s", "", "`NAME` of the service (default from "+spec.ServicePath+", then your only service)")
+}
+
+// DefaultService returns name if it is set, else the service of the service file. Without a
+// file it returns "", which makes the server choose the caller's only service.
+func DefaultService(ctx context.Context, name string) (string, error) {
+	if name != "" {
+		return name, nil
+	}
+	path := FilePath(ctx)
+	text, err := os.ReadFile(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) || err == nil && !spec.IsService(path, text):
+		return "", nil
+	case err != nil:
+		return "", fmt.Errorf("cannot read the service file: %w", err)
+	}
+	if name = spec.ServiceName(text); name == "" {
+		return "", cli.Usagef("cannot read the service's name from %s; check it with `slipway lint`, or use --service", path)
+	}
+	return name, nil
+}
