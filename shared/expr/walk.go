@@ -1,6 +1,7 @@
 package expr
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 	"strings"
@@ -136,8 +137,17 @@ func (a *analysis) call(x *ast.CallNode) {
 }
 
 func (a *analysis) unknownFunction(n ast.Node, name string) {
-	known := functionNames()
-	a.fail(n, suggest.Hint(name, known), "no function %s", name)
+	a.fail(n, cmp.Or(foreignFunctions[name], suggest.Hint(name, functionNames())), "no function %s", name)
+}
+
+// foreignFunctions has hints for the functions of GitHub Actions.
+var foreignFunctions = map[string]string{
+	"hashFiles": "did you mean hash?",
+	"format":    "join strings with +",
+	"always":    "move the step to finally",
+	"success":   "a step runs only if the steps that it needs have passed",
+	"failure":   `move the step to finally and use run.state == "failed"`,
+	"cancelled": `move the step to finally and use run.state == "canceled"`, //nolint:misspell // GitHub's spelling
 }
 
 func (a *analysis) bareRoot(x *ast.IdentifierNode) {

@@ -71,4 +71,5 @@ var foreign = map[string]string{
 	"always": "finally", "after_script": "finally", "inputs": "params", "parameters": "params",
 	"strategy": "matrix", "parallelism": "shards", "parallel": "shards", "extends": "uses",
 	"clone": "checkout", "cpus": "cpu", "mem": "memory", "required": "default",
+	"restore-keys": "restore", "restore_keys": "restore",
 }

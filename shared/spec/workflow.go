@@ -138,6 +138,7 @@ func (p *parser) env(n *yaml.Node, u use) map[string]string {
 		if !ok {
 			continue
 		}
+		p.literalVariables(v, name, s)
 		if len(s) >= expr.MaxResult {
 			p.errorf(v, codeLimit, "put it into a file", "the variable %s has more than %d KiB", name, expr.MaxResult>>10)
 		}

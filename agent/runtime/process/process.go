@@ -200,6 +200,9 @@ func environment(env []string, dir string) []string {
 	}
 	add("PATH", path)
 	add("HOME", os.Getenv("HOME"))
+	for _, name := range caVariables {
+		add(name, os.Getenv(name))
+	}
 	add("TMPDIR", filepath.Join(dir, tmpDir))
 	return out
 }

@@ -50,7 +50,7 @@ func TestConformance(t *testing.T) {
 			dir := root(t)
 			return func() runtime.Runtime { return open(t, process.Config{Root: dir}) }
 		},
-		ExtraEnv: []string{"PATH", "HOME", "TMPDIR"},
+		ExtraEnv: append([]string{"PATH", "HOME", "TMPDIR"}, process.CAVariables...),
 		Limits:   info.Limits,
 	})
 }
