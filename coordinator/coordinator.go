@@ -300,8 +300,8 @@ func (c *coordinator) wire() {
 		Install: install.Handler(cfg.Log), InstallPaths: install.Paths, Web: web.Handler(),
 		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
 		NewKeys: c.rotator.Begin,
-		Results: c.results,
-		Vault:   c.vault,
+		Results: c.results, Audit: c.archive.Archive,
+		Vault: c.vault,
 		Public: map[string]http.Handler{
 			api.SchemaPattern:              api.SchemaHandler(),
 			"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer,

@@ -31,6 +31,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/step"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/tenant"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/token"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/trace"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/user"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/version"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/volume"
@@ -74,6 +75,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		runs.Command(env),
 		step.Command(env),
 		results.TestsCommand(env),
+		trace.Command(env),
 	)
 	addGroup(root, "hosting", "Host services:",
 		deploy.Command(env),

@@ -38,6 +38,7 @@ var packages = map[string]row{
 	"shared/lifecycle":                   {ring: 1},
 	"shared/metric":                      {ring: 1},
 	"shared/atomicfile":                  {ring: 0},
+	"shared/auditlog":                    {ring: 1},
 	"shared/stepupload":                  {ring: 0},
 	"shared/failpoint":                   {ring: 0},
 	"shared/dirlock":                     {ring: 1},

@@ -136,6 +136,7 @@ type Config struct {
 	Leader  func() (addr string, ok bool)
 	Old     OldEvents
 	Archive Archive
+	Audit   AuditExporter // nil: AuditService is not served
 	// Members names the URLs of the API of all members that are up; nil for none.
 	Members func() []string
 	// Now is the cluster time.

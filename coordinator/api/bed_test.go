@@ -141,7 +141,8 @@ func newBed(t *testing.T) *bed {
 		Logs:   adapter{logs.New(logs.Config{Bucket: b.bucket, Tailer: quietAgents{&b.asked}, Log: quiet})}, Uploads: b.bucket,
 		Old: events.New(b.bucket, "p/c1/events"), Archive: oldRuns{archive.New(b.bucket, "s3://bucket/p/c1", b.seed)}, Explainer: &b.why, Leader: func() (string, bool) { return "127.0.0.1:1", b.leader },
 		Now: func() ci.ClusterTime { return b.store.View().Stamp().Cluster }, Ready: b.ready,
-		Root: "s3://bucket/p/c1", Info: Info{Node: "n1", S3Endpoint: "http://s3", Registry: "localhost:5000"},
+		Audit: archive.New(b.bucket, "s3://bucket/p/c1", b.seed),
+		Root:  "s3://bucket/p/c1", Info: Info{Node: "n1", S3Endpoint: "http://s3", Registry: "localhost:5000"},
 		SignIn: login.New(login.Config{View: b.store.View, Proposer: b.log, PublicURL: "http://localhost", Ready: b.ready}),
 		Auth:   guard, Known: guard.Known, Log: quiet,
 	})

@@ -73,6 +73,9 @@ func (a *API) services() http.Handler {
 	mux.Handle(slipwayv1connect.NewResultServiceHandler(resultService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewNotificationServiceHandler(notificationService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewGrantServiceHandler(grantService{a}, opts...))
+	if a.cfg.Audit != nil {
+		mux.Handle(slipwayv1connect.NewAuditServiceHandler(auditService{a}, opts...))
+	}
 	if a.cfg.Links != nil {
 		mux.Handle(slipwayv1connect.NewForgeServiceHandler(forgeService{a}, opts...))
 		mux.Handle(slipwayv1connect.NewRepoServiceHandler(repoService{a}, opts...))
@@ -81,6 +84,7 @@ func (a *API) services() http.Handler {
 		slipwayv1connect.ResultServiceName, slipwayv1connect.NotificationServiceName,
 		slipwayv1connect.SecretServiceName, slipwayv1connect.GrantServiceName, slipwayv1connect.ApprovalServiceName,
 		slipwayv1connect.PolicyServiceName, slipwayv1connect.MergeServiceName,
+		slipwayv1connect.AuditServiceName,
 		slipwayv1connect.ForgeServiceName, slipwayv1connect.RepoServiceName,
 		slipwayv1connect.LogServiceName, slipwayv1connect.WorkflowServiceName, slipwayv1connect.DashboardServiceName,
 	)...)

@@ -79,6 +79,9 @@ var anywhere = map[string]bool{
 	"/slipway.v1.ConsoleService/ReadExec":  true,
 	"/slipway.v1.ConsoleService/WriteExec": true,
 
+	"/slipway.v1.AuditService/GetAuditKey": true,
+	"/slipway.v1.AuditService/TraceCommit": true,
+
 	"/slipway.v1.EventService/ListEvents":  true,
 	"/slipway.v1.EventService/WatchEvents": true,
 

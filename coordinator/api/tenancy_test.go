@@ -44,6 +44,10 @@ var crossings = map[string]crossing{
 	"RunService/GetArtifact":   {`{"run":"RUN","path":"bin/app"}`, notFound},
 	"RunService/CreateUpload":  {`{"tenant":"shop","sha256":"SUM","size":"1"}`, notFound},
 
+	"AuditService/ExportAudit": {`{}`, governs},
+	"AuditService/GetAuditKey": {`{}`, governs},
+	"AuditService/TraceCommit": {`{"sha":"abcd","tenant":"shop"}`, notFound},
+
 	"AdminService/GetInfo":      {`{}`, noObject},
 	"AdminService/ListAgents":   {`{}`, noObject},
 	"AdminService/GetAgent":     {`{"agent":"AGENT"}`, notFound},

@@ -32,15 +32,19 @@ func (a *Archive) auditPiece(epoch uint64, first state.AuditKey) string {
 }
 
 // putAudit writes a piece, one entry a line. Every leader makes the same.
-func (a *Archive) putAudit(ctx context.Context, epoch uint64, piece []state.AuditRow) error {
+func (a *Archive) putAudit(ctx context.Context, v *state.View, piece []state.AuditRow) error {
 	var text bytes.Buffer
 	w := json.NewEncoder(&text)
-	for _, row := range piece {
-		if err := w.Encode(row); err != nil {
+	for i, row := range piece {
+		line := auditLine{AuditRow: row}
+		if i == len(piece)-1 && row.Entry.Hash != "" {
+			line.Checkpoint = signerOf(v).Checkpoint(row.Entry)
+		}
+		if err := w.Encode(line); err != nil {
 			return ci.Errorf(ci.Internal, "cannot write the audit: %w", err)
 		}
 	}
-	return a.store(ctx, a.auditPiece(epoch, piece[0].Key), text.Bytes())
+	return a.store(ctx, a.auditPiece(v.Cluster().Epoch, piece[0].Key), text.Bytes())
 }
 
 // AuditDesc calls fn for each archived audit entry before a key, from the newest,
@@ -100,13 +104,13 @@ func (a *Archive) auditPieces(ctx context.Context, epoch uint64) (firsts []state
 	}
 }
 
-func (a *Archive) readAudit(ctx context.Context, key string) (rows []state.AuditRow, err error) {
+func (a *Archive) readAudit(ctx context.Context, key string) (rows []auditLine, err error) {
 	text, err := a.load(ctx, key)
 	if err != nil {
 		return nil, err
 	}
 	for dec := json.NewDecoder(bytes.NewReader(text)); ; {
-		var row state.AuditRow
+		var row auditLine
 		err := dec.Decode(&row)
 		switch {
 		case errors.Is(err, io.EOF):

@@ -64,7 +64,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 func (k *Keeper) pass(ctx context.Context) (more bool, err error) {
 	v, now := k.Source.View(), time.Now()
 	runs, piece := k.Policy.runs(v, now, batch), k.Policy.audit(v, now)
-	err = errors.Join(k.runs(ctx, runs), k.audit(ctx, v.Cluster().Epoch, piece))
+	err = errors.Join(k.runs(ctx, runs), k.audit(ctx, v, piece), k.chainAudit(ctx, k.Source.View()))
 	k.workflows(ctx, v.IdleWorkflows(k.Policy.MaxIdle))
 	return len(runs) == batch || len(piece) > 0, err
 }
@@ -86,11 +86,11 @@ func (k *Keeper) runs(ctx context.Context, runs []*ci.Run) error {
 	return k.propose(ctx, op)
 }
 
-func (k *Keeper) audit(ctx context.Context, epoch uint64, piece []state.AuditRow) error {
+func (k *Keeper) audit(ctx context.Context, v *state.View, piece []state.AuditRow) error {
 	if len(piece) == 0 {
 		return nil
 	}
-	if err := k.Archive.putAudit(ctx, epoch, piece); err != nil {
+	if err := k.Archive.putAudit(ctx, v, piece); err != nil {
 		return err
 	}
 	return k.propose(ctx, &state.ArchiveAudit{To: piece[len(piece)-1].Key})

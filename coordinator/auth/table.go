@@ -34,6 +34,10 @@ var methods = map[string]Permission{
 	"/slipway.v1.RunService/GetArtifact":   Read,
 	"/slipway.v1.RunService/CreateUpload":  Operate,
 
+	"/slipway.v1.AuditService/ExportAudit": Govern,
+	"/slipway.v1.AuditService/GetAuditKey": Govern,
+	"/slipway.v1.AuditService/TraceCommit": Read,
+
 	"/slipway.v1.AdminService/GetInfo":    Read,
 	"/slipway.v1.AdminService/ListAgents": Read,
 	"/slipway.v1.AdminService/GetAgent":   Read,

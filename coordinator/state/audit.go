@@ -31,6 +31,7 @@ func (x *tx) record(e ci.AuditEntry, force bool) {
 	if e.Action == "" {
 		e.Action = x.op
 	}
+	x.chain(&e)
 	x.t.audit.put(AuditKey{x.index, x.audits}, &e)
 	x.audits++
 }

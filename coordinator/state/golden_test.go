@@ -232,6 +232,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		notificationOps(t),
 		hostingOps(),
 		policyOps(),
+		{&StartAuditChain{Archived: ci.AuditLink{Seq: 1, Hash: "h"}}},
 	}
 }
 

@@ -21,6 +21,8 @@ type meta struct {
 	AuditGone   uint64               `cbor:",omitempty"` // entries that have left
 	// Upgrade is the last roll of a program through agents. It is replaced whole.
 	Upgrade *ci.Upgrade `cbor:",omitempty"`
+	// AuditChain is the end of the audit log's hash chain, or nil before StartAuditChain.
+	AuditChain *ci.AuditLink `json:",omitempty" level:"3"`
 	// Deliveries is the last ci.Delivery.Seq that was given out.
 	Deliveries uint64 `json:",omitempty" level:"3"`
 }

@@ -100,4 +100,9 @@ type AuditEntry struct {
 	Reason string
 	Before string
 	After  string
+
+	// Seq, Prev and Hash place the entry in the hash chain. They are empty until the chain starts.
+	Seq  uint64 `json:",omitempty" level:"3"`
+	Prev string `json:",omitempty" level:"3"`
+	Hash string `json:",omitempty" level:"3"`
 }
