@@ -58,7 +58,7 @@ func (m *Manager) unpack(ctx context.Context, req Request, target string, tell f
 	if err != nil {
 		return fmt.Errorf("cannot unpack the source archive: %w", err)
 	}
-	tell(fmt.Sprintf("unpacked %d files of the work tree in %.1f s; a run with --local has no .git directory", files, time.Since(begun).Seconds()))
+	tell(fmt.Sprintf("unpacked %d files of the work tree in %.1f s", files, time.Since(begun).Seconds()))
 	return nil
 }
 

@@ -75,7 +75,8 @@ func (t *Tree) indexed(ctx context.Context, mode string, flags ...string) (map[s
 
 // Pack writes the files, in order and without times, as tar.zst. Files keep their modes,
 // unless executables is not nil: then those it names get 0755 and the others 0644.
-func Pack(w io.Writer, root string, paths []string, executables map[string]bool) error {
+// History may be nil.
+func Pack(w io.Writer, root string, paths []string, executables map[string]bool, history *History) error {
 	z, err := zstd.NewWriter(w, zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		return err
@@ -87,6 +88,11 @@ func Pack(w io.Writer, root string, paths []string, executables map[string]bool)
 			continue
 		}
 		if err := packFile(out, root, p, executables); err != nil {
+			return err
+		}
+	}
+	if history != nil {
+		if err := history.pack(out); err != nil {
 			return err
 		}
 	}

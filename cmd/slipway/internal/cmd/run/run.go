@@ -137,7 +137,7 @@ func submitLocal(ctx context.Context, env *cli.Env, f options, args []string) (*
 		if tree == nil {
 			return nil, cli.Usagef("cannot use --local: this folder is in no git work tree")
 		}
-		if req.Archive, err = uploadTree(ctx, cl, tree, env.Tenant, mentions(req, "submodules")); err != nil {
+		if req.Archive, err = uploadTree(ctx, cl, tree, env.Tenant, mentions(req, "submodules"), env.Err); err != nil {
 			return nil, err
 		}
 	}

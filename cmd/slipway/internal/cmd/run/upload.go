@@ -19,7 +19,7 @@ import (
 // uploadTree ships the work tree as it is, changes and new files included,
 // and returns the archive's sha256. The same content has the same name, so it
 // travels once.
-func uploadTree(ctx context.Context, cl *slipway.Client, t *worktree.Tree, tenant string, submodules bool) (string, error) {
+func uploadTree(ctx context.Context, cl *slipway.Client, t *worktree.Tree, tenant string, submodules bool, notes io.Writer) (string, error) {
 	list, err := t.Files(ctx, submodules)
 	if err != nil {
 		return "", err
@@ -30,6 +30,17 @@ func uploadTree(ctx context.Context, cl *slipway.Client, t *worktree.Tree, tenan
 			return "", err
 		}
 	}
+	var history *worktree.History
+	if t.SHA != "" {
+		if history, err = t.History(ctx, worktree.MaxHistory); err != nil {
+			fmt.Fprintf(notes, "warning: the workspace will have no .git directory: %v\n", err)
+		} else {
+			defer history.Close()
+		}
+	}
+	if history != nil && history.Truncated {
+		fmt.Fprintf(notes, "warning: the git history exceeds %d MiB, so only its last commit is uploaded\n", worktree.MaxHistory>>20)
+	}
 	file, err := os.CreateTemp("", "slipway-src-*.tar.zst")
 	if err != nil {
 		return "", fmt.Errorf("cannot pack the work tree: %w", err)
@@ -37,7 +48,7 @@ func uploadTree(ctx context.Context, cl *slipway.Client, t *worktree.Tree, tenan
 	defer os.Remove(file.Name())
 	defer file.Close()
 	hash := sha256.New()
-	if err := worktree.Pack(io.MultiWriter(file, hash), t.Root, list, executables); err != nil {
+	if err := worktree.Pack(io.MultiWriter(file, hash), t.Root, list, executables, history); err != nil {
 		return "", fmt.Errorf("cannot pack the work tree %s: %w", t.Root, err)
 	}
 	sum := hex.EncodeToString(hash.Sum(nil))
