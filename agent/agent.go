@@ -22,8 +22,10 @@ import (
 	"github.com/slipway-ci/slipway/agent/disk"
 	"github.com/slipway-ci/slipway/agent/gateway"
 	"github.com/slipway-ci/slipway/agent/host"
+	"github.com/slipway-ci/slipway/agent/instance"
 	"github.com/slipway-ci/slipway/agent/logship"
 	"github.com/slipway-ci/slipway/agent/notice"
+	"github.com/slipway-ci/slipway/agent/proxy"
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/agent/supervisor"
 	"github.com/slipway-ci/slipway/agent/upgrade"
@@ -118,7 +120,7 @@ func (a *agent) begin(ctx context.Context) error {
 		return ci.Errorf(ci.Invalid, "%s", why) // a program that does not come up
 	}
 	machine.BootID = cmp.Or(failpoint.Value("BOOT_ID"), machine.BootID)
-	rts, err := openRuntimes(ctx, cfg, a.link.LiveImages, func() { a.sup.Nudge() })
+	rts, err := openRuntimes(ctx, cfg, a.liveImages, func() { a.sup.Nudge() })
 	if err != nil {
 		return err
 	}
@@ -147,6 +149,9 @@ type agent struct {
 	runtimes *runtimes
 	link     *gateway.Links
 	wall     *firewall // nil where no containers run, or not in this host's network
+
+	proxy     *proxy.Client
+	instances *instance.Manager
 
 	gossip  *gossip.Gossip
 	sup     *supervisor.Supervisor
@@ -221,6 +226,9 @@ func (a *agent) wire(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := a.wireHosting(ctx); err != nil {
+		return err
+	}
 	var keys func() uint64
 	if cfg.Kit != nil {
 		keys = func() uint64 { return a.member.current().Keys }
@@ -233,7 +241,7 @@ func (a *agent) wire(ctx context.Context) error {
 		Coordinators: a.nearFirst, Found: a.gossip.Changed, Registered: a.registered,
 		Again: a.past.known, Keys: keys, Store: a.storeIs,
 		TLS:  func() *tls.Config { return cfg.Identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP) },
-		Work: sessionWork{a.sup}, News: a.sup.Changed(), Tail: ship,
+		Work: sessionWork{a.sup}, News: a.sup.Changed(), Tail: ship, Instances: a.instances,
 		DiskFree: func() float64 { return host.DiskFree(cfg.Dir) }, Boottime: host.Boottime, Refuses: a.refuses, Orders: orders{a}, Log: cfg.Log,
 	})
 	line.s = a.session
@@ -315,6 +323,8 @@ func (a *agent) run(ctx context.Context) error {
 	}
 	// Until steps have ended, which may take their grace: else this agent counts as hung.
 	g.Add("systemd", systemd.Service{Pulse: a.pulse, Stays: true, Log: a.cfg.Log}.Run)
+	g.Add("proxy", a.proxy.Run)
+	g.Add("instances", a.instances.Run)
 	// Workers report over the session, but live on without it: it goes first.
 	g.Add("supervisor", a.sup.Run)
 	g.Add("disk", a.disk.Run)

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/instance"
 	"github.com/slipway-ci/slipway/agent/notice"
 	"github.com/slipway-ci/slipway/agent/proxy"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -63,6 +65,12 @@ type Config struct {
 	// process that outlives the agent; if nil, the proxy ends with the agent.
 	Proxy        proxy.Settings
 	ProxyCommand []string
+
+	// ServiceSubnets is the range of the services' networks; default instance.DefaultSubnets.
+	ServiceSubnets netip.Prefix
+	// ContainServices ties services to this process and to Dir: their containers and networks
+	// are removed when the agent exits, and the data of their volumes is kept below Dir.
+	ContainServices bool
 
 	Bucket objectstore.Config
 
@@ -171,6 +179,9 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.Kit != nil && c.KeepKit == nil {
 		return c, ci.FieldErrorf(ci.Invalid, "kit", "cannot run an agent that does not keep its kit")
+	}
+	if err := instance.CheckSubnets(cmp.Or(c.ServiceSubnets, instance.DefaultSubnets)); err != nil {
+		return c, err
 	}
 	c.WarmNetworks = max(cmp.Or(c.WarmNetworks, warmNetworks), 0)
 	c.UploadDeadline = cmp.Or(c.UploadDeadline, 24*time.Hour)

@@ -63,7 +63,7 @@ func (a *agent) live(ctx context.Context, quit func()) error {
 			return nil
 		case <-look:
 		}
-		if len(a.sup.Attempts()) > 0 {
+		if len(a.sup.Attempts())+a.instances.Len() > 0 {
 			busy = time.Now()
 		}
 		why := a.cfg.Life.over(time.Since(a.past.born), time.Since(busy), a.sup.Taken())

@@ -25,6 +25,8 @@ func (o orders) Do(ctx context.Context, order session.Order) (session.Answer, er
 			return session.Answer{}, ci.Errorf(ci.Unsupported, "whoever started this agent gives it its keys")
 		}
 		return session.Answer{}, o.renewOnce(ctx)
+	case "console":
+		return o.console(ctx, order)
 	case "stop":
 		return o.stop(order)
 	case "upgrade":
@@ -69,6 +71,7 @@ func (a *agent) end(ctx context.Context, quit func()) error {
 	if err := a.sup.Idle(ctx); err != nil {
 		return nil //nolint:nilerr // something else stops the agent first
 	}
+	a.awaitMoves(ctx)
 	a.cfg.Log.Info("nothing runs any more: the agent ends, as it was told to")
 	quit()
 	return nil

@@ -33,6 +33,7 @@ type line struct {
 	client      slipwayv1connect.AgentServiceClient
 	credentials slipwayv1connect.CredentialServiceClient
 	uploads     slipwayv1connect.StepUploadServiceClient
+	instances   slipwayv1connect.InstanceServiceClient
 	tails       *lifecycle.Tasks
 	close       func()
 	broken      chan error // capacity 1: a call found that the session is over
@@ -56,6 +57,7 @@ func (s *Session) dial(addr string) *line {
 		client:      slipwayv1connect.NewAgentServiceClient(client, "https://"+addr, options),
 		uploads:     slipwayv1connect.NewStepUploadServiceClient(client, "https://"+addr, options),
 		credentials: slipwayv1connect.NewCredentialServiceClient(client, "https://"+addr, options),
+		instances:   slipwayv1connect.NewInstanceServiceClient(client, "https://"+addr, options),
 		close:       t.CloseIdleConnections,
 		broken:      make(chan error, 1),
 	}

@@ -20,10 +20,11 @@ func (s *Session) order(ctx context.Context, l *line, o *pb.AgentOrder) {
 		answer.Problem, answer.ProblemKind = err.Error(), ci.KindOf(err).String()
 	} else {
 		answer.Disk, answer.Evicted, answer.Program = wire.DiskReport(got.Disk), wire.DiskEvictions(got.Evicted), got.Program
+		answer.Console = got.Console
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if _, err := l.client.Answer(ctx, answer); err != nil {
+	if _, err := l.client.Answer(ctx, answer); err != nil && o.GetKind() != "console" { // those are long polls, which are repeated
 		s.cfg.Log.Warn("cannot answer an order", "order", o.GetKind(), "error", err)
 	}
 }
@@ -37,6 +38,6 @@ func (s *Session) obey(ctx context.Context, o *pb.AgentOrder) (Answer, error) {
 	}
 	return s.cfg.Orders.Do(ctx, Order{
 		Kind: o.GetKind(), DryRun: o.GetDryRun(), All: o.GetAll(), Kinds: o.GetKinds(), Force: o.GetForce(), Reason: o.GetReason(),
-		Upgrade: o.GetUpgrade(), Program: o.GetProgram(),
+		Upgrade: o.GetUpgrade(), Program: o.GetProgram(), Console: o.GetConsole(),
 	})
 }

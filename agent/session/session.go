@@ -52,13 +52,14 @@ type Tailer interface {
 
 // Order asks something of the agent itself.
 type Order struct {
-	Kind        string // disk, collect, stop, upgrade
+	Kind        string // disk, collect, stop, upgrade, console
 	DryRun, All bool
 	Kinds       []string
 	Force       bool
 	Reason      string
 	Upgrade     string // its id
 	Program     string // hex sha256 of the program to run
+	Console     []byte // a service.ConsoleRequest in JSON
 }
 
 // Answer is what an order brought.
@@ -66,6 +67,7 @@ type Answer struct {
 	Disk    *ci.DiskReport
 	Evicted []ci.DiskEviction
 	Program string // hex sha256 of the one that runs
+	Console []byte // a service.ConsoleResponse in JSON
 	// Then is done once the answer is out, or could not be given; nil is allowed.
 	Then func()
 }
@@ -111,7 +113,9 @@ type Config struct {
 	Refuses func() string
 	// Orders does what is asked of the agent itself; nil refuses everything.
 	Orders Orders
-	Log    *slog.Logger
+	// Instances runs service instances; nil is allowed.
+	Instances Instances
+	Log       *slog.Logger
 }
 
 const (
@@ -145,7 +149,9 @@ type Session struct {
 	shut   shut  // only Run's goroutine
 	route  route // likewise, and those that it waits for
 	homing homing
-	leaves atomic.Bool
+	// instancesSeen is the latest state of instances received; only watchInstances uses it.
+	instancesSeen Index
+	leaves        atomic.Bool
 }
 
 // New returns a session without a line; Run makes one.
@@ -242,6 +248,10 @@ func (s *Session) hold(ctx context.Context, addr string) error {
 	g.Add("heartbeat", func(ctx context.Context) error { return s.beat(ctx, l) })
 	g.Add("assignments", func(ctx context.Context) error { return s.listen(ctx, l) })
 	g.Add("home", func(ctx context.Context) error { return s.home(ctx, l) })
+	if s.cfg.Instances != nil {
+		g.Add("instances", func(ctx context.Context) error { return s.watchInstances(ctx, l) })
+		g.Add("instance reports", func(ctx context.Context) error { return s.reportInstances(ctx, l) })
+	}
 	g.Add("fate", l.watch)
 	err := s.judge(g.Run(ctx))
 	if ctx.Err() != nil && s.leaves.Load() {

@@ -231,6 +231,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		repoOps(),
 		notificationOps(t),
 		hostingOps(),
+		{&RecordExec{Key: apiKey, Instance: "i1", Command: []string{"sh"}, Terminal: true}},
 		policyOps(),
 		{&StartAuditChain{Archived: ci.AuditLink{Seq: 1, Hash: "h"}}},
 	}

@@ -38,6 +38,9 @@ func (p *Proxy) create(r *http.Request, version, noun string) error {
 	if err != nil {
 		return err
 	}
+	if refersToHosted(r, body) {
+		return errHosted
+	}
 	if len(bytes.TrimSpace(body)) > 0 { // else the engine says what it thinks of that
 		if body, err = p.patch(r.Context(), body, version, noun); err != nil {
 			return err

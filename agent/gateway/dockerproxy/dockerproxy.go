@@ -51,6 +51,8 @@ type Proxy struct {
 	engine *http.Transport
 	relay  *httputil.ReverseProxy
 	images images
+	// unhosted holds the IDs of containers and networks that are known not to belong to a service.
+	unhosted sync.Map
 	// running is held for reading by each request, and for writing by who waits
 	// for the last one.
 	running  sync.RWMutex
@@ -85,7 +87,7 @@ func New(cfg Config) (*Proxy, error) {
 	p.relay = &httputil.ReverseProxy{
 		Rewrite:        toEngine,
 		Transport:      p.engine,
-		ModifyResponse: p.noteLoaded,
+		ModifyResponse: func(res *http.Response) error { return errors.Join(hideHosted(res), p.noteLoaded(res)) },
 		FlushInterval:  -1, // progress, logs and events are read as they happen
 		BufferPool:     &buffers{},
 		ErrorHandler:   p.failed,
@@ -144,6 +146,10 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	// An engine may answer while it still reads, and so may we.
 	_ = http.NewResponseController(w).EnableFullDuplex() // HTTP/1.0 has none
+	if err := p.guardHosted(r); err != nil {
+		p.refuse(w, r, err)
+		return
+	}
 	p.noteNamed(r)
 	path := r.URL.Path
 	create, update := createPath.FindStringSubmatch(path), updatePath.FindStringSubmatch(path)

@@ -62,7 +62,8 @@ data is in one directory and survives a restart.
 
 Ctrl-C cancels running steps with reason agent_shutdown; by default the next start
 retries them. SIGTERM stops the fleet within 2 seconds and leaves steps running for the
-next start to adopt.
+next start to adopt. Either signal also removes the containers of hosted services, which
+can take 5 seconds more; the next start brings them back with their volumes.
 
 A separate "slipway gate" process serves the steps' sockets, so their connections
 survive even kill -9 of the fleet. It exits when it has no steps and no fleet.`,

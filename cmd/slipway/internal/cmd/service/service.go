@@ -16,6 +16,8 @@ func Command(env *cli.Env) *cobra.Command {
 	return cli.Noun("service", "Inspect and operate hosted services",
 		listCommand(env),
 		showCommand(env),
+		logsCommand(env),
+		execCommand(env),
 		historyCommand(env),
 		diffCommand(env),
 		scaleCommand(env),

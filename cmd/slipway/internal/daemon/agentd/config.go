@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -49,6 +50,7 @@ type Settings struct {
 	UploadDeadline time.Duration `key:"upload_deadline"`
 	DockerHost     string        `key:"docker_host"`
 	RuntimeDir     string        `key:"runtime_dir"`
+	ServiceSubnets string        `key:"service_subnets"`
 	Gossip         struct {
 		Listen    string `key:"listen"`
 		Advertise string `key:"advertise"`
@@ -148,6 +150,10 @@ func (s *Settings) Config() (agent.Config, error) {
 	if s.MaxSteps < 0 || s.ExitWhenIdle < 0 || s.MaxUptime < 0 {
 		return agent.Config{}, ci.FieldErrorf(ci.Invalid, "max_steps", "cannot run an agent that ends before it begins: max_steps, exit_when_idle and max_uptime must be more than 0, or left out for ever")
 	}
+	subnets, err := netip.ParsePrefix(s.ServiceSubnets)
+	if err != nil && s.ServiceSubnets != "" {
+		return agent.Config{}, ci.FieldErrorf(ci.Invalid, "service_subnets", "invalid service_subnets %q: use an IPv4 network such as 10.212.0.0/14", s.ServiceSubnets)
+	}
 	ec2, err := s.ec2()
 	if err != nil {
 		return agent.Config{}, err
@@ -161,7 +167,7 @@ func (s *Settings) Config() (agent.Config, error) {
 		Notice: notice.Config{File: s.Notice.File, Command: s.Notice.Command, EC2: ec2},
 		Dir:    s.DataDir, RuntimeDir: s.RuntimeDir, Name: s.Name, Zone: s.Zone, Queues: s.Queues, Tags: s.Tags, Executors: s.Executors, Slots: s.Slots,
 		Capacity: ci.Resources{MilliCPU: cpu, Memory: int64(s.Capacity.Memory), Disk: int64(s.Capacity.Disk)},
-		StepEnv:  s.StepEnv,
+		StepEnv:  s.StepEnv, ServiceSubnets: subnets,
 		Disk: agent.DiskMarks{
 			Start: s.Disk.Start, Hard: s.Disk.Hard, Refuse: s.Disk.Refuse,
 			MinFree: int64(s.Disk.MinFree), Roomy: int64(s.Disk.Roomy), Fresh: s.Disk.Fresh, Caps: caps,

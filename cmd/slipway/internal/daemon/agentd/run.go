@@ -87,7 +87,8 @@ func runAgent(ctx context.Context, env *cli.Env, o runOptions) error {
 		return err
 	}
 	kit, err := agentKit(s.DataDir)
-	if err != nil {
+	// With an expired certificate the agent gets no new work, but it must still restart its services.
+	if err != nil && (kit == nil || o.check || !agent.HostsServices(s.DataDir)) {
 		return err
 	}
 	log, err := daemon.Logger(env, s.LogLevel, s.LogFormat, o.verbose)
@@ -124,7 +125,8 @@ func WithDefaults(cfg agent.Config, identity *pki.Source, log *slog.Logger) agen
 	return cfg
 }
 
-// agentKit reads what joining has left in the data folder.
+// agentKit reads what joining has left in the data folder. For an expired
+// certificate it returns both the kit and an error.
 func agentKit(dir string) (*join.Kit, error) {
 	kit, err := join.Load(filepath.Join(dir, CredentialsFile))
 	switch {
@@ -140,7 +142,7 @@ func agentKit(dir string) (*join.Kit, error) {
 		return nil, err
 	}
 	if end := id.NotAfter(); time.Now().After(end) {
-		return nil, agent.Expired(end)
+		return kit, agent.Expired(end)
 	}
 	return kit, nil
 }

@@ -1,0 +1,100 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/slipway-ci/slipway/agent/instance"
+	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/agent/session"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+// moveWait bounds how long `agent stop` waits for stateless instances to move to other hosts.
+const moveWait = 2 * time.Minute
+
+func hostingDir(agentDir string) string { return filepath.Join(agentDir, "hosting") }
+
+// HostsServices reports whether the agent of a data directory has service instances.
+func HostsServices(dir string) bool { return instance.HasInstances(hostingDir(dir)) }
+
+// wireHosting creates the proxy client and the instance manager. Gossip must have started.
+func (a *agent) wireHosting(ctx context.Context) (err error) {
+	a.proxy = a.newProxy()
+	cfg := instance.Config{
+		Dir: hostingDir(a.cfg.Dir), Cluster: a.cfg.Identity.Identity().Cluster, DockerHost: a.cfg.DockerHost, Subnets: a.cfg.ServiceSubnets,
+		Unsupported: a.cannotHost, Proxy: a.proxy, Pull: a.pullForInstance, Log: a.cfg.Log,
+		Credentials: func(ctx context.Context, key service.Key, id service.InstanceID) (*ci.Credentials, error) {
+			return a.session.InstanceCredentials(ctx, key, id)
+		},
+	}
+	if a.cfg.ContainServices {
+		cfg.VolumeDir, cfg.RemoveAll = filepath.Join(cfg.Dir, "volumes"), a.removeAll(ctx)
+		cfg.RemoveOnExit = func() bool { return !a.anew.Load() }
+	}
+	a.instances, err = instance.New(cfg)
+	return err
+}
+
+// cannotHost returns why the agent cannot run services. The proxy and the health checks
+// connect to containers directly, so their networks must be on this host.
+func (a *agent) cannotHost() error {
+	switch host := cmp.Or(a.cfg.DockerHost, os.Getenv("DOCKER_HOST")); {
+	case a.runtimes.engine == nil:
+		return errors.New("hosting needs a Docker engine")
+	case a.runtimes.info.Rootless:
+		return errors.New("hosting does not work with a rootless Docker engine")
+	case host != "" && !strings.HasPrefix(host, "unix://"):
+		return errors.New("hosting needs a Docker engine on the same host, at a unix:// address")
+	}
+	return nil
+}
+
+func (a *agent) pullForInstance(ctx context.Context, in *service.Assignment, logins []ci.RegistryLogin) (image instance.Image, err error) {
+	spec := runtime.Spec{Image: in.Image, Tenant: in.Tenant, Registries: logins, Restricted: in.Restricted}
+	err = a.runtimes.watch.through(ctx, nil, func() (err error) {
+		image.ID, image.Digest, image.Release, err = a.runtimes.engine.ResolveImage(ctx, spec)
+		return err
+	})
+	return image, err
+}
+
+// liveImages names the images that disk clean-up must spare.
+func (a *agent) liveImages(ctx context.Context) ([]string, error) {
+	names, err := a.link.LiveImages(ctx)
+	return append(names, a.instances.Images()...), err
+}
+
+// console answers an order about the logs of a service or a command in an instance.
+func (a *agent) console(ctx context.Context, order session.Order) (session.Answer, error) {
+	var req service.ConsoleRequest
+	if err := json.Unmarshal(order.Console, &req); err != nil {
+		return session.Answer{}, ci.Errorf(ci.Invalid, "cannot decode the console request: %w", err)
+	}
+	res, err := a.instances.Console(ctx, &req)
+	if err != nil {
+		return session.Answer{}, err
+	}
+	data, err := json.Marshal(res)
+	return session.Answer{Console: data}, err
+}
+
+// awaitMoves gives the coordinators time to replace the instances of a stopping agent.
+// Those that remain keep running without it.
+func (a *agent) awaitMoves(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, moveWait)
+	defer cancel()
+	for a.instances.Movable() && ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case <-time.After(lifeLook):
+		}
+	}
+}

@@ -1,0 +1,266 @@
+package instance
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/client"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+// The labels of containers, networks and volumes. They differ from those of steps,
+// so that nothing which cleans up after steps selects them.
+const (
+	labelOwner    = service.DockerLabel // see store.open
+	labelCluster  = service.DockerLabel + ".cluster"
+	labelService  = service.DockerLabel + ".service"
+	labelTenant   = service.DockerLabel + ".tenant"
+	labelInstance = service.DockerLabel + ".instance"
+	labelRelease  = service.DockerLabel + ".release"
+	labelEpoch    = service.DockerLabel + ".epoch"
+	labelTask     = service.DockerLabel + ".task"
+	labelVolume   = service.DockerLabel + ".volume"
+	labelName     = service.DockerLabel + ".name"
+)
+
+// callTimeout bounds an engine call that does not wait for a container.
+const callTimeout = 2 * time.Minute
+
+// engine is the Docker engine, limited to the objects of one owner.
+type engine struct {
+	api     *client.Client
+	cluster string
+	owner   string
+	noInit  atomic.Bool // the engine has no docker-init
+}
+
+func (e *engine) open(host, owner string) (err error) {
+	e.owner = owner
+	if e.api != nil {
+		return nil
+	}
+	opts := []client.Opt{client.FromEnv, client.WithAPIVersionNegotiation()}
+	if host != "" {
+		opts = append(opts, client.WithHost(host))
+	}
+	e.api, err = client.NewClientWithOpts(opts...)
+	return err
+}
+
+func (e *engine) close() {
+	if e.api != nil {
+		_ = e.api.Close() // only closes idle connections
+	}
+}
+
+func (e *engine) labels(key service.Key) map[string]string {
+	return map[string]string{labelOwner: e.owner, labelCluster: e.cluster, labelService: key.String()}
+}
+
+func (e *engine) owned() filters.Args {
+	return filters.NewArgs(filters.Arg("label", labelOwner+"="+e.owner))
+}
+
+func containerName(id service.InstanceID) string { return service.DockerPrefix + string(id) }
+
+// listed is a container as its labels describe it.
+type listed struct {
+	assignment service.Assignment
+	started    bool
+	ip         netip.Addr // valid while it runs
+}
+
+func (e *engine) list(ctx context.Context) ([]listed, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	all, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.owned()})
+	if err != nil {
+		return nil, fmt.Errorf("cannot list containers: %w", err)
+	}
+	var found []listed
+	for _, c := range all {
+		id := service.InstanceID(c.Labels[labelInstance])
+		if !slices.Contains(c.Names, "/"+containerName(id)) {
+			continue // it inherited the labels from a committed image
+		}
+		epoch, _ := strconv.ParseUint(c.Labels[labelEpoch], 10, 64)
+		l := listed{started: c.State != container.StateCreated, assignment: service.Assignment{
+			ID: id, Key: service.ParseKey(c.Labels[labelService]), Tenant: ci.TenantID(c.Labels[labelTenant]),
+			Release: c.Labels[labelRelease], Epoch: epoch, Task: c.Labels[labelTask] == "true",
+			Credentials: true, // it may have secrets, so its output cannot be shown
+		}}
+		if c.NetworkSettings != nil && (c.State == container.StateRunning || c.State == container.StatePaused) {
+			l.ip = e.address(l.assignment.Key, c.NetworkSettings.Networks)
+		}
+		found = append(found, l)
+	}
+	return found, nil
+}
+
+func (e *engine) address(key service.Key, endpoints map[string]*network.EndpointSettings) (ip netip.Addr) {
+	if ep := endpoints[e.networkName(key)]; ep != nil {
+		ip, _ = netip.ParseAddr(ep.IPAddress)
+	}
+	return ip
+}
+
+// containerState is the result of inspecting a container.
+type containerState struct {
+	exists, running bool
+	// broken marks a container that can only be removed.
+	broken bool
+	// started is zero for a container that has never run.
+	started  time.Time
+	ip       netip.Addr
+	exitCode int
+	oom      bool
+}
+
+func (e *engine) inspect(ctx context.Context, a *service.Assignment) (containerState, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	c, err := e.api.ContainerInspect(ctx, containerName(a.ID))
+	if errdefs.IsNotFound(err) {
+		return containerState{}, nil
+	}
+	if err != nil {
+		return containerState{}, temporary{fmt.Errorf("cannot inspect the container: %w", err)}
+	}
+	s := containerState{
+		exists: true, running: c.State.Running, exitCode: c.State.ExitCode, oom: c.State.OOMKilled,
+		broken: c.State.Status == container.StateDead || c.State.Status == container.StateRemoving,
+	}
+	s.started, _ = time.Parse(time.RFC3339Nano, c.State.StartedAt)
+	if s.running && c.NetworkSettings != nil {
+		s.ip = e.address(a.Key, c.NetworkSettings.Networks)
+	}
+	return s, nil
+}
+
+// ending describes why a container is not running.
+func (s containerState) ending() string {
+	switch {
+	case !s.exists || s.broken:
+		return "the container was removed"
+	case s.oom && s.exitCode != 0:
+		return fmt.Sprintf("exited with code %d: out of memory", s.exitCode)
+	default:
+		return fmt.Sprintf("exited with code %d", s.exitCode)
+	}
+}
+
+// ownInits are entrypoints that must be PID 1, such as those of s6-overlay and systemd.
+var ownInits = []string{"/init", "/sbin/init", "/usr/sbin/init", "/lib/systemd/systemd", "/usr/lib/systemd/systemd"}
+
+func (e *engine) create(ctx context.Context, a *service.Assignment, imageID string, env []string, at Attachment) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	image, err := e.api.ImageInspect(ctx, imageID)
+	if err != nil {
+		return err
+	}
+	cfg := &container.Config{Image: imageID, Env: env, User: a.Config.User, StopSignal: a.Config.Stop.Signal, Labels: e.labels(a.Key)}
+	cfg.Labels[labelTenant], cfg.Labels[labelInstance], cfg.Labels[labelRelease] = string(a.Tenant), string(a.ID), a.Release
+	cfg.Labels[labelEpoch], cfg.Labels[labelTask] = strconv.FormatUint(a.Epoch, 10), strconv.FormatBool(a.Task)
+	grace := seconds(a.Config.Stop.Grace)
+	cfg.StopTimeout = &grace // for a shutdown of the engine
+	argv := a.Config.Command
+	if a.Task {
+		argv = a.Config.Before
+	}
+	if len(argv) > 0 {
+		cfg.Entrypoint, cfg.Cmd = argv[:1], argv[1:]
+	} else if image.Config != nil {
+		argv = slices.Concat(image.Config.Entrypoint, image.Config.Cmd)
+	}
+	// PID 1 ignores signals that it has no handler for, so without an init many
+	// programs would wait out the whole grace period.
+	withInit := !e.noInit.Load() && (len(argv) == 0 || !slices.Contains(ownInits, argv[0]))
+	limits := a.Config.Resources
+	host := &container.HostConfig{
+		NetworkMode: container.NetworkMode(at.Network), ExtraHosts: at.ExtraHosts, CapDrop: []string{"NET_RAW"}, Init: &withInit,
+		LogConfig: container.LogConfig{Type: "json-file", Config: map[string]string{"max-size": "10m", "max-file": "3"}},
+		Resources: container.Resources{NanoCPUs: limits.MilliCPU * 1e6, Memory: limits.Memory, MemorySwap: limits.Memory},
+	}
+	if limits.Pids > 0 {
+		host.PidsLimit = &limits.Pids
+	}
+	for _, v := range a.Volumes {
+		host.Mounts = append(host.Mounts, mount.Mount{Type: mount.TypeVolume, Source: volumeName(v.ID), Target: v.Path})
+	}
+	_, err = e.api.ContainerCreate(ctx, cfg, host, nil, nil, containerName(a.ID))
+	if errdefs.IsConflict(err) {
+		return temporary{err} // a request of the previous agent process is completing
+	}
+	return err
+}
+
+func (e *engine) start(ctx context.Context, id service.InstanceID) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	err := e.api.ContainerStart(ctx, containerName(id), container.StartOptions{})
+	if err != nil && strings.Contains(err.Error(), "docker-init") && !e.noInit.Swap(true) {
+		return missingInit{err}
+	}
+	return err
+}
+
+// missingInit is a start that failed before any user code ran. A new container will work.
+type missingInit struct{ error }
+
+// wait returns once the container is not running. It outlasts a restart of the engine.
+func (e *engine) wait(ctx context.Context, a *service.Assignment) (containerState, error) {
+	for {
+		exited, failed := e.api.ContainerWait(ctx, containerName(a.ID), container.WaitConditionNotRunning)
+		select {
+		case <-exited:
+			if s, err := e.inspect(ctx, a); err == nil {
+				return s, nil
+			}
+		case <-failed:
+			if s, err := e.inspect(ctx, a); err == nil && !s.running {
+				return s, nil
+			}
+		}
+		if !sleep(ctx, retryInterval) {
+			return containerState{}, context.Cause(ctx)
+		}
+	}
+}
+
+func seconds(d time.Duration) int { return int(math.Ceil(d.Seconds())) }
+
+// stop sends the container's stop signal and kills it after the grace period.
+func (e *engine) stop(ctx context.Context, id service.InstanceID, grace time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, grace+callTimeout)
+	defer cancel()
+	timeout := seconds(grace)
+	if err := e.api.ContainerStop(ctx, containerName(id), container.StopOptions{Timeout: &timeout}); err != nil && !errdefs.IsNotFound(err) {
+		return temporary{fmt.Errorf("cannot stop the container: %w", err)}
+	}
+	return nil
+}
+
+// remove deletes the container and its anonymous volumes. Named volumes stay.
+func (e *engine) remove(ctx context.Context, id service.InstanceID) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if err := e.api.ContainerRemove(ctx, containerName(id), container.RemoveOptions{Force: true, RemoveVolumes: true}); err != nil && !errdefs.IsNotFound(err) {
+		return temporary{fmt.Errorf("cannot remove the container: %w", err)}
+	}
+	return nil
+}

@@ -1,0 +1,333 @@
+package instance
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+// stableAfter is how long a container must run to reset its restart backoff.
+const stableAfter = time.Minute
+
+// fetch returns the registry logins and stores the secrets.
+func (w *worker) fetch(ctx context.Context, a *service.Assignment) ([]ci.RegistryLogin, error) {
+	if !a.Credentials {
+		return nil, nil
+	}
+	creds, err := w.m.cfg.Credentials(ctx, a.Key, a.ID)
+	if err != nil {
+		err = fmt.Errorf("cannot fetch the instance's secrets: %w", err)
+		if kind := ci.KindOf(err); kind != ci.NotFound && kind != ci.Forbidden && kind != ci.Invalid {
+			err = temporary{err}
+		}
+		return nil, err
+	}
+	secrets := map[string][]byte{}
+	for _, name := range a.Config.Secrets {
+		value, ok := creds.Secrets[name]
+		if !ok {
+			return nil, fmt.Errorf("secret %s was not released to this instance", name)
+		}
+		if bytes.IndexByte(value, 0) >= 0 {
+			return nil, fmt.Errorf("secret %s contains a NUL byte, which an environment variable cannot hold; encode it, for example in base64", name)
+		}
+		secrets[name] = value
+	}
+	masker := newMasker(secrets)
+	w.note(func(r *record) { r.Secrets, w.masker = secrets, masker })
+	return creds.Registries, nil
+}
+
+// prepare puts the secrets, image, volumes and network on the host. It needs a coordinator
+// and a registry only the first time.
+func (w *worker) prepare(ctx scope, a *service.Assignment) (Attachment, error) {
+	rec := w.snapshot()
+	if rec.ImageID == "" || a.Image != rec.Resolved && a.Image != rec.Status.Digest {
+		if rec.Status.State == service.StatePending || rec.Status.State == service.StatePrepared {
+			w.setState(service.StatePulling, "")
+		}
+		logins, err := w.fetch(ctx, a)
+		if err != nil {
+			return Attachment{}, err
+		}
+		image, err := w.m.cfg.Pull(ctx, a, logins)
+		if err != nil {
+			return Attachment{}, err
+		}
+		w.note(func(r *record) { r.Resolved, r.ImageID, r.Status.Digest = a.Image, image.ID, image.Digest })
+		image.Release()
+	}
+	if err := w.m.volumes.ensure(ctx.agent, a, rec.Started); err != nil {
+		return Attachment{}, err
+	}
+	return w.m.networks.attachment(ctx.agent, a.Key, a.Config.Peers)
+}
+
+// launch starts the container, which is not running, and creates it if necessary.
+func (w *worker) launch(ctx scope, a *service.Assignment, c containerState) error {
+	e := w.m.engine
+	if c.broken {
+		if err := e.remove(ctx.agent, a.ID); err != nil {
+			return err
+		}
+	}
+	at, err := w.prepare(ctx, a)
+	if err != nil {
+		return err
+	}
+	// A failure is logged by the router, and keeps a new instance from becoming healthy.
+	if err := w.m.router.publish(ctx); err != nil && a.Task {
+		return temporary{fmt.Errorf("waiting for the service proxy: %w", err)}
+	}
+	if !c.exists || c.broken {
+		w.note(func(r *record) { r.Created = true })
+		rec := w.snapshot()
+		err := e.create(ctx.agent, a, rec.ImageID, environment(a, rec.Secrets), at)
+		if errdefs.IsNotFound(err) {
+			w.note(func(r *record) { r.ImageID = "" })
+			err = temporary{err} // the image was deleted, and the next try pulls it
+		}
+		if err != nil {
+			return fmt.Errorf("cannot create the container: %w", err)
+		}
+	}
+	return w.m.volumes.exclusively(ctx, a, func() error { return w.start(ctx, a) })
+}
+
+func (w *worker) start(ctx scope, a *service.Assignment) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if err := w.update(func(r *record) { r.Started = true }); err != nil && a.Task {
+		return err // without the record, the task could run twice
+	}
+	err := w.m.engine.start(ctx.agent, a.ID)
+	if err == nil || isTemporary(err) || ctx.agent.Err() != nil {
+		return err
+	}
+	// The container may refer to a network that no longer exists, so the next try replaces it.
+	if errors.As(err, new(missingInit)) {
+		w.note(func(r *record) { r.Started = r.Started && !a.Task })
+		err = temporary{err}
+	}
+	return errors.Join(fmt.Errorf("cannot start the container: %w", err), w.discard(ctx.agent))
+}
+
+// serve keeps the container running until ctx ends or it cannot be started.
+func (w *worker) serve(ctx scope, a *service.Assignment) error {
+	for restarts := newBackoff(30 * time.Second); ; {
+		c, err := w.m.engine.inspect(ctx, a)
+		if err != nil {
+			return err
+		}
+		if !c.running {
+			w.route(netip.Addr{}, false)
+			if err := w.launch(ctx, a, c); err != nil {
+				return err
+			}
+			w.setState(service.StateStarting, "")
+			if c, err = w.m.engine.inspect(ctx, a); err != nil {
+				return err
+			}
+		} else if err := w.adopt(ctx, a); err != nil {
+			return err
+		}
+		began := time.Now()
+		if c.running {
+			w.route(c.ip, false)
+			if c, err = w.watch(ctx, a, c.ip); err != nil {
+				return err
+			}
+		}
+		w.route(netip.Addr{}, false)
+		message := w.describeExit(ctx, c.ending())
+		w.note(func(r *record) { r.Status.Restarts++ })
+		w.setState(service.StateRestarting, message)
+		if time.Since(began) >= stableAfter {
+			restarts.Reset()
+		}
+		if !sleep(ctx, restarts.NextBackOff()) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// adopt takes over a container that is already running.
+func (w *worker) adopt(ctx context.Context, a *service.Assignment) error {
+	rec := w.snapshot()
+	if !running(rec.Status.State) {
+		w.setState(service.StateStarting, "")
+	}
+	if rec.Secrets != nil {
+		return nil
+	}
+	_, err := w.fetch(ctx, a) // the record was lost
+	return err
+}
+
+// watch checks the container's health until it exits.
+func (w *worker) watch(ctx context.Context, a *service.Assignment, ip netip.Addr) (containerState, error) {
+	checking, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer stop()
+	wg.Go(func() { w.checkHealth(checking, a, ip) })
+	return w.m.engine.wait(ctx, a)
+}
+
+// runTask runs the task at most once. Only a temporary error before its start is retried.
+func (w *worker) runTask(ctx scope, a *service.Assignment) error {
+	rec := w.snapshot()
+	if rec.Status.State == service.StateCompleted || rec.Status.State == service.StateFailed && rec.Started {
+		return nil
+	}
+	c, err := w.m.engine.inspect(ctx, a)
+	if err != nil {
+		return err
+	}
+	if c.started.IsZero() && !rec.Started && !a.Started {
+		if err = w.launch(ctx, a, c); isTemporary(err) || ctx.Err() != nil {
+			return errors.Join(err, context.Cause(ctx))
+		} else if err != nil {
+			w.note(func(r *record) { r.Started = true })
+			w.setState(service.StateFailed, err.Error())
+			return nil
+		}
+		if c, err = w.m.engine.inspect(ctx, a); err != nil {
+			return err
+		}
+	}
+	w.note(func(r *record) { r.Created, r.Started = true, true })
+	if c.started.IsZero() {
+		w.setState(service.StateFailed, "the task was interrupted and its outcome is unknown; it is not run again")
+		return nil
+	}
+	if c.running {
+		w.setState(service.StateStarting, "")
+		return w.awaitTask(ctx, a, c.started)
+	}
+	w.finishTask(ctx, c)
+	return nil
+}
+
+func (w *worker) awaitTask(ctx context.Context, a *service.Assignment, started time.Time) error {
+	limited, limit := ctx, a.Config.Update.BeforeTimeout
+	if limit > 0 {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithDeadline(ctx, started.Add(limit))
+		defer cancel()
+	}
+	c, err := w.m.engine.wait(limited, a)
+	if err == nil {
+		w.finishTask(ctx, c)
+		return nil
+	}
+	if ctx.Err() != nil {
+		return err
+	}
+	// The state comes first: a task that exits with 0 on the signal has not completed.
+	w.setState(service.StateFailed, w.describeExit(ctx, fmt.Sprintf("did not finish within %s", limit)))
+	return w.m.engine.stop(ctx, a.ID, a.Config.Stop.Grace)
+}
+
+func (w *worker) finishTask(ctx context.Context, c containerState) {
+	if c.exists && !c.broken && c.exitCode == 0 {
+		w.setState(service.StateCompleted, "")
+	} else {
+		w.setState(service.StateFailed, w.describeExit(ctx, c.ending()))
+	}
+}
+
+// keep takes the instance out of rotation and no longer restarts it. An instance with
+// volumes is stopped, because its replacement needs them.
+func (w *worker) keep(ctx context.Context, a *service.Assignment) error {
+	c, err := w.m.engine.inspect(ctx, a)
+	if err != nil {
+		return err
+	}
+	if c.running {
+		w.route(c.ip, true)
+		if len(a.Volumes) > 0 {
+			w.drain(ctx, a)
+			if err := w.m.engine.stop(ctx, a.ID, a.Config.Stop.Grace); err != nil {
+				return err
+			}
+		}
+		if c, err = w.m.engine.wait(ctx, a); err != nil {
+			return err
+		}
+	}
+	w.route(netip.Addr{}, true)
+	if rec := w.snapshot(); a.Task && running(rec.Status.State) {
+		w.finishTask(ctx, c)
+	} else if running(rec.Status.State) {
+		w.setState(service.StateFailed, w.describeExit(ctx, c.ending()))
+	} else if rec.Status.State == service.StateRestarting {
+		w.setState(service.StateFailed, rec.Status.Message)
+	}
+	return nil
+}
+
+// drain waits for the instance's open requests and connections, within the configured time.
+func (w *worker) drain(ctx context.Context, a *service.Assignment) {
+	limited, cancel := context.WithTimeout(ctx, a.Config.Stop.Drain)
+	defer cancel()
+	for !a.Task {
+		err := w.m.router.publish(ctx)
+		if err == nil {
+			err = w.m.cfg.Proxy.Drain(limited, a.ID)
+		}
+		if err == nil || !sleep(limited, retryInterval) {
+			return
+		}
+	}
+}
+
+// stop drains, stops and removes the container.
+func (w *worker) stop(ctx context.Context, a *service.Assignment) error {
+	c, err := w.m.engine.inspect(ctx, a)
+	if err != nil {
+		return err
+	}
+	if c.running {
+		w.route(c.ip, true)
+		w.setState(service.StateDraining, "")
+		w.drain(ctx, a)
+	}
+	if c.exists {
+		if err := w.remove(ctx, a.Config.Stop.Grace); err != nil {
+			return err
+		}
+	}
+	w.route(netip.Addr{}, true)
+	w.setState(service.StateStopped, "")
+	return nil
+}
+
+func (w *worker) remove(ctx context.Context, grace time.Duration) error {
+	if err := w.m.engine.stop(ctx, w.id, grace); err != nil {
+		return err
+	}
+	w.route(netip.Addr{}, true)
+	return w.discard(ctx)
+}
+
+// discard removes a stopped container and keeps the end of its output.
+func (w *worker) discard(ctx context.Context) error {
+	if lines, _ := w.tail(ctx, keptLines, keptBytes, time.Time{}); len(lines) > 0 {
+		rec := w.snapshot()
+		if err := w.m.store.saveLog(&rec.Assignment, lines); err != nil {
+			w.log.Warn("cannot keep the output of a stopped instance", "error", err)
+		}
+	}
+	return w.m.engine.remove(ctx, w.id)
+}

@@ -1,0 +1,230 @@
+package instance
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/pkg/stdcopy"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+const (
+	// What is kept of a removed container's output.
+	keptLines, keptBytes = 1000, 256 << 10
+	// What a status message quotes after an exit.
+	quotedLines, quotedLineBytes = 8, 220
+	// maxRawLine bounds a line before masking. It exceeds service.MaxLogLine by more than
+	// the largest secret, so that truncation cannot expose the beginning of one.
+	maxRawLine = 512 << 10
+	// followInterval is how often a follower checks for new and restarted containers.
+	followInterval = 250 * time.Millisecond
+)
+
+// errUnmasked refuses the output of a container whose secrets are unknown.
+var errUnmasked = errors.New("the agent does not have the instance's secrets, so it cannot mask them")
+
+// lineWriter assembles the engine's timestamped messages of one stream into lines.
+type lineWriter struct {
+	at   time.Time
+	text []byte
+	emit func(at time.Time, text string) error
+}
+
+// Write takes one message, which is a line or a part of a long line.
+func (l *lineWriter) Write(message []byte) (int, error) {
+	stamp, text, _ := bytes.Cut(message, []byte(" "))
+	l.at, _ = time.Parse(time.RFC3339Nano, string(stamp))
+	text, complete := bytes.CutSuffix(text, []byte("\n"))
+	l.text = append(l.text, text[:min(len(text), maxRawLine-len(l.text))]...)
+	if complete {
+		return len(message), l.flush()
+	}
+	return len(message), nil
+}
+
+func (l *lineWriter) flush() error {
+	text := strings.TrimSuffix(string(l.text), "\r")
+	l.text = l.text[:0]
+	return l.emit(l.at, text)
+}
+
+// readLog passes the container's masked lines that are later than after.
+func (w *worker) readLog(ctx context.Context, opts container.LogsOptions, after time.Time, emit func(service.LogLine) error) error {
+	rec := w.snapshot()
+	a, masker := &rec.Assignment, w.currentMasker()
+	if !rec.Created {
+		return errdefs.ErrNotFound
+	}
+	if a.Credentials && rec.Secrets == nil {
+		return errUnmasked
+	}
+	opts.ShowStdout, opts.ShowStderr, opts.Timestamps = true, true, true
+	if after.Unix() > 0 {
+		opts.Since = fmt.Sprintf("%d.%09d", after.Unix(), after.Nanosecond())
+	}
+	body, err := w.m.engine.api.ContainerLogs(ctx, containerName(w.id), opts)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	writer := func(stderr bool) *lineWriter {
+		return &lineWriter{emit: func(at time.Time, text string) error {
+			if !at.After(after) {
+				return nil
+			}
+			return emit(service.LogLine{
+				At: at, Instance: w.id, Release: a.Release, Task: a.Task, Stderr: stderr, Text: truncate(masker.String(text), service.MaxLogLine),
+			})
+		}}
+	}
+	stdout, stderr := writer(false), writer(true)
+	_, err = stdcopy.StdCopy(stdout, stderr, body)
+	for _, l := range []*lineWriter{stdout, stderr} {
+		if err == nil && len(l.text) > 0 {
+			err = l.flush()
+		}
+	}
+	return err
+}
+
+// tail returns the container's last lines, in time order.
+func (w *worker) tail(ctx context.Context, count, size int, after time.Time) (lines []service.LogLine, err error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	read := 0
+	err = w.readLog(ctx, container.LogsOptions{Tail: strconv.Itoa(count)}, after, func(l service.LogLine) error {
+		lines = append(lines, l)
+		if read += len(l.Text); read > 2*size {
+			lines, read = service.LastLines(lines, count, size), size
+		}
+		return nil
+	})
+	return service.LastLines(lines, count, size), err
+}
+
+// describeExit appends the container's last lines to the cause of its exit.
+func (w *worker) describeExit(ctx context.Context, cause string) string {
+	lines, _ := w.tail(ctx, quotedLines, keptBytes, time.Time{})
+	if len(lines) == 0 {
+		return cause
+	}
+	var b strings.Builder
+	b.WriteString(cause + "; last output:")
+	for _, l := range lines {
+		b.WriteString("\n" + truncate(l.Text, quotedLineBytes))
+	}
+	return b.String()
+}
+
+// matching returns the workers that a console request selects.
+func (m *Manager) matching(req *service.ConsoleRequest, suffix string) (found []*worker) {
+	for _, w := range m.all() {
+		if w.key == req.Key && w.snapshot().Assignment.Tenant == req.Tenant && strings.HasSuffix(string(w.id), suffix) {
+			found = append(found, w)
+		}
+	}
+	return found
+}
+
+// logs returns the recent lines of a service and, for a follower, opens its session.
+func (c *console) logs(ctx context.Context, req *service.ConsoleRequest) (*service.ConsoleResponse, error) {
+	q, res := req.Logs, &service.ConsoleResponse{}
+	// At least one line is read from each instance, to learn where to follow from.
+	count := max(q.Tail, 1)
+	live := map[service.InstanceID][]service.LogLine{}
+	for _, w := range c.m.matching(req, q.Instance) {
+		res.Matched = true
+		lines, err := w.tail(ctx, count, service.MaxLogBytes, q.Since)
+		if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
+			res.Warnings = append(res.Warnings, fmt.Sprintf("cannot read the output of instance %s: %v", w.id, err))
+		}
+		if len(lines) > 0 {
+			live[w.id] = lines
+		}
+	}
+	// Read second: the lines of a container that was just removed are here by now.
+	all := c.m.store.savedLogs(req.Key, req.Tenant, q.Instance)
+	for id, lines := range live {
+		all[id] = lines
+	}
+	positions := map[service.InstanceID]time.Time{}
+	for id, lines := range all {
+		res.Matched, positions[id] = true, lines[len(lines)-1].At
+		for _, l := range lines {
+			if l.At.After(q.Since) {
+				res.Lines = append(res.Lines, l)
+			}
+		}
+		res.Lines = service.LastLines(res.Lines, q.Tail, service.MaxLogBytes)
+	}
+	if !q.Follow {
+		return res, nil
+	}
+	s, fresh, err := c.open(req)
+	if err == nil && fresh {
+		err = c.run(s, func(ctx context.Context) error { c.follow(ctx, s, req, positions); return nil })
+	}
+	return res, err
+}
+
+// follow queues the new lines of all current and future instances until ctx ends.
+func (c *console) follow(ctx context.Context, s *session, req *service.ConsoleRequest, positions map[service.InstanceID]time.Time) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	followed := map[*worker]bool{}
+	for {
+		current := map[*worker]bool{}
+		for _, w := range c.m.matching(req, req.Logs.Instance) {
+			if current[w] = true; !followed[w] {
+				after := positions[w.id]
+				if req.Logs.Since.After(after) {
+					after = req.Logs.Since
+				}
+				wg.Go(func() { w.follow(ctx, s, req.Tenant, after) })
+			}
+		}
+		if followed = current; !sleep(ctx, followInterval) {
+			return
+		}
+	}
+}
+
+// follow queues one instance's lines, across restarts, until it has stopped.
+func (w *worker) follow(ctx context.Context, s *session, tenant ci.TenantID, after time.Time) {
+	emit := func(l service.LogLine) error {
+		if l.At.After(after) {
+			after = l.At
+		}
+		return s.push(ctx, item{line: &l})
+	}
+	for read := (service.Status{}); ; {
+		status := w.snapshot().Status
+		if status.State == service.StateStopped {
+			for _, l := range w.m.store.savedLogs(w.key, tenant, string(w.id))[w.id] {
+				if l.At.After(after) && emit(l) != nil {
+					return
+				}
+			}
+			return
+		}
+		// A container that has exited is read once per change of status.
+		if status != read || running(status.State) {
+			if w.readLog(ctx, container.LogsOptions{Follow: true}, after, emit) == nil {
+				read = status
+			}
+		}
+		if !sleep(ctx, followInterval) {
+			return
+		}
+	}
+}
