@@ -90,6 +90,7 @@ func Conformance(t *testing.T, f forge.Forge, repo, pushURL, missing string) {
 		}
 	})
 	t.Run("files", func(t *testing.T) { checkFiles(t, f, repo, first, second) })
+	t.Run("history", func(t *testing.T) { checkHistory(t, f, repo, first, second) })
 	t.Run("changes", func(t *testing.T) {
 		changes, err := f.Changes(ctx, repo, first, second)
 		equal(t, "changes", err, changes, forge.Changes{Paths: []string{"README", "ci/a.yaml", "new/name.go", "old/name.go", "swap", "swap/now"}})

@@ -132,9 +132,20 @@ func getCommit(r *request) (int, any) {
 	if !r.repo.has(sha, "commit") {
 		return notFound()
 	}
-	out, _ := r.repo.git("log", "-1", "--format=%an%n%cI%n%B", sha)
-	f := strings.SplitN(strings.TrimSpace(out), "\n", 3)
-	return http.StatusOK, object{"sha": sha, "author": object{"name": f[0]}, "committer": object{"date": f[1]}, "message": f[2]}
+	commit, parents := r.repo.describe(sha)
+	commit["sha"], commit["parents"] = sha, parents
+	return http.StatusOK, commit
+}
+
+// describe returns the fields of a commit and its parents.
+func (r *repository) describe(sha string) (commit object, parents []object) {
+	out, _ := r.git("log", "-1", "--format=%an%n%ae%n%cI%n%P%n%B", sha)
+	f := strings.SplitN(strings.TrimSpace(out), "\n", 5)
+	parents = []object{}
+	for parent := range strings.FieldsSeq(f[3]) {
+		parents = append(parents, object{"sha": parent})
+	}
+	return object{"author": object{"name": f[0], "email": f[1]}, "committer": object{"date": f[2]}, "message": f[4]}, parents
 }
 
 func getTree(r *request) (int, any) {
@@ -190,5 +201,11 @@ func compare(r *request) (int, any) {
 		return notFound()
 	}
 	status := map[[2]bool]string{{false, false}: "identical", {false, true}: "ahead", {true, false}: "behind", {true, true}: "diverged"}[[2]bool{behind > 0, ahead > 0}]
-	return http.StatusOK, object{"status": status, "ahead_by": ahead, "behind_by": behind, "total_commits": ahead, "files": r.repo.diff(base, head, 300)}
+	commits := []object{}
+	list, _ := r.repo.git("rev-list", "--reverse", "-250", base+".."+head)
+	for sha := range strings.FieldsSeq(list) {
+		commit, parents := r.repo.describe(sha)
+		commits = append(commits, object{"sha": sha, "commit": commit, "parents": parents})
+	}
+	return http.StatusOK, object{"status": status, "ahead_by": ahead, "behind_by": behind, "total_commits": ahead, "commits": commits, "files": r.repo.diff(base, head, 300)}
 }

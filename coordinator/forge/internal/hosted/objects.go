@@ -91,6 +91,18 @@ func (o *Objects) Diff(ctx context.Context, repo, base, head string) (forge.Chan
 	if err := check.Commits(base, head); err != nil {
 		return forge.Changes{}, err
 	}
+	return o.diff(ctx, repo, base, head)
+}
+
+// AllFiles implements forge.History.
+func (o *Objects) AllFiles(ctx context.Context, repo, commit string) (forge.Changes, error) {
+	if err := check.Commits(commit); err != nil {
+		return forge.Changes{}, err
+	}
+	return o.diff(ctx, repo, "", commit)
+}
+
+func (o *Objects) diff(ctx context.Context, repo, base, head string) (forge.Changes, error) {
 	if _, err := o.tree(ctx, repo, head); err != nil {
 		return forge.Changes{}, err
 	}
