@@ -26,6 +26,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/keys"
 	"github.com/slipway-ci/slipway/coordinator/login"
 	"github.com/slipway-ci/slipway/coordinator/logs"
+	"github.com/slipway-ci/slipway/coordinator/pipeline"
 	"github.com/slipway-ci/slipway/coordinator/results"
 	"github.com/slipway-ci/slipway/coordinator/rollout"
 	"github.com/slipway-ci/slipway/coordinator/scheduler"
@@ -46,38 +47,39 @@ import (
 
 // coordinator is one member of the cluster.
 type coordinator struct {
-	cfg      Config
-	who      pki.Identity
-	root     string // s3://bucket/prefix/<cluster id>
-	nodeAddr string // where others reach the node port
-	apiAddr  string // where they reach the API
-	tls      *pki.Source
-	certs    *certs.Node
-	scheme   string // of the API: http or https
-	bucket   *objectstore.S3
-	apiLn    net.Listener
-	store    *state.Store
-	mux      *consensus.Mux
-	gossip   *gossip.Gossip
-	node     *consensus.Node
-	sched    *scheduler.Scheduler
-	engine   *engine.Engine
-	dispatch *dispatch.Service
-	rollout  *rollout.Leader
-	events   *events.Keeper
-	vault    *secrets.Vault
-	releaser *secrets.Releaser
-	archive  *archive.Keeper
-	results  *results.Reader
-	submit   *submit.Submitter
-	repos    repos
-	api      *api.API
-	join     *join.Service
-	refusals auth.Refusals
-	keys     keys.Ring
-	rotator  *keys.Rotator
-	urls     atomic.Pointer[[]string] // of the members' APIs
-	started  chan struct{}            // closed when the state here is what was committed, not a part of it
+	cfg       Config
+	who       pki.Identity
+	root      string // s3://bucket/prefix/<cluster id>
+	nodeAddr  string // where others reach the node port
+	apiAddr   string // where they reach the API
+	tls       *pki.Source
+	certs     *certs.Node
+	scheme    string // of the API: http or https
+	bucket    *objectstore.S3
+	apiLn     net.Listener
+	store     *state.Store
+	mux       *consensus.Mux
+	gossip    *gossip.Gossip
+	node      *consensus.Node
+	sched     *scheduler.Scheduler
+	engine    *engine.Engine
+	dispatch  *dispatch.Service
+	rollout   *rollout.Leader
+	events    *events.Keeper
+	vault     *secrets.Vault
+	releaser  *secrets.Releaser
+	archive   *archive.Keeper
+	results   *results.Reader
+	submit    *submit.Submitter
+	repos     repos
+	pipelines *pipeline.Service
+	api       *api.API
+	join      *join.Service
+	refusals  auth.Refusals
+	keys      keys.Ring
+	rotator   *keys.Rotator
+	urls      atomic.Pointer[[]string] // of the members' APIs
+	started   chan struct{}            // closed when the state here is what was committed, not a part of it
 }
 
 // Run runs a coordinator until ctx ends.
@@ -295,12 +297,13 @@ func (c *coordinator) wire() {
 	c.submit = submit.New(submit.Config{Store: c.store, Proposer: c.node, First: c.next, Now: c.node.Now, Uploads: c.bucket, Root: c.root, Seal: c.vault.Seal})
 	c.results = results.New(c.bucket, c.root)
 	c.wireRepos(reader)
+	c.wirePipelines()
 	c.api = api.New(api.Config{
 		Submitter: c.submit, Store: c.store, Proposer: c.node, Caller: caller, Logs: logReader{reader}, Uploads: c.bucket,
 		Install: install.Handler(cfg.Log), InstallPaths: install.Paths, Web: web.Handler(),
 		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
 		NewKeys: c.rotator.Begin,
-		Results: c.results, Audit: c.archive.Archive,
+		Results: c.results, Audit: c.archive.Archive, Pipelines: c.pipelines,
 		Vault: c.vault,
 		Public: map[string]http.Handler{
 			api.SchemaPattern:              api.SchemaHandler(),

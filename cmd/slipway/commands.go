@@ -20,6 +20,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/policy"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pool"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pr"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/promotion"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/provider"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/release"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/repo"
@@ -80,6 +81,9 @@ func newRoot(env *cli.Env) *cobra.Command {
 	addGroup(root, "hosting", "Host services:",
 		deploy.Command(env),
 		environment.Command(env),
+		promotion.PipelineCommand(env),
+		promotion.PromoteCommand(env),
+		promotion.Command(env),
 		release.Command(env),
 		deploy.RollbackCommand(env),
 		service.Command(env),

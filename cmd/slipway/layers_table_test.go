@@ -26,8 +26,8 @@ type row struct {
 // everyone may be imported by every package of ring 1 and above that is not pure;
 // pure ones have purest.
 var (
-	everyone = []string{"shared/ci", "shared/policy", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/service"}
-	purest   = []string{"shared/ci", "shared/expr", "shared/service", "shared/policy"}
+	everyone = []string{"shared/ci", "shared/policy", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/promotion", "shared/service"}
+	purest   = []string{"shared/ci", "shared/expr", "shared/service", "shared/policy", "shared/promotion"}
 )
 
 var packages = map[string]row{
@@ -92,11 +92,10 @@ var packages = map[string]row{
 	"coordinator/web":        {ring: 3},
 	"coordinator/certs":      {ring: 3, may: []string{"shared/pki"}},
 	"coordinator/keys":       {ring: 3, may: []string{"coordinator/state", "shared/pki"}},
-	"coordinator/deploy":     {ring: 2, may: []string{"coordinator/state", "shared/spec"}},
 	"coordinator/submit":     {ring: 2, may: []string{"coordinator/state", "shared/*"}},
 	"coordinator/results":    {ring: 2, may: []string{"coordinator/state", "shared/*"}},
 	"coordinator/notify":     {ring: 3, may: []string{"coordinator/state", "shared/*"}},
-	"coordinator/api":        {ring: 3, may: []string{"coordinator/deploy", "coordinator/results", "coordinator/links", "coordinator/state", "coordinator/submit", "coordinator/trigger", "shared/*", "proto/*"}},
+	"coordinator/api":        {ring: 3, may: []string{"coordinator/pipeline", "coordinator/results", "coordinator/links", "coordinator/state", "coordinator/submit", "coordinator/trigger", "shared/*", "proto/*"}},
 	"coordinator":            {ring: 4, may: []string{"client", "coordinator/*", "shared/*"}},
 
 	"coordinator/links":          {ring: 2, may: []string{"coordinator/forge", "coordinator/state"}},
@@ -105,8 +104,10 @@ var packages = map[string]row{
 	"coordinator/webhook":        {ring: 3, may: []string{"coordinator/forge", "coordinator/links", "coordinator/state", "coordinator/trigger/decide"}},
 	"coordinator/report":         {ring: 3, may: []string{"coordinator/results", "coordinator/forge", "coordinator/links", "coordinator/state", "shared/logpath"}},
 
-	"shared/policy":      {ring: 1, pure: true},
-	"coordinator/policy": {ring: 2, pure: true},
+	"shared/promotion":     {ring: 1, pure: true, may: []string{"shared/policy"}},
+	"coordinator/pipeline": {ring: 3, may: []string{"coordinator/forge", "coordinator/links", "coordinator/policy", "coordinator/state", "coordinator/submit", "shared/*"}},
+	"shared/policy":        {ring: 1, pure: true},
+	"coordinator/policy":   {ring: 2, pure: true},
 
 	"coordinator/forge":                   {ring: 1},
 	"coordinator/login/logintest":         {ring: 1, helper: true, may: []string{"coordinator/forge/*", "shared/needs"}},

@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/slipway-ci/slipway/coordinator/links"
+	"github.com/slipway-ci/slipway/coordinator/pipeline"
 	"github.com/slipway-ci/slipway/coordinator/results"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
@@ -158,6 +159,8 @@ type Config struct {
 	Links    *links.Service
 	Triggers *trigger.Service
 	Webhooks http.Handler
+	// Pipelines takes promotions. If it is nil, New builds one that reads no repositories.
+	Pipelines *pipeline.Service
 	// Web serves the web UI at every path that the API does not use. Optional.
 	Web http.Handler
 }
@@ -183,6 +186,9 @@ func New(cfg Config) *API {
 		cfg.Submitter = submit.New(submit.Config{
 			Store: cfg.Store, Proposer: cfg.Proposer, First: cfg.First, Now: cfg.Now, Uploads: cfg.Uploads, Root: cfg.Root,
 		})
+	}
+	if cfg.Pipelines == nil {
+		cfg.Pipelines = pipeline.New(pipeline.Config{Store: cfg.Store, Proposer: cfg.Proposer, Log: cfg.Log})
 	}
 	return &API{cfg: cfg, changes: newChanges(), readerPatience: 20 * time.Second}
 }

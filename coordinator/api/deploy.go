@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/slipway-ci/slipway/coordinator/deploy"
+	"github.com/slipway-ci/slipway/coordinator/pipeline"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/shared/promotion"
 	"github.com/slipway-ci/slipway/shared/service"
 	"github.com/slipway-ci/slipway/shared/spec"
 	"github.com/slipway-ci/slipway/shared/wire"
@@ -28,18 +30,29 @@ func (s deployService) Deploy(ctx context.Context, req *pb.DeployRequest) (*pb.D
 		return nil, err
 	}
 	key := service.Key{Environment: req.GetEnvironment(), Service: release.Service}
-	d, err := s.a.startDeployment(ctx, deploy.Request{
-		Tenant: release.Tenant, Key: key, Kind: service.KindDeploy, Release: release, Note: req.GetNote(), IdempotencyKey: req.GetIdempotencyKey(),
+	if release.File.For(key.Environment).Config.Workflow == "" && release.Image == "" {
+		return nil, ci.FieldErrorf(ci.Invalid, "image", "name the image to deploy with --image, or an existing release with --release")
+	}
+	p, err := s.a.requestPromotion(ctx, pipeline.Request{
+		Key: key, Via: promotion.ViaDeploy, NewRelease: release, BreakGlass: req.GetBreakGlass(), Note: req.GetNote(), IdempotencyKey: req.GetIdempotencyKey(),
 	})
 	if err != nil {
 		return nil, err
 	}
 	v = s.a.cfg.Store.View()
-	res := &pb.DeployResponse{Deployment: d, Warnings: append(warnings, peerWarnings(v, key, req.GetFile())...)}
-	if stored := v.FindRelease(key.Service, d.GetRelease()); stored != nil {
+	res := &pb.DeployResponse{Deployment: deploymentOf(v, p), Promotion: s.a.renderPromotion(ctx, p), Warnings: append(warnings, peerWarnings(v, key, req.GetFile())...)}
+	if stored := v.Release(p.Release); stored != nil {
 		res.Release = renderRelease(v, stored)
 	}
 	return res, nil
+}
+
+// deploymentOf returns a promotion's deployment, or nil if it has not started.
+func deploymentOf(v *state.View, p *promotion.Promotion) *pb.Deployment {
+	if d := v.Deployment(p.Key, p.Deployment); d != nil {
+		return renderDeployment(v, d)
+	}
+	return nil
 }
 
 // release returns the release that a request names or describes, for a caller who may deploy it.
@@ -69,7 +82,7 @@ func (s deployService) release(ctx context.Context, v *state.View, req *pb.Deplo
 	if req.GetService() != "" && req.GetService() != file.Service {
 		return nil, nil, ci.FieldErrorf(ci.Invalid, "service", "the service file describes %s, not %q", file.Service, ci.Cut(req.GetService(), maxName))
 	}
-	r, err := deploy.NewRelease(v, tenant.ID, file, req.GetImage(), req.GetIdempotencyKey())
+	r, err := pipeline.NewRelease(v, tenant.ID, file, req.GetImage(), req.GetIdempotencyKey())
 	return r, messages(problems), err
 }
 
@@ -98,18 +111,35 @@ func (s deployService) Rollback(ctx context.Context, req *pb.RollbackRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	d, err := s.a.startDeployment(ctx, deploy.Request{
-		Tenant: svc.Tenant, Key: svc.Key, Kind: service.KindRollback, Restores: int(req.GetTo()), Note: req.GetNote(), IdempotencyKey: req.GetIdempotencyKey(),
+	p, err := s.a.requestPromotion(ctx, pipeline.Request{
+		Key: svc.Key, Via: promotion.ViaRollback, Restores: int(req.GetTo()), BreakGlass: req.GetBreakGlass(), Note: req.GetNote(), IdempotencyKey: req.GetIdempotencyKey(),
 	})
-	return &pb.RollbackResponse{Deployment: d}, err
-}
-
-// startDeployment starts a deployment as the caller.
-func (a *API) startDeployment(ctx context.Context, req deploy.Request) (*pb.Deployment, error) {
-	req.Actor, req.Note = a.cfg.Caller(ctx).Actor, ci.Cut(req.Note, service.MaxMessage)
-	d, err := deploy.Deployer{Store: a.cfg.Store, Proposer: a.cfg.Proposer}.Start(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return renderDeployment(a.cfg.Store.View(), d), nil
+	return &pb.RollbackResponse{Deployment: deploymentOf(s.a.cfg.Store.View(), p), Promotion: s.a.renderPromotion(ctx, p)}, nil
+}
+
+// restart replaces a service's instances. The release stays the same, so it is no promotion.
+func (a *API) restart(ctx context.Context, s *service.Service, note, idempotencyKey string) (*pb.Deployment, error) {
+	v := a.cfg.Store.View()
+	op := &state.StartDeployment{ID: id.New(), Key: s.Key, Kind: service.KindRestart, Note: ci.Cut(note, service.MaxMessage)}
+	if idempotencyKey != "" {
+		op.ID = id.Hash("restart\x00" + idempotencyKey)[:26]
+	}
+	if d := v.Deployment(s.Key, s.Current); d != nil && d.Config.Workflow != "" {
+		return nil, ci.Errorf(ci.Invalid, "cannot restart %s: a workflow deploys it, so it has no instances; use `slipway promote` to deploy it again", s.Key)
+	}
+	if p := v.ActivePromotion(s.Key); p != nil && p.State == promotion.Verifying {
+		return nil, ci.Errorf(ci.Conflict, "cannot restart %s while promotion %s verifies it", s.Key, p.ID)
+	}
+	if err := a.propose(ctx, "", op); err != nil {
+		return nil, err
+	}
+	v = a.cfg.Store.View()
+	d := v.DeploymentByID(s.Key, op.ID)
+	if d == nil {
+		return nil, ci.Errorf(ci.Conflict, "service %s was removed while it was being restarted", s.Key)
+	}
+	return renderDeployment(v, d), nil
 }

@@ -24,10 +24,11 @@ func (a *API) mountHosting(mux *http.ServeMux, opts []connect.HandlerOption) []s
 	mux.Handle(slipwayv1connect.NewDeployServiceHandler(deployService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewSandboxServiceHandler(slipwayv1connect.UnimplementedSandboxServiceHandler{}, opts...))
 	mux.Handle(slipwayv1connect.NewConsoleServiceHandler(consoleService{a}, opts...))
+	mux.Handle(slipwayv1connect.NewPromotionServiceHandler(promotionService{a}, opts...))
 	mux.Handle("GET /schemas/service.v1.json", serveSchema(spec.ServiceSchema))
 	return []string{
 		slipwayv1connect.EnvironmentServiceName, slipwayv1connect.HostingServiceName, slipwayv1connect.ConsoleServiceName,
-		slipwayv1connect.DeployServiceName, slipwayv1connect.SandboxServiceName,
+		slipwayv1connect.DeployServiceName, slipwayv1connect.PromotionServiceName, slipwayv1connect.SandboxServiceName,
 	}
 }
 

@@ -132,7 +132,7 @@ func secretWarnings(v *state.View, r *ci.Run, file string) (warnings []*pb.Probl
 		if r.Steps[i].State == ci.StepSkipped {
 			continue
 		}
-		for _, problem := range v.UnavailableSecrets(r.Tenant, s, r.Trust, v.Stamp().Cluster) {
+		for _, problem := range v.UnavailableSecrets(r, s, r.Trust, v.Stamp().Cluster) {
 			if !seen[problem] && len(warnings) < maxSecretWarnings {
 				seen[problem] = true
 				warnings = append(warnings, &pb.Problem{

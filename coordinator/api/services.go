@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/slipway-ci/slipway/coordinator/deploy"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -172,9 +171,7 @@ func (h hostingService) RestartService(ctx context.Context, req *pb.RestartServi
 	if err != nil {
 		return nil, err
 	}
-	d, err := h.a.startDeployment(ctx, deploy.Request{
-		Tenant: s.Tenant, Key: s.Key, Kind: service.KindRestart, Note: req.GetNote(), IdempotencyKey: req.GetIdempotencyKey(),
-	})
+	d, err := h.a.restart(ctx, s, req.GetNote(), req.GetIdempotencyKey())
 	return &pb.RestartServiceResponse{Deployment: d}, err
 }
 

@@ -126,6 +126,19 @@ var crossings = map[string]crossing{
 	"MergeService/GetPullRequest":          {`{"repo":"https://git.example/a","number":1}`, notFound},
 	"MergeService/DequeuePullRequest":      {`{"repo":"https://git.example/a","number":1}`, notFound},
 
+	"PromotionService/PlanPromotion":      {`{"environment":"beta","service":"shop-api"}`, notFound},
+	"PromotionService/Promote":            {`{"environment":"beta","service":"shop-api"}`, notFound},
+	"PromotionService/ListPromotions":     {`{"tenant":"shop"}`, notFound},
+	"PromotionService/GetPromotion":       {`{"id":"p-shop"}`, notFound},
+	"PromotionService/ApprovePromotion":   {`{"id":"p-shop"}`, notFound},
+	"PromotionService/RejectPromotion":    {`{"id":"p-shop"}`, notFound},
+	"PromotionService/CancelPromotion":    {`{"id":"p-shop"}`, notFound},
+	"PromotionService/ReviewPromotion":    {`{"id":"p-shop"}`, notFound},
+	"PromotionService/BlockRelease":       {`{"service":"shop-api","release":"r1","reason":"r"}`, notFound},
+	"PromotionService/UnblockRelease":     {`{"service":"shop-api","release":"r1"}`, notFound},
+	"PromotionService/ListPipelines":      {`{"tenant":"shop"}`, notFound},
+	"PromotionService/GetDeliveryMetrics": {`{"tenant":"shop"}`, notFound},
+
 	"ForgeService/AddForge":      {`{}`, governs},
 	"ForgeService/ListForges":    {`{}`, noObject},
 	"ForgeService/RemoveForge":   {`{"name":"hub"}`, governs},
@@ -214,6 +227,7 @@ func ofShop(t *testing.T) (b *bed, fill *strings.Replacer) {
 	b.do(&state.LinkRepo{Repo: ci.Repo{ID: "r1", Tenant: "shop", Name: "https://git.example/a", URL: "https://git.example/a"}})
 	b.do(&state.CreateToken{Token: ci.Token{ID: "tok1", Hash: "h", User: "otto", Tenant: "shop"}})
 	b.hostShop()
+	b.promoteShop()
 	runs, _ := b.as("sue", ci.RoleMember, "shop")
 	old := b.runs
 	b.runs = runs
@@ -266,6 +280,7 @@ func TestListsOfOtherTenants(t *testing.T) {
 	for path, name := range map[string]string{
 		"RunService/ListRuns": "sue", "AdminService/ListAgents": "shopper", "AdminService/ListAudit": "sue", "EventService/ListEvents": "otto",
 		"IdentityService/ListTokens": "otto", "IdentityService/ListTenants": "shop", "IdentityService/ListPools": "shop-hosts",
+		"PromotionService/ListPromotions": "shop-api", "PromotionService/ListPipelines": "shop-api", "PromotionService/GetDeliveryMetrics": "shop-api",
 		"HostingService/ListServices": "shop-api", "HostingService/ListVolumes": "shop-api", "EnvironmentService/ListEnvironments": "role/shop",
 	} {
 		body := `{}`

@@ -174,6 +174,19 @@ var methods = map[string]Permission{
 	"/slipway.v1.ConsoleService/ReadExec":          Operate,
 	"/slipway.v1.ConsoleService/WriteExec":         Operate,
 
+	"/slipway.v1.PromotionService/PlanPromotion":      Read,
+	"/slipway.v1.PromotionService/Promote":            Operate,
+	"/slipway.v1.PromotionService/ListPromotions":     Read,
+	"/slipway.v1.PromotionService/GetPromotion":       Read,
+	"/slipway.v1.PromotionService/ApprovePromotion":   Operate,
+	"/slipway.v1.PromotionService/RejectPromotion":    Operate,
+	"/slipway.v1.PromotionService/CancelPromotion":    Operate,
+	"/slipway.v1.PromotionService/ReviewPromotion":    Manage,
+	"/slipway.v1.PromotionService/BlockRelease":       Operate,
+	"/slipway.v1.PromotionService/UnblockRelease":     Operate,
+	"/slipway.v1.PromotionService/ListPipelines":      Read,
+	"/slipway.v1.PromotionService/GetDeliveryMetrics": Read,
+
 	"/slipway.v1.EventService/ListEvents":  Read,
 	"/slipway.v1.EventService/WatchEvents": Read,
 

@@ -90,7 +90,7 @@ func involved(r *ci.Run) bool {
 	return !r.State.Terminal() && r.Event() == ci.OnStep || slices.ContainsFunc(r.Steps, open)
 }
 
-// open reports whether s is a trigger step that waits for its run.
+// open reports whether s is a trigger or deploy step that waits for its result.
 func open(s *ci.StepRun) bool { return s.Opened != 0 && s.State == ci.StepRunning }
 
 func (t *term) reconcile(ctx context.Context, id ci.RunID) {
@@ -105,7 +105,7 @@ func (t *term) reconcile(ctx context.Context, id ci.RunID) {
 	}
 	for i, s := range r.Steps {
 		switch def := &r.Workflow.Steps[i]; {
-		case !open(s):
+		case !open(s) || def.Trigger == nil:
 		case s.Child == "":
 			t.start(r, s, def)
 		default:

@@ -37,6 +37,9 @@ func (p *pass) opened(i int) bool {
 	if def.Block != nil {
 		limit, end, reason, what = def.Block.Timeout, ci.StepExpired, ci.ReasonNotApproved, "it was not approved"
 	}
+	if def.Deploy != nil {
+		what = "its deployment did not finish"
+	}
 	if limit <= 0 || !p.due(s.Opened.Add(limit)) {
 		return false
 	}

@@ -26,12 +26,12 @@ type Releaser struct {
 // Release returns the credentials of a live attempt of step s. A credential that
 // is missing or withheld is ci.NotFound with the field ci.FieldSecret.
 func (l *Releaser) Release(ctx context.Context, v *state.View, r *ci.Run, s *ci.Step, at *ci.Attempt) (*ci.Credentials, error) {
-	if problems := v.UnavailableSecrets(r.Tenant, s, at.Trust, at.AssignedAt); len(problems) > 0 {
+	if problems := v.UnavailableSecrets(r, s, at.Trust, at.AssignedAt); len(problems) > 0 {
 		return nil, missing("%s", strings.Join(problems, "; "))
 	}
 	c := &ci.Credentials{Secrets: map[string][]byte{}, IDTokens: map[string]string{}}
 	for _, ref := range s.AllSecrets() {
-		value, err := l.Vault.open(ctx, v.SecretAt(ci.SecretID{Tenant: r.Tenant, Kind: ci.SecretValue, Name: ref.Name}, at.AssignedAt))
+		value, err := l.Vault.open(ctx, v.SecretAt(v.StepSecret(r, ref.Name, at.AssignedAt), at.AssignedAt))
 		if err != nil {
 			return nil, undecryptable(err)
 		}

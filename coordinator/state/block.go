@@ -15,7 +15,7 @@ func init() {
 }
 
 // OpenStep starts a step that has no attempts: a block step becomes blocked and a
-// trigger step running. Only the engine proposes it.
+// trigger or deploy step running. Only the engine proposes it.
 type OpenStep struct {
 	Run        ci.RunID
 	Step       string
@@ -44,7 +44,7 @@ func (o *OpenStep) apply(x *tx) error {
 	e := x.edit(r)
 	t := e.step(i)
 	t.State, t.Message, t.StartedAt, t.Opened = ci.StepBlocked, o.Message, x.stamp.Wall, max(x.stamp.Cluster, 1)
-	if def.Trigger != nil {
+	if def.Block == nil {
 		t.State = ci.StepRunning
 		e.begin()
 	}
@@ -219,7 +219,7 @@ func Dependents(r *ci.Run, i int) []int { return slices.Sorted(maps.Keys(behind(
 
 // ran reports whether a step has started anything.
 func ran(s *ci.StepRun) bool {
-	return s.Child != "" || slices.ContainsFunc(s.Attempts, func(a *ci.Attempt) bool {
+	return s.Child != "" || s.Promotion != "" || slices.ContainsFunc(s.Attempts, func(a *ci.Attempt) bool {
 		return a.AcceptedTime != 0 && a.State != ci.AttemptRejected
 	})
 }

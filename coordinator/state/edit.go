@@ -72,6 +72,7 @@ func (x *tx) putRun(old, r *ci.Run) {
 		}
 	}
 	x.triggeredRunChanged(old, r)
+	x.deliveryRunChanged(old, r)
 	x.queueNotifications(old, r)
 	x.releaseGroup(old, r)
 }

@@ -149,6 +149,7 @@ func (o *RemoveEnvironment) apply(x *tx) error {
 			x.retire(s)
 		}
 	}
+	x.forgetStages(e.Name)
 	x.t.environments.delete(e.Name)
 	x.record(ci.AuditEntry{Before: describeEnvironment(e)}, false)
 	return nil

@@ -55,7 +55,7 @@ func (o *CreateRelease) apply(x *tx) error {
 	}
 	for i, old := range v.Releases(r.Service) {
 		r.Number = max(r.Number, old.Number+1)
-		if i+1 >= keptReleases && !x.t.deployments.indexes[deploymentsByRelease].has(old.ID) {
+		if i+1 >= keptReleases && !x.t.deployments.indexes[deploymentsByRelease].has(old.ID) && !x.t.releaseInUse(old) {
 			x.t.releases.delete(old.ID)
 		}
 	}

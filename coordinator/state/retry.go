@@ -15,6 +15,9 @@ func (o *RetryRun) apply(x *tx) error {
 	if err != nil {
 		return err
 	}
+	if err := refuseRerun(r); err != nil {
+		return err
+	}
 	if r.Cancel != nil && !r.State.Terminal() {
 		return ci.Errorf(ci.Conflict, "cannot retry run %s: it is being canceled; wait for its end", r.ID)
 	}
@@ -317,6 +320,9 @@ func (o *SkipStep) write(e *edit, i int) error {
 	over := e.run.Steps[i].State.Terminal()
 	set := make(steps)
 	if over {
+		if err := refuseRerun(e.run); err != nil {
+			return err
+		}
 		released(e.run, i, set)
 		set[i] = true // so that a skip after the end lets finally run again
 		if err := addFinally(e.run, set); err != nil {

@@ -38,6 +38,9 @@ func (o *CreateRun) apply(x *tx) error {
 	if err := x.room(r.Tenant, waitingSteps(r)); err != nil {
 		return err
 	}
+	if err := x.checkPromotionRun(r); err != nil {
+		return err
+	}
 	if err := x.resolveConflict(r); err != nil {
 		return err
 	}

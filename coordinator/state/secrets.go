@@ -234,9 +234,20 @@ func (v *View) SecretsAt(tenant ci.TenantID, kind ci.SecretKind, at ci.ClusterTi
 	return list
 }
 
+// StepSecret returns the ID of the secret that a name means to an attempt of a run. In a promotion's
+// run, a secret of the environment hides a tenant-wide one.
+func (v *View) StepSecret(r *ci.Run, name string, at ci.ClusterTime) ci.SecretID {
+	id := ci.SecretID{Tenant: r.Tenant, Kind: ci.EnvironmentSecret(r.Environment), Name: name}
+	if r.Promotion() == nil || v.SecretAt(id, at) == nil {
+		id.Kind = ci.SecretValue
+	}
+	return id
+}
+
 // UnavailableSecrets describes each credential that a step names and that an
 // attempt with the given trust level and assignment time cannot have.
-func (v *View) UnavailableSecrets(tenant ci.TenantID, s *ci.Step, trust ci.Trust, at ci.ClusterTime) (problems []string) {
+func (v *View) UnavailableSecrets(r *ci.Run, s *ci.Step, trust ci.Trust, at ci.ClusterTime) (problems []string) {
+	tenant := r.Tenant
 	check := func(kind ci.SecretKind, name, command string) {
 		id := ci.SecretID{Tenant: tenant, Kind: kind, Name: name}
 		switch secret := v.SecretAt(id, at); {
@@ -249,7 +260,7 @@ func (v *View) UnavailableSecrets(tenant ci.TenantID, s *ci.Step, trust ci.Trust
 		}
 	}
 	for _, ref := range s.AllSecrets() {
-		check(ci.SecretValue, ref.Name, "secret set")
+		check(v.StepSecret(r, ref.Name, at).Kind, ref.Name, "secret set")
 	}
 	for _, name := range s.RegistryAuth {
 		check(ci.SecretRegistry, name, "credential set registry")

@@ -69,7 +69,8 @@ func (o *RemoveService) apply(x *tx) error {
 	if err != nil || old.Removing {
 		return err
 	}
-	s := editService(old)
+	x.stopPromotions(o.Key)
+	s := editService(x.view().Service(o.Key))
 	if s.Target != 0 {
 		x.endDeployment(s, service.PhaseCanceled, "the service was removed")
 	}

@@ -62,6 +62,7 @@ type tables struct {
 	pulls          *table[string, *policy.Pull]
 	events         eventLog
 	hostingTables
+	promotionTables
 
 	// derived
 	load   *table[ci.AgentID, Load]
@@ -216,6 +217,10 @@ var registry = []registeredTable{
 	hostedTable,
 	policyTable,
 	pullTable,
+	promotionTable,
+	pipelineTable,
+	dayTable,
+	buildTable,
 
 	register(tableSpec[ci.AgentID, Load]{
 		field: func(t *tables) **table[ci.AgentID, Load] { return &t.load }, less: cmp.Less[ci.AgentID],

@@ -136,6 +136,7 @@ var hints = map[Reason]hint{
 	ReasonRejected:    {"a user rejected it", "the message says who and why; `slipway step retry` asks again"},
 	ReasonNotApproved: {"it was not approved within its `timeout`", "`slipway step retry` asks again"},
 	ReasonStepUpload:  {"the steps that it uploaded were refused", "the end of its log lists the problems"},
+	ReasonDeployment:  {"its deployment was refused or failed", "the message gives the cause; `slipway step retry` requests a new one under the same gates"},
 	ReasonChildRun:    {"the run that it triggers did not start or did not pass", "the message names the run or the cause; `slipway step retry` starts a new one"},
 }
 

@@ -181,6 +181,7 @@ type StepRun struct {
 	Opened    ClusterTime `json:",omitempty" level:"3"`
 	Approvals []Approval  `json:",omitempty" level:"3"`
 	Child     RunID       `json:",omitempty" level:"3"` // started by a trigger step
+	Promotion string      `json:",omitempty" level:"3"` // requested by a deploy step
 }
 
 // Last returns the latest attempt of the present generation, or nil.

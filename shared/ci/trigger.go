@@ -83,6 +83,8 @@ type Trigger struct {
 	Depth    int   `json:",omitempty"`
 	// Step is the trigger step of Upstream that started this run, if one did.
 	Step string `json:",omitempty"`
+	// Promotion is set for the event OnPromotion.
+	Promotion *PromotionRun `json:",omitempty"`
 }
 
 // Event returns what started the run.

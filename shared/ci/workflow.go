@@ -122,9 +122,10 @@ type Step struct {
 	RunsIn        RunsIn `json:",omitempty" level:"3"`
 	TargetService string `json:",omitempty" level:"3" agent:"-"`
 
-	// A step with Block or Trigger runs on no agent.
-	Block   *Block    `json:",omitempty" level:"3" agent:"-"`
-	Trigger *ChildRun `json:",omitempty" level:"3" agent:"-"`
+	// A step with Block, Trigger or Deploy runs on no agent.
+	Block   *Block      `json:",omitempty" level:"3" agent:"-"`
+	Trigger *ChildRun   `json:",omitempty" level:"3" agent:"-"`
+	Deploy  *DeployStep `json:",omitempty" level:"3" agent:"-"`
 	// Priority orders the waiting steps of a tenant, highest first.
 	Priority int `json:",omitempty" level:"3" agent:"-"`
 	// NoManualRetry is why the step may not be retried once it has run; empty allows it.

@@ -16,3 +16,11 @@ func RenderChild(run *ci.Run, s *ci.Step) (ci.ChildRun, error) {
 	child.Ref, child.Params = r.text("ref", child.Ref), r.textMap("params", child.Params)
 	return child, r.err
 }
+
+// RenderDeploy returns what a deploy step deploys.
+func RenderDeploy(run *ci.Run, s *ci.Step) (ci.DeployStep, error) {
+	r := renderer{scope: ForRun(run, s.ID), budget: budget{limit: maxWork}}
+	d := *s.Deploy
+	d.Environment, d.Image = r.text("environment", d.Environment), r.text("image", d.Image)
+	return d, r.err
+}

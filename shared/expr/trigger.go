@@ -1,6 +1,10 @@
 package expr
 
-import "github.com/slipway-ci/slipway/shared/ci"
+import (
+	"strconv"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
 
 // triggerEnv returns the variables that describe the event of a triggered run. They
 // travel in the step's environment, which agents of every version pass on.
@@ -8,8 +12,13 @@ func triggerEnv(t *ci.Trigger) map[string]string {
 	if t == nil {
 		return nil
 	}
-	return map[string]string{
+	env := map[string]string{
 		"SLIPWAY_EVENT": string(t.Event), "SLIPWAY_REPO_DIR": "./" + t.Dir,
 		"SLIPWAY_BASE_BRANCH": t.BaseBranch, "SLIPWAY_UPSTREAM_RUN": string(t.Upstream),
 	}
+	if p := t.Promotion; p != nil {
+		env["SLIPWAY_SERVICE"], env["SLIPWAY_SERVICE_URL"], env["SLIPWAY_ROLLBACK"] = p.Service, p.URL, strconv.FormatBool(p.Rollback)
+		env["SLIPWAY_RELEASE"], env["SLIPWAY_RELEASE_IMAGE"] = p.Release, p.Image
+	}
+	return env
 }

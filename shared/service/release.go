@@ -22,6 +22,9 @@ type Release struct {
 	// Digest, once.
 	Digest string `json:",omitempty"`
 
+	// Artifacts locates the files of the build steps that File.Release names.
+	Artifacts []ci.Input `json:",omitempty"`
+
 	Trust  ci.Trust  `json:",omitempty"`
 	Run    ci.RunID  `json:",omitempty"` // that built it
 	Repo   ci.RepoID `json:",omitempty"`

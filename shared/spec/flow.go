@@ -52,12 +52,15 @@ func (p *parser) ordering(m *mapping, s *ci.Step) {
 	}
 }
 
-// flowStep reads a block or trigger step, and reports whether the step is one. It
+// flowStep reads a block, trigger or deploy step, and reports whether the step is one. It
 // drops what the step inherited for running on an agent.
 func (p *parser) flowStep(m *mapping, s *ci.Step, index int) bool {
 	kind := "block"
 	if m.keys[kind] == nil {
 		kind = "trigger"
+	}
+	if m.keys[kind] == nil {
+		kind = "deploy"
 	}
 	if m.keys[kind] == nil {
 		return false
@@ -66,6 +69,9 @@ func (p *parser) flowStep(m *mapping, s *ci.Step, index int) bool {
 		return true // the mapping has reported the missing value
 	}
 	for _, key := range m.list {
+		if kind == "deploy" && key == "image" {
+			continue
+		}
 		if key != kind && slices.Contains(stepKeys.known, key) && !slices.Contains(flowStepKeys, key) {
 			p.errorf(m.keys[key], codeValue, "move it to a step of its own", "a %s step runs on no agent and cannot have %s", kind, key)
 		}
@@ -81,6 +87,13 @@ func (p *parser) flowStep(m *mapping, s *ci.Step, index int) bool {
 	}
 	if v := m.at("timeout"); v != nil {
 		s.Timeout, _ = p.duration(v, "timeout")
+	}
+	if kind == "deploy" {
+		s.Deploy, s.Outputs = p.deployStep(m, index), map[string]string{}
+		for _, name := range words(`environment service release deployment promotion url`) {
+			s.Outputs[name] = name
+		}
+		return true
 	}
 	if kind == "trigger" {
 		s.Trigger, s.Outputs = p.childRun(m.vals[kind], index), map[string]string{"run": "run"}

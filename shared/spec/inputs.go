@@ -16,7 +16,7 @@ func (p *parser) inputs(index map[string]int) {
 	for i := range p.w.Steps {
 		s, sn := &p.w.Steps[i], p.steps[i]
 		list := sn.m.at("inputs")
-		if list == nil || s.Block != nil || s.Trigger != nil {
+		if list == nil || !s.OnAgent() {
 			continue
 		}
 		seen := map[string]bool{}

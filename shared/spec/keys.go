@@ -34,10 +34,10 @@ var (
 		known: words(`id name needs if skip image pull executor run shell command env queue tags resources services
 			timeout queue_timeout cancel retry soft_fail outputs inputs artifacts cache docker completion
 			tests annotations checkout s3 network on_disconnect lost_after secrets id_tokens registry_auth
-			block trigger priority manual_retry
+			block trigger deploy priority manual_retry
 			matrix shards uses with if_changed`),
 		later: words(`environment concurrency notify affinity
-			exclusive deploy`),
+			exclusive`),
 	}
 	defaultsKeys = keySet{
 		what: "defaults",

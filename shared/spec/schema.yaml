@@ -122,6 +122,7 @@ definitions:
       uses: { description: The template that supplies the step's keys, type: string }
       with: { description: Values for the template's parameters, <<: *values }
       block: { description: Wait for an approval, anyOf: [*text, { $ref: "#/definitions/block" }] }
+      deploy: { description: Deploy the service to an environment, anyOf: [*text, { $ref: "#/definitions/deploy" }] }
       trigger: { description: Start a run of another workflow, anyOf: [*text, { $ref: "#/definitions/trigger" }] }
 
   upload:
@@ -355,6 +356,15 @@ definitions:
       users: { description: Users who may approve, <<: *texts }
       min: { description: Number of approvals, <<: *integer }
       not_author: { description: Refuse an approval by the run's author, <<: *boolean }
+
+  deploy:
+    title: a deploy step
+    <<: *object
+    required: [environment]
+    properties:
+      environment: { description: The environment to deploy to, <<: *text }
+      image: { description: The image; by default release.image of the service file, <<: *text }
+      file: { description: The service file; by default .slipway/service.yaml, <<: *text }
 
   trigger:
     title: trigger

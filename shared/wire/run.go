@@ -74,6 +74,7 @@ func step(r *ci.Run, s *ci.StepRun, def *ci.Step, c RunContext) *pb.Step {
 			m.Group, m.Matrix, m.ShardIndex, m.ShardCount = v.Group, v.Matrix, int32(v.Shard), int32(v.Shards)
 		}
 		m.Block, m.ChildRun, m.NoManualRetry = block(s, def.Block), string(s.Child), def.NoManualRetry
+		m.Promotion = s.Promotion
 	}
 	if s.SkippedBy.Name != "" {
 		m.SkippedBy = s.SkippedBy.String()

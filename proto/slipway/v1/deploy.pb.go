@@ -36,6 +36,7 @@ type DeployRequest struct {
 	Release        string `protobuf:"bytes,7,opt,name=release,proto3" json:"release,omitempty"`
 	Note           string `protobuf:"bytes,8,opt,name=note,proto3" json:"note,omitempty"`
 	IdempotencyKey string `protobuf:"bytes,9,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	BreakGlass     bool   `protobuf:"varint,10,opt,name=break_glass,json=breakGlass,proto3" json:"break_glass,omitempty"` // needs note
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -133,11 +134,19 @@ func (x *DeployRequest) GetIdempotencyKey() string {
 	return ""
 }
 
+func (x *DeployRequest) GetBreakGlass() bool {
+	if x != nil {
+		return x.BreakGlass
+	}
+	return false
+}
+
 type DeployResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Deployment    *Deployment            `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`
 	Release       *Release               `protobuf:"bytes,2,opt,name=release,proto3" json:"release,omitempty"`
 	Warnings      []*Problem             `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Promotion     *Promotion             `protobuf:"bytes,4,opt,name=promotion,proto3" json:"promotion,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -193,6 +202,13 @@ func (x *DeployResponse) GetWarnings() []*Problem {
 	return nil
 }
 
+func (x *DeployResponse) GetPromotion() *Promotion {
+	if x != nil {
+		return x.Promotion
+	}
+	return nil
+}
+
 type RollbackRequest struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Environment    string                 `protobuf:"bytes,1,opt,name=environment,proto3" json:"environment,omitempty"`
@@ -201,6 +217,7 @@ type RollbackRequest struct {
 	To             int32                  `protobuf:"varint,4,opt,name=to,proto3" json:"to,omitempty"` // a deployment's number; default: the one that served before the current release and configuration
 	Note           string                 `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
 	IdempotencyKey string                 `protobuf:"bytes,6,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	BreakGlass     bool                   `protobuf:"varint,7,opt,name=break_glass,json=breakGlass,proto3" json:"break_glass,omitempty"` // needs note
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -277,9 +294,17 @@ func (x *RollbackRequest) GetIdempotencyKey() string {
 	return ""
 }
 
+func (x *RollbackRequest) GetBreakGlass() bool {
+	if x != nil {
+		return x.BreakGlass
+	}
+	return false
+}
+
 type RollbackResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Deployment    *Deployment            `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	Promotion     *Promotion             `protobuf:"bytes,2,opt,name=promotion,proto3" json:"promotion,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -321,12 +346,19 @@ func (x *RollbackResponse) GetDeployment() *Deployment {
 	return nil
 }
 
+func (x *RollbackResponse) GetPromotion() *Promotion {
+	if x != nil {
+		return x.Promotion
+	}
+	return nil
+}
+
 var File_slipway_v1_deploy_proto protoreflect.FileDescriptor
 
 const file_slipway_v1_deploy_proto_rawDesc = "" +
 	"\n" +
 	"\x17slipway/v1/deploy.proto\x12\n" +
-	"slipway.v1\x1a\x18slipway/v1/hosting.proto\x1a\x16slipway/v1/types.proto\"\x87\x02\n" +
+	"slipway.v1\x1a\x18slipway/v1/hosting.proto\x1a\x1bslipway/v1/promotions.proto\x1a\x16slipway/v1/types.proto\"\xa8\x02\n" +
 	"\rDeployRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12!\n" +
@@ -336,24 +368,31 @@ const file_slipway_v1_deploy_proto_rawDesc = "" +
 	"\aservice\x18\x06 \x01(\tR\aservice\x12\x18\n" +
 	"\arelease\x18\a \x01(\tR\arelease\x12\x12\n" +
 	"\x04note\x18\b \x01(\tR\x04note\x12'\n" +
-	"\x0fidempotency_key\x18\t \x01(\tR\x0eidempotencyKey\"\xa8\x01\n" +
+	"\x0fidempotency_key\x18\t \x01(\tR\x0eidempotencyKey\x12\x1f\n" +
+	"\vbreak_glass\x18\n" +
+	" \x01(\bR\n" +
+	"breakGlass\"\xdd\x01\n" +
 	"\x0eDeployResponse\x126\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\v2\x16.slipway.v1.DeploymentR\n" +
 	"deployment\x12-\n" +
 	"\arelease\x18\x02 \x01(\v2\x13.slipway.v1.ReleaseR\arelease\x12/\n" +
-	"\bwarnings\x18\x03 \x03(\v2\x13.slipway.v1.ProblemR\bwarnings\"\xb2\x01\n" +
+	"\bwarnings\x18\x03 \x03(\v2\x13.slipway.v1.ProblemR\bwarnings\x123\n" +
+	"\tpromotion\x18\x04 \x01(\v2\x15.slipway.v1.PromotionR\tpromotion\"\xd3\x01\n" +
 	"\x0fRollbackRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
 	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\x05R\x02to\x12\x12\n" +
 	"\x04note\x18\x05 \x01(\tR\x04note\x12'\n" +
-	"\x0fidempotency_key\x18\x06 \x01(\tR\x0eidempotencyKey\"J\n" +
+	"\x0fidempotency_key\x18\x06 \x01(\tR\x0eidempotencyKey\x12\x1f\n" +
+	"\vbreak_glass\x18\a \x01(\bR\n" +
+	"breakGlass\"\x7f\n" +
 	"\x10RollbackResponse\x126\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\v2\x16.slipway.v1.DeploymentR\n" +
-	"deployment2\x97\x01\n" +
+	"deployment\x123\n" +
+	"\tpromotion\x18\x02 \x01(\v2\x15.slipway.v1.PromotionR\tpromotion2\x97\x01\n" +
 	"\rDeployService\x12?\n" +
 	"\x06Deploy\x12\x19.slipway.v1.DeployRequest\x1a\x1a.slipway.v1.DeployResponse\x12E\n" +
 	"\bRollback\x12\x1b.slipway.v1.RollbackRequest\x1a\x1c.slipway.v1.RollbackResponseB\xa0\x01\n" +
@@ -382,21 +421,24 @@ var file_slipway_v1_deploy_proto_goTypes = []any{
 	(*Deployment)(nil),       // 4: slipway.v1.Deployment
 	(*Release)(nil),          // 5: slipway.v1.Release
 	(*Problem)(nil),          // 6: slipway.v1.Problem
+	(*Promotion)(nil),        // 7: slipway.v1.Promotion
 }
 var file_slipway_v1_deploy_proto_depIdxs = []int32{
 	4, // 0: slipway.v1.DeployResponse.deployment:type_name -> slipway.v1.Deployment
 	5, // 1: slipway.v1.DeployResponse.release:type_name -> slipway.v1.Release
 	6, // 2: slipway.v1.DeployResponse.warnings:type_name -> slipway.v1.Problem
-	4, // 3: slipway.v1.RollbackResponse.deployment:type_name -> slipway.v1.Deployment
-	0, // 4: slipway.v1.DeployService.Deploy:input_type -> slipway.v1.DeployRequest
-	2, // 5: slipway.v1.DeployService.Rollback:input_type -> slipway.v1.RollbackRequest
-	1, // 6: slipway.v1.DeployService.Deploy:output_type -> slipway.v1.DeployResponse
-	3, // 7: slipway.v1.DeployService.Rollback:output_type -> slipway.v1.RollbackResponse
-	6, // [6:8] is the sub-list for method output_type
-	4, // [4:6] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	7, // 3: slipway.v1.DeployResponse.promotion:type_name -> slipway.v1.Promotion
+	4, // 4: slipway.v1.RollbackResponse.deployment:type_name -> slipway.v1.Deployment
+	7, // 5: slipway.v1.RollbackResponse.promotion:type_name -> slipway.v1.Promotion
+	0, // 6: slipway.v1.DeployService.Deploy:input_type -> slipway.v1.DeployRequest
+	2, // 7: slipway.v1.DeployService.Rollback:input_type -> slipway.v1.RollbackRequest
+	1, // 8: slipway.v1.DeployService.Deploy:output_type -> slipway.v1.DeployResponse
+	3, // 9: slipway.v1.DeployService.Rollback:output_type -> slipway.v1.RollbackResponse
+	8, // [8:10] is the sub-list for method output_type
+	6, // [6:8] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_deploy_proto_init() }
@@ -405,6 +447,7 @@ func file_slipway_v1_deploy_proto_init() {
 		return
 	}
 	file_slipway_v1_hosting_proto_init()
+	file_slipway_v1_promotions_proto_init()
 	file_slipway_v1_types_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

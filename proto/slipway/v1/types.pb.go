@@ -313,6 +313,7 @@ type Step struct {
 	ShardCount    int32                  `protobuf:"varint,43,opt,name=shard_count,json=shardCount,proto3" json:"shard_count,omitempty"`           // 0 if it is not sharded
 	Block         *Block                 `protobuf:"bytes,30,opt,name=block,proto3" json:"block,omitempty"`                                        // set for a block step; while it is blocked, message is its prompt
 	ChildRun      string                 `protobuf:"bytes,31,opt,name=child_run,json=childRun,proto3" json:"child_run,omitempty"`                  // the run that a trigger step has started
+	Promotion     string                 `protobuf:"bytes,50,opt,name=promotion,proto3" json:"promotion,omitempty"`                                // that a deploy step has requested
 	NoManualRetry string                 `protobuf:"bytes,32,opt,name=no_manual_retry,json=noManualRetry,proto3" json:"no_manual_retry,omitempty"` // why the step may not be retried once it has run
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -512,6 +513,13 @@ func (x *Step) GetBlock() *Block {
 func (x *Step) GetChildRun() string {
 	if x != nil {
 		return x.ChildRun
+	}
+	return ""
+}
+
+func (x *Step) GetPromotion() string {
+	if x != nil {
+		return x.Promotion
 	}
 	return ""
 }
@@ -2532,7 +2540,7 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\venvironment\x18( \x01(\tR\venvironment\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd1\a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xef\a\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -2566,7 +2574,8 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\vshard_count\x18+ \x01(\x05R\n" +
 	"shardCount\x12'\n" +
 	"\x05block\x18\x1e \x01(\v2\x11.slipway.v1.BlockR\x05block\x12\x1b\n" +
-	"\tchild_run\x18\x1f \x01(\tR\bchildRun\x12&\n" +
+	"\tchild_run\x18\x1f \x01(\tR\bchildRun\x12\x1c\n" +
+	"\tpromotion\x182 \x01(\tR\tpromotion\x12&\n" +
 	"\x0fno_manual_retry\x18  \x01(\tR\rnoManualRetry\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

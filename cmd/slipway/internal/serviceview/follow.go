@@ -108,8 +108,13 @@ func Report(ctx context.Context, env *cli.Env, d *pb.Deployment, wait bool) erro
 	if err != nil {
 		return err
 	}
-	d = res.GetDeployment()
-	err = env.Print(res, name, func() error {
+	return Result(env, res)
+}
+
+// Result prints a deployment that has ended, and returns an error unless it succeeded.
+func Result(env *cli.Env, res *pb.GetDeploymentResponse) error {
+	d := res.GetDeployment()
+	err := env.Print(res, strconv.Itoa(int(d.GetNumber())), func() error {
 		if d.GetPhase() != "succeeded" {
 			return nil
 		}

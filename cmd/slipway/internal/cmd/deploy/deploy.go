@@ -11,13 +11,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/promotionview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
-const waitUsage = "show the rollout's progress, and exit with an error unless it succeeds"
+const (
+	waitUsage       = "show the progress of the gates, rollout and verification, and exit with an error unless they succeed"
+	breakGlassUsage = "bypass the gates in an emergency, if a policy allows it; needs --message and a later review"
+)
 
 // Command returns `slipway deploy`.
 func Command(env *cli.Env) *cobra.Command {
@@ -28,7 +32,7 @@ func Command(env *cli.Env) *cobra.Command {
 		Short: "Deploy an image or a release to an environment",
 		Long: `Create a release from the service file and an image, and roll it out. A tag is resolved
 to a digest by the first host that pulls it. With --release, deploy an existing release
-instead. If the rollout fails, the previous release keeps serving.`,
+instead. The environment's gates apply. If the rollout fails, the previous release keeps serving.`,
 		Example: `  slipway deploy beta --image registry.example.com/api:1.4 --wait
   slipway deploy beta -f db.yaml --image postgres:17
   slipway deploy prod --release r12 --wait`,
@@ -44,7 +48,7 @@ instead. If the rollout fails, the previous release keeps serving.`,
 			req.Environment, req.Tenant = args[0], env.Tenant
 			res, err := deploys.Deploy(cmd.Context(), &req)
 			if err != nil {
-				return err
+				return promotionview.Refusal(err)
 			}
 			for _, w := range res.GetWarnings() {
 				if !env.Quiet {
@@ -53,7 +57,7 @@ instead. If the rollout fails, the previous release keeps serving.`,
 					})
 				}
 			}
-			return serviceview.Report(cmd.Context(), env, res.GetDeployment(), wait)
+			return promotionview.ReportDeployment(cmd.Context(), env, res.GetPromotion(), res.GetDeployment(), wait)
 		},
 	}
 	f := cmd.Flags()
@@ -62,6 +66,7 @@ instead. If the rollout fails, the previous release keeps serving.`,
 	f.StringVar(&req.Release, "release", "", "deploy this existing `RELEASE`, such as r12")
 	f.StringVarP(&req.Note, "message", "m", "", "`TEXT` for the history and the audit log")
 	f.BoolVar(&wait, "wait", false, waitUsage)
+	f.BoolVar(&req.BreakGlass, "break-glass", false, breakGlassUsage)
 	serviceview.ServiceFlag(cmd, &req.Service)
 	return cmd
 }
@@ -114,15 +119,16 @@ not run, and the data in volumes is not changed.`,
 			}
 			res, err := deploys.Rollback(cmd.Context(), &req)
 			if err != nil {
-				return err
+				return promotionview.Refusal(err)
 			}
-			return serviceview.Report(cmd.Context(), env, res.GetDeployment(), wait)
+			return promotionview.ReportDeployment(cmd.Context(), env, res.GetPromotion(), res.GetDeployment(), wait)
 		},
 	}
 	f := cmd.Flags()
 	f.Int32Var(&req.To, "to", 0, "restore the deployment with this `NUMBER` in the service's history")
 	f.StringVarP(&req.Note, "message", "m", "", "`TEXT` for the history and the audit log")
 	f.BoolVar(&wait, "wait", false, waitUsage)
+	f.BoolVar(&req.BreakGlass, "break-glass", false, breakGlassUsage)
 	serviceview.ServiceFlag(cmd, &req.Service)
 	return cmd
 }

@@ -17,7 +17,7 @@ import (
 
 // Command returns `slipway release`.
 func Command(env *cli.Env) *cobra.Command {
-	return cli.Noun("release", "Inspect the releases of a service", listCommand(env), showCommand(env))
+	return cli.Noun("release", "Inspect and block the releases of a service", listCommand(env), showCommand(env), blockCommand(env), unblockCommand(env))
 }
 
 func listCommand(env *cli.Env) *cobra.Command {

@@ -1,0 +1,176 @@
+package promotion
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/promotionview"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+)
+
+type client = slipwayv1connect.PromotionServiceClient
+
+// Command returns `slipway promotion`.
+func Command(env *cli.Env) *cobra.Command {
+	reject := func(ctx context.Context, c client, id, note string) (*pb.Promotion, error) {
+		res, err := c.RejectPromotion(ctx, &pb.RejectPromotionRequest{Id: id, Note: note})
+		return res.GetPromotion(), err
+	}
+	cancel := func(ctx context.Context, c client, id, note string) (*pb.Promotion, error) {
+		res, err := c.CancelPromotion(ctx, &pb.CancelPromotionRequest{Id: id, Note: note})
+		return res.GetPromotion(), err
+	}
+	review := func(ctx context.Context, c client, id, note string) (*pb.Promotion, error) {
+		res, err := c.ReviewPromotion(ctx, &pb.ReviewPromotionRequest{Id: id, Note: note})
+		return res.GetPromotion(), err
+	}
+	return cli.Noun("promotion", "List, approve and cancel promotions",
+		listCommand(env), showCommand(env), approveCommand(env),
+		actionCommand(env, "reject", "rejected", "Reject a promotion that waits for approval", reject),
+		actionCommand(env, "cancel", "canceled", "Withdraw a promotion, or stop its rollout or verification", cancel),
+		actionCommand(env, "review", "reviewed", "Record your review of another user's break-glass promotion", review))
+}
+
+func listCommand(env *cli.Env) *cobra.Command {
+	var req pb.ListPromotionsRequest
+	cmd := &cobra.Command{
+		Use:     "ls [ENV]",
+		Aliases: []string{"list"},
+		Short:   "List promotions, newest first",
+		Example: `  slipway promotion ls --needs-approval
+  slipway promotion ls prod --service api`,
+		Args: cli.AtMost(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := promotionview.Client(env)
+			if err != nil {
+				return err
+			}
+			req.Environment, req.Tenant = strings.Join(args, ""), env.Tenant
+			res, err := c.ListPromotions(cmd.Context(), &req)
+			if err != nil {
+				return err
+			}
+			return cli.PrintList(env, res, res.GetPromotions(), (*pb.Promotion).GetId, func() error { return promotionview.Table(env, res.GetPromotions()) })
+		},
+	}
+	f := cmd.Flags()
+	f.StringVarP(&req.Service, "service", "s", "", "list only the service with this `NAME`")
+	f.BoolVar(&req.Open, "open", false, "list only promotions that have not ended")
+	f.BoolVar(&req.NeedsApproval, "needs-approval", false, "list only promotions that wait for an approval")
+	f.BoolVar(&req.NeedsReview, "needs-review", false, "list only break-glass promotions without a review")
+	f.Int32Var(&req.Limit, "limit", 20, "list at most `N` promotions")
+	return cmd
+}
+
+func showCommand(env *cli.Env) *cobra.Command {
+	var wait bool
+	cmd := &cobra.Command{
+		Use:   "show PROMOTION",
+		Short: "Show a promotion with its gates and commits",
+		Args:  cli.Exactly(1, "the ID of a promotion"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := promotionview.Client(env)
+			if err != nil {
+				return err
+			}
+			res, err := c.GetPromotion(cmd.Context(), &pb.GetPromotionRequest{Id: args[0]})
+			if err != nil {
+				return err
+			}
+			p := res.GetPromotion()
+			if wait {
+				return promotionview.Report(cmd.Context(), env, p, true)
+			}
+			return env.Print(p, p.GetId(), func() error { return printPromotion(env, p) })
+		},
+	}
+	cmd.Flags().BoolVar(&wait, "wait", false, waitUsage)
+	return cmd
+}
+
+func printPromotion(env *cli.Env, p *pb.Promotion) error {
+	now, deployment, breakGlass := time.Now(), "", ""
+	if p.GetDeployment() != 0 {
+		deployment = fmt.Sprint(p.GetDeployment())
+	}
+	switch b := p.GetBreakGlass(); {
+	case b.GetReviewedBy() != "":
+		breakGlass = strings.TrimSuffix("reviewed by "+b.GetReviewedBy()+": "+b.GetNote(), ": ")
+	case b.GetDueAt() != nil:
+		breakGlass = "needs a review by " + b.GetDueAt().AsTime().Local().Format(time.DateTime)
+	case b != nil:
+		breakGlass = "requested"
+	}
+	serviceview.Fields(env.Out,
+		"Promotion", fmt.Sprintf("%s of %s %s to %s", p.GetId(), p.GetService(), p.GetRelease(), serviceview.Place(p)), "State", promotionview.State(p),
+		"Requested", fmt.Sprintf("%s by %s (%s)", render.Ago(p.GetCreatedAt(), now), p.GetRequestedBy(), p.GetVia()), "Reason", p.GetNote(),
+		"Break-glass", breakGlass, "Image", p.GetImage(), "Commit", p.GetCommit(), "Revision", p.GetRevision(), "Step", p.GetStep(),
+		"Built by", p.GetBuildRun(), "Deployment", deployment, "Deploy run", p.GetDeployRun(), "Verify run", p.GetVerifyRun())
+	for _, a := range p.GetApprovals() {
+		serviceview.Fields(env.Out, "Approved", strings.TrimSuffix(render.Ago(a.GetAt(), now)+" by "+a.GetUser()+": "+a.GetNote(), ": "))
+	}
+	if _, rest, more := strings.Cut(p.GetMessage(), "\n"); more {
+		fmt.Fprintln(env.Out, " ", serviceview.Lines(rest))
+	}
+	return promotionview.Gates(env, env.Out, p.GetVerdict(), p.GetChanges())
+}
+
+func approveCommand(env *cli.Env) *cobra.Command {
+	var req pb.ApprovePromotionRequest
+	var wait bool
+	cmd := &cobra.Command{
+		Use:   "approve PROMOTION",
+		Short: "Approve a promotion as the signed-in user",
+		Long: `Approve a promotion. The approval counts for this release, configuration, secret versions
+and policies only. If one of them changes before the rollout starts, approve it again.`,
+		Example: `  slipway promotion approve p-3f9a1c2b7d4e --wait`,
+		Args:    cli.Exactly(1, "the ID of a promotion"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := promotionview.Client(env)
+			if err != nil {
+				return err
+			}
+			req.Id = args[0]
+			res, err := c.ApprovePromotion(cmd.Context(), &req)
+			if err != nil {
+				return err
+			}
+			return promotionview.Report(cmd.Context(), env, res.GetPromotion(), wait)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVarP(&req.Note, "reason", "m", "", "`TEXT` for the audit log")
+	f.StringVar(&req.Revision, "revision", "", "approve only if the promotion still has this `REVISION`")
+	f.BoolVar(&wait, "wait", false, waitUsage)
+	return cmd
+}
+
+func actionCommand(env *cli.Env, verb, past, short string, act func(ctx context.Context, c client, id, note string) (*pb.Promotion, error)) *cobra.Command {
+	var note string
+	cmd := &cobra.Command{
+		Use:   verb + " PROMOTION",
+		Short: short,
+		Args:  cli.Exactly(1, "the ID of a promotion"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := promotionview.Client(env)
+			if err != nil {
+				return err
+			}
+			p, err := act(cmd.Context(), c, args[0], note)
+			if err != nil {
+				return err
+			}
+			return env.Print(p, p.GetId(), env.Line("%s %s", past, promotionview.Title(p)))
+		},
+	}
+	cmd.Flags().StringVarP(&note, "reason", "m", "", "`TEXT` for the history and the audit log")
+	return cmd
+}

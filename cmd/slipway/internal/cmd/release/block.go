@@ -1,0 +1,74 @@
+package release
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/promotionview"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+func blockCommand(env *cli.Env) *cobra.Command {
+	var req pb.BlockReleaseRequest
+	cmd := &cobra.Command{
+		Use:   "block RELEASE",
+		Short: "Stop a release from being deployed to any environment",
+		Long: `Block a release and every other release of the same image. Its rollouts stop, and no
+promotion or rollback deploys it. Environments that already run it keep running it.`,
+		Example: `  slipway release block r12 --reason "corrupts invoices"`,
+		Args:    cli.Exactly(1, "a release, such as r12"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := promotionview.Client(env)
+			if err != nil {
+				return err
+			}
+			req.Release, req.Tenant = args[0], env.Tenant
+			if req.Service, err = serviceview.DefaultService(cmd.Context(), req.GetService()); err != nil {
+				return err
+			}
+			res, err := client.BlockRelease(cmd.Context(), &req)
+			if err != nil {
+				return err
+			}
+			text := fmt.Sprintf("blocked %s %s", res.GetService(), res.GetRelease())
+			if running := res.GetEnvironments(); len(running) > 0 {
+				text += "; it still runs in " + strings.Join(running, ", ") + ": see `slipway rollback`"
+			}
+			return env.Print(res, res.GetRelease(), env.Line("%s", text))
+		},
+	}
+	cmd.Flags().StringVarP(&req.Reason, "reason", "m", "", "why the release must not ship, as `TEXT` (required)")
+	serviceview.ServiceFlag(cmd, &req.Service)
+	return cmd
+}
+
+func unblockCommand(env *cli.Env) *cobra.Command {
+	var req pb.UnblockReleaseRequest
+	cmd := &cobra.Command{
+		Use:   "unblock RELEASE",
+		Short: "Allow a blocked release to be deployed again",
+		Args:  cli.Exactly(1, "a release, such as r12"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := promotionview.Client(env)
+			if err != nil {
+				return err
+			}
+			req.Release, req.Tenant = args[0], env.Tenant
+			if req.Service, err = serviceview.DefaultService(cmd.Context(), req.GetService()); err != nil {
+				return err
+			}
+			res, err := client.UnblockRelease(cmd.Context(), &req)
+			if err != nil {
+				return err
+			}
+			return env.Print(res, res.GetRelease(), env.Line("unblocked %s %s", res.GetService(), res.GetRelease()))
+		},
+	}
+	cmd.Flags().StringVarP(&req.Reason, "reason", "m", "", "`TEXT` for the audit log")
+	serviceview.ServiceFlag(cmd, &req.Service)
+	return cmd
+}

@@ -1,0 +1,178 @@
+package pipeline
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/links"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/promotion"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+const (
+	// historyTimeout bounds how long a slow forge delays a promotion.
+	historyTimeout = 20 * time.Second
+	// failureLife is how long a failure to read history is cached.
+	failureLife = 15 * time.Second
+	// maxCached bounds the cache of changes, in paths and commits.
+	maxCached = 200_000
+)
+
+// changes are the commits and files that a promotion ships.
+type changes struct {
+	commits   []forge.LogCommit
+	files     []string
+	complete  bool
+	truncated bool // commits
+	commitURL string
+	// problem says why they are unknown. It is temporary if another attempt may succeed.
+	problem   string
+	temporary bool
+}
+
+// span is a range of commits. An empty base stands for a first deployment.
+type span struct {
+	repo       ci.RepoID
+	base, head string
+}
+
+// spanOf returns what deploying a release to a key changes.
+func spanOf(v *state.View, k service.Key, release string) span {
+	r := v.Release(release)
+	if r == nil || r.Repo == "" {
+		return span{}
+	}
+	s := span{repo: r.Repo, head: r.Source.SHA}
+	// After a release without a commit, the last one with a commit is the best base.
+	for _, d := range v.Deployments(k) {
+		if from := v.Release(d.Release); d.Phase == service.PhaseSucceeded && from.Repo != "" {
+			if from.Repo == r.Repo || from.Source.Repo == r.Source.Repo {
+				s.base = from.Source.SHA
+			}
+			break
+		}
+	}
+	return s
+}
+
+func (c changes) summary(v *state.View, k service.Key) promotion.Changes {
+	out := promotion.Changes{Unknown: c.problem, CommitURL: c.commitURL, More: c.truncated || len(c.commits) > promotion.MaxCommits}
+	if r := serving(v, k); r != nil {
+		out.From = r.Name()
+	}
+	for _, commit := range c.commits[:min(len(c.commits), promotion.MaxCommits)] {
+		subject, _, _ := strings.Cut(commit.Message, "\n")
+		stored := promotion.Commit{SHA: commit.SHA, Author: oneLine(commit.Author, 80), Subject: oneLine(subject, 160)}
+		if year := commit.Time.Year(); year > 1970 && year < 9999 {
+			stored.Time = commit.Time.UTC()
+		}
+		out.Commits = append(out.Commits, stored)
+	}
+	return out
+}
+
+func oneLine(text string, limit int) string {
+	text = strings.Map(func(r rune) rune {
+		if r < ' ' || r >= 0x7f && r < 0xa0 {
+			return ' '
+		}
+		return r
+	}, text)
+	return ci.Cut(strings.TrimSpace(text), limit)
+}
+
+type cachedChanges struct {
+	changes
+	expires time.Time // of a failure
+}
+
+// cached returns the result of read for a key, reading it if necessary.
+func (s *Service) cached(key span, read func() (changes, error)) changes {
+	s.mu.Lock()
+	c, ok := s.cache[key]
+	s.mu.Unlock()
+	if ok && (c.expires.IsZero() || time.Now().Before(c.expires)) {
+		return c.changes
+	}
+	found, err := read()
+	c = cachedChanges{changes: found}
+	if err = links.Explain("repo", err); err != nil {
+		c = cachedChanges{changes{problem: oneLine("cannot read the repository: "+err.Error(), 300), temporary: temporary(err)}, time.Now().Add(failureLife)}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.cachedSize += 1 + 10*len(c.commits) + len(c.files); s.cachedSize > maxCached {
+		clear(s.cache)
+		s.cachedSize = 0
+	}
+	s.cache[key] = c
+	return c.changes
+}
+
+// changes reads a span from the forge. The result is shared, so a caller's cancellation does not stop the read.
+func (s *Service) changes(ctx context.Context, sp span) changes {
+	if sp.repo == "" {
+		return changes{problem: "the release was not built from a linked repository"}
+	}
+	return s.cached(sp, func() (changes, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), historyTimeout)
+		defer cancel()
+		return s.readChanges(ctx, sp)
+	})
+}
+
+func (s *Service) readChanges(ctx context.Context, sp span) (c changes, _ error) {
+	repo := s.cfg.Store.View().Repo(sp.repo)
+	if repo == nil {
+		return c, ci.Errorf(ci.NotFound, "it is no longer linked")
+	}
+	client, err := s.cfg.Client(ctx, repo)
+	if err != nil {
+		return c, err
+	}
+	history, ok := client.(forge.History)
+	if !ok {
+		return c, ci.Errorf(ci.Unsupported, "its forge lists no commits")
+	}
+	log, err := history.Log(ctx, repo.Name, sp.base, sp.head)
+	if err != nil {
+		return c, err
+	}
+	var files forge.Changes
+	if sp.base == "" {
+		files, err = history.AllFiles(ctx, repo.Name, sp.head)
+	} else {
+		files, err = client.Changes(ctx, repo.Name, sp.base, sp.head)
+	}
+	c = changes{files: files.Paths, complete: !log.Incomplete && !files.Incomplete, truncated: log.Incomplete}
+	if repo.WebURL != "" {
+		c.commitURL = repo.WebURL + "/commit/"
+	}
+	for _, commit := range log.Commits {
+		commit.Message = ci.Cut(commit.Message, 4<<10)
+		if repo.Dir == "" || commit.SHA == sp.head || s.touches(ctx, client, repo, commit) {
+			c.commits = append(c.commits, commit)
+		}
+	}
+	if err == nil {
+		err = ctx.Err()
+	}
+	return c, err
+}
+
+// touches reports whether a commit of a monorepo may change the linked directory.
+func (s *Service) touches(ctx context.Context, client forge.Forge, repo *ci.Repo, c forge.LogCommit) bool {
+	if len(c.Parents) == 0 {
+		return true
+	}
+	diff := s.cached(span{repo: repo.ID, base: "parent", head: c.SHA}, func() (changes, error) {
+		files, err := client.Changes(ctx, repo.Name, c.Parents[0], c.SHA)
+		return changes{files: files.Paths, complete: !files.Incomplete}, err
+	})
+	return !diff.complete || slices.ContainsFunc(diff.files, func(file string) bool { return strings.HasPrefix(file, repo.Dir+"/") })
+}

@@ -1,0 +1,277 @@
+package pipeline
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	gates "github.com/slipway-ci/slipway/coordinator/policy"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/policy"
+	"github.com/slipway-ci/slipway/shared/promotion"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+// Evaluation is the result of a promotion's gates at one time.
+type Evaluation struct {
+	promotion.Decision
+	facts gates.Promotion
+	// rules are the distinct approval rules of the service files that apply.
+	rules []*policy.Approvals
+}
+
+// evaluate is the only place where a promotion meets its gates. It is pure. It returns an
+// error if the state would refuse the deployment whatever the gates say.
+func evaluate(v *state.View, p *promotion.Promotion, now time.Time, shipped changes) (Evaluation, error) {
+	d, err := v.PlanDeployment(state.DeploymentOf(p))
+	if err != nil {
+		return Evaluation{}, err
+	}
+	r := v.Release(d.Release)
+	if p.Key.Sandbox == "" && r.File.For(p.Key.Environment).Sandbox != nil {
+		return Evaluation{}, ci.FieldErrorf(ci.Invalid, "environment", "environment %s holds the sandboxes of %s, which pull requests deploy", p.Key.Environment, r.Service)
+	}
+	e := Evaluation{rules: approvalRules(v, p.Key, r), facts: facts(v, p, r, now, shipped)}
+	if !guarded(v, p.Key, r) {
+		e.unguard(p)
+	}
+	e.Revision = revision(d, gates.EvaluatePromotion(e.facts).Policies, e.rules)
+	for _, a := range p.Approvals {
+		if rights, _ := v.Rights(a.User, now); a.Revision == e.Revision && rights.In(r.Tenant).Covers(ci.RoleMember) {
+			e.facts.Approvals = append(e.facts.Approvals, gates.Approval{User: user(v, a.User, now), At: a.At})
+		}
+	}
+	decision := gates.EvaluatePromotion(e.facts)
+	e.Verdict, e.AutoRollback, e.ReviewWithin = decision.Verdict, decision.AutoRollback && p.Key.Sandbox == "", decision.ReviewWithin
+	for _, rule := range e.rules {
+		with := e.facts
+		with.ServiceApprovals = rule
+		for _, c := range gates.EvaluatePromotion(with).Conditions {
+			if c.Gate == policy.GateApprovals && c.Source == policy.SourceServiceFile {
+				e.Verdict.Conditions = append(e.Verdict.Conditions, c)
+			}
+		}
+	}
+	if shipped.temporary && p.Via != promotion.ViaRollback {
+		e.withoutAuthors()
+	}
+	e.Changes = shipped.summary(v, p.Key)
+	if p.Via != promotion.ViaRollback {
+		e.Verify = verification(v, p.Key, r)
+	}
+	return e, nil
+}
+
+// unguard leaves an environment without a policy or approvals open to direct changes. Only
+// the pipeline and `promote` follow the pipeline's order there.
+func (e *Evaluation) unguard(p *promotion.Promotion) {
+	if p.Via == promotion.ViaPipeline || p.Via == promotion.ViaPromote {
+		return
+	}
+	e.facts.Upstream, e.facts.Hold, e.facts.Rollback = nil, "", false
+	if p.Via == promotion.ViaRollback {
+		e.facts.Unreviewed = nil
+	}
+}
+
+// withoutAuthors closes the approval gates while the repository cannot say who wrote the commits.
+func (e *Evaluation) withoutAuthors() {
+	for i := range e.Verdict.Conditions {
+		if c := &e.Verdict.Conditions[i]; c.Gate == policy.GateApprovals && c.Met && !c.Waived {
+			c.Met, c.Why = false, c.Why+", but the commits' authors cannot be read from the repository yet"
+		}
+	}
+}
+
+// CheckApprover returns why a user's approval would not count, or nil.
+func (e *Evaluation) CheckApprover(v *state.View, name string, now time.Time) error {
+	if !slices.ContainsFunc(e.Verdict.Conditions, asksUsers) {
+		return ci.Errorf(ci.Conflict, "the promotion needs no approval")
+	}
+	var err error
+	for i := range max(len(e.rules), 1) {
+		with := e.facts
+		if i < len(e.rules) {
+			with.ServiceApprovals = e.rules[i]
+		}
+		if err = gates.CheckApprover(with, user(v, name, now)); err == nil {
+			return nil
+		}
+	}
+	return ci.Errorf(ci.Forbidden, "%w", err)
+}
+
+// HasApproved reports whether a user has approved the current revision, and the approval has not expired.
+func (e *Evaluation) HasApproved(name string) bool {
+	expired := slices.ContainsFunc(e.Verdict.Unmet(), func(c policy.Condition) bool { return strings.Contains(c.Why, "the approval of "+name+" has expired") })
+	return !expired && slices.ContainsFunc(e.facts.Approvals, func(a gates.Approval) bool { return a.User.Name == name })
+}
+
+func asksUsers(c policy.Condition) bool {
+	return c.Gate == policy.GateApprovals || c.Gate == policy.GateBreakGlass
+}
+
+// NeedsApproval reports whether a promotion waits for an approval.
+func NeedsApproval(p *promotion.Promotion) bool {
+	return p.State == promotion.Waiting && slices.ContainsFunc(p.Decision.Verdict.Unmet(), asksUsers)
+}
+
+// waits reports whether a user's request is worth keeping: approvals or time will open every closed gate.
+func (e *Evaluation) waits() bool {
+	return !slices.ContainsFunc(e.Verdict.Unmet(), func(c policy.Condition) bool {
+		switch c.Gate {
+		case policy.GateApprovals:
+			return false
+		case policy.GateSoak, policy.GateWindow:
+			return c.Changes.IsZero()
+		case policy.GateBreakGlass: // a policy has accepted the requester and asks for a second person
+			return c.Source == policy.SourceBuiltIn
+		}
+		return true
+	})
+}
+
+func facts(v *state.View, p *promotion.Promotion, r *service.Release, now time.Time, shipped changes) gates.Promotion {
+	pipeline := v.Pipeline(r.Service)
+	in := gates.Promotion{
+		Now: now, Policies: v.Policies(r.Tenant), Tenant: r.Tenant, Service: r.Service,
+		Environment: p.Key.Environment, Tier: string(v.Environment(p.Key.Environment).Tier),
+		Automatic: p.Automatic, Requester: user(v, p.Requester, now), Rollback: p.Via == promotion.ViaRollback,
+		BreakGlass: p.BreakGlass, Reason: p.Note, Upstream: upstream(v, p.Key, r),
+		Release: gates.Release{
+			ID: r.Name(), Image: cmp.Or(r.Digest, r.Image), SHA: r.Source.SHA, Ref: r.Source.Ref,
+			Built: r.Run != "", Protected: r.Trust == ci.TrustProtected, DefaultBranch: onDefaultBranch(v, r.Repo, r.Source),
+			Authors: authors(v, r, shipped), Files: shipped.files, ChangesKnown: shipped.complete, Verified: map[string]gates.Verification{},
+		},
+	}
+	for _, c := range shipped.commits {
+		in.Release.Commits = append(in.Release.Commits, gates.Commit{SHA: c.SHA, Author: c.Author, Message: c.Message})
+	}
+	for name, stage := range pipeline.Stages {
+		if verified, ok := stage.Verification(r.ID); ok {
+			in.Release.Verified[name] = gates.Verification{At: verified.At, Until: verified.Until}
+		}
+	}
+	if b := v.BlockOf(r); b != nil {
+		in.Release.Blocked = b.Reason + " (" + b.By.Name + ")"
+	}
+	if p.Key.Sandbox == "" {
+		in.Hold = pipeline.Stages[p.Key.Environment].Hold
+	}
+	for _, other := range v.Promotions(p.Key) {
+		if other.NeedsReview() {
+			in.Unreviewed = append(in.Unreviewed, gates.PendingReview{ID: other.ID, Due: other.Review.Due})
+		}
+	}
+	return in
+}
+
+func user(v *state.View, name string, now time.Time) gates.User {
+	if u := v.User(name); u != nil {
+		return gates.User{Name: name, Groups: u.GroupsAt(now)}
+	}
+	return gates.User{Name: name}
+}
+
+func onDefaultBranch(v *state.View, link ci.RepoID, src ci.Source) bool {
+	repo := v.Repo(link)
+	return repo != nil && src.Ref == "refs/heads/"+repo.DefaultBranch
+}
+
+// revision identifies what an approval is given for.
+func revision(d *service.Deployment, policies []string, rules []*policy.Approvals) string {
+	text, _ := json.Marshal([]any{d.Release, d.Restores, d.Config, d.Secrets, policies, rules}) // plain data cannot fail
+	return fmt.Sprintf("%.6x", sha256.Sum256(text))
+}
+
+// serving returns the release that a key runs, or nil.
+func serving(v *state.View, k service.Key) *service.Release {
+	if s := v.Service(k); s != nil {
+		if d := v.Deployment(k, s.Current); d != nil {
+			return v.Release(d.Release)
+		}
+	}
+	return nil
+}
+
+// approvalRules returns the rules of the release's own file, of the protected branch's, and of the
+// one that the environment runs. All of them hold, so removing a rule needs its approval once more.
+func approvalRules(v *state.View, k service.Key, r *service.Release) (rules []*policy.Approvals) {
+	files := []*service.File{&r.File}
+	if protected := v.Pipeline(r.Service).Rules; protected != nil {
+		files = append(files, &protected.File)
+	}
+	if current := serving(v, k); current != nil && k.Sandbox == "" {
+		files = append(files, &current.File)
+	}
+	for _, f := range files {
+		a := f.For(k.Environment).Approvals
+		if a != nil && a.Count > 0 && !slices.ContainsFunc(rules, func(o *policy.Approvals) bool { return o.Count == a.Count && slices.Equal(o.Groups, a.Groups) }) {
+			rules = append(rules, &policy.Approvals{Count: a.Count, Groups: a.Groups})
+		}
+	}
+	return rules
+}
+
+// guarded reports whether a policy or a service file's approvals protect a key.
+func guarded(v *state.View, k service.Key, r *service.Release) bool {
+	e := v.Environment(k.Environment)
+	return len(approvalRules(v, k, r)) > 0 || e != nil && v.Governed(r.Tenant, k.Service, k.Environment, string(e.Tier))
+}
+
+// preceding returns the environment before another in a file's pipeline, or "".
+func preceding(f *service.File, environment string) string {
+	if i := slices.Index(f.Pipeline, environment); i > 0 {
+		return f.Pipeline[i-1]
+	}
+	return ""
+}
+
+// upstream returns where a release must be verified first, by its own file and by the protected branch's.
+func upstream(v *state.View, k service.Key, r *service.Release) (list []string) {
+	if k.Sandbox != "" {
+		return nil
+	}
+	if own := preceding(&r.File, k.Environment); own != "" {
+		list = append(list, own)
+	}
+	other := ""
+	if protected := v.Pipeline(r.Service).Rules; protected != nil {
+		other = preceding(&protected.File, k.Environment)
+	} else if current := serving(v, k); current != nil {
+		other = preceding(&current.File, k.Environment)
+	}
+	if v.Environment(other) != nil && !slices.Contains(list, other) {
+		list = append(list, other)
+	}
+	return list
+}
+
+// verification returns the workflow that verifies a release, or nil. A release that is not from a
+// protected ref cannot bring weaker tests, except to its own sandbox.
+func verification(v *state.View, k service.Key, r *service.Release) *promotion.Verify {
+	own, protected := r.File.For(k.Environment).Verify, v.Pipeline(r.Service).Rules
+	if protected != nil && r.Trust != ci.TrustProtected && k.Sandbox == "" {
+		if theirs := protected.File.For(k.Environment).Verify; theirs != nil {
+			return &promotion.Verify{Verify: *theirs, Repo: protected.Repo, Source: protected.Source}
+		}
+	}
+	if own == nil {
+		return nil
+	}
+	repo, source := workflowSource(v, r)
+	return &promotion.Verify{Verify: *own, Repo: repo, Source: source}
+}
+
+// workflowSource returns the commit that holds a release's workflows: its own, or else the protected branch's.
+func workflowSource(v *state.View, r *service.Release) (ci.RepoID, ci.Source) {
+	if protected := v.Pipeline(r.Service).Rules; r.Repo == "" && protected != nil {
+		return protected.Repo, protected.Source
+	}
+	return r.Repo, r.Source
+}

@@ -1,0 +1,75 @@
+// Package pipeline moves releases through environments. Every change of release is a
+// promotion: the pipeline's own, a user's promote, deploy or rollback, a deploy step, or a
+// sandbox update. DESIGN.md has the state machine and its invariants.
+package pipeline
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/coordinator/submit"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// Repos reads the files of repositories.
+type Repos interface {
+	// ReadSource returns nil if the commit has no such file.
+	ReadSource(ctx context.Context, tenant ci.TenantID, link ci.RepoID, src ci.Source, file string, limit int64) ([]byte, error)
+	WorkflowAt(ctx context.Context, link ci.RepoID, src ci.Source, name string) (submit.Request, error)
+}
+
+// Config is what a Service needs.
+type Config struct {
+	Store interface {
+		View() *state.View
+		Watch() *state.Watcher
+	}
+	Proposer state.Proposer
+	Submit   func(context.Context, submit.Request) (submit.Result, error)
+	Repos    Repos
+	// Client opens the forge of a linked repository.
+	Client func(context.Context, *ci.Repo) (forge.Forge, error)
+	// Archived returns a run that has left the state, or ci.NotFound.
+	Archived func(context.Context, ci.TenantID, ci.RunID) (*ci.Run, error)
+	// Download reads an object of the bucket below Root.
+	Download func(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error)
+	Root     string
+	// Now is the wall clock. It defaults to time.Now.
+	Now func() time.Time
+	Log *slog.Logger
+}
+
+// Service takes requests for promotions and, on the leader, advances them.
+type Service struct {
+	cfg Config
+
+	mu         sync.Mutex
+	cache      map[span]cachedChanges
+	cachedSize int
+}
+
+// New returns a Service.
+func New(cfg Config) *Service {
+	if cfg.Now == nil {
+		cfg.Now = time.Now
+	}
+	return &Service{cfg: cfg, cache: map[span]cachedChanges{}}
+}
+
+func (s *Service) propose(ctx context.Context, by ci.Actor, op state.Op) error {
+	_, err := s.cfg.Proposer.Propose(ctx, state.Command{Actor: by, Op: op})
+	return err
+}
+
+// temporary reports whether another attempt may succeed.
+func temporary(err error) bool {
+	kind := ci.KindOf(err)
+	return err != nil && (kind == ci.Unavailable || kind == ci.Canceled || forge.Temporary(err) ||
+		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled))
+}

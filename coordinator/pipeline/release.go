@@ -1,0 +1,248 @@
+package pipeline
+
+import (
+	"archive/tar"
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/expr"
+	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/promotion"
+	"github.com/slipway-ci/slipway/shared/service"
+	"github.com/slipway-ci/slipway/shared/spec"
+)
+
+// maxArchiveScan bounds how much of a source archive is unpacked in search of the service file.
+const maxArchiveScan = 4 << 30
+
+// NewRelease returns the release of a file and an image that a user supplies. If the image is a
+// digest and the tenant has an identical release, it returns that one. A tag may have moved, so it never matches.
+func NewRelease(v *state.View, tenant ci.TenantID, file *service.File, image, idempotencyKey string) (*service.Release, error) {
+	if image != "" {
+		if err := spec.CheckImage(image); err != nil {
+			return nil, err
+		}
+	}
+	want, _ := json.Marshal(file) // plain data cannot fail
+	for _, r := range v.Releases(file.Service) {
+		if r.Tenant != tenant || r.Digest != image || image == "" {
+			continue
+		}
+		if have, _ := json.Marshal(&r.File); bytes.Equal(have, want) {
+			return r, nil
+		}
+	}
+	r := &service.Release{ID: id.New(), Service: file.Service, Tenant: tenant, File: *file, Image: image}
+	if idempotencyKey != "" {
+		r.ID = id.Hash("release\x00" + string(tenant) + "\x00" + idempotencyKey)[:26]
+	}
+	return r, nil
+}
+
+// ServiceFile returns the service file of a run's source, or nil if there is none.
+// An error of kind ci.Unavailable may pass.
+func (s *Service) ServiceFile(ctx context.Context, r *ci.Run) (*service.File, error) {
+	return s.readFile(ctx, r.Tenant, linkOf(r), r.Source, spec.ServicePath)
+}
+
+func linkOf(r *ci.Run) ci.RepoID {
+	if r.Trigger == nil {
+		return ""
+	}
+	return r.Trigger.Repo
+}
+
+func (s *Service) readFile(ctx context.Context, tenant ci.TenantID, link ci.RepoID, src ci.Source, name string) (*service.File, error) {
+	var text []byte
+	var err error
+	switch {
+	case src.Archive != "":
+		text, err = s.readArchive(ctx, logpath.Source(s.cfg.Root, tenant, src.Archive), name)
+	case src.Repo != "":
+		text, err = s.cfg.Repos.ReadSource(ctx, tenant, link, src, name, service.MaxFileSize)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot read %s: %w", name, err)
+	}
+	if text == nil {
+		return nil, nil
+	}
+	f, problems := spec.ParseService(text, spec.Options{File: name})
+	if errs := problems.Errors(); len(errs) > 0 {
+		return nil, ci.Errorf(ci.Invalid, "%s:%d:%d: %s", name, errs[0].Line, errs[0].Col, errs[0].Msg)
+	}
+	return f, nil
+}
+
+// readArchive returns a regular file of an uploaded work tree, or nil.
+func (s *Service) readArchive(ctx context.Context, key, name string) ([]byte, error) {
+	body, err := s.cfg.Download(ctx, key, 0, -1)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = body.Close() }()
+	z, err := zstd.NewReader(body, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(256<<20))
+	if err != nil {
+		return nil, err
+	}
+	defer z.Close()
+	for in := tar.NewReader(io.LimitReader(z, maxArchiveScan)); ; {
+		h, err := in.Next()
+		switch {
+		case errors.Is(err, io.EOF):
+			return nil, nil
+		case err != nil:
+			return nil, err
+		case h.Typeflag == tar.TypeReg && path.Clean(h.Name) == name:
+			return io.ReadAll(io.LimitReader(in, service.MaxFileSize+1)) // the parser reports the excess
+		}
+	}
+}
+
+// BuiltBy reports whether a run is one of the file's release workflow.
+func (*Service) BuiltBy(r *ci.Run, f *service.File) bool {
+	if f.Release == nil || r.Promotion() != nil {
+		return false
+	}
+	names := []string{r.Workflow.Name}
+	if r.Trigger != nil {
+		base := path.Base(r.Trigger.File)
+		names = append(names, base, strings.TrimSuffix(base, path.Ext(base)))
+	}
+	return slices.Contains(names, f.Release.Workflow)
+}
+
+// ReleaseOf returns the release that a run of the release workflow has built. Its ID
+// depends only on the run and the content, and it is not stored yet.
+func (s *Service) ReleaseOf(r *ci.Run, f *service.File) (*service.Release, error) {
+	return s.release(r, f, "")
+}
+
+// release uses the file's image template unless image is set.
+func (s *Service) release(r *ci.Run, f *service.File, image string) (_ *service.Release, err error) {
+	source := cmp.Or(f.Release, &service.ReleaseSource{})
+	if image == "" && source.Image != "" {
+		if image, err = expr.Interpolate(source.Image, expr.ForRun(r, "")); err != nil {
+			return nil, ci.Errorf(ci.Invalid, "cannot evaluate release.image of the service file: %w", err)
+		}
+		if strings.TrimSpace(image) == "" {
+			return nil, ci.Errorf(ci.Invalid, "release.image of the service file is empty: run %s did not set the output in %s", r.ID, source.Image)
+		}
+	}
+	out := &service.Release{Tenant: r.Tenant, File: *f, Image: strings.TrimSpace(image), Trust: r.Trust, Run: r.ID, Repo: linkOf(r), Source: r.Source}
+	if out.Image != "" {
+		if err := spec.CheckImage(out.Image); err != nil {
+			return nil, err
+		}
+	}
+	if out.Trust == ci.TrustProtected && altered(r) != "" {
+		out.Trust = ci.TrustMember
+	}
+	if s.BuiltBy(r, f) || slices.ContainsFunc(source.Artifacts, func(step string) bool { return r.Step(step) != nil }) {
+		if out.Artifacts, err = s.artifacts(r, source.Artifacts); err != nil {
+			return nil, err
+		}
+	}
+	content, _ := json.Marshal(out) // plain data cannot fail
+	out.ID = fmt.Sprintf("%.16x", sha256.Sum256(content))
+	return out, nil
+}
+
+func (s *Service) artifacts(r *ci.Run, steps []string) (list []ci.Input, _ error) {
+	for _, name := range r.Workflow.StepIDs(steps...) {
+		step := r.Step(name)
+		if step == nil || step.State != ci.StepPassed || len(step.Attempts) == 0 || len(step.Attempts[len(step.Attempts)-1].Artifacts) == 0 {
+			return nil, ci.Errorf(ci.Invalid, "release.artifacts of the service file names step %s, which kept no artifacts in run %s", name, r.ID)
+		}
+		at := step.Attempts[len(step.Attempts)-1]
+		list = append(list, ci.Input{
+			Step:    name + " of run " + string(r.ID), // no step of the receiving workflow can have this ID
+			LogPath: logpath.New(s.cfg.Root, r.Tenant, r.ID, name, at.Number, at.Fence).String(), Digest: logpath.ArtifactDigest(at.Artifacts),
+		})
+	}
+	return list, nil
+}
+
+// altered says how a user made a run differ from its workflow file, or returns "".
+func altered(r *ci.Run) string {
+	for i, s := range r.Steps {
+		unmet := func(need string) bool { return !r.Step(need).State.Satisfies() }
+		switch {
+		case s.State == ci.StepSkipped && (s.Reason == ci.ReasonSkippedByUser || s.Reason == ci.ReasonNotSelected):
+			return "a user skipped step " + s.ID
+		case len(s.Override.Params) > 0:
+			return "step " + s.ID + " was retried with other parameters"
+		case s.Override.Alone && slices.ContainsFunc(r.Workflow.Steps[i].Needs, unmet):
+			return "step " + s.ID + " was retried although a step before it did not pass"
+		}
+	}
+	return ""
+}
+
+// releaseBuilds turns the passing protected runs of a link into releases, oldest first.
+func (s *Service) releaseBuilds(ctx context.Context, link ci.RepoID) error {
+	for _, b := range s.cfg.Store.View().Builds() {
+		if b.Repo != link || b.Error != "" {
+			continue
+		}
+		op := &state.RecordBuild{Run: b.Run, Tenant: b.Tenant}
+		if err := s.releaseBuild(ctx, b, op); temporary(err) {
+			return err
+		} else if err != nil {
+			op.Error = err.Error()
+		}
+		if err := s.propose(ctx, ci.System, op); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Service) releaseBuild(ctx context.Context, b *promotion.Build, op *state.RecordBuild) (err error) {
+	v := s.cfg.Store.View()
+	r := v.Run(b.Run)
+	if r == nil {
+		if r, err = s.cfg.Archived(ctx, b.Tenant, b.Run); err != nil {
+			return err
+		}
+	}
+	if v.Repo(b.Repo) == nil || r.State != ci.RunPassed || r.Trust != ci.TrustProtected { // unlinked or retried since
+		return nil
+	}
+	f, err := s.ServiceFile(ctx, r)
+	if f == nil {
+		return err
+	}
+	if op.Rules = rulesOf(v, r, f); !s.BuiltBy(r, f) {
+		return nil
+	}
+	if why := altered(r); why != "" {
+		return ci.Errorf(ci.Invalid, "%s; only a complete run becomes a release, so start the workflow again", why)
+	}
+	release, err := s.ReleaseOf(r, f)
+	if err == nil {
+		err = s.propose(ctx, r.CreatedBy, &state.CreateRelease{Release: *release})
+	}
+	if err == nil {
+		op.Release = release.ID
+	}
+	return err
+}
+
+func rulesOf(v *state.View, r *ci.Run, f *service.File) *promotion.Rules {
+	return &promotion.Rules{File: *f, Repo: r.Trigger.Repo, Source: r.Source, Run: r.ID, DefaultBranch: onDefaultBranch(v, r.Trigger.Repo, r.Source)}
+}

@@ -1,0 +1,289 @@
+package pipeline
+
+import (
+	"context"
+	"crypto/rand"
+	"slices"
+	"strings"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/promotion"
+	"github.com/slipway-ci/slipway/shared/service"
+	"github.com/slipway-ci/slipway/shared/spec"
+)
+
+// Request asks for a promotion. The caller has checked that Actor may operate the service's tenant.
+type Request struct {
+	Key service.Key
+	Via promotion.Via
+	// Release names a stored release by its ID or name. NewRelease is stored first instead.
+	// Without either, the request is for the newest release that is ready for the environment.
+	Release    string
+	NewRelease *service.Release
+	// Restores is the deployment that a rollback restores; 0 is the last good one.
+	Restores int
+	Actor    ci.Actor
+	// User is the signed-in user, or the owner of the API token.
+	User string
+	// BreakGlass needs a signed-in user.
+	BreakGlass     bool
+	Note           string
+	IdempotencyKey string
+
+	step promotion.StepRef
+}
+
+// Plan is what a request would do.
+type Plan struct {
+	Evaluation
+	Release *service.Release
+	// Open is the pending or active promotion that the request would join, or nil.
+	Open *promotion.Promotion
+	// Deployed is set if the environment already runs the release.
+	Deployed bool
+
+	request promotion.Request
+}
+
+// Plan evaluates a request without changing anything.
+func (s *Service) Plan(ctx context.Context, req Request) (*Plan, error) {
+	d := s.decider(ctx, req.Key)
+	plan, err := d.resolve(req)
+	if err != nil {
+		return nil, err
+	}
+	p := &promotion.Promotion{Request: plan.request}
+	switch open := plan.Open; {
+	case open == nil:
+	case open.State.Active():
+		plan.Decision = open.Decision
+		return plan, nil
+	case open.Automatic:
+		p.Approvals = open.Approvals
+	default:
+		p = open
+	}
+	plan.Evaluation, err = d.evaluate(p)
+	if open := plan.Open; err == nil && open != nil && open.Automatic && !req.BreakGlass {
+		// Taking over would only disqualify the caller as an approver, unless it opens a gate.
+		if same, err := d.evaluate(open); err == nil && len(same.Verdict.Unmet()) <= len(plan.Verdict.Unmet()) {
+			plan.Evaluation, plan.request = same, open.Request
+		}
+	}
+	return plan, err
+}
+
+// Evaluate returns the current result of a pending promotion's gates.
+func (s *Service) Evaluate(ctx context.Context, p *promotion.Promotion) (Evaluation, error) {
+	return s.decider(ctx, p.Key).evaluate(p)
+}
+
+// resolve selects the release of a request, and finds the open promotion that it repeats.
+func (d decider) resolve(req Request) (*Plan, error) {
+	v, k := d.v, req.Key
+	if err := service.CheckName("environment", k.Environment); err != nil {
+		return nil, err
+	}
+	if req.BreakGlass && strings.TrimSpace(req.Note) == "" {
+		return nil, ci.FieldErrorf(ci.Invalid, "reason", "break-glass needs a reason")
+	}
+	plan := &Plan{request: promotion.Request{
+		Key: k, Via: req.Via, Automatic: !req.Actor.Person(), Requester: req.User, BreakGlass: req.BreakGlass, Note: req.Note, Step: req.step,
+	}}
+	newest := newestReady(v, k)
+	switch {
+	case req.Via == promotion.ViaRollback:
+		target, err := d.rollbackTarget(req.Restores)
+		if err != nil {
+			return nil, err
+		}
+		plan.Release, plan.request.Restores = v.Release(target.Release), target.Number
+	case req.Release != "":
+		if plan.Release = v.FindRelease(k.Service, req.Release); plan.Release == nil {
+			return nil, ci.FieldErrorf(ci.NotFound, "release", "service %s has no release %q; `slipway release ls` lists them", k.Service, ci.Cut(req.Release, 80))
+		}
+		plan.request.Older = newest != nil && plan.Release.Number < newest.Number && !plan.request.Automatic
+	case newest == nil:
+		return nil, ci.FieldErrorf(ci.NotFound, "release", "service %s has no release yet; push to its default branch, or use `slipway deploy`", k.Service)
+	default:
+		plan.Release = newest
+	}
+	plan.request.Release, plan.Deployed = plan.Release.ID, serving(v, k) == plan.Release
+	if req.Via == promotion.ViaStep || req.Via == promotion.ViaSandbox {
+		return plan, nil
+	}
+	for _, p := range v.Promotions(k) {
+		same := p.Release == plan.Release.ID && p.Restores == plan.request.Restores && p.State != promotion.RollingBack
+		if same && !p.State.Final() && (!req.BreakGlass || p.State.Active() || p.Via == promotion.ViaPipeline || p.BreakGlass && p.Requester == req.User) {
+			plan.Open = p
+		}
+	}
+	return plan, nil
+}
+
+// newestReady returns the newest release that is verified in the environments before a key.
+// Without one it returns the newest release, whose gates then say what is missing.
+func newestReady(v *state.View, k service.Key) (newest *service.Release) {
+	pipeline := v.Pipeline(k.Service)
+	for _, r := range v.Releases(k.Service) {
+		// Once a release workflow builds the service, other releases must be named or have run somewhere.
+		built := len(pipeline.Built) == 0 && ci.PullNumber(r.Source.Ref) == "" || slices.Contains(pipeline.Built, r.ID)
+		from := upstream(v, k, r)
+		ready := len(from) > 0 && !slices.ContainsFunc(from, func(name string) bool {
+			_, verified := pipeline.Stages[name].Verification(r.ID)
+			return !verified
+		})
+		if ready || built && len(from) == 0 {
+			return r
+		}
+		if built && newest == nil {
+			newest = r
+		}
+	}
+	return newest
+}
+
+// rollbackTarget returns the deployment that a requested rollback restores.
+func (d decider) rollbackTarget(number int) (*service.Deployment, error) {
+	v, k := d.v, d.key
+	if v.Service(k) == nil {
+		return nil, ci.FieldErrorf(ci.NotFound, "service", "service %s is not deployed in environment %s", k.Service, k.Environment)
+	}
+	if p := v.ActivePromotion(k); p != nil && rollsBack(p) {
+		return nil, ci.Errorf(ci.Conflict, "%s is already rolling back; see `slipway promotion show %s`", k, p.ID)
+	}
+	target := v.Deployment(k, number)
+	if number == 0 {
+		if target = v.RollbackTarget(k); target != nil && guarded(v, k, v.Release(target.Release)) {
+			target = lastVerified(v, k, target.Number)
+		} else if target != nil {
+			target = lastDeployment(v, k, target.Number, func(*service.Deployment) bool { return true })
+		}
+	}
+	switch {
+	case target != nil && target.Phase == service.PhaseSucceeded:
+		return target, nil
+	case number == 0:
+		return nil, ci.FieldErrorf(ci.NotFound, "deployment", "cannot roll back %s: it has no earlier good deployment; see `slipway service history`", k)
+	}
+	return nil, ci.FieldErrorf(ci.NotFound, "deployment", "cannot roll back %s: it has no successful deployment %d; see `slipway service history`", k, number)
+}
+
+// Request stores a promotion and starts it if it can start now. A request that the gates
+// refuse is stored too, and returned with the state promotion.Refused.
+func (s *Service) Request(ctx context.Context, req Request) (*promotion.Promotion, error) {
+	id := promotion.NewID("request", req.Key.String(), req.Actor.String(), req.IdempotencyKey)
+	switch {
+	case req.Via == promotion.ViaStep:
+		id = req.step.ID()
+	case req.IdempotencyKey == "":
+		id = promotion.NewID(rand.Text())
+	}
+	if p := s.cfg.Store.View().Promotion(id); p != nil {
+		return p, nil
+	}
+	if r := req.NewRelease; r != nil {
+		if req.Release = r.ID; s.cfg.Store.View().Release(r.ID) == nil {
+			if err := s.propose(ctx, req.Actor, &state.CreateRelease{Release: *r}); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if err := s.discoverRules(ctx, req.Key.Service); err != nil {
+		return nil, err
+	}
+	var err error
+	for range 3 { // the pipeline's promotion may change while it is taken over
+		var stored string
+		if stored, err = s.store(ctx, id, req); err == nil {
+			return s.startNow(ctx, req.Key, stored)
+		}
+		if ci.KindOf(err) != ci.Conflict {
+			break
+		}
+	}
+	return nil, err
+}
+
+// store returns the ID of the promotion that serves a request.
+func (s *Service) store(ctx context.Context, id string, req Request) (string, error) {
+	plan, err := s.Plan(ctx, req)
+	if err != nil {
+		return "", err
+	}
+	op := &state.RequestPromotion{Request: plan.request, Decision: plan.Decision, Refuse: !plan.waits()}
+	switch open := plan.Open; {
+	case op.Refuse && open != nil:
+		op.Request = promotion.Request{Key: req.Key, Via: req.Via, Release: plan.Release.ID, Restores: open.Restores, Requester: req.User, BreakGlass: req.BreakGlass, Note: req.Note}
+	case open == nil:
+	case open.State.Active() || open.Via != promotion.ViaPipeline || plan.request.Automatic:
+		return open.ID, nil
+	default:
+		id, op.TakeOver = open.ID, open.Version
+	}
+	op.Request.ID = id
+	return id, s.propose(ctx, req.Actor, op)
+}
+
+// startNow saves the caller a round trip. If it fails, the leader's loop starts the promotion.
+func (s *Service) startNow(ctx context.Context, k service.Key, id string) (*promotion.Promotion, error) {
+	if p := s.cfg.Store.View().Promotion(id); p != nil && p.State == promotion.Queued {
+		if _, err := s.advance(ctx, k); err != nil {
+			s.cfg.Log.DebugContext(ctx, "the promotion did not start with its request", "promotion", id, "error", err)
+		}
+	}
+	if p := s.cfg.Store.View().Promotion(id); p != nil {
+		return p, nil
+	}
+	return nil, ci.Errorf(ci.NotFound, "promotion %s has already been pruned", id)
+}
+
+// discoverRules looks for a service's file on the default branches of its tenant's links, if no
+// protected run has supplied it yet. A repository that cannot be read is left out.
+func (s *Service) discoverRules(ctx context.Context, name string) error {
+	v := s.cfg.Store.View()
+	tenant := v.ServiceOwner(name)
+	if tenant == "" || v.Pipeline(name).Rules != nil {
+		return nil
+	}
+	reading, cancel := context.WithTimeout(ctx, historyTimeout)
+	defer cancel()
+	for _, repo := range v.ReposOf(tenant) {
+		head := v.Head(repo.ID, forge.BranchPrefix+repo.DefaultBranch)
+		if !head.Open() {
+			continue
+		}
+		src := ci.Source{Repo: repo.URL, SHA: head.Commit, Ref: head.Ref, Branch: repo.DefaultBranch}
+		if f, _ := s.readFile(reading, tenant, repo.ID, src, spec.ServicePath); f != nil && f.Service == name {
+			return s.propose(ctx, ci.System, &state.RecordBuild{Tenant: tenant, Rules: &promotion.Rules{File: *f, Repo: repo.ID, Source: src, DefaultBranch: true}})
+		}
+	}
+	return nil
+}
+
+// Decide approves or rejects a promotion for a signed-in user who may operate its tenant.
+// If seen is set, an approval needs it to be the current revision.
+func (s *Service) Decide(ctx context.Context, p *promotion.Promotion, user string, reject bool, seen, note string) error {
+	op := &state.DecidePromotion{ID: p.ID, User: user, Reject: reject, Note: note}
+	if p.State.Pending() {
+		e, err := s.Evaluate(ctx, p)
+		if err == nil {
+			err = e.CheckApprover(s.cfg.Store.View(), user, s.cfg.Now())
+		}
+		if err != nil {
+			return err
+		}
+		if op.Revision = e.Revision; seen != "" && seen != e.Revision {
+			return ci.FieldErrorf(ci.Conflict, "revision", "the configuration, a secret or a policy has changed since you saw promotion %s; review it again", p.ID)
+		}
+	}
+	if err := s.propose(ctx, ci.Actor{Kind: ci.ActorUser, Name: user}, op); err != nil {
+		return err
+	}
+	if _, err := s.advance(ctx, p.Key); err != nil {
+		s.cfg.Log.DebugContext(ctx, "the promotion did not advance with its approval", "promotion", p.ID, "error", err)
+	}
+	return nil
+}

@@ -1,0 +1,89 @@
+package pipeline
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/expr"
+	"github.com/slipway-ci/slipway/shared/promotion"
+	"github.com/slipway-ci/slipway/shared/service"
+	"github.com/slipway-ci/slipway/shared/spec"
+)
+
+// deployStep requests the promotion of an open deploy step. From then on the state shows
+// the promotion's progress and result in the step.
+func (s *Service) deployStep(ctx context.Context, ref promotion.StepRef) error {
+	v := s.cfg.Store.View()
+	r := v.OpenDeployStep(ref)
+	if r == nil {
+		return nil
+	}
+	op := &state.FailDeployStep{Step: ref, Reason: ci.ReasonExpression}
+	if v.Promotion(ref.ID()) != nil { // a restore has reopened the step
+		return s.propose(ctx, ci.System, op)
+	}
+	step, err := expr.RenderDeploy(r, r.Workflow.Step(ref.Step))
+	if err == nil {
+		op.Reason = ci.ReasonDeployment
+		err = s.requestStep(ctx, r, ref, step)
+	}
+	switch {
+	case err == nil:
+		return nil
+	case !temporary(err):
+		op.Message = err.Error()
+		return s.propose(ctx, ci.System, op)
+	}
+	if op.Reason, op.Message = ci.ReasonNone, "cannot deploy yet: "+err.Error(); op.Message != r.Step(ref.Step).Message {
+		return cmp.Or(s.propose(ctx, ci.System, op), err)
+	}
+	return err
+}
+
+func (s *Service) requestStep(ctx context.Context, r *ci.Run, ref promotion.StepRef, step ci.DeployStep) error {
+	switch {
+	case r.Trust == ci.TrustUntrusted:
+		return ci.Errorf(ci.Forbidden, "a pull request from a fork cannot deploy")
+	case r.Promotion() != nil:
+		return ci.Errorf(ci.Forbidden, "the run of a promotion cannot request another promotion")
+	case step.Image == "" && r.Workflow.Step(ref.Step).Deploy.Image != "":
+		return ci.Errorf(ci.Invalid, "the image is empty: no earlier step has set %s", r.Workflow.Step(ref.Step).Deploy.Image)
+	}
+	name := cmp.Or(step.File, spec.ServicePath)
+	f, err := s.readFile(ctx, r.Tenant, linkOf(r), r.Source, name)
+	switch {
+	case err != nil:
+		return err
+	case f == nil:
+		return ci.Errorf(ci.NotFound, "the run's source has no %s; commit it, or use `slipway run --local`", name)
+	case step.Image == "" && (f.Release == nil || f.Release.Image == "") && f.For(step.Environment).Config.Workflow == "":
+		return ci.Errorf(ci.Invalid, "there is no image to deploy: set image on the step, or release.image in %s", name)
+	}
+	release, err := s.release(r, f, step.Image)
+	if err != nil {
+		return err
+	}
+	if err := s.propose(ctx, r.CreatedBy, &state.CreateRelease{Release: *release}); err != nil {
+		return err
+	}
+	v := s.cfg.Store.View()
+	if r.Trust == ci.TrustProtected {
+		if err := s.propose(ctx, ci.System, &state.RecordBuild{Tenant: r.Tenant, Rules: rulesOf(v, r, f)}); err != nil {
+			return err
+		}
+	}
+	// The step is a user's request if the user started the run or retried the step.
+	req := Request{Key: service.Key{Environment: step.Environment, Service: f.Service}, Via: promotion.ViaStep, Release: release.ID, Actor: ci.System, step: ref}
+	if by := r.Step(ref.Step).Override.By; by.Person() {
+		req.Actor = by
+	} else if r.Event() == ci.OnDispatch {
+		req.Actor = r.CreatedBy
+	}
+	if users := usersOf(v, req.Actor); len(users) > 0 {
+		req.User = users[0]
+	}
+	_, err = s.Request(ctx, req)
+	return err
+}

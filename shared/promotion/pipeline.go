@@ -1,0 +1,99 @@
+package promotion
+
+import (
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+// Pipeline is the delivery state of a service across environments. Sandboxes have no part in it.
+type Pipeline struct {
+	Service string
+	Tenant  ci.TenantID
+	Version uint64
+	// Rules is the service file of the protected branch. Its gates also hold for releases with another file.
+	Rules *Rules `json:",omitempty"`
+	// Built lists the IDs of the releases that move through the pipeline automatically, oldest first.
+	Built  []string         `json:",omitempty"`
+	Stages map[string]Stage `json:",omitempty"` // by environment
+	Blocks []Block          `json:",omitempty"`
+}
+
+// Rules is a service file that the server read from a protected ref.
+type Rules struct {
+	File          service.File
+	Repo          ci.RepoID
+	Source        ci.Source
+	Run           ci.RunID `json:",omitempty"` // orders the versions
+	DefaultBranch bool     `json:",omitempty"`
+}
+
+// Stage is the delivery state of a service in one environment.
+type Stage struct {
+	// Offered is the highest release number that the pipeline has requested or that has started here.
+	Offered int `json:",omitempty"`
+	// Hold says why automatic promotion is paused.
+	Hold     string     `json:",omitempty"`
+	Verified []Verified `json:",omitempty"` // oldest first
+	// Live is when the latest change completed its rollout. It is zero once that change has counted as a failure.
+	Live time.Time `json:",omitzero"`
+	// FailedAt is when the failure began that the environment has not recovered from.
+	FailedAt time.Time `json:",omitzero"`
+}
+
+// Verified records that a release passed verification. Until is when another release replaced it.
+type Verified struct {
+	Release string
+	At      time.Time
+	Until   time.Time `json:",omitzero"`
+}
+
+// Verification returns the record of a release, if it is verified here.
+func (s Stage) Verification(release string) (Verified, bool) {
+	for _, v := range s.Verified {
+		if v.Release == release {
+			return v, true
+		}
+	}
+	return Verified{}, false
+}
+
+// Block stops a release, and any other release of the same image, from being deployed.
+type Block struct {
+	Release string // ID
+	Reason  string
+	By      ci.Actor
+	At      time.Time
+}
+
+// Build is a passing protected run that may produce a release. The row stays, with an
+// Error, until a later run of the same workflow file has been processed.
+type Build struct {
+	Repo   ci.RepoID
+	File   string
+	Run    ci.RunID
+	Tenant ci.TenantID
+	Commit string
+	Error  string `json:",omitempty"`
+	At     time.Time
+	Queued ci.ClusterTime
+}
+
+// MetricsDays is how many days of delivery metrics are retained.
+const MetricsDays = 400
+
+// Day holds the delivery metrics of a service in one environment for one UTC day.
+type Day struct {
+	Key  service.Key
+	Date string // as time.DateOnly
+	// Changes counts completed rollouts other than rollbacks. Deployments counts those that
+	// succeeded, and Failures those that failed verification, were rolled back or were blocked.
+	Changes     int `json:",omitempty"`
+	Deployments int `json:",omitempty"`
+	Failures    int `json:",omitempty"`
+	// LeadTimes and Recoveries hold the day's latest samples.
+	LeadTimes  []time.Duration `json:",omitempty"`
+	Recoveries []time.Duration `json:",omitempty"`
+	Created    ci.ClusterTime
+}

@@ -1,0 +1,242 @@
+// Package promotion defines promotions and the delivery state of services. It is pure.
+// The types are stored in the replicated state, so their field names cannot change.
+package promotion
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/policy"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+// State is the stage of a promotion.
+type State string
+
+// The states of a pending promotion, which has changed nothing yet.
+const (
+	Waiting State = "waiting" // a gate is closed
+	Queued  State = "queued"  // the gates are open
+)
+
+// The active states. A service has at most one active promotion in each environment.
+const (
+	Deploying   State = "deploying"
+	Verifying   State = "verifying"
+	RollingBack State = "rolling_back"
+)
+
+// The final states.
+const (
+	Succeeded      State = "succeeded"
+	Failed         State = "failed"
+	RolledBack     State = "rolled_back"
+	RollbackFailed State = "rollback_failed"
+	Refused        State = "refused" // by a gate that waiting does not open
+	Rejected       State = "rejected"
+	Canceled       State = "canceled"
+	Superseded     State = "superseded"
+	Expired        State = "expired"
+)
+
+// Pending reports whether the promotion has not started.
+func (s State) Pending() bool { return s == Waiting || s == Queued }
+
+// Active reports whether the promotion holds its environment.
+func (s State) Active() bool { return s == Deploying || s == Verifying || s == RollingBack }
+
+// Final reports whether the promotion has ended.
+func (s State) Final() bool { return !s.Pending() && !s.Active() }
+
+// Via is the way in which a promotion was requested.
+type Via string
+
+// The ways to request a promotion.
+const (
+	ViaPipeline Via = "pipeline"
+	ViaPromote  Via = "promote"
+	ViaDeploy   Via = "deploy"
+	ViaRollback Via = "rollback"
+	ViaStep     Via = "step"
+	ViaSandbox  Via = "sandbox"
+)
+
+// Request is what a promotion asks for.
+type Request struct {
+	ID      string
+	Key     service.Key
+	Via     Via
+	Release string // ID
+	// Restores is the deployment that ViaRollback restores.
+	Restores int `json:",omitempty"`
+	// Automatic is set if no user asked for the promotion.
+	Automatic bool `json:",omitempty"`
+	// Requester names the user behind the request: the one who is signed in, or the owner of the token.
+	Requester string `json:",omitempty"`
+	// Older is set if a newer release was ready for the environment. Starting then holds automatic promotion.
+	Older      bool    `json:",omitempty"`
+	BreakGlass bool    `json:",omitempty"`
+	Note       string  `json:",omitempty"`
+	Step       StepRef `json:",omitzero"`
+}
+
+// StepRef identifies one generation of a deploy step.
+type StepRef struct {
+	Run        ci.RunID
+	Step       string
+	Generation int
+}
+
+// ID returns the ID of the step's promotion.
+func (s StepRef) ID() string {
+	return NewID("step", string(s.Run), s.Step, strconv.Itoa(s.Generation))
+}
+
+// NewID derives a promotion's ID from its cause, so that a repeated request finds the same promotion.
+func NewID(parts ...string) string {
+	return fmt.Sprintf("p-%.6x", sha256.Sum256([]byte(strings.Join(parts, "\x00"))))
+}
+
+// Promotion is a request to put a release into an environment, and its progress.
+type Promotion struct {
+	Request
+	Tenant ci.TenantID
+	By     ci.Actor
+	// These describe the release, which may be pruned before the promotion.
+	ReleaseNumber int
+	Image         string   `json:",omitempty"`
+	Commit        string   `json:",omitempty"`
+	BuildRun      ci.RunID `json:",omitempty"`
+
+	// Seq orders promotions. Version increases with every change.
+	Seq     uint64
+	Version int
+	// Command identifies the last transition.
+	Command string `json:",omitempty"`
+	State   State
+	Message string `json:",omitempty"`
+	// Failure says why verification failed.
+	Failure   string `json:",omitempty"`
+	Decision  Decision
+	Approvals []Approval `json:",omitempty"`
+	Review    *Review    `json:",omitempty"` // of a break-glass promotion that has started
+
+	Deployment         int `json:",omitempty"`
+	RollbackDeployment int `json:",omitempty"`
+	DeployRun          Run `json:",omitzero"`
+	VerifyRun          Run `json:",omitzero"`
+	RollbackRun        Run `json:",omitzero"`
+
+	CreatedAt  time.Time
+	StartedAt  time.Time      `json:",omitzero"`
+	FinishedAt time.Time      `json:",omitzero"`
+	Finished   ci.ClusterTime `json:",omitempty"`
+}
+
+// ReleaseName returns the release's short name, such as r12.
+func (p *Promotion) ReleaseName() string { return "r" + strconv.Itoa(p.ReleaseNumber) }
+
+// String returns a text such as "api r12 to prod".
+func (p *Promotion) String() string {
+	text := p.Key.Service + " " + p.ReleaseName() + " to " + p.Key.Environment
+	if p.Key.Sandbox != "" {
+		text += " (" + p.Key.Sandbox + ")"
+	}
+	return text
+}
+
+// RunOf returns the run that belongs to an active state, or nil for any other state.
+func (p *Promotion) RunOf(s State) *Run {
+	return map[State]*Run{Deploying: &p.DeployRun, Verifying: &p.VerifyRun, RollingBack: &p.RollbackRun}[s]
+}
+
+// NeedsReview reports whether the promotion used break-glass and has no review.
+func (p *Promotion) NeedsReview() bool { return p.Review != nil && p.Review.By == "" }
+
+// Decision is the leader's evaluation of a promotion's gates. The state stores it and evaluates nothing itself.
+type Decision struct {
+	Verdict policy.Verdict `json:",omitzero"`
+	// Revision identifies the release, configuration, secret versions and policies.
+	Revision     string        `json:",omitempty"`
+	Changes      Changes       `json:",omitzero"`
+	Verify       *Verify       `json:",omitempty"`
+	AutoRollback bool          `json:",omitempty"`
+	ReviewWithin time.Duration `json:",omitempty"`
+}
+
+// Verify is the workflow that verifies a promotion.
+type Verify struct {
+	service.Verify
+	// Repo and Source say where to read the workflow. Repo is empty if no linked repository is known.
+	Repo   ci.RepoID `json:",omitempty"`
+	Source ci.Source `json:",omitzero"`
+}
+
+// MaxCommits is the maximum number of commits that a promotion stores.
+const MaxCommits = 50
+
+// Changes lists the commits that a promotion ships.
+type Changes struct {
+	From    string   `json:",omitempty"` // name of the release that it replaces
+	Commits []Commit `json:",omitempty"` // newest first
+	More    bool     `json:",omitempty"`
+	Unknown string   `json:",omitempty"` // why the commits cannot be listed
+	// CommitURL followed by a commit's ID is its page on the forge.
+	CommitURL string `json:",omitempty"`
+}
+
+// Commit is a commit that ships.
+type Commit struct {
+	SHA, Author, Subject string
+	Time                 time.Time `json:",omitzero"`
+}
+
+// Approval is a user's approval. It counts only while Revision is the promotion's.
+type Approval struct {
+	User     string
+	Revision string
+	Note     string `json:",omitempty"`
+	At       time.Time
+}
+
+// Review is the review that a break-glass promotion needs afterwards.
+type Review struct {
+	Due  time.Time
+	By   string    `json:",omitempty"`
+	At   time.Time `json:",omitzero"`
+	Note string    `json:",omitempty"`
+}
+
+// Run is a workflow run that deploys or verifies. It is Done without an ID if it could not start.
+type Run struct {
+	ID      ci.RunID `json:",omitempty"`
+	Done    bool     `json:",omitempty"`
+	Failure string   `json:",omitempty"`
+}
+
+// RunFailure returns why a finished run does not count as a deployment or a verification, or "".
+// A step that the workflow's own conditions leave out is not part of the run; any other skip fails it.
+func RunFailure(r *ci.Run) string {
+	passed := false
+	for i, s := range r.Steps {
+		def := &r.Workflow.Steps[i]
+		switch {
+		case s.State.Failing():
+			return strings.TrimSuffix(fmt.Sprintf("run %s: step %s %s: %s", r.ID, s.ID, s.State, s.Message), ": ")
+		case s.State == ci.StepSkipped && (s.Reason == ci.ReasonSkippedByUser || def.Skip != ""):
+			return fmt.Sprintf("run %s: step %s was skipped", r.ID, s.ID)
+		}
+		passed = passed || s.State == ci.StepPassed && !def.Finally
+	}
+	switch {
+	case r.State != ci.RunPassed:
+		return fmt.Sprintf("run %s %s", r.ID, r.State)
+	case !passed:
+		return fmt.Sprintf("run %s: every step was skipped or soft-failed", r.ID)
+	}
+	return ""
+}
