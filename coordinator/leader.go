@@ -21,6 +21,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("liveness", c.dispatch.Liveness)
 	g.Add("events", c.events.Run)
 	g.Add("triggers", c.repos.triggers.Run)
+	g.Add("merge queue", c.repos.merges.Run)
 	g.Add("reports", c.repos.reporter.Run)
 	g.Add("notifications", c.notifier().Run)
 	g.Add("archive", c.archive.Run)

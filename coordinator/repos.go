@@ -10,6 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forge/drivers"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/logs"
+	"github.com/slipway-ci/slipway/coordinator/merge"
 	"github.com/slipway-ci/slipway/coordinator/report"
 	"github.com/slipway-ci/slipway/coordinator/trigger"
 	"github.com/slipway-ci/slipway/coordinator/webhook"
@@ -21,6 +22,7 @@ import (
 type repos struct {
 	links    *links.Service
 	triggers *trigger.Service
+	merges   *merge.Service
 	reporter *report.Reporter
 	children *childrun.Loop
 	webhooks http.Handler
@@ -52,6 +54,10 @@ func (c *coordinator) wireRepos(reader *logs.Reader) {
 			Store: c.store, Proposer: c.node, Links: l, Current: c.current, Refused: c.audit("webhook.receive"),
 		}),
 	}
+	c.repos.merges = merge.New(merge.Config{
+		Store: c.store, Proposer: c.node, Links: l, StartTests: c.repos.triggers.StartMergeTests, Archived: c.archive.Archive.Run, Log: cfg.Log,
+	})
+	c.repos.triggers.Handle(c.repos.merges.Command)
 	c.repos.children = &childrun.Loop{Store: c.store, Proposer: c.node, Start: c.repos.triggers.StartChild, Archived: c.archive.Archive.Run, Log: cfg.Log}
 }
 

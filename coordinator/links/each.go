@@ -17,6 +17,12 @@ type Pass func(ctx context.Context) time.Time
 // Each runs a loop for every link until ctx ends. A loop calls the link's Pass at the time
 // that it asked for, when the link changes, and when table changes while busy is true.
 func Each(ctx context.Context, store Store, table string, busy func(*state.View, ci.RepoID) bool, start func(ci.RepoID) Pass) error {
+	return EachOf(ctx, store, []string{table}, busy, start)
+}
+
+// EachOf is Each for changes of any of several tables.
+func EachOf(ctx context.Context, store Store, tables []string, busy func(*state.View, ci.RepoID) bool, start func(ci.RepoID) Pass) error {
+	relevant := func(table string) bool { return table == state.ReposTable || slices.Contains(tables, table) }
 	type loop struct {
 		repo *ci.Repo
 		wake chan struct{}
@@ -32,7 +38,7 @@ func Each(ctx context.Context, store Store, table string, busy func(*state.View,
 			return errors.Join(errors.New("the loop of a linked repository failed"), tasks.Stop())
 		case <-watch.C():
 		}
-		if c := watch.Changed(); !c.All && !slices.Contains(c.Tables, table) && !slices.Contains(c.Tables, state.ReposTable) {
+		if c := watch.Changed(); !c.All && !slices.ContainsFunc(c.Tables, relevant) {
 			continue
 		}
 		v := store.View()

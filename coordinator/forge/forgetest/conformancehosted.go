@@ -49,6 +49,11 @@ func ConformanceHosted(t *testing.T, host Host, open func(forge.Config) (forge.H
 		checkPullRequests(t, f, host, repo, work, commit)
 		checkComments(t, f, host, repo)
 	})
+	t.Run("reviews and merges", func(t *testing.T) {
+		t.Parallel()
+		repo, work, commit := start(t, "merges")
+		checkMerges(t, f, host, repo, work, commit)
+	})
 	t.Run("webhooks", func(t *testing.T) {
 		t.Parallel()
 		repo, work, commit := start(t, "hooks")
@@ -310,6 +315,7 @@ func checkWebhooks(t *testing.T, f forge.Hosted, host Host, repo string, work *C
 	got := r.await("a comment", func(e forge.Event) bool { return e.Repo == repo && e.Kind == forge.EventComment }).Comment
 	want, err := f.Comment(ctx, repo, id)
 	equal(t, "comment of an event", err, *got, want)
+	checkReviewEvent(t, r, host, repo, number, third)
 	host.ClosePullRequest(t, repo, number)
 	pull(forge.ActionClosed, third)
 

@@ -38,6 +38,12 @@ type Host interface {
 	OpenPullRequest(t testing.TB, repo, login, headRepo, branch, title string) int
 	// ClosePullRequest closes a pull request as Owner.
 	ClosePullRequest(t testing.TB, repo string, number int)
+	// Review approves a commit of a pull request or requests changes, and returns the review's ID.
+	Review(t testing.TB, repo string, number int, login, commit string, approve bool) int64
+	// DismissReview dismisses a review as Owner.
+	DismissReview(t testing.TB, repo string, number int, id int64)
+	// CreateTeam creates a new organization with one team, named "org/team".
+	CreateTeam(t testing.TB, team string, members ...string)
 	// OpenIssue opens an issue as Owner.
 	OpenIssue(t testing.TB, repo string) int
 	// AddComment comments on a pull request or an issue.

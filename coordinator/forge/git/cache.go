@@ -45,13 +45,11 @@ func (c *client) withCommit(ctx context.Context, repo, commit string) (string, e
 	if now := time.Now(); os.Chtimes(dir, now, now) == nil && has() {
 		return dir, nil
 	}
-	lock, _ := cacheLocks.LoadOrStore(dir, make(chan struct{}, 1))
-	select {
-	case lock.(chan struct{}) <- struct{}{}:
-		defer func() { <-lock.(chan struct{}) }()
-	case <-ctx.Done():
-		return "", fmt.Errorf("%w: %w", forge.ErrUnavailable, ctx.Err())
+	unlock, err := lockCache(ctx, dir)
+	if err != nil {
+		return "", err
 	}
+	defer unlock()
 	if has() {
 		return dir, nil
 	}
@@ -64,8 +62,18 @@ func (c *client) withCommit(ctx context.Context, repo, commit string) (string, e
 	return dir, nil
 }
 
-// fetch gets one commit without its history. The caller holds the cache's lock.
-func (c *client) fetch(ctx context.Context, a address, repo, dir, commit string) error {
+func lockCache(ctx context.Context, dir string) (unlock func(), _ error) {
+	lock, _ := cacheLocks.LoadOrStore(dir, make(chan struct{}, 1))
+	select {
+	case lock.(chan struct{}) <- struct{}{}:
+		return func() { <-lock.(chan struct{}) }, nil
+	case <-ctx.Done():
+		return nil, fmt.Errorf("%w: %w", forge.ErrUnavailable, ctx.Err())
+	}
+}
+
+// initCache creates or repairs a cache for objects with names like commit. The caller holds its lock.
+func (c *client) initCache(ctx context.Context, dir, commit string) error {
 	if err := errors.Join(os.MkdirAll(dir, 0o700), removeStaleLocks(dir)); err != nil {
 		return fmt.Errorf("%w: %w", forge.ErrUnavailable, err)
 	}
@@ -73,18 +81,26 @@ func (c *client) fetch(ctx context.Context, a address, repo, dir, commit string)
 	if len(commit) == 2*sha256.Size {
 		initialize = append(initialize, "--object-format=sha256")
 	}
-	if _, err := c.local(ctx, dir, initialize...); err != nil {
+	_, err := c.local(ctx, dir, initialize...)
+	return err
+}
+
+func (c *client) fetchInto(ctx context.Context, a address, dir string, args ...string) error {
+	// A pack appears atomically, so a cached commit always has its files. The
+	// garbage collection must finish while the lock is held.
+	_, err := c.remote(ctx, a, dir, append([]string{
+		"-c", "fetch.unpackLimit=1", "-c", "gc.autoDetach=false", "-c", "maintenance.autoDetach=false",
+		"fetch", "--quiet", "--no-tags", "--no-recurse-submodules",
+	}, args...)...)
+	return err
+}
+
+// fetch gets one commit without its history. The caller holds the cache's lock.
+func (c *client) fetch(ctx context.Context, a address, repo, dir, commit string) error {
+	if err := c.initCache(ctx, dir, commit); err != nil {
 		return err
 	}
-	fetch := func(args ...string) error {
-		// A pack appears atomically, so a cached commit always has its files. The
-		// garbage collection must finish while the lock is held.
-		_, err := c.remote(ctx, a, dir, append([]string{
-			"-c", "fetch.unpackLimit=1", "-c", "gc.autoDetach=false", "-c", "maintenance.autoDetach=false",
-			"fetch", "--quiet", "--no-tags", "--no-recurse-submodules",
-		}, args...)...)
-		return err
-	}
+	fetch := func(args ...string) error { return c.fetchInto(ctx, a, dir, args...) }
 	// The 16 refs tell the server which objects are here, and let older commits expire.
 	err := fetch("--depth=1", "--", repo, "+"+commit+":refs/recent/"+commit[:1])
 	if err != nil && (strings.Contains(err.Error(), "unadvertised object") || strings.Contains(err.Error(), "does not support shallow")) {

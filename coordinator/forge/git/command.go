@@ -99,7 +99,8 @@ func run(ctx context.Context, dir string, env []string, args ...string) ([]byte,
 	case errors.Is(err, exec.ErrNotFound):
 		return nil, fmt.Errorf("%w: install git on the coordinator's host: %w", forge.ErrUnavailable, err)
 	case err != nil:
-		return nil, classify(cmp.Or(stderr.buffer.String(), err.Error()))
+		// merge-tree reports a conflict with exit code 1 and its output.
+		return stdout.buffer.Bytes(), classify(cmp.Or(stderr.buffer.String(), err.Error()))
 	case stdout.exceeded:
 		return nil, fmt.Errorf("git's output is %w: the maximum is %d bytes", forge.ErrTooLarge, maxOutputSize)
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 // hookEvents uses "pull_request_only" because "pull_request" also subscribes to
-// labels, assignees, milestones and reviews.
-var hookEvents = []string{"push", "delete", "pull_request_only", "pull_request_sync", "pull_request_comment"}
+// labels, assignees and milestones.
+var hookEvents = []string{"push", "delete", "pull_request_only", "pull_request_sync", "pull_request_comment", "pull_request_review"}
 
 // InstallWebhook replaces an existing webhook, because Gitea's API can neither read
 // nor change its secret. The new one comes first, so that no event is lost.
@@ -97,6 +97,8 @@ func (c *client) ParseWebhook(header http.Header, body []byte, secret string) (f
 		if p.Action == "synchronized" {
 			event.Action = forge.ActionSynchronize
 		}
+	case "pull_request_approved", "pull_request_rejected":
+		event.Kind, event.Action, event.PullRequest = forge.EventPullRequest, forge.ActionReviewed, new(p.PullRequest.convert())
 	case "issue_comment":
 		if p.IsPull && p.Action == "created" {
 			event.Kind, event.Comment = forge.EventComment, new(p.Comment.convert())

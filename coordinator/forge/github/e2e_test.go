@@ -208,7 +208,7 @@ func TestE2EGitHubPublishedPayloads(t *testing.T) {
 				got, want = append(got, e.Ref, e.After), append(want, at("ref"), at("head_commit.id"))
 			case forge.EventPullRequest:
 				got = append(got, fmt.Sprint(p.Number), p.HeadCommit, p.HeadBranch, p.BaseBranch, p.Open, p.Fork)
-				want = append(want, at("number"), at("pull_request.head.sha"), at("pull_request.head.ref"), at("pull_request.base.ref"),
+				want = append(want, at("pull_request.number"), at("pull_request.head.sha"), at("pull_request.head.ref"), at("pull_request.base.ref"),
 					at("pull_request.state") == "open", at("pull_request.head.repo.full_name") != at("pull_request.base.repo.full_name"))
 			case forge.EventRerun:
 				got, want = append(got, e.Rerun.Commit, e.Rerun.Name), append(want, at(name+".head_sha"), at(name+".name"))
@@ -220,7 +220,7 @@ func TestE2EGitHubPublishedPayloads(t *testing.T) {
 		}
 	}
 	// The published comments are all on issues, so none is an EventComment.
-	if got := fmt.Sprint(kinds[forge.EventPush], kinds[forge.EventTag], kinds[forge.EventPullRequest], kinds[forge.EventRerun], kinds[forge.EventComment]); got != "2 5 29 4 0" {
+	if got := fmt.Sprint(kinds[forge.EventPush], kinds[forge.EventTag], kinds[forge.EventPullRequest], kinds[forge.EventRerun], kinds[forge.EventComment]); got != "2 5 33 4 0" {
 		t.Errorf("pushes, tags, pull requests, re-runs and comments: %s", got)
 	}
 }

@@ -17,6 +17,9 @@ import (
 // hookEvents omits re-run requests. GitHub sends them to every App that can write checks.
 var hookEvents = []string{"push", "pull_request", "issue_comment"}
 
+// reviewEvent is optional for an App: without it, the merge queue finds reviews by polling.
+const reviewEvent = "pull_request_review"
+
 func (c *client) InstallWebhook(ctx context.Context, repo, url, secret string) error {
 	if secret == "" {
 		return fmt.Errorf("%w: a webhook needs a secret", forge.ErrInvalid)
@@ -37,7 +40,7 @@ func (c *client) InstallWebhook(ctx context.Context, repo, url, secret string) e
 	if err != nil {
 		return err
 	}
-	hook := &gh.Hook{Config: config, Events: hookEvents, Active: new(true)}
+	hook := &gh.Hook{Config: config, Events: append(slices.Clone(hookEvents), reviewEvent), Active: new(true)}
 	_, err = call(ctx, c, repo, func(t target) (*gh.Hook, *gh.Response, error) {
 		if len(ids) > 0 {
 			return t.Repositories.EditHook(ctx, t.owner, t.name, ids[0], hook)
@@ -155,6 +158,12 @@ func (c *client) ParseWebhook(header http.Header, body []byte, secret string) (f
 		var p gh.PullRequestEvent
 		err = hosted.Decode(body, &p)
 		event.Kind, event.PullRequest = forge.EventPullRequest, new(convertPull(p.PullRequest))
+	case event.Name == reviewEvent && e.Action != "edited":
+		var p struct {
+			PullRequest *gh.PullRequest `json:"pull_request"`
+		}
+		err = hosted.Decode(body, &p)
+		event.Kind, event.Action, event.PullRequest = forge.EventPullRequest, forge.ActionReviewed, new(convertPull(p.PullRequest))
 	case event.Name == "issue_comment" && e.Action == "created":
 		var p gh.IssueCommentEvent
 		if err = hosted.Decode(body, &p); p.GetIssue().GetPullRequestLinks() != nil {

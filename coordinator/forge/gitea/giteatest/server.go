@@ -123,7 +123,7 @@ func Start(t testing.TB, opts Options) *Server {
 		s.Call(t, SiteAdmin, "POST /admin/users", object{"username": login, "password": Password, "email": login + "@example.com", "must_change_password": false}, nil)
 		// These are the scopes that docs/gitea.md asks for.
 		var token struct{ SHA1 string }
-		s.Call(t, login, "POST /users/"+login+"/tokens", object{"name": "test", "scopes": []string{"write:repository", "write:issue", "read:user"}}, &token)
+		s.Call(t, login, "POST /users/"+login+"/tokens", object{"name": "test", "scopes": []string{"write:repository", "write:issue", "read:user", "read:organization"}}, &token)
 		s.tokens[login] = token.SHA1
 	}
 	return s

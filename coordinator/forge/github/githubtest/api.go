@@ -38,6 +38,10 @@ var routes = []route{
 	newRoute("GET "+repoPath+"/pulls", read, listPulls),
 	newRoute("GET "+repoPath+"/pulls/{pull_number}", read, getPull),
 	newRoute("GET "+repoPath+"/pulls/{pull_number}/files", read, listPullFiles),
+	newRoute("GET "+repoPath+"/pulls/{pull_number}/commits", read, listPullCommits),
+	newRoute("GET "+repoPath+"/pulls/{pull_number}/reviews", read, listReviews),
+	newRoute("PUT "+repoPath+"/pulls/{pull_number}/merge", write, mergePull),
+	newRoute("GET /orgs/{org}/teams/{team_slug}/memberships/{username}", none, getTeamMembership),
 	newRoute("GET "+repoPath+"/issues/comments", read, listComments),
 	newRoute("GET "+repoPath+"/issues/comments/{comment_id}", read, getComment),
 	newRoute("PATCH "+repoPath+"/issues/comments/{comment_id}", write, editComment),
@@ -80,7 +84,7 @@ func getInstallation(r *request) (int, any) {
 	}
 	return http.StatusOK, object{
 		"id": r.server.installation, "app_id": AppID, "account": userJSON(forgetest.Owner), "events": r.server.appEvents,
-		"permissions": object{"checks": "write", "contents": "read", "issues": "read", "metadata": "read", "pull_requests": "write"},
+		"permissions": object{"checks": "write", "contents": "write", "issues": "read", "metadata": "read", "pull_requests": "write"},
 	}
 }
 

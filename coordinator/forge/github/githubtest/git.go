@@ -62,7 +62,7 @@ func (s *Server) serveGit(w http.ResponseWriter, r *http.Request) {
 		all := maps.Clone(before)
 		maps.Copy(all, after)
 		for _, ref := range slices.Sorted(maps.Keys(all)) {
-			if before[ref] != after[ref] {
+			if before[ref] != after[ref] && !strings.HasPrefix(ref, "refs/slipway/") {
 				s.sendPush(repo, caller.login, ref, before[ref], after[ref])
 				s.movePulls(repo, caller.login, ref, after[ref].commit)
 			}

@@ -37,6 +37,8 @@ type issue struct {
 	// head is nil unless the issue is a pull request.
 	head                           *repository
 	branch, headCommit, baseCommit string
+	mergeCommit                    string
+	reviews                        []object
 }
 
 type comment struct {
@@ -99,12 +101,16 @@ func (r *repository) pullJSON(p *issue) object {
 	if p.closed {
 		state = "closed"
 	}
-	return object{
+	pull := object{
 		"number": p.number, "title": p.title, "user": userJSON(p.author), "state": state, "draft": false, "merged_at": nil,
 		"html_url": fmt.Sprint(r.url, "/pull/", p.number), "updated_at": timestamp(p.updated),
 		"head": object{"ref": p.branch, "sha": p.headCommit, "repo": p.head.json()},
 		"base": object{"ref": "main", "sha": p.baseCommit, "repo": r.json()},
 	}
+	if p.mergeCommit != "" {
+		pull["merged_at"], pull["merge_commit_sha"] = timestamp(p.updated), p.mergeCommit
+	}
+	return pull
 }
 
 func (r *repository) commentJSON(c *comment) object {

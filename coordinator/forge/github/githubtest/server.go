@@ -66,6 +66,7 @@ type Server struct {
 	serial       int64
 	repos        map[string]*repository
 	tokens       map[string]identity
+	teams        map[string][]string
 	installation int64
 	appEvents    []string
 	appHook      hook
@@ -90,7 +91,7 @@ func Start(t testing.TB, mode Mode) *Server {
 	must(t, err)
 	s := &Server{
 		t: t, mode: mode, root: t.TempDir(), key: key, repos: map[string]*repository{}, tokens: map[string]identity{},
-		installation: 1, appEvents: []string{"push", "pull_request", "issue_comment"},
+		installation: 1, appEvents: []string{"push", "pull_request", "issue_comment", "pull_request_review"}, teams: map[string][]string{},
 	}
 	for _, login := range logins {
 		s.tokens[s.Token(login)] = identity{login: login}

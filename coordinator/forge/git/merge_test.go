@@ -1,0 +1,46 @@
+package git_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+)
+
+func TestTestMerge(t *testing.T) {
+	t.Parallel()
+	_, repo, work := bare(t)
+	start := work.Commit("Start", map[string]string{"a": "1\n"})
+	branch := func(name string, files map[string]string) string {
+		work.Git("checkout", "--quiet", "--detach", start)
+		commit := work.Commit(name, files)
+		work.Push("HEAD:refs/heads/" + name)
+		return commit
+	}
+	base, clean, conflicting := branch("base", map[string]string{"a": "2\n"}), branch("clean", map[string]string{"b": "1\n"}), branch("conflict", map[string]string{"a": "3\n"})
+	merge := func(base, head, ref string) (string, error) {
+		// Each call has a new cache, as a new leader has.
+		return open(t, forge.Config{AllowLocal: true}).(forge.TestMerger).TestMerge(t.Context(), repo,
+			forge.TestMerge{Base: base, Head: head, Ref: ref, Message: "Test", Time: time.Unix(1_800_000_000, 0)})
+	}
+	const ref = "refs/slipway/queue/main"
+	if commit, err := merge(start, clean, ref); err != nil || commit != clean || work.Git("ls-remote", "origin", ref) != "" {
+		t.Errorf("a head that contains the base: %s, %v", commit, err)
+	}
+	commit, err := merge(base, clean, ref)
+	if again, _ := merge(base, clean, ref); err != nil || again != commit {
+		t.Fatalf("got %s and then %s, %v", commit, again, err)
+	}
+	work.Git("fetch", "--quiet", "origin", ref)
+	if got := work.Git("log", "-1", "--format=%H %P", "FETCH_HEAD") + " " + work.Git("show", "FETCH_HEAD:a", "FETCH_HEAD:b"); got != commit+" "+base+" "+clean+" 2\n1" {
+		t.Errorf("the merge is %q", got)
+	}
+	if _, err := merge(base, conflicting, ref); !errors.Is(err, forge.ErrConflict) || !strings.HasSuffix(err.Error(), " in a") {
+		t.Errorf("a conflict: %v", err)
+	}
+	if _, err := merge(base, clean, "refs/heads/base"); !errors.Is(err, forge.ErrInvalid) {
+		t.Errorf("a branch as the target: %v", err)
+	}
+}

@@ -1,0 +1,60 @@
+package forge
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// Merges reads reviews and merges pull requests. GitHub and Gitea implement it.
+type Merges interface {
+	// Reviews lists the submitted reviews that approve or request changes, oldest first.
+	Reviews(ctx context.Context, repo string, number int) ([]Review, error)
+	// Contributors lists the logins of the accounts that the commits of a pull request
+	// name as author or committer, sorted. It returns ErrTooLarge if the forge omits commits.
+	Contributors(ctx context.Context, repo string, number int) ([]string, error)
+	// TeamMember reports whether a user is in a team, which is named "ORG/TEAM".
+	TeamMember(ctx context.Context, repo, team, login string) (bool, error)
+	// CommitStates returns the current state of each status and check of a commit, by
+	// name: StatePending, StateSuccess or StateFailure.
+	CommitStates(ctx context.Context, repo, commit string) (map[string]State, error)
+	// PushCredentials returns credentials that can push to the repository.
+	PushCredentials(ctx context.Context, repo string) (Credentials, error)
+	// Merge merges a pull request if its head is still head. The forge's own branch
+	// protection applies. A pull request that is already merged is not merged again;
+	// the call may or may not fail. Any error other than ErrUnavailable means that this
+	// call merged nothing.
+	Merge(ctx context.Context, repo string, number int, head string, squash bool) error
+}
+
+// ActionReviewed is the Action of an EventPullRequest for a submitted or dismissed review.
+const ActionReviewed = "reviewed"
+
+// Review is a user's decision about one commit of a pull request.
+type Review struct {
+	Author User
+	Commit string
+	// Approved is false for a change request. It has no meaning if Dismissed is set.
+	Approved  bool
+	Dismissed bool
+}
+
+// TestMerger builds merge commits without changing a branch. Plain git implements it.
+type TestMerger interface {
+	// TestMerge merges two commits of a repository and pushes the result to m.Ref. If
+	// m.Head contains m.Base, it returns m.Head and pushes nothing. The same input gives
+	// the same commit. It returns ErrConflict if git cannot merge them.
+	TestMerge(ctx context.Context, repo string, m TestMerge) (commit string, err error)
+}
+
+// TestMerge describes a merge commit.
+type TestMerge struct {
+	Base, Head string
+	// Ref is below refs/slipway/, so that the push starts no workflows. It is overwritten.
+	Ref     string
+	Message string
+	Time    time.Time
+}
+
+// ErrConflict means that two commits cannot be merged.
+var ErrConflict = errors.New("merge conflict")

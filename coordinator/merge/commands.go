@@ -1,0 +1,83 @@
+package merge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/slipway-ci/slipway/coordinator/links"
+	"github.com/slipway-ci/slipway/coordinator/merge/sequence"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/policy"
+)
+
+// Command is the links.CommandHandler of /merge, and of /why without arguments.
+func (s *Service) Command(ctx context.Context, c links.Command) (links.Reply, error) {
+	if c.Name != "/merge" && (c.Name != "/why" || len(c.Args) > 0) {
+		return links.Reply{}, links.ErrOtherCommand
+	}
+	if all := s.cfg.Store.View().Links(c.Repo); len(all) > 0 && all[0].ID != c.Repo.ID {
+		return links.Reply{Summary: "left to the repository's oldest link"}, nil
+	}
+	switch {
+	case c.Pull.Merged:
+		return links.Reply{}, errors.New("the pull request is already merged")
+	case !c.Pull.Open:
+		return links.Reply{}, errors.New("the pull request is closed")
+	}
+	w := &pull{repository: &repository{cfg: &s.cfg, link: c.Repo}}
+	p, err := w.current(ctx, c.Pull.Number)
+	if err != nil {
+		return links.Reply{}, err
+	}
+	if c.Name == "/why" {
+		text := describe(p)
+		if position := p.Position(w.view().Pulls(c.Repo)); position > 1 {
+			text += fmt.Sprintf("\nPosition in the queue: %d.\n", position)
+		}
+		return links.Reply{Summary: p.Verdict.Summary(), Markdown: text}, nil
+	}
+	op := &state.RequestMerge{Link: c.Repo.ID, Number: p.Number, Head: p.Head, Base: p.Base, Comment: c.Comment}
+	summary := fmt.Sprintf("requested the merge of %.7s", p.Head)
+	switch arg := strings.ToLower(strings.Trim(strings.Join(c.Args, " "), "`")); {
+	case arg == "cancel":
+		op.Withdraw, summary = true, "withdrew the merge request"
+	case arg != "" && (len(arg) < 7 || !strings.HasPrefix(p.Head, arg)):
+		return links.Reply{}, fmt.Errorf("write /merge, /merge cancel, or /merge with the current head, %s", p.Head)
+	}
+	_, err = s.cfg.Proposer.Propose(ctx, state.Command{Actor: c.Actor, Op: op})
+	return links.Reply{Summary: summary}, err
+}
+
+// current evaluates a pull request now. It stores the result only if the queue's loop has not
+// seen this head yet, and takes no action: that is left to the loop.
+func (w *pull) current(ctx context.Context, number int) (policy.Pull, error) {
+	old := w.stored(number)
+	if err := w.connect(ctx); err != nil {
+		return old, err
+	}
+	f, err := w.Observe(ctx, old)
+	switch {
+	case err != nil:
+		return old, err
+	case !f.Open:
+		return old, errors.New("the pull request is closed")
+	case len(f.Verdict.Policies) == 0:
+		// Slipway's account may hold rights on the forge that the comment's author lacks.
+		return old, fmt.Errorf("no review policy applies to branch %s; an administrator can add one with `slipway policy apply`", f.Base)
+	case old.Head == f.Head && old.Base == f.Base && !old.State.Ended():
+		old.Verdict = f.Verdict
+		return old, nil
+	}
+	next, _ := sequence.Next(old, f)
+	if next.State == policy.PullMerging {
+		return old, errors.New("an earlier merge request has not been answered yet; try again in a minute")
+	}
+	next, err = w.Save(ctx, old, next)
+	if ci.KindOf(err) == ci.Conflict {
+		err = ci.Errorf(ci.Unavailable, "%w", err)
+	}
+	return next, err
+}

@@ -1,0 +1,292 @@
+package merge
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/merge/sequence"
+	evaluate "github.com/slipway-ci/slipway/coordinator/policy"
+	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/policy"
+)
+
+func reviewPolicies(all []*policy.Policy, link *ci.Repo, branch string) []*policy.Policy {
+	protected := decide.Trust(link, &ci.Head{Ref: forge.BranchPrefix + branch}) == ci.TrustProtected
+	return evaluate.ReviewPolicies(all, evaluate.Target{Tenant: link.Tenant, Repo: link.Name, Branch: branch, Protected: protected})
+}
+
+// Observe implements sequence.World. Everything that it reads after the pull request
+// names a commit, so a push in between cannot lend one commit the approval of another.
+func (w *pull) Observe(ctx context.Context, p policy.Pull) (sequence.Facts, error) {
+	pr, err := w.forge.PullRequest(ctx, w.link.Name, p.Number)
+	if errors.Is(err, forge.ErrNotFound) { // deleted, unless Slipway has lost access to the repository
+		_, err = w.forge.Repository(ctx, w.link.Name)
+	}
+	f := sequence.Facts{
+		Now: now(), Title: ci.Cut(pr.Title, 300), Author: pr.Author.Login, URL: ci.Cut(pr.WebURL, 1000), Head: pr.HeadCommit, Base: pr.BaseBranch,
+		Open: pr.Open, Merged: pr.Merged, MergeCommit: pr.MergeCommit,
+	}
+	if err != nil || !pr.Open {
+		return f, err
+	}
+	v := w.view()
+	var applicable []*policy.Policy
+	for _, link := range v.Links(w.link) {
+		applicable = append(applicable, reviewPolicies(v.Policies(link.Tenant), link, pr.BaseBranch)...)
+	}
+	if len(applicable) == 0 {
+		return f, nil
+	}
+	base, err := w.forge.Commit(ctx, w.link.Name, forge.BranchPrefix+pr.BaseBranch)
+	if err != nil {
+		return f, err
+	}
+	f.BaseCommit, f.Turn = base.SHA, p.Position(v.Pulls(w.link)) == 1
+	if f.Verdict, err = w.verdict(ctx, pr, base.SHA, p, applicable); err != nil {
+		return f, err
+	}
+	f.AutoMerge, w.squash = evaluate.MergeSettings(applicable)
+	f.Passed = p.Test.Started
+	for _, t := range p.Test.Runs {
+		run, err := w.run(ctx, t.Tenant, t.Run)
+		if err != nil {
+			return f, err
+		}
+		result := runResult(run)
+		if f.Passed = f.Passed && result.Passed; result.Failed {
+			f.Failure = cmp.Or(f.Failure, fmt.Sprintf("workflow %s %s", t.Workflow, result.Detail))
+		}
+	}
+	f.Now = now()
+	return f, nil
+}
+
+// verdict combines the verdicts of all tenants that have linked the repository.
+func (w *pull) verdict(ctx context.Context, pr forge.PullRequest, base string, p policy.Pull, applicable []*policy.Policy) (all policy.Verdict, _ error) {
+	in := evaluate.PullRequest{Head: pr.HeadCommit, Author: pr.Author.Login, Draft: pr.Draft, Unknown: map[policy.Gate]string{}}
+	if err := w.readReviews(ctx, &in, pr.Number, applicable); err != nil {
+		return all, err
+	}
+	if slices.ContainsFunc(applicable, func(p *policy.Policy) bool { return p.Review.CodeOwners }) {
+		if err := w.readOwners(ctx, &in, pr, base, p); temporary(err) {
+			return all, err
+		} else if err != nil {
+			in.Unknown[policy.GateCodeOwners] = ci.Cut(err.Error(), 300)
+		}
+	}
+	v := w.view()
+	repoLinks := v.Links(w.link)
+	for _, link := range repoLinks {
+		h := v.Head(link.ID, pr.Ref())
+		in.Untrusted = in.Untrusted || pr.Fork && (!h.Open() || h.Commit != pr.HeadCommit || h.Pull.ApprovedBy == "")
+	}
+	for _, link := range repoLinks {
+		policies := reviewPolicies(v.Policies(link.Tenant), link, pr.BaseBranch)
+		in.Checks = map[string]evaluate.Check{}
+		for _, p := range policies {
+			for _, name := range p.Review.Checks {
+				result, err := w.check(ctx, pr, link.Tenant, name)
+				if err != nil {
+					return all, err
+				}
+				in.Checks[name] = result
+			}
+		}
+		one := evaluate.EvaluateReview(policies, in)
+		all.Conditions, all.Policies = union(all.Conditions, one.Conditions), union(all.Policies, one.Policies)
+	}
+	return all, nil
+}
+
+func union[T comparable](list, more []T) []T {
+	for _, item := range more {
+		if !slices.Contains(list, item) {
+			list = append(list, item)
+		}
+	}
+	return list
+}
+
+func (w *pull) readReviews(ctx context.Context, in *evaluate.PullRequest, number int, applicable []*policy.Policy) error {
+	// unknown closes gates after an error that will not go away, and returns any other.
+	unknown := func(err error, gates ...policy.Gate) error {
+		if err == nil || temporary(err) {
+			return err
+		}
+		for _, gate := range gates {
+			in.Unknown[gate] = ci.Cut(err.Error(), 300)
+		}
+		return nil
+	}
+	reviews, err := w.forge.Reviews(ctx, w.link.Name, number)
+	writers := map[string]bool{}
+	for _, r := range reviews {
+		login := r.Author.Login
+		if _, known := writers[login]; !known && err == nil && !r.Author.Bot {
+			var permission forge.Permission
+			permission, err = w.forge.Permission(ctx, w.link.Name, login)
+			writers[login] = permission >= forge.PermissionWrite
+		}
+		in.Reviews = append(in.Reviews, evaluate.Review{Login: login, Commit: r.Commit, Approved: r.Approved, Dismissed: r.Dismissed, Writer: writers[login]})
+	}
+	if err != nil {
+		return unknown(err, policy.GateReviews, policy.GateChangeRequests)
+	}
+	if len(reviews) > 0 && slices.ContainsFunc(applicable, func(p *policy.Policy) bool { return p.Review.NotAuthor }) {
+		in.Contributors, err = w.forge.Contributors(ctx, w.link.Name, number)
+	}
+	return unknown(err, policy.GateReviews)
+}
+
+// codeOwnersPaths are the places of a CODEOWNERS file. The first that exists counts.
+var codeOwnersPaths = []string{".slipway/CODEOWNERS", ".github/CODEOWNERS", "CODEOWNERS", "docs/CODEOWNERS", ".gitea/CODEOWNERS"}
+
+func (w *pull) readOwners(ctx context.Context, in *evaluate.PullRequest, pr forge.PullRequest, base string, p policy.Pull) error {
+	for i, file := range codeOwnersPaths {
+		text, err := w.forge.ReadFile(ctx, w.link.Name, base, file, forge.MaxFileSize)
+		if errors.Is(err, forge.ErrNotFound) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		paths, err := w.changedPaths(ctx, pr, p)
+		if err != nil {
+			return err
+		}
+		f := w.view().Forge(w.link.Forge)
+		if in.Ownership, err = evaluate.CodeOwners(string(text), paths, i >= 2 && f != nil && forge.Kind(f.Kind) == forge.Gitea); err != nil {
+			return fmt.Errorf("%s in %s: %w", file, pr.BaseBranch, err)
+		}
+		return w.readTeams(ctx, in)
+	}
+	return nil
+}
+
+// changedPaths lists what a pull request changes. The forge's list is for whichever commit is
+// the head at that moment, so the exact difference of the tested commit is added before a merge.
+func (w *pull) changedPaths(ctx context.Context, pr forge.PullRequest, p policy.Pull) ([]string, error) {
+	changes, err := w.forge.PullRequestChanges(ctx, w.link.Name, pr.Number)
+	if err != nil {
+		return nil, err
+	}
+	if changes.Incomplete {
+		return nil, errors.New("the forge does not list all changed files; split the pull request")
+	}
+	if !p.Test.Started || p.Head != pr.HeadCommit {
+		return changes.Paths, nil
+	}
+	tested, err := w.forge.Changes(ctx, w.link.Name, p.Test.BaseCommit, p.Test.Commit)
+	paths := slices.Concat(changes.Paths, tested.Paths)
+	slices.Sort(paths)
+	return slices.Compact(paths), err
+}
+
+func (w *pull) readTeams(ctx context.Context, in *evaluate.PullRequest) error {
+	var teams []string
+	for _, o := range in.Ownership {
+		teams = union(teams, slices.DeleteFunc(slices.Clone(o.Owners), func(owner string) bool { return !strings.Contains(owner, "/") }))
+	}
+	for i := range in.Reviews {
+		r := &in.Reviews[i]
+		superseded := slices.ContainsFunc(in.Reviews[i+1:], func(later evaluate.Review) bool { return later.Login == r.Login })
+		if !r.Approved || r.Dismissed || !r.Writer || superseded {
+			continue
+		}
+		for _, team := range teams {
+			switch member, err := w.forge.TeamMember(ctx, w.link.Name, team[1:], r.Login); {
+			case temporary(err):
+				return err
+			case err != nil:
+				in.TeamProblem = ci.Cut(fmt.Sprintf("cannot read team %s: %v", team, err), 300)
+			case member:
+				r.Teams = append(r.Teams, team)
+			}
+		}
+	}
+	return nil
+}
+
+// check returns the result of a required check. A workflow's name selects that workflow
+// in each of the tenant's links to the repository, and all of them must pass.
+func (w *pull) check(ctx context.Context, pr forge.PullRequest, tenant ci.TenantID, name string) (evaluate.Check, error) {
+	if status, ok := strings.CutPrefix(name, policy.ExternalCheck); ok {
+		return w.externalCheck(ctx, pr.HeadCommit, strings.TrimSpace(status))
+	}
+	v := w.view()
+	result := evaluate.Check{Failed: true, Detail: "is not a pull request workflow of this commit"}
+	for _, link := range v.Links(w.link) {
+		h := v.Head(link.ID, pr.Ref())
+		if link.Tenant != tenant {
+			continue
+		}
+		if !h.Open() || h.Commit != pr.HeadCommit || h.Pull.BaseBranch != pr.BaseBranch {
+			return evaluate.Check{}, nil
+		}
+		for _, c := range h.Checks {
+			file := path.Base(c.File)
+			if stem := strings.TrimSuffix(file, path.Ext(file)); name != stem && name != file && name != path.Join(link.Dir, stem) {
+				continue
+			}
+			one, err := w.workflowResult(ctx, tenant, c)
+			if err != nil || !one.Passed {
+				return one, err
+			}
+			if !result.Passed || c.Run != "" {
+				result = one
+			}
+		}
+	}
+	return result, nil
+}
+
+func (w *pull) workflowResult(ctx context.Context, tenant ci.TenantID, c ci.Check) (evaluate.Check, error) {
+	switch c.State {
+	case ci.CheckSkipped:
+		return evaluate.Check{Passed: true, Detail: "was not needed: " + c.Message}, nil
+	case ci.CheckApproval:
+		return evaluate.Check{Detail: "is waiting for /ok-to-test"}, nil
+	case ci.CheckRun:
+		run, err := w.run(ctx, tenant, c.Run)
+		return runResult(run), err
+	default:
+		return evaluate.Check{Failed: true, Detail: "cannot run: " + c.Message}, nil
+	}
+}
+
+// runResult does not count a run that passed because a user skipped a step.
+func runResult(run *ci.Run) evaluate.Check {
+	switch {
+	case run == nil:
+		return evaluate.Check{Failed: true, Detail: "has a run that was deleted"}
+	case !run.State.Terminal():
+		return evaluate.Check{Detail: "is running"}
+	case run.State != ci.RunPassed:
+		return evaluate.Check{Failed: true, Detail: fmt.Sprintf("did not pass (run %s: %s)", run.ID, run.State)}
+	}
+	for _, s := range run.Steps {
+		if s.State == ci.StepSkipped && s.Reason == ci.ReasonSkippedByUser {
+			return evaluate.Check{Failed: true, Detail: fmt.Sprintf("did not pass (run %s: a user skipped step %s)", run.ID, s.ID)}
+		}
+	}
+	return evaluate.Check{Passed: true, Detail: "passed"}
+}
+
+func (w *pull) externalCheck(ctx context.Context, commit, name string) (evaluate.Check, error) {
+	states, err := w.forge.CommitStates(ctx, w.link.Name, commit)
+	switch {
+	case temporary(err):
+		return evaluate.Check{}, err
+	case err != nil:
+		return evaluate.Check{Detail: ci.Cut("cannot be read: "+err.Error(), 300)}, nil
+	}
+	return map[forge.State]evaluate.Check{
+		forge.StateSuccess: {Passed: true, Detail: "passed"}, forge.StateFailure: {Failed: true, Detail: "failed"}, forge.StatePending: {Detail: "is pending"},
+	}[states[name]], nil
+}

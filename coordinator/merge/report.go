@@ -1,0 +1,108 @@
+package merge
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/links"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/policy"
+)
+
+const (
+	// statusName is the one status that stands for all merge conditions.
+	statusName    = "slipway/policy"
+	commentMarker = "merge"
+)
+
+// shown is what this leader last wrote to the forge for a pull request.
+type shown struct{ status, comment string }
+
+// report brings the status and the comment up to date.
+func (w *pull) report(ctx context.Context, p policy.Pull) error {
+	if p.State == "" || p.Reported {
+		return nil
+	}
+	err := w.reportStatus(ctx, p)
+	if text := describe(p); err == nil && p.Commented && text != w.shown.comment {
+		if _, err = w.forge.UpsertComment(ctx, w.link.Name, p.Number, commentMarker, text); err == nil {
+			w.shown.comment = text
+		}
+	}
+	if p.State.Ended() && !temporary(err) {
+		done := p
+		done.Reported = true
+		_, err = w.Save(ctx, p, done)
+	}
+	return err
+}
+
+func (w *pull) reportStatus(ctx context.Context, p policy.Pull) error {
+	if p.State == policy.PullMerged {
+		return nil
+	}
+	// A status belongs to a commit, which several pull requests can share. It passes only if it does for all.
+	verdict := p.Verdict
+	for _, other := range w.view().Pulls(w.link) {
+		if other.Head == p.Head && !other.State.Ended() && (p.State.Ended() || !other.Verdict.Open()) {
+			p.State, verdict = other.State, other.Verdict
+			if !verdict.Open() {
+				break
+			}
+		}
+	}
+	status := forge.Status{Name: statusName, State: forge.StatePending, Description: verdict.Summary(), Summary: links.VerdictTable(verdict)}
+	switch {
+	case p.State.Ended():
+		// Not a success: the commit could be proposed again for a branch that has a policy.
+		status.State, status.Description, status.Summary = forge.StateCanceled, p.Message, ""
+	case verdict.Open():
+		status.State = forge.StateSuccess
+	}
+	digest := fmt.Sprint(p.Head, status)
+	if digest == w.shown.status {
+		return nil
+	}
+	w.shown.status = "" // a write that fails may still take effect
+	err := w.forge.SetStatus(ctx, w.link.Name, p.Head, status)
+	if err == nil {
+		w.shown.status = digest
+	}
+	return err
+}
+
+// describe returns the queue state and the conditions of a pull request in Markdown.
+func describe(p policy.Pull) string {
+	var b strings.Builder
+	head, base := links.Code(ci.Cut(p.Head, 12)), links.Code(p.Base)
+	switch p.State {
+	case policy.PullWaiting:
+		switch {
+		case p.RequestedBy != ci.Actor{}:
+			fmt.Fprintf(&b, "**Merge requested.** %s enters the queue of %s when all conditions are met.", head, base)
+		case p.Verdict.Open():
+			fmt.Fprintf(&b, "**Ready to merge.** Comment `/merge` to queue %s.", head)
+		default:
+			fmt.Fprintf(&b, "**Not ready to merge** %s into %s.", head, base)
+		}
+	case policy.PullQueued:
+		fmt.Fprintf(&b, "**Queued.** %s is waiting in the queue of %s. Comment `/merge cancel` to withdraw it.", head, base)
+	case policy.PullTesting, policy.PullMerging:
+		fmt.Fprintf(&b, "**Testing** %s against %s at %s. It merges when the tests have passed.", head, base, links.Code(ci.Cut(p.Test.BaseCommit, 12)))
+	case policy.PullRemoved:
+		fmt.Fprintf(&b, "**Removed from the queue** of %s. Push a change or comment `/merge` to try again.", base)
+	case policy.PullMerged:
+		fmt.Fprintf(&b, "**Merged** %s into %s as %s.", head, base, links.Code(ci.Cut(p.MergeCommit, 12)))
+	case policy.PullClosed:
+		b.WriteString("**Not in the queue.**")
+	}
+	if p.Message != "" {
+		b.WriteString("\n\n" + links.Code(p.Message))
+	}
+	if !p.State.Ended() {
+		b.WriteString("\n\n" + links.VerdictTable(p.Verdict))
+	}
+	return b.String()
+}

@@ -1,0 +1,172 @@
+// Package sequence is the state machine of the merge queue. Next is a pure function of a
+// pull request's stored state and the current facts, and Advance applies it to a World.
+package sequence
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/policy"
+)
+
+const (
+	// Settle is how long a merge request that got no answer may still take effect.
+	Settle = time.Minute
+	// refusalLimit is how long a refused merge is repeated. Both forges refuse for a
+	// while after the base branch or a required status has changed.
+	refusalLimit = 2 * time.Minute
+	// testLimit is how long one pull request may hold the queue for its tests.
+	testLimit = 6 * time.Hour
+)
+
+// Facts is what the forge, the policies and the runs say about a pull request now.
+type Facts struct {
+	Now                time.Time
+	Title, Author, URL string
+	Head, Base         string
+	// BaseCommit is the current commit of Base.
+	BaseCommit   string
+	Open, Merged bool
+	MergeCommit  string
+
+	// Verdict is for Head. It names no policy if no review policy applies.
+	Verdict   policy.Verdict
+	AutoMerge bool
+	// Passed and Failure give the result of the stored test. Neither is set while it runs.
+	Passed  bool
+	Failure string
+	// Turn is set if no other pull request is ahead in the queue of the stored base branch.
+	Turn bool
+}
+
+// Action is what to do after the state that Next returns is stored.
+type Action int
+
+// The actions.
+const (
+	None Action = iota
+	StartTests
+	Merge
+)
+
+// Next returns the next state of a pull request.
+func Next(p policy.Pull, f Facts) (policy.Pull, Action) {
+	current := f.Open && len(f.Verdict.Policies) > 0
+	same := p.Head == f.Head && p.Base == f.Base
+	wanted := p.Withdrawn == (ci.Actor{}) && (p.RequestedBy != ci.Actor{} && p.RequestedBy != ci.System || f.AutoMerge)
+	mergeable := current && same && wanted && f.Verdict.Open() && p.Test.Started && p.Test.BaseCommit == f.BaseCommit && f.Passed
+	switch {
+	case f.Merged:
+		return merged(p, f), None
+	case p.State == policy.PullMerging && !mergeable && f.Now.Before(p.Unsettled):
+		// An earlier request may still merge it, so the next pull request must not start.
+		return p, None
+	case !current:
+		if p.State == "" || p.State.Ended() {
+			return p, None
+		}
+		if f.Open {
+			return leave(p, policy.PullClosed, "no review policy applies any more"), None
+		}
+		return leave(p, policy.PullClosed, "closed without a merge"), None
+	case !same || p.State == "" || p.State.Ended():
+		p = restart(p, f)
+		wanted = f.AutoMerge
+	}
+	p.Title, p.Author, p.URL, p.Verdict = f.Title, f.Author, f.URL, f.Verdict
+	switch {
+	case p.Withdrawn != ci.Actor{}:
+		return remove(p, "withdrawn by "+p.Withdrawn.String()), None
+	case p.State == policy.PullRemoved:
+		return p, None
+	case !wanted || !f.Verdict.Open():
+		if p.RequestedBy == ci.System {
+			p.RequestedBy = ci.Actor{}
+		}
+		if p.State != policy.PullWaiting {
+			p = leave(p, policy.PullWaiting, "")
+		}
+		return p, None
+	case p.State == policy.PullWaiting:
+		if p.RequestedBy == (ci.Actor{}) {
+			p.RequestedBy = ci.System
+		}
+		p.State, p.Message, p.QueuedAt = policy.PullQueued, "", f.Now
+		return p, None
+	case p.State == policy.PullQueued && !f.Turn:
+		return p, None
+	}
+	return atFront(p, f, mergeable)
+}
+
+// atFront decides for the pull request that holds the queue and meets its conditions.
+func atFront(p policy.Pull, f Facts, mergeable bool) (policy.Pull, Action) {
+	switch {
+	case p.State == policy.PullQueued || p.Test.BaseCommit != f.BaseCommit:
+		p.State, p.Message, p.Test = policy.PullTesting, "", policy.Test{BaseCommit: f.BaseCommit, Since: f.Now}
+		p.MergeSince, p.Unsettled = time.Time{}, time.Time{}
+		return p, StartTests
+	case mergeable && p.State == policy.PullMerging && p.Message != "" && f.Now.Sub(p.MergeSince) >= refusalLimit:
+		if f.Now.Before(p.Unsettled) {
+			return p, None
+		}
+		return remove(p, p.Message), None
+	case mergeable:
+		if p.State != policy.PullMerging {
+			p.State, p.Message, p.MergeSince = policy.PullMerging, "", f.Now
+		}
+		p.Unsettled = f.Now.Add(Settle)
+		return p, Merge
+	case p.Test.Started && f.Failure != "":
+		return remove(p, fmt.Sprintf("%s when tested against %s at %.7s", f.Failure, p.Base, p.Test.BaseCommit)), None
+	case f.Now.Sub(p.Test.Since) >= testLimit:
+		return remove(p, "the tests did not finish within 6 hours"), None
+	case !p.Test.Started:
+		return p, StartTests
+	}
+	p.State = policy.PullTesting // a run that had passed may have been retried
+	return p, None
+}
+
+// restart forgets everything that was bound to another head or base branch.
+func restart(p policy.Pull, f Facts) policy.Pull {
+	next := policy.Pull{
+		Repo: p.Repo, Number: p.Number, Version: p.Version, UpdatedAt: p.UpdatedAt, Comment: p.Comment, Commented: p.Commented,
+		Head: f.Head, Base: f.Base, State: policy.PullWaiting,
+	}
+	if p.RequestedBy != (ci.Actor{}) && !p.State.Ended() {
+		next.Message = "the merge request ended because the head or the base branch changed"
+	}
+	return next
+}
+
+// leave keeps the last test, because its commit can show changed files that close a
+// condition. Without it the condition would open again, and the pull request would cycle.
+func leave(p policy.Pull, state policy.PullState, message string) policy.Pull {
+	p.State, p.Message = state, message
+	p.QueuedAt, p.MergeSince, p.Unsettled = time.Time{}, time.Time{}, time.Time{}
+	return p
+}
+
+// remove takes a pull request out of the queue until the next push or /merge.
+func remove(p policy.Pull, why string) policy.Pull {
+	p.RequestedBy, p.Withdrawn, p.Commented = ci.Actor{}, ci.Actor{}, true
+	return leave(p, policy.PullRemoved, ci.Cut(why, 1000))
+}
+
+func merged(p policy.Pull, f Facts) policy.Pull {
+	if p.State == "" || p.State.Ended() {
+		return p
+	}
+	message := ""
+	switch {
+	case p.Head != f.Head || p.Base != f.Base:
+		message = "merged outside the queue, before its conditions were evaluated"
+		p.Head, p.Base, p.Verdict = f.Head, f.Base, policy.Verdict{}
+	case p.State != policy.PullMerging:
+		message = ci.Cut("merged outside the queue; at the last evaluation: "+p.Verdict.Summary(), 1000)
+	}
+	p.MergeCommit = f.MergeCommit
+	return leave(p, policy.PullMerged, message)
+}

@@ -1,0 +1,149 @@
+package merge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/merge/sequence"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/policy"
+)
+
+// queueRefPrefix and a base branch name the commit under test.
+const queueRefPrefix = "refs/slipway/queue/"
+
+// mergingForge is a forge that can merge.
+type mergingForge interface {
+	forge.Hosted
+	forge.Merges
+}
+
+// repository is a repository on a forge, reached through one of its links.
+type repository struct {
+	cfg   *Config
+	link  *ci.Repo
+	forge mergingForge
+}
+
+func (r *repository) view() *state.View { return r.cfg.Store.View() }
+
+func (r *repository) connect(ctx context.Context) error {
+	client, err := r.cfg.Links.Client(ctx, r.link)
+	if err != nil {
+		return err
+	}
+	var ok bool
+	if r.forge, ok = client.(mergingForge); !ok {
+		return ci.Errorf(ci.Unsupported, "the forge of %s cannot merge pull requests", r.link.Name)
+	}
+	return nil
+}
+
+// stored returns the state of a pull request. It has no State if there is no row.
+func (r *repository) stored(number int) policy.Pull {
+	if p := r.view().Pull(r.link, number); p != nil {
+		return *p
+	}
+	return policy.Pull{Number: number}
+}
+
+// run returns a run from the state or the archive, or nil if it has been deleted.
+func (r *repository) run(ctx context.Context, tenant ci.TenantID, id ci.RunID) (*ci.Run, error) {
+	if run := r.view().Run(id); run != nil {
+		return run, nil
+	}
+	run, err := r.cfg.Archived(ctx, tenant, id)
+	if ci.KindOf(err) == ci.NotFound {
+		return nil, nil
+	}
+	return run, err
+}
+
+// pull is the sequence.World of one pull request.
+type pull struct {
+	*repository
+	shown *shown
+	// squash is from the latest Observe.
+	squash bool
+}
+
+// Save implements sequence.World. It also cancels the runs of a test that no longer matters.
+func (w *pull) Save(ctx context.Context, old, next policy.Pull) (policy.Pull, error) {
+	if _, err := w.cfg.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: &state.PutPull{Link: w.link.ID, Pull: next}}); err != nil {
+		return old, err
+	}
+	if old.Test.Commit != old.Head && (!next.State.Active() || next.Test.Commit != old.Test.Commit) {
+		for _, t := range old.Test.Runs {
+			if run := w.view().Run(t.Run); run != nil && !run.State.Terminal() && run.Round <= 1 {
+				// If this fails, the run only costs the time that it takes to finish.
+				_, _ = w.cfg.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: &state.CancelRun{Run: t.Run, Note: "the merge queue no longer needs this run"}})
+			}
+		}
+	}
+	// A command may have changed the row again. What follows must be based on this
+	// decision, so such a change counts as a conflict.
+	saved := w.stored(next.Number)
+	if saved.State != next.State || saved.Head != next.Head || saved.Withdrawn != next.Withdrawn || !saved.Unsettled.Equal(next.Unsettled) {
+		return old, ci.Errorf(ci.Conflict, "pull request %d has changed since it was stored", next.Number)
+	}
+	return saved, nil
+}
+
+// StartTests implements sequence.World.
+func (w *pull) StartTests(ctx context.Context, p policy.Pull) (commit string, runs []policy.TestRun, err error) {
+	ref := queueRefPrefix + p.Base
+	p.Test.Commit, err = w.cfg.Links.TestMerge(ctx, w.link, forge.TestMerge{
+		Base: p.Test.BaseCommit, Head: p.Head, Ref: ref, Time: p.Test.Since, Message: fmt.Sprintf("Test merge of pull request %d into %s", p.Number, p.Base),
+	})
+	if err != nil {
+		return "", nil, err
+	}
+	for _, link := range w.view().Links(w.link) {
+		started, err := w.cfg.StartTests(ctx, link.ID, &p, ref)
+		if err != nil {
+			return "", nil, err
+		}
+		runs = append(runs, started...)
+	}
+	return p.Test.Commit, runs, nil
+}
+
+// Merge implements sequence.World.
+func (w *pull) Merge(ctx context.Context, p policy.Pull) error {
+	// The second half of the period is for the forge to finish a request that timed out.
+	ctx, cancel := context.WithDeadline(ctx, p.Unsettled.Add(-sequence.Settle/2))
+	defer cancel()
+	// Branch protection may require the status.
+	if err := w.reportStatus(ctx, p); err != nil {
+		return err
+	}
+	// Neither forge can make a merge conditional on the base, so it is checked as late as possible.
+	base, err := w.forge.Commit(ctx, w.link.Name, forge.BranchPrefix+p.Base)
+	if err != nil {
+		return err
+	}
+	pr, err := w.forge.PullRequest(ctx, w.link.Name, p.Number)
+	if err != nil {
+		return err
+	}
+	if base.SHA != p.Test.BaseCommit || pr.BaseBranch != p.Base {
+		return errors.New("the base has changed")
+	}
+	return w.forge.Merge(ctx, w.link.Name, p.Number, p.Head, w.squash)
+}
+
+// Temporary implements sequence.World.
+func (*pull) Temporary(err error) bool { return temporary(err) }
+
+func temporary(err error) bool {
+	kind := ci.KindOf(err)
+	return forge.Temporary(err) || kind == ci.Unavailable || kind == ci.Exhausted || kind == ci.Canceled ||
+		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+}
+
+// now has the precision and the zone of stored times.
+func now() time.Time { return time.Now().UTC().Round(0) }

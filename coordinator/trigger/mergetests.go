@@ -1,0 +1,72 @@
+package trigger
+
+import (
+	"context"
+	"slices"
+	"strconv"
+
+	"github.com/slipway-ci/slipway/coordinator/submit"
+	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/policy"
+)
+
+// StartMergeTests starts a link's pull request workflows on p.Test.Commit, which ref
+// names. The runs have the pull request's trust level and report no status. If that
+// commit is the head itself, the head's runs count. Repeating the call returns the same runs.
+func (s *Service) StartMergeTests(ctx context.Context, id ci.RepoID, p *policy.Pull, ref string) (runs []policy.TestRun, err error) {
+	w := &worker{cfg: &s.cfg, id: id}
+	r, stored := w.repo(), w.view().Head(id, ci.PullRef(p.Number))
+	if !stored.Open() || stored.Commit != p.Head || stored.Pull.BaseBranch != p.Base {
+		return nil, ci.Errorf(ci.Unavailable, "%s has not processed commit %s yet", r, short(p.Head))
+	}
+	if w.forge, err = s.cfg.Links.Client(ctx, r); err != nil {
+		return nil, err
+	}
+	h := *stored
+	if h.Pull = new(*h.Pull); p.Test.Commit != p.Head {
+		h.Ref, h.Commit, h.Checks = ref, p.Test.Commit, nil
+		h.Pull.Actions = append(slices.Clone(h.Pull.Actions), ci.ActionSynchronize)
+	}
+	e := decide.Event{Head: &h}
+	if h.Pull.Fork {
+		if e.Base, err = w.workflows(ctx, p.Test.BaseCommit); err != nil {
+			return nil, err
+		}
+	}
+	files, err := w.workflows(ctx, h.Commit)
+	if err != nil {
+		return nil, err
+	}
+	// Path filters and if_changed see what the merge changes in the base branch.
+	changes, err := w.forge.Changes(ctx, r.Name, p.Test.BaseCommit, h.Commit)
+	if err != nil {
+		return nil, err
+	}
+	e.Changes = decide.Changes(changes)
+	checks := decide.Checks(r, e, files)
+	for _, c := range checks {
+		if c.State != ci.CheckRun && c.State != ci.CheckSkipped {
+			return nil, ci.Errorf(ci.Invalid, "workflow %s cannot run: %s", stem(c.File), c.Message)
+		}
+	}
+	for _, c := range checks {
+		if c.State == ci.CheckSkipped {
+			continue
+		}
+		if c.Run == "" {
+			req := request(r, &h, ci.OnPullRequest, find(files, c.File))
+			req.Key = key(id, "merge", strconv.Itoa(p.Number), p.Test.Since.UTC().String(), h.Commit, c.File)
+			if !changes.Incomplete {
+				req.Changes = &submit.Changes{Paths: changes.Paths}
+			}
+			res, err := s.cfg.Submitter.Submit(ctx, req)
+			if err != nil {
+				return nil, err
+			}
+			c.Run = res.Run
+		}
+		runs = append(runs, policy.TestRun{Tenant: r.Tenant, Workflow: stem(c.File), Run: c.Run})
+	}
+	return runs, nil
+}
