@@ -29,6 +29,12 @@ func (s *Service) Command(ctx context.Context, c links.Command) (links.Reply, er
 	}
 	w := &pull{repository: &repository{cfg: &s.cfg, link: c.Repo}}
 	p, err := w.current(ctx, c.Pull.Number)
+	if ci.KindOf(err) == ci.Conflict { // the queue's loop stored the new head first
+		p, err = w.current(ctx, c.Pull.Number)
+	}
+	if ci.KindOf(err) == ci.Conflict {
+		err = ci.Errorf(ci.Unavailable, "%w", err)
+	}
 	if err != nil {
 		return links.Reply{}, err
 	}
@@ -75,9 +81,5 @@ func (w *pull) current(ctx context.Context, number int) (policy.Pull, error) {
 	if next.State == policy.PullMerging {
 		return old, errors.New("an earlier merge request has not been answered yet; try again in a minute")
 	}
-	next, err = w.Save(ctx, old, next)
-	if ci.KindOf(err) == ci.Conflict {
-		err = ci.Errorf(ci.Unavailable, "%w", err)
-	}
-	return next, err
+	return w.Save(ctx, old, next)
 }

@@ -53,7 +53,10 @@ func (w *pull) reportStatus(ctx context.Context, p policy.Pull) error {
 			}
 		}
 	}
-	status := forge.Status{Name: statusName, State: forge.StatePending, Description: verdict.Summary(), Summary: links.VerdictTable(verdict)}
+	status := forge.Status{
+		Name: statusName, State: forge.StatePending, Description: verdict.Summary(), Summary: links.VerdictTable(verdict),
+		URL: fmt.Sprintf("%s/pulls/%s/%d", w.cfg.Links.URL(), w.link.ID, p.Number),
+	}
 	switch {
 	case p.State.Ended():
 		// Not a success: the commit could be proposed again for a branch that has a policy.

@@ -152,9 +152,9 @@ func (p *queueProject) applyPolicy() {
 // reviewed returns a pull request whose approval was voided by a push, and given again.
 func (p *queueProject) reviewed() proposal {
 	// The pull request's own CODEOWNERS file does not count.
-	pr := p.open("first", map[string]string{"slots/a": "a\n", ".slipway/CODEOWNERS": "/slots/ @" + forgetest.Reader + "\n"})
+	pr := p.open("first", map[string]string{"slots/a": "a\n", ".slipway/CODEOWNERS": "/slots/ @" + forgetest.Reader + " @" + forgetest.Owner + "\n"})
 	p.host.Review(p.t, p.repo, pr.number, forgetest.Reader, pr.head, true)
-	p.await(pr, "check test passed", "reader is not a user with write access", "@owner can approve")
+	p.await(pr, "check test passed", "reader is not a user with write access", "to clear: @owner can approve")
 	p.awaitStatus(pr.head, "policy", "pending")
 	p.host.Review(p.t, p.repo, pr.number, forgetest.Owner, pr.head, true)
 	p.awaitStatus(pr.head, "policy", "success")
@@ -203,7 +203,7 @@ func (p *queueProject) autoMergeSurvivesRestart() {
 	}
 
 	var audit struct{ Entries []struct{ Action string } }
-	p.f.must("audit", "--limit", "500", "-o", "json").decode(p.t, &audit)
+	p.f.must("audit", "ls", "--limit", "500", "-o", "json").decode(p.t, &audit)
 	counts := map[string]int{}
 	for _, e := range audit.Entries {
 		counts[e.Action]++
