@@ -1,12 +1,18 @@
 package spec
 
 import (
+	"bytes"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/santhosh-tekuri/jsonschema/v6"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/slipway-ci/slipway/shared/policy"
 )
@@ -57,6 +63,28 @@ func TestParsePolicy(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" || len(problems) > 0 {
 		t.Errorf("%s\n%s", problems, diff)
+	}
+}
+
+func TestPolicyExamples(t *testing.T) {
+	t.Parallel()
+	compiler := jsonschema.NewCompiler()
+	doc, err := jsonschema.UnmarshalJSON(bytes.NewReader(PolicySchema()))
+	if err != nil || compiler.AddResource("policy.json", doc) != nil {
+		t.Fatal("cannot load the schema:", err)
+	}
+	schema := compiler.MustCompile("policy.json")
+	for _, src := range slices.Concat(docExamples(t, "policy.md"), docExamples(t, "merge-queue.md"), []string{fullPolicy}) {
+		var file any
+		_, problems := ParsePolicy([]byte(src), "p.yaml")
+		if err := yaml.Load([]byte(src), &file); err != nil || len(problems) > 0 {
+			t.Fatalf("%s\n%v %v", src, err, problems)
+		}
+		// JSON has no dates.
+		text, _ := json.Marshal(file)
+		if err := errors.Join(json.Unmarshal(text, &file), schema.Validate(file)); err != nil {
+			t.Errorf("the schema refuses\n%s\n%v", src, err)
+		}
 	}
 }
 

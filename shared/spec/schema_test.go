@@ -90,7 +90,7 @@ func titled(v any, into map[string]map[string]any) {
 func TestSchemaHasTheParsersKeys(t *testing.T) {
 	t.Parallel()
 	objects := map[string]map[string]any{}
-	for _, source := range [][]byte{Schema(), ServiceSchema()} {
+	for _, source := range [][]byte{Schema(), ServiceSchema(), PolicySchema()} {
 		var schema any
 		if err := json.Unmarshal(source, &schema); err != nil {
 			t.Fatal(err)

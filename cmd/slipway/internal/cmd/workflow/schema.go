@@ -9,12 +9,12 @@ import (
 
 // SchemaCommand returns `slipway schema`.
 func SchemaCommand(env *cli.Env) *cobra.Command {
-	var service bool
+	var service, policy bool
 	cmd := &cobra.Command{
 		Use:   "schema",
-		Short: "Print the JSON Schema of workflow or service files",
-		Long: `Print the JSON Schema of workflow or service files, which editors use to complete and
-check keys. Every coordinator also serves them at /schemas/workflow.v1.json and
+		Short: "Print the JSON Schema of workflow, service or policy files",
+		Long: `Print the JSON Schema of workflow, service or policy files, which editors use to complete
+and check keys. Every coordinator also serves the first two at /schemas/workflow.v1.json and
 /schemas/service.v1.json.`,
 		Example: `  slipway schema > workflow.v1.json
   slipway schema --service > service.v1.json`,
@@ -24,10 +24,15 @@ check keys. Every coordinator also serves them at /schemas/workflow.v1.json and
 			if service {
 				schema = spec.ServiceSchema
 			}
+			if policy {
+				schema = spec.PolicySchema
+			}
 			_, err := env.Out.Write(schema())
 			return err
 		},
 	}
 	cmd.Flags().BoolVar(&service, "service", false, "print the schema of .slipway/service.yaml")
+	cmd.Flags().BoolVar(&policy, "policy", false, "print the schema of policy files")
+	cmd.MarkFlagsMutuallyExclusive("service", "policy")
 	return cmd
 }
