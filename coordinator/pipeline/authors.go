@@ -14,12 +14,13 @@ import (
 // because a wrong match only asks for another approver. A commit's author is free text, so the
 // users who pushed the commits count too. Merging a pull request is not authorship.
 func authors(v *state.View, r *service.Release, shipped changes) []string {
-	written := slices.DeleteFunc(slices.Clone(shipped.commits), func(c forge.LogCommit) bool { return len(c.Parents) > 1 })
+	all := slices.Concat(shipped.commits, shipped.head)
+	written := slices.DeleteFunc(slices.Clone(all), func(c forge.LogCommit) bool { return len(c.Parents) > 1 })
 	has := func(commits []forge.LogCommit, sha string) bool {
 		return slices.ContainsFunc(commits, func(c forge.LogCommit) bool { return c.SHA == sha })
 	}
 	var names []string
-	if r.Trust != ci.TrustProtected || !has(shipped.commits, r.Source.SHA) {
+	if r.Trust != ci.TrustProtected || !has(all, r.Source.SHA) {
 		names = usersOf(v, r.CreatedBy)
 	}
 	if len(written) > 0 {

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -25,7 +26,9 @@ const (
 
 // changes are the commits and files that a promotion ships.
 type changes struct {
-	commits   []forge.LogCommit
+	commits []forge.LogCommit
+	// head is the release's own commit if the environment already has it, as after a newer release.
+	head      []forge.LogCommit
 	files     []string
 	complete  bool
 	truncated bool // commits
@@ -159,10 +162,11 @@ func (s *Service) readChanges(ctx context.Context, sp span) (c changes, _ error)
 			c.commits = append(c.commits, commit)
 		}
 	}
-	if err == nil {
-		err = ctx.Err()
+	if err == nil && len(log.Commits) == 0 {
+		log, err = history.Log(ctx, repo.Name, "", sp.head)
+		c.head = log.Commits
 	}
-	return c, err
+	return c, cmp.Or(err, ctx.Err())
 }
 
 // touches reports whether a commit of a monorepo may change the linked directory.

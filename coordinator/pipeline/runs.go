@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/promotion"
+	"github.com/slipway-ci/slipway/shared/service"
 )
 
 // imageParam is the workflow parameter that receives the release's image, if the workflow declares it.
@@ -61,6 +62,9 @@ func (s *Service) submitRun(ctx context.Context, v *state.View, p *promotion.Pro
 		if step.OnAgent() {
 			step.Inputs = slices.Concat(r.Artifacts, step.Inputs)
 		}
+		if step.OnAgent() && p.State != promotion.Verifying {
+			configure(step, &d.Config)
+		}
 	}
 	req.Workflow, req.Params, req.Environment, req.Trust, req.Actor = &w, params, p.Key.Environment, r.Trust, ci.System
 	req.Target = &ci.Target{Service: p.Key.Service, Environment: p.Key.Environment, Sandbox: p.Key.Sandbox, Deployment: d.Number, Granted: true}
@@ -70,4 +74,26 @@ func (s *Service) submitRun(ctx context.Context, v *state.View, p *promotion.Pro
 	}
 	_, err = s.cfg.Submit(ctx, req)
 	return workflow, err
+}
+
+// configure gives a step of a deployment workflow the variables and secrets of the service file.
+// The step's own take precedence.
+func configure(step *ci.Step, c *service.Config) {
+	own := func(name string) bool {
+		_, set := step.Env[name]
+		return set || slices.ContainsFunc(step.Secrets, func(s ci.SecretRef) bool { return s.Env == name })
+	}
+	env := map[string]string{}
+	for name, value := range c.Env {
+		if !own(name) {
+			env[name] = value
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Secrets)) {
+		if !own(name) {
+			step.Secrets = append(slices.Clip(step.Secrets), ci.SecretRef{Name: c.Secrets[name], Env: name})
+		}
+	}
+	maps.Copy(env, step.Env)
+	step.Env = env
 }

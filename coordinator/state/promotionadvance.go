@@ -147,7 +147,7 @@ func (x *tx) startDeployment(op *StartDeployment, by ci.Actor) int {
 	}
 	actor := x.actor
 	x.actor = by
-	x.must(op.apply(x))
+	x.nested(op)
 	x.actor = actor
 	return x.view().DeploymentByID(op.Key, op.ID).Number
 }
@@ -163,7 +163,7 @@ func (o *AdvancePromotion) verified(x *tx, p *promotion.Promotion) error {
 	switch {
 	case run.Failure == "" && o.To == promotion.Succeeded:
 		verify.Outcome = service.VerificationPassed
-		x.must(verify.apply(x))
+		x.nested(verify)
 		x.succeeded(p, true)
 		x.finishPromotion(p, o.To, o.Message)
 		return nil
@@ -178,7 +178,7 @@ func (o *AdvancePromotion) verified(x *tx, p *promotion.Promotion) error {
 			return o.invalid()
 		}
 	}
-	x.must(verify.apply(x))
+	x.nested(verify)
 	p.Failure = run.Failure
 	x.failed(p.Key, p.Release, fmt.Sprintf("the verification of %s failed", p.ReleaseName()))
 	if o.To == promotion.Failed {

@@ -100,11 +100,10 @@ func (x *tx) showInStep(p *promotion.Promotion) {
 }
 
 func (x *tx) editDeployStep(ref promotion.StepRef, message string, change func(*ci.StepRun)) {
-	if x.view().OpenDeployStep(ref) == nil {
+	r, i, err := x.step(ref.Run, ref.Step)
+	if err != nil || x.view().OpenDeployStep(ref) == nil {
 		return
 	}
-	r, i, err := x.step(ref.Run, ref.Step)
-	x.must(err)
 	e := x.edit(r)
 	s := e.step(i)
 	s.Message = ci.Cut(message, 2*service.MaxMessage)

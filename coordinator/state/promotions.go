@@ -186,7 +186,7 @@ func (x *tx) finishPromotion(p *promotion.Promotion, state promotion.State, mess
 	x.recordPromotion(p, "promotion."+cmp.Or(verb, "fail"), string(state), p.Message)
 	for _, run := range []promotion.Run{p.DeployRun, p.VerifyRun, p.RollbackRun} {
 		if r := x.view().Run(run.ID); r != nil && !r.State.Terminal() {
-			x.must((&CancelRun{Run: r.ID, Note: fmt.Sprintf("promotion %s has ended: %s", p.ID, state)}).apply(x))
+			x.nested(&CancelRun{Run: r.ID, Note: fmt.Sprintf("promotion %s has ended: %s", p.ID, state)})
 		}
 	}
 	finished := 0
@@ -199,11 +199,14 @@ func (x *tx) finishPromotion(p *promotion.Promotion, state promotion.State, mess
 	}
 }
 
-// must is for an inner op whose conditions the caller has checked. The panic undoes the log entry.
-func (*tx) must(err error) {
-	if err != nil {
+// nested applies an op as part of another, which has checked its conditions. The panic undoes the log entry.
+func (x *tx) nested(op Op) {
+	outer := x.op
+	x.op = op.Name()
+	if err := op.apply(x); err != nil {
 		panic(err)
 	}
+	x.op = outer
 }
 
 // stopPromotion ends an open promotion together with its rollout.
@@ -212,7 +215,7 @@ func (x *tx) stopPromotion(old *promotion.Promotion, state promotion.State, mess
 	switch d := v.Deployment(old.Key, cmp.Or(old.RollbackDeployment, old.Deployment)); {
 	case d == nil:
 	case !d.Phase.Terminal():
-		x.must((&EndDeployment{Key: d.Key, Number: d.Number, Phase: service.PhaseCanceled, Reason: message}).apply(x))
+		x.nested(&EndDeployment{Key: d.Key, Number: d.Number, Phase: service.PhaseCanceled, Reason: message})
 	case d.Phase == service.PhaseSucceeded && old.State == promotion.RollingBack:
 		x.restored(old.Key, d)
 	case d.Phase == service.PhaseSucceeded:
