@@ -33,6 +33,7 @@ var began = time.Now()
 
 // bed is a cluster's authority, and the addresses that gossip would give.
 type bed struct {
+	instances Instances
 	t         *testing.T
 	authority *pki.Authority
 	addrs     atomic.Value // []Coordinator
@@ -78,7 +79,7 @@ func (b *bed) session(w *work, known ...*coordinator) *Session {
 		TLS:          func() *tls.Config { return me.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP) },
 		Work:         w, News: w.news, Tail: tailer{}, DiskFree: func() float64 { return 0.25 },
 		Boottime: func() time.Duration { return time.Since(began) + time.Second },
-		Log:      slog.New(slog.DiscardHandler), Dial: b.dial,
+		Log:      slog.New(slog.DiscardHandler), Dial: b.dial, Instances: b.instances,
 	})
 	s.homing = b.homing.withDefaults()
 	tasks := lifecycle.NewTasks(context.Background())
