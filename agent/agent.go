@@ -205,7 +205,7 @@ func (a *agent) wire(ctx context.Context) error {
 	a.work = work
 	a.sup, err = supervisor.New(supervisor.Deps{
 		Dir: cfg.Dir, BootID: a.host.BootID, Runtimes: a.runtimes.byExecutor,
-		Credentials: line.Credentials, UploadSteps: line.UploadSteps, SecretsPrefix: cfg.secretsPrefix(),
+		Credentials: line.Credentials, UploadSteps: line.UploadSteps, Attach: a.attach, SecretsPrefix: cfg.secretsPrefix(),
 		Session: line, Workspaces: workspaces{work}, Caches: cacheLeases{caches},
 		Doors: doors{a.link, cfg.Bucket.Region, me.Cluster, a.id(), a.runtimes.engine, a.wall}, Logs: logs{ship}, Store: ship, Inputs: ship.Inputs, Disk: a.disk, Trouble: ship.Trouble, Refused: ship.Refused, Serves: a.member.serves,
 		Sweeps: sweeps(work, caches, cfg.Log), RemoveAll: a.removeAll(ctx), TakeOver: takeOver,
@@ -285,7 +285,7 @@ func (a *agent) describe() ci.Agent {
 		ID: a.id(), Name: name, BootID: a.host.BootID, Version: a.cfg.Version, Queues: a.cfg.Queues,
 		Tags: tags, Capacity: capacity(a.host.Capacity, a.cfg.Capacity),
 		Slots: a.cfg.Slots, Executors: a.runtimes.offers(a.cfg.Executors),
-		Capabilities: []ci.Capability{ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs, ci.CapEnvironment, ci.CapStepServices},
+		Capabilities: []ci.Capability{ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs, ci.CapEnvironment, ci.CapStepServices, ci.CapRunsIn},
 	}
 }
 

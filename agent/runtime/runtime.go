@@ -96,6 +96,14 @@ type Spec struct {
 	OwnNetwork bool `json:",omitempty"`
 	// Services run beside the step; see ServiceRunner.
 	Services []Service `json:",omitempty"`
+	// Join is the network of a hosted service, which the step uses instead of the steps' own.
+	Join *Network `json:",omitempty"`
+}
+
+// Network is an existing network of the container engine.
+type Network struct {
+	Name       string
+	ExtraHosts []string // NAME:ADDRESS
 }
 
 // Mount makes a path of the host visible to the step. The process runtime

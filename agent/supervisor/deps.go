@@ -30,6 +30,9 @@ type Deps struct {
 	// Inputs restores the artifacts of other steps into a workspace. A ci.Invalid error is a
 	// mistake in the workflow. Nil rejects attempts with inputs.
 	Inputs func(ctx context.Context, inputs []ci.Input, workspace string, say func(string)) error
+	// Attach returns the network of a hosted service, which stays until release is called and no
+	// container uses it. Nil rejects attempts with runs_in.
+	Attach func(ctx context.Context, to *ci.Attachment) (network runtime.Network, release func(), err error)
 	// SecretsPrefix, followed by an attempt's id, is the directory for its plaintext. It should
 	// be on a file system in memory; default Dir/secrets-.
 	SecretsPrefix string

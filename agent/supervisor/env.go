@@ -55,7 +55,7 @@ func environment(in envInput) (env, refused []string) {
 		}
 	}
 	put(fixed)
-	noProxy(all, in.S3.Endpoint, serviceNames(&in.Step)...)
+	noProxy(all, in.S3.Endpoint, peerNames(&in.Step)...)
 	for k, v := range all {
 		env = append(env, k+"="+v)
 	}

@@ -187,6 +187,11 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 			return fmt.Errorf("cannot make the folder of the step's lease: %w", err)
 		}
 	}
+	release, err := w.attach(ctx, &a.Step, &spec)
+	if err != nil {
+		return err
+	}
+	defer release()
 	failpoint.Hit("before prepare")
 	e.Handle, err = rt.Prepare(ctx, spec)
 	failpoint.Hit("after prepare")

@@ -40,14 +40,6 @@ func servicesOf(step *ci.Step, creds *ci.Credentials) ([]runtime.Service, error)
 	return all, nil
 }
 
-// serviceNames returns the host names of a step's services.
-func serviceNames(step *ci.Step) (ids []string) {
-	for _, s := range step.Services {
-		ids = append(ids, s.ID)
-	}
-	return ids
-}
-
 // startServices starts each service once the one before it is ready. Services are user code,
 // so the attempt must have been accepted.
 func (w *worker) startServices(ctx, wantCtx context.Context) error {

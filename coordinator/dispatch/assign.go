@@ -29,6 +29,9 @@ func assignment(v *state.View, root string, r *ci.Run, step string, at *ci.Attem
 	// What the scheduler reserved counts: a retry rule may have raised it.
 	def.Resources = def.OwnResources(at.Resources)
 	def.Inputs = locateInputs(root, r, def.Inputs)
+	if err := attach(v, r, at, &def); err != nil {
+		return nil, err
+	}
 	clearCoordinatorFields(&def)
 	vars := expr.Variables(r, step)
 	outputs := map[string]string{}

@@ -60,6 +60,7 @@ func (p *pass) queue(i int, re retry) bool {
 	op := &state.QueueAttempt{
 		Run: p.run.ID, Step: s.ID, Attempt: p.newID(), Generation: s.Generation,
 		Resources: rendered.Reservation(re.resources(rendered.Resources)), PreferOther: re.other,
+		Service: rendered.TargetService, Sandbox: rendered.TargetSandbox,
 	}
 	if re.after > 0 {
 		op.NotBefore = p.now.Add(re.after)

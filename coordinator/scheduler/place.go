@@ -12,7 +12,6 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/service"
 )
 
 // Need is what a step asks of an agent.
@@ -62,7 +61,8 @@ type Host struct {
 	Slots int
 	Kept  ci.AttemptID // takes no other until this one fits; empty for none
 
-	Environments []*service.Environment // that use its pool
+	hosting *hosting // nil if its pool is in no environment
+	proxy   bool     // it has reported its proxy
 }
 
 // Fleet is the agents as one pass sees them; places it gives are taken off.
@@ -82,17 +82,12 @@ func (f *Fleet) wake(t ci.ClusterTime) {
 // NewFleet reads the agents and what they carry.
 func NewFleet(v *state.View, now ci.ClusterTime) *Fleet {
 	f := &Fleet{now: now}
-	environments := map[string][]*service.Environment{}
-	for _, e := range v.Environments() {
-		for _, pool := range e.Pools {
-			environments[pool] = append(environments[pool], e)
-		}
-	}
+	hosted := hostingByPool(v)
 	for _, a := range v.Agents() {
 		load := v.Load(a.ID)
-		h := &Host{Agent: a, Free: a.Capacity.Sub(load.Resources), Slots: a.Slots - load.Slots}
+		h := &Host{Agent: a, Free: a.Capacity.Sub(load.Resources), Slots: a.Slots - load.Slots, proxy: v.Host(a.ID) != nil}
 		if p := v.Pool(a.Pool); p != nil { // an agent of no pool runs nobody's steps
-			h.Pool, h.Environments = *p, environments[p.Name]
+			h.Pool, h.hosting = *p, hosted[p.Name]
 		}
 		f.hosts = append(f.hosts, h)
 	}
@@ -238,7 +233,11 @@ func (h *Host) misses(n Need, say func(format string, args ...any) string) strin
 		return say("it has no executor %s", n.Executor)
 	case n.Docker && !a.Has(ci.ExecutorDocker):
 		return say("it does not offer the executor docker, which the step's Docker socket needs")
-	case !slices.Contains(a.Queues, n.Queue):
+	case n.Environment != "" && !h.hosts(n.Environment):
+		return say("it is not a host of environment %s", n.Environment)
+	case n.Environment != "" && !h.proxy && slices.Contains(a.Capabilities, ci.CapRunsIn):
+		return say("its service proxy does not run; see the agent's log")
+	case !slices.Contains(a.Queues, n.Queue) && !n.anyQueue():
 		return say("it serves queue %s", strings.Join(a.Queues, ", "))
 	}
 	for _, k := range slices.Sorted(maps.Keys(n.Tags)) {
@@ -275,6 +274,9 @@ func (f *Fleet) explain(n Need) WhyNot {
 	var barred WhyNot
 	slots, cpu, memory := 0, int64(0), int64(0)
 	for _, h := range f.hosts {
+		if n.Environment != "" && !h.hosts(n.Environment) {
+			continue
+		}
 		if !h.Pool.Serves(n.Tenant) {
 			// Another tenant's agents are counted, never named.
 			if h.misses(n, quietly) == "" {
@@ -342,6 +344,11 @@ func (f *Fleet) explain(n Need) WhyNot {
 		}
 	case nearest != "":
 		return WhyNot{Code: ci.WaitNoAgent, Message: "no agent can run it: " + nearest, Detail: n.wish()}
+	case n.Environment != "":
+		return WhyNot{
+			Code: ci.WaitNoAgent, Message: fmt.Sprintf("environment %s has no host for tenant %s", n.Environment, n.Tenant),
+			Detail: fmt.Sprintf("join an agent to one of the pools that `slipway env show %s` lists", n.Environment),
+		}
 	}
 	return WhyNot{Code: ci.WaitNoAgent, Message: "no agent has joined the fleet", Detail: n.wish()}
 }
@@ -368,6 +375,12 @@ func crowded(agents int) string {
 // wish says in words what the step asks for.
 func (n Need) wish() string {
 	text := fmt.Sprintf("wants queue %s, executor %s", n.Queue, n.Executor)
+	if n.anyQueue() {
+		text = "wants executor " + n.Executor
+	}
+	if n.Environment != "" {
+		text += ", a host of environment " + n.Environment
+	}
 	for _, k := range slices.Sorted(maps.Keys(n.Tags)) {
 		text += fmt.Sprintf(", %s=%s", k, n.Tags[k])
 	}

@@ -174,7 +174,7 @@ func (s *Scheduler) assign(ctx context.Context, placed []*state.AssignAttempt) b
 
 // learn takes over what changed.
 func (t *term) learn(v *state.View, c state.Changes) {
-	if c.All || len(c.Tenants) > 0 || slices.Contains(c.Tables, state.EnvironmentsTable) {
+	if c.All || len(c.Tenants) > 0 || slices.Contains(c.Tables, state.EnvironmentsTable) || slices.Contains(c.Tables, state.HostsTable) {
 		clear(t.never) // a grant or a reservation may have changed
 	}
 	if !c.All {
@@ -260,6 +260,9 @@ func (t *term) learnStep(v *state.View, r *ci.Run, i int) {
 		Attempt: a.ID, Tenant: r.Tenant, Executor: rendered.Executor, Queue: rendered.Queue, Tags: rendered.Tags,
 		Docker: r.Workflow.Steps[i].Docker == ci.DockerHost, Resources: a.Resources,
 		Requires: v.Requires(r, &rendered), Host: rendered.NeedsHost(), Untrusted: r.Trust == ci.TrustUntrusted,
+	}
+	if a.Target != nil {
+		n.Environment = a.Target.Environment
 	}
 	if a.PreferOther {
 		for _, old := range s.Attempts {

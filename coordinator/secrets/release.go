@@ -40,6 +40,9 @@ func (l *Releaser) Release(ctx context.Context, v *state.View, r *ci.Run, s *ci.
 		}
 		c.Secrets[ref.Name] = value
 	}
+	if err := l.addDeploymentSecrets(ctx, v, r, at, c); err != nil {
+		return nil, err
+	}
 	for _, name := range s.RegistryAuth {
 		login, err := openJSON[ci.RegistryLogin](ctx, l.Vault, v.SecretAt(ci.SecretID{Tenant: r.Tenant, Kind: ci.SecretRegistry, Name: name}, at.AssignedAt))
 		if err != nil {

@@ -38,11 +38,17 @@ func (o *QueueAttempt) apply(x *tx) error {
 	if a := s.Last(); a != nil && a.State == ci.AttemptSucceeded {
 		return ci.Errorf(ci.Conflict, "cannot queue step %s of run %s: attempt %d succeeded", s.ID, r.ID, a.Number)
 	}
+	var target *ci.Target
+	if r.Workflow.Steps[i].RunsIn != "" {
+		if target, err = x.queueTarget(r, i, o); target == nil {
+			return err
+		}
+	}
 	e := x.edit(r)
 	t := e.step(i)
 	t.Attempts = append(t.Attempts, &ci.Attempt{
 		ID: o.Attempt, Number: len(t.Attempts) + 1, Generation: t.Generation,
-		State: ci.AttemptQueued, Resources: o.Resources, PreferOther: o.PreferOther,
+		State: ci.AttemptQueued, Resources: o.Resources, PreferOther: o.PreferOther, Target: target,
 		NotBefore: o.NotBefore, QueuedSince: x.stamp.Cluster, QueuedAt: x.stamp.Wall,
 	})
 	show(t)

@@ -15,6 +15,10 @@ type QueueAttempt struct {
 	NotBefore   ci.ClusterTime
 	Resources   ci.Resources
 	PreferOther bool // another agent than the earlier attempts', when there is one
+
+	// Service and Sandbox are the rendered choices of a step with runs_in.
+	Service string `json:",omitempty" level:"3"`
+	Sandbox string `json:",omitempty" level:"3"`
 }
 
 // AssignAttempt gives a queued attempt to an agent and raises the fence.

@@ -136,6 +136,8 @@ type Attempt struct {
 
 	// Trust is the run's trust level when the attempt was assigned.
 	Trust Trust `json:",omitempty" level:"3"`
+	// Target is the deployment that a step with RunsIn runs beside, fixed when it is queued.
+	Target *Target `json:",omitempty" level:"3"`
 	// IssuedAt is the Unix time of the attempt's ID tokens; zero without any.
 	IssuedAt int64 `json:",omitempty" level:"3"`
 

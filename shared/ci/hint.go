@@ -55,7 +55,7 @@ var hints = map[Reason]hint{
 	},
 	ReasonPolicy: {
 		"a cluster policy does not allow the step",
-		"the message names the rule; a cluster admin can grant the permission",
+		"the message names the rule and how to meet it",
 	},
 	ReasonQuota: {
 		"the tenant's quota is exhausted",

@@ -19,6 +19,26 @@ type Target struct {
 	// receive. 0 means the current one.
 	Deployment int `json:",omitempty"`
 	// Granted is set by the server for a verification run that the pipeline starts after the
-	// environment's gates have passed. No API caller can set it.
+	// environment's gates have passed, and for an attempt after a passed deploy step. No API
+	// caller can set it.
 	Granted bool `json:",omitempty"`
 }
+
+// Attachment tells an agent which service's network a step joins.
+type Attachment struct {
+	Target Target
+	Peers  []string `json:",omitempty"` // names
+}
+
+// String describes the target, as in "service api in beta".
+func (t Target) String() string {
+	text := "service " + t.Service + " in " + t.Environment
+	if t.Sandbox != "" {
+		return "sandbox " + t.Sandbox + " of " + text
+	}
+	return text
+}
+
+// DeploymentSecret returns the key of a deployment's secret in Credentials.Secrets. It differs
+// from every name that a step can ask for itself.
+func DeploymentSecret(name string) string { return name + " of the deployment" }

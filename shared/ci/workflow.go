@@ -117,10 +117,12 @@ type Step struct {
 
 	// Services are containers that run beside each attempt, in start order.
 	Services []StepService `json:",omitempty" level:"3"`
-	// RunsIn places the step beside a deployed service. TargetService names that service if
-	// the run's Target does not.
-	RunsIn        RunsIn `json:",omitempty" level:"3"`
-	TargetService string `json:",omitempty" level:"3" agent:"-"`
+	// RunsIn places the step beside a deployed service. TargetService and TargetSandbox are
+	// templates that select it. Attachment is set in assignments only.
+	RunsIn        RunsIn      `json:",omitempty" level:"3"`
+	TargetService string      `json:",omitempty" level:"3" agent:"-"`
+	TargetSandbox string      `json:",omitempty" level:"3" agent:"-"`
+	Attachment    *Attachment `json:",omitempty" level:"3"`
 
 	// A step with Block, Trigger or Deploy runs on no agent.
 	Block   *Block      `json:",omitempty" level:"3" agent:"-"`

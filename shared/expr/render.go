@@ -19,6 +19,7 @@ func RenderStep(run *ci.Run, s *ci.Step) (ci.Step, error) {
 	out := r.place(s)
 	out.Image = image
 	out.Env = r.env(run, s)
+	out.TargetService, out.TargetSandbox = r.text("service", s.TargetService), r.text("sandbox", s.TargetSandbox)
 	out.Services = slices.Clone(s.Services)
 	for i := range out.Services {
 		svc := &out.Services[i]
@@ -93,6 +94,9 @@ func settleExecutor(s *ci.Step) error {
 		}
 	case ci.ExecutorProcess:
 		s.Image = ""
+		if s.RunsIn != "" {
+			return ci.FieldErrorf(ci.Invalid, "executor", "step %s has runs_in and cannot run as a process", s.ID)
+		}
 		if len(s.Services) > 0 {
 			return ci.FieldErrorf(ci.Invalid, "services", "step %s cannot have services: it runs as a process of its host", s.ID)
 		}

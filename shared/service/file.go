@@ -68,6 +68,8 @@ type Approvals struct {
 // Sandbox configures the per-pull-request copies of a service.
 type Sandbox struct {
 	TTL time.Duration
+	// AllowTenants lists the other tenants whose steps may run on a sandbox's network.
+	AllowTenants []ci.TenantID `json:",omitempty"`
 }
 
 // Protocol is what a service speaks on its port.

@@ -33,7 +33,7 @@ func Describe[T ci.Workflow | ci.Step](v *T) (string, error) {
 var wordBoundary = regexp.MustCompile(`([a-z0-9])([A-Z])|([A-Z])([A-Z][a-z])`)
 
 // describedKeys are the fields whose key in a workflow file is not their name in snake case.
-var describedKeys = map[string]string{"MilliCPU": "cpu", "Caches": "cache"}
+var describedKeys = map[string]string{"MilliCPU": "cpu", "Caches": "cache", "TargetService": "service", "TargetSandbox": "sandbox"}
 
 func describeKey(field string) string {
 	if key, ok := describedKeys[field]; ok {

@@ -10,7 +10,7 @@ import (
 )
 
 // referencePages describe the keys of workflow files.
-var referencePages = words(`workflow.md flow-control.md matrix.md reuse.md step-services.md`)
+var referencePages = words(`workflow.md flow-control.md matrix.md reuse.md step-services.md runs-in.md`)
 
 var yamlBlock = regexp.MustCompile("(?s)```yaml\n(.*?)```")
 

@@ -8,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -21,7 +22,7 @@ const (
 var (
 	targetKeys = keySet{
 		what:  "the environment of a service",
-		known: slices.Concat(deployKeys.known, words(`deploy peers allow verify approvals from peers_from ttl`)),
+		known: slices.Concat(deployKeys.known, words(`deploy peers allow verify approvals from peers_from ttl allow_tenants`)),
 		hints: map[string]string{"params": "it belongs in verify", "tier": "an administrator sets it with `slipway env set`"},
 	}
 	verifyKeys    = keySet{what: "verify", known: words(`workflow params`)}
@@ -180,11 +181,11 @@ func (r *serviceReader) serviceApprovals(n *yaml.Node) *service.Approvals {
 	return a
 }
 
-// sandbox reads from, peers_from and ttl. Sandboxes share an environment, so they do not
+// sandbox reads from and the keys that depend on it. Sandboxes share an environment, so they do not
 // inherit what only one service can have, nor the replicas meant for production traffic.
 func (r *serviceReader) sandbox(m *mapping, d *draft) {
 	if !m.has("from") {
-		for _, key := range words("peers_from ttl") {
+		for _, key := range words("peers_from ttl allow_tenants") {
 			if m.has(key) {
 				r.errorf(m.keys[key], codeValue, "add from: pull_request, or remove it", "%s applies only to sandboxes", key)
 			}
@@ -195,6 +196,11 @@ func (r *serviceReader) sandbox(m *mapping, d *draft) {
 	d.mark("from", m.keys["from"])
 	d.Sandbox = &service.Sandbox{TTL: defaultSandboxTTL}
 	r.wait(m, "ttl", time.Second, &d.Sandbox.TTL)
+	if v := m.at("allow_tenants"); v != nil {
+		for _, name := range r.texts(v, "allow_tenants", r.text) {
+			d.Sandbox.AllowTenants = append(d.Sandbox.AllowTenants, ci.TenantID(name))
+		}
+	}
 	c := &d.Config
 	if v := m.at("peers_from"); v != nil {
 		c.PeersFrom, _ = r.label(v, "environment")

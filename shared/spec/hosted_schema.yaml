@@ -75,6 +75,7 @@ definitions:
       from: { description: Run a sandbox for each pull request, const: pull_request }
       peers_from: { description: The environment in which a sandbox finds its peers, type: string }
       ttl: { description: How long a sandbox lives after its last update, <<: *duration }
+      allow_tenants: { description: Other tenants whose steps may run on a sandbox's network, <<: *texts }
   release:
     title: release
     <<: *object

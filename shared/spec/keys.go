@@ -35,6 +35,7 @@ var (
 			timeout queue_timeout cancel retry soft_fail outputs inputs artifacts cache docker completion
 			tests annotations checkout s3 network on_disconnect lost_after secrets id_tokens registry_auth
 			block trigger deploy priority manual_retry
+			runs_in service sandbox
 			matrix shards uses with if_changed`),
 		later: words(`environment concurrency notify affinity
 			exclusive`),

@@ -117,6 +117,9 @@ definitions:
       annotations: { description: Lint findings and notes, allOf: [{ $ref: "#/definitions/annotations" }] }
       cache: { description: Directories kept between runs, anyOf: [{ $ref: "#/definitions/cache" }, { type: array, items: { $ref: "#/definitions/cache" } }] }
       checkout: *checkout
+      runs_in: { description: "Run on the environment's hosts, with the network and configuration of a deployed service", anyOf: [const: environment, *expression] }
+      service: { description: The service for runs_in, <<: *text }
+      sandbox: { description: "The sandbox for runs_in, such as pr-12", <<: *text }
       matrix: { description: Run the step once for each combination of values, anyOf: [{ type: array }, { $ref: "#/definitions/matrix" }] }
       shards: { description: Run this many copies with SHARD_INDEX and SHARD_COUNT, <<: *integer }
       uses: { description: The template that supplies the step's keys, type: string }

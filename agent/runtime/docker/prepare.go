@@ -110,7 +110,7 @@ func (r *Runtime) patient(ctx context.Context) (context.Context, context.CancelF
 func (r *Runtime) createFor(ctx context.Context, s runtime.Spec, img found, gateway string) (container.CreateResponse, *container.Config, error) {
 	defer r.enter()()
 	m, sandbox := r.memo(s.Attempt), ""
-	if s.Network != ci.NetworkNone && !knowsItself(s) && !s.OwnNetwork && len(s.Services) == 0 {
+	if s.Network != ci.NetworkNone && !knowsItself(s) && !s.OwnNetwork && len(s.Services) == 0 && s.Join == nil {
 		sandbox = r.claim(m, s.Tenant)
 	}
 	for {
@@ -287,6 +287,9 @@ func (r *Runtime) container(s runtime.Spec, img found, gateway, sandbox string) 
 	switch {
 	case s.Network == ci.NetworkNone:
 		host.NetworkMode = network.NetworkNone
+	case s.Join != nil:
+		// The source address identifies the service to the proxy, so it must not be forged.
+		host.NetworkMode, host.ExtraHosts, host.CapDrop = container.NetworkMode(s.Join.Name), s.Join.ExtraHosts, []string{"NET_RAW"}
 	case sandbox != "":
 		// The engine refuses names of hosts here: they are the sandbox's.
 		host.NetworkMode = container.NetworkMode("container:" + sandbox)

@@ -1,0 +1,28 @@
+package secrets
+
+import (
+	"context"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// addDeploymentSecrets adds the secrets of the deployment that an attempt runs beside, but
+// not its registry logins.
+func (l *Releaser) addDeploymentSecrets(ctx context.Context, v *state.View, r *ci.Run, at *ci.Attempt, c *ci.Credentials) error {
+	if at.Target == nil || at.Target.Tenant != r.Tenant {
+		return nil
+	}
+	d := v.TargetDeployment(r, at)
+	if d == nil { // without the values, a restarted agent could not mask them
+		return missing("deployment %d of %s no longer exists", at.Target.Deployment, at.Target)
+	}
+	deployed, err := l.Vault.DeploymentCredentials(ctx, v, d)
+	if err != nil {
+		return err
+	}
+	for name, value := range deployed.Secrets {
+		c.Secrets[ci.DeploymentSecret(name)] = value
+	}
+	return nil
+}
