@@ -31,6 +31,7 @@ resource "aws_launch_template" "agent" {
     package   = aws_s3_object.package.key
     parameter = var.token_parameter
     addresses = join(" ", [for ip in local.coordinators : "${ip}:7071"])
+    trusted   = join(", ", data.aws_subnet.service_load_balancer[*].cidr_block)
   }))
 
   tag_specifications {
@@ -45,6 +46,7 @@ resource "aws_autoscaling_group" "agents" {
   min_size            = var.agents.min
   max_size            = var.agents.max
   capacity_rebalance  = true
+  target_group_arns   = aws_lb_target_group.services[*].arn
 
   mixed_instances_policy {
     instances_distribution {

@@ -6,6 +6,15 @@ mock_provider "aws" {
   mock_data "aws_region" {
     defaults = { region = "eu-north-1" }
   }
+  mock_data "aws_subnet" {
+    defaults = { cidr_block = "10.9.0.0/24" }
+  }
+  mock_resource "aws_lb" {
+    defaults = { arn = "arn:aws:elasticloadbalancing:eu-north-1:123456789012:loadbalancer/app/lb/1" }
+  }
+  mock_resource "aws_lb_target_group" {
+    defaults = { arn = "arn:aws:elasticloadbalancing:eu-north-1:123456789012:targetgroup/targets/1" }
+  }
   mock_resource "aws_launch_template" {
     defaults = { id = "lt-0123456789abcdef0", latest_version = 1 }
   }
@@ -32,6 +41,40 @@ variables {
   client_cidrs = ["10.0.0.0/8"]
   ssh          = { key_name = "ops", cidrs = ["10.1.0.0/16"] }
   package      = "README.md" # any file
+}
+
+# This runs first, because coordinators keep the user data with which they were created.
+run "load_balancers" {
+  variables {
+    api_load_balancer = {
+      domain       = "ci.example.com", certificate_arn = "arn:aws:acm:eu-north-1:123456789012:certificate/api"
+      client_cidrs = ["10.0.0.0/8"]
+    }
+    service_load_balancer = {
+      certificate_arn = "arn:aws:acm:eu-north-1:123456789012:certificate/services"
+      client_cidrs    = ["0.0.0.0/0"], internal = false, subnet_ids = ["public-a", "public-b"]
+    }
+  }
+  assert {
+    condition     = aws_lb.api[0].internal && !aws_lb.services[0].internal && length(aws_lb_target_group_attachment.api) == 3
+    error_message = "The load balancers are not as configured."
+  }
+  assert {
+    condition     = toset(keys(aws_vpc_security_group_ingress_rule.load_balancer)) == toset(["api 10.0.0.0/8 443", "services 0.0.0.0/0 80", "services 0.0.0.0/0 443"])
+    error_message = "A load balancer is open to the wrong clients."
+  }
+  assert {
+    condition     = aws_autoscaling_group.agents.target_group_arns == toset([aws_lb_target_group.services[0].arn])
+    error_message = "The agents are not targets of the services' load balancer."
+  }
+  assert {
+    condition     = strcontains(base64decode(aws_launch_template.agent.user_data), "trusted_proxies: [10.9.0.0/24, 10.9.0.0/24]")
+    error_message = "The proxies do not trust the load balancer's subnets."
+  }
+  assert {
+    condition     = alltrue([for host in aws_instance.coordinator : strcontains(host.user_data, "public_url: \"https://ci.example.com\"\n")])
+    error_message = "A coordinator does not know the public URL."
+  }
 }
 
 run "three_zones" {
@@ -78,4 +121,23 @@ run "two_zones_are_refused" {
     subnet_ids = ["subnet-a", "subnet-a", "subnet-c"]
   }
   expect_failures = [var.subnet_ids]
+}
+
+run "no_load_balancers_by_default" {
+  assert {
+    condition     = output.api_load_balancer == null && output.service_load_balancer == null && length(aws_security_group.load_balancer) == 0
+    error_message = "A load balancer was created without being asked for."
+  }
+  assert {
+    condition     = alltrue([for host in aws_instance.coordinator : strcontains(host.user_data, "  bucket_role: ${aws_iam_role.buckets.arn}\n")])
+    error_message = "A coordinator does not know the role for services' buckets."
+  }
+}
+
+run "public_load_balancer_needs_subnets" {
+  command = plan
+  variables {
+    service_load_balancer = { certificate_arn = "arn:aws:acm:eu-north-1:123456789012:certificate/services", client_cidrs = [], internal = false }
+  }
+  expect_failures = [var.service_load_balancer]
 }

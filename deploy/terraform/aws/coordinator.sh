@@ -28,6 +28,7 @@ chown -R slipway:slipway $home
 cat >/etc/slipway/coordinator.yaml <<YAML
 zone: ${zone}
 listen: 0.0.0.0:7070
+public_url: "${url}"
 seeds: [${seeds}]
 bootstrap_expect: 3
 store:
@@ -36,6 +37,7 @@ store:
   bucket: ${bucket}
   prefix: fleet
   withhold_keys: true
+  bucket_role: ${role}
 YAML
 chown slipway:slipway /etc/slipway/coordinator.yaml
 systemctl enable --now slipway-coordinator

@@ -40,6 +40,8 @@ resource "aws_instance" "coordinator" {
     volume    = replace(aws_ebs_volume.coordinator[count.index].id, "-", "")
     zone      = data.aws_subnet.each[count.index].availability_zone
     seeds     = local.seeds
+    role      = aws_iam_role.buckets.arn
+    url       = var.api_load_balancer == null ? "" : "https://${var.api_load_balancer.domain}"
   })
   user_data_replace_on_change = false
 

@@ -22,3 +22,23 @@ output "agents" {
   description = "The auto-scaling group of the agents"
   value       = aws_autoscaling_group.agents.name
 }
+
+output "api_load_balancer" {
+  description = "The DNS name to which api_load_balancer.domain must point"
+  value       = one(aws_lb.api[*].dns_name)
+}
+
+output "service_load_balancer" {
+  description = "The DNS name to which the environments' wildcard domains must point"
+  value       = one(aws_lb.services[*].dns_name)
+}
+
+output "coordinator_role" {
+  description = "The principal that tenants' IAM roles must trust"
+  value       = aws_iam_role.host["coordinator"].arn
+}
+
+output "bucket_role" {
+  description = "The value of the coordinators' store.bucket_role"
+  value       = aws_iam_role.buckets.arn
+}

@@ -83,3 +83,42 @@ variable "agent_disk" {
   type        = number
   default     = 200
 }
+
+variable "api_load_balancer" {
+  description = "A load balancer for the API, the web UI and webhooks: its DNS name, an ACM certificate for that name, and who may connect. A public one needs public subnets"
+  type = object({
+    domain          = string
+    certificate_arn = string
+    client_cidrs    = list(string)
+    internal        = optional(bool, true)
+    subnet_ids      = optional(list(string))
+  })
+  default = null
+
+  validation {
+    condition     = try(var.api_load_balancer.internal || var.api_load_balancer.subnet_ids != null, true)
+    error_message = "A public load balancer needs subnet_ids of public subnets."
+  }
+}
+
+variable "service_load_balancer" {
+  description = "A load balancer for hosted services: an ACM certificate for the environments' domains, and who may connect. A public one needs public subnets"
+  type = object({
+    certificate_arn = string
+    client_cidrs    = list(string)
+    internal        = optional(bool, true)
+    subnet_ids      = optional(list(string))
+  })
+  default = null
+
+  validation {
+    condition     = try(var.service_load_balancer.internal || var.service_load_balancer.subnet_ids != null, true)
+    error_message = "A public load balancer needs subnet_ids of public subnets."
+  }
+}
+
+variable "service_role_arns" {
+  description = "IAM roles that are bound to tenants with `slipway env set --role`. Each must trust the output coordinator_role"
+  type        = list(string)
+  default     = []
+}
