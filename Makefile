@@ -178,6 +178,10 @@ fuzz: ## every fuzz target for FUZZTIME (default 20s)
 bench: build ## the whole fleet beside its floors, in one run (ARGS="-quick -run REGEX -o json")
 	go run ./cmd/slipway/bench -bin bin/slipway $(ARGS)
 
+.PHONY: bench-proxy
+bench-proxy: build ## compare the service proxy's throughput with Caddy and nginx (ARGS="-rounds 5 -duration 3s")
+	.ci/bench-proxy $(ARGS)
+
 .PHONY: bench-gossip
 bench-gossip: ## gossip of a thousand nodes in one process (GOSSIP_NODES=N)
 	GOGC=800 GOMEMLIMIT=3GiB $(GOTEST) -tags bench -count=1 -v -timeout 30m -run '^TestThousandNodes$$' ./shared/gossip
