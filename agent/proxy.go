@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/slipway-ci/slipway/agent/proxy"
+	"github.com/slipway-ci/slipway/shared/service"
 	"github.com/slipway-ci/slipway/shared/version"
 )
 
@@ -16,6 +17,9 @@ func (a *agent) newProxy() *proxy.Client {
 	return proxy.NewClient(proxy.Config{
 		Dir: a.cfg.Dir, Agent: a.id(), Build: version.String(), Command: a.cfg.ProxyCommand, RunAsRoot: a.runAsRoot,
 		Settings: proxySettings(a.cfg.Proxy, a.cfg.GossipBind, a.gossip.Addr()), Log: a.cfg.Log,
+		CloudCredentials: func(ctx context.Context, key service.Key) (*service.CloudCredentials, error) {
+			return a.session.CloudCredentials(ctx, key) // the session is created later
+		},
 	})
 }
 

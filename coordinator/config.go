@@ -54,6 +54,8 @@ type Config struct {
 	// WithholdStoreKeys keeps the bucket's keys out of the kits of nodes that
 	// join: each then needs credentials of its own.
 	WithholdStoreKeys bool
+	// BucketRole is the ARN of the IAM role through which services use their buckets.
+	BucketRole string
 
 	GossipBind string // IP:port, port 0 for any free one
 	GossipKey  []byte // required

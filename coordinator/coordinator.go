@@ -263,7 +263,7 @@ func (c *coordinator) wire() {
 		Members: dispatch.Members{
 			InTerm: c.node.InTerm, Leader: c.node.LeaderID, WhileLeads: c.node.WhileLeads, Others: c.node.Others, Transport: c.node.Transport(),
 		},
-		Heartbeat: cfg.Heartbeat, SuspectAfter: cfg.SuspectAfter, Checkpoint: cfg.Checkpoint, Fencing: cfg.Fencing, Next: c.next, Log: cfg.Log,
+		Heartbeat: cfg.Heartbeat, SuspectAfter: cfg.SuspectAfter, Checkpoint: cfg.Checkpoint, Fencing: cfg.Fencing, Next: c.next, Cloud: c.cloudIssuer(), Log: cfg.Log,
 	})
 	c.rotator = &keys.Rotator{
 		Ring: &c.keys, Store: c.store, Cluster: c.node, Authority: cfg.Authority, Save: cfg.KeepSecret,

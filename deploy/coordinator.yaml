@@ -72,6 +72,7 @@
 #   access_key: ""
 #   secret_key: ""
 #   withhold_keys: false # true: agents use keys of their own hosts
+#   bucket_role: arn:aws:iam::123456789012:role/slipway-buckets # for services' buckets on AWS
 
 # Who votes, and when a silent member is taken out.
 # membership:

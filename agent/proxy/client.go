@@ -21,6 +21,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/proxy/table"
 	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -48,7 +49,9 @@ type Config struct {
 	Command []string
 	// RunAsRoot runs a shell script as root in the host's network namespace.
 	RunAsRoot func(ctx context.Context, script string) error
-	Log       *slog.Logger
+	// CloudCredentials fetches a service's credentials from a coordinator. Routes with CloudAccess need it.
+	CloudCredentials func(ctx context.Context, key service.Key) (*service.CloudCredentials, error)
+	Log              *slog.Logger
 }
 
 // Client is an agent's handle on its proxy. It is safe for concurrent use.
@@ -57,6 +60,7 @@ type Client struct {
 	dir     string
 	setup   setup
 	started chan struct{} // wakes Run
+	renewer renewer
 
 	mu         sync.Mutex
 	launcher   launcher
@@ -75,12 +79,20 @@ func NewClient(cfg Config) *Client {
 	}
 	c.setup.Settings.Advertise = "" // only the client uses it
 	c.launcher = launcher{cfg: &c.cfg, dir: c.dir}
+	c.renewer.cfg, c.renewer.dir, c.renewer.changed = &c.cfg, c.dir, make(chan struct{}, 1)
 	return c
 }
 
 // Run keeps the proxy running from the first Ensure, in this or an earlier agent
 // process, until Stop. When ctx ends, a proxy with a process of its own keeps serving.
 func (c *Client) Run(ctx context.Context) error {
+	var g lifecycle.Group
+	g.Add("process", c.supervise)
+	g.Add("cloud credentials", c.renewer.run)
+	return g.Run(ctx)
+}
+
+func (c *Client) supervise(ctx context.Context) error {
 	var lastError string
 	for ctx.Err() == nil {
 		began := time.Now()
@@ -280,6 +292,7 @@ func (c *Client) Apply(ctx context.Context, t table.Table) error {
 		return err
 	}
 	c.applied = data
+	c.renewer.want(&t)
 	return nil
 }
 
@@ -309,12 +322,13 @@ func (c *Client) Drain(ctx context.Context, id service.InstanceID) error {
 	return err
 }
 
-// Stop ends the proxy and deletes its table. Its key and ports are kept for the next Ensure.
+// Stop ends the proxy and deletes its table and cloud credentials. Its key and ports are kept for the next Ensure.
 func (c *Client) Stop(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.applied = nil
-	for _, name := range []string{setupFile, tableFile} {
+	c.renewer.want(&table.Table{})
+	for _, name := range []string{setupFile, tableFile, cloudFile} {
 		if err := os.Remove(filepath.Join(c.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -21,7 +21,9 @@ const (
 	opStatus = "status"
 	opReload = "reload"
 	opDrain  = "drain"
-	opStop   = "stop"
+	// opCredentials reloads cloudFile.
+	opCredentials = "credentials"
+	opStop        = "stop"
 	// opWatch is never answered. The connection ends with the process.
 	opWatch = "watch"
 	// opHandover is answered by one reply per listener, with its descriptor, and an

@@ -79,6 +79,8 @@ func (s *server) acceptPeer(ctx context.Context, raw net.Conn) {
 		return
 	}
 	switch p, err := rs.resolve(network.Key, destination); {
+	case destination == storeAddress:
+		s.tunnelStore(ctx, conn, network.Key)
 	case p.http:
 		s.front.serve(&peerConn{conn, network.Key, destination})
 	case err != nil:
@@ -92,6 +94,10 @@ func (s *server) acceptPeer(ctx context.Context, raw net.Conn) {
 
 // servePeer decides each request again, because the table may change while a connection is open.
 func (s *server) servePeer(w http.ResponseWriter, req *http.Request, conn *peerConn) {
+	if conn.destination == credentialsAddress {
+		s.serveCredentials(w, req, conn.caller)
+		return
+	}
 	p, err := s.routes.Load().resolve(conn.caller, conn.destination)
 	if err == nil && !p.http {
 		err = failf(denied, "the peer no longer speaks HTTP")

@@ -182,6 +182,8 @@ func (p *process) answer(ctx context.Context, conn *controlConn) {
 		err = p.reload(ctx)
 		r.Warnings = p.warnings()
 		r.Warnings = r.Warnings[:min(len(r.Warnings), maxWarnings)]
+	case opCredentials:
+		err = p.reloadCredentials()
 	case opDrain:
 		err = p.drain(ctx, conn, req)
 	case opStop:

@@ -30,6 +30,7 @@ const (
 const (
 	setupFile  = "setup.json"
 	tableFile  = "table.json"
+	cloudFile  = "cloud.json"
 	portsFile  = "ports.json"
 	keyFile    = "key.pem"
 	logFile    = "proxy.log"

@@ -47,6 +47,7 @@ type server struct {
 	destination func(*net.TCPConn) (netip.AddrPort, error)
 
 	routes   atomic.Pointer[routes]
+	cloud    atomic.Pointer[map[string]cloudEntry]
 	open     atomic.Int64 // requests and TCP connections
 	retiring atomic.Bool
 
@@ -84,6 +85,7 @@ func newServer(ctx context.Context, dir string, logger *slog.Logger) (*server, e
 	}
 	s.settings = &s.setup.Settings
 	s.routes.Store(&routes{replaced: make(chan struct{})})
+	s.cloud.Store(&map[string]cloudEntry{})
 	s.egress = newEgress(s.settings.AllowExternal, s.routes.Load)
 	s.publicTLS = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: s.certificate, NextProtos: []string{"h2", "http/1.1"}}
 	s.meshTLS = s.identity.tlsConfig(func(f string) bool { return s.routes.Load().proxies[f] != nil }, protoHTTP, protoTCP)
@@ -112,6 +114,9 @@ func (s *server) start(ctx context.Context, inherited map[string]*net.TCPListene
 	if err := s.reload(ctx); err != nil {
 		// Only a running proxy is sent a new table.
 		s.log.Error("starting without routes", "error", err)
+	}
+	if err := s.reloadCredentials(); err != nil {
+		s.log.Error("starting without cloud credentials", "error", err)
 	}
 	close(s.ready)
 	s.tasks.Go("probes", func(ctx context.Context) { _ = lifecycle.Every(ctx, probeEvery, s.probeHosts) })

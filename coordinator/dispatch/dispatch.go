@@ -63,6 +63,8 @@ type Config struct {
 	// Renew makes a new kit for an agent that shows a good certificate. Without
 	// it there is no renewal.
 	Renew func(ctx context.Context, id ci.AgentID, csr []byte) (*pb.Kit, error)
+	// Cloud issues services' cloud credentials. Optional.
+	Cloud Cloud
 	// Peer says who sent a request; nil reads the TLS connection.
 	Peer func(*http.Request) (pki.Identity, error)
 
@@ -86,6 +88,8 @@ type Service struct {
 	beats  chan *beat
 	told   clashTable
 	paced  paceTable
+
+	cloudAudits cloudAudits
 }
 
 var _ slipwayv1connect.AgentServiceHandler = calls{}

@@ -97,6 +97,9 @@ func (i instanceService) delta(ctx context.Context, v *state.View, agent *ci.Age
 	}
 	for _, k := range keys {
 		e := v.Entry(agent, k, routed)
+		for _, a := range e.Assignments {
+			i.dispatch.addCloudEnv(a.Env)
+		}
 		// A host that is not routed is sent only its own instances, and their removal.
 		if e.Route != nil || len(e.Assignments)+len(e.DeleteVolumes) > 0 || !full && v.Host(agent.ID) != nil {
 			d.Services = append(d.Services, e)

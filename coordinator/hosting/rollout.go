@@ -81,6 +81,10 @@ func (r *rollout) pull() bool {
 			return false
 		}
 	}
+	if missing := r.View.MissingBuckets(r.target); len(missing) > 0 {
+		r.op.Waiting = "the bucket of resource " + missing[0].Resource + " is being created"
+		return false
+	}
 	return r.View.Release(r.target.Release).Digest != "" && r.volumesExist(r.target) &&
 		len(r.own(func(in *service.Instance) bool { return prepared(in) && in.Status.State == service.StatePrepared })) >= want
 }

@@ -191,6 +191,8 @@ func (d decider) progress(p *promotion.Promotion) action {
 		return action{op: transition(p, promotion.Canceled, "its deploy step has ended")}
 	case rollingOut && p.State == promotion.Deploying && block != nil:
 		return action{op: transition(p, promotion.Canceled, "the release is blocked: %s", block.Reason)}
+	case deployment.Phase == service.PhaseWorkflow && len(d.v.MissingBuckets(deployment)) > 0:
+		return action{} // the workflow may keep its state in one
 	case (deployment.Phase == service.PhaseWorkflow || p.State == promotion.Verifying) && !run.Done:
 		return d.awaitRun(p, run)
 	case deployment.Phase == service.PhaseWorkflow:

@@ -72,5 +72,6 @@ func (v *View) DeploymentEnv(d *service.Deployment) map[string]string {
 		"SLIPWAY_TENANT": string(d.Tenant), "SLIPWAY_SERVICE": d.Key.Service, "SLIPWAY_ENVIRONMENT": d.Key.Environment,
 		"SLIPWAY_SANDBOX": d.Key.Sandbox, "SLIPWAY_RELEASE": r.Name(), "SLIPWAY_RELEASE_SHA": r.Source.SHA,
 	})
+	v.addCloudEnv(env, d)
 	return env
 }

@@ -235,6 +235,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		policyOps(),
 		{&StartAuditChain{Archived: ci.AuditLink{Seq: 1, Hash: "h"}}},
 		promotionOps(),
+		cloudOps(),
 	}
 }
 

@@ -24,6 +24,7 @@ type hostingTables struct {
 	services     *table[service.Key, *service.Service]
 	deployments  *table[deploymentKey, *service.Deployment]
 	volumes      *table[string, *service.Volume]
+	buckets      *table[string, *service.Bucket]
 	// hosted is derived: what each tenant's instances hold.
 	hosted *table[ci.TenantID, ci.Resources]
 }

@@ -19,6 +19,7 @@ func (t *tables) keepHosting(from *tables) {
 	replaceRows(t.services, from.services)
 	replaceRows(t.deployments, from.deployments)
 	replaceRows(t.volumes, from.volumes)
+	replaceRows(t.buckets, from.buckets)
 	t.services.scan(func(_ service.Key, s *service.Service) bool { t.hold(s, 1); return true })
 
 	keepRow := func(sealed ci.Sealed) { copyMissing(t.dataKeys, from.dataKeys, sealed.Key) }

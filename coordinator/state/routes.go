@@ -39,6 +39,8 @@ func (v *View) Route(k service.Key) *service.Route {
 		r.PublicPort = 0
 	}
 	r.Hosts, r.Allow = slices.Compact(slices.Sorted(slices.Values(r.Hosts))), slices.Compact(slices.Sorted(slices.Values(r.Allow)))
+	access := v.CloudAccess(k)
+	r.CloudAccess = access.Digest()
 	v.addBackends(r, s)
 	return r
 }

@@ -215,6 +215,7 @@ var registry = []registeredTable{
 	deploymentTable,
 	volumeTable,
 	hostedTable,
+	bucketTable,
 	policyTable,
 	pullTable,
 	promotionTable,

@@ -20,6 +20,8 @@ type Route struct {
 	Allow     []string `json:",omitempty"`
 	Peers     []Peer   `json:",omitempty"`
 	PeersFrom string   `json:",omitempty"`
+	// CloudAccess is the service's CloudAccess.Digest. Hosts fetch new credentials when it changes.
+	CloudAccess string `json:",omitempty"`
 
 	Backends []Backend `json:",omitempty"`
 	// Stable are the instances of the last verified deployment, which sandboxes call.

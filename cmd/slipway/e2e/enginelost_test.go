@@ -62,7 +62,9 @@ func (e *ownEngine) start() {
 	}, e.flags...)...)
 	e.cmd.Stderr = &e.said
 	// In the host's network it would delete docker0.
-	e.cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+	if os.Getenv(isolatedVariable) == "" {
+		e.cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+	}
 	if err := e.cmd.Start(); err != nil {
 		e.t.Fatal(err)
 	}

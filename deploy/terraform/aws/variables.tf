@@ -118,7 +118,7 @@ variable "service_load_balancer" {
 }
 
 variable "service_role_arns" {
-  description = "IAM roles that are bound to tenants with `slipway env set --role`. Each must trust the output coordinator_role"
+  description = "IAM roles that are bound to tenants with `slipway env set --iam-role`. Each must trust the output coordinator_role"
   type        = list(string)
   default     = []
 }

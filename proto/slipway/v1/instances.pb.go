@@ -327,6 +327,102 @@ func (x *FetchInstanceCredentialsResponse) GetCredentials() *FetchCredentialsRes
 	return nil
 }
 
+type FetchCloudCredentialsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Incarnation   uint64                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Service       string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"` // service.Key
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FetchCloudCredentialsRequest) Reset() {
+	*x = FetchCloudCredentialsRequest{}
+	mi := &file_slipway_v1_instances_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FetchCloudCredentialsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FetchCloudCredentialsRequest) ProtoMessage() {}
+
+func (x *FetchCloudCredentialsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_instances_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FetchCloudCredentialsRequest.ProtoReflect.Descriptor instead.
+func (*FetchCloudCredentialsRequest) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_instances_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *FetchCloudCredentialsRequest) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+func (x *FetchCloudCredentialsRequest) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+type FetchCloudCredentialsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Credentials   []byte                 `protobuf:"bytes,1,opt,name=credentials,proto3" json:"credentials,omitempty"` // service.CloudCredentials
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FetchCloudCredentialsResponse) Reset() {
+	*x = FetchCloudCredentialsResponse{}
+	mi := &file_slipway_v1_instances_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FetchCloudCredentialsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FetchCloudCredentialsResponse) ProtoMessage() {}
+
+func (x *FetchCloudCredentialsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_instances_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FetchCloudCredentialsResponse.ProtoReflect.Descriptor instead.
+func (*FetchCloudCredentialsResponse) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_instances_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *FetchCloudCredentialsResponse) GetCredentials() []byte {
+	if x != nil {
+		return x.Credentials
+	}
+	return nil
+}
+
 var File_slipway_v1_instances_proto protoreflect.FileDescriptor
 
 const file_slipway_v1_instances_proto_rawDesc = "" +
@@ -349,11 +445,17 @@ const file_slipway_v1_instances_proto_rawDesc = "" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x1a\n" +
 	"\binstance\x18\x03 \x01(\tR\binstance\"j\n" +
 	" FetchInstanceCredentialsResponse\x12F\n" +
-	"\vcredentials\x18\x01 \x01(\v2$.slipway.v1.FetchCredentialsResponseR\vcredentials2\xbf\x02\n" +
+	"\vcredentials\x18\x01 \x01(\v2$.slipway.v1.FetchCredentialsResponseR\vcredentials\"Z\n" +
+	"\x1cFetchCloudCredentialsRequest\x12 \n" +
+	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x18\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\"A\n" +
+	"\x1dFetchCloudCredentialsResponse\x12 \n" +
+	"\vcredentials\x18\x01 \x01(\fR\vcredentials2\xad\x03\n" +
 	"\x0fInstanceService\x12Y\n" +
 	"\x0eWatchInstances\x12!.slipway.v1.WatchInstancesRequest\x1a\".slipway.v1.WatchInstancesResponse0\x01\x12Z\n" +
 	"\x0fReportInstances\x12\".slipway.v1.ReportInstancesRequest\x1a#.slipway.v1.ReportInstancesResponse\x12u\n" +
-	"\x18FetchInstanceCredentials\x12+.slipway.v1.FetchInstanceCredentialsRequest\x1a,.slipway.v1.FetchInstanceCredentialsResponseB\xa3\x01\n" +
+	"\x18FetchInstanceCredentials\x12+.slipway.v1.FetchInstanceCredentialsRequest\x1a,.slipway.v1.FetchInstanceCredentialsResponse\x12l\n" +
+	"\x15FetchCloudCredentials\x12(.slipway.v1.FetchCloudCredentialsRequest\x1a).slipway.v1.FetchCloudCredentialsResponseB\xa3\x01\n" +
 	"\x0ecom.slipway.v1B\x0eInstancesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -370,7 +472,7 @@ func file_slipway_v1_instances_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_instances_proto_rawDescData
 }
 
-var file_slipway_v1_instances_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_slipway_v1_instances_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_slipway_v1_instances_proto_goTypes = []any{
 	(*WatchInstancesRequest)(nil),            // 0: slipway.v1.WatchInstancesRequest
 	(*WatchInstancesResponse)(nil),           // 1: slipway.v1.WatchInstancesResponse
@@ -378,21 +480,25 @@ var file_slipway_v1_instances_proto_goTypes = []any{
 	(*ReportInstancesResponse)(nil),          // 3: slipway.v1.ReportInstancesResponse
 	(*FetchInstanceCredentialsRequest)(nil),  // 4: slipway.v1.FetchInstanceCredentialsRequest
 	(*FetchInstanceCredentialsResponse)(nil), // 5: slipway.v1.FetchInstanceCredentialsResponse
-	(*SetIndex)(nil),                         // 6: slipway.v1.SetIndex
-	(*FetchCredentialsResponse)(nil),         // 7: slipway.v1.FetchCredentialsResponse
+	(*FetchCloudCredentialsRequest)(nil),     // 6: slipway.v1.FetchCloudCredentialsRequest
+	(*FetchCloudCredentialsResponse)(nil),    // 7: slipway.v1.FetchCloudCredentialsResponse
+	(*SetIndex)(nil),                         // 8: slipway.v1.SetIndex
+	(*FetchCredentialsResponse)(nil),         // 9: slipway.v1.FetchCredentialsResponse
 }
 var file_slipway_v1_instances_proto_depIdxs = []int32{
-	6, // 0: slipway.v1.WatchInstancesRequest.seen:type_name -> slipway.v1.SetIndex
-	6, // 1: slipway.v1.WatchInstancesResponse.index:type_name -> slipway.v1.SetIndex
-	7, // 2: slipway.v1.FetchInstanceCredentialsResponse.credentials:type_name -> slipway.v1.FetchCredentialsResponse
+	8, // 0: slipway.v1.WatchInstancesRequest.seen:type_name -> slipway.v1.SetIndex
+	8, // 1: slipway.v1.WatchInstancesResponse.index:type_name -> slipway.v1.SetIndex
+	9, // 2: slipway.v1.FetchInstanceCredentialsResponse.credentials:type_name -> slipway.v1.FetchCredentialsResponse
 	0, // 3: slipway.v1.InstanceService.WatchInstances:input_type -> slipway.v1.WatchInstancesRequest
 	2, // 4: slipway.v1.InstanceService.ReportInstances:input_type -> slipway.v1.ReportInstancesRequest
 	4, // 5: slipway.v1.InstanceService.FetchInstanceCredentials:input_type -> slipway.v1.FetchInstanceCredentialsRequest
-	1, // 6: slipway.v1.InstanceService.WatchInstances:output_type -> slipway.v1.WatchInstancesResponse
-	3, // 7: slipway.v1.InstanceService.ReportInstances:output_type -> slipway.v1.ReportInstancesResponse
-	5, // 8: slipway.v1.InstanceService.FetchInstanceCredentials:output_type -> slipway.v1.FetchInstanceCredentialsResponse
-	6, // [6:9] is the sub-list for method output_type
-	3, // [3:6] is the sub-list for method input_type
+	6, // 6: slipway.v1.InstanceService.FetchCloudCredentials:input_type -> slipway.v1.FetchCloudCredentialsRequest
+	1, // 7: slipway.v1.InstanceService.WatchInstances:output_type -> slipway.v1.WatchInstancesResponse
+	3, // 8: slipway.v1.InstanceService.ReportInstances:output_type -> slipway.v1.ReportInstancesResponse
+	5, // 9: slipway.v1.InstanceService.FetchInstanceCredentials:output_type -> slipway.v1.FetchInstanceCredentialsResponse
+	7, // 10: slipway.v1.InstanceService.FetchCloudCredentials:output_type -> slipway.v1.FetchCloudCredentialsResponse
+	7, // [7:11] is the sub-list for method output_type
+	3, // [3:7] is the sub-list for method input_type
 	3, // [3:3] is the sub-list for extension type_name
 	3, // [3:3] is the sub-list for extension extendee
 	0, // [0:3] is the sub-list for field type_name
@@ -411,7 +517,7 @@ func file_slipway_v1_instances_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_instances_proto_rawDesc), len(file_slipway_v1_instances_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -116,6 +116,9 @@ func (r *rooted) GetBucketAcl(ctx context.Context, in *s3.GetBucketAclInput) ([]
 }
 
 func (r *rooted) GetBucketPolicy(ctx context.Context, bucket string) ([]byte, error) {
+	if policy, isSession := sessionPolicy(ctx); isSession {
+		return policy, nil
+	}
 	return r.posix.GetBucketPolicy(ctx, r.dir(bucket))
 }
 

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -89,11 +90,11 @@ func serve(ctx context.Context, cfg Config, ready func(string)) error {
 		return err
 	}
 	var bound atomic.Bool
+	sts := sessions{auth.NewIAMServiceSingle(auth.Account{Access: cfg.AccessKey, Secret: cfg.SecretKey, Role: auth.RoleAdmin}), cfg}
 	err = embedgw.RunVersityGW(ctx, be, &embedgw.Config{
 		RootUserAccess: cfg.AccessKey,
 		RootUserSecret: cfg.SecretKey,
-		// Left out, it is the same but announced on stdout.
-		IAMService:     auth.NewIAMServiceSingle(auth.Account{Access: cfg.AccessKey, Secret: cfg.SecretKey, Role: auth.RoleAdmin}),
+		IAMService:     sts,
 		Region:         cfg.Region,
 		Ports:          []string{addr},
 		MaxConnections: 4096, MaxRequests: 4096,
@@ -101,7 +102,7 @@ func serve(ctx context.Context, cfg Config, ready func(string)) error {
 		KeepAlive:         true,
 		Quiet:             true,
 		DisableACLs:       true,
-		S3Options: []s3api.Option{s3api.WithOnListen(func() {
+		S3Options: []s3api.Option{s3api.WithRoute(http.MethodPost, "/", sts.assumeRole), s3api.WithOnListen(func() {
 			if bound.CompareAndSwap(false, true) {
 				ready("http://" + addr)
 			}

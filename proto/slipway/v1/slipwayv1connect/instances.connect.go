@@ -43,6 +43,9 @@ const (
 	// InstanceServiceFetchInstanceCredentialsProcedure is the fully-qualified name of the
 	// InstanceService's FetchInstanceCredentials RPC.
 	InstanceServiceFetchInstanceCredentialsProcedure = "/slipway.v1.InstanceService/FetchInstanceCredentials"
+	// InstanceServiceFetchCloudCredentialsProcedure is the fully-qualified name of the
+	// InstanceService's FetchCloudCredentials RPC.
+	InstanceServiceFetchCloudCredentialsProcedure = "/slipway.v1.InstanceService/FetchCloudCredentials"
 )
 
 // InstanceServiceClient is a client for the slipway.v1.InstanceService service.
@@ -54,6 +57,9 @@ type InstanceServiceClient interface {
 	// FetchInstanceCredentials returns the secret versions that the deployment of
 	// one of the caller's instances has pinned.
 	FetchInstanceCredentials(context.Context, *v1.FetchInstanceCredentialsRequest) (*v1.FetchInstanceCredentialsResponse, error)
+	// FetchCloudCredentials returns temporary AWS credentials of a service of which
+	// the caller runs an instance or a step.
+	FetchCloudCredentials(context.Context, *v1.FetchCloudCredentialsRequest) (*v1.FetchCloudCredentialsResponse, error)
 }
 
 // NewInstanceServiceClient constructs a client for the slipway.v1.InstanceService service. By
@@ -85,6 +91,12 @@ func NewInstanceServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			connect.WithSchema(instanceServiceMethods.ByName("FetchInstanceCredentials")),
 			connect.WithClientOptions(opts...),
 		),
+		fetchCloudCredentials: connect.NewClient[v1.FetchCloudCredentialsRequest, v1.FetchCloudCredentialsResponse](
+			httpClient,
+			baseURL+InstanceServiceFetchCloudCredentialsProcedure,
+			connect.WithSchema(instanceServiceMethods.ByName("FetchCloudCredentials")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -93,6 +105,7 @@ type instanceServiceClient struct {
 	watchInstances           *connect.Client[v1.WatchInstancesRequest, v1.WatchInstancesResponse]
 	reportInstances          *connect.Client[v1.ReportInstancesRequest, v1.ReportInstancesResponse]
 	fetchInstanceCredentials *connect.Client[v1.FetchInstanceCredentialsRequest, v1.FetchInstanceCredentialsResponse]
+	fetchCloudCredentials    *connect.Client[v1.FetchCloudCredentialsRequest, v1.FetchCloudCredentialsResponse]
 }
 
 // WatchInstances calls slipway.v1.InstanceService.WatchInstances.
@@ -118,6 +131,15 @@ func (c *instanceServiceClient) FetchInstanceCredentials(ctx context.Context, re
 	return nil, err
 }
 
+// FetchCloudCredentials calls slipway.v1.InstanceService.FetchCloudCredentials.
+func (c *instanceServiceClient) FetchCloudCredentials(ctx context.Context, req *v1.FetchCloudCredentialsRequest) (*v1.FetchCloudCredentialsResponse, error) {
+	response, err := c.fetchCloudCredentials.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // InstanceServiceHandler is an implementation of the slipway.v1.InstanceService service.
 type InstanceServiceHandler interface {
 	// WatchInstances streams the host's instances and all routes, then changes.
@@ -127,6 +149,9 @@ type InstanceServiceHandler interface {
 	// FetchInstanceCredentials returns the secret versions that the deployment of
 	// one of the caller's instances has pinned.
 	FetchInstanceCredentials(context.Context, *v1.FetchInstanceCredentialsRequest) (*v1.FetchInstanceCredentialsResponse, error)
+	// FetchCloudCredentials returns temporary AWS credentials of a service of which
+	// the caller runs an instance or a step.
+	FetchCloudCredentials(context.Context, *v1.FetchCloudCredentialsRequest) (*v1.FetchCloudCredentialsResponse, error)
 }
 
 // NewInstanceServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -154,6 +179,12 @@ func NewInstanceServiceHandler(svc InstanceServiceHandler, opts ...connect.Handl
 		connect.WithSchema(instanceServiceMethods.ByName("FetchInstanceCredentials")),
 		connect.WithHandlerOptions(opts...),
 	)
+	instanceServiceFetchCloudCredentialsHandler := connect.NewUnaryHandlerSimple(
+		InstanceServiceFetchCloudCredentialsProcedure,
+		svc.FetchCloudCredentials,
+		connect.WithSchema(instanceServiceMethods.ByName("FetchCloudCredentials")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/slipway.v1.InstanceService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case InstanceServiceWatchInstancesProcedure:
@@ -162,6 +193,8 @@ func NewInstanceServiceHandler(svc InstanceServiceHandler, opts ...connect.Handl
 			instanceServiceReportInstancesHandler.ServeHTTP(w, r)
 		case InstanceServiceFetchInstanceCredentialsProcedure:
 			instanceServiceFetchInstanceCredentialsHandler.ServeHTTP(w, r)
+		case InstanceServiceFetchCloudCredentialsProcedure:
+			instanceServiceFetchCloudCredentialsHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -181,4 +214,8 @@ func (UnimplementedInstanceServiceHandler) ReportInstances(context.Context, *v1.
 
 func (UnimplementedInstanceServiceHandler) FetchInstanceCredentials(context.Context, *v1.FetchInstanceCredentialsRequest) (*v1.FetchInstanceCredentialsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.InstanceService.FetchInstanceCredentials is not implemented"))
+}
+
+func (UnimplementedInstanceServiceHandler) FetchCloudCredentials(context.Context, *v1.FetchCloudCredentialsRequest) (*v1.FetchCloudCredentialsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.InstanceService.FetchCloudCredentials is not implemented"))
 }

@@ -52,6 +52,8 @@ type Settings struct {
 		AccessKey string `key:"access_key"`
 		SecretKey string `key:"secret_key"`
 		Withhold  bool   `key:"withhold_keys"`
+
+		BucketRole string `key:"bucket_role"`
 	} `key:"store"`
 	Membership struct {
 		Voters    int           `key:"voters"`
@@ -128,6 +130,9 @@ func (f *Settings) check() error {
 			return ci.FieldErrorf(ci.Invalid, "seeds", "cannot use the seed %q: it must look like HOST:PORT, of another coordinator's gossip", seed)
 		}
 	}
+	if role := f.Store.BucketRole; role != "" && !(strings.HasPrefix(role, "arn:") && strings.Contains(role, ":role/")) {
+		return ci.FieldErrorf(ci.Invalid, "store.bucket_role", "invalid store.bucket_role %q: use the ARN of a role, such as arn:aws:iam::123456789012:role/buckets", role)
+	}
 	if _, err := f.notifyNetworks(); err != nil {
 		return err
 	}
@@ -196,7 +201,7 @@ func (f *Settings) Config() coordinator.Config {
 			Endpoint: f.Store.Endpoint, Region: f.Store.Region, Bucket: f.Store.Bucket, PathStyle: f.pathStyle(),
 			AccessKey: f.Store.AccessKey, SecretKey: f.Store.SecretKey,
 		},
-		Prefix: strings.Trim(f.Store.Prefix, "/"), WithholdStoreKeys: f.Store.Withhold,
+		Prefix: strings.Trim(f.Store.Prefix, "/"), WithholdStoreKeys: f.Store.Withhold, BucketRole: f.Store.BucketRole,
 		Membership: consensus.Membership{Voters: f.Membership.Voters, Stabilise: f.Membership.Stabilise, DeadAfter: f.Membership.DeadAfter},
 		Heartbeat:  f.Agents.Heartbeat, SuspectAfter: f.Agents.SuspectAfter, Checkpoint: f.Agents.Checkpoint, LostAfter: f.Agents.LostAfter,
 		Retention: archive.Policy{Runs: f.Retention.Runs, MaxRuns: f.Retention.MaxRuns, Audit: f.Retention.Audit, MaxAudit: f.Retention.MaxAudit},

@@ -1,0 +1,120 @@
+// Package cloud creates the buckets that services declare, and issues the
+// temporary credentials with which their instances use buckets and IAM roles.
+package cloud
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net"
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/objectstore"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+const (
+	// credentialsLife is the most that AWS allows a coordinator that itself runs under a role.
+	credentialsLife = time.Hour
+	// maxPolicy and maxSessionName are limits of STS.
+	maxPolicy      = 2048
+	maxSessionName = 64
+	// anyRole is sent to stores that require an ARN and ignore it, as MinIO does.
+	anyRole = "arn:aws:iam::000000000000:role/slipway"
+)
+
+// bucketActions cover a bucket's objects, but not its policy, its ACLs or its deletion.
+var bucketActions = []string{
+	"s3:ListBucket", "s3:ListBucketMultipartUploads", "s3:GetBucketLocation", "s3:GetObject", "s3:PutObject", "s3:DeleteObject",
+	"s3:GetObjectTagging", "s3:PutObjectTagging", "s3:AbortMultipartUpload", "s3:ListMultipartUploadParts",
+}
+
+// Store is the cluster's object store.
+type Store interface {
+	Location() objectstore.Location
+	CreateBucket(ctx context.Context, name string) error
+	AssumeRole(ctx context.Context, r objectstore.RoleRequest) (objectstore.Credentials, error)
+}
+
+// Issuer gets services' credentials from STS.
+type Issuer struct {
+	Store   Store
+	Cluster string
+	// BucketRole is assumed, with a session policy, for tenants that have no role of their own.
+	BucketRole string
+}
+
+// Issue returns new credentials for the given access.
+func (i *Issuer) Issue(ctx context.Context, a service.CloudAccess) (*service.CloudCredentials, error) {
+	session := strings.ReplaceAll(a.Key.String(), "/", ".")
+	r := objectstore.RoleRequest{Session: session[:min(len(session), maxSessionName)], Duration: credentialsLife}
+	switch onAWS := i.Store.Location().OnAWS(); {
+	case onAWS && a.Role != "":
+		r.Role = a.Role
+	case len(a.Buckets) == 0 && a.Role != "":
+		// Without a policy, MinIO would grant all that the cluster's own keys can do.
+		return nil, ci.Errorf(ci.Unsupported, "cannot assume %s: IAM roles work only when the cluster's store is Amazon S3", a.Role)
+	case len(a.Buckets) == 0:
+		return nil, ci.Errorf(ci.NotFound, "%s has no resources, and no role is bound to its tenant", a.Key)
+	case onAWS && i.BucketRole == "":
+		return nil, ci.Errorf(ci.Unsupported, "buckets on AWS need a role: set store.bucket_role on the coordinators, or bind a role to tenant %s", a.Tenant)
+	default:
+		r.Role = cmp.Or(i.BucketRole, anyRole)
+		if r.Policy = bucketPolicy(r.Role, a.Buckets); len(r.Policy) > maxPolicy {
+			// Only a rollout that replaces many resources has this many.
+			r.Policy = bucketPolicy(r.Role, []string{service.BucketPrefix(i.Cluster, a.Tenant, a.Key.Environment) + "*"})
+		}
+	}
+	c, err := i.Store.AssumeRole(ctx, r)
+	if err != nil {
+		return nil, ci.Errorf(ci.KindOf(err), "cannot get cloud credentials for %s: %w", a.Key, err)
+	}
+	return &service.CloudCredentials{
+		Access: a.Digest(), LocalStore: i.localStore(),
+		AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, SessionToken: c.SessionToken, Expiration: c.Expiration,
+	}, nil
+}
+
+func bucketPolicy(role string, buckets []string) string {
+	partition, _, _ := strings.Cut(strings.TrimPrefix(role, "arn:"), ":")
+	var resources []string
+	for _, name := range buckets {
+		arn := "arn:" + partition + ":s3:::" + name
+		resources = append(resources, arn, arn+"/*")
+	}
+	policy, _ := json.Marshal(map[string]any{ // plain data
+		"Version":   "2012-10-17",
+		"Statement": []any{map[string]any{"Effect": "Allow", "Action": bucketActions, "Resource": resources}},
+	})
+	return string(policy)
+}
+
+// localStore returns the address of a store on loopback, which containers reach only through their proxy.
+func (i *Issuer) localStore() string {
+	u := i.Store.Location().Endpoint
+	ip, _ := netip.ParseAddr(u.Hostname()) // a name is not loopback
+	if u.Scheme != "http" || !ip.IsLoopback() && u.Hostname() != "localhost" {
+		return ""
+	}
+	return net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "80"))
+}
+
+// AddEnv tells AWS SDKs where the store is, if env has the credentials endpoint. It replaces no variable.
+func (i *Issuer) AddEnv(env map[string]string) {
+	if env[service.CredentialsVariable] == "" {
+		return
+	}
+	at := i.Store.Location()
+	env["AWS_REGION"] = cmp.Or(env["AWS_REGION"], env["AWS_DEFAULT_REGION"], at.Region)
+	env["AWS_DEFAULT_REGION"] = cmp.Or(env["AWS_DEFAULT_REGION"], env["AWS_REGION"])
+	switch {
+	case at.OnAWS() || env["AWS_ENDPOINT_URL_S3"] != "":
+	case i.localStore() != "":
+		env["AWS_ENDPOINT_URL_S3"] = "http://" + service.StoreAddress
+	default:
+		env["AWS_ENDPOINT_URL_S3"] = at.Endpoint.String()
+	}
+}

@@ -1,0 +1,15 @@
+//go:build stores
+
+package cloud
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/slipway-ci/slipway/shared/objectstore/otherstores"
+)
+
+func TestMinIO(t *testing.T) {
+	i := slices.IndexFunc(otherstores.All, func(s otherstores.Store) bool { return s.Name == "MinIO" })
+	checkStore(t, otherstores.All[i].Start(t))
+}

@@ -1,0 +1,86 @@
+package service
+
+import (
+	"crypto/sha256"
+	"encoding/base32"
+	"strings"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// Addresses at which a container reaches its host's proxy.
+const (
+	// CredentialsAddress is where AWS SDKs look for CredentialsVariable's path.
+	CredentialsAddress  = "169.254.170.2"
+	CredentialsPath     = "/v1/credentials"
+	CredentialsVariable = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"
+	// StoreAddress leads to an object store that listens on the host's loopback interface.
+	StoreAddress = "169.254.170.3"
+)
+
+// MaxBuckets is the maximum number of buckets of a tenant, in all environments.
+const MaxBuckets = 100
+
+// Bucket is an S3 bucket that exists for a resource. The services of a tenant that name
+// the same resource in an environment share it. Slipway never deletes it.
+type Bucket struct {
+	Name        string
+	Tenant      ci.TenantID
+	Environment string
+	Resource    string
+	CreatedAt   time.Time
+}
+
+func digest(length int, parts ...string) string {
+	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
+	return strings.ToLower(base32.StdEncoding.EncodeToString(sum[:]))[:length]
+}
+
+// BucketPrefix starts the names of a tenant's buckets in an environment, and no others.
+// It is a hash because names with hyphens would make prefixes ambiguous in IAM policies.
+func BucketPrefix(cluster string, tenant ci.TenantID, environment string) string {
+	return "slipway-svc-" + digest(16, cluster, string(tenant), environment) + "-"
+}
+
+// BucketName returns the name of a resource's bucket. Data is found by it, so it must never change.
+func BucketName(prefix, resource string) string {
+	const maxLength, hashLength = 63, 8
+	name := prefix + resource
+	// S3 reserves some suffixes, such as -s3alias. Resource names contain no double hyphen, which the others need.
+	if len(name) <= maxLength && !strings.HasSuffix(name, "-s3alias") && !strings.HasSuffix(name, "-an") {
+		return name
+	}
+	return name[:min(len(name), maxLength-hashLength)] + digest(hashLength, resource)
+}
+
+// BucketVariable returns the variable that holds the name of a resource's bucket.
+func BucketVariable(resource string) string {
+	return "SLIPWAY_BUCKET_" + strings.ToUpper(strings.ReplaceAll(resource, "-", "_"))
+}
+
+// CloudAccess is what a service's cloud credentials may do.
+type CloudAccess struct {
+	Key     Key
+	Tenant  ci.TenantID
+	Role    string   `json:",omitempty"` // bound by an administrator
+	Buckets []string `json:",omitempty"` // sorted names
+}
+
+// Digest identifies the access in routes without revealing it. It is empty if there is none.
+func (a *CloudAccess) Digest() string {
+	if a.Role == "" && len(a.Buckets) == 0 {
+		return ""
+	}
+	return digest(16, append([]string{string(a.Tenant), a.Role}, a.Buckets...)...)
+}
+
+// CloudCredentials are temporary AWS credentials of a service.
+type CloudCredentials struct {
+	Access string // the CloudAccess.Digest that they are for
+
+	AccessKeyID, SecretAccessKey, SessionToken string
+	Expiration                                 time.Time
+	// LocalStore is the HOST:PORT behind StoreAddress, if the store is on loopback.
+	LocalStore string `json:",omitempty"`
+}
