@@ -18,7 +18,8 @@ import (
 )
 
 // assignment builds all that an agent needs to run an attempt of a step.
-func assignment(v *state.View, root string, r *ci.Run, step string, at *ci.Attempt) (*pb.Assignment, error) {
+func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attempt) (*pb.Assignment, error) {
+	root := s.cfg.Root
 	if r.Workflow == nil || r.Workflow.Step(step) == nil {
 		return nil, ci.Errorf(ci.Internal, "run %s has no definition of step %s", r.ID, step)
 	}
@@ -31,6 +32,9 @@ func assignment(v *state.View, root string, r *ci.Run, step string, at *ci.Attem
 	def.Inputs = locateInputs(root, r, def.Inputs)
 	if err := attach(v, r, at, &def); err != nil {
 		return nil, err
+	}
+	if def.Attachment != nil {
+		s.addCloudEnv(def.Env)
 	}
 	clearCoordinatorFields(&def)
 	vars := expr.Variables(r, step)

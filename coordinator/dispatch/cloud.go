@@ -68,8 +68,13 @@ func (i instanceService) FetchCloudCredentials(ctx context.Context, req *pb.Fetc
 }
 
 func runsService(v *state.View, agent ci.AgentID, key service.Key) bool {
-	s := v.Service(key)
-	return s != nil && slices.ContainsFunc(s.Instances, func(in service.Instance) bool { return in.Agent == agent })
+	if s := v.Service(key); s != nil && slices.ContainsFunc(s.Instances, func(in service.Instance) bool { return in.Agent == agent }) {
+		return true
+	}
+	return slices.ContainsFunc(v.AttemptsOf(agent), func(ref state.AttemptRef) bool {
+		_, at := find(v, ref)
+		return at != nil && at.Target != nil && state.TargetKey(at.Target) == key
+	})
 }
 
 type cloudGrant struct {

@@ -114,7 +114,7 @@ func (s *Service) message(ctx context.Context, v *state.View, st *stream, full b
 			now[ref.Attempt] = h
 			continue
 		}
-		as, err := assignment(v, s.cfg.Root, r, ref.Step, at)
+		as, err := s.assignment(v, r, ref.Step, at)
 		if err != nil && at.State >= ci.AttemptAccepted && at.Want == ci.WantRun {
 			// It may run since before an upgrade, and what a full set does not name is stopped.
 			s.cfg.Log.ErrorContext(ctx, "a running attempt cannot be described to its agent; it runs on", "attempt", ref.Attempt, "error", err)

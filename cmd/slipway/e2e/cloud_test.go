@@ -60,6 +60,17 @@ deploy:
   stop: { grace: 1s }
 `
 
+const cloudProbe = `name: probe
+steps:
+  - id: probe
+    image: ` + busybox + `
+    runs_in: environment
+    service: api
+    run: |
+      wget -qO- "http://169.254.170.2$AWS_CONTAINER_CREDENTIALS_RELATIVE_URI" | grep -o 'AccessKeyId":"[A-Z0-9]*'
+      echo "$SLIPWAY_BUCKET_UPLOADS at $AWS_ENDPOINT_URL_S3"
+`
+
 // TestE2EServiceNetworkAndBucket follows two services under `slipway dev` from their URL to their peers and their bucket.
 func TestE2EServiceNetworkAndBucket(t *testing.T) {
 	if !inOwnNetwork(t) {
@@ -132,6 +143,10 @@ func TestE2EServiceNetworkAndBucket(t *testing.T) {
 		if n := strings.Count(audit, action); n != 1 {
 			t.Errorf("the audit log has %s %d times", action, n)
 		}
+	}
+	probe := f.rawLog(f.wait(f.submit(cloudProbe, "--environment", "beta").ID).ID+"/probe")
+	if !strings.Contains(probe, keys.AccessKeyID) || !strings.Contains(probe, bucket+" at "+store.Endpoint) {
+		t.Errorf("a step in the environment does not have the service's identity: %s", probe)
 	}
 }
 
