@@ -19,6 +19,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
 	"github.com/slipway-ci/slipway/coordinator/forge/gitea/giteatest"
 	"github.com/slipway-ci/slipway/coordinator/forge/github/githubtest"
+	"github.com/slipway-ci/slipway/shared/needs"
 )
 
 const reviewPolicy = `policy: review
@@ -71,6 +72,7 @@ func TestE2EMergeQueueGitHub(t *testing.T) {
 }
 
 func mergeQueueStory(t *testing.T, host forgetest.Host) {
+	needs.Image(t, busybox)
 	p, cfg := &queueProject{}, host.Config()
 	target, err := url.Parse(cfg.URL)
 	if err != nil {
@@ -88,7 +90,7 @@ func mergeQueueStory(t *testing.T, host forgetest.Host) {
 	})
 	// The test passes with at most one file in slots/, so two changes can pass alone and fail together.
 	p.start = p.push("main", map[string]string{
-		".slipway/test.yaml":  "on: { pull_request: }\nsteps:\n  - id: s\n    executor: process\n    run: test \"$(ls slots | wc -l)\" -le 1\n",
+		".slipway/test.yaml":  "on: { pull_request: }\nsteps:\n  - id: s\n    image: " + busybox + "\n    run: test \"$(ls slots | wc -l)\" -le 1\n",
 		".slipway/CODEOWNERS": "/slots/ @" + forgetest.Owner + "\n",
 		"slots/.keep":         "\n",
 	})
@@ -189,16 +191,31 @@ func (p *queueProject) onlyOneMerges(first, second proposal) {
 	}
 }
 
-// autoMergeSurvivesRestart kills the leader after the forge has merged and before it has answered.
+// autoMergeSurvivesRestart squashes a change from a fork, and kills the leader after
+// the forge has merged and before it has answered.
 func (p *queueProject) autoMergeSurvivesRestart() {
-	p.f.pipe(reviewPolicy+"  auto_merge: true", "policy", "apply", "-f", "-")
+	p.f.pipe(reviewPolicy+"  auto_merge: true\n  method: squash", "policy", "apply", "-f", "-")
 	p.proxy.mute.Store(true)
-	pr := p.open("third", map[string]string{"README": "read me\n"})
+	fork, base := p.host.Fork(p.t, p.repo, forgetest.Reader), p.work.Git("rev-parse", "FETCH_HEAD")
+	p.work.Git("checkout", "--quiet", "--detach", p.start)
+	pr := proposal{head: p.work.Commit("Contribute", map[string]string{"README": "read me\n"})}
+	p.work.Git("push", "--quiet", p.host.GitURL(fork, forgetest.Reader), "HEAD:refs/heads/third")
+	pr.number = p.host.OpenPullRequest(p.t, p.repo, forgetest.Reader, fork, "third", "third")
 	p.host.Review(p.t, p.repo, pr.number, forgetest.Owner, pr.head, true)
+	p.await(pr, "1 of 1 approving reviews", "a maintainer can comment /ok-to-test")
+	p.host.AddComment(p.t, p.repo, pr.number, forgetest.Owner, "/ok-to-test "+pr.head)
 	poll(p.t, "the forge merges", func() bool { return p.proxy.merges.Load() == 2 })
 	p.f.kill()
 	p.f.start()
-	if state := p.await(pr, "Merged as"); state.Message != "" || p.proxy.merges.Load() != 2 {
+	state := p.await(pr, "Merged as")
+	p.work.Git("fetch", "--quiet", "origin", "main", "refs/slipway/queue/main:refs/tested")
+	if run := p.onlyRun(p.work.Git("rev-parse", "refs/tested")); run.Trust != "untrusted" {
+		p.t.Errorf("the queue tested a fork's change as %s", run.Trust)
+	}
+	if got := p.work.Git("log", "-1", "--format=%P %T", state.MergeCommit); got != base+" "+p.work.Git("rev-parse", "refs/tested^{tree}") {
+		p.t.Errorf("the squashed commit's parents and tree are %s, not the base and the tested tree", got)
+	}
+	if state.Message != "" || p.proxy.merges.Load() != 2 {
 		p.t.Errorf("%d merges, and the state is %+v", p.proxy.merges.Load(), state)
 	}
 
