@@ -165,8 +165,12 @@ func renderPolicy(r *policy.Revision) *pb.Policy {
 		key      string
 		patterns []string
 	}{
-		{"tenant", p.Applies.Tenants}, {"tier", p.Applies.Tiers}, {"environment", p.Applies.Environments},
-		{"service", p.Applies.Services}, {"repo", p.Applies.Repos}, {"branch", p.Applies.Branches},
+		{"tenant", p.Applies.Tenants},
+		{"tier", p.Applies.Tiers},
+		{"environment", p.Applies.Environments},
+		{"service", p.Applies.Services},
+		{"repo", p.Applies.Repos},
+		{"branch", p.Applies.Branches},
 	} {
 		if len(s.patterns) > 0 {
 			scope = append(scope, s.key+" "+strings.Join(s.patterns, ", "))
