@@ -144,7 +144,7 @@ func TestE2EServiceNetworkAndBucket(t *testing.T) {
 			t.Errorf("the audit log has %s %d times", action, n)
 		}
 	}
-	probe := f.rawLog(f.wait(f.submit(cloudProbe, "--environment", "beta").ID).ID+"/probe")
+	probe := f.rawLog(f.wait(f.submit(cloudProbe, "--environment", "beta").ID).ID + "/probe")
 	if !strings.Contains(probe, keys.AccessKeyID) || !strings.Contains(probe, bucket+" at "+store.Endpoint) {
 		t.Errorf("a step in the environment does not have the service's identity: %s", probe)
 	}
