@@ -124,6 +124,9 @@ func (r *serviceReader) commandLine(n *yaml.Node, what string) (args []string) {
 	if line = strings.TrimSpace(line); !ok {
 		return nil
 	}
+	if strings.Contains(quotedPart.ReplaceAllString(line, ""), "\u00a0") {
+		r.errorf(n, codeEncoding, "replace it with a space, or quote it", "%s has a no-break space, U+00A0", what)
+	}
 	if !shellQuotes.MatchString(line) && !strings.ContainsAny(line, "#\n") { // a comment or here-document can hold a lone quote
 		r.errorf(n, codeValue, "", "%s has a quote that is never closed", what)
 	}

@@ -150,14 +150,16 @@ func (r *serviceReader) locatePeer(n, name *yaml.Node, p *service.Peer) {
 		r.errorf(address, codeValue, "pass credentials in secrets", "the URL of a peer cannot contain a user name or password")
 	case err != nil || u.Hostname() == "" || !slices.Contains(words("http https tcp"), u.Scheme):
 		r.errorf(address, codeValue, "as in https://example.com or tcp://db.example.com:5432", "%s is not an http, https or tcp URL", short(text))
-	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
-		r.errorf(address, codeValue, "requests keep the path that the service sends", "the URL of a peer cannot have a path or query")
+	case u.RawQuery != "" || u.Fragment != "":
+		r.errorf(address, codeValue, "", "the URL of a peer cannot have a query or fragment")
+	case u.Scheme == "tcp" && strings.Trim(u.Path, "/") != "":
+		r.errorf(address, codeValue, "", "a tcp URL cannot have a path")
 	case (u.Scheme == "tcp" || u.Port() != "") && !validPort(u.Port()):
 		r.errorf(address, codeValue, "as in tcp://db.example.com:5432", "%s needs a port from 1 to 65535", short(text))
 	case p.Environment != "":
 		r.errorf(address, codeValue, "keep one of them", "a peer has a url or an environment, not both")
 	default:
-		p.URL = u.Scheme + "://" + strings.ToLower(u.Host)
+		p.URL = u.Scheme + "://" + strings.ToLower(u.Host) + strings.TrimRight(u.EscapedPath(), "/")
 	}
 }
 
