@@ -29,6 +29,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("remote caches", c.archive.PruneCaches)
 	g.Add("child runs", c.repos.children.Run)
 	g.Add("promotions", c.pipelines.Run)
+	g.Add("sandboxes", c.sandboxes().Run)
 	g.Add("old secrets", c.vault.Prune)
 	g.Add("keys", c.rotator.Lead)
 	g.Add("upgrades of agents", c.rollout.Run)

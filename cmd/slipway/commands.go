@@ -27,6 +27,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/results"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/run"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/runs"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/sandbox"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/secret"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/service"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/step"
@@ -86,6 +87,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		promotion.Command(env),
 		release.Command(env),
 		deploy.RollbackCommand(env),
+		sandbox.Command(env),
 		service.Command(env),
 		volume.Command(env),
 	)

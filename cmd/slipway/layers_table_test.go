@@ -102,6 +102,7 @@ var packages = map[string]row{
 	"coordinator/links":          {ring: 2, may: []string{"coordinator/forge", "coordinator/state"}},
 	"coordinator/trigger/decide": {ring: 1, pure: true},
 	"coordinator/trigger":        {ring: 3, may: []string{"coordinator/forge", "coordinator/links", "coordinator/state", "coordinator/submit", "coordinator/trigger/decide", "shared/cron", "shared/spec"}},
+	"coordinator/sandbox":        {ring: 3, may: []string{"coordinator/forge", "coordinator/links", "coordinator/state", "shared/promotion"}},
 	"coordinator/webhook":        {ring: 3, may: []string{"coordinator/forge", "coordinator/links", "coordinator/state", "coordinator/trigger/decide"}},
 	"coordinator/report":         {ring: 3, may: []string{"coordinator/results", "coordinator/forge", "coordinator/links", "coordinator/state", "shared/logpath"}},
 

@@ -125,13 +125,20 @@ func environmentWarnings(e *service.Environment, rendered *pb.Environment) (warn
 	if len(rendered.GetHosts()) == 0 {
 		warnings = append(warnings, fmt.Sprintf("environment %s has no hosts yet: join an agent to pool %s", e.Name, e.Pools[0]))
 	}
-	if e.Tier == service.TierProduction && e.HasPool(ci.DefaultPool) {
-		warnings = append(warnings, "production shares the default pool with builds, and a step with host access can reach its containers and secrets; give it a pool of its own with --pool")
-	}
+	warnings = append(warnings, productionWarnings(e)...)
 	if e.Certificate != nil && !slices.Contains(e.Certificate.Names, "*."+e.Domain) {
 		warnings = append(warnings, fmt.Sprintf("the certificate does not cover *.%s; it is valid for %s", e.Domain, names(e.Certificate.Names)))
 	}
 	return warnings
+}
+
+// productionWarnings reports production hosts that also take steps with host access.
+func productionWarnings(e *service.Environment) []string {
+	if e.Tier != service.TierProduction || !e.HasPool(ci.DefaultPool) {
+		return nil
+	}
+	return []string{fmt.Sprintf("the production environment %s shares the default pool with builds, where a step with host access can reach "+
+		"its containers and secrets; give it a pool of its own with `slipway env set %[1]s --pool POOL`", e.Name)}
 }
 
 // certificate checks a certificate against its key and seals the key. Without both it returns nil.

@@ -38,6 +38,9 @@ func (a *API) securityWarnings() (warnings []string) {
 	if w := hostAccessWarning(a.cfg.Store.View()); w != "" {
 		warnings = append(warnings, w)
 	}
+	for _, e := range a.cfg.Store.View().Environments() {
+		warnings = append(warnings, productionWarnings(e)...)
+	}
 	if a.cfg.Vault == nil {
 		return warnings
 	}

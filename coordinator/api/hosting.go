@@ -22,7 +22,7 @@ func (a *API) mountHosting(mux *http.ServeMux, opts []connect.HandlerOption) []s
 	mux.Handle(slipwayv1connect.NewEnvironmentServiceHandler(environmentService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewHostingServiceHandler(hostingService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewDeployServiceHandler(deployService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewSandboxServiceHandler(slipwayv1connect.UnimplementedSandboxServiceHandler{}, opts...))
+	mux.Handle(slipwayv1connect.NewSandboxServiceHandler(sandboxService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewConsoleServiceHandler(consoleService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewPromotionServiceHandler(promotionService{a}, opts...))
 	mux.Handle("GET /schemas/service.v1.json", serveSchema(spec.ServiceSchema))

@@ -92,9 +92,10 @@ func status(res result) forge.Status {
 
 // comment renders a pull request's summary. Every text that a user controls is in a code
 // span or a code block, where Markdown, HTML, mentions and commands have no effect.
-func comment(r *ci.Repo, h *ci.Head, results []result) string {
+func comment(r *ci.Repo, h *ci.Head, sandbox sandboxResult, results []result) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "### Slipway results for %s\n\nCommit %s\n\n", code(path.Join(string(r.Tenant), r.Dir)), h.Commit)
+	b.WriteString(sandbox.section(h.Commit))
 	if len(results) == 0 {
 		b.WriteString("No workflow runs for this commit.\n\n")
 	}

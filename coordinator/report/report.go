@@ -163,10 +163,13 @@ func (s *sender) send(ctx context.Context, report *state.Report) error {
 		if err != nil {
 			return err
 		}
-		if _, err := f.UpsertComment(ctx, r.Name, report.PullRequest, marker(r), comment(r, h, results)); err != nil {
+		if _, err := f.UpsertComment(ctx, r.Name, report.PullRequest, marker(r), comment(r, h, g.sandbox(report.PullRequest), results)); err != nil {
 			return err
 		}
 		return g.missing
+	}
+	if report.Sandbox != 0 {
+		return f.SetStatus(ctx, r.Name, report.Commit, g.sandbox(report.Sandbox).status(report.Check.Name, report.Commit))
 	}
 	check := report.Check
 	if newest := v.CheckRun(r.ID, report.Commit, check.Name); newest != nil && check.Run != "" {

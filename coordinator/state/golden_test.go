@@ -236,6 +236,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		{&StartAuditChain{Archived: ci.AuditLink{Seq: 1, Hash: "h"}}},
 		promotionOps(),
 		cloudOps(),
+		sandboxOps(t),
 	}
 }
 

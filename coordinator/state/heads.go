@@ -109,6 +109,9 @@ func (x *tx) putHead(r *ci.Repo, h ci.Head) {
 	if h.Pull.ApprovedBy != "" && (old == nil || old.Commit != h.Commit || old.Pull.ApprovedBy == "") {
 		x.record(ci.AuditEntry{Action: "pull_request.approve", Tenant: r.Tenant, SHA: h.Commit, After: r.String() + " " + h.Ref}, true)
 	}
+	if !h.Open() {
+		x.removeSandbox(x.view().Sandbox(r.ID, h.Pull.Number), "the pull request was closed")
+	}
 	if h.Pull.Commented && h.Open() {
 		x.putReport(Report{Repo: r.ID, PullRequest: h.Pull.Number})
 	}

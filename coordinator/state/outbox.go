@@ -27,8 +27,10 @@ type Report struct {
 	PullRequest int      `json:",omitempty"`
 	Commit      string   `json:",omitempty"`
 	Check       ci.Check `json:",omitzero"`
-	Version     uint64   // index of the log entry of the latest change
-	Changed     ci.ClusterTime
+	// Sandbox, with Commit and the name in Check, is the pull request whose sandbox the status shows.
+	Sandbox int    `json:",omitempty"`
+	Version uint64 // index of the log entry of the latest change
+	Changed ci.ClusterTime
 }
 
 // Key identifies the status or comment among all reports.
@@ -77,6 +79,7 @@ func (x *tx) triggeredRunChanged(old, r *ci.Run) {
 	}
 	if r.State.Terminal() && !old.State.Terminal() {
 		x.notifyListeners(r)
+		x.queueSandboxBuild(r)
 	}
 	if _, linked := x.t.repos.get(t.Repo); !linked || t.Check == "" {
 		return

@@ -142,6 +142,9 @@ func (x *tx) startDeployment(op *StartDeployment, by ci.Actor) int {
 	if x.view().Environment(op.Key.Environment).Tier != service.TierProduction || op.Kind == service.KindRollback {
 		op.KeepFailed = keepFailed
 	}
+	if s := x.view().SandboxAt(op.Key); s != nil {
+		op.KeepFailed = max(op.KeepFailed, s.ExpiresAt.Sub(x.stamp.Wall))
+	}
 	if by.Person() && op.Kind == service.KindRollback {
 		op.KeepFailed = 0
 	}

@@ -170,6 +170,7 @@ func (x *tx) putPromotion(p *promotion.Promotion) {
 	p.Message = ci.Cut(p.Message, 2*service.MaxMessage)
 	x.t.promotions.put(p.ID, p)
 	x.showInStep(p)
+	x.showInSandbox(p)
 }
 
 // finishPromotion ends a changed copy of a promotion, cancels its runs and prunes the key's history.

@@ -60,6 +60,7 @@ type tables struct {
 	failures       *table[string, *failureRow]
 	policies       *table[string, *policy.Revision]
 	pulls          *table[string, *policy.Pull]
+	sandboxes      *table[string, *Sandbox]
 	events         eventLog
 	hostingTables
 	promotionTables
@@ -222,6 +223,7 @@ var registry = []registeredTable{
 	pipelineTable,
 	dayTable,
 	buildTable,
+	sandboxTable,
 
 	register(tableSpec[ci.AgentID, Load]{
 		field: func(t *tables) **table[ci.AgentID, Load] { return &t.load }, less: cmp.Less[ci.AgentID],

@@ -1,0 +1,81 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// sandboxService serves SandboxService.
+type sandboxService struct{ a *API }
+
+// ListSandboxes lists sandboxes by service and pull request.
+func (s sandboxService) ListSandboxes(ctx context.Context, req *pb.ListSandboxesRequest) (*pb.ListSandboxesResponse, error) {
+	res, version, err := pollView(ctx, s.a, req, func(v *state.View) (*pb.ListSandboxesResponse, error) {
+		in, err := s.a.tenantScope(ctx, req.GetTenant())
+		if err != nil {
+			return nil, err
+		}
+		res := &pb.ListSandboxesResponse{}
+		for _, row := range v.Sandboxes() {
+			svc := v.Service(row.Key)
+			gone := row.State == "" || row.Removed != "" && (svc == nil || !svc.Removing)
+			if !gone && in(row.Tenant) && cmp.Or(req.GetService(), row.Key.Service) == row.Key.Service &&
+				cmp.Or(ci.RepoID(req.GetRepo()), row.Repo) == row.Repo && cmp.Or(int(req.GetPullRequest()), row.PullRequest) == row.PullRequest {
+				res.Sandboxes = append(res.Sandboxes, renderSandbox(v, row))
+			}
+		}
+		slices.SortStableFunc(res.Sandboxes, func(a, b *pb.Sandbox) int {
+			return cmp.Or(cmp.Compare(a.GetService(), b.GetService()), cmp.Compare(a.GetPullRequest(), b.GetPullRequest()))
+		})
+		return res, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	res.Version = version
+	return res, nil
+}
+
+func renderSandbox(v *state.View, s *state.Sandbox) *pb.Sandbox {
+	out := &pb.Sandbox{
+		Name: state.SandboxName(s.PullRequest), Service: s.Key.Service, Environment: s.Key.Environment, Tenant: string(s.Tenant),
+		State: string(s.State), Reason: s.Message, Repo: string(s.Repo), PullRequest: int32(s.PullRequest), Commit: s.Build.Commit,
+		Release: s.Release, Deployment: int32(s.Deployment), Run: string(s.Build.Run), VerifyRun: string(s.VerifyRun), UpdatedAt: timestamppb.New(s.UpdatedAt),
+	}
+	if s.Removed != "" {
+		out.State, out.Reason = "removing", s.Removed
+	}
+	if s.Live() {
+		out.Url, out.ExpiresAt = v.URL(s.Key), timestamppb.New(s.ExpiresAt)
+	}
+	return out
+}
+
+// RemoveSandbox removes a sandbox and deletes its volumes.
+func (s sandboxService) RemoveSandbox(ctx context.Context, req *pb.RemoveSandboxRequest) (*pb.RemoveSandboxResponse, error) {
+	v := s.a.cfg.Store.View()
+	name, tenant, err := s.a.findServiceName(ctx, v, req.GetTenant(), req.GetService())
+	if err != nil {
+		return nil, err
+	}
+	var known []string
+	for _, row := range v.Sandboxes() {
+		if !row.Live() || row.Tenant != tenant || row.Key.Service != name {
+			continue
+		}
+		if row.Key.Sandbox == req.GetName() {
+			op := &state.RemoveSandbox{Repo: row.Repo, PullRequest: row.PullRequest, Reason: s.a.cfg.Caller(ctx).Actor.Name + " removed it"}
+			return &pb.RemoveSandboxResponse{}, s.a.propose(ctx, "", op)
+		}
+		known = append(known, row.Key.Sandbox)
+	}
+	return nil, ci.FieldErrorf(ci.NotFound, "name", "service %s has no sandbox %q; there are %s", name, ci.Cut(req.GetName(), maxName), names(known))
+}

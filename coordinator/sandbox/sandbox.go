@@ -1,0 +1,235 @@
+// Package sandbox deploys pull requests to sandboxes, and removes those that have expired.
+// The state queues each passing run of a pull request (state.Sandbox) and removes the sandbox
+// when the pull request closes. The leader reads the run's service file and requests a
+// promotion under an idempotency key, so a new leader can repeat any step.
+package sandbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/links"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+const (
+	buildTimeout = time.Minute
+	// maxRetryDelay bounds the wait after a temporary failure.
+	maxRetryDelay = 15 * time.Second
+)
+
+// Releases turns runs into releases.
+type Releases interface {
+	// ServiceFile returns the service file of a run's commit, or nil if there is none.
+	ServiceFile(context.Context, *ci.Run) (*service.File, error)
+	BuiltBy(*ci.Run, *service.File) bool
+	ReleaseOf(*ci.Run, *service.File) (*service.Release, error)
+}
+
+// Leader maintains sandboxes while Run runs.
+type Leader struct {
+	Store    links.Store
+	Proposer state.Proposer
+	Releases Releases
+	// Promote deploys and verifies a release. Requests with the same idempotency key count once.
+	Promote func(ctx context.Context, k service.Key, r *service.Release, idempotencyKey string) error
+	// Archived returns a run that has left the state, or ci.NotFound.
+	Archived func(context.Context, ci.TenantID, ci.RunID) (*ci.Run, error)
+	Log      *slog.Logger
+}
+
+// Run works until ctx ends. Each link has its own loop, so a slow forge delays only its own sandboxes.
+func (l *Leader) Run(ctx context.Context) error {
+	var g lifecycle.Group
+	g.Add("orphans", l.removeOrphans)
+	g.Add("links", func(ctx context.Context) error {
+		return links.Each(ctx, l.Store, state.SandboxesTable, hasBuilds, func(id ci.RepoID) links.Pass {
+			return (&worker{Leader: l, id: id}).pass
+		})
+	})
+	return g.Run(ctx)
+}
+
+func hasBuilds(v *state.View, id ci.RepoID) bool {
+	return slices.ContainsFunc(v.SandboxesOf(id), func(s *state.Sandbox) bool { return len(s.Builds) > 0 })
+}
+
+func (l *Leader) propose(ctx context.Context, op state.Op) error {
+	_, err := l.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: op})
+	return err
+}
+
+// worker maintains the sandboxes of one link.
+type worker struct {
+	*Leader
+	id      ci.RepoID
+	backoff links.Backoff
+}
+
+// pass handles one build of each pull request and the expired sandboxes.
+func (w *worker) pass(ctx context.Context) time.Time {
+	next, failed := time.Now().Add(time.Minute), false
+	for _, listed := range w.Store.View().SandboxesOf(w.id) {
+		v := w.Store.View()
+		var err error
+		switch s := v.Sandbox(w.id, listed.PullRequest); {
+		case s == nil:
+		case len(s.Builds) > 0:
+			if err = w.build(ctx, s, s.Builds[0]); err == nil {
+				next = time.Now()
+			}
+		case !s.Live():
+		case !time.Now().Before(s.ExpiresAt):
+			err = w.propose(ctx, &state.RemoveSandbox{Repo: s.Repo, PullRequest: s.PullRequest, Reason: "it expired"})
+		case s.ExpiresAt.Before(next):
+			next = s.ExpiresAt
+		}
+		if failed = failed || err != nil; err != nil && ctx.Err() == nil && ci.KindOf(err) != ci.Conflict {
+			w.Log.WarnContext(ctx, "cannot update a sandbox yet", "repo", w.id, "pull_request", listed.PullRequest, "error", err)
+		}
+	}
+	if !failed {
+		w.backoff.Reset()
+	} else if retry := time.Now().Add(w.backoff.Next(maxRetryDelay)); retry.Before(next) {
+		next = retry
+	}
+	return next
+}
+
+// build deploys a build or records why it cannot be deployed. After an error it must be repeated.
+func (w *worker) build(ctx context.Context, s *state.Sandbox, b state.SandboxBuild) error {
+	ctx, cancel := context.WithTimeout(ctx, buildTimeout)
+	defer cancel()
+	finish := &state.FinishSandboxBuild{Repo: s.Repo, PullRequest: s.PullRequest, Build: b.Number}
+	if err := w.deploy(ctx, s, b); temporary(err) {
+		return err
+	} else if err != nil {
+		finish.Error = err.Error()
+	}
+	if err := w.propose(ctx, finish); ci.KindOf(err) != ci.Conflict {
+		return err
+	}
+	return nil // a push or a removal has dropped the build
+}
+
+var errStopping = errors.New("the previous sandbox is still stopping")
+
+func temporary(err error) bool {
+	kind := ci.KindOf(err)
+	return err != nil && (kind == ci.Unavailable || kind == ci.Canceled || forge.Temporary(err) ||
+		errors.Is(err, errStopping) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled))
+}
+
+// deploy does nothing for a run that does not build the release of a service with sandboxes.
+func (w *worker) deploy(ctx context.Context, s *state.Sandbox, b state.SandboxBuild) (err error) {
+	v := w.Store.View()
+	if h := v.Head(s.Repo, ci.PullRef(s.PullRequest)); !h.Open() || h.Commit != b.Commit {
+		return nil
+	}
+	run := v.Run(b.Run)
+	if run == nil {
+		if run, err = w.Archived(ctx, s.Tenant, b.Run); err != nil {
+			return err
+		}
+	}
+	if run.State != ci.RunPassed { // it is being retried, and is queued again if it passes
+		return nil
+	}
+	file, err := w.Releases.ServiceFile(ctx, run)
+	if err != nil {
+		return err
+	}
+	key, settings := target(file, s.PullRequest)
+	if settings == nil && s.State != "" {
+		return w.propose(ctx, &state.RemoveSandbox{Repo: s.Repo, PullRequest: s.PullRequest, Reason: "the service file has no environment for pull requests"})
+	}
+	if settings == nil || !w.Releases.BuiltBy(run, file) {
+		return nil
+	}
+	if err := admit(w.Store.View(), s.Tenant, key); err != nil {
+		return err
+	}
+	release, err := w.Releases.ReleaseOf(run, file)
+	if err != nil {
+		return err
+	}
+	if err := w.propose(ctx, &state.StartSandbox{Repo: s.Repo, PullRequest: s.PullRequest, Build: b.Number, Key: key, TTL: settings.TTL}); err != nil {
+		return err
+	}
+	return w.Promote(ctx, key, release, fmt.Sprint(b.Run, "/", b.Number))
+}
+
+// target returns where a file puts a pull request. The settings are nil if it has no sandboxes.
+func target(file *service.File, pullRequest int) (service.Key, *service.Sandbox) {
+	if file != nil {
+		for name, settings := range file.Environments { // at most one has sandboxes
+			if settings.Sandbox != nil {
+				return service.Key{Environment: name, Service: file.Service, Sandbox: state.SandboxName(pullRequest)}, settings.Sandbox
+			}
+		}
+	}
+	return service.Key{}, nil
+}
+
+// admit checks a key. The pull request's own file chose it, so it must not lead unreviewed
+// code to an environment in which the service receives promotions and their secrets.
+func admit(v *state.View, tenant ci.TenantID, k service.Key) error {
+	if v.Environment(k.Environment) == nil {
+		return ci.Errorf(ci.NotFound, "there is no environment %q; an administrator can create it with `slipway env create %s`", k.Environment, k.Environment)
+	}
+	if v.ServiceOwner(k.Service) != tenant {
+		return nil // the state refuses another tenant's name
+	}
+	promoted := v.Service(service.Key{Environment: k.Environment, Service: k.Service}) != nil
+	if rules := v.Pipeline(k.Service).Rules; rules != nil {
+		settings, listed := rules.File.Environments[k.Environment]
+		promoted = settings.Sandbox == nil && (promoted || listed || slices.Contains(rules.File.Pipeline, k.Environment))
+	}
+	if promoted {
+		return ci.Errorf(ci.Forbidden, "%s is deployed to %s, so its sandboxes need another environment", k.Service, k.Environment)
+	}
+	if s := v.Service(k); s != nil && s.Removing {
+		return errStopping
+	}
+	return nil
+}
+
+// removeOrphans removes sandbox services that no pull request owns. A promotion creates one
+// if its pull request closes while it is being requested.
+func (l *Leader) removeOrphans(ctx context.Context) error {
+	watch, retry := l.Store.Watch(), time.NewTicker(time.Minute)
+	defer watch.Close()
+	defer retry.Stop()
+	for {
+		changed := state.Changes{All: true}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-watch.C():
+			changed = watch.Changed()
+		case <-retry.C:
+		}
+		v := l.Store.View()
+		if changed.All {
+			for _, s := range v.Services() {
+				changed.Services = append(changed.Services, s.Key)
+			}
+		}
+		for _, k := range changed.Services {
+			if s := v.Service(k); s == nil || k.Sandbox == "" || s.Removing || v.SandboxAt(k) != nil {
+				continue
+			}
+			if err := l.propose(ctx, &state.RemoveService{Key: k, Reason: "no open pull request owns the sandbox"}); err != nil && ctx.Err() == nil {
+				l.Log.WarnContext(ctx, "cannot remove a sandbox", "sandbox", k, "error", err)
+			}
+		}
+	}
+}

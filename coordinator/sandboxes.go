@@ -1,0 +1,22 @@
+package coordinator
+
+import (
+	"context"
+
+	"github.com/slipway-ci/slipway/coordinator/pipeline"
+	"github.com/slipway-ci/slipway/coordinator/sandbox"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/promotion"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+// sandboxes returns the leader's loop for the sandboxes of pull requests.
+func (c *coordinator) sandboxes() *sandbox.Leader {
+	return &sandbox.Leader{
+		Store: c.store, Proposer: c.node, Releases: c.pipelines, Archived: c.archive.Archive.Run, Log: c.cfg.Log,
+		Promote: func(ctx context.Context, k service.Key, r *service.Release, key string) error {
+			_, err := c.pipelines.Request(ctx, pipeline.Request{Key: k, Via: promotion.ViaSandbox, NewRelease: r, Actor: ci.System, IdempotencyKey: key})
+			return err
+		},
+	}
+}
