@@ -182,6 +182,11 @@ bench: build ## the whole fleet beside its floors, in one run (ARGS="-quick -run
 bench-proxy: build ## compare the service proxy's throughput with Caddy and nginx (ARGS="-rounds 5 -duration 3s")
 	.ci/bench-proxy $(ARGS)
 
+.PHONY: bench-sandbox
+bench-sandbox: build ## the sandbox of a pull request among 2 and among 20 services
+	.ci/forges
+	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,bench -count=1 -v -run '^TestE2ESandboxAmongServices$$' ./cmd/slipway/e2e
+
 .PHONY: bench-gossip
 bench-gossip: ## gossip of a thousand nodes in one process (GOSSIP_NODES=N)
 	GOGC=800 GOMEMLIMIT=3GiB $(GOTEST) -tags bench -count=1 -v -timeout 30m -run '^TestThousandNodes$$' ./shared/gossip

@@ -23,6 +23,7 @@ var figures = []figure{
 	{"docker parallel", true, dockerParallel},
 	{"docker socket", true, dockerSocket},
 	{"webhook step", true, webhookStep},
+	{"rollout", true, rollout},
 	{"logs process", false, logsProcess},
 	{"logs together", false, logsTogether},
 	{"logs docker", true, logsDocker},

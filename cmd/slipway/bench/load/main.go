@@ -8,6 +8,7 @@
 //	load build SOCKET TAG KEY a docker build with two seconds of work, through a socket;
 //	                          what has another key shares no cache
 //	load once FILE DURATION   work, unless FILE tells that it was done before
+//	load serve ADDRESS        answer HTTP requests
 package main
 
 import (
@@ -33,7 +34,7 @@ func main() {
 }
 
 func load(verb string, args []string) error {
-	want := map[string]int{"flood": 1, "clock": 2, "work": 1, "build": 3, "once": 2}[verb]
+	want := map[string]int{"flood": 1, "clock": 2, "work": 1, "build": 3, "once": 2, "serve": 1}[verb]
 	if len(args) != want {
 		return fmt.Errorf("%s takes %d arguments", verb, want)
 	}
@@ -54,6 +55,8 @@ func load(verb string, args []string) error {
 		return timed(args[0], work)
 	case "once":
 		return timed(args[1], func(d time.Duration) error { return once(args[0], d) })
+	case "serve":
+		return serve(args[0])
 	case "build":
 		return build(args[0], args[1], args[2])
 	}
