@@ -49,12 +49,12 @@ func Command(env *cli.Env) *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Build an example service in a temporary fleet",
+		Short: "Build and deploy an example service in a temporary fleet",
 		Long: `Start a temporary fleet, link a git repository and push the service in
 deploy/examples/hello to it, which builds, tests and packages the service.
-The demo also skips a step, retries a step, downloads an artifact
-and prints a summary. Run it in a clone of Slipway, with Go and git installed. It pulls
-no images, and removes everything it creates.
+The demo also skips a step, retries a step and downloads an artifact. With Docker it then
+deploys the service and requests its URL. Run it in a clone of Slipway, with Go and git
+installed. It pulls no images, and removes everything it creates.
 
 With --chaos, the demo starts three coordinators, two agents and S3 on loopback. While
 two builds and a test run, it sends SIGKILL to the leader, an agent, S3 and (as root) a
@@ -95,7 +95,7 @@ func (d *demo) play(ctx context.Context, noDocker bool) error {
 		return err
 	}
 	for _, scene := range []func(context.Context) error{
-		d.link, d.cold, d.skipStep, d.fetchArtifact, d.showStatus, d.retryStep, d.warm, d.showAudit,
+		d.link, d.cold, d.skipStep, d.fetchArtifact, d.showStatus, d.retryStep, d.warm, d.showAudit, d.host,
 	} {
 		if err := scene(ctx); err != nil {
 			return err
