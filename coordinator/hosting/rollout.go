@@ -172,7 +172,7 @@ func (r *rollout) problem(in *service.Instance) string {
 	case status.State == service.StateHealthy:
 	case in.HealthySince != 0:
 		return "a new instance stopped being healthy"
-	case status.Restarts >= maxRestarts:
+	case status.Restarts >= maxRestarts && status.State == service.StateRestarting: // only this state has the cause
 		return "a new instance keeps exiting"
 	case r.due(in.WantSince.Add(c.Health.Deadline)):
 		return fmt.Sprintf("a new instance did not become healthy within %s", c.Health.Deadline)

@@ -66,7 +66,7 @@ func Stage(d *pb.Deployment) string {
 		}
 	}
 	if reason, _, _ := strings.Cut(d.GetReason(), "\n"); reason != "" {
-		text += " (" + render.OneLine(reason) + ")"
+		text += " (" + render.OneLine(strings.TrimSuffix(reason, "; last output:")) + ")"
 	}
 	return text
 }
