@@ -74,7 +74,13 @@ func step(r *ci.Run, s *ci.StepRun, def *ci.Step, c RunContext) *pb.Step {
 			m.Group, m.Matrix, m.ShardIndex, m.ShardCount = v.Group, v.Matrix, int32(v.Shard), int32(v.Shards)
 		}
 		m.Block, m.ChildRun, m.NoManualRetry = block(s, def.Block), string(s.Child), def.NoManualRetry
-		m.Promotion = s.Promotion
+		m.Promotion, m.RunsIn = s.Promotion, string(def.RunsIn)
+		if def.Deploy != nil {
+			m.Deploy = def.Deploy.Environment
+		}
+		for _, service := range def.Services {
+			m.Services = append(m.Services, &pb.StepService{Id: service.ID, Image: service.Image})
+		}
 	}
 	if s.SkippedBy.Name != "" {
 		m.SkippedBy = s.SkippedBy.String()

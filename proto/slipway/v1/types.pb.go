@@ -315,6 +315,9 @@ type Step struct {
 	ChildRun      string                 `protobuf:"bytes,31,opt,name=child_run,json=childRun,proto3" json:"child_run,omitempty"`                  // the run that a trigger step has started
 	Promotion     string                 `protobuf:"bytes,50,opt,name=promotion,proto3" json:"promotion,omitempty"`                                // that a deploy step has requested
 	NoManualRetry string                 `protobuf:"bytes,32,opt,name=no_manual_retry,json=noManualRetry,proto3" json:"no_manual_retry,omitempty"` // why the step may not be retried once it has run
+	Deploy        string                 `protobuf:"bytes,51,opt,name=deploy,proto3" json:"deploy,omitempty"`                                      // the environment of a deploy step, as the workflow has it
+	RunsIn        string                 `protobuf:"bytes,52,opt,name=runs_in,json=runsIn,proto3" json:"runs_in,omitempty"`                        // "environment", or empty for a build host
+	Services      []*StepService         `protobuf:"bytes,53,rep,name=services,proto3" json:"services,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -531,6 +534,80 @@ func (x *Step) GetNoManualRetry() string {
 	return ""
 }
 
+func (x *Step) GetDeploy() string {
+	if x != nil {
+		return x.Deploy
+	}
+	return ""
+}
+
+func (x *Step) GetRunsIn() string {
+	if x != nil {
+		return x.RunsIn
+	}
+	return ""
+}
+
+func (x *Step) GetServices() []*StepService {
+	if x != nil {
+		return x.Services
+	}
+	return nil
+}
+
+// StepService is a container that runs beside a step.
+type StepService struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`       // its host name
+	Image         string                 `protobuf:"bytes,2,opt,name=image,proto3" json:"image,omitempty"` // as the workflow has it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepService) Reset() {
+	*x = StepService{}
+	mi := &file_slipway_v1_types_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepService) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepService) ProtoMessage() {}
+
+func (x *StepService) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepService.ProtoReflect.Descriptor instead.
+func (*StepService) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *StepService) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *StepService) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
 // Block is what a block step asks for, and the approvals that it has.
 type Block struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -547,7 +624,7 @@ type Block struct {
 
 func (x *Block) Reset() {
 	*x = Block{}
-	mi := &file_slipway_v1_types_proto_msgTypes[2]
+	mi := &file_slipway_v1_types_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -559,7 +636,7 @@ func (x *Block) String() string {
 func (*Block) ProtoMessage() {}
 
 func (x *Block) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[2]
+	mi := &file_slipway_v1_types_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -572,7 +649,7 @@ func (x *Block) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Block.ProtoReflect.Descriptor instead.
 func (*Block) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{2}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Block) GetFields() []*BlockField {
@@ -637,7 +714,7 @@ type BlockField struct {
 
 func (x *BlockField) Reset() {
 	*x = BlockField{}
-	mi := &file_slipway_v1_types_proto_msgTypes[3]
+	mi := &file_slipway_v1_types_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +726,7 @@ func (x *BlockField) String() string {
 func (*BlockField) ProtoMessage() {}
 
 func (x *BlockField) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[3]
+	mi := &file_slipway_v1_types_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +739,7 @@ func (x *BlockField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockField.ProtoReflect.Descriptor instead.
 func (*BlockField) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{3}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *BlockField) GetName() string {
@@ -712,7 +789,7 @@ type BlockApproval struct {
 
 func (x *BlockApproval) Reset() {
 	*x = BlockApproval{}
-	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	mi := &file_slipway_v1_types_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -724,7 +801,7 @@ func (x *BlockApproval) String() string {
 func (*BlockApproval) ProtoMessage() {}
 
 func (x *BlockApproval) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	mi := &file_slipway_v1_types_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -737,7 +814,7 @@ func (x *BlockApproval) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockApproval.ProtoReflect.Descriptor instead.
 func (*BlockApproval) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{4}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *BlockApproval) GetBy() string {
@@ -796,7 +873,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_slipway_v1_types_proto_msgTypes[5]
+	mi := &file_slipway_v1_types_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -808,7 +885,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[5]
+	mi := &file_slipway_v1_types_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -821,7 +898,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{5}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Attempt) GetId() string {
@@ -972,7 +1049,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_slipway_v1_types_proto_msgTypes[6]
+	mi := &file_slipway_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -984,7 +1061,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[6]
+	mi := &file_slipway_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -997,7 +1074,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Usage) GetCpuSeconds() float64 {
@@ -1056,7 +1133,7 @@ type LogManifest struct {
 
 func (x *LogManifest) Reset() {
 	*x = LogManifest{}
-	mi := &file_slipway_v1_types_proto_msgTypes[7]
+	mi := &file_slipway_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1068,7 +1145,7 @@ func (x *LogManifest) String() string {
 func (*LogManifest) ProtoMessage() {}
 
 func (x *LogManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[7]
+	mi := &file_slipway_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1081,7 +1158,7 @@ func (x *LogManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogManifest.ProtoReflect.Descriptor instead.
 func (*LogManifest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LogManifest) GetLines() float64 {
@@ -1134,7 +1211,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_slipway_v1_types_proto_msgTypes[8]
+	mi := &file_slipway_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1146,7 +1223,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[8]
+	mi := &file_slipway_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1159,7 +1236,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Artifact) GetPath() string {
@@ -1217,7 +1294,7 @@ type WaitReason struct {
 
 func (x *WaitReason) Reset() {
 	*x = WaitReason{}
-	mi := &file_slipway_v1_types_proto_msgTypes[9]
+	mi := &file_slipway_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1229,7 +1306,7 @@ func (x *WaitReason) String() string {
 func (*WaitReason) ProtoMessage() {}
 
 func (x *WaitReason) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[9]
+	mi := &file_slipway_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1242,7 +1319,7 @@ func (x *WaitReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitReason.ProtoReflect.Descriptor instead.
 func (*WaitReason) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *WaitReason) GetCode() string {
@@ -1301,7 +1378,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_slipway_v1_types_proto_msgTypes[10]
+	mi := &file_slipway_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1313,7 +1390,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[10]
+	mi := &file_slipway_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1326,7 +1403,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Agent) GetId() string {
@@ -1476,7 +1553,7 @@ type AgentDrain struct {
 
 func (x *AgentDrain) Reset() {
 	*x = AgentDrain{}
-	mi := &file_slipway_v1_types_proto_msgTypes[11]
+	mi := &file_slipway_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1488,7 +1565,7 @@ func (x *AgentDrain) String() string {
 func (*AgentDrain) ProtoMessage() {}
 
 func (x *AgentDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[11]
+	mi := &file_slipway_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1501,7 +1578,7 @@ func (x *AgentDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentDrain.ProtoReflect.Descriptor instead.
 func (*AgentDrain) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AgentDrain) GetBy() string {
@@ -1558,7 +1635,7 @@ type Upgrade struct {
 
 func (x *Upgrade) Reset() {
 	*x = Upgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[12]
+	mi := &file_slipway_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1570,7 +1647,7 @@ func (x *Upgrade) String() string {
 func (*Upgrade) ProtoMessage() {}
 
 func (x *Upgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[12]
+	mi := &file_slipway_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1583,7 +1660,7 @@ func (x *Upgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upgrade.ProtoReflect.Descriptor instead.
 func (*Upgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Upgrade) GetId() string {
@@ -1670,7 +1747,7 @@ type AgentUpgrade struct {
 
 func (x *AgentUpgrade) Reset() {
 	*x = AgentUpgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1682,7 +1759,7 @@ func (x *AgentUpgrade) String() string {
 func (*AgentUpgrade) ProtoMessage() {}
 
 func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1695,7 +1772,7 @@ func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentUpgrade.ProtoReflect.Descriptor instead.
 func (*AgentUpgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AgentUpgrade) GetId() string {
@@ -1746,7 +1823,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1758,7 +1835,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1771,7 +1848,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DiskReport) GetFileSystems() []*FileSystem {
@@ -1821,7 +1898,7 @@ type FileSystem struct {
 
 func (x *FileSystem) Reset() {
 	*x = FileSystem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1833,7 +1910,7 @@ func (x *FileSystem) String() string {
 func (*FileSystem) ProtoMessage() {}
 
 func (x *FileSystem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1846,7 +1923,7 @@ func (x *FileSystem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSystem.ProtoReflect.Descriptor instead.
 func (*FileSystem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FileSystem) GetPath() string {
@@ -1933,7 +2010,7 @@ type DiskKind struct {
 
 func (x *DiskKind) Reset() {
 	*x = DiskKind{}
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1945,7 +2022,7 @@ func (x *DiskKind) String() string {
 func (*DiskKind) ProtoMessage() {}
 
 func (x *DiskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1958,7 +2035,7 @@ func (x *DiskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskKind.ProtoReflect.Descriptor instead.
 func (*DiskKind) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DiskKind) GetKind() string {
@@ -2010,7 +2087,7 @@ type DiskEviction struct {
 
 func (x *DiskEviction) Reset() {
 	*x = DiskEviction{}
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2022,7 +2099,7 @@ func (x *DiskEviction) String() string {
 func (*DiskEviction) ProtoMessage() {}
 
 func (x *DiskEviction) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2035,7 +2112,7 @@ func (x *DiskEviction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskEviction.ProtoReflect.Descriptor instead.
 func (*DiskEviction) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DiskEviction) GetKind() string {
@@ -2086,7 +2163,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2098,7 +2175,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2111,7 +2188,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Resources) GetCpu() float64 {
@@ -2162,7 +2239,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2174,7 +2251,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2187,7 +2264,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AuditEntry) GetIndex() string {
@@ -2280,7 +2357,7 @@ type LogRecord struct {
 
 func (x *LogRecord) Reset() {
 	*x = LogRecord{}
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2292,7 +2369,7 @@ func (x *LogRecord) String() string {
 func (*LogRecord) ProtoMessage() {}
 
 func (x *LogRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2305,7 +2382,7 @@ func (x *LogRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRecord.ProtoReflect.Descriptor instead.
 func (*LogRecord) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LogRecord) GetAt() *timestamppb.Timestamp {
@@ -2348,7 +2425,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2360,7 +2437,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2373,7 +2450,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ErrorDetail) GetKind() string {
@@ -2414,7 +2491,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2426,7 +2503,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2439,7 +2516,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Problem) GetFile() string {
@@ -2540,7 +2617,7 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\venvironment\x18( \x01(\tR\venvironment\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xef\a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd5\b\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -2576,13 +2653,19 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x05block\x18\x1e \x01(\v2\x11.slipway.v1.BlockR\x05block\x12\x1b\n" +
 	"\tchild_run\x18\x1f \x01(\tR\bchildRun\x12\x1c\n" +
 	"\tpromotion\x182 \x01(\tR\tpromotion\x12&\n" +
-	"\x0fno_manual_retry\x18  \x01(\tR\rnoManualRetry\x1a:\n" +
+	"\x0fno_manual_retry\x18  \x01(\tR\rnoManualRetry\x12\x16\n" +
+	"\x06deploy\x183 \x01(\tR\x06deploy\x12\x17\n" +
+	"\aruns_in\x184 \x01(\tR\x06runsIn\x123\n" +
+	"\bservices\x185 \x03(\v2\x17.slipway.v1.StepServiceR\bservices\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
 	"\vMatrixEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf1\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"3\n" +
+	"\vStepService\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
+	"\x05image\x18\x02 \x01(\tR\x05image\"\xf1\x01\n" +
 	"\x05Block\x12.\n" +
 	"\x06fields\x18\x01 \x03(\v2\x16.slipway.v1.BlockFieldR\x06fields\x12\x1a\n" +
 	"\brequired\x18\x02 \x01(\x05R\brequired\x12\x18\n" +
@@ -2803,84 +2886,86 @@ func file_slipway_v1_types_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_types_proto_rawDescData
 }
 
-var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_slipway_v1_types_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: slipway.v1.Run
 	(*Step)(nil),                  // 1: slipway.v1.Step
-	(*Block)(nil),                 // 2: slipway.v1.Block
-	(*BlockField)(nil),            // 3: slipway.v1.BlockField
-	(*BlockApproval)(nil),         // 4: slipway.v1.BlockApproval
-	(*Attempt)(nil),               // 5: slipway.v1.Attempt
-	(*Usage)(nil),                 // 6: slipway.v1.Usage
-	(*LogManifest)(nil),           // 7: slipway.v1.LogManifest
-	(*Artifact)(nil),              // 8: slipway.v1.Artifact
-	(*WaitReason)(nil),            // 9: slipway.v1.WaitReason
-	(*Agent)(nil),                 // 10: slipway.v1.Agent
-	(*AgentDrain)(nil),            // 11: slipway.v1.AgentDrain
-	(*Upgrade)(nil),               // 12: slipway.v1.Upgrade
-	(*AgentUpgrade)(nil),          // 13: slipway.v1.AgentUpgrade
-	(*DiskReport)(nil),            // 14: slipway.v1.DiskReport
-	(*FileSystem)(nil),            // 15: slipway.v1.FileSystem
-	(*DiskKind)(nil),              // 16: slipway.v1.DiskKind
-	(*DiskEviction)(nil),          // 17: slipway.v1.DiskEviction
-	(*Resources)(nil),             // 18: slipway.v1.Resources
-	(*AuditEntry)(nil),            // 19: slipway.v1.AuditEntry
-	(*LogRecord)(nil),             // 20: slipway.v1.LogRecord
-	(*ErrorDetail)(nil),           // 21: slipway.v1.ErrorDetail
-	(*Problem)(nil),               // 22: slipway.v1.Problem
-	nil,                           // 23: slipway.v1.Run.ParamsEntry
-	nil,                           // 24: slipway.v1.Step.OutputsEntry
-	nil,                           // 25: slipway.v1.Step.MatrixEntry
-	nil,                           // 26: slipway.v1.BlockApproval.FieldsEntry
-	nil,                           // 27: slipway.v1.Agent.TagsEntry
-	(*timestamppb.Timestamp)(nil), // 28: google.protobuf.Timestamp
+	(*StepService)(nil),           // 2: slipway.v1.StepService
+	(*Block)(nil),                 // 3: slipway.v1.Block
+	(*BlockField)(nil),            // 4: slipway.v1.BlockField
+	(*BlockApproval)(nil),         // 5: slipway.v1.BlockApproval
+	(*Attempt)(nil),               // 6: slipway.v1.Attempt
+	(*Usage)(nil),                 // 7: slipway.v1.Usage
+	(*LogManifest)(nil),           // 8: slipway.v1.LogManifest
+	(*Artifact)(nil),              // 9: slipway.v1.Artifact
+	(*WaitReason)(nil),            // 10: slipway.v1.WaitReason
+	(*Agent)(nil),                 // 11: slipway.v1.Agent
+	(*AgentDrain)(nil),            // 12: slipway.v1.AgentDrain
+	(*Upgrade)(nil),               // 13: slipway.v1.Upgrade
+	(*AgentUpgrade)(nil),          // 14: slipway.v1.AgentUpgrade
+	(*DiskReport)(nil),            // 15: slipway.v1.DiskReport
+	(*FileSystem)(nil),            // 16: slipway.v1.FileSystem
+	(*DiskKind)(nil),              // 17: slipway.v1.DiskKind
+	(*DiskEviction)(nil),          // 18: slipway.v1.DiskEviction
+	(*Resources)(nil),             // 19: slipway.v1.Resources
+	(*AuditEntry)(nil),            // 20: slipway.v1.AuditEntry
+	(*LogRecord)(nil),             // 21: slipway.v1.LogRecord
+	(*ErrorDetail)(nil),           // 22: slipway.v1.ErrorDetail
+	(*Problem)(nil),               // 23: slipway.v1.Problem
+	nil,                           // 24: slipway.v1.Run.ParamsEntry
+	nil,                           // 25: slipway.v1.Step.OutputsEntry
+	nil,                           // 26: slipway.v1.Step.MatrixEntry
+	nil,                           // 27: slipway.v1.BlockApproval.FieldsEntry
+	nil,                           // 28: slipway.v1.Agent.TagsEntry
+	(*timestamppb.Timestamp)(nil), // 29: google.protobuf.Timestamp
 }
 var file_slipway_v1_types_proto_depIdxs = []int32{
-	23, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
-	28, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
-	28, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
-	28, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
+	24, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
+	29, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
+	29, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
+	29, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
 	1,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
-	9,  // 5: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
-	24, // 6: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
-	28, // 7: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
-	28, // 8: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
-	5,  // 9: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
-	25, // 10: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
-	2,  // 11: slipway.v1.Step.block:type_name -> slipway.v1.Block
-	3,  // 12: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
-	4,  // 13: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
-	28, // 14: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
-	26, // 15: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
-	28, // 16: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
-	28, // 17: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	28, // 18: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	7,  // 19: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
-	8,  // 20: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
-	6,  // 21: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
-	28, // 22: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
-	27, // 23: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
-	18, // 24: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
-	18, // 25: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
-	28, // 26: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
-	28, // 27: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
-	11, // 28: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
-	28, // 29: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
-	28, // 30: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
-	13, // 31: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
-	28, // 32: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
-	15, // 33: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
-	16, // 34: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
-	28, // 35: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
-	28, // 36: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
-	28, // 37: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	28, // 38: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
-	22, // 39: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
-	40, // [40:40] is the sub-list for method output_type
-	40, // [40:40] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	10, // 5: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
+	25, // 6: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
+	29, // 7: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
+	29, // 8: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
+	6,  // 9: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
+	26, // 10: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
+	3,  // 11: slipway.v1.Step.block:type_name -> slipway.v1.Block
+	2,  // 12: slipway.v1.Step.services:type_name -> slipway.v1.StepService
+	4,  // 13: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
+	5,  // 14: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
+	29, // 15: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
+	27, // 16: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
+	29, // 17: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
+	29, // 18: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	29, // 19: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	8,  // 20: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
+	9,  // 21: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
+	7,  // 22: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
+	29, // 23: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
+	28, // 24: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
+	19, // 25: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
+	19, // 26: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
+	29, // 27: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
+	29, // 28: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
+	12, // 29: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
+	29, // 30: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
+	29, // 31: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
+	14, // 32: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
+	29, // 33: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
+	16, // 34: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
+	17, // 35: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
+	29, // 36: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
+	29, // 37: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
+	29, // 38: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	29, // 39: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
+	23, // 40: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
+	41, // [41:41] is the sub-list for method output_type
+	41, // [41:41] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_types_proto_init() }
@@ -2888,15 +2973,15 @@ func file_slipway_v1_types_proto_init() {
 	if File_slipway_v1_types_proto != nil {
 		return
 	}
-	file_slipway_v1_types_proto_msgTypes[3].OneofWrappers = []any{}
-	file_slipway_v1_types_proto_msgTypes[5].OneofWrappers = []any{}
+	file_slipway_v1_types_proto_msgTypes[4].OneofWrappers = []any{}
+	file_slipway_v1_types_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_types_proto_rawDesc), len(file_slipway_v1_types_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
