@@ -6,9 +6,17 @@ inputs:
     paths:
       - ../../../proto/slipway/v1/api.proto
       - ../../../proto/slipway/v1/approvals.proto
+      - ../../../proto/slipway/v1/audit.proto
       - ../../../proto/slipway/v1/cluster.proto
+      - ../../../proto/slipway/v1/console.proto
+      - ../../../proto/slipway/v1/deploy.proto
+      - ../../../proto/slipway/v1/hosting.proto
+      - ../../../proto/slipway/v1/merge.proto
+      - ../../../proto/slipway/v1/policy.proto
+      - ../../../proto/slipway/v1/promotions.proto
       - ../../../proto/slipway/v1/repos.proto
       - ../../../proto/slipway/v1/results.proto
+      - ../../../proto/slipway/v1/sandboxes.proto
       - ../../../proto/slipway/v1/secrets.proto
       - ../../../proto/slipway/v1/selfservice.proto
       - ../../../proto/slipway/v1/signin.proto

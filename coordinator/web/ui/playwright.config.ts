@@ -24,6 +24,9 @@ export default defineConfig({
   projects: [
     { name: "unit", testDir: "tests/unit" },
     { name: "pages", testDir: "tests/pages" },
+    // Chromium aborts a connection that it is opening when a container changes the host's network.
+    // These tests therefore run after the others, and may be repeated.
+    { name: "services", testDir: "tests/services", dependencies: ["pages"], workers: 1, retries: 1 },
     { name: "bench", testDir: "tests/bench", workers: 1, timeout: 900_000, use: { screenshot: "off" } },
   ],
 });

@@ -46,6 +46,10 @@ export function isTransient(error: unknown): boolean {
   return [Code.Unavailable, Code.Unknown, Code.DeadlineExceeded, Code.ResourceExhausted].includes(ConnectError.from(error).code);
 }
 
+export function isNotFound(error: unknown): boolean {
+  return ConnectError.from(error).code === Code.NotFound;
+}
+
 export function errorText(error: unknown): string {
   const { rawMessage, cause } = ConnectError.from(error);
   if (cause instanceof TypeError) return "The coordinator is unreachable. Check your connection.";

@@ -1,4 +1,4 @@
-import { ChevronDown, Keyboard, KeyRound, LogOut, Plus } from "lucide-react";
+import { ChevronDown, Keyboard, KeyRound, LogOut, MenuIcon, Plus } from "lucide-react";
 import { useState } from "react";
 import { Link, useLocation } from "wouter";
 import { SessionService } from "@proto/signin_pb";
@@ -10,7 +10,7 @@ import { Dialog, useDialog } from "@/components/Dialog";
 import { Facts } from "@/components/Layout";
 import { Menu, MenuChoice, MenuItem, MenuLabel, MenuSeparator } from "@/components/Menu";
 import { actorName } from "@/lib/format";
-import { useShortcut } from "@/lib/hooks";
+import { useNarrow, useShortcut } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
 import { navigation } from "./routes";
 import { useSession } from "./session";
@@ -19,6 +19,7 @@ import { applyTheme, storedTheme, type Theme } from "./theme";
 export function TopBar() {
   const [path, navigate] = useLocation();
   const { tenants, canCreateTenant } = useSession();
+  const narrow = useNarrow();
   const [, section = "", name] = path.split("/");
   return (
     <header className="top-bar">
@@ -27,11 +28,29 @@ export function TopBar() {
         <span>Slipway</span>
       </Link>
       <nav aria-label="Main">
-        {navigation.map(({ href, title }) => (
-          <Link key={href} href={href} aria-current={href === `/${section}` ? "page" : undefined}>
-            {title}
-          </Link>
-        ))}
+        {narrow ? (
+          <Menu
+            align="start"
+            trigger={
+              <Button variant="quiet" icon={MenuIcon}>
+                Menu
+              </Button>
+            }
+          >
+            <MenuChoice
+              label="Go to"
+              value={`/${section}`}
+              options={navigation.map(({ href, title }) => [href, title])}
+              onChange={(href) => navigate(href)}
+            />
+          </Menu>
+        ) : (
+          navigation.map(({ href, title }) => (
+            <Link key={href} href={href} aria-current={href === `/${section}` ? "page" : undefined}>
+              {title}
+            </Link>
+          ))
+        )}
         {(tenants.length > 0 || canCreateTenant) && (
           <Menu
             align="start"

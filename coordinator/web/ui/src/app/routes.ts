@@ -5,12 +5,21 @@ import { RunPage } from "@/features/run/RunPage";
 /**
  * The pages of a signed-in user. The first match wins. Pages are loaded on demand, except
  * the two that most visits start with. Tabs are listed beside their page: see RunPage,
- * TenantPage, SettingsTab and FleetPage.
+ * TenantPage, SettingsTab, ServicePage and FleetPage.
  */
 export const routes: { path: string; page: ComponentType }[] = [
   { path: "/", page: HomePage },
   { path: "/runs/:run/:tab?/:item?", page: RunPage },
   { path: "/tenants/:tenant/:tab?/:section?/:item?", page: lazy(() => import("@/features/tenant/TenantPage")) },
+  { path: "/services", page: lazy(() => import("@/features/services/ServicesPage")) },
+  { path: "/services/:service/:tab?/:environment?/:section?", page: lazy(() => import("@/features/services/ServicePage")) },
+  { path: "/promotions/:id", page: lazy(() => import("@/features/promotions/PromotionPage")) },
+  { path: "/approvals", page: lazy(() => import("@/features/promotions/ApprovalsPage")) },
+  { path: "/pulls", page: lazy(() => import("@/features/pulls/PullsPage")) },
+  { path: "/pulls/:repo/:number", page: lazy(() => import("@/features/pulls/PullPage")) },
+  { path: "/commits/:sha", page: lazy(() => import("@/features/audit/CommitPage")) },
+  { path: "/policies", page: lazy(() => import("@/features/policies/PoliciesPage")) },
+  { path: "/policies/:name", page: lazy(() => import("@/features/policies/PolicyPage")) },
   { path: "/new-tenant", page: lazy(() => import("@/features/account/NewTenantPage")) },
   { path: "/fleet/:tab?", page: lazy(() => import("@/features/fleet/FleetPage")) },
   { path: "/audit", page: lazy(() => import("@/features/audit/AuditPage")) },
@@ -21,6 +30,10 @@ export const routes: { path: string; page: ComponentType }[] = [
 /** The links in the top bar. */
 export const navigation = [
   { href: "/", title: "Home" },
+  { href: "/services", title: "Services" },
+  { href: "/pulls", title: "Pull requests" },
+  { href: "/approvals", title: "Approvals" },
+  { href: "/policies", title: "Policies" },
   { href: "/fleet", title: "Fleet" },
   { href: "/audit", title: "Audit" },
 ];

@@ -7,10 +7,12 @@ import {
   CirclePause,
   CircleX,
   Clock,
+  GitMerge,
   LoaderCircle,
   type LucideIcon,
   SkipForward,
   TimerOff,
+  Undo2,
 } from "lucide-react";
 import type { ReactNode } from "react";
 import { words } from "@/lib/format";
@@ -30,9 +32,14 @@ const byState: Record<string, LucideIcon> = {
   skipped: SkipForward,
   not_run: CircleMinus,
   timed_out: TimerOff,
+  waiting: CirclePause,
+  superseded: SkipForward,
+  rolled_back: Undo2,
+  merged: GitMerge,
+  closed: Ban,
 };
 
-/** Shows the state of a run, step or attempt by shape as well as by colour. */
+/** Shows a state by shape as well as by colour. */
 export function StatusIcon({ state, size = 16 }: { state: string; size?: number }) {
   const tone = toneOf(state);
   const Icon = byState[state] ?? byTone[tone];
@@ -51,6 +58,20 @@ export function Badge({ tone = "neutral", title, children }: { tone?: Tone; titl
 
 export function StatusBadge({ state }: { state: string }) {
   return <Badge tone={toneOf(state)}>{words(state)}</Badge>;
+}
+
+/** Renders a message from the server, with its `code` spans. */
+export function WithCode({ text }: { text: string }) {
+  return <span>{text.split("`").map((part, i) => (i % 2 === 1 ? <code key={i}>{part}</code> : part))}</span>;
+}
+
+export function AllClear({ children }: { children: string }) {
+  return (
+    <p className="all-clear">
+      <CircleCheck size={18} className="status-icon tone-success" />
+      {children}
+    </p>
+  );
 }
 
 export function Callout({

@@ -57,6 +57,16 @@ export function shortId(id: string): string {
   return id.slice(-8);
 }
 
+/** Shortens the digest in an image reference. */
+export function shortImage(image: string): string {
+  return image.replace(/(sha256:[0-9a-f]{12})[0-9a-f]+$/, "$1");
+}
+
+/** Returns the number of a release such as r12, or 0 without one. */
+export function releaseNumber(release: string | undefined): number {
+  return Number(release?.slice(1)) || 0;
+}
+
 /** Quotes a word for a POSIX shell. */
 export function shellWord(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;

@@ -6,6 +6,13 @@ export function withQuery(path: string, query: Record<string, string | number | 
   return search.size > 0 ? `${path}?${search.toString()}` : path;
 }
 
+/** Identifies a service in an environment, or one of its sandboxes. */
+export interface ServiceKey {
+  service: string;
+  environment: string;
+  sandbox?: string;
+}
+
 /** The URLs of pages. The CLI and forge statuses link to them, so they never change. */
 export const paths = {
   run: (run: string, tab?: string) => `/runs/${part(run)}${tab ? `/${tab}` : ""}`,
@@ -14,6 +21,13 @@ export const paths = {
   compare: (run: string, other: string) => `/runs/${part(run)}/compare/${part(other)}`,
   tenant: (tenant: string, tab?: string) => `/tenants/${part(tenant)}${tab ? `/${tab}` : ""}`,
   settings: (tenant: string, section: string) => `/tenants/${part(tenant)}/settings/${section}`,
+  service: (service: string, tab?: string) => `/services/${part(service)}${tab ? `/${tab}` : ""}`,
+  environment: ({ service, environment, sandbox }: ServiceKey, section?: string, query: Record<string, string | number> = {}) =>
+    withQuery(`/services/${part(service)}/environments/${part(environment)}${section ? `/${section}` : ""}`, { sandbox, ...query }),
+  promotion: (id: string) => `/promotions/${part(id)}`,
+  pull: (repo: string, number: number) => `/pulls/${part(repo)}/${number}`,
+  commit: (sha: string) => `/commits/${part(sha)}`,
+  policy: (name: string, tenant: string, version?: number) => withQuery(`/policies/${part(name)}`, { tenant, version }),
   signIn: (next: string) => withQuery("/signin", { next: next === "/" ? "" : next }),
 };
 

@@ -18,9 +18,37 @@ const tones: Record<string, Tone> = {
   running: "active",
   reporting: "active",
   canceling: "active",
+  // Services, instances and deployments
+  healthy: "success",
+  completed: "success",
+  down: "danger",
+  unhealthy: "danger",
+  degraded: "warning",
+  restarting: "warning",
+  deploying: "active",
+  pulling: "active",
+  migrating: "active",
+  canary: "active",
+  rolling: "active",
+  workflow: "active",
+  starting: "active",
+  draining: "active",
+  removing: "active",
+  // Promotions, sandboxes and pull requests
+  ready: "success",
+  merged: "success",
+  rolled_back: "danger",
+  rollback_failed: "danger",
+  refused: "danger",
+  removed: "danger",
+  waiting: "warning",
+  verifying: "active",
+  rolling_back: "active",
+  testing: "active",
+  merging: "active",
 };
 
-/** Returns the tone of a run, step or attempt state. An unknown state is neutral. */
+/** Returns the tone of a state. An unknown state is neutral. */
 export function toneOf(state: string): Tone {
   return tones[state] ?? "neutral";
 }

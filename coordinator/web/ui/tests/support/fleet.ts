@@ -19,12 +19,25 @@ export class Fleet {
   private token = "";
   private server: Process | undefined;
   private readonly others: Process[] = [];
-  private readonly env = { PATH: process.env.PATH, HOME: this.directory };
+  private readonly env = { PATH: process.env.PATH, HOME: this.directory, DOCKER_HOST: process.env.DOCKER_HOST };
+
+  /** With `docker`, the fleet uses the host's engine and can run services. */
+  constructor(private readonly docker = false) {}
 
   /** Starts the fleet, or restarts it at the same address. */
   async start(...flags: string[]): Promise<void> {
     this.url ||= `http://127.0.0.1:${await freePort()}`;
-    const args = ["dev", "--no-docker", "--data", join(this.directory, "data"), "--listen", new URL(this.url).host, "-o", "json", ...flags];
+    const args = [
+      "dev",
+      ...(this.docker ? [] : ["--no-docker"]),
+      "--data",
+      join(this.directory, "data"),
+      "--listen",
+      new URL(this.url).host,
+      "-o",
+      "json",
+      ...flags,
+    ];
     const server = (this.server = new Process(binary, args, { env: this.env }));
     const [line] = await server.until(() => /^\{.*"token_file".*\}$/m.exec(server.output));
     const announced = JSON.parse(line) as { token_file: string; sign_in_url: string };

@@ -21,11 +21,12 @@ export function reportNetworkChanges(page: Page): void {
 
 let serial = 0;
 
-export const test = base.extend<Fixtures, { fleet: Fleet }>({
+export const test = base.extend<Fixtures, { fleet: Fleet; docker: boolean }>({
+  docker: [false, { scope: "worker", option: true }],
+
   fleet: [
-    // eslint-disable-next-line no-empty-pattern -- Playwright reads a fixture's dependencies from this pattern
-    async ({}, use) => {
-      const fleet = new Fleet();
+    async ({ docker }, use) => {
+      const fleet = new Fleet(docker);
       await fleet.start();
       await use(fleet);
       await fleet.stop();

@@ -1,5 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { Boxes, CircleCheck, Play, Plus } from "lucide-react";
+import { Boxes, Play, Plus } from "lucide-react";
+import { lazy, Suspense } from "react";
 import { Link } from "wouter";
 import { DashboardService, type GetHomeResponse } from "@proto/views_pb";
 import { live } from "@/api/client";
@@ -7,12 +8,14 @@ import { useSession } from "@/app/session";
 import { Snippet } from "@/components/Button";
 import { Card, Page } from "@/components/Layout";
 import { Empty, Loaded } from "@/components/States";
-import { Badge } from "@/components/Status";
+import { AllClear, Badge } from "@/components/Status";
 import { Ago } from "@/components/Time";
 import { RunList } from "@/features/run/RunList";
 import { actorName } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import "./home.css";
+
+const WaitingPromotions = lazy(() => import("@/features/promotions/WaitingPromotions"));
 
 export function HomePage() {
   const { tenants, canCreateTenant, actor } = useSession();
@@ -69,21 +72,15 @@ export function HomePage() {
   );
 }
 
-function AllClear({ children }: { children: string }) {
-  return (
-    <p className="all-clear">
-      <CircleCheck size={18} className="status-icon tone-success" />
-      {children}
-    </p>
-  );
-}
-
 function Overview({ home: { mine, broken, blocked } }: { home: GetHomeResponse }) {
   const streaks = new Map(broken.map((entry) => [entry.run, entry]));
   return (
     <>
       <Card title="Waiting for you">
-        {blocked.length > 0 ? <RunList runs={blocked} showTenant /> : <AllClear>Nothing needs your approval.</AllClear>}
+        {blocked.length > 0 && <RunList runs={blocked} showTenant />}
+        <Suspense>
+          <WaitingPromotions empty={blocked.length === 0 && <AllClear>Nothing needs your approval.</AllClear>} />
+        </Suspense>
       </Card>
       <Card title="Broken default branches">
         {broken.length > 0 ? (

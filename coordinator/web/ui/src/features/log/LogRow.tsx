@@ -22,7 +22,7 @@ interface Props {
 
 /** A longer line is cut until the user expands it, since layout time grows with the text on screen. */
 const maxLength = 2000;
-const clock = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit", second: "2-digit", fractionalSecondDigits: 3 });
+export const clock = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit", second: "2-digit", fractionalSecondDigits: 3 });
 
 export const LogRow = memo(function LogRow({ index, line, mark, highlight, timestamps, hidden, href, onToggle, onSelect }: Props) {
   const select = (event: React.MouseEvent) => {
@@ -41,7 +41,7 @@ export const LogRow = memo(function LogRow({ index, line, mark, highlight, times
       {!line ? (
         <span className="log-pending" />
       ) : !marker ? (
-        <Text spans={line.spans} length={text.length} highlight={highlight} />
+        <LogText spans={line.spans} length={text.length} highlight={highlight} />
       ) : marker[1] ? null : (
         <button type="button" className="log-group" aria-expanded={hidden === undefined} onClick={() => onToggle(index)}>
           {hidden === undefined ? <ChevronDown size={14} /> : <ChevronRight size={14} />}
@@ -53,7 +53,7 @@ export const LogRow = memo(function LogRow({ index, line, mark, highlight, times
   );
 });
 
-function Text({ spans, length, highlight }: { spans: Span[]; length: number; highlight: string }) {
+export function LogText({ spans, length, highlight }: { spans: Span[]; length: number; highlight: string }) {
   const [expanded, setExpanded] = useState(false);
   const limit = expanded ? length : maxLength;
   const parts: ReactNode[] = [];

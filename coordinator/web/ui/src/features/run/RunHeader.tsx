@@ -1,4 +1,4 @@
-import { Ban, Ellipsis, Play, RotateCw, ScrollText, SlidersHorizontal, Timer, User } from "lucide-react";
+import { Ban, Ellipsis, Play, RotateCw, Route, ScrollText, SlidersHorizontal, Timer, User } from "lucide-react";
 import { Link, useLocation } from "wouter";
 import { RunService } from "@proto/api_pb";
 import type { Run } from "@proto/types_pb";
@@ -92,6 +92,11 @@ function RunActions({ run, failing }: { run: Run; failing: boolean }) {
         {operate && run.trust !== "untrusted" && (
           <MenuItem icon={Play} onSelect={() => open(<RepeatDialog run={run} onClose={close} />)}>
             Run again…
+          </MenuItem>
+        )}
+        {run.sha && (
+          <MenuItem icon={Route} onSelect={() => navigate(paths.commit(run.sha))}>
+            Trace the commit
           </MenuItem>
         )}
         <MenuItem icon={ScrollText} onSelect={() => navigate(withQuery("/audit", { run: run.id }))}>

@@ -59,6 +59,15 @@ export function StepDetails({ run, step, attempt }: { run: Run; step: Step; atte
           />
         </Card>
       )}
+      {step.services.length > 0 && (
+        <Card
+          title="Service containers"
+          lead="The step reaches each by its name. Their logs follow the step’s output once it has finished."
+          padded
+        >
+          <Facts rows={step.services.map(({ id, image }) => [id, <code>{image}</code>])} />
+        </Card>
+      )}
       {outputs.length > 0 && (
         <Card title="Outputs" padded>
           <Facts rows={outputs.map(([name, value]) => [name, <code className="pre-wrap">{value}</code>])} />

@@ -10,6 +10,7 @@ import {
   SlidersHorizontal,
   Workflow,
 } from "lucide-react";
+import { lazy, Suspense } from "react";
 import { Link, useLocation, useSearchParams } from "wouter";
 import { RunService } from "@proto/api_pb";
 import type { Attempt, Run, Step } from "@proto/types_pb";
@@ -20,17 +21,19 @@ import { useDialog } from "@/components/Dialog";
 import { Options } from "@/components/Form";
 import { Tabs } from "@/components/Layout";
 import { Menu, MenuItem } from "@/components/Menu";
-import { Empty } from "@/components/States";
-import { Callout, StatusIcon } from "@/components/Status";
+import { Empty, Loading } from "@/components/States";
+import { Badge, Callout, StatusIcon, WithCode } from "@/components/Status";
 import { Ago, Elapsed } from "@/components/Time";
 import { LogViewer } from "@/features/log/LogViewer";
-import { actorName, sentence, shortId, words } from "@/lib/format";
+import { actorName, count, sentence, shortId, words } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import { isFailed, isFinished, isWaiting, toneOf } from "@/lib/states";
 import { Approval } from "./Approval";
 import { CancelStepDialog, RetryDialog, SkipDialog } from "./dialogs";
 import { StepDetails } from "./StepDetails";
 import { stepName } from "./useRun";
+
+const DeployStep = lazy(() => import("@/features/promotions/DeployStep"));
 
 export function StepPanel({ run, step }: { run: Run; step: Step }) {
   const [, navigate] = useLocation();
@@ -47,6 +50,14 @@ export function StepPanel({ run, step }: { run: Run; step: Step }) {
         <div className="step-title">
           <StatusIcon state={step.state} size={18} />
           <h2 className="truncate">{stepName(step)}</h2>
+          {step.runsIn && (
+            <Badge title="The step runs beside the service, with its network, configuration and identity">In environment</Badge>
+          )}
+          {step.services.length > 0 && (
+            <Badge title={`Their logs follow the step’s output: ${step.services.map(({ id }) => id).join(", ")}`}>
+              {count(step.services.length, "service")}
+            </Badge>
+          )}
           {attempt?.startedAt && (
             <small className="truncate">
               <Elapsed of={attempt} /> on {attempt.agent}
@@ -56,7 +67,7 @@ export function StepPanel({ run, step }: { run: Run; step: Step }) {
         <Tabs
           label="Step"
           tabs={[
-            { title: step.block ? "Approval" : "Log", href: href(chosen, false), current: !details },
+            { title: step.block ? "Approval" : step.deploy ? "Deployment" : "Log", href: href(chosen, false), current: !details },
             { title: "Details", href: href(chosen, true), current: details },
           ]}
         />
@@ -108,6 +119,13 @@ export function StepPanel({ run, step }: { run: Run; step: Step }) {
 
 function StepLog({ run, step, attempt }: { run: Run; step: Step; attempt: Attempt | undefined }) {
   if (step.block) return <Approval run={run} step={step} block={step.block} />;
+  if (step.deploy) {
+    return (
+      <Suspense fallback={<Loading />}>
+        <DeployStep step={step} />
+      </Suspense>
+    );
+  }
   if (step.childRun) {
     return (
       <Empty icon={Workflow} title="This step started another run">
@@ -140,17 +158,6 @@ function StepLog({ run, step, attempt }: { run: Run; step: Step; attempt: Attemp
   );
 }
 
-/** Renders the `code` spans of a message from the server. */
-function WithCode({ text }: { text: string }) {
-  return (
-    <span>
-      {sentence(text)
-        .split("`")
-        .map((part, i) => (i % 2 === 1 ? <code key={i}>{part}</code> : part))}
-    </span>
-  );
-}
-
 /** Explains why a step waits or did not pass. */
 function StepReason({ run, step }: { run: Run; step: Step }) {
   const wait = step.waitReason;
@@ -162,7 +169,7 @@ function StepReason({ run, step }: { run: Run; step: Step }) {
         tone={forSteps || wait.code === "fair_share" ? "neutral" : "warning"}
         title={forSteps ? "Waiting for other steps" : `Waiting: ${wait.message}`}
       >
-        {forSteps ? <WithCode text={`this step ${wait.message}`} /> : wait.detail && <WithCode text={wait.detail} />}
+        {forSteps ? <WithCode text={`This step ${wait.message}`} /> : wait.detail && <WithCode text={sentence(wait.detail)} />}
         {step.state === "queued" && (
           <small>
             Queued <Ago at={wait.since} />. <Link href="/fleet">See the queue</Link>
@@ -189,7 +196,7 @@ function StepReason({ run, step }: { run: Run; step: Step }) {
   return (
     <Callout tone={toneOf(step.state)} title={`${words(step.state)}${detail && `: ${detail}`}`}>
       {/* The hint for an exit code points to the log, which is right below. */}
-      {step.hint && step.reason !== "exit_code" && <WithCode text={step.hint} />}
+      {step.hint && step.reason !== "exit_code" && <WithCode text={sentence(step.hint)} />}
       {step.state === "soft_failed" && <span>This failure does not fail the run.</span>}
       {cause && <Link href={paths.step(run.id, cause.id)}>Show {stepName(cause)}</Link>}
     </Callout>

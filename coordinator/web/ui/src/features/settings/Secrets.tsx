@@ -1,6 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { KeyRound, Pencil, Plus } from "lucide-react";
 import { useState } from "react";
+import { EnvironmentService } from "@proto/hosting_pb";
 import { type Secret, SecretService } from "@proto/secrets_pb";
 import { act } from "@/api/action";
 import { useAccess } from "@/app/session";
@@ -46,7 +47,7 @@ export function Secrets({ tenant }: { tenant: string }) {
           ) : (
             <Table
               rows={rows}
-              rowKey={({ kind, name }) => `${kind}/${name}`}
+              rowKey={({ kind, name, environment }) => `${kind}/${name}/${environment}`}
               columns={[
                 {
                   title: "Name",
@@ -63,7 +64,7 @@ export function Secrets({ tenant }: { tenant: string }) {
                 },
                 {
                   title: "Available to",
-                  cell: (secret) => (secret.protected ? <Badge tone="warning">Protected runs</Badge> : <Badge>All trusted runs</Badge>),
+                  cell: (secret) => <Audience secret={secret} />,
                 },
                 { title: "Version", cell: ({ version }) => version },
                 {
@@ -77,12 +78,23 @@ export function Secrets({ tenant }: { tenant: string }) {
                 manage && {
                   cell: (secret) => (
                     <div className="actions">
-                      <Button variant="quiet" icon={Pencil} label={`Replace ${secret.name}`} onClick={() => edit(secret)} />
+                      <Button variant="quiet" icon={Pencil} label={`Replace ${fullName(secret)}`} onClick={() => edit(secret)} />
                       <RemoveButton
                         verb="Remove"
-                        name={secret.name}
-                        consequence="Steps that use it will fail. Running steps keep their copy."
-                        onConfirm={() => act(SecretService.method.removeSecret, { tenant, kind: secret.kind, name: secret.name })}
+                        name={fullName(secret)}
+                        consequence={
+                          secret.environment
+                            ? "New deployments use the tenant’s secret of that name, or fail if there is none. Running instances keep their copy."
+                            : "Steps that use it will fail. Running steps keep their copy."
+                        }
+                        onConfirm={() =>
+                          act(SecretService.method.removeSecret, {
+                            tenant,
+                            kind: secret.kind,
+                            name: secret.name,
+                            environment: secret.environment,
+                          })
+                        }
                       />
                     </div>
                   ),
@@ -97,6 +109,15 @@ export function Secrets({ tenant }: { tenant: string }) {
   );
 }
 
+function fullName({ name, environment }: Secret): string {
+  return environment ? `${name} of ${environment}` : name;
+}
+
+function Audience({ secret }: { secret: Secret }) {
+  if (secret.environment) return <Badge tone="active">Environment {secret.environment}</Badge>;
+  return secret.protected ? <Badge tone="warning">Protected runs</Badge> : <Badge>All trusted runs</Badge>;
+}
+
 function content(kind: string, values: Values) {
   const login = { username: values("username"), password: values("password") };
   if (kind === "git") return { case: "git" as const, value: { url: values("target").trim(), ...login } };
@@ -106,21 +127,33 @@ function content(kind: string, values: Values) {
 
 function SecretDialog({ tenant, secret, onClose }: { tenant: string; secret: Secret | undefined; onClose: () => void }) {
   const [kind, setKind] = useState(secret?.kind ?? "secret");
+  const [chosen, setChosen] = useState(secret?.environment ?? "");
+  const environment = kind === "secret" ? chosen : "";
+  const environments = useQuery(EnvironmentService.method.listEnvironments, {}, { enabled: !secret }).data?.environments ?? [];
   const save = (values: Values) =>
     act(SecretService.method.setSecret, {
       tenant,
       name: secret?.name ?? values("name").trim(),
-      protected: values("protected") !== "",
+      environment,
+      protected: environment ? undefined : values("protected") !== "",
       content: content(kind, values),
     }).then(warn);
   return (
     <FormDialog
-      title={secret ? `Replace ${secret.name}` : "Add a secret"}
-      description="Steps that start from now on receive this value."
+      title={secret ? `Replace ${fullName(secret)}` : "Add a secret"}
+      description={
+        environment
+          ? `Services in ${environment} receive this value with their next deployment or restart.`
+          : "Steps that start from now on receive this value."
+      }
       submit="Save"
       onSubmit={save}
       onClose={onClose}
-      command={kind === "secret" ? `slipway secret set ${secret?.name ?? "NAME"} --tenant ${tenant}` : undefined}
+      command={
+        kind === "secret"
+          ? `slipway secret set ${secret?.name ?? "NAME"} --tenant ${tenant}${environment && ` --environment ${environment}`}`
+          : undefined
+      }
     >
       {!secret && (
         <div className="field-row">
@@ -146,12 +179,23 @@ function SecretDialog({ tenant, secret, onClose }: { tenant: string; secret: Sec
           </div>
         </>
       )}
-      <Checkbox
-        name="protected"
-        label="Protected"
-        defaultChecked={secret?.protected}
-        hint="Only runs of a linked repository’s protected branches receive it."
-      />
+      {!secret && kind === "secret" && environments.length > 0 && (
+        <Select
+          label="Environment"
+          value={chosen}
+          onChange={(event) => setChosen(event.target.value)}
+          options={[["", "Not limited"], ...environments.map(({ name }) => name)]}
+          hint="Only deployments that passed the environment’s gates receive it. There it overrides a secret of the same name."
+        />
+      )}
+      {!environment && (
+        <Checkbox
+          name="protected"
+          label="Protected"
+          defaultChecked={secret?.protected}
+          hint="Only runs of a linked repository’s protected branches receive it."
+        />
+      )}
     </FormDialog>
   );
 }

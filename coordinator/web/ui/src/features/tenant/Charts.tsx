@@ -1,5 +1,6 @@
 import { timestampDate } from "@bufbuild/protobuf/wkt";
 import type { GetRunStatsResponse, RunStats } from "@proto/views_pb";
+import { Bars, type Series } from "@/components/Bars";
 import { Options } from "@/components/Form";
 import { Card } from "@/components/Layout";
 import { count, duration } from "@/lib/format";
@@ -7,17 +8,11 @@ import { count, duration } from "@/lib/format";
 const dayFormat = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" });
 const dayOf = (stats: RunStats | undefined) => (stats?.start ? dayFormat.format(timestampDate(stats.start)) : "");
 
-interface Series {
-  name: string;
-  className: string;
-  value: (day: RunStats) => number;
-}
-
-const results: Series[] = [
+const results: Series<RunStats>[] = [
   { name: "Passed", className: "tone-success", value: (day) => day.passed },
   { name: "Failed", className: "tone-danger", value: (day) => day.failed },
 ];
-const durations: Series[] = [
+const durations: Series<RunStats>[] = [
   { name: "Median", className: "tone-active", value: (day) => day.medianSeconds },
   { name: "95th percentile", className: "tone-active faint", value: (day) => day.p95Seconds - day.medianSeconds },
 ];
@@ -38,10 +33,12 @@ export function Charts({ stats, days, onDays }: { stats: GetRunStatsResponse; da
           </select>
         </div>
         <Bars
-          days={stats.days}
+          periods={stats.days}
+          name={dayOf}
+          empty="No finished runs in this period"
           series={results}
           scale={(n) => count(n, "run")}
-          describe={(day) => `${day.passed} passed, ${day.failed} failed`}
+          describe={(day) => (day.passed + day.failed > 0 ? `${day.passed} passed, ${day.failed} failed` : "no runs")}
         />
       </Card>
       <Card padded>
@@ -53,58 +50,16 @@ export function Charts({ stats, days, onDays }: { stats: GetRunStatsResponse; da
           </p>
         </div>
         <Bars
-          days={stats.days}
+          periods={stats.days}
+          name={dayOf}
+          empty="No finished runs in this period"
           series={durations}
           scale={duration}
-          describe={(day) => `median ${duration(day.medianSeconds)}, 95th percentile ${duration(day.p95Seconds)}`}
+          describe={(day) =>
+            day.p95Seconds > 0 ? `median ${duration(day.medianSeconds)}, 95th percentile ${duration(day.p95Seconds)}` : "no runs"
+          }
         />
       </Card>
     </div>
-  );
-}
-
-/** Stacked bars, one for each day. */
-function Bars({
-  days,
-  series,
-  scale,
-  describe,
-}: {
-  days: RunStats[];
-  series: Series[];
-  scale: (n: number) => string;
-  describe: (day: RunStats) => string;
-}) {
-  const sum = (day: RunStats) => series.reduce((total, { value }) => total + value(day), 0);
-  const max = Math.max(...days.map(sum));
-  return (
-    <figure className="chart">
-      <small>{max > 0 ? scale(max) : "No finished runs in this period"}</small>
-      <div className="chart-bars">
-        {days.map((day) => {
-          const label = `${dayOf(day)}: ${sum(day) > 0 ? describe(day) : "no runs"}`;
-          return (
-            <div key={dayOf(day)} role="img" aria-label={label} title={label}>
-              {series.map(
-                ({ name, className, value }) =>
-                  value(day) > 0 && <div key={name} className={className} style={{ height: `${(100 * value(day)) / max}%` }} />,
-              )}
-            </div>
-          );
-        })}
-      </div>
-      <figcaption>
-        <small>{dayOf(days[0])}</small>
-        <small className="chart-legend">
-          {series.map(({ name, className }) => (
-            <span key={name} className="inline">
-              <i className={className} />
-              {name}
-            </span>
-          ))}
-        </small>
-        <small>{dayOf(days.at(-1))}</small>
-      </figcaption>
-    </figure>
   );
 }

@@ -1,0 +1,134 @@
+import { Ban, Check, ClipboardCheck, X } from "lucide-react";
+import { type Promotion, PromotionService } from "@proto/promotions_pb";
+import { act } from "@/api/action";
+import { useAccess } from "@/app/session";
+import { Button } from "@/components/Button";
+import { FormDialog, useDialog } from "@/components/Dialog";
+import { Input } from "@/components/Form";
+import { toast } from "@/components/Toasts";
+import { Commits } from "./Shipment";
+
+/** Returns a text such as "api r12 to prod". */
+export function promotionName({ service, release, environment, sandbox, via }: Promotion): string {
+  const place = sandbox ? `sandbox ${sandbox}` : environment;
+  return via === "rollback" ? `${service} in ${place} back to ${release}` : `${service} ${release} to ${place}`;
+}
+
+export function needsReview({ breakGlass }: Promotion): boolean {
+  return breakGlass?.dueAt !== undefined && !breakGlass.reviewedBy;
+}
+
+/** The buttons that the caller can use on a promotion. */
+export function PromotionActions({ promotion }: { promotion: Promotion }) {
+  const { operate, manage } = useAccess(promotion.tenant);
+  const [dialog, open, close] = useDialog();
+  // A dialog keeps the promotion as it was when it opened, so an approval names the revision that the user saw.
+  const props = { promotion, onClose: close };
+  return (
+    <>
+      {promotion.canApprove ? (
+        <>
+          <Button icon={X} onClick={() => open(<RejectDialog {...props} />)}>
+            Reject
+          </Button>
+          <Button variant="primary" icon={Check} onClick={() => open(<ApproveDialog {...props} />)}>
+            Approve
+          </Button>
+        </>
+      ) : (
+        operate &&
+        !promotion.done &&
+        promotion.state !== "rolling_back" && (
+          <Button icon={Ban} onClick={() => open(<CancelDialog {...props} />)}>
+            Cancel
+          </Button>
+        )
+      )}
+      {manage && needsReview(promotion) && (
+        <Button variant="primary" icon={ClipboardCheck} onClick={() => open(<ReviewDialog {...props} />)}>
+          Review
+        </Button>
+      )}
+      {dialog}
+    </>
+  );
+}
+
+interface Props {
+  promotion: Promotion;
+  onClose: () => void;
+}
+
+function ApproveDialog({ promotion, onClose }: Props) {
+  const { id, revision } = promotion;
+  const name = promotionName(promotion);
+  return (
+    <FormDialog
+      title={`Approve ${name}`}
+      description="The rollout starts once every gate is open. Your approval covers only this release, configuration and policy."
+      submit="Approve"
+      onClose={onClose}
+      command={`slipway promotion approve ${id}`}
+      onSubmit={(values) =>
+        act(PromotionService.method.approvePromotion, { id, revision, note: values("note") }).then(() => toast(`Approved ${name}`))
+      }
+    >
+      <div className="shipment">
+        <div>
+          <Commits changes={promotion.changes} />
+        </div>
+      </div>
+      <Input name="note" label="Note" hint="Optional." autoFocus />
+    </FormDialog>
+  );
+}
+
+function RejectDialog({ promotion, onClose }: Props) {
+  const { id } = promotion;
+  return (
+    <FormDialog
+      title={`Reject ${promotionName(promotion)}?`}
+      description="One rejection ends the promotion. The environment keeps its release."
+      submit="Reject"
+      danger
+      onClose={onClose}
+      command={`slipway promotion reject ${id}`}
+      onSubmit={(values) => act(PromotionService.method.rejectPromotion, { id, note: values("note") })}
+    >
+      <Input name="note" label="Reason" hint="Optional." />
+    </FormDialog>
+  );
+}
+
+function CancelDialog({ promotion, onClose }: Props) {
+  const { id, startedAt } = promotion;
+  return (
+    <FormDialog
+      title={`Cancel ${promotionName(promotion)}?`}
+      description={startedAt ? "Its rollout or verification stops." : "It has not started, so the environment keeps its release."}
+      submit="Cancel promotion"
+      danger
+      onClose={onClose}
+      command={`slipway promotion cancel ${id}`}
+      onSubmit={(values) => act(PromotionService.method.cancelPromotion, { id, note: values("note") })}
+    >
+      <Input name="note" label="Reason" hint="Optional." />
+    </FormDialog>
+  );
+}
+
+function ReviewDialog({ promotion, onClose }: Props) {
+  const { id } = promotion;
+  return (
+    <FormDialog
+      title={`Review ${promotionName(promotion)}`}
+      description={`It bypassed its gates with the reason: ${promotion.note}`}
+      submit="Record review"
+      onClose={onClose}
+      command={`slipway promotion review ${id}`}
+      onSubmit={(values) => act(PromotionService.method.reviewPromotion, { id, note: values("note") })}
+    >
+      <Input name="note" label="Findings" required />
+    </FormDialog>
+  );
+}

@@ -1,0 +1,167 @@
+import { CloudOff, Ellipsis, RotateCw, Scaling, Undo2 } from "lucide-react";
+import type { ComponentType } from "react";
+import { Link, useParams } from "wouter";
+import { HostingService, type Service } from "@proto/hosting_pb";
+import type { Pipeline } from "@proto/promotions_pb";
+import { isNotFound } from "@/api/client";
+import { useWatch } from "@/api/watch";
+import { useAccess } from "@/app/session";
+import { Button, Snippet } from "@/components/Button";
+import { useDialog } from "@/components/Dialog";
+import { Card, Facts, Tabs } from "@/components/Layout";
+import { CommitLink, OutsideLink } from "@/components/Links";
+import { Menu, MenuItem } from "@/components/Menu";
+import { Empty, Loaded, NotFound } from "@/components/States";
+import { Badge, Callout, StatusBadge, WithCode } from "@/components/Status";
+import { Ago } from "@/components/Time";
+import { PromotionList } from "@/features/promotions/PromotionCard";
+import { actorName, sentence, shortImage } from "@/lib/format";
+import { paths, type ServiceKey } from "@/lib/paths";
+import { toneOf } from "@/lib/states";
+import { Configuration } from "./Configuration";
+import { RestartDialog, RollbackDialog, ScaleDialog } from "./dialogs";
+import { healthText } from "./health";
+import { History } from "./History";
+import { Instances } from "./Instances";
+import { Logs } from "./Logs";
+import { Rollout } from "./Rollout";
+
+export interface SectionProps {
+  target: ServiceKey;
+  service: Service;
+}
+
+/** The sections at /services/SERVICE/environments/ENVIRONMENT/ID. */
+const sections: { id: string; title: string; view: ComponentType<SectionProps> }[] = [
+  { id: "", title: "Instances", view: Instances },
+  { id: "logs", title: "Logs", view: Logs },
+  { id: "history", title: "History", view: History },
+  { id: "config", title: "Configuration", view: Configuration },
+];
+
+export function EnvironmentTab({ target, pipeline }: { target: ServiceKey; pipeline: Pipeline }) {
+  const { section = "" } = useParams<{ section?: string }>();
+  const query = useWatch(HostingService.method.getService, target);
+  const current = sections.find(({ id }) => id === section);
+  const open = target.sandbox ? [] : (pipeline.stages.find(({ environment }) => environment === target.environment)?.open ?? []);
+  const promotions = open.length > 0 && (
+    <Card>
+      <PromotionList promotions={open} />
+    </Card>
+  );
+  if (isNotFound(query.error)) {
+    return (
+      <>
+        {promotions}
+        <NotDeployed target={target} />
+      </>
+    );
+  }
+  return (
+    <Loaded query={query}>
+      {({ service }) =>
+        service && (
+          <>
+            <Overview target={target} service={service} brief={section === "logs"} />
+            {promotions}
+            <Tabs
+              label="Environment"
+              tabs={sections.map(({ id, title }) => ({ title, href: paths.environment(target, id), current: id === section }))}
+            />
+            {current ? <current.view target={target} service={service} /> : <NotFound what="Page" />}
+          </>
+        )
+      }
+    </Loaded>
+  );
+}
+
+function NotDeployed({ target: { service, environment, sandbox } }: { target: ServiceKey }) {
+  return (
+    <Card>
+      {sandbox ? (
+        <Empty icon={CloudOff} title="This sandbox does not exist">
+          <p>It has expired, its pull request is closed, or its build has not finished. A push to an open pull request creates it.</p>
+        </Empty>
+      ) : (
+        <Empty icon={CloudOff} title={`Not deployed to ${environment}`}>
+          <p>
+            Promote one of its <Link href={paths.service(service, "releases")}>releases</Link>, or run:
+          </p>
+          <Snippet text={`slipway promote ${environment} --service ${service}`} />
+        </Empty>
+      )}
+    </Card>
+  );
+}
+
+/** A brief overview leaves the screen to the log. */
+function Overview({ target, service, brief }: SectionProps & { brief: boolean }) {
+  const { state, message, url, current, latest, commit, image } = service;
+  return (
+    <section className="card card-body" aria-label="Overview">
+      <div className="page-header">
+        <div className="service-state">
+          <h2>{service.release || "No release is serving"}</h2>
+          <span role="status" aria-label="Service state" className="inline">
+            <StatusBadge state={state} />
+          </span>
+          {current?.verification === "passed" && <Badge tone="success">Verified</Badge>}
+          {current?.verification === "failed" && <Badge tone="danger">Verification failed</Badge>}
+          {["healthy", "degraded", "down"].includes(state) && <span className="muted">{healthText(service)}</span>}
+          {service.scaled && <Badge title="The number of replicas overrides the service file">Scaled</Badge>}
+        </div>
+        <Actions target={target} service={service} />
+      </div>
+      {message && message !== latest?.reason && (
+        <Callout tone={toneOf(state)}>
+          <WithCode text={sentence(message)} />
+        </Callout>
+      )}
+      {latest && <Rollout target={target} service={service} deployment={latest} />}
+      {current && !brief && (
+        <Facts
+          rows={[
+            ["URL", url && <OutsideLink url={url} />],
+            ["Commit", commit && <CommitLink sha={commit} />],
+            ["Image", image && <code title={image}>{shortImage(image)}</code>],
+            [
+              "Deployed",
+              <>
+                <Ago at={current.finishedAt} /> by {actorName(current.by)}
+              </>,
+            ],
+          ]}
+        />
+      )}
+    </section>
+  );
+}
+
+function Actions({ target, service }: SectionProps) {
+  const { operate } = useAccess(service.tenant);
+  const [dialog, open, close] = useDialog();
+  if (!operate || !service.current || service.state === "removing") return null;
+  const props = { target, service, onClose: close };
+  const containers = !service.current.config.some(({ key }) => key === "workflow");
+  return (
+    <div className="actions">
+      {!target.sandbox && (
+        <Button icon={Undo2} onClick={() => open(<RollbackDialog {...props} />)}>
+          Roll back
+        </Button>
+      )}
+      {containers && (
+        <Menu trigger={<Button icon={Ellipsis} label="More service actions" />}>
+          <MenuItem icon={RotateCw} onSelect={() => open(<RestartDialog {...props} />)}>
+            Restart…
+          </MenuItem>
+          <MenuItem icon={Scaling} onSelect={() => open(<ScaleDialog {...props} />)}>
+            Scale…
+          </MenuItem>
+        </Menu>
+      )}
+      {dialog}
+    </div>
+  );
+}

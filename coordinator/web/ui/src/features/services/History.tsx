@@ -1,0 +1,136 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { Undo2 } from "lucide-react";
+import { Link } from "wouter";
+import { type Deployment, HostingService } from "@proto/hosting_pb";
+import { live } from "@/api/client";
+import { useAccess } from "@/app/session";
+import { Button } from "@/components/Button";
+import { useDialog } from "@/components/Dialog";
+import { Card } from "@/components/Layout";
+import { CommitLink } from "@/components/Links";
+import { Loaded } from "@/components/States";
+import { Badge, StatusBadge, WithCode } from "@/components/Status";
+import { Table } from "@/components/Table";
+import { Ago, Elapsed } from "@/components/Time";
+import { actorName, sentence } from "@/lib/format";
+import { useFilters } from "@/lib/hooks";
+import { paths, type ServiceKey } from "@/lib/paths";
+import { Changes } from "./Changes";
+import { canRestore, RollbackDialog } from "./dialogs";
+import type { SectionProps } from "./EnvironmentTab";
+
+export function History({ target, service }: SectionProps) {
+  const { operate } = useAccess(service.tenant);
+  const [filter] = useFilters();
+  const [dialog, open, close] = useDialog();
+  const list = useQuery(HostingService.method.listDeployments, target, live);
+  const chosen = Number(filter("deployment")) | 0;
+  return (
+    <>
+      {chosen > 0 && <Difference target={target} number={chosen} />}
+      <Card>
+        <Loaded query={list}>
+          {({ deployments, current }) => (
+            <Table
+              rows={deployments}
+              rowKey={({ number }) => String(number)}
+              columns={[
+                {
+                  title: "Deployment",
+                  cell: ({ number, kind, restores, note }) => (
+                    <div className="lines">
+                      <span className="inline">
+                        <Link href={paths.environment(target, "history", { deployment: number })} title="Show what it changed">
+                          <strong>Deployment {number}</strong>
+                        </Link>
+                        {number === current && <Badge tone="active">Current</Badge>}
+                      </span>
+                      {kind !== "deploy" && (
+                        <small>{restores > 0 && kind === "rollback" ? `Rollback to ${restores}` : sentence(kind)}</small>
+                      )}
+                      {note && <small>{note}</small>}
+                    </div>
+                  ),
+                },
+                {
+                  title: "Release",
+                  cell: ({ release, commit }) => (
+                    <span className="inline">
+                      {release} <CommitLink sha={commit} />
+                    </span>
+                  ),
+                },
+                { title: "Result", cell: (deployment) => <Result deployment={deployment} /> },
+                {
+                  title: "Started",
+                  cell: ({ startedAt, by }) => (
+                    <>
+                      <Ago at={startedAt} /> by {actorName(by)}
+                    </>
+                  ),
+                },
+                { title: "Duration", cell: (deployment) => <Elapsed of={deployment} /> },
+                operate &&
+                  !target.sandbox && {
+                    cell: (deployment) =>
+                      canRestore(deployment, current) && (
+                        <Button
+                          variant="quiet"
+                          icon={Undo2}
+                          label={`Roll back to deployment ${deployment.number}`}
+                          onClick={() => open(<RollbackDialog target={target} service={service} to={deployment.number} onClose={close} />)}
+                        />
+                      ),
+                  },
+              ]}
+            />
+          )}
+        </Loaded>
+      </Card>
+      {dialog}
+    </>
+  );
+}
+
+function Result({ deployment: { phase, verification, reason } }: { deployment: Deployment }) {
+  return (
+    <div className="lines">
+      <span className="chips">
+        <StatusBadge state={phase} />
+        {verification === "passed" && <Badge tone="success">Verified</Badge>}
+        {verification === "failed" && <Badge tone="danger">Verification failed</Badge>}
+      </span>
+      {reason && (
+        <small>
+          <WithCode text={sentence(reason)} />
+        </small>
+      )}
+    </div>
+  );
+}
+
+const reveal = (element: HTMLElement | null) => {
+  element?.scrollIntoView({ block: "nearest" });
+};
+
+function Difference({ target, number }: { target: ServiceKey; number: number }) {
+  const diff = useQuery(HostingService.method.diffDeployments, { ...target, to: number });
+  return (
+    <div key={number} ref={reveal}>
+      <Card
+        title={`Changes in deployment ${number}`}
+        actions={
+          <Link className="button" href={paths.environment(target, "history")}>
+            Close
+          </Link>
+        }
+      >
+        <Loaded query={diff}>
+          {({ from, changes }) => (
+            <Changes changes={changes} from={from > 0 ? `Deployment ${from}` : "Before"} to={`Deployment ${number}`} />
+          )}
+        </Loaded>
+      </Card>
+    </div>
+  );
+}

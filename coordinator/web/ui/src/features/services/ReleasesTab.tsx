@@ -1,0 +1,165 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { Ban, Ellipsis, LockOpen, Rocket } from "lucide-react";
+import { Link } from "wouter";
+import { HostingService, type Release } from "@proto/hosting_pb";
+import { type Pipeline, PromotionService } from "@proto/promotions_pb";
+import { act } from "@/api/action";
+import { live } from "@/api/client";
+import { useAccess } from "@/app/session";
+import { Button } from "@/components/Button";
+import { FormDialog, useDialog } from "@/components/Dialog";
+import { Input } from "@/components/Form";
+import { Card } from "@/components/Layout";
+import { CommitLink, RunLink } from "@/components/Links";
+import { Menu, MenuItem } from "@/components/Menu";
+import { Loaded } from "@/components/States";
+import { Badge } from "@/components/Status";
+import { Table } from "@/components/Table";
+import { Ago } from "@/components/Time";
+import { warn } from "@/components/Toasts";
+import { PromoteDialog } from "@/features/promotions/PromoteDialog";
+import { actorName, shortImage } from "@/lib/format";
+import { paths } from "@/lib/paths";
+
+export function ReleasesTab({ pipeline, environments }: { pipeline: Pipeline; environments: string[] }) {
+  const { service, tenant, stages, blocked } = pipeline;
+  const { operate } = useAccess(tenant);
+  const [dialog, open, close] = useDialog();
+  const list = useQuery(HostingService.method.listReleases, { service }, live);
+  const blockOf = (release: string) => blocked.find(({ name }) => name === release)?.blocked;
+  const promote = (release: Release) => {
+    const own = stages.map(({ environment }) => environment).filter((name) => environments.includes(name));
+    const all = [...new Set([...own, ...environments])];
+    // The default is the first environment that does not run the release yet.
+    const choices = all.toSorted((a, b) => Number(release.environments.includes(a)) - Number(release.environments.includes(b)));
+    open(<PromoteDialog service={service} release={release.name} environments={choices} onClose={close} />);
+  };
+  return (
+    <Card title="Releases" lead="A release is immutable: the same image and service file go to every environment.">
+      <Loaded query={list}>
+        {({ releases }) => (
+          <Table
+            rows={releases}
+            rowKey={({ id }) => id}
+            columns={[
+              {
+                title: "Release",
+                cell: ({ name, trust }) => (
+                  <div className="lines">
+                    <span className="inline">
+                      <strong>{name}</strong>
+                      {trust === "protected" && <Badge title="It was built from a protected ref">Protected</Badge>}
+                      {blockOf(name) && <Badge tone="danger">Blocked</Badge>}
+                    </span>
+                    <small>{blockOf(name)}</small>
+                  </div>
+                ),
+              },
+              { title: "Runs in", cell: (release) => release.environments.length > 0 && <Places release={release} /> },
+              {
+                title: "Source",
+                cell: ({ commit, branch, run }) =>
+                  (commit || run) && (
+                    <span className="meta">
+                      <CommitLink sha={commit} />
+                      {branch && <span className="truncate">{branch}</span>}
+                      <RunLink run={run}>Build</RunLink>
+                    </span>
+                  ),
+              },
+              { title: "Image", cell: ({ image, digest }) => <code title={digest || image}>{shortImage(image)}</code> },
+              {
+                title: "Created",
+                cell: ({ createdAt, createdBy }) => (
+                  <>
+                    <Ago at={createdAt} /> by {actorName(createdBy)}
+                  </>
+                ),
+              },
+              operate && {
+                cell: (release) => {
+                  const props = { service, release: release.name, onClose: close };
+                  return (
+                    <Menu trigger={<Button variant="quiet" icon={Ellipsis} label={`Actions for ${release.name}`} />}>
+                      {blockOf(release.name) ? (
+                        <MenuItem icon={LockOpen} onSelect={() => open(<UnblockDialog {...props} />)}>
+                          Unblock…
+                        </MenuItem>
+                      ) : (
+                        <>
+                          <MenuItem icon={Rocket} onSelect={() => promote(release)}>
+                            Promote…
+                          </MenuItem>
+                          <MenuItem icon={Ban} onSelect={() => open(<BlockDialog {...props} />)}>
+                            Block…
+                          </MenuItem>
+                        </>
+                      )}
+                    </Menu>
+                  );
+                },
+              },
+            ]}
+          />
+        )}
+      </Loaded>
+      {dialog}
+    </Card>
+  );
+}
+
+function Places({ release: { service, environments } }: { release: Release }) {
+  return (
+    <span className="meta">
+      {environments.map((place) => {
+        const [environment = "", sandbox] = place.split("/");
+        return (
+          <Link key={place} href={paths.environment({ service, environment, sandbox })}>
+            {sandbox ?? environment}
+          </Link>
+        );
+      })}
+    </span>
+  );
+}
+
+interface Props {
+  service: string;
+  release: string;
+  onClose: () => void;
+}
+
+function BlockDialog({ service, release, onClose }: Props) {
+  const block = async (reason: string) => {
+    const { environments } = await act(PromotionService.method.blockRelease, { service, release, reason });
+    warn({ warnings: environments.length > 0 ? [`${release} still runs in ${environments.join(", ")}. Roll back to replace it.`] : [] });
+  };
+  return (
+    <FormDialog
+      title={`Block ${service} ${release}?`}
+      description="No release of its image can be deployed anywhere, even with break-glass. Environments that run it are not rolled back."
+      submit="Block"
+      danger
+      onClose={onClose}
+      command={`slipway release block ${release} --service ${service} --reason TEXT`}
+      onSubmit={(values) => block(values("reason"))}
+    >
+      <Input name="reason" label="Reason" required />
+    </FormDialog>
+  );
+}
+
+function UnblockDialog({ service, release, onClose }: Props) {
+  return (
+    <FormDialog
+      title={`Unblock ${service} ${release}?`}
+      description="It can be deployed again, under the usual gates."
+      submit="Unblock"
+      onClose={onClose}
+      command={`slipway release unblock ${release} --service ${service}`}
+      onSubmit={(values) => act(PromotionService.method.unblockRelease, { service, release, reason: values("reason") })}
+    >
+      <Input name="reason" label="Reason" hint="Optional." />
+    </FormDialog>
+  );
+}

@@ -1,0 +1,73 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { Link, useParams } from "wouter";
+import { HostingService, type Service } from "@proto/hosting_pb";
+import { type Pipeline, PromotionService } from "@proto/promotions_pb";
+import { isNotFound, live } from "@/api/client";
+import { useWatch } from "@/api/watch";
+import { Page, Tabs } from "@/components/Layout";
+import { Loaded, NotFound } from "@/components/States";
+import { useFilters } from "@/lib/hooks";
+import { paths } from "@/lib/paths";
+import { EnvironmentTab } from "./EnvironmentTab";
+import { MetricsTab } from "./MetricsTab";
+import { PipelineTab } from "./PipelineTab";
+import { ReleasesTab } from "./ReleasesTab";
+import "./services.css";
+
+export default function ServicePage() {
+  const { service } = useParams<{ service: string }>();
+  const pipelines = useWatch(PromotionService.method.listPipelines, { service });
+  const list = useQuery(HostingService.method.listServices, { service, sandboxes: true }, live);
+  const { services = [], environments = [] } = list.data ?? {};
+  if (isNotFound(pipelines.error)) return <NotFound what="Service" />;
+  return (
+    <Loaded query={pipelines}>
+      {({ pipelines: [pipeline] }) =>
+        pipeline ? <ServiceTabs pipeline={pipeline} services={services} environments={environments} /> : <NotFound what="Service" />
+      }
+    </Loaded>
+  );
+}
+
+/** The tabs are at /services/SERVICE, /environments/ENVIRONMENT below it, /releases and /metrics. */
+function ServiceTabs({ pipeline, services, environments }: { pipeline: Pipeline; services: Service[]; environments: string[] }) {
+  const { tab = "", environment = "" } = useParams<{ tab?: string; environment?: string }>();
+  const [filter] = useFilters();
+  const { service, tenant, stages } = pipeline;
+  const sandbox = filter("sandbox");
+  const hosted = tab === "environments" && environment !== "";
+  const target = { service, environment, sandbox };
+
+  let view = <NotFound what="Page" />;
+  if (tab === "") view = <PipelineTab pipeline={pipeline} services={services} />;
+  else if (tab === "releases") view = <ReleasesTab pipeline={pipeline} environments={environments} />;
+  else if (tab === "metrics") view = <MetricsTab pipeline={pipeline} />;
+  else if (hosted) view = <EnvironmentTab key={`${environment}/${sandbox}`} target={target} pipeline={pipeline} />;
+
+  return (
+    <Page
+      title={service}
+      lead={
+        <>
+          A service of <Link href={paths.tenant(tenant)}>{tenant}</Link>
+        </>
+      }
+    >
+      <Tabs
+        label="Service"
+        tabs={[
+          { title: "Pipeline", href: paths.service(service), current: tab === "" },
+          ...stages.map((stage) => ({
+            title: stage.environment,
+            href: paths.environment({ service, environment: stage.environment }),
+            current: hosted && !sandbox && stage.environment === environment,
+          })),
+          ...(hosted && sandbox ? [{ title: `Sandbox ${sandbox}`, href: paths.environment(target), current: true }] : []),
+          { title: "Releases", href: paths.service(service, "releases"), current: tab === "releases" },
+          { title: "Metrics", href: paths.service(service, "metrics"), current: tab === "metrics" },
+        ]}
+      />
+      {view}
+    </Page>
+  );
+}

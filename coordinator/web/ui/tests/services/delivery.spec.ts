@@ -1,0 +1,212 @@
+import type { Page } from "@playwright/test";
+import { DeployService } from "@proto/deploy_pb";
+import { EnvironmentService } from "@proto/hosting_pb";
+import { RepoService } from "@proto/repos_pb";
+import { checkAppearance } from "../support/appearance";
+import { busybox, Shop } from "../support/shop";
+import { button, expect, logLines, submitDialog, test } from "../support/test";
+
+test.use({ docker: true });
+
+const policy = `policy: production
+description: One approval for production
+applies: { tier: production }
+promote:
+  approvals: { count: 1 }
+`;
+const reviewPolicy = `policy: review
+review: { approvals: 1, checks: [build] }
+`;
+const title = "Greet <b>returning</b> customers";
+const service = "/services/storefront";
+
+const desktop = { width: 1360, height: 820 };
+const phone = { width: 390, height: 844 };
+
+/** Checks the page on a phone in the dark theme and on a desktop in the light one. */
+async function check(page: Page, name: string) {
+  await expect(page.getByRole("status", { name: "Loading" })).toHaveCount(0);
+  const variants = [
+    ["dark", phone],
+    ["light", desktop],
+  ] as const;
+  for (const [colorScheme, viewport] of variants) {
+    await page.emulateMedia({ colorScheme });
+    await page.setViewportSize(viewport);
+    await expect(button(page, "Menu").or(page.getByRole("dialog"))).toHaveCount(viewport === phone || name.endsWith("dialog") ? 1 : 0);
+    await checkAppearance(page, `${colorScheme}-${viewport === phone ? "phone" : "desktop"}-${name}`);
+  }
+}
+
+/** Navigates without loading the page and axe again. */
+const go = (page: Page, path: string) => page.evaluate((url) => history.pushState(null, "", url), path);
+const region = (page: Page, name: string) => page.getByRole("region", { name, exact: true });
+const link = (page: Page, name: string) => page.getByRole("link", { name, exact: true });
+const stage = (page: Page, name: string) => page.getByRole("list", { name: "Pipeline" }).getByRole("listitem", { name });
+
+test("a change goes from a pull request to production and is rolled back", async ({ page, fleet, tenant, signIn }) => {
+  test.slow();
+  await signIn("admin");
+  await page.goto("/services");
+  await expect(page.getByRole("main")).toContainText("slipway env create");
+  const shop = new Shop(fleet, tenant);
+  try {
+    await shop.start();
+
+    await test.step("an admin adds policies, and an invalid one is refused with its position", async () => {
+      await link(page, "Policies").click();
+      await button(page, "Add policy").click();
+      await page.getByLabel("Policy file").fill(policy.replace("approvals", "aprovals"));
+      await button(page, "Apply").click();
+      await expect(page.getByRole("dialog").getByRole("alert")).toContainText("policy.yaml:5:3");
+      await submitDialog(page, "Apply", { "Policy file": policy });
+      await expect(region(page, "Version 1")).toContainText("count: 1");
+      await shop.addService();
+      await check(page, "policy");
+      await link(page, "Policies").click();
+      await button(page, "Add policy").click();
+      await submitDialog(page, "Apply", { "Policy file": reviewPolicy });
+      await link(page, "Policies").click();
+      await expect(page.getByRole("row", { name: "Merging" })).toContainText("review");
+      await check(page, "policies");
+    });
+
+    await test.step("the first release passes beta and is approved on the home page", async () => {
+      await go(page, service);
+      await expect(stage(page, "beta")).toContainText("Verified");
+      await expect(stage(page, "prod")).toContainText("Needs approval");
+      await shop.propose(title, "welcome-back");
+      await link(page, "Home").click();
+      await expect(region(page, "Waiting for you")).toContainText("storefront r1 to prod");
+      await check(page, "home-approval");
+      await button(page, "Approve").click();
+      await submitDialog(page, "Approve");
+      await expect(region(page, "Waiting for you")).toContainText("Nothing needs your approval");
+    });
+
+    await test.step("a pull request shows its conditions and sandbox until it is merged", async () => {
+      await link(page, "Pull requests").click();
+      await link(page, title).click();
+      await expect(region(page, "Sandboxes")).toContainText("Ready");
+      await expect(region(page, "Conditions").getByRole("img", { name: "Not met" })).toHaveCount(1);
+      await check(page, "pull");
+      await link(page, "storefront pr-1").click();
+      await link(page, "Logs").click();
+      await expect(logLines(page)).toContainText("serving welcome-back");
+      await link(page, "Pull requests").click();
+      await expect(page.getByRole("row", { name: title })).toContainText("1 unmet condition");
+      await shop.approveAndMerge();
+      await check(page, "pulls");
+      await go(page, `/pulls/${shop.link}/1`);
+      await expect(page.getByRole("status", { name: "Merge state" })).toHaveText("Merged");
+    });
+
+    await test.step("the inbox shows what will ship, and a rejected release can be promoted again", async () => {
+      await link(page, "Approvals").click();
+      await expect(page.getByRole("region", { name: "to prod" })).toContainText(title);
+      await check(page, "approvals");
+      await link(page, "Services").click();
+      await expect(page.getByRole("row", { name: "storefront" })).toContainText("needs approval");
+      await check(page, "services");
+      await link(page, "storefront").click();
+      await expect(stage(page, "prod")).toContainText("Needs approval");
+      await check(page, "pipeline");
+      await button(page, "Reject").click();
+      await submitDialog(page, "Reject", { Reason: "not during the sale" });
+      await expect(stage(page, "prod")).toContainText("Rejected");
+      await expect(page.getByRole("region", { name: "Next for prod" })).toContainText(title);
+      await button(page, "Promote").click();
+      await expect(page.getByRole("dialog")).toContainText("To clear it");
+      await check(page, "promote-dialog");
+      await submitDialog(page, "Promote");
+      await expect(page.getByRole("main")).toContainText("You cannot approve it");
+      const user = await signIn("admin");
+      await page.reload();
+      await button(page, "Approve").click();
+      await submitDialog(page, "Approve", { Note: "the sale has ended" });
+      await expect(page.getByRole("status", { name: "Promotion state" })).toHaveText("Succeeded");
+      await expect(region(page, "Approved by")).toContainText(user);
+      await check(page, "promotion");
+      await region(page, "Details").getByTitle("Trace").click();
+      await expect(page.getByRole("main")).toContainText("pull_request.merge");
+      await expect(page.getByRole("main")).toContainText("the sale has ended");
+      await check(page, "commit");
+    });
+
+    await test.step("the service page shows logs and changes, and rolls back", async () => {
+      await go(page, `${service}/environments/beta`);
+      await expect(region(page, "Overview")).toContainText("1 of 1 healthy");
+      await check(page, "instances");
+      await link(page, "Logs").click();
+      await expect(logLines(page)).toContainText("<img src=x onerror=alert(1)>");
+      await button(page, "Roll back").click();
+      await expect(page.getByRole("dialog").getByRole("row", { name: "env.GREETING" })).toHaveText(/welcome-back\s*hello/);
+      await check(page, "rollback-dialog");
+      await submitDialog(page, "Roll back", { Reason: "wrong greeting" });
+      await expect(logLines(page)).toContainText(/serving welcome-back.*serving hello/s);
+      await expect(region(page, "Overview").getByRole("heading", { level: 2 })).toHaveText("r1");
+      await check(page, "logs");
+      await link(page, "History").click();
+      await link(page, "Deployment 3").click();
+      await expect(region(page, "Changes in deployment 3")).toContainText("env.GREETING");
+      await check(page, "history");
+      await link(page, "Configuration").click();
+      await page.getByLabel("Compare with").selectOption("prod");
+      await expect(page.getByRole("row", { name: "env.GREETING" })).toHaveText(/hello\s*welcome-back/);
+    });
+
+    await test.step("a blocked release counts as a failed change", async () => {
+      await link(page, "Releases").click();
+      await page.getByRole("row", { name: "prod" }).getByRole("button").click();
+      await page.getByRole("menuitem", { name: "Block" }).click();
+      await submitDialog(page, "Block", { Reason: "greets strangers" });
+      await expect(page.getByRole("row", { name: "prod" })).toContainText("greets strangers");
+      await button(page, "Dismiss").click();
+      await check(page, "releases");
+      await link(page, "Metrics").click();
+      await expect(region(page, "Deployment frequency")).toContainText("2 in total");
+      await expect(region(page, "Change failure rate")).toContainText("50%");
+      await check(page, "metrics");
+    });
+
+    await test.step("a run shows the promotion of its deploy step", async () => {
+      const { run } = await fleet.api(RepoService).runRepo({ tenant, repo: "acme/shop", workflow: "preview.yaml" });
+      await go(page, `/runs/${run?.id ?? ""}/steps/ship`);
+      await expect(page.getByRole("region", { name: "to beta" })).toContainText("Gates");
+      await check(page, "run-deploy");
+      await go(page, `/runs/${run?.id ?? ""}/steps/integration?view=details`);
+      await expect(region(page, "Service containers")).toContainText("db");
+    });
+
+    await test.step("a secret is limited to an environment", async () => {
+      await go(page, `/tenants/${tenant}/settings/secrets`);
+      for (const environment of ["", "prod"]) {
+        await button(page, "Add secret").click();
+        await submitDialog(page, "Save", { Name: "db-url", Value: `postgres://db/${environment}`, Environment: environment });
+      }
+      await expect(page.getByRole("row", { name: "db-url" })).toHaveText([/All trusted runs/, /Environment prod/]);
+      await button(page, "Remove db-url of prod").click();
+      await submitDialog(page, "Remove");
+      await expect(page.getByRole("row", { name: "db-url" })).toHaveText([/All trusted runs/]);
+    });
+  } finally {
+    await shop.stop();
+  }
+});
+
+test("a rollout shows its progress and can be canceled, but not by a viewer", async ({ page, fleet, tenant, signIn }) => {
+  await fleet.api(EnvironmentService).createEnvironment({ name: "lab" });
+  const serviceYaml = `service: worker\ndeploy: { command: [sleep, "600"], health: { command: "false", deadline: 10m }, stop: { signal: SIGKILL } }`;
+  await fleet.api(DeployService).deploy({ tenant, environment: "lab", serviceYaml, image: busybox() });
+  await signIn("viewer");
+  await page.goto("/services/worker/environments/lab");
+  await expect(region(page, "Rollout").locator("[aria-current]")).toHaveText("Replace instances");
+  await expect(page.getByRole("main").getByRole("button")).toHaveCount(0);
+  await signIn("member");
+  await page.reload();
+  await expect(region(page, "Rollout")).toContainText("0 of 1 new instance healthy");
+  await check(page, "rollout");
+  await button(page, "Cancel rollout").click();
+  await submitDialog(page, "Cancel rollout", { Reason: "wrong health check" });
+  await expect(region(page, "Overview")).toContainText("Deployment 1 of r1 was canceled");
+});
