@@ -231,7 +231,7 @@ func (e *engine) wait(ctx context.Context, a *service.Assignment) (containerStat
 			if s, err := e.inspect(ctx, a); err == nil {
 				return s, nil
 			}
-		case <-failed:
+		case <-failed: //nolint:errcheck // the container is gone or the engine is down; the inspection shows which
 			if s, err := e.inspect(ctx, a); err == nil && !s.running {
 				return s, nil
 			}
