@@ -90,6 +90,14 @@ func visit(t *testing.T) *world {
 func found(t *testing.T) {
 	t.Helper()
 	w := &world{net: newNetwork(t), home: os.Getenv("SLIPWAY_ZONES_HOME"), bin: binary(t)}
+	w.foundCoordinators(t, "", leases)
+	w.join(t)
+	shared = w
+}
+
+// foundCoordinators starts the store and three coordinators, on hosts whose names have a prefix.
+func (w *world) foundCoordinators(t *testing.T, prefix, settings string) {
+	t.Helper()
 	if err := os.Chmod(w.home, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +105,7 @@ func found(t *testing.T) {
 		"PATH=" + os.Getenv("PATH"), "HOME=" + w.home, "XDG_STATE_HOME=" + w.home + "/state", "XDG_CONFIG_HOME=" + w.home + "/config",
 		"AWS_ACCESS_KEY_ID=zones", "AWS_SECRET_ACCESS_KEY=zones-secret-key",
 	}
-	s3 := w.net.add(t, "s3", "s")
+	s3 := w.net.add(t, prefix+"s3", "s")
 	w.store = w.proc(s3, "s3dev", "--data", w.home+"/s3", "--listen", s3.addr+":9000")
 	w.store.start(t)
 	var store struct{ Bucket string }
@@ -106,7 +114,7 @@ func found(t *testing.T) {
 	w.must(t, "cluster", "init", "--secret", w.home+"/secret")
 	var seeds []string
 	for _, zone := range []string{"a", "b", "c"} {
-		h := w.net.add(t, "c"+zone, zone)
+		h := w.net.add(t, prefix+"c"+zone, zone)
 		seeds = append(seeds, h.addr+":7072")
 		w.coordinators = append(w.coordinators, &coordinator{proc: w.proc(h, "coordinator", "--config", w.home+"/"+h.name+".yaml")})
 	}
@@ -114,7 +122,7 @@ func found(t *testing.T) {
 		text := fmt.Sprintf("data_dir: %[1]s/%[2]s\nzone: %[3]s\nlisten: %[4]s:7070\nnode_listen: %[4]s:7071\ngossip_listen: %[4]s:7072\nseeds: [%[5]s]\nbootstrap_expect: 3\nsecret_file: %[1]s/secret\n"+
 			"store: { endpoint: \"http://%[6]s:9000\", region: us-east-1, bucket: %[7]s, path_style: true }\n",
 			w.home, c.host.name, c.host.zone, c.host.addr, strings.Join(seeds, ", "), s3.addr, store.Bucket)
-		if err := os.WriteFile(w.home+"/"+c.host.name+".yaml", []byte(text+leases), 0o600); err != nil {
+		if err := os.WriteFile(w.home+"/"+c.host.name+".yaml", []byte(text+settings), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		c.start(t)
@@ -124,8 +132,6 @@ func found(t *testing.T) {
 	}
 	w.connect(t)
 	w.healthy(t)
-	w.join(t)
-	shared = w
 }
 
 // connect makes the clients: one of all members, and one of each.

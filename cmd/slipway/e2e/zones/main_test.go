@@ -123,6 +123,9 @@ func beInit() int {
 		{"proc", "/proc", "proc", 0},
 		{"run", "/run", "tmpfs", 0}, // names of namespaces, locks of iptables, sockets of agents
 	} {
+		if m.target == "/run" {
+			keepMachineEngine()
+		}
 		if err := unix.Mount(m.source, m.target, m.kind, m.flags, ""); err != nil {
 			fmt.Fprintf(os.Stderr, "zones: cannot mount %s: %v\n", m.target, err)
 			return 1

@@ -32,9 +32,15 @@ const hub = "10.77.0.1"
 // zoneNet are the addresses of a zone.
 func zoneNet(zone string) string { return fmt.Sprintf("10.77.%d.0/24", 1+strings.Index("abcs", zone)) }
 
-// newNetwork opens the hub.
+// star is the one network of this process.
+var star *network
+
+// newNetwork opens the hub, unless it is open.
 func newNetwork(t testing.TB) *network {
 	t.Helper()
+	if star != nil {
+		return star
+	}
 	run(t, "ip", "link", "set", "lo", "up")
 	run(t, "ip", "addr", "add", hub+"/32", "dev", "lo")
 	for name, value := range map[string]string{"ip_forward": "1", "conf/all/rp_filter": "0", "conf/default/rp_filter": "0"} {
@@ -42,7 +48,8 @@ func newNetwork(t testing.TB) *network {
 			t.Fatal(err)
 		}
 	}
-	return &network{}
+	star = &network{}
+	return star
 }
 
 // add makes a host in a zone and connects it.
