@@ -95,6 +95,7 @@ func (o *rebased) apply(x *tx) error {
 	for _, r := range registry {
 		r.carryOver(x.t, &o.from.t)
 	}
+	x.keepJoinTokens(o.from)
 	x.t.keepSignIn(&o.from.t)
 	x.t.keepHosting(&o.from.t)
 	o.from.t.nodes.scan(func(id string, n *ci.Node) bool {
@@ -108,4 +109,21 @@ func (o *rebased) apply(x *tx) error {
 	})
 	x.record(ci.AuditEntry{Before: o.before, After: o.after}, true)
 	return nil
+}
+
+// keepJoinTokens gives the snapshot's join tokens their current remaining uses and lifetime,
+// and deletes those that no longer exist. A new cluster cannot know how they were used, and
+// therefore keeps none.
+func (x *tx) keepJoinTokens(now *View) {
+	for _, saved := range rowsOf(x.t.joins) {
+		current := now.JoinToken(saved.ID)
+		if current == nil {
+			x.t.joins.delete(saved.ID)
+			continue
+		}
+		kept := *current
+		// Cluster time returns to the snapshot's.
+		kept.Expires = x.stamp.Cluster.Add(max(0, current.Expires.Sub(now.Stamp().Cluster)))
+		x.t.joins.put(kept.ID, &kept)
+	}
 }

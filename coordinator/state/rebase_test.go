@@ -172,3 +172,31 @@ func TestRebaseRefuses(t *testing.T) {
 		t.Error("the state has changed")
 	}
 }
+
+func TestRestoreDoesNotReviveJoinTokens(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	for name, ttl := range map[string]time.Duration{"used": 3 * time.Hour, "revoked": 3 * time.Hour, "expired": time.Hour, "valid": 3 * time.Hour} {
+		w.must(&CreateJoinToken{Token: ci.JoinToken{ID: ci.TokenID(name), Hash: name, Role: ci.NodeAgent, Uses: 1}, TTL: ttl})
+	}
+	snapshot := saved(t, w.s).Bytes()
+	w.must(&AdmitNode{Node: ci.Node{ID: "a9", Role: ci.NodeAgent, Key: "k9"}, Hash: "used"})
+	w.must(&RevokeJoinToken{ID: "revoked"})
+	later := w.s.View().Stamp()
+	later.Cluster = later.Cluster.Add(time.Hour + time.Minute)
+	w.s.Apply(w.s.View().Index()+1, Entry{Stamp: later})
+
+	same, fresh := rebase(t, w.s.View(), bytes.NewBuffer(snapshot)), rebase(t, newWorld(t).s.View(), bytes.NewBuffer(snapshot))
+	for _, name := range []string{"used", "revoked", "expired", "valid"} {
+		token, err := same.JoinTokenFor(name, ci.NodeAgent)
+		if admits := err == nil && token.Left > 0; admits != (name == "valid") {
+			t.Errorf("the %s token after a restore: %+v, %v", name, token, err)
+		}
+	}
+	if left := same.JoinToken("valid").Expires.Sub(same.Stamp().Cluster); left > 2*time.Hour {
+		t.Errorf("the restore extended a token's lifetime to %s", left)
+	}
+	if tokens := fresh.JoinTokens(); len(tokens) > 0 {
+		t.Errorf("a new cluster has %d join tokens whose uses it cannot know", len(tokens))
+	}
+}

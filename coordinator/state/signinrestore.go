@@ -15,11 +15,6 @@ func (t *tables) keepSignIn(now *tables) {
 			t.tokens.delete(token.ID)
 		}
 	}
-	for _, token := range rowsOf(t.joins) {
-		if _, current := now.joins.get(token.ID); token.Owner != "" && !current {
-			t.joins.delete(token.ID)
-		}
-	}
 	if !t.precedes(now) {
 		// The same name may stand for different people in the two states.
 		replaceRows(t.sessions, newTables().sessions)
