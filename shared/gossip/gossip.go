@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -93,6 +94,8 @@ type Gossip struct {
 	// hangUp ends what this node asks of others over TCP.
 	hangUp func()
 	alone  int // tries of Run in vain, one after the other
+	// rejection says which seeds rejected the last attempt to join; nil for none.
+	rejection atomic.Pointer[string]
 
 	mu      sync.Mutex
 	members map[string]Member // by name; with this node
@@ -271,10 +274,11 @@ func (g *Gossip) join() {
 	}
 	missing := slices.DeleteFunc(g.cfg.Seeds(), func(addr string) bool { return alive[addr] })
 	if len(missing) == 0 {
+		g.rejection.Store(nil)
 		return
 	}
-	_, err := g.list.Join(missing)
-	if err == nil || len(alive) > 1 {
+	joined, err := g.joinEach(missing)
+	if joined || len(alive) > 1 {
 		g.alone = 0
 		return
 	}
