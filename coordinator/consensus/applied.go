@@ -56,19 +56,48 @@ func (n *Node) WaitApplied(ctx context.Context, index uint64) error {
 }
 
 // CatchUp returns once the state here is as far as the leader's was when it was asked.
-func (n *Node) CatchUp(ctx context.Context) error {
+// Unlike Verify it appends nothing to the log, and a leader that was deposed a moment ago
+// can occasionally pass.
+func (n *Node) CatchUp(ctx context.Context) (err error) {
+	n.Patiently(ctx, func() bool {
+		err = n.catchUpOnce(ctx)
+		return !Unsent(err)
+	})
+	return err
+}
+
+func (n *Node) catchUpOnce(ctx context.Context) error {
 	leader, known := n.LeaderID()
 	if !known {
 		return n.notLeading()
 	}
 	if leader == n.cfg.ID {
-		return nil
+		return n.confirmLeadership(ctx)
 	}
 	h, err := n.Hello(ctx, leader)
 	if err != nil {
 		return err
 	}
 	return n.WaitApplied(ctx, h.GetStateIndex())
+}
+
+// confirmLeadership waits for a quorum to answer a heartbeat. A process that was paused
+// still believes that it leads when it resumes.
+func (n *Node) confirmLeadership(ctx context.Context) error {
+	answer := make(chan error, 1)
+	// Before its term begins, a new leader has not applied its predecessor's entries.
+	if !n.IsLeader() || !n.tasks.Go("confirm", func(context.Context) { answer <- n.raft.VerifyLeader().Error() }) {
+		return n.notLeading()
+	}
+	select {
+	case err := <-answer:
+		if err != nil {
+			return n.notLeading()
+		}
+		return nil
+	case <-ctx.Done():
+		return gaveUp(ctx, "nothing was changed")
+	}
 }
 
 // Pulse returns once raft's own loop has answered and no entry is being applied: the

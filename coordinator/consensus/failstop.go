@@ -40,6 +40,24 @@ func (s *failStop) forked(l []*raft.Log) bool {
 	return at < uint64(len(l)) && l[at].Term != s.base.Term
 }
 
+// dropSupersededLog finishes a snapshot install that was interrupted. Raft saves the snapshot
+// and then clears the log. A log that ends before the snapshot, or has another entry at its
+// index, is what remains of a stop in between, and raft-wal would refuse to append to it.
+func (s *failStop) dropSupersededLog() error {
+	first, ferr := s.FirstIndex()
+	last, lerr := s.LastIndex()
+	if err := errors.Join(ferr, lerr); err != nil || last == 0 || first > s.base.Index {
+		return err
+	}
+	if last >= s.base.Index {
+		var entry raft.Log
+		if err := s.GetLog(s.base.Index, &entry); err != nil || entry.Term == s.base.Term {
+			return err
+		}
+	}
+	return s.DeleteRange(first, last)
+}
+
 // openRestore drops the entry that ends a restore, where it is the last one. It says nothing,
 // but behind it raft looks at no entry of a leader that never took the restored state.
 func (s *failStop) openRestore() error {

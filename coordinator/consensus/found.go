@@ -56,6 +56,11 @@ func (n *Node) foundOnce(ctx context.Context) (why string, err error) {
 		for id, err := range errs {
 			plan.Why += fmt.Sprintf("; %s does not answer: %v", id, err)
 		}
+		if n.cfg.Rejection != nil {
+			if cause := n.cfg.Rejection(); cause != "" {
+				return cause + "; " + plan.Why, nil
+			}
+		}
 		return plan.Why, nil
 	}
 	return "", n.makeCluster(ctx, plan.Set)

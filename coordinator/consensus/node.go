@@ -43,6 +43,8 @@ type Config struct {
 	Expect int
 	Seen   func() []Seen
 	Claim  func(ctx context.Context, nodes []string) error
+	// Rejection, if not nil, explains why gossip cannot see other nodes, or returns "".
+	Rejection func() string
 	// What this node tells the others: where its node port is reached, its zone,
 	// and the URL of its API.
 	Addr, Zone, API string
@@ -113,7 +115,7 @@ func Open(cfg Config) (*Node, error) {
 		cfg.standing = standingEvery
 	}
 	if cfg.patience == 0 {
-		cfg.patience = leaderPatience
+		cfg.patience = max(leaderPatience, 4*cfg.Profile.Election)
 	}
 	if cfg.Dial == nil {
 		cfg.Dial = new(net.Dialer).DialContext
@@ -155,6 +157,7 @@ func Open(cfg Config) (*Node, error) {
 	n.raft.RegisterObserver(raft.NewObserver(nil, false, n.beats.watch))
 	n.seeLeader()
 	n.tasks.Go("terms", n.watchTerms)
+	n.tasks.Go("elections", n.backOffElections)
 	n.tasks.Go("standing", n.watchStanding)
 	n.tasks.Go("sums", n.watchSums)
 	if cfg.Seen != nil {
@@ -202,6 +205,9 @@ func (n *Node) startRaft() error {
 	}
 	d.wal = safe
 	exists, err := raft.HasExistingState(d.wal, d.wal, d.snaps)
+	if err == nil {
+		err = safe.dropSupersededLog()
+	}
 	if err == nil {
 		err = safe.openRestore()
 	}

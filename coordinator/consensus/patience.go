@@ -3,6 +3,7 @@ package consensus
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"time"
 )
 
@@ -38,7 +39,7 @@ func (n *Node) Patiently(ctx context.Context, call func() (taken bool)) {
 		if call() {
 			return
 		}
-		again := time.NewTimer(pause)
+		again := time.NewTimer(pause/2 + rand.N(pause)) // callers must not retry in step
 		select {
 		case <-changed:
 		case <-again.C:
