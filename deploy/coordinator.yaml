@@ -53,8 +53,8 @@
 # Metrics and Go's profiler, for anybody who gets there: a private address.
 # debug_listen: 127.0.0.1:7073
 
-# Makes all times of Raft so many times longer: 3 across regions.
-# raft_multiplier: 1
+# Multiplies Raft's timeouts: 1 for the fastest failover, 3 across regions.
+# raft_multiplier: 2
 
 # The API's certificate. Without one, the cluster's authority issues it.
 # tls:

@@ -138,7 +138,7 @@ func (s *seat) start() {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	s.cmd = exec.Command(s.c.bin, "coordinator", "--config", s.config, "-o", "json")
+	s.cmd = exec.Command(s.c.bin, "coordinator", "--config", s.config, "--set", "raft_multiplier=1", "-o", "json")
 	s.cmd.Env, s.cmd.Dir, s.cmd.Stdout, s.cmd.Stderr = s.c.environ(""), s.c.home, out, log
 	if err := s.cmd.Start(); err != nil {
 		t.Fatal(err)

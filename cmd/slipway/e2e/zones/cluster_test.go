@@ -116,7 +116,7 @@ func (w *world) foundCoordinators(t *testing.T, prefix, settings string) {
 	for _, zone := range []string{"a", "b", "c"} {
 		h := w.net.add(t, prefix+"c"+zone, zone)
 		seeds = append(seeds, h.addr+":7072")
-		w.coordinators = append(w.coordinators, &coordinator{proc: w.proc(h, "coordinator", "--config", w.home+"/"+h.name+".yaml")})
+		w.coordinators = append(w.coordinators, &coordinator{proc: w.proc(h, "coordinator", "--set", "raft_multiplier=1", "--config", w.home+"/"+h.name+".yaml")})
 	}
 	for _, c := range w.coordinators {
 		text := fmt.Sprintf("data_dir: %[1]s/%[2]s\nzone: %[3]s\nlisten: %[4]s:7070\nnode_listen: %[4]s:7071\ngossip_listen: %[4]s:7072\nseeds: [%[5]s]\nbootstrap_expect: 3\nsecret_file: %[1]s/secret\n"+

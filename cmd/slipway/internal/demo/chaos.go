@@ -203,7 +203,7 @@ func (d *chaosDemo) found(ctx context.Context) error {
 			"--listen", a[0], "--node-listen", a[1], "--gossip-listen", a[2], "--seeds", strings.Join(seeds, ","),
 			"--bootstrap-expect", "3", "--secret-file", secret,
 			"--set", "store.endpoint="+d.told.S3Endpoint, "--set", "store.bucket="+dev.Bucket, "--set", "store.path_style=true",
-			"--set", "store.region="+dev.Region)
+			"--set", "raft_multiplier=1", "--set", "store.region="+dev.Region)
 		parts = append(parts, p)
 		if err := p.start(); err != nil {
 			return err

@@ -99,7 +99,7 @@ const unsetExpect = -1
 func coordinatorDefaults() *Settings {
 	return &Settings{
 		DataDir: "/var/lib/slipway/coordinator", Listen: "127.0.0.1:7070", NodeListen: "0.0.0.0:7071", GossipListen: "0.0.0.0:7072",
-		BootstrapExpect: unsetExpect, RaftMultiplier: 1, LogLevel: "info", LogFormat: "text",
+		BootstrapExpect: unsetExpect, RaftMultiplier: 2, LogLevel: "info", LogFormat: "text",
 	}
 }
 
@@ -148,7 +148,7 @@ func (f *Settings) check() error {
 	case !slices.Contains([]string{"", "true", "false"}, f.Store.PathStyle):
 		return ci.FieldErrorf(ci.Invalid, "store.path_style", "cannot use store.path_style %q: it is true or false, or left out for what suits the endpoint", f.Store.PathStyle)
 	case f.RaftMultiplier < 1 || f.RaftMultiplier > 10:
-		return ci.FieldErrorf(ci.Invalid, "raft_multiplier", "cannot use raft_multiplier %d: it is 1 within a region, about 3 across regions, and 10 at most", f.RaftMultiplier)
+		return ci.FieldErrorf(ci.Invalid, "raft_multiplier", "cannot use raft_multiplier %d: use 1 or 2 within a region, about 3 across regions, and 10 at most", f.RaftMultiplier)
 	case f.Membership.Voters != 0 && f.Membership.Voters != 1 && f.Membership.Voters != 3 && f.Membership.Voters != 5 && f.Membership.Voters != 7:
 		return ci.FieldErrorf(ci.Invalid, "membership.voters", "cannot use membership.voters %d: it is 1, 3, 5 or 7", f.Membership.Voters)
 	case f.Retention.Runs != 0 && f.Retention.Runs < minRetention:
