@@ -87,7 +87,7 @@ func (c *coordinator) peers() api.Cluster {
 	n := c.node
 	return api.Cluster{
 		Leader: n.LeaderID, Leads: n.IsLeader, WhileLeads: n.WhileLeads, Patiently: n.Patiently, Transport: n.Transport(), Unsent: consensus.Unsent,
-		Applied: n.WaitApplied, CatchUp: n.CatchUp, HeardLeader: n.HeardLeader,
+		Applied: n.WaitApplied, CatchUp: n.CatchUp, Verify: n.Verify, HeardLeader: n.HeardLeader,
 	}
 }
 

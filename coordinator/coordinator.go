@@ -16,6 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/api"
 	"github.com/slipway-ci/slipway/coordinator/archive"
 	"github.com/slipway-ci/slipway/coordinator/auth"
+	"github.com/slipway-ci/slipway/coordinator/bootstrap"
 	"github.com/slipway-ci/slipway/coordinator/certs"
 	"github.com/slipway-ci/slipway/coordinator/consensus"
 	"github.com/slipway-ci/slipway/coordinator/dispatch"
@@ -56,6 +57,7 @@ type coordinator struct {
 	certs     *certs.Node
 	scheme    string // of the API: http or https
 	bucket    *objectstore.S3
+	health    bootstrap.BucketHealth
 	apiLn     net.Listener
 	store     *state.Store
 	mux       *consensus.Mux
@@ -120,6 +122,7 @@ func Run(ctx context.Context, cfg Config) error {
 		g.Add("debug", c.serveDebug)
 	}
 	g.Add("bucket", c.checkStore)
+	g.Add("bucket health", func(ctx context.Context) error { return c.health.Watch(ctx, c.marker()) })
 	g.Add("hand over", c.handOver) // others lead before anything here ends
 	g.Add("systemd", systemd.Service{Up: c.up, Pulse: func(context.Context) { c.node.Pulse() }, Log: cfg.Log}.Run)
 	return g.Run(ctx)
@@ -176,7 +179,7 @@ func (c *coordinator) open(ctx context.Context) error {
 	c.node, err = consensus.Open(consensus.Config{
 		Dir: cfg.raftDir(), ID: c.who.NodeID, ClusterID: c.who.Cluster,
 		Listener: c.mux.Raft(), TLS: identity, Resolve: c.resolve,
-		Expect: cfg.BootstrapExpect, Seen: c.seen, Claim: c.marker().Claim,
+		Expect: cfg.BootstrapExpect, Seen: c.seen, Rejection: c.gossip.Rejection, Claim: c.marker().Claim,
 		Addr: c.nodeAddr, Zone: cfg.Zone, API: c.apiURL(),
 		Membership: c.membership(), Keys: c.lacking, Profile: cfg.profile(), Store: c.store, Log: cfg.Log,
 	})
@@ -302,7 +305,7 @@ func (c *coordinator) wire() {
 		Submitter: c.submit, Store: c.store, Proposer: c.node, Caller: caller, Logs: logReader{reader}, Uploads: c.bucket,
 		Install: install.Handler(cfg.Log), InstallPaths: install.Paths, Web: web.Handler(),
 		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
-		NewKeys: c.rotator.Begin,
+		NewKeys: c.rotator.Begin, BucketProblem: c.health.Problem,
 		Results: c.results, Audit: c.archive.Archive, Pipelines: c.pipelines,
 		Vault: c.vault,
 		Public: map[string]http.Handler{

@@ -142,6 +142,8 @@ type Config struct {
 	Members func() []string
 	// Now is the cluster time.
 	Now func() ci.ClusterTime
+	// BucketProblem returns why this node cannot use the bucket, or nil. Optional.
+	BucketProblem func() error
 	// Ready returns why the node cannot serve yet, or nil.
 	Ready func() error
 	Root  string // s3://bucket/prefix/<cluster id>

@@ -34,6 +34,8 @@ type Cluster struct {
 	Applied func(ctx context.Context, index uint64) error
 	// CatchUp waits until the state here is as far as the leader's is now.
 	CatchUp func(ctx context.Context) error
+	// Verify is CatchUp with proof: it commits an entry to the log.
+	Verify func(ctx context.Context) error
 	// HeardLeader is when this node last heard from a leader; zero is never.
 	HeardLeader func() time.Time
 }

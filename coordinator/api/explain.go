@@ -89,7 +89,23 @@ func (a *API) ExplainStep(ctx context.Context, req *pb.ExplainStepRequest) (*pb.
 		return nil, err
 	}
 	c := a.runContext(ctx, v)
-	return &pb.ExplainStepResponse{Step: wire.Step(r, s, c), Explanation: a.explain(r, s, c)}, nil
+	return &pb.ExplainStepResponse{Step: wire.Step(r, s, c), Explanation: append(a.explain(r, s, c), a.bucketWarnings(ctx)...)}, nil
+}
+
+// bucketWarnings reports an outage of the bucket. Only operators see the cause.
+func (a *API) bucketWarnings(ctx context.Context) []string {
+	if a.cfg.BucketProblem == nil {
+		return nil
+	}
+	err := a.cfg.BucketProblem()
+	if err == nil {
+		return nil
+	}
+	what := "the S3 bucket is unavailable"
+	if a.cfg.Caller(ctx).Tenant == "" {
+		what = err.Error()
+	}
+	return []string{what + "; steps wait to download inputs and to upload logs and artifacts"}
 }
 
 func (a *API) explain(r *ci.Run, s *ci.StepRun, c wire.RunContext) []string {

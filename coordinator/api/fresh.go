@@ -18,7 +18,7 @@ const (
 	// headerAge is, of a member that does not lead, the seconds since it last heard
 	// from a leader.
 	headerAge = "Slipway-Age"
-	// headerStale is there when no leader is known: what is shown may be old.
+	// headerStale is there when no leader is known, or catching up with it failed: what is shown may be old.
 	headerStale = "Slipway-Stale"
 	// headerSeen asks for nothing older than an earlier answer's index.
 	headerSeen = "Slipway-Seen"
@@ -98,7 +98,10 @@ func (a *API) fresh(next http.Handler) http.Handler {
 			cancel()
 		} else if err == nil && r.Header.Get(headerFresh) != "" && a.cfg.Cluster.CatchUp != nil {
 			ctx, cancel := context.WithTimeout(r.Context(), freshWithin)
-			_ = a.cfg.Cluster.CatchUp(ctx) // the answer's headers say what it is worth
+			if lag := a.cfg.Cluster.CatchUp(ctx); lag != nil {
+				w.Header().Set(headerStale, "true")
+				r = r.WithContext(context.WithValue(r.Context(), staleKey{}, lag))
+			}
 			cancel()
 		}
 		if err != nil {
@@ -132,6 +135,7 @@ func (w *stampWriter) stamp() {
 	w.done = true
 	h := w.Header()
 	if h.Get(headerIndex) != "" {
+		h.Del(headerStale)
 		return // the leader's own answer
 	}
 	h.Set(headerIndex, w.api.at().String())

@@ -56,7 +56,7 @@ func unhurried(next http.Handler) http.Handler {
 // /healthz and /readyz, which need no token.
 func (a *API) services() http.Handler {
 	opts := append(wire.HandlerOptions(a.cfg.Log),
-		connect.WithInterceptors(a.cfg.Auth),
+		connect.WithInterceptors(staleGuard{a}, a.cfg.Auth, newShedder()),
 		connect.WithReadMaxBytes(maxBody))
 	opts = append(opts, jsonCodecs()...)
 	mux := http.NewServeMux()

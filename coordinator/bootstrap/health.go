@@ -1,0 +1,64 @@
+package bootstrap
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+const (
+	healthyInterval = 10 * time.Second
+	failingInterval = time.Second
+	probeTimeout    = 10 * time.Second
+)
+
+// BucketHealth tracks whether the bucket answers. The zero value reports no problem.
+type BucketHealth struct{ failure atomic.Pointer[outage] }
+
+type outage struct {
+	since time.Time
+	err   error
+}
+
+// Problem describes the current outage, or returns nil.
+func (h *BucketHealth) Problem() error {
+	o := h.failure.Load()
+	if o == nil {
+		return nil
+	}
+	return fmt.Errorf("the S3 bucket has been unavailable since %s: %w", o.since.UTC().Format(time.RFC3339), o.err)
+}
+
+// Watch probes the cluster's marker until ctx ends.
+func (h *BucketHealth) Watch(ctx context.Context, m Marker) error {
+	for {
+		interval := healthyInterval
+		if !h.probe(ctx, m) {
+			interval = failingInterval
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(interval):
+		}
+	}
+}
+
+func (h *BucketHealth) probe(ctx context.Context, m Marker) (healthy bool) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	now := &outage{since: time.Now()}
+	// A new cluster has no marker yet.
+	if _, now.err = m.Bucket.Stat(ctx, m.Key); now.err == nil || ci.KindOf(now.err) == ci.NotFound {
+		h.failure.Store(nil)
+		return true
+	}
+	if earlier := h.failure.Load(); earlier != nil {
+		now.since = earlier.since
+	}
+	h.failure.Store(now)
+	return false
+}
