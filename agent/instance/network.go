@@ -21,6 +21,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/slipway-ci/slipway/agent/proxy/table"
+	"github.com/slipway-ci/slipway/agent/runtime/bridge"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -159,10 +160,14 @@ func (n *networks) create(ctx context.Context, key service.Key) (table.Network, 
 		}
 		t := table.Network{Key: key, Subnet: subnet, Gateway: subnet.Addr().Next()}
 		ipv6 := false
-		_, err := n.engine.api.NetworkCreate(ctx, name, network.CreateOptions{
+		options, err := bridge.Options(ctx, n.engine.api, map[string]string{"com.docker.network.bridge.name": table.BridgeName(subnet)})
+		if err != nil {
+			return table.Network{}, err
+		}
+		_, err = n.engine.api.NetworkCreate(ctx, name, network.CreateOptions{
 			Driver: "bridge", EnableIPv6: &ipv6, Labels: n.engine.labels(key),
 			IPAM:    &network.IPAM{Config: []network.IPAMConfig{{Subnet: subnet.String(), Gateway: t.Gateway.String()}}},
-			Options: map[string]string{"com.docker.network.bridge.name": table.BridgeName(subnet)},
+			Options: options,
 		})
 		if errdefs.IsConflict(err) {
 			return t, temporary{err} // a request of the previous agent process is completing

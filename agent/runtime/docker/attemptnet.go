@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/agent/runtime/bridge"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -87,6 +88,9 @@ func (r *Runtime) createNetwork(ctx context.Context, s runtime.Spec, opt network
 	ctx, cancel := linger(ctx)
 	defer cancel()
 	opt.Driver = "bridge"
+	if opt.Options, err = bridge.Options(ctx, r.api(), opt.Options); err != nil {
+		return "", err
+	}
 	made, err := r.api().NetworkCreate(ctx, attemptNetwork(s.Attempt), opt)
 	return made.ID, err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/network"
 
+	"github.com/slipway-ci/slipway/agent/runtime/bridge"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -22,12 +23,16 @@ func (r *Runtime) Gateway(ctx context.Context) (string, error) {
 	if r.gateway != "" {
 		return r.gateway, nil
 	}
-	n, err := r.findNetwork(ctx)
+	// Steps do not see each other; they do see the gateway and the world.
+	options, err := bridge.Options(ctx, r.api(), map[string]string{"com.docker.network.bridge.enable_icc": "false"})
+	var n network.Summary
+	if err == nil {
+		n, err = r.findNetwork(ctx)
+	}
 	if err == nil && n.ID == "" {
 		_, err = r.api().NetworkCreate(ctx, r.cfg.Network, network.CreateOptions{
-			Driver: "bridge",
-			// Steps do not see each other; they do see the gateway and the world.
-			Options: map[string]string{"com.docker.network.bridge.enable_icc": "false"},
+			Driver:  "bridge",
+			Options: options,
 			Labels:  map[string]string{LabelCluster: r.cfg.Cluster, LabelAgent: string(r.cfg.Agent)},
 		})
 		if err != nil && !errdefs.IsConflict(err) {
@@ -44,6 +49,10 @@ func (r *Runtime) Gateway(ctx context.Context) (string, error) {
 	}
 	if err != nil {
 		return "", fmt.Errorf("cannot use the network %s of steps: %w", r.cfg.Network, err)
+	}
+	if mtu := options[bridge.MTUOption]; mtu != "" && mtu != n.Options[bridge.MTUOption] {
+		r.cfg.Log.Warn("the steps' network does not have the engine's MTU, so downloads may hang; drain and stop the agent, then remove the network and its containers",
+			"network", r.cfg.Network, "engine_mtu", mtu)
 	}
 	if r.gateway = gatewayOf(n); r.gateway != "" {
 		return r.gateway, nil
