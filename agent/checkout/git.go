@@ -266,9 +266,14 @@ func (m *Manager) run(ctx context.Context, dir string, env []string, secrets *ma
 // hostEnv is the agent's own environment for git.
 func (m *Manager) hostEnv() []string {
 	// A GIT_DIR of the caller would redirect every call.
-	env := slices.DeleteFunc(os.Environ(), func(kv string) bool { return strings.HasPrefix(kv, "GIT_") })
+	env := slices.DeleteFunc(os.Environ(), func(kv string) bool {
+		return strings.HasPrefix(kv, "GIT_") && !slices.ContainsFunc(transportVariables, func(p string) bool { return strings.HasPrefix(kv, p) })
+	})
 	return append(env, m.cfg.Env...)
 }
+
+// transportVariables are the prefixes of git's variables that say how to reach a server.
+var transportVariables = []string{"GIT_SSH", "GIT_SSL_", "GIT_PROXY_", "GIT_HTTP_", "GIT_ASKPASS="}
 
 // setting is an entry of git's configuration. Of two with one key, the later counts.
 type setting struct{ key, value string }

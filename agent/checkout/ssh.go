@@ -33,7 +33,7 @@ const sshOptions = "-F /dev/null -o BatchMode=yes -o IdentitiesOnly=yes -o Ident
 // What the script does for a URL without a key.
 const (
 	sshRefuse = `echo "slipway: this run may not use the host's SSH keys and has no git credential for $host:$path" >&2; exit 255` + "\n"
-	sshAsHost = `exec sh -c "${SLIPWAY_HOST_SSH:-$(git config core.sshCommand || echo ssh)} \"\$@\"" ssh "$@"` + "\n"
+	sshAsHost = `exec sh -c "${SLIPWAY_HOST_SSH:-$(git config core.sshCommand || echo "${GIT_SSH:-ssh}")} \"\$@\"" ssh "$@"` + "\n"
 )
 
 // addSSH writes the keys and the script that selects one of them.
