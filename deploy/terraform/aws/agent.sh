@@ -4,10 +4,14 @@
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive AWS_DEFAULT_REGION=${region}
 
-until apt-get update -q && apt-get install -y -q awscli curl docker.io; do sleep 10; done
+until apt-get update -q && apt-get install -y -q amazon-ecr-credential-helper awscli curl docker.io; do sleep 10; done
 until aws s3 cp "s3://${bucket}/${package}" /tmp/slipway.deb; do sleep 10; done
 until apt-get install -y -q /tmp/slipway.deb; do sleep 10; done
 
+mkdir -p /root/.docker
+echo '${docker}' >/root/.docker/config.json
+
+${retire}
 imds=http://169.254.169.254/latest
 session=$(curl -sf -X PUT -H 'X-aws-ec2-metadata-token-ttl-seconds: 60' $imds/api/token)
 zone=$(curl -sf -H "X-aws-ec2-metadata-token: $session" $imds/meta-data/placement/availability-zone)

@@ -26,6 +26,8 @@ resource "aws_launch_template" "agent" {
   }
 
   user_data = base64encode(templatefile("${path.module}/agent.sh", {
+    docker    = local.docker_config
+    retire    = local.install_retire
     region    = data.aws_region.here.region
     bucket    = aws_s3_bucket.logs.bucket
     package   = aws_s3_object.package.key
@@ -72,7 +74,7 @@ resource "aws_autoscaling_group" "agents" {
   }
 
   # Agents see that their instance is to end and take no new steps; those that run
-  # have this long.
+  # have this long. retire.sh completes the hook when they have finished.
   initial_lifecycle_hook {
     name                 = "drain"
     lifecycle_transition = "autoscaling:EC2_INSTANCE_TERMINATING"
@@ -81,7 +83,7 @@ resource "aws_autoscaling_group" "agents" {
   }
 
   lifecycle {
-    # Whoever scales the group does it outside of Terraform.
+    # The scaling policy sets it.
     ignore_changes = [desired_capacity]
   }
 }

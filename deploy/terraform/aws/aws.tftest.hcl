@@ -115,6 +115,35 @@ run "least_privilege" {
   }
 }
 
+run "agents_scale_retire_and_pull" {
+  variables {
+    ecr_repository_arns = ["arn:aws:ecr:eu-west-1:111122223333:repository/ci/*"]
+  }
+  assert {
+    condition     = aws_autoscaling_policy.agent_load[0].target_tracking_configuration[0].target_value == 80 && strcontains(aws_instance.coordinator[0].user_data, "slipway-publish-load slipway")
+    error_message = "The group does not scale on the published load."
+  }
+  assert {
+    condition     = strcontains(base64decode(aws_launch_template.agent.user_data), "enable --now slipway-retire.timer")
+    error_message = "Agent hosts do not release their instances."
+  }
+  assert {
+    condition     = strcontains(base64decode(aws_launch_template.agent.user_data), "\"111122223333.dkr.ecr.eu-west-1.amazonaws.com\":\"ecr-login\"") && length(aws_iam_role_policy.ecr) == 1
+    error_message = "Agents cannot pull from ECR."
+  }
+}
+
+run "scaling_and_ecr_are_optional" {
+  variables {
+    agent_target_load   = null
+    ecr_repository_arns = []
+  }
+  assert {
+    condition     = length(aws_autoscaling_policy.agent_load) == 0 && length(aws_iam_role_policy.ecr) == 0
+    error_message = "A disabled policy exists."
+  }
+}
+
 run "two_zones_are_refused" {
   command = plan
   variables {

@@ -3,7 +3,7 @@
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive AWS_DEFAULT_REGION=${region}
 
-until apt-get update -q && apt-get install -y -q awscli; do sleep 10; done
+until apt-get update -q && apt-get install -y -q awscli curl; do sleep 10; done
 until aws s3 cp "s3://${bucket}/${package}" /tmp/slipway.deb; do sleep 10; done
 until apt-get install -y -q /tmp/slipway.deb; do sleep 10; done
 
@@ -31,6 +31,7 @@ listen: 0.0.0.0:7070
 public_url: "${url}"
 seeds: [${seeds}]
 bootstrap_expect: 3
+debug_listen: 127.0.0.1:7073
 store:
   endpoint: https://s3.${region}.amazonaws.com
   region: ${region}
@@ -41,3 +42,5 @@ store:
 YAML
 chown slipway:slipway /etc/slipway/coordinator.yaml
 systemctl enable --now slipway-coordinator
+
+${publish}

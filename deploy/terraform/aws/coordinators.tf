@@ -33,6 +33,7 @@ resource "aws_instance" "coordinator" {
   }
 
   user_data = templatefile("${path.module}/coordinator.sh", {
+    publish   = local.install_publish_load
     region    = data.aws_region.here.region
     bucket    = aws_s3_bucket.logs.bucket
     package   = aws_s3_object.package.key
