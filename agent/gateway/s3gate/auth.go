@@ -41,13 +41,16 @@ type claim struct {
 // authenticate finds out who sends a request, and checks that nobody changed
 // it and that it is fresh.
 func (g *Gate) authenticate(r *http.Request, query url.Values) (*caller, error) {
+	if query.Has("Signature") && !query.Has("X-Amz-Algorithm") && r.Header.Get("Authorization") == "" {
+		return g.authenticateV2(r, query)
+	}
 	c, err := readClaim(r, query)
 	if err != nil {
 		return nil, err
 	}
 	grant := g.lookup(c.accessKey)
 	if grant == nil {
-		return nil, refuse(http.StatusForbidden, "InvalidAccessKeyId", "The access key is unknown here; it is good for one attempt of a step, until that ends.")
+		return nil, unknownKey()
 	}
 	when, err := time.Parse(timeForm, c.when)
 	if err != nil {
@@ -61,13 +64,21 @@ func (g *Gate) authenticate(r *http.Request, query url.Values) (*caller, error) 
 	}
 	key := c.scope.signingKey(grant.SecretKey)
 	if !c.holds(r, query, key) {
-		return nil, refuse(http.StatusForbidden, "SignatureDoesNotMatch", "The request signature we calculated does not match the signature you provided.")
+		return nil, wrongSignature()
 	}
 	// Only now: an answer about time is for who holds the secret.
 	if err := c.checkTime(when, g.cfg.Now()); err != nil {
 		return nil, err
 	}
 	return &caller{grant: grant, payload: c.payload, signature: c.signature, scope: c.scope, when: c.when, key: key}, nil
+}
+
+func unknownKey() error {
+	return refuse(http.StatusForbidden, "InvalidAccessKeyId", "The access key is unknown here; it is good for one attempt of a step, until that ends.")
+}
+
+func wrongSignature() error {
+	return refuse(http.StatusForbidden, "SignatureDoesNotMatch", "The request signature we calculated does not match the signature you provided.")
 }
 
 func readClaim(r *http.Request, query url.Values) (*claim, error) {
@@ -79,8 +90,6 @@ func readClaim(r *http.Request, query url.Values) (*claim, error) {
 		return presignedClaim(r, query)
 	case header != "":
 		return headerClaim(r, header)
-	case query.Has("Signature"):
-		return nil, refuse(http.StatusBadRequest, "InvalidRequest", "Only signature version 4 (%s) is supported.", algorithm)
 	}
 	return nil, denied("Anonymous access is not allowed; sign the request with the step's AWS_ACCESS_KEY_ID.")
 }

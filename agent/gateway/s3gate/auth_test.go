@@ -349,6 +349,8 @@ func TestHeadersAndSpelling(t *testing.T) {
 		"lock":             {"X-Amz-Object-Lock-Mode", "COMPLIANCE", denied, ""},
 		"redirect":         {"X-Amz-Website-Redirect-Location", "/", denied, ""},
 		"encryption":       {"X-Amz-Server-Side-Encryption", "aws:kms", denied, ""},
+		"S3 encryption":    {"X-Amz-Server-Side-Encryption", "AES256", "", "AES256"},
+		"SHA-512":          {"X-Amz-Checksum-Sha512", "z4PhNX7vuL3xVChQ1m2AB9Yg5AULVxXcg/SpIdNs6c5H0NE8XYXysP+DGNKHfuwvY7kxvUdBeoGlODJ6+SfaPg==", "", ""},
 		"copy":             {"X-Amz-Copy-Source", source, "", strings.ReplaceAll(source, " ", "%20")},
 		"copy, encoded":    {"X-Amz-Copy-Source", strings.ReplaceAll(source[1:], "/", "%2F"), "", strings.ReplaceAll(source, " ", "%20")},
 		"copy, outside":    {"X-Amz-Copy-Source", "/bucket/fleet/cluster.json", denied, ""},

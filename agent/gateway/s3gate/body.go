@@ -2,8 +2,10 @@ package s3gate
 
 import (
 	"crypto/hmac"
+	"crypto/md5"
 	"crypto/sha1"
 	"crypto/sha256"
+	"crypto/sha512"
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
@@ -32,6 +34,8 @@ var checksums = map[string]func() hash.Hash{
 	"crc64nvme": func() hash.Hash { return crc64.New(crc64nvme) },
 	"sha1":      sha1.New,
 	"sha256":    sha256.New,
+	"sha512":    sha512.New,
+	"md5":       md5.New,
 }
 
 const checksumPrefix = "x-amz-checksum-"

@@ -54,6 +54,8 @@ func forwardHeaders(r *http.Request, c *call, g *grant) (http.Header, error) {
 				return nil, err
 			}
 			out.Set(name, source)
+		case lower == "x-amz-server-side-encryption" && slices.Equal(values, []string{"AES256"}):
+			out.Set(name, "AES256") // unlike KMS, it uses none of the host's keys
 		case slices.Contains(harmless[lower], r.Header.Get(name)) && len(values) == 1:
 		case strings.HasPrefix(lower, "x-amz-"):
 			return nil, denied("The header %s: %s is not available to a step.", lower, r.Header.Get(name))

@@ -66,6 +66,7 @@ type Gate struct {
 	// by access key, and by attempt
 	keys     map[string]*grant
 	attempts map[string]*grant
+	needsMD5 atomic.Bool // the store has refused an upload without a checksum
 }
 
 // grant is a Grant in use; over ends when it is removed.

@@ -108,7 +108,7 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, by *caller, c *ca
 			return err
 		}
 	}
-	resp, err := g.send(ctx, req, data, c)
+	resp, err := g.sendUpload(ctx, req, data, c)
 	if broken := data.failure(); broken != nil {
 		if err == nil {
 			_ = resp.Body.Close()
