@@ -153,6 +153,9 @@ func (c *coordinator) open(ctx context.Context) error {
 	if c.bucket, err = objectstore.Open(ctx, cfg.Bucket); err != nil {
 		return err
 	}
+	if region := c.bucket.Region(); region != "us-east-1" { // which nodes assume by default
+		c.cfg.Bucket.Region = region // agents must sign for the same region
+	}
 	c.root = root(cfg, c.who.Cluster)
 	if err := c.openAPI(); err != nil {
 		return err

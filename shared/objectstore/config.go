@@ -1,6 +1,7 @@
 package objectstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -40,7 +41,7 @@ const (
 // Config says which bucket and how to reach it.
 type Config struct {
 	Endpoint  string // URL of an S3 service; empty means AWS
-	Region    string // default us-east-1
+	Region    string // default: as the AWS environment says, else us-east-1
 	Bucket    string // required
 	AccessKey string // empty means the usual AWS chain: variables, files, instance role
 	SecretKey string
@@ -96,18 +97,20 @@ var _ Bucket = (*S3)(nil)
 // Open prepares a client. It does not call the store, so that a store which is
 // away at start-up is met by the caller's ordinary retries; Check does.
 func Open(ctx context.Context, cfg Config) (*S3, error) {
-	if cfg.Region == "" {
-		cfg.Region = defaultRegion
-	}
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
+	cfg.Region = cmp.Or(cfg.Region, cfg.environmentRegion(ctx), defaultRegion)
 	base, err := cfg.endpoint()
 	if err != nil {
 		return nil, err
 	}
+	roundTripper := transport()
+	if roundTripper.TLSClientConfig, err = bundleTLS(); err != nil {
+		return nil, err
+	}
 	client := &http.Client{
-		Transport: transport(),
+		Transport: roundTripper,
 		// A redirect would drop the signature or send it to a stranger.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}

@@ -3,6 +3,7 @@ package objectstore
 import (
 	"context"
 	"errors"
+	"net/http"
 	"strings"
 
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
@@ -21,6 +22,12 @@ func (s *S3) fail(verb, key string, err error) error {
 	if errors.As(err, &done) {
 		return err
 	}
+	var resp *awshttp.ResponseError
+	if errors.As(err, &resp) {
+		if wrong := s.wrongRegion(verb, key, resp.Response.Response); wrong != nil {
+			return wrong
+		}
+	}
 	kind := kindOf(err)
 	hint := ""
 	switch {
@@ -34,6 +41,19 @@ func (s *S3) fail(verb, key string, err error) error {
 		hint = " (check the access key, its policy and this machine's clock)"
 	}
 	return ci.Errorf(kind, "cannot %s %s%s: %w", verb, s.at(key), hint, answer{err})
+}
+
+// wrongRegion returns an error if the store says that the bucket is elsewhere. Like a wrong
+// key it is ci.Forbidden: uploads keep their data until the configuration is corrected.
+func (s *S3) wrongRegion(verb, key string, resp *http.Response) error {
+	region := resp.Header.Get("X-Amz-Bucket-Region")
+	switch status := resp.StatusCode; {
+	case region != "" && region != s.region && (status/100 == 3 || status == http.StatusBadRequest):
+		return ci.Errorf(ci.Forbidden, "cannot %s %s: the bucket is in region %s, not %s; correct store.region and store.endpoint", verb, s.at(key), region, s.region)
+	case status == http.StatusMovedPermanently:
+		return ci.Errorf(ci.Forbidden, "cannot %s %s: %s redirects to another endpoint; correct store.endpoint and store.region", verb, s.at(key), s.base)
+	}
+	return nil
 }
 
 // answer is a library error as people want it: what the store said, without the

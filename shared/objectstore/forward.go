@@ -17,7 +17,7 @@ const payloadHeader = "X-Amz-Content-Sha256"
 // /<bucket>/<key>, whatever its host. A header X-Amz-Content-Sha256 is the
 // body's hash; without one the body goes unsigned. Nothing is retried, since
 // the body streams. The caller closes the response's body. An answer of the
-// store, even a refusal, is no error.
+// store, even a refusal, is no error, unless it says that the region is wrong.
 func (s *S3) Do(ctx context.Context, req *http.Request) (*http.Response, error) {
 	bucket, key, _ := strings.Cut(strings.TrimPrefix(req.URL.Path, "/"), "/")
 	if bucket != s.bucket {
@@ -43,6 +43,10 @@ func (s *S3) Do(ctx context.Context, req *http.Request) (*http.Response, error) 
 	resp, err := s.http.Do(out)
 	if err != nil {
 		return nil, s.fail(strings.ToLower(req.Method), key, err)
+	}
+	if err := s.wrongRegion(strings.ToLower(req.Method), key, resp); err != nil {
+		_ = resp.Body.Close()
+		return nil, err
 	}
 	return resp, nil
 }

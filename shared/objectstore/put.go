@@ -87,7 +87,7 @@ func (s *S3) putWhole(ctx context.Context, key string, r io.Reader, size int64, 
 	if opt.IfNoneMatch {
 		in.IfNoneMatch = aws.String("*")
 	}
-	out, err := s.client.PutObject(ctx, in)
+	out, err := parts{s.client}.PutObject(ctx, in)
 	if err != nil {
 		return "", s.fail("put", key, err)
 	}

@@ -2,7 +2,9 @@ package run
 
 import (
 	"context"
+	"crypto/md5"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"fmt"
 	"io"
@@ -64,7 +66,12 @@ func uploadTree(ctx context.Context, cl *slipway.Client, t *worktree.Tree, tenan
 }
 
 func putFile(ctx context.Context, url string, file *os.File, length int64) error {
-	if _, err := file.Seek(0, io.SeekStart); err != nil {
+	sum := md5.New()
+	_, err := io.Copy(sum, io.NewSectionReader(file, 0, length))
+	if err == nil {
+		_, err = file.Seek(0, io.SeekStart)
+	}
+	if err != nil {
 		return fmt.Errorf("cannot send the work tree: %w", err)
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPut, url, io.NopCloser(file))
@@ -72,6 +79,7 @@ func putFile(ctx context.Context, url string, file *os.File, length int64) error
 		return fmt.Errorf("cannot send the work tree: %w", err)
 	}
 	req.ContentLength = length
+	req.Header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum.Sum(nil))) // Object Lock requires a checksum
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return ci.Errorf(ci.Unavailable, "cannot send the work tree: %w", err)
