@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 
@@ -112,13 +113,16 @@ func (o *rebased) apply(x *tx) error {
 }
 
 // keepJoinTokens gives the snapshot's join tokens their current remaining uses and lifetime,
-// and deletes those that no longer exist. A new cluster cannot know how they were used, and
-// therefore keeps none.
+// and deletes those that no longer exist. A new cluster, which has another seed, cannot know
+// how they were used. It keeps the operators' tokens as saved, and none that a user created.
 func (x *tx) keepJoinTokens(now *View) {
+	sameCluster := bytes.Equal(x.t.meta.Cluster.Seed, now.Cluster().Seed)
 	for _, saved := range rowsOf(x.t.joins) {
 		current := now.JoinToken(saved.ID)
 		if current == nil {
-			x.t.joins.delete(saved.ID)
+			if sameCluster || saved.Owner != "" {
+				x.t.joins.delete(saved.ID)
+			}
 			continue
 		}
 		kept := *current
