@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -27,7 +28,8 @@ func (s *Service) startRun(ctx context.Context, v *state.View, p *promotion.Prom
 		op.Message, op.RunFailure = "", "cannot start workflow "+name+": "+err.Error()
 	}
 	// If the run exists after all, the promotion has another version and this is a conflict.
-	if !retry || op.Message != p.Message {
+	// A temporary failure is stored once, because each change starts another attempt.
+	if !retry || !strings.HasPrefix(p.Message, "cannot start") {
 		if err := s.propose(ctx, ci.System, op); err != nil || !retry {
 			return err
 		}
