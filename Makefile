@@ -42,7 +42,7 @@ help: ## show this list
 ##@ Run
 
 .PHONY: demo
-demo: build ## build, test and package the example service on a temporary fleet (ARGS=--no-docker)
+demo: build ## take the example service from git push to production on a temporary fleet (ARGS=--no-docker)
 	bin/slipway demo $(ARGS)
 
 .PHONY: demo-self

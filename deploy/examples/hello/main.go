@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -23,13 +24,35 @@ func main() {
 	switch flag.Arg(0) {
 	case "version":
 		fmt.Println("hello", version)
+	case "probe":
+		if err := probe(flag.Arg(1), os.Getenv("SLIPWAY_SHA")); err != nil {
+			log.Fatal(err)
+		}
 	case "":
 		if err := run(*listen); err != nil {
 			log.Fatal(err)
 		}
 	default:
-		log.Fatalf("unknown command %q; usage: hello [-listen ADDRESS] [version]", flag.Arg(0))
+		log.Fatalf("unknown command %q; usage: hello [-listen ADDRESS] [version | probe URL]", flag.Arg(0))
 	}
+}
+
+// probe checks that the service at a URL was built from a commit.
+func probe(url, commit string) error {
+	res, err := (&http.Client{Timeout: 10 * time.Second}).Get(url)
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close()
+	var served string
+	if _, err := fmt.Fscanf(res.Body, "hello from version %s", &served); err != nil {
+		return fmt.Errorf("%s answered with %s and no greeting: %w", url, res.Status, err)
+	}
+	if !strings.HasPrefix(commit, served) {
+		return fmt.Errorf("%s serves version %s, not commit %s", url, served, commit)
+	}
+	fmt.Println(url, "serves version", served)
+	return nil
 }
 
 func run(address string) error {

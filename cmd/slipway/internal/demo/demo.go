@@ -40,6 +40,9 @@ type demo struct {
 	run     string // id of the first run
 	pushes  int
 	images  map[string]bool
+
+	pushedRunID string // started by the last push
+	released    string // the commit in production
 }
 
 type options struct{ noDocker, chaos, self bool }
@@ -53,8 +56,9 @@ func Command(env *cli.Env) *cobra.Command {
 		Long: `Start a temporary fleet, link a git repository and push the service in
 deploy/examples/hello to it, which builds, tests and packages the service.
 The demo also skips a step, retries a step and downloads an artifact. With Docker it then
-deploys the service and requests its URL. Run it in a clone of Slipway, with Go and git
-installed. It pulls no images, and removes everything it creates.
+promotes the service through beta and an approval to production, and shows a bad release
+rolling back. Run it in a clone of Slipway, with Go and git installed. It pulls no images,
+and removes everything it creates.
 
 With --chaos, the demo starts three coordinators, two agents and S3 on loopback. While
 two builds and a test run, it sends SIGKILL to the leader, an agent, S3 and (as root) a
@@ -95,7 +99,8 @@ func (d *demo) play(ctx context.Context, noDocker bool) error {
 		return err
 	}
 	for _, scene := range []func(context.Context) error{
-		d.link, d.cold, d.skipStep, d.fetchArtifact, d.showStatus, d.retryStep, d.warm, d.showAudit, d.host,
+		d.link, d.cold, d.skipStep, d.fetchArtifact, d.showStatus, d.retryStep, d.showAudit,
+		d.createEnvironments, d.warm, d.promote, d.rollBack, d.showServing,
 	} {
 		if err := scene(ctx); err != nil {
 			return err

@@ -59,18 +59,23 @@ func (d *demo) start(ctx context.Context, signoff, message string) (int, error) 
 		return 0, err
 	}
 	fmt.Fprintf(d.cli.Out, "set the workflow's defaults: %s\n", strings.Join(d.params(signoff), ", "))
+	if err := d.push(ctx, message); err != nil {
+		return 0, err
+	}
+	return d.code(ctx, "runs", "watch", d.pushedRunID, "--logs")
+}
+
+// push commits and pushes all changes, and waits for the run that they start.
+func (d *demo) push(ctx context.Context, message string) (err error) {
 	for _, args := range [][]string{{"commit", "-am", message}, {"push", "origin", "main"}} {
 		fmt.Fprintln(d.cli.Out, d.cli.Style(d.cli.Out).Dim("$ git "+shellWords(args)))
 		if err := git(ctx, d.root, args...); err != nil {
-			return 0, err
+			return err
 		}
 	}
 	d.pushes++
-	run, err := d.pushedRun(ctx)
-	if err != nil {
-		return 0, err
-	}
-	return d.code(ctx, "runs", "watch", run, "--logs")
+	d.pushedRunID, err = d.pushedRun(ctx)
+	return err
 }
 
 // withDefaults sets the defaults of parameters, given as NAME=VALUE, in a workflow that

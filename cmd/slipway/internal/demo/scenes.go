@@ -202,7 +202,11 @@ func (d *demo) showAudit(ctx context.Context) error {
 	return d.slipway(ctx, "audit", "ls")
 }
 
+// latest returns the last run of the project's workflow.
 func (d *demo) latest(ctx context.Context) (*pb.Run, error) {
+	if d.pushedRunID != "" { // a verification run may be newer
+		return d.show(ctx, d.pushedRunID)
+	}
 	out, err := d.ask(ctx, "runs", "ls", "--limit", "1", "-o", "name")
 	if err != nil {
 		return nil, err

@@ -3,5 +3,9 @@ release: { workflow: build, image: "${{ steps.image.outputs.ref }}" }
 deploy:
   port: 8080
   replicas: 2
-  health: { http: /healthz, interval: 500ms, healthy_after: 1s }
+  health: { http: /healthz, interval: 500ms, healthy_after: 500ms }
   resources: { memory: 64Mi }
+verify: { workflow: smoke }
+environments:
+  prod: { approvals: { count: 1 } }
+pipeline: [beta, prod]
