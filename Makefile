@@ -45,6 +45,15 @@ help: ## show this list
 demo: build ## take the example service from git push to production on a temporary fleet (ARGS=--no-docker)
 	bin/slipway demo $(ARGS)
 
+# go test streams a test's output only when it is given no package.
+.PHONY: demo-pr
+demo-pr: build ## take a pull request on a real Gitea through sandbox, merge queue, beta and production
+	@deploy/docker-engine.sh
+	@deploy/test-images.sh
+	@.ci/forges
+	@echo "compiling the scenario"
+	@cd cmd/slipway/e2e && SLIPWAY_E2E_NARRATE=1 SLIPWAY_NO_SKIP=1 SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^TestE2EPullRequestStoryGitea$$'
+
 .PHONY: demo-self
 demo-self: build ## the same with Slipway's own commit; takes several minutes and is not part of CI
 	bin/slipway demo --self $(ARGS)

@@ -30,11 +30,7 @@ func newProject(t *testing.T, f *fleet, host forgetest.Host, cfg forge.Config) *
 	t.Helper()
 	p := &project{t: t, f: f, host: host, repo: host.CreateRepo(t, "app")}
 	p.url, p.work = cfg.URL+"/"+p.repo, forgetest.NewClone(t, host.GitURL(p.repo, forgetest.Writer))
-	if cfg.AppID != 0 {
-		f.pipe(cfg.AppKey, "forge", "add", "github", "--url", cfg.URL, "--app-id", fmt.Sprint(cfg.AppID))
-	} else {
-		f.pipe(cfg.Token, "forge", "add", string(cfg.Kind), "--url", cfg.URL)
-	}
+	f.addForge(cfg)
 	f.must("repo", "link", p.url)
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -42,6 +38,15 @@ func newProject(t *testing.T, f *fleet, host forgetest.Host, cfg forge.Config) *
 		}
 	})
 	return p
+}
+
+func (f *fleet) addForge(cfg forge.Config) {
+	f.t.Helper()
+	if cfg.AppID != 0 {
+		f.pipe(cfg.AppKey, "forge", "add", "github", "--url", cfg.URL, "--app-id", fmt.Sprint(cfg.AppID))
+	} else {
+		f.pipe(cfg.Token, "forge", "add", string(cfg.Kind), "--url", cfg.URL)
+	}
 }
 
 // pipe is must with standard input.
