@@ -196,6 +196,11 @@ bench-sandbox: build ## the sandbox of a pull request among 2 and among 20 servi
 	.ci/forges
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,bench -count=1 -v -run '^TestE2ESandboxAmongServices$$' ./cmd/slipway/e2e
 
+.PHONY: bench-pipeline
+bench-pipeline: build ## the time from a merge to production, beside the sum of its build, rollouts and verifications
+	.ci/forges
+	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,bench -count=1 -v -run '^TestE2EPipelineOverhead$$' ./cmd/slipway/e2e
+
 .PHONY: bench-gossip
 bench-gossip: ## gossip of a thousand nodes in one process (GOSSIP_NODES=N)
 	GOGC=800 GOMEMLIMIT=3GiB $(GOTEST) -tags bench -count=1 -v -timeout 30m -run '^TestThousandNodes$$' ./shared/gossip
