@@ -214,7 +214,7 @@ microbench: $(EMBED) ## the benchmarks of packages, with allocations
 .PHONY: lint
 lint: $(TOOLS)/golangci-lint $(EMBED) ## golangci-lint with go vet, formatting; alerts and dashboard by Prometheus's and Grafana's own code
 	go vet -tags bench ./shared/gossip
-	$(TOOLS)/golangci-lint run --timeout 10m
+	$(TOOLS)/golangci-lint run --timeout 14m
 	cd deploy/observability && go vet . && go test .
 
 .PHONY: stores

@@ -72,6 +72,9 @@
 #   listen: 0.0.0.0:7072
 #   advertise: 10.0.2.17:7072
 
+# Each hosted service gets a /24 from this range.
+# service_subnets: 10.212.0.0/14
+
 # The proxy of hosted services. It runs only on hosts that are in an environment.
 # proxy:
 #   listen: 0.0.0.0

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
-	"reflect"
 	"slices"
 	"testing"
 
@@ -218,7 +217,8 @@ func FuzzMeshMessages(f *testing.F) {
 			}
 		}
 		failure := parseFailure(parseFailure(text).encode())
-		if again := parseFailure(failure.encode()); !reflect.DeepEqual(again, failure) || len(failure.hints) > maxHints {
+		again := parseFailure(failure.encode())
+		if again.kind != failure.kind || again.message != failure.message || !slices.Equal(again.hints, failure.hints) || len(failure.hints) > maxHints {
 			t.Errorf("%+v becomes %+v", failure, again)
 		}
 	})

@@ -131,8 +131,9 @@ func (e *Evaluation) waits() bool {
 			return c.Changes.IsZero()
 		case policy.GateBreakGlass: // a policy has accepted the requester and asks for a second person
 			return c.Source == policy.SourceBuiltIn
+		default:
+			return true
 		}
-		return true
 	})
 }
 

@@ -137,6 +137,7 @@ func (m *model) changed(was, p *promotion.Promotion, at time.Time) {
 		if d := m.view().Deployment(k, max(p.Deployment, p.RollbackDeployment)); d != nil && d.Phase == service.PhaseSucceeded {
 			m.serves(d)
 		}
+	default:
 	}
 }
 

@@ -57,8 +57,10 @@ func (t *Tree) History(ctx context.Context, limit int64) (_ *History, err error)
 		fetch = append(fetch, "--", t.Root, t.SHA+":"+temporary, "refs/tags/*:refs/tags/*", "refs/remotes/origin/*:refs/remotes/origin/*")
 	}
 	commands := [][]string{
-		{"init", "--quiet", "--template=", "--object-format=" + format}, fetch,
-		{"update-ref", "--no-deref", "HEAD", t.SHA}, {"update-ref", "-d", temporary},
+		{"init", "--quiet", "--template=", "--object-format=" + format},
+		fetch,
+		{"update-ref", "--no-deref", "HEAD", t.SHA},
+		{"update-ref", "-d", temporary},
 	}
 	if t.Branch != "" {
 		commands = append(commands, []string{"update-ref", "refs/heads/" + t.Branch, t.SHA}, []string{"symbolic-ref", "HEAD", "refs/heads/" + t.Branch})
