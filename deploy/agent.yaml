@@ -81,7 +81,7 @@
 #   advertise: 10.0.2.17
 #   http_port: 7080
 #   https_port: 7443
-#   mesh_port: 7073
+#   mesh_port: 7075
 #   trusted_proxies: [10.0.0.0/20]
 #   allow_external: [127.0.0.1]
 

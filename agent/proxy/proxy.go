@@ -20,7 +20,7 @@ import (
 const (
 	defaultHTTPPort  = 7080
 	defaultHTTPSPort = 7443
-	defaultMeshPort  = 7073
+	defaultMeshPort  = 7075
 	// peerPort is opened on the gateway address of each service network. Subnets
 	// are unique on a machine, so several proxies can use the same port.
 	peerPort = 7074

@@ -4,8 +4,8 @@ resource "aws_vpc_security_group_ingress_rule" "mesh" {
   referenced_security_group_id = aws_security_group.agents.id
   description                  = "Service proxies, over mutual TLS"
   ip_protocol                  = "tcp"
-  from_port                    = 7073
-  to_port                      = 7073
+  from_port                    = 7075
+  to_port                      = 7075
 }
 
 locals {
