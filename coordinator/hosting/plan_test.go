@@ -129,6 +129,12 @@ func TestSandboxesCallTheVerifiedRelease(t *testing.T) {
 	caller := config(1)
 	caller.Peers, caller.PeersFrom = []service.Peer{{Name: "api"}}, "beta"
 	sandbox := service.Key{Environment: "sandbox", Service: "web", Sandbox: "pr-1"}
+	w.check = func() {
+		started := w.view().Service(sandbox) != nil && count(instancesOf(w, sandbox), running) > 0
+		if started && len(w.view().Route(api).Stable) == 0 {
+			t.Fatal("the sandbox started before its peer")
+		}
+	}
 	w.finish(w.request(sandbox, "web", service.Settings{Config: caller}))
 	stable("v1")
 	w.check = func() {

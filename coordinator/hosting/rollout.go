@@ -38,7 +38,7 @@ func (p *planner) rollOut(current, target *service.Deployment) {
 		r.fail(culprit, reason)
 		return
 	}
-	if r.phase == service.PhasePulling && r.pull() {
+	if r.phase == service.PhasePulling && r.pull() && r.peersReady() {
 		r.enter(service.PhaseMigrating)
 	}
 	if r.phase == service.PhaseMigrating && r.migrate() {
@@ -87,6 +87,18 @@ func (r *rollout) pull() bool {
 	}
 	return r.View.Release(r.target.Release).Digest != "" && r.volumesExist(r.target) &&
 		len(r.own(func(in *service.Instance) bool { return prepared(in) && in.Status.State == service.StatePrepared })) >= want
+}
+
+// peersReady holds a sandbox back while a peer that serves an unverified release
+// starts an instance of its verified one.
+func (r *rollout) peersReady() bool {
+	for _, key := range r.service.StablePeers {
+		if peer := r.View.Route(key); peer != nil && len(peer.Backends) > 0 && len(peer.Stable) == 0 && peer.Allows(r.View.Route(r.service.Key)) {
+			r.op.Waiting = fmt.Sprintf("the verified release of peer %s is not running in %s yet", key.Service, key.Environment)
+			return false
+		}
+	}
+	return true
 }
 
 // migrate runs Config.Before, and reports whether it has completed.
