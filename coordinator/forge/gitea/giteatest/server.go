@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -146,6 +147,10 @@ func (s *Server) serve(t testing.TB) {
 	log, err := os.Create(filepath.Join(s.dir, "web.log"))
 	must(t, err)
 	defer log.Close()
+	// Pdeathsig fires when the thread that forked exits, and an S3 server in the same
+	// process ends threads. Holding this one keeps it alive until Gitea has stopped.
+	runtime.LockOSThread()
+	t.Cleanup(runtime.UnlockOSThread)
 	cmd := s.command("web")
 	cmd.Stdout, cmd.Stderr = log, log
 	must(t, cmd.Start())
