@@ -63,6 +63,9 @@ func Run(ctx context.Context, cfg Config) error {
 		cfg.Ready = func(i Info) { once.Do(func() { ready(i) }) }
 	}
 	for before := (past{born: time.Now()}); ; {
+		if cfg.Kit != nil {
+			cfg.Bucket.CredentialsFile = StoreCredentialsFile(cfg.Dir, cfg.Kit.Store)
+		}
 		a := &agent{cfg: cfg, member: newMembership(cfg), past: before}
 		a.told.Store(before.told)
 		err := a.begin(ctx)
@@ -152,6 +155,7 @@ type agent struct {
 
 	proxy     *proxy.Client
 	instances *instance.Manager
+	refresher *refresher
 
 	gossip  *gossip.Gossip
 	sup     *supervisor.Supervisor
@@ -239,12 +243,13 @@ func (a *agent) wire(ctx context.Context) error {
 	a.session = session.New(session.Config{
 		Agent: a.describe(), Cluster: me.Cluster,
 		Coordinators: a.nearFirst, Found: a.gossip.Changed, Registered: a.registered,
-		Again: a.past.known, Keys: keys, Store: a.storeIs,
+		Again: a.past.known, Keys: keys, Store: func(mark string) { a.storeIs(mark); a.refresher.connected() },
 		TLS:  func() *tls.Config { return cfg.Identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP) },
 		Work: sessionWork{a.sup}, News: a.sup.Changed(), Tail: ship, Instances: a.instances,
 		DiskFree: func() float64 { return host.DiskFree(cfg.Dir) }, Boottime: host.Boottime, Refuses: a.refuses, Orders: orders{a}, Log: cfg.Log,
 	})
 	line.s = a.session
+	a.refresher = newRefresher(cfg, a.session.StoreCredentials, ship.Refused, a.disk.Relieve)
 	a.upgrade = upgrade.New(upgrade.Config{
 		Dir: cfg.Dir, Check: cfg.CheckProgram, Log: cfg.Log,
 		TLS: func() *tls.Config { return cfg.Identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP) },
@@ -285,7 +290,7 @@ func (a *agent) describe() ci.Agent {
 		ID: a.id(), Name: name, BootID: a.host.BootID, Version: a.cfg.Version, Queues: a.cfg.Queues,
 		Tags: tags, Capacity: capacity(a.host.Capacity, a.cfg.Capacity),
 		Slots: a.cfg.Slots, Executors: a.runtimes.offers(a.cfg.Executors),
-		Capabilities: []ci.Capability{ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs, ci.CapEnvironment, ci.CapStepServices, ci.CapRunsIn},
+		Capabilities: []ci.Capability{ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs, ci.CapEnvironment, ci.CapStepServices, ci.CapRunsIn, ci.CapStoreCredentials},
 	}
 }
 
@@ -332,6 +337,7 @@ func (a *agent) run(ctx context.Context) error {
 	g.Add("session", a.hold)
 	g.Add("renewal", a.renew)
 	g.Add("store", a.followStore)
+	g.Add("store credentials", a.refresher.run)
 	g.Add("ready", a.ready)
 	g.Add("notices", a.watchNotices)
 	g.Add("life", func(ctx context.Context) error { return a.live(ctx, quit) })

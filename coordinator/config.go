@@ -56,6 +56,11 @@ type Config struct {
 	WithholdStoreKeys bool
 	// BucketRole is the ARN of the IAM role through which services use their buckets.
 	BucketRole string
+	// AgentSTS gives agents temporary credentials that are limited to their pool's tenants,
+	// instead of the bucket's keys. On AWS it needs AgentRole, the ARN of an IAM role.
+	AgentSTS         bool
+	AgentRole        string
+	AgentSTSDuration time.Duration // default 1 h
 
 	GossipBind string // IP:port, port 0 for any free one
 	GossipKey  []byte // required

@@ -18,6 +18,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/auth"
 	"github.com/slipway-ci/slipway/coordinator/bootstrap"
 	"github.com/slipway-ci/slipway/coordinator/certs"
+	"github.com/slipway-ci/slipway/coordinator/cloud"
 	"github.com/slipway-ci/slipway/coordinator/consensus"
 	"github.com/slipway-ci/slipway/coordinator/dispatch"
 	"github.com/slipway-ci/slipway/coordinator/engine"
@@ -58,6 +59,7 @@ type coordinator struct {
 	scheme    string // of the API: http or https
 	bucket    *objectstore.S3
 	health    bootstrap.BucketHealth
+	agentSTS  *cloud.Agents // nil without Config.AgentSTS
 	apiLn     net.Listener
 	store     *state.Store
 	mux       *consensus.Mux
@@ -123,6 +125,9 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	g.Add("bucket", c.checkStore)
 	g.Add("bucket health", func(ctx context.Context) error { return c.health.Watch(ctx, c.marker()) })
+	if c.agentSTS != nil {
+		g.Add("STS health", c.agentSTS.Watch)
+	}
 	g.Add("hand over", c.handOver) // others lead before anything here ends
 	g.Add("systemd", systemd.Service{Up: c.up, Pulse: func(context.Context) { c.node.Pulse() }, Log: cfg.Log}.Run)
 	return g.Run(ctx)
@@ -157,6 +162,9 @@ func (c *coordinator) open(ctx context.Context) error {
 		c.cfg.Bucket.Region = region // agents must sign for the same region
 	}
 	c.root = root(cfg, c.who.Cluster)
+	if err := c.openAgentSTS(); err != nil {
+		return err
+	}
 	if err := c.openAPI(); err != nil {
 		return err
 	}
@@ -265,7 +273,7 @@ func (c *coordinator) wire() {
 		Kit: c.kit, Refused: c.audit("node.admit"), Log: cfg.Log,
 	})
 	c.dispatch = dispatch.New(dispatch.Config{
-		Store: c.store, Proposer: c.node, Verify: c.node.Verify, Ready: c.begun, Now: c.node.Now, Renew: c.join.Renew, Root: c.root, Mark: cfg.kitStore().Mark(),
+		Store: c.store, Proposer: c.node, Verify: c.node.Verify, Ready: c.begun, Now: c.node.Now, Renew: c.join.Renew, Root: c.root, Mark: cfg.kitStore(pki.RoleAgent).Mark(),
 		Members: dispatch.Members{
 			InTerm: c.node.InTerm, Leader: c.node.LeaderID, WhileLeads: c.node.WhileLeads, Others: c.node.Others, Transport: c.node.Transport(),
 		},
@@ -308,7 +316,7 @@ func (c *coordinator) wire() {
 		Submitter: c.submit, Store: c.store, Proposer: c.node, Caller: caller, Logs: logReader{reader}, Uploads: c.bucket,
 		Install: install.Handler(cfg.Log), InstallPaths: install.Paths, Web: web.Handler(),
 		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
-		NewKeys: c.rotator.Begin, BucketProblem: c.health.Problem,
+		NewKeys: c.rotator.Begin, BucketProblem: c.health.Problem, AgentSTSProblem: c.agentSTSProblem(),
 		Results: c.results, Audit: c.archive.Archive, Pipelines: c.pipelines,
 		Vault: c.vault,
 		Public: map[string]http.Handler{

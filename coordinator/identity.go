@@ -14,7 +14,7 @@ import (
 func (c *coordinator) kit(role pki.Role) (join.Kit, error) {
 	cfg := c.cfg
 	revision, key, other := c.keys.Get()
-	k := join.Kit{GossipKey: key, OtherKey: other, Keys: revision, Store: cfg.kitStore()}
+	k := join.Kit{GossipKey: key, OtherKey: other, Keys: revision, Store: cfg.kitStore(role)}
 	for _, m := range c.gossip.Members() {
 		if m.Meta.Role == string(pki.RoleCoordinator) {
 			k.Seeds = append(k.Seeds, m.Addr)
@@ -30,12 +30,13 @@ func (c *coordinator) kit(role pki.Role) (join.Kit, error) {
 }
 
 // kitStore is the bucket as nodes get it.
-func (cfg Config) kitStore() join.Store {
+func (cfg Config) kitStore(role pki.Role) join.Store {
 	s := join.Store{
 		Endpoint: cfg.Bucket.Endpoint, Region: cfg.Bucket.Region, Bucket: cfg.Bucket.Bucket,
 		Prefix: cfg.Prefix, PathStyle: cfg.Bucket.PathStyle,
 	}
-	if !cfg.WithholdStoreKeys {
+	s.Temporary = cfg.AgentSTS && role != pki.RoleCoordinator
+	if !cfg.WithholdStoreKeys && !s.Temporary {
 		s.AccessKey, s.SecretKey = cfg.Bucket.AccessKey, cfg.Bucket.SecretKey
 	}
 	return s

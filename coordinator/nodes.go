@@ -23,6 +23,7 @@ func (c *coordinator) serveNodes(ctx context.Context) error {
 	mux.Handle(c.dispatch.CredentialHandler(c.releaser))
 	mux.Handle(c.dispatch.InstanceHandler(c.vault))
 	mux.Handle(c.dispatch.UploadHandler(c.appendSteps))
+	mux.Handle(c.dispatch.StoreCredentialHandler(c.issueToAgents))
 	keyringPath, keyring := c.vault.PeerHandler()
 	mux.Handle(keyringPath, c.node.Members(keyring))
 	mux.Handle(c.node.PeerHandler())

@@ -72,6 +72,9 @@
 #   access_key: ""
 #   secret_key: ""
 #   withhold_keys: false # true: agents use keys of their own hosts
+#   agent_sts: true # default false; agents get temporary credentials for their pool's tenants
+#   agent_role: arn:aws:iam::123456789012:role/slipway-agents # with agent_sts on AWS
+#   agent_sts_duration: 1h # with agent_sts
 #   bucket_role: arn:aws:iam::123456789012:role/slipway-buckets # for services' buckets on AWS
 
 # Who votes, and when a silent member is taken out.

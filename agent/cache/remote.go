@@ -276,7 +276,9 @@ func (r *remote) fresh(ctx context.Context, now time.Time) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	o, err := r.bucket.Stat(ctx, r.object())
-	if ci.KindOf(err) == ci.NotFound {
+	// S3 can answer 403 for a missing key when the caller may not list the entire bucket.
+	// If access is really denied, the upload reports it.
+	if kind := ci.KindOf(err); kind == ci.NotFound || kind == ci.Forbidden {
 		return false, nil
 	}
 	return err == nil && now.Sub(o.ModTime) < min(refreshAfter, cmp.Or(r.spec.TTL/2, refreshAfter)), err

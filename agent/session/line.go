@@ -34,6 +34,7 @@ type line struct {
 	credentials slipwayv1connect.CredentialServiceClient
 	uploads     slipwayv1connect.StepUploadServiceClient
 	instances   slipwayv1connect.InstanceServiceClient
+	store       slipwayv1connect.StoreCredentialServiceClient
 	tails       *lifecycle.Tasks
 	close       func()
 	broken      chan error // capacity 1: a call found that the session is over
@@ -58,6 +59,7 @@ func (s *Session) dial(addr string) *line {
 		uploads:     slipwayv1connect.NewStepUploadServiceClient(client, "https://"+addr, options),
 		credentials: slipwayv1connect.NewCredentialServiceClient(client, "https://"+addr, options),
 		instances:   slipwayv1connect.NewInstanceServiceClient(client, "https://"+addr, options),
+		store:       slipwayv1connect.NewStoreCredentialServiceClient(client, "https://"+addr, options),
 		close:       t.CloseIdleConnections,
 		broken:      make(chan error, 1),
 	}

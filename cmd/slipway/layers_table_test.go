@@ -84,7 +84,7 @@ var packages = map[string]row{
 	"coordinator/join":       {ring: 3, may: []string{"coordinator/state", "shared/*", "proto/*"}},
 	"coordinator/install":    {ring: 3, may: []string{"deploy", "shared/*"}},
 	"coordinator/hosting":    {ring: 3, may: []string{"coordinator/state"}},
-	"coordinator/cloud":      {ring: 3, may: []string{"coordinator/state", "shared/objectstore"}},
+	"coordinator/cloud":      {ring: 3, may: []string{"coordinator/state", "shared/logpath", "shared/objectstore"}},
 	"coordinator/rollout":    {ring: 3, may: []string{"coordinator/state"}},
 	"coordinator/metrics":    {ring: 3, may: []string{"coordinator/state", "shared/*"}},
 	"coordinator/events":     {ring: 3, may: []string{"coordinator/state", "shared/*"}},

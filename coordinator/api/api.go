@@ -144,6 +144,9 @@ type Config struct {
 	Now func() ci.ClusterTime
 	// BucketProblem returns why this node cannot use the bucket, or nil. Optional.
 	BucketProblem func() error
+	// AgentSTSProblem returns why this node cannot issue S3 credentials to agents, or nil.
+	// It is nil unless store.agent_sts is on.
+	AgentSTSProblem func() error
 	// Ready returns why the node cannot serve yet, or nil.
 	Ready func() error
 	Root  string // s3://bucket/prefix/<cluster id>

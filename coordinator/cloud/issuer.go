@@ -1,5 +1,6 @@
 // Package cloud creates the buckets that services declare, and issues the
-// temporary credentials with which their instances use buckets and IAM roles.
+// temporary credentials with which their instances use buckets and IAM roles,
+// and with which agents use the cluster's bucket.
 package cloud
 
 import (
@@ -79,10 +80,9 @@ func (i *Issuer) Issue(ctx context.Context, a service.CloudAccess) (*service.Clo
 }
 
 func bucketPolicy(role string, buckets []string) string {
-	partition, _, _ := strings.Cut(strings.TrimPrefix(role, "arn:"), ":")
 	var resources []string
 	for _, name := range buckets {
-		arn := "arn:" + partition + ":s3:::" + name
+		arn := "arn:" + partition(role) + ":s3:::" + name
 		resources = append(resources, arn, arn+"/*")
 	}
 	policy, _ := json.Marshal(map[string]any{ // plain data

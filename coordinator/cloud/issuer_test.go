@@ -155,6 +155,7 @@ func checkStore(t *testing.T, cfg objectstore.Config) (*objectstore.S3, objectst
 
 func TestEmbeddedStore(t *testing.T) {
 	cfg := s3devtest.Start(t)
+	checkAgentScopes(t, cfg)
 	store, keys, own := checkStore(t, cfg)
 	wide := objectstore.RoleRequest{Role: anyRole, Session: "s", Policy: bucketPolicy(anyRole, []string{"*"}), Duration: credentialsLife}
 	other, err := store.AssumeRole(t.Context(), wide)

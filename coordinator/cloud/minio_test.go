@@ -11,5 +11,7 @@ import (
 
 func TestMinIO(t *testing.T) {
 	i := slices.IndexFunc(otherstores.All, func(s otherstores.Store) bool { return s.Name == "MinIO" })
-	checkStore(t, otherstores.All[i].Start(t))
+	cfg := otherstores.All[i].Start(t)
+	checkStore(t, cfg)
+	checkAgentScopes(t, cfg)
 }

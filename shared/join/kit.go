@@ -46,6 +46,9 @@ type Store struct {
 	Endpoint, Region, Bucket, Prefix   string
 	PathStyle                          bool
 	AccessKey, SecretKey, SessionToken string
+	// Temporary has an agent fetch temporary credentials from the coordinators. It is
+	// omitted when false, so that Mark equals that of released nodes.
+	Temporary bool `json:",omitempty"`
 }
 
 // Mark tells one store, and one set of keys for it, from another without naming them.
@@ -70,6 +73,7 @@ func FromMessage(m *pb.Kit, req *pki.Request) (*Kit, error) {
 			Endpoint: m.GetStore().GetEndpoint(), Region: m.GetStore().GetRegion(),
 			Bucket: m.GetStore().GetBucket(), Prefix: m.GetStore().GetPrefix(), PathStyle: m.GetStore().GetPathStyle(),
 			AccessKey: m.GetStore().GetAccessKey(), SecretKey: m.GetStore().GetSecretKey(), SessionToken: m.GetStore().GetSessionToken(),
+			Temporary: m.GetStore().GetTemporary(),
 		},
 		Pool: PoolFrom(m.GetPool()), Tags: m.GetTags(), Secret: m.GetSecret(),
 	}
@@ -95,7 +99,7 @@ func Message(k *Kit, certPEM []byte) *pb.Kit {
 		GossipKey: k.GossipKey, OtherGossipKey: k.OtherKey, Keys: k.Keys, Seeds: k.Seeds,
 		Store: &pb.KitStore{
 			Endpoint: k.Store.Endpoint, Region: k.Store.Region, Bucket: k.Store.Bucket, Prefix: k.Store.Prefix, PathStyle: k.Store.PathStyle,
-			AccessKey: k.Store.AccessKey, SecretKey: k.Store.SecretKey, SessionToken: k.Store.SessionToken,
+			AccessKey: k.Store.AccessKey, SecretKey: k.Store.SecretKey, SessionToken: k.Store.SessionToken, Temporary: k.Store.Temporary,
 		},
 		Pool: PoolMessage(k.Pool), Tags: k.Tags, Secret: k.Secret,
 	}

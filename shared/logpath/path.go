@@ -96,6 +96,18 @@ func Source(root string, t ci.TenantID, sha256 string) string {
 // Caches returns the prefix of the keys of a tenant's remote caches.
 func Caches(root string, t ci.TenantID) string { return rootKey(root, "t/"+string(t)+"/cache/") }
 
+// Runs returns the prefix of the keys of a tenant's runs and their attempts.
+func Runs(root string, t ci.TenantID) string { return runKey(root, t, "") }
+
+// ProbeRoot returns the key below which `slipway doctor` writes with credentials that are
+// limited to a tenant. An empty tenant stands for all tenants.
+func ProbeRoot(root string, t ci.TenantID) string {
+	if t == "" {
+		return strings.TrimSuffix(rootKey(root, ""), "/")
+	}
+	return rootKey(root, "t/"+string(t))
+}
+
 // RunRecord returns the key of the record of a finished run.
 func RunRecord(root string, t ci.TenantID, r ci.RunID) string {
 	return runKey(root, t, r) + "/run.json.zst"

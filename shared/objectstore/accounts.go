@@ -9,6 +9,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
+	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
@@ -62,6 +63,11 @@ type RoleRequest struct {
 type Credentials struct {
 	AccessKeyID, SecretAccessKey, SessionToken string
 	Expiration                                 time.Time
+}
+
+// As returns the same bucket with other credentials. It shares the connections of s.
+func (s *S3) As(c Credentials) Bucket {
+	return newS3(s.cfg, s.base, s.http, credentials.NewStaticCredentialsProvider(c.AccessKeyID, c.SecretAccessKey, c.SessionToken))
 }
 
 // AssumeRole calls STS with the store's credentials: the regional endpoint on AWS, and otherwise the store's own.

@@ -46,6 +46,9 @@ type Config struct {
 	AccessKey string // empty means the usual AWS chain: variables, files, instance role
 	SecretKey string
 	PathStyle bool // http://host/bucket/key instead of http://bucket.host/key
+	// CredentialsFile, if set, is the only source of credentials; see Credentials.Save.
+	// While it is missing or expired, calls fail with ci.Unavailable.
+	CredentialsFile string `json:",omitempty"`
 }
 
 func (c Config) check() error {
@@ -80,6 +83,7 @@ func (c Config) named(base *url.URL) bool {
 
 // S3 is a Bucket in an S3 service. It is safe for concurrent use.
 type S3 struct {
+	cfg     Config
 	bucket  string
 	region  string
 	path    bool
@@ -118,6 +122,10 @@ func Open(ctx context.Context, cfg Config) (*S3, error) {
 	if err != nil {
 		return nil, err
 	}
+	return newS3(cfg, base, client, creds), nil
+}
+
+func newS3(cfg Config, base *url.URL, client *http.Client, creds aws.CredentialsProvider) *S3 {
 	opts := s3.Options{
 		Region:       cfg.Region,
 		Credentials:  creds,
@@ -133,7 +141,7 @@ func Open(ctx context.Context, cfg Config) (*S3, error) {
 	}
 	c := s3.New(opts)
 	return &S3{
-		bucket: cfg.Bucket, region: cfg.Region, path: cfg.PathStyle || !cfg.named(base), base: base,
+		cfg: cfg, bucket: cfg.Bucket, region: cfg.Region, path: cfg.PathStyle || !cfg.named(base), base: base,
 		creds: creds, http: client, client: c,
 		signer:  v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }),
 		presign: s3.NewPresignClient(c),
@@ -145,12 +153,15 @@ func Open(ctx context.Context, cfg Config) (*S3, error) {
 			// It does not follow the client's setting.
 			o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 		}),
-	}, nil
+	}
 }
 
 // credentials returns the fixed pair of the config, untouched by whatever AWS
 // variables the process has, or else what the usual chain finds.
 func (c Config) credentials(ctx context.Context) (aws.CredentialsProvider, error) {
+	if c.CredentialsFile != "" {
+		return credentialsFile(c.CredentialsFile), nil
+	}
 	if c.AccessKey != "" {
 		return credentials.NewStaticCredentialsProvider(c.AccessKey, c.SecretKey, ""), nil
 	}

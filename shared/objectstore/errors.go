@@ -22,6 +22,9 @@ func (s *S3) fail(verb, key string, err error) error {
 	if errors.As(err, &done) {
 		return err
 	}
+	if missing := (noCredentials{}); errors.As(err, &missing) {
+		return ci.Errorf(ci.Unavailable, "cannot %s %s: %w", verb, s.at(key), missing)
+	}
 	var resp *awshttp.ResponseError
 	if errors.As(err, &resp) {
 		if wrong := s.wrongRegion(verb, key, resp.Response.Response); wrong != nil {
@@ -119,7 +122,7 @@ func kindOfCode(code string, status int) ci.Kind {
 		return ci.NotFound
 	case "PreconditionFailed":
 		return ci.Conflict
-	case "AccessDenied", "InvalidAccessKeyId", "SignatureDoesNotMatch", "RequestTimeTooSkewed", "ExpiredToken", "InvalidToken", "Forbidden":
+	case "AccessDenied", "InvalidAccessKeyId", "SignatureDoesNotMatch", "RequestTimeTooSkewed", "ExpiredToken", "InvalidToken", "TokenRefreshRequired", "Forbidden":
 		return ci.Forbidden
 	case "SlowDown", "InternalError", "ServiceUnavailable", "RequestTimeout", "Throttling", "TooManyRequests",
 		"IncompleteBody", "BadDigest": // broken on the way

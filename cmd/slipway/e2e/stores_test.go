@@ -20,6 +20,12 @@ func TestE2EOtherStores(t *testing.T) {
 			t.Run("walk", TestE2EWalk)
 			t.Run("retention", TestE2ERetention)
 			t.Run("S3 of steps", TestE2EStepS3)
+			if s.Name == "MinIO" {
+				t.Run("agent STS", func(t *testing.T) {
+					t.Parallel()
+					checkAgentSTS(t, b, false)
+				})
+			}
 		})
 	}
 }

@@ -11,14 +11,13 @@ data "aws_iam_policy_document" "assume" {
   }
 }
 
-# Agents get to what belongs to runs alone (doctor/ is where `slipway doctor` tries), so that
-# no step that breaks out of one touches the audit, the snapshots or the mark of the cluster.
-data "aws_iam_policy_document" "host" {
-  for_each = {
-    coordinator = { parameter = var.secret_parameter, objects = ["*"] }
-    agent       = { parameter = var.token_parameter, objects = ["*/t/*", "*/doctor/*"] }
-  }
+locals {
+  object_actions = ["s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload", "s3:ListMultipartUploadParts"]
+  # Attempts and remote caches. An archived run record is one level above its attempts.
+  agent_prefixes = ["fleet/*/t/*/r/*/*/*", "fleet/*/t/*/cache/*"]
+}
 
+data "aws_iam_policy_document" "coordinator_bucket" {
   statement {
     sid       = "List"
     actions   = ["s3:ListBucket", "s3:ListBucketMultipartUploads"]
@@ -27,9 +26,60 @@ data "aws_iam_policy_document" "host" {
 
   statement {
     sid       = "Objects"
-    actions   = ["s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload", "s3:ListMultipartUploadParts"]
-    resources = [for objects in each.value.objects : "${aws_s3_bucket.logs.arn}/fleet/${objects}"]
+    actions   = local.object_actions
+    resources = ["${aws_s3_bucket.logs.arn}/fleet/*"]
   }
+}
+
+# The keys that agents use, for all tenants. Agents can neither read nor list audit data,
+# snapshots, archived run records or the cluster marker.
+data "aws_iam_policy_document" "agent_bucket" {
+  statement {
+    sid       = "List"
+    actions   = ["s3:ListBucket"]
+    resources = [aws_s3_bucket.logs.arn]
+
+    condition {
+      test     = "StringLike"
+      variable = "s3:prefix"
+      values   = local.agent_prefixes
+    }
+  }
+
+  statement {
+    sid       = "Objects"
+    actions   = local.object_actions
+    resources = [for keys in concat(local.agent_prefixes, ["fleet/*/doctor/*"]) : "${aws_s3_bucket.logs.arn}/${keys}"]
+  }
+
+  statement {
+    sid       = "Sources"
+    actions   = ["s3:GetObject"]
+    resources = ["${aws_s3_bucket.logs.arn}/fleet/*/t/*/src/*"]
+  }
+}
+
+# Coordinators assume this role for agents, with a session policy that names the pool's tenant.
+# It exists without var.agent_sts too, so that running coordinators can switch to it first.
+resource "aws_iam_role" "agent_sts" {
+  name_prefix        = "${var.name}-sts-"
+  assume_role_policy = data.aws_iam_policy_document.assume_by_coordinators.json
+  tags               = local.tags
+}
+
+resource "aws_iam_role_policy" "agent_sts" {
+  name   = "slipway"
+  role   = aws_iam_role.agent_sts.id
+  policy = data.aws_iam_policy_document.agent_bucket.json
+}
+
+data "aws_iam_policy_document" "host" {
+  for_each = {
+    coordinator = { parameter = var.secret_parameter, bucket = [data.aws_iam_policy_document.coordinator_bucket.json] }
+    agent       = { parameter = var.token_parameter, bucket = var.agent_sts ? [] : [data.aws_iam_policy_document.agent_bucket.json] }
+  }
+
+  source_policy_documents = each.value.bucket
 
   statement {
     sid       = "Package"

@@ -44,8 +44,9 @@ variables {
 }
 
 # This runs first, because coordinators keep the user data with which they were created.
-run "load_balancers" {
+run "load_balancers_and_agent_sts" {
   variables {
+    agent_sts = true
     api_load_balancer = {
       domain       = "ci.example.com", certificate_arn = "arn:aws:acm:eu-north-1:123456789012:certificate/api"
       client_cidrs = ["10.0.0.0/8"]
@@ -74,6 +75,14 @@ run "load_balancers" {
   assert {
     condition     = alltrue([for host in aws_instance.coordinator : strcontains(host.user_data, "public_url: \"https://ci.example.com\"\n")])
     error_message = "A coordinator does not know the public URL."
+  }
+  assert {
+    condition     = alltrue([for host in aws_instance.coordinator : strcontains(host.user_data, "\n  agent_sts: true\n  agent_role: ${output.agent_role}\nYAML\n")])
+    error_message = "A coordinator does not issue credentials to agents."
+  }
+  assert {
+    condition     = length(data.aws_iam_policy_document.host["agent"].source_policy_documents) == 0
+    error_message = "With agent_sts, the instance role still reaches logs and artifacts."
   }
 }
 
@@ -104,10 +113,18 @@ run "nothing_public" {
 # The audit, the snapshots and the mark of the cluster lie beside the tenants' folders.
 run "least_privilege" {
   assert {
-    condition = toset(flatten([for s in data.aws_iam_policy_document.host["agent"].statement : s.resources if s.sid == "Objects"])) == toset([
-      "${aws_s3_bucket.logs.arn}/fleet/*/t/*", "${aws_s3_bucket.logs.arn}/fleet/*/doctor/*",
+    condition = toset(flatten([for s in data.aws_iam_policy_document.agent_bucket.statement : s.resources if s.sid != "List"])) == toset([
+      for keys in ["t/*/r/*/*/*", "t/*/cache/*", "t/*/src/*", "doctor/*"] : "${aws_s3_bucket.logs.arn}/fleet/*/${keys}"
     ])
     error_message = "Agents get to more of the bucket than the runs' objects."
+  }
+  assert {
+    condition     = toset(flatten([for s in data.aws_iam_policy_document.agent_bucket.statement : one(s.condition).values if s.sid == "List"])) == toset(["fleet/*/t/*/r/*/*/*", "fleet/*/t/*/cache/*"])
+    error_message = "Agents can list more than attempts and caches."
+  }
+  assert {
+    condition     = length(data.aws_iam_policy_document.host["agent"].source_policy_documents) == 1
+    error_message = "Without agent_sts, the instance role cannot upload logs."
   }
   assert {
     condition     = !anytrue([for s in data.aws_iam_policy_document.host["agent"].statement : anytrue([for r in s.resources : strcontains(r, "slipway/secret")])])

@@ -39,6 +39,10 @@ store:
   prefix: fleet
   withhold_keys: true
   bucket_role: ${role}
+%{ if sts_role != "" ~}
+  agent_sts: true
+  agent_role: ${sts_role}
+%{ endif ~}
 YAML
 chown slipway:slipway /etc/slipway/coordinator.yaml
 systemctl enable --now slipway-coordinator

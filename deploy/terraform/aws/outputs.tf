@@ -42,3 +42,8 @@ output "bucket_role" {
   description = "The value of the coordinators' store.bucket_role"
   value       = aws_iam_role.buckets.arn
 }
+
+output "agent_role" {
+  description = "The value of the coordinators' store.agent_role"
+  value       = aws_iam_role.agent_sts.arn
+}

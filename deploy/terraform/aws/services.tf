@@ -62,7 +62,7 @@ data "aws_iam_policy_document" "hosting" {
   statement {
     sid       = "AssumeRoles"
     actions   = ["sts:AssumeRole"]
-    resources = concat([aws_iam_role.buckets.arn], var.service_role_arns)
+    resources = concat([aws_iam_role.buckets.arn, aws_iam_role.agent_sts.arn], var.service_role_arns)
   }
 }
 

@@ -122,3 +122,9 @@ variable "service_role_arns" {
   type        = list(string)
   default     = []
 }
+
+variable "agent_sts" {
+  description = "Give agents temporary S3 credentials for their pool's tenants, and remove the instance role's access to logs and artifacts. Read the README before you change it for a running cluster"
+  type        = bool
+  default     = false
+}

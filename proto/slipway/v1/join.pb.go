@@ -434,6 +434,7 @@ type KitStore struct {
 	AccessKey     string                 `protobuf:"bytes,6,opt,name=access_key,json=accessKey,proto3" json:"access_key,omitempty"`
 	SecretKey     string                 `protobuf:"bytes,7,opt,name=secret_key,json=secretKey,proto3" json:"secret_key,omitempty"`
 	SessionToken  string                 `protobuf:"bytes,8,opt,name=session_token,json=sessionToken,proto3" json:"session_token,omitempty"`
+	Temporary     bool                   `protobuf:"varint,9,opt,name=temporary,proto3" json:"temporary,omitempty"` // the agent uses StoreCredentialService instead of keys or its host's credentials
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -522,6 +523,13 @@ func (x *KitStore) GetSessionToken() string {
 		return x.SessionToken
 	}
 	return ""
+}
+
+func (x *KitStore) GetTemporary() bool {
+	if x != nil {
+		return x.Temporary
+	}
+	return false
 }
 
 type RenewRequest struct {
@@ -654,7 +662,7 @@ const file_slipway_v1_join_proto_rawDesc = "" +
 	"\bPoolInfo\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
-	"\x06shared\x18\x03 \x01(\bR\x06shared\"\xf0\x01\n" +
+	"\x06shared\x18\x03 \x01(\bR\x06shared\"\x8e\x02\n" +
 	"\bKitStore\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12\x16\n" +
@@ -666,7 +674,8 @@ const file_slipway_v1_join_proto_rawDesc = "" +
 	"access_key\x18\x06 \x01(\tR\taccessKey\x12\x1d\n" +
 	"\n" +
 	"secret_key\x18\a \x01(\tR\tsecretKey\x12#\n" +
-	"\rsession_token\x18\b \x01(\tR\fsessionToken\" \n" +
+	"\rsession_token\x18\b \x01(\tR\fsessionToken\x12\x1c\n" +
+	"\ttemporary\x18\t \x01(\bR\ttemporary\" \n" +
 	"\fRenewRequest\x12\x10\n" +
 	"\x03csr\x18\x01 \x01(\fR\x03csr\"2\n" +
 	"\rRenewResponse\x12!\n" +

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/slipway-ci/slipway/agent"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/localfile"
@@ -220,6 +221,9 @@ func keepJoined(dir string, kit, old *join.Kit, o joinOptions) error {
 		if err := localfile.Write(path, text, 0o600); err != nil {
 			return err
 		}
+	}
+	if err := agent.ForgetStoreCredentials(dir); err != nil { // they may be of another pool
+		return err
 	}
 	if err := kit.Save(filepath.Join(dir, CredentialsFile)); err != nil {
 		return err

@@ -54,6 +54,10 @@ type Settings struct {
 		Withhold  bool   `key:"withhold_keys"`
 
 		BucketRole string `key:"bucket_role"`
+
+		AgentSTS         bool          `key:"agent_sts"`
+		AgentRole        string        `key:"agent_role"`
+		AgentSTSDuration time.Duration `key:"agent_sts_duration"`
 	} `key:"store"`
 	Membership struct {
 		Voters    int           `key:"voters"`
@@ -130,8 +134,8 @@ func (f *Settings) check() error {
 			return ci.FieldErrorf(ci.Invalid, "seeds", "cannot use the seed %q: it must look like HOST:PORT, of another coordinator's gossip", seed)
 		}
 	}
-	if role := f.Store.BucketRole; role != "" && !(strings.HasPrefix(role, "arn:") && strings.Contains(role, ":role/")) {
-		return ci.FieldErrorf(ci.Invalid, "store.bucket_role", "invalid store.bucket_role %q: use the ARN of a role, such as arn:aws:iam::123456789012:role/buckets", role)
+	if err := f.checkRoles(); err != nil {
+		return err
 	}
 	if _, err := f.notifyNetworks(); err != nil {
 		return err
@@ -163,6 +167,20 @@ func (f *Settings) check() error {
 		return ci.FieldErrorf(ci.Invalid, "node_certificates", "cannot use node_certificates %s: it is from %s to %s", f.NodeCertificates, minCertificate, maxCertificate)
 	case f.BootstrapExpect < unsetExpect || f.BootstrapExpect > 7:
 		return ci.FieldErrorf(ci.Invalid, "bootstrap_expect", "cannot use bootstrap_expect %d: it is 1, 3 or 5, or 0 for a node that is added to a cluster", f.BootstrapExpect)
+	}
+	return nil
+}
+
+func (f *Settings) checkRoles() error {
+	for _, r := range []struct{ key, arn, example string }{
+		{"store.bucket_role", f.Store.BucketRole, "buckets"}, {"store.agent_role", f.Store.AgentRole, "agents"},
+	} {
+		if r.arn != "" && (!strings.HasPrefix(r.arn, "arn:") || !strings.Contains(r.arn, ":role/")) {
+			return ci.FieldErrorf(ci.Invalid, r.key, "invalid %s %q: use the ARN of a role, such as arn:aws:iam::123456789012:role/%s", r.key, r.arn, r.example)
+		}
+	}
+	if !f.Store.AgentSTS && (f.Store.AgentRole != "" || f.Store.AgentSTSDuration != 0) {
+		return ci.FieldErrorf(ci.Invalid, "store.agent_sts", "store.agent_role and store.agent_sts_duration need store.agent_sts: true; set it, or remove them")
 	}
 	return nil
 }
@@ -208,6 +226,7 @@ func (f *Settings) Config() coordinator.Config {
 		Fencing:   ci.Fencing{SelfFence: f.Agents.SelfFence, Grace: f.Agents.FenceGrace, LostAfter: f.Agents.LostAfterStop},
 	}
 	c.Retention.Caches, c.Retention.MaxCacheBytes = f.Retention.Caches, int64(f.Retention.MaxCaches)
+	c.AgentSTS, c.AgentRole, c.AgentSTSDuration = f.Store.AgentSTS, f.Store.AgentRole, f.Store.AgentSTSDuration
 	c.NotifyAllowNetworks, _ = f.notifyNetworks() // check has validated them
 	if f.RaftMultiplier > 1 {
 		c.Profile = consensus.Region().Times(f.RaftMultiplier)

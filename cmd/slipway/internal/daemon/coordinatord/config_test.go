@@ -77,6 +77,8 @@ func TestCoordinatorSettingsRefused(t *testing.T) {
 		"unknown below":    {"store: { bucket: b, buckket: c }\n", nil, ":1:21: unknown key store.buckket"},
 		"no bucket":        {"zone: z\n", nil, "store.bucket"},
 		"odd path style":   {"store: { bucket: b, path_style: yes }\n", nil, "store.path_style"},
+		"role without STS": {good, []string{"store.agent_role=arn:aws:iam::1:role/a"}, "need store.agent_sts: true"},
+		"odd agent role":   {good, []string{"store.agent_sts=true", "store.agent_role=agents"}, "ARN of a role"},
 		"odd seed":         {good + "seeds: [nowhere]\n", nil, `"nowhere"`},
 		"odd listen":       {good, []string{"node_listen=7071"}, "node_listen"},
 		"two voters":       {good, []string{"membership.voters=2"}, "1, 3, 5 or 7"},

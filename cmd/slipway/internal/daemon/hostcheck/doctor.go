@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -23,6 +24,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/join"
+	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/pki"
 )
 
@@ -110,7 +112,22 @@ func doctorAgent(ctx context.Context, data string) ([]doctor.Finding, error) {
 	for _, at := range kit.Coordinators {
 		found = append(found, doctor.Coordinator(ctx, at.Address, identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP))...)
 	}
-	return append(found, doctor.Bucket(ctx, agent.Bucket(kit.Store), fmt.Sprintf("%s/%s", kit.Store.Prefix, kit.Cluster))), nil
+	return append(found, checkBucket(ctx, s.DataDir, kit)), nil
+}
+
+// checkBucket uses the same credentials as the agent.
+func checkBucket(ctx context.Context, dir string, kit *join.Kit) doctor.Finding {
+	bucket, prefix := agent.Bucket(kit.Store), fmt.Sprintf("%s/%s", kit.Store.Prefix, kit.Cluster)
+	if bucket.CredentialsFile = agent.StoreCredentialsFile(dir, kit.Store); bucket.CredentialsFile == "" {
+		return doctor.Bucket(ctx, bucket, prefix)
+	}
+	if _, err := os.Stat(bucket.CredentialsFile); errors.Is(err, fs.ErrNotExist) {
+		return doctor.Finding{
+			Check: "S3", State: doctor.Warn, Found: "not checked: the agent has not received its temporary credentials yet",
+			Do: "start the agent; if it is running, see `slipway cluster status`",
+		}
+	}
+	return doctor.Bucket(ctx, bucket, logpath.ProbeRoot(logpath.Scheme+bucket.Bucket+"/"+prefix, kit.Pool.Tenant))
 }
 
 // doctorCoordinator looks at a coordinator's host.
