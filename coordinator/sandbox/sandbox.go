@@ -154,6 +154,9 @@ func (w *worker) deploy(ctx context.Context, s *state.Sandbox, b state.SandboxBu
 	if settings == nil || !w.Releases.BuiltBy(run, file) {
 		return nil
 	}
+	if err := w.reviewed(ctx, run, s.PullRequest, key); err != nil {
+		return err
+	}
 	if err := admit(w.Store.View(), s.Tenant, key); err != nil {
 		return err
 	}
@@ -179,8 +182,33 @@ func target(file *service.File, pullRequest int) (service.Key, *service.Sandbox)
 	return service.Key{}, nil
 }
 
-// admit checks a key. The pull request's own file chose it, so it must not lead unreviewed
-// code to an environment in which the service receives promotions and their secrets.
+// reviewed checks that the default branch's service file gives the pull request the same key
+// as its own file. The key selects the secrets, hosts and IAM role that unreviewed code gets.
+// The base branch would not do: a pull request's author can push any base for it.
+func (w *worker) reviewed(ctx context.Context, run *ci.Run, pullRequest int, k service.Key) error {
+	v := w.Store.View()
+	repo := v.Repo(w.id)
+	if repo == nil {
+		return ci.Errorf(ci.NotFound, "the repository is no longer linked")
+	}
+	var file *service.File
+	if head := v.Head(w.id, forge.BranchPrefix+repo.DefaultBranch); head.Open() {
+		at := *run
+		at.Source = ci.Source{Repo: repo.URL, SHA: head.Commit, Ref: head.Ref, Branch: repo.DefaultBranch}
+		var err error
+		if file, err = w.Releases.ServiceFile(ctx, &at); err != nil {
+			return fmt.Errorf("on branch %s: %w", repo.DefaultBranch, err)
+		}
+	}
+	if allowed, _ := target(file, pullRequest); allowed != k {
+		return ci.Errorf(ci.Forbidden, "the service file on branch %s has no sandboxes of %s in environment %s; merge that setting first",
+			repo.DefaultBranch, k.Service, k.Environment)
+	}
+	return nil
+}
+
+// admit checks a key. It must not lead unreviewed code to an environment in which the
+// service receives promotions and their secrets.
 func admit(v *state.View, tenant ci.TenantID, k service.Key) error {
 	if v.Environment(k.Environment) == nil {
 		return ci.Errorf(ci.NotFound, "there is no environment %q; an administrator can create it with `slipway env create %s`", k.Environment, k.Environment)

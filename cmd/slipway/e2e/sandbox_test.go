@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -43,6 +44,7 @@ func sandboxProject(t *testing.T, files map[string]string) *project {
 	p.f.must("env", "create", "beta")
 	p.f.must("env", "create", "sandbox")
 	files[".slipway/build.yaml"] = sandboxBuild
+	maps.Copy(files, sandboxedService("main", "1h", ""))
 	p.push("main", files)
 	return p
 }
@@ -103,6 +105,18 @@ func TestE2ESandbox(t *testing.T) {
 	commit = p.push("change", sandboxedService("two", "1h", "  prot: 80"))
 	if s := p.awaitStatus(commit, status, "failure"); !strings.Contains(s.Description, "unknown key prot") {
 		t.Errorf("an invalid service file reports %+v", s)
+	}
+
+	// The pull request cannot choose another environment, or reach one as another service.
+	for _, edit := range []*strings.Replacer{
+		strings.NewReplacer("sandbox: {", "beta: {", "peers_from: beta, ", ""),
+		strings.NewReplacer("service: api", "service: other"),
+	} {
+		files := sandboxedService("moved", "1h", "")
+		files[".slipway/service.yaml"] = edit.Replace(files[".slipway/service.yaml"])
+		if s := p.awaitStatus(p.push("change", files), status, "failure"); !strings.Contains(s.Description, "on branch main has no sandboxes") {
+			t.Errorf("a sandbox that the default branch does not declare reports %+v", s)
+		}
 	}
 
 	p.host.ClosePullRequest(t, p.repo, number)
