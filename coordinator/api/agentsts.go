@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,17 +13,27 @@ import (
 // maxListedAgents is the number of agents that a warning names.
 const maxListedAgents = 5
 
-// agentSTSWarnings reports why agents get no temporary S3 credentials.
-func (a *API) agentSTSWarnings() (warnings []string) {
+// stsWarnings reports that this node cannot issue S3 credentials. Only operators see the cause.
+func (a *API) stsWarnings(ctx context.Context) []string {
 	if a.cfg.AgentSTSProblem == nil {
 		return nil
 	}
-	if err := a.cfg.AgentSTSProblem(); err != nil {
-		warnings = append(warnings, fmt.Sprintf("coordinator %s cannot issue S3 credentials to agents, whose uploads wait once their credentials expire: %v", a.cfg.Info.Node, err))
+	err := a.cfg.AgentSTSProblem()
+	if err == nil {
+		return nil
 	}
+	what := "coordinator " + a.cfg.Info.Node + " cannot issue S3 credentials to agents, whose uploads wait once their credentials expire"
+	if a.cfg.Caller(ctx).Tenant == "" {
+		what += ": " + err.Error()
+	}
+	return []string{what}
+}
+
+// oldAgentWarnings names the agents that cannot use temporary S3 credentials.
+func (a *API) oldAgentWarnings() (warnings []string) {
 	v := a.cfg.Store.View()
-	if v.Level() < state.CapabilityLevel {
-		return warnings
+	if a.cfg.AgentSTSProblem == nil || v.Level() < state.CapabilityLevel {
+		return nil
 	}
 	var old []string
 	for _, agent := range v.Agents() {

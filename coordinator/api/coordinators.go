@@ -57,9 +57,10 @@ func (s clusterService) GetCluster(ctx context.Context, _ *pb.GetClusterRequest)
 	}
 	if s.a.cfg.Caller(ctx).Tenant == "" {
 		res.Warnings = append(res.Warnings, s.a.securityWarnings()...)
-		res.Warnings = append(res.Warnings, s.a.agentSTSWarnings()...)
+		res.Warnings = append(res.Warnings, s.a.oldAgentWarnings()...)
 	}
 	res.Warnings = append(res.Warnings, s.a.bucketWarnings(ctx)...)
+	res.Warnings = append(res.Warnings, s.a.stsWarnings(ctx)...)
 	return res, nil
 }
 

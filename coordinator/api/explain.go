@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -89,7 +90,7 @@ func (a *API) ExplainStep(ctx context.Context, req *pb.ExplainStepRequest) (*pb.
 		return nil, err
 	}
 	c := a.runContext(ctx, v)
-	return &pb.ExplainStepResponse{Step: wire.Step(r, s, c), Explanation: append(a.explain(r, s, c), a.bucketWarnings(ctx)...)}, nil
+	return &pb.ExplainStepResponse{Step: wire.Step(r, s, c), Explanation: slices.Concat(a.explain(r, s, c), a.bucketWarnings(ctx), a.stsWarnings(ctx))}, nil
 }
 
 // bucketWarnings reports an outage of the bucket. Only operators see the cause.

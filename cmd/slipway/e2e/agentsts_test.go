@@ -134,6 +134,9 @@ func checkAgentSTS(t *testing.T, store objectstore.Config, expiry bool) {
 			out := status()
 			return strings.Contains(out, warning) && strings.Contains(out, "supports AssumeRole")
 		})
+		if out := f.must("step", "why", long.ID+"/s").stdout; !strings.Contains(out, warning) {
+			t.Errorf("step why:\n%s", out)
+		}
 		c.eventually("the agent says why uploads wait", func() bool {
 			log, _ := os.ReadFile(h.log)
 			return strings.Contains(string(log), "no valid temporary S3 credentials: they expired")
