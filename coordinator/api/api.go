@@ -238,7 +238,10 @@ func (a *API) render(ctx context.Context, v *state.View, r *ci.Run) *pb.Run {
 }
 
 func (a *API) runContext(ctx context.Context, v *state.View) wire.RunContext {
-	why := a.whys(ctx)
+	return a.explainedContext(v, a.whys(ctx))
+}
+
+func (a *API) explainedContext(v *state.View, why func(ci.RunID, string) (ci.WaitReason, bool)) wire.RunContext {
 	var of *ci.Run
 	var pending func(string) []string
 	return wire.RunContext{

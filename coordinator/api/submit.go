@@ -56,7 +56,12 @@ func (a *API) submit(ctx context.Context, file string, warnings []*pb.Problem, r
 		return nil, ci.Errorf(ci.NotFound, "the idempotency key %q belongs to run %s, which is not here any more", req.Key, made)
 	}
 	warnings = append(warnings, secretWarnings(v, r, file)...)
-	return &pb.SubmitRunResponse{Run: a.render(ctx, v, r), Warnings: warnings, Existed: res.Existed}, nil
+	explain := a.whys(ctx)
+	if !res.Existed {
+		// The scheduler has rarely seen a new run yet, and an explanation searches the fleet.
+		explain = func(ci.RunID, string) (ci.WaitReason, bool) { return ci.WaitReason{}, false }
+	}
+	return &pb.SubmitRunResponse{Run: wire.Run(r, a.explainedContext(v, explain)), Warnings: warnings, Existed: res.Existed}, nil
 }
 
 const (

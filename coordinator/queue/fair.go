@@ -22,7 +22,7 @@ type Item struct {
 	Priority int
 }
 
-func (i Item) less(o Item) bool {
+func (i *Item) less(o *Item) bool {
 	if c := cmp.Or(cmp.Compare(o.Priority, i.Priority), cmp.Compare(i.Since, o.Since)); c != 0 {
 		return c < 0
 	}
@@ -35,7 +35,9 @@ type laneKey struct {
 	class  string
 }
 
-type lane = btree.BTreeG[Item]
+type lane = btree.BTreeG[*Item]
+
+func (i *Item) lane() laneKey { return laneKey{i.Tenant, i.Class} }
 
 // Fair is the waiting line. Between tenants it is start-time fair queuing
 // (Goyal, Vin and Cheng, 1996): a tenant's clock advances by what it is
@@ -44,58 +46,56 @@ type lane = btree.BTreeG[Item]
 // incremental: nothing is ever sorted.
 type Fair struct {
 	lanes  map[laneKey]*lane
-	where  map[ci.AttemptID]laneKey
-	since  map[ci.AttemptID]Item
+	items  map[ci.AttemptID]*Item
 	clocks map[ci.TenantID]float64
 	now    float64 // the start of the latest turn
 }
 
 // NewFair returns an empty line.
 func NewFair() *Fair {
-	return &Fair{
-		lanes: map[laneKey]*lane{}, where: map[ci.AttemptID]laneKey{},
-		since: map[ci.AttemptID]Item{}, clocks: map[ci.TenantID]float64{},
-	}
+	return &Fair{lanes: map[laneKey]*lane{}, items: map[ci.AttemptID]*Item{}, clocks: map[ci.TenantID]float64{}}
 }
 
 // Len returns how many items wait.
-func (f *Fair) Len() int { return len(f.where) }
+func (f *Fair) Len() int { return len(f.items) }
 
 // Has reports whether the attempt waits.
-func (f *Fair) Has(id ci.AttemptID) bool { _, ok := f.where[id]; return ok }
+func (f *Fair) Has(id ci.AttemptID) bool { return f.items[id] != nil }
 
 // Item returns a waiting item.
-func (f *Fair) Item(id ci.AttemptID) (Item, bool) { i, ok := f.since[id]; return i, ok }
+func (f *Fair) Item(id ci.AttemptID) (Item, bool) {
+	if item := f.items[id]; item != nil {
+		return *item, true
+	}
+	return Item{}, false
+}
 
 // Add puts an item in line. One that waits already keeps its place.
 func (f *Fair) Add(item Item) {
 	if f.Has(item.Attempt) {
 		return
 	}
-	key := laneKey{item.Tenant, item.Class}
-	l := f.lanes[key]
+	l := f.lanes[item.lane()]
 	if l == nil {
-		l = btree.NewBTreeG(Item.less)
-		f.lanes[key] = l
+		l = btree.NewBTreeGOptions((*Item).less, btree.Options{NoLocks: true})
+		f.lanes[item.lane()] = l
 	}
-	l.Set(item)
-	f.where[item.Attempt] = key
-	f.since[item.Attempt] = item
+	l.Set(&item)
+	f.items[item.Attempt] = &item
 }
 
 // Remove takes an item out without a charge.
 func (f *Fair) Remove(id ci.AttemptID) {
-	key, ok := f.where[id]
-	if !ok {
+	item := f.items[id]
+	if item == nil {
 		return
 	}
-	l := f.lanes[key]
-	l.Delete(f.since[id])
+	l := f.lanes[item.lane()]
+	l.Delete(item)
 	if l.Len() == 0 {
-		delete(f.lanes, key)
+		delete(f.lanes, item.lane())
 	}
-	delete(f.where, id)
-	delete(f.since, id)
+	delete(f.items, id)
 }
 
 // Charge takes an item out and advances its tenant's clock.
@@ -124,11 +124,11 @@ func (f *Fair) Pass(take func(Item) bool) {
 			heap.Fix(&line, 0)
 			continue
 		}
-		if !take(next.head) {
+		if !take(*next.head) {
 			heap.Pop(&line)
 			continue
 		}
-		f.Charge(next.head)
+		f.Charge(*next.head)
 		l := f.lanes[next.key]
 		if l == nil {
 			heap.Pop(&line)
@@ -145,7 +145,7 @@ func (f *Fair) turnOf(t ci.TenantID) float64 { return max(f.clocks[t], f.now) }
 // turn is a lane with what is first in it.
 type turn struct {
 	key  laneKey
-	head Item
+	head *Item
 	at   float64
 }
 
@@ -176,7 +176,7 @@ func (f *Fair) Ahead(id ci.AttemptID) int {
 		return 0
 	}
 	n := 0
-	f.lanes[f.where[id]].Scan(func(other Item) bool {
+	f.lanes[f.items[id].lane()].Scan(func(other *Item) bool {
 		if other.Attempt == id {
 			return false
 		}

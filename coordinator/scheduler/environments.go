@@ -39,10 +39,10 @@ func (h *Host) hosts(environment string) bool {
 }
 
 // anyQueue reports whether the step runs in an environment and names no queue.
-func (n Need) anyQueue() bool { return n.Environment != "" && n.Queue == "" }
+func (n *Need) anyQueue() bool { return n.Environment != "" && n.Queue == "" }
 
 // excludedBy returns an environment that keeps a step off this host, or nil.
-func (h *Host) excludedBy(n Need) *service.Environment {
+func (h *Host) excludedBy(n *Need) *service.Environment {
 	for _, e := range h.environments() {
 		if e.Reserved && e.Name != n.Environment || n.Host && e.Shields(h.Pool.Name) {
 			return e

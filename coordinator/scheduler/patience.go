@@ -43,7 +43,7 @@ func passes(s *ci.StepRun, session func(ci.AgentID) uint64) (all []Pass) {
 }
 
 // passed reports whether the host is passed over for the step.
-func (f *Fleet) passed(n Need, h *Host) bool {
+func (f *Fleet) passed(n *Need, h *Host) bool {
 	for _, p := range n.Passes {
 		if p.Agent == h.Agent.ID && p.Session == h.Agent.Incarnation && p.Until > f.now {
 			f.wake(p.Until)
@@ -68,6 +68,8 @@ const (
 	keepFor  = 10 * time.Minute
 	mostKeep = time.Hour
 	keepPart = 10
+	// keepEvery is how often a pass may search the fleet for agents to keep.
+	keepEvery = time.Second
 )
 
 // keep is an agent that is kept free for a waiting attempt, or was.
@@ -85,12 +87,12 @@ func (t *term) honor(f *Fleet) {
 		case w == nil:
 			delete(t.keeps, id)
 		case f.now < k.until:
-			i := slices.IndexFunc(f.hosts, func(h *Host) bool { return h.Agent.ID == k.agent })
-			if i < 0 || !f.open(w.need, f.hosts[i]) {
+			i, found := f.find(k.agent)
+			if n := w.need(); !found || !f.open(&n, f.hosts[i]) {
 				delete(t.keeps, id) // it is of no use any more; another may be
 				continue
 			}
-			f.hosts[i].Kept = id
+			f.keep(f.hosts[i], id)
 			f.wake(k.until)
 		default: // it rests
 		}
@@ -98,20 +100,22 @@ func (t *term) honor(f *Fleet) {
 }
 
 // keepFree has an agent kept free for a step that was refused, if it is time for that.
-func (t *term) keepFree(id ci.AttemptID, w *waiting, f *Fleet) {
-	length, due := keepFor, max(w.since, w.notBefore).Add(patience)
+func (t *term) keepFree(w *waiting, n Need, f *Fleet) {
+	id := w.attempt.ID
+	length, due := keepFor, max(w.attempt.QueuedSince, w.attempt.NotBefore).Add(patience)
 	if old := t.keeps[id]; old != nil {
 		length, due = min(old.length+keepFor, mostKeep), old.until.Add(3*old.length)
 	}
-	if f.now < due {
+	if due = max(due, t.nextKeep); f.now < due {
 		f.wake(due)
 		return
 	}
+	t.searched = true
 	active := 0
 	for _, k := range t.keeps {
 		if f.now < k.until {
 			active++
-			if k.tenant == w.tenant {
+			if k.tenant == n.Tenant {
 				return
 			}
 		}
@@ -119,19 +123,21 @@ func (t *term) keepFree(id ci.AttemptID, w *waiting, f *Fleet) {
 	if active > 0 && active >= len(f.hosts)/keepPart {
 		return
 	}
-	if best := f.nearest(w.need); best != nil {
-		k := &keep{tenant: w.tenant, agent: best.Agent.ID, length: length, until: f.now.Add(length)}
-		t.keeps[id], best.Kept = k, id
+	if best := f.nearest(n); best != nil {
+		k := &keep{tenant: n.Tenant, agent: best.Agent.ID, length: length, until: f.now.Add(length)}
+		t.keeps[id] = k
+		f.keep(best, id)
 		f.wake(k.until)
 	}
 }
 
 // nearest returns the agent that lacks least of what a step needs; nil where the end of
 // one other step may be enough, for then the step's turn comes.
-func (f *Fleet) nearest(n Need) (best *Host) {
+func (f *Fleet) nearest(need Need) (best *Host) {
+	n := &need
 	least := 0.0
 	for _, h := range f.hosts {
-		if !h.matches(n) || !f.open(n, h) {
+		if !f.open(n, h) || !h.matches(n) {
 			continue
 		}
 		held := int64(max(h.Agent.Slots-h.Slots, 1))

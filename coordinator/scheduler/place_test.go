@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/slipway-ci/slipway/coordinator/queue"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -125,14 +124,18 @@ func BenchmarkPass(b *testing.B) {
 		}
 	}
 	t := newTerm()
+	t.learn(store.View(), state.Changes{All: true})
 	for i := range 2000 {
-		id := ci.AttemptID(fmt.Sprintf("w%04d", i))
-		n := Need{Attempt: id, Tenant: ci.TenantID(fmt.Sprintf("t%d", i%300)), Executor: "process", Queue: "default", Resources: ci.Resources{MilliCPU: 9000 + int64(i)}}
-		w := &waiting{run: "r", stepName: stepName{tenant: n.Tenant, step: string(id)}, need: n, class: n.class()}
-		t.waiting[id] = w
-		t.fair.Add(queue.Item{Attempt: id, Tenant: n.Tenant, Class: w.class, Since: ci.ClusterTime(i)})
+		id := fmt.Sprintf("w%04d", i)
+		a := &ci.Attempt{ID: ci.AttemptID(id), State: ci.AttemptQueued, Resources: ci.Resources{MilliCPU: 9000 + int64(i)}}
+		t.learnRun(store.View(), ci.RunID(id), &ci.Run{
+			ID: ci.RunID(id), Tenant: ci.TenantID(fmt.Sprintf("t%d", i%300)), Steps: []*ci.StepRun{{ID: "s", Attempts: []*ci.Attempt{a}}},
+			Workflow: &ci.Workflow{Steps: []ci.Step{{ID: "s", Executor: "process", Queue: "default"}}},
+		})
 	}
+	t.ready(0)
 	for b.Loop() {
+		t.settled = false
 		if placed, _ := t.pass(store.View(), 0); len(placed) > 0 {
 			b.Fatal("a place for what fits nowhere")
 		}

@@ -17,7 +17,7 @@ const (
 // quotas tracks the tenants' usage during one pass.
 type quotas struct {
 	view *state.View
-	used map[ci.TenantID]ci.Quota // nil until a tenant with a quota waits
+	used map[ci.TenantID]ci.Quota // of the tenants whose steps this pass has placed
 }
 
 func (q *quotas) limit(tenant ci.TenantID) ci.Quota {
@@ -53,12 +53,9 @@ func (q *quotas) exceeded(n Need) (WhyNot, bool) {
 	if limit == (ci.Quota{}) {
 		return WhyNot{}, false
 	}
-	if q.used == nil {
-		q.used = q.view.Usage()
-	}
-	used := q.used[n.Tenant]
+	used := q.usage(n.Tenant)
 	after := used.With(n.Resources)
-	raise := fmt.Sprintf("an administrator can raise it with `slipway tenant quota %s", n.Tenant)
+	raise := "an administrator can raise it with `slipway tenant quota " + string(n.Tenant)
 	why := WhyNot{Code: ci.WaitTenantQuota}
 	switch {
 	case limit.MilliCPU > 0 && n.Resources.MilliCPU > limit.MilliCPU:
@@ -84,9 +81,17 @@ func (q *quotas) exceeded(n Need) (WhyNot, bool) {
 
 // charge counts a step that this pass has placed.
 func (q *quotas) charge(n Need) {
-	if q.used != nil {
-		q.used[n.Tenant] = q.used[n.Tenant].With(n.Resources)
+	if q.used == nil {
+		q.used = map[ci.TenantID]ci.Quota{}
 	}
+	q.used[n.Tenant] = q.usage(n.Tenant).With(n.Resources)
+}
+
+func (q *quotas) usage(tenant ci.TenantID) ci.Quota {
+	if used, ok := q.used[tenant]; ok {
+		return used
+	}
+	return q.view.UsageOf(tenant)
 }
 
 func cpus(milli int64) string {

@@ -138,8 +138,8 @@ func TestAssignsAndExplains(t *testing.T) {
 			}
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			if n := len(s.term.byRun); n != 0 {
-				t.Errorf("%d runs are kept of which nothing waits", n)
+			if n := len(s.term.byStep) + len(s.term.lanes); n != 0 {
+				t.Errorf("%d steps and lanes are kept although nothing waits", n)
 			}
 		})
 	})
@@ -227,15 +227,15 @@ func TestWhatWaitsStays(t *testing.T) {
 		term.learnRun(state.New().View(), "r", run)
 	}
 	change(1, &ci.Attempt{ID: "1b", State: ci.AttemptQueued, Want: ci.WantCancel})
-	if term.waiting["1a"] != before || term.waiting["1b"] != nil || term.fair.Len() != 1 || len(term.byRun["r"]) != 1 {
-		t.Errorf("after a cancel %d wait: %v", term.fair.Len(), term.byRun)
+	if term.waiting["1a"] != before || term.waiting["1b"] != nil || term.fair.Len() != 1 || len(term.byStep) != 1 {
+		t.Errorf("after a cancel %d wait: %v", term.fair.Len(), term.byStep)
 	}
 	change(0, run.Steps[0].Last(), &ci.Attempt{ID: "2a", State: ci.AttemptQueued})
-	if term.waiting["1a"] != nil || term.waiting["2a"] == nil || term.byRun["r"]["a"] != "2a" {
-		t.Errorf("a new attempt does not take the old one's place: %v", term.byRun)
+	if term.waiting["1a"] != nil || term.waiting["2a"] == nil || term.byStep[stepKey{"r", "a"}] != term.waiting["2a"] {
+		t.Errorf("a new attempt does not take the old one's place: %v", term.byStep)
 	}
 	term.learnRun(state.New().View(), "r", nil)
-	if len(term.waiting) != 0 || len(term.seen) != 0 || len(term.byRun) != 0 || len(term.paused) != 0 || term.fair.Len() != 0 {
+	if len(term.waiting) != 0 || len(term.seen) != 0 || len(term.byStep)+len(term.lanes) != 0 || len(term.paused) != 0 || term.fair.Len() != 0 {
 		t.Errorf("a run that is gone has %d waiting", len(term.waiting))
 	}
 }

@@ -90,9 +90,11 @@ func (t *tables) sum(old, r *ci.Run) share {
 				continue
 			}
 			t.reserve(old.Steps[i], -1)
+			d.hold(old.Steps[i], -1)
 			d.bytes += stepWeight(s) - stepWeight(old.Steps[i])
 		}
 		t.reserve(s, 1)
+		d.hold(s, 1)
 	}
 	t.give(r.Tenant, d)
 	return d
@@ -104,7 +106,20 @@ func (t *tables) give(id ci.TenantID, d share) {
 		return
 	}
 	s, _ := t.shares.get(id)
-	t.shares.put(id, share{s.waiting + d.waiting, s.bytes + d.bytes})
+	t.shares.put(id, share{s.waiting + d.waiting, s.bytes + d.bytes, ci.Quota{
+		Running: s.held.Running + d.held.Running, MilliCPU: s.held.MilliCPU + d.held.MilliCPU, Memory: s.held.Memory + d.held.Memory,
+	}})
+}
+
+// hold adds what a step's attempts count towards their tenant's quota, or subtracts it.
+func (d *share) hold(s *ci.StepRun, sign int) {
+	for _, a := range s.Attempts {
+		if held(a) {
+			d.held.Running += sign
+			d.held.MilliCPU += int64(sign) * a.Resources.MilliCPU
+			d.held.Memory += int64(sign) * a.Resources.Memory
+		}
+	}
 }
 
 // reserve adds what a step's attempts hold to their agents, or takes it away.

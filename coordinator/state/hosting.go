@@ -13,6 +13,7 @@ import (
 const (
 	EnvironmentsTable = "environment"
 	HostsTable        = "host"
+	PoolsTable        = "pool"
 	ReleasesTable     = "release"
 )
 

@@ -161,7 +161,7 @@ func TestRestoreKeepsRunningServices(t *testing.T) {
 		t.Fatal(err)
 	}
 	v := w.s.View()
-	if s := v.Service(apiKey); s.Current != 2 || w.currentSecret() != "new" || v.Load(agent).Resources.Memory != 2 || v.Usage()["shop"].Memory != 2 {
+	if s := v.Service(apiKey); s.Current != 2 || w.currentSecret() != "new" || v.Load(agent).Resources.Memory != 2 || v.UsageOf("shop").Memory != 2 {
 		t.Errorf("after the restore: %+v, secret %q, load %+v", s, w.currentSecret(), v.Load(agent))
 	}
 }

@@ -177,7 +177,14 @@ func checkDerived(v *View) error {
 	var active, liveRefs []string
 	v.t.runs.scan(func(_ ci.RunID, r *ci.Run) bool {
 		s := shares[r.Tenant]
-		shares[r.Tenant] = share{s.waiting + waitingSteps(r), s.bytes + v.Weight(r)}
+		for _, step := range r.Steps {
+			for _, a := range step.Attempts {
+				if held(a) {
+					s.held = s.held.With(a.Resources)
+				}
+			}
+		}
+		shares[r.Tenant] = share{s.waiting + waitingSteps(r), s.bytes + v.Weight(r), s.held}
 		if !quiet(r) {
 			active = append(active, string(r.ID))
 		}

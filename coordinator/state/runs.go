@@ -22,7 +22,8 @@ func (o *CreateRun) apply(x *tx) error {
 		}
 		return ci.Errorf(ci.Conflict, "there is another run %s already", o.Run.ID)
 	}
-	if _, ok := x.t.tenants.get(o.Run.Tenant); !ok {
+	tenant, ok := x.t.tenants.get(o.Run.Tenant)
+	if !ok {
 		return ci.FieldErrorf(ci.NotFound, "tenant", "there is no tenant %q", o.Run.Tenant)
 	}
 	w, ok := x.t.workflows.get(o.Run.WorkflowHash)
@@ -35,6 +36,7 @@ func (o *CreateRun) apply(x *tx) error {
 		}
 	}
 	r := x.newRun(&o.Run, w.Workflow)
+	r.Tenant, r.WorkflowHash = tenant.ID, w.Hash // equal strings, but shared by all runs
 	if err := x.room(r.Tenant, waitingSteps(r)); err != nil {
 		return err
 	}

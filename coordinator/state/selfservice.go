@@ -182,20 +182,11 @@ func describeLimits(q ci.Quota, maxQueued int) string {
 	return "at most " + strings.Join(parts, ", ")
 }
 
-// Usage returns what each tenant's attempts and service instances hold on agents.
-func (v *View) Usage() map[ci.TenantID]ci.Quota {
-	used := map[ci.TenantID]ci.Quota{}
-	v.t.hosted.scan(func(tenant ci.TenantID, r ci.Resources) bool {
-		if r != (ci.Resources{}) {
-			used[tenant] = ci.Quota{MilliCPU: r.MilliCPU, Memory: r.Memory}
-		}
-		return true
-	})
-	v.t.runs.indexes[runsLive].ascend("", func(s string) bool {
-		p := split(s)
-		r := v.Run(ci.RunID(p[1]))
-		used[r.Tenant] = used[r.Tenant].With(r.Step(p[2]).Attempt(ci.AttemptID(p[3])).Resources)
-		return true
-	})
-	return used
+// UsageOf returns what a tenant's attempts and service instances hold on agents.
+func (v *View) UsageOf(tenant ci.TenantID) ci.Quota {
+	s, _ := v.t.shares.get(tenant)
+	instances, _ := v.t.hosted.get(tenant)
+	s.held.MilliCPU += instances.MilliCPU
+	s.held.Memory += instances.Memory
+	return s.held
 }

@@ -112,9 +112,9 @@ var registry = []registeredTable{
 		events: (*recorder).token,
 	}),
 	register(tableSpec[string, *ci.Pool]{
-		name: "pool", field: func(t *tables) **table[string, *ci.Pool] { return &t.pools },
+		name: PoolsTable, field: func(t *tables) **table[string, *ci.Pool] { return &t.pools },
 		less: cmp.Less[string], key: func(r *ci.Pool) string { return r.Name },
-		survivesRestore: true,
+		watched: true, survivesRestore: true,
 	}),
 	register(tableSpec[ci.TokenID, *ci.JoinToken]{
 		name: "join", field: func(t *tables) **table[ci.TokenID, *ci.JoinToken] { return &t.joins },

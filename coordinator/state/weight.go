@@ -5,8 +5,9 @@ import "github.com/slipway-ci/slipway/shared/ci"
 // share is what a tenant has of the state. The state lies in the memory of every
 // coordinator, so nobody may have all of it.
 type share struct {
-	waiting int // steps
-	bytes   int // of its runs, about
+	waiting int      // steps
+	bytes   int      // of its runs, about
+	held    ci.Quota // by its attempts, from their assignment to their end
 }
 
 // rowBytes is about what a step takes without its texts, and so does an attempt.

@@ -1,0 +1,240 @@
+package scheduler
+
+import (
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/queue"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/expr"
+)
+
+// term is what the scheduler derives from the state during one term of leadership.
+type term struct {
+	fleet   *Fleet
+	fair    *queue.Fair
+	lanes   map[laneKey]*lane
+	waiting map[ci.AttemptID]*waiting
+	byStep  map[stepKey]*waiting
+	seen    map[ci.RunID][]*ci.StepRun // steps as they were last read; a change replaces a step
+	tenants map[ci.TenantID]*ci.Tenant // likewise
+	paused  map[ci.AttemptID]bool      // not in the queue yet
+	warm    map[stepName]ci.AgentID
+	caches  cacheIndex
+	keeps   map[ci.AttemptID]*keep
+	// searched is set when the current pass looks for an agent to keep; none does before nextKeep.
+	searched bool
+	nextKeep ci.ClusterTime
+	passes   uint64
+	// settled means that another pass would place nothing unless a host improves or time passes.
+	settled bool
+
+	session func(ci.AgentID) uint64 // that an agent has now
+	log     *slog.Logger
+}
+
+// waiting is a queued attempt. What it shares with others is in its lane, because there
+// can be hundreds of thousands.
+type waiting struct {
+	stepKey
+	lane     *lane
+	attempt  *ci.Attempt
+	workflow *ci.Workflow
+	def      *ci.Step
+	avoid    []ci.AgentID
+	caches   []cacheUse
+	priority int
+}
+
+type stepKey struct {
+	run  ci.RunID
+	step string
+}
+
+// stepName is what a step is called in every run of its workflow.
+type stepName struct {
+	tenant         ci.TenantID
+	workflow, step string
+}
+
+// maxWarm bounds what is remembered of where steps ran.
+const maxWarm = 100_000
+
+func newTerm() *term {
+	return &term{
+		fleet: &Fleet{}, fair: queue.NewFair(), lanes: map[laneKey]*lane{}, waiting: map[ci.AttemptID]*waiting{}, byStep: map[stepKey]*waiting{},
+		seen: map[ci.RunID][]*ci.StepRun{}, tenants: map[ci.TenantID]*ci.Tenant{}, paused: map[ci.AttemptID]bool{},
+		warm: map[stepName]ci.AgentID{}, keeps: map[ci.AttemptID]*keep{}, caches: cacheIndex{},
+	}
+}
+
+// need returns what the attempt asks of an agent, before its tenant's quota and grants apply.
+func (w *waiting) need() Need {
+	n := w.lane.need
+	n.Attempt, n.Resources, n.Avoid = w.attempt.ID, w.attempt.Resources, w.avoid
+	return n
+}
+
+// learn reads what changed.
+func (t *term) learn(v *state.View, c state.Changes) {
+	t.learnFleet(v, c)
+	if c.All {
+		clear(t.seen)
+		for key := range t.byStep {
+			t.drop(key)
+		}
+		v.ActiveRuns(func(r *ci.Run) bool { t.learnRun(v, r.ID, r); return true })
+		return
+	}
+	for _, id := range c.Runs {
+		t.learnRun(v, id, v.Run(id))
+	}
+	for _, id := range c.Tenants {
+		if row := v.Tenant(id); row != t.tenants[id] { // its grants or quota may have changed
+			t.tenants[id], t.settled = row, false
+			for key, l := range t.lanes {
+				l.blocked = l.blocked && key.tenant != id
+			}
+		}
+	}
+}
+
+func (t *term) learnFleet(v *state.View, c state.Changes) {
+	switch {
+	case c.All || slices.Contains(c.Tables, state.EnvironmentsTable) || slices.Contains(c.Tables, state.PoolsTable):
+		t.fleet, t.settled = NewFleet(v, t.fleet.now), false
+	case len(c.Services) > 0 || slices.Contains(c.Tables, state.HostsTable):
+		// Instances reserve capacity too, and a change does not name their agents.
+		t.fleet.refreshAll(v)
+		fallthrough
+	default:
+		t.fleet.refresh(v, c.Agents)
+	}
+}
+
+// relearn reads all steps of a run again, because a placement may not have been committed.
+func (t *term) relearn(v *state.View, id ci.RunID) {
+	if r := v.Run(id); r != nil {
+		delete(t.seen, id)
+		t.learnRun(v, id, r)
+	}
+}
+
+// learnRun reads the steps of a run that have changed; r is nil if the run is gone.
+// A large run changes often, and most of it waits.
+func (t *term) learnRun(v *state.View, id ci.RunID, r *ci.Run) {
+	seen := t.seen[id]
+	if r == nil {
+		for _, s := range seen {
+			t.drop(stepKey{id, s.ID})
+		}
+		delete(t.seen, id)
+		return
+	}
+	for i, s := range r.Steps {
+		if i >= len(seen) || seen[i] != s {
+			t.learnStep(v, r, i)
+		}
+	}
+	if t.seen[r.ID] = r.Steps; r.State.Terminal() {
+		delete(t.seen, id)
+	}
+}
+
+// drop removes a step's attempt, if it waits.
+func (t *term) drop(key stepKey) {
+	if w := t.byStep[key]; w != nil {
+		t.fair.Remove(w.attempt.ID)
+		t.forget(w)
+		t.settled = false
+	}
+}
+
+func (t *term) forget(w *waiting) {
+	delete(t.waiting, w.attempt.ID)
+	delete(t.paused, w.attempt.ID)
+	delete(t.byStep, w.stepKey)
+	if w.lane.size--; w.lane.size == 0 {
+		delete(t.lanes, w.lane.laneKey)
+	}
+}
+
+func queued(a *ci.Attempt) bool {
+	return a != nil && a.State == ci.AttemptQueued && a.Want == ci.WantRun
+}
+
+// learnStep drops an attempt that no longer waits and adds one that does. What an attempt
+// needs never changes, so one that still waits stays as it is.
+func (t *term) learnStep(v *state.View, r *ci.Run, i int) {
+	s, def := r.Steps[i], &r.Workflow.Steps[i]
+	a, key := s.Last(), stepKey{r.ID, s.ID}
+	if old := t.byStep[key]; old != nil && !(queued(a) && a.ID == old.attempt.ID) {
+		t.drop(key)
+	}
+	if a == nil {
+		return
+	}
+	if a.State == ci.AttemptSucceeded {
+		if len(t.warm) >= maxWarm {
+			clear(t.warm) // it is a preference only
+		}
+		t.warm[stepName{r.Tenant, r.Workflow.Name, s.ID}] = a.Agent
+		t.caches.add(cachesOf(r, def, a), a.Agent)
+	}
+	if !queued(a) || t.waiting[a.ID] != nil {
+		return
+	}
+	rendered, err := expr.RenderPlace(r, def)
+	if err != nil {
+		return // the engine renders before it queues; it ends the step
+	}
+	n := Need{
+		Tenant: r.Tenant, Executor: rendered.Executor, Queue: rendered.Queue, Tags: rendered.Tags,
+		Docker: def.Docker == ci.DockerHost, Resources: a.Resources,
+		Requires: v.Requires(r, &rendered), Host: rendered.NeedsHost(), Untrusted: r.Trust == ci.TrustUntrusted,
+		Passes: passes(s, t.session),
+	}
+	if a.Target != nil {
+		n.Environment = a.Target.Environment
+	}
+	for _, p := range n.Passes {
+		t.log.Warn("an agent is connected and does not answer when it is given a step; it is passed over for a while", "agent", p.Agent, "run", r.ID, "step", s.ID)
+	}
+	w := &waiting{stepKey: key, lane: t.join(n), attempt: a, workflow: r.Workflow, def: def, priority: rendered.Priority, caches: cachesOf(r, def, a)}
+	for _, old := range s.Attempts {
+		if a.PreferOther && old.Agent != "" {
+			w.avoid = append(w.avoid, old.Agent)
+		}
+	}
+	t.waiting[a.ID], t.byStep[key], t.paused[a.ID] = w, w, true
+}
+
+// join adds an attempt to the lane of its need.
+func (t *term) join(n Need) *lane {
+	key := laneKey{n.Tenant, n.class()}
+	l := t.lanes[key]
+	if l == nil {
+		l = &lane{laneKey: key, need: n}
+		t.lanes[key] = l
+	}
+	l.size++
+	return l
+}
+
+// ready queues the attempts whose backoff has ended, and returns the time until the next one ends.
+func (t *term) ready(now ci.ClusterTime) time.Duration {
+	wait, paused := time.Hour, map[ci.AttemptID]bool{} // a map that was once large stays slow to iterate
+	for id := range t.paused {
+		w := t.waiting[id]
+		if w.attempt.NotBefore > now {
+			wait, paused[id] = min(wait, w.attempt.NotBefore.Sub(now)), true
+			continue
+		}
+		t.fair.Add(queue.Item{Attempt: id, Tenant: w.lane.tenant, Class: w.lane.class, Since: w.attempt.QueuedSince, Cost: 1, Priority: w.priority})
+		t.settled = false
+	}
+	t.paused = paused
+	return max(wait, time.Millisecond)
+}
