@@ -48,6 +48,7 @@ func (s *Session) dial(addr string) *line {
 		ForceAttemptHTTP2:   true,
 		TLSHandshakeTimeout: dialTimeout,
 		IdleConnTimeout:     time.Minute,
+		MaxConnsPerHost:     1, // concurrent first calls share one handshake
 		// A coordinator that has vanished without a word is noticed by this.
 		HTTP2: &http.HTTP2Config{SendPingTimeout: 3 * time.Second, PingTimeout: 3 * time.Second},
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -194,5 +195,29 @@ func TestRecordsSurvive(t *testing.T) {
 	got := messages([]logpath.Record{{Time: at, Stream: logpath.System, Data: []byte{0}, Partial: true}})
 	if len(got) != 1 || !got[0].GetAt().AsTime().Equal(at) || got[0].GetStream() != "system" || !got[0].GetPartial() {
 		t.Errorf("%v", got)
+	}
+}
+
+// A session that stands opens its streams concurrently. A fleet that reconnects must not
+// cost a handshake for each of them.
+func TestReconnectDialsOnce(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	first, second := b.coordinator(), b.coordinator()
+	second.incarnation = 1
+	var dials atomic.Int32
+	b.dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if addr == second.addr {
+			dials.Add(1)
+		}
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
+	b.session(&work{}, first)
+	<-first.opens
+	b.know(second)
+	first.stop()
+	<-second.opens
+	if n := dials.Load(); n != 1 {
+		t.Errorf("the agent dialed %d times", n)
 	}
 }

@@ -46,6 +46,10 @@ func newPeers(cfg Config, dir *directory) *peers {
 	p.to = memberDialer{src: cfg.TLS, raw: cfg.Dial, count: p.count}
 	p.http = &http.Transport{
 		DialTLSContext: p.dial, ForceAttemptHTTP2: true, IdleConnTimeout: peerIdle,
+		// Otherwise every call that finds no connection with a free stream dials its own, and
+		// a new leader starts with thousands of handshakes. Connections that have reached
+		// their stream limit do not count.
+		MaxConnsPerHost:    1,
 		DisableCompression: true, // what is handed on is handed on as it is
 		HTTP2:              &http.HTTP2Config{SendPingTimeout: peerPing, PingTimeout: peerPing},
 	}
