@@ -187,6 +187,10 @@ fuzz: ## every fuzz target for FUZZTIME (default 20s)
 bench: build ## the whole fleet beside its floors, in one run (ARGS="-quick -run REGEX -o json")
 	go run ./cmd/slipway/bench -bin bin/slipway $(ARGS)
 
+.PHONY: bench-fleet
+bench-fleet: build ## three coordinators with 200 and with 2,000 simulated agents (ARGS="-scales 1 -profiles DIR -o json")
+	go run ./cmd/slipway/bench/fleet -bin bin/slipway $(ARGS)
+
 .PHONY: bench-proxy
 bench-proxy: build ## compare the service proxy's throughput with Caddy and nginx (ARGS="-rounds 5 -duration 3s")
 	.ci/bench-proxy $(ARGS)

@@ -1,0 +1,137 @@
+//go:build linux
+
+// Command fleet measures one cluster at two sizes: three real coordinators, and
+// simulated agents that speak the real protocol. `make bench-fleet` runs it.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// size is the load of one round.
+type size struct {
+	Agents  int `json:"agents"`
+	Tenants int `json:"tenants"`
+	Queued  int `json:"queued_steps"`
+}
+
+type options struct {
+	binary, profiles, output string
+	base                     size
+	scales                   string
+	slots                    int
+	window                   time.Duration
+}
+
+func main() {
+	var o options
+	flag.StringVar(&o.binary, "bin", "bin/slipway", "the slipway binary")
+	flag.IntVar(&o.base.Agents, "agents", 200, "agents at scale 1")
+	flag.IntVar(&o.base.Tenants, "tenants", 60, "tenants at scale 1")
+	flag.IntVar(&o.base.Queued, "queued", 20_000, "queued one-step runs at scale 1")
+	flag.StringVar(&o.scales, "scales", "1,10", "multiples of these sizes to run, smallest first")
+	flag.IntVar(&o.slots, "slots", 8, "concurrent steps of each agent")
+	flag.DurationVar(&o.window, "window", 20*time.Second, "length of each timed phase")
+	flag.StringVar(&o.profiles, "profiles", "", "directory that receives the leader's CPU and heap profiles and the coordinators' logs")
+	flag.StringVar(&o.output, "o", "text", "output format: text or json")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, o)
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "error:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, o options) error {
+	sizes, err := o.sizes()
+	if err != nil {
+		return err
+	}
+	var results []result
+	for _, s := range sizes {
+		r, err := measure(ctx, o, s)
+		if err != nil {
+			return fmt.Errorf("with %d agents: %w", s.Agents, err)
+		}
+		results = append(results, r)
+	}
+	if o.output == "json" {
+		return json.NewEncoder(os.Stdout).Encode(map[string]any{"results": results, "goals": goals(results)})
+	}
+	report(os.Stdout, results)
+	return nil
+}
+
+func (o options) sizes() ([]size, error) {
+	switch {
+	case o.output != "text" && o.output != "json":
+		return nil, fmt.Errorf("-o must be text or json, not %q", o.output)
+	case o.base.Agents < 1 || o.base.Tenants < 1 || o.slots < 1 || o.window < time.Second:
+		return nil, errors.New("-agents, -tenants and -slots must be at least 1, and -window at least 1s")
+	case o.base.Queued < 4*o.base.Agents*o.slots:
+		return nil, errors.New("-queued must be at least four times the slots of all agents, or the queue runs empty")
+	}
+	var sizes []size
+	for text := range strings.SplitSeq(o.scales, ",") {
+		n, err := strconv.Atoi(strings.TrimSpace(text))
+		if err != nil || n < 1 {
+			return nil, fmt.Errorf("-scales must list positive integers, such as 1,10; it has %q", text)
+		}
+		sizes = append(sizes, size{o.base.Agents * n, o.base.Tenants * n, o.base.Queued * n})
+	}
+	return sizes, nil
+}
+
+// await polls until ready returns nil, and returns its last error after five minutes.
+func await(ctx context.Context, ready func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+	defer cancel()
+	for {
+		err := ready()
+		if err == nil {
+			return nil
+		}
+		if pause(ctx, 20*time.Millisecond) != nil {
+			return err
+		}
+	}
+}
+
+// retry repeats a call with backoff while the cluster is unavailable, as agents and clients do.
+func retry(ctx context.Context, call func() error) error {
+	_, err := backoff.Retry(ctx, func() (struct{}, error) {
+		err := call()
+		if err != nil && ci.KindOf(err) != ci.Unavailable {
+			err = backoff.Permanent(err)
+		}
+		return struct{}{}, err
+	}, backoff.WithMaxElapsedTime(5*time.Minute), backoff.WithBackOff(&backoff.ExponentialBackOff{
+		InitialInterval: 100 * time.Millisecond, MaxInterval: 3 * time.Second, Multiplier: 2, RandomizationFactor: 0.5,
+	}))
+	return err
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(d):
+		return nil
+	}
+}

@@ -1,0 +1,150 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"text/tabwriter"
+	"time"
+)
+
+// result holds the figures of one size. Memory is the leader's.
+type result struct {
+	size
+	RaftRate        float64    `json:"bare_raft_applies_per_second"`
+	SubmitRate      float64    `json:"submits_per_second"`
+	FillRate        float64    `json:"fill_placements_per_second"`
+	Saturated       placements `json:"saturated"`
+	Steady          placements `json:"steady"`
+	IdleCores       float64    `json:"idle_cores"`
+	IdleWait        latency    `json:"idle_wait"`
+	BusyWait        latency    `json:"busy_wait"`
+	FloodWait       latency    `json:"flood_wait"`
+	HeapPerRun      int64      `json:"heap_bytes_per_queued_run"`
+	Heap            int64      `json:"heap_bytes"`
+	Resident        int64      `json:"resident_bytes"`
+	SnapshotBytes   int64      `json:"snapshot_bytes"`
+	SnapshotSeconds float64    `json:"snapshot_seconds"`
+	RestartSeconds  float64    `json:"restart_seconds"`
+	FailoverSeconds float64    `json:"failover_seconds"`
+	Elections       uint64     `json:"unplanned_elections"`
+	Repeats         int64      `json:"repeated_attempts"`
+}
+
+// usage is what a phase took, and how many steps started in it.
+type usage struct {
+	elapsed, cpu, leaderCPU time.Duration
+	started                 int64
+}
+
+func (u usage) rate() float64 { return float64(u.started) / u.elapsed.Seconds() }
+
+// placements describes a phase in which each started step replaced a finished one.
+type placements struct {
+	Rate      float64 `json:"placements_per_second"`
+	CPU       float64 `json:"cpu_ms_per_placement"` // of all three coordinators
+	LeaderCPU float64 `json:"leader_cpu_ms_per_placement"`
+}
+
+func (u usage) placements() placements {
+	n := float64(max(u.started, 1))
+	return placements{u.rate(), millis(u.cpu) / n, millis(u.leaderCPU) / n}
+}
+
+type latency struct {
+	P50 float64 `json:"p50_ms"`
+	P95 float64 `json:"p95_ms"`
+}
+
+func percentiles(all []time.Duration) latency {
+	if len(all) == 0 {
+		return latency{}
+	}
+	slices.Sort(all)
+	return latency{millis(all[len(all)/2]), millis(all[len(all)*95/100])}
+}
+
+func (l latency) String() string { return fmt.Sprintf("%.0f / %.0f", l.P50, l.P95) }
+
+func millis(d time.Duration) float64 { return d.Seconds() * 1000 }
+
+// goal is a figure with its limit.
+type goal struct {
+	Name   string  `json:"name"`
+	Value  float64 `json:"value"`
+	Target string  `json:"target"`
+	Met    bool    `json:"met"`
+}
+
+func atMost(name string, value, limit float64) goal {
+	return goal{name, value, fmt.Sprint("at most ", limit), value <= limit}
+}
+
+func atLeast(name string, value, limit float64) goal {
+	return goal{name, value, fmt.Sprint("at least ", limit), value >= limit}
+}
+
+func goals(results []result) (all []goal) {
+	if small, large := results[0], results[len(results)-1]; len(results) > 1 {
+		all = append(all,
+			atMost("CPU per placement, largest / smallest size, saturated", large.Saturated.CPU/small.Saturated.CPU, 2),
+			atMost("CPU per placement, largest / smallest size, steady", large.Steady.CPU/small.Steady.CPU, 2))
+	}
+	for _, r := range results {
+		at := fmt.Sprintf("%d agents: ", r.Agents)
+		all = append(all,
+			atLeast(at+"placements / bare Raft applies, filling the fleet", r.FillRate/r.RaftRate, 0.2),
+			atLeast(at+"placements / bare Raft applies, saturated", r.Saturated.Rate/r.RaftRate, 0.2),
+			atMost(at+"live heap per queued run, KiB", float64(r.HeapPerRun)/1024, 3),
+			atMost(at+"median wait with / without a flood", r.FloodWait.P50/r.BusyWait.P50, 2))
+	}
+	return all
+}
+
+func report(out io.Writer, results []result) {
+	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
+	row := func(name, format string, value func(result) any) {
+		fmt.Fprint(w, name)
+		for _, r := range results {
+			fmt.Fprintf(w, "\t"+format, value(r))
+		}
+		fmt.Fprintln(w)
+	}
+	row("Agents", "%d", func(r result) any { return r.Agents })
+	row("Tenants", "%d", func(r result) any { return r.Tenants })
+	row("Queued steps", "%d", func(r result) any { return r.Queued })
+	row("Bare Raft applies per second", "%.0f", func(r result) any { return r.RaftRate })
+	row("Submits per second", "%.0f", func(r result) any { return r.SubmitRate })
+	row("Placements per second, filling the fleet", "%.0f", func(r result) any { return r.FillRate })
+	row("Placements per second, saturated", "%.0f", func(r result) any { return r.Saturated.Rate })
+	row("  CPU of all coordinators for each, ms", "%.2f", func(r result) any { return r.Saturated.CPU })
+	row("  the leader's part, ms", "%.2f", func(r result) any { return r.Saturated.LeaderCPU })
+	row("Placements per second, steady", "%.0f", func(r result) any { return r.Steady.Rate })
+	row("  CPU of all coordinators for each, ms", "%.2f", func(r result) any { return r.Steady.CPU })
+	row("  the leader's part, ms", "%.2f", func(r result) any { return r.Steady.LeaderCPU })
+	row("CPU of all coordinators while idle, cores", "%.2f", func(r result) any { return r.IdleCores })
+	row("Submit to start on an idle fleet, p50 / p95 ms", "%s", func(r result) any { return r.IdleWait })
+	row("  on a full fleet", "%s", func(r result) any { return r.BusyWait })
+	row("  while another tenant floods the queue", "%s", func(r result) any { return r.FloodWait })
+	row("Leader's live heap per queued run, bytes", "%d", func(r result) any { return r.HeapPerRun })
+	row("Leader's live heap, MiB", "%d", func(r result) any { return r.Heap >> 20 })
+	row("Leader's resident memory, MiB", "%d", func(r result) any { return r.Resident >> 20 })
+	row("Snapshot size, MiB", "%.1f", func(r result) any { return float64(r.SnapshotBytes) / (1 << 20) })
+	row("Snapshot time, s", "%.1f", func(r result) any { return r.SnapshotSeconds })
+	row("Restart of all coordinators, s", "%.1f", func(r result) any { return r.RestartSeconds })
+	row("Leader killed, until the next placement, s", "%.1f", func(r result) any { return r.FailoverSeconds })
+	row("Unplanned elections", "%d", func(r result) any { return r.Elections })
+	row("Repeated attempts", "%d", func(r result) any { return r.Repeats })
+	w.Flush()
+	fmt.Fprintln(out)
+	for _, g := range goals(results) {
+		verdict := "MISSED"
+		if g.Met {
+			verdict = "met"
+		}
+		fmt.Fprintf(w, "%s\t%.2f\t%s\t%s\n", g.Name, g.Value, g.Target, verdict)
+	}
+	w.Flush()
+}
