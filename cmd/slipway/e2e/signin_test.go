@@ -175,7 +175,8 @@ steps:
 		t.Errorf("a removed user's sign-in ended at %s", page.URL)
 	}
 	mate.slipway(0, "signed out", "logout")
-	mate.slipway(exitRefused, "", "whoami")
+	mate.slipway(exitRefused, "", "whoami", "--url", f.URL)
+	mate.slipway(0, `"current": false`, "context", "ls", "-o", "json")
 }
 
 // `slipway dev` prints a link that needs no provider, and a GitHub team maps to a role.

@@ -194,6 +194,10 @@ func LogoutCommand(env *cli.Env) *cobra.Command {
 				return fmt.Errorf("cannot revoke the token, so it is still saved: %w", err)
 			}
 			c.Token = ""
+			// A default context without a token would hide a running `slipway dev`.
+			if file.Current == c.Name && c.TokenFile == "" {
+				file.Current = ""
+			}
 			if err := cli.SaveContexts(file); err != nil {
 				return err
 			}
