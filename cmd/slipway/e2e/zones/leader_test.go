@@ -3,7 +3,10 @@
 package zones
 
 import (
+	"bytes"
 	"fmt"
+	"os"
+	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
@@ -83,4 +86,41 @@ func TestE2EZonesLeaderFrozen(t *testing.T) {
 	long.passes(t)
 	t.Logf("writes were back after a leader froze: %s", figures(back))
 	c.judge(t)
+	for range times(2, 20) {
+		w.readFromFrozenLeader(t)
+	}
+}
+
+// readFromFrozenLeader freezes the leader, submits a run through its successor, asks the frozen
+// member for that run and then wakes it. It may show the run or be unavailable, but must not deny it.
+func (w *world) readFromFrozenLeader(t *testing.T) {
+	t.Helper()
+	const exitUnavailable = 8
+	frozen, _ := w.leads(t)
+	frozen.signal(t, syscall.SIGSTOP)
+	leader, _ := w.leads(t, w.others(frozen)...)
+	file := w.home + "/frozen.yaml"
+	if err := os.WriteFile(file, []byte("steps: [{ id: s, executor: process, run: 'true' }]\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	id := strings.TrimSpace(w.must(t, "--url", leader.URL, "run", "-f", file, "-o", "name"))
+	var out bytes.Buffer
+	show := exec.CommandContext(t.Context(), w.bin, "--url", frozen.URL, "runs", "show", id)
+	show.Env, show.Dir, show.Stdout, show.Stderr = w.env, w.home, &out, &out
+	if err := show.Start(); err != nil {
+		t.Fatal(err)
+	}
+	// The kernel accepts the connection for the frozen process.
+	until(t, "the client has connected to the frozen leader", func() bool {
+		sockets, _ := exec.Command("ss", "-Htnp", "state", "established").Output()
+		return bytes.Contains(sockets, fmt.Appendf(nil, "pid=%d,", show.Process.Pid))
+	})
+	frozen.signal(t, syscall.SIGCONT)
+	err := show.Wait()
+	if code := show.ProcessState.ExitCode(); code != exitUnavailable && (err != nil || !strings.Contains(out.String(), id)) {
+		t.Errorf("the woken leader answers a read of run %s with %v: %s", id, err, &out)
+	}
+	t.Logf("a read that waited for the frozen leader exited with %d", show.ProcessState.ExitCode())
+	w.final(t, id)
+	w.voting(t)
 }

@@ -38,7 +38,7 @@ import (
 const stage = "SLIPWAY_ZONES_STAGE"
 
 // programs are what a network is made with.
-var programs = []string{"ip", "iptables", "nsenter", "flock"}
+var programs = []string{"ip", "iptables", "nsenter", "flock", "ss"}
 
 func TestMain(m *testing.M) {
 	switch os.Getenv(stage) {
