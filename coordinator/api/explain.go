@@ -152,6 +152,10 @@ func attemptSentence(at *ci.Attempt, c wire.RunContext) string {
 	if at.Exited && !strings.Contains(text, "exit code") { // the agent's message may have it already
 		text += fmt.Sprintf(", exit code %d", at.ExitCode)
 	}
+	// Before the step runs, the note is what its agent waits for, such as secrets.
+	if at.State < ci.AttemptRunning && at.Note != "" {
+		text += ", " + at.Note
+	}
 	return text
 }
 
