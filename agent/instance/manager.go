@@ -254,7 +254,9 @@ func (m *Manager) Report() *service.Report {
 	for _, w := range m.all() {
 		rec := w.snapshot()
 		rec.Status.Routed = rec.Status.State == service.StateHealthy && m.router.routes(w.id)
-		r.Instances = append(r.Instances, service.InstanceReport{ID: w.id, Key: rec.Assignment.Key, Epoch: rec.Assignment.Epoch, Status: rec.Status})
+		r.Instances = append(r.Instances, service.InstanceReport{
+			ID: w.id, Key: rec.Assignment.Key, Epoch: rec.Assignment.Epoch, Status: rec.Status, Running: rec.Assignment.Running(),
+		})
 	}
 	// After the instances, so that a prepared instance's volumes are in the same report.
 	r.Volumes, r.DeletedVolumes = m.volumes.report()

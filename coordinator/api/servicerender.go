@@ -34,16 +34,14 @@ func renderService(v *state.View, s *service.Service) *pb.Service {
 		out.Replicas = int32(s.Replicas(current))
 		out.Scaled = int(out.GetReplicas()) != current.Config.Replicas
 	}
-	for i := range s.Instances {
-		if receivesTraffic(v, &s.Instances[i]) {
-			out.Healthy++
-		}
-	}
+	out.Healthy = int32(v.HealthyInstances(s))
 	switch {
 	case s.Removing:
 		out.State = "removing"
 	case s.Target != 0:
 		out.State, out.Message = "deploying", out.GetLatest().GetReason()
+	case out.GetHealthy() > 0 && len(s.Newer()) > 0:
+		out.State, out.Message = "degraded", s.Waiting
 	case current == nil:
 		out.State, out.Message = "failed", out.GetLatest().GetReason()
 	case out.GetReplicas() == 0 && current.Config.Workflow == "":
@@ -56,6 +54,16 @@ func renderService(v *state.View, s *service.Service) *pb.Service {
 		out.State, out.Message = "degraded", obstacle(v, s, s.Current)
 	}
 	return out
+}
+
+// restoreWarnings names, for `cluster status`, the services that run a release that a restored snapshot lacks.
+func restoreWarnings(v *state.View) (warnings []string) {
+	for _, s := range v.Services() {
+		if len(s.Newer()) > 0 && s.Target == 0 && s.Waiting != "" {
+			warnings = append(warnings, fmt.Sprintf("service %s of tenant %s: %s", s.Key, s.Tenant, s.Waiting))
+		}
+	}
+	return warnings
 }
 
 func renderServiceDetails(v *state.View, s *service.Service) *pb.Service {

@@ -18,6 +18,9 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
+// firstReportWithin is how long a host that connects after a restore has for its first report.
+const firstReportWithin = time.Minute
+
 // InstanceSecrets decrypts what hosts need to run services.
 type InstanceSecrets interface {
 	DeploymentCredentials(ctx context.Context, v *state.View, d *service.Deployment) (*ci.Credentials, error)
@@ -55,8 +58,9 @@ func (i instanceService) WatchInstances(ctx context.Context, req *pb.WatchInstan
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
-	for {
+	for opened, withheld := time.Now(), false; ; {
 		full, keys := sub.take()
+		full = full || withheld
 		v := s.cfg.Store.View()
 		if err := v.Removed(string(agent.ID)); err != nil {
 			return err
@@ -64,16 +68,11 @@ func (i instanceService) WatchInstances(ctx context.Context, req *pb.WatchInstan
 		if agent, err = current(v, agent.ID, req.GetIncarnation()); err != nil {
 			return err
 		}
-		delta, err := i.delta(ctx, v, agent, full, keys)
-		if err != nil {
-			return err
-		}
-		if full || len(delta.Services) > 0 {
-			data, err := json.Marshal(delta)
-			if err != nil {
-				return err
-			}
-			if err := out.Send(&pb.WatchInstancesResponse{Index: &pb.SetIndex{Epoch: v.Cluster().Epoch, Applied: v.Index()}, Delta: data}); err != nil {
+		var recheck <-chan time.Time
+		if withheld = full && s.awaitsReports(v, agent, opened); withheld {
+			recheck = time.After(time.Second)
+		} else if withheld = full && unknownHost(v, agent); !withheld {
+			if err := i.send(ctx, out, v, agent, full, keys); err != nil {
 				return err
 			}
 		}
@@ -83,8 +82,34 @@ func (i instanceService) WatchInstances(ctx context.Context, req *pb.WatchInstan
 		case <-s.hosts.stopped:
 			return ci.Errorf(ci.Unavailable, "this coordinator is stopping")
 		case <-sub.woken:
+		case <-recheck:
 		}
 	}
+}
+
+// awaitsReports reports whether a restored snapshot still lacks the reports that correct it.
+// Until then, hosts keep the instances and routes that they have.
+func (s *Service) awaitsReports(v *state.View, agent *ci.Agent, opened time.Time) bool {
+	until := v.HostsAwaitedUntil()
+	return until != 0 && s.cfg.Now() < until || v.HostAwaited(agent.ID) && time.Since(opened) < firstReportWithin
+}
+
+// unknownHost reports whether the state has neither admitted the agent nor any environment. A new
+// cluster is in that state until a snapshot is restored, and an empty delta would remove the host's services.
+func unknownHost(v *state.View, agent *ci.Agent) bool {
+	return v.Node(string(agent.ID)) == nil && v.Host(agent.ID) == nil && len(v.Environments()) == 0
+}
+
+func (i instanceService) send(ctx context.Context, out *connect.ServerStream[pb.WatchInstancesResponse], v *state.View, agent *ci.Agent, full bool, keys []service.Key) error {
+	delta, err := i.delta(ctx, v, agent, full, keys)
+	if err != nil || !full && len(delta.Services) == 0 {
+		return err
+	}
+	data, err := json.Marshal(delta)
+	if err != nil {
+		return err
+	}
+	return out.Send(&pb.WatchInstancesResponse{Index: &pb.SetIndex{Epoch: v.Cluster().Epoch, Applied: v.Index()}, Delta: data})
 }
 
 // delta describes the given keys, or everything. An agent that hosts nothing learns no routes.

@@ -59,7 +59,11 @@ func Plan(in Input, key service.Key) Decision {
 	switch {
 	case s.Removing:
 		p.stop(p.instances...)
-		p.op.Delete = !slices.ContainsFunc(p.instances, func(in *service.Instance) bool { return !p.lost(in) })
+		p.op.Delete = !slices.ContainsFunc(p.instances, func(in *service.Instance) bool { return !p.lost(in) }) && len(p.newer()) == 0
+	case p.awaitsHosts():
+		return Decision{Wake: p.wake, Blocked: true}
+	case len(p.newer()) > 0 && s.Target <= s.Restore.Last:
+		p.keepNewer(target)
 	case target != nil:
 		p.rollOut(current, target)
 	default:

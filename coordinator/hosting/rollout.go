@@ -54,7 +54,7 @@ func (p *planner) rollOut(current, target *service.Deployment) {
 			r.enter(service.PhaseSucceeded)
 			return
 		}
-	} else if current != nil {
+	} else if current != nil && len(p.newer()) == 0 {
 		p.converge(current, service.MaxReplicas, target)
 		p.keepStandby(current)
 	}

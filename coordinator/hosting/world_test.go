@@ -24,12 +24,14 @@ type world struct {
 	now     ci.ClusterTime
 	ids     int
 	tasks   map[string]int // runs of `before`, by image
+	// unassigned has what hosts run after a restore without an assignment.
+	unassigned map[ci.AgentID][]service.InstanceReport
 	// check runs after every entry.
 	check func()
 }
 
 func newWorld(t testing.TB, zones ...string) *world {
-	w := &world{t: t, store: state.New(), now: 1, tasks: map[string]int{}, check: func() {}}
+	w := &world{t: t, store: state.New(), now: 1, tasks: map[string]int{}, unassigned: map[ci.AgentID][]service.InstanceReport{}, check: func() {}}
 	w.elect()
 	t.Cleanup(func() { w.watcher.Close() })
 	w.must(&state.InitCluster{ID: "c"})
@@ -171,6 +173,7 @@ func (w *world) work(id ci.AgentID) bool {
 			}
 		}
 	}
+	w.withUnassigned(a, &report)
 	news, changed := v.News(a, &report)
 	if changed {
 		w.must(&state.ReportHost{Agent: id, Incarnation: a.Incarnation, Report: news})

@@ -110,6 +110,9 @@ func (x *tx) endDeployment(s *service.Service, phase service.Phase, reason strin
 	s.Target = 0
 	if phase == service.PhaseSucceeded {
 		s.Current = d.Number
+		if s.Restore != nil && d.Number > s.Restore.Last {
+			s.Restore = nil
+		}
 		if d.ResetsScale {
 			s.Scale = nil
 		}

@@ -87,6 +87,9 @@ var serviceTable = register(tableSpec[service.Key, *service.Service]{
 			for i := range s.Instances {
 				emit(join(string(s.Instances[i].Agent), s.Key.String()))
 			}
+			for _, n := range s.Newer() {
+				emit(join(string(n.Agent), s.Key.String()))
+			}
 		},
 		func(s *service.Service, emit func(string)) { emit(join(string(s.Tenant), s.Key.String())) },
 		func(s *service.Service, emit func(string)) {

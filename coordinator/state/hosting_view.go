@@ -189,3 +189,19 @@ func (v *View) PinnedSecret(p service.PinnedSecret) *ci.Secret {
 	s, _ := v.t.secretVersions.get(secretKey{p.ID, p.Version})
 	return s
 }
+
+// HealthyInstances returns how many instances of a service receive traffic on responsive hosts.
+func (v *View) HealthyInstances(s *service.Service) (n int) {
+	for i := range s.Instances {
+		in := &s.Instances[i]
+		if a := v.Agent(in.Agent); in.Serves() && !in.Standby && a != nil && !a.Away() {
+			n++
+		}
+	}
+	for _, b := range v.NewerBackends(s) {
+		if !b.Suspect {
+			n++
+		}
+	}
+	return n
+}

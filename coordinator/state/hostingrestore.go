@@ -7,11 +7,8 @@ import (
 
 // keepHosting replaces the hosting tables of a restored snapshot by the current
 // ones. They describe running containers and stored data, which an older
-// description would downgrade or abandon. A new cluster has nothing to keep.
+// description would downgrade or abandon.
 func (t *tables) keepHosting(from *tables) {
-	if from.environments.len() == 0 {
-		return
-	}
 	t.services.scan(func(_ service.Key, s *service.Service) bool { t.hold(s, -1); return true })
 	replaceRows(t.environments, from.environments)
 	replaceRows(t.hosts, from.hosts)

@@ -24,22 +24,27 @@ func (*ReportHost) Name() string { return "host.report" }
 
 // News returns the part of a report that would change the state, and whether there is any.
 func (v *View) News(a *ci.Agent, r *service.Report) (news service.Report, changed bool) {
-	if r.Host != nil {
-		host := *r.Host
-		host.Agent = a.ID
-		if old := v.Host(a.ID); (old == nil || *old != host) && len(v.EnvironmentsOf(a.Pool)) > 0 {
-			news.Host = &host
-		}
+	news.Partial, news.Host = true, v.hostNews(a, r.Host)
+	instances := r.Instances
+	if !r.Partial {
+		instances = slices.Concat(instances, v.vanished(a, r))
 	}
-	for _, report := range r.Instances {
+	for _, report := range instances {
 		report.Status.Message = ci.Cut(report.Status.Message, service.MaxMessage)
-		if s := v.Service(report.Key); s != nil {
-			// Only an instance that was asked to stop can be stopped, and it stays so.
-			in := s.Instance(report.ID)
-			if in != nil && in.Agent == a.ID && in.Status != report.Status && in.Status.State != service.StateStopped &&
-				(report.Status.State != service.StateStopped || in.Want == service.WantStop) {
+		s := v.Service(report.Key)
+		if s == nil {
+			continue
+		}
+		switch in := s.Instance(report.ID); {
+		case in == nil:
+			if v.unlistedIsNews(a, s, report) {
 				news.Instances = append(news.Instances, report)
 			}
+		case in.Agent != a.ID || in.Status == report.Status || in.Status.State == service.StateStopped:
+		// An instance can be stopped only if it was asked to stop, or stopped after a restored snapshot.
+		case report.Status.State != service.StateStopped || in.Want == service.WantStop || v.HostAwaited(a.ID):
+			report.Running = service.Running{}
+			news.Instances = append(news.Instances, report)
 		}
 	}
 	for _, report := range r.Volumes {
@@ -53,6 +58,23 @@ func (v *View) News(a *ci.Agent, r *service.Report) (news service.Report, change
 		}
 	}
 	return news, news.Host != nil || len(news.Instances)+len(news.Volumes)+len(news.DeletedVolumes) > 0
+}
+
+// hostNews returns the host's new row, or nil if it is unchanged. Any report ends the wait after a restore.
+func (v *View) hostNews(a *ci.Agent, reported *service.Host) *service.Host {
+	old := v.Host(a.ID)
+	if len(v.EnvironmentsOf(a.Pool)) == 0 || reported == nil {
+		reported = old
+	}
+	if reported == nil {
+		return nil
+	}
+	host := *reported
+	host.Agent, host.AwaitedUntil = a.ID, 0
+	if old != nil && *old == host {
+		return nil
+	}
+	return &host
 }
 
 // volumeIsNews is true for a volume that was just created, that a restore has
@@ -86,7 +108,7 @@ func (o *ReportHost) apply(x *tx) error {
 		x.putHost(news.Host)
 	}
 	for _, report := range news.Instances {
-		x.reportInstance(report)
+		x.reportInstance(a, report)
 	}
 	for _, report := range news.Volumes {
 		volume := service.Volume{ID: report.ID, Key: report.Key, Name: report.Name, Tenant: report.Tenant, CreatedAt: x.stamp.Wall}
@@ -124,11 +146,18 @@ func (x *tx) putHost(h *service.Host) {
 
 var imageDigest = regexp.MustCompile(`^(\S{1,400}@)?sha256:[0-9a-f]{64}$`)
 
-func (x *tx) reportInstance(report service.InstanceReport) {
+func (x *tx) reportInstance(a *ci.Agent, report service.InstanceReport) {
 	old, _ := x.t.services.get(report.Key)
 	s := editService(old)
 	in := s.Instance(report.ID)
-	in.Status = report.Status
+	if in == nil {
+		x.reportUnlisted(a, s, report)
+		x.putService(s)
+		return
+	}
+	if in.Status = report.Status; in.Status.State == service.StateStopped {
+		in.Want = service.WantStop // or the host would recreate an instance that stopped after a restored snapshot
+	}
 	if in.Status.State == service.StateHealthy && in.HealthySince == 0 {
 		in.HealthySince = max(x.stamp.Cluster, 1)
 	}
@@ -149,6 +178,9 @@ func (v *View) Strays(a *ci.Agent, r *service.Report) (ids []service.InstanceID)
 		s := v.Service(report.Key)
 		if s != nil {
 			if in := s.Instance(report.ID); in != nil && in.Agent == a.ID {
+				continue
+			}
+			if s.NewerInstance(report.ID) != nil && !v.supersedesNewer(s) {
 				continue
 			}
 		}

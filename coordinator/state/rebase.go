@@ -96,9 +96,15 @@ func (o *rebased) apply(x *tx) error {
 	for _, r := range registry {
 		r.carryOver(x.t, &o.from.t)
 	}
-	x.keepJoinTokens(o.from)
+	// A new cluster has the ID of the lost one, but another seed.
+	sameCluster := bytes.Equal(x.t.meta.Cluster.Seed, o.from.Cluster().Seed)
+	x.keepJoinTokens(o.from, sameCluster)
 	x.t.keepSignIn(&o.from.t)
-	x.t.keepHosting(&o.from.t)
+	if now := &o.from.t; now.services.len() > 0 || sameCluster && now.environments.len() > 0 {
+		x.t.keepHosting(now)
+	} else {
+		x.doubtHosting()
+	}
 	o.from.t.nodes.scan(func(id string, n *ci.Node) bool {
 		x.t.nodes.put(id, n)
 		if old, ok := x.t.agents.get(ci.AgentID(id)); ok && n.Removed != nil {
@@ -113,15 +119,18 @@ func (o *rebased) apply(x *tx) error {
 }
 
 // keepJoinTokens gives the snapshot's join tokens their current remaining uses and lifetime,
-// and deletes those that no longer exist. A new cluster, which has another seed, cannot know
-// how they were used. It keeps the operators' tokens as saved, and none that a user created.
-func (x *tx) keepJoinTokens(now *View) {
-	sameCluster := bytes.Equal(x.t.meta.Cluster.Seed, now.Cluster().Seed)
+// and deletes those that no longer exist. A new cluster cannot know which were used up or
+// revoked, so it expires all of them. They stay listed, for the operator who replaces them.
+func (x *tx) keepJoinTokens(now *View, sameCluster bool) {
 	for _, saved := range rowsOf(x.t.joins) {
 		current := now.JoinToken(saved.ID)
 		if current == nil {
 			if sameCluster || saved.Owner != "" {
 				x.t.joins.delete(saved.ID)
+			} else if saved.Expires > x.stamp.Cluster {
+				expired := *saved
+				expired.Expires, expired.ExpiresAt = x.stamp.Cluster, x.stamp.Wall
+				x.t.joins.put(expired.ID, &expired)
 			}
 			continue
 		}

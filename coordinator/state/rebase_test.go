@@ -198,7 +198,12 @@ func TestRestoreDoesNotReviveJoinTokens(t *testing.T) {
 	if left := same.JoinToken("valid").Expires.Sub(same.Stamp().Cluster); left > 2*time.Hour {
 		t.Errorf("the restore extended a token's lifetime to %s", left)
 	}
-	if tokens := fresh.JoinTokens(); len(tokens) != 4 {
-		t.Errorf("a new cluster has %d of the 4 saved join tokens", len(tokens))
+	again := rebase(t, fresh, bytes.NewBuffer(snapshot))
+	for _, name := range []string{"used", "revoked", "expired", "valid"} {
+		for _, v := range []*View{fresh, again} {
+			if _, err := v.JoinTokenFor(name, ci.NodeAgent); err == nil || !strings.Contains(err.Error(), "expired") {
+				t.Errorf("the %s token in epoch %d of a new cluster: %v", name, v.Cluster().Epoch, err)
+			}
+		}
 	}
 }

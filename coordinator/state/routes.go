@@ -84,6 +84,7 @@ func (v *View) addBackends(r *service.Route, s *service.Service) {
 			r.Stable = append(r.Stable, b)
 		}
 	}
+	r.Backends = append(r.Backends, v.NewerBackends(s)...)
 }
 
 // URL returns the public address of a service, or "" if it has none.

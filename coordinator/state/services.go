@@ -36,6 +36,8 @@ func (o *ScaleService) apply(x *tx) error {
 		return ci.Errorf(ci.Conflict, "cannot scale %s: it has no running deployment", o.Key)
 	case old.Target != 0:
 		return ci.Errorf(ci.Conflict, "cannot scale %s while deployment %d is rolling out", o.Key, old.Target)
+	case len(v.NewerBackends(old)) > 0:
+		return ci.Errorf(ci.Conflict, "cannot scale %s: it runs a release that is newer than the restored snapshot; deploy a release first", o.Key)
 	case current.Config.Workflow != "":
 		return ci.Errorf(ci.Invalid, "cannot scale %s: a workflow deploys it, so it has no instances", o.Key)
 	case o.Replicas == old.Replicas(current):

@@ -115,14 +115,17 @@ type Report struct {
 	Volumes   []VolumeReport   `json:",omitempty"`
 	// DeletedVolumes are the IDs in Desired.DeleteVolumes that no longer exist.
 	DeletedVolumes []string `json:",omitempty"`
+	// Partial marks a report that a coordinator has reduced to its changes.
+	Partial bool `json:",omitempty"`
 }
 
 // InstanceReport covers an instance that is assigned to the host or has a container there.
 type InstanceReport struct {
-	ID     InstanceID
-	Key    Key
-	Epoch  uint64
-	Status Status
+	ID      InstanceID
+	Key     Key
+	Epoch   uint64
+	Status  Status
+	Running Running `json:",omitzero"`
 }
 
 // VolumeReport is a volume that exists on the host, as its labels describe it.

@@ -78,4 +78,7 @@ type Host struct {
 	Fingerprint string
 	HTTPPort    int
 	HTTPSPort   int
+	// AwaitedUntil is set from a restore until the host's next report. Hosting waits for
+	// that report until this time.
+	AwaitedUntil ci.ClusterTime `json:",omitempty"`
 }

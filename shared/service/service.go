@@ -78,6 +78,7 @@ type Service struct {
 	// Removing is set while the instances of a removed service stop.
 	Removing  bool `json:",omitempty"`
 	CreatedAt time.Time
+	Restore   *Restore `json:",omitempty"`
 
 	// The state derives these from the current and target deployments.
 	Claims      []string `json:",omitempty"` // custom host names and public ports
