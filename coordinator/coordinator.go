@@ -28,6 +28,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/keys"
 	"github.com/slipway-ci/slipway/coordinator/login"
 	"github.com/slipway-ci/slipway/coordinator/logs"
+	"github.com/slipway-ci/slipway/coordinator/metrics"
 	"github.com/slipway-ci/slipway/coordinator/pipeline"
 	"github.com/slipway-ci/slipway/coordinator/results"
 	"github.com/slipway-ci/slipway/coordinator/rollout"
@@ -41,6 +42,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/id"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/metric"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 	"github.com/slipway-ci/slipway/shared/pki"
 	"github.com/slipway-ci/slipway/shared/systemd"
@@ -78,6 +80,8 @@ type coordinator struct {
 	repos     repos
 	pipelines *pipeline.Service
 	api       *api.API
+	metricSet *metric.Set
+	metrics   *metrics.Metrics
 	join      *join.Service
 	refusals  auth.Refusals
 	keys      keys.Ring
@@ -310,13 +314,14 @@ func (c *coordinator) wire() {
 	c.releaser = &secrets.Releaser{Vault: c.vault, Issuer: issuer}
 	c.submit = submit.New(submit.Config{Store: c.store, Proposer: c.node, First: c.next, Now: c.node.Now, Uploads: c.bucket, Root: c.root, Seal: c.vault.Seal})
 	c.results = results.New(c.bucket, c.root)
+	c.wireMetrics()
 	c.wireRepos(reader)
 	c.wirePipelines()
 	c.api = api.New(api.Config{
 		Submitter: c.submit, Store: c.store, Proposer: c.node, Caller: caller, Logs: logReader{reader}, Uploads: c.bucket,
 		Install: install.Handler(cfg.Log), InstallPaths: install.Paths, Web: web.Handler(),
 		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
-		NewKeys: c.rotator.Begin, BucketProblem: c.health.Problem, AgentSTSProblem: c.agentSTSProblem(),
+		NewKeys: c.rotator.Begin, BucketProblem: c.health.Problem, AgentSTSProblem: c.agentSTSProblem(), SnapshotSaved: c.metrics.SnapshotSaved,
 		Results: c.results, Audit: c.archive.Archive, Pipelines: c.pipelines,
 		Vault: c.vault,
 		Public: map[string]http.Handler{

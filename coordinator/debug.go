@@ -10,7 +10,6 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/metrics"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
-	"github.com/slipway-ci/slipway/shared/metric"
 )
 
 // serveDebug serves metrics and Go's profiler at an address of their own: they name
@@ -20,16 +19,14 @@ func (c *coordinator) serveDebug(ctx context.Context) error {
 	if err != nil {
 		return ci.FieldErrorf(ci.Unavailable, "debug_listen", "cannot listen on %s for metrics and the profiler: %w", c.cfg.DebugListen, err)
 	}
-	set := metric.New()
-	m := metrics.New(metrics.Config{Set: set, Source: c.store, Now: c.node.Now, Raft: c.raftNow})
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", set.Handler())
+	mux.Handle("GET /metrics", c.metricSet.Handler())
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	srv := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	var g lifecycle.Group
-	g.Add("count", m.Run)
+	g.Add("count", c.metrics.Run)
 	g.Add("serve", func(ctx context.Context) error { return lifecycle.Serve(ctx, srv, ln, 0) })
 	return g.Run(ctx)
 }

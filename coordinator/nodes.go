@@ -20,8 +20,8 @@ const drainNodes = 500 * time.Millisecond
 func (c *coordinator) serveNodes(ctx context.Context) error {
 	mux := http.NewServeMux()
 	mux.Handle(c.dispatch.Handler())
-	mux.Handle(c.dispatch.CredentialHandler(c.releaser))
-	mux.Handle(c.dispatch.InstanceHandler(c.vault))
+	mux.Handle(c.dispatch.CredentialHandler(countedStepSecrets{c.releaser, c.metrics}))
+	mux.Handle(c.dispatch.InstanceHandler(countedInstanceSecrets{c.vault, c.metrics}))
 	mux.Handle(c.dispatch.UploadHandler(c.appendSteps))
 	mux.Handle(c.dispatch.StoreCredentialHandler(c.issueToAgents))
 	keyringPath, keyring := c.vault.PeerHandler()

@@ -51,7 +51,7 @@ func (c *coordinator) wireRepos(reader *logs.Reader) {
 			Store: c.store, Proposer: c.node, Links: l, Archived: c.archive.Archive.Run, Tail: logTail{reader, c.root}.read, Results: c.results,
 		}),
 		webhooks: webhook.New(webhook.Config{
-			Store: c.store, Proposer: c.node, Links: l, Current: c.current, Refused: c.audit("webhook.receive"),
+			Store: c.store, Proposer: c.node, Links: l, Current: c.current, Refused: c.audit("webhook.receive"), Answered: c.metrics.WebhookAnswered,
 		}),
 	}
 	c.repos.merges = merge.New(merge.Config{

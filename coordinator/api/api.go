@@ -131,6 +131,8 @@ type Config struct {
 	Cluster Cluster
 	// Coordinators is what operators see and do of the cluster.
 	Coordinators Coordinators
+	// SnapshotSaved is called when a client has been sent a complete snapshot. Optional.
+	SnapshotSaved func()
 	// NewKeys makes the change that begins to replace a secret of the cluster.
 	NewKeys func(what string) (*state.RotateKeys, error)
 	// Leader names the leader's node address; false without one.

@@ -58,6 +58,7 @@ func (s clusterService) GetCluster(ctx context.Context, _ *pb.GetClusterRequest)
 	if s.a.cfg.Caller(ctx).Tenant == "" {
 		res.Warnings = append(res.Warnings, s.a.securityWarnings()...)
 		res.Warnings = append(res.Warnings, s.a.oldAgentWarnings()...)
+		res.Warnings = append(res.Warnings, restoreWarnings(s.a.cfg.Store.View())...)
 	}
 	res.Warnings = append(res.Warnings, s.a.bucketWarnings(ctx)...)
 	res.Warnings = append(res.Warnings, s.a.stsWarnings(ctx)...)
@@ -149,7 +150,13 @@ func (s clusterService) SaveSnapshot(ctx context.Context, _ *pb.SaveSnapshotRequ
 	if err := snap.Persist(w); err != nil {
 		return err
 	}
-	return w.flush()
+	if err := w.flush(); err != nil {
+		return err
+	}
+	if s.a.cfg.SnapshotSaved != nil {
+		s.a.cfg.SnapshotSaved()
+	}
+	return nil
 }
 
 // sender writes into the messages of a stream.

@@ -29,6 +29,12 @@ func (m *Metrics) read(report metric.Report) {
 	v := m.cfg.Source.View()
 	m.queues(v, report)
 	fleet(v, report)
+	t := totals{}
+	m.forges(v, t)
+	hosting(v, t)
+	pipelines(v, t)
+	t.report(report)
+	m.readMember(report)
 	r := m.cfg.Raft()
 	report(leads, one(r.Leads))
 	report(led, one(r.HasLeader))

@@ -1,5 +1,5 @@
-// Package metrics tells Prometheus of the queue, the steps, the agents and the log,
-// out of the state that each member has.
+// Package metrics exports a coordinator's Prometheus metrics. Most are derived from the
+// replicated state. Labels never hold the name of a secret, repository, branch or service.
 package metrics
 
 import (
@@ -32,6 +32,10 @@ type Config struct {
 	Source Source
 	Now    func() ci.ClusterTime
 	Raft   func() Raft
+	// MissingKeys returns the wrapping keys that this member lacks. Optional.
+	MissingKeys func() []string
+	// StoreProblem returns the bucket's current outage, or nil. Optional.
+	StoreProblem func() error
 }
 
 // Metrics follow the events of the state. All members count the same, so that a sum
@@ -44,6 +48,8 @@ type Metrics struct {
 	took     metric.Histogram
 	began    time.Time // wall: what the log tells of earlier times was counted then
 	from     state.EventCursor
+	outcomes *outcomes
+	member   *member
 }
 
 // New adds the coordinator's metrics to a set.
@@ -56,6 +62,7 @@ func New(cfg Config) *Metrics {
 		wait:     s.Seconds("slipway_step_wait_seconds", "Time from when an attempt could start until an agent got it.", "queue", "tenant"),
 		took:     s.Seconds("slipway_step_duration_seconds", "Time that the code of an attempt ran.", "queue", "tenant"),
 	}
+	m.outcomes, m.member = newOutcomes(s, m.began), newMember(s)
 	// The alert on them must not miss the first time that the fleet fails.
 	for _, reason := range ci.Reasons {
 		for _, state := range []ci.AttemptState{ci.AttemptFailed, ci.AttemptRejected, ci.AttemptLost} {
@@ -77,9 +84,10 @@ func (m *Metrics) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-w.C():
-			w.Changed()
 		}
+		changes := w.Changed()
 		v := m.cfg.Source.View()
+		m.outcomes.update(v, changes)
 		v.Events(at, func(c state.EventCursor, when time.Time, e *ci.Event) bool {
 			if !when.Before(m.began) {
 				m.count(v, e)

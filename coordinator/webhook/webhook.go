@@ -40,6 +40,8 @@ type Config struct {
 	Current func(context.Context) error
 	// Refused audits a delivery with a wrong signature.
 	Refused func(ctx context.Context, principal, why string)
+	// Answered is given the HTTP status of each POST. Optional.
+	Answered func(status int)
 }
 
 // Handler serves the paths below links.HookPath.
@@ -59,6 +61,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	status, text := h.receive(r)
+	if h.cfg.Answered != nil {
+		h.cfg.Answered(status)
+	}
 	if status == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", "5")
 	}

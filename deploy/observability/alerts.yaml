@@ -87,3 +87,143 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} attempts failed within ten minutes for which no code is to blame"
           description: Slipway repeats them elsewhere. slipway events tells where they ran.
+
+  - name: slipway-storage
+    rules:
+      - alert: SlipwayObjectStoreDown
+        expr: min by (instance) (slipway_object_store_up) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "Coordinator {{ $labels.instance }} cannot reach the S3 bucket"
+          description: Logs, artifacts and archived runs are unavailable. slipway cluster status shows the error.
+
+      - alert: SlipwayBackupOverdue
+        # The gauge resets when a coordinator restarts, so the rule reads its history.
+        expr: time() - max(max_over_time(slipway_snapshot_saved_timestamp_seconds[2d])) > 26 * 3600
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "No snapshot has been saved for more than a day"
+          description: Run slipway cluster snapshot save every day. See docs/backup.md.
+
+      - alert: SlipwaySecretKeyMissing
+        expr: max by (instance) (slipway_secret_keys_missing) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "Coordinator {{ $labels.instance }} lacks a key that encrypts secrets"
+          description: No reachable coordinator has the key, or this one cannot save it. Restore secrets_key_file from its backup. See docs/backup.md.
+
+      - alert: SlipwaySecretReleasesFail
+        expr: sum(increase(slipway_secret_releases_total{result="failed"}[5m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Steps or instances are waiting for their secrets"
+          description: A key is missing, or a forge does not issue clone credentials. slipway step why RUN/STEP shows the error.
+
+  - name: slipway-forges
+    rules:
+      - alert: SlipwayWebhooksRefused
+        expr: sum by (result) (increase(slipway_webhook_requests_total{result=~"bad_signature|unavailable"}[15m])) > 5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Webhook requests fail with {{ $labels.result }}"
+          description: Pushes start runs only at the next poll. For bad_signature, check the webhook secret and slipway audit ls. For unavailable, check slipway cluster status.
+
+      - alert: SlipwayDeliveriesStuck
+        expr: max by (forge) (slipway_deliveries_oldest_seconds) > 300
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "A delivery from forge {{ $labels.forge }} has been unprocessed for {{ $value | humanizeDuration }}"
+          description: Pushes and comments start no runs. slipway repo ls shows the error, and slipway repo deliveries the backlog.
+
+      - alert: SlipwayReportsStuck
+        expr: max by (forge) (slipway_reports_oldest_seconds) > 600
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "A status for forge {{ $labels.forge }} has been unsent for {{ $value | humanizeDuration }}"
+          description: Pull requests show outdated checks. slipway repo ls shows the error.
+
+      - alert: SlipwayRepoLinksFail
+        expr: max by (forge, operation) (slipway_repo_links_failing) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} repositories on forge {{ $labels.forge }} fail to {{ $labels.operation }}"
+          description: The forge is unavailable or rate limited, or its credentials have expired. slipway repo ls shows the error.
+
+      - alert: SlipwayMergeQueueStuck
+        expr: max by (tenant) (slipway_merge_queue_oldest_seconds) > 7200
+        for: 5m
+        labels: { severity: info }
+        annotations:
+          summary: "A pull request of tenant {{ $labels.tenant }} has been in the merge queue for {{ $value | humanizeDuration }}"
+          description: The queue is long, or a test does not finish. slipway pr queue shows it.
+
+  - name: slipway-services
+    rules:
+      - alert: SlipwayProductionServiceDown
+        expr: max by (tenant, environment) (slipway_services{health="down"}) > 0 and on (environment) slipway_environment_info{tier="production"}
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} services of tenant {{ $labels.tenant }} in {{ $labels.environment }} have no healthy instance"
+          description: slipway service ls names them, and slipway service show gives the cause.
+
+      - alert: SlipwayServiceDegraded
+        expr: max by (tenant, environment, health) (slipway_services{health=~"degraded|down"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} services of tenant {{ $labels.tenant }} in {{ $labels.environment }} are {{ $labels.health }}"
+          description: Fewer instances are healthy than desired. slipway service show gives the cause.
+
+      - alert: SlipwayRolloutStuck
+        expr: max by (tenant, environment) (slipway_rollout_oldest_seconds) > 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A deployment of tenant {{ $labels.tenant }} in {{ $labels.environment }} has been rolling out for {{ $value | humanizeDuration }}"
+          description: slipway service show says what it waits for, and slipway service cancel ends it.
+
+      - alert: SlipwayProductionDeploymentFailed
+        expr: max by (tenant, environment) (increase(slipway_deployments_total{outcome="failed"}[30m])) > 0 and on (environment) slipway_environment_info{tier="production"}
+        labels: { severity: warning }
+        annotations:
+          summary: "A deployment of tenant {{ $labels.tenant }} in {{ $labels.environment }} failed"
+          description: The previous release serves. slipway service history gives the reason.
+
+      - alert: SlipwayProductionRolledBack
+        expr: max by (tenant, environment) (increase(slipway_rollbacks_total[30m])) > 0 and on (environment) slipway_environment_info{tier="production"}
+        labels: { severity: info }
+        annotations:
+          summary: "A service of tenant {{ $labels.tenant }} in {{ $labels.environment }} was rolled back"
+          description: Automatic promotion is on hold until a user promotes a release. slipway pipeline ls shows the holds.
+
+      - alert: SlipwayRollbackFailed
+        expr: max by (tenant, environment) (increase(slipway_promotions_total{outcome="rollback_failed"}[1h])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "An automatic rollback of tenant {{ $labels.tenant }} in {{ $labels.environment }} failed"
+          description: A release that failed its verification may still serve. slipway promotion ls gives the reason.
+
+      - alert: SlipwayPromotionStuck
+        expr: max by (tenant, environment, state) (slipway_promotion_oldest_seconds{state=~"verifying|rolling_back"}) > 7200
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A promotion of tenant {{ $labels.tenant }} in {{ $labels.environment }} started {{ $value | humanizeDuration }} ago and is still {{ $labels.state }}"
+          description: It blocks other promotions of its service. slipway promotion show names the run that it waits for.
+
+      - alert: SlipwayPromotionWaiting
+        expr: max by (tenant, environment) (slipway_promotion_oldest_seconds{state=~"waiting|queued"}) > 3 * 86400
+        for: 5m
+        labels: { severity: info }
+        annotations:
+          summary: "A promotion of tenant {{ $labels.tenant }} in {{ $labels.environment }} has waited for {{ $value | humanizeDuration }}"
+          description: slipway promotion show lists the gates that are closed.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"log/slog"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -27,6 +28,17 @@ func TestAlerts(t *testing.T) {
 	}
 	if groups == nil || len(groups.Groups) == 0 || len(groups.Groups[0].Rules) == 0 {
 		t.Error("there are no rules")
+	}
+}
+
+// The rules' engine would add most of Prometheus to this module, so its own tool evaluates them.
+func TestAlertsFire(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("promtool"); err != nil {
+		t.Skip("promtool is not installed; Debian has it in the package prometheus")
+	}
+	if out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", "alerts_test.yaml").CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
 	}
 }
 

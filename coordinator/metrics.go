@@ -1,0 +1,44 @@
+package coordinator
+
+import (
+	"context"
+
+	"github.com/slipway-ci/slipway/coordinator/dispatch"
+	"github.com/slipway-ci/slipway/coordinator/metrics"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/metric"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+// wireMetrics needs the vault.
+func (c *coordinator) wireMetrics() {
+	c.metricSet = metric.New()
+	c.metrics = metrics.New(metrics.Config{
+		Set: c.metricSet, Source: c.store, Now: c.node.Now, Raft: c.raftNow, MissingKeys: c.vault.MissingKeys, StoreProblem: c.health.Problem,
+	})
+}
+
+// countedStepSecrets counts the releases of secrets to steps.
+type countedStepSecrets struct {
+	source  dispatch.CredentialSource
+	metrics *metrics.Metrics
+}
+
+func (c countedStepSecrets) Release(ctx context.Context, v *state.View, r *ci.Run, s *ci.Step, at *ci.Attempt) (*ci.Credentials, error) {
+	credentials, err := c.source.Release(ctx, v, r, s, at)
+	c.metrics.SecretsReleased(metrics.ToStep, err)
+	return credentials, err
+}
+
+// countedInstanceSecrets counts the releases of secrets to service instances.
+type countedInstanceSecrets struct {
+	dispatch.InstanceSecrets
+	metrics *metrics.Metrics
+}
+
+func (c countedInstanceSecrets) DeploymentCredentials(ctx context.Context, v *state.View, d *service.Deployment) (*ci.Credentials, error) {
+	credentials, err := c.InstanceSecrets.DeploymentCredentials(ctx, v, d)
+	c.metrics.SecretsReleased(metrics.ToInstance, err)
+	return credentials, err
+}

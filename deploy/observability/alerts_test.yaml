@@ -1,0 +1,70 @@
+# Unit tests of alerts.yaml, for `promtool test rules alerts_test.yaml`.
+rule_files: [alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - name: a healthy cluster, after a restart and with a failure outside production
+    interval: 1m
+    input_series:
+      - { series: 'slipway_raft_has_leader{instance="a"}', values: 1x120 }
+      - { series: 'slipway_object_store_up{instance="a"}', values: 1x120 }
+      - { series: 'slipway_secret_keys_missing{instance="a"}', values: 0x30 1 0x89 }
+      - { series: 'slipway_secret_releases_total{instance="a",result="refused"}', values: 0+1x120 }
+      - { series: 'slipway_webhook_requests_total{instance="a",result="accepted"}', values: 0+9x120 }
+      - { series: 'slipway_environment_info{instance="a",environment="beta",tier="staging"}', values: 1x120 }
+      - { series: 'slipway_services{instance="a",tenant="t",environment="beta",health="down"}', values: 0x110 1x9 }
+      - { series: 'slipway_deployments_total{instance="a",tenant="t",environment="beta",outcome="failed"}', values: 0x110 1x9 }
+      - { series: 'slipway_promotion_oldest_seconds{instance="a",tenant="t",environment="beta",state="waiting"}', values: 7200+60x120 }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 2h, exp_samples: [] }
+
+  - name: a backup is remembered across a restart, and then overdue
+    interval: 1m
+    input_series:
+      - { series: 'slipway_snapshot_saved_timestamp_seconds{instance="a"}', values: 1x10 0x1700 }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertname="SlipwayBackupOverdue"})', eval_time: 25h, exp_samples: [] }
+      - { expr: 'count(ALERTS{alertname="SlipwayBackupOverdue",alertstate="firing"})', eval_time: 28h, exp_samples: [{ labels: "{}", value: 1 }] }
+
+  - name: each fault fires one alert, although two members report it
+    interval: 1m
+    input_series:
+      - { series: 'slipway_raft_has_leader{instance="a"}', values: 1x30 }
+      - { series: 'slipway_object_store_up{instance="a"}', values: 0x30 }
+      - { series: 'slipway_secret_keys_missing{instance="a"}', values: 1x30 }
+      - { series: 'slipway_secret_releases_total{instance="a",result="failed"}', values: 0+1x30 }
+      - { series: 'slipway_webhook_requests_total{instance="a",result="bad_signature"}', values: 0+1x30 }
+      - { series: 'slipway_deliveries_oldest_seconds{instance="a",forge="f"}', values: 0+60x30 }
+      - { series: 'slipway_deliveries_oldest_seconds{instance="b",forge="f"}', values: 0+60x30 }
+      - { series: 'slipway_reports_oldest_seconds{instance="a",forge="f"}', values: 0+60x30 }
+      - { series: 'slipway_repo_links_failing{instance="a",forge="f",operation="read"}', values: 1x30 }
+      - { series: 'slipway_merge_queue_oldest_seconds{instance="a",tenant="t"}', values: 7200+60x30 }
+      - { series: 'slipway_environment_info{instance="a",environment="prod",tier="production"}', values: 1x30 }
+      - { series: 'slipway_environment_info{instance="b",environment="prod",tier="production"}', values: 1x30 }
+      - { series: 'slipway_services{instance="a",tenant="t",environment="prod",health="down"}', values: 1x30 }
+      - { series: 'slipway_services{instance="b",tenant="t",environment="prod",health="down"}', values: 1x30 }
+      - { series: 'slipway_rollout_oldest_seconds{instance="a",tenant="t",environment="prod"}', values: 3600+60x30 }
+      - { series: 'slipway_deployments_total{instance="a",tenant="t",environment="prod",outcome="failed"}', values: 0x20 1x9 }
+      - { series: 'slipway_rollbacks_total{instance="a",tenant="t",environment="prod"}', values: 0x20 1x9 }
+      - { series: 'slipway_promotions_total{instance="a",tenant="t",environment="prod",outcome="rollback_failed"}', values: 0x20 1x9 }
+      - { series: 'slipway_promotion_oldest_seconds{instance="a",tenant="t",environment="prod",state="verifying"}', values: 7200+60x30 }
+      - { series: 'slipway_promotion_oldest_seconds{instance="a",tenant="t",environment="prod",state="waiting"}', values: 259200+60x30 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="SlipwayObjectStoreDown"}', value: 1 }
+          - { labels: '{alertname="SlipwaySecretKeyMissing"}', value: 1 }
+          - { labels: '{alertname="SlipwaySecretReleasesFail"}', value: 1 }
+          - { labels: '{alertname="SlipwayWebhooksRefused"}', value: 1 }
+          - { labels: '{alertname="SlipwayDeliveriesStuck"}', value: 1 }
+          - { labels: '{alertname="SlipwayReportsStuck"}', value: 1 }
+          - { labels: '{alertname="SlipwayRepoLinksFail"}', value: 1 }
+          - { labels: '{alertname="SlipwayMergeQueueStuck"}', value: 1 }
+          - { labels: '{alertname="SlipwayProductionServiceDown"}', value: 1 }
+          - { labels: '{alertname="SlipwayServiceDegraded"}', value: 1 }
+          - { labels: '{alertname="SlipwayRolloutStuck"}', value: 1 }
+          - { labels: '{alertname="SlipwayProductionDeploymentFailed"}', value: 1 }
+          - { labels: '{alertname="SlipwayProductionRolledBack"}', value: 1 }
+          - { labels: '{alertname="SlipwayRollbackFailed"}', value: 1 }
+          - { labels: '{alertname="SlipwayPromotionStuck"}', value: 1 }
+          - { labels: '{alertname="SlipwayPromotionWaiting"}', value: 1 }
