@@ -132,14 +132,17 @@ func TestE2EDrills(t *testing.T) {
 
 	timed("Back up, and restore into a new cluster", func(b []block) {
 		l.on("ci-1", `export BEFORE=$SLIPWAY_TOKEN CLUSTER=$(slipway cluster status | awk '/^cluster/ {print $2}')`)
+		l.on("ci-1", "echo open-sesame | slipway secret set KEY")
 		l.follow(b[0])
-		lose("ci-1", "ci-2", "ci-4")
 		l.follow(b[1])
+		lose("ci-1", "ci-2", "ci-4")
+		l.follow(b[2])
 		making[1].where = []string{"ci-1", "ci-2", "ci-4"}
 		found(making)
-		l.follow(b[2])
+		l.follow(b[3])
 		l.on("ci-1", "export SLIPWAY_TOKEN=$BEFORE")
 		l.until("ci-1", "slipway agent ls; slipway runs show $LONG", "build-1  default  ready", "passed")
+		l.on("ci-1", `echo 'steps: [{ id: s, executor: process, secrets: [KEY], run: "test $KEY = open-sesame" }]' | slipway run -f - --follow`)
 	})
 	for title := range all {
 		t.Errorf("nobody follows the drill %q of docs/operations.md", title)

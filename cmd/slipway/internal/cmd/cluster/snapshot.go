@@ -21,8 +21,11 @@ func saveCommand(env *cli.Env) *cobra.Command {
 		Use:   "save FILE",
 		Short: "Save the cluster state to a file",
 		Long: `Save a consistent snapshot of the cluster state: tenants, token hashes, agents,
-workflows, runs with their results, and the audit log. Logs and artifacts are in S3 and
-are not included. The file has mode 0600 and appears only when it is complete.`,
+runs, encrypted secrets, linked repositories, services, promotions and the audit log. The
+file has mode 0600 and appears only when it is complete.
+
+A backup also needs the cluster secret, the key file of secrets, the S3 bucket and the
+volumes of services. See docs/backup.md.`,
 		Example: `  slipway cluster snapshot save slipway.snapshot`,
 		Args:    cli.Exactly(1, "a file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -77,6 +80,9 @@ func writeSnapshot(path string, stream *connect.ServerStreamForClient[pb.SaveSna
 	return saved, err
 }
 
+const afterRestore = "If this is a new cluster, the snapshot's join tokens have expired: replace them with `slipway agent token create`, also in\n" +
+	"Auto Scaling groups. Then use an admin token of the snapshot to check `slipway cluster status` for missing secret keys."
+
 func restoreCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "restore FILE",
@@ -89,7 +95,10 @@ Changes made after the snapshot are lost: newer runs disappear, and tokens revok
 then are valid again. Removed nodes stay removed.
 
 Steps that were running at the time of the snapshot are marked lost, and agents stop any
-that are still running. They are retried if their retry rules cover agent_lost.`,
+that are still running. They are retried if their retry rules cover agent_lost.
+
+Services keep running. In a new cluster, the snapshot's join tokens expire, because the
+cluster cannot know which of them were used. See docs/backup.md.`,
 		Args: cli.Exactly(1, "a file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f, err := os.Open(args[0])
@@ -112,6 +121,7 @@ that are still running. They are retried if their retry rules cover agent_lost.`
 			if err != nil {
 				return err
 			}
+			fmt.Fprintln(env.Err, afterRestore)
 			return env.Print(res, fmt.Sprint(res.GetEpoch()), func() error {
 				_, err := fmt.Fprintf(env.Out, "restored the state of index %d; this is epoch %d; steps that ran in it and are lost: %d\n", res.GetIndex(), res.GetEpoch(), res.GetLost())
 				return err
