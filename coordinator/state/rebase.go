@@ -99,6 +99,7 @@ func (o *rebased) apply(x *tx) error {
 	// A new cluster has the ID of the lost one, but another seed.
 	sameCluster := bytes.Equal(x.t.meta.Cluster.Seed, o.from.Cluster().Seed)
 	x.keepJoinTokens(o.from, sameCluster)
+	x.rewindSessions(o.from)
 	x.t.keepSignIn(&o.from.t)
 	if now := &o.from.t; now.services.len() > 0 || sameCluster && now.environments.len() > 0 {
 		x.t.keepHosting(now)
@@ -116,6 +117,19 @@ func (o *rebased) apply(x *tx) error {
 	})
 	x.record(ci.AuditEntry{Before: o.before, After: o.after}, true)
 	return nil
+}
+
+// rewindSessions keeps each agent's session number at or below the one that the agent has. A new
+// cluster counts from 1 again, and an agent that finds a later session exits as superseded.
+func (x *tx) rewindSessions(now *View) {
+	for _, saved := range rowsOf(x.t.agents) {
+		a := *saved
+		a.Incarnation = 1
+		if current := now.Agent(a.ID); current != nil {
+			a.Incarnation = min(saved.Incarnation, current.Incarnation)
+		}
+		x.t.agents.put(a.ID, &a)
+	}
 }
 
 // keepJoinTokens gives the snapshot's join tokens their current remaining uses and lifetime,

@@ -207,3 +207,21 @@ func TestRestoreDoesNotReviveJoinTokens(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreDoesNotSupersedeAgents(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	for range 3 {
+		w.must(&RegisterAgent{Agent: agentOf("restarted", 1)})
+	}
+	snapshot := saved(t, w.s).Bytes()
+	rebuilt := New()
+	rebuilt.Apply(1, Entry{Commands: []Command{{Actor: ci.System, Op: &InitCluster{ID: "c1", Seed: []byte("another seed")}}}})
+	before := rebuilt.View()
+	rebuilt.Apply(2, Entry{Commands: []Command{{Actor: ci.System, Op: &RegisterAgent{Agent: agentOf("restarted", 1)}}}})
+	for now, want := range map[*View]uint64{w.s.View(): 3, before: 1, rebuilt.View(): 1} {
+		if got := rebase(t, now, bytes.NewBuffer(snapshot)).Agent("restarted").Incarnation; got != want {
+			t.Errorf("after a restore at index %d the session is %d, want %d", now.Index(), got, want)
+		}
+	}
+}
