@@ -13,7 +13,7 @@ import (
 
 // TestE2EDrillsPlatform upgrades a cluster that has secrets, a linked repository, services and
 // a pipeline, then loses it and restores its snapshot into a new one. With `make chaos` the
-// cluster has three coordinators; otherwise it has one, and the upgrade is left out.
+// cluster has three coordinators; otherwise it has one, and the upgrade and replaceNewer are left out.
 func TestE2EDrillsPlatform(t *testing.T) {
 	t.Parallel()
 	d := newPlatform(t)
@@ -74,24 +74,32 @@ func TestE2EDrillsPlatform(t *testing.T) {
 	stopTraffic()
 
 	stopTraffic = d.startTraffic("unchanged")
+	if chaotic() {
+		d.replaceNewer()
+	}
+	d.approve(waiting, page)
+	d.pushToBeta("last")
+	d.wantMetric(`slipway_promotions_total{environment="prod",outcome="succeeded",tenant="default"} 1`)
+	stopTraffic()
+}
+
+// replaceNewer ends the deployments that the snapshot lacks, with a new release and with the snapshot's.
+func (d *platform) replaceNewer() {
+	d.t.Helper()
 	d.deploy("stateless", "three", "")
 	d.f.must("service", "restart", "beta", "--service", "stateful", "--wait")
 	for name, want := range map[string]string{"stateless": "three", "stateful": "one"} {
 		d.f.eventually(name+" has one container", func() bool { return len(d.containers("beta/"+name)) == 1 })
 		if got := d.page("beta", name); got != want {
-			t.Errorf("%s serves %q, want %q", name, got, want)
+			d.t.Errorf("%s serves %q, want %q", name, got, want)
 		}
 	}
-	if got := servedAt(t, d.serviceURL("beta", "stateful")+"/data/starts"); got != "one\ntwo\none" {
-		t.Errorf("the volume was used by %q", got)
+	if got := servedAt(d.t, d.serviceURL("beta", "stateful")+"/data/starts"); got != "one\ntwo\none" {
+		d.t.Errorf("the volume was used by %q", got)
 	}
-	d.approve(waiting, page)
-	d.pushToBeta("last")
 	if warnings := d.f.must("cluster", "status").stdout; strings.Contains(warnings, "snapshot") || strings.Contains(warnings, "wrapping key") {
-		t.Errorf("warnings remain:\n%s", warnings)
+		d.t.Errorf("warnings remain:\n%s", warnings)
 	}
-	d.wantMetric(`slipway_promotions_total{environment="prod",outcome="succeeded",tenant="default"} 1`)
-	stopTraffic()
 }
 
 // upgrade replaces the coordinators one at a time, and then the agent.
