@@ -332,6 +332,7 @@ func (c *coordinator) wire() {
 		Info: api.Info{Node: c.who.NodeID, S3Endpoint: cfg.S3Endpoint, Registry: cfg.Registry},
 		SignIn: login.New(login.Config{
 			View: c.store.View, Proposer: c.node, Vault: c.vault, PublicURL: c.publicURL(), Ready: c.begun, Refused: c.audit("user.sign_in_refused"),
+			CatchUp: c.node.CatchUp,
 		}),
 		Auth: guard, Known: guard.Known,
 		Log: cfg.Log,

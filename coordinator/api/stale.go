@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/id"
 )
 
 // verifyTimeout bounds the wait for proof that this member is up to date.
@@ -63,6 +65,24 @@ func (staleGuard) WrapStreamingHandler(next connect.StreamingHandlerFunc) connec
 		}
 		return unlessStale(ctx, conn.RequestHeader(), err)
 	}
+}
+
+// awaitCredential lets a follower catch up before it refuses a token or session that it does
+// not know. A browser that has just signed in through another member has no index to send.
+func (a *API) awaitCredential(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c := a.cfg.Cluster
+		_, secret, given := strings.Cut(r.Header.Get("Authorization"), " ")
+		if given && c.CatchUp != nil && !c.Leads() && r.Header.Get(headerFresh) == "" {
+			v, hash := a.cfg.Store.View(), id.Hash(strings.TrimSpace(secret))
+			if v.TokenByHash(hash) == nil && v.Session(hash, time.Now()) == nil {
+				ctx, cancel := context.WithTimeout(r.Context(), verifyTimeout)
+				_ = c.CatchUp(ctx) // without a leader, the local state decides
+				cancel()
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // unlessStale returns err, unless it reports an unknown object or token and this member

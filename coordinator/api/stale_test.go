@@ -9,6 +9,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/id"
 )
 
 func TestStaleMemberDoesNotReportNotFound(t *testing.T) {
@@ -49,6 +50,33 @@ func TestStaleMemberDoesNotReportNotFound(t *testing.T) {
 		a.Handler().ServeHTTP(w, r)
 		if stale := w.Header().Get(headerStale) != ""; w.Code != c.want || stale != (c.catchUp != nil) {
 			t.Errorf("%s: status %d, want %d; stale %t: %s", name, w.Code, c.want, stale, w.Body)
+		}
+	}
+}
+
+func TestFollowerWaitsForANewCredential(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	a, catchUps := New(b.api.cfg), 0
+	a.cfg.Cluster = Cluster{
+		Leads: func() bool { return false }, HeardLeader: time.Now, Leader: func() (string, bool) { return "n1", true },
+		CatchUp: func(context.Context) error {
+			if catchUps++; catchUps == 1 {
+				b.do(&state.CreateToken{Token: ci.Token{ID: "new", Hash: id.Hash("secret-new"), User: "new", Role: ci.RoleAdmin}})
+			}
+			return nil
+		},
+	}
+	for _, c := range []struct {
+		token            string
+		status, catchUps int
+	}{{"new", 200, 1}, {"new", 200, 1}, {"wrong", 401, 2}} {
+		r, w := httptest.NewRequest("POST", ourServices+"RunService/ListRuns", strings.NewReader("{}")), httptest.NewRecorder()
+		r.Header.Set("Content-Type", "application/json")
+		r.Header.Set("Authorization", "Bearer secret-"+c.token)
+		a.Handler().ServeHTTP(w, r)
+		if w.Code != c.status || catchUps != c.catchUps {
+			t.Errorf("%+v: status %d after %d catch-ups: %s", c, w.Code, catchUps, w.Body)
 		}
 	}
 }

@@ -45,6 +45,8 @@ type Config struct {
 	PublicURL string
 	// Ready returns why the state cannot be used yet, or nil.
 	Ready func() error
+	// CatchUp waits until the local state is as new as the leader's. It is optional.
+	CatchUp func(context.Context) error
 	// Refused audits a failed sign-in.
 	Refused func(ctx context.Context, principal, why string)
 }
@@ -164,6 +166,9 @@ func newSession() (session ci.Session, secret string) {
 
 func (s *Service) redeemLink(ctx context.Context, x *exchange) (string, *failure) {
 	hash := id.Hash(x.r.URL.Query().Get("code"))
+	if s.cfg.CatchUp != nil && s.cfg.View().Session(hash, time.Now()) == nil {
+		_ = s.cfg.CatchUp(ctx) // the link may be new; without a leader, the local state decides
+	}
 	if link := s.cfg.View().Session(hash, time.Now()); link == nil || link.Kind != ci.SessionLink {
 		if s.signedIn(x) != "" {
 			return x.next, nil // the user has opened the link a second time
