@@ -65,15 +65,48 @@ func (h *health) observe(now time.Time, passed bool) time.Duration {
 	return h.interval
 }
 
-// checkHealth updates the state of a running container until ctx ends.
-func (w *worker) checkHealth(ctx context.Context, a *service.Assignment, ip netip.Addr) {
+// restartLimit decides when a container that fails its checks is restarted. The limit doubles
+// with each restart that does not help, so that a slow recovery can finish.
+type restartLimit struct {
+	deadline     time.Duration // 0 never restarts
+	doublings    int
+	failingSince time.Time
+}
+
+// exceeded records a result, and returns the limit if the container has failed for that long.
+func (l *restartLimit) exceeded(now time.Time, passed bool) (time.Duration, bool) {
+	if passed {
+		l.doublings, l.failingSince = 0, time.Time{}
+		return 0, false
+	}
+	if l.failingSince.IsZero() {
+		l.failingSince = now
+	}
+	limit := l.deadline << l.doublings
+	if limit <= 0 || now.Sub(l.failingSince) < limit {
+		return 0, false
+	}
+	l.doublings++
+	return limit, true
+}
+
+// checkHealth updates the state of a running container. It returns nil when ctx ends, or
+// the reason why the container must be restarted.
+func (w *worker) checkHealth(ctx context.Context, a *service.Assignment, ip netip.Addr, limit *restartLimit) error {
 	cfg, rec := a.Config.Health, w.snapshot()
+	limit.failingSince = time.Time{}
 	h := health{state: rec.Status.State, interval: cmp.Or(cfg.Interval, 2*time.Second), healthyAfter: cfg.HealthyAfter}
 	if rec.WasHealthy && (cfg.HTTP != "" || cfg.TCP || len(cfg.Command) > 0) {
 		h.healthyAfter = 0 // a restarted instance has proved itself before
 	}
 	for {
 		err := w.check(ctx, a, ip)
+		// An instance that was never healthy is left to its rollout, which fails and keeps it for investigation.
+		if ctx.Err() == nil && !isTemporary(err) && w.snapshot().WasHealthy {
+			if after, over := limit.exceeded(time.Now(), err == nil || h.state == service.StateHealthy); over {
+				return fmt.Errorf("restarted after being unhealthy for %s: %w", after, err)
+			}
+		}
 		if err == nil && h.state == service.StateStarting {
 			// Old instances are stopped once this one is healthy, so the proxy must know it.
 			if err = w.m.router.publish(ctx); err != nil {
@@ -81,7 +114,7 @@ func (w *worker) checkHealth(ctx context.Context, a *service.Assignment, ip neti
 			}
 		}
 		if ctx.Err() != nil {
-			return
+			return nil
 		}
 		next, before := h.interval, h.state
 		if !isTemporary(err) {
@@ -96,7 +129,7 @@ func (w *worker) checkHealth(ctx context.Context, a *service.Assignment, ip neti
 			signal(w.m.router.dirty)
 		}
 		if !sleep(ctx, next) {
-			return
+			return nil
 		}
 	}
 }

@@ -124,6 +124,7 @@ func (w *worker) start(ctx scope, a *service.Assignment) error {
 
 // serve keeps the container running until ctx ends or it cannot be started.
 func (w *worker) serve(ctx scope, a *service.Assignment) error {
+	limit := &restartLimit{deadline: a.Config.Health.Deadline}
 	for restarts := newBackoff(30 * time.Second); ; {
 		c, err := w.m.engine.inspect(ctx, a)
 		if err != nil {
@@ -141,15 +142,15 @@ func (w *worker) serve(ctx scope, a *service.Assignment) error {
 		} else if err := w.adopt(ctx, a); err != nil {
 			return err
 		}
-		began := time.Now()
+		began, ending := time.Now(), c.ending()
 		if c.running {
 			w.route(c.ip, false)
-			if c, err = w.watch(ctx, a, c.ip); err != nil {
+			if ending, err = w.watch(ctx, a, c.ip, limit); err != nil {
 				return err
 			}
 		}
 		w.route(netip.Addr{}, false)
-		message := w.describeExit(ctx, c.ending())
+		message := w.describeExit(ctx, ending)
 		w.note(func(r *record) { r.Status.Restarts++ })
 		w.setState(service.StateRestarting, message)
 		if time.Since(began) >= stableAfter {
@@ -174,14 +175,25 @@ func (w *worker) adopt(ctx context.Context, a *service.Assignment) error {
 	return err
 }
 
-// watch checks the container's health until it exits.
-func (w *worker) watch(ctx context.Context, a *service.Assignment, ip netip.Addr) (containerState, error) {
+// watch checks the container's health, stops it if it stays unhealthy, and returns why it ended.
+func (w *worker) watch(ctx context.Context, a *service.Assignment, ip netip.Addr, limit *restartLimit) (string, error) {
 	checking, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer stop()
-	wg.Go(func() { w.checkHealth(checking, a, ip) })
-	return w.m.engine.wait(ctx, a)
+	var unhealthy error
+	wg.Go(func() {
+		unhealthy = w.checkHealth(checking, a, ip, limit)
+		for unhealthy != nil && w.m.engine.stop(checking, a.ID, a.Config.Stop.Grace) != nil {
+			if !sleep(checking, retryInterval) {
+				return
+			}
+		}
+	})
+	c, err := w.m.engine.wait(ctx, a)
+	stop()
+	if wg.Wait(); unhealthy != nil {
+		return unhealthy.Error(), err
+	}
+	return c.ending(), err
 }
 
 // runTask runs the task at most once. Only a temporary error before its start is retried.

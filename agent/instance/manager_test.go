@@ -15,6 +15,17 @@ import (
 
 const webServer = `echo "token $TOKEN"; echo ok > /tmp/healthz; exec httpd -f -p 8080 -h /tmp`
 
+func TestUnhealthyInstanceIsRestarted(t *testing.T) {
+	t.Parallel()
+	h := newHost(t)
+	a := assignment(webServer)
+	a.Config.Health.HTTP, a.Config.Health.Deadline = "/healthz", time.Second
+	h.assign(a)
+	h.await(a, service.StateHealthy, "")
+	h.docker("exec", containerName(a.ID), "rm", "/tmp/healthz")
+	h.eventually("the restart has repaired it", func() bool { s, _ := h.status(a); return s.State == service.StateHealthy && s.Restarts > 0 })
+}
+
 func TestInstanceLife(t *testing.T) {
 	t.Parallel()
 	h := newHost(t)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,6 +31,22 @@ func TestHealth(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("%s: states %s, want %s", results, got, want)
+		}
+	}
+}
+
+func TestRestartLimit(t *testing.T) {
+	t.Parallel()
+	// One check per second: + passes, - fails, R fails and restarts the container.
+	for _, want := range []string{"--+--+--R", "--R----R--------R", "--R+--R"} {
+		limit, got := restartLimit{deadline: 2 * time.Second}, []rune(strings.ReplaceAll(want, "R", "-"))
+		for i, result := range got {
+			if _, over := limit.exceeded(time.Unix(int64(i), 0), result == '+'); over {
+				got[i], limit.failingSince = 'R', time.Time{}
+			}
+		}
+		if string(got) != want {
+			t.Errorf("got %s, want %s", string(got), want)
 		}
 	}
 }
