@@ -197,6 +197,11 @@ func (r *repository) inputs(v *state.View) map[int]string {
 			for _, c := range h.Checks {
 				fmt.Fprintln(of(h.Pull.Number), runState(c.Run))
 			}
+			if slices.ContainsFunc(applicable, requiresStatus) {
+				for _, other := range v.Links(r.link) {
+					fmt.Fprintln(of(h.Pull.Number), ownStatuses(h.Commit, v.Sandbox(other.ID, h.Pull.Number), v.Reports(other.ID)))
+				}
+			}
 		}
 	}
 	inputs := map[int]string{}
@@ -204,6 +209,25 @@ func (r *repository) inputs(v *state.View) map[int]string {
 		inputs[number] = digest.String()
 	}
 	return inputs
+}
+
+func requiresStatus(p *policy.Policy) bool {
+	return slices.ContainsFunc(p.Review.Checks, func(name string) bool { return strings.HasPrefix(name, policy.ExternalCheck) })
+}
+
+// ownStatuses changes whenever Slipway has written a status of a commit. A policy reads
+// statuses back from the forge, which sends no webhook for them.
+func ownStatuses(commit string, sandbox *state.Sandbox, unsent []*state.Report) string {
+	var parts []any
+	if sandbox != nil {
+		parts = append(parts, sandbox.Build.Run, sandbox.State)
+	}
+	for _, r := range unsent {
+		if r.Commit == commit {
+			parts = append(parts, r.Check.Name)
+		}
+	}
+	return fmt.Sprintln(parts...)
 }
 
 func earlier(a, b time.Time) time.Time {
