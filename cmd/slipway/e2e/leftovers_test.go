@@ -243,12 +243,29 @@ func (f *fleet) sweep() {
 // sweepEngine removes what the engine has of the fleet, and tells whether there was
 // something.
 func (f *fleet) sweepEngine() (found bool) {
-	containers := f.containers()
+	found = f.sweepLabelled("io.slipway.cluster")
+	if _, err := os.Stat(f.path("data/agent/hosting")); err != nil {
+		return found
+	}
+	// Hosted services have labels of their own, so that no sweeper of steps selects them.
+	const hosted = "io.slipway.hosted.cluster"
+	found = f.sweepLabelled(hosted) || found
+	for _, name := range strings.Fields(docker(f.t, "volume", "ls", "-q", "--filter", "label="+hosted+"="+f.cluster)) {
+		_ = exec.Command("docker", "volume", "rm", name).Run() // the next pass checks again
+		found = true
+	}
+	return found
+}
+
+// sweepLabelled removes the containers and networks whose label names the fleet's cluster.
+func (f *fleet) sweepLabelled(label string) (found bool) {
+	filter := "label=" + label + "=" + f.cluster
+	containers := strings.Fields(docker(f.t, "ps", "-aq", "--filter", filter))
 	for _, id := range containers {
 		_ = exec.Command("docker", "rm", "-f", id).Run() // it is looked at again
 	}
 	found = len(containers) > 0
-	for _, id := range strings.Fields(docker(f.t, "network", "ls", "-q", "--filter", "label=io.slipway.cluster="+f.cluster)) {
+	for _, id := range strings.Fields(docker(f.t, "network", "ls", "-q", "--filter", filter)) {
 		out, err := exec.Command("docker", "network", "rm", id).CombinedOutput()
 		// Engines miscount who is on a network now and then, and then keep an empty one
 		// until they are restarted: https://github.com/moby/moby/issues/42119.
