@@ -8,8 +8,8 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -41,19 +41,27 @@ type Archive struct {
 	secret func() []byte
 	// Both serve whole buffers to any number of callers. Made anew for each object,
 	// they cost many times what is in it.
-	zip   *zstd.Encoder
+	// The encoders are pooled, because a shared one would keep 1.4 MiB for each CPU permanently.
+	zips  sync.Pool
 	unzip *zstd.Decoder
 }
 
 // New returns the archive of a cluster, whose root is s3://bucket/prefix/<cluster id>
 // and whose secret only coordinators know.
 func New(b objectstore.Bucket, root string, secret func() []byte) *Archive {
-	zip, err := zstd.NewWriter(nil, zstd.WithWindowSize(1<<20), zstd.WithLowerEncoderMem(true))
-	unzip, uerr := zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(maxText))
-	if err = errors.Join(err, uerr); err != nil {
+	unzip, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(maxText))
+	if err != nil {
 		panic("zstd refuses fixed options: " + err.Error())
 	}
-	return &Archive{bucket: b, root: root, secret: secret, zip: zip, unzip: unzip}
+	return &Archive{bucket: b, root: root, secret: secret, zips: sync.Pool{New: newEncoder}, unzip: unzip}
+}
+
+func newEncoder() any {
+	zip, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20), zstd.WithLowerEncoderMem(true))
+	if err != nil {
+		panic("zstd refuses fixed options: " + err.Error())
+	}
+	return zip
 }
 
 // recordVersion is that of the form below. A later one is refused, not guessed at.
@@ -102,7 +110,9 @@ func (a *Archive) store(ctx context.Context, key string, text []byte) error {
 	defer cancel()
 	var data []byte
 	if len(text) > 0 {
-		data = a.zip.EncodeAll(text, nil)
+		zip := a.zips.Get().(*zstd.Encoder)
+		data = zip.EncodeAll(text, nil)
+		a.zips.Put(zip)
 	}
 	etag, err := a.bucket.Put(ctx, key, bytes.NewReader(data), int64(len(data)), objectstore.PutOptions{})
 	if err != nil {
