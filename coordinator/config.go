@@ -96,6 +96,9 @@ type Config struct {
 	LostAfter    time.Duration // of an agent's silence; default 3 min
 	Fencing      ci.Fencing    // of steps with on_disconnect: stop
 
+	// SnapshotEntries is the number of Raft log entries between snapshots; 0 is the default.
+	SnapshotEntries uint64
+
 	// Retention is what the state keeps of what is over, before that is in the bucket
 	// alone. What is left out has its default.
 	Retention archive.Policy

@@ -197,6 +197,7 @@ func (c *coordinator) open(ctx context.Context) error {
 		Expect: cfg.BootstrapExpect, Seen: c.seen, Rejection: c.gossip.Rejection, Claim: c.marker().Claim,
 		Addr: c.nodeAddr, Zone: cfg.Zone, API: c.apiURL(),
 		Membership: c.membership(), Keys: c.lacking, Profile: cfg.profile(), Store: c.store, Log: cfg.Log,
+		SnapshotEntries: cfg.SnapshotEntries,
 	})
 	if err != nil {
 		return errors.Join(err, nodeLn.Close())

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -83,10 +84,15 @@ func (c Config) openDisk() (*disk, error) {
 	if s := c.Storage; s != nil {
 		return &disk{wal: s.Log, snaps: s.Snapshots}, nil
 	}
-	return openDisk(c.Dir, c.Log)
+	// The log is freed in segments, so a short log needs small ones.
+	return openSegmented(c.Dir, int(min(cmp.Or(c.SnapshotEntries, snapshotEntries), snapshotEntries))*(segmentBytes/snapshotEntries), c.Log)
 }
 
-func openDisk(dir string, log *slog.Logger) (d *disk, err error) {
+func openDisk(dir string, log *slog.Logger) (*disk, error) {
+	return openSegmented(dir, segmentBytes, log)
+}
+
+func openSegmented(dir string, segmentBytes int, log *slog.Logger) (d *disk, err error) {
 	walDir := filepath.Join(dir, "wal")
 	if err := os.MkdirAll(walDir, 0o700); err != nil {
 		return nil, fmt.Errorf("cannot make the folder of the log: %w", err)

@@ -55,6 +55,8 @@ type Config struct {
 	Profile Profile // default Single
 	Store   *state.Store
 	Log     *slog.Logger
+	// SnapshotEntries is the number of log entries between snapshots; 0 is the default.
+	SnapshotEntries uint64
 
 	// Dial and Storage are for simulations: nil is the network of the host, and
 	// raft-wal and files in Dir.
@@ -184,6 +186,10 @@ func (n *Node) raftConfig() *raft.Config {
 	c.HeartbeatTimeout, c.ElectionTimeout = n.cfg.Profile.Heartbeat, n.cfg.Profile.Election
 	c.LeaderLeaseTimeout, c.CommitTimeout = n.cfg.Profile.Lease, n.cfg.Profile.Commit
 	c.SnapshotThreshold, c.TrailingLogs = snapshotEntries, trailingEntries
+	if entries := n.cfg.SnapshotEntries; entries > 0 {
+		// Raft compares the threshold only at this interval, which is two minutes by default.
+		c.SnapshotThreshold, c.TrailingLogs, c.SnapshotInterval = entries, entries+entries/4, 5*time.Second
+	}
 	c.MaxAppendEntries = maxAppend
 	// A leader that is taken out steps down; what becomes of its process is for
 	// its owner to say.

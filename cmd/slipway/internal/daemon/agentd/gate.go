@@ -28,8 +28,10 @@ func GateCommand(env *cli.Env) *cobra.Command {
 				return err
 			}
 			daemon.UseProcessors(func(there int) int { return there / 2 }) // it only hands on: the steps need the others
+			log := gateway.NewLog()
+			defer daemon.LogStatsOnSignal(cmd.Context(), log)()
 			return gateway.RunProcess(cmd.Context(), gateway.Config{
-				Dir: dir, RuntimeDir: filepath.Dir(filepath.Dir(socket)), Build: version.String(), Log: gateway.NewLog(),
+				Dir: dir, RuntimeDir: filepath.Dir(filepath.Dir(socket)), Build: version.String(), Log: log,
 			}, socket, gateway.Life{})
 		},
 	}

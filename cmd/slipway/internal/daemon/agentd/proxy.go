@@ -11,6 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/gateway"
 	"github.com/slipway-ci/slipway/agent/proxy"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -36,7 +37,9 @@ func ProxyCommand() *cobra.Command {
 			}
 			_ = os.WriteFile("/proc/self/comm", []byte(proxy.ProcessName), 0) // cosmetic
 			defer runtime.KeepAlive(make([]byte, proxyBallast))
-			return proxy.Serve(cmd.Context(), dir, gateway.NewLog())
+			log := gateway.NewLog()
+			defer daemon.LogStatsOnSignal(cmd.Context(), log)()
+			return proxy.Serve(cmd.Context(), dir, log)
 		},
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", "the proxy's directory")

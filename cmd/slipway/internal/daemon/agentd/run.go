@@ -100,6 +100,7 @@ func runAgent(ctx context.Context, env *cli.Env, o runOptions) error {
 		return err
 	}
 	cfg = WithDefaults(cfg, identity, log)
+	defer daemon.LogStatsOnSignal(ctx, log)()
 	cfg.Kit, cfg.KeepKit = kit, func(k *join.Kit) error { return k.Save(filepath.Join(s.DataDir, CredentialsFile)) }
 	cfg.Bucket, cfg.GossipKey = agent.Bucket(kit.Store), kit.GossipKey
 	cfg.GossipBind = cmp.Or(cfg.GossipBind, gossipBind(append(s.Seeds, kit.Seeds...)))

@@ -36,6 +36,7 @@ type Settings struct {
 	Registry         string        `key:"registry"`
 	DebugListen      string        `key:"debug_listen"`
 	RaftMultiplier   int           `key:"raft_multiplier"`
+	SnapshotEntries  int           `key:"raft_snapshot_entries"`
 	LogLevel         string        `key:"log_level"`
 	LogFormat        string        `key:"log_format"`
 	NodeCertificates time.Duration `key:"node_certificates"`
@@ -89,6 +90,9 @@ type Settings struct {
 
 // minRetention leaves a finished run to those who watch it.
 const minRetention = 10 * time.Minute
+
+// With a shorter log, a follower that is briefly behind would need a whole snapshot.
+const minSnapshotEntries = 128
 
 // Shorter certificates could end while a cluster elects. That of an agent that left must end
 // before the state forgets, after a week, to which pool it belongs.
@@ -153,6 +157,8 @@ func (f *Settings) check() error {
 		return ci.FieldErrorf(ci.Invalid, "store.path_style", "cannot use store.path_style %q: it is true or false, or left out for what suits the endpoint", f.Store.PathStyle)
 	case f.RaftMultiplier < 1 || f.RaftMultiplier > 10:
 		return ci.FieldErrorf(ci.Invalid, "raft_multiplier", "cannot use raft_multiplier %d: use 1 or 2 within a region, about 3 across regions, and 10 at most", f.RaftMultiplier)
+	case f.SnapshotEntries != 0 && f.SnapshotEntries < minSnapshotEntries:
+		return ci.FieldErrorf(ci.Invalid, "raft_snapshot_entries", "cannot use raft_snapshot_entries %d: the minimum is %d", f.SnapshotEntries, minSnapshotEntries)
 	case f.Membership.Voters != 0 && f.Membership.Voters != 1 && f.Membership.Voters != 3 && f.Membership.Voters != 5 && f.Membership.Voters != 7:
 		return ci.FieldErrorf(ci.Invalid, "membership.voters", "cannot use membership.voters %d: it is 1, 3, 5 or 7", f.Membership.Voters)
 	case f.Retention.Runs != 0 && f.Retention.Runs < minRetention:
@@ -227,6 +233,7 @@ func (f *Settings) Config() coordinator.Config {
 	}
 	c.Retention.Caches, c.Retention.MaxCacheBytes = f.Retention.Caches, int64(f.Retention.MaxCaches)
 	c.AgentSTS, c.AgentRole, c.AgentSTSDuration = f.Store.AgentSTS, f.Store.AgentRole, f.Store.AgentSTSDuration
+	c.SnapshotEntries = uint64(f.SnapshotEntries)
 	c.NotifyAllowNetworks, _ = f.notifyNetworks() // check has validated them
 	if f.RaftMultiplier > 1 {
 		c.Profile = consensus.Region().Times(f.RaftMultiplier)

@@ -123,6 +123,7 @@ func run(ctx context.Context, env *cli.Env, o options) error {
 		return err
 	}
 	cfg.Authority, cfg.GossipKey, cfg.Log = secret.Authority, secret.GossipKey, log
+	defer daemon.LogStatsOnSignal(ctx, log)()
 	cfg.KeysRevision = secret.Revision
 	cfg.KeepSecret = func(s *pki.Secret) error { return s.Save(file.SecretFile) }
 	cfg.Seeds = func() []string { return seeds }
