@@ -167,6 +167,15 @@ e2e: build ## real processes, Docker, namespaces, the real binary (RUN=NAME narr
 chaos: ## faults in full: a kill at every place, many in a row, logs of a GiB (RUN='(A|B)' narrows it)
 	@SLIPWAY_CHAOS=1 $(MAKE) e2e TAGS=e2e,chaos TIMEOUT=60m RUN="$(or $(RUN),(Failpoints|KillsInARow|GatewayOutlivesKills|AgentKilledInAPut|FencedWhileStopped|StoreFaults|SlowStore|CancelChildren|CancelAtAnyMoment|KillsUnderLoad|History|HostReboot|LogFloods|Clock|Zones|Upgrade|Drill|PackagesRPM))"
 
+.PHONY: soak
+soak: build ## pushes, builds, promotions and traffic under random faults; not part of CI (DURATION=30m SEED=N)
+	@deploy/docker-engine.sh
+	@deploy/test-images.sh
+	@.ci/forges
+	@echo "compiling the scenario"
+	@cd cmd/slipway/e2e/zones && SLIPWAY_NO_SKIP=1 SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,soak -timeout 0 -run '^TestE2ESoak$$' \
+		-soak.duration $(or $(DURATION),30m) -soak.seed $(or $(SEED),0) -soak.logs $(CURDIR)/bin/soak
+
 .PHONY: cgroup2
 cgroup2: $(EMBED) ## steps as processes on a kernel with control groups of version 2 only (User Mode Linux)
 	.ci/cgroup2

@@ -101,10 +101,10 @@ func (w *world) foundCoordinators(t *testing.T, prefix, settings string) {
 	if err := os.Chmod(w.home, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	w.env = []string{
-		"PATH=" + os.Getenv("PATH"), "HOME=" + w.home, "XDG_STATE_HOME=" + w.home + "/state", "XDG_CONFIG_HOME=" + w.home + "/config",
+	w.env = append(w.env,
+		"PATH="+os.Getenv("PATH"), "HOME="+w.home, "XDG_STATE_HOME="+w.home+"/state", "XDG_CONFIG_HOME="+w.home+"/config",
 		"AWS_ACCESS_KEY_ID=zones", "AWS_SECRET_ACCESS_KEY=zones-secret-key",
-	}
+	)
 	s3 := w.net.add(t, prefix+"s3", "s")
 	w.store = w.proc(s3, "s3dev", "--data", w.home+"/s3", "--listen", s3.addr+":9000")
 	w.store.start(t)

@@ -59,12 +59,23 @@ type serviceHost struct {
 
 func newHostingFleet(t *testing.T) *hostingFleet {
 	t.Helper()
+	f := startEngines(t, postgresImage)
+	f.foundCoordinators(t, "h", hostingSettings)
+	f.serveRegistry(t)
+	f.loadImages(t)
+	f.startAgents(t, "--set", "warm_networks=0")
+	return f
+}
+
+// startEngines returns a fleet that has only its hosts' engines. The machine must have the image.
+func startEngines(t *testing.T, image string) *hostingFleet {
+	t.Helper()
 	needs.Root(t)
 	for _, p := range append([]string{"docker", "dockerd", "tar"}, programs...) {
 		needs.Program(t, p)
 	}
 	t.Setenv("DOCKER_HOST", "unix://"+machineEngine())
-	needs.Image(t, postgresImage)
+	needs.Image(t, image)
 	f := &hostingFleet{world: &world{net: newNetwork(t), home: os.Getenv("SLIPWAY_ZONES_HOME") + "/h", bin: binary(t)}}
 	if err := os.MkdirAll(f.home, 0o755); err != nil {
 		t.Fatal(err)
@@ -79,18 +90,19 @@ func newHostingFleet(t *testing.T) *hostingFleet {
 		f.hosts = append(f.hosts, h)
 		h.engine.start(t)
 	}
-	f.foundCoordinators(t, "h", hostingSettings)
-	f.serveRegistry(t)
-	f.loadImages(t)
+	return f
+}
+
+func (f *hostingFleet) startAgents(t *testing.T, flags ...string) {
+	t.Helper()
 	for _, h := range f.hosts {
-		h.proc = f.proc(h.engine.host, "agent", "run", "--data", h.dir, "--set", "docker_host="+h.socket(), "--set", "warm_networks=0", "--set", "notice.ec2=off")
+		h.proc = f.proc(h.engine.host, append([]string{"agent", "run", "--data", h.dir, "--set", "docker_host=" + h.socket(), "--set", "notice.ec2=off"}, flags...)...)
 		f.joinHost(t, h)
 		h.start(t)
 	}
 	for _, h := range f.hosts {
 		h.ready(t, &struct{}{})
 	}
-	return f
 }
 
 func (f *hostingFleet) joinHost(t *testing.T, h *serviceHost) {

@@ -1,0 +1,102 @@
+package soakcheck
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Resource is something that a daemon must not use more and more of.
+type Resource struct {
+	Name string
+	// Slack is the growth that counts as level. It is absolute, because a share of the total
+	// would hide a leak behind the proxy's ballast or the agent's reserved disk space.
+	Slack int64
+}
+
+// The resources that are measured.
+var (
+	Heap        = Resource{"live heap (KiB)", 768}
+	Goroutines  = Resource{"goroutines", 10}
+	Descriptors = Resource{"file descriptors", 8}
+	Disk        = Resource{"data directory (KiB)", 768}
+
+	// A coordinator keeps pools of Raft and S3 connections, which fill in bursts and empty when a peer restarts.
+	CoordinatorGoroutines  = Resource{Goroutines.Name, 24}
+	CoordinatorDescriptors = Resource{Descriptors.Name, 16}
+)
+
+// RaftBuffers returns the bytes that Raft's connections hold, by a heap profile in text form.
+// Each connection has 512 KiB, so a few more in the pool would look like a leak or hide one.
+// CoordinatorDescriptors bounds their number.
+func RaftBuffers(profile string) (size int64) {
+	_, records, _ := strings.Cut(profile, "\n")
+	for record := range strings.SplitSeq(records, "\n\n") {
+		var objects, bytes int64
+		if _, err := fmt.Sscanf(record, "%d: %d", &objects, &bytes); err == nil && strings.Contains(record, "bufio.New") && strings.Contains(record, "raft.(*NetworkTransport)") {
+			size += bytes
+		}
+	}
+	return size
+}
+
+// minSamples is how many samples a third of the test needs for a comparison.
+const minSamples = 3
+
+// Series names the samples of one resource of one daemon. A coordinator has one
+// for each role, because the leader needs more of everything.
+type Series struct {
+	Daemon, Role string
+	Resource     Resource
+}
+
+// Sample is a measurement, at a time since the start of the test.
+type Sample struct {
+	At    time.Duration
+	Value int64
+}
+
+// Level holds the lower quartiles of a series in the middle and the last third of the test.
+type Level struct {
+	Series
+	Middle, Last int64
+}
+
+// CheckLevels wants each series to be level. A leak raises the lower quartile, and
+// builds, snapshots and idle connections do not.
+func CheckLevels(samples map[Series][]Sample, length time.Duration) (levels []Level, v Violations) {
+	all := slices.SortedFunc(maps.Keys(samples), func(a, b Series) int {
+		return cmp.Or(cmp.Compare(a.Daemon, b.Daemon), cmp.Compare(a.Role, b.Role), cmp.Compare(a.Resource.Name, b.Resource.Name))
+	})
+	for _, s := range all {
+		var thirds [3][]int64
+		for _, sample := range samples[s] {
+			third := min(2, 3*sample.At/length)
+			thirds[third] = append(thirds[third], sample.Value)
+		}
+		if len(thirds[1]) < minSamples || len(thirds[2]) < minSamples {
+			continue
+		}
+		l := Level{s, lowerQuartile(thirds[1]), lowerQuartile(thirds[2])}
+		if levels = append(levels, l); l.Last-l.Middle > s.Resource.Slack {
+			v.add("%s: %s grew from %d to %d", s.Name(), s.Resource.Name, l.Middle, l.Last)
+		}
+	}
+	for _, s := range all {
+		if !slices.ContainsFunc(levels, func(l Level) bool { return l.Daemon == s.Daemon && l.Resource == s.Resource }) {
+			v.add("%s: too few samples of %s; run for longer", s.Name(), s.Resource.Name)
+		}
+	}
+	return levels, v
+}
+
+// Name returns the daemon with its role.
+func (s Series) Name() string { return strings.TrimSuffix(s.Daemon+" as "+s.Role, " as ") }
+
+func lowerQuartile(values []int64) int64 {
+	slices.Sort(values)
+	return values[len(values)/4]
+}
