@@ -291,7 +291,7 @@ func (c *coordinator) wire() {
 		CertificateLife: max(join.DefaultLife, cfg.NodeCertificates), // the setting may have been longer before
 	}
 	reader := logs.New(logs.Config{Bucket: c.bucket, Tailer: c.dispatch, Log: cfg.Log})
-	c.events = &events.Keeper{Archive: events.New(c.bucket, c.key("events")), Source: c.store, Log: cfg.Log}
+	c.events = &events.Keeper{Archive: events.New(c.bucket, c.key("events")), Source: c.store, Log: cfg.Log, MaxEvents: cfg.Retention.MaxEvents, Proposer: c.node}
 	seed := func() []byte { return c.store.View().Cluster().Seed }
 	c.archive = &archive.Keeper{Archive: archive.New(c.bucket, c.root, seed), Source: c.store, Proposer: c.node, Policy: cfg.Retention, Log: cfg.Log}
 	c.sched = scheduler.New(scheduler.Deps{Store: c.store, Proposer: c.node, Now: c.node.Now, Log: cfg.Log})

@@ -10,12 +10,13 @@ import (
 
 // Policy says what the state keeps of what is over.
 type Policy struct {
-	Runs     time.Duration // how long after its end a run stays
-	MaxRuns  int           // how many finished runs stay, however young
-	MaxBytes int           // how much memory the runs of one tenant take before the finished ones go
-	MaxIdle  int           // how much memory workflows take that no run uses; they count for no tenant
-	Audit    time.Duration // how long an audit entry stays
-	MaxAudit int           // how many audit entries stay, however young
+	Runs      time.Duration // how long after its end a run stays
+	MaxRuns   int           // how many finished runs stay, however young
+	MaxBytes  int           // how much memory the runs of one tenant take before the finished ones go
+	MaxIdle   int           // how much memory workflows take that no run uses; they count for no tenant
+	Audit     time.Duration // how long an audit entry stays
+	MaxAudit  int           // how many audit entries stay, however young
+	MaxEvents int           // how many events stay; 0 leaves the state's limit of 100,000
 
 	Caches        time.Duration // how long a remote cache stays in the bucket after its last upload
 	MaxCacheBytes int64         // the total size of one tenant's remote caches
@@ -27,7 +28,7 @@ func (p Policy) WithDefaults() Policy {
 	return Policy{
 		Runs: cmp.Or(p.Runs, 30*day), MaxRuns: cmp.Or(p.MaxRuns, 10_000), MaxBytes: cmp.Or(p.MaxBytes, 512<<20),
 		MaxIdle: cmp.Or(p.MaxIdle, 256<<20),
-		Audit:   cmp.Or(p.Audit, 90*day), MaxAudit: cmp.Or(p.MaxAudit, 100_000),
+		Audit:   cmp.Or(p.Audit, 90*day), MaxAudit: cmp.Or(p.MaxAudit, 100_000), MaxEvents: p.MaxEvents,
 		Caches: cmp.Or(p.Caches, 7*day), MaxCacheBytes: cmp.Or(p.MaxCacheBytes, 50<<30),
 	}
 }

@@ -107,6 +107,44 @@ func TestKeptOnceAndInOrder(t *testing.T) {
 	}
 }
 
+type direct struct{ *state.Store }
+
+func (d direct) Propose(_ context.Context, c state.Command) (uint64, error) {
+	index := d.View().Index() + 1
+	return index, d.Apply(index, state.Entry{Commands: []state.Command{c}})[0]
+}
+
+type refusing struct{ *objectstoretest.Fake }
+
+func (refusing) Put(context.Context, string, io.Reader, int64, objectstore.PutOptions) (string, error) {
+	return "", io.ErrClosedPipe
+}
+
+func TestOnlyArchivedEventsAreDropped(t *testing.T) {
+	t.Parallel()
+	s, bucket := started(t), objectstoretest.Memory()
+	k := Keeper{Archive: New(refusing{bucket}, "c1/events"), Source: s, Log: slog.New(slog.DiscardHandler), MaxEvents: 1200, Proposer: direct{s}}
+	for range 35 {
+		apply(t, s, 100, "a")
+	}
+	all := s.View().EventCount()
+	if _, err := k.pass(t.Context(), s.View(), nil); err == nil || s.View().EventCount() != all {
+		t.Fatalf("%d of %d events remain after a failed upload (%v)", s.View().EventCount(), all, err)
+	}
+	k.Archive = New(bucket, "c1/events")
+	for range 2 {
+		if _, err := k.pass(t.Context(), s.View(), nil); err != nil || s.View().EventCount() != 1500 {
+			t.Fatalf("%d events remain, want 1500 (%v)", s.View().EventCount(), err)
+		}
+	}
+	if n := len(follow(t, k.Archive, 1, s.View().EventsGone())); n != 1000 {
+		t.Errorf("the archive has %d events after the last dropped one, want the third piece", n)
+	}
+	if n := len(follow(t, k.Archive, 1, state.EventCursor{Index: 1})); n != 3000 {
+		t.Errorf("the archive has %d of the 3,000 events in full pieces", n)
+	}
+}
+
 // After a restore the events are those of the snapshot and what came then; what it
 // has undone stays in the bucket and is not told again.
 func TestRestoreBeginsAnEpoch(t *testing.T) {

@@ -29,6 +29,10 @@ type Keeper struct {
 	Archive *Archive
 	Source  Source
 	Log     *slog.Logger
+	// MaxEvents is how many events stay in the state once they are in the bucket. With 0
+	// the state's own limit applies, and Proposer is not used.
+	MaxEvents int
+	Proposer  state.Proposer
 }
 
 // Run keeps pieces until ctx ends.
@@ -77,6 +81,10 @@ func (k *Keeper) pass(ctx context.Context, v *state.View, have *kept) (*kept, er
 			}
 		}
 		have.to = p.Last
+	}
+	if to, found := v.SurplusEvents(k.MaxEvents); found && k.MaxEvents > 0 {
+		_, err := k.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: &state.DropEvents{To: to}})
+		return have, err
 	}
 	return have, nil
 }

@@ -169,7 +169,7 @@ func (g *garbage) archiveOp(run ci.RunID) Op {
 	if old == nil || g.below(8) == 0 {
 		hashes := append([]string{"none"}, g.w.s.View().IdleWorkflows(0)...)
 		return pick[Op](g, &DropWorkflows{Hashes: hashes}, &ArchiveAudit{To: AuditKey{Index: uint64(g.below(99))}},
-			&StartAuditChain{Gone: uint64(g.below(2))},
+			&StartAuditChain{Gone: uint64(g.below(2))}, &DropEvents{To: EventCursor{Index: uint64(g.below(99))}},
 			&RestoreRun{Run: run, Part: g.below(3), Parts: 2, Data: g.data[:min(len(g.data), 3)]})
 	}
 	ops, err := ReturnRun(old)

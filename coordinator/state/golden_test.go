@@ -237,6 +237,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		promotionOps(),
 		cloudOps(),
 		sandboxOps(t),
+		{&DropEvents{To: EventCursor{Index: 1, N: 1}}},
 	}
 }
 

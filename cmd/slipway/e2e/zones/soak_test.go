@@ -30,7 +30,7 @@ var (
 // Retention and the Raft log are small, so that they reach their limits in the first third.
 const soakSettings = `membership: { stabilise: 1s, dead_after: 10m }
 agents: { heartbeat: 1s, suspect_after: 5s, lost_after: 20s, checkpoint: 2s }
-retention: { max_runs: 5, max_audit: 200 }
+retention: { max_runs: 5, max_audit: 100, max_events: 100 }
 raft_snapshot_entries: 128
 debug_listen: 0.0.0.0:7073
 public_url: http://` + webhookAddr + "\n"

@@ -66,10 +66,11 @@ type Settings struct {
 		DeadAfter time.Duration `key:"dead_after"`
 	} `key:"membership"`
 	Retention struct {
-		Runs     time.Duration `key:"runs"`
-		MaxRuns  int           `key:"max_runs"`
-		Audit    time.Duration `key:"audit"`
-		MaxAudit int           `key:"max_audit"`
+		Runs      time.Duration `key:"runs"`
+		MaxRuns   int           `key:"max_runs"`
+		Audit     time.Duration `key:"audit"`
+		MaxAudit  int           `key:"max_audit"`
+		MaxEvents int           `key:"max_events"`
 
 		Caches    time.Duration `key:"caches"`
 		MaxCaches settings.Size `key:"max_caches"`
@@ -90,6 +91,9 @@ type Settings struct {
 
 // minRetention leaves a finished run to those who watch it.
 const minRetention = 10 * time.Minute
+
+// maxEvents is the limit that the state itself has.
+const maxEvents = 100_000
 
 // With a shorter log, a follower that is briefly behind would need a whole snapshot.
 const minSnapshotEntries = 128
@@ -169,6 +173,8 @@ func (f *Settings) check() error {
 		return ci.FieldErrorf(ci.Invalid, "retention.caches", "cannot use retention.caches %s: the minimum is %s", f.Retention.Caches, minRetention)
 	case f.Retention.MaxRuns < 0 || f.Retention.MaxAudit < 0:
 		return ci.FieldErrorf(ci.Invalid, "retention.max_runs", "cannot use retention.max_runs %d and retention.max_audit %d: they are numbers of runs and entries that stay", f.Retention.MaxRuns, f.Retention.MaxAudit)
+	case f.Retention.MaxEvents < 0 || f.Retention.MaxEvents > maxEvents:
+		return ci.FieldErrorf(ci.Invalid, "retention.max_events", "cannot use retention.max_events %d: use 1 to %d", f.Retention.MaxEvents, maxEvents)
 	case f.NodeCertificates != 0 && (f.NodeCertificates < minCertificate || f.NodeCertificates > maxCertificate):
 		return ci.FieldErrorf(ci.Invalid, "node_certificates", "cannot use node_certificates %s: it is from %s to %s", f.NodeCertificates, minCertificate, maxCertificate)
 	case f.BootstrapExpect < unsetExpect || f.BootstrapExpect > 7:
@@ -233,7 +239,7 @@ func (f *Settings) Config() coordinator.Config {
 	}
 	c.Retention.Caches, c.Retention.MaxCacheBytes = f.Retention.Caches, int64(f.Retention.MaxCaches)
 	c.AgentSTS, c.AgentRole, c.AgentSTSDuration = f.Store.AgentSTS, f.Store.AgentRole, f.Store.AgentSTSDuration
-	c.SnapshotEntries = uint64(f.SnapshotEntries)
+	c.SnapshotEntries, c.Retention.MaxEvents = uint64(f.SnapshotEntries), f.Retention.MaxEvents
 	c.NotifyAllowNetworks, _ = f.notifyNetworks() // check has validated them
 	if f.RaftMultiplier > 1 {
 		c.Profile = consensus.Region().Times(f.RaftMultiplier)

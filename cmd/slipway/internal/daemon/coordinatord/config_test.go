@@ -83,6 +83,7 @@ func TestCoordinatorSettingsRefused(t *testing.T) {
 		"odd listen":       {good, []string{"node_listen=7071"}, "node_listen"},
 		"two voters":       {good, []string{"membership.voters=2"}, "1, 3, 5 or 7"},
 		"slow raft":        {good, []string{"raft_multiplier=0"}, "raft_multiplier"},
+		"many events":      {good, []string{"retention.max_events=100001"}, "retention.max_events"},
 		"short raft log":   {good, []string{"raft_snapshot_entries=5"}, "raft_snapshot_entries"},
 		"long certificate": {good, []string{"node_certificates=168h"}, "node_certificates"},
 		"many founders":    {good, []string{"bootstrap_expect=9"}, "bootstrap_expect"},
