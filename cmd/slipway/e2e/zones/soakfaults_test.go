@@ -26,6 +26,7 @@ type soakFault struct {
 
 func harmless(name string) soakcheck.Fault { return soakcheck.Fault{Name: name} }
 func delaying(name string) soakcheck.Fault { return soakcheck.Fault{Name: name, DelaysEvents: true} }
+
 func breaking(name string) soakcheck.Fault { return soakcheck.Fault{Name: name, BreaksRequests: true} }
 
 var soakFaults = []soakFault{

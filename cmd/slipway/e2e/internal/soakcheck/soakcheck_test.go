@@ -18,8 +18,10 @@ func correct() *Record {
 	r := &Record{
 		Faults: []Fault{{From: at(25), To: at(45), DelaysEvents: true}, {From: at(70), To: at(80), BreaksRequests: true}},
 		Pushes: []Push{
-			{Main, "a", at(0), false, statuses("success")}, {Main, "b", at(30), false, nil},
-			{Main, "c", at(60), true, statuses("failure")}, {Main, "d", at(90), false, statuses("success")},
+			{Main, "a", at(0), false, statuses("success")},
+			{Main, "b", at(30), false, nil},
+			{Main, "c", at(60), true, statuses("failure")},
+			{Main, "d", at(90), false, statuses("success")},
 		},
 		Runs:     []Run{{"c-build", Build, "c", "failed", []Attempt{{"lost", false}, {"retry", true}}}, {"c-lint", Lint, "c", "passed", nil}},
 		Serving:  map[string]string{"beta": "d", "prod": "d"},
