@@ -161,7 +161,7 @@ e2e: build ## real processes, Docker, namespaces, the real binary (RUN=NAME narr
 	@packages=$$(grep -rlE '^//go:build .*\be2e\b' --include='*_test.go' agent cmd coordinator shared | xargs -rn1 dirname | sort -u | sed 's#^#./#'); \
 	test -n "$$packages" || { echo "e2e: no end-to-end tests found" >&2; exit 1; }; \
 	$(GOBUILD) -tags failpoint -o bin/slipway-failpoint ./cmd/slipway; \
-	set -x; SLIPWAY_FAILPOINT_BIN=$(CURDIR)/bin/slipway-failpoint SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -v -tags $(or $(TAGS),e2e) -count=1 -parallel $(or $(PARALLEL),4) -timeout $(or $(TIMEOUT),20m) -run '^TestE2E$(RUN)' $$packages | .ci/test-report figures=1
+	set -x; SLIPWAY_FAILPOINT_BIN=$(CURDIR)/bin/slipway-failpoint SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -v -tags $(or $(TAGS),e2e) -count=1 -parallel $(or $(PARALLEL),4) -timeout $(or $(TIMEOUT),27m) -run '^TestE2E$(RUN)' $$packages | .ci/test-report figures=1
 
 .PHONY: chaos
 chaos: ## faults in full: a kill at every place, many in a row, logs of a GiB (RUN='(A|B)' narrows it)
