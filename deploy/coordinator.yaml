@@ -56,6 +56,9 @@
 # Multiplies Raft's timeouts: 1 for the fastest failover, 3 across regions.
 # raft_multiplier: 2
 
+# Log entries between Raft snapshots.
+# raft_snapshot_entries: 8192
+
 # The API's certificate. Without one, the cluster's authority issues it.
 # tls:
 #   cert_file: /etc/slipway/api.crt
@@ -102,5 +105,6 @@
 #   max_runs: 10000
 #   audit: 2160h
 #   max_audit: 100000
+#   max_events: 100000
 #   caches: 168h
 #   max_caches: 50Gi
