@@ -268,6 +268,7 @@ func (u *upgrade) restore(snapshot string, data *releaseData) {
 	f := u.cli(u.current, s)
 	f.token = tokenOf(u.t, s)
 	f.must("cluster", "snapshot", "restore", snapshot, "--yes")
+	data.verifyJoinTokensExpired(f)
 	data.verify(u, s)
 }
 

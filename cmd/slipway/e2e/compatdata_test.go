@@ -124,6 +124,30 @@ func (u *upgrade) populate() *releaseData {
 	return d
 }
 
+// verifyJoinTokensExpired checks the one answer that a restore into a new cluster changes,
+// and removes it from the recorded ones: the join tokens are still listed, but expired.
+func (d *releaseData) verifyJoinTokensExpired(f *fleet) {
+	f.t.Helper()
+	type joinToken struct {
+		ID      string
+		Expired bool
+	}
+	var before, after struct {
+		Tokens []joinToken `json:"join_tokens"`
+	}
+	i := slices.IndexFunc(d.answers, func(a answer) bool { return a.args[0] == "agent" })
+	if err := json.Unmarshal([]byte(d.answers[i].out), &before); err != nil || len(before.Tokens) == 0 {
+		f.t.Fatalf("the release listed no join tokens: %v", err)
+	}
+	f.must(d.answers[i].args...).decode(f.t, &after)
+	for _, token := range before.Tokens {
+		if !slices.Contains(after.Tokens, joinToken{token.ID, true}) {
+			f.t.Errorf("join token %s is not listed as expired: %+v", token.ID, after.Tokens)
+		}
+	}
+	d.answers = slices.Delete(d.answers, i, i+1)
+}
+
 // verify checks that a coordinator gives both CLIs the answers that the release gave.
 func (d *releaseData) verify(u *upgrade, s *seat) {
 	u.t.Helper()
