@@ -35,7 +35,11 @@ func TestAlerts(t *testing.T) {
 func TestAlertsFire(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("promtool"); err != nil {
-		t.Skip("promtool is not installed; Debian has it in the package prometheus")
+		const missing = "promtool is not installed; Debian has it in the package prometheus"
+		if os.Getenv("SLIPWAY_NO_SKIP") != "" {
+			t.Fatal(missing)
+		}
+		t.Skip(missing)
 	}
 	if out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", "alerts_test.yaml").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
