@@ -114,12 +114,17 @@ func TestCrashedProcessRestartsFromItsTable(t *testing.T) {
 	if host.HTTPPort == defaultHTTPPort || host.HTTPSPort != defaultHTTPSPort {
 		t.Errorf("only the taken port should be replaced: %+v", host)
 	}
+	killed, pid := proxyPID(c), 0
 	if err := c.kill(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it serves again on the same port", func() bool { return strings.HasPrefix(get(client, "http://api.test/"), "200 api-1") })
+	// An answer on the port proves no restart: the signal is asynchronous, and a new process serves before it has a control socket.
+	eventually(t, "Run starts another process", func() bool {
+		pid = proxyPID(c)
+		return pid != 0 && pid != killed
+	})
+	wantPrefix(t, get(client, "http://api.test/"), "200 api-1")
 
-	pid := proxyPID(c)
 	if err := os.RemoveAll(cfg.Dir); err != nil {
 		t.Fatal(err)
 	}
