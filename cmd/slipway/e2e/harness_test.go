@@ -365,16 +365,17 @@ func (f *fleet) eventually(what string, ok func() bool) {
 	poll(f.t, what, ok)
 }
 
-// poll waits until ok is true, and fails the test when it never is. To ask often starts
-// a program each time: asking takes a quarter of a processor at most, since others need it.
+// poll waits until ok is true, and fails the test if a check that began after the deadline is false.
+// A check often starts a process, so the pause grows with its cost to leave CPU for other tests.
+// The pause is capped, or one slow check would use up the deadline.
 func poll(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(patience)
 	for began := time.Now(); !ok(); began = time.Now() {
-		if time.Now().After(deadline) {
+		if began.After(deadline) {
 			t.Fatalf("never happened within %s: %s", patience, what)
 		}
-		<-time.After(max(20*time.Millisecond, 3*time.Since(began)))
+		<-time.After(min(max(20*time.Millisecond, 3*time.Since(began)), time.Second))
 	}
 }
 

@@ -229,9 +229,12 @@ func (f *fleet) sweep() {
 	if !dockerThere() || f.cluster == "" {
 		return
 	}
-	// The engine goes on making what a killed fleet has asked it for: containers,
-	// which hold the network, and the network itself.
-	clean := 0
+	// The first pass does the bulk of the work, which is slow under load and has no deadline.
+	clean := 1
+	if f.sweepEngine() {
+		clean = 0
+	}
+	// The engine still completes the requests of a killed fleet, so more may appear.
 	f.eventually("the engine has nothing of the fleet", func() bool {
 		if clean++; f.sweepEngine() {
 			clean = 0
@@ -261,10 +264,9 @@ func (f *fleet) sweepEngine() (found bool) {
 func (f *fleet) sweepLabelled(label string) (found bool) {
 	filter := "label=" + label + "=" + f.cluster
 	containers := strings.Fields(docker(f.t, "ps", "-aq", "--filter", filter))
-	for _, id := range containers {
-		_ = exec.Command("docker", "rm", "-f", id).Run() // it is looked at again
+	if found = len(containers) > 0; found {
+		_ = exec.Command("docker", append([]string{"rm", "-f"}, containers...)...).Run() // the next pass checks again
 	}
-	found = len(containers) > 0
 	for _, id := range strings.Fields(docker(f.t, "network", "ls", "-q", "--filter", filter)) {
 		out, err := exec.Command("docker", "network", "rm", id).CombinedOutput()
 		// Engines miscount who is on a network now and then, and then keep an empty one
