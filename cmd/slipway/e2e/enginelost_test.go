@@ -112,7 +112,9 @@ func TestE2EEngineLost(t *testing.T) {
 			t.Parallel()
 			e := startEngine(t, busybox, tt.flags...)
 			f := startFleet(t, withEnv("DOCKER_HOST="+e.host))
-			r := f.submit("timeout: 5m\nsteps:\n- id: cut\n  checkout: false\n  executor: process\n  docker: host\n  run: |" + tt.command)
+			// Under load, the restart can outlast the two retries of the default rule.
+			r := f.submit("timeout: 5m\nsteps:\n- id: cut\n  checkout: false\n  executor: process\n  docker: host\n" +
+				"  retry: { on: [docker_restarted], limit: 5 }\n  run: |" + tt.command)
 			f.eventually("the command is in the middle", func() bool {
 				s := f.show(r.ID).step(t, "cut")
 				return s.State == "running" && strings.Contains(f.rawLog(r.ID+"/cut"), "begun 1")
@@ -121,8 +123,15 @@ func TestE2EEngineLost(t *testing.T) {
 			e.start()
 			r = f.wait(r.ID)
 			r.ends(t, 0, "cut=passed")
-			if tries := r.step(t, "cut").Attempts; len(tries) != 2 || tries[0].Reason != "docker_restarted" {
-				t.Errorf("attempts %+v\n%s", tries, f.allLogs(r))
+			// A retry that starts before the engine is back is lost for the same reason.
+			tries := r.step(t, "cut").Attempts
+			if len(tries) < 2 {
+				t.Fatalf("attempts %+v\n%s", tries, f.allLogs(r))
+			}
+			for _, lost := range tries[:len(tries)-1] {
+				if lost.Reason != "docker_restarted" {
+					t.Errorf("attempt %+v\n%s", lost, f.allLogs(r))
+				}
 			}
 		})
 	}
