@@ -154,6 +154,9 @@ test: $(EMBED) ## the tests, on any Linux machine; what is missing there is skip
 
 # End-to-end tests are TestE2E... in files with the build tag e2e (a test sees to
 # the names); SLIPWAY_BIN tells them which binary to drive.
+# The long fault tests of the fleet run only if RUN selects them, as e2e-long and chaos do.
+LONG := (Drills$$|DrillRotate|History|Zones(AgentKilled|AgentAwayLong|DiskFails|Minority|ZoneLost))
+
 .PHONY: e2e
 e2e: build ## real processes, Docker, namespaces, the real binary (RUN=NAME narrows it)
 	@.ci/forges
@@ -161,7 +164,11 @@ e2e: build ## real processes, Docker, namespaces, the real binary (RUN=NAME narr
 	@packages=$$(grep -rlE '^//go:build .*\be2e\b' --include='*_test.go' agent cmd coordinator shared | xargs -rn1 dirname | sort -u | sed 's#^#./#'); \
 	test -n "$$packages" || { echo "e2e: no end-to-end tests found" >&2; exit 1; }; \
 	$(GOBUILD) -tags failpoint -o bin/slipway-failpoint ./cmd/slipway; \
-	set -x; SLIPWAY_FAILPOINT_BIN=$(CURDIR)/bin/slipway-failpoint SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -v -tags $(or $(TAGS),e2e) -count=1 -parallel $(or $(PARALLEL),4) -timeout $(or $(TIMEOUT),27m) -run '^TestE2E$(RUN)' $$packages | .ci/test-report figures=1
+	set -x; SLIPWAY_FAILPOINT_BIN=$(CURDIR)/bin/slipway-failpoint SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -v -tags $(or $(TAGS),e2e) -count=1 -parallel $(or $(PARALLEL),4) -timeout $(or $(TIMEOUT),27m) -run '^TestE2E$(RUN)' $(if $(RUN),,-skip '^TestE2E$(LONG)') $$packages | .ci/test-report figures=1
+
+.PHONY: e2e-long
+e2e-long: RUN = $(LONG)
+e2e-long: e2e ## the runbook drills and long fault tests that e2e leaves out; not part of CI
 
 .PHONY: chaos
 chaos: ## faults in full: a kill at every place, many in a row, logs of a GiB (RUN='(A|B)' narrows it)
