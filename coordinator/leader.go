@@ -28,6 +28,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("notifications", c.notifier().Run)
 	g.Add("archive", c.archive.Run)
 	g.Add("remote caches", c.archive.PruneCaches)
+	g.Add("expired artifacts", c.archive.ExpireArtifacts)
 	g.Add("child runs", c.repos.children.Run)
 	g.Add("promotions", c.pipelines.Run)
 	g.Add("sandboxes", c.sandboxes().Run)

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"syscall"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -70,8 +71,16 @@ func (s *Shipper) Artifacts(ctx context.Context, at logpath.Path, workspace stri
 // collect returns the manifest without checksums, and where to read each of its files.
 func collect(ctx context.Context, root *os.Root, specs []ci.ArtifactSpec, warn func(string, ...any)) (m *logpath.Manifest, sources []string, err error) {
 	m = &logpath.Manifest{}
-	seen := map[string]string{}
+	type stored struct {
+		index  int // in m.Files
+		source string
+	}
+	seen, now := map[string]stored{}, time.Now()
 	for _, spec := range specs {
+		var expires time.Time
+		if spec.Expire > 0 {
+			expires = now.Add(spec.Expire).UTC().Truncate(time.Second)
+		}
 		if spec.Name != "" && !filepath.IsLocal(spec.Name) {
 			return nil, nil, ci.Errorf(ci.Invalid, "cannot keep artifacts: name %q leads outside of the artifacts", spec.Name)
 		}
@@ -80,14 +89,16 @@ func collect(ctx context.Context, root *os.Root, specs []ci.ArtifactSpec, warn f
 			return nil, nil, fmt.Errorf("cannot collect artifacts: %w", err)
 		}
 		for _, f := range set.Files {
-			file := logpath.ManifestFile{Path: path.Join(spec.Name, f.Path), Size: f.Size, Mode: f.Mode}
+			file := logpath.ManifestFile{Path: path.Join(spec.Name, f.Path), Size: f.Size, Mode: f.Mode, Expires: expires}
 			if first, ok := seen[file.Path]; ok {
-				if first != f.Path {
-					warn("artifacts: %s is left out: %s is stored as %s already", f.Path, first, file.Path)
+				if first.source != f.Path {
+					warn("artifacts: %s is left out: %s is stored as %s already", f.Path, first.source, file.Path)
+				} else {
+					m.Files[first.index].Expires = laterExpiry(m.Files[first.index].Expires, expires)
 				}
 				continue
 			}
-			if seen[file.Path] = f.Path; file.Path != f.Path {
+			if seen[file.Path] = (stored{len(m.Files), f.Path}); file.Path != f.Path {
 				file.Source = f.Path
 			}
 			m.Files, sources = append(m.Files, file), append(sources, f.Source)
@@ -104,6 +115,15 @@ func collect(ctx context.Context, root *os.Root, specs []ci.ArtifactSpec, warn f
 	return m, sources, nil
 }
 
+// laterExpiry returns the expiry that keeps a file longer. Zero means never.
+func laterExpiry(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && a.After(b) {
+		return a
+	}
+	return b
+}
+
+// putManifest writes the manifest, and then the markers that make the leader delete expired files.
 func (s *Shipper) putManifest(ctx context.Context, at logpath.Path, m *logpath.Manifest) error {
 	data, err := json.Marshal(m)
 	if err != nil {
@@ -112,7 +132,15 @@ func (s *Shipper) putManifest(ctx context.Context, at logpath.Path, m *logpath.M
 	if len(data) > logpath.MaxManifest {
 		return ci.Errorf(ci.Exhausted, "cannot keep artifacts: their list exceeds %d MiB; pack them into an archive", logpath.MaxManifest>>20)
 	}
-	return s.putForever(ctx, at.Manifest(), data, objectstore.PutOptions{ContentType: "application/json"})
+	if err := s.putForever(ctx, at.Manifest(), data, objectstore.PutOptions{ContentType: "application/json"}); err != nil {
+		return err
+	}
+	for _, expires := range m.Expiries() {
+		if err := s.putForever(ctx, at.ExpiryMarker(expires), nil, objectstore.PutOptions{}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // upload puts one file and sets its size and checksum. It reads a file that changes during the

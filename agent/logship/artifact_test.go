@@ -179,3 +179,47 @@ func TestStatusIsPutOnce(t *testing.T) {
 		t.Errorf("live state: %v", err)
 	}
 }
+
+func TestArtifactExpiry(t *testing.T) {
+	t.Parallel()
+	dir := workspace(t, map[string]string{"day": "", "week": "", "kept": "", "also-kept": ""})
+	synctest.Test(t, func(t *testing.T) {
+		const day = 24 * time.Hour
+		b, now := objectstoretest.Memory(), time.Now()
+		s := newShipper(t, b)
+		list, err := s.Artifacts(t.Context(), place, dir, []ci.ArtifactSpec{
+			{Paths: []string{"also-kept"}},
+			{Paths: []string{"week"}, Expire: 7 * day},
+			{Paths: []string{"*"}, Expire: day},
+			{Paths: []string{"kept"}},
+		}, t.Logf)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var m logpath.Manifest
+		if err := json.Unmarshal(get(t, b, place.Manifest()), &m); err != nil {
+			t.Fatal(err)
+		}
+		got := map[string]time.Time{}
+		for _, f := range m.Files {
+			got[f.Path] = f.Expires
+		}
+		if diff := cmp.Diff(map[string]time.Time{"day": now.Add(day), "week": now.Add(7 * day), "kept": {}, "also-kept": {}}, got); diff != "" {
+			t.Error(diff)
+		}
+		markers, err := b.List(t.Context(), logpath.ExpiryMarkers("s3://b/c", "t"), "")
+		if err != nil || len(markers) != 2 || markers[0].Key != place.ExpiryMarker(got["day"]) || markers[1].Key != place.ExpiryMarker(got["week"]) {
+			t.Errorf("markers: %v, %v", markers, err)
+		}
+
+		<-time.After(day)
+		if err := b.Delete(t.Context(), place.Artifact("day")); err != nil {
+			t.Fatal(err)
+		}
+		input := ci.Input{Step: "s", LogPath: place.String(), Digest: logpath.ArtifactDigest(list)}
+		err = s.Inputs(t.Context(), []ci.Input{input}, t.TempDir(), func(string) {})
+		if ci.KindOf(err) != ci.Invalid || !strings.Contains(err.Error(), "day of step s: it expired at 2000-01-02T00:00:00Z; retry step s") {
+			t.Errorf("restoring a deleted input: %v", err)
+		}
+	})
+}

@@ -162,6 +162,9 @@ func (s *Shipper) download(ctx context.Context, root *os.Root, name string, f in
 		}
 		return err
 	})
+	if ci.KindOf(err) == ci.NotFound && f.Expired(time.Now()) {
+		return ci.Errorf(ci.Invalid, "it expired at %s; retry step %s", f.Expires.Format(time.RFC3339), f.step)
+	}
 	if err != nil {
 		return err
 	}

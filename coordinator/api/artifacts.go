@@ -42,6 +42,17 @@ type kept struct {
 	file ci.Artifact
 	// index is the file's position in the attempt's list and in its manifest.
 	index int
+	// expires is zero for a file that is kept indefinitely.
+	expires time.Time
+	expired bool
+}
+
+func (k kept) proto() *pb.Artifact {
+	file := wire.Artifact(k.step.ID, k.at.Number, k.file)
+	if !k.expires.IsZero() {
+		file.ExpiresAt, file.Expired = timestamppb.New(k.expires), k.expired
+	}
+	return file
 }
 
 // artifacts lists what steps kept: of each step the latest attempt that kept
@@ -76,7 +87,7 @@ func (a *API) artifacts(ctx context.Context, r *ci.Run, step string, number int)
 			return nil, ci.FieldErrorf(ci.Invalid, "step", "run %s kept more than %d files: name a step", r.ID, maxListedArtifacts)
 		}
 		for i, f := range files {
-			out = append(out, kept{s, at, f, i})
+			out = append(out, kept{step: s, at: at, file: f, index: i})
 		}
 	}
 	return out, nil
@@ -100,7 +111,7 @@ func (a *API) withMode(ctx context.Context, r *ci.Run, k kept, manifests map[*ci
 		}
 		manifests[k.at] = m
 	}
-	file := wire.Artifact(k.step.ID, k.at.Number, k.file)
+	file := k.proto()
 	if m != nil {
 		file.Mode = uint32(m.Files[k.index].Mode.Perm())
 	}
@@ -132,12 +143,18 @@ func (a *API) ListArtifacts(ctx context.Context, req *pb.ListArtifactsRequest) (
 	if dir := path.Clean(req.GetDirectory()); dir != "." {
 		all = slices.DeleteFunc(all, func(k kept) bool { return !strings.HasPrefix(k.file.Path, dir+"/") })
 	}
+	if err := a.setExpiry(ctx, r, all); err != nil {
+		return nil, err
+	}
 	if req.GetWithUrls() {
+		if all, err = unexpired(all); err != nil {
+			return nil, err
+		}
 		return a.downloads(ctx, r, all, int(req.GetOffset()))
 	}
 	res := &pb.ListArtifactsResponse{}
 	for _, k := range all {
-		res.Artifacts = append(res.Artifacts, wire.Artifact(k.step.ID, k.at.Number, k.file))
+		res.Artifacts = append(res.Artifacts, k.proto())
 	}
 	return res, nil
 }
@@ -193,6 +210,13 @@ func (a *API) GetArtifact(ctx context.Context, req *pb.GetArtifactRequest) (*pb.
 	}
 	if err := a.cfg.Caller(ctx).checkReportDownload(r, found.step.ID, found.file.Path); err != nil {
 		return nil, err
+	}
+	one := []kept{found}
+	if err := a.setExpiry(ctx, r, one); err != nil {
+		return nil, err
+	}
+	if found = one[0]; found.expired {
+		return nil, found.expiredError()
 	}
 	expires := time.Now().Add(artifactTTL)
 	url, err := a.cfg.Logs.ArtifactURL(ctx, a.path(r, found.step.ID, found.at), found.file.Path, artifactTTL)

@@ -14,7 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
-// pruneInterval is the time between two checks of the remote caches.
+// pruneInterval is the time between two checks for old caches and expired artifacts.
 const pruneInterval = 10 * time.Minute
 
 // PruneCaches keeps each tenant's remote caches within the policy until ctx ends.

@@ -43,6 +43,8 @@ func checkAgentScopes(t *testing.T, cfg objectstore.Config) {
 	for key, want := range map[string]struct{ shop, shared string }{
 		attempt("shop").Chunk(1):                        {all, all},
 		attempt("shop").Artifact("a/b"):                 {all, all},
+		attempt("shop").ExpiryMarker(time.Now()):        {all, all},
+		attempt("bank").ExpiryMarker(time.Now()):        {none, all},
 		logpath.Caches(root, "shop") + "key":            {all, all},
 		logpath.Source(root, "shop", "sum"):             {read, read},
 		attempt("bank").Status():                        {none, all},

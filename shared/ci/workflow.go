@@ -270,10 +270,10 @@ func (s SoftFail) Covers(exit int, exited bool) bool {
 
 // ArtifactSpec names files of the workspace to keep.
 type ArtifactSpec struct {
-	Name   string   // template; prefix of the artifact's path, may be empty
-	Paths  []string // templates; doublestar globs below the workspace
-	When   string   // always | passed | failed; default passed
-	Expire time.Duration
+	Name   string        // template; prefix of the artifact's path, may be empty
+	Paths  []string      // templates; doublestar globs below the workspace
+	When   string        // always | passed | failed; default passed
+	Expire time.Duration // how long the files are kept; 0 is indefinitely
 }
 
 // CacheSpec is a folder kept on the host between runs.

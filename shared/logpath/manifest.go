@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -39,6 +40,8 @@ type ManifestFile struct {
 	SHA256 string      `json:"sha256"`
 	Mode   fs.FileMode `json:"mode"`             // permission bits
 	Source string      `json:"source,omitempty"` // path in the workspace, if it is not Path
+	// Expires is when the file may be deleted, in whole seconds. Zero means never.
+	Expires time.Time `json:"expires,omitzero"`
 }
 
 // ManifestLink is a symbolic link between kept files. Both paths are relative to the workspace.
@@ -62,6 +65,18 @@ func (m *Manifest) Artifacts() []ci.Artifact {
 // ReadManifest decodes a manifest and verifies it against the ArtifactDigest of what the
 // attempt reported. A failed read is ci.Unavailable.
 func ReadManifest(r io.Reader, digest string) (*Manifest, error) {
+	m, err := DecodeManifest(r)
+	if err != nil {
+		return nil, err
+	}
+	if ArtifactDigest(m.Artifacts()) != digest {
+		return nil, ci.Errorf(ci.Internal, "the artifact manifest does not match what the step reported")
+	}
+	return m, nil
+}
+
+// DecodeManifest is ReadManifest without the verification.
+func DecodeManifest(r io.Reader) (*Manifest, error) {
 	data, err := io.ReadAll(io.LimitReader(r, MaxManifest))
 	if err != nil {
 		return nil, ci.Errorf(ci.Unavailable, "cannot read the artifact manifest: %w", err)
@@ -69,9 +84,6 @@ func ReadManifest(r io.Reader, digest string) (*Manifest, error) {
 	var m Manifest
 	if err := json.Unmarshal(data, &m); err != nil {
 		return nil, ci.Errorf(ci.Internal, "the artifact manifest is damaged: %w", err)
-	}
-	if ArtifactDigest(m.Artifacts()) != digest {
-		return nil, ci.Errorf(ci.Internal, "the artifact manifest does not match what the step reported")
 	}
 	return &m, nil
 }

@@ -13,8 +13,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/expr"
 )
 
-const codeNoEffect = "no_effect"
-
 var outputName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]{0,63}$`)
 
 // outputs reads the outputs of a step: a mapping of name to the key that the
@@ -99,10 +97,7 @@ func (p *parser) artifacts(n *yaml.Node, index int) []ci.ArtifactSpec {
 			}
 		}
 		if v := m.at("expire"); v != nil {
-			var ok bool
-			if a.Expire, ok = p.duration(v, "expire"); ok {
-				p.warnf(v, codeNoEffect, "set a lifecycle rule on the bucket", "expire has no effect: Slipway does not delete artifacts")
-			}
+			a.Expire, _ = p.duration(v, "expire")
 		}
 		out = append(out, a)
 	}

@@ -266,7 +266,7 @@ definitions:
       paths: { description: Globs relative to the workspace, <<: *texts }
       name: { description: Directory prefix of the stored paths, <<: *text }
       when: { description: The outcomes for which files are kept, anyOf: [enum: [passed, failed, always], *expression] }
-      expire: { description: Has no effect. A lifecycle rule on the bucket deletes artifacts, <<: *duration }
+      expire: { description: How long the files are kept after their upload, <<: *duration }
 
   tests:
     title: tests

@@ -113,11 +113,3 @@ func TestShellWithoutErrexit(t *testing.T) {
 		}
 	}
 }
-
-func TestArtifactExpiryWarns(t *testing.T) {
-	t.Parallel()
-	w, problems := Parse([]byte(oneStep(`run: a, artifacts: {paths: [out], expire: 30d}`)), Options{})
-	if w == nil || len(problems) != 1 || problems[0].Code != codeNoEffect {
-		t.Errorf("problems: %v", problems)
-	}
-}

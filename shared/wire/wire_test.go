@@ -240,7 +240,7 @@ func TestNothingForgotten(t *testing.T) {
 		LogPath:   func(*ci.Run, string, *ci.Attempt) string { return "s3://b/p" },
 		Wait:      func(*ci.Run, *ci.StepRun) *ci.WaitReason { return filled[ci.WaitReason]() },
 	})
-	wantAllSet(t, m, "final steps.attempts.artifacts.mode") // one attempt still reports, and modes are in the bucket
+	wantAllSet(t, m, "final steps.attempts.artifacts.mode steps.attempts.artifacts.expires_at steps.attempts.artifacts.expired") // one attempt still reports, and modes and expiry times are in the bucket
 	if a := m.Steps[0].Attempts[0]; a.Agent != "builder" || a.LogPath != "s3://b/p" {
 		t.Errorf("attempt: %v", a)
 	}

@@ -7,6 +7,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -53,6 +55,35 @@ steps:
 	}
 	if res := f.in(dir, "artifact", "get", r.ID, "sit"); res.code != 5 {
 		t.Errorf("a path that does not exist: %s", res)
+	}
+}
+
+func TestE2EArtifactExpiry(t *testing.T) {
+	t.Parallel()
+	f := startFleet(t, noDocker())
+	r := f.passes(`
+defaults: { executor: process, timeout: 5m }
+steps:
+  - id: build
+    run: mkdir out tmp; touch out/old out/fresh out/kept tmp/old
+    artifacts: [{ paths: ["*/old"], expire: 1ms }, { paths: [out/fresh], expire: 30d }, { paths: [out/kept] }]
+  - { id: use, inputs: [build], run: test -e out/old }
+`)
+	list := f.must("artifact", "ls", r.ID).stdout
+	for _, row := range []string{`SHA256 +EXPIRES`, `out/old .* expired`, `out/fresh .* \d{4}-\d\d-\d\d \d\d:\d\d:\d\d`, `out/kept .* never`} {
+		if !regexp.MustCompile(row).MatchString(list) {
+			t.Errorf("no row matches %q:\n%s", row, list)
+		}
+	}
+	dir := t.TempDir()
+	for _, expired := range []string{"out/old", "tmp"} {
+		if res := f.in(dir, "artifact", "get", r.ID, expired); res.code != 5 || !strings.Contains(res.stderr, "/old of step build expired at ") {
+			t.Errorf("the download of %s: %s", expired, res)
+		}
+	}
+	res := f.in(dir, "artifact", "get", r.ID, ".")
+	if files, _ := filepath.Glob(dir + "/*/*"); res.code != 0 || !slices.Equal(files, []string{dir + "/out/fresh", dir + "/out/kept"}) {
+		t.Errorf("downloaded %v: %s", files, res)
 	}
 }
 

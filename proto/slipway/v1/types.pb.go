@@ -1198,13 +1198,16 @@ func (x *LogManifest) GetTruncated() bool {
 
 // Artifact is a file kept of an attempt.
 type Artifact struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
-	Size          float64                `protobuf:"fixed64,2,opt,name=size,proto3" json:"size,omitempty"` // bytes
-	Sha256        string                 `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
-	Step          string                 `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
-	Attempt       int32                  `protobuf:"varint,5,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Mode          uint32                 `protobuf:"varint,6,opt,name=mode,proto3" json:"mode,omitempty"` // permission bits; set only beside a URL, and 0 if unknown
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Path    string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Size    float64                `protobuf:"fixed64,2,opt,name=size,proto3" json:"size,omitempty"` // bytes
+	Sha256  string                 `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	Step    string                 `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
+	Attempt int32                  `protobuf:"varint,5,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Mode    uint32                 `protobuf:"varint,6,opt,name=mode,proto3" json:"mode,omitempty"` // permission bits; set only beside a URL, and 0 if unknown
+	// Set only by ListArtifacts and GetArtifact, and absent for a file that is kept indefinitely.
+	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	Expired       bool                   `protobuf:"varint,8,opt,name=expired,proto3" json:"expired,omitempty"` // it can no longer be downloaded
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1279,6 +1282,20 @@ func (x *Artifact) GetMode() uint32 {
 		return x.Mode
 	}
 	return 0
+}
+
+func (x *Artifact) GetExpiresAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ExpiresAt
+	}
+	return nil
+}
+
+func (x *Artifact) GetExpired() bool {
+	if x != nil {
+		return x.Expired
+	}
+	return false
 }
 
 // WaitReason says why a step does not run yet.
@@ -2735,14 +2752,17 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x05bytes\x18\x02 \x01(\x01R\x05bytes\x12\x16\n" +
 	"\x06chunks\x18\x03 \x01(\x05R\x06chunks\x12\x16\n" +
 	"\x06sha256\x18\x04 \x01(\tR\x06sha256\x12\x1c\n" +
-	"\ttruncated\x18\x05 \x01(\bR\ttruncated\"\x8c\x01\n" +
+	"\ttruncated\x18\x05 \x01(\bR\ttruncated\"\xe1\x01\n" +
 	"\bArtifact\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x01R\x04size\x12\x16\n" +
 	"\x06sha256\x18\x03 \x01(\tR\x06sha256\x12\x12\n" +
 	"\x04step\x18\x04 \x01(\tR\x04step\x12\x18\n" +
 	"\aattempt\x18\x05 \x01(\x05R\aattempt\x12\x12\n" +
-	"\x04mode\x18\x06 \x01(\rR\x04mode\"\x84\x01\n" +
+	"\x04mode\x18\x06 \x01(\rR\x04mode\x129\n" +
+	"\n" +
+	"expires_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12\x18\n" +
+	"\aexpired\x18\b \x01(\bR\aexpired\"\x84\x01\n" +
 	"\n" +
 	"WaitReason\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
@@ -2943,29 +2963,30 @@ var file_slipway_v1_types_proto_depIdxs = []int32{
 	8,  // 20: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
 	9,  // 21: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
 	7,  // 22: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
-	29, // 23: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
-	28, // 24: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
-	19, // 25: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
-	19, // 26: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
-	29, // 27: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
-	29, // 28: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
-	12, // 29: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
-	29, // 30: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
-	29, // 31: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
-	14, // 32: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
-	29, // 33: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
-	16, // 34: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
-	17, // 35: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
-	29, // 36: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
-	29, // 37: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
-	29, // 38: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	29, // 39: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
-	23, // 40: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
-	41, // [41:41] is the sub-list for method output_type
-	41, // [41:41] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	29, // 23: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
+	29, // 24: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
+	28, // 25: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
+	19, // 26: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
+	19, // 27: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
+	29, // 28: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
+	29, // 29: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
+	12, // 30: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
+	29, // 31: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
+	29, // 32: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
+	14, // 33: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
+	29, // 34: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
+	16, // 35: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
+	17, // 36: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
+	29, // 37: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
+	29, // 38: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
+	29, // 39: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	29, // 40: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
+	23, // 41: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
+	42, // [42:42] is the sub-list for method output_type
+	42, // [42:42] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_types_proto_init() }

@@ -11,6 +11,8 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -51,14 +53,30 @@ func listCommand(env *cli.Env) *cobra.Command {
 					_, err := fmt.Fprintln(env.Out, "no artifacts")
 					return err
 				}
-				var rows [][]string
-				for _, a := range res.GetArtifacts() {
-					rows = append(rows, []string{fmt.Sprintf("%s#%d", a.GetStep(), a.GetAttempt()), a.GetPath(), render.Size(a.GetSize()), a.GetSha256()[:min(12, len(a.GetSha256()))]})
-				}
-				return render.Table(env.Out, []string{"STEP", "PATH", "SIZE", "SHA256"}, rows)
+				return printTable(env.Out, res.GetArtifacts())
 			})
 		},
 	}
+}
+
+// printTable has a column for the expiry only if a file has one.
+func printTable(w io.Writer, artifacts []*pb.Artifact) error {
+	header := []string{"STEP", "PATH", "SIZE", "SHA256"}
+	if slices.ContainsFunc(artifacts, func(a *pb.Artifact) bool { return a.GetExpiresAt() != nil }) {
+		header = append(header, "EXPIRES")
+	}
+	var rows [][]string
+	for _, a := range artifacts {
+		expires := "never"
+		if a.GetExpired() {
+			expires = "expired"
+		} else if at := a.GetExpiresAt(); at != nil {
+			expires = at.AsTime().Local().Format(time.DateTime)
+		}
+		row := []string{fmt.Sprintf("%s#%d", a.GetStep(), a.GetAttempt()), a.GetPath(), render.Size(a.GetSize()), a.GetSha256()[:min(12, len(a.GetSha256()))], expires}
+		rows = append(rows, row[:len(header)])
+	}
+	return render.Table(w, header, rows)
 }
 
 func getCommand(env *cli.Env) *cobra.Command {

@@ -175,6 +175,19 @@ test("another tenant's URLs are not found", async ({ page, fleet, tenant, signIn
   }
 });
 
+test("artifacts show their expiry, and an expired one has no download", async ({ page, fleet, tenant, signIn }) => {
+  const artifacts = [{ paths: ["old"], expire: "1ms" }, { paths: ["fresh"], expire: "30d" }, { paths: ["kept"] }];
+  const run = await fleet.submit(tenant, { steps: [{ id: "a", run: "touch old fresh kept", artifacts }] });
+  await fleet.finished(run);
+  await signIn("member");
+  await page.goto(`/runs/${run}/artifacts`);
+  for (const [file, text] of Object.entries({ old: "Expired", fresh: "in 30 days", kept: "Never" })) {
+    await expect(page.getByRole("row").filter({ has: page.getByText(file, { exact: true }) })).toContainText(text);
+  }
+  await expect(button(page, "Download fresh")).toBeVisible();
+  await expect(button(page, "Download old")).toHaveCount(0);
+});
+
 test("HTML in logs, names and artifacts stays text", async ({ page, fleet, tenant, signIn }) => {
   const html = "<img src=x onerror=window.ran=1><script>window.ran=1</script>";
   const script = `echo '${html}'; echo '::group::${html}'; echo 'error: ${html}'; printf '\\033]8;;javascript:window.ran=1\\007link\\n'; echo '${html}' > page.html; exit 1`;

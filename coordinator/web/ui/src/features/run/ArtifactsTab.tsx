@@ -1,5 +1,7 @@
+import { useQuery } from "@connectrpc/connect-query";
 import { Download, Package } from "lucide-react";
 import { Link } from "wouter";
+import { RunService } from "@proto/api_pb";
 import type { Artifact, Run } from "@proto/types_pb";
 import { report } from "@/api/action";
 import { runClient } from "@/api/client";
@@ -7,6 +9,7 @@ import { Button, CopyButton } from "@/components/Button";
 import { Card } from "@/components/Layout";
 import { Empty } from "@/components/States";
 import { Table } from "@/components/Table";
+import { Ago } from "@/components/Time";
 import { bytes } from "@/lib/format";
 import { httpUrl, paths } from "@/lib/paths";
 import type { RunTabProps } from "./RunPage";
@@ -44,10 +47,27 @@ async function download(run: Run, { step, path, attempt }: Artifact) {
   link.click();
 }
 
+/** Adds expiry times, which a run's record lacks. A list that is summarized as "." is too long to load. */
+function useExpiry(run: Run, artifacts: Artifact[]): Artifact[] {
+  const first = artifacts[0];
+  const scope = artifacts.every(({ step }) => step === first?.step) ? { step: first?.step, attempt: first?.attempt } : {};
+  const enabled = run.final && artifacts.every(({ path }) => path !== ".");
+  const listed = useQuery(RunService.method.listArtifacts, { run: run.id, ...scope }, { enabled }).data?.artifacts;
+  const key = ({ step, attempt, path }: Artifact) => `${step}/${attempt}/${path}`;
+  const details = new Map(listed?.map((artifact) => [key(artifact), artifact]));
+  return artifacts.map((artifact) => details.get(key(artifact)) ?? artifact);
+}
+
+function expiry({ expiresAt, expired }: Artifact) {
+  if (expired) return "Expired";
+  return expiresAt ? <Ago at={expiresAt} /> : "Never";
+}
+
 export function ArtifactTable({ run, artifacts }: { run: Run; artifacts: Artifact[] }) {
+  const rows = useExpiry(run, artifacts);
   return (
     <Table
-      rows={artifacts}
+      rows={rows}
       rowKey={({ step, path }) => `${step}/${path}`}
       columns={[
         { title: "File", cell: ({ path }) => <code>{path}</code> },
@@ -62,12 +82,14 @@ export function ArtifactTable({ run, artifacts }: { run: Run; artifacts: Artifac
             </span>
           ),
         },
+        ...(rows.some(({ expiresAt }) => expiresAt) ? [{ title: "Expires", cell: expiry }] : []),
         {
-          cell: (artifact) => (
-            <Button icon={Download} label={`Download ${artifact.path}`} onClick={() => report(download(run, artifact))}>
-              Download
-            </Button>
-          ),
+          cell: (artifact) =>
+            !artifact.expired && (
+              <Button icon={Download} label={`Download ${artifact.path}`} onClick={() => report(download(run, artifact))}>
+                Download
+              </Button>
+            ),
         },
       ]}
     />
