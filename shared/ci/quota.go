@@ -24,4 +24,6 @@ type TenantTemplate struct {
 	TenantsPerUser int
 	// OwnAgents lets the admins of a self-service tenant join agents to its pool.
 	OwnAgents bool
+	// ImageQuota becomes Tenant.ImageQuota.
+	ImageQuota int64 `json:",omitempty" level:"4"`
 }

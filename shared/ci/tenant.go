@@ -13,6 +13,8 @@ type Tenant struct {
 	Quota      Quota `json:",omitzero" level:"3"`
 	// CreatedBy names the user who created the tenant through self-service.
 	CreatedBy string `json:",omitempty" level:"3"`
+	// ImageQuota limits the bytes that the tenant keeps in the cluster's registry. Zero is the default.
+	ImageQuota int64 `json:",omitempty" level:"4"`
 }
 
 // DefaultMaxQueued bounds the waiting steps of a tenant without a quota.

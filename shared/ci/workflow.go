@@ -134,6 +134,12 @@ type Step struct {
 	NoManualRetry string `json:",omitempty" level:"3" agent:"-"`
 	// Upload is set once the step has added dynamic steps to its run.
 	Upload *Upload `json:",omitempty" level:"3" agent:"-"`
+
+	// Build replaces Image, Run and Command.
+	Build *Build `json:",omitempty" level:"4"`
+	// PrivateEngine repeats that Docker is DockerPrivate as a stored field, which keeps the step
+	// from coordinators that do not know the mode.
+	PrivateEngine bool `json:",omitempty" level:"4"`
 }
 
 // DecidesAtFinal reports whether the step's outcome counts only once its
@@ -161,11 +167,13 @@ type DockerMode string
 
 // The docker modes this version knows. Host is the host's engine through a
 // socket that labels what is made there, so that it goes when the attempt ends.
-// Raw mounts the engine's own socket and needs a grant of the tenant.
+// Raw mounts the engine's own socket and needs a grant of the tenant. Private is
+// an engine of the tenant's own, behind the same kind of socket as Host.
 const (
-	DockerNone DockerMode = "none"
-	DockerHost DockerMode = "host"
-	DockerRaw  DockerMode = "raw"
+	DockerNone    DockerMode = "none"
+	DockerHost    DockerMode = "host"
+	DockerRaw     DockerMode = "raw"
+	DockerPrivate DockerMode = "private"
 )
 
 // Reaches tells whether the step can ask the host's engine for anything.

@@ -27,6 +27,8 @@ type File struct {
 	// Environments holds each listed environment's settings, merged over Default.
 	Environments map[string]Settings `json:",omitempty"`
 	Pipeline     []string            `json:",omitempty"`
+	// Build is set by the key `build`. Release then names the workflow and the step that run it.
+	Build *ci.Build `json:",omitempty" level:"4"`
 }
 
 // For returns the settings for an environment.

@@ -35,6 +35,8 @@ type Release struct {
 
 	// Manual is the manual input that Run had when it built the release.
 	Manual []ci.ManualInput `json:",omitempty" level:"4" optional:"true"`
+	// Provenance is set if Run built the release.
+	Provenance *Provenance `json:",omitempty" level:"4" optional:"true"`
 }
 
 // Name returns the short name that users see, such as r12.

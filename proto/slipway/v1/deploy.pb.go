@@ -37,8 +37,10 @@ type DeployRequest struct {
 	Note           string `protobuf:"bytes,8,opt,name=note,proto3" json:"note,omitempty"`
 	IdempotencyKey string `protobuf:"bytes,9,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	BreakGlass     bool   `protobuf:"varint,10,opt,name=break_glass,json=breakGlass,proto3" json:"break_glass,omitempty"` // needs note
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// run is the passed run whose build step reported image. The release records it as its provenance.
+	Run           string `protobuf:"bytes,11,opt,name=run,proto3" json:"run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeployRequest) Reset() {
@@ -139,6 +141,13 @@ func (x *DeployRequest) GetBreakGlass() bool {
 		return x.BreakGlass
 	}
 	return false
+}
+
+func (x *DeployRequest) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
 }
 
 type DeployResponse struct {
@@ -358,7 +367,7 @@ var File_slipway_v1_deploy_proto protoreflect.FileDescriptor
 const file_slipway_v1_deploy_proto_rawDesc = "" +
 	"\n" +
 	"\x17slipway/v1/deploy.proto\x12\n" +
-	"slipway.v1\x1a\x18slipway/v1/hosting.proto\x1a\x1bslipway/v1/promotions.proto\x1a\x16slipway/v1/types.proto\"\xa8\x02\n" +
+	"slipway.v1\x1a\x18slipway/v1/hosting.proto\x1a\x1bslipway/v1/promotions.proto\x1a\x16slipway/v1/types.proto\"\xba\x02\n" +
 	"\rDeployRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12!\n" +
@@ -371,7 +380,8 @@ const file_slipway_v1_deploy_proto_rawDesc = "" +
 	"\x0fidempotency_key\x18\t \x01(\tR\x0eidempotencyKey\x12\x1f\n" +
 	"\vbreak_glass\x18\n" +
 	" \x01(\bR\n" +
-	"breakGlass\"\xdd\x01\n" +
+	"breakGlass\x12\x10\n" +
+	"\x03run\x18\v \x01(\tR\x03run\"\xdd\x01\n" +
 	"\x0eDeployResponse\x126\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\v2\x16.slipway.v1.DeploymentR\n" +

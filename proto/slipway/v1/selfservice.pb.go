@@ -418,9 +418,10 @@ type TenantTemplate struct {
 	TenantsPerUser int32                  `protobuf:"varint,3,opt,name=tenants_per_user,json=tenantsPerUser,proto3" json:"tenants_per_user,omitempty"` // default 3
 	// Lets tenant admins join agents to their tenant's own pool with
 	// IdentityService.CreateJoinToken. See docs/security/self-service.md before enabling it.
-	OwnAgents     bool `protobuf:"varint,4,opt,name=own_agents,json=ownAgents,proto3" json:"own_agents,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OwnAgents       bool  `protobuf:"varint,4,opt,name=own_agents,json=ownAgents,proto3" json:"own_agents,omitempty"`
+	ImageQuotaBytes int64 `protobuf:"varint,5,opt,name=image_quota_bytes,json=imageQuotaBytes,proto3" json:"image_quota_bytes,omitempty"` // in the cluster's registry; 0 is the cluster's default
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *TenantTemplate) Reset() {
@@ -479,6 +480,13 @@ func (x *TenantTemplate) GetOwnAgents() bool {
 		return x.OwnAgents
 	}
 	return false
+}
+
+func (x *TenantTemplate) GetImageQuotaBytes() int64 {
+	if x != nil {
+		return x.ImageQuotaBytes
+	}
+	return 0
 }
 
 type CreateOwnTenantRequest struct {
@@ -987,13 +995,14 @@ const file_slipway_v1_selfservice_proto_rawDesc = "" +
 	"\n" +
 	"cpu_millis\x18\x02 \x01(\x03R\tcpuMillis\x12!\n" +
 	"\fmemory_bytes\x18\x03 \x01(\x03R\vmemoryBytes\x12!\n" +
-	"\fqueued_steps\x18\x04 \x01(\x05R\vqueuedSteps\"\x9a\x01\n" +
+	"\fqueued_steps\x18\x04 \x01(\x05R\vqueuedSteps\"\xc6\x01\n" +
 	"\x0eTenantTemplate\x12\x16\n" +
 	"\x06groups\x18\x01 \x03(\tR\x06groups\x12'\n" +
 	"\x05quota\x18\x02 \x01(\v2\x11.slipway.v1.QuotaR\x05quota\x12(\n" +
 	"\x10tenants_per_user\x18\x03 \x01(\x05R\x0etenantsPerUser\x12\x1d\n" +
 	"\n" +
-	"own_agents\x18\x04 \x01(\bR\townAgents\",\n" +
+	"own_agents\x18\x04 \x01(\bR\townAgents\x12*\n" +
+	"\x11image_quota_bytes\x18\x05 \x01(\x03R\x0fimageQuotaBytes\",\n" +
 	"\x16CreateOwnTenantRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x82\x01\n" +
 	"\x17CreateOwnTenantResponse\x12*\n" +

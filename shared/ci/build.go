@@ -1,0 +1,60 @@
+package ci
+
+import (
+	"slices"
+	"strings"
+)
+
+// RegistryHost is the name of the cluster's registry in image references. It is the same on
+// every host, and agents translate it to their loopback endpoint.
+const RegistryHost = "registry.slipway.internal"
+
+// The outputs of a build step.
+const (
+	// BuildOutputRef is the image by digest, as RegistryHost/TENANT/NAME@sha256:HEX.
+	BuildOutputRef = "ref"
+	// BuildOutputPorts lists the TCP ports that the image exposes, ascending and separated by commas.
+	BuildOutputPorts = "ports"
+	// BuildOutputBases lists the images that the build read, as NAME@sha256:HEX, separated by commas.
+	BuildOutputBases = "bases"
+)
+
+// Build makes a step build a container image and push it to the cluster's registry.
+type Build struct {
+	// Name is the repository below the tenant's namespace.
+	Name       string
+	Context    string            // directory in the workspace; template
+	Dockerfile string            `json:",omitempty"` // relative to Context; template; empty is Dockerfile
+	Target     string            `json:",omitempty"` // template
+	Args       map[string]string `json:",omitempty"` // template values
+	// Secrets names the secrets that RUN --mount=type=secret can read. Step.Secrets delivers them.
+	Secrets []string `json:",omitempty"`
+	// Push lists the repositories that also receive the image, with an optional tag.
+	Push []string `json:",omitempty"` // templates
+}
+
+// ClusterImage splits a reference to the cluster's registry into its tenant and the rest, which
+// is the repository with its tag or digest. It reports false for any other reference.
+func ClusterImage(ref string) (tenant TenantID, rest string, ok bool) {
+	path, ok := strings.CutPrefix(ref, RegistryHost+"/")
+	if !ok {
+		return "", "", false
+	}
+	first, rest, _ := strings.Cut(path, "/")
+	return TenantID(first), rest, true
+}
+
+// Headers with which an agent tells a coordinator whom a registry request is for. A request
+// has exactly one of them.
+const (
+	// HeaderRegistryAttempt holds the ID of an attempt that the agent runs.
+	HeaderRegistryAttempt = "Slipway-Registry-Attempt"
+	// HeaderRegistryTenant holds the tenant for whose hosted service the agent pulls.
+	HeaderRegistryTenant = "Slipway-Registry-Tenant"
+)
+
+// usesClusterImage reports whether a rendered step or one of its services runs an image of the cluster's registry.
+func (s *Step) usesClusterImage() bool {
+	inCluster := func(ref string) bool { return strings.HasPrefix(ref, RegistryHost+"/") }
+	return inCluster(s.Image) || slices.ContainsFunc(s.Services, func(svc StepService) bool { return inCluster(svc.Image) })
+}
