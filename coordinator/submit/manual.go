@@ -49,9 +49,9 @@ func roleOf(w *ci.Workflow, admin bool) ci.Role {
 }
 
 // SelectedImage returns a step whose image can come from the named free text, or nil. The names are
-// parameters, or the fields of block if that is set. Scripts are never templated, so an image is the only
-// way for a value to become code. Any step can copy the text to an output, so an image from an output
-// counts too, if the run has secrets that such code must not read.
+// parameters, or the fields of block if that is set. Scripts are never templated, so an image and the inputs
+// of a build are the only ways for a value to become code. Any step can copy the text to an output, so an
+// image from an output counts too, if the run has secrets that such code must not read.
 func SelectedImage(v *state.View, r *ci.Run, block string, names []string) *ci.Step {
 	isProtected := func(s *ci.Secret) bool { return s.Protected }
 	sensitive := r.Promotion() != nil || slices.ContainsFunc([]ci.SecretKind{ci.SecretValue, ci.SecretRegistry, ci.SecretGit},
@@ -66,6 +66,9 @@ func SelectedImage(v *state.View, r *ci.Run, block string, names []string) *ci.S
 	}
 	for i := range r.Workflow.Steps {
 		s := &r.Workflow.Steps[i]
+		if slices.ContainsFunc(s.Build.Templates(), selects) {
+			return s
+		}
 		if selects(s.Image) || slices.ContainsFunc(s.Services, func(svc ci.StepService) bool { return selects(svc.Image) }) {
 			return s
 		}

@@ -1,7 +1,9 @@
 package ci
 
 import (
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -31,6 +33,29 @@ type Build struct {
 	Secrets []string `json:",omitempty"`
 	// Push lists the repositories that also receive the image, with an optional tag.
 	Push []string `json:",omitempty"` // templates
+}
+
+// Templates returns the values of the build that may hold ${{ }}. b may be nil.
+func (b *Build) Templates() []string {
+	if b == nil {
+		return nil
+	}
+	return slices.Concat([]string{b.Context, b.Dockerfile, b.Target}, slices.Sorted(maps.Values(b.Args)), b.Push)
+}
+
+// BuildSecretEnv returns the variable that holds the path of the file of Build.Secrets[i].
+func BuildSecretEnv(i int) string { return "SLIPWAY_BUILD_SECRET_" + strconv.Itoa(i) }
+
+// SetBuild makes s a build step. It declares the build's secrets and outputs, and resets the
+// fields that describe a script and its container.
+func (s *Step) SetBuild(b *Build) {
+	s.Build, s.Executor, s.Image, s.Pull, s.Shell = b, ExecutorDocker, "", PullIfNotPresent, nil
+	s.Docker, s.PrivateEngine, s.Network, s.Completion, s.S3 = DockerNone, false, NetworkBridge, CompletionAuto, false
+	s.Secrets, s.IDTokens, s.Services = nil, nil, nil
+	for i, name := range b.Secrets {
+		s.Secrets = append(s.Secrets, SecretRef{Name: name, Env: BuildSecretEnv(i), File: true})
+	}
+	s.Outputs = map[string]string{BuildOutputRef: BuildOutputRef, BuildOutputPorts: BuildOutputPorts, BuildOutputBases: BuildOutputBases}
 }
 
 // ClusterImage splits a reference to the cluster's registry into its tenant and the rest, which

@@ -33,6 +33,7 @@ func RenderStep(run *ci.Run, s *ci.Step) (ci.Step, error) {
 		a.Paths = r.list("artifacts", a.Paths)
 	}
 	out.Caches = r.caches(s)
+	out.Build = r.build(s.Build)
 	if r.err == nil {
 		r.err = settleExecutor(&out)
 	}
@@ -74,6 +75,16 @@ func (r *renderer) caches(s *ci.Step) []ci.CacheSpec {
 	return caches
 }
 
+func (r *renderer) build(b *ci.Build) *ci.Build {
+	if b == nil {
+		return nil
+	}
+	out := *b
+	out.Context, out.Dockerfile = r.text("build.context", b.Context), r.text("build.dockerfile", b.Dockerfile)
+	out.Target, out.Args, out.Push = r.text("build.target", b.Target), r.textMap("build.args", b.Args), r.list("build.push", b.Push)
+	return &out
+}
+
 func (r *renderer) place(s *ci.Step) ci.Step {
 	whole := r.budget
 	r.budget = budget{limit: maxPlace}
@@ -89,7 +100,7 @@ func (r *renderer) place(s *ci.Step) ci.Step {
 func settleExecutor(s *ci.Step) error {
 	switch s.Executor {
 	case ci.ExecutorDocker:
-		if s.Image == "" {
+		if s.Image == "" && s.Build == nil {
 			return ci.FieldErrorf(ci.Invalid, "image", "step %s has no image: the docker executor needs one", s.ID)
 		}
 	case ci.ExecutorProcess:

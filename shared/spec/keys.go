@@ -34,7 +34,7 @@ var (
 		known: words(`id name needs if skip image pull executor run shell command env queue tags resources services
 			timeout queue_timeout cancel retry soft_fail outputs inputs artifacts cache docker completion
 			tests annotations checkout s3 network on_disconnect lost_after secrets id_tokens registry_auth
-			block trigger deploy priority manual_retry
+			block trigger deploy build priority manual_retry
 			runs_in service sandbox
 			matrix shards uses with if_changed skip_with`),
 		later: words(`environment concurrency notify affinity

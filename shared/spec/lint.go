@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"maps"
 	"path"
 	"regexp"
@@ -72,7 +73,7 @@ func (p *parser) collisions() {
 			v := ci.OutputEnv(s.ID, name)
 			this := "output " + name + " of step " + s.ID
 			if other, ok := owner[v]; ok {
-				p.errorf(p.steps[i].m.keys["outputs"], codeCollision, "", "%s and %s would both be $%s", other, this, v)
+				p.errorf(cmp.Or(p.steps[i].m.keys["outputs"], p.steps[i].node), codeCollision, "", "%s and %s would both be $%s", other, this, v)
 			}
 			owner[v] = this
 		}

@@ -125,6 +125,7 @@ definitions:
       shards: { description: Run this many copies with SHARD_INDEX and SHARD_COUNT, <<: *integer }
       uses: { description: The template that supplies the step's keys, type: string }
       with: { description: Values for the template's parameters, <<: *values }
+      build: { description: Build an image from this directory and push it, anyOf: [*text, { $ref: "#/definitions/build" }] }
       block: { description: Wait for an approval, anyOf: [*text, { $ref: "#/definitions/block" }] }
       deploy: { description: Deploy the service to an environment, anyOf: [*text, { $ref: "#/definitions/deploy" }] }
       trigger: { description: Start a run of another workflow, anyOf: [*text, { $ref: "#/definitions/trigger" }] }
@@ -361,6 +362,18 @@ definitions:
       users: { description: Users who may approve, <<: *texts }
       min: { description: Number of approvals, <<: *integer }
       not_author: { description: Refuse an approval by the run's author, <<: *boolean }
+
+  build:
+    title: build
+    <<: *object
+    properties:
+      context: { description: Directory in the workspace; the default is ., <<: *text }
+      dockerfile: { description: Path relative to the context; the default is Dockerfile, <<: *text }
+      target: { description: The stage to build; the default is the last, <<: *text }
+      args: { description: Values for ARG, <<: *env }
+      secrets: { description: "Secrets that RUN --mount=type=secret can read", <<: *texts }
+      push: { description: "Repositories that also receive the image, with an optional tag", <<: *texts }
+      name: { description: Repository in the cluster's registry; the default is the step's id, <<: *text }
 
   deploy:
     title: a deploy step

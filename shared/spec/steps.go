@@ -45,6 +45,11 @@ func (p *parser) step(m *mapping, number int, finally bool) {
 		p.w.Steps, p.steps = append(p.w.Steps, s), append(p.steps, sn)
 		return
 	}
+	if m.keys["build"] != nil {
+		readBuildStep(p, m, &s, index)
+		p.w.Steps, p.steps = append(p.w.Steps, s), append(p.steps, sn)
+		return
+	}
 	p.common(m, &s, index)
 	p.payload(m, &s)
 	if v := m.at("env"); v != nil {
