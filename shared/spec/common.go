@@ -229,7 +229,8 @@ func (p *parser) cancel(n *yaml.Node, s *ci.Step) {
 }
 
 func (p *parser) docker(n *yaml.Node, s *ci.Step) {
-	if w, ok := p.oneOf(n, "docker", string(ci.DockerNone), string(ci.DockerHost), string(ci.DockerRaw)); ok {
+	if w, ok := p.oneOf(n, "docker", string(ci.DockerNone), string(ci.DockerPrivate), string(ci.DockerHost), string(ci.DockerRaw)); ok {
 		s.Docker = ci.DockerMode(w)
+		s.PrivateEngine = s.Docker == ci.DockerPrivate
 	}
 }

@@ -77,6 +77,7 @@ func (p *parser) flowStep(m *mapping, s *ci.Step, index int) bool {
 		}
 	}
 	s.Image, s.Executor, s.Docker, s.Checkout = "", "", ci.DockerNone, ci.Checkout{Disabled: true}
+	s.PrivateEngine = false
 	s.Secrets, s.IDTokens, s.RegistryAuth, s.Retry, s.Shell, s.Timeout = nil, nil, nil, nil, nil, 0
 	s.Services = nil
 	p.ordering(m, s)

@@ -28,13 +28,13 @@ func (p *parser) runsIn(m *mapping, s *ci.Step, index int) {
 			p.errorf(m.keys[key], codeValue, "remove it, or move that work to another step", "a step with runs_in %s", why)
 		}
 	}
-	refuse("docker", s.Docker.Reaches(), "has no access to the Docker engine")
+	refuse("docker", s.Docker.Reaches() || s.PrivateEngine, "has no access to the Docker engine")
 	refuse("network", s.Network == ci.NetworkNone, "is on its service's network")
 	refuse("services", len(s.Services) > 0, "is on its service's network and cannot have services")
 	if s.Image == "" && s.Executor == ci.ExecutorProcess {
 		p.errorf(m.keys["runs_in"], codeValue, "give it an image", "a step with runs_in cannot run as a process")
 	}
-	s.Docker, s.Network, s.Services = ci.DockerNone, ci.NetworkBridge, nil
+	s.Docker, s.PrivateEngine, s.Network, s.Services = ci.DockerNone, false, ci.NetworkBridge, nil
 	if !m.has("queue") {
 		s.Queue = ""
 	}

@@ -80,7 +80,7 @@ definitions:
       retry:
         description: "A number of retries, or rules; [] disables all retries"
         anyOf: [*integer, { const: false }, { $ref: "#/definitions/retry" }, { type: array, items: { $ref: "#/definitions/retry" } }]
-      docker: { description: Access to the host's Docker engine, anyOf: [enum: [none, host, raw], *expression] }
+      docker: { description: Access to a Docker engine, anyOf: [enum: [none, private, host, raw], *expression] }
       network: { description: The container's network, anyOf: [enum: [bridge, none], *expression] }
       completion: { description: What finishes the step, anyOf: [enum: [auto, exit, report], *expression] }
       s3: { description: Provide S3 credentials for LOG_PATH, <<: *boolean }
