@@ -166,6 +166,9 @@ func (s repoService) RunRepo(ctx context.Context, req *pb.RunRepoRequest) (*pb.S
 	if run.Workflow, warnings, err = s.a.parse(&pb.SubmitRunRequest{File: found.File, WorkflowYaml: string(found.Text)}, found.Includes(ctx)); err != nil {
 		return nil, err
 	}
+	if run.Workflow, err = found.WithBuild(run.Workflow); err != nil {
+		return nil, err
+	}
 	run.Actor, run.Key, run.Params, run.Only, run.Skip = who.Actor, req.GetIdempotencyKey(), req.GetParams(), req.GetOnly(), req.GetSkip()
 	run.Environment = req.GetEnvironment()
 	return s.a.submit(ctx, found.File, warnings, run)

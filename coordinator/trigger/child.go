@@ -53,6 +53,9 @@ func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, c
 	if req.Workflow = file.Workflow; req.Workflow == nil {
 		return "", ci.Errorf(ci.Invalid, "%s:%d: %s", found.File, file.Problems[0].Line, file.Problems[0].Message)
 	}
+	if req.Workflow, err = found.WithBuild(req.Workflow); err != nil {
+		return "", err
+	}
 	req.Warnings = file.Warnings
 	if !req.Workflow.Dispatch {
 		return "", ci.Errorf(ci.Conflict, "%s says on.dispatch: false, so only events start it", found.File)

@@ -35,7 +35,11 @@ type Found struct {
 	Request submit.Request
 
 	includer *includer
+	build    serviceBuild
 }
+
+// WithBuild returns the parsed workflow with the build step of the service file, if it is the release workflow.
+func (f Found) WithBuild(w *ci.Workflow) (*ci.Workflow, error) { return f.build.complete(f.File, w) }
 
 // Includes returns the function that reads the files that the workflow includes.
 func (f Found) Includes(ctx context.Context) spec.IncludeFunc {
@@ -55,6 +59,14 @@ func (s *Service) Find(ctx context.Context, l Lookup) (Found, error) {
 		return Found{}, links.Explain("repo", err)
 	}
 	found := Found{includer: newIncluder(&s.cfg, r, client, head.Commit)}
+	if found.build, err = readServiceBuild(ctx, found.includer); err != nil {
+		return Found{}, err
+	}
+	if b := found.build; b.standalone() && (l.Workflow != "" || len(paths) == 0) {
+		if paths = append(paths, b.file.Path); l.Workflow == b.file.Name {
+			l.Workflow = b.file.Path
+		}
+	}
 	if found.File, err = choose(paths, l.Workflow, path.Join(r.Dir, workflowDir)+" of commit "+short(head.Commit)); err != nil {
 		return Found{}, err
 	}
@@ -87,7 +99,11 @@ func (s *Service) EachWorkflow(ctx context.Context, tenant ci.TenantID, repo, re
 		}
 		fn(Found{File: file, Text: text, includer: in})
 	}
-	return head.Commit, nil
+	build, err := readServiceBuild(ctx, in)
+	if build.standalone() {
+		fn(Found{File: build.file.Path, Text: build.text, includer: in})
+	}
+	return head.Commit, err
 }
 
 // open returns the repository of a lookup, its client, and the commit that the ref names.

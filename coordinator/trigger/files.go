@@ -80,7 +80,7 @@ func (w *worker) workflows(ctx context.Context, commit string) (files []decide.F
 	if in.outage != nil {
 		return nil, in.outage
 	}
-	if files, err = w.withServices(ctx, commit, files); err != nil {
+	if files, err = w.withServices(ctx, commit, files, in); err != nil {
 		return nil, err
 	}
 	w.files = fileCache{commit, files}

@@ -12,9 +12,9 @@ import (
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
-// withServices adds the link's service file to files, and gives each service file its
+// withServices adds the link's service file and its build to files, and gives each service file its
 // problems as warnings. A push does not run `slipway lint`, so this is where they show.
-func (w *worker) withServices(ctx context.Context, commit string, files []decide.File) ([]decide.File, error) {
+func (w *worker) withServices(ctx context.Context, commit string, files []decide.File, in *includer) ([]decide.File, error) {
 	workflows := map[string]*ci.Workflow{}
 	for _, f := range files {
 		if !f.Service {
@@ -26,8 +26,8 @@ func (w *worker) withServices(ctx context.Context, commit string, files []decide
 			files[i].Warnings = spec.UnreadService(f.Path, workflows).RunWarnings()
 		}
 	}
-	for _, file := range []string{spec.ServicePath, path.Join(workflowDir, "service.yml")} {
-		file = path.Join(w.repo().Dir, file)
+	for _, name := range []string{spec.ServicePath, path.Join(workflowDir, "service.yml")} {
+		file := path.Join(w.repo().Dir, name)
 		src, err := w.forge.ReadFile(ctx, w.repo().Name, commit, file, spec.MaxBytes)
 		if errors.Is(err, forge.ErrNotFound) || errors.Is(err, forge.ErrTooLarge) || err == nil && !spec.IsService(file, src) {
 			continue
@@ -37,6 +37,9 @@ func (w *worker) withServices(ctx context.Context, commit string, files []decide
 		problems := slices.Concat(spec.UnreadService(file, workflows), spec.LintService(src, spec.Options{File: file}, workflows),
 			spec.CheckServiceNames(src, file, spec.Names{}))
 		files = append(files, decide.File{Path: file, Service: true, Warnings: problems.RunWarnings()})
+		if name == spec.ServicePath {
+			files = newServiceBuild(ctx, file, src, in).apply(files)
+		}
 	}
 	return files, nil
 }

@@ -28,7 +28,7 @@ const maxServiceBytes = 256 << 10
 var (
 	serviceFileKeys = keySet{
 		what: "a service file", extensions: true,
-		known: words(`version service release deploy peers allow resources verify environments pipeline`),
+		known: words(`version service build release deploy peers allow resources verify environments pipeline`),
 		hints: map[string]string{
 			"name": "did you mean service?", "image": imageHint, "steps": "steps belong in a workflow; name it under release or verify",
 			"services": "a file describes one service", "depends_on": "did you mean peers?",
@@ -45,13 +45,14 @@ var (
 	}
 )
 
-const imageHint = "name the image in release.image, or with `slipway deploy --image`"
+const imageHint = "write `build: .` at the top of the file, or name the image with `slipway deploy --image`"
 
 // serviceReader reads a service file.
 type serviceReader struct {
 	*parser
 	file      service.File
 	workflows map[string]*ci.Workflow // nil if they are unknown
+	dir       string                  // that holds .slipway, from the root of the source; empty if it is unknown
 }
 
 // ParseService reads a service file and applies its defaults. The file is nil exactly when
@@ -124,8 +125,14 @@ func (r *serviceReader) read(root *yaml.Node) {
 	} else if m.keys["service"] == nil {
 		r.errorf(m.node, codeMissing, "as in service: api", "the file does not name its service")
 	}
+	if v := m.at("build"); v != nil {
+		r.build(m.keys["build"], v)
+	}
 	if v := m.at("release"); v != nil {
 		r.release(v)
+	}
+	if m.has("build") {
+		r.releaseOfBuild(m)
 	}
 	base := newDraft()
 	if v := m.at("deploy"); v != nil {

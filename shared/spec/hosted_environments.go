@@ -329,8 +329,8 @@ func (r *serviceReader) acrossEnvironments(m *mapping, base *draft, drafts []*dr
 		case d.Sandbox == nil:
 		case sandbox != nil:
 			r.errorf(d.set["from"].node, codeDuplicate, "", "%s already holds the sandboxes of this service", sandbox.name)
-		case m.keys["release"] == nil:
-			r.errorf(d.set["from"].node, codeMissing, "add release with the workflow that builds the image", "sandboxes need a release to run")
+		case m.keys["release"] == nil && m.keys["build"] == nil:
+			r.errorf(d.set["from"].node, codeMissing, "add build, or release with the workflow that builds the image", "sandboxes need a release to run")
 		default:
 			sandbox = d
 		}
@@ -339,6 +339,6 @@ func (r *serviceReader) acrossEnvironments(m *mapping, base *draft, drafts []*dr
 		r.errorf(base.set["update.canary_wait"].node, codeValue, "add canary: 1", "canary_wait has no effect without a canary")
 	}
 	if source := r.file.Release; source != nil && source.Workflow != "" && source.Image == "" && containers && r.errors == 0 {
-		r.errorf(m.keys["release"], codeMissing, `as in image: "${{ steps.image.outputs.ref }}"`, "release does not say which image to run")
+		r.errorf(m.keys["release"], codeMissing, `add build, or image: "${{ steps.image.outputs.ref }}"`, "release does not say which image to run")
 	}
 }

@@ -24,6 +24,7 @@ patternProperties: { "^x-": { description: Ignored; holds YAML anchors } }
 properties:
   version: { description: Format version, enum: [1, "1"] }
   service: { description: "Name of the service, unique in the cluster", type: string }
+  build: { description: "How the image is built: a directory with a Dockerfile, or a mapping", anyOf: [*text, { $ref: "#/definitions/build" }] }
   release: { description: The workflow whose runs produce releases, anyOf: [{ type: string }, { $ref: "#/definitions/release" }] }
   deploy: &deploy { description: How the service runs, allOf: [{ $ref: "#/definitions/deploy" }] }
   peers: &peers { description: The services and external URLs that this service calls by name, anyOf: [*peer, { type: array, items: *peer }] }
@@ -39,6 +40,23 @@ properties:
   pipeline: { description: The environments through which a release is promoted, <<: *texts }
 
 definitions:
+  build:
+    title: the build of a service
+    <<: *object
+    properties:
+      context: { description: "The directory to build, relative to the one that holds .slipway", <<: *text }
+      dockerfile: { description: "The Dockerfile, relative to the context", <<: *text }
+      target: { description: The stage to build, <<: *text }
+      args: { description: Build arguments, anyOf: [*values, { type: array }] }
+      secrets: { description: "Names of the secrets that RUN --mount=type=secret can read", <<: *texts }
+      push: { description: Other repositories that receive the image, <<: *texts }
+      name: { description: "The repository in the cluster's registry; the default is the service's name", <<: *text }
+      resources: { description: "Limits of the build, as in a step", type: object }
+      timeout: { description: Time limit of the build; the default is 1h, <<: *duration }
+      checkout: { description: "Checkout options, as in a step", type: [boolean, object] }
+      registry_auth: { description: Names of registry credentials, <<: *texts }
+      queue: { description: The queue of the agents that build, <<: *text }
+      tags: { description: Tags that the agent must have, type: [object, array, string] }
   deploy:
     title: deploy
     <<: *object

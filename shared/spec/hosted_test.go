@@ -51,7 +51,7 @@ func TestServiceExample(t *testing.T) {
 	if s := f.For("sandbox"); s.Sandbox.TTL != 72*time.Hour || s.Config.PeersFrom != "beta" {
 		t.Errorf("sandbox: %+v", s)
 	}
-	if f.For("unlisted").Config.Replicas != 1 || f.Release.Workflow != "build" || fmt.Sprint(f.Pipeline) != "[beta prod]" {
+	if f.For("unlisted").Config.Replicas != 1 || f.Release.Workflow != "test" || fmt.Sprint(f.Pipeline) != "[beta prod]" {
 		t.Errorf("%+v", f)
 	}
 }
@@ -274,6 +274,7 @@ func TestServiceReferenceAndSchema(t *testing.T) {
 	page := docPage(t, "reference/service-file.md")
 	for _, set := range []keySet{
 		serviceFileKeys, releaseKeys, bucketKeys, targetKeys, limitKeys, beforeKeys, healthKeys, updateKeys, stopKeys, mountKeys, peerKeys, verifyKeys, approvalsKeys,
+		serviceBuildKeys,
 	} {
 		for _, key := range set.known {
 			if !strings.Contains(page, "`"+key+"`") {

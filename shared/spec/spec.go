@@ -48,8 +48,16 @@ type Options struct {
 
 // Parse reads a workflow file. The workflow is nil exactly when a problem is an
 // error; warnings come with a workflow. It never panics.
+//
+// A service file with the key `build` is read as the workflow that builds its image.
 func Parse(src []byte, opt Options) (w *ci.Workflow, problems Problems) {
-	return parseWith(src, opt, (*parser).workflow)
+	return parseWith(src, opt, func(p *parser, root *yaml.Node) {
+		if buildsItself(root) {
+			(&serviceReader{parser: p, dir: projectDir(opt.File)}).read(root)
+		} else {
+			p.workflow(root)
+		}
+	})
 }
 
 // parseWith loads a document and has read fill the parser's workflow from it.

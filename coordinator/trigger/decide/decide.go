@@ -24,6 +24,8 @@ type File struct {
 	Warnings []ci.Warning
 	// Service marks a service file, which has no check.
 	Service bool
+	// ProtectedPushes limits the workflow's push event to protected branches.
+	ProtectedPushes bool
 }
 
 // Changes lists the paths that an event changed.
@@ -112,7 +114,7 @@ func NeedsChanges(r *ci.Repo, h *ci.Head, files []File) bool {
 func Checks(r *ci.Repo, e Event, files []File) (checks []ci.Check) {
 	for _, f := range files {
 		c := ci.Check{Name: checkName(r, f.Path, Kind(e.Head), files), File: f.Path}
-		if f.Service {
+		if f.Service || f.ProtectedPushes && e.Head.Pull == nil && Trust(r, e.Head) != ci.TrustProtected {
 			continue
 		} else if f.Workflow == nil {
 			c.State, c.Problems, c.Message = ci.CheckInvalid, f.Problems, Describe(f)
