@@ -107,6 +107,7 @@ var packages = map[string]row{
 	"coordinator/pipeline":              {layer: deliveryLayer, visible: "coordinator", may: []string{"shared/*"}},
 	"coordinator/policy":                {layer: deliveryLayer, pure: true, visible: "coordinator"},
 	"coordinator/internal/configdiff":   {layer: deliveryLayer, pure: true, visible: "coordinator"},
+	"coordinator/internal/provenance":   {layer: deliveryLayer, pure: true, visible: "coordinator"},
 	"coordinator/internal/contributors": {layer: deliveryLayer, visible: "coordinator"},
 	"coordinator/merge":                 {layer: deliveryLayer},
 	"coordinator/merge/sequence":        {layer: deliveryLayer, pure: true},

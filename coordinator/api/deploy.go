@@ -63,7 +63,7 @@ func deploymentOf(v *state.View, p *promotion.Promotion) *pb.Deployment {
 // release returns the release that a request names or describes, for a caller who may deploy it.
 func (s deployService) release(ctx context.Context, v *state.View, req *pb.DeployRequest) (*service.Release, []*pb.Problem, error) {
 	if req.GetRelease() != "" {
-		if req.GetServiceYaml() != "" || req.GetImage() != "" {
+		if req.GetServiceYaml() != "" || req.GetImage() != "" || req.GetRun() != "" {
 			return nil, nil, ci.FieldErrorf(ci.Invalid, "release", "a release is immutable: name a release, or a service file and an image")
 		}
 		r, err := s.a.findRelease(ctx, v, req.GetTenant(), req.GetService(), req.GetRelease())
@@ -89,6 +89,12 @@ func (s deployService) release(ctx context.Context, v *state.View, req *pb.Deplo
 	}
 	problems = append(problems, spec.CheckServiceNames([]byte(req.GetServiceYaml()), ci.Cut(req.GetFile(), maxName), selectableNames(v, tenant.ID))...)
 	r, err := pipeline.NewRelease(v, tenant.ID, file, req.GetImage(), req.GetIdempotencyKey())
+	if err == nil && req.GetRun() != "" {
+		var run *ci.Run
+		if run, err = s.a.find(ctx, v, req.GetRun()); err == nil {
+			r, err = pipeline.BuiltIn(v, r, run)
+		}
+	}
 	return r, messages(problems), err
 }
 

@@ -195,6 +195,9 @@ func renderRelease(v *state.View, r *service.Release) *pb.Release {
 		Commit: r.Source.SHA, Branch: r.Source.Branch, Repo: r.Source.Repo, Run: string(r.Run), Trust: r.Trust.String(),
 		Pipeline: r.File.Pipeline, CreatedBy: r.CreatedBy.String(), CreatedAt: timestamppb.New(r.CreatedAt),
 	}
+	if r.Provenance != nil {
+		out.Run = string(r.Provenance.Run)
+	}
 	for _, in := range v.ReleaseInputs(r) {
 		out.ManualInputs = append(out.ManualInputs, valid(in.String()))
 	}

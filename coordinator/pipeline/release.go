@@ -16,6 +16,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/provenance"
 	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -166,7 +167,27 @@ func (s *Service) release(r *ci.Run, f *service.File, image string) (_ *service.
 	}
 	content, _ := json.Marshal(out) // plain data cannot fail
 	out.ID = fmt.Sprintf("%.16x", sha256.Sum256(content))
+	out.Provenance = record(s.cfg.Store.View(), r, out.Image)
 	return out, nil
+}
+
+func record(v *state.View, r *ci.Run, image string) *service.Provenance {
+	return provenance.Record(r, image, func(id ci.AgentID) string {
+		if a := v.Agent(id); a != nil {
+			return a.Name
+		}
+		return string(id)
+	})
+}
+
+// BuiltIn returns a user's release with the provenance of the run whose build step reported its image.
+// The user has supplied the service file, so the release gains none of the run's trust.
+func BuiltIn(v *state.View, release *service.Release, r *ci.Run) (*service.Release, error) {
+	out := *release
+	if out.Provenance = record(v, r, release.Image); r.Tenant != release.Tenant || out.Provenance.Build == nil {
+		return nil, ci.FieldErrorf(ci.Invalid, "run", "no build step of run %s has built that image for tenant %s", r.ID, release.Tenant)
+	}
+	return &out, nil
 }
 
 func (s *Service) artifacts(r *ci.Run, steps []string) (list []ci.Input, _ error) {

@@ -1,9 +1,19 @@
 package service
 
-import "time"
+import (
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
 
 // Provenance records how a release was built. It outlives the record of the run.
 type Provenance struct {
+	Run    ci.RunID
+	Source ci.Source `json:",omitzero"`
+	Trust  ci.Trust  `json:",omitempty"`
+	// Linked is set if the server read the workflow from a linked repository.
+	Linked bool `json:",omitempty"`
+
 	Workflow string // name
 	File     string `json:",omitempty"` // of the workflow, in the source
 	Event    string `json:",omitempty"` // that started the run

@@ -35,7 +35,7 @@ type Release struct {
 
 	// Manual is the manual input that Run had when it built the release.
 	Manual []ci.ManualInput `json:",omitempty" level:"4" optional:"true"`
-	// Provenance is set if Run built the release.
+	// Provenance is set if a run built the release. It has no part in gates.
 	Provenance *Provenance `json:",omitempty" level:"4" optional:"true"`
 }
 

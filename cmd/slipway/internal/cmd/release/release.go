@@ -3,6 +3,7 @@ package release
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 )
 
 // Command returns `slipway release`.
@@ -59,11 +61,13 @@ func listCommand(env *cli.Env) *cobra.Command {
 
 func showCommand(env *cli.Env) *cobra.Command {
 	var req pb.GetReleaseRequest
+	var provenance bool
 	cmd := &cobra.Command{
-		Use:     "show [RELEASE]",
-		Short:   "Show a release and its deployments; the default is the newest",
-		Example: `  slipway release show r12`,
-		Args:    cli.AtMost(1),
+		Use:   "show [RELEASE]",
+		Short: "Show a release and its deployments; the default is the newest",
+		Example: `  slipway release show r12
+  slipway release show r12 --provenance > r12.intoto.jsonl`,
+		Args: cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			hosting, err := serviceview.Hosting(env)
 			if err != nil {
@@ -73,6 +77,9 @@ func showCommand(env *cli.Env) *cobra.Command {
 			if req.Service, err = serviceview.DefaultService(cmd.Context(), req.GetService()); err != nil {
 				return err
 			}
+			if provenance {
+				return printProvenance(cmd.Context(), env, &req)
+			}
 			res, err := hosting.GetRelease(cmd.Context(), &req)
 			if err != nil {
 				return err
@@ -81,7 +88,24 @@ func showCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 	serviceview.ServiceFlag(cmd, &req.Service)
+	cmd.Flags().BoolVar(&provenance, "provenance", false,
+		"print the signed in-toto provenance statement as a DSSE envelope; -o json adds the statement and the public key")
 	return cmd
+}
+
+func printProvenance(ctx context.Context, env *cli.Env, req *pb.GetReleaseRequest) error {
+	images, err := cli.Service(env, slipwayv1connect.NewImageServiceClient)
+	if err != nil {
+		return err
+	}
+	res, err := images.GetProvenance(ctx, &pb.GetProvenanceRequest{Tenant: req.GetTenant(), Service: req.GetService(), Release: req.GetRelease()})
+	if err != nil {
+		return err
+	}
+	return env.Print(res, res.GetEnvelope(), func() error {
+		_, err := fmt.Fprintln(env.Out, res.GetEnvelope())
+		return err
+	})
 }
 
 func printRelease(env *cli.Env, res *pb.GetReleaseResponse) error {
