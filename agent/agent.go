@@ -23,6 +23,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/gateway"
 	"github.com/slipway-ci/slipway/agent/host"
 	"github.com/slipway-ci/slipway/agent/instance"
+	"github.com/slipway-ci/slipway/agent/internal/registry"
 	"github.com/slipway-ci/slipway/agent/logship"
 	"github.com/slipway-ci/slipway/agent/notice"
 	"github.com/slipway-ci/slipway/agent/proxy"
@@ -137,9 +138,15 @@ func (a *agent) begin(ctx context.Context) error {
 	a.notices, a.moved = make(chan notice.Notice, 1), make(chan struct{}, 1)
 	a.here, a.gone = context.WithCancel(context.WithoutCancel(ctx))
 	defer a.gone()
+	stopRegistry, err := a.openRegistry(ctx)
+	if err != nil {
+		return err
+	}
+	defer stopRegistry()
 	if err := a.wire(ctx); err != nil {
 		return err
 	}
+	a.wired.Store(true)
 	return a.run(ctx)
 }
 
@@ -152,6 +159,9 @@ type agent struct {
 	runtimes *runtimes
 	link     *gateway.Links
 	wall     *firewall // nil where no containers run, or not in this host's network
+
+	registry *registry.Endpoint // nil if the engine cannot reach it
+	wired    atomic.Bool        // wire has returned
 
 	proxy     *proxy.Client
 	instances *instance.Manager
@@ -213,6 +223,7 @@ func (a *agent) wire(ctx context.Context) error {
 		Session: line, Workspaces: workspaces{work}, Caches: cacheLeases{caches},
 		Doors: doors{a.link, cfg.Bucket.Region, me.Cluster, a.id(), a.runtimes.engine, a.wall}, Logs: logs{ship}, Store: ship, Inputs: ship.Inputs, Disk: a.disk, Trouble: ship.Trouble, Refused: ship.Refused, Serves: a.member.serves,
 		Sweeps: sweeps(work, caches, cfg.Log), RemoveAll: a.removeAll(ctx), TakeOver: takeOver,
+		Registry: a.attemptRegistry, Builder: a.builder(),
 		StepEnv: cfg.StepEnv, MaxAttempts: cfg.Life.Steps, UploadDeadline: cfg.UploadDeadline, Boottime: host.Boottime, Log: cfg.Log,
 	})
 	if err != nil {
@@ -290,7 +301,10 @@ func (a *agent) describe() ci.Agent {
 		ID: a.id(), Name: name, BootID: a.host.BootID, Version: a.cfg.Version, Queues: a.cfg.Queues,
 		Tags: tags, Capacity: capacity(a.host.Capacity, a.cfg.Capacity),
 		Slots: a.cfg.Slots, Executors: a.runtimes.offers(a.cfg.Executors),
-		Capabilities: []ci.Capability{ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs, ci.CapEnvironment, ci.CapStepServices, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions},
+		Capabilities: append([]ci.Capability{
+			ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs,
+			ci.CapEnvironment, ci.CapStepServices, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions,
+		}, a.registryCapabilities()...),
 	}
 }
 

@@ -61,6 +61,8 @@ type Config struct {
 	// Gate is the command line that starts the gateway of steps' sockets, which
 	// outlives the agent; nil: they are served by the agent and end with it.
 	Gate []string
+	// Builds enables build steps. The running binary must be slipway, which is also the builder.
+	Builds bool
 	// Proxy configures the proxy of hosted services. ProxyCommand starts it as a
 	// process that outlives the agent; if nil, the proxy ends with the agent.
 	Proxy        proxy.Settings

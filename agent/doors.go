@@ -108,7 +108,7 @@ func (d doors) EngineLost(ctx context.Context, attempt ci.AttemptID) (bool, erro
 }
 
 func (d doors) Close(ctx context.Context, a *supervisor.Assignment) error {
-	if a.Step.Docker == ci.DockerHost && d.engine != nil {
+	if (a.Step.Docker == ci.DockerHost || a.Step.Build != nil) && d.engine != nil {
 		// The gateway forgets them with the doors. Where it does not know, they count as
 		// before, or as somebody else's.
 		if images, err := d.link.Images(ctx, a.Attempt); err == nil {

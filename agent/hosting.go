@@ -58,7 +58,7 @@ func (a *agent) cannotHost() error {
 }
 
 func (a *agent) pullForInstance(ctx context.Context, in *service.Assignment, logins []ci.RegistryLogin) (image instance.Image, err error) {
-	spec := runtime.Spec{Image: in.Image, Tenant: in.Tenant, Registries: logins, Restricted: in.Restricted}
+	spec := runtime.Spec{Image: in.Image, Tenant: in.Tenant, Registries: logins, Restricted: in.Restricted, Registry: a.tenantRegistry(in.Tenant)}
 	err = a.runtimes.watch.through(ctx, nil, func() (err error) {
 		image.ID, image.Digest, image.Release, err = a.runtimes.engine.ResolveImage(ctx, spec)
 		return err

@@ -98,6 +98,20 @@ type Spec struct {
 	Services []Service `json:",omitempty"`
 	// Join is the network of a hosted service, which the step uses instead of the steps' own.
 	Join *Network `json:",omitempty"`
+	// Registry is the access to the cluster's registry. It is nil if the engine cannot reach that.
+	Registry Registry `json:"-"`
+	// Fork marks a fork's run, which must not use the cached cluster images of its tenant.
+	Fork bool `json:",omitempty"`
+	// Builder runs Command in an empty image instead of Image.
+	Builder bool `json:",omitempty"`
+}
+
+// Registry is the access of an attempt or a service to the cluster's registry.
+type Registry interface {
+	// Login returns the address of the agent's loopback endpoint, with credentials.
+	Login() ci.RegistryLogin
+	// Resolve returns the digest of a tag or digest in a repository (TENANT/NAME), if the caller may read it.
+	Resolve(ctx context.Context, repository, reference string) (digest string, err error)
 }
 
 // Network is an existing network of the container engine.

@@ -33,6 +33,8 @@ const (
 //	env                 variables, which the init adds to the command's environment
 //	files/NAME          a secret or ID token whose path is in the variable NAME
 //	docker/config.json  registry logins; the step's DOCKER_CONFIG
+//	registry/config.json  the same with the cluster's registry, for a step with the host's engine
+//	build/job.json      the input of a build step's builder
 //	git/                SSH keys, during the checkout only; never mounted
 type secretsDir string
 
@@ -83,9 +85,9 @@ func (d secretsDir) deliver(step *ci.Step, creds *ci.Credentials) (delivery, err
 			out.paths[name] = filepath.Join(dir, name)
 		}
 	}
-	if len(step.RegistryAuth) > 0 {
+	if len(step.RegistryAuth) > 0 || step.Docker == ci.DockerPrivate {
 		// The Docker CLI and buildx write there. Other steps must not fill the host's memory.
-		readOnly := !step.Docker.Reaches()
+		readOnly := !step.Docker.Reaches() && step.Docker != ci.DockerPrivate
 		out.paths["DOCKER_CONFIG"], err = share("docker", dockerConfigTarget, readOnly, map[string][]byte{"config.json": dockerConfig(creds.Registries)})
 	}
 	return out, err

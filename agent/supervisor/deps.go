@@ -33,6 +33,10 @@ type Deps struct {
 	// Attach returns the network of a hosted service, which stays until release is called and no
 	// container uses it. Nil rejects attempts with runs_in.
 	Attach func(ctx context.Context, to *ci.Attachment) (network runtime.Network, release func(), err error)
+	// Registry returns an attempt's access to the cluster's registry. It may be nil, and may return nil.
+	Registry func(ci.AttemptID) runtime.Registry
+	// Builder installs the program of build steps. Nil rejects them.
+	Builder func() (Builder, error)
 	// SecretsPrefix, followed by an attempt's id, is the directory for its plaintext. It should
 	// be on a file system in memory; default Dir/secrets-.
 	SecretsPrefix string

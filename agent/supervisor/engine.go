@@ -11,7 +11,7 @@ import (
 // `docker build` was cut ends with a code of its own, which says nothing of the step.
 func (w *worker) blameEngine(ctx context.Context, o *Outcome) {
 	doors := w.sup.deps.Doors
-	if o.Reason != ci.ReasonExitCode || w.entry.Assignment.Step.Docker != ci.DockerHost || doors == nil {
+	if o.Reason != ci.ReasonExitCode || dockerMode(&w.entry.Assignment) != ci.DockerHost || doors == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, doorsWait)

@@ -127,7 +127,7 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 	if err != nil {
 		return err
 	}
-	w.secrets.set(maskerOf(creds))
+	w.secrets.set(maskerOf(w.withRegistryLogin(a, creds)))
 	e.Workspace, err = w.checkout(ctx, e, creds.Git, say)
 	if err != nil {
 		return because(ci.ReasonCheckout, fmt.Errorf("cannot check out: %w", err))
@@ -163,7 +163,7 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 	} else if reachesS3(&a.Step) && doors.S3.Endpoint == "" {
 		w.log.Say("%s: the step gets no S3 endpoint, and no credentials for LOG_PATH", doors.NoS3)
 	}
-	secrets, err := w.secretsDir().deliver(&a.Step, creds)
+	secrets, err := w.deliverAll(a, creds)
 	if err != nil {
 		return err
 	}
@@ -176,8 +176,11 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 		w.log.Say("env: %s cannot be set by a workflow; the values of the fleet are used", names(refused))
 	}
 	spec := specOf(e, w.dir(), w.reportDir(), doors, env)
-	spec.Say, spec.Registries = say, creds.Registries
+	spec.Say, spec.Registries, spec.Registry = say, creds.Registries, w.registryAccess()
 	secrets.apply(&spec)
+	if err := w.runBuilder(e, creds, &spec); err != nil {
+		return err
+	}
 	if spec.Services, err = servicesOf(&a.Step, creds); err != nil {
 		return err
 	}
@@ -210,7 +213,8 @@ func (w *worker) open(ctx context.Context, e *Entry) (Opened, error) {
 		return Opened{}, nil
 	}
 	want := Entrance{
-		Executor: executorOf(step), Path: w.path, Token: e.Token, ReportDir: w.reportDir(), Docker: step.Docker == ci.DockerHost,
+		Executor: executorOf(step), Path: w.path, Token: e.Token, ReportDir: w.reportDir(),
+		Docker: dockerMode(&e.Assignment) == ci.DockerHost,
 	}
 	if reachesS3(step) {
 		want.S3 = e.S3

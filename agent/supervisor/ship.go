@@ -142,7 +142,7 @@ func (w *worker) remove(ctx context.Context, left *Entry, o Outcome) error {
 	if d.Doors != nil {
 		if err := d.Doors.Close(ctx, &left.Assignment); err != nil && ctx.Err() == nil {
 			w.rlog.Warn("cannot close a step's endpoints", "error", err)
-			late = left.Assignment.Step.Docker == ci.DockerHost
+			late = dockerMode(&left.Assignment) == ci.DockerHost
 		}
 	}
 	w.closeOnce.Do(func() { close(w.closed) })
@@ -180,7 +180,7 @@ func endedSoftly(s *ci.Step, o *Outcome) bool {
 func (w *worker) removeOnce(ctx context.Context, left *Entry) error {
 	step, handle := &left.Assignment.Step, left.Handle
 	// Where Prepare did not come back, it may have made something all the same.
-	handle.Attempt, handle.DockerSocket, handle.Services = w.id, step.Docker == ci.DockerHost, len(step.Services) > 0
+	handle.Attempt, handle.DockerSocket, handle.Services = w.id, dockerMode(&left.Assignment) == ci.DockerHost, len(step.Services) > 0
 	failpoint.Hit("before remove")
 	err := w.removeFrom(ctx, executorOf(step), handle)
 	if handle.DockerSocket && executorOf(step) != ci.ExecutorDocker {

@@ -64,7 +64,7 @@ func specOf(e *Entry, dir, reportDir string, doors Opened, env []string) runtime
 		Mounts:   []runtime.Mount{same(e.Workspace.Dir, false), same(reportDir, false)},
 		Writable: []string{e.Workspace.Dir},
 
-		Restricted: a.Restricted, OwnNetwork: a.Trust == ci.TrustUntrusted,
+		Restricted: a.Restricted, OwnNetwork: a.Trust == ci.TrustUntrusted, Fork: a.Trust == ci.TrustUntrusted,
 	}
 	if docker && step.Run == "" && len(step.Command) == 0 {
 		s.WorkDir = "" // the image's own entry point expects the image's own folder

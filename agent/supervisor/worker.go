@@ -90,7 +90,7 @@ func newWorker(s *Supervisor, e Entry) *worker {
 	w.badPath = err
 	w.secrets, w.repoKnown, w.closed = newMasking(), make(chan struct{}), make(chan struct{})
 	if !hasSecrets(&e.Assignment.Step) {
-		w.secrets.set(nil)
+		w.secrets.set(w.localMasker(&e.Assignment))
 	}
 	// Coordinators that are not upgraded yet assign URLs with passwords.
 	if url, login := ci.SplitRepoLogin(e.Assignment.Source.Repo); login != "" {

@@ -24,7 +24,7 @@ func (p *planner) start(d *service.Deployment) *service.Instance {
 		return nil
 	}
 	for _, in := range candidates {
-		if a := p.View.Agent(in.Agent); !p.displaced(in) && !a.Away() && tooOld(a, d) == "" && service.Fits(in.Resources, p.free(a)) {
+		if a := p.View.Agent(in.Agent); !p.displaced(in) && !a.Away() && p.lacks(a, d) == "" && service.Fits(in.Resources, p.free(a)) {
 			in.Want, in.WantSince = service.WantRun, p.Now
 			return in
 		}
@@ -107,8 +107,8 @@ func (p *planner) hosts(d *service.Deployment, mounts []service.Mount) (hosts []
 			return nil, fmt.Sprintf("volume %s is on agent %s, which has left the cluster; bring that host back, or give up the data with `slipway volume rm`", v.Name, v.AgentName)
 		case a.Away():
 			return nil, fmt.Sprintf("volume %s is on agent %s, which is unreachable", v.Name, a.Name)
-		case tooOld(a, d) != "":
-			return nil, tooOld(a, d)
+		case p.lacks(a, d) != "":
+			return nil, p.lacks(a, d)
 		case pinned != nil && pinned != a:
 			return nil, fmt.Sprintf("the volumes are on different hosts, %s and %s", pinned.Name, a.Name)
 		default:
@@ -130,8 +130,8 @@ func (p *planner) hosts(d *service.Deployment, mounts []service.Mount) (hosts []
 			reason = fmt.Sprintf("agent %s refuses work: %s", a.Name, a.Refuses)
 		case p.View.Host(a.ID) == nil:
 			reason = fmt.Sprintf("agent %s has not started its proxy yet; if this lasts, check its log and its version", a.Name)
-		case tooOld(a, d) != "":
-			reason = tooOld(a, d)
+		case p.lacks(a, d) != "":
+			reason = p.lacks(a, d)
 		default:
 			hosts = append(hosts, a)
 		}
@@ -142,8 +142,14 @@ func (p *planner) hosts(d *service.Deployment, mounts []service.Mount) (hosts []
 	return hosts, reason
 }
 
-// tooOld returns why an agent would ignore a part of a deployment's configuration, or "".
-func tooOld(a *ci.Agent, d *service.Deployment) string {
+// lacks returns why an agent cannot pull a deployment's image or would ignore a part of its configuration, or "".
+func (p *planner) lacks(a *ci.Agent, d *service.Deployment) string {
+	if r := p.View.Release(d.Release); r != nil && !slices.Contains(a.Capabilities, ci.CapRegistry) {
+		if _, _, inCluster := ci.ClusterImage(r.Image); inCluster {
+			return fmt.Sprintf("agent %s cannot pull from the cluster's registry; upgrade the agent, "+
+				"and run it in the network namespace of its Docker engine", a.Name)
+		}
+	}
 	for _, c := range d.Config.Requires() {
 		if !slices.Contains(a.Capabilities, c) {
 			return fmt.Sprintf("agent %s lacks the capability %s, which the service's shm or health keys need; upgrade the agent", a.Name, c)

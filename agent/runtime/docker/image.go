@@ -31,6 +31,12 @@ type found struct {
 // resolve makes sure that the image is on the host and tells which one it is.
 func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (found, error) {
 	name, policy := s.Image, s.Pull
+	if s.Builder {
+		return r.resolveBuilder(ctx)
+	}
+	if canonical, ok := clusterName(s, name); ok {
+		return r.resolveCluster(ctx, s, canonical)
+	}
 	if name == "" {
 		return found{}, pullProblem(ci.Errorf(ci.Invalid, "cannot run a container without an image"))
 	}

@@ -29,6 +29,9 @@ func pullProof(s runtime.Spec, repo reference.Named, with login) string {
 
 // mayUse reports whether a step may use a cached image without asking its registry.
 func (r *Runtime) mayUse(s runtime.Spec, img found) bool {
+	if ofOtherTenant(s, img) {
+		return false
+	}
 	if !s.Restricted {
 		return true
 	}

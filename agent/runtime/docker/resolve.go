@@ -13,12 +13,16 @@ import (
 )
 
 // ResolveImage puts the image of a service on the host and returns its ID and digest. It
-// reads Image, Tenant, Registries and Restricted of the spec. Disk clean-up spares the image
+// reads Image, Tenant, Registries, Registry and Restricted of the spec. Disk clean-up spares the image
 // until release.
 //
 // A tag is resolved at its registry each time. The exception is a local image that is in no
 // registry: it is used if its name has no registry host, or if the pull fails.
 func (r *Runtime) ResolveImage(ctx context.Context, s runtime.Spec) (id, digest string, release func(), err error) {
+	if _, ok := clusterName(s, s.Image); ok {
+		img, release, err := r.take(ctx, s)
+		return img.id, img.digest, release, err
+	}
 	local, err := r.inspect(ctx, s.Image)
 	if err != nil && !errdefs.IsNotFound(err) {
 		return "", "", nil, err
@@ -64,7 +68,7 @@ func deployProof(s runtime.Spec) string { return "deployed by " + string(s.Tenan
 
 // mayUseID reports whether a tenant may run an image that it names by ID.
 func (r *Runtime) mayUseID(s runtime.Spec, img found) bool {
-	return !s.Restricted || slices.Contains(r.book.record(img.id).PulledBy, deployProof(s)) ||
+	return !s.Restricted && !ofOtherTenant(s, img) || slices.Contains(r.book.record(img.id).PulledBy, deployProof(s)) ||
 		slices.ContainsFunc(img.names, func(name string) bool {
 			s.Image = name
 			return r.mayUse(s, img)

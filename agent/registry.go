@@ -1,0 +1,110 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/slipway-ci/slipway/agent/internal/registry"
+	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/agent/session"
+	"github.com/slipway-ci/slipway/agent/supervisor"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/pki"
+)
+
+// registryProbeTimeout bounds the check that the engine reaches the registry endpoint.
+const registryProbeTimeout = 5 * time.Second
+
+// openRegistry starts the loopback endpoint of the cluster's registry. a.registry stays nil if the
+// engine cannot reach it: a remote or rootless engine has another loopback interface.
+func (a *agent) openRegistry(ctx context.Context) (stop func(), err error) {
+	if a.cannotHost() != nil {
+		return func() {}, nil
+	}
+	endpoint, err := registry.Open(registry.Config{
+		File: filepath.Join(a.cfg.Dir, "registry.json"), Log: a.cfg.Log,
+		TLS:          func() *tls.Config { return a.cfg.Identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP) },
+		Coordinators: a.coordinatorAddrs,
+	})
+	if err != nil {
+		return nil, err
+	}
+	tasks := lifecycle.NewTasks(context.WithoutCancel(ctx))
+	tasks.Go("registry endpoint", func(ctx context.Context) {
+		if err := endpoint.Run(ctx); err != nil {
+			a.cfg.Log.Error("the registry endpoint has stopped", "error", err)
+		}
+	})
+	stop = func() {
+		endpoint.Close()
+		_ = tasks.Stop() // the task logs its own error
+	}
+	probe, cancel := context.WithTimeout(ctx, registryProbeTimeout)
+	defer cancel()
+	// A busy engine's silence proves nothing.
+	if err := a.runtimes.engine.CheckLogin(probe, endpoint.ForAttempt("probe").Login()); err != nil && probe.Err() == nil {
+		a.cfg.Log.Warn("the Docker engine cannot reach this agent on loopback: no build steps and no images of the cluster's registry",
+			"endpoint", endpoint.Addr(), "error", err)
+		stop()
+		return func() {}, nil
+	}
+	a.registry = endpoint
+	return stop, nil
+}
+
+// coordinatorAddrs returns the node addresses of the coordinators, nearest first.
+func (a *agent) coordinatorAddrs() (addrs []string) {
+	if !a.wired.Load() {
+		return nil // an adopted step may call before gossip has started
+	}
+	all := a.nearFirst()
+	// Agents spread their transfers over equally near coordinators.
+	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	slices.SortStableFunc(all, func(x, y session.Coordinator) int { return cmp.Compare(x.Distance, y.Distance) })
+	for _, c := range all {
+		addrs = append(addrs, c.Addr)
+	}
+	return addrs
+}
+
+// attemptRegistry is supervisor.Deps.Registry.
+func (a *agent) attemptRegistry(id ci.AttemptID) runtime.Registry {
+	if a.registry == nil {
+		return nil
+	}
+	return a.registry.ForAttempt(id)
+}
+
+// tenantRegistry returns the access for a tenant's services, or nil.
+func (a *agent) tenantRegistry(id ci.TenantID) runtime.Registry {
+	if a.registry == nil {
+		return nil
+	}
+	return a.registry.ForTenant(id)
+}
+
+// builder is supervisor.Deps.Builder.
+func (a *agent) builder() func() (supervisor.Builder, error) {
+	if !a.cfg.Builds {
+		return nil
+	}
+	return (&builderFiles{dir: filepath.Join(a.cfg.Dir, "builder")}).install
+}
+
+// registryCapabilities returns the capabilities that depend on the registry endpoint.
+func (a *agent) registryCapabilities() []ci.Capability {
+	switch {
+	case a.registry == nil:
+		return nil
+	case a.cfg.Builds:
+		return []ci.Capability{ci.CapRegistry, ci.CapBuild}
+	default:
+		return []ci.Capability{ci.CapRegistry}
+	}
+}

@@ -1,0 +1,66 @@
+package supervisor
+
+import (
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/buildjob"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+const jobTarget = "/.slipway/build"
+
+// proxyVariables are the build arguments that Docker predefines and keeps out of an image's history.
+var proxyVariables = []string{"HTTP_PROXY", "HTTPS_PROXY", "FTP_PROXY", "NO_PROXY", "ALL_PROXY"}
+
+// Builder is the program that runs build steps.
+type Builder struct {
+	Mount   runtime.Mount
+	Command []string // in the container
+}
+
+// runBuilder turns the spec of a build step into that of its builder. Other specs stay unchanged.
+func (w *worker) runBuilder(e *Entry, creds *ci.Credentials, spec *runtime.Spec) error {
+	a := &e.Assignment
+	if a.Step.Build == nil {
+		return nil
+	}
+	logins := w.registryLogins(a)
+	if w.sup.deps.Builder == nil || logins == nil {
+		return ci.Errorf(ci.Unsupported, "this agent cannot run build steps")
+	}
+	builder, err := w.sup.deps.Builder()
+	if err != nil {
+		return fmt.Errorf("cannot install the builder: %w", err)
+	}
+	job := buildjob.Job{
+		Build: *a.Step.Build, Tenant: a.Tenant, Attempt: a.Attempt, Trust: a.Trust,
+		Workspace: e.Workspace.Dir, Report: filepath.Join(w.reportDir(), "report.json"), Socket: dockerSocket,
+		Registry: logins[0].Registry, Logins: slices.Concat(logins, creds.Registries),
+		Secrets: map[string]string{}, Proxies: map[string]string{},
+	}
+	for _, ref := range a.Step.Secrets {
+		job.Secrets[ref.Name] = filepath.Join(secretsTarget, ref.Env)
+	}
+	for _, variable := range spec.Env {
+		if name, value, _ := strings.Cut(variable, "="); slices.Contains(proxyVariables, strings.ToUpper(name)) {
+			job.Proxies[name] = value
+		}
+	}
+	data, _ := json.Marshal(job) // strings always encode
+	dir := filepath.Join(string(w.secretsDir()), "build")
+	if err := writePrivate(dir, map[string][]byte{"job.json": data}); err != nil {
+		return err
+	}
+	spec.Builder, spec.Command = true, append(slices.Clone(builder.Command), buildjob.Verb, jobTarget+"/job.json")
+	spec.Mounts = append(spec.Mounts, builder.Mount, runtime.Mount{Source: dir, Target: jobTarget, ReadOnly: true})
+	spec.Writable = append(spec.Writable, dir)
+	// The builder talks only to the engine's socket, and a workflow's variables must not configure it.
+	spec.Network = ci.NetworkNone
+	spec.Env = []string{"SLIPWAY_RUN_ID=" + string(a.Run), "SLIPWAY_STEP=" + a.Step.ID}
+	return nil
+}

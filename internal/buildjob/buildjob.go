@@ -1,0 +1,47 @@
+// Package buildjob is the contract between an agent and the builder that it runs for a build step.
+package buildjob
+
+import (
+	"strings"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// Verb is the hidden subcommand of the builder. Its only argument is the path of a Job in JSON.
+const Verb = "build-step"
+
+// Job is one build. Its paths are those inside the builder's container.
+type Job struct {
+	Build   ci.Build // rendered
+	Tenant  ci.TenantID
+	Attempt ci.AttemptID
+	Trust   ci.Trust
+
+	Workspace string
+	// Report is the file for the step's final report.
+	Report string
+	// Socket is the Docker engine's.
+	Socket string
+	// Registry is the name under which the engine reaches the cluster's registry.
+	Registry string
+	Logins   []ci.RegistryLogin
+	// Secrets maps the names of the build's secrets to files.
+	Secrets map[string]string
+	// Proxies holds the proxy variables, which are default build arguments.
+	Proxies map[string]string
+}
+
+// uniqueMark separates a tag from the suffix that UniqueTag adds.
+const uniqueMark = "__slipway_"
+
+// UniqueTag returns a tag that only one attempt uses on its engine, and that the agent's registry
+// endpoint stores as tag. An engine can push only by tag, and concurrent builds would move a shared one.
+func UniqueTag(tag string, attempt ci.AttemptID) string { return tag + uniqueMark + string(attempt) }
+
+// StoredTag reverses UniqueTag, and returns any other tag unchanged.
+func StoredTag(tag string) string {
+	if i := strings.LastIndex(tag, uniqueMark); i > 0 {
+		return tag[:i]
+	}
+	return tag
+}
