@@ -31,3 +31,25 @@ func TestNewKeysWaitForACapableAgent(t *testing.T) {
 		}
 	}
 }
+
+func TestClusterImageWaitsForAnAgentWithTheRegistry(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "a", "b")
+	w.deploy("old", config(1))
+	capable := w.view().Service(api).Instances[0].Agent
+	w.must(w.request(api, ci.RegistryHost+"/shop/api:1", service.Settings{Config: config(2)}))
+	w.settle()
+	if s := w.view().Service(api); !strings.Contains(s.Waiting, "cannot pull from the cluster's registry") || len(s.Instances) != 1 {
+		t.Fatalf("%+v", s)
+	}
+	w.must(&state.SetCapabilities{ID: capable, Incarnation: 1, Capabilities: []ci.Capability{ci.CapRegistry}})
+	w.settle()
+	if serving := w.serving(); strings.Count(serving, ci.RegistryHost) != 2 {
+		t.Errorf("serving %s", serving)
+	}
+	for _, in := range w.view().Service(api).Instances {
+		if in.Agent != capable {
+			t.Errorf("an instance is on agent %s, which cannot pull its image", in.Agent)
+		}
+	}
+}
