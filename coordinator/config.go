@@ -83,6 +83,8 @@ type Config struct {
 	NotifyAllowNetworks []netip.Prefix
 
 	InitialGrants []string // of tenant default when it is made
+	// ImplicitEnvironment names the environment that `slipway dev` creates; see api.Config.
+	ImplicitEnvironment string
 
 	// DebugListen is where metrics and Go's profiler are served, to anybody; empty is
 	// nowhere.

@@ -337,7 +337,7 @@ func (c *coordinator) wire() {
 			View: c.store.View, Proposer: c.node, Vault: c.vault, PublicURL: c.publicURL(), Ready: c.begun, Refused: c.audit("user.sign_in_refused"),
 			CatchUp: c.node.CatchUp,
 		}),
-		Auth: guard, Known: guard.Known,
+		Auth: guard, Known: guard.Known, ImplicitEnvironment: cfg.ImplicitEnvironment,
 		Log: cfg.Log,
 	})
 }

@@ -142,6 +142,8 @@ type Config struct {
 	Audit   AuditExporter // nil: AuditService is not served
 	// Members names the URLs of the API of all members that are up; nil for none.
 	Members func() []string
+	// ImplicitEnvironment names an environment that no user asked for. CreateEnvironment may replace it while it is unused.
+	ImplicitEnvironment string
 	// Now is the cluster time.
 	Now func() ci.ClusterTime
 	// BucketProblem returns why this node cannot use the bucket, or nil. Optional.

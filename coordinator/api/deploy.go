@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/pipeline"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -28,6 +29,10 @@ func (s deployService) Deploy(ctx context.Context, req *pb.DeployRequest) (*pb.D
 	}
 	if _, err := findEnvironment(v, req.GetEnvironment()); err != nil {
 		return nil, err
+	}
+	if req.GetDryRun() {
+		res := &pb.DeployResponse{Release: &pb.Release{Service: release.Service, Tenant: string(release.Tenant)}, Warnings: warnings}
+		return res, state.CheckClaim(v, release.Tenant, release.Service, time.Now())
 	}
 	key := service.Key{Environment: req.GetEnvironment(), Service: release.Service}
 	if release.File.For(key.Environment).Config.Workflow == "" && release.Image == "" {

@@ -58,8 +58,22 @@ func (s environmentService) CreateEnvironment(ctx context.Context, req *pb.Creat
 	if err := service.CheckName("environment", req.GetName()); err != nil {
 		return nil, err
 	}
-	e, warnings, err := s.put(ctx, &state.PutEnvironment{Environment: service.Environment{Name: req.GetName()}, Create: true}, req.GetSettings())
+	op := &state.PutEnvironment{Environment: service.Environment{Name: req.GetName()}, Create: !s.replaceable(req.GetName())}
+	e, warnings, err := s.put(ctx, op, req.GetSettings())
 	return &pb.CreateEnvironmentResponse{Environment: e, Warnings: warnings}, err
+}
+
+// replaceable reports whether name is the implicit environment, with default settings and no services.
+// A script that creates an environment of that name on a new fleet must not get a conflict.
+func (s environmentService) replaceable(name string) bool {
+	v := s.a.cfg.Store.View()
+	e := v.Environment(name)
+	if name != s.a.cfg.ImplicitEnvironment || e == nil {
+		return false
+	}
+	defaults := e.Tier == service.TierDevelopment && slices.Equal(e.Pools, []string{ci.DefaultPool}) &&
+		e.Domain == name+".localhost" && e.Certificate == nil && len(e.Roles) == 0
+	return defaults && !slices.ContainsFunc(v.Services(), func(svc *service.Service) bool { return svc.Key.Environment == name })
 }
 
 // UpdateEnvironment changes the settings that the request sets.

@@ -44,6 +44,27 @@ func (v *View) nameAbandoned(name string, now time.Time) bool {
 	return false
 }
 
+// CheckClaim returns the error with which a tenant's release would fail to claim a service name, or nil.
+func CheckClaim(v *View, tenant ci.TenantID, name string, now time.Time) error {
+	abandoned := func(name string) bool { return v.nameAbandoned(name, now) }
+	switch owner, own := v.ServiceOwner(name), v.ServiceNames(tenant); {
+	case owner == tenant:
+	case owner != "" && !abandoned(name):
+		return nameTaken(name)
+	case len(own) >= MaxServices && !slices.ContainsFunc(own, abandoned):
+		return tooManyServices(tenant)
+	}
+	return nil
+}
+
+func nameTaken(name string) error {
+	return ci.FieldErrorf(ci.Conflict, "service", "the service name %s belongs to another tenant; choose a different name", name)
+}
+
+func tooManyServices(tenant ci.TenantID) error {
+	return ci.Errorf(ci.Exhausted, "tenant %s has reached the limit of %d services", tenant, MaxServices)
+}
+
 // claimName makes way for a tenant's first release of a name. It frees the name if its
 // owner has abandoned it, and one of the tenant's own if it is at MaxServices. It changes
 // nothing unless the release can then be stored.
@@ -51,15 +72,12 @@ func (x *tx) claimName(r *service.Release) {
 	v := x.view()
 	abandoned := func(name string) bool { return v.nameAbandoned(name, x.stamp.Wall) }
 	owner := v.ServiceOwner(r.Service)
-	if owner == r.Tenant || owner != "" && !abandoned(r.Service) ||
+	if owner == r.Tenant || CheckClaim(v, r.Tenant, r.Service, x.stamp.Wall) != nil ||
 		v.Tenant(r.Tenant) == nil || r.Trust == ci.TrustUntrusted || v.Release(r.ID) != nil {
 		return
 	}
 	if own := v.ServiceNames(r.Tenant); len(own) >= MaxServices {
 		i := slices.IndexFunc(own, abandoned)
-		if i < 0 {
-			return
-		}
 		x.pinName(own[i])
 		x.freeName(own[i])
 	}

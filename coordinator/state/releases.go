@@ -48,9 +48,9 @@ func (o *CreateRelease) apply(x *tx) error {
 	case r.Trust == ci.TrustUntrusted:
 		return ci.Errorf(ci.Forbidden, "a pull request from a fork cannot create a release")
 	case owner != "" && owner != r.Tenant:
-		return ci.FieldErrorf(ci.Conflict, "service", "the service name %s belongs to another tenant; choose a different name", r.Service)
+		return nameTaken(r.Service)
 	case owner == "" && len(v.ServiceNames(r.Tenant)) >= MaxServices:
-		return ci.Errorf(ci.Exhausted, "tenant %s has reached the limit of %d services", r.Tenant, MaxServices)
+		return tooManyServices(r.Tenant)
 	}
 	if old := v.Release(r.ID); old != nil {
 		if old.Service != r.Service {

@@ -53,7 +53,7 @@ func TestE2EDevBlock(t *testing.T) {
 	cmd := f.command("dev", "--no-docker", "--listen", "127.0.0.1:0", "--open", "--example")
 	cmd.Env = append(cmd.Env, "BROWSER="+script)
 	s := f.attach(cmd)
-	s.says("next, in a git work tree")
+	s.says("next, in a project")
 	t.Logf("ready after %s", time.Since(begin).Round(time.Millisecond))
 	s.says("answer | the step before said hello")
 	s.says(" passed in ")

@@ -38,7 +38,10 @@ type DeployRequest struct {
 	IdempotencyKey string `protobuf:"bytes,9,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	BreakGlass     bool   `protobuf:"varint,10,opt,name=break_glass,json=breakGlass,proto3" json:"break_glass,omitempty"` // needs note
 	// run is the passed run whose build step reported image. The release records it as its provenance.
-	Run           string `protobuf:"bytes,11,opt,name=run,proto3" json:"run,omitempty"`
+	Run string `protobuf:"bytes,11,opt,name=run,proto3" json:"run,omitempty"`
+	// dry_run changes nothing. It checks the caller's role, the environment, service_yaml and the service's name,
+	// and needs no image. The response has only warnings, and a release with its service and tenant.
+	DryRun        bool `protobuf:"varint,12,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -148,6 +151,13 @@ func (x *DeployRequest) GetRun() string {
 		return x.Run
 	}
 	return ""
+}
+
+func (x *DeployRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
 }
 
 type DeployResponse struct {
@@ -367,7 +377,7 @@ var File_slipway_v1_deploy_proto protoreflect.FileDescriptor
 const file_slipway_v1_deploy_proto_rawDesc = "" +
 	"\n" +
 	"\x17slipway/v1/deploy.proto\x12\n" +
-	"slipway.v1\x1a\x18slipway/v1/hosting.proto\x1a\x1bslipway/v1/promotions.proto\x1a\x16slipway/v1/types.proto\"\xba\x02\n" +
+	"slipway.v1\x1a\x18slipway/v1/hosting.proto\x1a\x1bslipway/v1/promotions.proto\x1a\x16slipway/v1/types.proto\"\xd3\x02\n" +
 	"\rDeployRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12!\n" +
@@ -381,7 +391,8 @@ const file_slipway_v1_deploy_proto_rawDesc = "" +
 	"\vbreak_glass\x18\n" +
 	" \x01(\bR\n" +
 	"breakGlass\x12\x10\n" +
-	"\x03run\x18\v \x01(\tR\x03run\"\xdd\x01\n" +
+	"\x03run\x18\v \x01(\tR\x03run\x12\x17\n" +
+	"\adry_run\x18\f \x01(\bR\x06dryRun\"\xdd\x01\n" +
 	"\x0eDeployResponse\x126\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\v2\x16.slipway.v1.DeploymentR\n" +

@@ -58,7 +58,8 @@ func Command(env *cli.Env) *cobra.Command {
 		Short: "Run a complete fleet in one process",
 		Long: `Run a coordinator, an agent, an S3 server and an image registry in one process, on
 loopback. Client commands on this machine find the fleet without configuration. All
-data is in one directory and survives a restart.
+data is in one directory and survives a restart. If the fleet has no development
+environment, it gets one named dev, which "slipway up" deploys to.
 
 Ctrl-C cancels running steps with reason agent_shutdown; by default the next start
 retries them. SIGTERM stops the fleet within 2 seconds and leaves steps running for the
@@ -161,6 +162,9 @@ func expectsEngine(agentDir string, log *slog.Logger) (bool, error) {
 
 // announce tells the world that the fleet is ready, once.
 func (f *devFleet) announce(ctx context.Context, a cli.Announcement) error {
+	if err := f.ensureEnvironment(ctx, a); err != nil {
+		f.log.Warn("cannot create a development environment; try `slipway env create "+Environment+"`", "error", err)
+	}
 	raw, err := json.Marshal(a)
 	if err != nil {
 		return err
@@ -219,8 +223,9 @@ func (f *devFleet) block(a cli.Announcement) {
   data      %s
   steps     %s
 
-next, in a git work tree with .slipway/*.yaml:  slipway run --follow
-or write one with:                              slipway init
+next, in a project's directory:
+  slipway up      build it, deploy it and print its URL
+  slipway init    write its workflow, service file and Dockerfile
 `, st.Bold("The fleet is ready."), cmp.Or(a.SignInURL, a.URL), a.URL, a.TokenFile, a.S3Endpoint, a.Bucket, a.Registry, a.DataDir, how)
 }
 

@@ -162,6 +162,8 @@ func (f *devFleet) runCoordinator(ctx context.Context) error {
 
 		NotifyAllowNetworks: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")},
 
+		ImplicitEnvironment: Environment,
+
 		Ready: f.lead.tell,
 	}))
 }

@@ -1,0 +1,35 @@
+package dev
+
+import (
+	"context"
+
+	slipway "github.com/slipway-ci/slipway/client"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+// Environment is the development environment that a fleet without one gets.
+const Environment = "dev"
+
+// ensureEnvironment gives `slipway up` a place to deploy to. It leaves a user's environments as they are.
+func (f *devFleet) ensureEnvironment(ctx context.Context, a cli.Announcement) error {
+	cl, err := f.client(a)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	environments := slipway.Service(cl, slipwayv1connect.NewEnvironmentServiceClient)
+	list, err := environments.ListEnvironments(ctx, &pb.ListEnvironmentsRequest{})
+	if err != nil {
+		return err
+	}
+	for _, e := range list.GetEnvironments() {
+		if e.GetTier() == string(service.TierDevelopment) || e.GetName() == Environment {
+			return nil
+		}
+	}
+	_, err = environments.CreateEnvironment(ctx, &pb.CreateEnvironmentRequest{Name: Environment})
+	return err
+}
