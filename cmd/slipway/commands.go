@@ -34,6 +34,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/tenant"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/token"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/trace"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/up"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/user"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/version"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/volume"
@@ -64,6 +65,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		workflow.InitCommand(env),
 		workflow.LintCommand(env),
 		workflow.SchemaCommand(env),
+		up.Command(env),
 	)
 	addGroup(root, "runs", "Run workflows:",
 		results.AnnotationsCommand(env),

@@ -228,6 +228,7 @@ var libs = []lib{
 	{"charm.land/lipgloss", []string{"cmd/*"}, "how things look is the command line's alone"},
 	{"connectrpc.com/connect", []string{"client", "shared/wire", "shared/join", "coordinator/dispatch", "coordinator/join", "coordinator/api", "coordinator/auth", "coordinator/consensus", "coordinator/secrets", "agent/session", "proto/*", "cmd/*"}, "only edges speak RPC; what decides must not know of a wire"},
 	{"connectrpc.com/grpcreflect", []string{"coordinator/api"}, "one place mounts the API"},
+	{"github.com/Masterminds/semver", []string{"cmd/*"}, "`slipway init` reads the version ranges of Node and Python projects"},
 	{"github.com/Shopify/toxiproxy", nil, "faults of a network, in tests"},
 	{"github.com/adhocore/gronx", []string{"shared/cron"}, "one reading of cron expressions, for lint and for the scheduler"},
 	{"github.com/anishathalye/porcupine", nil, "judges histories, in tests"},

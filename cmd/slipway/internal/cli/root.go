@@ -20,7 +20,8 @@ the agent.
 Refer to a run by its ID or any unique part of it, to a step as RUN/STEP, and to an
 attempt as RUN/STEP#NUMBER.`,
 		Example: `  slipway dev             # start a fleet on this machine
-  slipway init            # create a workflow for this project
+  slipway up              # build and deploy this directory
+  slipway init            # create a workflow and a service file for it
   slipway run --local --follow`,
 		Version:       version.String(),
 		SilenceErrors: true,

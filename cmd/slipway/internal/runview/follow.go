@@ -61,6 +61,25 @@ func Follow(ctx context.Context, env *cli.Env, cl *slipway.Client, run *pb.Run, 
 
 // FollowWith is follow that tells what the options say.
 func FollowWith(ctx context.Context, env *cli.Env, cl *slipway.Client, run *pb.Run, opt Options) error {
+	last, err := Watch(ctx, env, cl, run, opt)
+	if ctx.Err() != nil {
+		fmt.Fprintf(env.Err, "detached; the run goes on. Cancel it with: slipway runs cancel %s\n", run.GetId())
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			return ctx.Err() // --timeout
+		}
+		return &cli.ExitError{Code: cli.ExitInterrupted}
+	}
+	if err != nil {
+		return err
+	}
+	if last.GetExitCode() != cli.ExitOK {
+		defer PrintLink(ctx, env, cl, last)
+	}
+	return finish(env, last)
+}
+
+// Watch prints a run's progress until it ends, and returns its last known state.
+func Watch(ctx context.Context, env *cli.Env, cl *slipway.Client, run *pb.Run, opt Options) (*pb.Run, error) {
 	out := env.Out
 	if env.Output != "table" {
 		out = env.Err
@@ -86,20 +105,7 @@ func FollowWith(ctx context.Context, env *cli.Env, cl *slipway.Client, run *pb.R
 	})
 	err := group.Wait()
 	f.screen.close()
-	if ctx.Err() != nil {
-		fmt.Fprintf(env.Err, "detached; the run goes on. Cancel it with: slipway runs cancel %s\n", run.GetId())
-		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return ctx.Err() // --timeout
-		}
-		return &cli.ExitError{Code: cli.ExitInterrupted}
-	}
-	if err != nil {
-		return err
-	}
-	if last.GetExitCode() != cli.ExitOK {
-		defer PrintLink(ctx, env, cl, last)
-	}
-	return finish(env, last)
+	return last, err
 }
 
 // finish prints the last word and turns the run's exit code into an error.

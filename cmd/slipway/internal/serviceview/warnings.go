@@ -6,6 +6,8 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/spec"
 )
 
 // Warnings prints a service's warnings as part of a command's output.
@@ -25,5 +27,17 @@ func (shown Warned) Show(env *cli.Env, warnings []string) {
 			Warnings(env, env.Err, []string{warning})
 		}
 		shown[warning] = true
+	}
+}
+
+// ShowProblems prints the warnings of a Deploy call to standard error.
+func (shown Warned) ShowProblems(env *cli.Env, warnings []*pb.Problem) {
+	for _, w := range warnings {
+		shown[w.GetMessage()] = true
+		if !env.Quiet {
+			fmt.Fprintln(env.Err, spec.Problem{
+				File: w.GetFile(), Line: int(w.GetLine()), Col: int(w.GetColumn()), Severity: spec.Warning, Msg: w.GetMessage(), Hint: w.GetHint(),
+			})
+		}
 	}
 }

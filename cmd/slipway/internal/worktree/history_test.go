@@ -29,7 +29,7 @@ func packWithHistory(t *testing.T, dir string, limit int64) []byte {
 	}
 	defer history.Close()
 	var out bytes.Buffer
-	if err := Pack(&out, tree.Root, files, nil, history); err != nil {
+	if err := Pack(&out, Upload{Tree: tree, Files: files}, nil, history); err != nil {
 		t.Fatal(err)
 	}
 	return out.Bytes()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -73,21 +74,40 @@ func (t *Tree) indexed(ctx context.Context, mode string, flags ...string) (map[s
 	return found, nil
 }
 
+// Upload selects what is sent of a work tree.
+type Upload struct {
+	Tree  *Tree
+	Files []string
+	// Generated holds the text of further files, by path.
+	Generated map[string]string
+	// History adds a .git directory, if the tree has a commit.
+	History bool
+}
+
 // Pack writes the files, in order and without times, as tar.zst. Files keep their modes,
 // unless executables is not nil: then those it names get 0755 and the others 0644.
 // History may be nil.
-func Pack(w io.Writer, root string, paths []string, executables map[string]bool, history *History) error {
+func Pack(w io.Writer, u Upload, executables map[string]bool, history *History) error {
 	z, err := zstd.NewWriter(w, zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		return err
 	}
 	out := tar.NewWriter(z)
-	slices.Sort(paths)
-	for _, p := range slices.Compact(paths) {
-		if p == "" {
+	for _, p := range slices.Compact(slices.Sorted(slices.Values(u.Files))) {
+		if _, generated := u.Generated[p]; p == "" || generated {
 			continue
 		}
-		if err := packFile(out, root, p, executables); err != nil {
+		if err := packFile(out, u.Tree.Root, p, executables); err != nil {
+			return err
+		}
+	}
+	for _, p := range slices.Sorted(maps.Keys(u.Generated)) {
+		text := u.Generated[p]
+		h := &tar.Header{Name: p, Typeflag: tar.TypeReg, Mode: 0o644, Size: int64(len(text)), Format: tar.FormatPAX}
+		if err := out.WriteHeader(h); err != nil {
+			return err
+		}
+		if _, err := io.WriteString(out, text); err != nil {
 			return err
 		}
 	}

@@ -51,14 +51,7 @@ instead. The environment's gates apply. If the rollout fails, the previous relea
 				return promotionview.Refusal(err)
 			}
 			warned := serviceview.Warned{}
-			for _, w := range res.GetWarnings() {
-				warned[w.GetMessage()] = true
-				if !env.Quiet {
-					fmt.Fprintln(env.Err, spec.Problem{
-						File: w.GetFile(), Line: int(w.GetLine()), Col: int(w.GetColumn()), Severity: spec.Warning, Msg: w.GetMessage(), Hint: w.GetHint(),
-					})
-				}
-			}
+			warned.ShowProblems(env, res.GetWarnings())
 			return promotionview.ReportDeployment(cmd.Context(), env, res.GetPromotion(), res.GetDeployment(), wait, warned)
 		},
 	}

@@ -141,7 +141,11 @@ func submitLocal(ctx context.Context, env *cli.Env, f options, args []string) (*
 		if tree == nil {
 			return nil, cli.Usagef("cannot use --local: this directory is not in a git work tree")
 		}
-		if req.Archive, err = uploadTree(ctx, cl, tree, env.Tenant, mentions(req, "submodules"), env.Err); err != nil {
+		files, err := tree.Files(ctx, mentions(req, "submodules"))
+		if err != nil {
+			return nil, err
+		}
+		if req.Archive, err = Upload(ctx, cl, worktree.Upload{Tree: tree, Files: files, History: true}, env.Tenant, env.Err); err != nil {
 			return nil, err
 		}
 	}

@@ -18,22 +18,18 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// uploadTree ships the work tree as it is, changes and new files included,
-// and returns the archive's sha256. The same content has the same name, so it
-// travels once.
-func uploadTree(ctx context.Context, cl *slipway.Client, t *worktree.Tree, tenant string, submodules bool, notes io.Writer) (string, error) {
-	list, err := t.Files(ctx, submodules)
-	if err != nil {
-		return "", err
-	}
+// Upload sends files of a work tree as they are, and returns the archive's sha256.
+// An archive that the server has already is not sent again.
+func Upload(ctx context.Context, cl *slipway.Client, u worktree.Upload, tenant string, notes io.Writer) (_ string, err error) {
+	t := u.Tree
 	var executables map[string]bool
 	if runtime.GOOS == "windows" { // its files have no executable bit, but the steps' scripts need one
-		if executables, err = t.Executables(ctx); err != nil {
+		if executables, err = t.Executables(ctx); err != nil && t.SHA != "" {
 			return "", err
 		}
 	}
 	var history *worktree.History
-	if t.SHA != "" {
+	if u.History && t.SHA != "" {
 		if history, err = t.History(ctx, worktree.MaxHistory); err != nil {
 			fmt.Fprintf(notes, "warning: the workspace will have no .git directory: %v\n", err)
 		} else {
@@ -50,7 +46,7 @@ func uploadTree(ctx context.Context, cl *slipway.Client, t *worktree.Tree, tenan
 	defer os.Remove(file.Name())
 	defer file.Close()
 	hash := sha256.New()
-	if err := worktree.Pack(io.MultiWriter(file, hash), t.Root, list, executables, history); err != nil {
+	if err := worktree.Pack(io.MultiWriter(file, hash), u, executables, history); err != nil {
 		return "", fmt.Errorf("cannot pack the work tree %s: %w", t.Root, err)
 	}
 	sum := hex.EncodeToString(hash.Sum(nil))

@@ -6,55 +6,201 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/localfile"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/project"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/worktree"
+	"github.com/slipway-ci/slipway/shared/spec"
 )
+
+const workflowPath = ".slipway/workflow.yaml"
+
+// initOptions are the flags of `slipway init`.
+type initOptions struct{ force, workflowOnly bool }
 
 // InitCommand returns `slipway init`.
 func InitCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	var o initOptions
+	cmd := &cobra.Command{
 		Use:   "init",
-		Short: "Create .slipway/workflow.yaml for the project in this directory",
-		Long: `Create a workflow that tests the project in this directory, with triggers for pushes and
-pull requests and caches for its dependencies. It recognizes Go, Node (npm, Yarn, pnpm,
-Bun), Python (pip, uv, Poetry), Rust, Java (Maven, Gradle) and make.`,
+		Short: "Create the workflow, service file and Dockerfile of this project",
+		Long: `Create .slipway/workflow.yaml, which tests the project in this directory, with triggers for
+pushes and pull requests and caches for its dependencies. It recognizes Go, Node (npm, Yarn,
+pnpm, Bun), Python (pip, uv, Poetry), Rust, Java (Maven, Gradle) and make.
+
+For a project that can be deployed, also create .slipway/service.yaml from its Dockerfile
+and Procfile. A Go, Node or Python service without a Dockerfile gets one, with a
+.dockerignore. The command keeps the files that exist, and prints what it guessed.`,
 		Example: `  slipway init
-  slipway run --local --follow`,
+  slipway run --local --follow
+  slipway up`,
 		Args: cli.AtMost(0),
-		RunE: func(cmd *cobra.Command, _ []string) error { return initProject(cmd.Context(), env) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return initProject(cmd.Context(), env, o) },
 	}
+	cmd.Flags().BoolVar(&o.force, "force", false, "replace the workflow and the service file; a Dockerfile is never replaced")
+	cmd.Flags().BoolVar(&o.workflowOnly, "workflow-only", false, "create no service file and no Dockerfile")
+	return cmd
 }
 
-func initProject(ctx context.Context, env *cli.Env) error {
-	path := filepath.Join(".slipway", "workflow.yaml")
-	if _, err := os.Stat(path); err == nil {
-		return cli.Usagef("%s is there already; edit it, and check it with `slipway lint`", path)
+// initResult is the output of `slipway init`.
+type initResult struct {
+	Written []starterFile `json:"written"`
+	Kept    []string      `json:"kept"`
+
+	force bool
+}
+
+type starterFile struct {
+	Path  string   `json:"path"`
+	Notes []string `json:"notes"`
+
+	text, summary string
+}
+
+// add plans to write a file unless it must be kept, and reports whether it will.
+func (r *initResult) add(f starterFile) bool {
+	if _, err := os.Lstat(f.Path); err == nil && (!r.force || !strings.HasPrefix(f.Path, ".slipway/")) {
+		r.Kept = append(r.Kept, f.Path)
+		return false
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return fmt.Errorf("cannot write %s: %w", path, err)
-	}
+	f.Notes = append([]string{}, f.Notes...) // never null in JSON
+	r.Written = append(r.Written, f)
+	return true
+}
+
+func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
 	next := "slipway run --local --follow"
 	prefix, err := worktree.Git(ctx, ".", "rev-parse", "--show-prefix")
 	if err != nil {
 		next = "git init && " + next
 	} else if prefix != "" {
-		next += " -f " + path
+		next += " -f " + filepath.FromSlash(workflowPath)
 	}
+	found := &project.Project{}
+	if !o.workflowOnly {
+		if found, err = inspect(ctx); err != nil {
+			return err
+		}
+	}
+	result := &initResult{Kept: []string{}, force: o.force}
 	chosen, dir := detect("."), strings.TrimSuffix(prefix, "/")
-	if err := localfile.Write(path, []byte(chosen.text(dir, defaultBranch(ctx))), 0o644); err != nil {
+	if found.Recipe != nil {
+		chosen = detectFor(".", found.Recipe.Toolchain)
+	}
+	tests := result.add(starterFile{
+		Path: workflowPath, text: chosen.text(dir, defaultBranch(ctx)), summary: cmp.Or(chosen.kind(), "no known kind of project found"),
+	})
+	deployable := found.Dockerfile != "" || found.Recipe != nil
+	if deployable {
+		if err := result.addService(found, tests); err != nil {
+			return err
+		}
+	}
+	if len(result.Written) == 0 {
+		return cli.Usagef("%s is there already; edit it, and check it with `slipway lint`", filepath.FromSlash(workflowPath))
+	}
+	if err := result.write(); err != nil {
 		return err
 	}
 	if dir != "" && !env.Quiet {
 		fmt.Fprintf(env.Err, "note: for triggers, link this directory with `slipway repo link URL --path %s`\n", dir)
 	}
-	_, err = fmt.Fprintf(env.Out, "wrote %s (%s)\ncheck it with: slipway lint\nrun it with:   %s\n", path,
-		cmp.Or(chosen.kind(), "no known kind of project found"), next)
-	return err
+	if found.Unbuildable != "" && chosen.kind() != "" && !env.Quiet {
+		fmt.Fprintf(env.Err, "note: wrote no service file, because there is no Dockerfile and %s\n", found.Unbuildable)
+	}
+	var paths []string
+	for _, f := range result.Written {
+		paths = append(paths, f.Path)
+	}
+	return env.PrintValue(result, strings.Join(paths, "\n"), func() error {
+		text := result.String() + "check it with: slipway lint\nrun it with:   " + next
+		if deployable {
+			text += "\ndeploy it:     slipway up"
+		}
+		return env.Line("%s", text)()
+	})
+}
+
+// inspect examines the files of the working directory that a build would receive.
+func inspect(ctx context.Context) (*project.Project, error) {
+	dir, err := worktree.Open(ctx)
+	if err != nil { // the workflow needs no git
+		return &project.Project{Unbuildable: "the files cannot be listed: " + err.Error()}, ctx.Err()
+	}
+	files, err := dir.Files(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	if files = dir.Below(files, dir.Path); !slices.Contains(files, "Dockerfile") {
+		if _, err := os.Lstat("Dockerfile"); err == nil {
+			files = append(files, "Dockerfile") // git ignores it, but it must not be replaced
+		}
+	}
+	return project.Inspect(os.DirFS("."), files)
+}
+
+// addService plans the service file, and the Dockerfile if the project has none. With
+// newWorkflow, the workflow's tests guard the releases.
+func (r *initResult) addService(p *project.Project, newWorkflow bool) error {
+	if text, err := os.ReadFile(spec.ServicePath); err == nil && !r.force && !spec.HasBuild(text) {
+		r.Kept = append(r.Kept, spec.ServicePath) // its image comes from elsewhere
+		return nil
+	}
+	if recipe := p.Recipe; recipe != nil {
+		r.add(starterFile{Path: "Dockerfile", text: recipe.Dockerfile, Notes: recipe.Notes})
+		r.add(starterFile{Path: ".dockerignore", text: recipe.Dockerignore})
+	}
+	dir, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	opt := project.ServiceOptions{Name: project.Name(filepath.Base(dir))}
+	if newWorkflow && p.HasTests {
+		opt.Tests = spec.WorkflowName(filepath.Base(workflowPath), nil)
+	}
+	s, err := p.Service(opt)
+	if err != nil {
+		return err
+	}
+	if s.Port == 0 {
+		s.Notes = append(s.Notes, "no port was found, so the service is a worker without a URL; set deploy.port if it serves requests")
+	}
+	if opt.Tests == "" {
+		s.Notes = append(s.Notes, "releases do not wait for tests; `release: WORKFLOW` makes them")
+	}
+	r.add(starterFile{Path: spec.ServicePath, text: s.Text, summary: "service " + opt.Name, Notes: s.Notes})
+	return nil
+}
+
+func (r *initResult) write() error {
+	for _, f := range r.Written {
+		if err := os.MkdirAll(filepath.Dir(f.Path), 0o755); err != nil {
+			return fmt.Errorf("cannot write %s: %w", f.Path, err)
+		}
+		if err := localfile.Write(f.Path, []byte(f.text), 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *initResult) String() string {
+	var b strings.Builder
+	for _, f := range r.Written {
+		fmt.Fprintln(&b, strings.TrimSuffix("wrote "+filepath.FromSlash(f.Path)+" ("+f.summary+")", " ()"))
+		for _, note := range f.Notes {
+			fmt.Fprintln(&b, "  - "+note)
+		}
+	}
+	for _, path := range r.Kept {
+		fmt.Fprintln(&b, "kept "+filepath.FromSlash(path))
+	}
+	return b.String()
 }
 
 // defaultBranch returns the short name of the default branch, else of the current one.

@@ -93,7 +93,24 @@ var starters = []starter{
 	{files: []string{"Makefile"}, image: "buildpack-deps:bookworm", run: []string{"make test"}},
 }
 
-func detect(dir string) starter {
+func detect(dir string) starter { return firstMatch(dir, starters) }
+
+// detectFor returns the starter that tests a service in the image that builds it.
+func detectFor(dir, toolchain string) starter {
+	language, _, _ := strings.Cut(toolchain, ":")
+	django := simple(pythonImage, "python", "XDG_CACHE_HOME", "manage.py requirements.txt", "pip install -r requirements.txt", "python manage.py test")
+	candidates := slices.Clone(starters)
+	if text, _ := os.ReadFile(filepath.Join(dir, "requirements.txt")); !strings.Contains(string(text), "pytest") {
+		candidates = slices.Insert(candidates, 0, django)
+	}
+	s := firstMatch(dir, slices.DeleteFunc(candidates, func(s starter) bool { return !strings.HasPrefix(s.image, language+":") }))
+	if s.kind() != "" {
+		s.image = toolchain
+	}
+	return s
+}
+
+func firstMatch(dir string, starters []starter) starter {
 	missing := func(file string) bool {
 		_, err := os.Stat(filepath.Join(dir, file))
 		return err != nil

@@ -1,0 +1,85 @@
+package up
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	slipway "github.com/slipway-ci/slipway/client"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/run"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runview"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/id"
+)
+
+// cancelTimeout bounds the calls that cancel the build after Ctrl-C.
+const cancelTimeout = 10 * time.Second
+
+// build uploads the plan's files, follows their build and returns the run if it passed.
+func build(ctx context.Context, env *cli.Env, cl *slipway.Client, p *plan, tenant string) (*pb.Run, error) {
+	archive, err := run.Upload(ctx, cl, p.upload, tenant, env.Err)
+	if err != nil {
+		return nil, err
+	}
+	tree := p.upload.Tree
+	req := &pb.SubmitRunRequest{
+		WorkflowYaml: p.buildYAML, File: p.file, Archive: archive, Tenant: tenant, IdempotencyKey: id.New(),
+		Sha: tree.SHA, Ref: tree.Ref, Branch: tree.Branch, Tag: tree.Tag, Dirty: tree.Dirty || len(p.upload.Generated) > 0,
+	}
+	res, err := cl.Runs().SubmitRun(ctx, req)
+	if err == nil {
+		progress, mode := *env, runview.Logs // standard output is for the result
+		if progress.Out, progress.Output = env.Err, "table"; env.Quiet {
+			mode = runview.States
+		}
+		res.Run, err = runview.Watch(ctx, &progress, cl, res.GetRun(), runview.Options{Mode: mode})
+	}
+	switch {
+	case ctx.Err() != nil:
+		cancelBuild(ctx, env, cl, req, res.GetRun())
+		return nil, ctx.Err()
+	case err != nil:
+		return nil, err
+	case res.GetRun().GetState() == string(ci.RunPassed):
+		return res.GetRun(), nil
+	}
+	return nil, cmp.Or(env.Print(res.GetRun(), res.GetRun().GetId(), func() error { return nil }), buildFailure(res.GetRun()))
+}
+
+// cancelBuild cancels the run of a request. If the response was lost, the idempotency key finds the run.
+func cancelBuild(ctx context.Context, env *cli.Env, cl *slipway.Client, req *pb.SubmitRunRequest, started *pb.Run) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+	defer cancel()
+	var err error
+	if started == nil {
+		var res *pb.SubmitRunResponse
+		res, err = cl.Runs().SubmitRun(ctx, req)
+		started = res.GetRun()
+	}
+	if err == nil {
+		_, err = cl.Cancel(ctx, started.GetId(), "slipway up was interrupted", false)
+	}
+	if err != nil {
+		fmt.Fprintf(env.Err, "cannot cancel the build: %v; `slipway runs ls` shows whether it still runs\n", err)
+	} else {
+		fmt.Fprintln(env.Err, "canceled the build; nothing was deployed")
+	}
+}
+
+// buildFailure returns the error of a run that did not pass, with the exit code of a deployment that ends the same way.
+func buildFailure(r *pb.Run) error {
+	if r.GetState() == string(ci.RunCanceled) {
+		return &cli.ExitError{Code: cli.ExitCanceled, Err: fmt.Errorf("the build was canceled (run %s)", r.GetId())}
+	}
+	step := r.GetSteps()[0]
+	text := "the build failed: " + serviceview.Lines(cmp.Or(step.GetMessage(), step.GetReason(), r.GetReason()))
+	if strings.Contains(text, "COPY") && strings.Contains(text, "not found") {
+		text += "\nhint: the build receives no file that .gitignore or .dockerignore lists"
+	}
+	return &cli.ExitError{Code: cli.ExitFailed, Err: fmt.Errorf("%s\nsee its log with: slipway logs %s/%s", text, r.GetId(), step.GetId())}
+}

@@ -1,0 +1,171 @@
+package up
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/project"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/worktree"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/expr"
+	"github.com/slipway-ci/slipway/shared/service"
+	"github.com/slipway-ci/slipway/shared/spec"
+)
+
+// plan is what `slipway up` builds and deploys. Its paths start at the root of the upload.
+type plan struct {
+	name string
+	file string        // where the service file is, or would be
+	own  *service.File // nil without a service file
+	// buildYAML is submitted as the workflow, and serviceYAML is deployed.
+	buildYAML, serviceYAML string
+
+	project *project.Project // nil if the service file names the Dockerfile
+	upload  worktree.Upload
+	notes   []string
+}
+
+// newPlan reads the working directory. It refuses one that cannot be built.
+func newPlan(ctx context.Context, o options) (*plan, error) {
+	dir, err := worktree.Open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	home := projectDir(dir)
+	p := &plan{file: path.Join(home, spec.ServicePath), upload: worktree.Upload{Tree: dir.Tree}}
+	if err := p.readServiceFile(o); err != nil {
+		return nil, err
+	}
+	build := &ci.Build{}
+	if p.own != nil && p.own.Build != nil {
+		build, p.buildYAML = p.own.Build, p.serviceYAML
+		if _, problems := spec.Parse([]byte(p.buildYAML), spec.Options{File: p.file}); problems.Err() != nil {
+			return nil, problems.Errors()
+		}
+	}
+	files, err := dir.Files(ctx, strings.Contains(p.buildYAML, "submodules"))
+	if err != nil {
+		return nil, err
+	}
+	if expr.HasTemplate(build.Context + build.Dockerfile) { // only the run knows what it needs
+		p.upload.Files, p.upload.History = files, true
+		return p, nil
+	}
+	top := path.Join(home, build.Context)
+	dockerfile := path.Join(top, cmp.Or(build.Dockerfile, "Dockerfile"))
+	needed := []string{top + "/", dockerfile, path.Dir(p.file) + "/"} // the last holds the workflow that verifies
+	p.upload.Files = slices.DeleteFunc(files, func(file string) bool {
+		return top != "." && !slices.ContainsFunc(needed, func(prefix string) bool { return strings.HasPrefix(file, prefix) })
+	})
+	if build.Dockerfile == "" {
+		if err := p.inspect(o, top); err != nil {
+			return nil, err
+		}
+	} else if !slices.Contains(p.upload.Files, dockerfile) {
+		return nil, cli.Usagef("cannot build %s: %s does not exist, or git ignores it", p.name, dockerfile)
+	}
+	ignore, _ := os.ReadFile(filepath.Join(dir.Root, ".dockerignore")) // usually there is none
+	p.upload.History = top == "." && len(p.upload.Generated) == 0 && !ignoresGit.Match(ignore)
+	return p, nil
+}
+
+// ignoresGit matches a .dockerignore that keeps .git from the build, so that the history need not be uploaded.
+var ignoresGit = regexp.MustCompile(`(?m)^(\*\*/|/)?\.git[/*]?\s*$`)
+
+// projectDir returns the nearest directory with a service file or a project, from the working
+// directory up to the root of its work tree. Without one it returns the working directory.
+func projectDir(d *worktree.Directory) string {
+	for dir := d.Path; ; dir = path.Dir(dir) {
+		fsys := os.DirFS(filepath.Join(d.Root, dir))
+		if _, err := fs.Stat(fsys, spec.ServicePath); err == nil || project.IsRoot(fsys) {
+			return dir
+		}
+		if dir == "." {
+			return d.Path
+		}
+	}
+}
+
+func (p *plan) readServiceFile(o options) error {
+	full := filepath.Join(p.upload.Tree.Root, p.file)
+	text, err := os.ReadFile(full)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) || err == nil && !spec.IsService(p.file, text):
+		p.name = cmp.Or(o.service, project.Name(filepath.Base(filepath.Dir(filepath.Dir(full)))))
+		return service.CheckName("service", p.name)
+	case err != nil:
+		return fmt.Errorf("cannot read the service file: %w", err)
+	}
+	file, problems := spec.ParseService(text, spec.Options{File: p.file})
+	switch {
+	case file == nil:
+		return problems
+	case o.service != "" && o.service != file.Service:
+		return cli.Usagef("cannot use --service %s: %s describes %s", o.service, p.file, file.Service)
+	case o.port != 0:
+		return cli.Usagef("cannot use --port with a service file; set deploy.port in %s", p.file)
+	}
+	p.name, p.own, p.serviceYAML = file.Service, file, string(text)
+	return nil
+}
+
+// inspect finds or generates the Dockerfile of a build context, and generates the texts that the service file does not provide.
+func (p *plan) inspect(o options, top string) (err error) {
+	tree := p.upload.Tree
+	dir, files := filepath.Join(tree.Root, top), tree.Below(p.upload.Files, top)
+	if p.project, err = project.Inspect(os.DirFS(dir), files); err != nil {
+		return err
+	}
+	if _, err := os.Stat(filepath.Join(dir, "Dockerfile")); err == nil && p.project.Dockerfile == "" {
+		return cli.Usagef("cannot build %s: git ignores its Dockerfile, so it would not be uploaded", dir)
+	}
+	if recipe := p.project.Recipe; recipe != nil {
+		p.upload.Generated = map[string]string{path.Join(top, "Dockerfile"): recipe.Dockerfile}
+		if !slices.Contains(files, ".dockerignore") {
+			p.upload.Generated[path.Join(top, ".dockerignore")] = recipe.Dockerignore
+		}
+		p.notes = append([]string{"there is no Dockerfile, so this build uses the one that `slipway init` would write"}, recipe.Notes...)
+	} else if p.project.Dockerfile == "" {
+		return cli.Usagef("cannot build %s: it has no Dockerfile, and %s; write a Dockerfile", dir, p.project.Unbuildable)
+	}
+	if p.buildYAML == "" {
+		p.buildYAML = fmt.Sprintf("service: %q\n%s\ndeploy: {}\n", p.name, p.project.BuildKey())
+	}
+	if p.own == nil {
+		s, err := p.project.Service(project.ServiceOptions{Name: p.name, Port: int(o.port)})
+		if err != nil {
+			return err
+		}
+		p.serviceYAML = s.Text
+	}
+	return nil
+}
+
+// explain adds the remedy for an error whose cause is something that the plan guessed.
+func (p *plan) explain(err error) error {
+	var hint string
+	switch known, _ := errors.AsType[*ci.Error](err); {
+	case known != nil && known.Field == "service" && p.own == nil:
+		hint = "the name comes from the directory; choose another with --service"
+	case !strings.Contains(err.Error(), "and not on port"):
+		return err
+	case p.own == nil:
+		hint = "make the application listen on the port in PORT, or name its port with EXPOSE or --port"
+	default:
+		hint = "make the application listen on the port in PORT, or change deploy.port in " + p.file
+	}
+	if exit, ok := errors.AsType[*cli.ExitError](err); ok {
+		return &cli.ExitError{Code: exit.Code, Err: fmt.Errorf("%w\nhint: %s", exit.Err, hint)}
+	}
+	return fmt.Errorf("%w\nhint: %s", err, hint)
+}

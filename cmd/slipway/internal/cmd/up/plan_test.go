@@ -1,0 +1,108 @@
+package up
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/worktree"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+func TestPlan(t *testing.T) {
+	const web, serviceFile = "FROM a\nEXPOSE 80", "service: api\ndeploy: {}\n"
+	for name, c := range map[string]struct {
+		files   map[string]string
+		git     bool
+		in      string
+		options options
+		want    string // the service and the upload, or a part of the error
+	}{
+		"outside of git": {
+			files: map[string]string{"Dockerfile": web, ".gitignore": "*.key", "a.key": "", ".env": "", "node_modules/a": "", "b/.env": ""},
+			want:  "my-app: .gitignore Dockerfile, history",
+		},
+		"no commit": {
+			files: map[string]string{"Dockerfile": web, ".gitignore": ".env", ".env": "", ".dockerignore": ".git\r\n"}, git: true,
+			want: "my-app: .dockerignore .gitignore Dockerfile",
+		},
+		"a project in a monorepo": {
+			files: map[string]string{".slipway/service.yaml": serviceFile, ".gitignore": ".env", "web/Dockerfile": web, "web/.env": "", "web2/a": ""},
+			git:   true, in: "web", want: "web: web/Dockerfile",
+		},
+		"below a project": {
+			files: map[string]string{".slipway/service.yaml": serviceFile, "Dockerfile": web, "src/a": ""}, git: true, in: "src",
+			want: "api: .slipway/service.yaml Dockerfile src/a, history",
+		},
+		"a context elsewhere": {
+			files: map[string]string{
+				"api/.slipway/service.yaml": serviceFile + "build: { context: ../src, dockerfile: ../api/Dockerfile }",
+				"api/.slipway/smoke.yaml":   "", "api/Dockerfile": web, "api/notes": "", "src/a": "",
+			},
+			git: true, in: "api", want: "api: api/.slipway/service.yaml api/.slipway/smoke.yaml api/Dockerfile src/a",
+		},
+		"a directory that git ignores": {
+			files: map[string]string{".gitignore": "try", "try/Dockerfile": web}, git: true, in: "try", want: "try: Dockerfile, history",
+		},
+		"a generated Dockerfile": {
+			files: map[string]string{"go.mod": "module a", "main.go": "package main"}, options: options{service: "b"},
+			want: "b: .dockerignore Dockerfile go.mod main.go",
+		},
+		"nothing to build":      {files: map[string]string{"a": ""}, want: "it has no Dockerfile"},
+		"an ignored Dockerfile": {files: map[string]string{"Dockerfile": web, ".gitignore": "Dockerfile"}, want: "git ignores its Dockerfile"},
+		"a context outside":     {files: map[string]string{".slipway/service.yaml": serviceFile + "build: .."}, want: "service.yaml:3"},
+		"two ports":             {files: map[string]string{".slipway/service.yaml": serviceFile}, options: options{port: 1}, want: "deploy.port"},
+		"an invalid name":       {files: map[string]string{"Dockerfile": web}, options: options{service: "A"}, want: "invalid service name"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			root := filepath.Join(t.TempDir(), "My App")
+			for name, text := range c.files {
+				file := filepath.Join(root, name)
+				if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+					t.Fatal(err)
+				}
+				if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if c.git {
+				if _, err := worktree.Git(t.Context(), root, "init", "--quiet"); err != nil {
+					t.Fatal(err)
+				}
+			}
+			t.Chdir(filepath.Join(root, c.in))
+			p, err := newPlan(t.Context(), c.options)
+			if err != nil {
+				if !strings.Contains(err.Error(), c.want) {
+					t.Fatalf("got %v, want %q", err, c.want)
+				}
+				return
+			}
+			files := slices.AppendSeq(p.upload.Files, maps.Keys(p.upload.Generated))
+			got := p.name + ": " + strings.Join(slices.Sorted(slices.Values(files)), " ")
+			if p.upload.History {
+				got += ", history"
+			}
+			if got != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestDefaultEnvironment(t *testing.T) {
+	t.Parallel()
+	dev, lab := &pb.Environment{Name: "dev", Tier: "development"}, &pb.Environment{Name: "lab", Tier: "development"}
+	prod := &pb.Environment{Name: "prod", Tier: "production"}
+	if name, err := defaultEnvironment([]*pb.Environment{lab, prod}); name != "lab" || err != nil {
+		t.Errorf("got %q, %v", name, err)
+	}
+	for want, all := range map[string][]*pb.Environment{"one of dev, lab": {dev, lab, prod}, "one of prod": {prod}, "env create": nil} {
+		if _, err := defaultEnvironment(all); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}

@@ -1,0 +1,195 @@
+package project
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/slipway-ci/slipway/shared/spec"
+)
+
+// Service is a generated service file.
+type Service struct {
+	Text string
+	// Port is 0 if none was found.
+	Port int
+	// Notes say what was guessed, and what was left out.
+	Notes []string
+}
+
+// ServiceOptions are the facts for a service file that do not come from the project's files.
+type ServiceOptions struct {
+	Name string
+	// Port overrides the port that the project's files suggest, unless it is 0.
+	Port int
+	// Exposed lists the ports of the built image. Before the build it is nil.
+	Exposed []int
+	// Tests names the workflow that a commit must pass to become a release, or is "".
+	Tests string
+}
+
+// Service returns the project's service file. It fails if a command of the Procfile is not valid there.
+func (p *Project) Service(opt ServiceOptions) (*Service, error) {
+	s := &Service{}
+	var text lines
+	text.add("# Check this file with `slipway lint`. docs/reference/service-file.md describes every key.")
+	text.add("service: %s\n%s", yamlString(opt.Name), p.BuildKey())
+	if opt.Tests != "" {
+		text.add("release: %s # only a commit that passes this workflow becomes a release", opt.Tests)
+	}
+	var deploy lines
+	var origin string
+	if s.Port = opt.Port; s.Port == 0 {
+		s.Port, origin = p.port(opt.Exposed)
+	}
+	if s.Port != 0 {
+		deploy.add("  port: %d # the service receives it as PORT, and must listen on 0.0.0.0", s.Port)
+		if origin != "" {
+			s.Notes = append(s.Notes, fmt.Sprintf("port %d, %s", s.Port, origin))
+		}
+	}
+	if p.procfile.web != "" {
+		deploy.add("  command: %s", yamlString(p.procfile.web))
+		s.Notes = append(s.Notes, "the command is the Procfile's web process")
+		if p.image.entrypoint {
+			s.Notes = append(s.Notes, "that command replaces the image's ENTRYPOINT")
+		}
+	}
+	if p.procfile.release != "" {
+		deploy.add("  before: %s", yamlString(p.procfile.release))
+		s.Notes = append(s.Notes, "the Procfile's release process runs before each rollout")
+	}
+	if others := p.procfile.others; len(others) > 0 {
+		s.Notes = append(s.Notes, "these process types of the Procfile were not converted and will not run: "+
+			strings.Join(others, ", ")+"; each needs a service of its own")
+	}
+	if p.image.healthcheck {
+		deploy.add("  health: image")
+		s.Notes = append(s.Notes, "the health check is the Dockerfile's HEALTHCHECK")
+	}
+	if deploy.Len() == 0 {
+		text.add("deploy: {} # a worker; a web service needs a port, as in { port: 8080 }")
+	} else {
+		text.add("deploy:\n%s", strings.TrimSuffix(deploy.String(), "\n"))
+	}
+	text.add("# After `slipway repo link`, each push moves through the environments that this key lists:\n# pipeline: [beta, prod]")
+	s.Text = text.String()
+	if file, problems := spec.ParseService([]byte(s.Text), spec.Options{}); file == nil {
+		return nil, fmt.Errorf("cannot convert the Procfile to a service file: %s", problems.Errors()[0].Msg)
+	}
+	return s, nil
+}
+
+// BuildKey returns the line of a service file that builds the project.
+func (p *Project) BuildKey() string {
+	if p.Dockerfile != "" && p.Dockerfile != "Dockerfile" {
+		return "build: { dockerfile: " + p.Dockerfile + " }"
+	}
+	return "build: ."
+}
+
+var (
+	plainYAML   = regexp.MustCompile(`^[A-Za-z./][\w ./=$-]*[\w./]$`)
+	yamlKeyword = regexp.MustCompile(`^(?i:true|false|null|\.inf|\.nan|\.\d.*)$`)
+)
+
+func yamlString(s string) string {
+	if plainYAML.MatchString(s) && !yamlKeyword.MatchString(s) {
+		return s
+	}
+	return strconv.Quote(s)
+}
+
+// defaultPort is the port of an application that reads PORT.
+const defaultPort = 8080
+
+// portFlag matches the port in a server's command line.
+var portFlag = regexp.MustCompile(`(?:(?:--port|\s-p|\bPORT)[ =]|(?:0\.0\.0\.0|\[::\]|[ =]):)(\d{2,5})\b`)
+
+// basePorts are the ports of common base images, for use before a build has reported them.
+var basePorts = map[string]int{"nginx": 80, "httpd": 80, "caddy": 80, "nginx-unprivileged": 8080, "tomcat": 8080}
+
+// port returns the service's port, and its origin unless the recipe's notes state that.
+func (p *Project) port(exposed []int) (int, string) {
+	own, variable := p.image.ports, tcpPort(p.image.env["PORT"])
+	base, _, _ := strings.Cut(path.Base(p.image.base), ":")
+	switch flag := commandPort(p.procfile.web); {
+	case flag != 0:
+		return flag, "from the Procfile's web process"
+	case p.Recipe != nil:
+		return variable, ""
+	case variable != 0 && (len(own) == 0 || slices.Contains(own, variable)):
+		return variable, "from PORT in " + p.Dockerfile
+	case len(own) > 0:
+		return webPort(own), "from EXPOSE in " + p.Dockerfile + among(own)
+	case len(exposed) > 0:
+		return webPort(exposed), "which the image exposes" + among(exposed)
+	case p.procfile.web != "":
+		return defaultPort, "which the web process receives as PORT"
+	case basePorts[base] != 0:
+		return basePorts[base], "the usual one of " + base
+	}
+	return 0, ""
+}
+
+// commandPort returns the fixed port in a command, or 0.
+func commandPort(command string) int {
+	m := portFlag.FindStringSubmatch(command)
+	if m == nil || strings.Contains(command, "$PORT") || strings.Contains(command, "${PORT") {
+		return 0
+	}
+	return tcpPort(m[1])
+}
+
+// webPort returns the port that most likely serves plain HTTP.
+func webPort(ports []int) int {
+	rank := func(port int) int {
+		switch port {
+		case 80, 3000, 4000, 5000, 8000, 8080:
+			return 0
+		case 22, 443, 2019, 2345, 5005, 5678, 6060, 8443, 9090, 9100, 9229: // TLS, debuggers and metrics
+			return 2
+		}
+		return 1
+	}
+	return slices.MinFunc(ports, func(a, b int) int { return rank(a) - rank(b) })
+}
+
+func among(ports []int) string {
+	if len(ports) < 2 {
+		return ""
+	}
+	return " (one of " + strings.ReplaceAll(strings.Trim(fmt.Sprint(ports), "[]"), " ", ", ") + ")"
+}
+
+// sourcePort notes and returns the port of a program: the first that a pattern finds in its
+// source, unless it reads PORT.
+func (r *Recipe) sourcePort(text string, readsPort, literal *regexp.Regexp, usual int) int {
+	m := literal.FindStringSubmatch(text)
+	switch {
+	case readsPort.MatchString(text):
+		r.note("port %d, which the program reads from PORT", usual)
+	case m != nil && tcpPort(cmp.Or(m[1:]...)) != 0:
+		usual = tcpPort(cmp.Or(m[1:]...))
+		r.note("port %d, found in the source", usual)
+	default:
+		r.note("port %d is a guess: make the program listen on 0.0.0.0 and the port in PORT", usual)
+	}
+	return usual
+}
+
+var notInName = regexp.MustCompile(`[^a-z0-9]+`)
+
+// Name turns a directory's name into a valid service name.
+func Name(directory string) string {
+	const limit = 40
+	name := strings.Trim(notInName.ReplaceAllString(strings.ToLower(directory), "-"), "-")
+	if name == "" || name[0] <= '9' {
+		name = "app-" + name
+	}
+	return strings.TrimRight(name[:min(len(name), limit)], "-")
+}
