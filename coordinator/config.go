@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"log/slog"
 	"net"
+	"net/http"
 	"net/netip"
 	"net/url"
 	"path/filepath"
@@ -75,6 +76,14 @@ type Config struct {
 
 	S3Endpoint string // shown to clients; default that of Bucket
 	Registry   string // shown to clients; may be empty
+
+	// ImageQuota limits the images of a tenant without its own quota, in bytes; default 20 GiB.
+	ImageQuota int64
+	// ImageRetention is how long an unused image without a tag or a release is kept; default 7 days.
+	ImageRetention time.Duration
+	// LocalRegistry, if set, receives a handler that serves the default tenant's images without
+	// authentication. The caller serves it on the loopback address Registry.
+	LocalRegistry func(http.Handler)
 
 	// SecretsKeyFile holds the keys that encrypt secrets; default secrets.keys in Dir.
 	SecretsKeyFile string

@@ -25,6 +25,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/events"
 	"github.com/slipway-ci/slipway/coordinator/install"
 	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/registry"
 	"github.com/slipway-ci/slipway/coordinator/join"
 	"github.com/slipway-ci/slipway/coordinator/keys"
 	"github.com/slipway-ci/slipway/coordinator/login"
@@ -80,6 +81,7 @@ type coordinator struct {
 	submit    *submit.Submitter
 	repos     repos
 	pipelines *pipeline.Service
+	images    *registry.Registry
 	api       *api.API
 	metricSet *metric.Set
 	metrics   *metrics.Metrics
@@ -318,6 +320,7 @@ func (c *coordinator) wire() {
 	c.submit = submit.New(submit.Config{Store: c.store, Proposer: c.node, First: c.next, Now: c.node.Now, Uploads: c.bucket, Root: c.root, Seal: c.vault.Seal})
 	c.results = results.New(c.bucket, c.root)
 	c.wireMetrics()
+	c.wireImages(guard)
 	c.wireRepos(reader)
 	c.wirePipelines()
 	c.api = api.New(api.Config{
@@ -325,7 +328,7 @@ func (c *coordinator) wire() {
 		Install: install.Handler(cfg.Log), InstallPaths: install.Paths, Web: web.Handler(),
 		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
 		NewKeys: c.rotator.Begin, BucketProblem: c.health.Problem, AgentSTSProblem: c.agentSTSProblem(), SnapshotSaved: c.metrics.SnapshotSaved,
-		Results: c.results, Audit: c.archive.Archive, Pipelines: c.pipelines,
+		Results: c.results, Audit: c.archive.Archive, Pipelines: c.pipelines, Images: c.images,
 		Vault: c.vault,
 		Public: map[string]http.Handler{
 			api.SchemaPattern:              api.SchemaHandler(),

@@ -24,6 +24,7 @@ func (c *coordinator) serveNodes(ctx context.Context) error {
 	mux.Handle(c.dispatch.InstanceHandler(countedInstanceSecrets{c.vault, c.metrics}))
 	mux.Handle(c.dispatch.UploadHandler(c.appendSteps))
 	mux.Handle(c.dispatch.StoreCredentialHandler(c.issueToAgents))
+	mux.Handle("/v2/", c.images.AgentHandler())
 	keyringPath, keyring := c.vault.PeerHandler()
 	mux.Handle(keyringPath, c.node.Members(keyring))
 	mux.Handle(c.node.PeerHandler())

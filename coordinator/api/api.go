@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/registry"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/pipeline"
 	"github.com/slipway-ci/slipway/coordinator/results"
@@ -170,6 +171,8 @@ type Config struct {
 	Webhooks http.Handler
 	// Pipelines takes promotions. If it is nil, New builds one that reads no repositories.
 	Pipelines *pipeline.Service
+	// Images is the registry, which is served below /v2/. Optional.
+	Images *registry.Registry
 	// Web serves the web UI at every path that the API does not use. Optional.
 	Web http.Handler
 }

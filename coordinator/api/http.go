@@ -32,8 +32,8 @@ const (
 func (a *API) Handler() http.Handler {
 	// Tokens travel in a header that no form can set; this also keeps other
 	// sites' scripts out, whatever headers they manage to send.
-	return http.NewCrossOriginProtection().Handler(a.withWebhooks(withWriter(unhurried(limitBody(
-		a.stamped(a.fresh(a.withSignIn(a.awaitCredential(a.known(a.routed(a.services())))))))))))
+	return a.withRegistry(http.NewCrossOriginProtection().Handler(a.withWebhooks(withWriter(unhurried(limitBody(
+		a.stamped(a.fresh(a.withSignIn(a.awaitCredential(a.known(a.routed(a.services()))))))))))))
 }
 
 // unhurried gives calls that an agent answers the time that it may take, on the member

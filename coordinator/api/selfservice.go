@@ -50,7 +50,7 @@ func (s tenantService) SetTenantTemplate(ctx context.Context, req *pb.SetTenantT
 	if len(m.GetGroups()) > maxTemplateGroups {
 		return nil, ci.FieldErrorf(ci.Invalid, "groups", "the template names %d groups, and the limit is %d", len(m.GetGroups()), maxTemplateGroups)
 	}
-	template := ci.TenantTemplate{TenantsPerUser: int(m.GetTenantsPerUser()), OwnAgents: m.GetOwnAgents()}
+	template := ci.TenantTemplate{TenantsPerUser: int(m.GetTenantsPerUser()), OwnAgents: m.GetOwnAgents(), ImageQuota: m.GetImageQuotaBytes()}
 	template.Quota, template.MaxQueued = wire.QuotaFrom(m.GetQuota())
 	for _, group := range m.GetGroups() {
 		if !slices.Contains(v.TenantTemplate().Groups, group) { // its provider may have been removed

@@ -143,6 +143,12 @@ var crossings = map[string]crossing{
 	"PromotionService/ListPipelines":      {`{"tenant":"shop"}`, notFound},
 	"PromotionService/GetDeliveryMetrics": {`{"tenant":"shop"}`, notFound},
 
+	"ImageService/ListImages":    {`{"tenant":"shop"}`, notFound},
+	"ImageService/DeleteImage":   {`{"tenant":"shop","image":"web:v1"}`, notFound},
+	"ImageService/CollectImages": {`{"tenant":"shop"}`, notFound},
+	"ImageService/SetImageQuota": {`{"tenant":"shop"}`, governs},
+	"ImageService/GetProvenance": {`{"tenant":"shop","service":"shop-api","release":"r1"}`, notFound},
+
 	"ForgeService/AddForge":      {`{}`, governs},
 	"ForgeService/ListForges":    {`{}`, noObject},
 	"ForgeService/RemoveForge":   {`{"name":"hub"}`, governs},

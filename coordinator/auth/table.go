@@ -192,6 +192,12 @@ var methods = map[string]Permission{
 	"/slipway.v1.PromotionService/ListPipelines":      Read,
 	"/slipway.v1.PromotionService/GetDeliveryMetrics": Read,
 
+	"/slipway.v1.ImageService/ListImages":    Read,
+	"/slipway.v1.ImageService/DeleteImage":   Operate,
+	"/slipway.v1.ImageService/CollectImages": Manage,
+	"/slipway.v1.ImageService/SetImageQuota": Govern,
+	"/slipway.v1.ImageService/GetProvenance": Read,
+
 	"/slipway.v1.EventService/ListEvents":  Read,
 	"/slipway.v1.EventService/WatchEvents": Read,
 

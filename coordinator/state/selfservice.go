@@ -41,6 +41,9 @@ func (o *SetTenantTemplate) apply(x *tx) error {
 	if err := checkLimits(t.Quota, t.MaxQueued); err != nil {
 		return err
 	}
+	if err := checkImageQuota(t.ImageQuota); err != nil {
+		return err
+	}
 	if t.TenantsPerUser < 0 {
 		return ci.FieldErrorf(ci.Invalid, "tenants_per_user", "the number of tenants per user cannot be negative")
 	}
@@ -55,8 +58,12 @@ func describeTemplate(t ci.TenantTemplate) string {
 	if len(t.Groups) == 0 {
 		return "self-service is off"
 	}
-	return fmt.Sprintf("groups %s; %d tenants per user; own agents: %t; %s",
+	text := fmt.Sprintf("groups %s; %d tenants per user; own agents: %t; %s",
 		strings.Join(t.Groups, ", "), t.TenantsPerUser, t.OwnAgents, describeLimits(t.Quota, t.MaxQueued))
+	if t.ImageQuota > 0 {
+		text += "; " + describeImageQuota(t.ImageQuota)
+	}
+	return text
 }
 
 // CheckCreateTenant returns why a user cannot create a tenant at the given time, or nil.
@@ -115,6 +122,7 @@ func (o *CreateOwnTenant) apply(x *tx) error {
 	template := v.TenantTemplate()
 	t := &ci.Tenant{
 		ID: o.Tenant, MaxQueued: template.MaxQueued, Quota: template.Quota, Restricted: true, CreatedBy: o.User, CreatedAt: x.stamp.Wall,
+		ImageQuota: template.ImageQuota,
 	}
 	x.t.tenants.put(t.ID, t)
 	x.changes.tenants[t.ID] = struct{}{}

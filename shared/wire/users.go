@@ -68,5 +68,8 @@ func QuotaFrom(m *pb.Quota) (q ci.Quota, queued int) {
 
 // TenantTemplate renders the template of self-service tenants.
 func TenantTemplate(t ci.TenantTemplate) *pb.TenantTemplate {
-	return &pb.TenantTemplate{Groups: t.Groups, Quota: Quota(t.Quota, t.MaxQueued), TenantsPerUser: int32(t.TenantsPerUser), OwnAgents: t.OwnAgents}
+	return &pb.TenantTemplate{
+		Groups: t.Groups, Quota: Quota(t.Quota, t.MaxQueued), TenantsPerUser: int32(t.TenantsPerUser), OwnAgents: t.OwnAgents,
+		ImageQuotaBytes: t.ImageQuota,
+	}
 }

@@ -1,5 +1,5 @@
-// Package devregistry is the image registry of `slipway dev`: what is pushed
-// to it stays in a folder. It knows no users, so it belongs on loopback.
+// Package devregistry is an image registry that stores its data in a directory. It has no
+// users, so it belongs on loopback. `slipway dev` exports such a directory to the cluster's registry.
 package devregistry
 
 import (

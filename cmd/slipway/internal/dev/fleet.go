@@ -17,7 +17,6 @@ import (
 	"github.com/slipway-ci/slipway/agent"
 	"github.com/slipway-ci/slipway/agent/proxy"
 	slipway "github.com/slipway-ci/slipway/client"
-	"github.com/slipway-ci/slipway/cmd/slipway/devregistry"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/agentd"
@@ -42,8 +41,8 @@ const (
 	devCertificate = 365 * 24 * time.Hour
 )
 
-// devFleet is a coordinator and an agent, with the store and the registry that
-// a real fleet finds elsewhere. Nothing in them knows of it.
+// devFleet is a coordinator and an agent, with the store that a real fleet finds
+// elsewhere. Nothing in them knows of it.
 type devFleet struct {
 	cli    *cli.Env
 	opt    options
@@ -54,6 +53,7 @@ type devFleet struct {
 
 	authority *pki.Authority
 	registry  net.Listener
+	images    news[http.Handler]     // the registry without a login
 	store     news[string]           // the store's endpoint, once it answers
 	lead      news[coordinator.Info] // once the coordinator serves
 	host      news[agent.Info]       // once the agent has registered
@@ -66,11 +66,7 @@ func (f *devFleet) run(ctx context.Context) error {
 		return err
 	}
 	f.store, f.lead, f.host = untold[string](), untold[coordinator.Info](), untold[agent.Info]()
-	registry, err := devregistry.Open(f.data.path("registry"), f.log)
-	if err != nil {
-		return err
-	}
-	defer registry.Close()
+	f.images = untold[http.Handler]()
 	if f.registry, err = f.listenRegistry(); err != nil {
 		return err
 	}
@@ -79,8 +75,8 @@ func (f *devFleet) run(ctx context.Context) error {
 	daemon.UseProcessors(func(there int) int { return there + 1 })
 	var g lifecycle.Group
 	g.Add("S3", f.runS3)
-	g.Add("registry", func(ctx context.Context) error { return serveHTTP(ctx, f.registry, registry) })
 	g.Add("coordinator", f.runCoordinator)
+	g.Add("registry", f.runRegistry)
 	g.Add("agent", func(own context.Context) error { return f.runAgent(own, ctx) })
 	g.Add("announcement", func(own context.Context) error { return f.runAnnouncement(own, ctx) })
 	return g.Run(ctx)
@@ -154,6 +150,8 @@ func (f *devFleet) runCoordinator(ctx context.Context) error {
 		GossipBind:      "127.0.0.1:0",
 		GossipKey:       f.data.secret.GossipKey,
 		Registry:        f.registry.Addr().String(),
+		LocalRegistry:   f.images.tell,
+		ImageQuota:      devImageQuota,
 		LocalRepos:      true,
 		PublicURL:       f.opt.publicURL,
 		InitialGrants:   []string{ci.GrantDockerRaw},

@@ -1,0 +1,142 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/slipway-ci/slipway/coordinator/internal/registry"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/ci"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+const (
+	defaultImagePage = 100
+	maxImagePage     = 1000
+)
+
+type imageService struct {
+	*API
+	slipwayv1connect.UnimplementedImageServiceHandler
+}
+
+// withRegistry serves /v2/ on every coordinator, without the body limit and the cookies of RPCs.
+func (a *API) withRegistry(next http.Handler) http.Handler {
+	if a.cfg.Images == nil {
+		return next
+	}
+	images := a.cfg.Images.UserHandler()
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v2" || strings.HasPrefix(r.URL.Path, "/v2/") {
+			images.ServeHTTP(w, r)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// imageTenant is API.tenant for a call that needs the registry.
+func (s imageService) imageTenant(ctx context.Context, name string) (*ci.Tenant, error) {
+	if s.cfg.Images == nil {
+		return nil, ci.Errorf(ci.Unsupported, "this server has no image registry")
+	}
+	return s.tenant(ctx, name)
+}
+
+// ListImages lists a tenant's images by repository, newest first.
+func (s imageService) ListImages(ctx context.Context, req *pb.ListImagesRequest) (*pb.ListImagesResponse, error) {
+	t, err := s.imageTenant(ctx, req.GetTenant())
+	if err != nil {
+		return nil, err
+	}
+	if req.GetPageSize() < 0 {
+		return nil, ci.FieldErrorf(ci.Invalid, "page_size", "the page size cannot be negative")
+	}
+	images, err := s.cfg.Images.Images(ctx, t, req.GetRepository())
+	if err != nil {
+		return nil, err
+	}
+	if req.GetPageToken() != "" {
+		var last imageCursor
+		text, err := base64.RawURLEncoding.DecodeString(req.GetPageToken())
+		if err != nil || json.Unmarshal(text, &last) != nil {
+			return nil, ci.FieldErrorf(ci.Invalid, "page_token", "the page token is not from an earlier response")
+		}
+		after := registry.Image{Repository: last.Repository, PushedAt: last.PushedAt, Digest: last.Digest}
+		images = slices.DeleteFunc(images, func(i registry.Image) bool { return i.Compare(after) <= 0 })
+	}
+	res := &pb.ListImagesResponse{Tenant: string(t.ID), QuotaBytes: s.cfg.Images.Quota(t), Registry: s.cfg.Images.Address()}
+	if size := min(cmp.Or(int(req.GetPageSize()), defaultImagePage), maxImagePage); len(images) > size {
+		images = images[:size]
+		last := images[size-1]
+		text, err := json.Marshal(imageCursor{last.Repository, last.PushedAt, last.Digest})
+		if err != nil {
+			return nil, err
+		}
+		res.NextPageToken = base64.RawURLEncoding.EncodeToString(text)
+	}
+	for _, i := range images {
+		res.Images = append(res.Images, &pb.Image{
+			Repository: i.Repository, Digest: i.Digest, Ref: ci.RegistryHost + "/" + i.Repository + "@" + i.Digest, Tags: i.Tags,
+			SizeBytes: i.Size, PushedAt: timestamppb.New(i.PushedAt), PushedBy: i.PushedBy, Run: string(i.Run), Trust: i.Trust.String(),
+			Releases: i.Releases, MediaType: i.MediaType,
+		})
+	}
+	res.UsedBytes, err = s.cfg.Images.Used(ctx, t)
+	return res, err
+}
+
+// imageCursor is the last image of a page.
+type imageCursor struct {
+	Repository string
+	PushedAt   time.Time
+	Digest     string
+}
+
+// DeleteImage deletes a tag, or an image with all its tags.
+func (s imageService) DeleteImage(ctx context.Context, req *pb.DeleteImageRequest) (*pb.DeleteImageResponse, error) {
+	t, err := s.imageTenant(ctx, req.GetTenant())
+	if err != nil {
+		return nil, err
+	}
+	who := s.cfg.Caller(ctx)
+	caller := registry.Caller{Actor: who.Actor, Role: who.roleIn(t.ID), Tenant: t.ID}
+	return &pb.DeleteImageResponse{}, s.cfg.Images.Delete(ctx, t, caller, req.GetImage())
+}
+
+// CollectImages deletes a tenant's unused images without waiting for the end of their retention period.
+func (s imageService) CollectImages(ctx context.Context, req *pb.CollectImagesRequest) (*pb.CollectImagesResponse, error) {
+	t, err := s.imageTenant(ctx, req.GetTenant())
+	if err != nil {
+		return nil, err
+	}
+	done, err := s.cfg.Images.Collect(ctx, t, s.cfg.Caller(ctx).Actor, registry.CollectOptions{Early: true, DryRun: req.GetDryRun()})
+	if err != nil {
+		return nil, err
+	}
+	return &pb.CollectImagesResponse{Images: int32(done.Images), Blobs: int32(done.Blobs), FreedBytes: done.Bytes}, nil
+}
+
+// SetImageQuota limits the size of a tenant's images, and returns the limit that now applies.
+func (s imageService) SetImageQuota(ctx context.Context, req *pb.SetImageQuotaRequest) (*pb.SetImageQuotaResponse, error) {
+	t, err := s.imageTenant(ctx, req.GetTenant())
+	if err != nil {
+		return nil, err
+	}
+	if err := s.propose(ctx, "", &state.SetImageQuota{Tenant: t.ID, Bytes: req.GetQuotaBytes()}); err != nil {
+		return nil, err
+	}
+	changed := *t
+	changed.ImageQuota = req.GetQuotaBytes()
+	return &pb.SetImageQuotaResponse{Tenant: string(t.ID), QuotaBytes: s.cfg.Images.Quota(&changed)}, nil
+}
