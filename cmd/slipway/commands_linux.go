@@ -2,6 +2,7 @@ package main
 
 import (
 	"github.com/slipway-ci/slipway/agent/stepinit"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/builder"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/agentd"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/coordinatord"
@@ -10,8 +11,11 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/dev"
 )
 
-// maybeStepInit takes over when the agent has started this binary as the init of a step.
-func maybeStepInit() { stepinit.MaybeMain() }
+// maybeStepInit takes over when the agent has started this binary as the init of a step, or as a builder.
+func maybeStepInit() {
+	stepinit.MaybeMain()
+	builder.MaybeMain()
+}
 
 func newServerCommands(env *cli.Env) serverCommands {
 	return serverCommands{

@@ -2,9 +2,7 @@ package registry
 
 import (
 	"context"
-	"crypto/sha256"
 	"crypto/tls"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,7 +19,7 @@ import (
 const (
 	dialTimeout    = 5 * time.Second
 	resolveTimeout = time.Minute
-	maxManifest    = 4 << 20
+	maxErrorBody   = 64 << 10
 	manifestTypes  = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, " +
 		"application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json"
 )
@@ -121,24 +119,17 @@ func (b *claimedBody) withdraw() bool { return b.state.CompareAndSwap(bodyUnread
 func (a Access) Resolve(ctx context.Context, repository, reference string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	// Unlike HEAD, GET returns the reason of a refusal.
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "/v2/"+repository+"/manifests/"+reference, nil)
-	if err != nil {
-		return "", ci.Errorf(ci.NotFound, "invalid image name: %w", err)
+	// HEAD keeps the image from garbage collection while the run lasts. Only GET returns the reason of a refusal.
+	res, _, err := a.manifest(ctx, http.MethodHead, repository, reference)
+	var data []byte
+	if err == nil && res.StatusCode != http.StatusOK {
+		res, data, err = a.manifest(ctx, http.MethodGet, repository, reference)
 	}
-	req.Header = http.Header{subjectHeaders[a.kind]: {a.id}, "Accept": {manifestTypes}}
-	res, err := a.endpoint.upstream.RoundTrip(req)
 	if err != nil {
 		return "", err
 	}
-	defer res.Body.Close()
-	data, err := io.ReadAll(io.LimitReader(res.Body, maxManifest))
-	if err != nil {
-		return "", unavailable(err)
-	}
-	if res.StatusCode == http.StatusOK {
-		sum := sha256.Sum256(data)
-		return "sha256:" + hex.EncodeToString(sum[:]), nil
+	if digest := res.Header.Get("Docker-Content-Digest"); res.StatusCode == http.StatusOK && digest != "" {
+		return digest, nil
 	}
 	reason, body := res.Status, errorBody{}
 	if json.Unmarshal(data, &body) == nil && len(body.Errors) > 0 {
@@ -152,4 +143,23 @@ func (a Access) Resolve(ctx context.Context, repository, reference string) (stri
 	default:
 		return "", unavailable(fmt.Errorf("the coordinator answered %s", reason))
 	}
+}
+
+// manifest returns a response, whose body it has closed, and the start of that body.
+func (a Access) manifest(ctx context.Context, method, repository, reference string) (*http.Response, []byte, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "/v2/"+repository+"/manifests/"+reference, nil)
+	if err != nil {
+		return nil, nil, ci.Errorf(ci.NotFound, "invalid image name: %w", err)
+	}
+	req.Header = http.Header{subjectHeaders[a.kind]: {a.id}, "Accept": {manifestTypes}}
+	res, err := a.endpoint.upstream.RoundTrip(req)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer res.Body.Close()
+	data, err := io.ReadAll(io.LimitReader(res.Body, maxErrorBody))
+	if err != nil {
+		return nil, nil, unavailable(err)
+	}
+	return res, data, nil
 }

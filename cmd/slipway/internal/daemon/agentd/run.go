@@ -123,6 +123,7 @@ func runAgent(ctx context.Context, env *cli.Env, o runOptions) error {
 func WithDefaults(cfg agent.Config, identity *pki.Source, log *slog.Logger) agent.Config {
 	cfg.Identity, cfg.Log, cfg.Version = identity, log, version.Version
 	cfg.Gate = []string{"/proc/self/exe", "gate"}
+	cfg.Builds = true
 	return cfg
 }
 

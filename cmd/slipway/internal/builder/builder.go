@@ -1,0 +1,157 @@
+// Package builder is the program of a build step. An agent runs it in an empty container with the
+// workspace and a Docker socket. It has the engine's BuildKit build a Dockerfile, and pushes the image.
+package builder
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"os/signal"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/slipway-ci/slipway/internal/buildjob"
+	"github.com/slipway-ci/slipway/shared/atomicfile"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// MaybeMain runs the builder and exits if an agent has started the binary for a build step.
+func MaybeMain() {
+	if len(os.Args) != 3 || os.Args[1] != buildjob.Verb {
+		return
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
+	err := runFile(ctx, os.Args[2], os.Stdout)
+	stop()
+	if err != nil {
+		os.Exit(1)
+	}
+	os.Exit(0)
+}
+
+// report is the step's final report.
+type report struct {
+	State   string            `json:"state"`
+	Message string            `json:"message,omitempty"`
+	Outputs map[string]string `json:"outputs,omitempty"`
+}
+
+// runFile runs a job and writes its report. It prints the error that it returns.
+func runFile(ctx context.Context, path string, out io.Writer) (err error) {
+	defer func() {
+		if err != nil {
+			fmt.Fprintf(out, "\nERROR: %s\n", err)
+		}
+	}()
+	var job buildjob.Job
+	data, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(data, &job)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot read the build job: %w", err)
+	}
+	outputs, err := run(ctx, &job, out)
+	result := report{State: "succeeded", Outputs: outputs}
+	switch {
+	case ctx.Err() != nil:
+		return errors.New("the build was canceled")
+	case errors.Is(err, errEngineLost):
+		return err // without a report, the agent checks the engine and may retry the step
+	case err != nil:
+		result = report{State: "failed", Message: err.Error()}
+	}
+	data, _ = json.Marshal(result) // strings always encode
+	return errors.Join(err, atomicfile.WriteUnsynced(job.Report, data, 0o644))
+}
+
+// builder holds the state of one job.
+type builder struct {
+	job     *buildjob.Job
+	engine  *engine
+	source  *source
+	session *session
+	out     io.Writer
+	// repository is where the engine pushes the image.
+	repository string
+	// pull makes BuildKit resolve base images at their registries, even if the engine has their tags.
+	pull bool
+}
+
+// run builds and pushes the image, and returns the step's outputs.
+func run(ctx context.Context, job *buildjob.Job, out io.Writer) (map[string]string, error) {
+	b := &builder{job: job, engine: newEngine(job.Socket), out: out}
+	defer b.engine.client.CloseIdleConnections()
+	path := string(job.Tenant) + "/" + job.Build.Name
+	b.repository = job.Registry + "/" + path
+	targets, err := pushTargets(job)
+	if err != nil {
+		return nil, err
+	}
+	if b.source, err = openSource(job); err != nil {
+		return nil, err
+	}
+	if b.session, err = openSession(ctx, b.engine, job, b.source); err != nil {
+		return nil, err
+	}
+	defer b.session.close()
+
+	tag := cacheTag(job.Trust, "")
+	built, err := b.build(ctx, b.uniqueName(tag))
+	if err != nil {
+		return nil, err
+	}
+	defer b.engine.untag(ctx, b.uniqueName(tag))
+	image, err := b.engine.inspect(ctx, b.uniqueName(tag))
+	if err != nil {
+		return nil, fmt.Errorf("cannot inspect the built image: %w", err)
+	}
+	digest, err := b.push(ctx, ci.RegistryHost+"/"+path, func() (string, error) { return b.pushOnce(ctx, b.uniqueName(tag)) })
+	if err != nil {
+		return nil, err
+	}
+	for _, target := range targets {
+		if err := b.copyTo(ctx, b.uniqueName(tag), image.ID, target); err != nil {
+			return nil, err
+		}
+	}
+	b.exportStages(ctx, built)
+	ref := ci.RegistryHost + "/" + path + "@" + digest
+	b.say("built %s", ref)
+	return map[string]string{
+		ci.BuildOutputRef: ref, ci.BuildOutputPorts: tcpPorts(image.Config.ExposedPorts),
+		ci.BuildOutputBases: strings.Join(b.basesRead(ctx, built), ","),
+	}, nil
+}
+
+func (b *builder) say(format string, args ...any) { fmt.Fprintf(b.out, format+"\n", args...) }
+
+// uniqueName returns the name on the engine whose push moves tag in the cluster's registry.
+func (b *builder) uniqueName(tag string) string {
+	return b.repository + ":" + buildjob.UniqueTag(tag, b.job.Attempt)
+}
+
+// canonical replaces the engine's name of the cluster's registry in a text.
+func (b *builder) canonical(text string) string {
+	return strings.ReplaceAll(text, b.job.Registry+"/", ci.RegistryHost+"/")
+}
+
+func tcpPorts(exposed map[string]struct{}) string {
+	ports := map[int]bool{}
+	for entry := range exposed {
+		if port, err := strconv.Atoi(strings.TrimSuffix(entry, "/tcp")); err == nil {
+			ports[port] = true
+		}
+	}
+	var list []string
+	for _, port := range slices.Sorted(maps.Keys(ports)) {
+		list = append(list, strconv.Itoa(port))
+	}
+	return strings.Join(list, ",")
+}

@@ -1,0 +1,184 @@
+package builder
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+var errEngineLost = errors.New("lost the connection to the Docker engine")
+
+// engine is a client of the few Docker API calls that a build needs. Its paths have no version,
+// because no single version is accepted by all supported engines and negotiation costs a round trip.
+type engine struct {
+	socket string
+	client *http.Client
+}
+
+func newEngine(socket string) *engine {
+	e := &engine{socket: socket}
+	e.client = &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return e.dial(ctx)
+	}}}
+	return e
+}
+
+func (e *engine) dial(ctx context.Context) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "unix", e.socket)
+}
+
+func newRequest(ctx context.Context, method, path string, query url.Values, header http.Header) *http.Request {
+	u := &url.URL{Scheme: "http", Host: "docker", Path: path, RawQuery: query.Encode()}
+	if header == nil {
+		header = http.Header{}
+	}
+	return (&http.Request{Method: method, URL: u, Header: header}).WithContext(ctx)
+}
+
+// call returns the body of a successful response.
+func (e *engine) call(req *http.Request) (io.ReadCloser, error) {
+	res, err := e.client.Do(req)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errEngineLost, errors.Unwrap(err)) // the URL holds build arguments
+	}
+	if res.StatusCode >= http.StatusMultipleChoices {
+		defer res.Body.Close()
+		return nil, responseError(res)
+	}
+	return res.Body, nil
+}
+
+func responseError(res *http.Response) error {
+	var body struct{ Message string }
+	_ = json.NewDecoder(io.LimitReader(res.Body, 64<<10)).Decode(&body) // the status is the fallback
+	message := cmp.Or(body.Message, res.Status)
+	if res.StatusCode == http.StatusServiceUnavailable {
+		return fmt.Errorf("%w: %s", errEngineLost, message)
+	}
+	return errors.New(message)
+}
+
+// message is an element of the engine's progress streams.
+type message struct {
+	ID     string
+	Status string
+	Error  string
+	Aux    json.RawMessage
+	Detail struct{ Message string } `json:"errorDetail"`
+}
+
+// stream passes each progress message of a call to each, and returns the error that the last one holds.
+func (e *engine) stream(req *http.Request, each func(message)) error {
+	body, err := e.call(req)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	for decoder := json.NewDecoder(body); ; {
+		var m message
+		switch err := decoder.Decode(&m); {
+		case errors.Is(err, io.EOF):
+			return nil
+		case err != nil:
+			return fmt.Errorf("%w: %w", errEngineLost, err)
+		case m.Error != "" || m.Detail.Message != "":
+			return errors.New(cmp.Or(m.Detail.Message, m.Error))
+		}
+		each(m)
+	}
+}
+
+// image is what the builder reads of an image on the engine.
+type image struct {
+	ID          string
+	RepoDigests []string
+	Identity    *struct{ Pull []struct{} } // from Docker 29 with the containerd image store
+	Config      struct{ ExposedPorts map[string]struct{} }
+}
+
+// localOnly reports whether the image is known to come from no registry. The containerd store
+// derives a digest from every tag.
+func (i *image) localOnly() bool {
+	return len(i.RepoDigests) == 0 || i.Identity != nil && len(i.Identity.Pull) == 0
+}
+
+func (e *engine) inspect(ctx context.Context, name string) (*image, error) {
+	body, err := e.call(newRequest(ctx, http.MethodGet, "/images/"+name+"/json", nil, nil))
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	var i image
+	return &i, json.NewDecoder(body).Decode(&i)
+}
+
+func (e *engine) tag(ctx context.Context, source, target string) error {
+	repository, tag := splitTag(target)
+	req := newRequest(ctx, http.MethodPost, "/images/"+source+"/tag", url.Values{"repo": {repository}, "tag": {tag}}, nil)
+	return e.stream(req, func(message) {})
+}
+
+// untag removes a name. Disk clean-up takes care of what a failure leaves.
+func (e *engine) untag(ctx context.Context, name string) {
+	// Without force, the engine refuses if a container runs the image.
+	query := url.Values{"noprune": {"1"}, "force": {"1"}}
+	if body, err := e.call(newRequest(ctx, http.MethodDelete, "/images/"+name, query, nil)); err == nil {
+		_ = body.Close()
+	}
+}
+
+// splitTag splits a name that has a tag and no digest.
+func splitTag(name string) (repository, tag string) {
+	i := strings.LastIndexByte(name, ':')
+	return name[:i], name[i+1:]
+}
+
+func authHeader(l ci.RegistryLogin) http.Header {
+	data, _ := json.Marshal(map[string]string{"username": l.Username, "password": l.Password, "serveraddress": l.Registry})
+	return http.Header{"X-Registry-Auth": {base64.URLEncoding.EncodeToString(data)}}
+}
+
+// hijack makes a request after whose response the connection carries HTTP/2, with the engine as the client.
+func (e *engine) hijack(ctx context.Context, path string, header http.Header) (net.Conn, error) {
+	conn, err := e.dial(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errEngineLost, err)
+	}
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	header.Set("Connection", "Upgrade")
+	header.Set("Upgrade", "h2c")
+	req, reader := newRequest(ctx, http.MethodPost, path, nil, header), bufio.NewReader(conn)
+	var res *http.Response
+	if err = req.Write(conn); err == nil {
+		res, err = http.ReadResponse(reader, req)
+	}
+	switch {
+	case err != nil:
+		err = fmt.Errorf("%w: %w", errEngineLost, err)
+	case res.StatusCode != http.StatusSwitchingProtocols:
+		err = responseError(res)
+	default:
+		return bufferedConn{conn, reader}, nil
+	}
+	_ = conn.Close()
+	return nil, err
+}
+
+// bufferedConn returns the bytes that were read ahead first.
+type bufferedConn struct {
+	net.Conn
+	reader *bufio.Reader
+}
+
+func (c bufferedConn) Read(p []byte) (int, error) { return c.reader.Read(p) }

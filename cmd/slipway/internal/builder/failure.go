@@ -1,0 +1,103 @@
+package builder
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const (
+	// Longer lines are left out of the step's message, not cut: a part of a secret cannot be masked.
+	maxMessageLine = 400
+	maxShownText   = 300
+)
+
+var (
+	errorLine = regexp.MustCompile(`(?i)(?:parse error|unterminated heredoc)[^:]* line (\d{1,7}): `)
+	exitCode  = regexp.MustCompile(`exit code: (\d+)$`)
+	// wrappers are the layers of BuildKit's errors that tell a user nothing.
+	wrappers = regexp.MustCompile(`rpc error: code = \w+ desc = |failed to (solve with frontend [\w.]+|solve|create LLB definition|build LLB|` +
+		`compute cache key|calculate checksum of ref \S+|load cache key): `)
+)
+
+// metadataOf returns the image whose metadata a vertex loads, or "". v may be nil.
+func metadataOf(v *vertex) string {
+	if v == nil {
+		return ""
+	}
+	_, name, _ := strings.Cut(v.name, "internal] load metadata for ")
+	return name
+}
+
+// explain turns the engine's error into the step's message. Its first line names the instruction and the
+// cause, and the instruction's last output follows.
+func (b *builder) explain(err error, p *progress) error {
+	if errors.Is(err, errEngineLost) {
+		return err
+	}
+	cause := b.canonical(err.Error())
+	v := p.failed(cause)
+	in := b.culprit(v, cause)
+	cause = wrappers.ReplaceAllString(cause, "")
+	if at := errorLine.FindStringIndex(cause); at != nil && in != nil {
+		cause = cause[at[1]:]
+	} else if m := exitCode.FindStringSubmatch(cause); m != nil && in != nil {
+		if cause = "exit code " + m[1]; m[1] == "137" {
+			cause += " (killed, possibly for lack of memory)"
+		}
+	} else if strings.HasSuffix(cause, "not found") && in != nil && (in.keyword == "COPY" || in.keyword == "ADD") {
+		cause += "; check the path, the build context and .dockerignore"
+	}
+	lines := []string{b.source.path + ": " + cause}
+	if in != nil {
+		text := []rune(strings.TrimSpace(in.keyword + " " + in.text))
+		if len(text) > maxShownText {
+			text = append(text[:maxShownText], '…')
+		}
+		lines[0] = fmt.Sprintf("%s:%d: %s: %s", b.source.path, in.first, string(text), cause)
+	}
+	lines = append(lines, b.session.missingSecrets()...)
+	if v != nil {
+		for _, line := range v.tail {
+			if len(line) > maxMessageLine {
+				line = "(a long line; see the log)"
+			}
+			lines = append(lines, "  "+line)
+		}
+	}
+	return errors.New(strings.Join(lines, "\n"))
+}
+
+// culprit returns the instruction that a failed vertex or an error belongs to, or nil. v may be nil.
+func (b *builder) culprit(v *vertex, cause string) *instruction {
+	d := b.source.dockerfile
+	if name := metadataOf(v); name != "" {
+		for i := range d.stages {
+			if fullName(b.canonical(d.baseOf(i, b.source.args))) == name {
+				return &d.stages[i].instructions[0]
+			}
+		}
+		return nil
+	}
+	if v != nil {
+		if s, ok := v.step(); ok {
+			return d.locate(s)
+		}
+	}
+	m := errorLine.FindStringSubmatch(cause)
+	if m == nil {
+		return nil
+	}
+	line, _ := strconv.Atoi(m[1])
+	all := slices.Clone(d.globals)
+	for _, s := range d.stages {
+		all = append(all, s.instructions...)
+	}
+	if i := slices.IndexFunc(all, func(in instruction) bool { return in.first <= line && line <= in.last }); i >= 0 {
+		return &all[i]
+	}
+	return nil
+}

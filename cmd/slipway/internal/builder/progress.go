@@ -1,0 +1,209 @@
+package builder
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/docker/go-units"
+)
+
+const (
+	tailLines = 15
+	// maxLine bounds the buffer for output without line breaks.
+	maxLine = 1 << 20
+)
+
+// vertex is one operation of a build, as BuildKit reports it.
+type vertex struct {
+	name     string
+	number   int // in the log; 0 until it is printed
+	cached   bool
+	finished bool
+	err      string
+	sent     int64    // bytes of the context
+	partial  string   // of the last output line
+	tail     []string // the last output lines
+}
+
+// step is a vertex that runs an instruction, such as "[app 2/5] RUN make".
+type step struct {
+	stage         string
+	index, total  int
+	keyword, text string
+}
+
+var stepName = regexp.MustCompile(`(?s)^\[(?:\S+/\S+ +)??(?:([^\s/]+) )? *(\d{1,6})/(\d{1,6})\] (\S+)\s*(.*)$`)
+
+func (v *vertex) step() (step, bool) {
+	m := stepName.FindStringSubmatch(v.name)
+	if m == nil {
+		return step{}, false
+	}
+	index, _ := strconv.Atoi(m[2])
+	total, _ := strconv.Atoi(m[3])
+	return step{stage: m[1], index: index, total: total, keyword: m[4], text: m[5]}, true
+}
+
+// importsCache reports whether the vertex reads a cache tag. It fails harmlessly if there is none.
+func (v *vertex) importsCache() bool { return strings.HasPrefix(v.name, "importing cache manifest") }
+
+// hidden reports whether the vertex is bookkeeping that users need not see.
+func (v *vertex) hidden() bool {
+	return v.name == "" || v.importsCache() || strings.HasPrefix(v.name, "[auth]") || strings.Contains(v.name, "] load build definition") ||
+		strings.HasSuffix(v.name, "] load .dockerignore") || strings.HasPrefix(v.name, "preparing layers for inline cache")
+}
+
+// progress turns BuildKit's trace into plain lines, and remembers the vertices.
+type progress struct {
+	out      io.Writer
+	rename   func(string) string // applied to names and errors
+	byDigest map[string]*vertex
+	vertices []*vertex
+	printed  int
+	layers   map[string]bool // whose download has been reported
+}
+
+func newProgress(out io.Writer, rename func(string) string) *progress {
+	return &progress{out: out, rename: rename, byDigest: map[string]*vertex{}, layers: map[string]bool{}}
+}
+
+func (p *progress) message(m message) {
+	var trace []byte
+	if m.ID == "moby.buildkit.trace" && json.Unmarshal(m.Aux, &trace) == nil {
+		p.trace(trace)
+	}
+}
+
+// trace reads a moby.buildkit.v1.StatusResponse. A vertex's output is printed before its end.
+func (p *progress) trace(data []byte) {
+	response := decode(data)
+	for _, raw := range response.bytes[1] {
+		p.start(decode(raw))
+	}
+	for _, raw := range response.bytes[2] {
+		p.status(decode(raw))
+	}
+	for _, raw := range response.bytes[3] {
+		log := decode(raw)
+		p.output(p.vertex(log.text(1)), log.text(4))
+	}
+	for _, raw := range response.bytes[4] {
+		fmt.Fprintf(p.out, "warning: %s\n", decode(raw).text(3))
+	}
+	for _, raw := range response.bytes[1] {
+		p.finish(decode(raw))
+	}
+}
+
+func (p *progress) vertex(digest string) *vertex {
+	v := p.byDigest[digest]
+	if v == nil {
+		v = &vertex{}
+		p.byDigest[digest], p.vertices = v, append(p.vertices, v)
+	}
+	return v
+}
+
+func (p *progress) print(v *vertex, format string, args ...any) {
+	if v.hidden() {
+		return
+	}
+	if v.number == 0 {
+		p.printed++
+		v.number = p.printed
+	}
+	fmt.Fprintf(p.out, "#%d %s\n", v.number, fmt.Sprintf(format, args...))
+}
+
+func (p *progress) start(f fields) {
+	v := p.vertex(f.text(1))
+	v.name, v.cached = p.rename(f.text(3)), v.cached || f.numbers[4] != 0
+	if v.number == 0 && !v.cached && !f.time(5).IsZero() {
+		p.print(v, "%s", v.name)
+	}
+}
+
+func (p *progress) finish(f fields) {
+	v, completed := p.vertex(f.text(1)), f.time(6)
+	if completed.IsZero() {
+		return
+	}
+	p.flush(v)
+	took := completed.Sub(f.time(5))
+	switch err := p.rename(f.text(7)); {
+	case err != "" && v.err != "":
+	case strings.HasSuffix(err, "context canceled"):
+		if v.number != 0 && !v.finished {
+			p.print(v, "CANCELED")
+		}
+	case err != "":
+		if v.err = err; v.number == 0 {
+			p.print(v, "%s", v.name)
+		}
+		p.print(v, "FAILED")
+	case v.finished && took < time.Second: // an image is visited once for its cache key and once for its layers
+	case v.cached && v.number == 0:
+		p.print(v, "CACHED %s", v.name)
+	case v.cached:
+		p.print(v, "CACHED")
+	case v.sent > 0:
+		p.print(v, "DONE %.1fs, sent %s", took.Seconds(), units.HumanSize(float64(v.sent)))
+	default:
+		p.print(v, "DONE %.1fs", took.Seconds())
+	}
+	v.finished = true
+}
+
+func (p *progress) status(f fields) {
+	id, v, current, total := f.text(1), p.vertex(f.text(2)), f.numbers[4], f.numbers[5]
+	switch {
+	case strings.HasPrefix(id, "transferring "):
+		v.sent = int64(current)
+	case strings.HasPrefix(id, "sha256:") && total >= 1<<20 && !f.time(8).IsZero() && !p.layers[id] && v.number != 0:
+		p.layers[id] = true
+		p.print(v, "downloaded layer %.12s, %s", id[len("sha256:"):], units.HumanSize(float64(total)))
+	}
+}
+
+// output prints complete lines only, so that the agent can mask a secret that arrives in pieces.
+func (p *progress) output(v *vertex, data string) {
+	for {
+		line, rest, complete := strings.Cut(data, "\n")
+		if v.partial += line; !complete && len(v.partial) < maxLine {
+			return
+		}
+		p.endLine(v)
+		data = rest
+	}
+}
+
+func (p *progress) endLine(v *vertex) {
+	line := strings.TrimRight(v.partial, "\r")
+	v.partial, v.tail = "", append(v.tail[max(0, len(v.tail)-tailLines+1):], line)
+	p.print(v, "%s", line)
+}
+
+func (p *progress) flush(v *vertex) {
+	if v.partial != "" {
+		p.endLine(v)
+	}
+}
+
+// failed returns the vertex that caused the build's error, or nil.
+func (p *progress) failed(buildError string) (culprit *vertex) {
+	for _, v := range p.vertices {
+		p.flush(v)
+		if v.err == "" || v.importsCache() {
+			continue
+		}
+		if culprit == nil || !strings.Contains(buildError, culprit.err) && strings.Contains(buildError, v.err) {
+			culprit = v
+		}
+	}
+	return culprit
+}
