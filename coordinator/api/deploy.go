@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/pipeline"
@@ -93,7 +94,12 @@ func (s deployService) release(ctx context.Context, v *state.View, req *pb.Deplo
 		return nil, nil, ci.FieldErrorf(ci.Invalid, "service", "the service file describes %s, not %q", file.Service, ci.Cut(req.GetService(), maxName))
 	}
 	problems = append(problems, spec.CheckServiceNames([]byte(req.GetServiceYaml()), ci.Cut(req.GetFile(), maxName), selectableNames(v, tenant.ID))...)
-	r, err := pipeline.NewRelease(v, tenant.ID, file, req.GetImage(), req.GetIdempotencyKey())
+	image := req.GetImage()
+	// The dev registry's address stays, because workflows pass it to the host's engine.
+	if s.a.cfg.Images != nil && !strings.HasPrefix(image, s.a.cfg.Info.Registry+"/") {
+		image = s.a.cfg.Images.Canonical(tenant.ID, image)
+	}
+	r, err := pipeline.NewRelease(v, tenant.ID, file, image, req.GetIdempotencyKey())
 	if err == nil && req.GetRun() != "" {
 		var run *ci.Run
 		if run, err = s.a.find(ctx, v, req.GetRun()); err == nil {

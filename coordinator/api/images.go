@@ -14,7 +14,6 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/internal/registry"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -25,10 +24,7 @@ const (
 	maxImagePage     = 1000
 )
 
-type imageService struct {
-	*API
-	slipwayv1connect.UnimplementedImageServiceHandler
-}
+type imageService struct{ *API }
 
 // withRegistry serves /v2/ on every coordinator, without the body limit and the cookies of RPCs.
 func (a *API) withRegistry(next http.Handler) http.Handler {

@@ -35,7 +35,7 @@ const maxArchiveScan = 4 << 30
 // digest and the tenant has an identical release, it returns that one. A tag may have moved, so it never matches.
 func NewRelease(v *state.View, tenant ci.TenantID, file *service.File, image, idempotencyKey string) (*service.Release, error) {
 	if image != "" {
-		if err := spec.CheckImage(image); err != nil {
+		if err := checkImage(tenant, image); err != nil {
 			return nil, err
 		}
 	}
@@ -53,6 +53,14 @@ func NewRelease(v *state.View, tenant ci.TenantID, file *service.File, image, id
 		r.ID = id.Hash("release\x00" + string(tenant) + "\x00" + idempotencyKey)[:26]
 	}
 	return r, nil
+}
+
+// checkImage refuses early what no host could pull. The registry decides access.
+func checkImage(tenant ci.TenantID, image string) error {
+	if owner, _, ok := ci.ClusterImage(image); ok && owner != tenant {
+		return ci.FieldErrorf(ci.Invalid, "image", "tenant %s can deploy only its own images of the registry, below %s/%[1]s/", tenant, ci.RegistryHost)
+	}
+	return spec.CheckImage(image)
 }
 
 // ServiceFile returns the service file of a run's source, or nil if there is none.
@@ -153,7 +161,7 @@ func (s *Service) release(r *ci.Run, f *service.File, image string) (_ *service.
 		Run: r.ID, Repo: linkOf(r), Source: r.Source, Manual: r.ManualInputs(),
 	}
 	if out.Image != "" {
-		if err := spec.CheckImage(out.Image); err != nil {
+		if err := checkImage(r.Tenant, out.Image); err != nil {
 			return nil, err
 		}
 	}
