@@ -81,7 +81,8 @@ type builder struct {
 	// repository is where the engine pushes the image.
 	repository string
 	// pull makes BuildKit resolve base images at their registries, even if the engine has their tags.
-	pull bool
+	pull    bool
+	earlier earlier
 }
 
 // run builds and pushes the image, and returns the step's outputs.
@@ -103,6 +104,7 @@ func run(ctx context.Context, job *buildjob.Job, out io.Writer) (map[string]stri
 	defer b.session.close()
 
 	tag := cacheTag(job.Trust, "")
+	b.earlier = b.findEarlier(ctx)
 	built, err := b.build(ctx, b.uniqueName(tag))
 	if err != nil {
 		return nil, err
@@ -112,6 +114,11 @@ func run(ctx context.Context, job *buildjob.Job, out io.Writer) (map[string]stri
 	if err != nil {
 		return nil, fmt.Errorf("cannot inspect the built image: %w", err)
 	}
+	if image, err = b.preferEarlier(ctx, built, image, b.uniqueName(tag)); err != nil {
+		return nil, err
+	}
+	// This fails at worst against a concurrent build, whose image is as good to keep.
+	_ = b.engine.tag(ctx, b.uniqueName(tag), b.latestName())
 	digest, err := b.push(ctx, ci.RegistryHost+"/"+path, func() (string, error) { return b.pushOnce(ctx, b.uniqueName(tag)) })
 	if err != nil {
 		return nil, err
@@ -125,7 +132,7 @@ func run(ctx context.Context, job *buildjob.Job, out io.Writer) (map[string]stri
 	ref := ci.RegistryHost + "/" + path + "@" + digest
 	b.say("built %s", ref)
 	return map[string]string{
-		ci.BuildOutputRef: ref, ci.BuildOutputPorts: tcpPorts(image.Config.ExposedPorts),
+		ci.BuildOutputRef: ref, ci.BuildOutputPorts: tcpPorts(image),
 		ci.BuildOutputBases: strings.Join(b.basesRead(ctx, built), ","),
 	}, nil
 }
@@ -142,7 +149,8 @@ func (b *builder) canonical(text string) string {
 	return strings.ReplaceAll(text, b.job.Registry+"/", ci.RegistryHost+"/")
 }
 
-func tcpPorts(exposed map[string]struct{}) string {
+func tcpPorts(i *image) string {
+	exposed, _ := i.Config["ExposedPorts"].(map[string]any)
 	ports := map[int]bool{}
 	for entry := range exposed {
 		if port, err := strconv.Atoi(strings.TrimSuffix(entry, "/tcp")); err == nil {

@@ -5,22 +5,30 @@ import (
 	"io"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Every engine can export only an inline cache, which describes the layers of the image itself. The
-// image is therefore its own cache, and an earlier stage is cached as an image of its own.
+// The only cache that every engine can export is the inline cache, which describes the layers of the image
+// itself. The image is therefore its own cache, and an earlier stage is cached as an image of its own.
 
-// maxCachedStages limits the registry requests of each build.
-const maxCachedStages = 4
+// maxStageCaches limits the registry requests of each build.
+const maxStageCaches = 4
 
-var (
-	taggableStage = regexp.MustCompile(`^[a-z][a-z0-9_.-]{0,63}$`)
-	wholeContext  = regexp.MustCompile(`^(--\S+ +)*\./? `)
-)
+var taggableStage = regexp.MustCompile(`^[a-z][a-z0-9_.-]{0,63}$`)
+
+// stageCache is the part of an earlier stage that another commit can reuse. It is built as an image that ends
+// there, because newer engines export only the last of a series of cached layers.
+type stageCache struct {
+	name string      // of the stage, or its index
+	last instruction // a RUN
+}
+
+// file returns the name under which the engine finds the Dockerfile up to the cache's last instruction.
+func (c stageCache) file() string { return c.name + "." + definitionName }
 
 // cacheTag returns the tag that a run writes for a stage, or for the image if stage is empty.
 func cacheTag(trust ci.Trust, stage string) string {
@@ -49,65 +57,97 @@ func readableCaches(trust ci.Trust) []ci.Trust {
 func (b *builder) cacheSources() []string {
 	sources := []string{}
 	for _, trust := range readableCaches(b.job.Trust) {
-		for _, stage := range append([]string{""}, b.source.dockerfile.cacheableStages(b.job.Build.Target)...) {
-			sources = append(sources, b.repository+":"+cacheTag(trust, stage))
+		if !b.earlier.builtHere() {
+			sources = append(sources, b.repository+":"+cacheTag(trust, ""))
+		}
+		for _, c := range b.source.caches {
+			sources = append(sources, b.repository+":"+cacheTag(trust, c.name))
 		}
 	}
 	return sources
 }
 
-// cacheableStages returns the named stages before the target that run commands. It stops at the first
-// stage that mounts a secret: authors rely on such a stage's files staying out of the registry.
-func (d *dockerfile) cacheableStages(target string) (names []string) {
+// stageCaches returns the caches of the stages before the target. It stops at the first instruction
+// that mounts a secret: authors rely on the files of an earlier stage staying out of the registry.
+func (d *dockerfile) stageCaches(target string, isDir func(string) bool) (caches []stageCache) {
 	for i, s := range d.stages {
-		secret := slices.ContainsFunc(s.instructions, func(in instruction) bool { return mountsASecret.MatchString(in.text) })
-		if secret || i == len(d.stages)-1 || target != "" && strings.EqualFold(s.name, target) || len(names) == maxCachedStages {
+		if i == len(d.stages)-1 || target != "" && strings.EqualFold(s.name, target) || len(caches) == maxStageCaches {
 			break
 		}
-		runs := slices.ContainsFunc(s.instructions, func(in instruction) bool { return in.keyword == "RUN" })
-		if runs && taggableStage.MatchString(s.name) {
-			names = append(names, s.name)
+		stable := s.instructions[:s.sourceIndex(isDir)]
+		secret := slices.IndexFunc(s.instructions, func(in instruction) bool { return mountsASecret.MatchString(flagsOf(in.text)) })
+		if secret >= 0 {
+			stable = stable[:min(secret, len(stable))]
+		}
+		c := stageCache{name: s.name}
+		if !taggableStage.MatchString(c.name) {
+			c.name = strconv.Itoa(i)
+		}
+		for _, in := range stable {
+			if in.keyword == "RUN" {
+				c.last = in
+			}
+		}
+		if c.last.keyword != "" {
+			caches = append(caches, c)
+		}
+		if secret >= 0 {
+			break
 		}
 	}
-	return names
+	return caches
 }
 
-// hasNewLayers reports whether a stage ran a command whose layer another commit can reuse. A layer after
-// `COPY .` changes with every commit, so pushing it would only slow each build down.
-func (p *progress) hasNewLayers(stage string) bool {
-	var ran, copiedAll []int
-	for _, v := range p.vertices {
-		switch s, ok := v.step(); {
-		case !ok || s.stage != stage:
-		case s.keyword == "RUN" && v.finished && !v.cached:
-			ran = append(ran, s.index)
-		case (s.keyword == "COPY" || s.keyword == "ADD") && wholeContext.MatchString(s.text):
-			copiedAll = append(copiedAll, s.index)
-		}
-	}
-	return len(ran) > 0 && (len(copiedAll) == 0 || slices.Min(ran) < slices.Min(copiedAll))
-}
-
-// exportStages pushes the stages that have new layers. A failure costs only time on another host.
-func (b *builder) exportStages(ctx context.Context, built *progress) {
-	if b.job.Trust == ci.TrustUntrusted {
-		return
-	}
-	for _, stage := range b.source.dockerfile.cacheableStages(b.job.Build.Target) {
-		if !built.hasNewLayers(stage) {
+// sourceIndex returns the index of the instruction that copies the source code, after which layers change with
+// every commit. That is the first to copy the whole context, or else the last to copy one of its directories.
+func (s *stage) sourceIndex(isDir func(string) bool) int {
+	index := len(s.instructions)
+	for i, in := range s.instructions {
+		flags := flagsOf(in.text)
+		paths := strings.FieldsFunc(strings.TrimPrefix(in.text, flags), func(r rune) bool { return strings.ContainsRune(` [],"`, r) })
+		if in.keyword != "COPY" && in.keyword != "ADD" || strings.Contains(flags, "--from=") || len(paths) < 2 {
 			continue
 		}
-		began, name := time.Now(), b.uniqueName(cacheTag(b.job.Trust, stage))
-		b.say("saving stage %s for other hosts", stage)
-		_, err := b.solve(ctx, stage, io.Discard, name)
+		paths = paths[:len(paths)-1]
+		if slices.Contains(paths, ".") || slices.Contains(paths, "./") {
+			return i
+		}
+		if slices.ContainsFunc(paths, isDir) {
+			index = i
+		}
+	}
+	return index
+}
+
+// ran reports whether a build has executed an instruction instead of taking it from a cache.
+func (p *progress) ran(d *dockerfile, want instruction) bool {
+	return slices.ContainsFunc(p.vertices, func(v *vertex) bool {
+		s, ok := v.step()
+		if !ok || v.cached || !v.finished {
+			return false
+		}
+		in := d.locate(s)
+		return in != nil && *in == want
+	})
+}
+
+// exportStages pushes the stage caches that have new layers. A failure costs only time on another host.
+func (b *builder) exportStages(ctx context.Context, built *progress) {
+	for _, c := range b.source.caches {
+		if b.job.Trust == ci.TrustUntrusted || !built.ran(b.source.dockerfile, c.last) {
+			continue
+		}
+		began, name := time.Now(), b.uniqueName(cacheTag(b.job.Trust, c.name))
+		b.say("saving stage %s up to line %d for other hosts", c.name, c.last.last)
+		_, err := b.solve(ctx, c.file(), "", io.Discard, name)
 		if err == nil {
 			_, err = b.pushOnce(ctx, name)
 			b.engine.untag(ctx, name)
 		}
 		if err != nil {
-			b.say("warning: cannot save stage %s: %s", stage, b.canonical(err.Error()))
+			b.say("warning: cannot save stage %s: %s", c.name, b.canonical(err.Error()))
 			continue
 		}
-		b.say("saved stage %s in %.1fs", stage, time.Since(began).Seconds())
+		b.say("saved in %.1fs", time.Since(began).Seconds())
 	}
 }

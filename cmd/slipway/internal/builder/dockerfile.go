@@ -111,9 +111,9 @@ func newStage(from instruction) stage {
 	return s
 }
 
-// withRegistry returns the file with the engine's name of the cluster's registry wherever it selects
-// an image. Other uses, as in ENV or LABEL, reach the image and stay. The line numbers do not change.
-func (d *dockerfile) withRegistry(registry string) string {
+// withRegistry returns the lines with the engine's name of the cluster's registry wherever it selects
+// an image. Other uses, as in ENV or LABEL, reach the image and stay.
+func (d *dockerfile) withRegistry(registry string) []string {
 	lines := slices.Clone(d.lines)
 	replace := func(first, last int) {
 		for i := first - 1; i < last; i++ {
@@ -139,7 +139,7 @@ func (d *dockerfile) withRegistry(registry string) string {
 			}
 		}
 	}
-	return strings.Join(lines, "\n")
+	return lines
 }
 
 // flagsOf returns the leading flags of an instruction's text.

@@ -12,6 +12,8 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -104,7 +106,16 @@ type image struct {
 	ID          string
 	RepoDigests []string
 	Identity    *struct{ Pull []struct{} } // from Docker 29 with the containerd image store
-	Config      struct{ ExposedPorts map[string]struct{} }
+	Config      map[string]any
+	RootFS      struct{ Layers []string }
+
+	Created, Architecture string
+}
+
+// sameContent reports whether two images differ at most in metadata that does not affect a container.
+func (i *image) sameContent(o *image) bool {
+	return i.Created == o.Created && i.Architecture == o.Architecture && slices.Equal(i.RootFS.Layers, o.RootFS.Layers) &&
+		reflect.DeepEqual(i.Config, o.Config)
 }
 
 // localOnly reports whether the image is known to come from no registry. The containerd store
@@ -113,14 +124,27 @@ func (i *image) localOnly() bool {
 	return len(i.RepoDigests) == 0 || i.Identity != nil && len(i.Identity.Pull) == 0
 }
 
-func (e *engine) inspect(ctx context.Context, name string) (*image, error) {
-	body, err := e.call(newRequest(ctx, http.MethodGet, "/images/"+name+"/json", nil, nil))
+func (e *engine) get(ctx context.Context, path string, header http.Header, into any) error {
+	body, err := e.call(newRequest(ctx, http.MethodGet, path, nil, header))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer body.Close()
+	return json.NewDecoder(body).Decode(into)
+}
+
+func (e *engine) inspect(ctx context.Context, name string) (*image, error) {
 	var i image
-	return &i, json.NewDecoder(body).Decode(&i)
+	if err := e.get(ctx, "/images/"+name+"/json", nil, &i); err != nil {
+		return nil, err
+	}
+	return &i, nil
+}
+
+// pull fetches a tag or a digest.
+func (e *engine) pull(ctx context.Context, repository, tag string, auth http.Header) error {
+	query := url.Values{"fromImage": {repository}, "tag": {tag}}
+	return e.stream(newRequest(ctx, http.MethodPost, "/images/create", query, auth), func(message) {})
 }
 
 func (e *engine) tag(ctx context.Context, source, target string) error {

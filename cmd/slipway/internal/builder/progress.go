@@ -55,7 +55,7 @@ func (v *vertex) importsCache() bool { return strings.HasPrefix(v.name, "importi
 // hidden reports whether the vertex is bookkeeping that users need not see.
 func (v *vertex) hidden() bool {
 	return v.name == "" || v.importsCache() || strings.HasPrefix(v.name, "[auth]") || strings.Contains(v.name, "] load build definition") ||
-		strings.HasSuffix(v.name, "] load .dockerignore") || strings.HasPrefix(v.name, "preparing layers for inline cache")
+		strings.HasSuffix(v.name, "] load .dockerignore") || strings.HasSuffix(v.name, " inline cache") || v.name == "exporting cache"
 }
 
 // progress turns BuildKit's trace into plain lines, and remembers the vertices.
@@ -95,8 +95,12 @@ func (p *progress) trace(data []byte) {
 	for _, raw := range response.bytes[4] {
 		fmt.Fprintf(p.out, "warning: %s\n", decode(raw).text(3))
 	}
-	for _, raw := range response.bytes[1] {
-		p.finish(decode(raw))
+	for _, cached := range []uint64{1, 0} {
+		for _, raw := range response.bytes[1] {
+			if f := decode(raw); f.numbers[4] == cached {
+				p.finish(f)
+			}
+		}
 	}
 }
 
@@ -123,7 +127,8 @@ func (p *progress) print(v *vertex, format string, args ...any) {
 func (p *progress) start(f fields) {
 	v := p.vertex(f.text(1))
 	v.name, v.cached = p.rename(f.text(3)), v.cached || f.numbers[4] != 0
-	if v.number == 0 && !v.cached && !f.time(5).IsZero() {
+	// The export starts before BuildKit has reported the cached instructions.
+	if v.number == 0 && !v.cached && !f.time(5).IsZero() && v.name != "exporting to image" {
 		p.print(v, "%s", v.name)
 	}
 }
@@ -151,6 +156,8 @@ func (p *progress) finish(f fields) {
 		p.print(v, "CACHED %s", v.name)
 	case v.cached:
 		p.print(v, "CACHED")
+	case v.number == 0:
+		p.print(v, "DONE %.1fs %s", took.Seconds(), v.name)
 	case v.sent > 0:
 		p.print(v, "DONE %.1fs, sent %s", took.Seconds(), units.HumanSize(float64(v.sent)))
 	default:

@@ -14,9 +14,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// localTag keeps the latest image of a repository on the engine, so that a deployment need not pull it.
-const localTag = "last-build"
-
 // build builds the image under a name.
 func (b *builder) build(ctx context.Context, name string) (*progress, error) {
 	present := b.presentBases(ctx)
@@ -30,7 +27,7 @@ func (b *builder) build(ctx context.Context, name string) (*progress, error) {
 	}
 	var p *progress
 	solve := func() (err error) {
-		p, err = b.solve(ctx, b.job.Build.Target, b.out, name, b.repository+":"+localTag)
+		p, err = b.solve(ctx, definitionName, b.job.Build.Target, b.out, name)
 		return err
 	}
 	unresolved := func(err error) string { return metadataOf(p.failed(b.canonical(err.Error()))) }
@@ -56,12 +53,12 @@ func (b *builder) build(ctx context.Context, name string) (*progress, error) {
 }
 
 // solve runs one build, up to a stage or the end.
-func (b *builder) solve(ctx context.Context, target string, out io.Writer, names ...string) (*progress, error) {
+func (b *builder) solve(ctx context.Context, file, target string, out io.Writer, name string) (*progress, error) {
 	args, _ := json.Marshal(b.source.args) // strings always encode
 	caches, _ := json.Marshal(b.cacheSources())
 	query := url.Values{
-		"version": {"2"}, "session": {b.session.id}, "remote": {"client-session"}, "dockerfile": {definitionName},
-		"target": {target}, "t": names, "buildargs": {string(args)}, "cachefrom": {string(caches)},
+		"version": {"2"}, "session": {b.session.id}, "remote": {"client-session"}, "dockerfile": {file},
+		"target": {target}, "t": {name}, "buildargs": {string(args)}, "cachefrom": {string(caches)},
 	}
 	if b.pull {
 		query.Set("pull", "1")
@@ -110,8 +107,7 @@ func (b *builder) refresh(ctx context.Context, present map[string]*image) {
 			continue
 		}
 		repository, tag := splitTag(name)
-		query := url.Values{"fromImage": {repository}, "tag": {tag}}
-		if err := b.engine.stream(newRequest(ctx, http.MethodPost, "/images/create", query, b.auth(name)), func(message) {}); err != nil {
+		if err := b.engine.pull(ctx, repository, tag, b.auth(name)); err != nil {
 			b.say("warning: cannot check %s for a newer version; using the image on this host: %s", b.canonical(name), err)
 		}
 	}

@@ -35,8 +35,9 @@ const (
 // source is the input of a build.
 type source struct {
 	context    fsutil.FS
-	definition fsutil.FS // the Dockerfile and its own ignore file
+	definition fsutil.FS // the Dockerfile, its parts for the caches, and its own ignore file
 	dockerfile *dockerfile
+	caches     []stageCache
 	path       string            // of the Dockerfile in the workspace
 	args       map[string]string // as the engine receives them
 }
@@ -68,9 +69,19 @@ func openSource(job *buildjob.Job) (*source, error) {
 		return nil, fmt.Errorf("cannot read %s: %w", s.path, err)
 	}
 	s.dockerfile = parseDockerfile(string(text))
-	files := memoryFS{definitionName: []byte(s.dockerfile.withRegistry(job.Registry))}
+	s.caches = s.dockerfile.stageCaches(job.Build.Target, func(name string) bool {
+		_, info, err := resolve(contextDir, path.Join(".", name))
+		return err == nil && info.IsDir()
+	})
+	lines := s.dockerfile.withRegistry(job.Registry)
+	files := memoryFS{definitionName: []byte(strings.Join(lines, "\n"))}
+	for _, c := range s.caches {
+		files[c.file()] = []byte(strings.Join(lines[:c.last.last], "\n") + "\n")
+	}
 	if ignore, err := readFile(workspace, s.path+".dockerignore"); err == nil {
-		files[definitionName+".dockerignore"] = ignore
+		for _, name := range slices.Collect(maps.Keys(files)) {
+			files[name+".dockerignore"] = ignore
+		}
 	} else if !errors.Is(err, errAbsent) {
 		return nil, fmt.Errorf("cannot read %s.dockerignore: %w", s.path, err)
 	}
