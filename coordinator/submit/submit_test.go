@@ -151,6 +151,9 @@ func TestFreeTextThatSelectsAnImageEndsProtection(t *testing.T) {
 		want                 ci.Trust
 	}{
 		{steps: direct, want: ci.TrustMember},
+		{steps: "steps: [{ build: { args: { BASE: '${{ params.v }}' } } }]", want: ci.TrustMember},
+		{steps: "steps: [{ build: { target: '${{ params.v }}' } }]", want: ci.TrustMember},
+		{steps: "steps: [{ build: { push: '${{ params.v }}' } }]", want: ci.TrustMember},
 		{steps: sidecar, want: ci.TrustMember},
 		{steps: direct, child: true, want: ci.TrustMember},
 		{steps: output, secret: true, want: ci.TrustMember},

@@ -119,7 +119,11 @@ func TestLoginsSurviveARestart(t *testing.T) {
 
 func TestFailover(t *testing.T) {
 	t.Parallel()
-	dead, good := freeport.Address(t), coordinator(t, echo)
+	free, err := freeport.Reserve(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dead, good := free[0], coordinator(t, echo)
 	behind := coordinator(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		w.WriteHeader(http.StatusServiceUnavailable)
