@@ -78,6 +78,10 @@ func TestRestrictedStepsAndCachedImages(t *testing.T) {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
+	cli(t, "rmi", preloaded)
+	if _, _, _, err := r.ResolveImage(t.Context(), runtime.Spec{Tenant: "b", Restricted: true, Image: id}); err == nil {
+		t.Error("a restricted tenant may deploy another tenant's private image by its ID")
+	}
 }
 
 // The engine sees secret variables only if the container has no init, and a step with

@@ -33,7 +33,7 @@ func (r *Runtime) ResolveImage(ctx context.Context, s runtime.Spec) (id, digest 
 	_, pinned := named.(reference.Digested)
 	switch {
 	case strings.HasPrefix(s.Image, "sha256:"):
-		if !present || !r.mayUseID(s, local) {
+		if !present || !r.mayUseID(ctx, s, local) {
 			return "", "", nil, pullProblem(ci.Errorf(ci.NotFound,
 				"image %s is in no registry and is not available on this host; push it to a registry and deploy it from there", s.Image))
 		}
@@ -67,10 +67,15 @@ func (r *Runtime) ResolveImage(ctx context.Context, s runtime.Spec) (id, digest 
 func deployProof(s runtime.Spec) string { return "deployed by " + string(s.Tenant) }
 
 // mayUseID reports whether a tenant may run an image that it names by ID.
-func (r *Runtime) mayUseID(s runtime.Spec, img found) bool {
+func (r *Runtime) mayUseID(ctx context.Context, s runtime.Spec, img found) bool {
 	return !s.Restricted && !ofOtherTenant(s, img) || slices.Contains(r.book.record(img.id).PulledBy, deployProof(s)) ||
 		slices.ContainsFunc(img.names, func(name string) bool {
+			if _, inCluster := clusterName(s, name); inCluster {
+				return false
+			}
+			// Only under a name does an image show whether it comes from a registry.
+			named, err := r.inspect(ctx, name)
 			s.Image = name
-			return r.mayUse(s, img)
+			return err == nil && named.id == img.id && r.mayUse(s, named)
 		})
 }
