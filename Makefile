@@ -164,6 +164,7 @@ LONG := (Drills$$|DrillRotate|History|Zones(AgentKilled|AgentAwayLong|DiskFails|
 e2e: build $(TOOLS)/nfpm ## real processes, Docker, namespaces, the real binary (RUN=NAME narrows it)
 	@.ci/forges
 	@.ci/providers
+	@.ci/docker-clients
 	@packages=$$(grep -rlE '^//go:build .*\be2e\b' --include='*_test.go' agent cmd coordinator shared | xargs -rn1 dirname | sort -u | sed 's#^#./#'); \
 	test -n "$$packages" || { echo "e2e: no end-to-end tests found" >&2; exit 1; }; \
 	$(GOBUILD) -tags failpoint -o bin/slipway-failpoint ./cmd/slipway; \

@@ -74,7 +74,7 @@ func (w workspaces) Prepare(ctx context.Context, a *supervisor.Assignment, tell 
 func (w workspaces) PrepareWith(ctx context.Context, a *supervisor.Assignment, git []ci.GitCredential, keyDir string, tell func(string)) (supervisor.Workspace, error) {
 	ws, err := w.m.Prepare(ctx, checkout.Request{
 		Attempt: a.Attempt, Tenant: a.Tenant, Run: a.Run, Workflow: a.Workflow, Step: a.Step.ID,
-		Source: a.Source, Checkout: a.Step.Checkout, Shown: a.Step.Docker.Reaches(),
+		Source: a.Source, Checkout: a.Step.Checkout, Shown: a.Step.Docker.Reaches() || a.Step.Docker == ci.DockerPrivate,
 		Access: &checkout.Access{Restricted: a.Restricted, Credentials: git, KeyDir: keyDir},
 	}, tell)
 	return supervisor.Workspace(ws), err

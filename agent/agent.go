@@ -161,6 +161,7 @@ type agent struct {
 	wall     *firewall // nil where no containers run, or not in this host's network
 
 	registry *registry.Endpoint // nil if the engine cannot reach it
+	engines  *privateEngines    // nil without a Docker engine
 	wired    atomic.Bool        // wire has returned
 
 	proxy     *proxy.Client
@@ -211,22 +212,24 @@ func (a *agent) wire(ctx context.Context) error {
 	if e := a.runtimes.engine; e != nil && a.runtimes.gateway != nowhere {
 		a.wall = newFirewall(filepath.Join(cfg.Dir, "firewall"), e.Reach, func() string { return a.link.Endpoint(ci.ExecutorDocker) }, cfg.Log)
 	}
+	a.engines = a.newPrivateEngines()
 	line := &sessionLine{}
 	var err error
 	if a.disk, err = a.housekeeping(work, caches); err != nil {
 		return err
 	}
 	a.work = work
-	a.sup, err = supervisor.New(supervisor.Deps{
+	deps := supervisor.Deps{
 		Dir: cfg.Dir, BootID: a.host.BootID, Runtimes: a.runtimes.byExecutor,
 		Credentials: line.Credentials, UploadSteps: line.UploadSteps, Attach: a.attach, SecretsPrefix: cfg.secretsPrefix(),
 		Session: line, Workspaces: workspaces{work}, Caches: cacheLeases{caches},
-		Doors: doors{a.link, cfg.Bucket.Region, me.Cluster, a.id(), a.runtimes.engine, a.wall}, Logs: logs{ship}, Store: ship, Inputs: ship.Inputs, Disk: a.disk, Trouble: ship.Trouble, Refused: ship.Refused, Serves: a.member.serves,
+		Doors: doors{a.link, cfg.Bucket.Region, me.Cluster, a.id(), a.runtimes.engine, a.wall, a.engines}, Logs: logs{ship}, Store: ship, Inputs: ship.Inputs, Disk: a.disk, Trouble: ship.Trouble, Refused: ship.Refused, Serves: a.member.serves,
 		Sweeps: sweeps(work, caches, cfg.Log), RemoveAll: a.removeAll(ctx), TakeOver: takeOver,
 		Registry: a.attemptRegistry, Builder: a.builder(),
 		StepEnv: cfg.StepEnv, MaxAttempts: cfg.Life.Steps, UploadDeadline: cfg.UploadDeadline, Boottime: host.Boottime, Log: cfg.Log,
-	})
-	if err != nil {
+	}
+	a.engines.addTo(ctx, &deps)
+	if a.sup, err = supervisor.New(deps); err != nil {
 		return err
 	}
 	a.link.Hold(setup(cfg, a.runtimes.gateway), a.sup.Attempts())
@@ -297,7 +300,7 @@ func (a *agent) describe() ci.Agent {
 	if k := a.member.current(); k != nil {
 		maps.Copy(tags, k.Tags)
 	}
-	return ci.Agent{
+	described := ci.Agent{
 		ID: a.id(), Name: name, BootID: a.host.BootID, Version: a.cfg.Version, Queues: a.cfg.Queues,
 		Tags: tags, Capacity: capacity(a.host.Capacity, a.cfg.Capacity),
 		Slots: a.cfg.Slots, Executors: a.runtimes.offers(a.cfg.Executors),
@@ -306,6 +309,8 @@ func (a *agent) describe() ci.Agent {
 			ci.CapEnvironment, ci.CapStepServices, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions,
 		}, a.registryCapabilities()...),
 	}
+	a.engines.declare(&described)
+	return described
 }
 
 // archive opens the source of a dirty work tree.
@@ -362,6 +367,7 @@ func (a *agent) run(ctx context.Context) error {
 	})
 	g.Add("shutdown", a.shutdown) // goes while all else still works
 	err := g.Run(ctx)
+	a.stopEngines(ctx)
 	if err == nil && a.upgrade.Replaced() {
 		return ErrReplaced
 	}

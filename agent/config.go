@@ -61,6 +61,12 @@ type Config struct {
 	// Gate is the command line that starts the gateway of steps' sockets, which
 	// outlives the agent; nil: they are served by the agent and end with it.
 	Gate []string
+	// EngineKeeper is the command line of a process that calls RunEngineKeeper. Without it, or
+	// with NoPrivateEngines, the agent starts no private engines.
+	EngineKeeper     []string
+	NoPrivateEngines bool
+	// PrivateEngineIdle is how long a private engine runs without a step; default 10 minutes.
+	PrivateEngineIdle time.Duration
 	// Builds enables build steps. The running binary must be slipway, which is also the builder.
 	Builds bool
 	// Proxy configures the proxy of hosted services. ProxyCommand starts it as a

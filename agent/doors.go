@@ -19,6 +19,7 @@ type doors struct {
 	agent   ci.AgentID
 	engine  *docker.Runtime // nil without
 	wall    *firewall       // nil without an engine
+	private *privateEngines // likewise
 }
 
 // newLink makes the agent's side of its gateways, and starts the gateway where it
@@ -58,7 +59,7 @@ func (d doors) Open(ctx context.Context, a *supervisor.Assignment, e supervisor.
 	if e.S3.AccessKey != "" {
 		want.S3 = &gateway.S3{AccessKey: e.S3.AccessKey, SecretKey: e.S3.SecretKey, Bucket: e.Path.Bucket(), Prefix: e.Path.Prefix()}
 	}
-	if e.Docker {
+	if e.Docker || e.Private != nil {
 		var parent string
 		if d.engine != nil {
 			// For a step that runs as a process it has no limits, and only tells whose things are.
@@ -69,9 +70,15 @@ func (d doors) Open(ctx context.Context, a *supervisor.Assignment, e supervisor.
 			docker.LabelRun: string(a.Run), docker.LabelStep: a.Step.ID, docker.LabelAttempt: string(a.Attempt), docker.LabelChild: "1",
 		}}
 	}
+	if e.Private != nil {
+		d.private.socket(a, e.Private.Caches, want.Docker)
+	}
 	got, err := d.link.Open(ctx, want)
 	if err != nil {
 		return supervisor.Opened{}, err
+	}
+	if e.Private != nil && !got.Private {
+		return supervisor.Opened{}, ci.Errorf(ci.Unavailable, "the running step gateway is too old for private engines")
 	}
 	if a.Restricted && d.engine != nil {
 		// What other steps have built so far must be known before this one gets its image.
@@ -108,7 +115,7 @@ func (d doors) EngineLost(ctx context.Context, attempt ci.AttemptID) (bool, erro
 }
 
 func (d doors) Close(ctx context.Context, a *supervisor.Assignment) error {
-	if (a.Step.Docker == ci.DockerHost || a.Step.Build != nil) && d.engine != nil {
+	if a.UsesHostEngine() && d.engine != nil {
 		// The gateway forgets them with the doors. Where it does not know, they count as
 		// before, or as somebody else's.
 		if images, err := d.link.Images(ctx, a.Attempt); err == nil {

@@ -48,6 +48,9 @@ func (a *agent) housekeeping(work *checkout.Manager, caches *cache.Manager) (*di
 	if rt := a.runtimes.engine; rt != nil {
 		owners = append(owners, engineOwner{rt, keeps})
 	}
+	if a.engines != nil {
+		owners = append(owners, a.engines)
+	}
 	return disk.New(disk.Config{
 		Dir: a.cfg.Dir, Places: places, Owners: owners, Marks: a.cfg.Disk, Log: a.cfg.Log,
 		Changed: func() {

@@ -81,6 +81,25 @@ joined_folder() {
 	esac
 }
 
+# engine_packages installs what private Docker engines need beside Docker. The agent works without them.
+engine_packages() {
+	PATH=$PATH:/usr/sbin:/sbin
+	if ! has dockerd; then
+		say "Docker is not installed: container steps need docker.io or docker-ce"
+		return
+	fi
+	if has ip && has iptables-restore; then
+		return
+	fi
+	say "installing iproute and iptables for private Docker engines"
+	if has apt-get; then
+		{ apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq iproute2 iptables; } </dev/null && return
+	elif has dnf; then
+		dnf install -y -q iproute iptables </dev/null && return
+	fi
+	say "cannot install them: install ip and iptables, then restart the agent"
+}
+
 start() {
 	if ! systemd; then
 		say "there is no systemd here: let what starts services on this host run: $program agent run --data $data"
@@ -125,6 +144,7 @@ main() {
 	SLIPWAY_JOIN_TOKEN=$token "$new" agent join "$@"
 	put_program
 	joined_folder "$@"
+	engine_packages
 	start
 }
 

@@ -22,12 +22,13 @@ const (
 	Image      Kind = "image"
 	Cache      Kind = "cache"     // volumes of steps
 	Mirror     Kind = "mirror"    // bare repositories, and archives of work trees
+	Engine     Kind = "engine"    // the images and build cache of a private engine
 	Workspace  Kind = "workspace" // of attempts; never goes while one is known
 	Log        Kind = "log"       // spools of attempts; likewise
 )
 
 // Kinds lists every kind, in the order in which they go.
-var Kinds = []Kind{Leftover, Dangling, BuildCache, Image, Cache, Mirror, Workspace, Log}
+var Kinds = []Kind{Leftover, Dangling, BuildCache, Image, Cache, Mirror, Engine, Workspace, Log}
 
 // turn is when a kind's things go; kinds of one turn go by their last use.
 func (k Kind) turn() int {

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ type dockerDoor struct {
 	listener *net.UnixListener
 	proxy    *dockerproxy.Proxy
 	late     bool // another gateway served it before
+	private  bool // it leads to a private engine
 	stop     context.CancelFunc
 	done     chan struct{}
 	err      error // of serving it; set before done is closed
@@ -47,7 +49,9 @@ func (d *dockerDoor) close() error {
 // openDocker serves an attempt's Docker socket, the one that was lent for it or a
 // new one; the caller holds mu.
 func (s *Server) openDocker(attempt ci.AttemptID, path string, d Docker) (*dockerDoor, error) {
-	p, err := dockerproxy.New(dockerproxy.Config{Host: s.setup.Engine, Labels: d.Labels, CgroupParent: d.Cgroup, Socket: path, Log: s.cfg.Log})
+	p, err := dockerproxy.New(dockerproxy.Config{
+		Host: cmp.Or(d.Engine, s.setup.Engine), Private: d.Private, Labels: d.Labels, CgroupParent: d.Cgroup, Socket: path, Log: s.cfg.Log,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +68,7 @@ func (s *Server) openDocker(attempt ci.AttemptID, path string, d Docker) (*docke
 		Most: maxConns, Type: "application/json", Text: `{"message":"slipway: the step has too many connections to the Docker engine open"}`, Log: s.cfg.Log,
 	}
 	ctx, stop := context.WithCancel(context.Background()) //nolint:forbidigo // a socket lives until its attempt is over, beyond the call that opens it
-	door := &dockerDoor{listener: l, proxy: p, late: late, stop: stop, done: make(chan struct{})}
+	door := &dockerDoor{listener: l, proxy: p, late: late, private: d.Private != nil, stop: stop, done: make(chan struct{})}
 	ok := s.tasks.Go("Docker socket "+path, func(own context.Context) {
 		defer close(door.done)
 		defer context.AfterFunc(own, stop)()

@@ -87,11 +87,15 @@ type S3 struct {
 	Prefix    string `json:"prefix"`
 }
 
-// Docker asks for a socket to the host's engine.
+// Docker asks for a socket to an engine.
 type Docker struct {
 	Labels map[string]string `json:"labels"`           // of all that is made through it
 	Cgroup string            `json:"cgroup,omitempty"` // parent of all containers; empty: the engine's default
 	Lease  string            `json:"lease,omitempty"`  // folder of the step's lease, after which nothing made through the socket runs
+
+	// Engine is the address of a private engine, which Private describes. Both are empty for the host's.
+	Engine  string               `json:"engine,omitempty"`
+	Private *dockerproxy.Private `json:"private,omitempty"`
 }
 
 // Opened is where an attempt's doors are.
@@ -99,6 +103,8 @@ type Opened struct {
 	Folder   string `json:"folder"`             // holds api.sock
 	Endpoint string `json:"endpoint,omitempty"` // URL of the S3 endpoint; empty where the step cannot reach one
 	Docker   string `json:"docker,omitempty"`   // path of the Docker socket
+	// Private confirms that the socket leads to a private engine. An older gateway would ignore the request.
+	Private bool `json:"private,omitempty"`
 }
 
 // Mark is a place in a gateway's hints; the zero value is before all of them.

@@ -19,7 +19,7 @@ func (s *Server) namedImages(context.Context) ([]dockerproxy.Images, error) {
 	defer s.mu.Unlock()
 	var all []dockerproxy.Images
 	for _, d := range s.doors {
-		if d.docker != nil {
+		if d.docker != nil && !d.docker.private {
 			all = append(all, d.docker.proxy.NamedImages())
 		}
 	}

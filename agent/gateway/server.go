@@ -189,6 +189,7 @@ func (s *Server) open(d *doors, a Attempt) (o Opened, err error) {
 		if d.docker == nil {
 			d.docker, err = s.openDocker(a.ID(), o.Docker, *a.Docker)
 		}
+		o.Private = err == nil && d.docker.private
 	}
 	return o, err
 }
@@ -243,7 +244,7 @@ func (s *Server) Images(context.Context) (map[ci.AttemptID]dockerproxy.Images, e
 	defer s.mu.Unlock()
 	all := map[ci.AttemptID]dockerproxy.Images{}
 	for id, d := range s.doors {
-		if d.docker != nil {
+		if d.docker != nil && !d.docker.private {
 			all[id] = d.docker.images()
 		}
 	}

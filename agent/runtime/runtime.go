@@ -102,6 +102,8 @@ type Spec struct {
 	Registry Registry `json:"-"`
 	// Fork marks a fork's run, which must not use the cached cluster images of its tenant.
 	Fork bool `json:",omitempty"`
+	// CgroupParent is the control group that the step's container shares with its private engine.
+	CgroupParent string `json:",omitempty"`
 	// Builder runs Command in an empty image instead of Image.
 	Builder bool `json:",omitempty"`
 }

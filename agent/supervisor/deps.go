@@ -35,6 +35,8 @@ type Deps struct {
 	Attach func(ctx context.Context, to *ci.Attachment) (network runtime.Network, release func(), err error)
 	// Registry returns an attempt's access to the cluster's registry. It may be nil, and may return nil.
 	Registry func(ci.AttemptID) runtime.Registry
+	// Engines are the host's private Docker engines. Nil rejects attempts that need one.
+	Engines Engines
 	// Builder installs the program of build steps. Nil rejects them.
 	Builder func() (Builder, error)
 	// SecretsPrefix, followed by an attempt's id, is the directory for its plaintext. It should
@@ -146,6 +148,13 @@ type Entrance struct {
 	S3        S3Grant // zero: no S3 endpoint for this step
 	Docker    bool    // the host's engine through a socket of the step's own
 	Lease     string  // folder of the step's lease; empty without one
+	// Private is set if the step gets a socket to its private engine.
+	Private *PrivateSocket
+}
+
+// PrivateSocket describes a Docker socket that leads to a private engine.
+type PrivateSocket struct {
+	Caches []CacheLease // which the step's containers may mount
 }
 
 // Opened is what a step needs to find its doors.

@@ -25,10 +25,11 @@ func (s *stretch) limitDisk() {
 	if limit <= 0 {
 		return
 	}
+	assignment := w.entry.Assignment
 	s.tasks.Go("disk", func(ctx context.Context) {
 		for wait := diskPoll; pause(ctx, wait); {
 			began := time.Now()
-			if used := s.diskUsed(ctx, handle, dirs); used > limit {
+			if used := s.diskUsed(ctx, &assignment, handle, dirs); used > limit {
 				s.overDisk <- Outcome{State: ci.AttemptFailed, Reason: ci.ReasonQuota, Message: fmt.Sprintf(
 					"stopped: the step's files take %s, and its resources.disk is %s; raise the limit or write less",
 					ci.Size(used), ci.Size(limit))}
@@ -40,7 +41,7 @@ func (s *stretch) limitDisk() {
 }
 
 // diskUsed sums up what can be measured. The rest is tried again at the next poll.
-func (s *stretch) diskUsed(ctx context.Context, handle runtime.Handle, dirs []string) (used int64) {
+func (s *stretch) diskUsed(ctx context.Context, a *Assignment, handle runtime.Handle, dirs []string) (used int64) {
 	add := func(n int64, err error) {
 		if used += n; err != nil {
 			s.w.rlog.Debug("cannot measure all files of a step", "error", err)
@@ -51,6 +52,9 @@ func (s *stretch) diskUsed(ctx context.Context, handle runtime.Handle, dirs []st
 	}
 	if meter, ok := s.rt.(runtime.DiskMeter); ok {
 		add(meter.Written(ctx, handle))
+	}
+	if engines := s.w.engines(a); engines != nil {
+		add(engines.Written(ctx, a))
 	}
 	return used
 }

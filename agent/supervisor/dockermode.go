@@ -1,12 +1,81 @@
 package supervisor
 
-import "github.com/slipway-ci/slipway/shared/ci"
+import (
+	"context"
+	"errors"
 
-// dockerMode decides which Docker engine an attempt reaches. A build step gets the host's, and
-// checkHostAccess rejects it if the run has no host access.
-func dockerMode(a *Assignment) ci.DockerMode {
+	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// Engines are the private Docker engines of a host. All methods are idempotent by attempt.
+type Engines interface {
+	// Available reports whether new attempts can get an engine.
+	Available() bool
+	// Attach starts the attempt's engine if necessary, and shows it the step's directories. It
+	// returns the control group for the step's own container.
+	Attach(ctx context.Context, e *Entry, use EngineUse) (cgroupParent string, err error)
+	// Detach removes what the attempt has in its engine, after the step's own container is gone.
+	Detach(ctx context.Context, a *Assignment) error
+	// Lost reports whether the engine has stopped since Attach.
+	Lost(ctx context.Context, a *Assignment) bool
+	// Written returns the bytes that the attempt has added to the engine's data.
+	Written(ctx context.Context, a *Assignment) (int64, error)
+}
+
+// EngineUse is what Engines.Attach needs beside the journal entry.
+type EngineUse struct {
+	Executor  string
+	ReportDir string
+	Sockets   string // the directory with the step's Docker socket
+	Say       func(string)
+}
+
+// chooseEngine decides the engine of a build step when its attempt arrives. The choice is
+// journalled with the assignment, so it also holds for an agent with other settings.
+func (d *Deps) chooseEngine(a *Assignment) {
 	if a.Step.Build != nil {
+		a.Step.PrivateEngine = d.Engines != nil && d.Engines.Available()
+	}
+}
+
+// dockerMode decides which Docker engine an attempt reaches. A build step without a private
+// engine gets the host's, and checkHostAccess rejects it if the run has no host access.
+func dockerMode(a *Assignment) ci.DockerMode {
+	switch {
+	case a.Step.Build == nil:
+		return a.Step.Docker
+	case a.Step.PrivateEngine:
+		return ci.DockerPrivate
+	default:
 		return ci.DockerHost
 	}
-	return a.Step.Docker
+}
+
+// UsesHostEngine reports whether the attempt's Docker socket leads to the host's engine.
+func (a *Assignment) UsesHostEngine() bool { return dockerMode(a) == ci.DockerHost }
+
+// engines returns the host's engines if the attempt uses one of them, and nil otherwise.
+func (w *worker) engines(a *Assignment) Engines {
+	if dockerMode(a) != ci.DockerPrivate {
+		return nil
+	}
+	return w.sup.deps.Engines
+}
+
+// attachEngine connects a step to its private engine, if it uses one.
+func (w *worker) attachEngine(ctx context.Context, e *Entry, doors Opened, spec *runtime.Spec) (err error) {
+	if dockerMode(&e.Assignment) != ci.DockerPrivate {
+		return nil
+	}
+	engines := w.sup.deps.Engines
+	if engines == nil || !engines.Available() {
+		return because(ci.ReasonInfra, errors.New("this agent has no private engines; run `slipway doctor` on its host"))
+	}
+	use := EngineUse{Executor: w.executor(), ReportDir: w.reportDir(), Sockets: doors.Folder, Say: spec.Say}
+	spec.DockerSocket = false // the step creates nothing on the host's engine
+	if spec.CgroupParent, err = engines.Attach(ctx, e, use); err != nil {
+		return because(ci.ReasonInfra, err)
+	}
+	return nil
 }

@@ -10,8 +10,9 @@ import (
 // blameEngine says of an outcome what the Docker engine has to do with it: a command whose
 // `docker build` was cut ends with a code of its own, which says nothing of the step.
 func (w *worker) blameEngine(ctx context.Context, o *Outcome) {
-	doors := w.sup.deps.Doors
-	if o.Reason != ci.ReasonExitCode || dockerMode(&w.entry.Assignment) != ci.DockerHost || doors == nil {
+	a, doors := &w.entry.Assignment, w.sup.deps.Doors
+	engines := w.engines(a)
+	if o.Reason != ci.ReasonExitCode || !a.UsesHostEngine() && engines == nil || doors == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, doorsWait)
@@ -20,8 +21,9 @@ func (w *worker) blameEngine(ctx context.Context, o *Outcome) {
 	if err != nil {
 		w.rlog.Info("nobody knows whether a step has lost its Docker engine; its exit code counts", "error", err)
 	}
-	if lost {
+	if lost || engines != nil && engines.Lost(ctx, a) {
 		*o = Outcome{State: ci.AttemptLost, Reason: ci.ReasonDockerRestarted, Message: fmt.Sprintf(
-			"the Docker engine was restarted, or did not answer, while the step used it (docker: host); the step then ended with exit code %d", o.ExitCode)}
+			"the Docker engine was restarted, or did not answer, while the step used it (docker: %s); the step then ended with exit code %d",
+			dockerMode(a), o.ExitCode)}
 	}
 }

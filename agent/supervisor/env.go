@@ -74,8 +74,11 @@ func fleetEnv(in envInput) map[string]string {
 	if in.RunState != "" {
 		env["RUN_STATE"] = string(in.RunState)
 	}
-	if in.Step.Docker.Reaches() {
+	if in.Step.Docker.Reaches() || in.Step.Docker == ci.DockerPrivate {
 		env["COMPOSE_PROJECT_NAME"] = composeProject(in.Step.ID, in.Workspace.Dir)
+	}
+	if in.Step.Docker == ci.DockerPrivate {
+		env["TESTCONTAINERS_HOST_OVERRIDE"] = "localhost" // in a container, it would try the bridge's gateway
 	}
 	if in.Workspace.Mirror != "" {
 		// Mirror and workspace may belong to another user than the image's.

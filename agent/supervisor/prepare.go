@@ -184,6 +184,9 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 	if spec.Services, err = servicesOf(&a.Step, creds); err != nil {
 		return err
 	}
+	if err := w.attachEngine(ctx, e, doors, &spec); err != nil {
+		return err
+	}
 	if w.leased() {
 		spec.Lease = w.leaseDir()
 		if err := os.MkdirAll(spec.Lease, 0o755); err != nil {
@@ -215,6 +218,9 @@ func (w *worker) open(ctx context.Context, e *Entry) (Opened, error) {
 	want := Entrance{
 		Executor: executorOf(step), Path: w.path, Token: e.Token, ReportDir: w.reportDir(),
 		Docker: dockerMode(&e.Assignment) == ci.DockerHost,
+	}
+	if w.engines(&e.Assignment) != nil {
+		want.Private = &PrivateSocket{Caches: e.Caches}
 	}
 	if reachesS3(step) {
 		want.S3 = e.S3

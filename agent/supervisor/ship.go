@@ -187,6 +187,9 @@ func (w *worker) removeOnce(ctx context.Context, left *Entry) error {
 		// What a process has made through its socket is the engine's.
 		err = errors.Join(err, w.removeFrom(ctx, ci.ExecutorDocker, runtime.Handle{Attempt: w.id, DockerSocket: true}))
 	}
+	if engines := w.engines(&left.Assignment); engines != nil && err == nil {
+		err = engines.Detach(ctx, &left.Assignment)
+	}
 	failpoint.Hit("after remove")
 	return err
 }

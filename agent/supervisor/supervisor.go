@@ -178,6 +178,7 @@ func (s *Supervisor) take(a Assignment) {
 		return // not accepted, it goes to another agent
 	default:
 		s.taken++
+		s.deps.chooseEngine(&a)
 		w = newWorker(s, Entry{Assignment: a, BootID: s.deps.BootID})
 		w.forgotten = a.State >= ci.AttemptAccepted || s.undone.has(a.Attempt)
 		s.workers[a.Attempt] = w

@@ -11,10 +11,11 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/dev"
 )
 
-// maybeStepInit takes over when the agent has started this binary as the init of a step, or as a builder.
+// maybeStepInit takes over when the agent has started this binary as the init of a step, a builder or an engine's keeper.
 func maybeStepInit() {
 	stepinit.MaybeMain()
 	builder.MaybeMain()
+	agentd.MaybeKeepEngine()
 }
 
 func newServerCommands(env *cli.Env) serverCommands {

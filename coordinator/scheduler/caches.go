@@ -25,6 +25,7 @@ type cacheName struct {
 	workflow, step string // as far as the cache's scope includes them
 	key            string
 	prefix         bool // key is a restore prefix
+	engine         bool // the layer cache of a private engine; key is the run of a fork
 }
 
 // cacheIndex lists the agents on which steps with a cache have passed, the latest first. It is
@@ -44,6 +45,13 @@ func cachesOf(r *ci.Run, step *ci.Step, a *ci.Attempt) []cacheUse {
 		return nil // the step has no preference
 	}
 	var uses []cacheUse
+	if step.Docker == ci.DockerPrivate || step.Build != nil {
+		name := cacheName{tenant: r.Tenant, trust: r.Trust, engine: true}
+		if r.Trust == ci.TrustUntrusted {
+			name.key = string(r.ID)
+		}
+		uses = append(uses, cacheUse{name: name})
+	}
 	for _, c := range specs {
 		use := cacheUse{name: cacheName{tenant: r.Tenant, trust: a.Trust, key: c.Key}}
 		if a.Trust == ci.TrustUntrusted {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -137,14 +138,22 @@ func (h *Host) barred(n *Need) (WhyNot, bool) {
 	if e := h.excludedBy(n); e != nil {
 		return excluded(e, h.Pool.Name), true
 	}
+	hint := ""
+	if n.Docker && n.Executor == ci.ExecutorDocker {
+		hint = "; " + ci.PrivateEngineHint
+	}
+	problem := h.Agent.Tags[ci.TagPrivateEngines]
 	switch c := h.lacks(n); {
 	case n.Host && n.Untrusted:
-		return WhyNot{Code: ci.WaitHostAccess, Message: "the step needs host access, which pull requests from forks never have"}, true
+		return WhyNot{Code: ci.WaitHostAccess, Message: "the step needs host access, which pull requests from forks never have" + hint}, true
 	case n.Host && h.restricts(n):
 		return WhyNot{
-			Code: ci.WaitHostAccess, Message: fmt.Sprintf("the step needs host access, which tenant %s has only in its own pools", n.Tenant),
-			Detail: fmt.Sprintf("join an agent to a pool of the tenant, or ask an administrator to run `slipway tenant grant %s host_access`", n.Tenant),
+			Code:    ci.WaitHostAccess,
+			Message: fmt.Sprintf("the step needs host access, which tenant %s has only in its own pools", n.Tenant) + hint,
+			Detail:  fmt.Sprintf("join an agent to a pool of the tenant, or ask an administrator to run `slipway tenant grant %s host_access`", n.Tenant),
 		}, true
+	case c == ci.CapPrivateEngine && problem != "":
+		return noPrivateEngine(h.Agent.Name, problem), true
 	case c != "":
 		return WhyNot{
 			Code: ci.WaitUpgrade, Message: fmt.Sprintf("no matching agent supports %s: upgrade the agents with `slipway agent upgrade`", c),
@@ -152,4 +161,18 @@ func (h *Host) barred(n *Need) (WhyNot, bool) {
 		}, true
 	}
 	return WhyNot{}, false
+}
+
+// noPrivateEngine explains an agent's ci.TagPrivateEngines.
+func noPrivateEngine(agent, problem string) WhyNot {
+	why := WhyNot{
+		Code:    ci.WaitNoAgent,
+		Message: fmt.Sprintf("the step needs a private Docker engine, and agent %s %s", agent, strings.ReplaceAll(problem, "-", " ")),
+		Detail:  "run `slipway doctor` on that host for the remedy",
+	}
+	if problem == "off" {
+		why.Message = fmt.Sprintf("the step needs a private Docker engine, and agent %s has them turned off", agent)
+		why.Detail = "remove `private_engines: false` from its agent.yaml, or --no-private-engines from `slipway dev`"
+	}
+	return why
 }

@@ -32,6 +32,8 @@ type Need struct {
 	// Restricted says that the tenant has host access in its own pools only. It
 	// can change while the step waits.
 	Restricted bool
+	// Build marks a build step, which needs a private engine or host access.
+	Build bool
 	// Environment is set for a step that runs in one.
 	Environment string
 }
@@ -40,7 +42,7 @@ type Need struct {
 func (n Need) class() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s|%v|%s|%d|%d|%d", n.Executor, n.Docker, n.Queue, n.Resources.MilliCPU, n.Resources.Memory, n.Resources.Disk)
-	fmt.Fprintf(&b, "|%v|%v|%v|%s", n.Requires, n.Host, n.Untrusted, n.Environment)
+	fmt.Fprintf(&b, "|%v|%v|%v|%v|%s", n.Requires, n.Host, n.Build, n.Untrusted, n.Environment)
 	for _, k := range slices.Sorted(maps.Keys(n.Tags)) {
 		fmt.Fprintf(&b, "|%q=%q", k, n.Tags[k])
 	}
@@ -58,8 +60,8 @@ type WhyNot struct {
 }
 
 // Place returns the agent that takes a step with this need; false when none does.
-// Of those that can, it prefers one not to be avoided, then one with the step's caches,
-// then the warm one, then the one with the most free slots and memory.
+// Of those that can, it prefers one not to be avoided, then for a build one with private engines,
+// then one with the step's caches and engine, then the warm one, then the one with the most free slots and memory.
 func Place(n Need, f *Fleet) (agent ci.AgentID, ok bool) { return f.place(&n, f.hosts) }
 
 // place is Place among some of the fleet's hosts.
@@ -88,6 +90,9 @@ func (f *Fleet) open(n *Need, h *Host) bool {
 func better(n *Need, a, b *Host) bool {
 	if x, y := slices.Contains(n.Avoid, a.Agent.ID), slices.Contains(n.Avoid, b.Agent.ID); x != y {
 		return y
+	}
+	if n.Build && a.privateEngines() != b.privateEngines() {
+		return a.privateEngines()
 	}
 	if x, y := n.Cached[a.Agent.ID], n.Cached[b.Agent.ID]; x != y {
 		return x > y
@@ -122,7 +127,14 @@ func (h *Host) lacks(n *Need) ci.Capability {
 	if h.restricts(n) && !slices.Contains(h.Agent.Capabilities, ci.CapRestricted) {
 		return ci.CapRestricted
 	}
+	if n.Build && h.restricts(n) && !h.privateEngines() {
+		return ci.CapPrivateEngine
+	}
 	return ""
+}
+
+func (h *Host) privateEngines() bool {
+	return slices.Contains(h.Agent.Capabilities, ci.CapPrivateEngine)
 }
 
 // misses says what keeps the agent from ever running the step.

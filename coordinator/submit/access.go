@@ -22,17 +22,18 @@ func checkHostAccess(v *state.View, req Request, t *ci.Tenant) error {
 		if !s.NeedsHost() || leftOut || s.If != "" {
 			continue
 		}
-		need := "runs as a process on the host"
+		need, hint := "runs as a process on the host", ""
 		if s.Docker.Reaches() {
-			need = fmt.Sprintf("has docker: %s, which gives it the host", s.Docker)
+			need, hint = fmt.Sprintf("has docker: %s, which gives it the host", s.Docker), "; "+ci.PrivateEngineHint
 		}
 		if req.Trust == ci.TrustUntrusted {
 			return ci.FieldErrorf(ci.Forbidden, "workflow_yaml",
-				"cannot submit a run of %s: step %s (line %d) %s, and pull requests from forks have no host access", req.Workflow.Name, s.ID, s.Line, need)
+				"cannot submit a run of %s: step %s (line %d) %s, and pull requests from forks have no host access%s",
+				req.Workflow.Name, s.ID, s.Line, need, hint)
 		}
 		return ci.FieldErrorf(ci.Forbidden, "workflow_yaml",
-			"cannot submit a run of %s: step %s (line %d) %s, and tenant %s has neither a pool of its own nor the grant %s",
-			req.Workflow.Name, s.ID, s.Line, need, t.ID, ci.GrantHostAccess)
+			"cannot submit a run of %s: step %s (line %d) %s, and tenant %s has neither a pool of its own nor the grant %s%s",
+			req.Workflow.Name, s.ID, s.Line, need, t.ID, ci.GrantHostAccess, hint)
 	}
 	return nil
 }

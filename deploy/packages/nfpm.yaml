@@ -16,15 +16,15 @@ homepage: https://github.com/slipway-ci/slipway
 license: Apache-2.0
 
 # The agent checks out with git. Its Docker engine is up to the host: docker.io,
-# docker-ce and others are all good.
+# docker-ce and others are all good. Private engines also need ip and iptables.
 depends: [git]
-recommends: [docker.io | docker-ce]
+recommends: [docker.io | docker-ce, iproute2, iptables]
 overrides:
   deb:
     depends: [git, ca-certificates, adduser]
   rpm:
     depends: [git, ca-certificates, shadow-utils]
-    recommends: [docker-ce]
+    recommends: [docker-ce, iproute, iptables]
 
 contents:
   - { src: bin/packages/slipway, dst: /usr/bin/slipway, file_info: { mode: 0755 } }

@@ -31,6 +31,9 @@ func (p *Proxy) patchContainer(ctx context.Context, o *object, version string) e
 			return err
 		}
 	}
+	if err := p.patchPorts(&host); err != nil {
+		return err
+	}
 	used := targets{}
 	named, nameless, err := p.patchBinds(&host, used)
 	if err == nil {
@@ -153,8 +156,8 @@ func (p *Proxy) patchBinds(host *object, used targets) (named []volume, nameless
 		used.add(folder)
 		switch {
 		case !strings.HasPrefix(target, "/"): // the engine will refuse it
-		case p.isSocket(source):
-			b = p.cfg.Socket + ":" + target
+		case path.IsAbs(source):
+			b = p.enginePath(source) + ":" + target
 		case volumeName.MatchString(source):
 			named = append(named, volume{source, driver})
 		}
@@ -216,8 +219,8 @@ func (p *Proxy) patchMount(m *object, used targets) error {
 		return err
 	}
 	used.add(target)
-	if kind == "bind" && p.isSocket(source) {
-		return m.setAny("Source", p.cfg.Socket)
+	if mapped := p.enginePath(source); kind == "bind" && mapped != source {
+		return m.setAny("Source", mapped)
 	}
 	return p.labelVolume(m)
 }

@@ -38,6 +38,8 @@ type Config struct {
 	// mounts /var/run/docker.sock gets it instead; empty leaves such mounts alone.
 	Socket string
 	Log    *slog.Logger // default: nothing is logged
+	// Private is set if Host is a private engine.
+	Private *Private
 }
 
 // Proxy passes the requests of one step to the engine.
@@ -87,13 +89,20 @@ func New(cfg Config) (*Proxy, error) {
 	p.relay = &httputil.ReverseProxy{
 		Rewrite:        toEngine,
 		Transport:      p.engine,
-		ModifyResponse: func(res *http.Response) error { return errors.Join(hideHosted(res), p.noteLoaded(res)) },
+		ModifyResponse: p.modifyResponse,
 		FlushInterval:  -1, // progress, logs and events are read as they happen
 		BufferPool:     &buffers{},
 		ErrorHandler:   p.failed,
 		ErrorLog:       slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
 	}
 	return p, nil
+}
+
+func (p *Proxy) modifyResponse(res *http.Response) error {
+	if p.cfg.Private != nil {
+		return p.syncPorts(res) // the tenant controls the engine, so its answers are never buffered
+	}
+	return errors.Join(hideHosted(res), p.noteLoaded(res))
 }
 
 // Serve answers on l until ctx ends, then closes it and cuts what still streams.
@@ -146,11 +155,13 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	// An engine may answer while it still reads, and so may we.
 	_ = http.NewResponseController(w).EnableFullDuplex() // HTTP/1.0 has none
-	if err := p.guardHosted(r); err != nil {
-		p.refuse(w, r, err)
-		return
+	if p.cfg.Private == nil {                            // a private engine has neither hosted services nor the host's images
+		if err := p.guardHosted(r); err != nil {
+			p.refuse(w, r, err)
+			return
+		}
+		p.noteNamed(r)
 	}
-	p.noteNamed(r)
 	path := r.URL.Path
 	create, update := createPath.FindStringSubmatch(path), updatePath.FindStringSubmatch(path)
 	var err error
@@ -191,6 +202,10 @@ func toEngine(pr *httputil.ProxyRequest) {
 func (p *Proxy) failed(w http.ResponseWriter, r *http.Request, err error) {
 	if r.Context().Err() != nil {
 		return // the client has gone
+	}
+	if _, ok := asAnswered(err); ok {
+		p.refuse(w, r, err)
+		return
 	}
 	p.refuse(w, r, ci.Errorf(ci.Unavailable, "slipway: cannot reach the Docker engine at %s: %w", p.address, err))
 }

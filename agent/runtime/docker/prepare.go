@@ -300,6 +300,7 @@ func (r *Runtime) container(s runtime.Spec, img found, gateway, sandbox string) 
 			host.NetworkMode = container.NetworkMode(attemptNetwork(s.Attempt))
 		}
 	}
+	host.CgroupParent = s.CgroupParent
 	if s.DockerSocket {
 		host.CgroupParent = r.CgroupParent(s.Attempt)
 	}

@@ -4,7 +4,7 @@
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive AWS_DEFAULT_REGION=${region}
 
-until apt-get update -q && apt-get install -y -q amazon-ecr-credential-helper awscli curl docker.io; do sleep 10; done
+until apt-get update -q && apt-get install -y -q amazon-ecr-credential-helper awscli curl docker.io iproute2 iptables; do sleep 10; done
 until aws s3 cp "s3://${bucket}/${package}" /tmp/slipway.deb; do sleep 10; done
 until apt-get install -y -q /tmp/slipway.deb; do sleep 10; done
 

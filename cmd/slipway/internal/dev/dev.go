@@ -36,6 +36,7 @@ type options struct {
 	data      string
 	listen    string
 	noDocker  bool
+	noEngines bool
 	open      bool
 	example   bool
 	verbose   bool
@@ -98,6 +99,7 @@ survive even kill -9 of the fleet. It exits when it has no steps and no fleet.`,
 	f.StringVar(&o.data, "data", "", "keep the fleet's data in `DIR` (default $XDG_STATE_HOME/slipway/dev)")
 	f.StringVar(&o.listen, "listen", "127.0.0.1:7070", "serve the API on this loopback `HOST:PORT`; port 0 selects a free port")
 	f.BoolVar(&o.noDocker, "no-docker", false, "run steps only as processes, even if Docker is available")
+	f.BoolVar(&o.noEngines, "no-private-engines", false, "start no private Docker engines: build steps use the host's engine and its images")
 	f.StringVar(&o.s3, "s3-endpoint", "", "use the S3 service at `URL` instead of the embedded one, with credentials and region from the standard AWS variables and files")
 	f.StringVar(&o.bucket, "s3-bucket", Bucket, "use this existing `BUCKET` of --s3-endpoint")
 	f.StringVar(&o.reclaim, "reclaim", "pulled", "`POLICY` for deleting Docker data when the disk fills up: pulled (images the fleet pulled), used (also images that steps used, dangling images and the build cache) or all (everything no container uses)")

@@ -199,12 +199,13 @@ func (f *devFleet) runAgent(ctx, fleet context.Context) error {
 		Dir: f.data.path("agent"), Name: name,
 		Executors: executors, StepEnv: stepEnv(), Bucket: f.bucket(endpoint), Slots: devSlots,
 		GossipBind: "127.0.0.1:0", GossipKey: f.data.secret.GossipKey, Seeds: func() []string { return []string{lead.Gossip} },
-		Proxy:           proxy.Settings{AllowExternal: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}},
-		Reclaim:         f.opt.reclaim,
-		ContainServices: true,
-		NoStop:          "it is a part of `slipway dev`; press Ctrl-C there, or send SIGTERM to let its steps run on",
-		CancelOnStop:    func() bool { return !cli.Terminated(fleet) },
-		Ready:           f.host.tell,
+		Proxy:            proxy.Settings{AllowExternal: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}},
+		Reclaim:          f.opt.reclaim,
+		ContainServices:  true,
+		NoPrivateEngines: f.opt.noEngines,
+		NoStop:           "it is a part of `slipway dev`; press Ctrl-C there, or send SIGTERM to let its steps run on",
+		CancelOnStop:     func() bool { return !cli.Terminated(fleet) },
+		Ready:            f.host.tell,
 	}, identity, f.log.With("part", "agent")))
 }
 

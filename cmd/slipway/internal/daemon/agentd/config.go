@@ -36,7 +36,7 @@ func agentData() string {
 // Load reads the settings of an agent: those of file, else of agent.yaml in
 // the data folder, where that is there.
 func Load(file, data string, set []string) (*Settings, error) {
-	s := &Settings{WarmNetworks: 8, LogLimit: agentLimit, LogLevel: "info", LogFormat: "text"}
+	s := &Settings{WarmNetworks: 8, PrivateEngines: true, LogLimit: agentLimit, LogLevel: "info", LogFormat: "text"}
 	from := settings.Source{File: file, Env: os.Environ(), Set: set}
 	if file == "" {
 		dir := data
@@ -120,6 +120,7 @@ func (s *Settings) Config() (agent.Config, error) {
 			MinFree: int64(s.Disk.MinFree), Roomy: int64(s.Disk.Roomy), Fresh: s.Disk.Fresh, Caps: caps,
 		},
 		Reclaim: s.Reclaim, WarmNetworks: warm, LogLimit: int64(s.LogLimit), LogSpool: int64(s.LogSpool), UploadDeadline: s.UploadDeadline, DockerHost: s.DockerHost,
+		NoPrivateEngines: !s.PrivateEngines, PrivateEngineIdle: s.PrivateEngineIdle,
 		GossipBind: s.Gossip.Listen, GossipAdvertise: s.Gossip.Advertise, Proxy: proxy,
 		Coordinators: s.Coordinators, Seeds: func() []string { return s.Seeds },
 	}, nil

@@ -102,6 +102,12 @@ type Settings struct {
 	// Default: `DOCKER_HOST`, or the standard socket
 	// Example: unix:///var/run/docker.sock
 	DockerHost string `key:"docker_host"`
+	// Start a Docker engine per tenant for `docker: private` and `build` steps. See docs/operate/private-engines.md.
+	// Default: `true`
+	PrivateEngines bool `key:"private_engines"`
+	// How long a private engine keeps running after its last step. Its images and build cache stay.
+	// Default: `10m`
+	PrivateEngineIdle time.Duration `key:"private_engine_idle"`
 	// Directory for sockets and the secrets of running steps. Its path must be short, and it should be in memory.
 	// See docs/security/build-hosts.md#where-plaintext-exists.
 	// Default: `/run/slipway` as root, otherwise `$XDG_RUNTIME_DIR/slipway`

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -94,7 +95,10 @@ func doctorAgent(ctx context.Context, data string) ([]doctor.Finding, error) {
 		if data != "" {
 			return nil, ci.Errorf(ci.NotFound, "there is no agent in %s: slipway agent join creates one", data)
 		}
-		return []doctor.Finding{doctor.Git(ctx), doctor.Docker(ctx, "", false), doctor.Init(), doctor.Disk("slipway dev", filepath.Join(localfile.XDG("XDG_STATE_HOME", ".local/state"), "slipway", "dev"))}, nil
+		dir := filepath.Join(localfile.XDG("XDG_STATE_HOME", ".local/state"), "slipway", "dev")
+		return []doctor.Finding{
+			doctor.Git(ctx), doctor.Docker(ctx, "", false), doctor.Init(), privateEngines(true, dir, ""), doctor.Disk("slipway dev", dir),
+		}, nil
 	}
 	if err != nil {
 		return nil, err
@@ -102,7 +106,7 @@ func doctorAgent(ctx context.Context, data string) ([]doctor.Finding, error) {
 	containers := len(s.Executors) == 0 || slices.Contains(s.Executors, ci.ExecutorDocker)
 	found := []doctor.Finding{doctor.Git(ctx), doctor.Docker(ctx, s.DockerHost, containers), doctor.Disk("the agent", s.DataDir)}
 	if containers {
-		found = append(found, doctor.Init())
+		found = append(found, doctor.Init(), privateEngines(s.PrivateEngines, s.DataDir, s.DockerHost))
 	}
 	identity, err := pki.NewSource(kit.Bundle)
 	if err != nil {
@@ -113,6 +117,19 @@ func doctorAgent(ctx context.Context, data string) ([]doctor.Finding, error) {
 		found = append(found, doctor.Coordinator(ctx, at.Address, identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP))...)
 	}
 	return append(found, checkBucket(ctx, s.DataDir, kit)), nil
+}
+
+// privateEngines is at most a warning: tenants with host access can build without them.
+func privateEngines(enabled bool, dir, dockerHost string) doctor.Finding {
+	f := doctor.Finding{Check: "private engines", State: doctor.OK, Found: "this host can start them"}
+	switch problem, remedy := agent.CheckPrivateEngines(dir, dockerHost); {
+	case !enabled:
+		f.Found = "turned off by private_engines: false"
+	case problem != "":
+		f.State, f.Do = doctor.Warn, remedy
+		f.Found = "no `docker: private` steps and no builds of restricted tenants: the agent " + strings.ReplaceAll(problem, "-", " ")
+	}
+	return f
 }
 
 // checkBucket uses the same credentials as the agent.

@@ -1,0 +1,174 @@
+package engines
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// The types in this file pass between an agent and a keeper, which may be of an older version.
+// Fields may only be added.
+
+// launchConfig is what a keeper reads from its standard input.
+type launchConfig struct {
+	Paths   paths
+	Slot    int           // the range of IDs that owns the data
+	Idle    time.Duration // without attempts, after which the engine stops
+	Discard bool          // the data is deleted when the engine stops
+
+	CgroupDriver, CgroupOwner string
+
+	HostSocket string // of the host's engine
+	Uplink     Uplink
+	Settings   settings
+}
+
+// Uplink is a container on the host's engine whose network carries a private engine's traffic.
+type Uplink struct {
+	ID      string
+	PID     int
+	Gateway netip.Addr // the host's address on that network
+}
+
+// Attempt is what an engine needs to know about a step that uses it.
+type Attempt struct {
+	ID        ci.AttemptID
+	Resources ci.Resources
+	// Label, as KEY=VALUE, marks what the attempt creates in the engine.
+	Label string
+	// Container is the name of the step's container on the host's engine; empty for a process.
+	Container string
+	Mounts    []Mount
+	// Sockets is the directory with the step's Docker socket.
+	Sockets string
+	// Registry is the address of the agent's registry endpoint; empty if it has none.
+	Registry string
+}
+
+// Mount shows a directory of the host, writable, in an engine.
+type Mount struct {
+	Source string
+	// Target is the same as Source, or lies below an earlier mount of the attempt.
+	Target string
+}
+
+// status is a keeper's answer to GET /status.
+type status struct {
+	Attempts  []ci.AttemptID
+	IdleSince time.Time
+}
+
+// paths locates an engine's files.
+type paths struct {
+	ID  string // unique on the host
+	Dir string // on disk
+	Run string // in memory, for sockets; the engine never sees it
+}
+
+func (p paths) data() string    { return filepath.Join(p.Dir, "data") }
+func (p paths) record() string  { return filepath.Join(p.Dir, "engine.json") }
+func (p paths) lock() string    { return filepath.Join(p.Dir, "lock") }
+func (p paths) log() string     { return filepath.Join(p.Dir, "log") }
+func (p paths) control() string { return filepath.Join(p.Run, "ctl.sock") }
+func (p paths) docker() string  { return filepath.Join(p.Run, "d.sock") }
+
+// link leads to the engine's socket while this run of the engine knows the attempt. After a
+// restart, the attempt cannot use an engine that lacks its mounts and limits.
+func (p paths) link(id ci.AttemptID) string {
+	return filepath.Join(p.Run, short(string(id))+linkSuffix)
+}
+
+// claim is the file by which an agent remembers that an attempt uses the engine.
+func (p paths) claim(id ci.AttemptID) string { return filepath.Join(p.Run, claimPrefix+string(id)) }
+
+const (
+	linkSuffix  = ".l"
+	claimPrefix = "attempt-"
+)
+
+// short returns 8 hexadecimal digits, because a socket's path has at most 108 bytes.
+func short(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:4])
+}
+
+// shareName is the control group of an attempt's containers inside the engine.
+func shareName(id ci.AttemptID) string { return "step_" + string(id) }
+
+// maxAnswer bounds what is read from a socket. A tenant controls what its engine answers.
+const maxAnswer = 16 << 20
+
+// errUnreachable marks a call that got no answer.
+var errUnreachable = errors.New("no answer")
+
+// refusal is an answer with an error status.
+type refusal struct {
+	status int
+	text   string
+}
+
+func (r *refusal) Error() string { return r.text }
+
+func hasStatus(err error, status int) bool {
+	var r *refusal
+	return errors.As(err, &r) && r.status == status
+}
+
+// call makes one JSON request to a keeper or a Docker engine. In and out may be nil.
+func call(ctx context.Context, socket, method, path string, in, out any) error {
+	var body []byte
+	if in != nil {
+		var err error
+		if body, err = json.Marshal(in); err != nil {
+			return err
+		}
+	}
+	req, err := http.NewRequestWithContext(ctx, method, "http://engine"+path, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	transport := &http.Transport{
+		DisableKeepAlives: true, DisableCompression: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", socket)
+		},
+	}
+	res, err := transport.RoundTrip(req)
+	if err != nil {
+		return fmt.Errorf("%w: %w", errUnreachable, err)
+	}
+	defer res.Body.Close()
+	if res.StatusCode/100 != 2 {
+		text, _ := io.ReadAll(io.LimitReader(res.Body, 4<<10)) // the status says enough without it
+		return &refusal{res.StatusCode, strings.TrimSpace(string(text))}
+	}
+	if out == nil {
+		return nil
+	}
+	return json.NewDecoder(io.LimitReader(res.Body, maxAnswer)).Decode(out)
+}
+
+// pause waits for d, and reports false if ctx ends first.
+func pause(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,188 @@
+package engines
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+const (
+	// rootDir is where each keeper mounts its engine's root, in a mount namespace of its own.
+	rootDir = hostDir + "/root"
+	dataDir = "/var/lib/docker"
+
+	readOnlyAttr = unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NODEV | unix.MOUNT_ATTR_NOSUID
+	// searchPath is where the engine and its keeper look for programs.
+	searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+)
+
+// programDirs are what an engine sees of the host, read-only.
+var programDirs = []string{
+	"/bin", "/sbin", "/lib", "/lib64", "/usr/bin", "/usr/sbin", "/usr/lib", "/usr/lib64", "/usr/libexec",
+	"/usr/local/bin", "/usr/local/sbin", "/usr/local/lib", "/usr/local/libexec", "/etc/alternatives",
+}
+
+// publicFiles are copied from the host.
+var publicFiles = []string{"/etc/ld.so.cache", "/etc/os-release", "/etc/protocols", "/etc/localtime"}
+
+// caBundles are the places of the system's CA certificates, as crypto/x509 knows them.
+var caBundles = []string{
+	"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem",
+}
+
+// buildRoot mounts the engine's root file system at rootDir. The engine does not run yet, so
+// paths below it are still safe to follow.
+func buildRoot(cfg launchConfig, root, mtu int) error {
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
+		return fmt.Errorf("cannot detach from the host's mounts: %w", err)
+	}
+	if err := os.MkdirAll(rootDir, 0o755); err != nil {
+		return err
+	}
+	if err := unix.Mount("engine", rootDir, "tmpfs", unix.MS_NODEV|unix.MS_NOSUID, "mode=755,size=1g"); err != nil {
+		return fmt.Errorf("cannot mount the root file system: %w", err)
+	}
+	files, err := etcFiles(cfg.Settings, mtu)
+	if err != nil {
+		return err
+	}
+	if err := populate(files, root); err != nil {
+		return fmt.Errorf("cannot fill the root file system: %w", err)
+	}
+	for _, dir := range programDirs {
+		if info, err := os.Lstat(dir); err != nil || !info.IsDir() {
+			continue
+		}
+		if err := bind(dir, dir, unix.MountAttr{Attr_set: readOnlyAttr}); err != nil {
+			return err
+		}
+	}
+	for _, name := range devices {
+		if err := bind("/dev/"+name, "/dev/"+name, unix.MountAttr{Attr_set: unix.MOUNT_ATTR_NOSUID}); err != nil {
+			return err
+		}
+	}
+	// BuildKit remounts its snapshots without flags, which fails if any are locked. Only the engine
+	// writes here, and it cannot create device nodes.
+	const restrictions = unix.MOUNT_ATTR_NODEV | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NOEXEC
+	if err := bind(cfg.Paths.data(), dataDir, unix.MountAttr{Attr_clr: restrictions}); err != nil {
+		return err
+	}
+	// Mounts that reach the engine by propagation have their flags locked by the kernel.
+	return unix.Mount("", rootDir, "", unix.MS_SHARED, "")
+}
+
+var devices = []string{"null", "zero", "full", "random", "urandom", "tty"}
+
+// etcFiles returns the engine's configuration by path. It takes no credentials from the host.
+func etcFiles(s settings, mtu int) (map[string][]byte, error) {
+	daemon, err := json.Marshal(s.daemonConfig(mtu))
+	if err != nil {
+		return nil, err
+	}
+	hosts, _ := os.ReadFile("/etc/hosts") // names of registries and mirrors may be there
+	resolver, _ := os.ReadFile("/etc/resolv.conf")
+	files := map[string][]byte{
+		"/etc/docker/daemon.json": daemon,
+		"/etc/passwd":             []byte("root:x:0:0:root:/root:/bin/sh\n"),
+		"/etc/group":              []byte("root:x:0:\n"),
+		"/etc/nsswitch.conf":      []byte("passwd: files\ngroup: files\nhosts: files dns\n"),
+		"/etc/hosts":              fmt.Appendf(nil, "127.0.0.1 localhost engine\n%s %s\n%s", uplinkAddr, ci.RegistryHost, hosts),
+		"/etc/resolv.conf":        resolvConf(resolver),
+	}
+	registryCAs, _ := filepath.Glob("/etc/docker/certs.d/*/*.crt") // client keys stay on the host
+	for _, path := range slices.Concat(publicFiles, registryCAs) {
+		if data, err := os.ReadFile(path); err == nil {
+			files[path] = data
+		}
+	}
+	for _, path := range caBundles {
+		if data, err := os.ReadFile(path); err == nil {
+			files[caBundles[0]] = data
+			break
+		}
+	}
+	return files, nil
+}
+
+// resolvConf keeps the host's search domains and options, and names the keeper as the only server.
+func resolvConf(host []byte) []byte {
+	text := fmt.Appendf(nil, "nameserver %s\n", uplinkAddr)
+	for line := range strings.Lines(string(host)) {
+		if f := strings.Fields(line); len(f) > 1 && slices.Contains([]string{"search", "domain", "options"}, f[0]) {
+			text = append(text, strings.Join(f, " ")+"\n"...)
+		}
+	}
+	return text
+}
+
+// populate creates the files, links and mount points of the root, and gives them to the engine.
+func populate(files map[string][]byte, owner int) error {
+	links := map[string]string{
+		"/var/run": "../run", "/dev/ptmx": "pts/ptmx", "/dev/fd": "/proc/self/fd", "/etc/mtab": "/proc/self/mounts",
+	}
+	dirs := []string{"/proc", "/sys", "/run", "/tmp", "/root", "/dev/pts", "/dev/shm", "/dev/mqueue", "/.host", dataDir}
+	for _, dir := range programDirs {
+		if target, err := os.Readlink(dir); err == nil {
+			links[dir] = target
+		} else {
+			dirs = append(dirs, dir)
+		}
+	}
+	for _, name := range devices {
+		files["/dev/"+name] = nil
+	}
+	var err error
+	for _, dir := range dirs {
+		err = errors.Join(err, os.MkdirAll(rootDir+dir, 0o755))
+	}
+	for path, data := range files {
+		err = errors.Join(err, os.MkdirAll(filepath.Dir(rootDir+path), 0o755), os.WriteFile(rootDir+path, data, 0o644))
+	}
+	for path, target := range links {
+		err = errors.Join(err, os.Symlink(target, rootDir+path))
+	}
+	return errors.Join(err, os.Chmod(rootDir+"/tmp", 0o777|fs.ModeSticky),
+		filepath.WalkDir(rootDir, func(path string, _ fs.DirEntry, err error) error {
+			return errors.Join(err, os.Lchown(path, owner, owner))
+		}))
+}
+
+// bind mounts a path of the host, without the mounts below it, into the root.
+func bind(source, target string, attr unix.MountAttr) error {
+	tree, err := cloneTree(source, attr)
+	if err != nil {
+		return err
+	}
+	defer tree.Close()
+	if err := unix.MoveMount(int(tree.Fd()), "", unix.AT_FDCWD, rootDir+target, unix.MOVE_MOUNT_F_EMPTY_PATH); err != nil {
+		return fmt.Errorf("cannot mount %s: %w", source, err)
+	}
+	return nil
+}
+
+// cloneTree returns a mount of source that is not attached anywhere yet.
+func cloneTree(source string, attr unix.MountAttr) (*os.File, error) {
+	fd, err := unix.OpenTree(unix.AT_FDCWD, source, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
+	if err != nil {
+		return nil, fmt.Errorf("cannot mount %s: %w", source, err)
+	}
+	tree := os.NewFile(uintptr(fd), source)
+	attr.Propagation = unix.MS_PRIVATE
+	if err := unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH, &attr); err != nil {
+		if attr.Attr_set&unix.MOUNT_ATTR_IDMAP != 0 {
+			err = fmt.Errorf("%w; its file system must support ID-mapped mounts, as ext4 and XFS do", err)
+		}
+		return nil, errors.Join(fmt.Errorf("cannot mount %s: %w", source, err), tree.Close())
+	}
+	return tree, nil
+}

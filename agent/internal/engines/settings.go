@@ -1,0 +1,147 @@
+package engines
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// settings is what a private engine inherits from the host's engine.
+type settings struct {
+	Mirrors  []string
+	Insecure []string
+	Bridge   string // the default bridge's address
+	Pools    []addressPool
+
+	HTTPProxy, HTTPSProxy, NoProxy string
+}
+
+type addressPool struct {
+	Base string `json:"base"`
+	Size int    `json:"size"`
+}
+
+// hostInfo is the part of the host engine's answer to GET /info that matters here.
+type hostInfo struct {
+	HTTPProxy, HTTPSProxy, NoProxy string
+
+	DefaultAddressPools []addressPool
+	RegistryConfig      struct {
+		Mirrors               []string
+		InsecureRegistryCIDRs []string
+		IndexConfigs          map[string]struct{ Secure bool }
+	}
+}
+
+func readSettings(ctx context.Context, hostSocket string, stepEnv map[string]string) (settings, error) {
+	var info hostInfo
+	if err := call(ctx, hostSocket, http.MethodGet, "/info", nil, &info); err != nil {
+		return settings{}, fmt.Errorf("cannot read the settings of the host's engine: %w", err)
+	}
+	s := inherit(info, stepEnv)
+	// The API does not report this setting, with which operators avoid a range of their network.
+	var file struct{ Bip string }
+	if text, err := os.ReadFile("/etc/docker/daemon.json"); err == nil && json.Unmarshal(text, &file) == nil {
+		s.Bridge = file.Bip
+	}
+	return s, nil
+}
+
+// inherit derives a private engine's settings. A tenant can read them, so the host's credentials
+// are left out. Proxy variables that all steps get take precedence, and keep theirs.
+func inherit(info hostInfo, stepEnv map[string]string) settings {
+	variable := func(name string) string { return cmp.Or(stepEnv[name], stepEnv[strings.ToLower(name)]) }
+	s := settings{
+		Pools: info.DefaultAddressPools, Insecure: slices.Clone(info.RegistryConfig.InsecureRegistryCIDRs),
+		HTTPProxy:  cmp.Or(variable("HTTP_PROXY"), withoutLogin(info.HTTPProxy)),
+		HTTPSProxy: cmp.Or(variable("HTTPS_PROXY"), withoutLogin(info.HTTPSProxy)),
+		NoProxy:    cmp.Or(variable("NO_PROXY"), info.NoProxy),
+	}
+	for _, mirror := range info.RegistryConfig.Mirrors {
+		s.Mirrors = append(s.Mirrors, withoutLogin(mirror))
+	}
+	for name, index := range info.RegistryConfig.IndexConfigs {
+		if !index.Secure {
+			s.Insecure = append(s.Insecure, name)
+		}
+	}
+	slices.Sort(s.Insecure)
+	return s
+}
+
+// withoutLogin removes USER:PASSWORD@ from a URL, whose scheme may be missing.
+func withoutLogin(address string) string {
+	at := strings.LastIndex(address, "@")
+	if at < 0 {
+		return address
+	}
+	if scheme, _, ok := strings.Cut(address[:at], "://"); ok {
+		return scheme + "://" + address[at+1:]
+	}
+	return address[at+1:]
+}
+
+// daemonConfig is the content of the engine's daemon.json.
+func (s settings) daemonConfig(mtu int) map[string]any {
+	config := map[string]any{
+		"storage-driver": "overlay2", // never vfs, which copies every layer
+		"exec-opts":      []string{"native.cgroupdriver=cgroupfs"},
+		"mtu":            mtu,
+		"log-level":      "warn",
+		"log-opts":       map[string]string{"max-size": "10m", "max-file": "2"},
+		"builder":        map[string]any{"gc": map[string]any{"enabled": true}},
+		// BuildKit uses plain HTTP only if the entry has the scheme.
+		"insecure-registries": append([]string{"http://" + ci.RegistryHost}, s.Insecure...),
+	}
+	if len(s.Mirrors) > 0 {
+		config["registry-mirrors"] = s.Mirrors
+	}
+	if len(s.Pools) > 0 {
+		config["default-address-pools"] = s.Pools
+	}
+	if s.Bridge != "" {
+		config["bip"] = s.Bridge
+	}
+	return config
+}
+
+// environment returns the proxy variables of dockerd.
+func (s settings) environment() []string {
+	if s.HTTPProxy == "" && s.HTTPSProxy == "" {
+		return nil
+	}
+	direct := strings.TrimPrefix(s.NoProxy+","+ci.RegistryHost, ",")
+	return []string{"HTTP_PROXY=" + s.HTTPProxy, "HTTPS_PROXY=" + s.HTTPSProxy, "NO_PROXY=" + direct}
+}
+
+// loopback returns the addresses of the mirrors and proxies that listen on the host's loopback.
+func (s settings) loopback() (addrs []string) {
+	for _, address := range append([]string{s.HTTPProxy, s.HTTPSProxy}, s.Mirrors...) {
+		if !strings.Contains(address, "://") {
+			address = "http://" + address
+		}
+		u, err := url.Parse(address)
+		if err != nil {
+			continue
+		}
+		ip, _ := netip.ParseAddr(u.Hostname())
+		if u.Hostname() == "localhost" {
+			ip = localhost
+		}
+		if port := cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme]); ip.IsLoopback() && port != "" {
+			addrs = append(addrs, net.JoinHostPort(ip.String(), port))
+		}
+	}
+	slices.Sort(addrs)
+	return slices.Compact(addrs)
+}

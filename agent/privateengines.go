@@ -1,0 +1,186 @@
+package agent
+
+import (
+	"context"
+	"io"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/slipway-ci/slipway/agent/disk"
+	"github.com/slipway-ci/slipway/agent/gateway"
+	"github.com/slipway-ci/slipway/agent/gateway/dockerproxy"
+	"github.com/slipway-ci/slipway/agent/internal/engines"
+	"github.com/slipway-ci/slipway/agent/runtime/docker"
+	"github.com/slipway-ci/slipway/agent/supervisor"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// engineSweepWait bounds one sweep of the private engines.
+const engineSweepWait = 5 * time.Minute
+
+// RunEngineKeeper is the process that Config.EngineKeeper starts for each private engine. It
+// takes the process's standard input and output, and returns when the engine has stopped.
+func RunEngineKeeper(ctx context.Context, in io.Reader, out io.WriteCloser) error {
+	return engines.RunKeeper(ctx, in, out)
+}
+
+// CheckPrivateEngines returns what this host lacks for private engines, such as needs-root, and
+// the remedy. Both are empty if it lacks nothing.
+func CheckPrivateEngines(dir, dockerHost string) (problem, remedy string) {
+	if p := engines.Check(dir, engines.HostSocket(dockerHost)); p != nil {
+		return p.Code, p.Remedy
+	}
+	return "", ""
+}
+
+// privateEngines is supervisor.Engines and disk.Owner. It exists also while private engines are
+// turned off, to clean up after earlier ones.
+type privateEngines struct {
+	manager  *engines.Manager
+	problem  string // why new attempts get no engine, or ""
+	registry string // the address of the agent's registry endpoint
+}
+
+// newPrivateEngines returns nil for an agent without a Docker engine.
+func (a *agent) newPrivateEngines() *privateEngines {
+	cfg, host := a.cfg, a.runtimes.engine
+	if host == nil {
+		return nil
+	}
+	p := &privateEngines{manager: engines.New(engines.Config{
+		Dir: filepath.Join(cfg.Dir, "engines"), RuntimeDir: cfg.RuntimeDir, Command: cfg.EngineKeeper,
+		HostSocket: engines.HostSocket(cfg.DockerHost), CgroupDriver: a.runtimes.info.Driver, Uplinks: host,
+		StepEnv: cfg.StepEnv, Idle: cfg.PrivateEngineIdle, MaxIdle: cfg.Slots, Log: cfg.Log,
+	})}
+	if a.registry != nil {
+		p.registry = a.registry.Addr()
+	}
+	var remedy string
+	switch p.problem, remedy = CheckPrivateEngines(cfg.Dir, cfg.DockerHost); {
+	case cfg.NoPrivateEngines || cfg.EngineKeeper == nil:
+		p.problem = "off"
+		return p
+	case p.problem != "":
+	case host.CgroupParent("probe") == "":
+		p.problem, remedy = "needs-cgroups", "the agent must be able to create control groups below /sys/fs/cgroup"
+	default:
+		return p
+	}
+	cfg.Log.Info("this agent cannot start private Docker engines", "problem", p.problem, "remedy", remedy)
+	return p
+}
+
+// declare adds the capability, or the tag that explains its absence.
+func (p *privateEngines) declare(a *ci.Agent) {
+	switch {
+	case p == nil:
+	case p.problem == "":
+		a.Capabilities = append(a.Capabilities, ci.CapPrivateEngine)
+	default:
+		a.Tags[ci.TagPrivateEngines] = p.problem
+	}
+}
+
+func engineKey(a *supervisor.Assignment) engines.Key {
+	return engines.Key{Tenant: a.Tenant, Trust: a.Trust, Run: a.Run, Seed: a.CacheSeed}
+}
+
+// socket describes the Docker socket that leads an attempt to its engine.
+func (p *privateEngines) socket(a *supervisor.Assignment, caches []supervisor.CacheLease, d *gateway.Docker) {
+	at := p.manager.Endpoint(engineKey(a), a.Attempt)
+	d.Engine, d.Cgroup = "unix://"+at.Socket, at.Cgroup
+	d.Private = &dockerproxy.Private{Control: at.Control, PortsPath: at.PortsPath, PublishAddr: at.PublishAddr, Paths: map[string]string{}}
+	for _, c := range caches {
+		// Concurrent steps may have different caches at one path, so the gateway translates it.
+		if dir, ok := ci.HomePath(c.Target); ok {
+			d.Private.Paths[filepath.Join("~", dir)] = c.Source
+		} else if filepath.IsAbs(c.Target) {
+			d.Private.Paths[filepath.Clean(c.Target)] = c.Source
+		}
+	}
+}
+
+func (p *privateEngines) Available() bool { return p.problem == "" }
+
+func (p *privateEngines) Attach(ctx context.Context, e *supervisor.Entry, use supervisor.EngineUse) (string, error) {
+	a := &e.Assignment
+	attempt := engines.Attempt{
+		ID: a.Attempt, Resources: a.Step.Resources, Label: docker.LabelAttempt + "=" + string(a.Attempt), Registry: p.registry,
+	}
+	if use.Executor == ci.ExecutorDocker {
+		attempt.Container = docker.ContainerName(a.Attempt)
+	}
+	if a.Step.Build == nil { // a builder sends its context through the socket
+		attempt.Sockets, attempt.Mounts = use.Sockets, engineMounts(e.Workspace.Dir, use.ReportDir, e.Caches)
+	}
+	return p.manager.Attach(ctx, engineKey(a), attempt, use.Say)
+}
+
+// engineMounts lists the directories of a step that its containers can mount.
+func engineMounts(workspace, reportDir string, caches []supervisor.CacheLease) []engines.Mount {
+	mounts := []engines.Mount{{Source: workspace, Target: workspace}, {Source: reportDir, Target: reportDir}}
+	for _, c := range caches {
+		target := c.Source
+		if _, home := ci.HomePath(c.Target); !home && !filepath.IsAbs(c.Target) {
+			if below := filepath.Join(workspace, c.Target); strings.HasPrefix(below, workspace+"/") {
+				target = below
+			}
+		}
+		mounts = append(mounts, engines.Mount{Source: c.Source, Target: target})
+	}
+	return mounts
+}
+
+func (p *privateEngines) Detach(ctx context.Context, a *supervisor.Assignment) error {
+	return p.manager.Detach(ctx, engineKey(a), a.Attempt)
+}
+
+func (p *privateEngines) Lost(ctx context.Context, a *supervisor.Assignment) bool {
+	return p.manager.Lost(ctx, engineKey(a), a.Attempt)
+}
+
+func (p *privateEngines) Written(ctx context.Context, a *supervisor.Assignment) (int64, error) {
+	return p.manager.Written(ctx, engineKey(a), a.Attempt)
+}
+
+func (p *privateEngines) Items(context.Context) ([]disk.Item, error) {
+	all, err := p.manager.Usage()
+	items := make([]disk.Item, 0, len(all))
+	for _, u := range all {
+		items = append(items, disk.Item{
+			Kind: disk.Engine, ID: u.ID, Name: u.Name, Place: placeAgent, Bytes: u.Bytes, Used: u.Used, InUse: u.InUse,
+		})
+	}
+	return items, err
+}
+
+func (p *privateEngines) Evict(ctx context.Context, i disk.Item) error {
+	return inUse(p.manager.Evict(ctx, i.ID), engines.ErrInUse)
+}
+
+// addTo gives the supervisor the engines and their sweep.
+func (p *privateEngines) addTo(ctx context.Context, d *supervisor.Deps) {
+	if p == nil {
+		return
+	}
+	d.Engines = p
+	d.Sweeps = append(d.Sweeps, supervisor.Sweep{Name: "private engines", Run: func(live func(ci.AttemptID) bool) error {
+		ctx, cancel := context.WithTimeout(ctx, engineSweepWait)
+		defer cancel()
+		return p.manager.Sweep(ctx, live)
+	}})
+}
+
+// stopEngines stops the idle engines of an agent that will not return to them.
+func (a *agent) stopEngines(ctx context.Context) {
+	final := a.cfg.ContainServices || a.forced.Load() || a.leaving.Load() != nil || a.cfg.CancelOnStop != nil && a.cfg.CancelOnStop()
+	if a.engines == nil || !final || a.anew.Load() || a.upgrade.Replaced() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopWait)
+	defer cancel()
+	if err := a.engines.manager.StopIdle(ctx); err != nil {
+		a.cfg.Log.Warn("cannot stop the private engines; they stop when their idle time has passed", "error", err)
+	}
+}

@@ -1,0 +1,126 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// engineIDs maps the fleet's private engines, such as shop/member, to their IDs on the host.
+func (f *fleet) engineIDs() map[string]string {
+	ids := map[string]string{}
+	records, _ := filepath.Glob(f.path("data/agent/engines/*/engine.json"))
+	for _, path := range records {
+		var record struct{ Name string }
+		if text, err := os.ReadFile(path); err == nil && json.Unmarshal(text, &record) == nil {
+			ids[record.Name] = fmt.Sprintf("%x", sha256.Sum256([]byte(filepath.Dir(path))))[:12]
+		}
+	}
+	return ids
+}
+
+// engineProcesses returns the command lines of the processes in an engine's control group, by pid.
+func engineProcesses(id string) map[int]string {
+	found := map[int]string{}
+	dirs, _ := filepath.Glob("/proc/[0-9]*")
+	for _, dir := range dirs {
+		if groups, _ := os.ReadFile(dir + "/cgroup"); strings.Contains(string(groups), "_"+id) {
+			pid, _ := strconv.Atoi(filepath.Base(dir))
+			cmdline, _ := os.ReadFile(dir + "/cmdline")
+			found[pid] = strings.ReplaceAll(string(cmdline), "\x00", " ")
+		}
+	}
+	return found
+}
+
+// engineLeftovers names what the host still has of engines, beside their data.
+func (f *fleet) engineLeftovers(ids map[string]string) (left []string) {
+	for _, id := range ids {
+		for pid, cmdline := range engineProcesses(id) {
+			left = append(left, fmt.Sprintf("process %d %s", pid, cmdline))
+		}
+		for _, pattern := range []string{runtimeDir() + "/e" + id, "/sys/fs/cgroup/*/slipway*/*_" + id + "*", "/sys/fs/cgroup/slipway*/*_" + id + "*"} {
+			found, _ := filepath.Glob(pattern)
+			left = append(left, found...)
+		}
+		left = append(left, f.containers("name=slipway-engine-"+id)...)
+	}
+	return left
+}
+
+const leaveThings = `
+docker network create net; docker run -d --restart always --network net -v data:/data -p 9000:80 base sleep 6000
+`
+
+func privateCancel(t *testing.T, f *fleet) {
+	r := f.submit(privateWorkflow(privateStep("s", "cancel: { grace: 1s },", leaveThings+`
+printf 'FROM base\nRUN sleep 6001\n' | docker build -q - &
+await sh -c 'docker run --rm --pid host base ps | grep "sleep 6001"'`+waitForSignal)), "--tenant", "shop")
+	f.awaitSignalPoint(r.ID, "s")
+	f.must("runs", "cancel", r.ID)
+	f.wait(r.ID)
+	f.eventually("the engine runs nothing of the step", func() bool {
+		return !strings.Contains(fmt.Sprint(engineProcesses(f.engineIDs()["shop/member"])), "sleep")
+	})
+	f.passes(privateWorkflow(privateStep("later", "", engineIsClean)), "--tenant", "shop")
+}
+
+// privateEngineKill: the attempt is lost and not failed, and its retry finds the images and nothing else.
+func privateEngineKill(t *testing.T, f *fleet) {
+	r := f.submit(privateWorkflow(privateStep("s", "", `if [ $SLIPWAY_ATTEMPT = 1 ]; then
+docker tag base before-kill`+leaveThings+waitForSignal+`docker ps
+fi
+docker image inspect before-kill >/dev/null`+engineIsClean)), "--tenant", "shop")
+	f.awaitSignalPoint(r.ID, "s")
+	id := f.engineIDs()["shop/member"]
+	for pid, cmdline := range engineProcesses(id) {
+		if strings.HasPrefix(cmdline, "dockerd ") {
+			_ = syscall.Kill(pid, syscall.SIGKILL)
+		}
+	}
+	f.eventually("the engine's containers have ended", func() bool { return !strings.Contains(fmt.Sprint(engineProcesses(id)), "sleep 6000") })
+	f.signal(r.ID, "s")
+	f.awaitPass(r.ID)
+	if tries := f.show(r.ID).step(t, "s").Attempts; len(tries) != 2 || tries[0].Reason != "docker_restarted" {
+		t.Errorf("attempts: %+v", tries)
+	}
+}
+
+func privateDiskCleanup(t *testing.T, f *fleet) {
+	f.nothingLeft()
+	agent, blog := strings.TrimSpace(f.must("agent", "ls", "-o", "name").stdout), f.engineIDs()["blog/member"]
+	if out := f.must("agent", "df", agent, "-o", "json").stdout; !strings.Contains(out, `"engine"`) {
+		t.Errorf("agent df does not list the engines:\n%s", out)
+	}
+	f.must("agent", "gc", agent, "--kind", "engine")
+	if left := f.engineLeftovers(map[string]string{"blog": blog}); len(left) > 0 || len(f.engineIDs()) > 0 {
+		t.Errorf("after agent gc: %v %v", left, f.engineIDs())
+	}
+}
+
+// privateAgentKill: containers and their ports outlive the agent, and the next one cleans up.
+func privateAgentKill(t *testing.T, f *fleet) {
+	r := f.submit(privateWorkflow(privateStep("s", "", leaveThings+`
+docker run -d -p 8080:80 base httpd -f -h /etc`+waitForSignal+`
+await wget -qO- http://localhost:8080/passwd
+test $(docker ps -q | wc -l) = 2`)), "--tenant", "shop")
+	f.awaitSignalPoint(r.ID, "s")
+	f.restart()
+	f.signal(r.ID, "s")
+	f.awaitPass(r.ID)
+	if tries := f.show(r.ID).step(t, "s").Attempts; len(tries) != 1 {
+		t.Errorf("attempts: %+v", tries)
+	}
+	r = f.passes(privateWorkflow(privateStep("later", "", engineIsClean)), "--tenant", "shop")
+	if log := f.must("logs", r.ID+"/later").stdout; strings.Contains(log, "starting the private") {
+		t.Errorf("the engine was not adopted:\n%s", log)
+	}
+}

@@ -1,0 +1,66 @@
+package scheduler
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+func TestPlaceByPrivateEngine(t *testing.T) {
+	t.Parallel()
+	with := host("with", func(h *Host) { h.Agent.Capabilities = ci.Capabilities() })
+	without := func(problem string) *Host {
+		return host("without", func(h *Host) {
+			h.Agent.Capabilities = []ci.Capability{ci.CapRestricted, ci.CapBuild}
+			h.Agent.Tags, h.Slots = map[string]string{ci.TagPrivateEngines: problem}, 100
+		})
+	}
+	private := []ci.Capability{ci.CapPrivateEngine}
+	for name, c := range map[string]struct {
+		need  Need
+		hosts []*Host
+		agent ci.AgentID
+		why   string
+	}{
+		"a build prefers a private engine": {Need{Build: true}, []*Host{without("off"), with}, "with", ""},
+		"a build with host access":         {Need{Build: true}, []*Host{without("off")}, "without", ""},
+		"a restricted build":               {Need{Build: true, Restricted: true}, []*Host{without("needs-root")}, "", "agent without needs root"},
+		"a fork's build":                   {Need{Build: true, Untrusted: true}, []*Host{without("off")}, "", "turned off"},
+		"a fork's private step":            {Need{Requires: private, Untrusted: true}, []*Host{without("off"), with}, "with", ""},
+		"an old agent":                     {Need{Requires: private}, []*Host{host("old", nil)}, "", "upgrade"},
+		"a restricted docker: host":        {Need{Docker: true, Host: true, Restricted: true}, []*Host{with}, "", "docker: private"},
+	} {
+		c.need.Tenant, c.need.Executor, c.need.Queue = "t", "docker", "default"
+		with.Slots = 4
+		if agent, why := place(c.need, &Fleet{hosts: c.hosts}); agent != c.agent || !strings.Contains(why.Message, c.why) {
+			t.Errorf("%s: got %q, %+v; want %q, %q", name, agent, why, c.agent, c.why)
+		}
+	}
+}
+
+func TestStepsFollowTheirEngine(t *testing.T) {
+	t.Parallel()
+	uses := func(tenant ci.TenantID, trust ci.Trust, run ci.RunID, step ci.Step) []cacheUse {
+		return cachesOf(&ci.Run{ID: run, Tenant: tenant, Trust: trust, Workflow: &ci.Workflow{Name: string(run)}}, &step, &ci.Attempt{Trust: trust})
+	}
+	private, build := ci.Step{Docker: ci.DockerPrivate}, ci.Step{Build: &ci.Build{}}
+	index := cacheIndex{}
+	index.add(uses("t", ci.TrustMember, "r1", private), "a")
+	index.add(uses("t", ci.TrustUntrusted, "fork", private), "a")
+	for name, c := range map[string]struct {
+		uses []cacheUse
+		want bool
+	}{
+		"a build of another workflow": {uses("t", ci.TrustMember, "r2", build), true},
+		"the same run of a fork":      {uses("t", ci.TrustUntrusted, "fork", private), true},
+		"another run of a fork":       {uses("t", ci.TrustUntrusted, "r2", private), false},
+		"another trust level":         {uses("t", ci.TrustProtected, "r2", private), false},
+		"another tenant":              {uses("u", ci.TrustMember, "r2", private), false},
+		"a step without Docker":       {uses("t", ci.TrustMember, "r2", ci.Step{}), false},
+	} {
+		if got := index.scores(c.uses)["a"] > 0; got != c.want {
+			t.Errorf("%s: prefers the agent: %v, want %v", name, got, c.want)
+		}
+	}
+}
