@@ -229,6 +229,11 @@ bench-pipeline: build ## the time from a merge to production, beside the sum of 
 	.ci/forges
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,bench -count=1 -v -run '^TestE2EPipelineOverhead$$' ./cmd/slipway/e2e
 
+.PHONY: bench-up
+bench-up: build ## slipway up after a one-line change, beside docker build, push and run
+	@deploy/test-images.sh
+	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkUp$$' -benchtime 9x ./cmd/slipway/e2e
+
 .PHONY: bench-gossip
 bench-gossip: ## gossip of a thousand nodes in one process (GOSSIP_NODES=N)
 	GOGC=800 GOMEMLIMIT=3GiB $(GOTEST) -tags bench -count=1 -v -timeout 30m -run '^TestThousandNodes$$' ./shared/gossip

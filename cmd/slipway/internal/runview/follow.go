@@ -34,6 +34,7 @@ type Options struct {
 	Skip       map[string]bool // attempts of which nothing is said, for they were told before
 	Timestamps bool            // a line's time stands before it
 	Tail       int32           // logs that are there already begin this many lines before their end; 0: at their beginning
+	NoReasons  bool            // the caller prints why a step failed
 	Incomplete func(error)     // told of a log that lacks lines, perhaps by several at once; nil: it says so itself
 }
 
@@ -221,6 +222,9 @@ func (f *follower) tell(step, state, note string) {
 		return
 	}
 	f.seen[step] = state
+	if f.NoReasons {
+		note = ""
+	}
 	if !f.quiet {
 		f.screen.line(f.prefix(step) + f.style.State(state) + f.style.Dim(note))
 	}

@@ -37,7 +37,7 @@ func build(ctx context.Context, env *cli.Env, cl *slipway.Client, p *plan, tenan
 		if progress.Out, progress.Output = env.Err, "table"; env.Quiet {
 			mode = runview.States
 		}
-		res.Run, err = runview.Watch(ctx, &progress, cl, res.GetRun(), runview.Options{Mode: mode})
+		res.Run, err = runview.Watch(ctx, &progress, cl, res.GetRun(), runview.Options{Mode: mode, NoReasons: true})
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -79,7 +79,10 @@ func buildFailure(r *pb.Run) error {
 	step := r.GetSteps()[0]
 	text := "the build failed: " + serviceview.Lines(cmp.Or(step.GetMessage(), step.GetReason(), r.GetReason()))
 	if strings.Contains(text, "COPY") && strings.Contains(text, "not found") {
-		text += "\nhint: the build receives no file that .gitignore or .dockerignore lists"
+		text += "\nhint: files that git ignores are not uploaded"
+	}
+	if step.GetReason() != string(ci.ReasonReportedFailure) && step.GetHint() != "" {
+		text += "\nhint: " + step.GetHint()
 	}
 	return &cli.ExitError{Code: cli.ExitFailed, Err: fmt.Errorf("%s\nsee its log with: slipway logs %s/%s", text, r.GetId(), step.GetId())}
 }

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -58,14 +57,13 @@ func newPlan(ctx context.Context, o options) (*plan, error) {
 		return nil, err
 	}
 	if expr.HasTemplate(build.Context + build.Dockerfile) { // only the run knows what it needs
-		p.upload.Files, p.upload.History = files, true
+		p.upload.Files = files
 		return p, nil
 	}
 	top := path.Join(home, build.Context)
 	dockerfile := path.Join(top, cmp.Or(build.Dockerfile, "Dockerfile"))
-	needed := []string{top + "/", dockerfile, path.Dir(p.file) + "/"} // the last holds the workflow that verifies
-	p.upload.Files = slices.DeleteFunc(files, func(file string) bool {
-		return top != "." && !slices.ContainsFunc(needed, func(prefix string) bool { return strings.HasPrefix(file, prefix) })
+	p.upload.Files = slices.DeleteFunc(files, func(file string) bool { // a Dockerfile's name also starts that of its ignore file
+		return top != "." && !strings.HasPrefix(file, top+"/") && !strings.HasPrefix(file, dockerfile)
 	})
 	if build.Dockerfile == "" {
 		if err := p.inspect(o, top); err != nil {
@@ -74,13 +72,8 @@ func newPlan(ctx context.Context, o options) (*plan, error) {
 	} else if !slices.Contains(p.upload.Files, dockerfile) {
 		return nil, cli.Usagef("cannot build %s: %s does not exist, or git ignores it", p.name, dockerfile)
 	}
-	ignore, _ := os.ReadFile(filepath.Join(dir.Root, ".dockerignore")) // usually there is none
-	p.upload.History = top == "." && len(p.upload.Generated) == 0 && !ignoresGit.Match(ignore)
 	return p, nil
 }
-
-// ignoresGit matches a .dockerignore that keeps .git from the build, so that the history need not be uploaded.
-var ignoresGit = regexp.MustCompile(`(?m)^(\*\*/|/)?\.git[/*]?\s*$`)
 
 // projectDir returns the nearest directory with a service file or a project, from the working
 // directory up to the root of its work tree. Without one it returns the working directory.

@@ -23,11 +23,11 @@ func TestPlan(t *testing.T) {
 	}{
 		"outside of git": {
 			files: map[string]string{"Dockerfile": web, ".gitignore": "*.key", "a.key": "", ".env": "", "node_modules/a": "", "b/.env": ""},
-			want:  "my-app: .gitignore Dockerfile, history",
+			want:  "my-app: .gitignore Dockerfile",
 		},
 		"no commit": {
-			files: map[string]string{"Dockerfile": web, ".gitignore": ".env", ".env": "", ".dockerignore": ".git\r\n"}, git: true,
-			want: "my-app: .dockerignore .gitignore Dockerfile",
+			files: map[string]string{"Dockerfile": web, ".gitignore": ".env", ".env": ""}, git: true,
+			want: "my-app: .gitignore Dockerfile",
 		},
 		"a project in a monorepo": {
 			files: map[string]string{".slipway/service.yaml": serviceFile, ".gitignore": ".env", "web/Dockerfile": web, "web/.env": "", "web2/a": ""},
@@ -35,17 +35,17 @@ func TestPlan(t *testing.T) {
 		},
 		"below a project": {
 			files: map[string]string{".slipway/service.yaml": serviceFile, "Dockerfile": web, "src/a": ""}, git: true, in: "src",
-			want: "api: .slipway/service.yaml Dockerfile src/a, history",
+			want: "api: .slipway/service.yaml Dockerfile src/a",
 		},
 		"a context elsewhere": {
 			files: map[string]string{
 				"api/.slipway/service.yaml": serviceFile + "build: { context: ../src, dockerfile: ../api/Dockerfile }",
-				"api/.slipway/smoke.yaml":   "", "api/Dockerfile": web, "api/notes": "", "src/a": "",
+				"api/Dockerfile":            web, "api/notes": "", "src/a": "",
 			},
-			git: true, in: "api", want: "api: api/.slipway/service.yaml api/.slipway/smoke.yaml api/Dockerfile src/a",
+			git: true, in: "api", want: "api: api/Dockerfile src/a",
 		},
 		"a directory that git ignores": {
-			files: map[string]string{".gitignore": "try", "try/Dockerfile": web}, git: true, in: "try", want: "try: Dockerfile, history",
+			files: map[string]string{".gitignore": "try", "try/Dockerfile": web}, git: true, in: "try", want: "try: Dockerfile",
 		},
 		"a generated Dockerfile": {
 			files: map[string]string{"go.mod": "module a", "main.go": "package main"}, options: options{service: "b"},
@@ -83,9 +83,6 @@ func TestPlan(t *testing.T) {
 			}
 			files := slices.AppendSeq(p.upload.Files, maps.Keys(p.upload.Generated))
 			got := p.name + ": " + strings.Join(slices.Sorted(slices.Values(files)), " ")
-			if p.upload.History {
-				got += ", history"
-			}
 			if got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
