@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// version is the commit that the workflow built; see .slipway/env.sh.
+// version is the commit that the workflow built; see .slipway/build.yaml.
 var version = "dev"
 
 func main() {

@@ -154,7 +154,7 @@ func (d *demo) prepare(ctx context.Context, noDocker bool) error {
 	if err := d.program(ctx, filepath.Join(clone, imageScript)); err != nil {
 		return err
 	}
-	d.row("step image", time.Since(begun), "slipway-demo/go:latest")
+	d.row("step image", time.Since(begun), stepImage)
 	return nil
 }
 

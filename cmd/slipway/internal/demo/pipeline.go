@@ -32,7 +32,7 @@ func (d *demo) createEnvironments(ctx context.Context) error {
 		return nil
 	}
 	d.title("Create the environments of the pipeline in .slipway/service.yaml")
-	if err := d.slipway(ctx, "env", "create", "beta"); err != nil {
+	if err := d.slipway(ctx, "env", "create", "beta", "--tier", "staging"); err != nil {
 		return err
 	}
 	return d.slipway(ctx, "env", "create", "prod", "--tier", "production")
@@ -86,10 +86,10 @@ func (d *demo) rollBack(ctx context.Context) error {
 		return nil
 	}
 	d.title("Push a bad release: it passes its tests, but reports the wrong version")
-	begun, script := time.Now(), filepath.Join(d.root, ".slipway", "env.sh")
-	text, err := os.ReadFile(script)
+	begun, workflow := time.Now(), filepath.Join(d.root, ".slipway", d.project.workflow+".yaml")
+	text, err := os.ReadFile(workflow)
 	if err == nil {
-		err = os.WriteFile(script, bytes.ReplaceAll(text, []byte("main.version="), []byte("main.Version=")), 0o644)
+		err = os.WriteFile(workflow, bytes.ReplaceAll(text, []byte("main.version="), []byte("main.Version=")), 0o644)
 	}
 	if err != nil {
 		return err

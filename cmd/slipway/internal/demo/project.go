@@ -12,7 +12,7 @@ import (
 )
 
 // project is what the demo builds. Its workflow has the steps build, test and signoff,
-// and the parameters executor, registry and signoff.
+// and the parameters executor, image and signoff.
 type project struct {
 	title      string
 	source     string // directory of the clone to copy to a new repository; empty builds the clone's commit
@@ -45,8 +45,8 @@ var selfProject = project{
 	retryStep: "vet", retryParam: "packages=./shared/ci",
 }
 
-// imageScript builds the step image from the host's tools, so that the demo pulls nothing.
-const imageScript = "deploy/demo-image.sh"
+// imageScript builds stepImage from the host's tools, so that the demo pulls nothing.
+const imageScript, stepImage = "deploy/demo-image.sh", "slipway-demo/go:latest"
 
 // findClone returns the root of the Slipway source tree that contains the working directory.
 func findClone() (string, error) {

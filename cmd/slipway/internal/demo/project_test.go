@@ -70,7 +70,7 @@ func TestPushedRunsGetTheDemosParameters(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(filepath.Join("../../../..", exampleProject.source, ".slipway", exampleProject.workflow+".yaml"))
 	if err == nil {
-		text, err = withDefaults(text, []string{"signoff=missing", "executor=process", "registry=127.0.0.1:5000"})
+		text, err = withDefaults(text, []string{"signoff=missing", "executor=process", "image=" + stepImage})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -79,7 +79,7 @@ func TestPushedRunsGetTheDemosParameters(t *testing.T) {
 	if w == nil || w.On == nil || w.On.Push == nil {
 		t.Fatalf("a push does not start the workflow: %v", problems)
 	}
-	if got, err := spec.Params(w, nil); err != nil || got["signoff"] != "missing" || got["executor"] != "process" || got["registry"] != "127.0.0.1:5000" {
+	if got, err := spec.Params(w, nil); err != nil || got["signoff"] != "missing" || got["executor"] != "process" || got["image"] != stepImage {
 		t.Errorf("parameters %v, %v", got, err)
 	}
 }

@@ -31,6 +31,9 @@ func (d *demo) params(signoff string) []string {
 	if !d.docker {
 		return append(params, "executor=process")
 	}
+	if d.project.pushed() {
+		return append(params, "image="+stepImage)
+	}
 	return append(params, "registry="+d.told.Registry)
 }
 
@@ -257,20 +260,35 @@ func (d *demo) cleanUp() error {
 			}
 		}
 	}
+	prefixes := d.imagePrefixes()
 	if d.dir != "" {
 		errs = append(errs, os.RemoveAll(d.dir))
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	for _, ref := range slices.Sorted(maps.Keys(dockerImages(ctx))) {
-		mine := strings.HasPrefix(ref, "slipway-demo/") || (d.told.Registry != "" && strings.HasPrefix(ref, d.told.Registry+"/"))
+		mine := slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(ref, prefix) })
 		if d.docker && mine && !d.images[ref] {
-			if out, err := exec.CommandContext(ctx, "docker", "image", "rm", ref).CombinedOutput(); err != nil {
+			if out, err := exec.CommandContext(ctx, "docker", "image", "rm", ref).CombinedOutput(); err != nil && dockerImages(ctx)[ref] {
 				errs = append(errs, fmt.Errorf("cannot remove the image %s: %s", ref, out))
 			}
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// imagePrefixes returns how the names of the demo's images start in the host's engine.
+func (d *demo) imagePrefixes() []string {
+	prefixes := []string{"slipway-demo/"}
+	if d.told.Registry == "" {
+		return prefixes
+	}
+	// The engine knows the cluster's images by the address of the agent's registry endpoint.
+	var endpoint struct{ Port int }
+	if raw, err := os.ReadFile(filepath.Join(d.told.DataDir, "agent", "registry.json")); err == nil && json.Unmarshal(raw, &endpoint) == nil {
+		prefixes = append(prefixes, fmt.Sprintf("127.0.0.1:%d/", endpoint.Port))
+	}
+	return append(prefixes, d.told.Registry+"/")
 }
 
 // dockerImages lists the engine's images by name and by digest; none without an engine.

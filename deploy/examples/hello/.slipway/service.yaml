@@ -7,5 +7,6 @@ deploy:
   resources: { memory: 64Mi }
 verify: { workflow: smoke }
 environments:
+  dev: { verify: none } # `slipway up` builds a directory, which has no version to verify
   prod: { approvals: { count: 1 } }
 pipeline: [beta, prod]
