@@ -12,6 +12,22 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forge/github/githubtest"
 )
 
+// serviceBuild stands for a workflow that builds an image. A change outside .slipway/ creates no release.
+const serviceBuild = `on:
+  push: { branches: [main], paths: [".slipway/**"] }
+  pull_request:
+steps:
+  - id: image
+    image: ` + busybox + `
+    run: echo "ref=` + busybox + `" >> "$SLIPWAY_REPORT_DIR/outputs"
+    outputs: [ref]
+`
+
+const releasedByBuild = `release: { workflow: build, image: "${{ steps.image.outputs.ref }}" }
+verify: smoke
+pipeline: [beta, prod]
+`
+
 // pipelineTimes are the durations of one merge's way to production.
 type pipelineTimes struct {
 	total, build, rollouts, verifications time.Duration

@@ -19,7 +19,7 @@ const shopPolicy = `policy: shop
 applies: { tier: production }
 review:
   approvals: 1
-  checks: [build, "status:slipway/shop (sandbox)"]
+  checks: [service, "status:slipway/shop (sandbox)"]
 promote:
   from: [beta]
   approvals: { count: 1 }
@@ -35,6 +35,10 @@ type pullStory struct {
 	storefront *queueProject
 	// The commits' author and a colleague, both members of shop.
 	developer, approver *person
+
+	bases map[string]string // the base image of each tenant
+	// invoices is the page of the release of billing that was pushed last.
+	invoices string
 
 	pull    proposal
 	sandbox sandboxJSON
@@ -53,7 +57,7 @@ func TestE2EPullRequestStoryGitHub(t *testing.T) {
 }
 
 func runPullStory(t *testing.T, forgeName string, startForge func() forgetest.Host) {
-	s := &pullStory{narrator: newNarrator(t), t: t}
+	s := &pullStory{narrator: newNarrator(t), t: t, bases: map[string]string{}}
 	s.scene("Start " + forgeName + " and a Slipway fleet")
 	s.setUp(startForge())
 	s.releaseBothServices()
@@ -88,6 +92,7 @@ func (s *pullStory) newTeam(host forgetest.Host, tenant, repo string) *project {
 	p := &project{t: s.t, f: &team, host: host, repo: host.CreateRepo(s.t, repo)}
 	p.url, p.work = host.Config().URL+"/"+p.repo, forgetest.NewClone(s.t, host.GitURL(p.repo, forgetest.Writer))
 	s.run(s.admin, 0, "tenant create "+tenant)
+	s.bases[tenant] = s.admin.pushBusybox(tenant)
 	s.run(s.admin, 0, "repo link "+p.url+" --tenant "+tenant)
 	team.token = strings.TrimSpace(s.admin.must("token", "create", "--user", tenant+"-cli", "--role", "admin", "--tenant", tenant, "--quiet").stdout)
 	s.t.Cleanup(func() {
@@ -102,44 +107,56 @@ func (s *pullStory) newTeam(host forgetest.Host, tenant, repo string) *project {
 
 func (s *pullStory) releaseBothServices() {
 	s.scene("Release both services")
-	s.say("Each team pushes its service to main. To stay quick, the builds return a local BusyBox image, and the\npages come from the service files. storefront prints a greeting and the answer of its peer billing.")
-	billing := s.billing.commitTo("main", "Add billing", billingFiles("invoices v1", s.admin.DataDir+"/agent/finish-tests"))
+	s.say("Each team pushes its service to main. Slipway builds each commit's Dockerfile, and each page names\n" +
+		"the commit of its image. storefront prints a greeting and the answer of its peer billing.")
+	billing := s.pushBilling("Add billing", "invoices v1", "finish-tests")
 	s.admin.touch("finish-tests")
 	s.billing.awaitPromotion("beta", billing, "succeeded")
 	s.say("billing passed its verification workflow in beta.")
 
-	files := storefrontFiles("Hello")
+	files := storefrontFiles(s.bases["shop"], "Hello")
 	s.storefront.start = s.storefront.commitTo("main", "Add storefront", files)
 	s.quote("storefront's .slipway/service.yaml:", files[".slipway/service.yaml"])
+	s.quote("Its Dockerfile:", files["Dockerfile"])
 	s.billing.awaitPromotion("prod", billing, "succeeded")
 	first := s.storefront.awaitPromotion("prod", s.storefront.start, "waiting")
 	s.approver.slipway(0, "succeeded", "promotion", "approve", first.ID, "--wait", "--tenant", "shop")
 	s.say("storefront passed beta too, and its first release was approved. Both services are in production.")
 	s.run(s.admin, 0, "service ls")
-	s.serves(s.storefront.project, "prod", "Hello; invoices v1")
+	s.serves(s.storefront.project, "prod", builtAt("Hello", s.storefront.start)+"; "+s.invoices)
+}
+
+// pushBilling commits a release of billing whose verification runs until the file finish is touched.
+func (s *pullStory) pushBilling(message, page, finish string) string {
+	commit := s.billing.commitTo("main", message, billingFiles(s.bases["payments"], page, s.admin.DataDir+"/agent/"+finish))
+	s.invoices = builtAt(page, commit)
+	return commit
 }
 
 func (s *pullStory) openPullRequest() {
 	s.scene("Open a pull request, which gets a sandbox")
-	trial := s.billing.commitTo("main", "Try new invoices", billingFiles("invoices v2", s.admin.DataDir+"/agent/finish-long-tests"))
+	verifiedInvoices := s.invoices
+	trial := s.pushBilling("Try new invoices", "invoices v2", "finish-long-tests")
 	s.billing.awaitPromotion("beta", trial, "verifying")
 	s.say("The payments team is trying a new release in beta. Its verification has not finished.")
-	s.serves(s.billing, "beta", "invoices v2")
+	s.serves(s.billing, "beta", s.invoices)
 
 	p := s.storefront
-	s.pull.head = p.commitTo("greeting", "Welcome returning customers", storefrontFiles("Welcome back"))
+	s.pull.head = p.commitTo("greeting", "Welcome returning customers", storefrontFiles(s.bases["shop"], "Welcome back"))
 	s.pull.number = p.host.OpenPullRequest(s.t, p.repo, forgetest.Writer, p.repo, "greeting", "Welcome returning customers")
 	s.say("A developer opens %s, which changes the greeting. Slipway builds it and deploys only storefront.", s.pullName())
 	if s.sandbox = p.awaitSandbox(s.pull.head); s.sandbox.State != "ready" {
 		s.t.Fatalf("%+v", s.sandbox)
 	}
+	s.run(p.f, 0, "logs "+s.sandbox.Run+"/image", "COPY index.cgi")
 	s.run(p.f, 0, "sandbox ls", s.sandbox.Name)
-	s.say("The sandbox reaches billing's last verified release, not the one on trial.")
-	s.fetch(s.sandbox.URL, "Welcome back; invoices v1")
+	s.say("The sandbox serves the pull request's commit, %s. It reaches billing's last verified release,\nnot the one on trial.", s.pull.head[:12])
+	page := builtAt("Welcome back", s.pull.head) + "; " + verifiedInvoices
+	s.fetch(s.sandbox.URL, page)
 
 	verified := p.awaitPromotion("sandbox", s.pull.head, "succeeded")
 	s.quote("It was verified from inside the sandbox's network by .slipway/smoke.yaml:", storefrontSmoke)
-	s.run(p.f, 0, "logs "+verified.VerifyRun+"/probe", "in sandbox "+s.sandbox.Name+": Welcome back; invoices v1")
+	s.run(p.f, 0, "logs "+verified.VerifyRun+"/probe", "in sandbox "+s.sandbox.Name+": "+page)
 	p.awaitStatus(s.pull.head, "shop (sandbox)", "success")
 	s.quote("Slipway's comment on the pull request:", p.awaitComment(s.pull.number, "Deployed and verified", s.sandbox.URL).Body)
 
@@ -151,7 +168,7 @@ func (s *pullStory) openPullRequest() {
 func (s *pullStory) reviewAndMerge() {
 	s.scene("Review and merge")
 	p := s.storefront
-	p.await(s.pull, "0 of 1 approving reviews", "check build passed")
+	p.await(s.pull, "0 of 1 approving reviews", "check service passed")
 	p.awaitStatus(s.pull.head, "policy", "pending")
 	s.say("The status slipway/policy is pending, because the pull request has no approving review.")
 
@@ -177,10 +194,10 @@ func (s *pullStory) explainGates() {
 	s.scene("Deploy to beta, and ask why production waits")
 	p := s.storefront
 	beta := p.awaitPromotion("beta", s.merged, "succeeded")
-	s.say("The merge commit was built as release %s, which is deployed and verified in beta.", beta.Release)
-	s.serves(p.project, "beta", "Welcome back; invoices v2")
+	s.say("The merge commit %s was built as release %s, which is deployed and verified in beta.", s.merged[:12], beta.Release)
+	s.serves(p.project, "beta", builtAt("Welcome back", s.merged)+"; "+s.invoices)
 	waiting := p.awaitPromotion("prod", s.merged, "waiting")
-	s.serves(p.project, "prod", "Hello; invoices v2")
+	s.serves(p.project, "prod", builtAt("Hello", p.start)+"; "+s.invoices)
 	printed := s.run(p.f, 1, "promote prod --plan", "0 of 1 approvals", "Welcome returning customers")
 
 	var plan struct {
@@ -231,7 +248,7 @@ func (s *pullStory) approve() {
 	command := "promotion approve " + id + " --wait --tenant shop"
 	s.quote("developer$ slipway "+command, s.developer.slipway(exitRefused, "author", strings.Fields(command)...))
 	s.quote("approver$ slipway "+command, s.approver.slipway(0, "succeeded", strings.Fields(command)...))
-	s.serves(p, "prod", "Welcome back; invoices v2")
+	s.serves(p, "prod", builtAt("Welcome back", s.merged)+"; "+s.invoices)
 	beta, prod := p.awaitPromotion("beta", s.merged, "succeeded"), p.awaitPromotion("prod", s.merged, "succeeded")
 	if prod.Release != beta.Release || prod.BuildRun != beta.BuildRun || prod.VerifyRun == "" {
 		s.t.Fatalf("production must run and verify beta's build:\nbeta %+v\nprod %+v", beta, prod)

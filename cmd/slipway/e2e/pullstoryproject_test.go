@@ -7,18 +7,20 @@ import (
 	"time"
 )
 
-// serviceBuild stands for a workflow that builds an image. A change outside .slipway/ creates no release.
-const serviceBuild = `on:
-  push: { branches: [main], paths: [".slipway/**"] }
-  pull_request:
-steps:
-  - id: image
-    image: ` + busybox + `
-    run: echo "ref=` + busybox + `" >> "$SLIPWAY_REPORT_DIR/outputs"
-    outputs: [ref]
+// storyDockerfile records the commit in the image, beside the script that answers each request.
+const storyDockerfile = `COPY index.cgi /www/cgi-bin/
+ARG COMMIT
+RUN chmod +x /www/cgi-bin/index.cgi && echo "$COMMIT" | cut -c1-12 > /commit
+STOPSIGNAL SIGKILL
+CMD ["httpd", "-f", "-p", "8080", "-h", "/www"]
 `
 
-const releasedByBuild = `release: { workflow: build, image: "${{ steps.image.outputs.ref }}" }
+// storyService is the part of the service file that both services have.
+const storyService = `build:
+  args: { COMMIT: "${{ run.sha }}" }
+deploy:
+  port: 8080
+  health: { interval: 200ms, healthy_after: 0 }
 verify: smoke
 pipeline: [beta, prod]
 `
@@ -30,38 +32,34 @@ const storefrontSmoke = `steps:
     runs_in: environment
     image: ` + busybox + `
     run: |
-      until wget -qO- http://storefront | grep "^$GREETING; invoices" > /tmp/page; do sleep 1; done
+      commit=$(echo "$SLIPWAY_SHA" | cut -c1-12)
+      until wget -qO- http://storefront | grep "($commit); invoices" > /tmp/page; do sleep 1; done
       echo "in $SLIPWAY_ENVIRONMENT $SLIPWAY_SANDBOX: $(cat /tmp/page)"
 `
 
+// builtAt returns the text that a service of the story answers with, if it was built from a commit.
+func builtAt(text, commit string) string { return text + " (" + commit[:12] + ")" }
+
 // billingFiles returns a service that serves a page, and whose verification runs until a file exists.
-func billingFiles(page, finish string) map[string]string {
+func billingFiles(base, page, finish string) map[string]string {
 	return map[string]string{
-		".slipway/build.yaml":   serviceBuild,
-		".slipway/service.yaml": "service: billing\n" + pageServer + "  env: { PAGE: " + page + " }\nallow: [shop/storefront]\n" + releasedByBuild,
+		"Dockerfile":            "FROM " + base + "\n" + storyDockerfile,
+		"index.cgi":             "#!/bin/sh\necho\necho \"" + page + " ($(cat /commit))\"\n",
+		".slipway/service.yaml": "service: billing\n" + storyService + "allow: [shop/storefront]\n",
 		".slipway/smoke.yaml":   `steps: [{ id: tests, executor: process, checkout: false, run: "until test -e ` + finish + `; do sleep 0.2; done" }]`,
 	}
 }
 
 // storefrontFiles returns a service that calls billing for each request.
-func storefrontFiles(greeting string) map[string]string {
+func storefrontFiles(base, greeting string) map[string]string {
 	return map[string]string{
-		".slipway/build.yaml": serviceBuild,
+		"Dockerfile":          "FROM " + base + "\n" + storyDockerfile,
+		"index.cgi":           "#!/bin/sh\necho\necho \"" + greeting + " ($(cat /commit)); $(wget -qO- http://billing)\"\n",
 		".slipway/smoke.yaml": storefrontSmoke,
-		".slipway/service.yaml": `service: storefront
-deploy:
-  command: |
-    mkdir -p /www/cgi-bin && cd /www/cgi-bin
-    printf '#!/bin/sh\necho\necho "$GREETING; $(wget -qO- http://billing)"\n' > index.cgi
-    chmod +x index.cgi && exec httpd -f -p "$PORT" -h /www
-  port: 8080
-  health: { interval: 200ms, healthy_after: 0 }
-  stop: { signal: SIGKILL }
-  env: { GREETING: ` + greeting + ` }
-peers: [billing]
+		".slipway/service.yaml": "service: storefront\n" + storyService + `peers: [billing]
 environments:
   sandbox: { from: pull_request, peers_from: beta }
-` + releasedByBuild,
+`,
 	}
 }
 
