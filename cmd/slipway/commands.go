@@ -13,6 +13,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/environment"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/events"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/forge"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/image"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/login"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/logs"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/member"
@@ -84,6 +85,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 	addGroup(root, "hosting", "Host services:",
 		deploy.Command(env),
 		environment.Command(env),
+		image.Command(env),
 		promotion.PipelineCommand(env),
 		promotion.PromoteCommand(env),
 		promotion.Command(env),

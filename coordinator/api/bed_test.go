@@ -20,6 +20,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/auth"
 	"github.com/slipway-ci/slipway/coordinator/engine"
 	"github.com/slipway-ci/slipway/coordinator/events"
+	"github.com/slipway-ci/slipway/coordinator/internal/registry"
 	"github.com/slipway-ci/slipway/coordinator/internal/statetest"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/login"
@@ -31,6 +32,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/id"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/metric"
 	"github.com/slipway-ci/slipway/shared/needs"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 	"github.com/slipway-ci/slipway/shared/objectstore/objectstoretest"
@@ -122,7 +124,15 @@ func newBed(t *testing.T) *bed {
 		Audit: archive.New(b.bucket, "s3://bucket/p/c1", b.seed),
 		Root:  "s3://bucket/p/c1", Info: Info{Node: "n1", S3Endpoint: "http://s3", Registry: "localhost:5000"},
 		SignIn: login.New(login.Config{View: b.store.View, Proposer: b.log, PublicURL: "http://localhost", Ready: b.ready}),
-		Auth:   guard, Known: guard.Known, Log: quiet,
+		Images: registry.New(registry.Config{
+			Bucket: b.bucket, Prefix: "p/c1/", Source: b.store, Proposer: b.log, Ready: b.ready, Metrics: metric.New(), Log: quiet,
+			CatchUp: func(context.Context) error { return nil }, URLs: func() []string { return []string{"https://ci.example.com"} },
+			User: func(r *http.Request, token string) (registry.Caller, error) {
+				p, err := guard.Authenticate(r, token)
+				return registry.Caller{Actor: p.Actor, Role: p.Role, Tenant: p.Tenant, Access: p.Access}, err
+			},
+		}),
+		Auth: guard, Known: guard.Known, Log: quiet,
 	})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -62,6 +62,8 @@ var anywhere = map[string]bool{
 	"/slipway.v1.MergeService/ListPullRequests":       true,
 	"/slipway.v1.MergeService/GetPullRequest":         true,
 
+	"/slipway.v1.ImageService/ListImages": true,
+
 	"/slipway.v1.ForgeService/ListForges":    true,
 	"/slipway.v1.RepoService/ListRepos":      true,
 	"/slipway.v1.RepoService/ListDeliveries": true,

@@ -59,6 +59,7 @@ func checkAgentScopes(t *testing.T, cfg objectstore.Config) {
 		logpath.RunMark(root, "r", time.Now(), "run"):   {none, none},
 		logpath.Audit(root) + "0000000001/page":         {none, none},
 		logpath.ClusterRecord(root):                     {none, none},
+		"ci/c1/images/shop/1/main/tags/r/protected/v1":  {none, none},
 		"ci/c1/events/1/page":                           {none, none},
 		"ci/c1/snapshots/today":                         {none, none},
 		"ci/another/t/shop/r/run/build/1-1/status.json": {none, none},

@@ -98,7 +98,9 @@ func TestMetrics(t *testing.T) {
 func ours(t *testing.T) map[string]bool {
 	t.Helper()
 	names := map[string]bool{}
-	for _, file := range []string{"metrics.go", "gauges.go", "forges.go", "services.go", "member.go", "../internal/reconcile/monitor.go"} {
+	for _, file := range []string{
+		"metrics.go", "gauges.go", "forges.go", "services.go", "member.go", "../internal/reconcile/monitor.go", "../internal/registry/metrics.go",
+	} {
 		src, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

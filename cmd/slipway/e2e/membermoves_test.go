@@ -53,7 +53,8 @@ var memberReads = strings.Fields(`
 	PromotionService/ListPromotions PromotionService/PlanPromotion RepoService/ListDeliveries RepoService/ListRepos
 	ResultService/ListAnnotations ResultService/ListTests RunService/ExplainStep RunService/GetArtifact RunService/GetRun
 	RunService/ListArtifacts RunService/ListRuns RunService/ReadLog RunService/WatchRun SandboxService/ListSandboxes
-	SecretService/ListSecrets TenantService/GetQuota WorkflowService/GetRunWorkflow`)
+	SecretService/ListSecrets TenantService/GetQuota WorkflowService/GetRunWorkflow
+	ImageService/ListImages ImageService/GetProvenance`)
 
 // memberMoves are what the member does. A name begins with the move's method, if it has one.
 var memberMoves = map[string]func(*model){
@@ -140,6 +141,13 @@ var memberMoves = map[string]func(*model){
 		at := args{"environment": "prod", "service": "api", "command": []string{"sh", "-c", printSecrets}}
 		session := field(m.call("ConsoleService/StartExec", at), "session")
 		m.call("ConsoleService/ReadExec", args{"environment": "prod", "service": "api", "session": session})
+	},
+	"ImageService/DeleteImage": func(m *model) {
+		pushed := pushRandomImage(m.t, m.f.apiHost()+"/default/base:stable", registryLogin(m.f.token))
+		m.call("ImageService/DeleteImage", args{"image": pick(m, "base:stable", "base@"+pushed)})
+		if !strings.Contains(m.call("ImageService/ListImages", args{"repository": "base"}), `"stable"`) {
+			m.t.Error("the member deleted a protected tag")
+		}
 	},
 	"SessionService/SignOut": func(m *model) {
 		m.call("SessionService/SignOut", nil)

@@ -39,7 +39,7 @@ type Source interface {
 // Config is what a Registry needs.
 type Config struct {
 	Bucket objectstore.Bucket
-	// Prefix precedes t/TENANT/images/ in every key. It is empty or ends with a slash.
+	// Prefix precedes images/TENANT/ in every key. It is empty or ends with a slash.
 	Prefix   string
 	Source   Source
 	Proposer state.Proposer // records audit entries

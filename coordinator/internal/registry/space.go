@@ -56,8 +56,9 @@ func (g *Registry) forks(t *ci.Tenant) space {
 }
 
 // tenantPrefix includes the creation time, so that a later tenant of the same name starts empty.
+// It is outside t/TENANT/, where operators' lifecycle rules expire old objects.
 func (g *Registry) tenantPrefix(t *ci.Tenant) string {
-	return g.cfg.Prefix + "t/" + string(t.ID) + "/images/" + strconv.FormatInt(t.CreatedAt.UnixMicro(), 10) + "/"
+	return g.cfg.Prefix + "images/" + string(t.ID) + "/" + strconv.FormatInt(t.CreatedAt.UnixMicro(), 10) + "/"
 }
 
 // fullName returns a repository's name as users write it.

@@ -11,6 +11,7 @@ inputs:
       - ../../../proto/slipway/v1/console.proto
       - ../../../proto/slipway/v1/deploy.proto
       - ../../../proto/slipway/v1/hosting.proto
+      - ../../../proto/slipway/v1/images.proto
       - ../../../proto/slipway/v1/merge.proto
       - ../../../proto/slipway/v1/policy.proto
       - ../../../proto/slipway/v1/promotions.proto

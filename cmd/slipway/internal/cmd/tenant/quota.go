@@ -26,7 +26,7 @@ type limitFlags struct {
 	set             *pflag.FlagSet
 	running, queued int32
 	cpu             float64
-	memory          string
+	memory, images  string
 }
 
 func addLimitFlags(f *pflag.FlagSet) *limitFlags {
@@ -35,6 +35,7 @@ func addLimitFlags(f *pflag.FlagSet) *limitFlags {
 	f.Float64Var(&l.cpu, "cpu", 0, "let steps and services request at most `N` CPUs together; 0 is unlimited")
 	f.StringVar(&l.memory, "memory", "", "let steps and services request at most `SIZE` of memory together, such as 32Gi; 0 is unlimited")
 	f.Int32Var(&l.queued, "max-queued", 0, "allow at most `N` queued steps and refuse runs that would exceed it; 0 restores the default")
+	f.StringVar(&l.images, "images", "", "keep at most `SIZE` of images in the registry, such as 50Gi; 0 restores the default")
 	return l
 }
 
@@ -92,6 +93,19 @@ func quotaCommand(env *cli.Env) *cobra.Command {
 	limits := addLimitFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		change := limits.changed("max-running", "cpu", "memory")
+		if limits.changed("images") {
+			if err := limits.apply(&pb.Quota{}); err != nil { // a wrong flag must change nothing
+				return err
+			}
+			set, err := limits.setImageQuota(cmd.Context(), env, args[0])
+			if err != nil {
+				return err
+			}
+			if !change && !limits.changed("max-queued") {
+				size := render.Size(float64(set.GetQuotaBytes()))
+				return env.Print(set, set.GetTenant(), env.Line("tenant %s can keep %s of images", set.GetTenant(), size))
+			}
+		}
 		if !change && limits.changed("max-queued") {
 			return setMaxQueued(cmd.Context(), env, args[0], limits.queued)
 		}
@@ -119,6 +133,7 @@ func quotaCommand(env *cli.Env) *cobra.Command {
 			for i, name := range resourceNames {
 				rows = append(rows, []string{name, used[i], limit[i]})
 			}
+			rows = append(rows, imageRow(cmd.Context(), env, args[0]))
 			return render.Table(env.Out, []string{"RESOURCE", "USED", "LIMIT"}, rows)
 		})
 	}
@@ -180,7 +195,12 @@ others. Existing tenants keep their quotas.`,
 		if err := limits.apply(t.GetQuota()); err != nil {
 			return err
 		}
-		if off || limits.changed("group", "tenants-per-user", "own-agents", "max-running", "cpu", "memory", "max-queued") {
+		if limits.changed("images") {
+			if t.ImageQuotaBytes, err = limits.imageBytes(); err != nil {
+				return err
+			}
+		}
+		if off || limits.changed("group", "tenants-per-user", "own-agents", "max-running", "cpu", "memory", "max-queued", "images") {
 			set, err := tenants.SetTenantTemplate(cmd.Context(), &pb.SetTenantTemplateRequest{Template: t})
 			if err != nil {
 				return err
@@ -205,5 +225,10 @@ func printTemplate(env *cli.Env, t *pb.TenantTemplate) error {
 	for i, name := range resourceNames {
 		rows = append(rows, []string{name, limit[i]})
 	}
+	images := "default"
+	if t.GetImageQuotaBytes() > 0 {
+		images = render.Size(float64(t.GetImageQuotaBytes()))
+	}
+	rows = append(rows, []string{"images", images})
 	return render.Table(env.Out, []string{"SETTING", "VALUE"}, rows)
 }

@@ -102,6 +102,8 @@ func (f *Settings) check() error {
 		return ci.FieldErrorf(ci.Invalid, "retention.audit", "cannot use retention.audit %s: the state keeps audit entries for at least %s", f.Retention.Audit, minRetention)
 	case f.Retention.Caches != 0 && f.Retention.Caches < minRetention:
 		return ci.FieldErrorf(ci.Invalid, "retention.caches", "cannot use retention.caches %s: the minimum is %s", f.Retention.Caches, minRetention)
+	case f.Retention.Images != 0 && f.Retention.Images < time.Hour:
+		return ci.FieldErrorf(ci.Invalid, "retention.images", "cannot use retention.images %s: the minimum is 1h", f.Retention.Images)
 	case f.Retention.MaxRuns < 0 || f.Retention.MaxAudit < 0:
 		return ci.FieldErrorf(ci.Invalid, "retention.max_runs", "cannot use retention.max_runs %d and retention.max_audit %d: they are numbers of runs and entries that stay", f.Retention.MaxRuns, f.Retention.MaxAudit)
 	case f.Retention.MaxEvents < 0 || f.Retention.MaxEvents > maxEvents:
@@ -169,6 +171,7 @@ func (f *Settings) Config() coordinator.Config {
 		Fencing:   ci.Fencing{SelfFence: f.Agents.SelfFence, Grace: f.Agents.FenceGrace, LostAfter: f.Agents.LostAfterStop},
 	}
 	c.Retention.Caches, c.Retention.MaxCacheBytes = f.Retention.Caches, int64(f.Retention.MaxCaches)
+	c.ImageRetention, c.ImageQuota = f.Retention.Images, int64(f.Retention.MaxImages)
 	c.AgentSTS, c.AgentRole, c.AgentSTSDuration = f.Store.AgentSTS, f.Store.AgentRole, f.Store.AgentSTSDuration
 	c.SnapshotEntries, c.Retention.MaxEvents = uint64(f.SnapshotEntries), f.Retention.MaxEvents
 	c.NotifyAllowNetworks, _ = f.notifyNetworks() // check has validated them

@@ -61,7 +61,7 @@ type Settings struct {
 	// Default: `secrets.keys` in the data directory
 	// Example: /var/lib/slipway/coordinator/secrets.keys
 	SecretsKeyFile string `key:"secrets_key_file"`
-	// Image registry advertised to clients.
+	// Address of an external image registry, which `slipway whoami` shows. It does not affect the cluster's own registry.
 	// Example: registry.internal:5000
 	Registry string `key:"registry"`
 	// Unauthenticated address for Prometheus `/metrics` and `/debug/pprof/`. Use a private address. See docs/operate/monitoring.md.
@@ -179,6 +179,13 @@ type Settings struct {
 		// Maximum total size of each tenant's remote caches.
 		// Default: `50Gi`
 		MaxCaches settings.Size `key:"max_caches"`
+		// How long an image without a tag or a release is kept after its last use, at least 1h.
+		// See docs/delivery/registry.md#garbage-collection.
+		// Default: `168h`
+		Images time.Duration `key:"images"`
+		// Maximum total size of the images of each tenant that has no image quota of its own. See docs/delivery/registry.md#quota.
+		// Default: `20Gi`
+		MaxImages settings.Size `key:"max_images"`
 	} `key:"retention"`
 
 	Agents struct {

@@ -26,6 +26,9 @@ async function populate(fleet: Fleet, page: Page, tenant: string): Promise<[name
     content: { case: "value", value: new TextEncoder().encode("an-example-value") },
   });
 
+  await fleet.pushImage(`${tenant}/api`, "v1.4.0", "x".repeat(300_000));
+  await fleet.pushImage(`${tenant}/tools/migrations`, "preview-of-a-branch-with-a-long-name", "{}", token);
+
   const pause = screenshots ? 0.5 : 0;
   const passed = await fleet.submit(tenant, serviceBuild(pause), { ...commit("main"), params: { suite: "smoke" } }, token);
   await fleet.finished(passed);
@@ -57,6 +60,7 @@ async function populate(fleet: Fleet, page: Page, tenant: string): Promise<[name
     ["run-blocked", `/runs/${blocked}`, "Who can approve"],
     ["home", "/", "First failure"],
     ["tenant", `/tenants/${tenant}`, "Pass rate"],
+    ["images", `/tenants/${tenant}/images`, "v1.4.0"],
     ["start", `/tenants/${tenant}/new`, "What to print"],
     ["repositories", settings, "No linked repositories"],
     ["secrets", `${settings}/secrets`, "signing-key"],

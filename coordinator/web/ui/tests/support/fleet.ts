@@ -1,4 +1,5 @@
 import { execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { DescService, MessageInitShape } from "@bufbuild/protobuf";
@@ -71,6 +72,19 @@ export class Fleet {
 
   cli(...args: string[]): string {
     return execFileSync(binary, args, { env: { ...this.env, SLIPWAY_URL: this.url, SLIPWAY_TOKEN: this.token }, encoding: "utf8" });
+  }
+
+  /** Pushes an image whose only blob is its config. */
+  async pushImage(repository: string, tag: string, content: string, token = this.token): Promise<void> {
+    const send = async (method: string, path: string, body: string) => {
+      const response = await fetch(`${this.url}/v2/${repository}/${path}`, { method, body, headers: { Authorization: `Bearer ${token}` } });
+      if (response.status !== 201) throw new Error(await response.text());
+    };
+    const digest = `sha256:${createHash("sha256").update(content).digest("hex")}`;
+    await send("POST", `blobs/uploads/?digest=${digest}`, content);
+    const config = { mediaType: "application/vnd.oci.image.config.v1+json", digest, size: content.length };
+    const mediaType = "application/vnd.oci.image.manifest.v1+json";
+    await send("PUT", `manifests/${tag}`, JSON.stringify({ schemaVersion: 2, mediaType, config, layers: [] }));
   }
 
   /** Starts the binary without credentials. It is stopped with the fleet. */

@@ -4,6 +4,7 @@ import { Link, useParams } from "wouter";
 import { useAccess } from "@/app/session";
 import { Page, Tabs } from "@/components/Layout";
 import { NotFound } from "@/components/States";
+import { ImagesTab } from "@/features/images/ImagesTab";
 import { SettingsTab } from "@/features/settings/SettingsTab";
 import { paths } from "@/lib/paths";
 import { RunsTab } from "./RunsTab";
@@ -13,6 +14,7 @@ import "./tenant.css";
 /** The tabs of a tenant, at /tenants/TENANT/ID. The first is the default. One without a title is reached by a button. */
 const tabs: { id: string; title?: string; view: ComponentType<{ tenant: string }> }[] = [
   { id: "runs", title: "Runs", view: RunsTab },
+  { id: "images", title: "Images", view: ImagesTab },
   { id: "settings", title: "Settings", view: SettingsTab },
   { id: "new", view: StartRun },
 ];

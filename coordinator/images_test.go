@@ -1,0 +1,91 @@
+package coordinator
+
+import (
+	"bytes"
+	"net/http"
+	"sync/atomic"
+	"testing"
+
+	"github.com/google/go-containerregistry/pkg/authn"
+	"github.com/google/go-containerregistry/pkg/name"
+	"github.com/google/go-containerregistry/pkg/v1/random"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/validate"
+
+	"github.com/slipway-ci/slipway/coordinator/internal/registry"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/objectstore"
+	"github.com/slipway-ci/slipway/shared/objectstore/s3dev/s3devtest"
+)
+
+// balancer sends each request to the next coordinator.
+type balancer struct {
+	http.Transport
+	seats []*seat
+	next  atomic.Int64
+}
+
+func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
+	out := r.Clone(r.Context())
+	out.URL.Scheme, out.URL.Host = "http", b.seats[int(b.next.Add(1))%len(b.seats)].known().Listen
+	res, err := b.Transport.RoundTrip(out)
+	if err == nil {
+		res.Request = r
+	}
+	return res, err
+}
+
+func TestImagesSurviveTheLossOfAClusterAndItsBucket(t *testing.T) {
+	t.Parallel()
+	f := newTrio(t, nil)
+	through := func(seats ...*seat) []remote.Option {
+		b := &balancer{seats: seats}
+		t.Cleanup(b.CloseIdleConnections)
+		return []remote.Option{remote.WithTransport(b), remote.WithAuth(&authn.Basic{Username: "any", Password: f.token})}
+	}
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	saved, err := f.leader().wired().node.Save(t.Context())
+	check(err)
+	var snapshot bytes.Buffer
+	check(saved.Persist(&snapshot))
+	ref := name.MustParseReference("localhost/default/web:v1")
+	index, err := random.Index(1000, 3, 2)
+	check(err)
+	check(remote.WriteIndex(ref, index, through(f.seats...)...))
+
+	restored := &seat{t: t, cfg: f.seats[0].cfg}
+	restored.cfg.Dir, restored.cfg.Seeds, restored.cfg.Bucket = t.TempDir(), nil, s3devtest.Start(t)
+	from := f.seats[0].wired().bucket
+	to, err := objectstore.Open(t.Context(), restored.cfg.Bucket)
+	check(err)
+	defer to.Close()
+	objects, err := from.List(t.Context(), f.seats[0].wired().key("images/"), "")
+	check(err)
+	for _, o := range objects {
+		r, err := from.Get(t.Context(), o.Key, 0, -1)
+		check(err)
+		_, err = to.Put(t.Context(), o.Key, r, -1, objectstore.PutOptions{})
+		check(err)
+		r.Close()
+	}
+	for _, s := range f.seats {
+		s.kill()
+	}
+
+	restored.start()
+	t.Cleanup(restored.kill)
+	restored.waitReady()
+	c := restored.wired()
+	_, err = c.node.Restore(t.Context(), &snapshot, ci.System)
+	check(err)
+	_, err = c.images.Collect(t.Context(), c.store.View().Tenant(ci.DefaultTenant), ci.System, registry.CollectOptions{Early: true})
+	check(err)
+	pulled, err := remote.Index(ref, through(restored)...)
+	check(err)
+	check(validate.Index(pulled))
+}
