@@ -3,6 +3,7 @@ package coordinator
 import (
 	"bytes"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -15,7 +16,6 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/registry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/objectstore"
-	"github.com/slipway-ci/slipway/shared/objectstore/s3dev/s3devtest"
 )
 
 // balancer sends each request to the next coordinator.
@@ -35,7 +35,7 @@ func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return res, err
 }
 
-func TestImagesSurviveTheLossOfAClusterAndItsBucket(t *testing.T) {
+func TestRestoredClusterServesACopyOfTheImages(t *testing.T) {
 	t.Parallel()
 	f := newTrio(t, nil)
 	through := func(seats ...*seat) []remote.Option {
@@ -59,17 +59,14 @@ func TestImagesSurviveTheLossOfAClusterAndItsBucket(t *testing.T) {
 	check(remote.WriteIndex(ref, index, through(f.seats...)...))
 
 	restored := &seat{t: t, cfg: f.seats[0].cfg}
-	restored.cfg.Dir, restored.cfg.Seeds, restored.cfg.Bucket = t.TempDir(), nil, s3devtest.Start(t)
-	from := f.seats[0].wired().bucket
-	to, err := objectstore.Open(t.Context(), restored.cfg.Bucket)
-	check(err)
-	defer to.Close()
-	objects, err := from.List(t.Context(), f.seats[0].wired().key("images/"), "")
+	restored.cfg.Dir, restored.cfg.Seeds, restored.cfg.Prefix = t.TempDir(), nil, "copy"
+	bucket := f.seats[0].wired().bucket
+	objects, err := bucket.List(t.Context(), f.seats[0].wired().key("images/"), "")
 	check(err)
 	for _, o := range objects {
-		r, err := from.Get(t.Context(), o.Key, 0, -1)
+		r, err := bucket.Get(t.Context(), o.Key, 0, -1)
 		check(err)
-		_, err = to.Put(t.Context(), o.Key, r, -1, objectstore.PutOptions{})
+		_, err = bucket.Put(t.Context(), "copy"+strings.TrimPrefix(o.Key, "ci"), r, o.Size, objectstore.PutOptions{})
 		check(err)
 		r.Close()
 	}

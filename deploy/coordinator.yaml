@@ -53,7 +53,8 @@
 ## docs/ci/secrets.md#encryption-keys. Default: secrets.keys in the data directory.
 # secrets_key_file: /var/lib/slipway/coordinator/secrets.keys
 
-## Image registry advertised to clients.
+## Address of an external image registry, which slipway whoami shows. It does not affect the
+## cluster's own registry.
 # registry: registry.internal:5000
 
 ## Unauthenticated address for Prometheus /metrics and /debug/pprof/. Use a private address. See
@@ -165,6 +166,14 @@
 
 ##   Maximum total size of each tenant's remote caches.
 #   max_caches: 50Gi
+
+##   How long an image without a tag or a release is kept after its last use, at least 1h. See
+##   docs/delivery/registry.md#garbage-collection.
+#   images: 168h
+
+##   Maximum total size of the images of each tenant that has no image quota of its own. See
+##   docs/delivery/registry.md#quota.
+#   max_images: 20Gi
 
 # agents:
 ##   Interval between an agent's heartbeats.

@@ -173,6 +173,21 @@ func TestE2ERegistry(t *testing.T) {
 		}
 	})
 
+	t.Run("pushes beside collections", func(t *testing.T) {
+		for i := range 4 {
+			t.Run(fmt.Sprint(i), func(t *testing.T) {
+				t.Parallel()
+				for range 3 {
+					repo := f.Registry + "/busy"
+					digest := pushRandomImage(t, repo+":latest")
+					f.must("image", "gc")
+					pullImage(t, repo+"@"+digest)
+					f.must("image", "rm", "busy@"+digest, "--yes")
+				}
+			})
+		}
+	})
+
 	t.Run("docker", func(t *testing.T) { checkDockerClient(t, f, needs.Program(t, "docker"), "shop") })
 	t.Run("docker 29", func(t *testing.T) {
 		checkDockerClient(t, f, needs.Cached(t, "docker-cli-29.5.2/bin/docker", registryTools), "bank")

@@ -34,7 +34,8 @@ func BenchmarkRegistry(b *testing.B) {
 	repositories := []string{
 		f.apiHost() + "/default/bench",
 		startDistribution(f, program, "s3", fmt.Sprintf(
-			"s3: {regionendpoint: %q, region: us-east-1, bucket: %s, accesskey: %q, secretkey: %q, rootdirectory: /baseline}, redirect: {disable: true}",
+			"s3: {regionendpoint: %q, region: us-east-1, bucket: %s, accesskey: %q, secretkey: %q, rootdirectory: /baseline}, "+
+				"redirect: {disable: true}",
 			s3.Endpoint, s3.Bucket, s3.AccessKey, s3.SecretKey)),
 		startDistribution(f, program, "files", fmt.Sprintf("filesystem: {rootdirectory: %q}", f.path("baseline"))),
 	}

@@ -95,7 +95,8 @@ func decide(c Caller, r request) error {
 	case r.action == deleteBlob && role != ci.RoleAdmin:
 		return ci.Errorf(ci.Forbidden, "deleting a blob needs the role admin in tenant %s", r.tenant)
 	case r.action == change && r.trust == ci.TrustProtected && c.trustIn(r.tenant) != ci.TrustProtected:
-		return ci.Errorf(ci.Forbidden, "%s is protected: only a protected run or an admin of tenant %s can change or delete it", r.object, r.tenant)
+		return ci.Errorf(ci.Forbidden, "%s is protected: only a protected run or an admin of tenant %s can change or delete it",
+			r.object, r.tenant)
 	}
 	return nil
 }

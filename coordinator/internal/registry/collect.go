@@ -71,7 +71,10 @@ func (g *Registry) reconcile(ctx context.Context, id ci.TenantID) (reconcile.Res
 	if g.cfg.Ready() != nil {
 		return reconcile.After(time.Second), nil
 	}
-	used, err := g.space(t, "").used(ctx)
+	if first, err := g.cfg.Bucket.List(ctx, g.tenantPrefix(t), ""); err != nil || len(first) == 0 {
+		return reconcile.After(collectInterval), err
+	}
+	used, err := g.Used(ctx, t)
 	if err == nil {
 		_, err = g.Collect(ctx, t, ci.System, CollectOptions{Early: used > g.Quota(t)/4*3})
 	}

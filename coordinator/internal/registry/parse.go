@@ -87,7 +87,8 @@ func parseManifest(contentType string, body []byte) (document, error) {
 	}
 	for _, e := range entries {
 		if e.Digest.Validate() != nil || e.Size < 0 {
-			return document{}, invalidManifest("the manifest has an entry with an invalid digest or size: %q, %d", ci.Cut(string(e.Digest), 200), e.Size)
+			return document{}, invalidManifest("the manifest has an entry with an invalid digest or size: %q, %d",
+				ci.Cut(string(e.Digest), 200), e.Size)
 		}
 		// BuildKit's cache is an index that lists blobs.
 		if index && (isImage(e.MediaType) || isIndex(e.MediaType) || e.MediaType == "") {

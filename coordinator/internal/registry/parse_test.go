@@ -12,7 +12,8 @@ import (
 
 func TestCanonical(t *testing.T) {
 	g := &Registry{cfg: Config{
-		URLs: func() []string { return []string{"https://ci.example.com", "http://127.0.0.1:7070", "https://hub"} }, LocalAddress: "127.0.0.1:5000",
+		URLs:         func() []string { return []string{"https://ci.example.com", "http://127.0.0.1:7070", "https://hub"} },
+		LocalAddress: "127.0.0.1:5000",
 	}}
 	for _, test := range []struct {
 		tenant    ci.TenantID

@@ -148,10 +148,12 @@ func (s space) charge(ctx context.Context, key string, size int64) error {
 		return refusal(ci.Exhausted, codeQuota, "the push exceeds the %s that the fork pull requests of tenant %s share; "+
 			"try again after other runs have finished", units.BytesSize(float64(limit)), s.tenant.ID)
 	case a.objects >= maxObjects:
-		return refusal(ci.Exhausted, codeQuota, "the images of tenant %s have reached the limit of %d objects; %s", s.tenant.ID, maxObjects, remedy)
+		return refusal(ci.Exhausted, codeQuota, "the images of tenant %s have reached the limit of %d objects; %s",
+			s.tenant.ID, maxObjects, remedy)
 	}
 	return refusal(ci.Exhausted, codeQuota, "the push exceeds the image quota of tenant %s, which is %s; %s, "+
-		"or ask an administrator to run `slipway tenant quota %s --images SIZE`", s.tenant.ID, units.BytesSize(float64(limit)), remedy, s.tenant.ID)
+		"or ask an administrator to run `slipway tenant quota %s --images SIZE`",
+		s.tenant.ID, units.BytesSize(float64(limit)), remedy, s.tenant.ID)
 }
 
 func (s space) settle(key string) {

@@ -162,7 +162,9 @@ func (s space) list(ctx context.Context, dir string) ([]objectstore.Object, erro
 }
 
 // readAll reads the listed objects of a directory concurrently, and omits those that were deleted meanwhile.
-func readAll[T any](ctx context.Context, objects []objectstore.Object, read func(context.Context, objectstore.Object) (T, error)) ([]T, error) {
+func readAll[T any](
+	ctx context.Context, objects []objectstore.Object, read func(context.Context, objectstore.Object) (T, error),
+) ([]T, error) {
 	values, found := make([]T, len(objects)), make([]bool, len(objects))
 	err := forEach(ctx, len(objects), func(ctx context.Context, i int) (err error) {
 		values[i], err = read(ctx, objects[i])

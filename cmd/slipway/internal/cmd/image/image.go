@@ -183,7 +183,8 @@ last hour stays, as does one whose run finished in the last 10 minutes.`,
 				verb = "would delete"
 			}
 			size := render.Size(float64(res.GetFreedBytes()))
-			return env.Print(res, fmt.Sprint(res.GetFreedBytes()), env.Line("%s %d images and %d blobs, %s", verb, res.GetImages(), res.GetBlobs(), size))
+			line := env.Line("%s %d images and %d blobs, %s", verb, res.GetImages(), res.GetBlobs(), size)
+			return env.Print(res, fmt.Sprint(res.GetFreedBytes()), line)
 		},
 	}
 	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "show how much would be deleted, and delete nothing")
