@@ -1,0 +1,112 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/needs"
+)
+
+// buildBase is pushed by TestE2EBuildStep, because a private engine has none of the host's images.
+const buildBase = ci.RegistryHost + "/default/base:1"
+
+// startBuild commits a Dockerfile and the steps of a workflow, and starts a run.
+func (f *fleet) startBuild(code *repo, dockerfile, steps string) *runJSON {
+	f.t.Helper()
+	code.commit(map[string]string{"Dockerfile": dockerfile, ".slipway/workflow.yaml": "timeout: 5m\nsteps:\n" + steps})
+	var r runJSON
+	res := f.in(code.dir, "run", "-o", "json")
+	if res.code != 0 {
+		f.t.Fatalf("%s", res)
+	}
+	res.decode(f.t, &r)
+	return &r
+}
+
+func TestE2EBuildStep(t *testing.T) {
+	t.Parallel()
+	needs.Image(t, busybox)
+	f := startFleet(t)
+	token := newCanary()
+	f.feed(token, "secret", "set", "npm-token")
+	code := f.newRepo(map[string]string{"README": ""})
+	program, err := exec.Command("docker", "run", "--rm", "--network=none", busybox, "cat", "/bin/busybox").Output()
+	if err != nil || os.WriteFile(filepath.Join(code.dir, "busybox"), program, 0o755) != nil {
+		t.Fatal("cannot copy BusyBox:", err)
+	}
+	r := f.wait(f.startBuild(code, "FROM scratch\nCOPY busybox /bin/\nRUN [\"/bin/busybox\", \"--install\", \"/bin\"]\n",
+		"- { id: base, build: { push: "+buildBase+" } }").ID)
+	base := r.step(t, "base").Outputs["ref"]
+	if !strings.HasPrefix(base, ci.RegistryHost+"/default/base@sha256:") {
+		t.Fatalf("the base is %q\n%s", base, f.allLogs(r))
+	}
+
+	// The image runs as a step and as a step's service, and a second build has the same digest.
+	r = f.wait(f.startBuild(code, "FROM "+buildBase+"\nARG SHA\nEXPOSE 80\n"+
+		"RUN --mount=type=secret,id=npm-token cat /run/secrets/npm-token; echo; mkdir /www; echo $SHA > /www/index.html\n", `
+- { id: image, build: &app { name: app, args: { SHA: "${{ run.sha }}" }, secrets: [npm-token] } }
+- { id: again, build: *app }
+- id: use
+  image: ${{ steps.image.outputs.ref }}
+  services: { web: { image: "${{ steps.image.outputs.ref }}", command: httpd -f -h /www, ready: { tcp: 80 } } }
+  run: test "$(wget -qO- http://web)" = "$SLIPWAY_SHA"
+- id: host
+  executor: process
+  docker: host
+  run: |
+    docker --config "$SLIPWAY_REGISTRY_CONFIG" pull "$SLIPWAY_REGISTRY/base:1"
+    docker rmi "$SLIPWAY_REGISTRY/base:1"
+    cat "$SLIPWAY_REGISTRY_CONFIG/config.json"; echo "config=$DOCKER_CONFIG."
+`).ID)
+	if r.State != "passed" {
+		t.Fatalf("the run %s\n%s", r.State, f.allLogs(r))
+	}
+	outputs := r.step(t, "image").Outputs
+	if again := r.step(t, "again").Outputs; outputs["ports"] != "80" || outputs["bases"] != base || again["ref"] != outputs["ref"] {
+		t.Errorf("the outputs are %v and %v", outputs, again)
+	}
+	for step, want := range map[string]string{"image": " ***\n", "again": "CACHED [2/2] RUN", "host": `"auth":"***`} {
+		if log := f.rawLog(r.ID + "/" + step); !strings.Contains(log, want) {
+			t.Errorf("the log of %s lacks %q:\n%s", step, want, log)
+		}
+	}
+
+	f.must("tenant", "create", "other")
+	s, log := f.runAs("other", "steps: [{ id: s, image: '"+outputs["ref"]+"', retry: [], run: 'echo stolen' }]")
+	if s.Reason != string(ci.ReasonImagePull) || !strings.Contains(s.Message, "denies access") {
+		t.Errorf("another tenant's step: %+v\n%s", s, log)
+	}
+
+	r = f.wait(f.startBuild(code, "FROM "+buildBase+"\n\nRUN --mount=type=secret,id=npm-token cat /run/secrets/npm-token; exit 7\n",
+		"- { id: fails, build: { secrets: [npm-token] } }\n- { id: absent, needs: [], build: web }").ID)
+	for step, want := range map[string]string{
+		"fails":  "Dockerfile:3: RUN --mount=type=secret,id=npm-token cat /run/secrets/npm-token; exit 7: exit code 7\n  ***",
+		"absent": "cannot use the build context web: it does not exist in the workspace",
+	} {
+		if s := r.step(t, step); s.State != "failed" || s.Message != want || !strings.Contains(f.rawLog(r.ID+"/"+step), want) {
+			t.Errorf("%+v, want the message %q\n%s", s, want, f.allLogs(r))
+		}
+	}
+
+	// One build outlives the agent, and the other is canceled.
+	marker := fmt.Sprint("sleep 1000", f.PID)
+	slow := f.startBuild(code, "FROM "+buildBase+"\nRUN echo started $((1+1)); sleep 3\n", "- { id: s, build: . }")
+	endless := f.startBuild(code, "FROM "+buildBase+"\nRUN echo started $((1+1)); "+marker+"\n", "- { id: s, build: . }")
+	f.awaitLog(endless.ID+"/s", "started 2")
+	f.awaitLog(slow.ID+"/s", "started 2")
+	f.restart()
+	f.must("runs", "cancel", endless.ID)
+	if r = f.wait(slow.ID); r.State != "passed" || len(r.step(t, "s").Attempts) != 1 {
+		t.Errorf("across a restart, the run %s\n%s", r.State, f.allLogs(r))
+	}
+	f.wait(endless.ID).ends(t, 3, "s=canceled(canceled_user)")
+	f.eventually("the canceled command has ended", func() bool { return exec.Command("pgrep", "-fx", marker).Run() != nil })
+	f.nowhere(token)
+}
