@@ -14,7 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// buildBase is pushed by TestE2EBuildStep, because a private engine has none of the host's images.
+// buildBase is pushed by testBuildStep, because a private engine has none of the host's images.
 const buildBase = ci.RegistryHost + "/default/base:1"
 
 // startBuild commits a Dockerfile and the steps of a workflow, and starts a run.
@@ -33,7 +33,19 @@ func (f *fleet) startBuild(code *repo, dockerfile, steps string) *runJSON {
 func TestE2EBuildStep(t *testing.T) {
 	t.Parallel()
 	needs.Image(t, busybox)
-	f := startFleet(t)
+	t.Run("private engine", func(t *testing.T) {
+		t.Parallel()
+		needs.Root(t)
+		testBuildStep(t, startFleet(t), true)
+	})
+	t.Run("host's engine", func(t *testing.T) {
+		t.Parallel()
+		testBuildStep(t, startFleet(t, withFlags("--no-private-engines")), false)
+	})
+}
+
+func testBuildStep(t *testing.T, f *fleet, private bool) {
+	t.Cleanup(func() { f.stop() }) // which stops the engines
 	token := newCanary()
 	f.feed(token, "secret", "set", "npm-token")
 	code := f.newRepo(map[string]string{"README": ""})
@@ -46,6 +58,11 @@ func TestE2EBuildStep(t *testing.T) {
 	base := r.step(t, "base").Outputs["ref"]
 	if !strings.HasPrefix(base, ci.RegistryHost+"/default/base@sha256:") {
 		t.Fatalf("the base is %q\n%s", base, f.allLogs(r))
+	}
+
+	_, digest, _ := strings.Cut(base, "@")
+	if images, err := exec.Command("docker", "images", "--digests").Output(); err != nil || strings.Contains(string(images), digest) == private {
+		t.Errorf("the build ran on the wrong engine: %v\n%s", err, images)
 	}
 
 	// The image runs as a step and as a step's service, and a second build has the same digest.
@@ -63,7 +80,7 @@ func TestE2EBuildStep(t *testing.T) {
   run: |
     docker --config "$SLIPWAY_REGISTRY_CONFIG" pull "$SLIPWAY_REGISTRY/base:1"
     docker rmi "$SLIPWAY_REGISTRY/base:1"
-    cat "$SLIPWAY_REGISTRY_CONFIG/config.json"; echo "config=$DOCKER_CONFIG."
+    cat "$SLIPWAY_REGISTRY_CONFIG/config.json"; test -z "$DOCKER_CONFIG"
 `).ID)
 	if r.State != "passed" {
 		t.Fatalf("the run %s\n%s", r.State, f.allLogs(r))
@@ -78,13 +95,21 @@ func TestE2EBuildStep(t *testing.T) {
 		}
 	}
 
+	if private { // one engine is enough for these
+		testBuildFailures(t, f, code, outputs["ref"])
+		testBuildInterruptions(t, f, code)
+	}
+	f.nowhere(token)
+}
+
+func testBuildFailures(t *testing.T, f *fleet, code *repo, image string) {
 	f.must("tenant", "create", "other")
-	s, log := f.runAs("other", "steps: [{ id: s, image: '"+outputs["ref"]+"', retry: [], run: 'echo stolen' }]")
+	s, log := f.runAs("other", "steps: [{ id: s, image: '"+image+"', retry: [], run: 'echo stolen' }]")
 	if s.Reason != string(ci.ReasonImagePull) || !strings.Contains(s.Message, "denies access") {
 		t.Errorf("another tenant's step: %+v\n%s", s, log)
 	}
 
-	r = f.wait(f.startBuild(code, "FROM "+buildBase+"\n\nRUN --mount=type=secret,id=npm-token cat /run/secrets/npm-token; exit 7\n",
+	r := f.wait(f.startBuild(code, "FROM "+buildBase+"\n\nRUN --mount=type=secret,id=npm-token cat /run/secrets/npm-token; exit 7\n",
 		"- { id: fails, build: { secrets: [npm-token] } }\n- { id: absent, needs: [], build: web }").ID)
 	for step, want := range map[string]string{
 		"fails":  "Dockerfile:3: RUN --mount=type=secret,id=npm-token cat /run/secrets/npm-token; exit 7: exit code 7\n  ***",
@@ -94,8 +119,10 @@ func TestE2EBuildStep(t *testing.T) {
 			t.Errorf("%+v, want the message %q\n%s", s, want, f.allLogs(r))
 		}
 	}
+}
 
-	// One build outlives the agent, and the other is canceled.
+// One build outlives the agent, and the other is canceled.
+func testBuildInterruptions(t *testing.T, f *fleet, code *repo) {
 	marker := fmt.Sprint("sleep 1000", f.PID)
 	slow := f.startBuild(code, "FROM "+buildBase+"\nRUN echo started $((1+1)); sleep 3\n", "- { id: s, build: . }")
 	endless := f.startBuild(code, "FROM "+buildBase+"\nRUN echo started $((1+1)); "+marker+"\n", "- { id: s, build: . }")
@@ -103,10 +130,9 @@ func TestE2EBuildStep(t *testing.T) {
 	f.awaitLog(slow.ID+"/s", "started 2")
 	f.restart()
 	f.must("runs", "cancel", endless.ID)
-	if r = f.wait(slow.ID); r.State != "passed" || len(r.step(t, "s").Attempts) != 1 {
+	if r := f.wait(slow.ID); r.State != "passed" || len(r.step(t, "s").Attempts) != 1 {
 		t.Errorf("across a restart, the run %s\n%s", r.State, f.allLogs(r))
 	}
 	f.wait(endless.ID).ends(t, 3, "s=canceled(canceled_user)")
 	f.eventually("the canceled command has ended", func() bool { return exec.Command("pgrep", "-fx", marker).Run() != nil })
-	f.nowhere(token)
 }
