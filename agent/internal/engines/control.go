@@ -176,7 +176,13 @@ func (k *keeper) limit(ctx context.Context) error {
 	for _, a := range k.all() {
 		steps = append(steps, a.Resources)
 	}
-	return k.nest.Limit(ctx, totalLimits(steps))
+	if len(steps) > 0 {
+		// A build that exceeds the limits then fails by itself, and does not take dockerd with it.
+		if err := k.nest.Share(buildGroup, k.root, sumLimits(steps)); err != nil {
+			k.log.Warn("cannot limit the builds", "error", err)
+		}
+	}
+	return k.nest.Limit(ctx, sumLimits(append(steps, allowance)))
 }
 
 func (k *keeper) dataSize() int64 {

@@ -137,15 +137,18 @@ func namespaceOf(pid int, kind string) (*os.File, error) {
 	return os.Open(fmt.Sprintf("/proc/%d/ns/%s", pid, kind))
 }
 
-// stop ends the engine and waits for it.
-func (d *daemon) stop() {
+// stop ends the engine and waits for it. Thaw resumes its frozen processes, so that they can exit.
+func (d *daemon) stop(thaw func()) {
 	_ = d.release.Close()
 	_ = d.process.Signal(syscall.SIGTERM) // it may have exited
-	select {
-	case <-d.exited:
-	case <-time.After(stopGrace):
-		_ = d.process.Kill()
-		<-d.exited
+	for wait := stopGrace; ; wait = time.Second {
+		thaw()
+		select {
+		case <-d.exited:
+			return
+		case <-time.After(wait):
+			_ = d.process.Kill()
+		}
 	}
 }
 

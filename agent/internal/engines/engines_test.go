@@ -74,14 +74,11 @@ func TestSlotsAreExclusive(t *testing.T) {
 	}
 }
 
-func TestTotalLimits(t *testing.T) {
+func TestSumLimits(t *testing.T) {
 	t.Parallel()
-	got := totalLimits([]ci.Resources{{MilliCPU: 1000, Memory: 1 << 30}, {MilliCPU: 500, Memory: 1 << 30, Pids: 10}, {Memory: 1 << 30, Pids: 10}})
-	if want := (ci.Resources{Memory: 3<<30 + allowance.Memory}); got != want {
+	got := sumLimits([]ci.Resources{{MilliCPU: 1000, Memory: 1}, {MilliCPU: 500, Memory: 2, Pids: 10}, {Memory: 4, Pids: 10}})
+	if want := (ci.Resources{Memory: 7}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
-	}
-	if got := totalLimits(nil); got != allowance {
-		t.Errorf("an idle engine has the limits %+v", got)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/dirsize"
 )
@@ -49,13 +51,17 @@ func (m *Manager) Evict(ctx context.Context, id string) error {
 }
 
 // StopIdle stops the engines that no attempt uses. Their data stays.
-func (m *Manager) StopIdle(ctx context.Context) (err error) {
+func (m *Manager) StopIdle(ctx context.Context) error {
+	var g errgroup.Group
 	for _, p := range m.all() {
-		if failed := m.stop(ctx, p, false); !errors.Is(failed, ErrInUse) {
-			err = errors.Join(err, failed)
-		}
+		g.Go(func() error {
+			if err := m.stop(ctx, p, false); !errors.Is(err, ErrInUse) {
+				return err
+			}
+			return nil
+		})
 	}
-	return err
+	return g.Wait()
 }
 
 func (m *Manager) stop(ctx context.Context, p paths, deleteData bool) error {

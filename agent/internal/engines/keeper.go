@@ -174,7 +174,7 @@ func (k *keeper) start(ctx context.Context, log io.Writer) (err error) {
 		return err
 	}
 	if err := call(ctx, k.cfg.Paths.docker(), http.MethodGet, "/_ping", nil, nil); err != nil {
-		k.daemon.stop() // this completes its log
+		k.daemon.stop(k.nest.Thaw) // this completes its log
 		return fmt.Errorf("dockerd did not start: %s", lastLine(k.cfg.Paths.log()))
 	}
 	k.idleSince = time.Now()
@@ -270,7 +270,7 @@ func (k *keeper) tearDown(ctx context.Context) {
 	defer cancel()
 	err := k.removeSockets()
 	if k.daemon != nil {
-		k.daemon.stop()
+		k.daemon.stop(k.nest.Thaw)
 	}
 	err = errors.Join(err, k.tasks.Stop(), k.nest.Clear(ctx))
 	err = errors.Join(err, deleteAll(ctx, k.cfg.HostSocket, []string{"/containers/" + k.cfg.Uplink.ID + "?force=1"}))

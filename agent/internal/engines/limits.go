@@ -9,10 +9,12 @@ import (
 // allowance is what an engine may use beyond the limits of its steps, for dockerd, containerd and BuildKit.
 var allowance = ci.Resources{MilliCPU: 500, Memory: 384 << 20, Pids: 256}
 
-// totalLimits returns the limits of an engine together with its steps' containers. A resource
-// that one step does not limit is unlimited, which is zero.
-func totalLimits(steps []ci.Resources) ci.Resources {
-	total := allowance
+// buildGroup is the control group in which dockerd runs the instructions of BuildKit.
+const buildGroup = "docker"
+
+// sumLimits adds one or more limits. A resource that one of them does not limit is unlimited, which is zero.
+func sumLimits(all []ci.Resources) ci.Resources {
+	total := all[0]
 	add := func(sum *int64, limit int64) {
 		if *sum == 0 || limit == 0 {
 			*sum = 0
@@ -20,7 +22,7 @@ func totalLimits(steps []ci.Resources) ci.Resources {
 			*sum += limit
 		}
 	}
-	for _, r := range steps {
+	for _, r := range all[1:] {
 		add(&total.MilliCPU, r.MilliCPU)
 		add(&total.Memory, r.Memory)
 		add(&total.Pids, r.Pids)

@@ -227,10 +227,29 @@ func (n Nest) Processes() (count int) {
 }
 
 // Clear removes the inner group, whose processes must have been killed.
-func (n Nest) Clear(ctx context.Context) error { return n.Unshare(ctx, "") }
+func (n Nest) Clear(ctx context.Context) error {
+	n.Thaw()
+	return n.Unshare(ctx, "")
+}
 
 // Remove removes both groups.
-func (n Nest) Remove(ctx context.Context) error { return n.b.Remove(ctx, n.id) }
+func (n Nest) Remove(ctx context.Context) error {
+	n.Thaw()
+	return n.b.Remove(ctx, n.id)
+}
+
+// Thaw resumes paused containers. With version 1, SIGKILL does not end a frozen process.
+func (n Nest) Thaw() {
+	if n.b.roots["freezer"] == "" {
+		return
+	}
+	_ = filepath.WalkDir(n.inner("freezer"), func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() {
+			_ = write(path, "freezer.state", "THAWED") // the group may just have been removed
+		}
+		return nil
+	})
+}
 
 // write sets an existing file of a group.
 func write(dir, file, value string) error {

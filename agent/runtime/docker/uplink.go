@@ -43,6 +43,7 @@ func (r *Runtime) startUplink(ctx context.Context, name string) (id string, pid 
 	cfg, host := r.sandbox(name, image, address)
 	delete(cfg.Labels, LabelSandbox)
 	cfg.Labels[labelUplink] = name
+	host.AutoRemove = true // after a reboot, too
 	long, cancel := linger(ctx)
 	defer cancel()
 	made, err := r.api().ContainerCreate(long, cfg, host, nil, nil, name)

@@ -235,7 +235,7 @@ func privateLimits(t *testing.T, f *fleet) {
 eat() { echo "dd if=/dev/zero of=/dev/null bs=$1 count=1"; }
 docker run --rm base $(eat 50M)
 refused docker run --rm base $(eat 300M)
-refused sh -c "printf 'FROM base\nRUN $(eat 900M)\n' | docker build -q -"
+refused sh -c "printf 'FROM base\nRUN $(eat 300M)\n' | docker build -q -"
 # A privileged container can leave its own control group and raise every limit that it sees.
 escape='for g in $(find /host/sys/fs/cgroup -maxdepth 2 -name cgroup.procs); do echo $$ >$g; done 2>/dev/null
 for f in $(find /host/sys/fs/cgroup -name memory.max -o -name pids.max); do echo max >$f; done 2>/dev/null
