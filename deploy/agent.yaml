@@ -86,6 +86,13 @@
 ## Address of the Docker engine. Default: DOCKER_HOST, or the standard socket.
 # docker_host: unix:///var/run/docker.sock
 
+## Start a Docker engine per tenant for docker: private and build steps. See
+## docs/operate/private-engines.md.
+# private_engines: true
+
+## How long a private engine keeps running after its last step. Its images and build cache stay.
+# private_engine_idle: 10m
+
 ## Directory for sockets and the secrets of running steps. Its path must be short, and it should
 ## be in memory. See docs/security/build-hosts.md#where-plaintext-exists. Default: /run/slipway
 ## as root, otherwise $XDG_RUNTIME_DIR/slipway.
