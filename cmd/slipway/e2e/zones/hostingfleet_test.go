@@ -59,7 +59,7 @@ type serviceHost struct {
 
 func newHostingFleet(t *testing.T) *hostingFleet {
 	t.Helper()
-	f := startEngines(t, postgresImage)
+	f := startEngines(t, "host", postgresImage)
 	f.foundCoordinators(t, "h", hostingSettings)
 	f.serveRegistry(t)
 	f.loadImages(t)
@@ -67,8 +67,8 @@ func newHostingFleet(t *testing.T) *hostingFleet {
 	return f
 }
 
-// startEngines returns a fleet that has only its hosts' engines. The machine must have the image.
-func startEngines(t *testing.T, image string) *hostingFleet {
+// startEngines returns a fleet that has only the engines of its hosts, NAME-a and NAME-b. The machine must have the image.
+func startEngines(t *testing.T, name, image string) *hostingFleet {
 	t.Helper()
 	needs.Root(t)
 	for _, p := range append([]string{"docker", "dockerd", "tar"}, programs...) {
@@ -76,14 +76,14 @@ func startEngines(t *testing.T, image string) *hostingFleet {
 	}
 	t.Setenv("DOCKER_HOST", "unix://"+machineEngine())
 	needs.Image(t, image)
-	f := &hostingFleet{world: &world{net: newNetwork(t), home: os.Getenv("SLIPWAY_ZONES_HOME") + "/h", bin: binary(t)}}
+	f := &hostingFleet{world: &world{net: newNetwork(t), home: os.Getenv("SLIPWAY_ZONES_HOME") + "/" + name[:1], bin: binary(t)}}
 	if err := os.MkdirAll(f.home, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { f.remove(t) })
 	for _, zone := range []string{"a", "b"} {
 		h := &serviceHost{agent: &agent{dir: f.home + "/host-" + zone}, engineDir: f.home + "/e" + zone}
-		h.engine = &proc{host: f.net.add(t, "host-"+zone, zone), log: f.home + "/engine-" + zone + ".txt", args: []string{
+		h.engine = &proc{host: f.net.add(t, name+"-"+zone, zone), log: f.home + "/engine-" + zone + ".txt", args: []string{
 			"dockerd", "--data-root", h.engineDir + "/data", "--exec-root", h.engineDir + "/exec", "--pidfile", h.engineDir + "/pid", "--host", h.socket(),
 			"--insecure-registry", hubRegistry, "--exec-opt", "native.cgroupdriver=cgroupfs",
 		}}

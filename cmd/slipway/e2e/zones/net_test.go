@@ -78,12 +78,18 @@ func (h *host) wire() string { return "w-" + h.name }
 
 // command is a command on the host; its process is the command's own.
 func (h *host) command(name string, args ...string) *exec.Cmd {
+	if h.addr == hub {
+		return exec.Command(name, args...)
+	}
 	return exec.Command("nsenter", append([]string{"--net=/run/netns/" + h.name, "--", name}, args...)...)
 }
 
 // dies kills every process on the host at once.
 func (h *host) dies(t testing.TB) {
 	t.Helper()
+	if h.addr == hub { // it has the tests too, so their clean-up ends its processes
+		return
+	}
 	own, err := os.Stat("/run/netns/" + h.name)
 	if err != nil {
 		t.Fatal(err)

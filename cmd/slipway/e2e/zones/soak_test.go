@@ -85,7 +85,7 @@ func TestE2ESoak(t *testing.T) {
 
 func (s *soak) setUp(seed uint64) {
 	t := s.t
-	s.hostingFleet = startEngines(t, busyboxImage)
+	s.hostingFleet = startEngines(t, "host", busyboxImage)
 	t.Cleanup(s.saveLogs)
 	s.env = []string{"GODEBUG=memprofilerate=8192"} // the heap profile must have every connection buffer
 	s.foundCoordinators(t, "h", soakSettings)
