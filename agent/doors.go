@@ -120,6 +120,9 @@ func (d doors) Close(ctx context.Context, a *supervisor.Assignment) error {
 		// before, or as somebody else's.
 		if images, err := d.link.Images(ctx, a.Attempt); err == nil {
 			d.engine.Used(ctx, images)
+			if a.Step.Build != nil {
+				d.engine.Built(ctx, images)
+			}
 		}
 		_ = d.noteNamedImages(ctx) // best effort too
 	}

@@ -53,3 +53,17 @@ func (r *Runtime) loadBuilderImage(ctx context.Context) error {
 	}
 	return errors.Join(pullEnd(answer.Body), answer.Body.Close())
 }
+
+// Built notes the images that a build step has named, as Used does. The cluster's registry has them, so
+// disk clean-up treats them like images that the agent has pulled.
+func (r *Runtime) Built(ctx context.Context, before map[string]string) {
+	ctx, cancel := context.WithTimeout(ctx, usedWait)
+	defer cancel()
+	for name, old := range before {
+		if i, err := r.api().ImageInspect(ctx, name); err == nil && i.ID != old {
+			r.book.mu.Lock()
+			r.book.use(i.ID, true)
+			r.book.mu.Unlock()
+		}
+	}
+}

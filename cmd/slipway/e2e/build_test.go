@@ -61,7 +61,8 @@ func testBuildStep(t *testing.T, f *fleet, private bool) {
 	}
 
 	_, digest, _ := strings.Cut(base, "@")
-	if images, err := exec.Command("docker", "images", "--digests").Output(); err != nil || strings.Contains(string(images), digest) == private {
+	images, err := exec.Command("docker", "images", "--digests").Output()
+	if err != nil || strings.Contains(string(images), digest) == private {
 		t.Errorf("the build ran on the wrong engine: %v\n%s", err, images)
 	}
 

@@ -52,7 +52,8 @@ func testLikeDockerBuild(t *testing.T, h *testHost) {
 	}
 	job.Build.Context, job.Build.Dockerfile, job.Build.Target = "app", "../docker/app.Dockerfile", "app"
 	job.Build.Args = map[string]string{"ODD": odd}
-	const list = `echo "$ODD"; find /src /linked /größe | sort | while read -r f; do stat -c '%N %a %u:%g %F' "$f"; done; md5sum /src/big /src/hard`
+	const list = `echo "$ODD"; find /src /linked /größe | sort |
+		while read -r f; do stat -c '%N %a %u:%g %F' "$f"; done; md5sum /src/big /src/hard`
 	got := h.sh(t, h.build(t, job), list)
 	h.docker(t, "build", "--no-cache", "-t", "baseline", "--target=app", "--build-arg", "ODD="+odd, "-f", dir+"/../docker/app.Dockerfile", dir)
 	want := h.docker(t, "run", "--rm", "--network=none", "baseline", "sh", "-c", list)
@@ -63,8 +64,8 @@ func testLikeDockerBuild(t *testing.T, h *testHost) {
 
 func testFailures(t *testing.T, h *testHost) {
 	for dockerfile, want := range map[string]string{
-		from + "ARG N=3\n# comment\nRUN echo first && \\\n  echo last >&2 && exit $N\nRUN true\n": `^Dockerfile:4: RUN echo first && echo last >&2 ` +
-			`&& exit \$N: exit code 3(\n  first|\n  last){2}$`,
+		from + "ARG N=3\n# comment\nRUN echo first && \\\n  echo last >&2 && exit $N\nRUN true\n": `^Dockerfile:4: RUN echo first ` +
+			`&& echo last >&2 && exit \$N: exit code 3(\n  first|\n  last){2}$`,
 		from + "COPY here /\nCOPY absent /\n":                      `^Dockerfile:3: COPY absent /: "/absent".* not found.*\.dockerignore$`,
 		from + "\nRNU make\n":                                      `^Dockerfile:3: RNU make: unknown instruction: RNU`,
 		from + "RUN --mount=type=secret,id=npm,required true\n":    `^Dockerfile:2: RUN .*\n.*secret npm, which build.secrets does not list`,

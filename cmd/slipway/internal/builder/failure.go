@@ -19,8 +19,8 @@ var (
 	errorLine = regexp.MustCompile(`(?i)(?:parse error|unterminated heredoc)[^:]* line (\d{1,7}): `)
 	exitCode  = regexp.MustCompile(`exit code: (\d+)$`)
 	// wrappers are the layers of BuildKit's errors that tell a user nothing.
-	wrappers = regexp.MustCompile(`rpc error: code = \w+ desc = |failed to (solve with frontend [\w.]+|solve|create LLB definition|build LLB|` +
-		`compute cache key|calculate checksum of ref \S+|load cache key): `)
+	wrappers = regexp.MustCompile(`rpc error: code = \w+ desc = |failed to (solve with frontend [\w.]+|solve|create LLB definition|` +
+		`build LLB|compute cache key|calculate checksum of ref \S+|load cache key): `)
 )
 
 // metadataOf returns the image whose metadata a vertex loads, or "". v may be nil.

@@ -22,7 +22,6 @@ import (
 
 	"github.com/tonistiigi/fsutil"
 	"github.com/tonistiigi/fsutil/types"
-	"golang.org/x/net/http2"
 
 	"github.com/slipway-ci/slipway/internal/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -47,7 +46,6 @@ type session struct {
 	source  *source
 	methods map[string]func(*call) error
 	conn    net.Conn
-	served  sync.WaitGroup
 
 	mu      sync.Mutex
 	missing map[string]bool // secrets that the Dockerfile asked for and the step does not have
@@ -73,15 +71,34 @@ func openSession(ctx context.Context, e *engine, job *buildjob.Job, src *source)
 	if err != nil {
 		return nil, fmt.Errorf("cannot open a BuildKit session: %w", err)
 	}
-	options := &http2.ServeConnOpts{Context: ctx, Handler: s, BaseConfig: &http.Server{ErrorLog: log.New(io.Discard, "", 0)}}
-	s.served.Go(func() { new(http2.Server).ServeConn(s.conn, options) })
+	server := &http.Server{Handler: s, Protocols: new(http.Protocols), ErrorLog: log.New(io.Discard, "", 0)}
+	server.Protocols.SetUnencryptedHTTP2(true)
+	// Serve returns at its second Accept, and the connection is served until close.
+	_ = server.Serve(&singleListener{conn: s.conn})
 	return s, nil
 }
 
-func (s *session) close() {
-	_ = s.conn.Close()
-	s.served.Wait()
+func (s *session) close() { _ = s.conn.Close() }
+
+// singleListener accepts one existing connection.
+type singleListener struct {
+	conn     net.Conn
+	accepted bool
 }
+
+// Accept implements net.Listener.
+func (l *singleListener) Accept() (net.Conn, error) {
+	if l.accepted {
+		return nil, net.ErrClosed
+	}
+	l.accepted = true
+	return l.conn, nil
+}
+
+// Addr implements net.Listener.
+func (l *singleListener) Addr() net.Addr { return l.conn.LocalAddr() }
+
+func (l *singleListener) Close() error { return nil }
 
 func (s *session) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/grpc")
