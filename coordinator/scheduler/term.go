@@ -190,6 +190,7 @@ func (t *term) learnStep(v *state.View, r *ci.Run, i int) {
 	if err != nil {
 		return // the engine renders before it queues; it ends the step
 	}
+	rendered = expr.RenderImages(r, rendered) // an image of the cluster's registry needs a capability
 	n := Need{
 		Tenant: r.Tenant, Executor: rendered.Executor, Queue: rendered.Queue, Tags: rendered.Tags,
 		Docker: def.Docker.Reaches() || def.Docker == ci.DockerPrivate, Build: def.Build != nil, Resources: a.Resources,

@@ -51,6 +51,24 @@ func RenderPlace(run *ci.Run, s *ci.Step) (ci.Step, error) {
 	return out, r.err
 }
 
+// RenderImages returns s with the images of the step and of its services rendered, within the smaller
+// work limit of RenderPlace. Beyond that limit it returns s unchanged.
+func RenderImages(run *ci.Run, s ci.Step) ci.Step {
+	if !HasTemplate(s.Image) && len(s.Services) == 0 {
+		return s
+	}
+	r := renderer{scope: ForRun(run, s.ID), budget: budget{limit: maxPlace}}
+	out := s
+	out.Image, out.Services = r.text("image", s.Image), slices.Clone(s.Services)
+	for i := range out.Services {
+		out.Services[i].Image = r.text("services", out.Services[i].Image)
+	}
+	if r.err != nil {
+		return s
+	}
+	return out
+}
+
 // RenderCaches returns the step's caches as RenderStep renders them, within the smaller work limit
 // of RenderPlace.
 func RenderCaches(run *ci.Run, s *ci.Step) ([]ci.CacheSpec, error) {
