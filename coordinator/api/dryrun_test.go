@@ -12,7 +12,8 @@ func TestDeployDryRun(t *testing.T) {
 	b.hostShop()
 	const method = "DeployService/Deploy"
 	for name, tenant := range map[string]string{"api": "default", "shop-api": "shop"} {
-		res := ask(b, method, `{"dry_run":true,"environment":"test","image":"a","service_yaml":"{service: `+name+`, deploy: {}}"}`, &pb.DeployResponse{})
+		body := `{"dry_run":true,"environment":"test","image":"a","service_yaml":"{service: ` + name + `, deploy: {}}"}`
+		res := ask(b, method, body, &pb.DeployResponse{})
 		if res.GetRelease().GetTenant() != tenant || res.GetPromotion() != nil {
 			t.Errorf("%s: %v", name, res)
 		}
@@ -21,7 +22,8 @@ func TestDeployDryRun(t *testing.T) {
 		t.Error("a dry run created a release")
 	}
 	b.refuses(method, `{"dry_run":true,"environment":"tset","service_yaml":"{service: api, deploy: {}}"}`, "there are")
-	b.refuses(method, `{"dry_run":true,"environment":"test","tenant":"default","service_yaml":"{service: shop-api, deploy: {}}"}`, "another tenant")
+	b.refuses(method, `{"dry_run":true,"environment":"test","tenant":"default","service_yaml":"{service: shop-api, deploy: {}}"}`,
+		"another tenant")
 }
 
 func TestCreateReplacesTheUnusedImplicitEnvironment(t *testing.T) {

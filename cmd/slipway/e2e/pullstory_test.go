@@ -150,7 +150,8 @@ func (s *pullStory) openPullRequest() {
 	}
 	s.run(p.f, 0, "logs "+s.sandbox.Run+"/image", "COPY index.cgi")
 	s.run(p.f, 0, "sandbox ls", s.sandbox.Name)
-	s.say("The sandbox serves the pull request's commit, %s. It reaches billing's last verified release,\nnot the one on trial.", s.pull.head[:12])
+	s.say("The sandbox serves the pull request's commit, %s. It reaches billing's last verified release,\nnot the one on trial.",
+		s.pull.head[:12])
 	page := builtAt("Welcome back", s.pull.head) + "; " + verifiedInvoices
 	s.fetch(s.sandbox.URL, page)
 

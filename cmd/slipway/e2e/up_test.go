@@ -43,7 +43,9 @@ func TestE2EUp(t *testing.T) {
 
 func upPlainDirectory(t *testing.T, dir *repo, from string) {
 	f := dir.f
-	dir.write(map[string]string{"Dockerfile": from + pageDockerfile, "index.html": "one", ".env": "secret", ".gitignore": "*.key", "a.key": "secret"})
+	dir.write(map[string]string{
+		"Dockerfile": from + pageDockerfile, "index.html": "one", ".env": "secret", ".gitignore": "*.key", "a.key": "secret",
+	})
 	f.in(dir.dir, "up").want(t, 2, "add EXPOSE")
 	dir.write(map[string]string{
 		"Dockerfile": from + pageDockerfile + "EXPOSE 9000\n",

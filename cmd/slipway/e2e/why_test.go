@@ -154,7 +154,7 @@ func TestE2EAudit(t *testing.T) {
 		flags []string
 		want  string
 	}{
-		{nil, "run.retry run.create run.create user.sign_in_link member.set"}, // dev signs its user in
+		{nil, "run.retry run.create run.create user.sign_in_link member.set environment.create"}, // the last three are from dev
 		{[]string{"--run", one.ID}, "run.retry run.create"},
 		{[]string{"--run", two.ID[10:]}, "run.create"},
 		{[]string{"--sha", one.SHA}, "run.retry run.create"},
@@ -175,7 +175,7 @@ func TestE2EAudit(t *testing.T) {
 	}
 	var page struct{ Next string }
 	f.must("audit", "ls", "--limit", "1", "-o", "json").decode(t, &page)
-	if rest := f.audit("--before", page.Next); len(rest) != 4 || rest[0].Action != "run.create" {
+	if rest := f.audit("--before", page.Next); len(rest) != 5 || rest[0].Action != "run.create" {
 		t.Errorf("the page after %s: %+v", page.Next, rest)
 	}
 	if out := f.must("audit", "ls", "--run", one.ID).stdout; !strings.Contains(out, "token:admin") || !strings.Contains(out, "run.retry") {

@@ -79,7 +79,8 @@ func TestPushedRunsGetTheDemosParameters(t *testing.T) {
 	if w == nil || w.On == nil || w.On.Push == nil {
 		t.Fatalf("a push does not start the workflow: %v", problems)
 	}
-	if got, err := spec.Params(w, nil); err != nil || got["signoff"] != "missing" || got["executor"] != "process" || got["image"] != stepImage {
+	got, err := spec.Params(w, nil)
+	if err != nil || got["signoff"] != "missing" || got["executor"] != "process" || got["image"] != stepImage {
 		t.Errorf("parameters %v, %v", got, err)
 	}
 }

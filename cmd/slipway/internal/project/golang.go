@@ -74,7 +74,7 @@ func goRecipe(s source, procs procfile) (*Recipe, string) {
 	d.add("COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/\nCOPY --from=build /out/ bin/")
 	for _, dir := range []string{"assets", "config", "configs", "migrations", "public", "static", "templates", "views", "web"} {
 		if s.hasDir(dir) {
-			d.add("COPY %s %[1]s", dir)
+			d.add("COPY --chown=%s %s %[2]s", appUser, dir)
 			r.note("the image includes %s/, in case the program reads it", dir)
 		}
 	}

@@ -148,7 +148,8 @@ func (r *Recipe) nodePort(s source, pkg packageJSON, command []string) int {
 func nodeVersion(s source, pkg packageJSON) (version, origin string) {
 	file := s.first(".nvmrc", ".node-version")
 	pinned := strings.ToLower(firstSetting(s.read(file)))
-	if version = cmp.Or(nodeCodenames[strings.TrimPrefix(pinned, "lts/")], versionNumber.FindString(strings.Split(pinned, "/")[0])); version != "" {
+	number := versionNumber.FindString(strings.Split(pinned, "/")[0]) // lts/-1 names none
+	if version = cmp.Or(nodeCodenames[strings.TrimPrefix(pinned, "lts/")], number); version != "" {
 		return version, "from " + file
 	}
 	if version = pickVersion(cmp.Or(pkg.Volta.Node, pkg.Engines.Node), nodeLines); version != "" {
@@ -213,5 +214,6 @@ func pnpmVersion(s source) string {
 func installNeedsSource(s source, pkg packageJSON) bool {
 	hooks := pkg.Scripts["preinstall"] + pkg.Scripts["install"] + pkg.Scripts["postinstall"] + pkg.Scripts["prepare"]
 	return hooks != "" || pkg.Workspaces != nil || localPackage.MatchString(s.read("package.json")) ||
-		s.first("pnpm-workspace.yaml", ".pnpmfile.cjs", "binding.gyp") != "" || slices.ContainsFunc([]string{".yarn", "patches", "prisma"}, s.hasDir)
+		s.first("pnpm-workspace.yaml", ".pnpmfile.cjs", "binding.gyp") != "" ||
+		slices.ContainsFunc([]string{".yarn", "patches", "prisma"}, s.hasDir)
 }

@@ -11,11 +11,12 @@ import (
 type procfile struct {
 	web, release string
 	others       []string // the remaining process types
+	err          error    // it matters only if a service file is generated
 }
 
 var processLine = regexp.MustCompile(`^([\w-]+)\s*:\s*(.*)$`)
 
-func parseProcfile(text string) (p procfile, _ error) {
+func parseProcfile(text string) (p procfile) {
 	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || strings.HasPrefix(line, "#") || strings.HasPrefix(line, "//") {
@@ -23,7 +24,8 @@ func parseProcfile(text string) (p procfile, _ error) {
 		}
 		switch m := processLine.FindStringSubmatch(line); {
 		case m == nil:
-			return p, fmt.Errorf("cannot read Procfile:%d: expected TYPE: COMMAND, such as `web: ./server`", i+1)
+			p.err = fmt.Errorf("cannot read Procfile:%d: expected TYPE: COMMAND, such as `web: ./server`", i+1)
+			return p
 		case m[2] == "":
 		case m[1] == "web":
 			p.web = m[2]
@@ -33,7 +35,7 @@ func parseProcfile(text string) (p procfile, _ error) {
 			p.others = append(p.others, m[1])
 		}
 	}
-	return p, nil
+	return p
 }
 
 // uses reports whether the web or release command mentions a program.

@@ -49,16 +49,13 @@ type source struct {
 type language func(s source, procs procfile) (*Recipe, string)
 
 // Inspect examines the listed files of a directory. A file that git ignores must not be listed, because no build receives it.
-func Inspect(fsys fs.FS, files []string) (*Project, error) {
+func Inspect(fsys fs.FS, files []string) *Project {
 	s := source{fsys, slices.Sorted(slices.Values(files))}
 	p := &Project{Dockerfile: s.first("Dockerfile", "dockerfile", "Containerfile"), HasTests: hasTests(s)}
-	var err error
-	if p.procfile, err = parseProcfile(s.read("Procfile")); err != nil {
-		return nil, err
-	}
+	p.procfile = parseProcfile(s.read("Procfile"))
 	if p.Dockerfile != "" {
 		p.image = parseDockerfile(s.read(p.Dockerfile))
-		return p, nil
+		return p
 	}
 	// Node is last, because projects in other languages often have a package.json for their assets.
 	for _, generate := range []language{goRecipe, pythonRecipe, nodeRecipe} {
@@ -68,7 +65,7 @@ func Inspect(fsys fs.FS, files []string) (*Project, error) {
 			if strings.HasPrefix(recipe.Toolchain, "python:") {
 				p.HasTests = hasPythonTests(s)
 			}
-			return p, nil
+			return p
 		}
 		if p.Unbuildable == "" {
 			p.Unbuildable = reason
@@ -77,12 +74,12 @@ func Inspect(fsys fs.FS, files []string) (*Project, error) {
 	if p.Unbuildable == "" {
 		p.Unbuildable = "this is not a Go, Node or Python project"
 	}
-	return p, nil
+	return p
 }
 
 // IsRoot reports whether a directory is the top of a project.
 func IsRoot(fsys fs.FS) bool {
-	markers := []string{"Dockerfile", "dockerfile", "Containerfile", "Procfile", "go.mod", "package.json", "pyproject.toml", "requirements.txt"}
+	markers := strings.Fields("Dockerfile dockerfile Containerfile Procfile go.mod package.json pyproject.toml requirements.txt")
 	return slices.ContainsFunc(markers, func(name string) bool {
 		_, err := fs.Stat(fsys, name)
 		return err == nil

@@ -13,17 +13,12 @@ import (
 
 type files map[string]string
 
-func inspect(t *testing.T, f files) *Project {
-	t.Helper()
+func inspect(f files) *Project {
 	fsys := fstest.MapFS{}
 	for name, text := range f {
 		fsys[name] = &fstest.MapFile{Data: []byte(text)}
 	}
-	p, err := Inspect(fsys, slices.Collect(maps.Keys(f)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return p
+	return Inspect(fsys, slices.Collect(maps.Keys(f)))
 }
 
 func configOf(t *testing.T, p *Project, exposed ...int) (service.Config, string) {
@@ -65,12 +60,12 @@ var dockerfilePorts = map[string]int{
 func TestPortOfADockerfile(t *testing.T) {
 	t.Parallel()
 	for text, want := range dockerfilePorts {
-		if config, _ := configOf(t, inspect(t, files{"Dockerfile": text})); config.Port != want {
+		if config, _ := configOf(t, inspect(files{"Dockerfile": text})); config.Port != want {
 			t.Errorf("%q: port %d, want %d", text, config.Port, want)
 		}
 	}
 	for text, want := range map[string]int{"FROM a": 80, "FROM a\nEXPOSE 81": 81} {
-		if config, _ := configOf(t, inspect(t, files{"Dockerfile": text}), 80, 81, 443); config.Port != want {
+		if config, _ := configOf(t, inspect(files{"Dockerfile": text}), 80, 81, 443); config.Port != want {
 			t.Errorf("%q with the ports of its base: port %d, want %d", text, config.Port, want)
 		}
 	}
@@ -80,7 +75,7 @@ func TestHealthcheck(t *testing.T) {
 	t.Parallel()
 	const base = "FROM a AS base\nHEALTHCHECK --interval=5s \\\n CMD true\n"
 	for text, want := range map[string]bool{base: true, base + "FROM base": true, base + "FROM b": false, base + "HEALTHCHECK NONE": false} {
-		if config, _ := configOf(t, inspect(t, files{"Dockerfile": text})); config.Health.Image != want {
+		if config, _ := configOf(t, inspect(files{"Dockerfile": text})); config.Health.Image != want {
 			t.Errorf("%q: got %+v", text, config.Health)
 		}
 	}
@@ -89,7 +84,7 @@ func TestHealthcheck(t *testing.T) {
 func TestProcfile(t *testing.T) {
 	t.Parallel()
 	const web = `gunicorn -b "0.0.0.0:$PORT" 'app:create()' # main`
-	config, notes := configOf(t, inspect(t, files{
+	config, notes := configOf(t, inspect(files{
 		"Dockerfile": "FROM a\nENTRYPOINT [\"tini\"]",
 		"Procfile":   "# types\r\nweb:" + web + "\r\nrelease: ./manage migrate\r\nworker: a\r\nclock: b\r\n",
 	}))
@@ -100,14 +95,14 @@ func TestProcfile(t *testing.T) {
 		t.Errorf("port %d, notes:\n%s", config.Port, notes)
 	}
 	for command, want := range map[string]int{"serve --port 5001": 5001, "gunicorn -b :5001 a": 5001, "serve -p ${PORT:-5001}": 81} {
-		if config, _ := configOf(t, inspect(t, files{"Dockerfile": "FROM a\nEXPOSE 81", "Procfile": "web: " + command})); config.Port != want {
+		if config, _ := configOf(t, inspect(files{"Dockerfile": "FROM a\nEXPOSE 81", "Procfile": "web: " + command})); config.Port != want {
 			t.Errorf("%s: port %d, want %d", command, config.Port, want)
 		}
 	}
-	if _, err := parseProcfile("web: a\n./server"); err == nil || !strings.Contains(err.Error(), "Procfile:2") {
+	if err := parseProcfile("web: a\n./server").err; err == nil || !strings.Contains(err.Error(), "Procfile:2") {
 		t.Errorf("got %v", err)
 	}
-	if _, err := inspect(t, files{"Dockerfile": "", "Procfile": `web: echo "a`}).Service(ServiceOptions{Name: "a"}); err == nil {
+	if _, err := inspect(files{"Dockerfile": "", "Procfile": `web: echo "a`}).Service(ServiceOptions{Name: "a"}); err == nil {
 		t.Error("an unclosed quote was accepted")
 	}
 }
@@ -127,7 +122,7 @@ func TestRecipes(t *testing.T) {
 		"go under cmd": {files{
 			"go.mod": "module example.com/shop/v2\ngo 1.22.1\ntoolchain go1.23.4", "cmd/admin/main.go": "package main", "cmd/shopd/main.go": server,
 			"gen.go": "//go:build ignore\n\npackage main", "sub/go.mod": "", "sub/main.go": server, "templates/a.html": "",
-		}, 9000, []string{"golang:1.23-bookworm", "-o /out/shopd ./cmd/shopd", "COPY templates", "!admin"}},
+		}, 9000, []string{"golang:1.23-bookworm", "-o /out/shopd ./cmd/shopd", "templates templates", "!admin"}},
 		"go with a Procfile": {files{
 			"go.mod": "module example.com/shop/v2\ngo 1.16", "main.go": "package main", "cmd/migrate/main.go": "package main",
 			"Procfile": "web: bin/shop\nrelease: migrate",
@@ -144,7 +139,10 @@ func TestRecipes(t *testing.T) {
 			[]string{"node:20 AS", "COPY . .\nRUN npm install", `"server.js"`, "!run build"},
 		},
 		"pnpm": {
-			files{"package.json": `{"packageManager": "pnpm@9.1.0+sha512.ab", ` + start + `}`, "pnpm-lock.yaml": "", "yarn.lock": "", ".nvmrc": "v20.11.1"},
+			files{
+				"package.json":   `{"packageManager": "pnpm@9.1.0+sha512.ab", ` + start + `}`,
+				"pnpm-lock.yaml": "", "yarn.lock": "", ".nvmrc": "v20.11.1",
+			},
 			3000,
 			[]string{"node:20.11.1-slim\nCOPY", "pnpm@9.1.0\n", "pnpm install --frozen-lockfile"},
 		},
@@ -153,11 +151,14 @@ func TestRecipes(t *testing.T) {
 			3000,
 			[]string{"slim\nRUN npm install --global pnpm@8\n"},
 		},
-		"yarn 1": {files{"package.json": `{"scripts": {"start": "next start -p 4000"}}`, "yarn.lock": ""}, 4000, []string{"--frozen-lockfile", `"npm"`}},
+		"yarn 1": {
+			files{"package.json": `{"scripts": {"start": "next start -p 4000"}}`, "yarn.lock": ""}, 4000, []string{"--frozen-lockfile", `"npm"`},
+		},
 		"yarn 4": {files{"package.json": "{" + start + "}", "yarn.lock": "#\n__metadata:"}, 3000, []string{"--immutable", "cli-dist@4"}},
 		"django": {files{
-			"requirements.txt": "\xff\xfep\x00sycopg2==2.9\r\nwhitenoise\n# gunicorn", "runtime.txt": "python-3.11.7", "package.json": "{" + start + "}",
-			"manage.py": `setdefault('DJANGO_SETTINGS_MODULE', 'shop.settings.dev')`, "shop/wsgi.py": "",
+			"requirements.txt": "\xff\xfep\x00sycopg2==2.9\r\nwhitenoise\n# gunicorn", "runtime.txt": "python-3.11.7",
+			"package.json": "{" + start + "}",
+			"manage.py":    `setdefault('DJANGO_SETTINGS_MODULE', 'shop.settings.dev')`, "shop/wsgi.py": "",
 		}, 8000, []string{"python:3.11-slim", "0.0.0.0:$PORT shop.wsgi", "no-cache-dir gunicorn", "libpq5", "collectstatic"}},
 		"flask": {
 			files{"requirements.txt": "Gunicorn>=20\npsycopg2-binary\n-r more.txt", "tests/a.py": flask, "web/site.py": flask},
@@ -172,7 +173,7 @@ func TestRecipes(t *testing.T) {
 			"pyproject.toml": "requires-python = \">=3.10,<3.13\"", "uv.lock": "", "src/shop/main.py": "api: FastAPI = FastAPI()",
 		}, 8000, []string{"python:3.12 AS", "uv sync", "--host 0.0.0.0 --port $PORT shop.main:api", "PYTHONPATH=/app/src"}},
 	} {
-		p := inspect(t, c.files)
+		p := inspect(c.files)
 		if p.Recipe == nil {
 			t.Errorf("%s: %s", name, p.Unbuildable)
 			continue
@@ -197,15 +198,27 @@ func TestLibrariesAreNotServices(t *testing.T) {
 		"Procfile":        {"pyproject.toml": "", "a/__init__.py": ""},
 		"not a Go":        {"Cargo.toml": ""},
 	} {
-		if p := inspect(t, f); p.Recipe != nil || !strings.Contains(p.Unbuildable, want) {
+		if p := inspect(f); p.Recipe != nil || !strings.Contains(p.Unbuildable, want) {
 			t.Errorf("%v: got %+v, want %q", f, p, want)
+		}
+	}
+}
+
+func TestLoopbackListenerIsNoted(t *testing.T) {
+	t.Parallel()
+	for code, want := range map[string]bool{`app.listen(3000, "127.0.0.1")`: true, `app.listen(3000, () => log("localhost:3000"))`: false} {
+		notes := inspect(files{"package.json": "{}", "server.js": code}).Recipe.Notes
+		if strings.Contains(strings.Join(notes, "\n"), "listen on localhost") != want {
+			t.Errorf("%s: %q", code, notes)
 		}
 	}
 }
 
 func TestPickVersion(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]string{"20.x": "20", "^18.17 || ^20.3": "20", ">=18": "24", "20.11.1": "20.11.1", "23": "23", "lts": ""} {
+	for text, want := range map[string]string{
+		"20.x": "20", "^18.17 || ^20.3": "20", ">=18": "24", "20.11.1": "20.11.1", "23": "23", "lts": "",
+	} {
 		if got := pickVersion(text, nodeLines); got != want {
 			t.Errorf("Node %s: got %q, want %q", text, got, want)
 		}
@@ -233,8 +246,7 @@ func FuzzProject(f *testing.F) {
 		if err != nil {
 			t.Fatalf("only a Procfile can make the service file invalid: %v", err)
 		}
-		if p.procfile, err = parseProcfile(procs); err == nil {
-			_, _ = p.Service(ServiceOptions{Name: name}) // must not panic
-		}
+		p.procfile = parseProcfile(procs)
+		_, _ = p.Service(ServiceOptions{Name: name}) // must not panic
 	})
 }

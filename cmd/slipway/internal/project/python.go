@@ -13,7 +13,7 @@ var pythonLines = []string{"3.13", "3.12", "3.14", "3.11", "3.10", "3.9", "3.8"}
 var (
 	pythonPin       = regexp.MustCompile(`^(?:c?python[-@]?)?(3\.\d+)`)
 	pythonRange     = regexp.MustCompile(`(?m)^\s*(?:requires-python|python|python_version)\s*=\s*["']([^"']+)["']`)
-	pythonLocal     = regexp.MustCompile(`(?m)^\s*(-[rce]|--(requirement|constraint|editable|find-links)|\.)|file:|\bpath\s*=|\bworkspace\b|\bdynamic\s*=`)
+	pythonLocal     = regexp.MustCompile(`(?m)^\s*(-[rcef]|--(req|con|edit|find)|\.)|file:|\b(path|dynamic)\s*=|\bworkspace\b`)
 	pythonScripts   = regexp.MustCompile(`(?m)^\[(project|tool\.poetry)\.scripts\]`)
 	djangoSettings  = regexp.MustCompile(`DJANGO_SETTINGS_MODULE["'],\s*["'](\w+)`)
 	pythonApp       = regexp.MustCompile(`(?m)^(\w+)\s*(?::[^=\n]+)?=\s*(?:\w+\.)?(Flask|FastAPI|Starlette|create_app)\(`)
@@ -43,6 +43,9 @@ func pythonRecipe(s source, procs procfile) (*Recipe, string) {
 		r.note("the service starts with `%s`", command)
 	} else if s.has("package.json") && nodeProgram.MatchString(command) {
 		return nil, ""
+	}
+	if strings.Contains(command, "$PORT") || procs.web != "" && commandPort(command) == 0 {
+		r.note("port %d, which the command receives as PORT", port)
 	}
 
 	var d lines

@@ -32,8 +32,11 @@ type ServiceOptions struct {
 	Tests string
 }
 
-// Service returns the project's service file. It fails if a command of the Procfile is not valid there.
+// Service returns the project's service file. It fails if the Procfile cannot be converted.
 func (p *Project) Service(opt ServiceOptions) (*Service, error) {
+	if p.procfile.err != nil {
+		return nil, p.procfile.err
+	}
 	s := &Service{}
 	var text lines
 	text.add("# Check this file with `slipway lint`. docs/reference/service-file.md describes every key.")
@@ -179,8 +182,13 @@ func (r *Recipe) sourcePort(text string, readsPort, literal *regexp.Regexp, usua
 	default:
 		r.note("port %d is a guess: make the program listen on 0.0.0.0 and the port in PORT", usual)
 	}
+	if loopbackListener.MatchString(text) {
+		r.note("the program seems to listen on localhost, where no request reaches it; make it listen on 0.0.0.0")
+	}
 	return usual
 }
+
+var loopbackListener = regexp.MustCompile(`(?i)(listen\w*|\.run|HTTPServer)\([^\n{>]*["'](localhost|127\.0\.0\.1)["':]`)
 
 var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 

@@ -113,12 +113,10 @@ func (p *plan) readServiceFile(o options) error {
 }
 
 // inspect finds or generates the Dockerfile of a build context, and generates the texts that the service file does not provide.
-func (p *plan) inspect(o options, top string) (err error) {
+func (p *plan) inspect(o options, top string) error {
 	tree := p.upload.Tree
 	dir, files := filepath.Join(tree.Root, top), tree.Below(p.upload.Files, top)
-	if p.project, err = project.Inspect(os.DirFS(dir), files); err != nil {
-		return err
-	}
+	p.project = project.Inspect(os.DirFS(dir), files)
 	if _, err := os.Stat(filepath.Join(dir, "Dockerfile")); err == nil && p.project.Dockerfile == "" {
 		return cli.Usagef("cannot build %s: git ignores its Dockerfile, so it would not be uploaded", dir)
 	}

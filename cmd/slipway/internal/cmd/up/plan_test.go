@@ -30,7 +30,7 @@ func TestPlan(t *testing.T) {
 			want: "my-app: .gitignore Dockerfile",
 		},
 		"a project in a monorepo": {
-			files: map[string]string{".slipway/service.yaml": serviceFile, ".gitignore": ".env", "web/Dockerfile": web, "web/.env": "", "web2/a": ""},
+			files: map[string]string{".slipway/service.yaml": serviceFile, ".gitignore": ".env", "web/Dockerfile": web, "web/.env": "", "web2": ""},
 			git:   true, in: "web", want: "web: web/Dockerfile",
 		},
 		"below a project": {

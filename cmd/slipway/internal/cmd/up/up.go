@@ -79,16 +79,16 @@ func up(ctx context.Context, env *cli.Env, o options, environment string) error 
 		}
 	}
 	deploys := slipway.Service(cl, slipwayv1connect.NewDeployServiceClient)
-	req := &pb.DeployRequest{Environment: environment, Tenant: env.Tenant, ServiceYaml: p.serviceYAML, File: p.file, Note: o.note, DryRun: true}
+	req := &pb.DeployRequest{Environment: environment, Tenant: env.Tenant, ServiceYaml: p.serviceYAML, File: p.file, DryRun: true}
 	checked, err := deploys.Deploy(ctx, req)
 	if err != nil {
 		return p.explain(err)
 	}
-	req.Tenant = checked.GetRelease().GetTenant()
+	tenant := checked.GetRelease().GetTenant() // an existing service stays with its tenant
 
 	heading(env, "Building %s for %s", p.name, environment)
 	notes(env, p.notes)
-	run, err := build(ctx, env, cl, p, req.GetTenant())
+	run, err := build(ctx, env, cl, p, tenant)
 	if err != nil {
 		return err
 	}
@@ -100,8 +100,10 @@ func up(ctx context.Context, env *cli.Env, o options, environment string) error 
 
 	heading(env, "Deploying %s to %s", p.name, environment)
 	notes(env, found)
-	req.DryRun, req.ServiceYaml, req.Image, req.Run, req.IdempotencyKey = false, p.serviceYAML, outputs[ci.BuildOutputRef], run.GetId(), id.New()
-	res, err := deploys.Deploy(ctx, req)
+	res, err := deploys.Deploy(ctx, &pb.DeployRequest{
+		Environment: environment, Tenant: tenant, ServiceYaml: p.serviceYAML, File: p.file,
+		Image: outputs[ci.BuildOutputRef], Run: run.GetId(), Note: o.note, IdempotencyKey: id.New(),
+	})
 	if err != nil {
 		return promotionview.Refusal(err)
 	}

@@ -141,7 +141,7 @@ func inspect(ctx context.Context) (*project.Project, error) {
 			files = append(files, "Dockerfile") // git ignores it, but it must not be replaced
 		}
 	}
-	return project.Inspect(os.DirFS("."), files)
+	return project.Inspect(os.DirFS("."), files), nil
 }
 
 // addService plans the service file, and the Dockerfile if the project has none. With

@@ -98,7 +98,8 @@ func detect(dir string) starter { return firstMatch(dir, starters) }
 // detectFor returns the starter that tests a service in the image that builds it.
 func detectFor(dir, toolchain string) starter {
 	language, _, _ := strings.Cut(toolchain, ":")
-	django := simple(pythonImage, "python", "XDG_CACHE_HOME", "manage.py requirements.txt", "pip install -r requirements.txt", "python manage.py test")
+	django := simple(pythonImage, "python", "XDG_CACHE_HOME", "manage.py requirements.txt",
+		"pip install -r requirements.txt", "python manage.py test")
 	candidates := slices.Clone(starters)
 	if text, _ := os.ReadFile(filepath.Join(dir, "requirements.txt")); !strings.Contains(string(text), "pytest") {
 		candidates = slices.Insert(candidates, 0, django)

@@ -48,7 +48,7 @@ test("a change goes from a pull request to production and is rolled back", async
   test.slow();
   await signIn("admin");
   await page.goto("/services");
-  await expect(page.getByRole("main")).toContainText("slipway env create");
+  await expect(page.getByRole("main")).toContainText("No services yet");
   const shop = new Shop(fleet, tenant);
   try {
     await shop.start();
