@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -23,7 +24,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-const benchImageSize = 1 << 30
+var registrySize = flag.Int64("registry.size", 1<<30, "bytes in the image of BenchmarkRegistry")
 
 // BenchmarkRegistry pushes and pulls a 1 GiB image, beside Debian's docker-registry on the same
 // S3 server and on a directory. The client "http" does almost no work of its own.
@@ -61,7 +62,7 @@ func BenchmarkRegistry(b *testing.B) {
 		d := dockerClient{b, needs.Program(b, "docker"), b.TempDir()}
 		d.must(strings.NewReader(f.token), "login", f.apiHost(), "-u", "any", "--password-stdin")
 		measure(b, func(repository string) (push, pull time.Duration) {
-			d.importRandom(repository, benchImageSize)
+			d.importRandom(repository, *registrySize)
 			push = timeOf(func() { d.must(nil, "push", repository) })
 			d.must(nil, "rmi", repository)
 			pull = timeOf(func() { d.must(nil, "pull", repository) })
@@ -92,7 +93,9 @@ func startDistribution(f *fleet, program, name, storage string) string {
 	if err := os.WriteFile(f.path(name+".yaml"), []byte(config), 0o600); err != nil {
 		f.t.Fatal(err)
 	}
-	p := startProcess(f.t, exec.Command(program, "serve", f.path(name+".yaml")), f.path(name+".log"))
+	cmd := exec.Command(program, "serve", f.path(name+".yaml"))
+	cmd.Env = f.environ()
+	p := startProcess(f.t, cmd, f.path(name+".log"))
 	f.t.Cleanup(p.Kill)
 	f.eventually("docker-registry answers", func() bool {
 		res, err := http.Get("http://" + addresses[0] + "/v2/")
@@ -109,11 +112,11 @@ type generatedLayer struct {
 }
 
 func (l generatedLayer) Digest() (v1.Hash, error)            { return l.digest, nil }
-func (l generatedLayer) Size() (int64, error)                { return benchImageSize, nil }
+func (l generatedLayer) Size() (int64, error)                { return *registrySize, nil }
 func (l generatedLayer) MediaType() (types.MediaType, error) { return types.OCILayer, nil }
 
 func (l generatedLayer) Compressed() (io.ReadCloser, error) {
-	return io.NopCloser(io.LimitReader(randomBytes(l.seed), benchImageSize)), nil
+	return io.NopCloser(io.LimitReader(randomBytes(l.seed), *registrySize)), nil
 }
 
 func transferLayer(b *testing.B, repository, token string) (push, pull time.Duration) {
@@ -124,7 +127,7 @@ func transferLayer(b *testing.B, repository, token string) (push, pull time.Dura
 	}
 	layer, repo := generatedLayer{seed: rand.Uint64()}, imageRef(b, repository).Context()
 	var err error
-	layer.digest, _, err = v1.SHA256(io.LimitReader(randomBytes(layer.seed), benchImageSize))
+	layer.digest, _, err = v1.SHA256(io.LimitReader(randomBytes(layer.seed), *registrySize))
 	check(err)
 	push = timeOf(func() { check(remote.WriteLayer(repo, layer, registryLogin(token))) })
 	pull = timeOf(func() {
