@@ -71,7 +71,7 @@ func (k *keeper) serve(life context.Context) error {
 		if err != nil {
 			return nil, err
 		}
-		return nil, a.ports.sync(r.Context())
+		return nil, a.ports.sync(r.Context(), true)
 	})
 	handle("GET /attempts/{id}/written", func(_ *http.Request, id ci.AttemptID) (any, error) { return k.written(id) })
 	server := &http.Server{Handler: mux}
@@ -121,7 +121,7 @@ func (k *keeper) attach(ctx context.Context, attempt Attempt) (err error) {
 	if ctx.Err() != nil {
 		return errStopping
 	}
-	a := &attached{Attempt: attempt, ports: &forwarder{k: k, attempt: attempt, open: map[port][]io.Closer{}}}
+	a := &attached{Attempt: attempt, ports: &forwarder{k: k, attempt: attempt, open: map[port][]io.Closer{}, refused: map[port]bool{}}}
 	a.disk.others = []int64{0} // none of the existing data is the attempt's
 	k.mu.Lock()
 	k.attempts[a.ID] = a
@@ -232,7 +232,7 @@ func (k *keeper) syncPorts(ctx context.Context) {
 		if !a.ports.active() {
 			continue
 		}
-		if err := a.ports.sync(ctx); err != nil {
+		if err := a.ports.sync(ctx, false); err != nil {
 			k.log.Debug("cannot update published ports", "attempt", a.ID, "error", err)
 		}
 	}

@@ -77,6 +77,9 @@ type daemon struct {
 
 // startDaemon creates the namespaces. Their first process waits for proceed.
 func startDaemon(tasks *lifecycle.Tasks, root int, env []string, socket *os.File, log io.Writer) (*daemon, error) {
+	// Compose files for search engines set `memlock: -1`, and nothing in a user namespace can raise a
+	// hard limit. The control group still counts locked memory.
+	_ = unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: 8 << 20, Max: unix.RLIM_INFINITY})
 	ids := []syscall.SysProcIDMap{{ContainerID: 0, HostID: root, Size: idsInSlot}}
 	cmd := exec.Command("/bin/sh", "-c", enterScript, "slipway-engine", initScript)
 	// dockerd skips AppArmor, which it could not load here, if "container" is set.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -71,10 +72,13 @@ type forwarder struct {
 	closed bool
 	used   bool // a port has been published
 	open   map[port][]io.Closer
+	// refused holds the ports whose failure the step has been told of. They are retried silently.
+	refused map[port]bool
 }
 
-// sync opens and closes listeners until they match the running containers.
-func (f *forwarder) sync(ctx context.Context) error {
+// sync opens and closes listeners until they match the running containers. With toStep, the
+// step receives the error.
+func (f *forwarder) sync(ctx context.Context, toStep bool) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed {
@@ -94,6 +98,7 @@ func (f *forwarder) sync(ctx context.Context) error {
 			f.drop(p)
 		}
 	}
+	maps.DeleteFunc(f.refused, func(p port, _ bool) bool { return !want[p].IsValid() })
 	if len(want) == len(f.open) {
 		return nil
 	}
@@ -104,8 +109,11 @@ func (f *forwarder) sync(ctx context.Context) error {
 	}
 	defer step.close()
 	for p, addr := range want {
-		if f.open[p] == nil {
-			err = errors.Join(err, f.forward(step, p, addr))
+		if f.open[p] != nil {
+			continue
+		}
+		if failed := f.forward(step, p, addr); failed != nil && !f.refused[p] {
+			err, f.refused[p] = errors.Join(err, failed), toStep
 		}
 	}
 	return err

@@ -20,7 +20,10 @@ const (
 	rootDir = hostDir + "/root"
 	dataDir = "/var/lib/docker"
 
-	readOnlyAttr = unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NODEV | unix.MOUNT_ATTR_NOSUID
+	// restrictions are cleared where only the host's packages or the engine write, neither of which
+	// creates device nodes. BuildKit and `docker run --init` remount without these flags, which
+	// fails while they are locked.
+	restrictions = unix.MOUNT_ATTR_NODEV | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NOEXEC
 	// searchPath is where the engine and its keeper look for programs.
 	searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 )
@@ -62,7 +65,7 @@ func buildRoot(cfg launchConfig, root, mtu int) error {
 		if info, err := os.Lstat(dir); err != nil || !info.IsDir() {
 			continue
 		}
-		if err := bind(dir, dir, unix.MountAttr{Attr_set: readOnlyAttr}); err != nil {
+		if err := bind(dir, dir, unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY, Attr_clr: restrictions}); err != nil {
 			return err
 		}
 	}
@@ -71,9 +74,6 @@ func buildRoot(cfg launchConfig, root, mtu int) error {
 			return err
 		}
 	}
-	// BuildKit remounts its snapshots without flags, which fails if any are locked. Only the engine
-	// writes here, and it cannot create device nodes.
-	const restrictions = unix.MOUNT_ATTR_NODEV | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NOEXEC
 	if err := bind(cfg.Paths.data(), dataDir, unix.MountAttr{Attr_clr: restrictions}); err != nil {
 		return err
 	}

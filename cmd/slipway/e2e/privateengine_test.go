@@ -146,7 +146,9 @@ END
 docker compose up -d
 await get http://localhost
 test "$(docker compose run --rm -T test)" = new
-test "$(docker run --rm --network host base wget -qO- http://127.0.0.1)" = new
+test "$(docker run --rm --init --network host base wget -qO- http://127.0.0.1)" = new
+# A port that the step itself uses fails one container, and not the next.
+httpd -p 9090; refused docker run -d -p 9090:80 base sleep 6000
 # Testcontainers' Ryuk mounts the socket.
 mkdir tools; cp -r /usr/bin/docker20 /lib /lib64 tools
 docker run --rm -v /var/run/docker.sock:/var/run/docker.sock -v $PWD/tools/lib:/lib -v $PWD/tools/lib64:/lib64 \
