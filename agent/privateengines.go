@@ -83,7 +83,11 @@ func (p *privateEngines) declare(a *ci.Agent) {
 }
 
 func engineKey(a *supervisor.Assignment) engines.Key {
-	return engines.Key{Tenant: a.Tenant, Trust: a.Trust, Run: a.Run, Seed: a.CacheSeed}
+	key := engines.Key{Tenant: a.Tenant, Trust: a.Trust, Seed: a.CacheSeed}
+	if a.Step.RunEngine || a.Trust == ci.TrustUntrusted {
+		key.Run = a.Run
+	}
+	return key
 }
 
 // socket describes the Docker socket that leads an attempt to its engine.

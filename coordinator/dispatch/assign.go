@@ -38,6 +38,7 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 		s.addCloudEnv(def.Env)
 	}
 	clearCoordinatorFields(&def)
+	def.RunEngine = def.MayUsePrivateEngine() && r.HasOwnEngine()
 	vars := expr.Variables(r, step)
 	outputs := map[string]string{}
 	for name, value := range vars {

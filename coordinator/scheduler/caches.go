@@ -25,7 +25,7 @@ type cacheName struct {
 	workflow, step string // as far as the cache's scope includes them
 	key            string
 	prefix         bool // key is a restore prefix
-	engine         bool // the layer cache of a private engine; key is the run of a fork
+	engine         bool // the layer cache of a private engine; key is the run that has it alone
 }
 
 // cacheIndex lists the agents on which steps with a cache have passed, the latest first. It is
@@ -45,9 +45,9 @@ func cachesOf(r *ci.Run, step *ci.Step, a *ci.Attempt) []cacheUse {
 		return nil // the step has no preference
 	}
 	var uses []cacheUse
-	if step.Docker == ci.DockerPrivate || step.Build != nil {
+	if step.MayUsePrivateEngine() {
 		name := cacheName{tenant: r.Tenant, trust: r.Trust, engine: true}
-		if r.Trust == ci.TrustUntrusted {
+		if r.HasOwnEngine() {
 			name.key = string(r.ID)
 		}
 		uses = append(uses, cacheUse{name: name})

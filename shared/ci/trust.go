@@ -38,3 +38,11 @@ func (t *Tenant) HasHostAccess(trust Trust, p Pool) bool {
 // NeedsHost reports whether a rendered step runs on the host or reaches its
 // Docker engine.
 func (s *Step) NeedsHost() bool { return s.Docker.Reaches() || s.Executor == ExecutorProcess }
+
+// MayUsePrivateEngine reports whether the step gets a private engine on a host that has them.
+func (s *Step) MayUsePrivateEngine() bool { return s.Docker == DockerPrivate || s.Build != nil }
+
+// HasOwnEngine reports whether the run shares its private engine with no other run. A fork's run
+// must not affect other runs. A promotion's run has an environment's secrets, which an ordinary
+// protected run must not read.
+func (r *Run) HasOwnEngine() bool { return r.Trust == TrustUntrusted || r.Promotion() != nil }

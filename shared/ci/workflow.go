@@ -140,6 +140,8 @@ type Step struct {
 	// PrivateEngine repeats that Docker is DockerPrivate as a stored field, which keeps the step
 	// from coordinators that do not know the mode.
 	PrivateEngine bool `json:",omitempty" level:"4"`
+	// RunEngine is set in assignments only. The step's private engine belongs to its run alone.
+	RunEngine bool `json:",omitempty" level:"4"`
 }
 
 // DecidesAtFinal reports whether the step's outcome counts only once its

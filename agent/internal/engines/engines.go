@@ -26,8 +26,8 @@ import (
 const (
 	// DefaultIdle is how long an engine runs without a step.
 	DefaultIdle = 10 * time.Minute
-	// forkIdle is how long a fork's engine waits for another step of its run.
-	forkIdle = time.Minute
+	// runIdle is how long the engine of one run waits for another of its steps.
+	runIdle = time.Minute
 	// askWait bounds a question that a keeper answers from memory.
 	askWait = 10 * time.Second
 )
@@ -60,26 +60,22 @@ type Uplinks interface {
 type Key struct {
 	Tenant ci.TenantID
 	Trust  ci.Trust
-	Run    ci.RunID // counts only for an untrusted run
+	// Run is set for an engine that serves one run and is then deleted.
+	Run ci.RunID
 	// Seed is a secret of the tenant. A later tenant of the same name has another one.
 	Seed string
 }
 
-func (k Key) fork() bool { return k.Trust == ci.TrustUntrusted }
-
 // name is the engine's directory.
 func (k Key) name() string {
-	if !k.fork() {
-		k.Run = ""
-	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", k.Tenant, k.Trust, k.Run, k.Seed))
 	return fmt.Sprintf("%x", sum[:16])
 }
 
 // String returns the name that operators see.
 func (k Key) String() string {
-	if k.fork() {
-		return fmt.Sprintf("%s/fork/%s", k.Tenant, k.Run)
+	if k.Run != "" {
+		return fmt.Sprintf("%s/%s/%s", k.Tenant, k.Trust, k.Run)
 	}
 	return fmt.Sprintf("%s/%s", k.Tenant, k.Trust)
 }

@@ -29,9 +29,6 @@ func TestKeysSeparateEngines(t *testing.T) {
 		}
 		names[k.name()] = k
 	}
-	if (Key{Tenant: "a", Run: "1"}).name() != (Key{Tenant: "a", Run: "2"}).name() {
-		t.Error("two runs of a tenant have different engines")
-	}
 }
 
 func TestSweepDeletesStoppedForkEngines(t *testing.T) {

@@ -102,7 +102,7 @@ func (m *Manager) afterStop(ctx context.Context, p paths, deleteData bool) error
 			return fmt.Errorf("cannot clean up after a private engine: %w", err)
 		}
 	}
-	if r, err := readRecord(p); deleteData || err != nil || r.Fork {
+	if r, err := readRecord(p); deleteData || err != nil || r.Discard {
 		// The record goes first, so that the next sweep finishes an interrupted deletion.
 		return errors.Join(os.RemoveAll(p.record()), os.RemoveAll(p.Dir))
 	}

@@ -21,9 +21,9 @@ import (
 
 // record is engine.json. Its modification time is the engine's last use.
 type record struct {
-	Name string
-	Fork bool
-	Slot int
+	Name    string
+	Discard bool // it served one run
+	Slot    int
 }
 
 func readRecord(p paths) (r record, err error) {
@@ -47,7 +47,7 @@ func (m *Manager) ensureRecord(key Key, p paths) (record, error) {
 			taken[r.Slot] = true
 		}
 	}
-	r := record{Name: key.String(), Fork: key.fork(), Slot: preferredSlot(p.Dir, taken)}
+	r := record{Name: key.String(), Discard: key.Run != "", Slot: preferredSlot(p.Dir, taken)}
 	text, err := json.Marshal(r)
 	if err != nil {
 		return r, err
@@ -94,11 +94,11 @@ func (m *Manager) start(ctx context.Context, key Key, p paths) error {
 	}
 	m.limitIdle(ctx)
 	cfg := launchConfig{
-		Paths: p, Slot: r.Slot, Idle: m.cfg.Idle, Discard: r.Fork,
+		Paths: p, Slot: r.Slot, Idle: m.cfg.Idle, Discard: r.Discard,
 		CgroupDriver: m.cfg.CgroupDriver, CgroupOwner: m.cfg.Dir, HostSocket: m.cfg.HostSocket,
 	}
-	if r.Fork {
-		cfg.Idle = min(cfg.Idle, forkIdle)
+	if r.Discard {
+		cfg.Idle = min(cfg.Idle, runIdle)
 	}
 	if cfg.Settings, err = readSettings(ctx, m.cfg.HostSocket, m.cfg.StepEnv); err != nil {
 		return err

@@ -249,6 +249,7 @@ func (f *fleet) cleanup() {
 	}
 	f.kill()
 	f.sweep()
+	f.sweepPrivateEngines()
 	if os.Getenv("SLIPWAY_E2E_KEEP") == "1" && f.t.Failed() {
 		f.t.Logf("kept: %s", f.home)
 		return

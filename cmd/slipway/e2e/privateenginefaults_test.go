@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/slipway-ci/slipway/shared/dirlock"
 )
 
 // engineIDs maps the fleet's private engines, such as shop/member, to their IDs on the host.
@@ -54,6 +56,23 @@ func (f *fleet) engineLeftovers(ids map[string]string) (left []string) {
 		left = append(left, f.containers("name=slipway-engine-"+id)...)
 	}
 	return left
+}
+
+// sweepPrivateEngines removes what the engines of a killed fleet leave. They stop without their uplinks.
+func (f *fleet) sweepPrivateEngines() {
+	ids := f.engineIDs()
+	locks, _ := filepath.Glob(f.path("data/agent/engines/*/lock"))
+	for _, path := range locks {
+		f.eventually("a private engine has stopped", func() bool {
+			lock, err := dirlock.Take(path)
+			return err == nil && lock.Release() == nil
+		})
+	}
+	for _, path := range f.engineLeftovers(ids) {
+		if filepath.IsAbs(path) {
+			_ = os.RemoveAll(path)
+		}
+	}
 }
 
 const leaveThings = `
