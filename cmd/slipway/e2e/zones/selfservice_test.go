@@ -95,6 +95,12 @@ func TestE2ESourceToProduction(t *testing.T) {
 	if layer := strings.Fields(first)[0]; strings.TrimSpace(second) != layer+" second" {
 		t.Errorf("production serves %q: want the layer %s of the first host, and nothing from the branch", second, layer)
 	}
+	for _, h := range p.hosts {
+		p.must(t, "agent", "gc", h.host.name, "--kind", "engine")
+		if left, _ := filepath.Glob(h.dir + "/engines/*/data"); len(left) > 0 { // the pattern is valid
+			t.Errorf("engines remain: %v", left)
+		}
+	}
 	p.restartsWithoutTheRegistry(t, builder)
 }
 
