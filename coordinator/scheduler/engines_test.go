@@ -42,7 +42,8 @@ func TestPlaceByPrivateEngine(t *testing.T) {
 func TestStepsFollowTheirEngine(t *testing.T) {
 	t.Parallel()
 	uses := func(tenant ci.TenantID, trust ci.Trust, run ci.RunID, step ci.Step) []cacheUse {
-		return cachesOf(&ci.Run{ID: run, Tenant: tenant, Trust: trust, Workflow: &ci.Workflow{Name: string(run)}}, &step, &ci.Attempt{Trust: trust})
+		r := &ci.Run{ID: run, Tenant: tenant, Trust: trust, Workflow: &ci.Workflow{Name: string(run)}}
+		return cachesOf(r, &step, &ci.Attempt{Trust: trust})
 	}
 	private, build := ci.Step{Docker: ci.DockerPrivate}, ci.Step{Build: &ci.Build{}}
 	index := cacheIndex{}

@@ -16,7 +16,10 @@ func TestPatchForPrivateEngine(t *testing.T) {
 			`"Binds":["/cache/go:/a:ro","/cached:/b","/root/.npm:/c","/home/u/.npm/:/d","/run/docker.sock:/e"]`,
 			`"Binds":["/data/1/go:/a:ro","/cached:/b","/data/2:/c","/data/2:/d","$S:/e"]`,
 		},
-		"long form": {`"Mounts":[{"Type":"bind","Source":"/cache","Target":"/a"}]`, `"Mounts":[{"Type":"bind","Source":"/data/1","Target":"/a"}]`},
+		"long form": {
+			`"Mounts":[{"Type":"bind","Source":"/cache","Target":"/a"}]`,
+			`"Mounts":[{"Type":"bind","Source":"/data/1","Target":"/a"}]`,
+		},
 		"fixed ports": {
 			`"PortBindings":{"80/tcp":[{"HostPort":"8080"},{"HostIp":"::","HostPort":"8080"}],"53/udp":[{"HostIp":"127.0.0.1","HostPort":"53"}]}`,
 			`"PortBindings":{"80/tcp":[{"HostIp":"127.9.9.9","HostPort":"8080"}],"53/udp":[{"HostIp":"127.9.9.9","HostPort":"53"}]}`,
@@ -44,7 +47,7 @@ func TestStartFailsIfPortCannotBePublished(t *testing.T) {
 	}))
 	engine := serveFake(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
 	b := open(t, Config{Host: engine, Private: &Private{Control: strings.TrimPrefix(keeper, "unix://"), PortsPath: "/ports"}})
-	if code, answer := b.send(http.MethodPost, "/v1.41/containers/web/start", ""); code != 500 || !strings.Contains(answer, "publish port 80") {
+	if code, answer := b.send(http.MethodPost, "/containers/web/start", ""); code != 500 || !strings.Contains(answer, "publish port 80") {
 		t.Errorf("start: %d %s", code, answer)
 	}
 	if code, answer := b.send(http.MethodPost, "/v1.41/containers/web/stop", ""); code != http.StatusNoContent {

@@ -133,7 +133,9 @@ func TestResolvConfReplacesLoopbackResolver(t *testing.T) {
 
 func TestRecentKernel(t *testing.T) {
 	t.Parallel()
-	for release, want := range map[string]bool{"5.10.0-28-amd64": false, "5.15.0-91-generic": true, "6.1.0": true, "4.18.0-513.el8": false, "": false} {
+	for release, want := range map[string]bool{
+		"5.10.0-28-amd64": false, "5.15.0-91-generic": true, "6.1.0": true, "4.18.0-513.el8": false, "": false,
+	} {
 		if got := recentKernel(release); got != want {
 			t.Errorf("%q: got %v", release, got)
 		}

@@ -44,7 +44,8 @@ func (t *mountTable) addAll(a Attempt) (targets []string, err error) {
 	if a.Sockets == "" {
 		return targets, nil
 	}
-	if err := t.add(Mount{a.Sockets, a.Sockets}, unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NODEV | unix.MOUNT_ATTR_NOSUID}); err != nil {
+	readOnly := unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NODEV | unix.MOUNT_ATTR_NOSUID}
+	if err := t.add(Mount{a.Sockets, a.Sockets}, readOnly); err != nil {
 		return targets, err
 	}
 	return append(targets, a.Sockets), nil

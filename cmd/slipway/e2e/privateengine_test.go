@@ -160,7 +160,8 @@ docker run --rm -v /var/run/docker.sock:/var/run/docker.sock -v $PWD/tools/lib:/
 	f.signal(r.ID, "old")
 	f.signal(r.ID, "new")
 	f.awaitPass(r.ID)
-	f.passes(privateWorkflow(privateStep("later", "", engineIsClean+"docker image inspect classic buildkit buildx >/dev/null")), "--tenant", "shop")
+	later := privateStep("later", "", engineIsClean+"docker image inspect classic buildkit buildx >/dev/null")
+	f.passes(privateWorkflow(later), "--tenant", "shop")
 }
 
 // engineIsClean checks that earlier steps have left nothing but images.
@@ -218,7 +219,8 @@ func privateTrustLevels(t *testing.T, f *fleet) {
 	f.must("repo", "link", origin, "--poll", "1s", "--tenant", "shop")
 	work.Commit("Add a workflow", map[string]string{
 		".slipway/main.yaml": "name: main\non: { push: { branches: [main] } }\n" +
-			privateWorkflow(privateStep("protected", "", "refused docker image inspect from-branch\ndocker run --rm -v $PWD:/w base ls /w/.slipway")),
+			privateWorkflow(privateStep("protected", "",
+				"refused docker image inspect from-branch\ndocker run --rm -v $PWD:/w base ls /w/.slipway")),
 	})
 	work.Push("refs/heads/main")
 	var run string

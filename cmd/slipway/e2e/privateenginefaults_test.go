@@ -49,7 +49,8 @@ func (f *fleet) engineLeftovers(ids map[string]string) (left []string) {
 		for pid, cmdline := range engineProcesses(id) {
 			left = append(left, fmt.Sprintf("process %d %s", pid, cmdline))
 		}
-		for _, pattern := range []string{runtimeDir() + "/e" + id, "/sys/fs/cgroup/*/slipway*/*_" + id + "*", "/sys/fs/cgroup/slipway*/*_" + id + "*"} {
+		group := "/slipway*/*_" + id + "*"
+		for _, pattern := range []string{runtimeDir() + "/e" + id, "/sys/fs/cgroup/*" + group, "/sys/fs/cgroup" + group} {
 			found, _ := filepath.Glob(pattern)
 			left = append(left, found...)
 		}
