@@ -24,8 +24,11 @@ func TestServiceFileIsItsOwnWorkflow(t *testing.T) {
 		{"service.yaml", "./app/", ci.Build{Name: "web", Context: "app"}, nil},
 		{"/home/ada/web/" + ServicePath, ".", ci.Build{Name: "web", Context: "."}, nil},
 		{"apps/web/" + ServicePath, "{ target: app, name: site }", ci.Build{Name: "site", Context: "apps/web", Target: "app"}, nil},
-		{"apps/web/" + ServicePath, "{ context: ../.., dockerfile: apps/web/Dockerfile }",
-			ci.Build{Name: "web", Context: ".", Dockerfile: "apps/web/Dockerfile"}, ci.Filter{"apps/web/**", "**"}},
+		{
+			"apps/web/" + ServicePath, "{ context: ../.., dockerfile: apps/web/Dockerfile }",
+			ci.Build{Name: "web", Context: ".", Dockerfile: "apps/web/Dockerfile"},
+			ci.Filter{"apps/web/**", "**"},
+		},
 	} {
 		src := []byte(builtService + "build: " + c.build)
 		w, problems := Parse(src, Options{File: c.file})

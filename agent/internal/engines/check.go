@@ -23,8 +23,14 @@ type Problem struct {
 
 // packages names the Debian package of each program that an engine needs.
 var packages = [][2]string{
-	{"dockerd", "docker.io"}, {"containerd", "containerd"}, {"runc", "runc"}, {"ip", "iproute2"}, {"iptables-restore", "iptables"},
-	{"mount", "mount"}, {"unshare", "util-linux"}, {"pivot_root", "util-linux"},
+	{"dockerd", "docker.io"},
+	{"containerd", "containerd"},
+	{"runc", "runc"},
+	{"ip", "iproute2"},
+	{"iptables-restore", "iptables"},
+	{"mount", "mount"},
+	{"unshare", "util-linux"},
+	{"pivot_root", "util-linux"},
 }
 
 // HostSocket returns the path of the socket of the host's engine, or "" if the engine is remote.

@@ -142,8 +142,10 @@ func (p *teamProof) setUp(t *testing.T) {
 		{"", "tenant create bank --restricted"},
 		{"", "env create beta"},
 		{"", "env create prod --tier production"},
-		{"{ policy: production, applies: { tier: production }, promote: { from: [beta], approvals: 1, provenance: { ref: default-branch } } }",
-			"policy apply -f -"},
+		{
+			"{ policy: production, applies: { tier: production }, promote: { from: [beta], approvals: 1, provenance: { ref: default-branch } } }",
+			"policy apply -f -",
+		},
 	} {
 		if _, err := p.try(step[0], strings.Fields(step[1])...); err != nil {
 			t.Fatal(err)
