@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -35,6 +37,7 @@ type Options struct {
 	Timestamps bool            // a line's time stands before it
 	Tail       int32           // logs that are there already begin this many lines before their end; 0: at their beginning
 	NoReasons  bool            // the caller prints why a step failed
+	Waits      bool            // print why a step has not started, whatever the reason
 	Incomplete func(error)     // told of a log that lacks lines, perhaps by several at once; nil: it says so itself
 }
 
@@ -51,6 +54,8 @@ type follower struct {
 	style  render.Style
 	quiet  bool
 	group  *errgroup.Group
+
+	waiting atomic.Bool // a step of the run has not started
 }
 
 // Follow prints the run until it is over. Its error carries the run's exit
@@ -99,7 +104,19 @@ func Watch(ctx context.Context, env *cli.Env, cl *slipway.Client, run *pb.Run, o
 	group, gctx := errgroup.WithContext(ctx)
 	f.group = group
 	last := run
+	watching, stop := context.WithCancel(gctx)
+	defer stop()
+	if opt.Waits && !f.quiet {
+		group.Go(func() error {
+			f.explainWaits(watching, func(ctx context.Context) (*pb.Run, error) {
+				current, _, err := GetRun(ctx, cl, run.GetId())
+				return current, err
+			})
+			return nil
+		})
+	}
 	group.Go(func() error {
+		defer stop()
 		var err error
 		last, err = f.watch(gctx, run)
 		return err
@@ -162,6 +179,7 @@ func (f *follower) away(err error) {
 
 // show tells what changed and starts followers of new logs.
 func (f *follower) show(ctx context.Context, run *pb.Run) {
+	f.waiting.Store(slices.ContainsFunc(run.GetSteps(), isWaiting))
 	var live []string
 	for _, s := range run.GetSteps() {
 		for _, a := range s.GetAttempts() {
@@ -249,7 +267,7 @@ func (f *follower) stuck(s *pb.Step) {
 	w, key := s.GetWaitReason(), "waits/"+s.GetId() // no id holds a slash
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if w.GetCode() != string(ci.WaitNoAgent) || f.seen[key] == w.GetMessage() || f.quiet {
+	if w.GetCode() != string(ci.WaitNoAgent) || f.seen[key] == w.GetMessage() || f.quiet || f.Waits {
 		return
 	}
 	f.seen[key] = w.GetMessage()
