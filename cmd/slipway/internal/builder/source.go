@@ -101,8 +101,8 @@ func resolve(workspace, name string) (string, fs.FileInfo, error) {
 	}
 	target, err := filepath.EvalSymlinks(filepath.Join(workspace, name))
 	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return "", nil, errAbsent
+	case errors.Is(err, fs.ErrNotExist) && path.Clean(name) != ".":
+		return "", nil, absence(workspace, path.Clean(name))
 	case err != nil:
 		return "", nil, err
 	case !strings.HasPrefix(target+"/", workspace+"/"):
@@ -110,6 +110,18 @@ func resolve(workspace, name string) (string, fs.FileInfo, error) {
 	}
 	info, err := os.Stat(target)
 	return target, info, err
+}
+
+// absence returns why a workspace's path does not exist: a dangling symbolic link, or errAbsent.
+func absence(workspace, name string) error {
+	dir, _, err := resolve(workspace, path.Dir(name))
+	if err != nil {
+		return err
+	}
+	if to, err := os.Readlink(filepath.Join(dir, path.Base(name))); err == nil {
+		return fmt.Errorf("%s is a symbolic link to %s, which is not in the workspace; replace the link with a copy", name, to)
+	}
+	return errAbsent
 }
 
 func readFile(workspace, name string) ([]byte, error) {

@@ -33,12 +33,18 @@ func TestOpenSource(t *testing.T) {
 	if err := errors.Join(os.Symlink("../workshop", root+"/work/out"), os.Symlink("../Dockerfile", root+"/work/lower/link")); err != nil {
 		t.Fatal(err)
 	}
+	if err := errors.Join(os.Mkdir(root+"/work/linked", 0o755), os.Symlink("../../gone", root+"/work/linked/Dockerfile")); err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct{ context, dockerfile, want string }{
 		{".", "", "Dockerfile"},
 		{"lower", "", "lower/dockerfile"},
 		{"lower", "link", "lower/link"},
 		{"empty", "../Dockerfile", "Dockerfile"},
 		{"empty", "", "cannot read empty/Dockerfile: it does not exist"},
+		{"linked", "", "cannot read linked/Dockerfile: linked/Dockerfile is a symbolic link to ../../gone, which is not in"},
+		{"linked/Dockerfile/a", "", "cannot use the build context linked/Dockerfile/a: linked/Dockerfile is a symbolic link"},
+		{"absent/a", "", "cannot use the build context absent/a: it does not exist"},
 		{"absent", "", "cannot use the build context absent: it does not exist"},
 		{"Dockerfile", "", "cannot use the build context Dockerfile: it is not a directory"},
 		{"../workshop", "", "cannot use the build context ../workshop: it is outside"},
