@@ -31,6 +31,7 @@ func TestE2EUp(t *testing.T) {
 	fleet.must("env", "create", "prod", "--tier", "production")
 	for name, test := range map[string]func(*testing.T, *repo, string){
 		"Plain Directory": upPlainDirectory, "monorepo": upMonorepo, "failures": upFailures, "refusals": upRefusals, "interrupt": upInterrupt,
+		"waiting": upWaiting, "secrets": upSecrets,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -55,7 +56,7 @@ func upPlainDirectory(t *testing.T, dir *repo, from string) {
 		URL        string
 		Deployment struct{ Service, Environment, Release string }
 	}
-	r := f.in(dir.dir, "up", "-o", "json").want(t, 0, "port 9000", "will not run: worker")
+	r := f.in(dir.dir, "up", "-o", "json").want(t, 0, "port 9000", "will not run: worker", ".env is not uploaded")
 	if r.decode(t, &out); out.Deployment.Service != "plain-directory" || out.Deployment.Environment != "dev" || servedAt(t, out.URL) != "one" {
 		t.Fatal(r)
 	}
@@ -132,5 +133,35 @@ func upInterrupt(t *testing.T, dir *repo, from string) {
 	id := strings.TrimSpace(f.must("runs", "ls", "--workflow", "build-interrupt", "-o", "name").stdout)
 	if r := f.wait(id); r.State != "canceled" {
 		t.Errorf("the build is %s", r.State)
+	}
+}
+
+func upWaiting(t *testing.T, dir *repo, from string) {
+	f := dir.f
+	f.must("tenant", "create", "small")
+	f.must("tenant", "quota", "small", "--cpu", "1")
+	dir.write(map[string]string{
+		"Dockerfile": from, ".slipway/service.yaml": "service: waiting\nbuild: { resources: { cpu: 1.5 } }\ndeploy: {}\n",
+	})
+	cmd := f.command("up", "--tenant", "small")
+	cmd.Dir = dir.dir
+	s := f.attach(cmd)
+	f.eventually("up says why its build waits", func() bool { return strings.Contains(s.stderr.String(), "image | waits: ") })
+	id := strings.TrimSpace(f.must("runs", "ls", "--workflow", "build-waiting", "-o", "name").stdout)
+	s.signal(syscall.SIGINT)
+	s.end().want(t, 130, "run "+id+"\n")
+}
+
+func upSecrets(t *testing.T, dir *repo, from string) {
+	dir.write(map[string]string{
+		"Dockerfile": from, ".slipway/service.yaml": "service: secrets\nbuild: { secrets: [token] }\ndeploy: {}\n",
+	})
+	cmd := dir.f.command("secret", "set", "token", "--protected")
+	cmd.Stdin = strings.NewReader("a-long-value")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if r := dir.f.in(dir.dir, "up").want(t, 1, "cannot use protected secrets"); strings.Contains(r.stderr, "forks") {
+		t.Error(r)
 	}
 }

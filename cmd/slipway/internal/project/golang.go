@@ -50,7 +50,7 @@ func goRecipe(s source, procs procfile) (*Recipe, string) {
 		n, _ := strconv.Atoi(m[1]) // digits
 		minor = max(minor, n)
 	}
-	r := &Recipe{Dockerignore: ignored}
+	r := &Recipe{Dockerignore: ignored + "**/.npmrc\n"}
 	if minor < oldestGo {
 		minor = currentGo
 		r.note("Go 1.%d, because go.mod names no version from 1.%d on", minor, oldestGo)

@@ -60,6 +60,7 @@ func nodeRecipe(s source, procs procfile) (*Recipe, string) {
 		return nil, "package.json has no start script"
 	}
 	r := &Recipe{Dockerignore: ignored + "**/node_modules\n.next\n.yarn/install-state.gz\n"}
+	r.admitEnvFiles(s, pkg)
 	version, origin := nodeVersion(s, pkg)
 	r.Toolchain = "node:" + version
 	r.note("Node %s, %s", version, origin)
@@ -76,8 +77,10 @@ func nodeRecipe(s source, procs procfile) (*Recipe, string) {
 	if pkg.Scripts["build"] != "" {
 		d.add("RUN %s run build", manager.name)
 	}
+	managerStarts := procs.uses(manager.name) || strings.Contains(pkg.Scripts["prestart"]+pkg.Scripts["start"], manager.name)
+	d.add("# Registry settings can hold tokens.\nRUN rm -f %s", registryFiles(s, managerStarts && manager.name == "yarn"))
 	d.add("\nFROM node:%s-slim", version)
-	if starts := pkg.Scripts["prestart"] + pkg.Scripts["start"]; procs.uses(manager.name) || strings.Contains(starts, manager.name) {
+	if managerStarts {
 		d.WriteString(strings.TrimPrefix(manager.setUp+"\n", "\n"))
 	}
 	d.add("COPY --from=build --chown=node:node /app /app\nWORKDIR /app")

@@ -35,23 +35,28 @@ type Recipe struct {
 	Dockerfile, Dockerignore string
 	// Toolchain is the image that builds the project, which also suits its tests.
 	Toolchain string
-	// Notes say what was guessed.
-	Notes []string
+	// Notes say what was guessed, and IgnoreNotes what Dockerignore does with the project's .env files.
+	Notes, IgnoreNotes []string
 }
 
 // source is the part of a directory that a build receives.
 type source struct {
-	fsys  fs.FS
-	files []string // sorted
+	fsys    fs.FS
+	files   []string // sorted
+	tracked []string
 }
 
 // language returns a recipe, or the reason why the project has no service. It returns neither for another language.
 type language func(s source, procs procfile) (*Recipe, string)
 
+// DockerfileNames are the names of a project's own Dockerfile, in the order of preference.
+var DockerfileNames = []string{"Dockerfile", "dockerfile", "Containerfile"}
+
 // Inspect examines the listed files of a directory. A file that git ignores must not be listed, because no build receives it.
-func Inspect(fsys fs.FS, files []string) *Project {
-	s := source{fsys, slices.Sorted(slices.Values(files))}
-	p := &Project{Dockerfile: s.first("Dockerfile", "dockerfile", "Containerfile"), HasTests: hasTests(s)}
+// tracked lists those of the files that git tracks.
+func Inspect(fsys fs.FS, files, tracked []string) *Project {
+	s := source{fsys, slices.Sorted(slices.Values(files)), tracked}
+	p := &Project{Dockerfile: s.first(DockerfileNames...), HasTests: hasTests(s)}
 	p.procfile = parseProcfile(s.read("Procfile"))
 	if p.Dockerfile != "" {
 		p.image = parseDockerfile(s.read(p.Dockerfile))
@@ -64,7 +69,10 @@ func Inspect(fsys fs.FS, files []string) *Project {
 			p.Recipe, p.Unbuildable, p.image = recipe, "", parseDockerfile(recipe.Dockerfile)
 			if strings.HasPrefix(recipe.Toolchain, "python:") {
 				p.HasTests = hasPythonTests(s)
+			} else if strings.HasPrefix(recipe.Toolchain, "node:") {
+				p.HasTests = hasNodeTests(s)
 			}
+			recipe.noteEnvFiles(s)
 			return p
 		}
 		if p.Unbuildable == "" {
@@ -88,7 +96,7 @@ func IsRoot(fsys fs.FS) bool {
 
 var (
 	pythonTest = regexp.MustCompile(`(^|/)(test_[^/]*|[^/]*_test)\.py$`)
-	makeTest   = regexp.MustCompile(`(?m)^test\s*:`)
+	makeTest   = regexp.MustCompile(`(?m)^([\w./-]+ +)*test( +[\w./-]+)*\s*:`)
 )
 
 // hasTests checks the languages in the order in which `slipway init` chooses a workflow.
@@ -97,17 +105,27 @@ func hasTests(s source) bool {
 	case s.has("go.mod"):
 		return true
 	case s.has("package.json"):
-		pkg, _ := readPackage(s) // an invalid file has no scripts
-		return pkg.Scripts["test"] != "" && !strings.Contains(pkg.Scripts["test"], "no test specified")
-	case s.first("Cargo.toml", "pom.xml", "build.gradle", "build.gradle.kts") != "":
+		return hasNodeTests(s)
+	case s.has("Cargo.toml"):
 		return true
-	case s.first("pyproject.toml", "requirements.txt", "setup.py") != "":
+	case s.first("uv.lock", "poetry.lock", "pyproject.toml", "requirements.txt", "setup.py") != "":
 		return hasPythonTests(s)
+	case s.first("pom.xml", "gradlew", "build.gradle", "build.gradle.kts") != "":
+		return true
 	}
 	return makeTest.MatchString(s.read("Makefile"))
 }
 
-func hasPythonTests(s source) bool { return slices.ContainsFunc(s.files, pythonTest.MatchString) }
+func hasNodeTests(s source) bool {
+	pkg, _ := readPackage(s) // an invalid file has no scripts
+	return pkg.Scripts["test"] != "" && !strings.Contains(pkg.Scripts["test"], "no test specified")
+}
+
+// hasPythonTests also trusts a pytest configuration that names its own test files.
+func hasPythonTests(s source) bool {
+	config := s.read("pyproject.toml") + s.read("pytest.ini") + s.read("setup.cfg") + s.read("tox.ini")
+	return slices.ContainsFunc(s.files, pythonTest.MatchString) || strings.Contains(config, "python_files")
+}
 
 func (s source) has(name string) bool {
 	_, found := slices.BinarySearch(s.files, name)
@@ -174,9 +192,6 @@ func (l *lines) add(format string, args ...any) { fmt.Fprintf(l, format+"\n", ar
 func (r *Recipe) note(format string, args ...any) {
 	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
 }
-
-// ignored is the start of every generated .dockerignore.
-const ignored = ".git\n.slipway\nDockerfile\n.dockerignore\n**/.env\n**/.env.local\n**/.env.*.local\n"
 
 // appUser is the user of generated images whose base has none but root.
 const appUser = "65532:65532"

@@ -13,12 +13,12 @@ import (
 
 type files map[string]string
 
-func inspect(f files) *Project {
+func inspect(f files, tracked ...string) *Project {
 	fsys := fstest.MapFS{}
 	for name, text := range f {
 		fsys[name] = &fstest.MapFile{Data: []byte(text)}
 	}
-	return Inspect(fsys, slices.Collect(maps.Keys(f)))
+	return Inspect(fsys, slices.Collect(maps.Keys(f)), tracked)
 }
 
 func configOf(t *testing.T, p *Project, exposed ...int) (service.Config, string) {
@@ -185,6 +185,35 @@ func TestRecipes(t *testing.T) {
 		}
 		if config, _ := configOf(t, p); config.Port != c.port {
 			t.Errorf("%s: port %d, want %d", name, config.Port, c.port)
+		}
+	}
+}
+
+func TestEnvFilesInTheImage(t *testing.T) {
+	t.Parallel()
+	const scripts = `"scripts": {"start": "node a.js", "build": "b"}`
+	for dependency, want := range map[string]string{"next": ".env.production\n", "express": ""} {
+		r := inspect(files{
+			"package.json": `{"dependencies": {"` + dependency + `": "1"}, ` + scripts + `}`,
+			".env":         "", ".env.production": "", ".env.staging": "", ".env.example": "",
+		}, ".env.production", ".env.staging").Recipe
+		if _, admitted, _ := strings.Cut(r.Dockerignore, "!"); admitted != want || !strings.Contains(r.Dockerignore, "\n**/.env*\n") {
+			t.Errorf("%s:\n%s", dependency, r.Dockerignore)
+		}
+		if len(r.IgnoreNotes) != 3 || strings.Contains(r.IgnoreNotes[1], "is in the image") != (want != "") {
+			t.Errorf("%s: %q", dependency, r.IgnoreNotes)
+		}
+	}
+}
+
+func TestRegistrySettingsStayInTheBuildStage(t *testing.T) {
+	t.Parallel()
+	for start, want := range map[string]string{"node a.js": ".npmrc .yarnrc.yml a/.npmrc", "yarn serve": ".npmrc a/.npmrc"} {
+		text := inspect(files{
+			"package.json": `{"scripts": {"start": "` + start + `"}}`, "yarn.lock": "", ".npmrc": "", ".yarnrc.yml": "", "a/.npmrc": "",
+		}).Recipe.Dockerfile
+		if !strings.Contains(text, "yarn.lock .npmrc .yarnrc.yml ./") || !strings.Contains(text, "RUN rm -f "+want+"\n\nFROM") {
+			t.Errorf("%s:\n%s", start, text)
 		}
 	}
 }

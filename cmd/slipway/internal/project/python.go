@@ -31,7 +31,7 @@ func pythonRecipe(s source, procs procfile) (*Recipe, string) {
 	if s.first("requirements.txt", "pyproject.toml", "Pipfile.lock", "main.py", "app.py", "server.py") == "" {
 		return nil, ""
 	}
-	r := &Recipe{Dockerignore: ignored + "**/__pycache__\n.venv\nvenv\n"}
+	r := &Recipe{Dockerignore: ignored + "**/.npmrc\n**/__pycache__\n.venv\nvenv\n"}
 	version, origin := pythonVersion(s, manifest)
 	r.Toolchain = "python:" + version
 	r.note("Python %s, %s", version, origin)

@@ -3,6 +3,7 @@ package project
 import (
 	"cmp"
 	"fmt"
+	"io/fs"
 	"path"
 	"regexp"
 	"slices"
@@ -85,6 +86,15 @@ func (p *Project) Service(opt ServiceOptions) (*Service, error) {
 		return nil, fmt.Errorf("cannot convert the Procfile to a service file: %s", problems.Errors()[0].Msg)
 	}
 	return s, nil
+}
+
+// MisnamedService is a name that users give the service file, but that neither a push nor `slipway up` reads.
+const MisnamedService = ".slipway/service.yml"
+
+// HasMisnamedService reports whether a project has a service file at MisnamedService.
+func HasMisnamedService(fsys fs.FS) bool {
+	text, err := fs.ReadFile(fsys, MisnamedService)
+	return err == nil && spec.IsService(MisnamedService, text)
 }
 
 // BuildKey returns the line of a service file that builds the project.

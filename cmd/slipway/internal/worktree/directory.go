@@ -3,7 +3,6 @@ package worktree
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,9 +18,6 @@ type Directory struct {
 	// InGit is false outside of a work tree, and in a directory that its work tree ignores.
 	InGit bool
 }
-
-// localOnly lists what is left out of a directory outside of git, which may have no .gitignore yet.
-var localOnly = []string{".env", ".env.local", ".env.*.local", "node_modules/", ".venv/", "venv/", "__pycache__/"}
 
 // Open describes the working directory.
 func Open(ctx context.Context) (*Directory, error) {
@@ -46,30 +42,6 @@ func Open(ctx context.Context) (*Directory, error) {
 	}
 	root, err := filepath.Abs(".")
 	return &Directory{Tree: &Tree{Root: root}, Path: "."}, err
-}
-
-// Files is Tree.Files, and honors .gitignore files outside of git too.
-func (d *Directory) Files(ctx context.Context, submodules bool) ([]string, error) {
-	if d.InGit {
-		return d.Tree.Files(ctx, submodules)
-	}
-	repository, err := os.MkdirTemp("", "slipway-files-")
-	if err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(repository)
-	if _, err := Git(ctx, repository, "init", "--quiet", "--bare", "--template=", repository); err != nil {
-		return nil, err
-	}
-	args := []string{"--git-dir", repository, "--work-tree", d.Root, "ls-files", "--others", "--exclude-standard", "-z"}
-	for _, pattern := range localOnly {
-		args = append(args, "--exclude", pattern)
-	}
-	list, err := Git(ctx, d.Root, args...)
-	if err != nil {
-		return nil, fmt.Errorf("cannot list the files of %s: %w", d.Root, err)
-	}
-	return strings.FieldsFunc(list, func(r rune) bool { return r == 0 }), nil
 }
 
 // Below returns those of a tree's files that exist in one of its directories, relative to that directory.

@@ -36,8 +36,10 @@ func build(ctx context.Context, env *cli.Env, cl *slipway.Client, p *plan, tenan
 		progress, mode := *env, runview.Logs // standard output is for the result
 		if progress.Out, progress.Output = env.Err, "table"; env.Quiet {
 			mode = runview.States
+		} else {
+			fmt.Fprintln(env.Err, env.Style(env.Err).Dim("run "+res.GetRun().GetId()))
 		}
-		res.Run, err = runview.Watch(ctx, &progress, cl, res.GetRun(), runview.Options{Mode: mode, NoReasons: true})
+		res.Run, err = runview.Watch(ctx, &progress, cl, res.GetRun(), runview.Options{Mode: mode, NoReasons: true, Waits: true})
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -79,9 +81,13 @@ func buildFailure(r *pb.Run) error {
 	step := r.GetSteps()[0]
 	text := "the build failed: " + serviceview.Lines(cmp.Or(step.GetMessage(), step.GetReason(), r.GetReason()))
 	if strings.Contains(text, "COPY") && strings.Contains(text, "not found") {
-		text += "\nhint: files that git ignores are not uploaded"
+		text += "\nhint: files that git ignores are not uploaded, nor are untracked .env files, node_modules and virtual environments"
 	}
-	if step.GetReason() != string(ci.ReasonReportedFailure) && step.GetHint() != "" {
+	switch reason := ci.Reason(step.GetReason()); {
+	case reason == ci.ReasonSecretMissing && strings.Contains(text, "protected ref"):
+		text += "\nhint: `slipway up` cannot use protected secrets; use one without --protected, or push to a protected branch"
+	case reason == ci.ReasonSecretMissing: // the message has the remedy, and the step's hint is about forks
+	case reason != ci.ReasonReportedFailure && step.GetHint() != "":
 		text += "\nhint: " + step.GetHint()
 	}
 	return &cli.ExitError{Code: cli.ExitFailed, Err: fmt.Errorf("%s\nsee its log with: slipway logs %s/%s", text, r.GetId(), step.GetId())}

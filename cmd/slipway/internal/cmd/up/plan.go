@@ -29,9 +29,11 @@ type plan struct {
 	// buildYAML is submitted as the workflow, and serviceYAML is deployed.
 	buildYAML, serviceYAML string
 
-	project *project.Project // nil if the service file names the Dockerfile
-	upload  worktree.Upload
-	notes   []string
+	project    *project.Project // nil if the service file names the Dockerfile
+	upload     worktree.Upload
+	submodules bool // the build checks them out
+
+	notes, warnings []string
 }
 
 // newPlan reads the working directory. It refuses one that cannot be built.
@@ -48,30 +50,29 @@ func newPlan(ctx context.Context, o options) (*plan, error) {
 	build := &ci.Build{}
 	if p.own != nil && p.own.Build != nil {
 		build, p.buildYAML = p.own.Build, p.serviceYAML
-		if _, problems := spec.Parse([]byte(p.buildYAML), spec.Options{File: p.file}); problems.Err() != nil {
+		w, problems := spec.Parse([]byte(p.buildYAML), spec.Options{File: p.file})
+		if problems.Err() != nil {
 			return nil, problems.Errors()
 		}
+		p.submodules = w.Steps[0].Checkout.Submodules
 	}
-	files, err := dir.Files(ctx, strings.Contains(p.buildYAML, "submodules"))
+	source, err := dir.Source(ctx, p.submodules)
 	if err != nil {
 		return nil, err
 	}
 	if expr.HasTemplate(build.Context + build.Dockerfile) { // only the run knows what it needs
-		p.upload.Files = files
+		p.upload.Files = source.Files
+		p.reportOmissions(source, ".")
 		return p, nil
 	}
-	top := path.Join(home, build.Context)
-	dockerfile := path.Join(top, cmp.Or(build.Dockerfile, "Dockerfile"))
-	p.upload.Files = slices.DeleteFunc(files, func(file string) bool { // a Dockerfile's name also starts that of its ignore file
-		return top != "." && !strings.HasPrefix(file, top+"/") && !strings.HasPrefix(file, dockerfile)
-	})
-	if build.Dockerfile == "" {
-		if err := p.inspect(o, top); err != nil {
-			return nil, err
-		}
-	} else if !slices.Contains(p.upload.Files, dockerfile) {
-		return nil, cli.Usagef("cannot build %s: %s does not exist, or git ignores it", p.name, dockerfile)
+	top, err := p.selectFiles(source, path.Join(home, build.Context), build.Dockerfile)
+	if err == nil && build.Dockerfile == "" {
+		err = p.inspect(o, top, source.Tracked)
 	}
+	if err != nil {
+		return nil, err
+	}
+	p.reportOmissions(source, top)
 	return p, nil
 }
 
@@ -80,7 +81,7 @@ func newPlan(ctx context.Context, o options) (*plan, error) {
 func projectDir(d *worktree.Directory) string {
 	for dir := d.Path; ; dir = path.Dir(dir) {
 		fsys := os.DirFS(filepath.Join(d.Root, dir))
-		if _, err := fs.Stat(fsys, spec.ServicePath); err == nil || project.IsRoot(fsys) {
+		if _, err := fs.Stat(fsys, spec.ServicePath); err == nil || project.HasMisnamedService(fsys) || project.IsRoot(fsys) {
 			return dir
 		}
 		if dir == "." {
@@ -92,9 +93,12 @@ func projectDir(d *worktree.Directory) string {
 func (p *plan) readServiceFile(o options) error {
 	full := filepath.Join(p.upload.Tree.Root, p.file)
 	text, err := os.ReadFile(full)
+	home := filepath.Dir(filepath.Dir(full))
 	switch {
+	case errors.Is(err, fs.ErrNotExist) && project.HasMisnamedService(os.DirFS(home)):
+		return cli.Usagef("cannot use %s: `slipway up` and pushes read only %s; rename it", project.MisnamedService, spec.ServicePath)
 	case errors.Is(err, fs.ErrNotExist) || err == nil && !spec.IsService(p.file, text):
-		p.name = cmp.Or(o.service, project.Name(filepath.Base(filepath.Dir(filepath.Dir(full)))))
+		p.name = cmp.Or(o.service, project.Name(filepath.Base(home)))
 		return service.CheckName("service", p.name)
 	case err != nil:
 		return fmt.Errorf("cannot read the service file: %w", err)
@@ -113,19 +117,20 @@ func (p *plan) readServiceFile(o options) error {
 }
 
 // inspect finds or generates the Dockerfile of a build context, and generates the texts that the service file does not provide.
-func (p *plan) inspect(o options, top string) error {
+func (p *plan) inspect(o options, top string, tracked []string) error {
 	tree := p.upload.Tree
 	dir, files := filepath.Join(tree.Root, top), tree.Below(p.upload.Files, top)
-	p.project = project.Inspect(os.DirFS(dir), files)
+	p.project = project.Inspect(os.DirFS(dir), files, tree.Below(tracked, top))
 	if _, err := os.Stat(filepath.Join(dir, "Dockerfile")); err == nil && p.project.Dockerfile == "" {
 		return cli.Usagef("cannot build %s: git ignores its Dockerfile, so it would not be uploaded", dir)
 	}
 	if recipe := p.project.Recipe; recipe != nil {
 		p.upload.Generated = map[string]string{path.Join(top, "Dockerfile"): recipe.Dockerfile}
+		p.notes = append([]string{"there is no Dockerfile, so this build uses the one that `slipway init` would write"}, recipe.Notes...)
 		if !slices.Contains(files, ".dockerignore") {
 			p.upload.Generated[path.Join(top, ".dockerignore")] = recipe.Dockerignore
+			p.notes = append(p.notes, recipe.IgnoreNotes...)
 		}
-		p.notes = append([]string{"there is no Dockerfile, so this build uses the one that `slipway init` would write"}, recipe.Notes...)
 	} else if p.project.Dockerfile == "" {
 		return cli.Usagef("cannot build %s: it has no Dockerfile, and %s; write a Dockerfile", dir, p.project.Unbuildable)
 	}

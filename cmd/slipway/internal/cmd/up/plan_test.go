@@ -1,6 +1,7 @@
 package up
 
 import (
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -11,6 +12,31 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/worktree"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
+
+// write creates files. The text "-> TARGET" stands for a symbolic link.
+func write(t *testing.T, root string, files map[string]string) {
+	t.Helper()
+	for name, text := range files {
+		file := filepath.Join(root, name)
+		err := os.MkdirAll(filepath.Dir(file), 0o755)
+		if target, ok := strings.CutPrefix(text, "-> "); ok {
+			err = errors.Join(err, os.Symlink(target, file))
+		} else {
+			err = errors.Join(err, os.WriteFile(file, []byte(text), 0o644))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func git(t *testing.T, dir string, args ...string) {
+	t.Helper()
+	config := []string{"-c", "user.name=t", "-c", "user.email=t@example.invalid", "-c", "commit.gpgsign=false"}
+	if _, err := worktree.Git(t.Context(), dir, append(config, args...)...); err != nil {
+		t.Fatal(err)
+	}
+}
 
 func TestPlan(t *testing.T) {
 	const web, serviceFile = "FROM a\nEXPOSE 80", "service: api\ndeploy: {}\n"
@@ -37,6 +63,23 @@ func TestPlan(t *testing.T) {
 			files: map[string]string{".slipway/service.yaml": serviceFile, "Dockerfile": web, "src/a": ""}, git: true, in: "src",
 			want: "api: .slipway/service.yaml Dockerfile src/a",
 		},
+		"a Dockerfile that links within the work tree": {
+			files: map[string]string{"web/Dockerfile": "-> ../link/web", "link": "-> docker", "docker/web": web, "docker/other": ""},
+			git:   true, in: "web", want: "web: docker/web link web/Dockerfile",
+		},
+		"a context that is a link": {
+			files: map[string]string{".slipway/service.yaml": serviceFile + "build: src", "src": "-> v2", "v2/Dockerfile": web},
+			want:  "api: src v2/Dockerfile",
+		},
+		"a link to outside": {
+			files: map[string]string{"Dockerfile": "-> ../Dockerfile", "../Dockerfile": web},
+			want:  "Dockerfile is a symbolic link that leads outside",
+		},
+		"an absolute link": {files: map[string]string{"Containerfile": "-> /absent/a"}, want: "link to the absolute path /absent/a"},
+		"a link to itself": {files: map[string]string{"Dockerfile": "-> Dockerfile"}, want: "loop of symbolic links"},
+		"a link to an ignored file": {
+			files: map[string]string{"Dockerfile": "-> a", "a": web, ".gitignore": "a"}, want: "a does not exist or git ignores it",
+		},
 		"a context elsewhere": {
 			files: map[string]string{
 				"api/.slipway/service.yaml": serviceFile + "build: { context: ../src, dockerfile: ../api/Dockerfile }",
@@ -55,23 +98,14 @@ func TestPlan(t *testing.T) {
 		"an ignored Dockerfile": {files: map[string]string{"Dockerfile": web, ".gitignore": "Dockerfile"}, want: "git ignores its Dockerfile"},
 		"a context outside":     {files: map[string]string{".slipway/service.yaml": serviceFile + "build: .."}, want: "service.yaml:3"},
 		"two ports":             {files: map[string]string{".slipway/service.yaml": serviceFile}, options: options{port: 1}, want: "deploy.port"},
+		"service.yml":           {files: map[string]string{"Dockerfile": web, ".slipway/service.yml": serviceFile}, want: "rename it"},
 		"an invalid name":       {files: map[string]string{"Dockerfile": web}, options: options{service: "A"}, want: "invalid service name"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			root := filepath.Join(t.TempDir(), "My App")
-			for name, text := range c.files {
-				file := filepath.Join(root, name)
-				if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-					t.Fatal(err)
-				}
-				if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			}
+			write(t, root, c.files)
 			if c.git {
-				if _, err := worktree.Git(t.Context(), root, "init", "--quiet"); err != nil {
-					t.Fatal(err)
-				}
+				git(t, root, "init", "--quiet")
 			}
 			t.Chdir(filepath.Join(root, c.in))
 			p, err := newPlan(t.Context(), c.options)
@@ -101,5 +135,16 @@ func TestDefaultEnvironment(t *testing.T) {
 		if _, err := defaultEnvironment(all); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
+	}
+}
+
+func TestCheckGuessedName(t *testing.T) {
+	t.Parallel()
+	if err := errors.Join(checkGuessedName(nil), checkGuessedName([]*pb.Pipeline{{Service: "api"}})); err != nil {
+		t.Errorf("a service without a link: %v", err)
+	}
+	err := checkGuessedName([]*pb.Pipeline{{Service: "api", Source: "acme/shop"}})
+	if err == nil || !strings.Contains(err.Error(), "acme/shop") || !strings.Contains(err.Error(), "--service api") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -36,8 +36,8 @@ func Command(env *cli.Env) *cobra.Command {
 		Use:   "up [ENV]",
 		Short: "Build this directory, deploy it and print its URL",
 		Long: `Upload this directory, build its image on the fleet and deploy it through the gates of ENV,
-by default the only development environment. Uncommitted changes are included, and files
-that git ignores are not.
+by default the only development environment. Uncommitted changes are included. Files
+that git ignores are not, nor are untracked .env files, node_modules and virtual environments.
 
 Without .slipway/service.yaml, the service is named after the directory. Its port is the one
 that the image exposes, and a Procfile's web process is its command. Without a Dockerfile,
@@ -85,9 +85,22 @@ func up(ctx context.Context, env *cli.Env, o options, environment string) error 
 		return p.explain(err)
 	}
 	tenant := checked.GetRelease().GetTenant() // an existing service stays with its tenant
+	if p.own == nil && o.service == "" {
+		promotions := slipway.Service(cl, slipwayv1connect.NewPromotionServiceClient)
+		list, err := promotions.ListPipelines(ctx, &pb.ListPipelinesRequest{Tenant: tenant, Service: p.name})
+		if err != nil {
+			return err
+		}
+		if err := checkGuessedName(list.GetPipelines()); err != nil {
+			return err
+		}
+	}
 
 	heading(env, "Building %s for %s", p.name, environment)
 	notes(env, p.notes)
+	for _, warning := range p.warnings {
+		fmt.Fprintln(env.Err, "warning:", warning)
+	}
 	run, err := build(ctx, env, cl, p, tenant)
 	if err != nil {
 		return err
@@ -115,6 +128,17 @@ func up(ctx context.Context, env *cli.Env, o options, environment string) error 
 	if !env.Quiet && env.Output == "table" {
 		logs := fmt.Sprintf("see its output with: slipway service logs %s --service %s", environment, p.name)
 		fmt.Fprintln(env.Err, env.Style(env.Err).Dim(logs))
+	}
+	return nil
+}
+
+// checkGuessedName refuses to replace a linked repository's service only because a directory has its name.
+func checkGuessedName(sameName []*pb.Pipeline) error {
+	for _, p := range sameName {
+		if p.GetSource() != "" {
+			return cli.Usagef("cannot deploy as %[1]s: the name comes from this directory, but that service belongs to %[2]s\n"+
+				"  use --service %[1]s to replace it anyway, or --service NAME to pick another name", p.GetService(), p.GetSource())
+		}
 	}
 	return nil
 }

@@ -64,7 +64,7 @@ type starterFile struct {
 
 // add plans to write a file unless it must be kept, and reports whether it will.
 func (r *initResult) add(f starterFile) bool {
-	if _, err := os.Lstat(f.Path); err == nil && (!r.force || !strings.HasPrefix(f.Path, ".slipway/")) {
+	if exists(f.Path) && (!r.force || !strings.HasPrefix(f.Path, ".slipway/")) {
 		r.Kept = append(r.Kept, f.Path)
 		return false
 	}
@@ -73,36 +73,49 @@ func (r *initResult) add(f starterFile) bool {
 	return true
 }
 
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
 func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
+	workflow := starterFile{Path: workflowPath}
+	if other := strings.TrimSuffix(workflowPath, ".yaml") + ".yml"; exists(other) && !exists(workflowPath) {
+		workflow.Path = other // two files would define the same workflow
+	}
 	next := "slipway run --local --follow"
 	prefix, err := worktree.Git(ctx, ".", "rev-parse", "--show-prefix")
 	if err != nil {
 		next = "git init && " + next
 	} else if prefix != "" {
-		next += " -f " + filepath.FromSlash(workflowPath)
+		next += " -f " + filepath.FromSlash(workflow.Path)
 	}
-	found := &project.Project{}
-	if !o.workflowOnly {
-		if found, err = inspect(ctx); err != nil {
-			return err
-		}
+	found, err := inspect(ctx)
+	if err != nil {
+		return err
 	}
 	result := &initResult{Kept: []string{}, force: o.force}
 	chosen, dir := detect("."), strings.TrimSuffix(prefix, "/")
 	if found.Recipe != nil {
 		chosen = detectFor(".", found.Recipe.Toolchain)
 	}
-	tests := result.add(starterFile{
-		Path: workflowPath, text: chosen.text(dir, defaultBranch(ctx)), summary: cmp.Or(chosen.kind(), "no known kind of project found"),
-	})
-	deployable := found.Dockerfile != "" || found.Recipe != nil
+	workflow.summary = cmp.Or(chosen.kind(), "no known kind of project found")
+	if untested, changed := chosen.withoutTests(); changed && !found.HasTests {
+		chosen, workflow.Notes = untested, []string{"no tests were found, so the workflow runs none; its last line says how to add them"}
+	}
+	workflow.text = chosen.text(dir, defaultBranch(ctx))
+	tests := result.add(workflow)
+	deployable := !o.workflowOnly && (found.Dockerfile != "" || found.Recipe != nil)
 	if deployable {
 		if err := result.addService(found, tests); err != nil {
 			return err
 		}
 	}
+	if !o.workflowOnly && project.HasMisnamedService(os.DirFS(".")) && !env.Quiet {
+		fmt.Fprintf(env.Err, "note: `slipway up` and pushes read only %s; rename %s to use it\n", spec.ServicePath, project.MisnamedService)
+	}
 	if len(result.Written) == 0 {
-		return cli.Usagef("%s is there already; edit it, and check it with `slipway lint`", filepath.FromSlash(workflowPath))
+		return cli.Usagef("%s is there already; edit it, and check it with `slipway lint`", filepath.FromSlash(workflow.Path))
 	}
 	if err := result.write(); err != nil {
 		return err
@@ -110,7 +123,7 @@ func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
 	if dir != "" && !env.Quiet {
 		fmt.Fprintf(env.Err, "note: for triggers, link this directory with `slipway repo link URL --path %s`\n", dir)
 	}
-	if found.Unbuildable != "" && chosen.kind() != "" && !env.Quiet {
+	if !o.workflowOnly && found.Unbuildable != "" && chosen.kind() != "" && !env.Quiet {
 		fmt.Fprintf(env.Err, "note: wrote no service file, because there is no Dockerfile and %s\n", found.Unbuildable)
 	}
 	var paths []string
@@ -130,30 +143,33 @@ func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
 func inspect(ctx context.Context) (*project.Project, error) {
 	dir, err := worktree.Open(ctx)
 	if err != nil { // the workflow needs no git
-		return &project.Project{Unbuildable: "the files cannot be listed: " + err.Error()}, ctx.Err()
+		return &project.Project{Unbuildable: "the files cannot be listed: " + err.Error(), HasTests: true}, ctx.Err()
 	}
-	files, err := dir.Files(ctx, false)
+	source, err := dir.Source(ctx, false)
 	if err != nil {
 		return nil, err
 	}
-	if files = dir.Below(files, dir.Path); !slices.Contains(files, "Dockerfile") {
-		if _, err := os.Lstat("Dockerfile"); err == nil {
-			files = append(files, "Dockerfile") // git ignores it, but it must not be replaced
-		}
+	files := dir.Below(source.Files, dir.Path)
+	if !slices.Contains(files, "Dockerfile") && exists("Dockerfile") {
+		files = append(files, "Dockerfile") // git ignores it, but it must not be replaced
 	}
-	return project.Inspect(os.DirFS("."), files), nil
+	return project.Inspect(os.DirFS("."), files, dir.Below(source.Tracked, dir.Path)), nil
 }
 
 // addService plans the service file, and the Dockerfile if the project has none. With
 // newWorkflow, the workflow's tests guard the releases.
 func (r *initResult) addService(p *project.Project, newWorkflow bool) error {
-	if text, err := os.ReadFile(spec.ServicePath); err == nil && !r.force && !spec.HasBuild(text) {
-		r.Kept = append(r.Kept, spec.ServicePath) // its image comes from elsewhere
+	file := spec.ServicePath
+	if !r.force && !exists(file) && project.HasMisnamedService(os.DirFS(".")) {
+		file = project.MisnamedService // a generated file would take its place
+	}
+	if text, err := os.ReadFile(file); err == nil && !r.force && !spec.HasBuild(text) {
+		r.Kept = append(r.Kept, file) // its image comes from elsewhere
 		return nil
 	}
 	if recipe := p.Recipe; recipe != nil {
 		r.add(starterFile{Path: "Dockerfile", text: recipe.Dockerfile, Notes: recipe.Notes})
-		r.add(starterFile{Path: ".dockerignore", text: recipe.Dockerignore})
+		r.add(starterFile{Path: ".dockerignore", text: recipe.Dockerignore, Notes: recipe.IgnoreNotes})
 	}
 	dir, err := os.Getwd()
 	if err != nil {
@@ -173,7 +189,7 @@ func (r *initResult) addService(p *project.Project, newWorkflow bool) error {
 	if opt.Tests == "" {
 		s.Notes = append(s.Notes, "releases do not wait for tests; `release: WORKFLOW` makes them")
 	}
-	r.add(starterFile{Path: spec.ServicePath, text: s.Text, summary: "service " + opt.Name, Notes: s.Notes})
+	r.add(starterFile{Path: file, text: s.Text, summary: "service " + opt.Name, Notes: s.Notes})
 	return nil
 }
 

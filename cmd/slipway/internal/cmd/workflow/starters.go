@@ -31,6 +31,8 @@ const (
 	rustImage   = "rust:1-bookworm"
 )
 
+const djangoTest = "python manage.py test"
+
 // The starters point each tool at /cache, so that they keep working in an image with
 // another user or home directory.
 func goStarter(files ...string) starter {
@@ -99,7 +101,7 @@ func detect(dir string) starter { return firstMatch(dir, starters) }
 func detectFor(dir, toolchain string) starter {
 	language, _, _ := strings.Cut(toolchain, ":")
 	django := simple(pythonImage, "python", "XDG_CACHE_HOME", "manage.py requirements.txt",
-		"pip install -r requirements.txt", "python manage.py test")
+		"pip install -r requirements.txt", djangoTest)
 	candidates := slices.Clone(starters)
 	if text, _ := os.ReadFile(filepath.Join(dir, "requirements.txt")); !strings.Contains(string(text), "pytest") {
 		candidates = slices.Insert(candidates, 0, django)
@@ -122,6 +124,16 @@ func firstMatch(dir string, starters []starter) starter {
 		}
 	}
 	return starter{image: "debian:bookworm", run: []string{`echo "put your tests here"`}}
+}
+
+// withoutTests replaces the test command, which fails in a project that has no tests. It reports whether it did.
+func (s starter) withoutTests() (starter, bool) {
+	last := len(s.run) - 1
+	if s.kind() == "" || s.run[last] == djangoTest { // Django also finds tests.py, and passes without tests
+		return s, false
+	}
+	s.run = append(slices.Clone(s.run[:last]), fmt.Sprintf(`echo "no tests yet; replace this line with: %s"`, s.run[last]))
+	return s, true
 }
 
 // kind returns the file that identified the project, or "".

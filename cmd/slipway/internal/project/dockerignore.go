@@ -1,0 +1,59 @@
+package project
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// ignored is the start of every generated .dockerignore.
+const ignored = ".git\n.slipway\nDockerfile\n.dockerignore\n**/.env*\n"
+
+// envFrameworks compile the values of envAtBuild into their output.
+var (
+	envFrameworks = []string{"next", "nuxt", "vite", "astro", "gatsby", "parcel", "react-scripts", "@vue/cli-service"}
+	envAtBuild    = []string{".env", ".env.local", ".env.production", ".env.production.local"}
+)
+
+// envSample matches the .env files that no deployed program reads.
+var envSample = regexp.MustCompile(`^\.envrc$|[.-](example|sample|template|dist|test|development)$`)
+
+// admitEnvFiles lets the tracked .env files that a framework's build reads past the .dockerignore.
+func (r *Recipe) admitEnvFiles(s source, pkg packageJSON) {
+	if pkg.Scripts["build"] == "" || !slices.ContainsFunc(envFrameworks, pkg.needs) {
+		return
+	}
+	for _, name := range envAtBuild {
+		if s.has(name) && slices.Contains(s.tracked, name) {
+			r.Dockerignore += "!" + name + "\n"
+		}
+	}
+}
+
+// noteEnvFiles says what the .dockerignore does with each .env file.
+func (r *Recipe) noteEnvFiles(s source) {
+	for _, name := range s.files {
+		switch base := path.Base(name); {
+		case !strings.HasPrefix(base, ".env") || envSample.MatchString(base):
+		case strings.Contains(r.Dockerignore, "\n!"+name+"\n"):
+			r.IgnoreNotes = append(r.IgnoreNotes, name+" is in the image, because git tracks it and the framework's build reads it")
+		default:
+			r.IgnoreNotes = append(r.IgnoreNotes, name+" is kept out of the image; put its values into deploy.env and deploy.secrets")
+		}
+	}
+}
+
+// registryFiles returns the package managers' settings, which can hold tokens. Only installing
+// needs them, unless Yarn also starts the service.
+func registryFiles(s source, keepYarn bool) string {
+	found := []string{".npmrc"} // always, because the Dockerfile outlives this list of files
+	for _, name := range s.files {
+		base := path.Base(name)
+		settings := base == ".npmrc" || !keepYarn && (base == ".yarnrc" || base == ".yarnrc.yml")
+		if settings && name != found[0] && plainPath.MatchString(name) && name[0] != '-' {
+			found = append(found, name)
+		}
+	}
+	return strings.Join(found, " ")
+}
