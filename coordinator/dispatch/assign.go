@@ -99,8 +99,12 @@ func cacheSeed(seed []byte, t ci.TenantID, scope string) string {
 }
 
 // cacheScope keeps less trusted runs from writing the caches of more trusted
-// ones. Each fork pull request has caches of its own.
+// ones. Each fork pull request has caches of its own, and so have the promotions of each
+// service to each environment, because they hold secrets that an unapproved build must not reach.
 func cacheScope(r *ci.Run, trust ci.Trust) string {
+	if p := r.Promotion(); p != nil {
+		return "\x00promotion\x00" + trust.String() + "\x00" + p.Service + "\x00" + r.Environment
+	}
 	switch trust {
 	case ci.TrustProtected:
 		return "\x00protected"

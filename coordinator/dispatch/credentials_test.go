@@ -85,6 +85,9 @@ func TestTrustLevelsDoNotShareCaches(t *testing.T) {
 	for _, r := range []*ci.Run{
 		{Trust: ci.TrustMember},
 		{Trust: ci.TrustProtected},
+		{Trust: ci.TrustProtected, Environment: "beta", Trigger: &ci.Trigger{Promotion: &ci.PromotionRun{Service: "api"}}},
+		{Trust: ci.TrustProtected, Environment: "prod", Trigger: &ci.Trigger{Promotion: &ci.PromotionRun{Service: "api"}}},
+		{Trust: ci.TrustProtected, Environment: "prod", Trigger: &ci.Trigger{Promotion: &ci.PromotionRun{Service: "web"}}},
 		{Trust: ci.TrustUntrusted, Source: ci.Source{Ref: "refs/pull/1/head"}},
 		{Trust: ci.TrustUntrusted, Source: ci.Source{Ref: "refs/pull/2/head"}},
 	} {
