@@ -56,7 +56,8 @@ func TestE2EDiskFull(t *testing.T) {
 	if out := f.must("agent", "df").stdout; !strings.Contains(out, "cache") || !strings.Contains(out, "128 MiB") {
 		t.Errorf("df:\n%s", out)
 	}
-	if out := f.must("agent", "gc", "--dry-run", "--kind", "cache").stdout; !strings.Contains(out, "default/big") || !strings.Contains(out, "1 would go") {
+	if out := f.must("agent", "gc", "--dry-run", "--kind", "cache").stdout; !strings.Contains(out, "default/big") ||
+		!strings.Contains(out, "1 would be deleted") {
 		t.Errorf("gc --dry-run:\n%s", out)
 	}
 

@@ -120,7 +120,9 @@ func privateDiskCleanup(t *testing.T, f *fleet) {
 	if out := f.must("agent", "df", agent, "-o", "json").stdout; !strings.Contains(out, `"engine"`) {
 		t.Errorf("agent df does not list the engines:\n%s", out)
 	}
-	f.must("agent", "gc", agent, "--kind", "engine")
+	if out := f.must("agent", "gc", agent, "--kind", "engine").stdout; !strings.Contains(out, " deleted, ") {
+		t.Errorf("agent gc does not say what it has deleted:\n%s", out)
+	}
 	if left := f.engineLeftovers(map[string]string{"blog": blog}); len(left) > 0 || len(f.engineIDs()) > 0 {
 		t.Errorf("after agent gc: %v %v", left, f.engineIDs())
 	}

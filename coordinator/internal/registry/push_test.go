@@ -201,7 +201,8 @@ func TestQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t)
 		b.do(&state.SetImageQuota{Tenant: "shop", Bytes: partSize * 3 / 2})
-		b.member.send("PATCH", b.member.startUpload(web), pattern(2*partSize)).want(403, "DENIED", "image quota of tenant shop", "12MiB")
+		b.member.send("PATCH", b.member.startUpload(web), pattern(2*partSize)).
+			want(403, "DENIED", "image quota of tenant shop", "12MiB", "image rm NAME@DIGEST", "only a tag frees nothing")
 		if left := b.keys("/data/"); len(left) != 0 {
 			t.Errorf("a refused layer left %q", left)
 		}

@@ -138,7 +138,8 @@ func (s space) charge(ctx context.Context, key string, size int64) error {
 			return err
 		}
 	}
-	const remedy = "delete images with `slipway image rm`, then run `slipway image gc`"
+	const remedy = "delete images with `slipway image rm NAME@DIGEST`, which frees their space at the next `slipway image gc` " +
+		"(deleting only a tag frees nothing until the retention delay has passed)"
 	switch {
 	case fits():
 		a.bytes, a.objects, a.pending[s.prefix+key] = a.bytes+size, a.objects+1, size

@@ -145,9 +145,9 @@ func showEvicted(env *cli.Env, all []*pb.DiskEviction, dry bool) error {
 			return err
 		}
 	}
-	verb := "went"
+	verb := "deleted"
 	if dry {
-		verb = "would go"
+		verb = "would be deleted"
 	}
 	_, err := fmt.Fprintf(env.Out, "%d %s, %s\n", len(all)-failed, verb, render.Size(bytes))
 	if err == nil && failed > 0 {

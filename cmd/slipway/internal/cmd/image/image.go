@@ -101,8 +101,10 @@ func removeCommand(env *cli.Env) *cobra.Command {
 		Aliases: []string{"remove"},
 		Short:   "Delete a tag, or an image with all its tags",
 		Long: `Delete a tag, or an image with all its tags. A digest can be as short as in "image ls".
-The image of a retained release cannot be deleted. The next garbage collection frees
-the space. The command asks before it deletes an image, unless you pass --yes.`,
+Deleting a tag frees no space until the image's retention delay has passed. Deleting an
+image by its digest frees the space at the next garbage collection. The image of a
+retained release cannot be deleted. The command asks before it deletes an image, unless
+you pass --yes.`,
 		Example: `  slipway image rm web:preview
   slipway image rm web@sha256:9f3c2ab41d07`,
 		Args: cli.Exactly(1, "an image as NAME:TAG or NAME@DIGEST"),
@@ -112,8 +114,10 @@ the space. The command asks before it deletes an image, unless you pass --yes.`,
 				return err
 			}
 			name, what := args[0], "the tag"
+			space := "this frees no space until the image's retention delay has passed. " +
+				"To free it at the next garbage collection, delete the image as NAME@DIGEST"
 			if strings.Contains(name, "@") {
-				what = "the image"
+				what, space = "the image", "the next garbage collection frees its space"
 				if name, err = expandDigest(cmd.Context(), env, name); err != nil {
 					return err
 				}
@@ -125,7 +129,7 @@ the space. The command asks before it deletes an image, unless you pass --yes.`,
 			if err != nil {
 				return err
 			}
-			return env.Print(res, name, env.Line("deleted %s %s", what, name))
+			return env.Print(res, name, env.Line("deleted %s %s; %s", what, name, space))
 		},
 	}
 }
