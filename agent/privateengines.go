@@ -116,14 +116,18 @@ func (p *privateEngines) Attach(ctx context.Context, e *supervisor.Entry, use su
 		attempt.Container = docker.ContainerName(a.Attempt)
 	}
 	if a.Step.Build == nil { // a builder sends its context through the socket
-		attempt.Sockets, attempt.Mounts = use.Sockets, engineMounts(e.Workspace.Dir, use.ReportDir, e.Caches)
+		attempt.Sockets, attempt.Mounts = use.Sockets, engineMounts(e.Workspace.Dir, use, e.Caches)
 	}
 	return p.manager.Attach(ctx, engineKey(a), attempt, use.Say)
 }
 
-// engineMounts lists the directories of a step that its containers can mount.
-func engineMounts(workspace, reportDir string, caches []supervisor.CacheLease) []engines.Mount {
-	mounts := []engines.Mount{{Source: workspace, Target: workspace}, {Source: reportDir, Target: reportDir}}
+// engineMounts lists the directories of a step that its containers can mount. Other steps write
+// to its caches too, and may leave device nodes there.
+func engineMounts(workspace string, use supervisor.EngineUse, caches []supervisor.CacheLease) []engines.Mount {
+	mounts := []engines.Mount{
+		{Source: workspace, Target: workspace, NoDevices: use.NoDevices},
+		{Source: use.ReportDir, Target: use.ReportDir, NoDevices: use.NoDevices},
+	}
 	for _, c := range caches {
 		target := c.Source
 		if _, home := ci.HomePath(c.Target); !home && !filepath.IsAbs(c.Target) {
@@ -146,6 +150,11 @@ func (p *privateEngines) Lost(ctx context.Context, a *supervisor.Assignment) boo
 
 func (p *privateEngines) Written(ctx context.Context, a *supervisor.Assignment) (int64, error) {
 	return p.manager.Written(ctx, engineKey(a), a.Attempt)
+}
+
+func (p *privateEngines) Pressure(ctx context.Context, a *supervisor.Assignment) (supervisor.EnginePressure, error) {
+	met, err := p.manager.Pressure(ctx, engineKey(a), a.Attempt)
+	return supervisor.EnginePressure(met), err
 }
 
 func (p *privateEngines) Items(context.Context) ([]disk.Item, error) {

@@ -104,6 +104,8 @@ type Spec struct {
 	Fork bool `json:",omitempty"`
 	// CgroupParent is the control group that the step's container shares with its private engine.
 	CgroupParent string `json:",omitempty"`
+	// NoDevices denies the step's container the creation of device nodes. Its private engine could open them.
+	NoDevices bool `json:",omitempty"`
 	// Builder runs Command in an empty image instead of Image.
 	Builder bool `json:",omitempty"`
 }

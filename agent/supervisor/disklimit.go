@@ -30,14 +30,22 @@ func (s *stretch) limitDisk() {
 		for wait := diskPoll; pause(ctx, wait); {
 			began := time.Now()
 			if used := s.diskUsed(ctx, &assignment, handle, dirs); used > limit {
-				s.overDisk <- Outcome{State: ci.AttemptFailed, Reason: ci.ReasonQuota, Message: fmt.Sprintf(
-					"stopped: the step's files take %s, and its resources.disk is %s; raise the limit or write less",
-					ci.Size(used), ci.Size(limit))}
+				s.overDisk <- ofDisk(used, limit, w.enginePressure(ctx, &assignment).Shared)
 				return
 			}
 			wait = max(diskPoll, diskIdleFactor*time.Since(began))
 		}
 	})
+}
+
+// ofDisk is how an attempt ends that exceeds its disk limit. The data of a shared engine has no single owner.
+func ofDisk(used, limit int64, shared bool) Outcome {
+	subject, caveat := "the step's files", ""
+	if shared {
+		subject, caveat = "the step's files and new Docker data", sharedEngine
+	}
+	return Outcome{State: ci.AttemptFailed, Reason: ci.ReasonQuota, Message: fmt.Sprintf(
+		"stopped: %s take %s, and its resources.disk is %s%s; raise the limit or write less", subject, ci.Size(used), ci.Size(limit), caveat)}
 }
 
 // diskUsed sums up what can be measured. The rest is tried again at the next poll.

@@ -21,6 +21,15 @@ type Engines interface {
 	Lost(ctx context.Context, a *Assignment) bool
 	// Written returns the bytes that the attempt has added to the engine's data.
 	Written(ctx context.Context, a *Assignment) (int64, error)
+	// Pressure returns what the attempt has met in its engine since Attach.
+	Pressure(ctx context.Context, a *Assignment) (EnginePressure, error)
+}
+
+// EnginePressure names the limits that an attempt has reached in its private engine.
+type EnginePressure struct {
+	Memory bool // the kernel killed a process
+	Pids   bool
+	Shared bool // with a concurrent attempt, which may be the cause
 }
 
 // EngineUse is what Engines.Attach needs beside the journal entry.
@@ -28,6 +37,7 @@ type EngineUse struct {
 	Executor  string
 	ReportDir string
 	Sockets   string // the directory with the step's Docker socket
+	NoDevices bool   // the step cannot create device nodes
 	Say       func(string)
 }
 
@@ -72,7 +82,8 @@ func (w *worker) attachEngine(ctx context.Context, e *Entry, doors Opened, spec 
 	if engines == nil || !engines.Available() {
 		return because(ci.ReasonInfra, errors.New("this agent has no private engines; run `slipway doctor` on its host"))
 	}
-	use := EngineUse{Executor: w.executor(), ReportDir: w.reportDir(), Sockets: doors.Folder, Say: spec.Say}
+	spec.NoDevices = w.executor() == ci.ExecutorDocker // a process keeps the agent's privileges
+	use := EngineUse{Executor: w.executor(), ReportDir: w.reportDir(), Sockets: doors.Folder, NoDevices: spec.NoDevices, Say: spec.Say}
 	spec.DockerSocket = false // the step creates nothing on the host's engine
 	if spec.CgroupParent, err = engines.Attach(ctx, e, use); err != nil {
 		return because(ci.ReasonInfra, err)

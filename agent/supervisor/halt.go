@@ -44,7 +44,8 @@ func (s *stretch) exited(ctx context.Context, verdict *Outcome, exit runtime.Exi
 	} else {
 		o = ofExit(exit, s.w.entry.Assignment.Step.Completion, s.final)
 		s.w.blameDisk(&o)
-		if s.w.blameEngine(ctx, &o); ctx.Err() != nil {
+		s.w.blameEngine(ctx, &o)
+		if s.w.blameEngineLimits(ctx, &o); ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if o.State == ci.AttemptSucceeded && exit.Message != "" { // a failure's is told with it

@@ -34,6 +34,7 @@ func (w *worker) ship(ctx context.Context) error {
 	if o.Dropped {
 		return w.move(StageShipped, func(*Entry) {})
 	}
+	w.awaitDetach(ctx)
 	shipped, told := w.entry, false
 	up, near := make(chan struct{}), w.sup.bucket.near()
 	kept := make(chan Entry, 1)
@@ -156,6 +157,7 @@ func (w *worker) remove(ctx context.Context, left *Entry, o Outcome) error {
 	if err == nil && late && pause(within, lateLook) {
 		err = w.sup.forever(within, "remove what attempt "+string(w.id)+" made last", again)
 	}
+	w.removedOnce.Do(func() { close(w.removed) })
 	switch {
 	case ctx.Err() != nil:
 		return err

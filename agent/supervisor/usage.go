@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 
@@ -85,7 +86,7 @@ func (w *worker) mention(u ci.Usage) {
 func (w *worker) sayMemory(o *Outcome, used ci.Usage) {
 	limit := w.entry.Assignment.Step.Resources.Memory
 	switch {
-	case o.Reason == ci.ReasonOOM && limit > 0:
+	case o.Reason == ci.ReasonOOM && limit > 0 && !strings.HasPrefix(o.Message, engineMemory):
 		o.Message += " of " + ci.Size(limit)
 		if used.MaxMemory > 0 {
 			o.Message += " (" + ci.Size(min(used.MaxMemory, limit)) + " were seen in use)"

@@ -64,6 +64,9 @@ type worker struct {
 	repoKnown chan struct{} // see learnRepo
 	closed    chan struct{} // closed once the step's endpoints are
 	closeOnce sync.Once
+	// removed is closed when the step's container is gone and the attempt has left its private engine.
+	removed     chan struct{}
+	removedOnce sync.Once
 
 	mu     sync.Mutex
 	wanted ci.Want
@@ -89,6 +92,7 @@ func newWorker(s *Supervisor, e Entry) *worker {
 	}
 	w.badPath = err
 	w.secrets, w.repoKnown, w.closed = newMasking(), make(chan struct{}), make(chan struct{})
+	w.removed = make(chan struct{})
 	if !hasSecrets(&e.Assignment.Step) {
 		w.secrets.set(w.localMasker(&e.Assignment))
 	}

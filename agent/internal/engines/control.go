@@ -14,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/runtime/cgroup"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/dirsize"
 )
@@ -23,7 +24,11 @@ type attached struct {
 	Attempt
 	targets []string
 	ports   *forwarder
-	disk    diskAccount // guarded by keeper.mu
+
+	// These are guarded by keeper.mu.
+	disk   diskAccount
+	oom    *cgroup.OOMWatch
+	shared bool // another attempt has been attached concurrently
 }
 
 var errUnknownAttempt = errors.New("the private engine does not know the attempt")
@@ -74,6 +79,7 @@ func (k *keeper) serve(life context.Context) error {
 		return nil, a.ports.sync(r.Context(), true)
 	})
 	handle("GET /attempts/{id}/written", func(_ *http.Request, id ci.AttemptID) (any, error) { return k.written(id) })
+	handle("GET /attempts/{id}/pressure", func(_ *http.Request, id ci.AttemptID) (any, error) { return k.pressure(id) })
 	server := &http.Server{Handler: mux}
 	k.tasks.Go("control", func(ctx context.Context) {
 		defer context.AfterFunc(ctx, func() { _ = server.Close() })()
@@ -124,6 +130,9 @@ func (k *keeper) attach(ctx context.Context, attempt Attempt) (err error) {
 	a := &attached{Attempt: attempt, ports: &forwarder{k: k, attempt: attempt, open: map[port][]io.Closer{}, refused: map[port]bool{}}}
 	a.disk.others = []int64{0} // none of the existing data is the attempt's
 	k.mu.Lock()
+	for _, other := range k.attempts {
+		a.shared, other.shared = true, true
+	}
 	k.attempts[a.ID] = a
 	k.mu.Unlock()
 	k.settleDisk()
@@ -137,8 +146,16 @@ func (k *keeper) attach(ctx context.Context, attempt Attempt) (err error) {
 		if len(k.all()) == 0 {
 			k.stop(err)
 		}
+		return err
 	}
-	return err
+	oom, err := k.nest.WatchOOM(shareName(a.ID), buildGroup)
+	if err != nil {
+		k.log.Warn("cannot watch all memory limits", "attempt", a.ID, "error", err)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	a.oom = oom
+	return nil
 }
 
 // detach removes what an attempt has in the engine. An engine that does not cooperate is
@@ -150,13 +167,14 @@ func (k *keeper) detach(ctx context.Context, id ci.AttemptID) {
 	}
 	_ = os.Remove(k.cfg.Paths.link(id)) // a failed attach has none
 	a.ports.close()
-	label := a.Label
-	if len(k.all()) == 1 {
+	label, last := a.Label, len(k.all()) == 1
+	if last {
 		label = ""
 	}
 	err = errors.Join(removeObjects(ctx, k.cfg.Paths.docker(), label), k.mounts.removeAll(a.targets))
 	k.mu.Lock()
 	delete(k.attempts, id)
+	a.oom.Close()
 	k.idleSince = time.Now()
 	k.mu.Unlock()
 	k.settleDisk()
@@ -165,6 +183,10 @@ func (k *keeper) detach(ctx context.Context, id ci.AttemptID) {
 	}
 	if err == nil {
 		err = k.limit(ctx)
+	}
+	if err == nil && last {
+		err = k.pristine.verify(k.cfg.Paths.root(), k.mounts.points)
+		k.mounts.points = nil
 	}
 	if err != nil {
 		k.stop(fmt.Errorf("cannot clean up after attempt %s: %w", id, err))
@@ -185,12 +207,15 @@ func (k *keeper) limit(ctx context.Context) error {
 	return k.nest.Limit(ctx, sumLimits(append(steps, allowance)))
 }
 
-func (k *keeper) dataSize() int64 {
-	size, err := dirsize.Of(k.cfg.Paths.data())
-	if err != nil {
-		k.log.Debug("cannot measure all of the engine's data", "error", err)
+func (k *keeper) dataSize() (total int64) {
+	for _, dir := range []string{k.cfg.Paths.data(), k.cfg.Paths.root()} {
+		size, err := dirsize.Of(dir)
+		if err != nil {
+			k.log.Debug("cannot measure all of the engine's data", "error", err)
+		}
+		total += size
 	}
-	return size
+	return total
 }
 
 // settleDisk updates the accounts after an attempt has come or gone. Measuring takes time, so it
@@ -223,6 +248,17 @@ func (k *keeper) written(id ci.AttemptID) (int64, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return a.disk.written(size), nil
+}
+
+func (k *keeper) pressure(id ci.AttemptID) (Pressure, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	a := k.attempts[id]
+	if a == nil {
+		return Pressure{}, errUnknownAttempt
+	}
+	pids := a.Resources.Pids > 0 && k.nest.PeakPids(shareName(id)) >= a.Resources.Pids
+	return Pressure{Memory: a.oom.Happened(), Pids: pids, Shared: a.shared}, nil
 }
 
 func (k *keeper) syncPorts(ctx context.Context) {

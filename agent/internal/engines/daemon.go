@@ -25,6 +25,7 @@ cd ` + rootDir + `
 mount -n -t proc proc proc
 mount -n -t sysfs sysfs sys
 mount -n -t devpts -o newinstance,ptmxmode=0666 devpts dev/pts
+for dir in run/docker run/containerd run/runc; do mkdir $dir; mount -n -t tmpfs -o mode=711 state $dir; done
 pivot_root . .host
 cd /
 umount -n -l /.host

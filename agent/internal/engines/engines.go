@@ -232,6 +232,14 @@ func (m *Manager) Written(ctx context.Context, key Key, id ci.AttemptID) (bytes 
 	return bytes, err
 }
 
+// Pressure returns what an attached attempt has met in its engine.
+func (m *Manager) Pressure(ctx context.Context, key Key, id ci.AttemptID) (p Pressure, err error) {
+	ctx, cancel := context.WithTimeout(ctx, askWait)
+	defer cancel()
+	err = call(ctx, m.paths(key.name()).control(), http.MethodGet, attemptPath(id)+"/pressure", nil, &p)
+	return p, err
+}
+
 func statusOf(ctx context.Context, p paths) (s status, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askWait)
 	defer cancel()

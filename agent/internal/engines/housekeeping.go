@@ -93,7 +93,7 @@ func (m *Manager) afterStop(ctx context.Context, p paths, deleteData bool) error
 	if _, err := os.Stat(p.Run); err == nil {
 		nest, err := m.nest(ctx, p)
 		if err == nil {
-			err = errors.Join(m.cfg.Uplinks.RemoveUplink(ctx, uplinkName(p)), nest.Remove(ctx))
+			err = errors.Join(m.cfg.Uplinks.RemoveUplink(ctx, uplinkName(p)), nest.Remove(ctx), os.RemoveAll(p.root()))
 		}
 		if err == nil {
 			err = os.RemoveAll(p.Run)

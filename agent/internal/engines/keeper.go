@@ -55,6 +55,7 @@ type keeper struct {
 	// changing is held while an attempt is attached or detached, which can take long.
 	changing sync.Mutex
 	mounts   mountTable
+	pristine rootListing // before the first attempt
 
 	mu        sync.Mutex
 	attempts  map[ci.AttemptID]*attached
@@ -178,7 +179,11 @@ func (k *keeper) start(ctx context.Context, log io.Writer) (err error) {
 		return fmt.Errorf("dockerd did not start: %s", lastLine(k.cfg.Paths.log()))
 	}
 	k.idleSince = time.Now()
-	return removeObjects(ctx, k.cfg.Paths.docker(), "")
+	if err := removeObjects(ctx, k.cfg.Paths.docker(), ""); err != nil {
+		return err
+	}
+	k.pristine, err = listRoot(k.cfg.Paths.root())
+	return err
 }
 
 // ownData creates the engine's data directory. Data of another range of IDs is only a cache,
@@ -272,7 +277,7 @@ func (k *keeper) tearDown(ctx context.Context) {
 	if k.daemon != nil {
 		k.daemon.stop(k.nest.Thaw)
 	}
-	err = errors.Join(err, k.tasks.Stop(), k.nest.Clear(ctx))
+	err = errors.Join(err, k.tasks.Stop(), k.nest.Clear(ctx), removeRoot(k.cfg.Paths))
 	err = errors.Join(err, deleteAll(ctx, k.cfg.HostSocket, []string{"/containers/" + k.cfg.Uplink.ID + "?force=1"}))
 	if k.cfg.Discard {
 		err = errors.Join(err, os.RemoveAll(k.cfg.Paths.data()))

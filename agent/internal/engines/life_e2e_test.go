@@ -107,6 +107,28 @@ code=0; docker run --rm $2 base /busybox dd if=/dev/zero of=/dev/null bs=200M co
 docker pause $(docker run -d --restart always $2 base /busybox sleep 6000)`); err != nil {
 		t.Fatal(err)
 	}
+	wantPressure := func(id ci.AttemptID, want Pressure) {
+		t.Helper()
+		if got, err := m.Pressure(t.Context(), key, id); got != want || err != nil {
+			t.Errorf("%s: got %+v, %v; want %+v", id, got, err, want)
+		}
+	}
+	wantPressure("first", Pressure{Memory: true})
+	beside := attach("beside")
+	const eat = "/busybox dd if=/dev/zero of=/dev/null bs=200M count=1"
+	if err := beside(`docker run --rm $2 --memory 16M base ` + eat + ` && exit 1
+docker run --rm $2 base /busybox sh -c 'while /busybox true; do /busybox sleep 60 & done' || true`); err != nil {
+		t.Fatal(err)
+	}
+	counted, _ := filepath.Glob("/sys/fs/cgroup/*/slipway/*" + p.ID + "/pids.peak")
+	unified, _ := filepath.Glob("/sys/fs/cgroup/slipway/*" + p.ID + "/pids.peak")
+	pids := len(counted)+len(unified) > 0 // since Linux 6.1
+	wantPressure("first", Pressure{Memory: true, Shared: true})
+	wantPressure("beside", Pressure{Pids: pids, Shared: true}) // a container's own limit is not the step's
+	if beside(`printf 'FROM base\nRUN ["/busybox", "sh", "-c", "`+eat+`"]' | DOCKER_BUILDKIT=1 /usr/bin/docker build -`) == nil {
+		t.Error("a build has exceeded the memory limit")
+	}
+	wantPressure("beside", Pressure{Memory: true, Pids: pids, Shared: true})
 	if !mirrored.Load() {
 		t.Error("the engine did not use the mirror on the host's loopback")
 	}

@@ -18,6 +18,8 @@ type mountTable struct {
 	userns *os.File
 	root   int // the host's ID of the engine's root user
 	byPath map[string]*mounted
+	// points holds the paths of all mounts since the engine was last without attempts.
+	points []string
 }
 
 type mounted struct {
@@ -26,9 +28,17 @@ type mounted struct {
 	users  int      // concurrent attempts may share a cache
 }
 
-// workAttr is how workspaces and caches are mounted. A step can create device nodes and setuid
-// programs in them. The ID mapping gives each file the same owner in the step and in the engine.
-const workAttr = unix.MOUNT_ATTR_IDMAP | unix.MOUNT_ATTR_NODEV | unix.MOUNT_ATTR_NOSUID
+// workAttr returns how a workspace or cache is mounted. The ID mapping gives each file the same
+// owner in the step and in the engine. A device node would give the engine that device of the host.
+func (t *mountTable) workAttr(m Mount) unix.MountAttr {
+	attr := unix.MountAttr{Attr_set: unix.MOUNT_ATTR_IDMAP, Userns_fd: uint64(t.userns.Fd())}
+	if m.NoDevices {
+		attr.Attr_clr = restrictions
+	} else {
+		attr.Attr_set |= unix.MOUNT_ATTR_NODEV | unix.MOUNT_ATTR_NOSUID
+	}
+	return attr
+}
 
 // addAll mounts an attempt's directories, and returns their targets, also after an error.
 func (t *mountTable) addAll(a Attempt) (targets []string, err error) {
@@ -36,7 +46,7 @@ func (t *mountTable) addAll(a Attempt) (targets []string, err error) {
 		if m.Target != m.Source && !createPoint(a.Mounts[:i], m.Target) {
 			continue
 		}
-		if err := t.add(m, unix.MountAttr{Attr_set: workAttr, Userns_fd: uint64(t.userns.Fd())}); err != nil {
+		if err := t.add(m, t.workAttr(m)); err != nil {
 			return targets, err
 		}
 		targets = append(targets, m.Target)
@@ -44,8 +54,8 @@ func (t *mountTable) addAll(a Attempt) (targets []string, err error) {
 	if a.Sockets == "" {
 		return targets, nil
 	}
-	readOnly := unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NODEV | unix.MOUNT_ATTR_NOSUID}
-	if err := t.add(Mount{a.Sockets, a.Sockets}, readOnly); err != nil {
+	readOnly := unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY, Attr_clr: restrictions} // only the gateway writes there
+	if err := t.add(Mount{Source: a.Sockets, Target: a.Sockets}, readOnly); err != nil {
 		return targets, err
 	}
 	return append(targets, a.Sockets), nil
@@ -74,7 +84,12 @@ func (t *mountTable) add(m Mount, attr unix.MountAttr) error {
 	if err != nil {
 		return err
 	}
-	parent, err := place(tree, m.Target, t.root)
+	point := m.Target
+	if rest, ok := strings.CutPrefix(point, "/var/run/"); ok {
+		point = "/run/" + rest // the one link of the root that an agent's paths can contain
+	}
+	t.points = append(t.points, point)
+	parent, err := place(tree, point, t.root)
 	if err != nil {
 		return errors.Join(fmt.Errorf("cannot mount %s: %w", m.Target, err), tree.Close())
 	}
@@ -84,9 +99,6 @@ func (t *mountTable) add(m Mount, attr unix.MountAttr) error {
 
 // place attaches a mount at a path of the engine, and returns the directory above it.
 func place(tree *os.File, target string, owner int) (parent *os.File, err error) {
-	if rest, ok := strings.CutPrefix(target, "/var/run/"); ok {
-		target = "/run/" + rest // the one link of the root that an agent's paths can contain
-	}
 	point, err := openDirs(rootDir, target, owner)
 	if err != nil {
 		return nil, err

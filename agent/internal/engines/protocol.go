@@ -63,6 +63,18 @@ type Mount struct {
 	Source string
 	// Target is the same as Source, or lies below an earlier mount of the attempt.
 	Target string
+	// NoDevices promises that nothing that writes to Source can create a device node.
+	NoDevices bool
+}
+
+// Pressure is what an attempt has met in its engine since it was attached.
+type Pressure struct {
+	// Memory is set if the kernel killed a process to keep the attempt's or the engine's limit.
+	Memory bool
+	// Pids is set if the attempt's containers reached its process limit.
+	Pids bool
+	// Shared is set if another attempt used the engine concurrently.
+	Shared bool
 }
 
 // status is a keeper's answer to GET /status.
@@ -79,6 +91,7 @@ type paths struct {
 }
 
 func (p paths) data() string    { return filepath.Join(p.Dir, "data") }
+func (p paths) root() string    { return filepath.Join(p.Dir, "root") }
 func (p paths) record() string  { return filepath.Join(p.Dir, "engine.json") }
 func (p paths) lock() string    { return filepath.Join(p.Dir, "lock") }
 func (p paths) log() string     { return filepath.Join(p.Dir, "log") }

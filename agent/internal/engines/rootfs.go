@@ -20,9 +20,8 @@ const (
 	rootDir = hostDir + "/root"
 	dataDir = "/var/lib/docker"
 
-	// restrictions are cleared where only the host's packages or the engine write, neither of which
-	// creates device nodes. BuildKit and `docker run --init` remount without these flags, which
-	// fails while they are locked.
+	// restrictions are cleared where no writer can create device nodes. BuildKit, `docker cp` and
+	// `docker run --init` remount without these flags, which fails while they are locked.
 	restrictions = unix.MOUNT_ATTR_NODEV | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NOEXEC
 	// searchPath is where the engine and its keeper look for programs.
 	searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -48,11 +47,14 @@ func buildRoot(cfg launchConfig, root, mtu int) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("cannot detach from the host's mounts: %w", err)
 	}
-	if err := os.MkdirAll(rootDir, 0o755); err != nil {
+	// Containers write to the root through bind mounts. On disk, that counts toward the disk limit
+	// and takes no memory from later steps.
+	source := cfg.Paths.root()
+	if err := errors.Join(os.MkdirAll(rootDir, 0o755), os.RemoveAll(source), os.Mkdir(source, 0o755)); err != nil {
 		return err
 	}
-	if err := unix.Mount("engine", rootDir, "tmpfs", unix.MS_NODEV|unix.MS_NOSUID, "mode=755,size=1g"); err != nil {
-		return fmt.Errorf("cannot mount the root file system: %w", err)
+	if err := bind(source, "", unix.MountAttr{Attr_clr: restrictions}); err != nil {
+		return err
 	}
 	files, err := etcFiles(cfg.Settings, mtu)
 	if err != nil {
@@ -79,6 +81,12 @@ func buildRoot(cfg launchConfig, root, mtu int) error {
 	}
 	// Mounts that reach the engine by propagation have their flags locked by the kernel.
 	return unix.Mount("", rootDir, "", unix.MS_SHARED, "")
+}
+
+// removeRoot undoes buildRoot, once the engine has stopped.
+func removeRoot(p paths) error {
+	_ = unix.Unmount(rootDir, unix.MNT_DETACH) // a failed start may not have mounted it
+	return os.RemoveAll(p.root())
 }
 
 var devices = []string{"null", "zero", "full", "random", "urandom", "tty"}

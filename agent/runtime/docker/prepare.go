@@ -300,6 +300,9 @@ func (r *Runtime) container(s runtime.Spec, img found, gateway, sandbox string) 
 			host.NetworkMode = container.NetworkMode(attemptNetwork(s.Attempt))
 		}
 	}
+	if s.NoDevices {
+		host.CapDrop = append(host.CapDrop, "MKNOD")
+	}
 	host.CgroupParent = s.CgroupParent
 	if s.DockerSocket {
 		host.CgroupParent = r.CgroupParent(s.Attempt)

@@ -87,6 +87,7 @@ func TestE2EPrivateEngines(t *testing.T) {
 		{"as on a laptop", privateClients},
 		{"tenants", privateTenants},
 		{"trust levels", privateTrustLevels},
+		{"mounts", privateMounts},
 		{"limits", privateLimits},
 		{"cancel", privateCancel},
 		{"engine kill", privateEngineKill},
@@ -161,7 +162,40 @@ docker run --rm -v /var/run/docker.sock:/var/run/docker.sock -v $PWD/tools/lib:/
 	f.signal(r.ID, "new")
 	f.awaitPass(r.ID)
 	later := privateStep("later", "", engineIsClean+"docker image inspect classic buildkit buildx >/dev/null")
-	f.passes(privateWorkflow(later), "--tenant", "shop")
+	r = f.passes(privateWorkflow(later), "--tenant", "shop")
+	if log := f.must("logs", r.ID+"/later").stdout; strings.Contains(log, "starting the private") {
+		t.Errorf("ordinary use has stopped the engine:\n%s", log)
+	}
+}
+
+// privateMounts: `docker cp` works with read-only binds, the engine gets no device, and files
+// outside the workspace do not reach the next step.
+func privateMounts(t *testing.T, f *fleet) {
+	const cache = "cache: [{ path: /nodes, key: nodes }],"
+	f.passes(privateWorkflow(
+		fmt.Sprintf("- { id: plain, image: %s, %s run: 'mknod /nodes/null c 1 3' }\n", busybox, cache),
+		privateStep("first", "needs: [plain], "+cache, `
+refused mknod null c 1 3; refused ln /nodes/null null; refused mv /nodes/null null; test ! -c null
+docker run --rm -i --privileged -v /nodes:/nodes -v $PWD:/w base sh -ex <<'END'
+`+refusedFunc+`test -c /nodes/null
+refused mount -o remount,bind,dev /nodes
+refused cat /nodes/null
+refused mknod /w/null c 1 3
+END
+cat >compose.yaml <<END
+secrets: { step: { environment: SLIPWAY_STEP } }
+services:
+  app:
+    image: base
+    network_mode: none
+    command: sh -c "touch /src/f /out/left; cat /run/secrets/step"
+    secrets: [step]
+    volumes: [./:/src:ro, /etc/hosts:/hosts:ro, /var/run/docker.sock:/docker.sock:ro, /tmp/out:/out]
+END
+test "$(docker compose run --rm -T app)" = first; test ! -e f
+`),
+		privateStep("next", "needs: [first],", `docker run --rm -v /tmp/out:/out base test ! -e /out/left`),
+	), "--tenant", "blog")
 }
 
 // engineIsClean checks that earlier steps have left nothing but images.
@@ -192,7 +226,6 @@ echo "address $(hostname -i)"`+waitForSignal)), "--tenant", "shop")
 marker=`+marker[:10]+`; marker=${marker}`+marker[10:]+`
 { docker images; docker ps -a; docker volume ls; } >listed 2>&1; refused grep $marker listed
 `+cacheMount+`'test -z "$(ls /c)"' | docker build -q -
-mknod null c 1 3
 docker run --rm -i --privileged --network host --pid host -v /:/host -e marker=$marker -e workspace=$PWD base sh -ex <<'END'
 `+refusedFunc+`test -e /host$workspace/listed
 test -z "$(find /host -path /host/proc -prune -o -path /host/sys -prune -o -path /host/usr -prune -o -name $marker -print)"
@@ -200,8 +233,6 @@ test "$(ls /host`+f.path("data/agent")+` | xargs)" = "attempts work"
 ps >/processes; grep dockerd /processes; refused grep httpd /processes
 refused timeout 1 wget -qO- http://`+address+`:8080
 refused mount -o remount,bind,rw /host/usr/bin
-refused mount -o remount,bind,dev /host$workspace
-refused cat /host$workspace/null
 END
 `)), "--tenant", "blog")
 	f.signal(shop.ID, "hold")
@@ -235,7 +266,7 @@ func privateTrustLevels(t *testing.T, f *fleet) {
 }
 
 func privateLimits(t *testing.T, f *fleet) {
-	f.passes(privateWorkflow(privateStep("memory", "resources: { memory: 256Mi, pids: 200, cpu: 1.5 },", `
+	r := f.run(privateWorkflow(privateStep("memory", "resources: { memory: 256Mi, pids: 200, cpu: 1.5 },", `
 eat() { echo "dd if=/dev/zero of=/dev/null bs=$1 count=1"; }
 docker run --rm base $(eat 50M)
 refused docker run --rm base $(eat 300M)
@@ -249,11 +280,17 @@ $privileged "$escape; $(eat 50M)"
 refused $privileged "$escape; $(eat 900M)"
 $privileged "$escape; (for i in \$(seq 1000); do sleep 60 & echo \$i; done) >/forks 2>&1; exec cat /forks" >forks
 grep -x 100 forks; refused grep -x 500 forks
+exit 42
 `)), "--tenant", "blog")
+	if s := r.step(t, "memory"); s.Reason != "oom" || !strings.HasSuffix(s.Message, "256 MiB, and a process was killed; exit code 42") {
+		t.Errorf("containers beyond resources.memory: %+v\n%s", s, f.allLogs(r))
+	}
 	f.nothingLeft() // a concurrent step without a disk limit could account for the data
-	r := f.run(privateWorkflow(privateStep("disk", "resources: { disk: 20Mi }, cancel: { grace: 1s },",
-		`printf 'FROM base\nRUN dd if=/dev/zero of=/big bs=1M count=40 && sleep 6000\n' | docker build -q -`)), "--tenant", "blog")
-	if s := r.step(t, "disk"); s.State != "failed" || s.Reason != "quota" {
-		t.Errorf("a build beyond resources.disk:\n%s", f.allLogs(r))
+	// A build and a bind outside the workspace each stay below the limit.
+	r = f.run(privateWorkflow(privateStep("disk", "resources: { disk: 30Mi }, cancel: { grace: 1s },",
+		`docker run --rm -v /tmp/out:/out base dd if=/dev/zero of=/out/big bs=1M count=20
+printf 'FROM base\nRUN dd if=/dev/zero of=/big bs=1M count=20 && sleep 6000\n' | docker build -q -`)), "--tenant", "blog")
+	if s := r.step(t, "disk"); s.State != "failed" || s.Reason != "quota" || strings.Contains(s.Message, "shared") {
+		t.Errorf("beyond resources.disk:\n%s", f.allLogs(r))
 	}
 }
