@@ -156,8 +156,8 @@ test: $(EMBED) ## the tests, on any Linux machine; what is missing there is skip
 
 # End-to-end tests are TestE2E... in files with the build tag e2e (a test sees to
 # the names); SLIPWAY_BIN tells them which binary to drive.
-# The long fault tests of the fleet run only if RUN selects them, as e2e-long and chaos do.
-LONG := (Drills$$|DrillRotate|History|Zones(AgentKilled|AgentAwayLong|DiskFails|Minority|ZoneLost))
+# The longest tests of the fleet run only if RUN selects them, as e2e-long and chaos do.
+LONG := (Drills$$|DrillRotate|History|PrivateEngines|SourceToProduction|Zones(AgentKilled|AgentAwayLong|DiskFails|Minority|ZoneLost))
 
 # nfpm is built first: inside its test, the build would compete with all others for that test's time.
 .PHONY: e2e
@@ -173,7 +173,7 @@ e2e: build $(TOOLS)/nfpm ## real processes, Docker, namespaces, the real binary 
 
 .PHONY: e2e-long
 e2e-long: RUN = $(LONG)
-e2e-long: e2e ## the runbook drills and long fault tests that e2e leaves out
+e2e-long: e2e ## the runbook drills, long fault tests and private engine proofs that e2e leaves out
 
 .PHONY: chaos
 chaos: ## faults in full: a kill at every place, many in a row, logs of a GiB (RUN='(A|B)' narrows it)
@@ -229,6 +229,15 @@ bench-sandbox: build ## the sandbox of a pull request among 2 and among 20 servi
 bench-pipeline: build ## the time from a merge to production, beside the sum of its build, rollouts and verifications
 	.ci/forges
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,bench -count=1 -v -run '^TestE2EPipelineOverhead$$' ./cmd/slipway/e2e
+
+.PHONY: bench-engine
+bench-engine: build ## a cached build on a private engine, beside one on the host's engine (root)
+	@deploy/test-images.sh
+	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkPrivateEngineBuild$$' -benchtime 20x ./cmd/slipway/e2e
+
+.PHONY: bench-registry
+bench-registry: build ## push and pull of 1 GiB, beside Debian's docker-registry
+	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -v -tags e2e -run '^$$' -bench '^BenchmarkRegistry$$' -benchtime 1x -timeout 40m ./cmd/slipway/e2e
 
 .PHONY: bench-up
 bench-up: build ## slipway up after a one-line change, beside docker build, push and run

@@ -34,11 +34,12 @@ func findEnvironment(v *state.View, name string) (*service.Environment, error) {
 	if e := v.Environment(name); e != nil {
 		return e, nil
 	}
-	known := environmentOrder(v)
-	if len(known) == 0 {
-		return nil, ci.FieldErrorf(ci.NotFound, "environment", "there is no environment %q; an administrator can create it with `slipway env create`", ci.Cut(name, maxName))
+	existing := ""
+	if known := environmentOrder(v); len(known) > 0 {
+		existing = "; there are " + names(known)
 	}
-	return nil, ci.FieldErrorf(ci.NotFound, "environment", "there is no environment %q; there are %s", ci.Cut(name, maxName), names(known))
+	return nil, ci.FieldErrorf(ci.NotFound, "environment",
+		"there is no environment %q%s; an administrator can create it with `slipway env create`", ci.Cut(name, maxName), existing)
 }
 
 // environmentOrder returns the environments' names by tier, then by name.

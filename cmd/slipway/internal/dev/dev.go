@@ -211,8 +211,9 @@ func retract() error {
 // block prints where everything is and what to do next.
 func (f *devFleet) block(a cli.Announcement) {
 	how := "in containers of Docker " + f.engine + " and as processes"
+	up := "  slipway up              build it, deploy it and print its URL\n"
 	if f.engine == "" {
-		how = "as processes; with a Docker engine also in containers"
+		how, up = "as processes; with a Docker engine also in containers", ""
 	}
 	st := f.cli.Style(f.cli.Out)
 	fmt.Fprintf(f.cli.Out, `%s
@@ -226,9 +227,9 @@ func (f *devFleet) block(a cli.Announcement) {
   steps     %s
 
 next, in a project's directory:
-  slipway up      build it, deploy it and print its URL
-  slipway init    write its workflow, service file and Dockerfile
-`, st.Bold("The fleet is ready."), cmp.Or(a.SignInURL, a.URL), a.URL, a.TokenFile, a.S3Endpoint, a.Bucket, a.Registry, a.DataDir, how)
+%s  slipway init            write its workflow, service file and Dockerfile
+  slipway run --follow    run its workflow
+`, st.Bold("The fleet is ready."), cmp.Or(a.SignInURL, a.URL), a.URL, a.TokenFile, a.S3Endpoint, a.Bucket, a.Registry, a.DataDir, how, up)
 }
 
 // signInLink returns a one-time link that signs a browser in as the local user "admin".
