@@ -43,7 +43,8 @@ func (v *View) PlanDeployment(o *StartDeployment) (*service.Deployment, error) {
 		return nil, err
 	}
 	if current := v.Deployment(s.Key, s.Current); current != nil {
-		d.ResetsScale = d.Config.Replicas != current.Config.Replicas || len(d.Config.Volumes) > 0 && s.Scale != nil && *s.Scale > 1
+		d.ResetsScale = d.Config.Replicas != current.Config.Replicas || len(d.Config.Volumes) > 0 && s.Scale != nil && *s.Scale > 1 ||
+			d.Config.Autoscale != current.Config.Autoscale
 	}
 	quota := v.Tenant(d.Tenant).Quota
 	if d.Config.Resources.MilliCPU == 0 {
@@ -52,11 +53,7 @@ func (v *View) PlanDeployment(o *StartDeployment) (*service.Deployment, error) {
 	if d.Config.Resources.Memory == 0 {
 		d.Config.Resources.Memory = min(quota.Memory, defaultInstanceMemory)
 	}
-	replicas := d.Config.Replicas
-	if s.Scale != nil && !d.ResetsScale {
-		replicas = *s.Scale
-	}
-	if err := v.admitReplicas(d, replicas); err != nil {
+	if err := v.admitReplicas(d, startingReplicas(v, s, d)); err != nil {
 		return nil, err
 	}
 	return d, v.admitNames(d)

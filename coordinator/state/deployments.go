@@ -62,6 +62,7 @@ func (o *StartDeployment) apply(x *tx) error {
 	if s.Target != 0 {
 		x.endDeployment(s, service.PhaseCanceled, fmt.Sprintf("superseded by deployment %d", d.Number))
 	}
+	carryReplicas(v, s, d)
 	s.Last, s.Target, s.Waiting = d.Number, d.Number, ""
 	x.t.deployments.put(deploymentKey{d.Key, d.Number}, d)
 	x.pruneDeployments(s)

@@ -43,7 +43,7 @@ func (o *ScaleService) apply(x *tx) error {
 		return ci.Errorf(ci.Conflict, "cannot scale %s: it runs a release that is newer than the restored snapshot; deploy a release first", o.Key)
 	case current.Config.Workflow != "":
 		return ci.Errorf(ci.Invalid, "cannot scale %s: a workflow deploys it, so it has no instances", o.Key)
-	case o.Replicas == old.Replicas(current):
+	case o.Replicas == old.Replicas(current) && (old.Scale != nil || !current.Config.Autoscale.On()):
 		return nil
 	case o.Replicas < 0 || o.Replicas > old.Replicas(current): // scaling down is allowed above the quota
 		if err := cmp.Or(v.admitReplicas(current, o.Replicas), v.checkCounted(current)); err != nil {

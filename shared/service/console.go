@@ -41,6 +41,8 @@ type LogQuery struct {
 	Tail     int
 	Since    time.Time `json:",omitzero"` // exclusive
 	Follow   bool      `json:",omitempty"`
+	// Access selects the access log instead of the instances' output. It needs ci.CapServiceMetrics.
+	Access bool `json:",omitempty"`
 }
 
 // ExecCommand opens a session that runs a command in an instance.

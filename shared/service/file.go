@@ -108,6 +108,10 @@ type Config struct {
 	Stop      Stop
 	// Shm is the size of /dev/shm in bytes. Zero is the engine's default.
 	Shm int64 `json:",omitempty" level:"4"`
+	// Autoscale, if it is on, decides the replicas. Replicas is then its minimum.
+	Autoscale Autoscale `json:",omitzero" level:"4"`
+	// AccessLog has the hosts record each HTTP request.
+	AccessLog bool `json:",omitempty" level:"4"`
 
 	Port     int      `json:",omitempty"`
 	Protocol Protocol `json:",omitempty"`
@@ -131,10 +135,14 @@ func (c *Config) Exclusive() bool { return c.Update.StopFirst || len(c.Volumes) 
 
 // Requires returns the capabilities that an agent needs to run an instance.
 func (c *Config) Requires() []ci.Capability {
+	var need []ci.Capability
 	if h := &c.Health; c.Shm != 0 || h.Image || h.Host != "" || len(h.Headers) > 0 || h.Port != 0 || len(h.Status) > 0 {
-		return []ci.Capability{ci.CapServiceOptions}
+		need = append(need, ci.CapServiceOptions)
 	}
-	return nil
+	if c.NeedsMetrics() {
+		need = append(need, ci.CapServiceMetrics)
+	}
+	return need
 }
 
 // Mount places a named volume in an instance.
@@ -214,6 +222,10 @@ type Update struct {
 	CanaryWait time.Duration `json:",omitempty"`
 	// BeforeTimeout bounds Config.Before.
 	BeforeTimeout time.Duration
+	// MaxErrorRate, if set, rolls back a canary with a higher share of errors.
+	MaxErrorRate Rate `json:",omitempty" level:"4"`
+	// ContinueIfUnknown lets a rollout continue when the canary's error rate is unknown.
+	ContinueIfUnknown bool `json:",omitempty" level:"4"`
 }
 
 // Stop controls how an instance ends.

@@ -102,6 +102,8 @@ type Deployment struct {
 	// Reason says why the deployment failed or was canceled.
 	Reason       string       `json:",omitempty"`
 	Verification Verification `json:",omitempty"`
+	// Canary is set once a canary with Update.MaxErrorRate has been judged.
+	Canary CanaryVerdict `json:",omitzero" level:"4"`
 
 	By         ci.Actor
 	StartedAt  time.Time

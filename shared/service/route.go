@@ -23,6 +23,8 @@ type Route struct {
 	PeersFrom string   `json:",omitempty"`
 	// CloudAccess is the service's CloudAccess.Digest. Hosts fetch new credentials when it changes.
 	CloudAccess string `json:",omitempty"`
+	// AccessLog has proxies record the service's HTTP requests.
+	AccessLog bool `json:",omitempty"`
 
 	Backends []Backend `json:",omitempty"`
 	// Stable are the instances of the last verified deployment, which sandboxes call.

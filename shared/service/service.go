@@ -81,6 +81,8 @@ type Service struct {
 	Restore   *Restore `json:",omitempty"`
 	// Killed is the deployment of the instance that stopped last, if it outlasted its grace period.
 	Killed int `json:",omitempty" level:"4" optional:"true"`
+	// Autoscaled is the autoscaler's state by process; "" is deploy. Scale overrides it.
+	Autoscaled map[string]Scaling `json:",omitempty" level:"4"`
 
 	// The state derives these from the current and target deployments.
 	Claims      []string `json:",omitempty"` // custom host names and public ports
@@ -94,6 +96,9 @@ func (s *Service) Replicas(d *Deployment) int {
 	}
 	if s.Scale != nil && !(d.ResetsScale && d.Number == s.Target) {
 		return *s.Scale
+	}
+	if rule := d.Config.Autoscale; rule.On() {
+		return rule.Clamp(s.Autoscaled[""].Replicas)
 	}
 	return d.Config.Replicas
 }

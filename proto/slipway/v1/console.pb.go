@@ -34,6 +34,7 @@ type StreamServiceLogsRequest struct {
 	Tail          *int32                 `protobuf:"varint,6,opt,name=tail,proto3,oneof" json:"tail,omitempty"`  // number of recent lines, at most 10000; default 200, or 10000 with since
 	Since         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=since,proto3" json:"since,omitempty"`       // only later lines
 	Follow        bool                   `protobuf:"varint,8,opt,name=follow,proto3" json:"follow,omitempty"`
+	Access        bool                   `protobuf:"varint,50,opt,name=access,proto3" json:"access,omitempty"` // read the access log instead of the instances' output
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -120,6 +121,13 @@ func (x *StreamServiceLogsRequest) GetSince() *timestamppb.Timestamp {
 func (x *StreamServiceLogsRequest) GetFollow() bool {
 	if x != nil {
 		return x.Follow
+	}
+	return false
+}
+
+func (x *StreamServiceLogsRequest) GetAccess() bool {
+	if x != nil {
+		return x.Access
 	}
 	return false
 }
@@ -819,7 +827,7 @@ var File_slipway_v1_console_proto protoreflect.FileDescriptor
 const file_slipway_v1_console_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/console.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x90\x02\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x02\n" +
 	"\x18StreamServiceLogsRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x18\n" +
@@ -828,7 +836,8 @@ const file_slipway_v1_console_proto_rawDesc = "" +
 	"\binstance\x18\x05 \x01(\tR\binstance\x12\x17\n" +
 	"\x04tail\x18\x06 \x01(\x05H\x00R\x04tail\x88\x01\x01\x120\n" +
 	"\x05since\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
-	"\x06follow\x18\b \x01(\bR\x06followB\a\n" +
+	"\x06follow\x18\b \x01(\bR\x06follow\x12\x16\n" +
+	"\x06access\x182 \x01(\bR\x06accessB\a\n" +
 	"\x05_tail\"i\n" +
 	"\x19StreamServiceLogsResponse\x120\n" +
 	"\x05lines\x18\x01 \x03(\v2\x1a.slipway.v1.ServiceLogLineR\x05lines\x12\x1a\n" +

@@ -1057,6 +1057,7 @@ type Service struct {
 	Warnings       []string               `protobuf:"bytes,20,rep,name=warnings,proto3" json:"warnings,omitempty"`                                    // about the deployment in progress, or else the current one; only from GetService
 	RollbackTarget int32                  `protobuf:"varint,21,opt,name=rollback_target,json=rollbackTarget,proto3" json:"rollback_target,omitempty"` // the deployment that a rollback restores by default, or 0; only from GetService
 	Source         string                 `protobuf:"bytes,30,opt,name=source,proto3" json:"source,omitempty"`                                        // the linked repository and directory that may release it; empty until it is bound
+	Autoscaling    []*Autoscaling         `protobuf:"bytes,50,rep,name=autoscaling,proto3" json:"autoscaling,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1243,6 +1244,13 @@ func (x *Service) GetSource() string {
 		return x.Source
 	}
 	return ""
+}
+
+func (x *Service) GetAutoscaling() []*Autoscaling {
+	if x != nil {
+		return x.Autoscaling
+	}
+	return nil
 }
 
 // ServiceInstance is one container of a service.
@@ -1450,6 +1458,7 @@ type Deployment struct {
 	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	FinishedAt    *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
 	Config        []*ConfigEntry         `protobuf:"bytes,21,rep,name=config,proto3" json:"config,omitempty"`
+	Canary        *CanaryVerdict         `protobuf:"bytes,50,opt,name=canary,proto3" json:"canary,omitempty"` // only with update.max_error_rate
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1627,6 +1636,13 @@ func (x *Deployment) GetFinishedAt() *timestamppb.Timestamp {
 func (x *Deployment) GetConfig() []*ConfigEntry {
 	if x != nil {
 		return x.Config
+	}
+	return nil
+}
+
+func (x *Deployment) GetCanary() *CanaryVerdict {
+	if x != nil {
+		return x.Canary
 	}
 	return nil
 }
@@ -2753,7 +2769,7 @@ type ScaleServiceRequest struct {
 	Service       string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"`
 	Sandbox       string                 `protobuf:"bytes,3,opt,name=sandbox,proto3" json:"sandbox,omitempty"`
 	Tenant        string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Replicas      *int32                 `protobuf:"varint,5,opt,name=replicas,proto3,oneof" json:"replicas,omitempty"` // unset returns to the configured number
+	Replicas      *int32                 `protobuf:"varint,5,opt,name=replicas,proto3,oneof" json:"replicas,omitempty"` // unset returns to the configured number, or resumes autoscaling
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3664,7 +3680,7 @@ var File_slipway_v1_hosting_proto protoreflect.FileDescriptor
 const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/hosting.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc3\x03\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/metrics.proto\"\xc3\x03\n" +
 	"\vEnvironment\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04tier\x18\x02 \x01(\tR\x04tier\x12\x14\n" +
@@ -3744,7 +3760,7 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\achanges\x18\x03 \x03(\v2\x18.slipway.v1.ConfigChangeR\achanges\".\n" +
 	"\x18RemoveEnvironmentRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x1b\n" +
-	"\x19RemoveEnvironmentResponse\"\xc8\x05\n" +
+	"\x19RemoveEnvironmentResponse\"\x83\x06\n" +
 	"\aService\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\venvironment\x18\x02 \x01(\tR\venvironment\x12\x18\n" +
@@ -3769,7 +3785,8 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"created_at\x18\x13 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1a\n" +
 	"\bwarnings\x18\x14 \x03(\tR\bwarnings\x12'\n" +
 	"\x0frollback_target\x18\x15 \x01(\x05R\x0erollbackTarget\x12\x16\n" +
-	"\x06source\x18\x1e \x01(\tR\x06source\"\xe6\x02\n" +
+	"\x06source\x18\x1e \x01(\tR\x06source\x129\n" +
+	"\vautoscaling\x182 \x03(\v2\x17.slipway.v1.AutoscalingR\vautoscaling\"\xe6\x02\n" +
 	"\x0fServiceInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -3788,7 +3805,7 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\x0frecent_restarts\x18\v \x03(\v2\x1b.slipway.v1.InstanceRestartR\x0erecentRestarts\"U\n" +
 	"\x0fInstanceRestart\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xf7\x04\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xaa\x05\n" +
 	"\n" +
 	"Deployment\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12 \n" +
@@ -3814,7 +3831,8 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"started_at\x18\x13 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12;\n" +
 	"\vfinished_at\x18\x14 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"finishedAt\x12/\n" +
-	"\x06config\x18\x15 \x03(\v2\x17.slipway.v1.ConfigEntryR\x06config\"5\n" +
+	"\x06config\x18\x15 \x03(\v2\x17.slipway.v1.ConfigEntryR\x06config\x121\n" +
+	"\x06canary\x182 \x01(\v2\x19.slipway.v1.CanaryVerdictR\x06canary\"5\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"^\n" +
@@ -4072,6 +4090,8 @@ var file_slipway_v1_hosting_proto_goTypes = []any{
 	nil,                               // 51: slipway.v1.Environment.RolesEntry
 	nil,                               // 52: slipway.v1.EnvironmentSettings.RolesEntry
 	(*timestamppb.Timestamp)(nil),     // 53: google.protobuf.Timestamp
+	(*Autoscaling)(nil),               // 54: slipway.v1.Autoscaling
+	(*CanaryVerdict)(nil),             // 55: slipway.v1.CanaryVerdict
 }
 var file_slipway_v1_hosting_proto_depIdxs = []int32{
 	1,  // 0: slipway.v1.Environment.certificate:type_name -> slipway.v1.EnvironmentCertificate
@@ -4094,71 +4114,73 @@ var file_slipway_v1_hosting_proto_depIdxs = []int32{
 	18, // 17: slipway.v1.Service.instances:type_name -> slipway.v1.ServiceInstance
 	24, // 18: slipway.v1.Service.volumes:type_name -> slipway.v1.Volume
 	53, // 19: slipway.v1.Service.created_at:type_name -> google.protobuf.Timestamp
-	53, // 20: slipway.v1.ServiceInstance.created_at:type_name -> google.protobuf.Timestamp
-	19, // 21: slipway.v1.ServiceInstance.recent_restarts:type_name -> slipway.v1.InstanceRestart
-	53, // 22: slipway.v1.InstanceRestart.at:type_name -> google.protobuf.Timestamp
-	53, // 23: slipway.v1.Deployment.started_at:type_name -> google.protobuf.Timestamp
-	53, // 24: slipway.v1.Deployment.finished_at:type_name -> google.protobuf.Timestamp
-	21, // 25: slipway.v1.Deployment.config:type_name -> slipway.v1.ConfigEntry
-	53, // 26: slipway.v1.Release.created_at:type_name -> google.protobuf.Timestamp
-	53, // 27: slipway.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	17, // 28: slipway.v1.ListServicesResponse.services:type_name -> slipway.v1.Service
-	17, // 29: slipway.v1.GetServiceResponse.service:type_name -> slipway.v1.Service
-	20, // 30: slipway.v1.ListDeploymentsResponse.deployments:type_name -> slipway.v1.Deployment
-	20, // 31: slipway.v1.GetDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
-	18, // 32: slipway.v1.GetDeploymentResponse.instances:type_name -> slipway.v1.ServiceInstance
-	22, // 33: slipway.v1.DiffDeploymentsResponse.changes:type_name -> slipway.v1.ConfigChange
-	17, // 34: slipway.v1.ScaleServiceResponse.service:type_name -> slipway.v1.Service
-	20, // 35: slipway.v1.RestartServiceResponse.deployment:type_name -> slipway.v1.Deployment
-	20, // 36: slipway.v1.CancelDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
-	24, // 37: slipway.v1.RemoveServiceResponse.volumes:type_name -> slipway.v1.Volume
-	24, // 38: slipway.v1.ListVolumesResponse.volumes:type_name -> slipway.v1.Volume
-	23, // 39: slipway.v1.ListReleasesResponse.releases:type_name -> slipway.v1.Release
-	23, // 40: slipway.v1.GetReleaseResponse.release:type_name -> slipway.v1.Release
-	20, // 41: slipway.v1.GetReleaseResponse.deployments:type_name -> slipway.v1.Deployment
-	4,  // 42: slipway.v1.EnvironmentService.CreateEnvironment:input_type -> slipway.v1.CreateEnvironmentRequest
-	6,  // 43: slipway.v1.EnvironmentService.UpdateEnvironment:input_type -> slipway.v1.UpdateEnvironmentRequest
-	8,  // 44: slipway.v1.EnvironmentService.ListEnvironments:input_type -> slipway.v1.ListEnvironmentsRequest
-	10, // 45: slipway.v1.EnvironmentService.GetEnvironment:input_type -> slipway.v1.GetEnvironmentRequest
-	12, // 46: slipway.v1.EnvironmentService.DiffEnvironments:input_type -> slipway.v1.DiffEnvironmentsRequest
-	15, // 47: slipway.v1.EnvironmentService.RemoveEnvironment:input_type -> slipway.v1.RemoveEnvironmentRequest
-	25, // 48: slipway.v1.HostingService.ListServices:input_type -> slipway.v1.ListServicesRequest
-	27, // 49: slipway.v1.HostingService.GetService:input_type -> slipway.v1.GetServiceRequest
-	29, // 50: slipway.v1.HostingService.ListDeployments:input_type -> slipway.v1.ListDeploymentsRequest
-	31, // 51: slipway.v1.HostingService.GetDeployment:input_type -> slipway.v1.GetDeploymentRequest
-	33, // 52: slipway.v1.HostingService.DiffDeployments:input_type -> slipway.v1.DiffDeploymentsRequest
-	35, // 53: slipway.v1.HostingService.ScaleService:input_type -> slipway.v1.ScaleServiceRequest
-	37, // 54: slipway.v1.HostingService.RestartService:input_type -> slipway.v1.RestartServiceRequest
-	39, // 55: slipway.v1.HostingService.CancelDeployment:input_type -> slipway.v1.CancelDeploymentRequest
-	41, // 56: slipway.v1.HostingService.RemoveService:input_type -> slipway.v1.RemoveServiceRequest
-	43, // 57: slipway.v1.HostingService.ListVolumes:input_type -> slipway.v1.ListVolumesRequest
-	45, // 58: slipway.v1.HostingService.RemoveVolume:input_type -> slipway.v1.RemoveVolumeRequest
-	47, // 59: slipway.v1.HostingService.ListReleases:input_type -> slipway.v1.ListReleasesRequest
-	49, // 60: slipway.v1.HostingService.GetRelease:input_type -> slipway.v1.GetReleaseRequest
-	5,  // 61: slipway.v1.EnvironmentService.CreateEnvironment:output_type -> slipway.v1.CreateEnvironmentResponse
-	7,  // 62: slipway.v1.EnvironmentService.UpdateEnvironment:output_type -> slipway.v1.UpdateEnvironmentResponse
-	9,  // 63: slipway.v1.EnvironmentService.ListEnvironments:output_type -> slipway.v1.ListEnvironmentsResponse
-	11, // 64: slipway.v1.EnvironmentService.GetEnvironment:output_type -> slipway.v1.GetEnvironmentResponse
-	13, // 65: slipway.v1.EnvironmentService.DiffEnvironments:output_type -> slipway.v1.DiffEnvironmentsResponse
-	16, // 66: slipway.v1.EnvironmentService.RemoveEnvironment:output_type -> slipway.v1.RemoveEnvironmentResponse
-	26, // 67: slipway.v1.HostingService.ListServices:output_type -> slipway.v1.ListServicesResponse
-	28, // 68: slipway.v1.HostingService.GetService:output_type -> slipway.v1.GetServiceResponse
-	30, // 69: slipway.v1.HostingService.ListDeployments:output_type -> slipway.v1.ListDeploymentsResponse
-	32, // 70: slipway.v1.HostingService.GetDeployment:output_type -> slipway.v1.GetDeploymentResponse
-	34, // 71: slipway.v1.HostingService.DiffDeployments:output_type -> slipway.v1.DiffDeploymentsResponse
-	36, // 72: slipway.v1.HostingService.ScaleService:output_type -> slipway.v1.ScaleServiceResponse
-	38, // 73: slipway.v1.HostingService.RestartService:output_type -> slipway.v1.RestartServiceResponse
-	40, // 74: slipway.v1.HostingService.CancelDeployment:output_type -> slipway.v1.CancelDeploymentResponse
-	42, // 75: slipway.v1.HostingService.RemoveService:output_type -> slipway.v1.RemoveServiceResponse
-	44, // 76: slipway.v1.HostingService.ListVolumes:output_type -> slipway.v1.ListVolumesResponse
-	46, // 77: slipway.v1.HostingService.RemoveVolume:output_type -> slipway.v1.RemoveVolumeResponse
-	48, // 78: slipway.v1.HostingService.ListReleases:output_type -> slipway.v1.ListReleasesResponse
-	50, // 79: slipway.v1.HostingService.GetRelease:output_type -> slipway.v1.GetReleaseResponse
-	61, // [61:80] is the sub-list for method output_type
-	42, // [42:61] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	54, // 20: slipway.v1.Service.autoscaling:type_name -> slipway.v1.Autoscaling
+	53, // 21: slipway.v1.ServiceInstance.created_at:type_name -> google.protobuf.Timestamp
+	19, // 22: slipway.v1.ServiceInstance.recent_restarts:type_name -> slipway.v1.InstanceRestart
+	53, // 23: slipway.v1.InstanceRestart.at:type_name -> google.protobuf.Timestamp
+	53, // 24: slipway.v1.Deployment.started_at:type_name -> google.protobuf.Timestamp
+	53, // 25: slipway.v1.Deployment.finished_at:type_name -> google.protobuf.Timestamp
+	21, // 26: slipway.v1.Deployment.config:type_name -> slipway.v1.ConfigEntry
+	55, // 27: slipway.v1.Deployment.canary:type_name -> slipway.v1.CanaryVerdict
+	53, // 28: slipway.v1.Release.created_at:type_name -> google.protobuf.Timestamp
+	53, // 29: slipway.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	17, // 30: slipway.v1.ListServicesResponse.services:type_name -> slipway.v1.Service
+	17, // 31: slipway.v1.GetServiceResponse.service:type_name -> slipway.v1.Service
+	20, // 32: slipway.v1.ListDeploymentsResponse.deployments:type_name -> slipway.v1.Deployment
+	20, // 33: slipway.v1.GetDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
+	18, // 34: slipway.v1.GetDeploymentResponse.instances:type_name -> slipway.v1.ServiceInstance
+	22, // 35: slipway.v1.DiffDeploymentsResponse.changes:type_name -> slipway.v1.ConfigChange
+	17, // 36: slipway.v1.ScaleServiceResponse.service:type_name -> slipway.v1.Service
+	20, // 37: slipway.v1.RestartServiceResponse.deployment:type_name -> slipway.v1.Deployment
+	20, // 38: slipway.v1.CancelDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
+	24, // 39: slipway.v1.RemoveServiceResponse.volumes:type_name -> slipway.v1.Volume
+	24, // 40: slipway.v1.ListVolumesResponse.volumes:type_name -> slipway.v1.Volume
+	23, // 41: slipway.v1.ListReleasesResponse.releases:type_name -> slipway.v1.Release
+	23, // 42: slipway.v1.GetReleaseResponse.release:type_name -> slipway.v1.Release
+	20, // 43: slipway.v1.GetReleaseResponse.deployments:type_name -> slipway.v1.Deployment
+	4,  // 44: slipway.v1.EnvironmentService.CreateEnvironment:input_type -> slipway.v1.CreateEnvironmentRequest
+	6,  // 45: slipway.v1.EnvironmentService.UpdateEnvironment:input_type -> slipway.v1.UpdateEnvironmentRequest
+	8,  // 46: slipway.v1.EnvironmentService.ListEnvironments:input_type -> slipway.v1.ListEnvironmentsRequest
+	10, // 47: slipway.v1.EnvironmentService.GetEnvironment:input_type -> slipway.v1.GetEnvironmentRequest
+	12, // 48: slipway.v1.EnvironmentService.DiffEnvironments:input_type -> slipway.v1.DiffEnvironmentsRequest
+	15, // 49: slipway.v1.EnvironmentService.RemoveEnvironment:input_type -> slipway.v1.RemoveEnvironmentRequest
+	25, // 50: slipway.v1.HostingService.ListServices:input_type -> slipway.v1.ListServicesRequest
+	27, // 51: slipway.v1.HostingService.GetService:input_type -> slipway.v1.GetServiceRequest
+	29, // 52: slipway.v1.HostingService.ListDeployments:input_type -> slipway.v1.ListDeploymentsRequest
+	31, // 53: slipway.v1.HostingService.GetDeployment:input_type -> slipway.v1.GetDeploymentRequest
+	33, // 54: slipway.v1.HostingService.DiffDeployments:input_type -> slipway.v1.DiffDeploymentsRequest
+	35, // 55: slipway.v1.HostingService.ScaleService:input_type -> slipway.v1.ScaleServiceRequest
+	37, // 56: slipway.v1.HostingService.RestartService:input_type -> slipway.v1.RestartServiceRequest
+	39, // 57: slipway.v1.HostingService.CancelDeployment:input_type -> slipway.v1.CancelDeploymentRequest
+	41, // 58: slipway.v1.HostingService.RemoveService:input_type -> slipway.v1.RemoveServiceRequest
+	43, // 59: slipway.v1.HostingService.ListVolumes:input_type -> slipway.v1.ListVolumesRequest
+	45, // 60: slipway.v1.HostingService.RemoveVolume:input_type -> slipway.v1.RemoveVolumeRequest
+	47, // 61: slipway.v1.HostingService.ListReleases:input_type -> slipway.v1.ListReleasesRequest
+	49, // 62: slipway.v1.HostingService.GetRelease:input_type -> slipway.v1.GetReleaseRequest
+	5,  // 63: slipway.v1.EnvironmentService.CreateEnvironment:output_type -> slipway.v1.CreateEnvironmentResponse
+	7,  // 64: slipway.v1.EnvironmentService.UpdateEnvironment:output_type -> slipway.v1.UpdateEnvironmentResponse
+	9,  // 65: slipway.v1.EnvironmentService.ListEnvironments:output_type -> slipway.v1.ListEnvironmentsResponse
+	11, // 66: slipway.v1.EnvironmentService.GetEnvironment:output_type -> slipway.v1.GetEnvironmentResponse
+	13, // 67: slipway.v1.EnvironmentService.DiffEnvironments:output_type -> slipway.v1.DiffEnvironmentsResponse
+	16, // 68: slipway.v1.EnvironmentService.RemoveEnvironment:output_type -> slipway.v1.RemoveEnvironmentResponse
+	26, // 69: slipway.v1.HostingService.ListServices:output_type -> slipway.v1.ListServicesResponse
+	28, // 70: slipway.v1.HostingService.GetService:output_type -> slipway.v1.GetServiceResponse
+	30, // 71: slipway.v1.HostingService.ListDeployments:output_type -> slipway.v1.ListDeploymentsResponse
+	32, // 72: slipway.v1.HostingService.GetDeployment:output_type -> slipway.v1.GetDeploymentResponse
+	34, // 73: slipway.v1.HostingService.DiffDeployments:output_type -> slipway.v1.DiffDeploymentsResponse
+	36, // 74: slipway.v1.HostingService.ScaleService:output_type -> slipway.v1.ScaleServiceResponse
+	38, // 75: slipway.v1.HostingService.RestartService:output_type -> slipway.v1.RestartServiceResponse
+	40, // 76: slipway.v1.HostingService.CancelDeployment:output_type -> slipway.v1.CancelDeploymentResponse
+	42, // 77: slipway.v1.HostingService.RemoveService:output_type -> slipway.v1.RemoveServiceResponse
+	44, // 78: slipway.v1.HostingService.ListVolumes:output_type -> slipway.v1.ListVolumesResponse
+	46, // 79: slipway.v1.HostingService.RemoveVolume:output_type -> slipway.v1.RemoveVolumeResponse
+	48, // 80: slipway.v1.HostingService.ListReleases:output_type -> slipway.v1.ListReleasesResponse
+	50, // 81: slipway.v1.HostingService.GetRelease:output_type -> slipway.v1.GetReleaseResponse
+	63, // [63:82] is the sub-list for method output_type
+	44, // [44:63] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_hosting_proto_init() }
@@ -4166,6 +4188,7 @@ func file_slipway_v1_hosting_proto_init() {
 	if File_slipway_v1_hosting_proto != nil {
 		return
 	}
+	file_slipway_v1_metrics_proto_init()
 	file_slipway_v1_hosting_proto_msgTypes[3].OneofWrappers = []any{}
 	file_slipway_v1_hosting_proto_msgTypes[22].OneofWrappers = []any{}
 	file_slipway_v1_hosting_proto_msgTypes[35].OneofWrappers = []any{}
