@@ -54,6 +54,8 @@ type Notification struct {
 	Target int // index in Workflow.Notify
 	Event  NotifyEvent
 	At     time.Time
+	// Service is set instead of Run in a notification about a hosted service.
+	Service *ServiceNotice `json:",omitempty" level:"4"`
 
 	// These fields record the run at the time of the event, since a retry changes it.
 	Trust     Trust `json:",omitempty"`

@@ -17,7 +17,9 @@ type Assignment struct {
 	Commit     string `json:",omitempty"`
 	Epoch      uint64
 	Want       Want
-	// Task runs Config.Before once instead of Config.Command.
+	// Process is Instance.Process. Config is then that of the process; see Config.For.
+	Process string `json:",omitempty"`
+	// Task runs the container once. Without Process, it runs Config.Before instead of Config.Command.
 	Task bool `json:",omitempty"`
 	// Started says that the coordinator has seen the container run. A task that
 	// is Started and of which the host has no record must fail instead of running again.
@@ -29,6 +31,10 @@ type Assignment struct {
 	// Env is Config.Env plus the variables that Slipway sets.
 	Env     map[string]string `json:",omitempty"`
 	Volumes []VolumeMount     `json:",omitempty"`
+	// Contents has the files that Config.Files takes from the repository, by their Source.
+	Contents map[string][]byte `json:",omitempty"`
+	// Terminal gives a one-off command a terminal.
+	Terminal bool `json:",omitempty"`
 	// Credentials says that the agent must fetch secrets and registry logins.
 	Credentials bool `json:",omitempty"`
 	// Restricted denies the host's registry logins and other tenants' cached images.

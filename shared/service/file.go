@@ -29,6 +29,8 @@ type File struct {
 	Pipeline     []string            `json:",omitempty"`
 	// Build is set by the key `build`. Release then names the workflow and the step that run it.
 	Build *ci.Build `json:",omitempty" level:"4"`
+	// Contents has the files that Sources names. LoadContents fills it in before the file becomes a release.
+	Contents map[string][]byte `json:",omitempty" level:"4"`
 }
 
 // For returns the settings for an environment.
@@ -113,6 +115,18 @@ type Config struct {
 	// AccessLog has the hosts record each HTTP request.
 	AccessLog bool `json:",omitempty" level:"4"`
 
+	// Args follow Command, or else the image's entrypoint.
+	Args    []string        `json:",omitempty" level:"4"`
+	Workdir string          `json:",omitempty" level:"4"`
+	Files   []ContainerFile `json:",omitempty" level:"4"`
+	// Composed has the variables of `env` that have secrets inside.
+	Composed map[string]Value `json:",omitempty" level:"4"`
+	// Processes and Jobs are sorted by name. No name is in both.
+	Processes []Process `json:",omitempty" level:"4"`
+	Jobs      []Process `json:",omitempty" level:"4"`
+	// Notify lists the receivers of notifications about the service.
+	Notify []ci.NotifyTarget `json:",omitempty" level:"4"`
+
 	Port     int      `json:",omitempty"`
 	Protocol Protocol `json:",omitempty"`
 	// Public gives an HTTP service its default host name and Hosts.
@@ -142,6 +156,9 @@ func (c *Config) Requires() []ci.Capability {
 	if c.NeedsMetrics() {
 		need = append(need, ci.CapServiceMetrics)
 	}
+	if c.usesProcessKeys() {
+		need = append(need, ci.CapProcesses)
+	}
 	return need
 }
 
@@ -155,6 +172,8 @@ type Peer struct {
 	URL         string `json:",omitempty"` // of an external peer: http://, https:// or tcp://
 	// Tenant is set by TENANT/SERVICE. Only that tenant's service of the name is the peer.
 	Tenant ci.TenantID `json:",omitempty" level:"4"`
+	// Service is the peer's own name, if Name is an alias.
+	Service string `json:",omitempty" level:"4"`
 }
 
 // Spread says what replicas are distributed over.

@@ -82,6 +82,9 @@ type Status struct {
 	Warnings string `json:",omitempty" level:"4" optional:"true"`
 	// Killed says that the container outlasted the grace period of its last stop.
 	Killed bool `json:",omitempty" level:"4" optional:"true"`
+	// ExitCode and TimedOut say why a job or one-off command failed. Both are zero if its container never ran.
+	ExitCode int  `json:",omitempty" level:"4" optional:"true"`
+	TimedOut bool `json:",omitempty" level:"4" optional:"true"`
 }
 
 // Limits of Status.Exits.
@@ -108,7 +111,9 @@ type Instance struct {
 	ID         InstanceID
 	Deployment int
 	Agent      ci.AgentID
-	// Task marks the one-off container that runs Config.Before.
+	// Process names an entry of Config.Processes or Config.Jobs, or is OneOff. It is empty for `deploy`.
+	Process string `json:",omitempty" level:"4"`
+	// Task marks a container that runs once: Config.Before, or with Process a job or a one-off command.
 	Task      bool `json:",omitempty"`
 	Resources ci.Resources
 	Want      Want
@@ -133,7 +138,7 @@ func (in *Instance) Holds() bool {
 
 // Serves reports whether the instance can receive traffic.
 func (in *Instance) Serves() bool {
-	return !in.Task && in.Want == WantRun && in.Status.State == StateHealthy
+	return in.Process == "" && in.Healthy()
 }
 
 // Fits reports whether the CPU and memory that are asked for are free.

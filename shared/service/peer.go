@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -15,9 +16,12 @@ func ParseCaller(entry string) (p Peer) {
 	return p
 }
 
+// Target returns the name of the service that the peer leads to.
+func (p Peer) Target() string { return cmp.Or(p.Service, p.Name) }
+
 // Qualified returns a service's name as a file has it: [TENANT/]SERVICE[@ENVIRONMENT].
 func (p Peer) Qualified() string {
-	name := p.Name
+	name := p.Target()
 	if p.Tenant != "" {
 		name = string(p.Tenant) + "/" + name
 	}
@@ -27,10 +31,11 @@ func (p Peer) Qualified() string {
 	return name
 }
 
-// Related returns the services that a configuration names in Peers and Allow.
+// Related returns the services that a configuration names in Peers and Allow, without aliases.
 func (c *Config) Related() (list []Peer) {
 	for _, p := range c.Peers {
 		if p.URL == "" {
+			p.Name, p.Service = p.Target(), ""
 			list = append(list, p)
 		}
 	}

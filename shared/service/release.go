@@ -97,6 +97,9 @@ type Deployment struct {
 	// means. A deployment from before level 4 gets an entry when the name changes its owner.
 	Bound map[string]ci.TenantID `json:",omitempty" level:"4"`
 
+	// Process is set only in the results of For.
+	Process string `json:"-" cbor:"-"`
+
 	Phase      Phase
 	PhaseSince ci.ClusterTime
 	// Reason says why the deployment failed or was canceled.

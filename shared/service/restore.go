@@ -31,6 +31,7 @@ type Running struct {
 	Commit     string `json:",omitempty"`
 	Port       int
 	Protocol   Protocol
+	Process    string `json:",omitempty" level:"4"`
 }
 
 // Running is zero for a task and for an instance that is not meant to serve.
@@ -38,7 +39,9 @@ func (a *Assignment) Running() Running {
 	if a.Task || a.Want != WantRun {
 		return Running{}
 	}
-	return Running{Deployment: a.Deployment, Release: a.Release, Commit: a.Commit, Port: a.Config.Port, Protocol: a.Config.Protocol}
+	return Running{
+		Deployment: a.Deployment, Release: a.Release, Commit: a.Commit, Port: a.Config.Port, Protocol: a.Config.Protocol, Process: a.Process,
+	}
 }
 
 // Newer returns Restore.Newer, or nil.

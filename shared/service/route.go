@@ -57,11 +57,11 @@ func (r *Route) Resolve(name string) (key Key, url string, stable, ok bool) {
 	case p.URL != "":
 		return Key{}, p.URL, false, true
 	case p.Environment != "":
-		return Key{Environment: p.Environment, Service: name}, "", r.Key.Sandbox != "", true
+		return Key{Environment: p.Environment, Service: p.Target()}, "", r.Key.Sandbox != "", true
 	case r.PeersFrom != "":
-		return Key{Environment: r.PeersFrom, Service: name}, "", true, true
+		return Key{Environment: r.PeersFrom, Service: p.Target()}, "", true, true
 	default:
-		return Key{Environment: r.Key.Environment, Service: name}, "", false, true
+		return Key{Environment: r.Key.Environment, Service: p.Target()}, "", false, true
 	}
 }
 

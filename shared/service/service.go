@@ -71,8 +71,10 @@ type Service struct {
 
 	// Scale overrides the configured number of replicas. It lasts until a
 	// deployment changes that number.
-	Scale     *int `json:",omitempty"`
-	Instances []Instance
+	Scale *int `json:",omitempty"`
+	// ProcessScale is Scale for the entries of `processes`. It is replaced, never edited.
+	ProcessScale map[string]ProcessScale `json:",omitempty" level:"4"`
+	Instances    []Instance
 	// Waiting says why an instance cannot be placed or started.
 	Waiting string `json:",omitempty"`
 	// Removing is set while the instances of a removed service stop.
@@ -93,6 +95,9 @@ type Service struct {
 func (s *Service) Replicas(d *Deployment) int {
 	if d.Config.Workflow != "" {
 		return 0
+	}
+	if d.Process != "" {
+		return s.processReplicas(d.Process, d.Config.Replicas)
 	}
 	if s.Scale != nil && !(d.ResetsScale && d.Number == s.Target) {
 		return *s.Scale

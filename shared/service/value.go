@@ -1,0 +1,76 @@
+package service
+
+import (
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// Value is the value of a variable that has secrets inside.
+type Value []Part
+
+// Part is literal text, or the name of a secret.
+type Part struct {
+	Text   string `json:",omitempty"`
+	Secret string `json:",omitempty"`
+	// URLEncode percent-encodes the secret, so that it can be any part of a URL.
+	URLEncode bool `json:",omitempty"`
+}
+
+// String returns the value as a service file has it.
+func (v Value) String() string {
+	var b strings.Builder
+	for _, p := range v {
+		switch {
+		case p.Secret == "":
+			b.WriteString(p.Text)
+		case p.URLEncode:
+			b.WriteString("${{ urlencode(secrets." + p.Secret + ") }}")
+		default:
+			b.WriteString("${{ secrets." + p.Secret + " }}")
+		}
+	}
+	return b.String()
+}
+
+// Render returns the value with the secrets filled in.
+func (v Value) Render(secrets map[string][]byte) string {
+	var b strings.Builder
+	for _, p := range v {
+		switch {
+		case p.Secret == "":
+			b.WriteString(p.Text)
+		case p.URLEncode:
+			b.WriteString(URLEncode(string(secrets[p.Secret])))
+		default:
+			b.Write(secrets[p.Secret])
+		}
+	}
+	return b.String()
+}
+
+// URLEncode percent-encodes all but the unreserved characters of RFC 3986.
+func URLEncode(text string) string { return strings.ReplaceAll(url.QueryEscape(text), "+", "%20") }
+
+// SecretNames returns the sorted names of all secrets that the configuration uses: as variables,
+// inside values and as files, in `deploy` and in every process and job.
+func (c *Config) SecretNames() (names []string) {
+	add := func(secrets map[string]string, composed map[string]Value, files []ContainerFile) {
+		names = slices.AppendSeq(names, maps.Values(secrets))
+		for _, value := range composed {
+			for _, p := range value {
+				names = append(names, p.Secret)
+			}
+		}
+		for _, f := range files {
+			names = append(names, f.Secret)
+		}
+	}
+	add(c.Secrets, c.Composed, c.Files)
+	for _, p := range slices.Concat(c.Processes, c.Jobs) {
+		add(p.Secrets, p.Composed, p.Files)
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
+}
