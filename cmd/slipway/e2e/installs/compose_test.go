@@ -41,7 +41,7 @@ func sh(t testing.TB, script string, env ...string) string {
 	// What it leaves in the background must not hold the test.
 	cmd.WaitDelay = time.Second
 	if err := cmd.Run(); err != nil {
-		t.Fatalf("%s\n%v\n%s%s", script, err, out.String(), errs.String())
+		t.Fatalf("%v: %q\n%s\n%s", err, errs.String()[max(errs.Len()-2000, 0):], script, out.String())
 	}
 	return out.String()
 }
@@ -52,7 +52,8 @@ func TestE2ECompose(t *testing.T) {
 	needs.Root(t)
 	needs.Program(t, "docker-compose")
 	runtimetest.NeedImage(t)
-	env := []string{"SLIPWAY_IMAGE=slipway-test/compose:latest", "COMPOSE_PROJECT_NAME=slipway-e2e"}
+	// The default subnet is in Docker's address pools, from which concurrent tests get their networks.
+	env := []string{"SLIPWAY_IMAGE=slipway-test/compose:latest", "COMPOSE_PROJECT_NAME=slipway-e2e", "SLIPWAY_NET=10.214.70"}
 	begin := time.Now()
 	// bin/slipway is there (make e2e), and others run it: it must not be built anew.
 	sh(t, `DEMO_IMAGE_GO=no deploy/demo-image.sh slipway-demo/base:latest
