@@ -82,9 +82,13 @@ func TestE2EReclaimBuilds(t *testing.T) {
 		if err := r.Reclaim(t.Context(), before[0]); err != nil {
 			t.Fatal(err)
 		}
-		// One build may have left two parts, of which the second can go with the first.
-		after := parts()
-		if gone := len(before) - len(after); gone < 1 || gone > 2 || !slices.Equal(after, before[gone:]) {
+		// The engine prunes by age, so records from just after the part's second can go with it.
+		// The next build is at least two seconds later.
+		after, next := parts(), before[0].Used.Truncate(time.Second).Add(2*time.Second)
+		later := func(all []runtime.Kept) []runtime.Kept {
+			return slices.DeleteFunc(slices.Clone(all), func(k runtime.Kept) bool { return k.Used.Before(next) })
+		}
+		if len(after) > 0 && after[0].ID <= before[0].ID || !slices.Equal(later(after), later(before)) {
 			t.Fatalf("the cache was\n%+v\nand without its oldest part is\n%+v", before, after)
 		}
 		before = after

@@ -21,8 +21,10 @@ func TestExplainWaits(t *testing.T) {
 		}
 		quota := &pb.WaitReason{Code: "tenant_quota", Message: "over quota", Detail: "1 CPU"}
 		answers := []*pb.WaitReason{
-			quota, nil, quota, {Code: "no_agent_matches", Message: "no agent"},
-			{Code: "backoff", Message: "in 9s"}, {Code: "backoff", Message: "in 6s"},
+			quota, nil, quota,
+			{Code: "no_agent_matches", Message: "no agent"},
+			{Code: "backoff", Message: "in 9s"},
+			{Code: "backoff", Message: "in 6s"},
 		}
 		f.show(t.Context(), run("queued", answers[3]))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
