@@ -24,7 +24,16 @@ func checkHosts(a *service.Assignment, environments []service.Ingress) []string 
 	if host := a.Config.Health.Host; host != "" {
 		return []string{host}
 	}
-	hosts := slices.Clone(a.Config.Hosts[:min(len(a.Config.Hosts), maxCheckHosts)])
+	var hosts []string
+	for _, entry := range a.Config.AllHosts() {
+		host, _ := service.SplitHost(entry)
+		if service.IsWildcard(host) {
+			host = "health" + host[1:]
+		}
+		if len(hosts) < maxCheckHosts && !slices.Contains(hosts, host) {
+			hosts = append(hosts, host)
+		}
+	}
 	for _, e := range environments {
 		if e.Name == a.Key.Environment && e.Domain != "" && a.Config.Public {
 			hosts = append(hosts, (&service.Environment{Domain: e.Domain}).HostName(a.Key))

@@ -3,7 +3,6 @@ package proxy
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -30,11 +29,30 @@ func (s *server) servePublic(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	name := hostName(req.Host)
-	r := rs.byHost[name]
-	if r == nil {
+	host := rs.virtualHost(name)
+	if host == nil {
 		http.Error(w, fmt.Sprintf("slipway: no service has the host name %q", ci.Cut(name, 255)), http.StatusNotFound)
 		return
 	}
+	if answerChallenge(w, req, host) {
+		return
+	}
+	site, ambiguous := host.match(req.URL)
+	switch {
+	case rs.misdirected(req, name, host):
+		http.Error(w, "slipway: this connection has the certificate of another host name", http.StatusMisdirectedRequest)
+		return
+	case ambiguous:
+		http.Error(w, "slipway: the path is ambiguous: remove its dot segments and its repeated or escaped slashes", http.StatusBadRequest)
+		return
+	case site == nil:
+		http.Error(w, fmt.Sprintf("slipway: no service has this path of %q", ci.Cut(name, 255)), http.StatusNotFound)
+		return
+	case site.Redirect && s.needsRedirect(rs, req, name, host):
+		s.redirect(w, req, name)
+		return
+	}
+	r := site.route
 	s.forward(w, req, call{target: r.Key}, "", s.setForwardingHeaders)
 }
 
@@ -84,24 +102,6 @@ func (s *server) trusts(remote string) bool {
 	ip := addr.Addr().Unmap()
 	// A range as wide as 10.0.0.0/8 may include the containers.
 	return err == nil && contains(s.settings.TrustedProxies, ip) && !s.routes.Load().inServiceNetwork(ip)
-}
-
-// certificate picks that of the service's environment. Health checks send no
-// server name, and get any certificate.
-func (s *server) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	rs := s.routes.Load()
-	if r := rs.byHost[hostName(hello.ServerName)]; r != nil {
-		if cert := rs.certificates[r.Key.Environment]; cert != nil {
-			return cert, nil
-		}
-		return nil, errors.New("environment " + r.Key.Environment + " has no certificate")
-	}
-	for _, e := range rs.environments {
-		if cert := rs.certificates[e]; cert != nil && (hello.ServerName == "" || hello.SupportsCertificate(cert) == nil) {
-			return cert, nil
-		}
-	}
-	return nil, errors.New("no environment has a certificate for this name")
 }
 
 func (s *server) acceptHTTP(_ context.Context, conn net.Conn) { s.front.serve(s.newClientConn(conn)) }

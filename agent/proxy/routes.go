@@ -19,7 +19,8 @@ type routes struct {
 	self         ci.AgentID
 	environments []string
 	byKey        map[service.Key]*route
-	byHost       map[string]*route
+	byHost       map[string]virtualHost
+	keyPairs     map[string]*tls.Certificate // of tenants, by ID
 	byPort       map[int]*route
 	certificates map[string]*tls.Certificate  // by environment
 	networks     map[netip.Addr]table.Network // by gateway
@@ -49,7 +50,8 @@ func (r *route) backends(stable bool) []service.Backend {
 func newRoutes(self ci.AgentID, id *identity, t *table.Table, old *routes) *routes {
 	rs := &routes{
 		self: self, replaced: make(chan struct{}),
-		byKey: map[service.Key]*route{}, byHost: map[string]*route{}, byPort: map[int]*route{},
+		byKey: map[service.Key]*route{}, byHost: map[string]virtualHost{}, byPort: map[int]*route{},
+		keyPairs:     map[string]*tls.Certificate{},
 		certificates: map[string]*tls.Certificate{}, networks: map[netip.Addr]table.Network{},
 		proxies: map[string]*service.Proxy{}, members: map[string][]ci.AgentID{},
 		hosts: map[ci.AgentID]*host{}, instances: map[service.InstanceID]*instance{},
@@ -58,7 +60,7 @@ func newRoutes(self ci.AgentID, id *identity, t *table.Table, old *routes) *rout
 		rs.addEnvironment(e)
 	}
 	for i := range t.Routing.Routes {
-		rs.addRoute(&t.Routing.Routes[i])
+		rs.addRoute(&t.Routing.Routes[i], old)
 	}
 	for _, n := range t.Networks {
 		rs.addNetwork(n)
@@ -108,20 +110,14 @@ func (rs *routes) addEnvironment(e service.Ingress) {
 	rs.certificates[e.Name] = &cert
 }
 
-func (rs *routes) addRoute(spec *service.Route) {
+func (rs *routes) addRoute(spec *service.Route, old *routes) {
 	r := &route{Route: spec}
 	r.next.Store(rand.Uint32())
 	rs.byKey[r.Key] = r
 	if !slices.Contains(rs.environments, r.Key.Environment) {
 		return
 	}
-	for _, name := range r.Hosts {
-		if other := rs.byHost[name]; other != nil && other != r {
-			rs.warn("%s and %s both have the host name %s; it leads to the first", other.Key, r.Key, name)
-			continue
-		}
-		rs.byHost[name] = r
-	}
+	rs.addSites(r, old)
 	if other := rs.byPort[r.PublicPort]; other != nil {
 		rs.warn("%s and %s both have the public port %d; it leads to the first", other.Key, r.Key, r.PublicPort)
 	} else if r.PublicPort != 0 {

@@ -122,6 +122,7 @@ func (i instanceService) delta(ctx context.Context, v *state.View, agent *ci.Age
 	}
 	for _, k := range keys {
 		e := v.Entry(agent, k, routed)
+		i.addCertificates(ctx, v, e.Route, environments)
 		for _, a := range e.Assignments {
 			i.dispatch.addCloudEnv(a.Env)
 		}

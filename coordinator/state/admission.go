@@ -94,7 +94,7 @@ func (v *View) describeDeployment(o *StartDeployment, s *service.Service) (*serv
 	if from == nil {
 		d.Config = r.File.For(o.Key.Environment).Config
 		if o.Key.Sandbox != "" { // the sandboxes of one service cannot share these
-			d.Config.Hosts, d.Config.PublicPort = nil, 0
+			d.Config.Hosts, d.Config.HostPatterns, d.Config.PublicPort = nil, nil, 0
 		}
 	}
 	if d.Config.Workflow != "" {

@@ -86,7 +86,9 @@ func (o *ReleaseDomain) apply(x *tx) error {
 // touchDomain marks the routes that claim a name in a domain as changed.
 func (x *tx) touchDomain(domain string) {
 	for _, s := range x.view().Services() {
-		if slices.ContainsFunc(s.Claims, func(claim string) bool { return strings.HasSuffix("."+claim, "."+domain) }) {
+		if slices.ContainsFunc(s.Claims, func(claim string) bool {
+			return strings.HasSuffix("."+hostOf(claim), "."+domain) || hostOf(claim) == service.WildcardOf(domain)
+		}) {
 			x.changes.touchService(s.Key)
 		}
 	}
@@ -118,30 +120,19 @@ func (v *View) LostClaims(d *service.Deployment) (reasons []string) {
 // precedence, a name belongs to the environment with its domain, to the tenant that it is reserved
 // for, to a service in production, and to the service that claimed it first.
 func (v *View) checkClaim(k service.Key, tenant ci.TenantID, claim string) error {
-	if err := v.checkEnvironmentDomain(claim); err != nil {
+	host := hostOf(claim)
+	if err := v.checkEnvironmentDomain(host); err != nil {
 		return err
 	}
-	reserved := v.reservation(claim)
-	if reserved != nil && reserved.Tenant != tenant {
-		return ci.FieldErrorf(ci.Forbidden, "hosts", "%s is reserved for another tenant; remove it from hosts", claim)
+	if reserved := v.reservation(host); reserved != nil && reserved.Tenant != tenant {
+		return ci.FieldErrorf(ci.Forbidden, "hosts", "%s is reserved for another tenant; remove it from hosts", host)
 	}
-	production := func(k service.Key) bool { return v.Environment(k.Environment).Tier == service.TierProduction }
-	self := v.Service(k)
-	for _, other := range v.servicesBy(servicesByClaim, claim) {
-		switch {
-		case other.Key == k, reserved != nil && other.Tenant != tenant, production(k) && !production(other.Key):
-		case production(other.Key) && !production(k):
-			return usedClaim(claim, " in production")
-		// Two services of one rank share a claim only after a change of a tier or a reservation.
-		case !holdsClaim(self, claim) || cmp.Or(other.CreatedAt.Compare(self.CreatedAt), other.Key.Compare(k)) < 0:
-			return usedClaim(claim, " or environment")
+	for _, other := range rivalsOf(v, claim) {
+		if err := checkRival(v, k, tenant, claim, other); err != nil {
+			return err
 		}
 	}
 	return nil
-}
-
-func usedClaim(claim, where string) error {
-	return ci.FieldErrorf(ci.Conflict, "hosts", "%s is used by another service%s", claim, where)
 }
 
 func holdsClaim(s *service.Service, claim string) bool {
@@ -163,11 +154,14 @@ func (v *View) checkEnvironmentDomain(host string) error {
 // admitClaims refuses new host names and ports that a deployment would not get. A service
 // that was displaced can still be deployed; it has a warning instead.
 func (v *View) admitClaims(d *service.Deployment) error {
-	if v.Level() < tenancyLevel {
+	if v.Level() < tenancyLevel && len(d.Config.HostPatterns) == 0 {
 		return v.admitClaimsInOrder(d)
 	}
 	for _, claim := range claims(&d.Config) {
 		if err := v.checkClaim(d.Key, d.Tenant, claim); err != nil && !holdsClaim(v.Service(d.Key), claim) {
+			return err
+		}
+		if err := cmp.Or(admitOverlap(v, d, claim), admitPattern(v, d, claim)); err != nil {
 			return err
 		}
 	}
@@ -178,7 +172,7 @@ func (v *View) admitClaims(d *service.Deployment) error {
 func (v *View) admitClaimsInOrder(d *service.Deployment) error {
 	for _, claim := range claims(&d.Config) {
 		if slices.ContainsFunc(v.servicesBy(servicesByClaim, claim), func(other *service.Service) bool { return other.Key != d.Key }) {
-			return usedClaim(claim, " or environment")
+			return usedClaim(claim, claim, " or environment")
 		}
 	}
 	for _, host := range d.Config.Hosts {

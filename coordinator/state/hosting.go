@@ -197,7 +197,7 @@ func (x *tx) serviceChanged(old, now *service.Service) {
 	}
 	if !slices.Equal(claimed[0], claimed[1]) { // another service may lose or regain a name
 		for _, claim := range slices.Concat(claimed[0], claimed[1]) {
-			for _, rival := range x.view().servicesBy(servicesByClaim, claim) {
+			for _, rival := range rivalsOf(x.view(), claim) {
 				x.changes.touchService(rival.Key)
 			}
 		}
@@ -211,7 +211,7 @@ func (x *tx) serviceChanged(old, now *service.Service) {
 
 // claims returns the public names of a configuration that only one service can have.
 func claims(c *service.Config) []string {
-	list := slices.Clone(c.Hosts)
+	list := c.AllHosts()
 	if c.PublicPort != 0 {
 		list = append(list, portClaim(c.PublicPort))
 	}

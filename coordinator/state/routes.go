@@ -26,14 +26,6 @@ func (v *View) Route(k service.Key) *service.Route {
 		if i == 0 {
 			r.Protocol, r.Port, r.PublicPort, r.PeersFrom = c.Protocol, c.Port, c.PublicPort, c.PeersFrom
 		}
-		if c.Public {
-			r.Hosts = append(r.Hosts, env.HostName(k))
-			for _, host := range c.Hosts {
-				if v.getsClaim(s, host) {
-					r.Hosts = append(r.Hosts, host)
-				}
-			}
-		}
 		for _, entry := range c.Allow {
 			if caller := service.ParseCaller(entry); !v.Foreign(d, caller) {
 				caller.Tenant = ""
@@ -41,6 +33,7 @@ func (v *View) Route(k service.Key) *service.Route {
 			}
 		}
 	}
+	HTTPSOf(v).addNames(r, s, active)
 	r.Peers = v.peersOf(s, active)
 	if r.PublicPort != 0 && !v.getsClaim(s, portClaim(r.PublicPort)) {
 		r.PublicPort = 0
@@ -111,21 +104,25 @@ func (v *View) URL(k service.Key) string {
 	case len(r.Hosts) == 0:
 		return ""
 	}
-	scheme, name := "http://", env.HostName(k)
-	if env.Certificate != nil {
+	scheme, name, path := "http://", env.HostName(k), ""
+	secure := env.Certificate != nil
+	if host, prefix := HTTPSOf(v).secureAddress(v.Service(k)); host != "" {
+		secure, name, path = true, host, prefix
+	}
+	if secure {
 		scheme = "https://"
 	}
 	if !strings.HasSuffix(name, ".localhost") {
-		return scheme + name // a load balancer listens on the standard port
+		return scheme + name + path // a load balancer listens on the standard port
 	}
 	for _, h := range v.Hosts() {
 		if a := v.Agent(h.Agent); env.HasPool(a.Pool) && !a.Away() {
 			port := h.HTTPPort
-			if env.Certificate != nil {
+			if secure {
 				port = h.HTTPSPort
 			}
-			return scheme + name + ":" + strconv.Itoa(port)
+			return scheme + name + ":" + strconv.Itoa(port) + path
 		}
 	}
-	return scheme + name
+	return scheme + name + path
 }

@@ -64,6 +64,7 @@ type tables struct {
 	sandboxes      *table[string, *Sandbox]
 	events         eventLog
 	hostingTables
+	httpsTables
 	promotionTables
 
 	// derived
@@ -225,6 +226,9 @@ var registry = []registeredTable{
 	dayTable,
 	buildTable,
 	sandboxTable,
+	certificateTable,
+	acmeTable,
+	orderTable,
 
 	register(tableSpec[ci.AgentID, Load]{
 		field: func(t *tables) **table[ci.AgentID, Load] { return &t.load }, less: cmp.Less[ci.AgentID],

@@ -132,6 +132,9 @@ type Config struct {
 	// Public gives an HTTP service its default host name and Hosts.
 	Public bool     `json:",omitempty"`
 	Hosts  []string `json:",omitempty"`
+	// HostPatterns are the entries of `hosts` with a wildcard or a path.
+	HostPatterns []string `json:",omitempty" level:"4"`
+	TLS          *TLS     `json:",omitempty" level:"4"`
 	// PublicPort publishes a TCP service on every host of the environment.
 	PublicPort int `json:",omitempty"`
 
@@ -158,6 +161,9 @@ func (c *Config) Requires() []ci.Capability {
 	}
 	if c.usesProcessKeys() {
 		need = append(need, ci.CapProcesses)
+	}
+	if len(c.HostPatterns) > 0 || c.TLS != nil {
+		need = append(need, ci.CapSites)
 	}
 	return need
 }

@@ -81,6 +81,7 @@ func (c *Config) For(process string) Config {
 	}
 	p := cmp.Or(c.Process(process), c.Job(process), &Process{Stop: c.Stop, Timeout: MaxJobTimeout})
 	out.Before, out.Volumes, out.Hosts, out.Autoscale, out.AccessLog = nil, nil, nil, Autoscale{}, false
+	out.HostPatterns, out.TLS = nil, nil
 	out.Port, out.Protocol, out.Public, out.PublicPort = 0, "", false, 0
 	out.Command, out.Args, out.Replicas, out.Health, out.Stop = p.Command, p.Args, p.Replicas, p.Health, p.Stop
 	out.Update = Update{StopFirst: p.StopFirst, MaxParallel: p.MaxParallel, BeforeTimeout: p.Timeout}

@@ -17,6 +17,9 @@ type Route struct {
 	Port       int      `json:",omitempty"`
 	Hosts      []string `json:",omitempty"` // public host names, lowercase
 	PublicPort int      `json:",omitempty"`
+	Sites      []Site   `json:",omitempty"`
+	// Certificates are sent only to the hosts of the route's environment.
+	Certificates []KeyPair `json:",omitempty"`
 
 	Allow     []string `json:",omitempty"`
 	Peers     []Peer   `json:",omitempty"`

@@ -17,7 +17,7 @@ var (
 	deployKeys = keySet{
 		what: "deploy",
 		known: words(`workflow command before user env secrets registry_auth volumes resources shm replicas spread
-			health update stop port protocol public hosts public_port`),
+			health update stop port protocol public hosts tls public_port`),
 		hints: map[string]string{
 			"image": imageHint, "environment": "did you mean env?", "healthcheck": "did you mean health?", "health_check": "did you mean health?",
 			"release_command": "did you mean before?", "instances": "did you mean replicas?", "expose": "did you mean port?",

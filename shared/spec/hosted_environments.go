@@ -218,7 +218,7 @@ func (r *serviceReader) sandbox(m *mapping, d *draft) {
 	if c.Workflow != "" {
 		r.errorf(d.blame("workflow", "from"), codeValue, "", "a sandbox runs containers, so it cannot deploy by a workflow")
 	}
-	c.Hosts, c.PublicPort, c.Public = nil, 0, c.Public && c.Protocol != service.ProtocolTCP
+	c.Hosts, c.HostPatterns, c.PublicPort, c.Public = nil, nil, 0, c.Public && c.Protocol != service.ProtocolTCP
 	if !d.own("replicas") {
 		c.Replicas = 1
 	}
@@ -247,6 +247,7 @@ func (r *serviceReader) settle(d *draft) service.Settings {
 	}
 	if !d.invalid["port"] && !d.invalid["protocol"] && !d.invalid["public_port"] {
 		r.settleListener(d)
+		r.settleTLS(d)
 	}
 	r.settleHealth(d)
 	r.settleUpdate(d)
@@ -257,7 +258,7 @@ func (r *serviceReader) settleListener(d *draft) {
 	c := &d.Config
 	if c.Port == 0 {
 		for key, set := range map[string]bool{
-			"protocol": c.Protocol != "", "public": c.Public, "hosts": len(c.Hosts) > 0, "public_port": c.PublicPort != 0,
+			"protocol": c.Protocol != "", "public": c.Public, "hosts": len(c.AllHosts()) > 0, "public_port": c.PublicPort != 0,
 			"health.check": (c.Health.HTTP != "" || c.Health.TCP) && c.Health.Port == 0 && !d.invalid["health"],
 		} {
 			if set {
@@ -273,16 +274,16 @@ func (r *serviceReader) settleListener(d *draft) {
 		c.Public = !tcp || c.PublicPort != 0
 	}
 	switch {
-	case tcp && len(c.Hosts) > 0:
+	case tcp && len(c.AllHosts()) > 0:
 		r.errorf(d.blame("hosts", "protocol"), codeValue, "use public_port", "a TCP service cannot have host names")
 	case tcp && c.Public && c.PublicPort == 0:
 		r.errorf(d.blame("public", "protocol"), codeMissing, "", "a public TCP service needs public_port")
 	case !tcp && c.PublicPort != 0:
 		r.errorf(d.blame("public_port", "protocol"), codeValue, "add protocol: tcp, or use hosts", "only a TCP service can have public_port")
-	case !c.Public && (d.own("hosts") && len(c.Hosts) > 0 || d.own("public_port")):
+	case !c.Public && (d.own("hosts") && len(c.AllHosts()) > 0 || d.own("public_port")):
 		r.errorf(d.blame("public", "hosts", "public_port"), codeValue, "", "a service with hosts or public_port is public")
 	case !c.Public:
-		c.Hosts, c.PublicPort = nil, 0
+		c.Hosts, c.HostPatterns, c.PublicPort = nil, nil, 0
 	}
 	c.Public = c.Public && !tcp // a TCP service is published by its PublicPort alone
 }
@@ -316,7 +317,7 @@ func (r *serviceReader) acrossEnvironments(m *mapping, base *draft, drafts []*dr
 	canary, containers := base.has("update.canary"), len(drafts) == 0 && base.Config.Workflow == ""
 	for _, d := range drafts {
 		canary, containers = canary || d.has("update.canary"), containers || d.Config.Workflow == ""
-		for _, host := range d.Config.Hosts {
+		for _, host := range d.Config.AllHosts() {
 			if other, taken := hosts[host]; taken {
 				r.errorf(d.set["hosts"].node, codeDuplicate, "set hosts for each environment", "%s and %s would both serve %s", other, d.name, host)
 			}

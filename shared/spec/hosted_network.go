@@ -22,7 +22,6 @@ var (
 
 // listener reads the keys that say how a service is reached.
 func (r *serviceReader) listener(key string, v *yaml.Node, c *service.Config) {
-	const maxHosts, maxHostName = 20, 253
 	switch key {
 	case "port":
 		if v.Kind == yaml.ScalarNode && strings.ContainsAny(v.Value, ":/") {
@@ -38,13 +37,9 @@ func (r *serviceReader) listener(key string, v *yaml.Node, c *service.Config) {
 	case "public_port":
 		c.PublicPort, _ = r.integer(v, key, service.MinPublicPort, service.MaxPublicPort)
 	case "hosts":
-		c.Hosts = r.nameSet(v, key, maxHosts, func(n *yaml.Node, what string) (string, bool) {
-			host, ok := r.brief(n, what, maxHostName)
-			if host = strings.TrimSuffix(strings.ToLower(host), "."); ok && !hostName.MatchString(host) {
-				r.errorf(n, codeValue, "as in shop.example.com, without a scheme, port or wildcard", "%s is not a host name", short(host))
-			}
-			return host, ok
-		})
+		r.hosts(v, c)
+	case "tls":
+		r.tls(v, c)
 	}
 }
 

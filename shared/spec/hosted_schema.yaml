@@ -79,8 +79,17 @@ definitions:
       port: { description: The port on which the container listens, <<: *integer }
       protocol: { description: What the service speaks on its port, type: string, examples: [http, http2, grpc, tcp] }
       public: { description: Whether clients outside the cluster can reach the service, type: boolean }
-      hosts: { description: Additional public host names, <<: *texts }
+      hosts: { description: "Additional public host names, wildcards and names with a path", <<: *texts }
+      tls:
+        description: Serve HTTPS, and redirect HTTP to it
+        anyOf: [{ type: string, examples: [auto, provided, none] }, { const: false }, { $ref: "#/definitions/tls" }]
       public_port: { description: "Host port of a TCP service, from 20000 to 29999", <<: *integer }
+  tls:
+    title: tls
+    <<: *object
+    properties:
+      certificate: { description: Where certificates come from, enum: [auto, provided] }
+      redirect: { description: Whether HTTP is redirected to HTTPS, type: boolean }
   environment:
     title: the environment of a service
     <<: *object

@@ -118,7 +118,8 @@ func (s *settings) container(c *service.Config) {
 		s.text("protocol", string(c.Protocol))
 		s.text("public", strconv.FormatBool(c.Public || c.PublicPort != 0))
 	}
-	s.text("hosts", strings.Join(c.Hosts, ", "))
+	s.text("hosts", strings.Join(c.AllHosts(), ", "))
+	s.text("tls", c.TLS.String())
 	s.number("public_port", c.PublicPort)
 	if cpu := c.Resources.MilliCPU; cpu != 0 {
 		s.text("resources.cpu", strconv.FormatFloat(float64(cpu)/1000, 'f', -1, 64))
