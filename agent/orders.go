@@ -5,6 +5,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/disk"
 	"github.com/slipway-ci/slipway/agent/session"
+	"github.com/slipway-ci/slipway/internal/telemetry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -27,6 +28,8 @@ func (o orders) Do(ctx context.Context, order session.Order) (session.Answer, er
 		return session.Answer{}, o.renewOnce(ctx)
 	case "console":
 		return o.console(ctx, order)
+	case telemetry.Order:
+		return o.serviceMetrics(order)
 	case "stop":
 		return o.stop(order)
 	case "upgrade":

@@ -67,6 +67,8 @@ func (m *Manager) Console(ctx context.Context, req *service.ConsoleRequest) (*se
 	}
 	c := m.console
 	switch {
+	case req.Logs != nil && req.Logs.Access:
+		return c.accessLog(req)
 	case req.Logs != nil:
 		return c.logs(ctx, req)
 	case req.Exec != nil:

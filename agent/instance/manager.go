@@ -45,6 +45,8 @@ type Config struct {
 	// Unsupported returns why this host cannot run instances, or nil. Optional.
 	Unsupported func() error
 	Proxy       Proxy
+	// MetricsDir is where the proxy stores metrics and access logs. The instances' resource use is added there. Optional.
+	MetricsDir string
 	// Pull puts an assignment's image on the host.
 	Pull func(context.Context, *service.Assignment, []ci.RegistryLogin) (Image, error)
 	// Credentials fetches an instance's secrets. It may wait for a coordinator.
@@ -144,6 +146,9 @@ func (m *Manager) Run(ctx context.Context) error {
 	g.Add("instances", tasks.Run)
 	g.Add("routes", m.router.run)
 	g.Add("housekeeping", m.housekeep)
+	if m.cfg.MetricsDir != "" {
+		g.Add("metrics", m.measure)
+	}
 	err := g.Run(ctx)
 	if m.cfg.RemoveOnExit != nil && m.cfg.RemoveOnExit() {
 		m.removeAll(context.WithoutCancel(ctx))

@@ -117,6 +117,7 @@ func (r *router) publish(ctx context.Context) error {
 	}
 	for _, w := range r.m.all() {
 		if in, ok := w.endpoint(); ok {
+			in.Labels = w.labels()
 			t.Instances = append(t.Instances, in)
 		}
 	}

@@ -27,6 +27,7 @@ type body struct {
 	received, sent http.Header
 	reads          atomic.Int64
 	eof            atomic.Bool
+	broken         atomic.Bool // the client did not send a complete, valid body
 
 	mu      sync.Mutex
 	current *bodyReader
@@ -43,12 +44,15 @@ func newBody(req *http.Request, trailer http.Header) (*body, error) {
 	}
 	b := &body{buffered: make([]byte, req.ContentLength)}
 	_, err := io.ReadFull(req.Body, b.buffered)
+	b.broken.Store(err != nil)
 	return b, err
 }
 
 func (b *body) streams() bool { return b != nil && b.stream != nil }
 
 func (b *body) long() bool { return b != nil && (b.stream != nil || len(b.buffered) > maxShortBody) }
+
+func (b *body) failed() bool { return b != nil && b.broken.Load() }
 
 // unread reports whether the client may still be sending.
 func (b *body) unread() bool { return b.streams() && !b.eof.Load() }
@@ -130,6 +134,8 @@ func (r *bodyReader) Read(p []byte) (int, error) {
 			b.sent[name] = b.received[name]
 		}
 		b.eof.Store(true)
+	} else if err != nil {
+		b.broken.Store(true)
 	}
 	return n, err
 }

@@ -7,6 +7,7 @@ import (
 	"net/http/httputil"
 	"net/textproto"
 	"sync"
+	"time"
 )
 
 const (
@@ -39,11 +40,13 @@ type exchange struct {
 	instance *instance // to release
 	repeats  int
 	accepted bool // the calling proxy has been told to send the body
+	result   result
 }
 
 // forward serves a call. If the request comes from another proxy, from is that proxy's fingerprint.
 func (s *server) forward(w http.ResponseWriter, req *http.Request, c call, from string, rewrite func(*httputil.ProxyRequest)) {
 	e := &exchange{server: s, writer: w, in: req, call: c, from: from}
+	e.result.began = time.Now()
 	e.serve(func(r *httputil.ProxyRequest) {
 		r.Out.URL.Scheme, r.Out.URL.Host = "http", "backend" // each transport dials one address
 		rewrite(r)
@@ -60,6 +63,7 @@ func (e *exchange) serve(rewrite func(*httputil.ProxyRequest)) {
 	}
 	defer func() {
 		e.upload.end()
+		e.count()
 		if e.instance != nil {
 			e.instance.release()
 		}
@@ -74,6 +78,7 @@ func (e *exchange) serve(rewrite func(*httputil.ProxyRequest)) {
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
+			e.result.failure = asFailure(err)
 			e.prepareClient()
 			e.server.fail(w, e.in, err, e.from != "")
 		},
@@ -100,6 +105,8 @@ func (e *exchange) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	if e.response.StatusCode != http.StatusSwitchingProtocols {
 		e.prepareResponse(e.response)
+	} else {
+		e.count() // a WebSocket may stay open for days
 	}
 	return e.response, nil
 }
@@ -156,13 +163,16 @@ func (e *exchange) toInstance(in *instance) error {
 			}
 		}}))
 	}
+	sent := time.Now()
 	res, err := e.send(in, req, nil)
 	if err != nil {
+		e.countDropped(in, time.Since(sent))
 		return e.classify(asFailure(err))
 	}
 	delete(res.Header, failureHeader) // an instance must not make another proxy repeat a request
 	delete(res.Header, statusHeader)
 	e.response, e.instance = res, in
+	e.result.status, e.result.latency = res.StatusCode, time.Since(sent)
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/proxy/table"
+	"github.com/slipway-ci/slipway/internal/telemetry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -29,9 +30,11 @@ type instance struct {
 	key     service.Key
 	address string
 	tcp     bool
+	meter   meter
 	transports
 
 	mu        sync.Mutex
+	labels    table.Labels
 	open      int
 	unhealthy bool
 	draining  bool
@@ -89,8 +92,15 @@ func newInstance(spec table.Instance) *instance {
 func (in *instance) update(spec table.Instance) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.unhealthy, in.draining = spec.Unhealthy, spec.Draining
+	in.unhealthy, in.draining, in.labels = spec.Unhealthy, spec.Draining, spec.Labels
 	in.drained = in.drained && in.draining
+}
+
+// describe returns the series of the instance's metrics, and the number of open requests and connections.
+func (in *instance) describe() (series telemetry.Series, open int) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.labels.Series(in.key, in.id), in.open
 }
 
 func (in *instance) dial(ctx context.Context) (net.Conn, error) {

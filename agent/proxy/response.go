@@ -73,6 +73,7 @@ type relay struct {
 	source       io.ReadCloser
 	left         int64 // bytes; negative if unknown
 	eof          bool
+	broken       bool // the body ended with an error
 	buffered     bool // ReverseProxy does not flush what it writes
 	awaitsUpload bool // the body ends only when the upload has ended
 	flushing     sync.WaitGroup
@@ -105,6 +106,7 @@ func (r *relay) read(p []byte) (n int, err error) {
 		n, err = r.source.Read(p)
 		r.left -= int64(n)
 		r.eof = errors.Is(err, io.EOF)
+		r.broken = err != nil && !r.eof
 	}
 	if r.awaitsUpload && (r.left == 0 || r.eof) {
 		u.outliveResponse()

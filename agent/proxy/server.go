@@ -57,6 +57,7 @@ type server struct {
 	egress             *egress
 	buffers            bufferPool
 	flusher            flusher
+	meters             *meters
 
 	httpLog        *log.Logger
 	failureLog     *rate.Limiter
@@ -85,6 +86,7 @@ func newServer(ctx context.Context, dir string, logger *slog.Logger) (*server, e
 		return nil, err
 	}
 	s.flusher.waiting = map[*relay]struct{}{}
+	s.meters = newMeters(dir)
 	s.settings = &s.setup.Settings
 	s.routes.Store(&routes{replaced: make(chan struct{})})
 	s.cloud.Store(&map[string]cloudEntry{})
@@ -121,6 +123,7 @@ func (s *server) start(ctx context.Context, inherited map[string]*net.TCPListene
 		s.log.Error("starting without cloud credentials", "error", err)
 	}
 	close(s.ready)
+	s.tasks.Go("metrics", s.storeMetrics)
 	s.tasks.Go("probes", func(ctx context.Context) { _ = lifecycle.Every(ctx, probeEvery, s.probeHosts) })
 	s.tasks.Go("listeners", func(ctx context.Context) {
 		_ = lifecycle.Every(ctx, relistenEvery, func() {
@@ -145,6 +148,7 @@ func (s *server) reload(ctx context.Context) error {
 	old := s.routes.Load()
 	next := newRoutes(s.setup.Agent, s.identity, &t, old)
 	s.routes.Store(next)
+	s.meters.track(next)
 	close(old.replaced)
 	old.closeUnused(next)
 	s.syncListeners(ctx)
@@ -211,6 +215,7 @@ func (s *server) close() error {
 	s.stopAccepting()
 	err := s.tasks.Stop()
 	_, _ = s.front.Close(), s.mesh.Close()
+	s.flushMetrics(time.Now())
 	s.routes.Load().closeUnused(&routes{})
 	s.egress.transport.CloseIdleConnections()
 	return err

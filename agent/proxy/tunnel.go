@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/telemetry"
 )
 
 const (
@@ -28,6 +30,7 @@ func (t *tunnel) toInstance(in *instance) error {
 	conn, err := in.dial(t.ctx)
 	if err == nil {
 		t.upstream, t.instance = conn, in
+		in.meter.requests[telemetry.OK].Add(1)
 	}
 	return err
 }
@@ -67,6 +70,9 @@ func (s *server) tunnel(ctx context.Context, client net.Conn, c call) {
 	c.tcp = true
 	t := &tunnel{ctx: ctx}
 	if err := s.dispatch(ctx, c, t); err != nil {
+		if r := s.routes.Load().byKey[c.target]; r != nil && asFailure(err).kind != denied {
+			s.meters.countUnanswered(r, telemetry.Error)
+		}
 		s.refuse(client, err)
 		return
 	}

@@ -38,6 +38,8 @@ type Instance struct {
 	// Unhealthy and Draining instances receive only requests that no other instance can take.
 	Unhealthy bool `json:",omitempty"`
 	Draining  bool `json:",omitempty"`
+
+	Labels Labels `json:",omitzero"`
 }
 
 // BridgePrefix starts the interface name of every service network. The firewall
