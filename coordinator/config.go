@@ -59,6 +59,8 @@ type Config struct {
 	WithholdStoreKeys bool
 	// BucketRole is the ARN of the IAM role through which services use their buckets.
 	BucketRole string
+	// StackRole is the ARN of the IAM role as which CloudFormation creates the resources of services.
+	StackRole string
 	// AgentSTS gives agents temporary credentials that are limited to their pool's tenants,
 	// instead of the bucket's keys. On AWS it needs AgentRole, the ARN of an IAM role.
 	AgentSTS         bool

@@ -20,6 +20,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("scheduler", c.sched.Run)
 	g.Add("hosting", (&hosting.Leader{Store: c.store, Proposer: c.node, Now: c.node.Now, LostAfter: c.cfg.LostAfter, Log: c.cfg.Log}).Run)
 	g.Add("buckets", c.createBuckets)
+	g.Add("stacks", c.reconcileStacks)
 	g.Add("agent capabilities", c.recordCapabilities)
 	g.Add("liveness", c.dispatch.Liveness)
 	g.Add("events", c.events.Run)

@@ -25,6 +25,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/provider"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/release"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/repo"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/resource"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/results"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/run"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/runs"
@@ -90,6 +91,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		promotion.PromoteCommand(env),
 		promotion.Command(env),
 		release.Command(env),
+		resource.Command(env),
 		deploy.RollbackCommand(env),
 		sandbox.Command(env),
 		service.Command(env),

@@ -115,6 +115,7 @@ var packages = map[string]row{
 	"coordinator/merge":                 {layer: deliveryLayer},
 	"coordinator/merge/sequence":        {layer: deliveryLayer, pure: true},
 	"coordinator/sandbox":               {layer: deliveryLayer},
+	"coordinator/internal/stacks":       {layer: deliveryLayer, may: []string{"shared/objectstore"}},
 	"coordinator/hosting":               {layer: deliveryLayer},
 	"coordinator/cloud":                 {layer: deliveryLayer, may: []string{"shared/logpath", "shared/objectstore"}},
 
@@ -236,8 +237,8 @@ var libs = []lib{
 	{"github.com/Shopify/toxiproxy", nil, "faults of a network, in tests"},
 	{"github.com/adhocore/gronx", []string{"shared/cron"}, "one reading of cron expressions, for lint and for the scheduler"},
 	{"github.com/anishathalye/porcupine", nil, "judges histories, in tests"},
-	{"github.com/aws/aws-sdk-go-v2", []string{"shared/objectstore", "shared/objectstore/otherstores", "shared/objectstore/s3dev"}, "a bucket is an interface of ours, so that another store is one package away (the embedded server's backend is written in the SDK's types)"},
-	{"github.com/aws/smithy-go", []string{"shared/objectstore"}, "part of the S3 client"},
+	{"github.com/aws/aws-sdk-go-v2", []string{"shared/objectstore", "shared/objectstore/otherstores", "shared/objectstore/s3dev", "coordinator/internal/stacks"}, "a bucket is an interface of ours, so that another store is one package away (the embedded server's backend is written in the SDK's types)"},
+	{"github.com/aws/smithy-go", []string{"shared/objectstore", "coordinator/internal/stacks"}, "part of the AWS clients"},
 	{"github.com/bmatcuk/doublestar", []string{"internal/glob", "agent/fileset"}, "a pattern has one meaning everywhere (fileset only walks directories with it)"},
 	{"github.com/bradleyfalzon/ghinstallation", []string{"coordinator/forge/github"}, "signs the requests of a GitHub App"},
 	{"github.com/cenkalti/backoff", []string{"*"}, "one way to wait between tries"},

@@ -173,6 +173,8 @@ type Config struct {
 	Pipelines *pipeline.Service
 	// Images is the registry, which is served below /v2/. Optional.
 	Images *registry.Registry
+	// Templates reads the templates of resource types. Optional.
+	Templates Templates
 	// Signer signs provenance statements. Optional.
 	Signer Signer
 	// Web serves the web UI at every path that the API does not use. Optional.

@@ -98,6 +98,12 @@ var crossings = map[string]crossing{
 	"TenantService/GetQuota":                   {`{"tenant":"shop"}`, notFound},
 	"TenantService/SetQuota":                   {`{"tenant":"shop"}`, governs},
 
+	"ResourceService/PublishResourceType": {`{"name":"sqs"}`, governs},
+	"ResourceService/RemoveResourceType":  {`{"name":"sqs"}`, governs},
+	"ResourceService/RemoveResource":      {`{"path":"beta/shop-api/events"}`, governs},
+	"ResourceService/ListResourceTypes":   {`{"tenant":"shop"}`, notFound},
+	"ResourceService/ListResources":       {`{"tenant":"shop"}`, notFound},
+
 	"EnvironmentService/CreateEnvironment": {`{"name":"a"}`, governs},
 	"EnvironmentService/UpdateEnvironment": {`{"name":"beta"}`, governs},
 	"EnvironmentService/ListEnvironments":  {`{}`, noObject},

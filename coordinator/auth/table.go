@@ -108,6 +108,12 @@ var methods = map[string]Permission{
 	"/slipway.v1.DomainService/ReleaseDomain": Govern,
 	"/slipway.v1.DomainService/ListDomains":   Read,
 
+	"/slipway.v1.ResourceService/PublishResourceType": Govern,
+	"/slipway.v1.ResourceService/RemoveResourceType":  Govern,
+	"/slipway.v1.ResourceService/RemoveResource":      Govern,
+	"/slipway.v1.ResourceService/ListResourceTypes":   Read,
+	"/slipway.v1.ResourceService/ListResources":       Read,
+
 	"/slipway.v1.ApprovalService/ApproveStep": Operate,
 	"/slipway.v1.ApprovalService/RejectStep":  Operate,
 

@@ -55,18 +55,22 @@ func (i *Issuer) Issue(ctx context.Context, a service.CloudAccess) (*service.Clo
 	switch onAWS := i.Store.Location().OnAWS(); {
 	case onAWS && a.Role != "":
 		r.Role = a.Role
-	case len(a.Buckets) == 0 && a.Role != "":
+	case len(a.Buckets)+len(a.Grants) == 0 && a.Role != "":
 		// Without a policy, MinIO would grant all that the cluster's own keys can do.
 		return nil, ci.Errorf(ci.Unsupported, "cannot assume %s: IAM roles work only when the cluster's store is Amazon S3", a.Role)
-	case len(a.Buckets) == 0:
+	case len(a.Buckets)+len(a.Grants) == 0:
 		return nil, ci.Errorf(ci.NotFound, "%s has no resources, and no role is bound to its tenant", a.Key)
 	case onAWS && i.BucketRole == "":
-		return nil, ci.Errorf(ci.Unsupported, "buckets on AWS need a role: set store.bucket_role on the coordinators, or bind a role to tenant %s", a.Tenant)
+		return nil, ci.Errorf(ci.Unsupported, "resources on AWS need a role: set store.bucket_role on the coordinators, or bind a role to tenant %s", a.Tenant)
 	default:
 		r.Role = cmp.Or(i.BucketRole, anyRole)
-		if r.Policy = bucketPolicy(r.Role, a.Buckets); len(r.Policy) > maxPolicy {
+		if r.Policy = sessionPolicy(r.Role, a.Buckets, a.Grants); len(r.Policy) > maxPolicy && len(a.Buckets) > 0 {
 			// Only a rollout that replaces many resources has this many.
-			r.Policy = bucketPolicy(r.Role, []string{service.BucketPrefix(i.Cluster, a.Tenant, a.Key.Environment) + "*"})
+			r.Policy = sessionPolicy(r.Role, []string{service.BucketPrefix(i.Cluster, a.Tenant, a.Key.Environment) + "*"}, a.Grants)
+		}
+		if len(r.Policy) > maxPolicy {
+			return nil, ci.Errorf(ci.Invalid, "the permissions for the resources of %s take %d characters, and STS allows %d; use fewer resources",
+				a.Key, len(r.Policy), maxPolicy)
 		}
 	}
 	c, err := i.Store.AssumeRole(ctx, r)
@@ -79,16 +83,19 @@ func (i *Issuer) Issue(ctx context.Context, a service.CloudAccess) (*service.Clo
 	}, nil
 }
 
-func bucketPolicy(role string, buckets []string) string {
+func sessionPolicy(role string, buckets []string, grants []service.Grant) string {
 	var resources []string
 	for _, name := range buckets {
 		arn := "arn:" + partition(role) + ":s3:::" + name
 		resources = append(resources, arn, arn+"/*")
 	}
-	policy, _ := json.Marshal(map[string]any{ // plain data
-		"Version":   "2012-10-17",
-		"Statement": []any{map[string]any{"Effect": "Allow", "Action": bucketActions, "Resource": resources}},
-	})
+	var statements []any
+	for _, g := range append([]service.Grant{{Actions: bucketActions, Resources: resources}}, grants...) {
+		if len(g.Resources) > 0 {
+			statements = append(statements, map[string]any{"Effect": "Allow", "Action": g.Actions, "Resource": g.Resources})
+		}
+	}
+	policy, _ := json.Marshal(map[string]any{"Version": "2012-10-17", "Statement": statements}) // plain data
 	return string(policy)
 }
 

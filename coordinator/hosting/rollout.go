@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -83,6 +84,10 @@ func (r *rollout) pull() bool {
 	}
 	if missing := r.View.MissingBuckets(r.target); len(missing) > 0 {
 		r.op.Waiting = "the bucket of resource " + missing[0].Resource + " is being created"
+		return false
+	}
+	if why := state.StacksOf(r.View).Wait(r.target); why != "" {
+		r.op.Waiting = why
 		return false
 	}
 	release := r.View.Release(r.target.Release)
@@ -208,6 +213,9 @@ func (r *rollout) stalled() string {
 	limit := c.Health.Deadline
 	if r.op.Waiting == "" { // the instances' own deadlines come first
 		limit += pullTimeout + c.Update.BeforeTimeout + c.Update.CanaryWait + c.Stop.Drain + c.Stop.Grace
+	}
+	if r.phase == service.PhasePulling && len(c.Stacks) > 0 {
+		limit += service.StackTimeout
 	}
 	if !r.due(progress.Add(limit)) {
 		return ""

@@ -194,7 +194,7 @@ func (d decider) progress(p *promotion.Promotion) action {
 		return action{op: stopRollout(deployment, "its deploy step has ended")}
 	case rollingOut && p.State == promotion.Deploying && block != nil:
 		return action{op: stopRollout(deployment, "the release is blocked: "+block.Reason)}
-	case deployment.Phase == service.PhaseWorkflow && len(d.v.MissingBuckets(deployment)) > 0:
+	case deployment.Phase == service.PhaseWorkflow && (len(d.v.MissingBuckets(deployment)) > 0 || state.StacksOf(d.v).Wait(deployment) != ""):
 		return action{} // the workflow may keep its state in one
 	case (deployment.Phase == service.PhaseWorkflow || p.State == promotion.Verifying) && !run.Done:
 		return d.awaitRun(p, run)

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -56,7 +57,7 @@ func (v *View) PlanDeployment(o *StartDeployment) (*service.Deployment, error) {
 	if err := v.admitReplicas(d, startingReplicas(v, s, d)); err != nil {
 		return nil, err
 	}
-	return d, v.admitNames(d)
+	return d, cmp.Or(v.admitNames(d), StacksOf(v).admit(d))
 }
 
 // describeDeployment selects the release, configuration and secret versions.

@@ -68,6 +68,9 @@ func (o *AuditCloudAccess) apply(x *tx) error {
 	if len(a.Buckets) > 0 {
 		text += ", buckets " + strings.Join(a.Buckets, " ")
 	}
+	for _, g := range a.Grants {
+		text += ", resources " + strings.Join(g.Resources, " ")
+	}
 	x.record(ci.AuditEntry{Tenant: a.Tenant, After: text}, true)
 	return nil
 }
@@ -95,7 +98,7 @@ func (v *View) BucketCount(tenant ci.TenantID) (n int) {
 }
 
 // CloudAccess returns what a service may access: its tenant's role in the environment,
-// and the buckets of its active deployments and of those that still have instances.
+// and the buckets and stacks of its active deployments and of those that still have instances.
 func (v *View) CloudAccess(k service.Key) service.CloudAccess {
 	a := service.CloudAccess{Key: k}
 	s, env := v.Service(k), v.Environment(k.Environment)
@@ -103,21 +106,32 @@ func (v *View) CloudAccess(k service.Key) service.CloudAccess {
 		return a
 	}
 	a.Tenant, a.Role = s.Tenant, env.Roles[s.Tenant]
+	for _, d := range liveDeployments(v, s) {
+		for _, resource := range d.Config.Buckets {
+			a.Buckets = append(a.Buckets, v.bucket(s.Tenant, k.Environment, resource).Name)
+		}
+		for _, stack := range StacksOf(v).of(d) {
+			a.Grants = append(a.Grants, stack.Grants...)
+		}
+	}
+	slices.Sort(a.Buckets)
+	a.Buckets, a.Grants = slices.Compact(a.Buckets), service.MergeGrants(a.Grants)
+	return a
+}
+
+// liveDeployments returns a service's active deployments, and those that still have instances.
+func liveDeployments(v *View, s *service.Service) (live []*service.Deployment) {
 	numbers := []int{s.Current, s.Target}
 	for i := range s.Instances {
 		numbers = append(numbers, s.Instances[i].Deployment)
 	}
 	slices.Sort(numbers)
 	for _, number := range slices.Compact(numbers) {
-		if d := v.Deployment(k, number); d != nil {
-			for _, resource := range d.Config.Buckets {
-				a.Buckets = append(a.Buckets, v.bucket(s.Tenant, k.Environment, resource).Name)
-			}
+		if d := v.Deployment(s.Key, number); d != nil {
+			live = append(live, d)
 		}
 	}
-	slices.Sort(a.Buckets)
-	a.Buckets = slices.Compact(a.Buckets)
-	return a
+	return live
 }
 
 // addCloudEnv names a deployment's buckets, and points AWS SDKs to the credentials endpoint.
@@ -125,6 +139,7 @@ func (v *View) addCloudEnv(env map[string]string, d *service.Deployment) {
 	for _, resource := range d.Config.Buckets {
 		env[service.BucketVariable(resource)] = v.bucket(d.Tenant, d.Key.Environment, resource).Name
 	}
+	StacksOf(v).addEnv(env, d)
 	if e := v.Environment(d.Key.Environment); len(d.Config.Buckets) > 0 || e != nil && e.Roles[d.Tenant] != "" {
 		env[service.CredentialsVariable] = service.CredentialsPath
 	}

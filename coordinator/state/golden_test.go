@@ -245,6 +245,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		{&ResolveImage{Promotion: "p-2", Agent: "agent", Digest: "sha256:0", Failure: "f"}},
 		tenancyOps(),
 		{&SetImageQuota{Tenant: "shop", Bytes: 1 << 30}, &RecordImageChange{Tenant: "shop", Action: "image.push", Before: "b", After: "a"}},
+		stackOps(),
 	}
 }
 

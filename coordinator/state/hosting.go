@@ -19,14 +19,16 @@ const (
 
 // hostingTables describe running services. They survive a restore; see keepHosting.
 type hostingTables struct {
-	environments *table[string, *service.Environment]
-	hosts        *table[ci.AgentID, *service.Host]
-	releases     *table[string, *service.Release]
-	services     *table[service.Key, *service.Service]
-	deployments  *table[deploymentKey, *service.Deployment]
-	volumes      *table[string, *service.Volume]
-	buckets      *table[string, *service.Bucket]
-	domains      *table[string, *ReservedDomain] // settings: a restore takes the snapshot's
+	environments  *table[string, *service.Environment]
+	hosts         *table[ci.AgentID, *service.Host]
+	releases      *table[string, *service.Release]
+	services      *table[service.Key, *service.Service]
+	deployments   *table[deploymentKey, *service.Deployment]
+	volumes       *table[string, *service.Volume]
+	buckets       *table[string, *service.Bucket]
+	domains       *table[string, *ReservedDomain] // settings: a restore takes the snapshot's
+	stacks        *table[string, *service.Stack]
+	resourceTypes *table[string, *service.ResourceType]
 	// hosted is derived: what each tenant's instances hold.
 	hosted *table[ci.TenantID, ci.Resources]
 }

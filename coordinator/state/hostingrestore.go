@@ -17,6 +17,8 @@ func (t *tables) keepHosting(from *tables) {
 	replaceRows(t.deployments, from.deployments)
 	replaceRows(t.volumes, from.volumes)
 	replaceRows(t.buckets, from.buckets)
+	replaceRows(t.stacks, from.stacks)
+	replaceRows(t.resourceTypes, from.resourceTypes)
 	t.services.scan(func(_ service.Key, s *service.Service) bool { t.hold(s, 1); return true })
 
 	keepRow := func(sealed ci.Sealed) { copyMissing(t.dataKeys, from.dataKeys, sealed.Key) }

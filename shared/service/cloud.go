@@ -65,14 +65,20 @@ type CloudAccess struct {
 	Tenant  ci.TenantID
 	Role    string   `json:",omitempty"` // bound by an administrator
 	Buckets []string `json:",omitempty"` // sorted names
+	// Grants are the policies of the service's stacks; see MergeGrants.
+	Grants []Grant `json:",omitempty" level:"4"`
 }
 
 // Digest identifies the access in routes without revealing it. It is empty if there is none.
 func (a *CloudAccess) Digest() string {
-	if a.Role == "" && len(a.Buckets) == 0 {
+	if a.Role == "" && len(a.Buckets)+len(a.Grants) == 0 {
 		return ""
 	}
-	return digest(16, append([]string{string(a.Tenant), a.Role}, a.Buckets...)...)
+	parts := append([]string{string(a.Tenant), a.Role}, a.Buckets...)
+	for _, g := range a.Grants {
+		parts = append(append(parts, g.Actions...), g.Resources...)
+	}
+	return digest(16, parts...)
 }
 
 // CloudCredentials are temporary AWS credentials of a service.

@@ -145,6 +145,8 @@ type Config struct {
 	Allow []string `json:",omitempty"`
 	// Buckets names the S3 buckets under `resources`.
 	Buckets []string `json:",omitempty"`
+	// Stacks are the resources whose types an administrator has published.
+	Stacks []StackRequest `json:",omitempty" level:"4"`
 }
 
 // Exclusive reports whether an old instance must stop before its replacement starts.

@@ -35,7 +35,6 @@ var (
 		},
 	}
 	releaseKeys = keySet{what: "release", known: words(`workflow image artifacts`)}
-	bucketKeys  = keySet{what: "a cloud resource", known: words(`type`)}
 
 	// serviceHints replaces the loader's hints that are specific to workflows.
 	serviceHints = map[string]string{
@@ -141,10 +140,10 @@ func (r *serviceReader) read(root *yaml.Node) {
 		r.errorf(m.node, codeMissing, "as in deploy: { port: 8080 }, or deploy: {} for a worker", "the file has no deploy section")
 	}
 	r.relations(m, base)
-	if v := m.at("resources"); v != nil {
-		base.Config.Buckets = r.buckets(v)
-	}
 	drafts := r.overrides(m.at("environments"), base)
+	if v := m.at("resources"); v != nil {
+		r.cloudResources(v, base, drafts)
+	}
 	r.file.Default = r.settle(base.clone())
 	for _, d := range drafts {
 		if r.file.Environments == nil {
@@ -276,39 +275,6 @@ func (r *serviceReader) releaseImage(n *yaml.Node, template string, w *ci.Workfl
 	for _, e := range errs {
 		r.useError(use{node: n}, e.Off, codeExpr, e.Hint, "image: %s", e.Msg)
 	}
-}
-
-// buckets reads the top-level resources: NAME: s3, or NAME: { type: s3 }.
-func (r *serviceReader) buckets(n *yaml.Node) (names []string) {
-	const maxBuckets = 10
-	m := r.pairs(n, "resources")
-	if m == nil {
-		return nil
-	}
-	if len(m.list) > maxBuckets {
-		r.errorf(n, codeLimit, "", "more than %d resources", maxBuckets)
-		return nil
-	}
-	for _, key := range m.list {
-		kind := m.vals[key]
-		if slices.Contains(limitKeys.known, key) && kind.Kind == yaml.ScalarNode {
-			r.errorf(m.keys[key], codeUnknownKey, "CPU and memory limits belong in deploy.resources", "unknown key %s in resources", key)
-			continue
-		}
-		if kind.Kind == yaml.MappingNode {
-			kind = r.mapping(kind, bucketKeys).at("type")
-		}
-		if kind == nil || isNull(kind) {
-			r.errorf(m.keys[key], codeMissing, "as in { type: s3 }", "resource %s has no type", short(key))
-		} else {
-			r.oneOf(kind, "type", "s3")
-		}
-		if name, ok := r.label(m.keys[key], "resource"); ok {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
 }
 
 func (r *serviceReader) pipeline(n *yaml.Node) {

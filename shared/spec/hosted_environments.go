@@ -242,7 +242,7 @@ func (r *serviceReader) settle(d *draft) service.Settings {
 				r.errorf(d.set[key].node, codeValue, "", "%s has no effect when a workflow deploys the service", key)
 			}
 		}
-		*c = service.Config{Workflow: c.Workflow, Env: c.Env, Secrets: c.Secrets, Peers: c.Peers, Allow: c.Allow, Buckets: c.Buckets}
+		*c = service.Config{Workflow: c.Workflow, Env: c.Env, Secrets: c.Secrets, Peers: c.Peers, Allow: c.Allow, Buckets: c.Buckets, Stacks: c.Stacks}
 		return d.Settings
 	}
 	if !d.invalid["port"] && !d.invalid["protocol"] && !d.invalid["public_port"] {

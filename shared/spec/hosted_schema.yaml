@@ -32,7 +32,7 @@ properties:
   resources:
     description: Cloud resources by name
     type: object
-    additionalProperties: { anyOf: [{ const: s3 }, { $ref: "#/definitions/resource" }] }
+    additionalProperties: { anyOf: [{ type: string }, { $ref: "#/definitions/bucket" }, { $ref: "#/definitions/stack" }] }
   verify: &verify { description: "The workflow that verifies a deployment, or none", anyOf: [*text, { $ref: "#/definitions/verify" }] }
   environments:
     description: Settings by environment, merged over deploy
@@ -112,12 +112,25 @@ definitions:
       workflow: { description: The workflow that builds the release, <<: *text }
       image: { description: "The image, such as ${{ steps.image.outputs.ref }}", <<: *text }
       artifacts: { description: The steps whose artifacts belong to the release, <<: *texts }
-  resource:
-    title: a cloud resource
+  bucket:
+    title: a bucket
     <<: *object
     required: [type]
     properties:
       type: { description: Kind of resource, const: s3 }
+  stack:
+    title: a resource from a template
+    <<: *object
+    required: [type]
+    properties:
+      type: { description: "A type that an administrator has published, such as sqs", type: string, not: { enum: [s3, postgres, redis] } }
+      params: { description: Values for the parameters that the type allows, <<: *values }
+      environments: { description: Parameters by environment, type: object, additionalProperties: { $ref: "#/definitions/stack_environment" } }
+  stack_environment:
+    title: the environment of a resource
+    <<: *object
+    properties:
+      params: { description: Values that replace those of the resource, <<: *values }
   limits:
     title: the resources of a service
     <<: *object

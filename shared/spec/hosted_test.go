@@ -128,7 +128,7 @@ var serviceErrors = map[string]string{
 	"peers: [a]":                          "it belongs at the top of the file",
 	"\nreplicas: 2":                       "it belongs in deploy",
 	"\nresources: { cpu: 1 }":             "belong in deploy.resources",
-	"\nresources: { q: sqs }":             "type cannot be sqs",
+	"\nresources: { q: a/b }":             "resource type",
 	`command: "/api 'x"`:                  "never closed",
 	"command: /api\u00a0-v":               "no-break space",
 	`command: ["/api -v"]`:                "is not the name of a program",
@@ -273,7 +273,7 @@ func TestServiceReferenceAndSchema(t *testing.T) {
 	t.Parallel()
 	page := docPage(t, "reference/service-file.md")
 	for _, set := range []keySet{
-		serviceFileKeys, releaseKeys, bucketKeys, targetKeys, limitKeys, beforeKeys, healthKeys, updateKeys, stopKeys, mountKeys, peerKeys, verifyKeys, approvalsKeys,
+		serviceFileKeys, releaseKeys, bucketKeys, stackKeys, stackOverrideKeys, targetKeys, limitKeys, beforeKeys, healthKeys, updateKeys, stopKeys, mountKeys, peerKeys, verifyKeys, approvalsKeys,
 		serviceBuildKeys,
 	} {
 		for _, key := range set.known {

@@ -53,6 +53,7 @@ var memberReads = strings.Fields(`
 	PromotionService/ListPromotions PromotionService/PlanPromotion RepoService/ListDeliveries RepoService/ListRepos
 	ResultService/ListAnnotations ResultService/ListTests RunService/ExplainStep RunService/GetArtifact RunService/GetRun
 	RunService/ListArtifacts RunService/ListRuns RunService/ReadLog RunService/WatchRun SandboxService/ListSandboxes
+	ResourceService/ListResources ResourceService/ListResourceTypes
 	SecretService/ListSecrets TenantService/GetQuota WorkflowService/GetRunWorkflow
 	ImageService/ListImages ImageService/GetProvenance`)
 

@@ -103,6 +103,12 @@ func Config(d *service.Deployment, secretVersions bool) []Entry {
 	for _, name := range c.Buckets {
 		s.text("resources."+name+".type", "s3")
 	}
+	for _, r := range c.Stacks {
+		s.text("resources."+r.Name+".type", r.Type)
+		for _, name := range slices.Sorted(maps.Keys(r.Params)) {
+			s = append(s, Entry{Key: "resources." + r.Name + ".params." + name, Value: r.Params[name]})
+		}
+	}
 	return s
 }
 

@@ -119,6 +119,7 @@ func (f *Settings) check() error {
 func (f *Settings) checkRoles() error {
 	for _, r := range []struct{ key, arn, example string }{
 		{"store.bucket_role", f.Store.BucketRole, "buckets"}, {"store.agent_role", f.Store.AgentRole, "agents"},
+		{"store.stack_role", f.Store.StackRole, "stacks"},
 	} {
 		if r.arn != "" && (!strings.HasPrefix(r.arn, "arn:") || !strings.Contains(r.arn, ":role/")) {
 			return ci.FieldErrorf(ci.Invalid, r.key, "invalid %s %q: use the ARN of a role, such as arn:aws:iam::123456789012:role/%s", r.key, r.arn, r.example)
@@ -165,6 +166,7 @@ func (f *Settings) Config() coordinator.Config {
 			AccessKey: f.Store.AccessKey, SecretKey: f.Store.SecretKey,
 		},
 		Prefix: strings.Trim(f.Store.Prefix, "/"), WithholdStoreKeys: f.Store.Withhold, BucketRole: f.Store.BucketRole,
+		StackRole:  f.Store.StackRole,
 		Membership: consensus.Membership{Voters: f.Membership.Voters, Stabilise: f.Membership.Stabilise, DeadAfter: f.Membership.DeadAfter},
 		Heartbeat:  f.Agents.Heartbeat, SuspectAfter: f.Agents.SuspectAfter, Checkpoint: f.Agents.Checkpoint, LostAfter: f.Agents.LostAfter,
 		Retention: archive.Policy{Runs: f.Retention.Runs, MaxRuns: f.Retention.MaxRuns, Audit: f.Retention.Audit, MaxAudit: f.Retention.MaxAudit},
