@@ -157,7 +157,7 @@ func TestEmbeddedStore(t *testing.T) {
 	cfg := s3devtest.Start(t)
 	checkAgentScopes(t, cfg)
 	store, keys, own := checkStore(t, cfg)
-	wide := objectstore.RoleRequest{Role: anyRole, Session: "s", Policy: bucketPolicy(anyRole, []string{"*"}), Duration: credentialsLife}
+	wide := objectstore.RoleRequest{Role: anyRole, Session: "s", Policy: sessionPolicy(anyRole, []string{"*"}, nil), Duration: credentialsLife}
 	other, err := store.AssumeRole(t.Context(), wide)
 	if err != nil {
 		t.Fatal(err)

@@ -218,6 +218,8 @@ var registry = []registeredTable{
 	hostedTable,
 	bucketTable,
 	domainTable,
+	resourceTypeTable,
+	stackTable,
 	policyTable,
 	pullTable,
 	contributionTable,
