@@ -306,7 +306,8 @@ func (a *agent) describe() ci.Agent {
 		Slots: a.cfg.Slots, Executors: a.runtimes.offers(a.cfg.Executors),
 		Capabilities: append([]ci.Capability{
 			ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs,
-			ci.CapEnvironment, ci.CapStepServices, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions, ci.CapSites,
+			ci.CapEnvironment, ci.CapStepServices, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions,
+			ci.CapServiceMetrics, ci.CapSites,
 		}, a.registryCapabilities()...),
 	}
 	a.engines.declare(&described)

@@ -26,6 +26,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/install"
 	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/internal/registry"
+	"github.com/slipway-ci/slipway/coordinator/internal/servicemetrics"
 	"github.com/slipway-ci/slipway/coordinator/join"
 	"github.com/slipway-ci/slipway/coordinator/keys"
 	"github.com/slipway-ci/slipway/coordinator/login"
@@ -84,14 +85,16 @@ type coordinator struct {
 	images    *registry.Registry
 	api       *api.API
 	metricSet *metric.Set
-	metrics   *metrics.Metrics
-	loops     *reconcile.Monitor
-	join      *join.Service
-	refusals  auth.Refusals
-	keys      keys.Ring
-	rotator   *keys.Rotator
-	urls      atomic.Pointer[[]string] // of the members' APIs
-	started   chan struct{}            // closed when the state here is what was committed, not a part of it
+
+	serviceMetrics *servicemetrics.Exporter
+	metrics        *metrics.Metrics
+	loops          *reconcile.Monitor
+	join           *join.Service
+	refusals       auth.Refusals
+	keys           keys.Ring
+	rotator        *keys.Rotator
+	urls           atomic.Pointer[[]string] // of the members' APIs
+	started        chan struct{}            // closed when the state here is what was committed, not a part of it
 }
 
 // Run runs a coordinator until ctx ends.

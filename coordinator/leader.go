@@ -5,6 +5,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/hosting"
 	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/servicemetrics"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
@@ -19,6 +20,10 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("engine", c.engine.Run)
 	g.Add("scheduler", c.sched.Run)
 	g.Add("hosting", (&hosting.Leader{Store: c.store, Proposer: c.node, Now: c.node.Now, LostAfter: c.cfg.LostAfter, Log: c.cfg.Log}).Run)
+	g.Add("service metrics", c.serviceMetrics.Run)
+	g.Add("autoscaling", (&servicemetrics.Controller{
+		Source: c.store, Proposer: c.node, Orders: c.dispatch, Now: c.node.Now, Log: c.cfg.Log,
+	}).Run)
 	g.Add("buckets", c.createBuckets)
 	g.Add("stacks", c.reconcileStacks)
 	g.Add("agent capabilities", c.recordCapabilities)

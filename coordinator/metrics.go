@@ -5,6 +5,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/dispatch"
 	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/servicemetrics"
 	"github.com/slipway-ci/slipway/coordinator/metrics"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -16,6 +17,7 @@ import (
 func (c *coordinator) wireMetrics() {
 	c.metricSet = metric.New()
 	c.loops = reconcile.NewMonitor(c.metricSet, c.cfg.Log)
+	c.serviceMetrics = servicemetrics.NewExporter(c.metricSet, c.store, c.dispatch)
 	c.metrics = metrics.New(metrics.Config{
 		Set: c.metricSet, Source: c.store, Now: c.node.Now, Raft: c.raftNow, MissingKeys: c.vault.MissingKeys, StoreProblem: c.health.Problem,
 	})

@@ -119,6 +119,9 @@ var packages = map[string]row{
 	"coordinator/hosting":               {layer: deliveryLayer},
 	"coordinator/cloud":                 {layer: deliveryLayer, may: []string{"shared/logpath", "shared/objectstore"}},
 
+	"coordinator/internal/servicemetrics":        {layer: deliveryLayer, visible: "coordinator", may: []string{"proto/*"}},
+	"coordinator/internal/servicemetrics/decide": {layer: deliveryLayer, pure: true},
+
 	"coordinator/links":                   {layer: repositoriesLayer, visible: "coordinator"},
 	"coordinator/webhook":                 {layer: repositoriesLayer},
 	"coordinator/trigger":                 {layer: repositoriesLayer, visible: "coordinator", may: []string{"shared/cron", "shared/spec"}},

@@ -79,6 +79,8 @@ var anywhere = map[string]bool{
 	"/slipway.v1.ResultService/ListAnnotations":         true,
 	"/slipway.v1.NotificationService/ListNotifications": true,
 
+	"/slipway.v1.MetricsService/GetServiceMetrics": true,
+
 	"/slipway.v1.ConsoleService/ReadExec":  true,
 	"/slipway.v1.ConsoleService/WriteExec": true,
 

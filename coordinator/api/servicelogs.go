@@ -56,6 +56,7 @@ func (c consoleService) StreamServiceLogs(ctx context.Context, req *pb.StreamSer
 		return err
 	}
 	q := service.LogQuery{Instance: strings.ToLower(req.GetInstance()), Tail: defaultLogTail, Follow: req.GetFollow()}
+	q.Access = req.GetAccess()
 	if req.GetSince() != nil {
 		if req.GetSince().CheckValid() != nil {
 			return ci.FieldErrorf(ci.Invalid, "since", "since is not a valid time")
@@ -89,6 +90,9 @@ func (l *serviceLogs) newHosts(v *state.View, s *service.Service) (added []*logH
 	for _, h := range v.Hosts() {
 		agent, pool := v.Agent(h.Agent), v.Pool(v.Agent(h.Agent).Pool)
 		runs := slices.ContainsFunc(s.Instances, func(in service.Instance) bool { return in.Agent == h.Agent })
+		if l.query.Access && !slices.Contains(agent.Capabilities, ci.CapServiceMetrics) {
+			continue // it keeps no access log, and would answer with the instances' output
+		}
 		if l.hosts[h.Agent] == nil && (runs || env.HasPool(agent.Pool) && pool != nil && pool.Serves(s.Tenant) && !agent.Away()) {
 			l.hosts[h.Agent] = &logHost{agent: h.Agent, name: agent.Name, since: l.query.Since}
 			added = append(added, l.hosts[h.Agent])
@@ -154,6 +158,9 @@ func (l *serviceLogs) recent(ctx context.Context, v *state.View, s *service.Serv
 	}
 	if err := asking.Wait(); err != nil {
 		return err
+	}
+	if route := v.Route(s.Key); l.query.Access && route != nil && !route.AccessLog {
+		all.Warnings = append(all.Warnings, "the service does not record requests; set `access_log: true` in its file")
 	}
 	slices.Sort(all.Warnings)
 	switch {

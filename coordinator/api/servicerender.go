@@ -33,7 +33,8 @@ func renderService(v *state.View, s *service.Service) *pb.Service {
 		out.Current = renderDeployment(v, current)
 		out.Release, out.Image, out.Commit = out.GetCurrent().GetRelease(), out.GetCurrent().GetImage(), out.GetCurrent().GetCommit()
 		out.Replicas = int32(s.Replicas(current))
-		out.Scaled = int(out.GetReplicas()) != current.Config.Replicas
+		out.Scaled = s.Scale != nil && (*s.Scale != current.Config.Replicas || current.Config.Autoscale.On())
+		out.Autoscaling = renderAutoscaling(v, s)
 	}
 	out.Healthy = int32(v.HealthyInstances(s))
 	switch {
@@ -164,6 +165,7 @@ func renderDeployment(v *state.View, d *service.Deployment) *pb.Deployment {
 		Phase: string(d.Phase), Done: d.Phase.Terminal(), Reason: d.Reason, Verification: string(d.Verification),
 		Replicas: int32(d.Config.Replicas), Restores: int32(d.Restores), Note: d.Note, By: d.By.String(), StartedAt: timestamppb.New(d.StartedAt),
 	}
+	out.Canary = renderCanary(d)
 	if d.Phase.Terminal() {
 		out.FinishedAt = timestamppb.New(d.FinishedAt)
 	}

@@ -166,7 +166,7 @@ func (h hostingService) ScaleService(ctx context.Context, req *pb.ScaleServiceRe
 	if err := h.a.cfg.Pipelines.CheckOperation(ctx, s.Key, policy.OperationScale, h.a.cfg.Caller(ctx).owner()); err != nil {
 		return nil, err
 	}
-	if err := h.a.propose(ctx, "", op); err != nil {
+	if err := h.a.propose(ctx, "", scaleOrResume(v, s, req, op)); err != nil {
 		return nil, err
 	}
 	v = h.a.cfg.Store.View()

@@ -48,6 +48,7 @@ func deploymentWarnings(v *state.View, d *service.Deployment) *serviceWarnings {
 		w.volumes(v, d)
 		w.instances(v, s, d)
 		w.listener(v, d)
+		w.metrics(v, s, d)
 		for _, why := range v.LostClaims(d) {
 			w.add("host_displaced", "the service does not receive traffic for one of its public names: %s", why)
 		}

@@ -180,6 +180,8 @@ var methods = map[string]Permission{
 	"/slipway.v1.DashboardService/GetRunStats":      Read,
 	"/slipway.v1.DashboardService/ListQueue":        Read,
 
+	"/slipway.v1.MetricsService/GetServiceMetrics": Read,
+
 	"/slipway.v1.ConsoleService/StreamServiceLogs": Read,
 	"/slipway.v1.ConsoleService/StartExec":         Operate,
 	"/slipway.v1.ConsoleService/ReadExec":          Operate,

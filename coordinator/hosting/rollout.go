@@ -134,7 +134,7 @@ func (r *rollout) migrate() bool {
 }
 
 // canary runs the first instances beside all old ones, and reports whether they
-// have stayed healthy for long enough.
+// have stayed healthy for long enough and, with an error limit, have been judged.
 func (r *rollout) canary() bool {
 	update := r.target.Config.Update
 	want := min(update.Canary, r.service.Replicas(r.target))
@@ -149,7 +149,7 @@ func (r *rollout) canary() bool {
 	}
 	return !slices.ContainsFunc(r.own(running), func(in *service.Instance) bool {
 		return !isReady(in) || !r.due(in.HealthySince.Add(update.CanaryWait))
-	})
+	}) && !r.target.AwaitsVerdict()
 }
 
 // failure returns why the deployment has failed, or "".
@@ -168,7 +168,7 @@ func (r *rollout) failure() (culprit *service.Instance, reason string) {
 			return in, reason
 		}
 	}
-	return nil, ""
+	return r.rejected()
 }
 
 func (r *rollout) problem(in *service.Instance) string {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -31,11 +32,27 @@ type Autoscaling struct {
 // AutoscalingOf returns the processes that the current deployment of a service autoscales.
 func AutoscalingOf(v *View, s *service.Service) (all []Autoscaling) {
 	d := v.Deployment(s.Key, s.Current)
-	if d == nil || s.Removing {
+	if d == nil || s.Removing || s.Key.Sandbox != "" {
 		return nil
 	}
-	if c := &d.Config; c.Autoscale.On() {
-		all = append(all, Autoscaling{v: v, service: s, Rule: c.Autoscale, Resources: c.Resources, Replicas: s.Replicas(d), Pinned: s.Scale != nil})
+	for _, p := range autoscaled(d) {
+		all = append(all, Autoscaling{
+			v: v, service: s, Process: p.Process, Rule: p.Config.Autoscale, Resources: p.Config.Resources,
+			Replicas: s.Replicas(p), Pinned: s.ManuallyScaled(p),
+		})
+	}
+	return all
+}
+
+// autoscaled returns a deployment as each of its autoscaling processes sees it.
+func autoscaled(d *service.Deployment) (all []*service.Deployment) {
+	if d.Config.Autoscale.On() {
+		all = append(all, d)
+	}
+	for i := range d.Config.Processes {
+		if p := &d.Config.Processes[i]; p.Autoscale.On() {
+			all = append(all, d.For(p.Name))
+		}
 	}
 	return all
 }
@@ -72,11 +89,15 @@ func setScaling(s *service.Service, process string, scaling service.Scaling) {
 // carryReplicas makes a deployment that autoscales start from the replicas that run, also if it
 // turns autoscaling on or ends a manual scale. Its minimum may be too few for the load. s is a copy.
 func carryReplicas(v *View, s *service.Service, d *service.Deployment) {
-	current := v.Deployment(s.Key, s.Current)
-	if current != nil && d.Config.Autoscale.On() {
-		scaling := s.Autoscaled[""]
-		scaling.Replicas = s.Replicas(current)
-		setScaling(s, "", scaling)
+	current, before := v.Deployment(s.Key, s.Current), *s
+	if current == nil {
+		return
+	}
+	s.Autoscaled = nil // drops the processes that are gone
+	for _, p := range slices.Concat(autoscaled(current), autoscaled(d)) {
+		scaling := before.Autoscaled[p.Process]
+		scaling.Replicas = before.Replicas(current.For(p.Process))
+		setScaling(s, p.Process, scaling)
 	}
 }
 
@@ -125,7 +146,8 @@ func (o *AutoscaleService) apply(x *tx) error {
 	s, scaling := editService(old), old.Autoscaled[o.Process]
 	if o.Replicas != o.From {
 		scaling = service.Scaling{
-			Replicas: o.Replicas, From: o.From, Reason: ci.Cut(o.Reason, service.MaxMessage), At: x.stamp.Cluster, ChangedAt: x.stamp.Wall,
+			Replicas: o.Replicas, From: o.From, To: o.Replicas, Reason: ci.Cut(o.Reason, service.MaxMessage),
+			At: x.stamp.Cluster, ChangedAt: x.stamp.Wall,
 		}
 		name := o.Key.String()
 		if o.Process != "" {

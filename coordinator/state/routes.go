@@ -26,6 +26,7 @@ func (v *View) Route(k service.Key) *service.Route {
 		if i == 0 {
 			r.Protocol, r.Port, r.PublicPort, r.PeersFrom = c.Protocol, c.Port, c.PublicPort, c.PeersFrom
 		}
+		r.AccessLog = r.AccessLog || c.AccessLog
 		for _, entry := range c.Allow {
 			if caller := service.ParseCaller(entry); !v.Foreign(d, caller) {
 				caller.Tenant = ""

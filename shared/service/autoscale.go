@@ -1,6 +1,7 @@
 package service
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -27,13 +28,22 @@ func (a Autoscale) Clamp(n int) int { return min(max(n, a.Min), a.Max) }
 // Scaling is the autoscaler's state for one process of a service.
 type Scaling struct {
 	Replicas int
-	// From, Reason, At and ChangedAt describe the last change. They are zero before the first.
-	From      int            `json:",omitempty"`
+	// From, To, Reason, At and ChangedAt describe the last change. They are zero before the first.
+	From, To  int            `json:",omitempty"`
 	Reason    string         `json:",omitempty"`
 	At        ci.ClusterTime `json:",omitempty"`
 	ChangedAt time.Time      `json:",omitzero"`
 	// Obstacle says what keeps the autoscaler from following the load.
 	Obstacle string `json:",omitempty"`
+}
+
+// ManuallyScaled reports whether `service scale` overrides the replicas of d, which may be that of a process.
+func (s *Service) ManuallyScaled(d *Deployment) bool {
+	if d.Process == "" {
+		return s.Scale != nil
+	}
+	scale, ok := s.ProcessScale[d.Process]
+	return ok && scale.Configured == d.Config.Replicas
 }
 
 // Rate is a share of requests, in hundredths of a percent.
@@ -74,5 +84,6 @@ func (d *Deployment) AwaitsVerdict() bool {
 
 // NeedsMetrics reports whether the configuration depends on a host that collects metrics.
 func (c *Config) NeedsMetrics() bool {
-	return c.Autoscale.On() || c.AccessLog || c.Update.MaxErrorRate > 0
+	return c.Autoscale.On() || c.AccessLog || c.Update.MaxErrorRate > 0 ||
+		slices.ContainsFunc(c.Processes, func(p Process) bool { return p.Autoscale.On() })
 }

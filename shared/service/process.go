@@ -47,6 +47,8 @@ type Process struct {
 	Health      Health `json:",omitzero"`
 	StopFirst   bool   `json:",omitempty"`
 	MaxParallel int    `json:",omitempty"`
+	// Autoscale, if it is on, decides the replicas. Replicas is then its minimum.
+	Autoscale Autoscale `json:",omitzero"`
 
 	// These apply to an entry of `jobs`. A job without a Schedule starts only manually.
 	Schedule string        `json:",omitempty"`
@@ -80,7 +82,7 @@ func (c *Config) For(process string) Config {
 		return out
 	}
 	p := cmp.Or(c.Process(process), c.Job(process), &Process{Stop: c.Stop, Timeout: MaxJobTimeout})
-	out.Before, out.Volumes, out.Hosts, out.Autoscale, out.AccessLog = nil, nil, nil, Autoscale{}, false
+	out.Before, out.Volumes, out.Hosts, out.Autoscale, out.AccessLog = nil, nil, nil, p.Autoscale, false
 	out.HostPatterns, out.TLS = nil, nil
 	out.Port, out.Protocol, out.Public, out.PublicPort = 0, "", false, 0
 	out.Command, out.Args, out.Replicas, out.Health, out.Stop = p.Command, p.Args, p.Replicas, p.Health, p.Stop
@@ -137,10 +139,13 @@ func (d *Deployment) For(process string) *Deployment {
 	return &out
 }
 
-// processReplicas returns how many instances of a process should run, given the number in its file.
-func (s *Service) processReplicas(name string, configured int) int {
+// processReplicas returns how many instances of a process should run, given the number and the rule in its file.
+func (s *Service) processReplicas(name string, configured int, rule Autoscale) int {
 	if scale, ok := s.ProcessScale[name]; ok && scale.Configured == configured {
 		return scale.Replicas
+	}
+	if rule.On() {
+		return rule.Clamp(s.Autoscaled[name].Replicas)
 	}
 	return configured
 }
@@ -149,7 +154,7 @@ func (s *Service) processReplicas(name string, configured int) int {
 func (s *Service) ProcessResources(d *Deployment) (sum ci.Resources) {
 	for i := range d.Config.Processes {
 		p := &d.Config.Processes[i]
-		n, r := int64(s.processReplicas(p.Name, p.Replicas)), d.Config.resourcesOf(p)
+		n, r := int64(s.processReplicas(p.Name, p.Replicas, p.Autoscale)), d.Config.resourcesOf(p)
 		sum.MilliCPU, sum.Memory = sum.MilliCPU+n*r.MilliCPU, sum.Memory+n*r.Memory
 	}
 	return sum

@@ -97,7 +97,7 @@ func (s *Service) Replicas(d *Deployment) int {
 		return 0
 	}
 	if d.Process != "" {
-		return s.processReplicas(d.Process, d.Config.Replicas)
+		return s.processReplicas(d.Process, d.Config.Replicas, d.Config.Autoscale)
 	}
 	if s.Scale != nil && !(d.ResetsScale && d.Number == s.Target) {
 		return *s.Scale

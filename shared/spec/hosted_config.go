@@ -17,7 +17,7 @@ var (
 	deployKeys = keySet{
 		what: "deploy",
 		known: words(`workflow command before user env secrets registry_auth volumes resources shm replicas spread
-			health update stop port protocol public hosts tls public_port`),
+			autoscale access_log health update stop port protocol public hosts tls public_port`),
 		hints: map[string]string{
 			"image": imageHint, "environment": "did you mean env?", "healthcheck": "did you mean health?", "health_check": "did you mean health?",
 			"release_command": "did you mean before?", "instances": "did you mean replicas?", "expose": "did you mean port?",
@@ -29,7 +29,7 @@ var (
 	limitKeys  = keySet{what: "the resources of a service", known: words(`cpu memory`)}
 	beforeKeys = keySet{what: "before", known: words(`command timeout`)}
 	updateKeys = keySet{
-		what: "update", known: words(`order max_parallel canary canary_wait`),
+		what: "update", known: words(`order max_parallel canary canary_wait max_error_rate if_unknown`),
 		hints: map[string]string{"parallelism": "did you mean max_parallel?"},
 	}
 	stopKeys  = keySet{what: "stop", known: words(`drain signal grace`)}
@@ -77,6 +77,10 @@ func (r *serviceReader) config(m *mapping, d *draft) {
 			c.Shm = r.shm(v)
 		case "replicas":
 			c.Replicas, _ = r.integer(v, key, 0, service.MaxReplicas)
+		case "autoscale":
+			r.autoscale(v, &c.Autoscale)
+		case "access_log":
+			c.AccessLog, _ = r.boolean(v, key)
 		case "spread":
 			spread, _ := r.oneOf(v, key, string(service.SpreadZone), string(service.SpreadHost))
 			c.Spread = service.Spread(spread)
@@ -317,6 +321,7 @@ func (r *serviceReader) update(m *mapping, d *draft) {
 		u.Canary, _ = r.integer(v, "canary", 0, service.MaxReplicas)
 	}
 	r.wait(m, "canary_wait", 0, &u.CanaryWait)
+	r.errorLimit(m, u)
 }
 
 func (r *serviceReader) stop(m *mapping, s *service.Stop) {

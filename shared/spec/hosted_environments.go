@@ -250,7 +250,9 @@ func (r *serviceReader) settle(d *draft) service.Settings {
 		r.settleTLS(d)
 	}
 	r.settleHealth(d)
+	r.settleAutoscale(d)
 	r.settleUpdate(d)
+	r.settleTraffic(d)
 	return d.Settings
 }
 
@@ -312,6 +314,7 @@ func (r *serviceReader) settleUpdate(d *draft) {
 
 // acrossEnvironments refuses contradictions that no single environment shows.
 func (r *serviceReader) acrossEnvironments(m *mapping, base *draft, drafts []*draft) {
+	r.checkErrorLimits(base, drafts)
 	var sandbox *draft
 	hosts := map[string]string{}
 	canary, containers := base.has("update.canary"), len(drafts) == 0 && base.Config.Workflow == ""

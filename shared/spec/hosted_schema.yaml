@@ -72,6 +72,8 @@ definitions:
       resources: { description: CPU and memory of each instance, allOf: [{ $ref: "#/definitions/limits" }] }
       shm: { description: "Size of /dev/shm, as 256Mi; the default is 64Mi", type: [string, number] }
       replicas: { description: Number of instances; the default is 1, <<: *integer }
+      autoscale: { description: Let the load decide the number of instances, anyOf: [{ enum: [none, false] }, { $ref: "#/definitions/autoscale" }] }
+      access_log: { description: Record each HTTP request on the hosts, type: boolean }
       spread: { description: What replicas are distributed over, enum: [zone, host] }
       health: { description: "A path, tcp, image, none or a mapping", anyOf: [*text, { $ref: "#/definitions/health" }] }
       update: { description: How instances are replaced, allOf: [{ $ref: "#/definitions/update" }] }
@@ -167,6 +169,17 @@ definitions:
       max_parallel: { description: Instances replaced concurrently, <<: *integer }
       canary: { description: New instances that serve beside the old ones first, <<: *integer }
       canary_wait: { description: How long the canaries must stay healthy, <<: *duration }
+      max_error_rate: { description: "Roll back a canary with a higher share of errors, as 2%; or none", type: [string, boolean] }
+      if_unknown: { description: What happens when the canary has too little traffic or its metrics are missing, enum: [rollback, continue] }
+  autoscale:
+    title: autoscale
+    <<: *object
+    properties:
+      min: { description: Fewest instances; the default is 1, <<: *integer }
+      max: { description: Most instances, <<: *integer }
+      cpu: { description: "Target CPU use of an instance, as 70%; or none", type: [string, boolean] }
+      requests: { description: Target requests per second of an instance; or none, type: [integer, string, boolean] }
+      down_after: { description: How long the load must stay low before instances are removed; the default is 5m, <<: *duration }
   stop:
     title: stop
     <<: *object

@@ -169,6 +169,7 @@ func (s *settings) container(c *service.Config) {
 	if s.number("update.canary", c.Update.Canary); c.Update.Canary > 0 {
 		s.duration("update.canary_wait", c.Update.CanaryWait)
 	}
+	s.metrics(c)
 	s.duration("stop.drain", c.Stop.Drain)
 	s.text("stop.signal", c.Stop.Signal)
 	s.duration("stop.grace", c.Stop.Grace)

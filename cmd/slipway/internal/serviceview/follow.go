@@ -65,6 +65,9 @@ func Stage(d *pb.Deployment) string {
 			text += fmt.Sprintf(", %d old", d.GetOutdated())
 		}
 	}
+	if note := canaryNote(d); note != "" {
+		text += "; " + render.OneLine(note)
+	}
 	if reason, _, _ := strings.Cut(d.GetReason(), "\n"); reason != "" {
 		text += " (" + render.OneLine(strings.TrimSuffix(reason, "; last output:")) + ")"
 	}
@@ -119,6 +122,7 @@ func Result(env *cli.Env, res *pb.GetDeploymentResponse) error {
 		if d.GetPhase() != "succeeded" {
 			return nil
 		}
+		Fields(env.Out, "Canary", Canary(d))
 		at := ""
 		if res.GetUrl() != "" {
 			at = " at " + res.GetUrl()

@@ -67,6 +67,9 @@ func Deployments(env *cli.Env, deployments []*pb.Deployment, first func(*pb.Depl
 			kind += " to " + strconv.Itoa(int(d.GetRestores()))
 		}
 		detail, _, _ := strings.Cut(cmp.Or(d.GetReason(), d.GetNote()), "\n")
+		if note := canaryNote(d); note != "" && !strings.Contains(detail, d.GetCanary().GetReason()) {
+			detail = strings.TrimSuffix(note+"; "+detail, "; ")
+		}
 		rows = append(rows, []string{
 			first(d), kind, d.GetRelease(), d.GetPhase(), cmp.Or(d.GetVerification(), "-"), render.Ago(d.GetStartedAt(), time.Now()), d.GetBy(), detail,
 		})

@@ -23,6 +23,7 @@ type logsOptions struct {
 	instance, since    string
 	tail               int32
 	follow, timestamps bool
+	access             bool
 }
 
 func logsCommand(env *cli.Env) *cobra.Command {
@@ -51,6 +52,7 @@ command is included, and hosts keep the last 1,000 lines of a removed instance f
 			req := &pb.StreamServiceLogsRequest{
 				Environment: o.environment, Service: o.service, Sandbox: o.sandbox, Tenant: o.tenant, Instance: o.instance, Since: since, Follow: o.follow,
 			}
+			req.Access = o.access
 			if cmd.Flags().Changed("tail") {
 				req.Tail = &o.tail
 			}
@@ -63,6 +65,7 @@ command is included, and hosts keep the last 1,000 lines of a removed instance f
 	f.StringVar(&o.instance, "instance", "", "print only the instance with this `ID`, or end of an ID")
 	f.Int32Var(&o.tail, "tail", 0, "start with the last `N` lines, at most 10000 (default 200, or 10000 with --since)")
 	f.StringVar(&o.since, "since", "", "print only lines after `TIME`: a duration such as 15m, or an RFC 3339 time")
+	f.BoolVar(&o.access, "access", false, "print the HTTP requests of a service with access_log instead of its output")
 	f.BoolVar(&o.timestamps, "timestamps", false, "start each line with its time")
 	return cmd
 }

@@ -23,7 +23,8 @@ func scaleCommand(env *cli.Env) *cobra.Command {
 		Use:   "scale ENV REPLICAS",
 		Short: "Change the number of replicas",
 		Long: `Change the number of replicas. The new number lasts until a deployment changes the
-number in the service file. A REPLICAS of "default" returns to the file's number.`,
+number in the service file. A REPLICAS of "default" returns to the file's number.
+A number suspends autoscaling, and "default" resumes it.`,
 		Example: `  slipway service scale prod 6 --wait
   slipway service scale prod default`,
 		Args: cli.Exactly(2, "an environment and a number of replicas"),

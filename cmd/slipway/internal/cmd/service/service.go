@@ -17,6 +17,7 @@ func Command(env *cli.Env) *cobra.Command {
 		listCommand(env),
 		showCommand(env),
 		logsCommand(env),
+		metricsCommand(env),
 		execCommand(env),
 		historyCommand(env),
 		diffCommand(env),

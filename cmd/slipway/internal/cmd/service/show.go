@@ -48,7 +48,7 @@ func showCommand(env *cli.Env) *cobra.Command {
 	var config bool
 	cmd := &cobra.Command{
 		Use:   "show ENV",
-		Short: "Show a service's URL, release, instances and volumes",
+		Short: "Show a service's URL, release, instances, volumes and metrics",
 		Example: `  slipway service show beta
   slipway service show prod --service billing -o json`,
 		Args: oneEnvironment,
@@ -61,7 +61,12 @@ func showCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return env.Print(res.GetService(), res.GetService().GetName(), func() error { return printService(env, res.GetService(), config) })
+			return env.Print(res.GetService(), res.GetService().GetName(), func() error {
+				if err := printService(env, res.GetService(), config); err != nil {
+					return err
+				}
+				return t.showMetrics(cmd.Context(), env, res.GetService())
+			})
 		},
 	}
 	t.bind(cmd)
@@ -82,6 +87,8 @@ func printService(env *cli.Env, s *pb.Service, config bool) error {
 		"Service", fmt.Sprintf("%s in %s (tenant %s)", s.GetName(), serviceview.Place(s), s.GetTenant()), "State", s.GetState(), "URL", s.GetUrl(),
 		"Release", s.GetRelease(), "Image", s.GetImage(), "Commit", s.GetCommit(), "Replicas", replicas, "Deployed", deployed,
 		"Verified", s.GetCurrent().GetVerification(), "Source", s.GetSource())
+	serviceview.Fields(env.Out, "Canary", serviceview.Canary(cmp.Or(s.GetLatest(), s.GetCurrent())))
+	printAutoscaling(env, s)
 	switch d := s.GetLatest(); {
 	case d == nil:
 	case d.GetDone():
