@@ -34,7 +34,7 @@ func (s notificationService) ListNotifications(ctx context.Context, req *pb.List
 func (s notificationService) RetryNotification(ctx context.Context, req *pb.RetryNotificationRequest) (*pb.RetryNotificationResponse, error) {
 	v := s.api.cfg.Store.View()
 	n := v.Notification(req.GetId())
-	if n == nil || !s.api.cfg.Caller(ctx).knows(n.Tenant) {
+	if n == nil || n.Service != nil || !s.api.cfg.Caller(ctx).knows(n.Tenant) {
 		return nil, ci.FieldErrorf(ci.NotFound, "id", "there is no notification %q; `slipway notification ls RUN` lists them", req.GetId())
 	}
 	r, err := s.api.find(ctx, v, string(n.Run))

@@ -48,6 +48,9 @@ func (s *Sender) attempt(ctx context.Context, n *ci.Notification) *state.RecordN
 
 // deliver fills in op as far as it gets.
 func (s *Sender) deliver(ctx context.Context, n *ci.Notification, op *state.RecordNotification) (err error) {
+	if n.Service != nil {
+		return s.deliverService(ctx, n, op)
+	}
 	r := s.cfg.Store.View().Run(n.Run)
 	if r == nil {
 		if r, err = s.cfg.Archived(ctx, n.Tenant, n.Run); ci.KindOf(err) == ci.NotFound {
@@ -66,11 +69,19 @@ func (s *Sender) deliver(ctx context.Context, n *ci.Notification, op *state.Reco
 			return nil
 		}
 	}
+	if target.Kind == ci.NotifySlack {
+		return s.post(ctx, n, target, slackPayload(r, n, s.cfg.RunURL(r.ID)), op)
+	}
+	return s.post(ctx, n, target, webhookPayload(r, n, s.cfg.RunURL(r.ID)), op)
+}
+
+// post sends a message to a target, and notes the response in op.
+func (s *Sender) post(ctx context.Context, n *ci.Notification, target ci.NotifyTarget, message any, op *state.RecordNotification) error {
 	secret, err := s.cfg.Secret(ctx, n.Tenant, target.Secret, n.Trust)
 	if err != nil {
 		return err
 	}
-	req, err := request(ctx, r, n, bytes.TrimSpace(secret), s.cfg.RunURL(r.ID))
+	req, err := request(ctx, n, target, message, bytes.TrimSpace(secret))
 	if err != nil {
 		return ci.Errorf(ci.Invalid, "cannot use secret %s: %s", target.Secret, err.Error())
 	}
@@ -84,11 +95,10 @@ func (s *Sender) deliver(ctx context.Context, n *ci.Notification, op *state.Reco
 }
 
 // request builds the POST. Its errors never contain the secret.
-func request(ctx context.Context, r *ci.Run, n *ci.Notification, secret []byte, link string) (*http.Request, error) {
-	target := r.Workflow.Notify[n.Target]
-	address, message := target.Address, any(webhookPayload(r, n, link))
+func request(ctx context.Context, n *ci.Notification, target ci.NotifyTarget, message any, secret []byte) (*http.Request, error) {
+	address := target.Address
 	if target.Kind == ci.NotifySlack {
-		address, message = string(secret), slackPayload(r, n, link)
+		address = string(secret)
 	}
 	body, err := json.Marshal(message)
 	if err != nil {

@@ -78,16 +78,19 @@ func sign(key []byte, id, timestamp string, body []byte) (string, error) {
 // slackEscaper escapes the characters with which Slack text forms mentions and links.
 var slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
-// slackPayload puts the text that users control into a plain_text block, which has no markup.
 func slackPayload(r *ci.Run, n *ci.Notification, link string) any {
+	return slackMessage(headline(r, n), n.Message, link, "Run "+string(r.ID))
+}
+
+// slackMessage puts the text that users control into a plain_text block, which has no markup.
+func slackMessage(text, detail, link, label string) any {
 	type object = map[string]any
-	text := headline(r, n)
 	return object{
 		"text": slackEscaper.Replace(text), "mrkdwn": false, // shown in desktop and mobile notifications
 		"unfurl_links": false,
 		"blocks": []object{
-			{"type": "section", "text": object{"type": "plain_text", "text": strings.TrimSpace(text + "\n" + n.Message), "emoji": false}},
-			{"type": "context", "elements": []object{{"type": "mrkdwn", "text": fmt.Sprintf("<%s|Run %s>", slackEscaper.Replace(link), r.ID)}}},
+			{"type": "section", "text": object{"type": "plain_text", "text": strings.TrimSpace(text + "\n" + detail), "emoji": false}},
+			{"type": "context", "elements": []object{{"type": "mrkdwn", "text": fmt.Sprintf("<%s|%s>", slackEscaper.Replace(link), label)}}},
 		},
 	}
 }

@@ -1,5 +1,5 @@
-// Package notify delivers the webhooks and Slack messages of workflows. The state adds a
-// ci.Notification to its outbox in the log entry that changes a run. The leader sends it
+// Package notify delivers the webhooks and Slack messages of workflows and services. The state adds a
+// ci.Notification to its outbox in the log entry that causes it. The leader sends it
 // and then records the result, so a new leader may repeat a delivery but never loses one.
 package notify
 
@@ -40,6 +40,8 @@ type Config struct {
 	Secret func(ctx context.Context, tenant ci.TenantID, name string, trust ci.Trust) ([]byte, error)
 	// RunURL returns the address of a run's page.
 	RunURL func(ci.RunID) string
+	// ServiceURL returns the address of a service's page for an environment.
+	ServiceURL func(environment, service string) string
 	// AllowNetworks are the non-public networks that may receive notifications.
 	AllowNetworks []netip.Prefix
 }
@@ -132,14 +134,21 @@ func (t *term) startDue() time.Duration {
 	return wait
 }
 
-// lane identifies the notifications of one run for one target. They are sent in order.
+// lane identifies the notifications of one run or service for one target. They are sent in order.
 type lane struct {
-	tenant ci.TenantID
-	run    ci.RunID
-	target int
+	tenant  ci.TenantID
+	run     ci.RunID
+	target  int
+	service string
 }
 
-func laneOf(n *ci.Notification) lane { return lane{n.Tenant, n.Run, n.Target} }
+func laneOf(n *ci.Notification) lane {
+	l := lane{tenant: n.Tenant, run: n.Run, target: n.Target}
+	if n.Service != nil {
+		l.service = n.Service.Environment + "/" + n.Service.Service
+	}
+	return l
+}
 
 // plan returns the notifications to start now, and the time until the next one is due.
 func plan(pending []*ci.Notification, active map[lane]bool, now ci.ClusterTime) (start []*ci.Notification, wait time.Duration) {

@@ -2,8 +2,6 @@ package state
 
 import (
 	"cmp"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -153,7 +151,7 @@ func (v *View) pinSecrets(d *service.Deployment, trust ci.Trust) (pinned []servi
 		}
 		problems = append(problems, ci.SecretID{Kind: kinds[len(kinds)-1], Name: name}.String()+" is missing: add it with `slipway "+remedy+"`")
 	}
-	for _, name := range slices.Compact(slices.Sorted(maps.Values(d.Config.Secrets))) {
+	for _, name := range d.Config.SecretNames() {
 		pin(name, "secret set "+name+" --environment "+d.Key.Environment, ci.EnvironmentSecret(d.Key.Environment), ci.SecretValue)
 	}
 	for _, name := range d.Config.Registry {
@@ -168,6 +166,11 @@ func (v *View) pinSecrets(d *service.Deployment, trust ci.Trust) (pinned []servi
 // admitReplicas checks a number of replicas against the limits and the tenant's
 // quota. It refuses what could never run; QuotaWait decides when an instance may start.
 func (v *View) admitReplicas(d *service.Deployment, replicas int) error {
+	return admitService(v, v.Service(d.Key), d, replicas)
+}
+
+// admitService is admitReplicas with the processes scaled as in own, which may be nil.
+func admitService(v *View, own *service.Service, d *service.Deployment, replicas int) error {
 	switch {
 	case d.Config.Workflow != "":
 		return nil
@@ -176,7 +179,8 @@ func (v *View) admitReplicas(d *service.Deployment, replicas int) error {
 	case replicas > 1 && len(d.Config.Volumes) > 0:
 		return ci.FieldErrorf(ci.Invalid, "replicas", "service %s has a volume, so it can have only one replica", d.Key.Service)
 	}
-	cpu, memory := int64(replicas)*d.Config.Resources.MilliCPU, int64(replicas)*d.Config.Resources.Memory
+	need := fullNeed(own, d, replicas)
+	cpu, memory := need.MilliCPU, need.Memory
 	sandboxes := 0
 	for _, s := range v.ServicesOf(d.Tenant) {
 		if s.Key == d.Key || s.Removing {
@@ -192,7 +196,7 @@ func (v *View) admitReplicas(d *service.Deployment, replicas int) error {
 	switch quota := v.Tenant(d.Tenant).Quota; {
 	case d.Key.Sandbox != "" && sandboxes >= MaxSandboxes:
 		return ci.Errorf(ci.Exhausted, "tenant %s has reached the limit of %d sandboxes", d.Tenant, MaxSandboxes)
-	case replicas == 0:
+	case replicas == 0 && need == ci.Resources{}:
 	case quota.MilliCPU > 0 && cpu > quota.MilliCPU:
 		return ci.FieldErrorf(ci.Invalid, "replicas", "the services of tenant %s would need %g CPUs, and its quota is %g; %s",
 			d.Tenant, float64(cpu)/1000, float64(quota.MilliCPU)/1000, remedy)

@@ -29,6 +29,7 @@ func (x *tx) doubtHosting() {
 		s.Restore = &service.Restore{Last: s.Last}
 		x.putService(s)
 	}
+	x.doubtJobs()
 	for _, old := range rowsOf(x.t.hosts) {
 		h := *old
 		h.AwaitedUntil = x.stamp.Cluster.Add(awaitHosts)
@@ -106,7 +107,7 @@ func (v *View) unlistedIsNews(a *ci.Agent, s *service.Service, r service.Instanc
 	if s.Restore == nil || s.Removing || now.Running == (service.Running{}) || len(s.Instances)+len(s.Newer()) >= maxAdopted {
 		return false
 	}
-	valid := checkID("instance", string(r.ID)) == nil && len(r.Running.Release)+len(r.Running.Commit)+len(r.Running.Protocol) <= maxName
+	valid := checkID("instance", string(r.ID)) == nil && len(r.Running.Release)+len(r.Running.Commit)+len(r.Running.Protocol)+len(r.Running.Process) <= maxName
 	if !valid || !v.Environment(s.Key.Environment).HasPool(a.Pool) || !v.Pool(a.Pool).Serves(s.Tenant) {
 		return false
 	}
@@ -125,7 +126,7 @@ func (x *tx) reportUnlisted(a *ci.Agent, s *service.Service, r service.InstanceR
 	}
 	if d := x.view().savedDeployment(s, r.Running); d != nil && !listed {
 		in := service.Instance{
-			ID: r.ID, Deployment: d.Number, Agent: a.ID, Resources: d.Config.Resources,
+			ID: r.ID, Deployment: d.Number, Agent: a.ID, Process: r.Running.Process, Resources: d.For(r.Running.Process).Config.Resources,
 			Want: service.WantRun, WantSince: x.stamp.Cluster, Status: r.Status, Epoch: r.Epoch, CreatedAt: x.stamp.Wall,
 		}
 		if now.Healthy {
@@ -150,14 +151,14 @@ func (x *tx) reportUnlisted(a *ci.Agent, s *service.Service, r service.InstanceR
 func (v *View) supersedesNewer(s *service.Service) bool {
 	return s.Removing || slices.ContainsFunc(s.Instances, func(in service.Instance) bool {
 		return in.Epoch == v.Cluster().Epoch && !in.Task && in.Want == service.WantRun &&
-			(v.Deployment(s.Key, in.Deployment).Config.Exclusive() || in.Deployment == s.Current && in.Serves())
+			(v.Deployment(s.Key, in.Deployment).For(in.Process).Config.Exclusive() || in.Deployment == s.Current && in.Serves())
 	})
 }
 
 // NewerBackends returns the healthy instances in a service's Restore.Newer.
 func (v *View) NewerBackends(s *service.Service) (list []service.Backend) {
 	for _, n := range s.Newer() {
-		if a := v.Agent(n.Agent); n.Healthy && a != nil && a.State != ci.AgentGone {
+		if a := v.Agent(n.Agent); n.Healthy && n.Running.Process == "" && a != nil && a.State != ci.AgentGone {
 			list = append(list, service.Backend{Instance: n.ID, Agent: n.Agent, Port: n.Running.Port, Protocol: n.Running.Protocol, Suspect: a.Away()})
 		}
 	}

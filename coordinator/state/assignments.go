@@ -33,13 +33,14 @@ func (v *View) Entry(a *ci.Agent, k service.Key, routed bool) service.Entry {
 }
 
 func (v *View) assignment(agent *ci.Agent, d *service.Deployment, in *service.Instance) service.Assignment {
-	r := v.Release(d.Release)
+	r, d := v.Release(d.Release), d.For(in.Process)
 	a := service.Assignment{
 		ID: in.ID, Key: d.Key, Tenant: d.Tenant, Deployment: d.Number, Release: r.Name(), Commit: r.Source.SHA,
 		Epoch: in.Epoch, Want: in.Want, Task: in.Task, Image: cmp.Or(r.Digest, r.Image), Config: d.Config,
 		Env: v.DeploymentEnv(d), Credentials: len(d.Secrets) > 0, Restricted: true,
 	}
 	a.Env["SLIPWAY_INSTANCE"] = string(in.ID)
+	describeProcess(v, &a, r, in)
 	switch in.Status.State {
 	case service.StatePending, service.StatePulling, service.StatePrepared:
 	default:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -117,6 +118,7 @@ func (x *tx) endDeployment(s *service.Service, phase service.Phase, reason strin
 		if s.Restore != nil && d.Number > s.Restore.Last {
 			s.Restore = nil
 		}
+		s.ProcessScale = keptProcessScale(s, &d)
 		if d.ResetsScale {
 			s.Scale = nil
 		}
@@ -127,6 +129,9 @@ func (x *tx) endDeployment(s *service.Service, phase service.Phase, reason strin
 		d.Verification = ""
 	}
 	x.t.deployments.put(deploymentKey{d.Key, d.Number}, &d)
+	if phase == service.PhaseFailed {
+		x.notifyService(d.Key, ci.NotifyDeploymentFailed, strconv.Itoa(d.Number), d.Reason)
+	}
 	entry := x.deploymentEntry(&d, string(phase))
 	entry.Reason = d.Reason
 	entry.Action = map[service.Phase]string{

@@ -3,7 +3,6 @@ package state
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -120,11 +119,12 @@ func (v *View) usedSecrets(k service.Key) []string {
 	s := v.Service(k)
 	if s != nil {
 		for _, d := range v.activeDeployments(s) {
-			names = slices.AppendSeq(names, maps.Values(d.Config.Secrets))
+			names = append(names, d.Config.SecretNames()...)
 		}
 	}
 	if rules := pipeline.Rules; rules != nil {
-		names = slices.AppendSeq(names, maps.Values(rules.File.For(k.Environment).Config.Secrets))
+		settings := rules.File.For(k.Environment)
+		names = append(names, settings.Config.SecretNames()...)
 	}
 	return names
 }
@@ -210,7 +210,7 @@ func (v *View) CheckRestart(s *service.Service) error {
 		return nil
 	}
 	own := v.GuardOf(s.Tenant, s.Key)
-	for _, name := range slices.Sorted(maps.Values(current.Config.Secrets)) {
+	for _, name := range current.Config.SecretNames() {
 		secret := v.Secret(ci.SecretID{Tenant: s.Tenant, Kind: ci.EnvironmentSecret(s.Key.Environment), Name: name})
 		if secret == nil || slices.Contains(current.Secrets, service.PinnedSecret{ID: secret.ID, Version: secret.Version}) {
 			continue

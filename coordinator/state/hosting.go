@@ -24,6 +24,7 @@ type hostingTables struct {
 	releases      *table[string, *service.Release]
 	services      *table[service.Key, *service.Service]
 	deployments   *table[deploymentKey, *service.Deployment]
+	jobs          *table[string, *service.Job]
 	volumes       *table[string, *service.Volume]
 	buckets       *table[string, *service.Bucket]
 	domains       *table[string, *ReservedDomain] // settings: a restore takes the snapshot's

@@ -15,6 +15,7 @@ func (t *tables) keepHosting(from *tables) {
 	replaceRows(t.releases, from.releases)
 	replaceRows(t.services, from.services)
 	replaceRows(t.deployments, from.deployments)
+	replaceRows(t.jobs, from.jobs)
 	replaceRows(t.volumes, from.volumes)
 	replaceRows(t.buckets, from.buckets)
 	replaceRows(t.stacks, from.stacks)

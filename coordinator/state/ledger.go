@@ -17,7 +17,7 @@ func (v *View) CommittedOf(tenant ci.TenantID) ci.Quota {
 	used := v.UsageOf(tenant)
 	for _, s := range v.ServicesOf(tenant) {
 		if !s.Removing {
-			missing := v.wanted(s).Sub(sumInstances(s, (*service.Instance).Holds))
+			missing := v.wanted(s).Sub(sumInstances(s, func(in *service.Instance) bool { return in.Holds() && !in.IsJob() }))
 			used.MilliCPU += max(missing.MilliCPU, 0)
 			used.Memory += max(missing.Memory, 0)
 		}
@@ -29,7 +29,8 @@ func (v *View) CommittedOf(tenant ci.TenantID) ci.Quota {
 func (v *View) wanted(s *service.Service) (most ci.Resources) {
 	for _, d := range v.activeDeployments(s) {
 		n, r := int64(s.Replicas(d)), d.Config.Resources
-		most.MilliCPU, most.Memory = max(most.MilliCPU, n*r.MilliCPU), max(most.Memory, n*r.Memory)
+		others := s.ProcessResources(d)
+		most.MilliCPU, most.Memory = max(most.MilliCPU, n*r.MilliCPU+others.MilliCPU), max(most.Memory, n*r.Memory+others.Memory)
 	}
 	return most
 }
@@ -44,7 +45,7 @@ func sumInstances(s *service.Service, match func(*service.Instance) bool) (sum c
 }
 
 // QuotaWait returns why the tenant's quota does not let a deployment run n instances now, or "".
-// A `before` task counts as one instance.
+// A `before` task counts as one instance. For a process, d is the result of Deployment.For.
 //
 // The instances that the deployment replaces are not counted against it, or a service that fills
 // its quota could never be updated. For the same reason a service may always replace what it
@@ -56,10 +57,11 @@ func (v *View) QuotaWait(d *service.Deployment, n int) string {
 	}
 	count := int64(min(n, max(s.Replicas(d), 1)))
 	cpu, memory := count*d.Config.Resources.MilliCPU, count*d.Config.Resources.Memory
-	used, own := v.UsageOf(d.Tenant), sumInstances(s, (*service.Instance).Holds)
+	same := func(in *service.Instance) bool { return in.Process == d.Process }
+	used, own := v.UsageOf(d.Tenant), sumInstances(s, func(in *service.Instance) bool { return same(in) && in.Holds() })
 	otherCPU, otherMemory := used.MilliCPU-own.MilliCPU, used.Memory-own.Memory
 	// An instance that has just stopped passes its share on to its replacement.
-	has := sumInstances(s, func(in *service.Instance) bool { return in.Want != service.WantPrepare })
+	has := sumInstances(s, func(in *service.Instance) bool { return same(in) && in.Want != service.WantPrepare })
 	const remedy = "an administrator can raise it with `slipway tenant quota`"
 	switch quota := tenant.Quota; {
 	case quota.MilliCPU > 0 && cpu > has.MilliCPU && otherCPU+cpu > quota.MilliCPU:
@@ -77,13 +79,16 @@ func (v *View) QuotaWait(d *service.Deployment, n int) string {
 // instances, and is not stored yet.
 func (x *tx) checkQuota(s *service.Service, started *service.Instance) error {
 	v := x.view()
-	d := v.Deployment(s.Key, started.Deployment)
+	d := v.Deployment(s.Key, started.Deployment).For(started.Process)
 	if v.Level() < tenancyLevel || d == nil || started.Want != service.WantRun {
 		return nil
 	}
+	if started.IsJob() {
+		return JobsOf(v).checkQuota(s)
+	}
 	n := 0
 	for _, in := range s.Instances {
-		if in.Deployment == d.Number && in.Want == service.WantRun && in.Task == started.Task {
+		if in.Deployment == d.Number && in.Want == service.WantRun && in.Task == started.Task && in.Process == started.Process {
 			n++
 		}
 	}

@@ -169,12 +169,12 @@ func (v *View) boundTenant(d *service.Deployment, name string) ci.TenantID {
 // Foreign reports whether a deployment's peer or caller has a name that now belongs to
 // another tenant than the deployment means. Routes leave such names out.
 func (v *View) Foreign(d *service.Deployment, p service.Peer) bool {
-	switch owner := v.ServiceOwner(p.Name); {
+	switch owner := v.ServiceOwner(p.Target()); {
 	case p.URL != "" || owner == "":
 		return false
 	case p.Tenant != "":
 		return owner != p.Tenant
 	default:
-		return owner != d.Tenant && owner != v.boundTenant(d, p.Name)
+		return owner != d.Tenant && owner != v.boundTenant(d, p.Target())
 	}
 }

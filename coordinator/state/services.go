@@ -96,6 +96,7 @@ func (x *tx) deleteService(s *service.Service) {
 			x.deleteVolume(volume)
 		}
 	}
+	x.deleteJobs(s.Key)
 	x.t.services.delete(s.Key)
 	x.serviceChanged(s, nil)
 }
@@ -156,7 +157,8 @@ type ReconcileService struct {
 	Reason  string        `json:",omitempty"`
 	Waiting string        `json:",omitempty"`
 	// Delete completes the removal of the service.
-	Delete bool `json:",omitempty"`
+	Delete bool        `json:",omitempty"`
+	Jobs   []JobUpdate `json:",omitempty" level:"4"`
 }
 
 // Name returns "service.reconcile".
@@ -188,6 +190,7 @@ func (o *ReconcileService) apply(x *tx) error {
 		volume.CreatedAt = x.stamp.Wall
 		x.t.volumes.put(volume.ID, &volume)
 	}
+	x.updateJobs(s, o.Jobs)
 	if o.Phase.Terminal() {
 		x.endDeployment(s, o.Phase, o.Reason)
 	} else if o.Phase != "" {

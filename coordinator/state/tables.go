@@ -228,6 +228,7 @@ var registry = []registeredTable{
 	dayTable,
 	buildTable,
 	sandboxTable,
+	jobTable,
 	certificateTable,
 	acmeTable,
 	orderTable,
