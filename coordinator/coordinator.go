@@ -322,6 +322,7 @@ func (c *coordinator) wire() {
 	c.releaser = &secrets.Releaser{Vault: c.vault, Issuer: issuer}
 	c.submit = submit.New(submit.Config{Store: c.store, Proposer: c.node, First: c.next, Now: c.node.Now, Uploads: c.bucket, Root: c.root, Seal: c.vault.Seal})
 	c.results = results.New(c.bucket, c.root)
+	c.wireCertificates()
 	c.wireMetrics()
 	c.wireImages(guard)
 	c.wireRepos(reader)
@@ -332,7 +333,7 @@ func (c *coordinator) wire() {
 		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
 		NewKeys: c.rotator.Begin, BucketProblem: c.health.Problem, AgentSTSProblem: c.agentSTSProblem(), SnapshotSaved: c.metrics.SnapshotSaved,
 		Results: c.results, Audit: c.archive.Archive, Pipelines: c.pipelines, Images: c.images, Signer: issuer,
-		Vault: c.vault, Templates: c.cloudFormation(),
+		PlainHTTP: c.scheme == "http", Vault: c.vault, Templates: c.cloudFormation(),
 		Public: map[string]http.Handler{
 			api.SchemaPattern:              api.SchemaHandler(),
 			"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer,

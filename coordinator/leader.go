@@ -26,6 +26,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	}).Run)
 	g.Add("buckets", c.createBuckets)
 	g.Add("stacks", c.reconcileStacks)
+	g.Add("certificates", c.orderCertificates)
 	g.Add("agent capabilities", c.recordCapabilities)
 	g.Add("liveness", c.dispatch.Liveness)
 	g.Add("events", c.events.Run)

@@ -7,6 +7,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/agent"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/artifact"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/audit"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/certificate"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/cluster"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/contexts"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/deploy"
@@ -84,6 +85,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		trace.Command(env),
 	)
 	addGroup(root, "hosting", "Host services:",
+		certificate.Command(env),
 		deploy.Command(env),
 		environment.Command(env),
 		image.Command(env),
@@ -113,6 +115,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		user.Command(env),
 	)
 	addGroup(root, "fleet", "Operate the fleet:",
+		certificate.ACMECommand(env),
 		agents,
 		clusters,
 		events.Command(env),

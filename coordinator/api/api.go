@@ -177,6 +177,8 @@ type Config struct {
 	Templates Templates
 	// Signer signs provenance statements. Optional.
 	Signer Signer
+	// PlainHTTP says that the API's listener has no TLS.
+	PlainHTTP bool
 	// Web serves the web UI at every path that the API does not use. Optional.
 	Web http.Handler
 }

@@ -64,6 +64,8 @@ var anywhere = map[string]bool{
 
 	"/slipway.v1.ImageService/ListImages": true,
 
+	"/slipway.v1.CertificateService/ListCertificates": true,
+
 	"/slipway.v1.ForgeService/ListForges":    true,
 	"/slipway.v1.RepoService/ListRepos":      true,
 	"/slipway.v1.RepoService/ListDeliveries": true,

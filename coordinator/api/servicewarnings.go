@@ -48,6 +48,7 @@ func deploymentWarnings(v *state.View, d *service.Deployment) *serviceWarnings {
 		w.volumes(v, d)
 		w.instances(v, s, d)
 		w.listener(v, d)
+		w.https(v, d)
 		w.metrics(v, s, d)
 		for _, why := range v.LostClaims(d) {
 			w.add("host_displaced", "the service does not receive traffic for one of its public names: %s", why)
@@ -188,18 +189,10 @@ func (w *serviceWarnings) listener(v *state.View, d *service.Deployment) {
 	if env == nil || env.Certificate == nil || !c.Public {
 		return
 	}
-	for _, host := range append([]string{env.HostName(d.Key)}, c.Hosts...) {
-		if !certificateCovers(env.Certificate, host) {
+	for _, entry := range append([]string{env.HostName(d.Key)}, c.AllHosts()...) {
+		if host, _ := service.SplitHost(entry); !service.Covers(env.Certificate.Names, host) && !hasOwnCertificate(v, d, host) {
 			w.add("certificate_mismatch", "the certificate of environment %s does not cover %s, so HTTPS clients will refuse it; "+
 				"an administrator can replace it with `slipway env set %[1]s --tls-cert`", env.Name, host)
 		}
 	}
-}
-
-// certificateCovers reports whether a certificate has a host's name, or a wildcard for its first label.
-func certificateCovers(c *service.Certificate, host string) bool {
-	_, parent, _ := strings.Cut(host, ".")
-	return slices.ContainsFunc(c.Names, func(name string) bool {
-		return strings.EqualFold(name, host) || strings.EqualFold(name, "*."+parent)
-	})
 }

@@ -65,6 +65,14 @@ var crossings = map[string]crossing{
 	"ApprovalService/ApproveStep": {`{"run":"RUN","step":"build"}`, notFound},
 	"ApprovalService/RejectStep":  {`{"run":"RUN","step":"build"}`, notFound},
 
+	"CertificateService/ListCertificates":  {`{"tenant":"shop"}`, notFound},
+	"CertificateService/RetryCertificate":  {`{"tenant":"shop"}`, notFound},
+	"CertificateService/UploadCertificate": {`{"tenant":"shop"}`, notFound},
+	"CertificateService/RemoveCertificate": {`{"tenant":"shop"}`, notFound},
+	"CertificateService/GetAcme":           {`{}`, governs},
+	"CertificateService/SetAcme":           {`{}`, governs},
+	"CertificateService/RemoveAcme":        {`{}`, governs},
+
 	"SecretService/SetSecret":        {`{"tenant":"shop","name":"a","value":"dmFsdWU="}`, notFound},
 	"SecretService/ListSecrets":      {`{"tenant":"shop"}`, notFound},
 	"SecretService/RemoveSecret":     {`{"tenant":"shop","name":"a"}`, notFound},

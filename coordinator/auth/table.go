@@ -122,6 +122,14 @@ var methods = map[string]Permission{
 	"/slipway.v1.NotificationService/ListNotifications": Read,
 	"/slipway.v1.NotificationService/RetryNotification": Operate,
 
+	"/slipway.v1.CertificateService/ListCertificates":  Read,
+	"/slipway.v1.CertificateService/RetryCertificate":  Operate,
+	"/slipway.v1.CertificateService/UploadCertificate": Manage,
+	"/slipway.v1.CertificateService/RemoveCertificate": Manage,
+	"/slipway.v1.CertificateService/GetAcme":           Govern,
+	"/slipway.v1.CertificateService/SetAcme":           Govern,
+	"/slipway.v1.CertificateService/RemoveAcme":        Govern,
+
 	"/slipway.v1.SecretService/SetSecret":        Manage,
 	"/slipway.v1.SecretService/ListSecrets":      Read,
 	"/slipway.v1.SecretService/RemoveSecret":     Manage,

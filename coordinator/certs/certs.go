@@ -38,6 +38,8 @@ type Node struct {
 	cfg    Config
 	source *pki.Source
 	api    atomic.Pointer[tls.Certificate] // issued by the cluster CA
+
+	preferred preferred
 }
 
 // Open returns the node's certificates, and issues them if necessary.
@@ -136,7 +138,5 @@ func (n *Node) Secure(ln net.Listener) (_ net.Listener, scheme string, _ error) 
 		return nil, "", ci.FieldErrorf(ci.Invalid, "listen",
 			"cannot serve the API on %s without TLS: plain HTTP is only for loopback addresses; set tls.cert_file and tls.key_file", ln.Addr())
 	}
-	return tls.NewListener(ln, &tls.Config{
-		MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"}, GetCertificate: get,
-	}), "https", nil
+	return tls.NewListener(ln, n.serverConfig(get)), "https", nil
 }

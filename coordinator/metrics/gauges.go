@@ -33,6 +33,7 @@ func (m *Metrics) read(report metric.Report) {
 	m.forges(v, t)
 	hosting(v, t)
 	pipelines(v, t)
+	certificateGauges(v, t)
 	t.report(report)
 	m.readMember(report)
 	r := m.cfg.Raft()

@@ -177,7 +177,8 @@ func (h HTTPS) Wanted(tenant ci.TenantID, now time.Time) (ids []CertificateID) {
 	}
 	seen := map[CertificateID]bool{}
 	for _, s := range h.v.ServicesOf(tenant) {
-		active := h.v.activeDeployments(s)
+		// Until a host has pulled the image, the hosts may not know the deployment's names, and it may never start.
+		active := slices.DeleteFunc(h.v.activeDeployments(s), func(d *service.Deployment) bool { return d.Phase == service.PhasePulling })
 		if s.Removing || !slices.ContainsFunc(active, func(d *service.Deployment) bool { return d.Config.TLS != nil }) {
 			continue
 		}

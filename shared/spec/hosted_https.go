@@ -93,7 +93,7 @@ func (r *serviceReader) settleTLS(d *draft) {
 	switch {
 	case c.TLS == nil || d.invalid["tls"]:
 	case !c.Public && d.own("tls"):
-		r.errorf(d.set["tls"].node, codeValue, "the proxy terminates TLS only for public HTTP traffic", "tls needs a public HTTP service with a port")
+		r.errorf(d.set["tls"].node, codeValue, "the proxy terminates TLS only for public traffic", "tls needs a public HTTP service with a port")
 	case !c.Public:
 		c.TLS = nil
 	case d.Sandbox != nil && !d.own("tls"):

@@ -55,7 +55,7 @@ var memberReads = strings.Fields(`
 	RunService/ListArtifacts RunService/ListRuns RunService/ReadLog RunService/WatchRun SandboxService/ListSandboxes
 	ResourceService/ListResources ResourceService/ListResourceTypes
 	SecretService/ListSecrets TenantService/GetQuota WorkflowService/GetRunWorkflow
-	ImageService/ListImages ImageService/GetProvenance`)
+	CertificateService/ListCertificates ImageService/ListImages ImageService/GetProvenance`)
 
 // memberMoves are what the member does. A name begins with the move's method, if it has one.
 var memberMoves = map[string]func(*model){
@@ -167,7 +167,7 @@ func init() {
 		PromotionService/UnblockRelease RunService/CancelRun RunService/CancelStep RunService/CreateUpload RunService/SkipStep
 		SandboxService/RemoveSandbox SessionService/ApproveLogin SessionService/GetCurrentUser SessionService/ListSignInOptions
 		SessionService/RedeemLogin TenantService/CreateOwnTenant TenantService/GetTenantTemplate
-		WorkflowService/InspectWorkflow WorkflowService/ListRepoWorkflows`) {
+		CertificateService/RetryCertificate WorkflowService/InspectWorkflow WorkflowService/ListRepoWorkflows`) {
 		memberMoves[method] = func(m *model) { m.call(method, nil) }
 	}
 }
