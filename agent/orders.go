@@ -7,6 +7,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/internal/telemetry"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
 // orders is session.Orders: what people ask of the agent itself.
@@ -30,6 +31,8 @@ func (o orders) Do(ctx context.Context, order session.Order) (session.Answer, er
 		return o.console(ctx, order)
 	case telemetry.Order:
 		return o.serviceMetrics(order)
+	case logpath.ServiceLogOrder:
+		return o.stepServiceLog(ctx, order)
 	case "stop":
 		return o.stop(order)
 	case "upgrade":

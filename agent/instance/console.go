@@ -71,6 +71,8 @@ func (m *Manager) Console(ctx context.Context, req *service.ConsoleRequest) (*se
 		return c.accessLog(req)
 	case req.Logs != nil:
 		return c.logs(ctx, req)
+	case req.Forward != nil:
+		return &service.ConsoleResponse{}, c.forward(ctx, req)
 	case req.Exec != nil:
 		return &service.ConsoleResponse{}, c.exec(ctx, req)
 	}

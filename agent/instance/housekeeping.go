@@ -52,11 +52,15 @@ func (m *Manager) inventory(ctx context.Context) error {
 // housekeep deletes the volumes that it is told to, unused networks and expired logs.
 func (m *Manager) housekeep(ctx context.Context) error {
 	var problem lastError
+	var expired time.Time
 	for resynced := time.Now(); ; {
 		var err error
 		if time.Since(resynced) >= resyncInterval {
 			resynced = time.Now()
-			m.store.expireLogs(resynced)
+			if resynced.Sub(expired) >= logExpiryInterval {
+				expired = resynced
+				m.store.logs().expire(expired, hostLogBytes)
+			}
 			if m.router.wanted() {
 				err = m.inventory(ctx)
 			}

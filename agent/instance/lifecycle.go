@@ -394,11 +394,6 @@ func (w *worker) discard(ctx context.Context) error {
 			return err
 		}
 	}
-	if lines, _ := w.tail(ctx, keptLines, keptBytes, time.Time{}); len(lines) > 0 {
-		rec := w.snapshot()
-		if err := w.m.store.saveLog(&rec.Assignment, lines); err != nil {
-			w.log.Warn("cannot save the output of a stopped instance", "error", err)
-		}
-	}
+	w.saveLog(ctx)
 	return w.m.engine.removeContainer(ctx, containerName(w.id), !hasData) // the original stays as a backup
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
 const (
-	// What is kept of a removed container's output.
-	keptLines, keptBytes = 1000, 256 << 10
+	// keptLines is how much of a removed container's output is saved, unless reading it exceeds saveTimeout.
+	keptLines, keptLinesInHaste = 100_000, 1000
+	saveTimeout                 = 10 * time.Second
 	// What a status message quotes after an exit.
 	quotedLines, quotedLineBytes = 8, 220
 	// maxRawLine bounds a line before masking. It exceeds service.MaxLogLine by more than
@@ -85,7 +85,8 @@ func (w *worker) readLog(ctx context.Context, opts container.LogsOptions, after 
 				return nil
 			}
 			return emit(service.LogLine{
-				At: at, Instance: w.id, Release: a.Release, Task: a.Task, Stderr: stderr, Text: truncate(text, service.MaxLogLine),
+				At: at, Instance: w.id, Release: a.Release, Process: a.Process, Task: a.Task, Stderr: stderr,
+				Text: truncate(text, service.MaxLogLine),
 			})
 		}}
 	}
@@ -114,9 +115,26 @@ func (w *worker) tail(ctx context.Context, count, size int, after time.Time) (li
 	return service.LastLines(lines, count, size), err
 }
 
+// saveLog keeps the output of a container that is about to be removed.
+func (w *worker) saveLog(ctx context.Context) {
+	rec := w.snapshot()
+	var err error
+	for _, lines := range []int{keptLines, keptLinesInHaste} {
+		err = within(ctx, saveTimeout, func(ctx context.Context) error {
+			return w.m.store.logs().save(&rec.Assignment, func(emit func(service.LogLine) error) error {
+				return w.readLog(ctx, container.LogsOptions{Tail: strconv.Itoa(lines)}, time.Time{}, emit)
+			})
+		})
+		if err == nil || errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err) || errors.Is(err, errUnmasked) {
+			return
+		}
+	}
+	w.log.Warn("cannot save the output of a stopped instance", "error", err)
+}
+
 // describeExit appends the container's last lines to the cause of its exit.
 func (w *worker) describeExit(ctx context.Context, cause string) string {
-	lines, _ := w.tail(ctx, quotedLines, keptBytes, time.Time{})
+	lines, _ := w.tail(ctx, quotedLines, service.MaxLogBytes, time.Time{})
 	if len(lines) == 0 {
 		return cause
 	}
@@ -138,47 +156,6 @@ func (m *Manager) matching(req *service.ConsoleRequest, suffix string) (found []
 	return found
 }
 
-// logs returns the recent lines of a service and, for a follower, opens its session.
-func (c *console) logs(ctx context.Context, req *service.ConsoleRequest) (*service.ConsoleResponse, error) {
-	q, res := req.Logs, &service.ConsoleResponse{}
-	// At least one line is read from each instance, to learn where to follow from.
-	count := max(q.Tail, 1)
-	live := map[service.InstanceID][]service.LogLine{}
-	for _, w := range c.m.matching(req, q.Instance) {
-		res.Matched = true
-		lines, err := w.tail(ctx, count, service.MaxLogBytes, q.Since)
-		if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
-			res.Warnings = append(res.Warnings, fmt.Sprintf("cannot read the output of instance %s: %v", w.id, err))
-		}
-		if len(lines) > 0 {
-			live[w.id] = lines
-		}
-	}
-	// Read second: the lines of a container that was just removed are here by now.
-	all := c.m.store.savedLogs(req.Key, req.Tenant, q.Instance)
-	for id, lines := range live {
-		all[id] = lines
-	}
-	positions := map[service.InstanceID]time.Time{}
-	for id, lines := range all {
-		res.Matched, positions[id] = true, lines[len(lines)-1].At
-		for _, l := range lines {
-			if l.At.After(q.Since) {
-				res.Lines = append(res.Lines, l)
-			}
-		}
-		res.Lines = service.LastLines(res.Lines, q.Tail, service.MaxLogBytes)
-	}
-	if !q.Follow {
-		return res, nil
-	}
-	s, fresh, err := c.open(req)
-	if err == nil && fresh {
-		err = c.run(s, func(ctx context.Context) error { c.follow(ctx, s, req, positions); return nil })
-	}
-	return res, err
-}
-
 // follow queues the new lines of all current and future instances until ctx ends.
 func (c *console) follow(ctx context.Context, s *session, req *service.ConsoleRequest, positions map[service.InstanceID]time.Time) {
 	var wg sync.WaitGroup
@@ -187,12 +164,12 @@ func (c *console) follow(ctx context.Context, s *session, req *service.ConsoleRe
 	for {
 		current := map[*worker]bool{}
 		for _, w := range c.m.matching(req, req.Logs.Instance) {
-			if current[w] = true; !followed[w] {
+			if current[w] = true; !followed[w] && req.Logs.SelectsProcess(w.snapshot().Assignment.Process) {
 				after := positions[w.id]
 				if req.Logs.Since.After(after) {
 					after = req.Logs.Since
 				}
-				wg.Go(func() { w.follow(ctx, s, req.Tenant, after) })
+				wg.Go(func() { w.follow(ctx, s, req, after) })
 			}
 		}
 		if followed = current; !sleep(ctx, followInterval) {
@@ -202,20 +179,25 @@ func (c *console) follow(ctx context.Context, s *session, req *service.ConsoleRe
 }
 
 // follow queues one instance's lines, across restarts, until it has stopped.
-func (w *worker) follow(ctx context.Context, s *session, tenant ci.TenantID, after time.Time) {
+func (w *worker) follow(ctx context.Context, s *session, req *service.ConsoleRequest, after time.Time) {
+	matches := req.Logs.Matcher()
 	emit := func(l service.LogLine) error {
-		if l.At.After(after) {
-			after = l.At
+		if after = later(after, l.At); !matches(&l) {
+			return nil
 		}
 		return s.push(ctx, item{line: &l})
 	}
 	for read := (service.Status{}); ; {
 		status := w.snapshot().Status
 		if status.State == service.StateStopped {
-			for _, l := range w.m.store.savedLogs(w.key, tenant, string(w.id))[w.id] {
-				if l.At.After(after) && emit(l) != nil {
-					return
-				}
+			seen := after
+			for _, saved := range w.m.store.logs().of(w.key, req.Tenant, string(w.id)) {
+				_ = saved.read(ctx, func(l service.LogLine) error { // nothing more can be shown
+					if !l.At.After(seen) {
+						return nil
+					}
+					return emit(l)
+				})
 			}
 			return
 		}

@@ -10,19 +10,10 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/slipway-ci/slipway/shared/atomicfile"
-	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
-)
-
-const (
-	// The output of a removed instance is kept for logLife, for at most maxLogs instances per service.
-	logLife = 24 * time.Hour
-	maxLogs = 50
 )
 
 // record is what the host knows about an instance. Its field names are a stored format.
@@ -157,51 +148,4 @@ func (s *store) remove(id service.InstanceID) {
 	}
 }
 
-// logPrefix includes the tenant, because a removed service's name can pass to another tenant.
-func logPrefix(key service.Key, tenant ci.TenantID) string {
-	return shortHash(key.String()+" "+string(tenant)) + "-"
-}
-
-// saveLog keeps the masked output of an instance whose container is about to be removed.
-func (s *store) saveLog(a *service.Assignment, lines []service.LogLine) error {
-	prefix := logPrefix(a.Key, a.Tenant)
-	if err := writeJSON(filepath.Join(s.dir, "logs", prefix+fileName(a.ID)), lines); err != nil {
-		return err
-	}
-	paths := s.files("logs", prefix)
-	if len(paths) > maxLogs {
-		slices.SortFunc(paths, func(a, b string) int { return modified(b).Compare(modified(a)) })
-		for _, path := range paths[maxLogs:] {
-			_ = os.Remove(path) // it expires in any case
-		}
-	}
-	return nil
-}
-
-// savedLogs returns the kept output of a service's instances whose IDs have a suffix.
-func (s *store) savedLogs(key service.Key, tenant ci.TenantID, suffix string) map[service.InstanceID][]service.LogLine {
-	all := map[service.InstanceID][]service.LogLine{}
-	for _, path := range s.files("logs", logPrefix(key, tenant)) {
-		var lines []service.LogLine
-		if strings.HasSuffix(path, suffix+".json") && s.load(path, &lines) && len(lines) > 0 && strings.HasSuffix(string(lines[0].Instance), suffix) {
-			all[lines[0].Instance] = lines
-		}
-	}
-	return all
-}
-
-func (s *store) expireLogs(now time.Time) {
-	for _, path := range s.files("logs", "") {
-		if now.Sub(modified(path)) > logLife {
-			_ = os.Remove(path) // the next pass tries again
-		}
-	}
-}
-
-func modified(path string) time.Time {
-	info, err := os.Stat(path)
-	if err != nil {
-		return time.Time{}
-	}
-	return info.ModTime()
-}
+func (s *store) logs() logArchive { return logArchive{filepath.Join(s.dir, "logs")} }

@@ -17,6 +17,12 @@ type Service struct {
 	Ready               ci.Readiness
 }
 
+// ServiceFollower is a ServiceRunner that reads a service's output in parts.
+type ServiceFollower interface {
+	// ServiceLogAfter is ServiceLog for the records after the one with the given cursor.
+	ServiceLogAfter(ctx context.Context, attempt ci.AttemptID, id string, after Cursor, sink Sink) error
+}
+
 // ServiceRunner is a Runtime that runs Spec.Services. Prepare creates them, and Remove deletes
 // them if Handle.Services is set.
 type ServiceRunner interface {

@@ -87,7 +87,7 @@ func (w *worker) appendServiceLogs(ctx context.Context, failed string) {
 			w.log.Say("cannot read the log of service %s: %v", s.ID, err)
 			continue
 		}
-		w.log.Say("%s", logpath.ServiceGroupStart(s.ID, tail.summary()))
+		w.log.Say("%s", logpath.ServiceGroupStart(s.ID, logpath.ServiceSummary(len(tail.lines), tail.total)))
 		for _, line := range tail.lines {
 			w.log.Say("%s", logpath.ServiceLine(s.ID, line))
 		}
@@ -123,8 +123,8 @@ func (w *worker) readServiceLog(ctx context.Context, runner runtime.ServiceRunne
 type lineTail struct {
 	limit   int
 	lines   []string
-	size    int // of lines
-	dropped bool
+	size    int       // of lines
+	total   int       // including the lines that were dropped
 	partial [2][]byte // stdout, stderr
 }
 
@@ -155,19 +155,8 @@ func (t *lineTail) flush() {
 
 func (t *lineTail) add(line *[]byte) {
 	t.lines, t.size = append(t.lines, string(*line)), t.size+len(*line)
-	*line = (*line)[:0]
+	*line, t.total = (*line)[:0], t.total+1
 	for len(t.lines) > t.limit || t.size > maxServiceLog {
-		t.lines, t.size, t.dropped = t.lines[1:], t.size-len(t.lines[0]), true
-	}
-}
-
-func (t *lineTail) summary() string {
-	switch {
-	case t.dropped:
-		return fmt.Sprintf("the last %d log lines", len(t.lines))
-	case len(t.lines) == 1:
-		return "1 log line"
-	default:
-		return fmt.Sprintf("%d log lines", len(t.lines))
+		t.lines, t.size = t.lines[1:], t.size-len(t.lines[0])
 	}
 }

@@ -60,6 +60,7 @@ type worker struct {
 	forgotten bool // it was accepted once, and the journal does not know it
 
 	secrets   *masking
+	services  liveServices
 	repo      string        // the repository URL as assigned; valid once repoKnown is closed
 	repoKnown chan struct{} // see learnRepo
 	closed    chan struct{} // closed once the step's endpoints are

@@ -20,8 +20,8 @@ const (
 	MaxLogBytes = 2 << 20  // size of the recent lines
 )
 
-// ConsoleRequest asks an agent about logs or a command. One of Logs, Exec, Read and
-// Write is set. A request with none of them closes the session.
+// ConsoleRequest asks an agent about logs or a command. One of Logs, Exec, Forward, Read
+// and Write is set. A request with none of them closes the session.
 type ConsoleRequest struct {
 	Key    Key
 	Tenant ci.TenantID
@@ -29,10 +29,12 @@ type ConsoleRequest struct {
 	Session string `json:",omitempty"`
 	Caller  string `json:",omitempty"`
 
-	Logs  *LogQuery    `json:",omitempty"`
-	Exec  *ExecCommand `json:",omitempty"`
-	Read  *ConsoleRead `json:",omitempty"`
-	Write *ExecInput   `json:",omitempty"`
+	Logs *LogQuery    `json:",omitempty"`
+	Exec *ExecCommand `json:",omitempty"`
+	// Forward opens a session like Exec.
+	Forward *ForwardPort `json:",omitempty"`
+	Read    *ConsoleRead `json:",omitempty"`
+	Write   *ExecInput   `json:",omitempty"`
 }
 
 // LogQuery returns recent lines. With Follow it opens a session for the later ones.
@@ -41,6 +43,10 @@ type LogQuery struct {
 	Tail     int
 	Since    time.Time `json:",omitzero"` // exclusive
 	Follow   bool      `json:",omitempty"`
+	// Older agents ignore these filters.
+	Until   time.Time `json:",omitzero"`  // inclusive
+	Search  string    `json:",omitempty"` // a text that the line contains, in any case
+	Process string    `json:",omitempty"` // a process or job, or MainProcess
 	// Access selects the access log instead of the instances' output. It needs ci.CapServiceMetrics.
 	Access bool `json:",omitempty"`
 }
@@ -50,6 +56,12 @@ type ExecCommand struct {
 	Instance InstanceID
 	Command  []string
 	Terminal *TerminalSize `json:",omitempty"`
+}
+
+// ForwardPort opens a session that is a TCP connection to an instance.
+type ForwardPort struct {
+	Instance InstanceID
+	Port     uint16
 }
 
 // TerminalSize is the size of a command's terminal.
@@ -93,8 +105,9 @@ type LogLine struct {
 	At       time.Time
 	Instance InstanceID
 	Release  string
-	Task     bool `json:",omitempty"`
-	Stderr   bool `json:",omitempty"`
+	Process  string `json:",omitempty"`
+	Task     bool   `json:",omitempty"`
+	Stderr   bool   `json:",omitempty"`
 	Text     string
 }
 

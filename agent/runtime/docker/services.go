@@ -152,6 +152,19 @@ func serviceExit(c container.InspectResponse) string {
 
 // ServiceLog implements runtime.ServiceRunner.
 func (r *Runtime) ServiceLog(ctx context.Context, attempt ci.AttemptID, id string, sink runtime.Sink) (exit string, err error) {
+	return r.serviceLog(ctx, attempt, id, &place{}, sink)
+}
+
+// ServiceLogAfter implements runtime.ServiceFollower.
+func (r *Runtime) ServiceLogAfter(ctx context.Context, attempt ci.AttemptID, id string, after runtime.Cursor, sink runtime.Sink) error {
+	at, err := parseCursor(after)
+	if err == nil {
+		_, err = r.serviceLog(ctx, attempt, id, &at, sink)
+	}
+	return err
+}
+
+func (r *Runtime) serviceLog(ctx context.Context, attempt ci.AttemptID, id string, at *place, sink runtime.Sink) (exit string, err error) {
 	c, err := r.api().ContainerInspect(ctx, serviceName(attempt, id))
 	switch {
 	case errdefs.IsNotFound(err) || err == nil && !begun(c):
@@ -161,6 +174,6 @@ func (r *Runtime) ServiceLog(ctx context.Context, attempt ci.AttemptID, id strin
 	case !c.State.Running:
 		exit = serviceExit(c)
 	}
-	_, err = r.read(ctx, c.ID, &place{}, false, sink)
+	_, err = r.read(ctx, c.ID, at, false, sink)
 	return exit, err
 }
