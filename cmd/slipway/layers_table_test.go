@@ -116,7 +116,7 @@ var packages = map[string]row{
 	"coordinator/merge/sequence":        {layer: deliveryLayer, pure: true},
 	"coordinator/sandbox":               {layer: deliveryLayer},
 	"coordinator/internal/stacks":       {layer: deliveryLayer, may: []string{"shared/objectstore"}},
-	"coordinator/hosting":               {layer: deliveryLayer},
+	"coordinator/hosting":               {layer: deliveryLayer, may: []string{"shared/cron"}},
 	"coordinator/cloud":                 {layer: deliveryLayer, may: []string{"shared/logpath", "shared/objectstore"}},
 
 	"coordinator/internal/servicemetrics":        {layer: deliveryLayer, visible: "coordinator", may: []string{"proto/*"}},

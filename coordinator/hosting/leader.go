@@ -83,6 +83,7 @@ func (t *term) reconcile(ctx context.Context, p pass) (reconcile.Result, error) 
 		clear(t.refused)
 	}
 	in := Input{View: t.Store.View(), Now: t.Now(), LostAfter: min(cmp.Or(t.LostAfter, maxLostAfter), maxLostAfter), NewID: id.New}
+	in.Wall = time.Now()
 	err := t.commit(ctx, known.plan(in, changes))
 	t.tracker = known
 

@@ -35,6 +35,9 @@ func (p *planner) start(d *service.Deployment) *service.Instance {
 // withinQuota reports whether the tenant's quota lets one more instance or task of d run.
 // If not, it sets the reason to wait.
 func (p *planner) withinQuota(d *service.Deployment, task bool) bool {
+	if task && p.process != "" { // jobPlan.placeRun has checked
+		return true
+	}
 	n := count(p.instances, func(in *service.Instance) bool {
 		return in.Deployment == d.Number && in.Want == service.WantRun && in.Task == task
 	})
@@ -85,7 +88,7 @@ func (p *planner) place(d *service.Deployment, want service.Want, task bool) *se
 		}
 	}
 	in := &service.Instance{
-		ID: service.InstanceID(p.NewID()), Deployment: d.Number, Agent: best.agent.ID, Task: task,
+		ID: service.InstanceID(p.NewID()), Deployment: d.Number, Agent: best.agent.ID, Process: p.process, Task: task,
 		Resources: d.Config.Resources, Want: want, WantSince: p.Now,
 	}
 	p.instances = append(p.instances, in)
@@ -150,9 +153,13 @@ func (p *planner) lacks(a *ci.Agent, d *service.Deployment) string {
 				"and run it in the network namespace of its Docker engine", a.Name)
 		}
 	}
-	for _, c := range d.Config.Requires() {
+	need := d.Config.Requires()
+	if d.Process != "" {
+		need = append(need, ci.CapProcesses)
+	}
+	for _, c := range need {
 		if !slices.Contains(a.Capabilities, c) {
-			return fmt.Sprintf("agent %s lacks the capability %s, which the service's shm or health keys need; upgrade the agent", a.Name, c)
+			return fmt.Sprintf("agent %s lacks the capability %s, which the service needs; upgrade the agent", a.Name, c)
 		}
 	}
 	return ""
@@ -200,7 +207,7 @@ func (p *planner) rate(a *ci.Agent, d *service.Deployment, task bool) candidate 
 // free returns an agent's free capacity after the instances that this plan has started.
 func (p *planner) free(a *ci.Agent) ci.Resources {
 	free := a.Capacity.Sub(p.View.Load(a.ID).Resources)
-	for _, in := range p.instances {
+	for _, in := range p.all() {
 		if in.Agent != a.ID || !in.Holds() {
 			continue
 		}

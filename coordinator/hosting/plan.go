@@ -17,6 +17,8 @@ import (
 type Input struct {
 	View *state.View
 	Now  ci.ClusterTime
+	// Wall is the leader's clock, which the schedules of jobs follow.
+	Wall time.Time
 	// LostAfter is how long an agent may be silent before its stateless instances move.
 	LostAfter time.Duration
 	NewID     func() string
@@ -36,10 +38,13 @@ type planner struct {
 	Input
 	env     *service.Environment
 	service *service.Service
-	// instances is the edited copy of service.Instances.
-	instances []*service.Instance
-	op        state.ReconcileService
-	wake      ci.ClusterTime
+	// instances and parked are the edited copy of service.Instances: those of the process in focus, and the others.
+	instances, parked []*service.Instance
+	process           string
+	views             map[view]*service.Deployment
+	blocked           bool // a job waits for a host or for quota
+	op                state.ReconcileService
+	wake              ci.ClusterTime
 }
 
 // Plan decides the next change to a service.
@@ -49,31 +54,39 @@ func Plan(in Input, key service.Key) Decision {
 		return Decision{}
 	}
 	p := &planner{Input: in, env: in.View.Environment(key.Environment), service: s, op: state.ReconcileService{Key: key, Version: s.Version}}
+	p.views = map[view]*service.Deployment{}
 	for _, instance := range s.Instances {
-		if a := in.View.Agent(instance.Agent); a != nil && a.State != ci.AgentGone && instance.Status.State != service.StateStopped {
+		switch a := in.View.Agent(instance.Agent); {
+		case a == nil || a.State == ci.AgentGone || instance.Status.State == service.StateStopped:
+		case instance.Process == "":
 			p.instances = append(p.instances, &instance)
+		default:
+			p.parked = append(p.parked, &instance)
 		}
 	}
 	p.expireKept()
 	current, target := in.View.Deployment(key, s.Current), in.View.Deployment(key, s.Target)
 	switch {
 	case s.Removing:
-		p.stop(p.instances...)
-		p.op.Delete = !slices.ContainsFunc(p.instances, func(in *service.Instance) bool { return !p.lost(in) }) && len(p.newer()) == 0
+		p.stop(p.all()...)
+		p.op.Delete = !slices.ContainsFunc(p.all(), func(in *service.Instance) bool { return !p.lost(in) }) && len(p.newer()) == 0
 	case p.awaitsHosts():
 		return Decision{Wake: p.wake, Blocked: true}
 	case len(p.newer()) > 0 && s.Target <= s.Restore.Last:
 		p.keepNewer(target)
+		p.eachProcess(func() { p.keepNewer(target) })
 	case target != nil:
 		p.rollOut(current, target)
 	default:
 		p.settle(current)
+		p.eachProcess(func() { p.settle(p.deployment(s.Current)) })
 	}
-	for _, instance := range p.instances {
-		p.op.Instances = append(p.op.Instances, *instance)
+	if !s.Removing {
+		p.planJobs()
 	}
-	d := Decision{Wake: p.wake, Blocked: p.op.Waiting != ""}
-	if p.op.Delete || p.op.Phase != "" || p.op.Waiting != s.Waiting || !slices.Equal(p.op.Instances, s.Instances) {
+	p.op.Instances = p.ordered()
+	d := Decision{Wake: p.wake, Blocked: p.op.Waiting != "" || p.blocked}
+	if p.op.Delete || p.op.Phase != "" || len(p.op.Jobs) > 0 || p.op.Waiting != s.Waiting || !slices.Equal(p.op.Instances, s.Instances) {
 		d.Op = &p.op
 	}
 	return d
@@ -142,7 +155,7 @@ func (p *planner) converge(d *service.Deployment, parallel int, except *service.
 // usefulness ranks the instances that await replacement. The most useful go last.
 func (p *planner) usefulness(in *service.Instance) int {
 	switch {
-	case !in.Serves():
+	case !in.Healthy():
 		return 0
 	case p.View.Agent(in.Agent).Away():
 		return 1
@@ -183,7 +196,7 @@ func (p *planner) retire(in *service.Instance, d *service.Deployment) {
 // needsStandby reports whether sandboxes need an instance of the verified deployment beside d.
 func (p *planner) needsStandby(d *service.Deployment) bool {
 	verified := p.View.Deployment(p.service.Key, p.service.Verified)
-	return verified != nil && verified != d && !verified.Config.Exclusive() && !d.Config.Exclusive() &&
+	return p.process == "" && verified != nil && verified != d && !verified.Config.Exclusive() && !d.Config.Exclusive() &&
 		p.service.Replicas(d) > 0 && verified.Config.Workflow == "" && p.View.IsStablePeer(p.service.Key)
 }
 
@@ -209,7 +222,7 @@ func (p *planner) keepStandby(serving *service.Deployment) {
 func (p *planner) keepFailed(in *service.Instance, period time.Duration) bool {
 	c := &p.View.Deployment(p.service.Key, in.Deployment).Config
 	kept := p.selectInstances(func(o *service.Instance) bool { return o.Want == service.WantKeep })
-	if period <= 0 || c.Exclusive() || c.Port == 0 && p.service.Key.Sandbox == "" ||
+	if period <= 0 || p.process != "" || c.Exclusive() || c.Port == 0 && p.service.Key.Sandbox == "" ||
 		slices.ContainsFunc(kept, func(o *service.Instance) bool { return o.Deployment == in.Deployment }) {
 		return false
 	}
@@ -254,7 +267,7 @@ func (p *planner) lost(in *service.Instance) bool {
 
 // displaced reports whether an instance should move to another host. One with a volume never does.
 func (p *planner) displaced(in *service.Instance) bool {
-	if !in.Task && len(p.View.Deployment(p.service.Key, in.Deployment).Config.Volumes) > 0 {
+	if !in.Task && in.Process == "" && len(p.deployment(in.Deployment).Config.Volumes) > 0 {
 		return false
 	}
 	a := p.View.Agent(in.Agent)
@@ -284,7 +297,10 @@ func (p *planner) selectInstances(match func(*service.Instance) bool) []*service
 
 func running(in *service.Instance) bool { return in.Want == service.WantRun && !in.Task }
 
-func isReady(in *service.Instance) bool { return in.Serves() && in.Status.Routed }
+// isReady reports whether an instance does its work. A process gets no traffic, so it needs no route.
+func isReady(in *service.Instance) bool {
+	return in.Healthy() && (in.Status.Routed || in.Process != "")
+}
 
 func count(instances []*service.Instance, match func(*service.Instance) bool) (n int) {
 	for _, in := range instances {

@@ -39,8 +39,14 @@ func (p *planner) rollOut(current, target *service.Deployment) {
 		r.fail(culprit, reason)
 		return
 	}
-	if r.phase == service.PhasePulling && r.pull() && r.peersReady() {
-		r.enter(service.PhaseMigrating)
+	if reason := r.processFailure(); reason != "" {
+		r.fail(nil, reason)
+		return
+	}
+	if r.phase == service.PhasePulling {
+		if pulled := r.pull(); r.pullProcesses() && pulled && r.peersReady() {
+			r.enter(service.PhaseMigrating)
+		}
 	}
 	if r.phase == service.PhaseMigrating && r.migrate() {
 		r.enter(service.PhaseCanary)
@@ -48,10 +54,11 @@ func (p *planner) rollOut(current, target *service.Deployment) {
 	if r.phase == service.PhaseCanary && r.canary() {
 		r.enter(service.PhaseRolling)
 	}
+	processes := r.convergeProcesses()
 	if r.phase == service.PhaseRolling {
 		complete := p.converge(target, max(target.Config.Update.MaxParallel, 1), nil)
 		p.keepStandby(target)
-		if complete {
+		if complete && processes {
 			r.enter(service.PhaseSucceeded)
 			return
 		}
@@ -155,7 +162,7 @@ func (r *rollout) canary() bool {
 // failure returns why the deployment has failed, or "".
 func (r *rollout) failure() (culprit *service.Instance, reason string) {
 	for _, in := range r.service.Instances {
-		if in.Task && in.Deployment == r.target.Number && in.Want == service.WantRun && len(r.own(func(o *service.Instance) bool { return o.ID == in.ID })) == 0 {
+		if in.Task && in.Process == "" && r.process == "" && in.Deployment == r.target.Number && in.Want == service.WantRun && len(r.own(func(o *service.Instance) bool { return o.ID == in.ID })) == 0 {
 			return nil, "the agent that ran the `before` command left the cluster; its outcome is unknown"
 		}
 	}
@@ -167,6 +174,9 @@ func (r *rollout) failure() (culprit *service.Instance, reason string) {
 			}
 			return in, reason
 		}
+	}
+	if r.process != "" { // only `deploy` has a canary
+		return nil, ""
 	}
 	return r.rejected()
 }
@@ -207,10 +217,15 @@ func (r *rollout) problem(in *service.Instance) string {
 func (r *rollout) stalled() string {
 	c := &r.target.Config
 	progress := r.since
-	for _, in := range r.instances {
-		progress = max(progress, in.WantSince, in.HealthySince)
+	for _, in := range r.all() {
+		if !in.IsJob() {
+			progress = max(progress, in.WantSince, in.HealthySince)
+		}
 	}
 	limit := c.Health.Deadline
+	for _, process := range c.Processes {
+		limit = max(limit, process.Health.Deadline+process.Stop.Grace)
+	}
 	if r.op.Waiting == "" { // the instances' own deadlines come first
 		limit += pullTimeout + c.Update.BeforeTimeout + c.Update.CanaryWait + c.Stop.Drain + c.Stop.Grace
 	}

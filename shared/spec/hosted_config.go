@@ -16,14 +16,14 @@ import (
 var (
 	deployKeys = keySet{
 		what: "deploy",
-		known: words(`workflow command before user env secrets registry_auth volumes resources shm replicas spread
+		known: words(`workflow command args workdir files before user env secrets registry_auth volumes resources shm replicas spread
 			autoscale access_log health update stop port protocol public hosts tls public_port`),
 		hints: map[string]string{
 			"image": imageHint, "environment": "did you mean env?", "healthcheck": "did you mean health?", "health_check": "did you mean health?",
 			"release_command": "did you mean before?", "instances": "did you mean replicas?", "expose": "did you mean port?",
 			"ports": "a service has one port, as in port: 8080", "domains": "did you mean hosts?", "run": "did you mean command?",
 			"cpu": "it belongs in deploy.resources", "memory": "it belongs in deploy.resources", "canary": "it belongs in update",
-			"shm_size": "did you mean shm?",
+			"shm_size": "did you mean shm?", "working_dir": "did you mean workdir?", "entrypoint": "did you mean command?",
 		},
 	}
 	limitKeys  = keySet{what: "the resources of a service", known: words(`cpu memory`)}
@@ -59,6 +59,8 @@ func (r *serviceReader) config(m *mapping, d *draft) {
 			c.Workflow = r.workflowName(v)
 		case "command":
 			c.Command = r.commandLine(v, key)
+		case "args", "workdir", "files":
+			processReader{r}.container(key, v, c)
 		case "before":
 			r.before(v, c)
 		case "user":
@@ -196,6 +198,7 @@ func (r *serviceReader) claimVariable(n *yaml.Node, name string, d *draft) {
 	d.mark("$"+name, n)
 	delete(d.Config.Env, name)
 	delete(d.Config.Secrets, name)
+	d.Config.Composed = withoutVariable(d.Config.Composed, name)
 }
 
 func (r *serviceReader) serviceEnv(n *yaml.Node, d *draft) {
@@ -210,9 +213,8 @@ func (r *serviceReader) serviceEnv(n *yaml.Node, d *draft) {
 		}
 		if isNull(v) {
 			r.errorf(key, codeType, `write "" for an empty one`, "the variable %s has no value", name)
-		} else if value, ok := r.untemplated(v, name); ok {
-			r.claimVariable(key, name, d)
-			d.Config.Env[name] = value
+		} else {
+			processReader{r}.variable(key, v, name, d)
 		}
 	}
 }
@@ -224,7 +226,7 @@ func (r *serviceReader) serviceSecrets(n *yaml.Node, d *draft) {
 	}
 	for _, ref := range refs {
 		if ref.File {
-			r.errorf(n, codeValue, "remove file", "secret %s: a service receives its secrets as variables", ref.Name)
+			r.errorf(n, codeValue, "use files: { /PATH: { secret: NAME } }", "secret %s: a service receives its secrets as variables", ref.Name)
 		}
 		r.claimVariable(n, ref.Env, d)
 		d.Config.Secrets[ref.Env] = ref.Name

@@ -22,7 +22,7 @@ const (
 var (
 	targetKeys = keySet{
 		what:  "the environment of a service",
-		known: slices.Concat(deployKeys.known, words(`deploy peers allow verify approvals from peers_from ttl allow_tenants`)),
+		known: slices.Concat(deployKeys.known, words(`deploy processes jobs notify peers allow verify approvals from peers_from ttl allow_tenants`)),
 		hints: map[string]string{"params": "it belongs in verify", "tier": "an administrator sets it with `slipway env set`"},
 	}
 	verifyKeys    = keySet{what: "verify", known: words(`workflow params`)}
@@ -35,6 +35,8 @@ type draft struct {
 	name    string // of the environment; empty for deploy
 	set     map[string]origin
 	invalid map[string]bool // keys that already have an error
+	// processes has the entries of processes and jobs. Environments share it, so it is replaced, never edited.
+	processes map[string]*processDraft
 }
 
 // origin is where a key was set.
@@ -219,6 +221,9 @@ func (r *serviceReader) sandbox(m *mapping, d *draft) {
 		r.errorf(d.blame("workflow", "from"), codeValue, "", "a sandbox runs containers, so it cannot deploy by a workflow")
 	}
 	c.Hosts, c.HostPatterns, c.PublicPort, c.Public = nil, nil, 0, c.Public && c.Protocol != service.ProtocolTCP
+	if c.Notify = nil; m.has("notify") && !isNone(m.at("notify")) {
+		r.errorf(m.keys["notify"], codeValue, "", "a sandbox sends no notifications")
+	}
 	if !d.own("replicas") {
 		c.Replicas = 1
 	}
@@ -237,12 +242,14 @@ func (r *serviceReader) settle(d *draft) service.Settings {
 		c.Secrets = nil
 	}
 	if c.Workflow != "" {
-		for _, key := range deployKeys.known {
+		for _, key := range slices.Concat(deployKeys.known, words("processes jobs")) {
 			if d.own(key) && !slices.Contains(words("workflow env secrets"), key) {
 				r.errorf(d.set[key].node, codeValue, "", "%s has no effect when a workflow deploys the service", key)
 			}
 		}
+		composed, notify := c.Composed, c.Notify
 		*c = service.Config{Workflow: c.Workflow, Env: c.Env, Secrets: c.Secrets, Peers: c.Peers, Allow: c.Allow, Buckets: c.Buckets, Stacks: c.Stacks}
+		c.Composed, c.Notify = composed, notify
 		return d.Settings
 	}
 	if !d.invalid["port"] && !d.invalid["protocol"] && !d.invalid["public_port"] {
@@ -250,6 +257,7 @@ func (r *serviceReader) settle(d *draft) service.Settings {
 		r.settleTLS(d)
 	}
 	r.settleHealth(d)
+	processReader{r}.settle(d)
 	r.settleAutoscale(d)
 	r.settleUpdate(d)
 	r.settleTraffic(d)

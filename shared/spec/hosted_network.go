@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	peerKeys = keySet{what: "a peer", known: words(`name environment url`), hints: map[string]string{"external": "did you mean url?"}}
+	peerKeys = keySet{what: "a peer", known: words(`name as environment url`), hints: map[string]string{"external": "did you mean url?"}}
 	hostName = regexp.MustCompile(`^(?:[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z](?:[a-z0-9-]{0,61}[a-z0-9])?$`)
 
 	peerTenant = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,62}$`)
@@ -71,6 +71,10 @@ func (r *serviceReader) relations(m *mapping, d *draft) {
 	if v := m.at("verify"); v != nil {
 		r.verify(v, d)
 	}
+	if v := m.at("notify"); v != nil {
+		d.Config.Notify = serviceNotify(r, v)
+	}
+	processReader{r}.read(m, d)
 }
 
 // qualified reads [TENANT/]NAME[@ENVIRONMENT].
@@ -140,6 +144,13 @@ func (r *serviceReader) locatePeer(n, name *yaml.Node, p *service.Peer) {
 		}
 		if v := m.at("environment"); v != nil {
 			p.Environment, _ = r.label(v, "environment")
+		}
+		if v := m.at("as"); v != nil {
+			if alias, ok := r.label(v, "peer"); m.has("url") {
+				r.errorf(v, codeValue, "change name instead", "a peer with a url needs no alias")
+			} else if ok && alias != p.Name {
+				p.Name, p.Service = alias, p.Name
+			}
 		}
 		if address = m.at("url"); address == nil {
 			return

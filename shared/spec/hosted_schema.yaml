@@ -27,6 +27,15 @@ properties:
   build: { description: "How the image is built: a directory with a Dockerfile, or a mapping", anyOf: [*text, { $ref: "#/definitions/build" }] }
   release: { description: The workflow whose runs produce releases, anyOf: [{ type: string }, { $ref: "#/definitions/release" }] }
   deploy: &deploy { description: How the service runs, allOf: [{ $ref: "#/definitions/deploy" }] }
+  processes: &processes
+    description: Further long-running containers of the release, by name
+    anyOf: [*text, { type: object, additionalProperties: { anyOf: [*texts, { type: "null" }, { $ref: "#/definitions/process" }] } }]
+  jobs: &jobs
+    description: Commands that run on a schedule or manually, by name
+    anyOf: [*text, { type: object, additionalProperties: { anyOf: [*texts, { type: "null" }, { $ref: "#/definitions/job" }] } }]
+  notify: &notify
+    description: Receivers of notifications about the service, or none
+    anyOf: [*text, { $ref: "#/definitions/notification" }, { type: array, items: { $ref: "#/definitions/notification" } }]
   peers: &peers { description: The services and external URLs that this service calls by name, anyOf: [*peer, { type: array, items: *peer }] }
   allow: &allow { description: "Callers from other tenants or environments, as [TENANT/]SERVICE[@ENVIRONMENT]", <<: *texts }
   resources:
@@ -62,20 +71,26 @@ definitions:
     <<: *object
     properties: &config
       workflow: { description: Deploy by running this workflow instead of containers, <<: *text }
-      command: { description: Replaces the image's entrypoint and arguments, <<: *texts }
+      command: &command { description: Replaces the image's entrypoint and arguments, <<: *texts }
+      args: &args { description: Arguments for command or for the image's entrypoint, <<: *texts }
+      workdir: &workdir { description: "The working directory; the default is the image's", type: string }
+      files: &files
+        description: "Files by their path in the container: a path in the repository, or a secret"
+        type: object
+        additionalProperties: { anyOf: [*text, { $ref: "#/definitions/file" }] }
       before: { description: "A command that runs once before the rollout, such as a migration", anyOf: [*texts, { $ref: "#/definitions/before" }] }
-      user: { description: "USER or UID:GID; the default is the image's", <<: *text }
-      env: { description: Environment variables, anyOf: [*values, { type: array, items: { anyOf: [{ type: string, pattern: "=" }, *values] } }] }
-      secrets: { description: "Secrets by name, or by variable", anyOf: [*secrets, { type: array, items: *secrets }] }
+      user: &user { description: "USER or UID:GID; the default is the image's", <<: *text }
+      env: &env { description: Environment variables, anyOf: [*values, { type: array, items: { anyOf: [{ type: string, pattern: "=" }, *values] } }] }
+      secrets: &variables { description: "Secrets by name, or by variable", anyOf: [*secrets, { type: array, items: *secrets }] }
       registry_auth: { description: Names of registry credentials, <<: *texts }
       volumes: { description: "Persistent volumes, as NAME:/PATH", anyOf: [*volume, { type: array, items: *volume }] }
-      resources: { description: CPU and memory of each instance, allOf: [{ $ref: "#/definitions/limits" }] }
-      shm: { description: "Size of /dev/shm, as 256Mi; the default is 64Mi", type: [string, number] }
-      replicas: { description: Number of instances; the default is 1, <<: *integer }
+      resources: &limits { description: CPU and memory of each instance, allOf: [{ $ref: "#/definitions/limits" }] }
+      shm: &shm { description: "Size of /dev/shm, as 256Mi; the default is 64Mi", type: [string, number] }
+      replicas: &replicas { description: Number of instances; the default is 1, <<: *integer }
       autoscale: { description: Let the load decide the number of instances, anyOf: [{ enum: [none, false] }, { $ref: "#/definitions/autoscale" }] }
       access_log: { description: Record each HTTP request on the hosts, type: boolean }
       spread: { description: What replicas are distributed over, enum: [zone, host] }
-      health: { description: "A path, tcp, image, none or a mapping", anyOf: [*text, { $ref: "#/definitions/health" }] }
+      health: &health { description: "A path, tcp, image, none or a mapping", anyOf: [*text, { $ref: "#/definitions/health" }] }
       update: { description: How instances are replaced, allOf: [{ $ref: "#/definitions/update" }] }
       stop: { description: How an instance is stopped, allOf: [{ $ref: "#/definitions/stop" }] }
       port: { description: The port on which the container listens, <<: *integer }
@@ -98,6 +113,9 @@ definitions:
     properties:
       <<: *config
       deploy: *deploy
+      processes: *processes
+      jobs: *jobs
+      notify: *notify
       peers: *peers
       allow: *allow
       verify: *verify
@@ -165,8 +183,8 @@ definitions:
     title: update
     <<: *object
     properties:
-      order: { description: Whether a new instance starts before the old one stops, enum: [start-first, stop-first, start_first, stop_first] }
-      max_parallel: { description: Instances replaced concurrently, <<: *integer }
+      order: &order { description: Whether a new instance starts before the old one stops, enum: [start-first, stop-first, start_first, stop_first] }
+      max_parallel: &parallel { description: Instances replaced concurrently, <<: *integer }
       canary: { description: New instances that serve beside the old ones first, <<: *integer }
       canary_wait: { description: How long the canaries must stay healthy, <<: *duration }
       max_error_rate: { description: "Roll back a canary with a higher share of errors, as 2%; or none", type: [string, boolean] }
@@ -185,8 +203,56 @@ definitions:
     <<: *object
     properties:
       drain: { description: Longest wait for open requests and connections, <<: *duration }
-      signal: { description: Stop signal; the default is the image's, <<: *text }
-      grace: { description: Time between the signal and SIGKILL, <<: *duration }
+      signal: &signal { description: Stop signal; the default is the image's, <<: *text }
+      grace: &grace { description: Time between the signal and SIGKILL, <<: *duration }
+  process:
+    title: a process
+    <<: *object
+    properties:
+      <<: &container
+        command: *command
+        args: *args
+        workdir: *workdir
+        user: *user
+        env: *env
+        secrets: *variables
+        files: *files
+        resources: *limits
+        shm: *shm
+        stop: { description: How a container is stopped, allOf: [{ $ref: "#/definitions/process_stop" }] }
+      replicas: *replicas
+      health: *health
+      update: { description: How instances are replaced, allOf: [{ $ref: "#/definitions/process_update" }] }
+  job:
+    title: a job
+    <<: *object
+    properties:
+      <<: *container
+      schedule: { description: "A cron expression, @every DURATION, or none", <<: *text }
+      tz: { description: "Time zone of the schedule; the default is UTC", type: string }
+      timeout: { description: Time limit of a run; the default is 1h, <<: *duration }
+  process_update:
+    title: the update of a process
+    <<: *object
+    properties: { order: *order, max_parallel: *parallel }
+  process_stop:
+    title: the stop of a process or job
+    <<: *object
+    properties: { signal: *signal, grace: *grace }
+  file:
+    title: a file of a container
+    <<: *object
+    required: [secret]
+    properties:
+      secret: { description: The secret that is the file's content, <<: *text }
+  notification:
+    title: a notification about a service
+    <<: *object
+    properties:
+      webhook: { description: URL that receives a signed POST, type: string }
+      slack: { description: A Slack channel, type: string }
+      secret: { description: The secret with the signing key or the URL of the Slack webhook, <<: *text }
+      events: { description: "The events to send, such as job.failed; the default is all", <<: *texts }
   volume:
     title: a volume
     <<: *object
@@ -199,6 +265,7 @@ definitions:
     <<: *object
     properties:
       name: { description: The name by which this service calls the peer, type: string }
+      as: { description: "Another name by which this service calls the peer", type: string }
       environment: { description: "The peer's environment, if it is not this service's", type: string }
       url: { description: "Address of an external peer: http://, https:// or tcp://", type: string }
   verify:

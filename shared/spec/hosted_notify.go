@@ -1,0 +1,51 @@
+package spec
+
+import (
+	"maps"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+var serviceNotifyKeys = keySet{
+	what: "a notification about a service", known: words(`webhook slack secret events`),
+	hints: map[string]string{"if": "use events, or set notify for each environment"},
+}
+
+// serviceNotify reads the receivers of notifications about a service. One without events gets all of them.
+func serviceNotify(r *serviceReader, n *yaml.Node) (targets []ci.NotifyTarget) {
+	if isNone(n) {
+		return nil
+	}
+	var known []string
+	for _, event := range ci.ServiceEvents() {
+		known = append(known, string(event))
+	}
+	for i, item := range oneOrMore(n) {
+		if i == maxNotifyTargets {
+			r.errorf(item, codeLimit, "", "notify has more than %d entries", maxNotifyTargets)
+			break
+		}
+		m := r.mapping(item, serviceNotifyKeys)
+		if m == nil {
+			continue
+		}
+		receiver := *m
+		receiver.vals = maps.Clone(m.vals)
+		delete(receiver.vals, "events") // a workflow has other events
+		t := r.notifyTarget(&receiver)
+		t.Events = nil
+		if v := m.at("events"); v != nil {
+			if v.Kind == yaml.SequenceNode && len(v.Content) == 0 {
+				r.errorf(v, codeValue, "remove it to get all events", "events is empty")
+			}
+			read := func(n *yaml.Node, _ string) (string, bool) { return r.oneOf(n, "an event", known...) }
+			for _, name := range r.nameSet(v, "events", len(known)+1, read) {
+				t.Events = append(t.Events, ci.NotifyEvent(name))
+			}
+		}
+		targets = append(targets, t)
+	}
+	return targets
+}
