@@ -53,6 +53,7 @@ type meters struct {
 	store     metricstore.Store
 	access    accessLog
 	errorsLog rate.Sometimes
+	flushing  sync.Mutex // so that a flush that returns has stored everything that was counted before it
 
 	mu sync.Mutex
 	// instances also has those that have left the table, until their requests have ended.
@@ -116,7 +117,9 @@ func (s *server) storeMetrics(ctx context.Context) {
 			interval = now
 			s.flushMetrics(now.Add(-telemetry.Interval))
 		} else {
+			s.meters.flushing.Lock()
 			s.reportStoreError(s.meters.access.flush(s.meters.store))
+			s.meters.flushing.Unlock()
 		}
 	}
 }
@@ -124,6 +127,8 @@ func (s *server) storeMetrics(ctx context.Context) {
 // flushMetrics stores the counts under the interval that contains at.
 func (s *server) flushMetrics(at time.Time) {
 	m := s.meters
+	m.flushing.Lock()
+	defer m.flushing.Unlock()
 	s.reportStoreError(errors.Join(m.store.Append(at, m.take(&s.routes)), m.access.flush(m.store)))
 }
 

@@ -132,7 +132,7 @@ var serviceErrors = map[string]string{
 	`command: "/api 'x"`:                  "never closed",
 	"command: /api\u00a0-v":               "no-break space",
 	`command: ["/api -v"]`:                "is not the name of a program",
-	"env: { A: '${{ run.sha }}' }":      "A is not templated",
+	"env: { A: '${{ run.sha }}' }":        "A is not templated",
 	"env: { V: 1.10 }":                    `write "1.10"`,
 	"env: { SLIPWAY_X: 1 }":               "reserved",
 	"env: { A: 1 }, secrets: [A]":         "set more than once",
@@ -274,7 +274,7 @@ func TestServiceReferenceAndSchema(t *testing.T) {
 	page := docPage(t, "reference/service-file.md")
 	for _, set := range []keySet{
 		serviceFileKeys, releaseKeys, bucketKeys, stackKeys, stackOverrideKeys, targetKeys, limitKeys, beforeKeys, healthKeys, updateKeys, stopKeys, mountKeys, peerKeys, verifyKeys, approvalsKeys,
-		serviceBuildKeys,
+		serviceBuildKeys, autoscaleKeys,
 	} {
 		for _, key := range set.known {
 			if !strings.Contains(page, "`"+key+"`") {
