@@ -307,6 +307,7 @@ func (a *agent) describe() ci.Agent {
 		Capabilities: append([]ci.Capability{
 			ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs,
 			ci.CapEnvironment, ci.CapStepServices, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions,
+			ci.CapProcesses,
 			ci.CapServiceMetrics, ci.CapSites,
 		}, a.registryCapabilities()...),
 	}

@@ -37,6 +37,7 @@ const (
 	labelRelease  = service.DockerLabel + ".release"
 	labelEpoch    = service.DockerLabel + ".epoch"
 	labelTask     = service.DockerLabel + ".task"
+	labelProcess  = service.DockerLabel + ".process"
 	labelVolume   = service.DockerLabel + ".volume"
 	labelName     = service.DockerLabel + ".name"
 	// labelRevision is absent from the containers of older agents, which left the image's
@@ -109,6 +110,7 @@ func (e *engine) list(ctx context.Context) ([]listed, error) {
 		l := listed{started: c.State != container.StateCreated, assignment: service.Assignment{
 			ID: id, Key: service.ParseKey(c.Labels[labelService]), Tenant: ci.TenantID(c.Labels[labelTenant]),
 			Release: c.Labels[labelRelease], Epoch: epoch, Task: c.Labels[labelTask] == "true",
+			Process:     c.Labels[labelProcess],
 			Credentials: true, // it may have secrets, so its output cannot be shown
 		}}
 		if c.NetworkSettings != nil && (c.State == container.StateRunning || c.State == container.StatePaused) {
@@ -218,20 +220,19 @@ func (e *engine) create(
 		return errors.New("the service has `health: image`, but its image has no HEALTHCHECK")
 	}
 	cfg := &container.Config{Image: img.ID, Env: env, User: a.Config.User, StopSignal: a.Config.Stop.Signal, Labels: e.labels(a.Key)}
+	cfg.WorkingDir = a.Config.Workdir
+	if a.Process != "" {
+		cfg.Labels[labelProcess] = a.Process
+	}
+	if a.Process != "" && !a.Config.Health.Image { // the image's check is that of the web server
+		cfg.Healthcheck = &container.HealthConfig{Test: []string{"NONE"}}
+	}
 	cfg.Labels[labelTenant], cfg.Labels[labelInstance], cfg.Labels[labelRelease] = string(a.Tenant), string(a.ID), a.Release
 	cfg.Labels[labelEpoch], cfg.Labels[labelTask] = strconv.FormatUint(a.Epoch, 10), strconv.FormatBool(a.Task)
 	cfg.Labels[labelRevision] = "1"
 	grace := seconds(a.Config.Stop.Grace)
 	cfg.StopTimeout = &grace // for a shutdown of the engine
-	argv := a.Config.Command
-	if a.Task {
-		argv = a.Config.Before
-	}
-	if len(argv) > 0 {
-		cfg.Entrypoint, cfg.Cmd = argv[:1], argv[1:]
-	} else if img.Config != nil {
-		argv = slices.Concat(img.Config.Entrypoint, img.Config.Cmd)
-	}
+	argv := setCommand(cfg, a, img)
 	// PID 1 ignores signals that it has no handler for, so without an init many
 	// programs would wait out the whole grace period.
 	withInit := !e.noInit.Load() && (len(argv) == 0 || !slices.Contains(ownInits, argv[0]))
@@ -242,6 +243,9 @@ func (e *engine) create(
 		Resources: container.Resources{NanoCPUs: limits.MilliCPU * 1e6, Memory: limits.Memory, MemorySwap: limits.Memory},
 		Mounts:    mounts, ShmSize: a.Config.Shm,
 	}
+	if isOneOff(a) {
+		configureOneOff(a, cfg, host)
+	}
 	if limits.Pids > 0 {
 		host.PidsLimit = &limits.Pids
 	}
@@ -250,6 +254,25 @@ func (e *engine) create(
 		return temporary{err} // a request of the previous agent process is completing
 	}
 	return err
+}
+
+// setCommand sets what a container runs, and returns its complete command line.
+func setCommand(cfg *container.Config, a *service.Assignment, img *image.InspectResponse) []string {
+	command, args := a.Config.Command, a.Config.Args
+	if a.Task && a.Process == "" {
+		command, args = a.Config.Before, nil
+	}
+	if len(command) > 0 {
+		cfg.Entrypoint, cfg.Cmd = command[:1], slices.Concat(command[1:], args)
+		return slices.Concat(command, args)
+	}
+	if cfg.Cmd = args; img.Config == nil {
+		return args
+	}
+	if len(args) == 0 {
+		args = img.Config.Cmd
+	}
+	return slices.Concat(img.Config.Entrypoint, args)
 }
 
 func (e *engine) start(ctx context.Context, id service.InstanceID) error {

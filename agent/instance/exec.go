@@ -27,6 +27,8 @@ const inputWait = 5 * time.Second
 type process struct {
 	types.HijackedResponse
 	id string
+	// container is set instead of id for the main process of a one-off container.
+	container service.InstanceID
 }
 
 func (e *engine) exec(ctx context.Context, id service.InstanceID, opts container.ExecOptions) (*process, error) {
@@ -39,7 +41,7 @@ func (e *engine) exec(ctx context.Context, id service.InstanceID, opts container
 	if err != nil {
 		return nil, err
 	}
-	return &process{conn, created.ID}, nil
+	return &process{HijackedResponse: conn, id: created.ID}, nil
 }
 
 // exitCode waits for a process whose output has ended.
@@ -65,8 +67,12 @@ func (e *engine) resize(ctx context.Context, id string, size *service.TerminalSi
 // exec starts a command, once per session.
 func (c *console) exec(ctx context.Context, req *service.ConsoleRequest) error {
 	cmd, e := req.Exec, c.m.engine
-	if found := c.m.matching(req, string(cmd.Instance)); len(found) != 1 || found[0].id != cmd.Instance {
+	found := c.m.matching(req, string(cmd.Instance))
+	if len(found) != 1 || found[0].id != cmd.Instance {
 		return ci.FieldErrorf(ci.NotFound, "instance", "instance %s is not on this host", cmd.Instance)
+	}
+	if cmd.Attach {
+		return c.attach(ctx, req, found[0])
 	}
 	s, fresh, err := c.open(req)
 	if err != nil || !fresh {
@@ -134,7 +140,11 @@ func (in *input) write(ctx context.Context, e *engine, w *service.ExecInput) (*s
 	if p == nil {
 		return nil, ci.Errorf(ci.Unavailable, "the command has not started")
 	}
-	e.resize(ctx, p.id, w.Terminal)
+	if p.container != "" {
+		e.resizeContainer(ctx, p.container, w.Terminal)
+	} else {
+		e.resize(ctx, p.id, w.Terminal)
+	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if w.Offset > in.offset {

@@ -33,7 +33,7 @@ func (w *worker) fetch(ctx context.Context, a *service.Assignment) ([]ci.Registr
 		return nil, err
 	}
 	secrets := map[string][]byte{}
-	for _, name := range a.Config.Secrets {
+	for _, name := range a.Config.SecretNames() {
 		value, ok := creds.Secrets[name]
 		if !ok {
 			return nil, fmt.Errorf("secret %s was not released to this instance", name)
@@ -89,7 +89,7 @@ func (w *worker) launch(ctx scope, a *service.Assignment, c containerState) erro
 	if err := w.m.router.publish(ctx); err != nil && a.Task {
 		return temporary{fmt.Errorf("waiting for the service proxy: %w", err)}
 	}
-	return w.m.volumes.exclusively(ctx, a, func() error {
+	err = w.m.volumes.exclusively(ctx, a, func() error {
 		err := w.ensureContainer(ctx.agent, a, c, at)
 		if errdefs.IsNotFound(err) {
 			w.note(func(r *record) { r.ImageID = "" })
@@ -98,8 +98,18 @@ func (w *worker) launch(ctx scope, a *service.Assignment, c containerState) erro
 		if err != nil {
 			return fmt.Errorf("cannot create the container: %w", err)
 		}
+		if err := w.m.engine.putFiles(ctx.agent, a, w.snapshot().Secrets); err != nil || isOneOff(a) {
+			return err
+		}
 		return w.start(ctx, a)
 	})
+	if err != nil || !isOneOff(a) {
+		return err
+	}
+	if err := w.awaitClient(ctx); err != nil { // without the lock
+		return err
+	}
+	return w.start(ctx, a)
 }
 
 // ensureContainer creates the container unless it exists and can start again. Its last run may have
@@ -137,7 +147,7 @@ func (w *worker) start(ctx scope, a *service.Assignment) error {
 		return err
 	}
 	// The container may refer to a network that no longer exists, so the next try replaces it.
-	if errors.As(err, new(missingInit)) {
+	if errors.As(err, new(missingInit)) && !isOneOff(a) { // a client is attached to this container
 		w.note(func(r *record) { r.Started = r.Started && !a.Task })
 		err = temporary{err}
 	}
@@ -263,6 +273,11 @@ func (w *worker) awaitTask(ctx context.Context, a *service.Assignment, started t
 		limited, cancel = context.WithDeadline(ctx, started.Add(limit))
 		defer cancel()
 	}
+	if isOneOff(a) {
+		var stop func()
+		limited, stop = w.whileAttached(limited)
+		defer stop()
+	}
 	c, err := w.m.engine.wait(limited, a)
 	if err == nil {
 		w.finishTask(ctx, c)
@@ -272,11 +287,19 @@ func (w *worker) awaitTask(ctx context.Context, a *service.Assignment, started t
 		return err
 	}
 	// The state comes first: a task that exits with 0 on the signal has not completed.
-	w.setState(service.StateFailed, w.describeExit(ctx, fmt.Sprintf("did not finish within %s", limit)))
+	if errors.Is(context.Cause(limited), errClientGone) {
+		w.setState(service.StateFailed, errClientGone.Error())
+	} else {
+		w.note(func(r *record) { r.Status.TimedOut = a.Process != "" })
+		w.setState(service.StateFailed, w.describeExit(ctx, fmt.Sprintf("did not finish within %s", limit)))
+	}
 	return w.halt(ctx, a.Config.Stop.Grace)
 }
 
 func (w *worker) finishTask(ctx context.Context, c containerState) {
+	if c.exists && !c.broken && w.snapshot().Assignment.Process != "" {
+		w.note(func(r *record) { r.Exited, r.Status.ExitCode = true, c.exitCode })
+	}
 	if c.exists && !c.broken && c.exitCode == 0 {
 		w.setState(service.StateCompleted, "")
 	} else {
@@ -318,7 +341,7 @@ func (w *worker) keep(ctx context.Context, a *service.Assignment) error {
 func (w *worker) drain(ctx context.Context, a *service.Assignment) {
 	limited, cancel := context.WithTimeout(ctx, a.Config.Stop.Drain)
 	defer cancel()
-	for !a.Task {
+	for !a.Task && a.Process == "" {
 		err := w.m.router.publish(ctx)
 		if err == nil {
 			err = w.m.cfg.Proxy.Drain(limited, a.ID)

@@ -62,7 +62,7 @@ func (l *lineWriter) flush() error {
 func (w *worker) readLog(ctx context.Context, opts container.LogsOptions, after time.Time, emit func(service.LogLine) error) error {
 	rec := w.snapshot()
 	a, masker := &rec.Assignment, w.currentMasker()
-	if !rec.Created {
+	if !rec.Created || isOneOff(a) {
 		return errdefs.ErrNotFound
 	}
 	if a.Credentials && rec.Secrets == nil {

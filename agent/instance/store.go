@@ -29,6 +29,8 @@ type record struct {
 	Created    bool `json:",omitempty"`
 	Started    bool `json:",omitempty"`
 	WasHealthy bool `json:",omitempty"`
+	// Exited says that Status.ExitCode is the exit code of a job or one-off command.
+	Exited bool `json:",omitempty"`
 	// Seeding names the volumes that were empty, until they have been filled from the image and given to its user.
 	Seeding        []string `json:",omitempty"`
 	VolumeWarnings []string `json:",omitempty"`

@@ -42,6 +42,8 @@ type worker struct {
 	log     *slog.Logger
 	started bool // guarded by Manager.mu
 
+	client clientLink // of a one-off command
+
 	saving sync.Mutex // orders writes of the record
 
 	mu        sync.Mutex
@@ -67,6 +69,7 @@ func newWorker(m *Manager, rec record, assigned bool) *worker {
 	return &worker{
 		m: m, id: a.ID, key: a.Key, log: m.cfg.Log.With("service", a.Key, "instance", a.ID),
 		rec: rec, masker: newMasker(rec.Secrets), assigned: assigned, interrupt: func() {},
+		client: clientLink{arrived: make(chan struct{})},
 	}
 }
 
@@ -293,6 +296,12 @@ func environment(a *service.Assignment, secrets map[string][]byte) (env []string
 	maps.Copy(vars, a.Env)
 	for variable, name := range a.Config.Secrets {
 		vars[variable] = string(secrets[name])
+	}
+	for variable, value := range a.Config.Composed {
+		vars[variable] = value.Render(secrets)
+	}
+	if _, set := vars["TERM"]; a.Terminal && !set {
+		vars["TERM"] = "xterm"
 	}
 	for _, name := range slices.Sorted(maps.Keys(vars)) {
 		env = append(env, name+"="+vars[name])

@@ -56,6 +56,8 @@ type ExecCommand struct {
 	Instance InstanceID
 	Command  []string
 	Terminal *TerminalSize `json:",omitempty"`
+	// Attach connects to the command of a one-off instance, and lets it start. Command is then empty.
+	Attach bool `json:",omitempty"`
 }
 
 // ForwardPort opens a session that is a TCP connection to an instance.
