@@ -71,7 +71,7 @@ func (a Autoscaling) Admit(replicas int) error {
 	s := editService(a.service)
 	setScaling(s, a.Process, service.Scaling{Replicas: replicas})
 	for _, d := range a.v.activeDeployments(s) {
-		if err := cmp.Or(a.v.admitReplicas(d, s.Replicas(d)), a.v.checkCounted(d)); err != nil {
+		if err := cmp.Or(admitService(a.v, s, d, s.Replicas(d)), a.v.checkCounted(d.For(a.Process))); err != nil {
 			return err
 		}
 	}

@@ -50,6 +50,9 @@ func (o *ScaleProcess) apply(x *tx) error {
 	if maps.Equal(s.ProcessScale, old.ProcessScale) {
 		return nil
 	}
+	if o.Replicas == nil && d.Config.Autoscale.On() { // the autoscaler continues from the replicas that run
+		setScaling(s, o.Process, service.Scaling{Replicas: old.Replicas(d)})
+	}
 	if s.Replicas(d) > old.Replicas(d) { // scaling down is allowed above the quota
 		if err := cmp.Or(admitService(v, s, current, s.Replicas(current)), v.checkCounted(d)); err != nil {
 			return err

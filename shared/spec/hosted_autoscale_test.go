@@ -33,6 +33,32 @@ environments:
 	}
 }
 
+func TestProcessAutoscale(t *testing.T) {
+	t.Parallel()
+	f := mustParseService(t, `service: api
+build: .
+deploy: { port: 80, autoscale: { max: 3, requests: 10 } }
+processes:
+  mail: [mail]
+  worker: { command: [work], autoscale: { min: 2, max: 8, cpu: 60% } }
+environments:
+  pr: { from: pull_request }
+  prod: { processes: { worker: { autoscale: { max: 20 } } } }
+`)
+	for name, most := range map[string]int{"": 8, "prod": 20, "pr": 0} {
+		c := f.For(name).Config
+		worker := c.For("worker")
+		if worker.Autoscale.Max != most || worker.Replicas != max(min(most, 2), 1) || c.For("mail").Autoscale.On() {
+			t.Errorf("environment %q has %+v", name, c.Processes)
+		}
+	}
+	src := serviceWith("port: 80\nprocesses: { w: { command: w, autoscale: { max: 2, requests: 1 } } }")
+	_, problems := ParseService([]byte(src), Options{})
+	if !strings.Contains(problems.Error(), "use cpu") {
+		t.Errorf("a process that scales by requests has the problems %v", problems)
+	}
+}
+
 func TestAutoscaleAndCanaryErrors(t *testing.T) {
 	t.Parallel()
 	const sandbox = "\nbuild: .\nenvironments: { pr: { from: pull_request, autoscale: { max: 2, cpu: 50% } } }"

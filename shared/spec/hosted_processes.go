@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -17,13 +18,13 @@ const defaultJobTimeout = time.Hour
 var (
 	processKeys = keySet{
 		what:  "a process",
-		known: words(`command args workdir user env secrets files resources shm stop replicas health update`),
+		known: words(`command args workdir user env secrets files resources shm stop replicas autoscale health update`),
 		hints: processHints("schedule tz timeout", "it belongs in an entry of jobs"),
 	}
 	jobKeys = keySet{
 		what:  "a job",
 		known: words(`command args workdir user env secrets files resources shm stop schedule tz timeout`),
-		hints: processHints("replicas health update", "a job runs one container, until it exits"),
+		hints: processHints("replicas autoscale health update", "a job runs one container, until it exits"),
 	}
 	processUpdateKeys = keySet{what: "the update of a process", known: words(`order max_parallel`)}
 	processStopKeys   = keySet{what: "the stop of a process or job", known: words(`signal grace`)}
@@ -187,6 +188,9 @@ func (r processReader) settle(d *draft) {
 			r.errorf(own.set["health.check"].node, codeMissing, "as in health: { http: /healthz, port: 9000 }", "this health check needs a port")
 		}
 		r.settleHealth(own)
+		own.Sandbox, s.Resources.MilliCPU = d.Sandbox, cmp.Or(s.Resources.MilliCPU, c.Resources.MilliCPU) // for the checks
+		r.settleAutoscale(own)
+		out.Autoscale = s.Autoscale
 		out.Replicas, out.Health, out.StopFirst, out.MaxParallel = s.Replicas, s.Health, s.Update.StopFirst, s.Update.MaxParallel
 		if d.Sandbox != nil && !own.own("replicas") {
 			out.Replicas = min(out.Replicas, 1)

@@ -87,7 +87,7 @@ definitions:
       resources: &limits { description: CPU and memory of each instance, allOf: [{ $ref: "#/definitions/limits" }] }
       shm: &shm { description: "Size of /dev/shm, as 256Mi; the default is 64Mi", type: [string, number] }
       replicas: &replicas { description: Number of instances; the default is 1, <<: *integer }
-      autoscale: { description: Let the load decide the number of instances, anyOf: [{ enum: [none, false] }, { $ref: "#/definitions/autoscale" }] }
+      autoscale: &autoscale { description: Let the load decide the number of instances, anyOf: [{ enum: [none, false] }, { $ref: "#/definitions/autoscale" }] }
       access_log: { description: Record each HTTP request on the hosts, type: boolean }
       spread: { description: What replicas are distributed over, enum: [zone, host] }
       health: &health { description: "A path, tcp, image, none or a mapping", anyOf: [*text, { $ref: "#/definitions/health" }] }
@@ -222,6 +222,7 @@ definitions:
         stop: { description: How a container is stopped, allOf: [{ $ref: "#/definitions/process_stop" }] }
       replicas: *replicas
       health: *health
+      autoscale: *autoscale
       update: { description: How instances are replaced, allOf: [{ $ref: "#/definitions/process_update" }] }
   job:
     title: a job

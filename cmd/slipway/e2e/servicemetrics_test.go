@@ -115,7 +115,10 @@ func (s meteredService) awaitCounts(requests, errors int64) {
 	poll(s, fmt.Sprintf("the metrics show %d requests and %d errors", requests, errors), func() bool {
 		var res struct {
 			Processes []struct {
-				Total struct{ Requests, Errors, MemoryBytes, CPU float64 }
+				Total struct {
+					Requests, Errors, CPU float64
+					MemoryBytes           float64 `json:"memory_bytes"`
+				}
 			}
 		}
 		s.expect(s.do("service", "metrics", "beta", "-o", "json"), 0).decode(s, &res)
