@@ -29,10 +29,12 @@ func (a *API) mountHosting(mux *http.ServeMux, opts []connect.HandlerOption) []s
 	mux.Handle(slipwayv1connect.NewImageServiceHandler(imageService{API: a}, opts...))
 	mux.Handle(slipwayv1connect.NewResourceServiceHandler(resourceService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewMetricsServiceHandler(metricsService{a}, opts...))
+	mux.Handle(slipwayv1connect.NewForwardServiceHandler(forwardService{consoleService{a}}, opts...))
+	mux.Handle(slipwayv1connect.NewStepLogServiceHandler(stepLogService{a}, opts...))
 	mux.Handle("GET /schemas/service.v1.json", serveSchema(spec.ServiceSchema))
 	return []string{
 		slipwayv1connect.MetricsServiceName,
-		slipwayv1connect.ResourceServiceName,
+		slipwayv1connect.ResourceServiceName, slipwayv1connect.ForwardServiceName, slipwayv1connect.StepLogServiceName,
 		slipwayv1connect.EnvironmentServiceName, slipwayv1connect.HostingServiceName, slipwayv1connect.ConsoleServiceName,
 		slipwayv1connect.DeployServiceName, slipwayv1connect.PromotionServiceName, slipwayv1connect.SandboxServiceName,
 		slipwayv1connect.SourceServiceName, slipwayv1connect.ImageServiceName,

@@ -86,6 +86,11 @@ var anywhere = map[string]bool{
 	"/slipway.v1.ConsoleService/ReadExec":  true,
 	"/slipway.v1.ConsoleService/WriteExec": true,
 
+	"/slipway.v1.ForwardService/CloseForward":       true,
+	"/slipway.v1.StepLogService/ReadStepServiceLog": true,
+	"/slipway.v1.ResourceService/ListResources":     true,
+	"/slipway.v1.ResourceService/ListResourceTypes": true,
+
 	"/slipway.v1.AuditService/GetAuditKey": true,
 	"/slipway.v1.AuditService/TraceCommit": true,
 

@@ -56,7 +56,13 @@ func (c consoleService) StreamServiceLogs(ctx context.Context, req *pb.StreamSer
 		return err
 	}
 	q := service.LogQuery{Instance: strings.ToLower(req.GetInstance()), Tail: defaultLogTail, Follow: req.GetFollow()}
-	q.Access = req.GetAccess()
+	q.Access, q.Search, q.Process = req.GetAccess(), req.GetSearch(), req.GetProcess()
+	if err := checkLogFilters(v, s, req); err != nil {
+		return err
+	}
+	if req.GetUntil() != nil {
+		q.Until = req.GetUntil().AsTime()
+	}
 	if req.GetSince() != nil {
 		if req.GetSince().CheckValid() != nil {
 			return ci.FieldErrorf(ci.Invalid, "since", "since is not a valid time")
@@ -81,6 +87,29 @@ func (c consoleService) StreamServiceLogs(ctx context.Context, req *pb.StreamSer
 		return errStopping
 	}
 	return err
+}
+
+func checkLogFilters(v *state.View, s *service.Service, req *pb.StreamServiceLogsRequest) error {
+	switch {
+	case len(req.GetSearch()) > service.MaxLogSearch:
+		return ci.FieldErrorf(ci.Invalid, "search", "the search has %d bytes, and the limit is %d", len(req.GetSearch()), service.MaxLogSearch)
+	case req.GetUntil() != nil && (req.GetFollow() || req.GetUntil().CheckValid() != nil):
+		return ci.FieldErrorf(ci.Invalid, "until", "until must be a valid time, and cannot be used with follow")
+	case req.GetProcess() == "":
+		return nil
+	}
+	known := []string{service.MainProcess}
+	for _, d := range v.Deployments(s.Key) {
+		for _, p := range slices.Concat(d.Config.Processes, d.Config.Jobs) {
+			if !slices.Contains(known, p.Name) {
+				known = append(known, p.Name)
+			}
+		}
+	}
+	if !slices.Contains(known, req.GetProcess()) {
+		return ci.FieldErrorf(ci.NotFound, "process", "%s has no process or job %q; it has %s", s.Key, ci.Cut(req.GetProcess(), maxName), names(known))
+	}
+	return nil
 }
 
 // newHosts returns the hosts that may have lines and are not known yet. That includes the
@@ -108,6 +137,9 @@ func (l *serviceLogs) fetch(ctx context.Context, h *logHost, tail int) (res *ser
 	if req.Session = h.session; req.Session == "" {
 		q := l.query
 		q.Tail, q.Since = tail, h.since
+		if q.Access && tail > 0 && (q.Search != "" || !q.Until.IsZero()) {
+			q.Tail = service.MaxLogLines // the access log is filtered below, after its host has masked it
+		}
 		req.Session, req.Logs = id.New(), &q
 	} else {
 		req.Read = &service.ConsoleRead{Cursor: h.cursor, Wait: consoleWait}
@@ -132,6 +164,8 @@ func (l *serviceLogs) fetch(ctx context.Context, h *logHost, tail int) (res *ser
 			h.since = line.At
 		}
 	}
+	matches := l.query.Matcher() // an older agent applies no filter
+	res.Lines = slices.DeleteFunc(res.Lines, func(line service.LogLine) bool { return !matches(&line) })
 	return res, true
 }
 
@@ -240,6 +274,7 @@ func (l *serviceLogs) send(ctx context.Context, res *service.ConsoleResponse) er
 		}
 		out.Lines = append(out.Lines, &pb.ServiceLogLine{
 			At: timestamppb.New(line.At), Instance: string(line.Instance), Release: line.Release, Task: line.Task, Stream: stream, Text: line.Text,
+			Process: line.Process,
 		})
 	}
 	if err := patiently(ctx, l.a.readerPatience); err != nil {

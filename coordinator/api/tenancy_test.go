@@ -106,6 +106,10 @@ var crossings = map[string]crossing{
 	"TenantService/GetQuota":                   {`{"tenant":"shop"}`, notFound},
 	"TenantService/SetQuota":                   {`{"tenant":"shop"}`, governs},
 
+	"ForwardService/StartForward":       {`{"environment":"beta","service":"shop-api"}`, notFound},
+	"ForwardService/CloseForward":       {`{"environment":"beta","service":"shop-api"}`, notFound},
+	"StepLogService/ReadStepServiceLog": {`{"run":"RUN","step":"build","service":"db"}`, notFound},
+
 	"ResourceService/PublishResourceType": {`{"name":"sqs"}`, governs},
 	"ResourceService/RemoveResourceType":  {`{"name":"sqs"}`, governs},
 	"ResourceService/RemoveResource":      {`{"path":"beta/shop-api/events"}`, governs},

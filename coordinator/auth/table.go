@@ -108,6 +108,10 @@ var methods = map[string]Permission{
 	"/slipway.v1.DomainService/ReleaseDomain": Govern,
 	"/slipway.v1.DomainService/ListDomains":   Read,
 
+	"/slipway.v1.ForwardService/StartForward":       Operate,
+	"/slipway.v1.ForwardService/CloseForward":       Operate,
+	"/slipway.v1.StepLogService/ReadStepServiceLog": Read,
+
 	"/slipway.v1.ResourceService/PublishResourceType": Govern,
 	"/slipway.v1.ResourceService/RemoveResourceType":  Govern,
 	"/slipway.v1.ResourceService/RemoveResource":      Govern,

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
 )
 
 const goldenLog = "testdata/log.golden"
@@ -246,6 +247,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		tenancyOps(),
 		{&SetImageQuota{Tenant: "shop", Bytes: 1 << 30}, &RecordImageChange{Tenant: "shop", Action: "image.push", Before: "b", After: "a"}},
 		stackOps(),
+		{&RecordForward{Key: service.Key{Environment: "stacks", Service: "queued"}, Instance: "i", Port: 80}},
 	}
 }
 

@@ -53,7 +53,7 @@ var memberReads = strings.Fields(`
 	PromotionService/ListPromotions PromotionService/PlanPromotion RepoService/ListDeliveries RepoService/ListRepos
 	ResultService/ListAnnotations ResultService/ListTests RunService/ExplainStep RunService/GetArtifact RunService/GetRun
 	RunService/ListArtifacts RunService/ListRuns RunService/ReadLog RunService/WatchRun SandboxService/ListSandboxes
-	ResourceService/ListResources ResourceService/ListResourceTypes
+	ResourceService/ListResources ResourceService/ListResourceTypes StepLogService/ReadStepServiceLog
 	SecretService/ListSecrets TenantService/GetQuota WorkflowService/GetRunWorkflow
 	CertificateService/ListCertificates ImageService/ListImages ImageService/GetProvenance`)
 
@@ -143,6 +143,13 @@ var memberMoves = map[string]func(*model){
 		session := field(m.call("ConsoleService/StartExec", at), "session")
 		m.call("ConsoleService/ReadExec", args{"environment": "prod", "service": "api", "session": session})
 	},
+	"ForwardService/StartForward": func(m *model) {
+		at := args{"environment": "prod", "service": "api", "port": 8080, "dry_run": true}
+		if field(m.call("ForwardService/StartForward", at), "instance") != "" {
+			m.t.Error("the member may forward a port of production")
+		}
+	},
+	"ForwardService/CloseForward": func(m *model) { m.call("ForwardService/CloseForward", args{"environment": "prod", "service": "api"}) },
 	"ImageService/DeleteImage": func(m *model) {
 		pushed := pushRandomImage(m.t, m.f.apiHost()+"/default/base:stable", registryLogin(m.f.token))
 		m.call("ImageService/DeleteImage", args{"image": pick(m, "base:stable", "base@"+pushed)})

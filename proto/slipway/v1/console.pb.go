@@ -34,7 +34,10 @@ type StreamServiceLogsRequest struct {
 	Tail          *int32                 `protobuf:"varint,6,opt,name=tail,proto3,oneof" json:"tail,omitempty"`  // number of recent lines, at most 10000; default 200, or 10000 with since
 	Since         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=since,proto3" json:"since,omitempty"`       // only later lines
 	Follow        bool                   `protobuf:"varint,8,opt,name=follow,proto3" json:"follow,omitempty"`
-	Access        bool                   `protobuf:"varint,50,opt,name=access,proto3" json:"access,omitempty"` // read the access log instead of the instances' output
+	Access        bool                   `protobuf:"varint,50,opt,name=access,proto3" json:"access,omitempty"`  // read the access log instead of the instances' output
+	Until         *timestamppb.Timestamp `protobuf:"bytes,51,opt,name=until,proto3" json:"until,omitempty"`     // no later lines; not with follow
+	Search        string                 `protobuf:"bytes,52,opt,name=search,proto3" json:"search,omitempty"`   // only lines that contain this text, in any case
+	Process       string                 `protobuf:"bytes,53,opt,name=process,proto3" json:"process,omitempty"` // only lines of this process or job; `deploy` is the main one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -132,6 +135,27 @@ func (x *StreamServiceLogsRequest) GetAccess() bool {
 	return false
 }
 
+func (x *StreamServiceLogsRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
+func (x *StreamServiceLogsRequest) GetSearch() string {
+	if x != nil {
+		return x.Search
+	}
+	return ""
+}
+
+func (x *StreamServiceLogsRequest) GetProcess() string {
+	if x != nil {
+		return x.Process
+	}
+	return ""
+}
+
 // The first response has the recent lines, and may be empty. While following, an
 // empty response is sent every 15 seconds.
 type StreamServiceLogsResponse struct {
@@ -191,9 +215,10 @@ type ServiceLogLine struct {
 	At            *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
 	Instance      string                 `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
 	Release       string                 `protobuf:"bytes,3,opt,name=release,proto3" json:"release,omitempty"` // such as r12
-	Task          bool                   `protobuf:"varint,4,opt,name=task,proto3" json:"task,omitempty"`      // the line is from the `before` task
+	Task          bool                   `protobuf:"varint,4,opt,name=task,proto3" json:"task,omitempty"`      // the line is from the `before` task, or from a job if process is set
 	Stream        string                 `protobuf:"bytes,5,opt,name=stream,proto3" json:"stream,omitempty"`   // stdout or stderr
 	Text          string                 `protobuf:"bytes,6,opt,name=text,proto3" json:"text,omitempty"`       // without the line break; truncated at 16 KiB
+	Process       string                 `protobuf:"bytes,7,opt,name=process,proto3" json:"process,omitempty"` // the process or job; empty for `deploy`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -266,6 +291,13 @@ func (x *ServiceLogLine) GetStream() string {
 func (x *ServiceLogLine) GetText() string {
 	if x != nil {
 		return x.Text
+	}
+	return ""
+}
+
+func (x *ServiceLogLine) GetProcess() string {
+	if x != nil {
+		return x.Process
 	}
 	return ""
 }
@@ -827,7 +859,7 @@ var File_slipway_v1_console_proto protoreflect.FileDescriptor
 const file_slipway_v1_console_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/console.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x02\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8c\x03\n" +
 	"\x18StreamServiceLogsRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x18\n" +
@@ -837,18 +869,22 @@ const file_slipway_v1_console_proto_rawDesc = "" +
 	"\x04tail\x18\x06 \x01(\x05H\x00R\x04tail\x88\x01\x01\x120\n" +
 	"\x05since\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
 	"\x06follow\x18\b \x01(\bR\x06follow\x12\x16\n" +
-	"\x06access\x182 \x01(\bR\x06accessB\a\n" +
+	"\x06access\x182 \x01(\bR\x06access\x120\n" +
+	"\x05until\x183 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x16\n" +
+	"\x06search\x184 \x01(\tR\x06search\x12\x18\n" +
+	"\aprocess\x185 \x01(\tR\aprocessB\a\n" +
 	"\x05_tail\"i\n" +
 	"\x19StreamServiceLogsResponse\x120\n" +
 	"\x05lines\x18\x01 \x03(\v2\x1a.slipway.v1.ServiceLogLineR\x05lines\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xb2\x01\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xcc\x01\n" +
 	"\x0eServiceLogLine\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\tR\binstance\x12\x18\n" +
 	"\arelease\x18\x03 \x01(\tR\arelease\x12\x12\n" +
 	"\x04task\x18\x04 \x01(\bR\x04task\x12\x16\n" +
 	"\x06stream\x18\x05 \x01(\tR\x06stream\x12\x12\n" +
-	"\x04text\x18\x06 \x01(\tR\x04text\"\x95\x02\n" +
+	"\x04text\x18\x06 \x01(\tR\x04text\x12\x18\n" +
+	"\aprocess\x18\a \x01(\tR\aprocess\"\x95\x02\n" +
 	"\x10StartExecRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x18\n" +
@@ -931,24 +967,25 @@ var file_slipway_v1_console_proto_goTypes = []any{
 }
 var file_slipway_v1_console_proto_depIdxs = []int32{
 	11, // 0: slipway.v1.StreamServiceLogsRequest.since:type_name -> google.protobuf.Timestamp
-	2,  // 1: slipway.v1.StreamServiceLogsResponse.lines:type_name -> slipway.v1.ServiceLogLine
-	11, // 2: slipway.v1.ServiceLogLine.at:type_name -> google.protobuf.Timestamp
-	5,  // 3: slipway.v1.StartExecRequest.terminal:type_name -> slipway.v1.TerminalSize
-	8,  // 4: slipway.v1.ReadExecResponse.output:type_name -> slipway.v1.ExecOutput
-	5,  // 5: slipway.v1.WriteExecRequest.terminal:type_name -> slipway.v1.TerminalSize
-	0,  // 6: slipway.v1.ConsoleService.StreamServiceLogs:input_type -> slipway.v1.StreamServiceLogsRequest
-	3,  // 7: slipway.v1.ConsoleService.StartExec:input_type -> slipway.v1.StartExecRequest
-	6,  // 8: slipway.v1.ConsoleService.ReadExec:input_type -> slipway.v1.ReadExecRequest
-	9,  // 9: slipway.v1.ConsoleService.WriteExec:input_type -> slipway.v1.WriteExecRequest
-	1,  // 10: slipway.v1.ConsoleService.StreamServiceLogs:output_type -> slipway.v1.StreamServiceLogsResponse
-	4,  // 11: slipway.v1.ConsoleService.StartExec:output_type -> slipway.v1.StartExecResponse
-	7,  // 12: slipway.v1.ConsoleService.ReadExec:output_type -> slipway.v1.ReadExecResponse
-	10, // 13: slipway.v1.ConsoleService.WriteExec:output_type -> slipway.v1.WriteExecResponse
-	10, // [10:14] is the sub-list for method output_type
-	6,  // [6:10] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	11, // 1: slipway.v1.StreamServiceLogsRequest.until:type_name -> google.protobuf.Timestamp
+	2,  // 2: slipway.v1.StreamServiceLogsResponse.lines:type_name -> slipway.v1.ServiceLogLine
+	11, // 3: slipway.v1.ServiceLogLine.at:type_name -> google.protobuf.Timestamp
+	5,  // 4: slipway.v1.StartExecRequest.terminal:type_name -> slipway.v1.TerminalSize
+	8,  // 5: slipway.v1.ReadExecResponse.output:type_name -> slipway.v1.ExecOutput
+	5,  // 6: slipway.v1.WriteExecRequest.terminal:type_name -> slipway.v1.TerminalSize
+	0,  // 7: slipway.v1.ConsoleService.StreamServiceLogs:input_type -> slipway.v1.StreamServiceLogsRequest
+	3,  // 8: slipway.v1.ConsoleService.StartExec:input_type -> slipway.v1.StartExecRequest
+	6,  // 9: slipway.v1.ConsoleService.ReadExec:input_type -> slipway.v1.ReadExecRequest
+	9,  // 10: slipway.v1.ConsoleService.WriteExec:input_type -> slipway.v1.WriteExecRequest
+	1,  // 11: slipway.v1.ConsoleService.StreamServiceLogs:output_type -> slipway.v1.StreamServiceLogsResponse
+	4,  // 12: slipway.v1.ConsoleService.StartExec:output_type -> slipway.v1.StartExecResponse
+	7,  // 13: slipway.v1.ConsoleService.ReadExec:output_type -> slipway.v1.ReadExecResponse
+	10, // 14: slipway.v1.ConsoleService.WriteExec:output_type -> slipway.v1.WriteExecResponse
+	11, // [11:15] is the sub-list for method output_type
+	7,  // [7:11] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_console_proto_init() }

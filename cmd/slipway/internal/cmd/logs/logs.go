@@ -40,7 +40,7 @@ was printed in pieces or is longer than 16 KiB.`,
 		Example: `  slipway logs --follow
   slipway logs latest/test
   slipway logs 01k3/test --tail 50
-  slipway logs latest/test --service db
+  slipway logs latest/test --service db --follow
   slipway logs 01k3/test#1 --raw > first-attempt.log`,
 		Args: cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -105,7 +105,7 @@ func stepLog(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 	out := bufio.NewWriterSize(env.Out, 64<<10)
 	o.log.Page = out.Flush
 	if env.Output == "json" || env.Output == "jsonl" || env.Output == "yaml" {
-		return readLog(ctx, cl, ref, o, func(r *pb.LogRecord) error {
+		return readLog(ctx, env, cl, ref, o, func(r *pb.LogRecord) error {
 			line, err := cli.ToJSON(r)
 			if err != nil {
 				return err
@@ -130,7 +130,7 @@ func stepLog(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 			return err
 		}
 	}
-	err := readLog(ctx, cl, ref, o, func(r *pb.LogRecord) error {
+	err := readLog(ctx, env, cl, ref, o, func(r *pb.LogRecord) error {
 		if !o.raw {
 			if err := lines.Record(r); err != nil {
 				return err

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	slipway "github.com/slipway-ci/slipway/client"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -15,12 +16,17 @@ import (
 const maxBufferedTail = 10_000
 
 // readLog passes the records that the options select to emit.
-func readLog(ctx context.Context, cl *slipway.Client, ref runview.Ref, o options, emit func(*pb.LogRecord) error) error {
+func readLog(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.Ref, o options, emit func(*pb.LogRecord) error) error {
 	var records []*pb.LogRecord
 	var err error
 	switch {
 	case o.service != "":
-		records, err = serviceLog(ctx, cl, ref, o)
+		var live liveService
+		if live, err = readLiveService(ctx, env, ref, o, emit); err != nil || !live.stored {
+			return err
+		}
+		ref.Attempt = live.attempt
+		records, err = serviceLog(ctx, cl, ref, o, live.lines)
 	case o.log.Tail > 0 && o.log.Tail <= maxBufferedTail && !o.log.Follow:
 		records, err = logpath.TailWithoutServices(int(o.log.Tail), func(n int) (tail []*pb.LogRecord, err error) {
 			err = runview.ReadLog(ctx, cl, ref, runview.LogOptions{Tail: int32(n)}, func(r *pb.LogRecord) error { //nolint:gosec // n is small
@@ -32,29 +38,36 @@ func readLog(ctx context.Context, cl *slipway.Client, ref runview.Ref, o options
 	default:
 		return runview.ReadLog(ctx, cl, ref, o.log, emit)
 	}
+	if err != nil {
+		return err
+	}
+	return emitAll(records, o, emit)
+}
+
+func emitAll(records []*pb.LogRecord, o options, emit func(*pb.LogRecord) error) error {
 	for _, r := range records {
 		if err := emit(r); err != nil {
 			return err
 		}
 	}
-	if o.log.Page != nil && err == nil {
-		err = o.log.Page()
+	if o.log.Page != nil {
+		return o.log.Page()
 	}
-	return err
+	return nil
 }
 
-// serviceLog returns the lines of one service as records of standard output.
-func serviceLog(ctx context.Context, cl *slipway.Client, ref runview.Ref, o options) (records []*pb.LogRecord, err error) {
+// serviceLog returns the stored lines of one service, after those that were seen, as records of standard output.
+func serviceLog(ctx context.Context, cl *slipway.Client, ref runview.Ref, o options, seen int) (records []*pb.LogRecord, err error) {
 	// The groups are at the end of the log; the margin is for the agent's last messages.
 	read := runview.LogOptions{Follow: o.log.Follow, Tail: 2 * logpath.MaxServiceLines}
 	var others []string
-	found := false
+	found, dropped := false, 0
 	err = runview.ReadLog(ctx, cl, ref, read, func(r *pb.LogRecord) error {
 		if r.GetStream() != logpath.System.String() {
 			return nil
 		}
-		if id, _, ok := logpath.CutServiceGroupStart(r.GetData()); ok && id == o.service {
-			found, records = true, nil // a restarted agent may have written the group again
+		if id, summary, ok := logpath.CutServiceGroupStart(r.GetData()); ok && id == o.service {
+			found, dropped, records = true, logpath.DroppedServiceLines(summary), nil // a restarted agent may have written the group again
 		} else if ok {
 			others = append(others, id)
 		}
@@ -68,7 +81,11 @@ func serviceLog(ctx context.Context, cl *slipway.Client, ref runview.Ref, o opti
 	case err == nil && !found && len(others) > 0:
 		err = ci.Errorf(ci.NotFound, "step %s has no log of a service %s, only of %s", ref.Step, o.service, strings.Join(others, ", "))
 	case err == nil && !found:
-		err = ci.Errorf(ci.NotFound, "step %s has no service logs: they are stored when an attempt with services finishes, and --follow waits for that", ref.Step)
+		err = ci.Errorf(ci.NotFound, "step %s has stored no service logs", ref.Step)
+	case seen > 0 && seen < dropped:
+		records = append([]*pb.LogRecord{skippedRecord(dropped - seen)}, records...)
+	case seen > 0:
+		records = records[min(seen-dropped, len(records)):]
 	case o.log.Tail > 0:
 		records = records[max(0, len(records)-int(o.log.Tail)):]
 	}

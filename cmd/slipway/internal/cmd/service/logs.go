@@ -20,10 +20,11 @@ const shortID = 8
 
 type logsOptions struct {
 	target
-	instance, since    string
-	tail               int32
-	follow, timestamps bool
-	access             bool
+	instance, since        string
+	until, search, process string
+	tail                   int32
+	follow, timestamps     bool
+	access                 bool
 }
 
 func logsCommand(env *cli.Env) *cobra.Command {
@@ -32,17 +33,22 @@ func logsCommand(env *cli.Env) *cobra.Command {
 		Use:   "logs ENV",
 		Short: "Print the output of a service's instances",
 		Long: `Print the recent output of all instances of a service in time order, with secrets
-masked. Each line starts with its release and instance. The output of the "before"
-command is included, and hosts keep the last 1,000 lines of a removed instance for 24 hours.`,
+masked. Each line starts with its release and instance. The output of processes, jobs and the
+"before" command is included, and hosts keep that of replaced instances for 7 days.`,
 		Example: `  slipway service logs beta
   slipway service logs prod --follow --tail 0
-  slipway service logs prod --instance 6fmrcm8e --since 1h -o jsonl`,
+  slipway service logs prod --instance 6fmrcm8e --since 1h -o jsonl
+  slipway service logs prod --search 'order 1234' --since 72h --until 48h`,
 		Args: oneEnvironment,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.follow && (env.Output == "json" || env.Output == "yaml") {
 				return cli.Usagef("--follow prints lines as they arrive; use -o jsonl or table")
 			}
-			since, err := parseSince(o.since, time.Now())
+			since, err := parseTime("--since", o.since, time.Now())
+			if err != nil {
+				return err
+			}
+			until, err := parseTime("--until", o.until, time.Now())
 			if err != nil {
 				return err
 			}
@@ -52,7 +58,7 @@ command is included, and hosts keep the last 1,000 lines of a removed instance f
 			req := &pb.StreamServiceLogsRequest{
 				Environment: o.environment, Service: o.service, Sandbox: o.sandbox, Tenant: o.tenant, Instance: o.instance, Since: since, Follow: o.follow,
 			}
-			req.Access = o.access
+			req.Access, req.Until, req.Search, req.Process = o.access, until, o.search, o.process
 			if cmd.Flags().Changed("tail") {
 				req.Tail = &o.tail
 			}
@@ -65,12 +71,15 @@ command is included, and hosts keep the last 1,000 lines of a removed instance f
 	f.StringVar(&o.instance, "instance", "", "print only the instance with this `ID`, or end of an ID")
 	f.Int32Var(&o.tail, "tail", 0, "start with the last `N` lines, at most 10000 (default 200, or 10000 with --since)")
 	f.StringVar(&o.since, "since", "", "print only lines after `TIME`: a duration such as 15m, or an RFC 3339 time")
+	f.StringVar(&o.until, "until", "", "print only lines up to `TIME`")
+	f.StringVar(&o.search, "search", "", "print only lines that contain `TEXT`, in any case")
+	f.StringVar(&o.process, "process", "", "print only the process or job with this `NAME`; the main one is deploy")
 	f.BoolVar(&o.access, "access", false, "print the HTTP requests of a service with access_log instead of its output")
 	f.BoolVar(&o.timestamps, "timestamps", false, "start each line with its time")
 	return cmd
 }
 
-func parseSince(text string, now time.Time) (*timestamppb.Timestamp, error) {
+func parseTime(flag, text string, now time.Time) (*timestamppb.Timestamp, error) {
 	if text == "" {
 		return nil, nil
 	}
@@ -79,7 +88,7 @@ func parseSince(text string, now time.Time) (*timestamppb.Timestamp, error) {
 	}
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return nil, cli.Usagef("invalid --since %q: use a duration such as 15m, or a time such as 2026-01-02T15:04:05Z", text)
+		return nil, cli.Usagef("invalid %s %q: use a duration such as 15m, or a time such as 2026-01-02T15:04:05Z", flag, text)
 	}
 	return timestamppb.New(at), nil
 }
@@ -141,7 +150,9 @@ func (o *logsOptions) print(env *cli.Env, res *pb.StreamServiceLogsResponse) err
 	return cli.PrintList(env, res, res.GetLines(), (*pb.ServiceLogLine).GetInstance, func() error {
 		for _, line := range res.GetLines() {
 			prefix := line.GetRelease() + " " + line.GetInstance()[max(0, len(line.GetInstance())-shortID):]
-			if line.GetTask() {
+			if line.GetProcess() != "" {
+				prefix += " " + line.GetProcess()
+			} else if line.GetTask() {
 				prefix += " before"
 			}
 			if o.timestamps {
