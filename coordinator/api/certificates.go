@@ -116,7 +116,9 @@ func (s certificateService) certificate(id state.CertificateID) *pb.TlsCertifica
 }
 
 // UploadCertificate stores a tenant's own certificate.
-func (s certificateService) UploadCertificate(ctx context.Context, req *pb.UploadCertificateRequest) (*pb.UploadCertificateResponse, error) {
+func (s certificateService) UploadCertificate(
+	ctx context.Context, req *pb.UploadCertificateRequest,
+) (*pb.UploadCertificateResponse, error) {
 	t, err := s.a.tenant(ctx, req.GetTenant())
 	if err != nil {
 		return nil, err
@@ -145,7 +147,9 @@ func (s certificateService) UploadCertificate(ctx context.Context, req *pb.Uploa
 }
 
 // RemoveCertificate deletes a certificate.
-func (s certificateService) RemoveCertificate(ctx context.Context, req *pb.RemoveCertificateRequest) (*pb.RemoveCertificateResponse, error) {
+func (s certificateService) RemoveCertificate(
+	ctx context.Context, req *pb.RemoveCertificateRequest,
+) (*pb.RemoveCertificateResponse, error) {
 	t, err := s.a.tenant(ctx, req.GetTenant())
 	if err != nil {
 		return nil, err

@@ -29,7 +29,9 @@ const (
 	week = 7 * 24 * time.Hour
 	// The delay after a failed order doubles from minOrderBackoff, which allows five attempts in the first hour.
 	minOrderBackoff, maxOrderBackoff = 2 * time.Minute, 6 * time.Hour
-	maxCoordinatorNames              = 10
+	// After the first failure, every notifyEvery-th is announced: one in two days at the longest backoff.
+	notifyEvery         = 8
+	maxCoordinatorNames = 10
 )
 
 // ACMEKeyPurpose is the purpose with which ACME.Key is sealed, without a tenant.
@@ -232,6 +234,9 @@ func (o *FinishCertificateOrder) apply(x *tx) error {
 		c.Error, c.Challenge, c.RateLimited = ci.Cut(o.Error, 1000), "", o.RetryAfter > 0
 		c.RetryAt = now.Add(max(orderBackoff(c.Attempts), min(o.RetryAfter, week)))
 		x.putCertificate(&c)
+		if old.Error == "" || c.Attempts%notifyEvery == 0 {
+			x.notifyCertificate(o.ID, c.Error, func(n PublicName) bool { return n.Order && n.Host == o.ID.Name })
+		}
 		return nil
 	}
 	if old.Pair == nil {

@@ -214,5 +214,8 @@ func (o *WarnCertificate) apply(x *tx) error {
 	c := *old
 	c.Warned = true
 	x.putCertificate(&c)
+	message := "the uploaded certificate expires on " + c.Pair.NotAfter.UTC().Format(time.DateOnly) +
+		"; replace it with `slipway certificate add`"
+	x.notifyCertificate(o.ID, message, func(n PublicName) bool { return n.Certificate != nil && n.Certificate.ID == o.ID && !n.Order })
 	return nil
 }

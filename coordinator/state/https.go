@@ -240,12 +240,25 @@ func (h HTTPS) Serving(r *service.Route) []*Certificate {
 	})
 }
 
-// secureAddress returns the first name of a service, with its path, that the service itself has made available over HTTPS.
+// secureAddress returns the name and path of a service's URL, if a certificate covers one. Verification calls that URL, so a
+// name in `hosts` replaces a reachable default name only if a CA has confirmed that its DNS records lead here.
 func (h HTTPS) secureAddress(s *service.Service) (host, path string) {
-	for _, n := range h.Names(s, h.v.t.meta.Stamp.Wall) {
-		if !service.IsWildcard(n.Host) && (n.Certificate != nil || n.Shared && n.TLS != nil) {
+	names := h.Names(s, h.v.t.meta.Stamp.Wall)
+	for i, n := range names {
+		confirmed := n.Certificate != nil && !n.Certificate.ID.Uploaded
+		if n.Secure() && !service.IsWildcard(n.Host) && (i == 0 || confirmed || n.TLS != nil && isLocalhost(names[0].Host)) {
 			return n.Host, n.Path
 		}
 	}
 	return "", ""
+}
+
+// notifyCertificate notifies about the services of a certificate's environment that have a name which depends on it.
+func (x *tx) notifyCertificate(id CertificateID, message string, depends func(PublicName) bool) {
+	h := HTTPSOf(x.view())
+	for _, s := range h.v.ServicesOf(id.Tenant) {
+		if s.Key.Environment == id.Environment && slices.ContainsFunc(h.Names(s, x.stamp.Wall), depends) {
+			x.notifyService(s.Key, ci.NotifyCertificateFailed, id.Name, message)
+		}
+	}
 }

@@ -130,8 +130,10 @@ func (s *Status) Warning() string {
 	switch {
 	case s.Problem != "":
 		text += ": " + s.Problem
-	case s.State == Valid || s.State == Pending:
+	case s.State == Valid:
 		return ""
+	case s.State == Pending:
+		text += "; that usually takes a few seconds"
 	case s.Source == Uploaded:
 		text += "; replace it with `slipway certificate add`"
 	case s.Source == Environment:

@@ -65,6 +65,9 @@ func showCommand(env *cli.Env) *cobra.Command {
 				if err := printService(env, res.GetService(), config); err != nil {
 					return err
 				}
+				if err := printNames(cmd.Context(), env, res.GetService()); err != nil {
+					return err
+				}
 				return t.showMetrics(cmd.Context(), env, res.GetService())
 			})
 		},
