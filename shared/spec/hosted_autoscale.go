@@ -33,13 +33,9 @@ var (
 
 // percent reads a value such as 2.5% as hundredths of a percent. The sign is required, because 0.5 could mean 0.5% or 50%.
 func (r *serviceReader) percent(n *yaml.Node, what, example string) (service.Rate, bool) {
-	text, ok := r.scalar(n, what)
-	if !ok {
-		return 0, false
-	}
-	match := percentage.FindStringSubmatch(text)
+	match := percentage.FindStringSubmatch(n.Value)
 	if match == nil {
-		r.errorf(n, codeValue, "as in "+example, "%s must be a percentage with at most two decimals, not %s", what, short(text))
+		r.errorf(n, codeValue, "as in "+example, "%s must be a percentage with at most two decimals, not %s", what, kindName(n))
 		return 0, false
 	}
 	value, _ := strconv.ParseFloat(match[1], 64) // the pattern admits only numbers
