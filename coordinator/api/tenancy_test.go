@@ -191,6 +191,8 @@ var crossings = map[string]crossing{
 	"NotificationService/ListNotifications": {`{"run":"RUN"}`, notFound},
 	"NotificationService/RetryNotification": {`{"id":"RUN"}`, notFound},
 
+	"MetricsService/GetServiceMetrics": {`{"environment":"beta","service":"shop-api"}`, notFound},
+
 	"ConsoleService/StreamServiceLogs": {`{}`, noObject}, // a stream; see TestConsoleRoles
 	"ConsoleService/StartExec":         {`{}`, noObject},
 	"ConsoleService/ReadExec":          {`{}`, noObject},

@@ -248,6 +248,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		{&SetImageQuota{Tenant: "shop", Bytes: 1 << 30}, &RecordImageChange{Tenant: "shop", Action: "image.push", Before: "b", After: "a"}},
 		stackOps(),
 		{&RecordForward{Key: service.Key{Environment: "stacks", Service: "queued"}, Instance: "i", Port: 80}},
+		autoscaleOps(),
 	}
 }
 

@@ -206,6 +206,8 @@ func (m *model) check() {
 	m.admin("HostingService/ListServices", nil, &list)
 	for _, s := range list.Services {
 		m.call("ConsoleService/StreamServiceLogs", args{"environment": s.Environment, "service": s.Name})
+		m.call("ConsoleService/StreamServiceLogs", args{"environment": s.Environment, "service": s.Name, "access": true})
+		m.call("MetricsService/GetServiceMetrics", args{"environment": s.Environment, "service": s.Name, "points": true})
 	}
 }
 

@@ -47,7 +47,7 @@ var memberReads = strings.Fields(`
 	HostingService/DiffDeployments HostingService/GetDeployment HostingService/GetRelease HostingService/GetService
 	HostingService/ListDeployments HostingService/ListReleases HostingService/ListServices HostingService/ListVolumes
 	IdentityService/ListPools IdentityService/ListTenants LogService/GetLogDownload LogService/SearchLog
-	MemberService/ListRoleBindings MergeService/GetPullRequest MergeService/ListPullRequests
+	MemberService/ListRoleBindings MergeService/GetPullRequest MergeService/ListPullRequests MetricsService/GetServiceMetrics
 	NotificationService/ListNotifications PolicyService/GetPolicy PolicyService/ListPolicies
 	PromotionService/GetDeliveryMetrics PromotionService/GetPromotion PromotionService/ListPipelines
 	PromotionService/ListPromotions PromotionService/PlanPromotion RepoService/ListDeliveries RepoService/ListRepos
