@@ -312,6 +312,7 @@ type StartExecRequest struct {
 	Command        []string               `protobuf:"bytes,6,rep,name=command,proto3" json:"command,omitempty"`
 	Terminal       *TerminalSize          `protobuf:"bytes,7,opt,name=terminal,proto3" json:"terminal,omitempty"` // allocates a terminal
 	IdempotencyKey string                 `protobuf:"bytes,8,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	Process        string                 `protobuf:"bytes,60,opt,name=process,proto3" json:"process,omitempty"` // choose among the instances of this process or job; default deploy
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -398,6 +399,13 @@ func (x *StartExecRequest) GetTerminal() *TerminalSize {
 func (x *StartExecRequest) GetIdempotencyKey() string {
 	if x != nil {
 		return x.IdempotencyKey
+	}
+	return ""
+}
+
+func (x *StartExecRequest) GetProcess() string {
+	if x != nil {
+		return x.Process
 	}
 	return ""
 }
@@ -884,7 +892,7 @@ const file_slipway_v1_console_proto_rawDesc = "" +
 	"\x04task\x18\x04 \x01(\bR\x04task\x12\x16\n" +
 	"\x06stream\x18\x05 \x01(\tR\x06stream\x12\x12\n" +
 	"\x04text\x18\x06 \x01(\tR\x04text\x12\x18\n" +
-	"\aprocess\x18\a \x01(\tR\aprocess\"\x95\x02\n" +
+	"\aprocess\x18\a \x01(\tR\aprocess\"\xaf\x02\n" +
 	"\x10StartExecRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x18\n" +
@@ -893,7 +901,8 @@ const file_slipway_v1_console_proto_rawDesc = "" +
 	"\binstance\x18\x05 \x01(\tR\binstance\x12\x18\n" +
 	"\acommand\x18\x06 \x03(\tR\acommand\x124\n" +
 	"\bterminal\x18\a \x01(\v2\x18.slipway.v1.TerminalSizeR\bterminal\x12'\n" +
-	"\x0fidempotency_key\x18\b \x01(\tR\x0eidempotencyKey\"I\n" +
+	"\x0fidempotency_key\x18\b \x01(\tR\x0eidempotencyKey\x12\x18\n" +
+	"\aprocess\x18< \x01(\tR\aprocess\"I\n" +
 	"\x11StartExecResponse\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\tR\binstance\"<\n" +

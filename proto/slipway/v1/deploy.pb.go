@@ -41,7 +41,9 @@ type DeployRequest struct {
 	Run string `protobuf:"bytes,11,opt,name=run,proto3" json:"run,omitempty"`
 	// dry_run changes nothing. It checks the caller's role, the environment, service_yaml and the service's name,
 	// and needs no image. The response has only warnings, and a release with its service and tenant.
-	DryRun        bool `protobuf:"varint,12,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,12,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// contents has the files that service_yaml names under `files`, by the path that it gives as their source.
+	Contents      map[string][]byte `protobuf:"bytes,60,rep,name=contents,proto3" json:"contents,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -158,6 +160,13 @@ func (x *DeployRequest) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *DeployRequest) GetContents() map[string][]byte {
+	if x != nil {
+		return x.Contents
+	}
+	return nil
 }
 
 type DeployResponse struct {
@@ -377,7 +386,7 @@ var File_slipway_v1_deploy_proto protoreflect.FileDescriptor
 const file_slipway_v1_deploy_proto_rawDesc = "" +
 	"\n" +
 	"\x17slipway/v1/deploy.proto\x12\n" +
-	"slipway.v1\x1a\x18slipway/v1/hosting.proto\x1a\x1bslipway/v1/promotions.proto\x1a\x16slipway/v1/types.proto\"\xd3\x02\n" +
+	"slipway.v1\x1a\x18slipway/v1/hosting.proto\x1a\x1bslipway/v1/promotions.proto\x1a\x16slipway/v1/types.proto\"\xd5\x03\n" +
 	"\rDeployRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12!\n" +
@@ -392,7 +401,11 @@ const file_slipway_v1_deploy_proto_rawDesc = "" +
 	" \x01(\bR\n" +
 	"breakGlass\x12\x10\n" +
 	"\x03run\x18\v \x01(\tR\x03run\x12\x17\n" +
-	"\adry_run\x18\f \x01(\bR\x06dryRun\"\xdd\x01\n" +
+	"\adry_run\x18\f \x01(\bR\x06dryRun\x12C\n" +
+	"\bcontents\x18< \x03(\v2'.slipway.v1.DeployRequest.ContentsEntryR\bcontents\x1a;\n" +
+	"\rContentsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xdd\x01\n" +
 	"\x0eDeployResponse\x126\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\v2\x16.slipway.v1.DeploymentR\n" +
@@ -433,33 +446,35 @@ func file_slipway_v1_deploy_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_deploy_proto_rawDescData
 }
 
-var file_slipway_v1_deploy_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_slipway_v1_deploy_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_slipway_v1_deploy_proto_goTypes = []any{
 	(*DeployRequest)(nil),    // 0: slipway.v1.DeployRequest
 	(*DeployResponse)(nil),   // 1: slipway.v1.DeployResponse
 	(*RollbackRequest)(nil),  // 2: slipway.v1.RollbackRequest
 	(*RollbackResponse)(nil), // 3: slipway.v1.RollbackResponse
-	(*Deployment)(nil),       // 4: slipway.v1.Deployment
-	(*Release)(nil),          // 5: slipway.v1.Release
-	(*Problem)(nil),          // 6: slipway.v1.Problem
-	(*Promotion)(nil),        // 7: slipway.v1.Promotion
+	nil,                      // 4: slipway.v1.DeployRequest.ContentsEntry
+	(*Deployment)(nil),       // 5: slipway.v1.Deployment
+	(*Release)(nil),          // 6: slipway.v1.Release
+	(*Problem)(nil),          // 7: slipway.v1.Problem
+	(*Promotion)(nil),        // 8: slipway.v1.Promotion
 }
 var file_slipway_v1_deploy_proto_depIdxs = []int32{
-	4, // 0: slipway.v1.DeployResponse.deployment:type_name -> slipway.v1.Deployment
-	5, // 1: slipway.v1.DeployResponse.release:type_name -> slipway.v1.Release
-	6, // 2: slipway.v1.DeployResponse.warnings:type_name -> slipway.v1.Problem
-	7, // 3: slipway.v1.DeployResponse.promotion:type_name -> slipway.v1.Promotion
-	4, // 4: slipway.v1.RollbackResponse.deployment:type_name -> slipway.v1.Deployment
-	7, // 5: slipway.v1.RollbackResponse.promotion:type_name -> slipway.v1.Promotion
-	0, // 6: slipway.v1.DeployService.Deploy:input_type -> slipway.v1.DeployRequest
-	2, // 7: slipway.v1.DeployService.Rollback:input_type -> slipway.v1.RollbackRequest
-	1, // 8: slipway.v1.DeployService.Deploy:output_type -> slipway.v1.DeployResponse
-	3, // 9: slipway.v1.DeployService.Rollback:output_type -> slipway.v1.RollbackResponse
-	8, // [8:10] is the sub-list for method output_type
-	6, // [6:8] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	4, // 0: slipway.v1.DeployRequest.contents:type_name -> slipway.v1.DeployRequest.ContentsEntry
+	5, // 1: slipway.v1.DeployResponse.deployment:type_name -> slipway.v1.Deployment
+	6, // 2: slipway.v1.DeployResponse.release:type_name -> slipway.v1.Release
+	7, // 3: slipway.v1.DeployResponse.warnings:type_name -> slipway.v1.Problem
+	8, // 4: slipway.v1.DeployResponse.promotion:type_name -> slipway.v1.Promotion
+	5, // 5: slipway.v1.RollbackResponse.deployment:type_name -> slipway.v1.Deployment
+	8, // 6: slipway.v1.RollbackResponse.promotion:type_name -> slipway.v1.Promotion
+	0, // 7: slipway.v1.DeployService.Deploy:input_type -> slipway.v1.DeployRequest
+	2, // 8: slipway.v1.DeployService.Rollback:input_type -> slipway.v1.RollbackRequest
+	1, // 9: slipway.v1.DeployService.Deploy:output_type -> slipway.v1.DeployResponse
+	3, // 10: slipway.v1.DeployService.Rollback:output_type -> slipway.v1.RollbackResponse
+	9, // [9:11] is the sub-list for method output_type
+	7, // [7:9] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_deploy_proto_init() }
@@ -476,7 +491,7 @@ func file_slipway_v1_deploy_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_deploy_proto_rawDesc), len(file_slipway_v1_deploy_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1058,6 +1058,7 @@ type Service struct {
 	RollbackTarget int32                  `protobuf:"varint,21,opt,name=rollback_target,json=rollbackTarget,proto3" json:"rollback_target,omitempty"` // the deployment that a rollback restores by default, or 0; only from GetService
 	Source         string                 `protobuf:"bytes,30,opt,name=source,proto3" json:"source,omitempty"`                                        // the linked repository and directory that may release it; empty until it is bound
 	Autoscaling    []*Autoscaling         `protobuf:"bytes,50,rep,name=autoscaling,proto3" json:"autoscaling,omitempty"`
+	Processes      []*ServiceProcess      `protobuf:"bytes,60,rep,name=processes,proto3" json:"processes,omitempty"` // replicas and healthy above are those of deploy
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1253,6 +1254,82 @@ func (x *Service) GetAutoscaling() []*Autoscaling {
 	return nil
 }
 
+func (x *Service) GetProcesses() []*ServiceProcess {
+	if x != nil {
+		return x.Processes
+	}
+	return nil
+}
+
+// ServiceProcess is an entry of a service's `processes`.
+type ServiceProcess struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Replicas      int32                  `protobuf:"varint,2,opt,name=replicas,proto3" json:"replicas,omitempty"` // desired
+	Healthy       int32                  `protobuf:"varint,3,opt,name=healthy,proto3" json:"healthy,omitempty"`
+	Scaled        bool                   `protobuf:"varint,4,opt,name=scaled,proto3" json:"scaled,omitempty"` // replicas overrides the configuration
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServiceProcess) Reset() {
+	*x = ServiceProcess{}
+	mi := &file_slipway_v1_hosting_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServiceProcess) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServiceProcess) ProtoMessage() {}
+
+func (x *ServiceProcess) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_hosting_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServiceProcess.ProtoReflect.Descriptor instead.
+func (*ServiceProcess) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *ServiceProcess) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ServiceProcess) GetReplicas() int32 {
+	if x != nil {
+		return x.Replicas
+	}
+	return 0
+}
+
+func (x *ServiceProcess) GetHealthy() int32 {
+	if x != nil {
+		return x.Healthy
+	}
+	return 0
+}
+
+func (x *ServiceProcess) GetScaled() bool {
+	if x != nil {
+		return x.Scaled
+	}
+	return false
+}
+
 // ServiceInstance is one container of a service.
 type ServiceInstance struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -1265,18 +1342,19 @@ type ServiceInstance struct {
 	State   string `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"`
 	Message string `protobuf:"bytes,7,opt,name=message,proto3" json:"message,omitempty"`
 	// replica, before (runs the before command), pull (fetches the image), standby (serves only sandboxes),
-	// kept (out of rotation, for investigation) or stopping
+	// kept (out of rotation, for investigation), job, one-off or stopping
 	Role           string                 `protobuf:"bytes,8,opt,name=role,proto3" json:"role,omitempty"`
 	Restarts       int32                  `protobuf:"varint,9,opt,name=restarts,proto3" json:"restarts,omitempty"`
 	CreatedAt      *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	RecentRestarts []*InstanceRestart     `protobuf:"bytes,11,rep,name=recent_restarts,json=recentRestarts,proto3" json:"recent_restarts,omitempty"` // the last five, newest first
+	Process        string                 `protobuf:"bytes,60,opt,name=process,proto3" json:"process,omitempty"`                                     // the process or job that it runs; empty for deploy
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ServiceInstance) Reset() {
 	*x = ServiceInstance{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[18]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1288,7 +1366,7 @@ func (x *ServiceInstance) String() string {
 func (*ServiceInstance) ProtoMessage() {}
 
 func (x *ServiceInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[18]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1301,7 +1379,7 @@ func (x *ServiceInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceInstance.ProtoReflect.Descriptor instead.
 func (*ServiceInstance) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ServiceInstance) GetId() string {
@@ -1381,6 +1459,13 @@ func (x *ServiceInstance) GetRecentRestarts() []*InstanceRestart {
 	return nil
 }
 
+func (x *ServiceInstance) GetProcess() string {
+	if x != nil {
+		return x.Process
+	}
+	return ""
+}
+
 // InstanceRestart is why an instance's container was restarted.
 type InstanceRestart struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1392,7 +1477,7 @@ type InstanceRestart struct {
 
 func (x *InstanceRestart) Reset() {
 	*x = InstanceRestart{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[19]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +1489,7 @@ func (x *InstanceRestart) String() string {
 func (*InstanceRestart) ProtoMessage() {}
 
 func (x *InstanceRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[19]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +1502,7 @@ func (x *InstanceRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRestart.ProtoReflect.Descriptor instead.
 func (*InstanceRestart) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *InstanceRestart) GetAt() *timestamppb.Timestamp {
@@ -1465,7 +1550,7 @@ type Deployment struct {
 
 func (x *Deployment) Reset() {
 	*x = Deployment{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[20]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1477,7 +1562,7 @@ func (x *Deployment) String() string {
 func (*Deployment) ProtoMessage() {}
 
 func (x *Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[20]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1490,7 +1575,7 @@ func (x *Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deployment.ProtoReflect.Descriptor instead.
 func (*Deployment) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Deployment) GetService() string {
@@ -1658,7 +1743,7 @@ type ConfigEntry struct {
 
 func (x *ConfigEntry) Reset() {
 	*x = ConfigEntry{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[21]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1670,7 +1755,7 @@ func (x *ConfigEntry) String() string {
 func (*ConfigEntry) ProtoMessage() {}
 
 func (x *ConfigEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[21]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1683,7 +1768,7 @@ func (x *ConfigEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigEntry.ProtoReflect.Descriptor instead.
 func (*ConfigEntry) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ConfigEntry) GetKey() string {
@@ -1712,7 +1797,7 @@ type ConfigChange struct {
 
 func (x *ConfigChange) Reset() {
 	*x = ConfigChange{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[22]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1724,7 +1809,7 @@ func (x *ConfigChange) String() string {
 func (*ConfigChange) ProtoMessage() {}
 
 func (x *ConfigChange) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[22]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1737,7 +1822,7 @@ func (x *ConfigChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigChange.ProtoReflect.Descriptor instead.
 func (*ConfigChange) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ConfigChange) GetKey() string {
@@ -1786,7 +1871,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[23]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1798,7 +1883,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[23]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1811,7 +1896,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Release) GetName() string {
@@ -1945,7 +2030,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[24]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1957,7 +2042,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[24]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1970,7 +2055,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Volume) GetId() string {
@@ -2057,7 +2142,7 @@ type ListServicesRequest struct {
 
 func (x *ListServicesRequest) Reset() {
 	*x = ListServicesRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[25]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2069,7 +2154,7 @@ func (x *ListServicesRequest) String() string {
 func (*ListServicesRequest) ProtoMessage() {}
 
 func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[25]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2082,7 +2167,7 @@ func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesRequest.ProtoReflect.Descriptor instead.
 func (*ListServicesRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListServicesRequest) GetTenant() string {
@@ -2138,7 +2223,7 @@ type ListServicesResponse struct {
 
 func (x *ListServicesResponse) Reset() {
 	*x = ListServicesResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[26]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2150,7 +2235,7 @@ func (x *ListServicesResponse) String() string {
 func (*ListServicesResponse) ProtoMessage() {}
 
 func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[26]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2163,7 +2248,7 @@ func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesResponse.ProtoReflect.Descriptor instead.
 func (*ListServicesResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListServicesResponse) GetServices() []*Service {
@@ -2201,7 +2286,7 @@ type GetServiceRequest struct {
 
 func (x *GetServiceRequest) Reset() {
 	*x = GetServiceRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[27]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2298,7 @@ func (x *GetServiceRequest) String() string {
 func (*GetServiceRequest) ProtoMessage() {}
 
 func (x *GetServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[27]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2311,7 @@ func (x *GetServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServiceRequest.ProtoReflect.Descriptor instead.
 func (*GetServiceRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{27}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetServiceRequest) GetEnvironment() string {
@@ -2281,7 +2366,7 @@ type GetServiceResponse struct {
 
 func (x *GetServiceResponse) Reset() {
 	*x = GetServiceResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[28]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2378,7 @@ func (x *GetServiceResponse) String() string {
 func (*GetServiceResponse) ProtoMessage() {}
 
 func (x *GetServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[28]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2391,7 @@ func (x *GetServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServiceResponse.ProtoReflect.Descriptor instead.
 func (*GetServiceResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{28}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetServiceResponse) GetService() *Service {
@@ -2336,7 +2421,7 @@ type ListDeploymentsRequest struct {
 
 func (x *ListDeploymentsRequest) Reset() {
 	*x = ListDeploymentsRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[29]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2348,7 +2433,7 @@ func (x *ListDeploymentsRequest) String() string {
 func (*ListDeploymentsRequest) ProtoMessage() {}
 
 func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[29]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2361,7 +2446,7 @@ func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{29}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListDeploymentsRequest) GetEnvironment() string {
@@ -2409,7 +2494,7 @@ type ListDeploymentsResponse struct {
 
 func (x *ListDeploymentsResponse) Reset() {
 	*x = ListDeploymentsResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[30]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2421,7 +2506,7 @@ func (x *ListDeploymentsResponse) String() string {
 func (*ListDeploymentsResponse) ProtoMessage() {}
 
 func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[30]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2434,7 +2519,7 @@ func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{30}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListDeploymentsResponse) GetDeployments() []*Deployment {
@@ -2466,7 +2551,7 @@ type GetDeploymentRequest struct {
 
 func (x *GetDeploymentRequest) Reset() {
 	*x = GetDeploymentRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[31]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2478,7 +2563,7 @@ func (x *GetDeploymentRequest) String() string {
 func (*GetDeploymentRequest) ProtoMessage() {}
 
 func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[31]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2491,7 +2576,7 @@ func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*GetDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{31}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetDeploymentRequest) GetEnvironment() string {
@@ -2556,7 +2641,7 @@ type GetDeploymentResponse struct {
 
 func (x *GetDeploymentResponse) Reset() {
 	*x = GetDeploymentResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[32]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2568,7 +2653,7 @@ func (x *GetDeploymentResponse) String() string {
 func (*GetDeploymentResponse) ProtoMessage() {}
 
 func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[32]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2581,7 +2666,7 @@ func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*GetDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{32}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetDeploymentResponse) GetDeployment() *Deployment {
@@ -2633,7 +2718,7 @@ type DiffDeploymentsRequest struct {
 
 func (x *DiffDeploymentsRequest) Reset() {
 	*x = DiffDeploymentsRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[33]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2645,7 +2730,7 @@ func (x *DiffDeploymentsRequest) String() string {
 func (*DiffDeploymentsRequest) ProtoMessage() {}
 
 func (x *DiffDeploymentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[33]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2658,7 +2743,7 @@ func (x *DiffDeploymentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiffDeploymentsRequest.ProtoReflect.Descriptor instead.
 func (*DiffDeploymentsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{33}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DiffDeploymentsRequest) GetEnvironment() string {
@@ -2714,7 +2799,7 @@ type DiffDeploymentsResponse struct {
 
 func (x *DiffDeploymentsResponse) Reset() {
 	*x = DiffDeploymentsResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[34]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2726,7 +2811,7 @@ func (x *DiffDeploymentsResponse) String() string {
 func (*DiffDeploymentsResponse) ProtoMessage() {}
 
 func (x *DiffDeploymentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[34]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2739,7 +2824,7 @@ func (x *DiffDeploymentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiffDeploymentsResponse.ProtoReflect.Descriptor instead.
 func (*DiffDeploymentsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{34}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DiffDeploymentsResponse) GetFrom() int32 {
@@ -2776,7 +2861,7 @@ type ScaleServiceRequest struct {
 
 func (x *ScaleServiceRequest) Reset() {
 	*x = ScaleServiceRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[35]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2788,7 +2873,7 @@ func (x *ScaleServiceRequest) String() string {
 func (*ScaleServiceRequest) ProtoMessage() {}
 
 func (x *ScaleServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[35]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2801,7 +2886,7 @@ func (x *ScaleServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleServiceRequest.ProtoReflect.Descriptor instead.
 func (*ScaleServiceRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{35}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ScaleServiceRequest) GetEnvironment() string {
@@ -2848,7 +2933,7 @@ type ScaleServiceResponse struct {
 
 func (x *ScaleServiceResponse) Reset() {
 	*x = ScaleServiceResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[36]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2860,7 +2945,7 @@ func (x *ScaleServiceResponse) String() string {
 func (*ScaleServiceResponse) ProtoMessage() {}
 
 func (x *ScaleServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[36]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2873,7 +2958,7 @@ func (x *ScaleServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleServiceResponse.ProtoReflect.Descriptor instead.
 func (*ScaleServiceResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{36}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ScaleServiceResponse) GetService() *Service {
@@ -2897,7 +2982,7 @@ type RestartServiceRequest struct {
 
 func (x *RestartServiceRequest) Reset() {
 	*x = RestartServiceRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[37]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2909,7 +2994,7 @@ func (x *RestartServiceRequest) String() string {
 func (*RestartServiceRequest) ProtoMessage() {}
 
 func (x *RestartServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[37]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2922,7 +3007,7 @@ func (x *RestartServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartServiceRequest.ProtoReflect.Descriptor instead.
 func (*RestartServiceRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{37}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RestartServiceRequest) GetEnvironment() string {
@@ -2976,7 +3061,7 @@ type RestartServiceResponse struct {
 
 func (x *RestartServiceResponse) Reset() {
 	*x = RestartServiceResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[38]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2988,7 +3073,7 @@ func (x *RestartServiceResponse) String() string {
 func (*RestartServiceResponse) ProtoMessage() {}
 
 func (x *RestartServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[38]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3001,7 +3086,7 @@ func (x *RestartServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartServiceResponse.ProtoReflect.Descriptor instead.
 func (*RestartServiceResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{38}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RestartServiceResponse) GetDeployment() *Deployment {
@@ -3025,7 +3110,7 @@ type CancelDeploymentRequest struct {
 
 func (x *CancelDeploymentRequest) Reset() {
 	*x = CancelDeploymentRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[39]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3037,7 +3122,7 @@ func (x *CancelDeploymentRequest) String() string {
 func (*CancelDeploymentRequest) ProtoMessage() {}
 
 func (x *CancelDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[39]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3050,7 +3135,7 @@ func (x *CancelDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*CancelDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{39}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CancelDeploymentRequest) GetEnvironment() string {
@@ -3104,7 +3189,7 @@ type CancelDeploymentResponse struct {
 
 func (x *CancelDeploymentResponse) Reset() {
 	*x = CancelDeploymentResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[40]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3116,7 +3201,7 @@ func (x *CancelDeploymentResponse) String() string {
 func (*CancelDeploymentResponse) ProtoMessage() {}
 
 func (x *CancelDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[40]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3129,7 +3214,7 @@ func (x *CancelDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*CancelDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{40}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CancelDeploymentResponse) GetDeployment() *Deployment {
@@ -3150,7 +3235,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[41]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3162,7 +3247,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[41]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3175,7 +3260,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{41}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RemoveServiceRequest) GetEnvironment() string {
@@ -3208,7 +3293,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[42]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3220,7 +3305,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[42]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3233,7 +3318,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{42}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RemoveServiceResponse) GetVolumes() []*Volume {
@@ -3254,7 +3339,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[43]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3266,7 +3351,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[43]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3279,7 +3364,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{43}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListVolumesRequest) GetEnvironment() string {
@@ -3312,7 +3397,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[44]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3324,7 +3409,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[44]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3337,7 +3422,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{44}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListVolumesResponse) GetVolumes() []*Volume {
@@ -3360,7 +3445,7 @@ type RemoveVolumeRequest struct {
 
 func (x *RemoveVolumeRequest) Reset() {
 	*x = RemoveVolumeRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[45]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3372,7 +3457,7 @@ func (x *RemoveVolumeRequest) String() string {
 func (*RemoveVolumeRequest) ProtoMessage() {}
 
 func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[45]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3385,7 +3470,7 @@ func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{45}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RemoveVolumeRequest) GetEnvironment() string {
@@ -3431,7 +3516,7 @@ type RemoveVolumeResponse struct {
 
 func (x *RemoveVolumeResponse) Reset() {
 	*x = RemoveVolumeResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[46]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3443,7 +3528,7 @@ func (x *RemoveVolumeResponse) String() string {
 func (*RemoveVolumeResponse) ProtoMessage() {}
 
 func (x *RemoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[46]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3456,7 +3541,7 @@ func (x *RemoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{46}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{47}
 }
 
 type ListReleasesRequest struct {
@@ -3470,7 +3555,7 @@ type ListReleasesRequest struct {
 
 func (x *ListReleasesRequest) Reset() {
 	*x = ListReleasesRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[47]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3482,7 +3567,7 @@ func (x *ListReleasesRequest) String() string {
 func (*ListReleasesRequest) ProtoMessage() {}
 
 func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[47]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3495,7 +3580,7 @@ func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesRequest.ProtoReflect.Descriptor instead.
 func (*ListReleasesRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{47}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListReleasesRequest) GetService() string {
@@ -3528,7 +3613,7 @@ type ListReleasesResponse struct {
 
 func (x *ListReleasesResponse) Reset() {
 	*x = ListReleasesResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[48]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3540,7 +3625,7 @@ func (x *ListReleasesResponse) String() string {
 func (*ListReleasesResponse) ProtoMessage() {}
 
 func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[48]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3553,7 +3638,7 @@ func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesResponse.ProtoReflect.Descriptor instead.
 func (*ListReleasesResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{48}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListReleasesResponse) GetReleases() []*Release {
@@ -3574,7 +3659,7 @@ type GetReleaseRequest struct {
 
 func (x *GetReleaseRequest) Reset() {
 	*x = GetReleaseRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[49]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3586,7 +3671,7 @@ func (x *GetReleaseRequest) String() string {
 func (*GetReleaseRequest) ProtoMessage() {}
 
 func (x *GetReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[49]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3599,7 +3684,7 @@ func (x *GetReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReleaseRequest.ProtoReflect.Descriptor instead.
 func (*GetReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{49}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GetReleaseRequest) GetService() string {
@@ -3633,7 +3718,7 @@ type GetReleaseResponse struct {
 
 func (x *GetReleaseResponse) Reset() {
 	*x = GetReleaseResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[50]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3645,7 +3730,7 @@ func (x *GetReleaseResponse) String() string {
 func (*GetReleaseResponse) ProtoMessage() {}
 
 func (x *GetReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[50]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3658,7 +3743,7 @@ func (x *GetReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReleaseResponse.ProtoReflect.Descriptor instead.
 func (*GetReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{50}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *GetReleaseResponse) GetRelease() *Release {
@@ -3760,7 +3845,7 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\achanges\x18\x03 \x03(\v2\x18.slipway.v1.ConfigChangeR\achanges\".\n" +
 	"\x18RemoveEnvironmentRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x1b\n" +
-	"\x19RemoveEnvironmentResponse\"\x83\x06\n" +
+	"\x19RemoveEnvironmentResponse\"\xbd\x06\n" +
 	"\aService\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\venvironment\x18\x02 \x01(\tR\venvironment\x12\x18\n" +
@@ -3786,7 +3871,13 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\bwarnings\x18\x14 \x03(\tR\bwarnings\x12'\n" +
 	"\x0frollback_target\x18\x15 \x01(\x05R\x0erollbackTarget\x12\x16\n" +
 	"\x06source\x18\x1e \x01(\tR\x06source\x129\n" +
-	"\vautoscaling\x182 \x03(\v2\x17.slipway.v1.AutoscalingR\vautoscaling\"\xe6\x02\n" +
+	"\vautoscaling\x182 \x03(\v2\x17.slipway.v1.AutoscalingR\vautoscaling\x128\n" +
+	"\tprocesses\x18< \x03(\v2\x1a.slipway.v1.ServiceProcessR\tprocesses\"r\n" +
+	"\x0eServiceProcess\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\breplicas\x18\x02 \x01(\x05R\breplicas\x12\x18\n" +
+	"\ahealthy\x18\x03 \x01(\x05R\ahealthy\x12\x16\n" +
+	"\x06scaled\x18\x04 \x01(\bR\x06scaled\"\x80\x03\n" +
 	"\x0fServiceInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -3802,7 +3893,8 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12D\n" +
-	"\x0frecent_restarts\x18\v \x03(\v2\x1b.slipway.v1.InstanceRestartR\x0erecentRestarts\"U\n" +
+	"\x0frecent_restarts\x18\v \x03(\v2\x1b.slipway.v1.InstanceRestartR\x0erecentRestarts\x12\x18\n" +
+	"\aprocess\x18< \x01(\tR\aprocess\"U\n" +
 	"\x0fInstanceRestart\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xaa\x05\n" +
@@ -4034,7 +4126,7 @@ func file_slipway_v1_hosting_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_hosting_proto_rawDescData
 }
 
-var file_slipway_v1_hosting_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_slipway_v1_hosting_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_slipway_v1_hosting_proto_goTypes = []any{
 	(*Environment)(nil),               // 0: slipway.v1.Environment
 	(*EnvironmentCertificate)(nil),    // 1: slipway.v1.EnvironmentCertificate
@@ -4054,52 +4146,53 @@ var file_slipway_v1_hosting_proto_goTypes = []any{
 	(*RemoveEnvironmentRequest)(nil),  // 15: slipway.v1.RemoveEnvironmentRequest
 	(*RemoveEnvironmentResponse)(nil), // 16: slipway.v1.RemoveEnvironmentResponse
 	(*Service)(nil),                   // 17: slipway.v1.Service
-	(*ServiceInstance)(nil),           // 18: slipway.v1.ServiceInstance
-	(*InstanceRestart)(nil),           // 19: slipway.v1.InstanceRestart
-	(*Deployment)(nil),                // 20: slipway.v1.Deployment
-	(*ConfigEntry)(nil),               // 21: slipway.v1.ConfigEntry
-	(*ConfigChange)(nil),              // 22: slipway.v1.ConfigChange
-	(*Release)(nil),                   // 23: slipway.v1.Release
-	(*Volume)(nil),                    // 24: slipway.v1.Volume
-	(*ListServicesRequest)(nil),       // 25: slipway.v1.ListServicesRequest
-	(*ListServicesResponse)(nil),      // 26: slipway.v1.ListServicesResponse
-	(*GetServiceRequest)(nil),         // 27: slipway.v1.GetServiceRequest
-	(*GetServiceResponse)(nil),        // 28: slipway.v1.GetServiceResponse
-	(*ListDeploymentsRequest)(nil),    // 29: slipway.v1.ListDeploymentsRequest
-	(*ListDeploymentsResponse)(nil),   // 30: slipway.v1.ListDeploymentsResponse
-	(*GetDeploymentRequest)(nil),      // 31: slipway.v1.GetDeploymentRequest
-	(*GetDeploymentResponse)(nil),     // 32: slipway.v1.GetDeploymentResponse
-	(*DiffDeploymentsRequest)(nil),    // 33: slipway.v1.DiffDeploymentsRequest
-	(*DiffDeploymentsResponse)(nil),   // 34: slipway.v1.DiffDeploymentsResponse
-	(*ScaleServiceRequest)(nil),       // 35: slipway.v1.ScaleServiceRequest
-	(*ScaleServiceResponse)(nil),      // 36: slipway.v1.ScaleServiceResponse
-	(*RestartServiceRequest)(nil),     // 37: slipway.v1.RestartServiceRequest
-	(*RestartServiceResponse)(nil),    // 38: slipway.v1.RestartServiceResponse
-	(*CancelDeploymentRequest)(nil),   // 39: slipway.v1.CancelDeploymentRequest
-	(*CancelDeploymentResponse)(nil),  // 40: slipway.v1.CancelDeploymentResponse
-	(*RemoveServiceRequest)(nil),      // 41: slipway.v1.RemoveServiceRequest
-	(*RemoveServiceResponse)(nil),     // 42: slipway.v1.RemoveServiceResponse
-	(*ListVolumesRequest)(nil),        // 43: slipway.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),       // 44: slipway.v1.ListVolumesResponse
-	(*RemoveVolumeRequest)(nil),       // 45: slipway.v1.RemoveVolumeRequest
-	(*RemoveVolumeResponse)(nil),      // 46: slipway.v1.RemoveVolumeResponse
-	(*ListReleasesRequest)(nil),       // 47: slipway.v1.ListReleasesRequest
-	(*ListReleasesResponse)(nil),      // 48: slipway.v1.ListReleasesResponse
-	(*GetReleaseRequest)(nil),         // 49: slipway.v1.GetReleaseRequest
-	(*GetReleaseResponse)(nil),        // 50: slipway.v1.GetReleaseResponse
-	nil,                               // 51: slipway.v1.Environment.RolesEntry
-	nil,                               // 52: slipway.v1.EnvironmentSettings.RolesEntry
-	(*timestamppb.Timestamp)(nil),     // 53: google.protobuf.Timestamp
-	(*Autoscaling)(nil),               // 54: slipway.v1.Autoscaling
-	(*CanaryVerdict)(nil),             // 55: slipway.v1.CanaryVerdict
+	(*ServiceProcess)(nil),            // 18: slipway.v1.ServiceProcess
+	(*ServiceInstance)(nil),           // 19: slipway.v1.ServiceInstance
+	(*InstanceRestart)(nil),           // 20: slipway.v1.InstanceRestart
+	(*Deployment)(nil),                // 21: slipway.v1.Deployment
+	(*ConfigEntry)(nil),               // 22: slipway.v1.ConfigEntry
+	(*ConfigChange)(nil),              // 23: slipway.v1.ConfigChange
+	(*Release)(nil),                   // 24: slipway.v1.Release
+	(*Volume)(nil),                    // 25: slipway.v1.Volume
+	(*ListServicesRequest)(nil),       // 26: slipway.v1.ListServicesRequest
+	(*ListServicesResponse)(nil),      // 27: slipway.v1.ListServicesResponse
+	(*GetServiceRequest)(nil),         // 28: slipway.v1.GetServiceRequest
+	(*GetServiceResponse)(nil),        // 29: slipway.v1.GetServiceResponse
+	(*ListDeploymentsRequest)(nil),    // 30: slipway.v1.ListDeploymentsRequest
+	(*ListDeploymentsResponse)(nil),   // 31: slipway.v1.ListDeploymentsResponse
+	(*GetDeploymentRequest)(nil),      // 32: slipway.v1.GetDeploymentRequest
+	(*GetDeploymentResponse)(nil),     // 33: slipway.v1.GetDeploymentResponse
+	(*DiffDeploymentsRequest)(nil),    // 34: slipway.v1.DiffDeploymentsRequest
+	(*DiffDeploymentsResponse)(nil),   // 35: slipway.v1.DiffDeploymentsResponse
+	(*ScaleServiceRequest)(nil),       // 36: slipway.v1.ScaleServiceRequest
+	(*ScaleServiceResponse)(nil),      // 37: slipway.v1.ScaleServiceResponse
+	(*RestartServiceRequest)(nil),     // 38: slipway.v1.RestartServiceRequest
+	(*RestartServiceResponse)(nil),    // 39: slipway.v1.RestartServiceResponse
+	(*CancelDeploymentRequest)(nil),   // 40: slipway.v1.CancelDeploymentRequest
+	(*CancelDeploymentResponse)(nil),  // 41: slipway.v1.CancelDeploymentResponse
+	(*RemoveServiceRequest)(nil),      // 42: slipway.v1.RemoveServiceRequest
+	(*RemoveServiceResponse)(nil),     // 43: slipway.v1.RemoveServiceResponse
+	(*ListVolumesRequest)(nil),        // 44: slipway.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),       // 45: slipway.v1.ListVolumesResponse
+	(*RemoveVolumeRequest)(nil),       // 46: slipway.v1.RemoveVolumeRequest
+	(*RemoveVolumeResponse)(nil),      // 47: slipway.v1.RemoveVolumeResponse
+	(*ListReleasesRequest)(nil),       // 48: slipway.v1.ListReleasesRequest
+	(*ListReleasesResponse)(nil),      // 49: slipway.v1.ListReleasesResponse
+	(*GetReleaseRequest)(nil),         // 50: slipway.v1.GetReleaseRequest
+	(*GetReleaseResponse)(nil),        // 51: slipway.v1.GetReleaseResponse
+	nil,                               // 52: slipway.v1.Environment.RolesEntry
+	nil,                               // 53: slipway.v1.EnvironmentSettings.RolesEntry
+	(*timestamppb.Timestamp)(nil),     // 54: google.protobuf.Timestamp
+	(*Autoscaling)(nil),               // 55: slipway.v1.Autoscaling
+	(*CanaryVerdict)(nil),             // 56: slipway.v1.CanaryVerdict
 }
 var file_slipway_v1_hosting_proto_depIdxs = []int32{
 	1,  // 0: slipway.v1.Environment.certificate:type_name -> slipway.v1.EnvironmentCertificate
-	51, // 1: slipway.v1.Environment.roles:type_name -> slipway.v1.Environment.RolesEntry
+	52, // 1: slipway.v1.Environment.roles:type_name -> slipway.v1.Environment.RolesEntry
 	2,  // 2: slipway.v1.Environment.hosts:type_name -> slipway.v1.EnvironmentHost
-	53, // 3: slipway.v1.Environment.created_at:type_name -> google.protobuf.Timestamp
-	53, // 4: slipway.v1.EnvironmentCertificate.not_after:type_name -> google.protobuf.Timestamp
-	52, // 5: slipway.v1.EnvironmentSettings.roles:type_name -> slipway.v1.EnvironmentSettings.RolesEntry
+	54, // 3: slipway.v1.Environment.created_at:type_name -> google.protobuf.Timestamp
+	54, // 4: slipway.v1.EnvironmentCertificate.not_after:type_name -> google.protobuf.Timestamp
+	53, // 5: slipway.v1.EnvironmentSettings.roles:type_name -> slipway.v1.EnvironmentSettings.RolesEntry
 	3,  // 6: slipway.v1.CreateEnvironmentRequest.settings:type_name -> slipway.v1.EnvironmentSettings
 	0,  // 7: slipway.v1.CreateEnvironmentResponse.environment:type_name -> slipway.v1.Environment
 	3,  // 8: slipway.v1.UpdateEnvironmentRequest.settings:type_name -> slipway.v1.EnvironmentSettings
@@ -4108,79 +4201,80 @@ var file_slipway_v1_hosting_proto_depIdxs = []int32{
 	0,  // 11: slipway.v1.GetEnvironmentResponse.environment:type_name -> slipway.v1.Environment
 	17, // 12: slipway.v1.GetEnvironmentResponse.services:type_name -> slipway.v1.Service
 	14, // 13: slipway.v1.DiffEnvironmentsResponse.services:type_name -> slipway.v1.ServiceDiff
-	22, // 14: slipway.v1.ServiceDiff.changes:type_name -> slipway.v1.ConfigChange
-	20, // 15: slipway.v1.Service.current:type_name -> slipway.v1.Deployment
-	20, // 16: slipway.v1.Service.latest:type_name -> slipway.v1.Deployment
-	18, // 17: slipway.v1.Service.instances:type_name -> slipway.v1.ServiceInstance
-	24, // 18: slipway.v1.Service.volumes:type_name -> slipway.v1.Volume
-	53, // 19: slipway.v1.Service.created_at:type_name -> google.protobuf.Timestamp
-	54, // 20: slipway.v1.Service.autoscaling:type_name -> slipway.v1.Autoscaling
-	53, // 21: slipway.v1.ServiceInstance.created_at:type_name -> google.protobuf.Timestamp
-	19, // 22: slipway.v1.ServiceInstance.recent_restarts:type_name -> slipway.v1.InstanceRestart
-	53, // 23: slipway.v1.InstanceRestart.at:type_name -> google.protobuf.Timestamp
-	53, // 24: slipway.v1.Deployment.started_at:type_name -> google.protobuf.Timestamp
-	53, // 25: slipway.v1.Deployment.finished_at:type_name -> google.protobuf.Timestamp
-	21, // 26: slipway.v1.Deployment.config:type_name -> slipway.v1.ConfigEntry
-	55, // 27: slipway.v1.Deployment.canary:type_name -> slipway.v1.CanaryVerdict
-	53, // 28: slipway.v1.Release.created_at:type_name -> google.protobuf.Timestamp
-	53, // 29: slipway.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	17, // 30: slipway.v1.ListServicesResponse.services:type_name -> slipway.v1.Service
-	17, // 31: slipway.v1.GetServiceResponse.service:type_name -> slipway.v1.Service
-	20, // 32: slipway.v1.ListDeploymentsResponse.deployments:type_name -> slipway.v1.Deployment
-	20, // 33: slipway.v1.GetDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
-	18, // 34: slipway.v1.GetDeploymentResponse.instances:type_name -> slipway.v1.ServiceInstance
-	22, // 35: slipway.v1.DiffDeploymentsResponse.changes:type_name -> slipway.v1.ConfigChange
-	17, // 36: slipway.v1.ScaleServiceResponse.service:type_name -> slipway.v1.Service
-	20, // 37: slipway.v1.RestartServiceResponse.deployment:type_name -> slipway.v1.Deployment
-	20, // 38: slipway.v1.CancelDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
-	24, // 39: slipway.v1.RemoveServiceResponse.volumes:type_name -> slipway.v1.Volume
-	24, // 40: slipway.v1.ListVolumesResponse.volumes:type_name -> slipway.v1.Volume
-	23, // 41: slipway.v1.ListReleasesResponse.releases:type_name -> slipway.v1.Release
-	23, // 42: slipway.v1.GetReleaseResponse.release:type_name -> slipway.v1.Release
-	20, // 43: slipway.v1.GetReleaseResponse.deployments:type_name -> slipway.v1.Deployment
-	4,  // 44: slipway.v1.EnvironmentService.CreateEnvironment:input_type -> slipway.v1.CreateEnvironmentRequest
-	6,  // 45: slipway.v1.EnvironmentService.UpdateEnvironment:input_type -> slipway.v1.UpdateEnvironmentRequest
-	8,  // 46: slipway.v1.EnvironmentService.ListEnvironments:input_type -> slipway.v1.ListEnvironmentsRequest
-	10, // 47: slipway.v1.EnvironmentService.GetEnvironment:input_type -> slipway.v1.GetEnvironmentRequest
-	12, // 48: slipway.v1.EnvironmentService.DiffEnvironments:input_type -> slipway.v1.DiffEnvironmentsRequest
-	15, // 49: slipway.v1.EnvironmentService.RemoveEnvironment:input_type -> slipway.v1.RemoveEnvironmentRequest
-	25, // 50: slipway.v1.HostingService.ListServices:input_type -> slipway.v1.ListServicesRequest
-	27, // 51: slipway.v1.HostingService.GetService:input_type -> slipway.v1.GetServiceRequest
-	29, // 52: slipway.v1.HostingService.ListDeployments:input_type -> slipway.v1.ListDeploymentsRequest
-	31, // 53: slipway.v1.HostingService.GetDeployment:input_type -> slipway.v1.GetDeploymentRequest
-	33, // 54: slipway.v1.HostingService.DiffDeployments:input_type -> slipway.v1.DiffDeploymentsRequest
-	35, // 55: slipway.v1.HostingService.ScaleService:input_type -> slipway.v1.ScaleServiceRequest
-	37, // 56: slipway.v1.HostingService.RestartService:input_type -> slipway.v1.RestartServiceRequest
-	39, // 57: slipway.v1.HostingService.CancelDeployment:input_type -> slipway.v1.CancelDeploymentRequest
-	41, // 58: slipway.v1.HostingService.RemoveService:input_type -> slipway.v1.RemoveServiceRequest
-	43, // 59: slipway.v1.HostingService.ListVolumes:input_type -> slipway.v1.ListVolumesRequest
-	45, // 60: slipway.v1.HostingService.RemoveVolume:input_type -> slipway.v1.RemoveVolumeRequest
-	47, // 61: slipway.v1.HostingService.ListReleases:input_type -> slipway.v1.ListReleasesRequest
-	49, // 62: slipway.v1.HostingService.GetRelease:input_type -> slipway.v1.GetReleaseRequest
-	5,  // 63: slipway.v1.EnvironmentService.CreateEnvironment:output_type -> slipway.v1.CreateEnvironmentResponse
-	7,  // 64: slipway.v1.EnvironmentService.UpdateEnvironment:output_type -> slipway.v1.UpdateEnvironmentResponse
-	9,  // 65: slipway.v1.EnvironmentService.ListEnvironments:output_type -> slipway.v1.ListEnvironmentsResponse
-	11, // 66: slipway.v1.EnvironmentService.GetEnvironment:output_type -> slipway.v1.GetEnvironmentResponse
-	13, // 67: slipway.v1.EnvironmentService.DiffEnvironments:output_type -> slipway.v1.DiffEnvironmentsResponse
-	16, // 68: slipway.v1.EnvironmentService.RemoveEnvironment:output_type -> slipway.v1.RemoveEnvironmentResponse
-	26, // 69: slipway.v1.HostingService.ListServices:output_type -> slipway.v1.ListServicesResponse
-	28, // 70: slipway.v1.HostingService.GetService:output_type -> slipway.v1.GetServiceResponse
-	30, // 71: slipway.v1.HostingService.ListDeployments:output_type -> slipway.v1.ListDeploymentsResponse
-	32, // 72: slipway.v1.HostingService.GetDeployment:output_type -> slipway.v1.GetDeploymentResponse
-	34, // 73: slipway.v1.HostingService.DiffDeployments:output_type -> slipway.v1.DiffDeploymentsResponse
-	36, // 74: slipway.v1.HostingService.ScaleService:output_type -> slipway.v1.ScaleServiceResponse
-	38, // 75: slipway.v1.HostingService.RestartService:output_type -> slipway.v1.RestartServiceResponse
-	40, // 76: slipway.v1.HostingService.CancelDeployment:output_type -> slipway.v1.CancelDeploymentResponse
-	42, // 77: slipway.v1.HostingService.RemoveService:output_type -> slipway.v1.RemoveServiceResponse
-	44, // 78: slipway.v1.HostingService.ListVolumes:output_type -> slipway.v1.ListVolumesResponse
-	46, // 79: slipway.v1.HostingService.RemoveVolume:output_type -> slipway.v1.RemoveVolumeResponse
-	48, // 80: slipway.v1.HostingService.ListReleases:output_type -> slipway.v1.ListReleasesResponse
-	50, // 81: slipway.v1.HostingService.GetRelease:output_type -> slipway.v1.GetReleaseResponse
-	63, // [63:82] is the sub-list for method output_type
-	44, // [44:63] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	23, // 14: slipway.v1.ServiceDiff.changes:type_name -> slipway.v1.ConfigChange
+	21, // 15: slipway.v1.Service.current:type_name -> slipway.v1.Deployment
+	21, // 16: slipway.v1.Service.latest:type_name -> slipway.v1.Deployment
+	19, // 17: slipway.v1.Service.instances:type_name -> slipway.v1.ServiceInstance
+	25, // 18: slipway.v1.Service.volumes:type_name -> slipway.v1.Volume
+	54, // 19: slipway.v1.Service.created_at:type_name -> google.protobuf.Timestamp
+	55, // 20: slipway.v1.Service.autoscaling:type_name -> slipway.v1.Autoscaling
+	18, // 21: slipway.v1.Service.processes:type_name -> slipway.v1.ServiceProcess
+	54, // 22: slipway.v1.ServiceInstance.created_at:type_name -> google.protobuf.Timestamp
+	20, // 23: slipway.v1.ServiceInstance.recent_restarts:type_name -> slipway.v1.InstanceRestart
+	54, // 24: slipway.v1.InstanceRestart.at:type_name -> google.protobuf.Timestamp
+	54, // 25: slipway.v1.Deployment.started_at:type_name -> google.protobuf.Timestamp
+	54, // 26: slipway.v1.Deployment.finished_at:type_name -> google.protobuf.Timestamp
+	22, // 27: slipway.v1.Deployment.config:type_name -> slipway.v1.ConfigEntry
+	56, // 28: slipway.v1.Deployment.canary:type_name -> slipway.v1.CanaryVerdict
+	54, // 29: slipway.v1.Release.created_at:type_name -> google.protobuf.Timestamp
+	54, // 30: slipway.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	17, // 31: slipway.v1.ListServicesResponse.services:type_name -> slipway.v1.Service
+	17, // 32: slipway.v1.GetServiceResponse.service:type_name -> slipway.v1.Service
+	21, // 33: slipway.v1.ListDeploymentsResponse.deployments:type_name -> slipway.v1.Deployment
+	21, // 34: slipway.v1.GetDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
+	19, // 35: slipway.v1.GetDeploymentResponse.instances:type_name -> slipway.v1.ServiceInstance
+	23, // 36: slipway.v1.DiffDeploymentsResponse.changes:type_name -> slipway.v1.ConfigChange
+	17, // 37: slipway.v1.ScaleServiceResponse.service:type_name -> slipway.v1.Service
+	21, // 38: slipway.v1.RestartServiceResponse.deployment:type_name -> slipway.v1.Deployment
+	21, // 39: slipway.v1.CancelDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
+	25, // 40: slipway.v1.RemoveServiceResponse.volumes:type_name -> slipway.v1.Volume
+	25, // 41: slipway.v1.ListVolumesResponse.volumes:type_name -> slipway.v1.Volume
+	24, // 42: slipway.v1.ListReleasesResponse.releases:type_name -> slipway.v1.Release
+	24, // 43: slipway.v1.GetReleaseResponse.release:type_name -> slipway.v1.Release
+	21, // 44: slipway.v1.GetReleaseResponse.deployments:type_name -> slipway.v1.Deployment
+	4,  // 45: slipway.v1.EnvironmentService.CreateEnvironment:input_type -> slipway.v1.CreateEnvironmentRequest
+	6,  // 46: slipway.v1.EnvironmentService.UpdateEnvironment:input_type -> slipway.v1.UpdateEnvironmentRequest
+	8,  // 47: slipway.v1.EnvironmentService.ListEnvironments:input_type -> slipway.v1.ListEnvironmentsRequest
+	10, // 48: slipway.v1.EnvironmentService.GetEnvironment:input_type -> slipway.v1.GetEnvironmentRequest
+	12, // 49: slipway.v1.EnvironmentService.DiffEnvironments:input_type -> slipway.v1.DiffEnvironmentsRequest
+	15, // 50: slipway.v1.EnvironmentService.RemoveEnvironment:input_type -> slipway.v1.RemoveEnvironmentRequest
+	26, // 51: slipway.v1.HostingService.ListServices:input_type -> slipway.v1.ListServicesRequest
+	28, // 52: slipway.v1.HostingService.GetService:input_type -> slipway.v1.GetServiceRequest
+	30, // 53: slipway.v1.HostingService.ListDeployments:input_type -> slipway.v1.ListDeploymentsRequest
+	32, // 54: slipway.v1.HostingService.GetDeployment:input_type -> slipway.v1.GetDeploymentRequest
+	34, // 55: slipway.v1.HostingService.DiffDeployments:input_type -> slipway.v1.DiffDeploymentsRequest
+	36, // 56: slipway.v1.HostingService.ScaleService:input_type -> slipway.v1.ScaleServiceRequest
+	38, // 57: slipway.v1.HostingService.RestartService:input_type -> slipway.v1.RestartServiceRequest
+	40, // 58: slipway.v1.HostingService.CancelDeployment:input_type -> slipway.v1.CancelDeploymentRequest
+	42, // 59: slipway.v1.HostingService.RemoveService:input_type -> slipway.v1.RemoveServiceRequest
+	44, // 60: slipway.v1.HostingService.ListVolumes:input_type -> slipway.v1.ListVolumesRequest
+	46, // 61: slipway.v1.HostingService.RemoveVolume:input_type -> slipway.v1.RemoveVolumeRequest
+	48, // 62: slipway.v1.HostingService.ListReleases:input_type -> slipway.v1.ListReleasesRequest
+	50, // 63: slipway.v1.HostingService.GetRelease:input_type -> slipway.v1.GetReleaseRequest
+	5,  // 64: slipway.v1.EnvironmentService.CreateEnvironment:output_type -> slipway.v1.CreateEnvironmentResponse
+	7,  // 65: slipway.v1.EnvironmentService.UpdateEnvironment:output_type -> slipway.v1.UpdateEnvironmentResponse
+	9,  // 66: slipway.v1.EnvironmentService.ListEnvironments:output_type -> slipway.v1.ListEnvironmentsResponse
+	11, // 67: slipway.v1.EnvironmentService.GetEnvironment:output_type -> slipway.v1.GetEnvironmentResponse
+	13, // 68: slipway.v1.EnvironmentService.DiffEnvironments:output_type -> slipway.v1.DiffEnvironmentsResponse
+	16, // 69: slipway.v1.EnvironmentService.RemoveEnvironment:output_type -> slipway.v1.RemoveEnvironmentResponse
+	27, // 70: slipway.v1.HostingService.ListServices:output_type -> slipway.v1.ListServicesResponse
+	29, // 71: slipway.v1.HostingService.GetService:output_type -> slipway.v1.GetServiceResponse
+	31, // 72: slipway.v1.HostingService.ListDeployments:output_type -> slipway.v1.ListDeploymentsResponse
+	33, // 73: slipway.v1.HostingService.GetDeployment:output_type -> slipway.v1.GetDeploymentResponse
+	35, // 74: slipway.v1.HostingService.DiffDeployments:output_type -> slipway.v1.DiffDeploymentsResponse
+	37, // 75: slipway.v1.HostingService.ScaleService:output_type -> slipway.v1.ScaleServiceResponse
+	39, // 76: slipway.v1.HostingService.RestartService:output_type -> slipway.v1.RestartServiceResponse
+	41, // 77: slipway.v1.HostingService.CancelDeployment:output_type -> slipway.v1.CancelDeploymentResponse
+	43, // 78: slipway.v1.HostingService.RemoveService:output_type -> slipway.v1.RemoveServiceResponse
+	45, // 79: slipway.v1.HostingService.ListVolumes:output_type -> slipway.v1.ListVolumesResponse
+	47, // 80: slipway.v1.HostingService.RemoveVolume:output_type -> slipway.v1.RemoveVolumeResponse
+	49, // 81: slipway.v1.HostingService.ListReleases:output_type -> slipway.v1.ListReleasesResponse
+	51, // 82: slipway.v1.HostingService.GetRelease:output_type -> slipway.v1.GetReleaseResponse
+	64, // [64:83] is the sub-list for method output_type
+	45, // [45:64] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_hosting_proto_init() }
@@ -4190,15 +4284,15 @@ func file_slipway_v1_hosting_proto_init() {
 	}
 	file_slipway_v1_metrics_proto_init()
 	file_slipway_v1_hosting_proto_msgTypes[3].OneofWrappers = []any{}
-	file_slipway_v1_hosting_proto_msgTypes[22].OneofWrappers = []any{}
-	file_slipway_v1_hosting_proto_msgTypes[35].OneofWrappers = []any{}
+	file_slipway_v1_hosting_proto_msgTypes[23].OneofWrappers = []any{}
+	file_slipway_v1_hosting_proto_msgTypes[36].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_hosting_proto_rawDesc), len(file_slipway_v1_hosting_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   53,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   2,
 		},
