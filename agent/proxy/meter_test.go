@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/metricstore"
 	"github.com/slipway-ci/slipway/agent/proxy/table"
 	"github.com/slipway-ci/slipway/internal/telemetry"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -224,4 +225,36 @@ func TestCountingDoesNotAllocate(t *testing.T) {
 		t.Errorf("counting a request allocates %v times", n)
 	}
 	wantRequests(t, e.instance.meter.take(), 101, 0, 0, 0, 0)
+}
+
+func TestCountsSurviveAnUpgradeOfTheProxy(t *testing.T) {
+	t.Parallel()
+	cfg := testConfig(t)
+	c, stopAgent := runClient(t, cfg)
+	tbl, client := serveAPI(t, c)
+	tbl.Instances[0].Labels = table.Labels{Tenant: "acme", Release: "r1"}
+	if err := c.Apply(t.Context(), tbl); err != nil {
+		t.Fatal(err)
+	}
+	for _, build := range []string{cfg.Build, "2"} {
+		cfg.Build = build
+		stopAgent()
+		c, stopAgent = runClient(t, cfg)
+		must(c.Ensure(t.Context()))
+		for range 3 {
+			wantPrefix(t, get(client, "http://api.test/", "Connection", "close"), "200")
+		}
+	}
+	if err := c.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	var got telemetry.Values
+	eventually(t, "both processes have stored their counts", func() bool {
+		q := telemetry.Query{Key: key("api"), Tenant: "acme", To: time.Now().Add(time.Hour).Unix()}
+		for _, sample := range must(metricstore.Store(c.MetricsDir()).Query(time.Now(), q)).Totals {
+			got = sample.Values
+		}
+		return got.Total() >= 6
+	})
+	wantRequests(t, got, 6, 0, 0, 0, 0)
 }

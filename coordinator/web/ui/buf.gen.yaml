@@ -13,6 +13,7 @@ inputs:
       - ../../../proto/slipway/v1/hosting.proto
       - ../../../proto/slipway/v1/images.proto
       - ../../../proto/slipway/v1/merge.proto
+      - ../../../proto/slipway/v1/metrics.proto
       - ../../../proto/slipway/v1/policy.proto
       - ../../../proto/slipway/v1/promotions.proto
       - ../../../proto/slipway/v1/repos.proto

@@ -169,6 +169,7 @@ func (s *servers) startSlipway(ctx context.Context, binary string, backend netip
 		s.targets = append(s.targets, target{name, fmt.Sprint("127.0.0.1:", host.HTTPPort)})
 	}
 	instance := table.Instance{ID: "backend", Key: key, IP: backend.Addr(), Port: int(backend.Port()), Protocol: service.ProtocolHTTP}
+	instance.Labels = table.Labels{Tenant: "bench", Deployment: 1, Release: "r1"} // so that its metrics are stored
 	if err := clients[0].Apply(ctx, table.Table{Routing: routing, Instances: []table.Instance{instance}}); err != nil {
 		return err
 	}

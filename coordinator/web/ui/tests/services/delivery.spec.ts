@@ -151,6 +151,11 @@ test("a change goes from a pull request to production and is rolled back", async
       await link(page, "Deployment 3").click();
       await expect(region(page, "Changes in deployment 3")).toContainText("env.GREETING");
       await check(page, "history");
+      await link(page, "Monitoring").click();
+      await expect(region(page, "Memory").getByRole("img")).toHaveAccessibleName(/at most: \d/);
+      await expect(region(page, "Memory").getByRole("img")).toContainText("Deployment 1");
+      await check(page, "monitoring");
+
       await link(page, "Configuration").click();
       await page.getByLabel("Compare with").selectOption("prod");
       await expect(page.getByRole("row", { name: "env.GREETING" })).toHaveText(/hello\s*welcome-back/);

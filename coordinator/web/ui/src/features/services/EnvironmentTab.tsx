@@ -18,12 +18,14 @@ import { PromotionList } from "@/features/promotions/PromotionCard";
 import { actorName, sentence, shortImage } from "@/lib/format";
 import { paths, type ServiceKey } from "@/lib/paths";
 import { toneOf } from "@/lib/states";
+import { automationFacts } from "./Automation";
 import { Configuration } from "./Configuration";
 import { RestartDialog, RollbackDialog, ScaleDialog } from "./dialogs";
 import { healthText } from "./health";
 import { History } from "./History";
 import { Instances } from "./Instances";
 import { Logs } from "./Logs";
+import { Monitoring } from "./Monitoring";
 import { Rollout } from "./Rollout";
 import { Warnings } from "./Warnings";
 
@@ -35,6 +37,7 @@ export interface SectionProps {
 /** The sections at /services/SERVICE/environments/ENVIRONMENT/ID. */
 const sections: { id: string; title: string; view: ComponentType<SectionProps> }[] = [
   { id: "", title: "Instances", view: Instances },
+  { id: "monitoring", title: "Monitoring", view: Monitoring },
   { id: "logs", title: "Logs", view: Logs },
   { id: "history", title: "History", view: History },
   { id: "config", title: "Configuration", view: Configuration },
@@ -134,6 +137,7 @@ function Overview({ target, service, brief }: SectionProps & { brief: boolean })
                 <Ago at={current.finishedAt} /> by {actorName(current.by)}
               </>,
             ],
+            ...automationFacts(service),
           ]}
         />
       )}

@@ -15,6 +15,7 @@ import { Ago, Elapsed } from "@/components/Time";
 import { actorName, sentence } from "@/lib/format";
 import { useFilters } from "@/lib/hooks";
 import { paths, type ServiceKey } from "@/lib/paths";
+import { Canary } from "./Automation";
 import { Changes } from "./Changes";
 import { canRestore, RollbackDialog } from "./dialogs";
 import type { SectionProps } from "./EnvironmentTab";
@@ -92,7 +93,8 @@ export function History({ target, service }: SectionProps) {
   );
 }
 
-function Result({ deployment: { phase, verification, reason } }: { deployment: Deployment }) {
+function Result({ deployment }: { deployment: Deployment }) {
+  const { phase, verification, reason } = deployment;
   return (
     <div className="lines">
       <span className="chips">
@@ -100,6 +102,7 @@ function Result({ deployment: { phase, verification, reason } }: { deployment: D
         {verification === "passed" && <Badge tone="success">Verified</Badge>}
         {verification === "failed" && <Badge tone="danger">Verification failed</Badge>}
       </span>
+      <Canary deployment={deployment} />
       {reason && (
         <small>
           <WithCode text={sentence(reason)} />

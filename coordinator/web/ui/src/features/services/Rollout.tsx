@@ -9,6 +9,7 @@ import { Ago, Elapsed } from "@/components/Time";
 import { count, sentence } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import { toneOf } from "@/lib/states";
+import { Canary } from "./Automation";
 import { CancelRolloutDialog } from "./dialogs";
 import type { SectionProps } from "./EnvironmentTab";
 
@@ -80,6 +81,7 @@ export function Rollout({ target, service, deployment }: SectionProps & { deploy
           </div>
         </>
       )}
+      <Canary deployment={deployment} />
       {reason && <WithCode text={sentence(reason)} />}
       {dialog}
     </section>

@@ -132,7 +132,11 @@ export function ScaleDialog({ target, service, onClose }: Props) {
         min={0}
         max={200}
         defaultValue={service.replicas}
-        hint={`0 stops the service. Leave it empty to return to the configured number, ${configured}.`}
+        hint={
+          service.autoscaling.some(({ process }) => !process)
+            ? "A number suspends autoscaling, and 0 stops the service. Leave it empty to resume autoscaling."
+            : `0 stops the service. Leave it empty to return to the configured number, ${configured}.`
+        }
       />
     </FormDialog>
   );

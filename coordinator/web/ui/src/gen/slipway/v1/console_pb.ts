@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/console.proto.
  */
 export const file_slipway_v1_console: GenFile = /*@__PURE__*/
-  fileDesc("ChhzbGlwd2F5L3YxL2NvbnNvbGUucHJvdG8SCnNsaXB3YXkudjEiygEKGFN0cmVhbVNlcnZpY2VMb2dzUmVxdWVzdBITCgtlbnZpcm9ubWVudBgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg8KB3NhbmRib3gYAyABKAkSDgoGdGVuYW50GAQgASgJEhAKCGluc3RhbmNlGAUgASgJEhEKBHRhaWwYBiABKAVIAIgBARIpCgVzaW5jZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGZm9sbG93GAggASgIQgcKBV90YWlsIlgKGVN0cmVhbVNlcnZpY2VMb2dzUmVzcG9uc2USKQoFbGluZXMYASADKAsyGi5zbGlwd2F5LnYxLlNlcnZpY2VMb2dMaW5lEhAKCHdhcm5pbmdzGAIgAygJIocBCg5TZXJ2aWNlTG9nTGluZRImCgJhdBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIaW5zdGFuY2UYAiABKAkSDwoHcmVsZWFzZRgDIAEoCRIMCgR0YXNrGAQgASgIEg4KBnN0cmVhbRgFIAEoCRIMCgR0ZXh0GAYgASgJIsEBChBTdGFydEV4ZWNSZXF1ZXN0EhMKC2Vudmlyb25tZW50GAEgASgJEg8KB3NlcnZpY2UYAiABKAkSDwoHc2FuZGJveBgDIAEoCRIOCgZ0ZW5hbnQYBCABKAkSEAoIaW5zdGFuY2UYBSABKAkSDwoHY29tbWFuZBgGIAMoCRIqCgh0ZXJtaW5hbBgHIAEoCzIYLnNsaXB3YXkudjEuVGVybWluYWxTaXplEhcKD2lkZW1wb3RlbmN5X2tleRgIIAEoCSI2ChFTdGFydEV4ZWNSZXNwb25zZRIPCgdzZXNzaW9uGAEgASgJEhAKCGluc3RhbmNlGAIgASgJIi0KDFRlcm1pbmFsU2l6ZRIMCgRyb3dzGAEgASgNEg8KB2NvbHVtbnMYAiABKA0ieQoPUmVhZEV4ZWNSZXF1ZXN0EhMKC2Vudmlyb25tZW50GAEgASgJEg8KB3NlcnZpY2UYAiABKAkSDwoHc2FuZGJveBgDIAEoCRIOCgZ0ZW5hbnQYBCABKAkSDwoHc2Vzc2lvbhgFIAEoCRIOCgZjdXJzb3IYBiABKAQicAoQUmVhZEV4ZWNSZXNwb25zZRImCgZvdXRwdXQYASADKAsyFi5zbGlwd2F5LnYxLkV4ZWNPdXRwdXQSDgoGY3Vyc29yGAIgASgEEhYKCWV4aXRfY29kZRgDIAEoBUgAiAEBQgwKCl9leGl0X2NvZGUiKgoKRXhlY091dHB1dBIMCgRkYXRhGAEgASgMEg4KBnN0ZGVychgCIAEoCCLDAQoQV3JpdGVFeGVjUmVxdWVzdBITCgtlbnZpcm9ubWVudBgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg8KB3NhbmRib3gYAyABKAkSDgoGdGVuYW50GAQgASgJEg8KB3Nlc3Npb24YBSABKAkSDgoGb2Zmc2V0GAYgASgEEgwKBGRhdGEYByABKAwSDQoFY2xvc2UYCCABKAgSKgoIdGVybWluYWwYCSABKAsyGC5zbGlwd2F5LnYxLlRlcm1pbmFsU2l6ZSIjChFXcml0ZUV4ZWNSZXNwb25zZRIOCgZvZmZzZXQYASABKAQyzwIKDkNvbnNvbGVTZXJ2aWNlEmIKEVN0cmVhbVNlcnZpY2VMb2dzEiQuc2xpcHdheS52MS5TdHJlYW1TZXJ2aWNlTG9nc1JlcXVlc3QaJS5zbGlwd2F5LnYxLlN0cmVhbVNlcnZpY2VMb2dzUmVzcG9uc2UwARJICglTdGFydEV4ZWMSHC5zbGlwd2F5LnYxLlN0YXJ0RXhlY1JlcXVlc3QaHS5zbGlwd2F5LnYxLlN0YXJ0RXhlY1Jlc3BvbnNlEkUKCFJlYWRFeGVjEhsuc2xpcHdheS52MS5SZWFkRXhlY1JlcXVlc3QaHC5zbGlwd2F5LnYxLlJlYWRFeGVjUmVzcG9uc2USSAoJV3JpdGVFeGVjEhwuc2xpcHdheS52MS5Xcml0ZUV4ZWNSZXF1ZXN0Gh0uc2xpcHdheS52MS5Xcml0ZUV4ZWNSZXNwb25zZUI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp]);
+  fileDesc("ChhzbGlwd2F5L3YxL2NvbnNvbGUucHJvdG8SCnNsaXB3YXkudjEipgIKGFN0cmVhbVNlcnZpY2VMb2dzUmVxdWVzdBITCgtlbnZpcm9ubWVudBgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg8KB3NhbmRib3gYAyABKAkSDgoGdGVuYW50GAQgASgJEhAKCGluc3RhbmNlGAUgASgJEhEKBHRhaWwYBiABKAVIAIgBARIpCgVzaW5jZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGZm9sbG93GAggASgIEg4KBmFjY2VzcxgyIAEoCBIpCgV1bnRpbBgzIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGc2VhcmNoGDQgASgJEg8KB3Byb2Nlc3MYNSABKAlCBwoFX3RhaWwiWAoZU3RyZWFtU2VydmljZUxvZ3NSZXNwb25zZRIpCgVsaW5lcxgBIAMoCzIaLnNsaXB3YXkudjEuU2VydmljZUxvZ0xpbmUSEAoId2FybmluZ3MYAiADKAkimAEKDlNlcnZpY2VMb2dMaW5lEiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCghpbnN0YW5jZRgCIAEoCRIPCgdyZWxlYXNlGAMgASgJEgwKBHRhc2sYBCABKAgSDgoGc3RyZWFtGAUgASgJEgwKBHRleHQYBiABKAkSDwoHcHJvY2VzcxgHIAEoCSLBAQoQU3RhcnRFeGVjUmVxdWVzdBITCgtlbnZpcm9ubWVudBgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg8KB3NhbmRib3gYAyABKAkSDgoGdGVuYW50GAQgASgJEhAKCGluc3RhbmNlGAUgASgJEg8KB2NvbW1hbmQYBiADKAkSKgoIdGVybWluYWwYByABKAsyGC5zbGlwd2F5LnYxLlRlcm1pbmFsU2l6ZRIXCg9pZGVtcG90ZW5jeV9rZXkYCCABKAkiNgoRU3RhcnRFeGVjUmVzcG9uc2USDwoHc2Vzc2lvbhgBIAEoCRIQCghpbnN0YW5jZRgCIAEoCSItCgxUZXJtaW5hbFNpemUSDAoEcm93cxgBIAEoDRIPCgdjb2x1bW5zGAIgASgNInkKD1JlYWRFeGVjUmVxdWVzdBITCgtlbnZpcm9ubWVudBgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg8KB3NhbmRib3gYAyABKAkSDgoGdGVuYW50GAQgASgJEg8KB3Nlc3Npb24YBSABKAkSDgoGY3Vyc29yGAYgASgEInAKEFJlYWRFeGVjUmVzcG9uc2USJgoGb3V0cHV0GAEgAygLMhYuc2xpcHdheS52MS5FeGVjT3V0cHV0Eg4KBmN1cnNvchgCIAEoBBIWCglleGl0X2NvZGUYAyABKAVIAIgBAUIMCgpfZXhpdF9jb2RlIioKCkV4ZWNPdXRwdXQSDAoEZGF0YRgBIAEoDBIOCgZzdGRlcnIYAiABKAgiwwEKEFdyaXRlRXhlY1JlcXVlc3QSEwoLZW52aXJvbm1lbnQYASABKAkSDwoHc2VydmljZRgCIAEoCRIPCgdzYW5kYm94GAMgASgJEg4KBnRlbmFudBgEIAEoCRIPCgdzZXNzaW9uGAUgASgJEg4KBm9mZnNldBgGIAEoBBIMCgRkYXRhGAcgASgMEg0KBWNsb3NlGAggASgIEioKCHRlcm1pbmFsGAkgASgLMhguc2xpcHdheS52MS5UZXJtaW5hbFNpemUiIwoRV3JpdGVFeGVjUmVzcG9uc2USDgoGb2Zmc2V0GAEgASgEMs8CCg5Db25zb2xlU2VydmljZRJiChFTdHJlYW1TZXJ2aWNlTG9ncxIkLnNsaXB3YXkudjEuU3RyZWFtU2VydmljZUxvZ3NSZXF1ZXN0GiUuc2xpcHdheS52MS5TdHJlYW1TZXJ2aWNlTG9nc1Jlc3BvbnNlMAESSAoJU3RhcnRFeGVjEhwuc2xpcHdheS52MS5TdGFydEV4ZWNSZXF1ZXN0Gh0uc2xpcHdheS52MS5TdGFydEV4ZWNSZXNwb25zZRJFCghSZWFkRXhlYxIbLnNsaXB3YXkudjEuUmVhZEV4ZWNSZXF1ZXN0Ghwuc2xpcHdheS52MS5SZWFkRXhlY1Jlc3BvbnNlEkgKCVdyaXRlRXhlYxIcLnNsaXB3YXkudjEuV3JpdGVFeGVjUmVxdWVzdBodLnNsaXB3YXkudjEuV3JpdGVFeGVjUmVzcG9uc2VCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp]);
 
 /**
  * @generated from message slipway.v1.StreamServiceLogsRequest
@@ -65,6 +65,34 @@ export type StreamServiceLogsRequest = Message<"slipway.v1.StreamServiceLogsRequ
    * @generated from field: bool follow = 8;
    */
   follow: boolean;
+
+  /**
+   * read the access log instead of the instances' output
+   *
+   * @generated from field: bool access = 50;
+   */
+  access: boolean;
+
+  /**
+   * no later lines; not with follow
+   *
+   * @generated from field: google.protobuf.Timestamp until = 51;
+   */
+  until?: Timestamp | undefined;
+
+  /**
+   * only lines that contain this text, in any case
+   *
+   * @generated from field: string search = 52;
+   */
+  search: string;
+
+  /**
+   * only lines of this process or job; `deploy` is the main one
+   *
+   * @generated from field: string process = 53;
+   */
+  process: string;
 };
 
 /**
@@ -123,7 +151,7 @@ export type ServiceLogLine = Message<"slipway.v1.ServiceLogLine"> & {
   release: string;
 
   /**
-   * the line is from the `before` task
+   * the line is from the `before` task, or from a job if process is set
    *
    * @generated from field: bool task = 4;
    */
@@ -142,6 +170,13 @@ export type ServiceLogLine = Message<"slipway.v1.ServiceLogLine"> & {
    * @generated from field: string text = 6;
    */
   text: string;
+
+  /**
+   * the process or job; empty for `deploy`
+   *
+   * @generated from field: string process = 7;
+   */
+  process: string;
 };
 
 /**
