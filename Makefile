@@ -166,6 +166,7 @@ e2e: build $(TOOLS)/nfpm ## real processes, Docker, namespaces, the real binary 
 	@.ci/providers
 	@.ci/docker-clients
 	@.ci/registry-tools
+	@.ci/moto
 	@.ci/pebble
 	@packages=$$(grep -rlE '^//go:build .*\be2e\b' --include='*_test.go' agent cmd coordinator shared | xargs -rn1 dirname | sort -u | sed 's#^#./#'); \
 	test -n "$$packages" || { echo "e2e: no end-to-end tests found" >&2; exit 1; }; \

@@ -135,6 +135,9 @@ steps:
 	f.awaitLog(running.ID+"/test", "waiting")
 	f.eventually("the slow service runs", func() bool { return len(service("slow")) == 1 })
 	cache, slow := service("cache")[0], service("slow")[0]
+	follower := startProcess(t, f.command("logs", running.ID+"/test", "--service", "cache", "--follow"), f.path("follower.log"))
+	t.Cleanup(follower.Kill)
+	f.eventually("the service's log is live", func() bool { return strings.Contains(string(follower.Stdout()), "Ready to accept") })
 
 	step := f.containers("label=io.slipway.run="+running.ID, "volume=/.slipway/script")[0]
 	if got := strings.Fields(docker(t, "inspect", "-f", "{{.HostConfig.Memory}}", step, cache)); fmt.Sprint(got) != fmt.Sprint([]int{128 << 20, 512 << 20}) {
@@ -160,8 +163,12 @@ steps:
 			t.Errorf("the run is %s after %s\n%s", r.State, r.tries(), f.allLogs(r))
 		}
 	}
-	if log := f.must("logs", running.ID+"/test", "--service", "cache", "--follow").stdout; !strings.HasPrefix(log, "hello ***\n") {
+	log := f.must("logs", running.ID+"/test", "--service", "cache", "--follow").stdout
+	if !strings.HasPrefix(log, "hello ***\n") {
 		t.Errorf("the log of cache:\n%s", log)
+	}
+	if code, err := follower.Wait(patience); err != nil || code != 0 || string(follower.Stdout()) != log {
+		t.Errorf("through an agent restart, the follower ends with %d, %v and prints:\n%s", code, err, follower.Stdout())
 	}
 	f.nowhere(token)
 }

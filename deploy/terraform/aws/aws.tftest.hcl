@@ -46,6 +46,8 @@ variables {
 # This runs first, because coordinators keep the user data with which they were created.
 run "load_balancers_and_agent_sts" {
   variables {
+    resource_types = true
+
     agent_sts = true
     api_load_balancer = {
       domain       = "ci.example.com", certificate_arn = "arn:aws:acm:eu-north-1:123456789012:certificate/api"
@@ -55,6 +57,10 @@ run "load_balancers_and_agent_sts" {
       certificate_arn = "arn:aws:acm:eu-north-1:123456789012:certificate/services"
       client_cidrs    = ["0.0.0.0/0"], internal = false, subnet_ids = ["public-a", "public-b"]
     }
+  }
+  assert {
+    condition     = alltrue([for host in aws_instance.coordinator : strcontains(host.user_data, "  stack_role: ${output.stack_role}\n")])
+    error_message = "A coordinator does not know the role for stacks."
   }
   assert {
     condition     = aws_lb.api[0].internal && !aws_lb.services[0].internal && length(aws_lb_target_group_attachment.api) == 3

@@ -39,6 +39,9 @@ store:
   prefix: fleet
   withhold_keys: true
   bucket_role: ${role}
+%{ if stacks != "" ~}
+  stack_role: ${stacks}
+%{ endif ~}
 %{ if sts_role != "" ~}
   agent_sts: true
   agent_role: ${sts_role}

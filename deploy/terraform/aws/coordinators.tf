@@ -42,6 +42,7 @@ resource "aws_instance" "coordinator" {
     zone      = data.aws_subnet.each[count.index].availability_zone
     seeds     = local.seeds
     role      = aws_iam_role.buckets.arn
+    stacks    = join("", aws_iam_role.stacks[*].arn)
     sts_role  = var.agent_sts ? aws_iam_role.agent_sts.arn : ""
     url       = var.api_load_balancer == null ? "" : "https://${var.api_load_balancer.domain}"
   })

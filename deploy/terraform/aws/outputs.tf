@@ -38,6 +38,11 @@ output "coordinator_role" {
   value       = aws_iam_role.host["coordinator"].arn
 }
 
+output "stack_role" {
+  description = "The value of the coordinators' store.stack_role"
+  value       = one(aws_iam_role.stacks[*].arn)
+}
+
 output "bucket_role" {
   description = "The value of the coordinators' store.bucket_role"
   value       = aws_iam_role.buckets.arn

@@ -123,6 +123,12 @@ variable "service_role_arns" {
   default     = []
 }
 
+variable "resource_types" {
+  description = "Allow the resource types sqs, dynamodb and rds-postgres. Existing coordinators need store.stack_role from the output stack_role"
+  type        = bool
+  default     = false
+}
+
 variable "agent_sts" {
   description = "Give agents temporary S3 credentials for their pool's tenants, and remove the instance role's access to logs and artifacts. Read the README before you change it for a running cluster"
   type        = bool

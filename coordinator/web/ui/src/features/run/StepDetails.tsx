@@ -11,8 +11,10 @@ import { Elapsed, ExactTime } from "@/components/Time";
 import { Yaml } from "@/components/Yaml";
 import { bytes, duration, elapsed, words } from "@/lib/format";
 import { paths } from "@/lib/paths";
+import { isFinished } from "@/lib/states";
 import { ArtifactTable } from "./ArtifactsTab";
 import { stepRef } from "./dialogs";
+import { LiveServiceLog } from "./LiveServiceLog";
 import { Overrides } from "./WorkflowTab";
 
 export function StepDetails({ run, step, attempt }: { run: Run; step: Step; attempt: Attempt | undefined }) {
@@ -68,6 +70,9 @@ export function StepDetails({ run, step, attempt }: { run: Run; step: Step; atte
           <Facts rows={step.services.map(({ id, image }) => [id, <code>{image}</code>])} />
         </Card>
       )}
+      {attempt &&
+        !isFinished(attempt.state) &&
+        step.services.map(({ id }) => <LiveServiceLog key={id} run={run.id} step={step.id} attempt={attempt.number} service={id} />)}
       {outputs.length > 0 && (
         <Card title="Outputs" padded>
           <Facts rows={outputs.map(([name, value]) => [name, <code className="pre-wrap">{value}</code>])} />

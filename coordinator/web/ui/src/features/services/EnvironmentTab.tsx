@@ -19,6 +19,7 @@ import { actorName, sentence, shortImage } from "@/lib/format";
 import { paths, type ServiceKey } from "@/lib/paths";
 import { toneOf } from "@/lib/states";
 import { automationFacts } from "./Automation";
+import { AwsResources } from "./AwsResources";
 import { Configuration } from "./Configuration";
 import { RestartDialog, RollbackDialog, ScaleDialog } from "./dialogs";
 import { healthText } from "./health";
@@ -68,6 +69,7 @@ export function EnvironmentTab({ target, pipeline }: { target: ServiceKey; pipel
           <>
             <Overview target={target} service={service} brief={section === "logs"} />
             {promotions}
+            {section === "" && <AwsResources target={target} />}
             <Tabs
               label="Environment"
               tabs={sections.map(({ id, title }) => ({ title, href: paths.environment(target, id), current: id === section }))}

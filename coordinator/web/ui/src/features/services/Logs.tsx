@@ -15,6 +15,7 @@ import { type Line, maxLines, useServiceLog } from "./useServiceLog";
 export function Logs({ target, service }: SectionProps) {
   const [filter, setFilters] = useFilters();
   const instance = filter("instance");
+  const search = filter("search");
   const known = service.instances.map(({ id, release }): Option => [id, `${shortId(id)} (${release})`]);
   const gone: Option[] = instance && !service.instances.some(({ id }) => id === instance) ? [[instance, shortId(instance)]] : [];
   return (
@@ -23,15 +24,32 @@ export function Logs({ target, service }: SectionProps) {
         <select aria-label="Instance" value={instance} onChange={(event) => setFilters({ instance: event.target.value })}>
           <Options options={[["", "All instances"], ...known, ...gone]} />
         </select>
+        <form
+          role="search"
+          onSubmit={(event) => {
+            event.preventDefault();
+            const text = new FormData(event.currentTarget).get("search");
+            setFilters({ search: typeof text === "string" ? text : "" });
+          }}
+        >
+          <input
+            key={search}
+            type="search"
+            name="search"
+            aria-label="Search the last 7 days"
+            placeholder="Search the last 7 days"
+            defaultValue={search}
+          />
+        </form>
       </div>
-      <Viewer key={instance} target={target} instance={instance} />
+      <Viewer key={`${instance} ${search}`} target={target} instance={instance} query={search} />
       <Snippet text={`slipway service logs ${serviceArgs(target)} --follow`} />
     </>
   );
 }
 
-function Viewer({ target, instance }: { target: ServiceKey; instance: string }) {
-  const { data, error, refetch } = useServiceLog(target, instance);
+function Viewer({ target, instance, query }: { target: ServiceKey; instance: string; query: string }) {
+  const { data, error, refetch } = useServiceLog(target, instance, query);
   const [search, setSearch] = useState("");
   const [timestamps, toggleTimestamps] = usePreference("service-timestamps", true);
   const [wrap, toggleWrap] = usePreference("wrap", true);
@@ -50,7 +68,7 @@ function Viewer({ target, instance }: { target: ServiceKey; instance: string }) 
   let body;
   if (error && !isTransient(error)) body = <Failure error={error} retry={refetch} />;
   else if (!data) body = <Loading />;
-  else if (lines.length === 0) body = <Empty icon={ScrollText} title={wanted ? "No line matches" : "Waiting for output…"} />;
+  else if (lines.length === 0) body = <Empty icon={ScrollText} title={wanted || query ? "No line matches" : "Waiting for output…"} />;
   else {
     body = (
       <div className="log-viewport">
@@ -64,7 +82,7 @@ function Viewer({ target, instance }: { target: ServiceKey; instance: string }) 
         >
           <div className="log-rows">
             {lines.map((line) => (
-              <Row key={line.id} line={line} timestamps={timestamps} source={!instance} highlight={wanted} />
+              <Row key={line.id} line={line} timestamps={timestamps} source={!instance} highlight={wanted || query.toLowerCase()} />
             ))}
           </div>
         </div>
@@ -131,7 +149,7 @@ const Row = memo(function Row({
       {timestamps && <span className="log-time">{clock.format(line.time)}</span>}
       {source && (
         <span className="log-source" title={line.instance}>
-          {line.release} {line.task ? "before" : shortId(line.instance)}
+          {line.release} {line.process || (line.task ? "before" : shortId(line.instance))}
         </span>
       )}
       <LogText spans={line.spans} length={line.text.length} highlight={highlight} />

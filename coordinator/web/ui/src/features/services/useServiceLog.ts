@@ -15,7 +15,7 @@ export const maxLines = 2000;
 /** The server sends a response at least every 15 seconds. */
 const silenceMs = 40_000;
 
-export interface Line extends Pick<ServiceLogLine, "instance" | "release" | "task"> {
+export interface Line extends Pick<ServiceLogLine, "instance" | "release" | "task" | "process"> {
   id: number;
   time: number;
   spans: Span[];
@@ -34,7 +34,7 @@ function later(a: Timestamp | undefined, b: Timestamp | undefined): Timestamp | 
 }
 
 /** Follows the output of a service's instances. A hidden tab releases its connection and catches up later. */
-export function useServiceLog({ service, environment, sandbox }: ServiceKey, instance: string): Query<Log> {
+export function useServiceLog({ service, environment, sandbox }: ServiceKey, instance: string, search: string): Query<Log> {
   const [state, setState] = useState<{ data?: Log; error?: unknown }>({});
   const [round, setRound] = useState(0);
   useEffect(() => {
@@ -45,13 +45,13 @@ export function useServiceLog({ service, environment, sandbox }: ServiceKey, ins
     let since: Timestamp | undefined;
     let serial = 0;
     let failures = 0;
-    const convert = ({ at, text, instance, release, task }: ServiceLogLine): Line => {
+    const convert = ({ at, text, instance, release, task, process }: ServiceLogLine): Line => {
       const { spans } = parseAnsi(text);
       const plain = spans.map((span) => span.text).join("");
-      return { id: serial++, time: at ? timestampMs(at) : 0, spans, text: plain.toLowerCase(), instance, release, task };
+      return { id: serial++, time: at ? timestampMs(at) : 0, spans, text: plain.toLowerCase(), instance, release, task, process };
     };
     const stream = async (interrupt: AbortController) => {
-      const request = { service, environment, sandbox, instance, since, tail: since ? maxLines : 500, follow: true };
+      const request = { service, environment, sandbox, instance, search, since, tail: since ? maxLines : 500, follow: true };
       let timer = setTimeout(() => interrupt.abort(), silenceMs);
       let warnings: string[] = [];
       try {
@@ -92,6 +92,6 @@ export function useServiceLog({ service, environment, sandbox }: ServiceKey, ins
     };
     void follow();
     return () => controller.abort();
-  }, [service, environment, sandbox, instance, round]);
+  }, [service, environment, sandbox, instance, search, round]);
   return { data: state.data, error: state.error, refetch: () => setRound((n) => n + 1) };
 }

@@ -22,7 +22,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/hosting.proto.
  */
 export const file_slipway_v1_hosting: GenFile = /*@__PURE__*/
-  fileDesc("ChhzbGlwd2F5L3YxL2hvc3RpbmcucHJvdG8SCnNsaXB3YXkudjEi4gIKC0Vudmlyb25tZW50EgwKBG5hbWUYASABKAkSDAoEdGllchgCIAEoCRINCgVwb29scxgDIAMoCRIQCghyZXNlcnZlZBgEIAEoCBIOCgZkb21haW4YBSABKAkSNwoLY2VydGlmaWNhdGUYBiABKAsyIi5zbGlwd2F5LnYxLkVudmlyb25tZW50Q2VydGlmaWNhdGUSMQoFcm9sZXMYByADKAsyIi5zbGlwd2F5LnYxLkVudmlyb25tZW50LlJvbGVzRW50cnkSKgoFaG9zdHMYCCADKAsyGy5zbGlwd2F5LnYxLkVudmlyb25tZW50SG9zdBIQCghzZXJ2aWNlcxgJIAEoBRIuCgpjcmVhdGVkX2F0GAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBosCgpSb2xlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiVgoWRW52aXJvbm1lbnRDZXJ0aWZpY2F0ZRINCgVuYW1lcxgBIAMoCRItCglub3RfYWZ0ZXIYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInMKD0Vudmlyb25tZW50SG9zdBINCgVhZ2VudBgBIAEoCRIMCgR6b25lGAIgASgJEg0KBXN0YXRlGAMgASgJEg0KBXJlYWR5GAQgASgIEhEKCWh0dHBfcG9ydBgFIAEoBRISCgpodHRwc19wb3J0GAYgASgFIrACChNFbnZpcm9ubWVudFNldHRpbmdzEhEKBHRpZXIYASABKAlIAIgBARINCgVwb29scxgCIAMoCRIVCghyZXNlcnZlZBgDIAEoCEgBiAEBEhMKBmRvbWFpbhgEIAEoCUgCiAEBEhwKD2NlcnRpZmljYXRlX3BlbRgFIAEoCUgDiAEBEg8KB2tleV9wZW0YBiABKAkSOQoFcm9sZXMYByADKAsyKi5zbGlwd2F5LnYxLkVudmlyb25tZW50U2V0dGluZ3MuUm9sZXNFbnRyeRosCgpSb2xlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCBwoFX3RpZXJCCwoJX3Jlc2VydmVkQgkKB19kb21haW5CEgoQX2NlcnRpZmljYXRlX3BlbSJbChhDcmVhdGVFbnZpcm9ubWVudFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIxCghzZXR0aW5ncxgCIAEoCzIfLnNsaXB3YXkudjEuRW52aXJvbm1lbnRTZXR0aW5ncyJbChlDcmVhdGVFbnZpcm9ubWVudFJlc3BvbnNlEiwKC2Vudmlyb25tZW50GAEgASgLMhcuc2xpcHdheS52MS5FbnZpcm9ubWVudBIQCgh3YXJuaW5ncxgCIAMoCSJbChhVcGRhdGVFbnZpcm9ubWVudFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIxCghzZXR0aW5ncxgCIAEoCzIfLnNsaXB3YXkudjEuRW52aXJvbm1lbnRTZXR0aW5ncyJbChlVcGRhdGVFbnZpcm9ubWVudFJlc3BvbnNlEiwKC2Vudmlyb25tZW50GAEgASgLMhcuc2xpcHdheS52MS5FbnZpcm9ubWVudBIQCgh3YXJuaW5ncxgCIAMoCSIZChdMaXN0RW52aXJvbm1lbnRzUmVxdWVzdCJJChhMaXN0RW52aXJvbm1lbnRzUmVzcG9uc2USLQoMZW52aXJvbm1lbnRzGAEgAygLMhcuc2xpcHdheS52MS5FbnZpcm9ubWVudCI1ChVHZXRFbnZpcm9ubWVudFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIOCgZ0ZW5hbnQYAiABKAkigAEKFkdldEVudmlyb25tZW50UmVzcG9uc2USLAoLZW52aXJvbm1lbnQYASABKAsyFy5zbGlwd2F5LnYxLkVudmlyb25tZW50EiUKCHNlcnZpY2VzGAIgAygLMhMuc2xpcHdheS52MS5TZXJ2aWNlEhEKCXVuZ3VhcmRlZBgDIAMoCSJUChdEaWZmRW52aXJvbm1lbnRzUmVxdWVzdBIMCgRmcm9tGAEgASgJEgoKAnRvGAIgASgJEg8KB3NlcnZpY2UYAyABKAkSDgoGdGVuYW50GAQgASgJIkUKGERpZmZFbnZpcm9ubWVudHNSZXNwb25zZRIpCghzZXJ2aWNlcxgBIAMoCzIXLnNsaXB3YXkudjEuU2VydmljZURpZmYiWgoLU2VydmljZURpZmYSDwoHc2VydmljZRgBIAEoCRIPCgdvbmx5X2luGAIgASgJEikKB2NoYW5nZXMYAyADKAsyGC5zbGlwd2F5LnYxLkNvbmZpZ0NoYW5nZSIoChhSZW1vdmVFbnZpcm9ubWVudFJlcXVlc3QSDAoEbmFtZRgBIAEoCSIbChlSZW1vdmVFbnZpcm9ubWVudFJlc3BvbnNlIq4ECgdTZXJ2aWNlEgwKBG5hbWUYASABKAkSEwoLZW52aXJvbm1lbnQYAiABKAkSDwoHc2FuZGJveBgDIAEoCRIOCgZ0ZW5hbnQYBCABKAkSDQoFc3RhdGUYBSABKAkSDwoHbWVzc2FnZRgGIAEoCRILCgN1cmwYByABKAkSDwoHcmVsZWFzZRgIIAEoCRINCgVpbWFnZRgJIAEoCRIOCgZjb21taXQYCiABKAkSEAoIcmVwbGljYXMYCyABKAUSDwoHaGVhbHRoeRgMIAEoBRIOCgZzY2FsZWQYDSABKAgSJwoHY3VycmVudBgOIAEoCzIWLnNsaXB3YXkudjEuRGVwbG95bWVudBImCgZsYXRlc3QYDyABKAsyFi5zbGlwd2F5LnYxLkRlcGxveW1lbnQSEAoIdmVyaWZpZWQYECABKAUSLgoJaW5zdGFuY2VzGBEgAygLMhsuc2xpcHdheS52MS5TZXJ2aWNlSW5zdGFuY2USIwoHdm9sdW1lcxgSIAMoCzISLnNsaXB3YXkudjEuVm9sdW1lEi4KCmNyZWF0ZWRfYXQYEyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCHdhcm5pbmdzGBQgAygJEhcKD3JvbGxiYWNrX3RhcmdldBgVIAEoBRIOCgZzb3VyY2UYHiABKAkSLAoLYXV0b3NjYWxpbmcYMiADKAsyFy5zbGlwd2F5LnYxLkF1dG9zY2FsaW5nIoUCCg9TZXJ2aWNlSW5zdGFuY2USCgoCaWQYASABKAkSEgoKZGVwbG95bWVudBgCIAEoBRIPCgdyZWxlYXNlGAMgASgJEg0KBWFnZW50GAQgASgJEgwKBHpvbmUYBSABKAkSDQoFc3RhdGUYBiABKAkSDwoHbWVzc2FnZRgHIAEoCRIMCgRyb2xlGAggASgJEhAKCHJlc3RhcnRzGAkgASgFEi4KCmNyZWF0ZWRfYXQYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjQKD3JlY2VudF9yZXN0YXJ0cxgLIAMoCzIbLnNsaXB3YXkudjEuSW5zdGFuY2VSZXN0YXJ0IkkKD0luc3RhbmNlUmVzdGFydBImCgJhdBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGcmVhc29uGAIgASgJIuoDCgpEZXBsb3ltZW50Eg8KB3NlcnZpY2UYASABKAkSEwoLZW52aXJvbm1lbnQYAiABKAkSDwoHc2FuZGJveBgDIAEoCRIOCgZudW1iZXIYBCABKAUSDAoEa2luZBgFIAEoCRIPCgdyZWxlYXNlGAYgASgJEg0KBWltYWdlGAcgASgJEg4KBmNvbW1pdBgIIAEoCRINCgVwaGFzZRgJIAEoCRIMCgRkb25lGAogASgIEg4KBnJlYXNvbhgLIAEoCRIUCgx2ZXJpZmljYXRpb24YDCABKAkSEAoIcmVwbGljYXMYDSABKAUSDwoHaGVhbHRoeRgOIAEoBRIQCghvdXRkYXRlZBgPIAEoBRIQCghyZXN0b3JlcxgQIAEoBRIMCgRub3RlGBEgASgJEgoKAmJ5GBIgASgJEi4KCnN0YXJ0ZWRfYXQYEyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2ZpbmlzaGVkX2F0GBQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBInCgZjb25maWcYFSADKAsyFy5zbGlwd2F5LnYxLkNvbmZpZ0VudHJ5EikKBmNhbmFyeRgyIAEoCzIZLnNsaXB3YXkudjEuQ2FuYXJ5VmVyZGljdCIpCgtDb25maWdFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAkiTwoMQ29uZmlnQ2hhbmdlEgsKA2tleRgBIAEoCRIRCgRmcm9tGAIgASgJSACIAQESDwoCdG8YAyABKAlIAYgBAUIHCgVfZnJvbUIFCgNfdG8isAIKB1JlbGVhc2USDAoEbmFtZRgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg4KBnRlbmFudBgDIAEoCRIKCgJpZBgEIAEoCRINCgVpbWFnZRgFIAEoCRIOCgZkaWdlc3QYBiABKAkSDgoGY29tbWl0GAcgASgJEg4KBmJyYW5jaBgIIAEoCRIMCgRyZXBvGAkgASgJEgsKA3J1bhgKIAEoCRINCgV0cnVzdBgLIAEoCRIUCgxlbnZpcm9ubWVudHMYDCADKAkSEAoIcGlwZWxpbmUYDSADKAkSEgoKY3JlYXRlZF9ieRgOIAEoCRIuCgpjcmVhdGVkX2F0GA8gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIVCg1tYW51YWxfaW5wdXRzGB4gAygJIsUBCgZWb2x1bWUSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdzZXJ2aWNlGAMgASgJEhMKC2Vudmlyb25tZW50GAQgASgJEg8KB3NhbmRib3gYBSABKAkSDgoGdGVuYW50GAYgASgJEg0KBWFnZW50GAcgASgJEg0KBXN0YXRlGAggASgJEgwKBHBhdGgYCSABKAkSLgoKY3JlYXRlZF9hdBgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAihQEKE0xpc3RTZXJ2aWNlc1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhMKC2Vudmlyb25tZW50GAIgASgJEg8KB3NlcnZpY2UYAyABKAkSEQoJc2FuZGJveGVzGAQgASgIEg8KB3ZlcnNpb24YBSABKAkSFAoMd2FpdF9zZWNvbmRzGAYgASgBImQKFExpc3RTZXJ2aWNlc1Jlc3BvbnNlEiUKCHNlcnZpY2VzGAEgAygLMhMuc2xpcHdheS52MS5TZXJ2aWNlEhQKDGVudmlyb25tZW50cxgCIAMoCRIPCgd2ZXJzaW9uGAMgASgJIoEBChFHZXRTZXJ2aWNlUmVxdWVzdBITCgtlbnZpcm9ubWVudBgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg8KB3NhbmRib3gYAyABKAkSDgoGdGVuYW50GAQgASgJEg8KB3ZlcnNpb24YBSABKAkSFAoMd2FpdF9zZWNvbmRzGAYgASgBIksKEkdldFNlcnZpY2VSZXNwb25zZRIkCgdzZXJ2aWNlGAEgASgLMhMuc2xpcHdheS52MS5TZXJ2aWNlEg8KB3ZlcnNpb24YAiABKAkibgoWTGlzdERlcGxveW1lbnRzUmVxdWVzdBITCgtlbnZpcm9ubWVudBgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg8KB3NhbmRib3gYAyABKAkSDgoGdGVuYW50GAQgASgJEg0KBWxpbWl0GAUgASgFIlcKF0xpc3REZXBsb3ltZW50c1Jlc3BvbnNlEisKC2RlcGxveW1lbnRzGAEgAygLMhYuc2xpcHdheS52MS5EZXBsb3ltZW50Eg8KB2N1cnJlbnQYAiABKAUilAEKFEdldERlcGxveW1lbnRSZXF1ZXN0EhMKC2Vudmlyb25tZW50GAEgASgJEg8KB3NlcnZpY2UYAiABKAkSDwoHc2FuZGJveBgDIAEoCRIOCgZ0ZW5hbnQYBCABKAkSDgoGbnVtYmVyGAUgASgFEg8KB3ZlcnNpb24YBiABKAkSFAoMd2FpdF9zZWNvbmRzGAcgASgBIqMBChVHZXREZXBsb3ltZW50UmVzcG9uc2USKgoKZGVwbG95bWVudBgBIAEoCzIWLnNsaXB3YXkudjEuRGVwbG95bWVudBIuCglpbnN0YW5jZXMYAiADKAsyGy5zbGlwd2F5LnYxLlNlcnZpY2VJbnN0YW5jZRILCgN1cmwYAyABKAkSDwoHdmVyc2lvbhgEIAEoCRIQCgh3YXJuaW5ncxgFIAMoCSJ5ChZEaWZmRGVwbG95bWVudHNSZXF1ZXN0EhMKC2Vudmlyb25tZW50GAEgASgJEg8KB3NlcnZpY2UYAiABKAkSDwoHc2FuZGJveBgDIAEoCRIOCgZ0ZW5hbnQYBCABKAkSDAoEZnJvbRgFIAEoBRIKCgJ0bxgGIAEoBSJeChdEaWZmRGVwbG95bWVudHNSZXNwb25zZRIMCgRmcm9tGAEgASgFEgoKAnRvGAIgASgFEikKB2NoYW5nZXMYAyADKAsyGC5zbGlwd2F5LnYxLkNvbmZpZ0NoYW5nZSKAAQoTU2NhbGVTZXJ2aWNlUmVxdWVzdBITCgtlbnZpcm9ubWVudBgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg8KB3NhbmRib3gYAyABKAkSDgoGdGVuYW50GAQgASgJEhUKCHJlcGxpY2FzGAUgASgFSACIAQFCCwoJX3JlcGxpY2FzIjwKFFNjYWxlU2VydmljZVJlc3BvbnNlEiQKB3NlcnZpY2UYASABKAsyEy5zbGlwd2F5LnYxLlNlcnZpY2UihQEKFVJlc3RhcnRTZXJ2aWNlUmVxdWVzdBITCgtlbnZpcm9ubWVudBgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg8KB3NhbmRib3gYAyABKAkSDgoGdGVuYW50GAQgASgJEgwKBG5vdGUYBSABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAYgASgJIkQKFlJlc3RhcnRTZXJ2aWNlUmVzcG9uc2USKgoKZGVwbG95bWVudBgBIAEoCzIWLnNsaXB3YXkudjEuRGVwbG95bWVudCJ+ChdDYW5jZWxEZXBsb3ltZW50UmVxdWVzdBITCgtlbnZpcm9ubWVudBgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg8KB3NhbmRib3gYAyABKAkSDgoGdGVuYW50GAQgASgJEg4KBm51bWJlchgFIAEoBRIMCgRub3RlGAYgASgJIkYKGENhbmNlbERlcGxveW1lbnRSZXNwb25zZRIqCgpkZXBsb3ltZW50GAEgASgLMhYuc2xpcHdheS52MS5EZXBsb3ltZW50IkwKFFJlbW92ZVNlcnZpY2VSZXF1ZXN0EhMKC2Vudmlyb25tZW50GAEgASgJEg8KB3NlcnZpY2UYAiABKAkSDgoGdGVuYW50GAMgASgJIjwKFVJlbW92ZVNlcnZpY2VSZXNwb25zZRIjCgd2b2x1bWVzGAEgAygLMhIuc2xpcHdheS52MS5Wb2x1bWUiSgoSTGlzdFZvbHVtZXNSZXF1ZXN0EhMKC2Vudmlyb25tZW50GAEgASgJEg8KB3NlcnZpY2UYAiABKAkSDgoGdGVuYW50GAMgASgJIjoKE0xpc3RWb2x1bWVzUmVzcG9uc2USIwoHdm9sdW1lcxgBIAMoCzISLnNsaXB3YXkudjEuVm9sdW1lImoKE1JlbW92ZVZvbHVtZVJlcXVlc3QSEwoLZW52aXJvbm1lbnQYASABKAkSDwoHc2VydmljZRgCIAEoCRIMCgRuYW1lGAMgASgJEg4KBnRlbmFudBgEIAEoCRIPCgdjb25maXJtGAUgASgJIhYKFFJlbW92ZVZvbHVtZVJlc3BvbnNlIkUKE0xpc3RSZWxlYXNlc1JlcXVlc3QSDwoHc2VydmljZRgBIAEoCRIOCgZ0ZW5hbnQYAiABKAkSDQoFbGltaXQYAyABKAUiPQoUTGlzdFJlbGVhc2VzUmVzcG9uc2USJQoIcmVsZWFzZXMYASADKAsyEy5zbGlwd2F5LnYxLlJlbGVhc2UiRQoRR2V0UmVsZWFzZVJlcXVlc3QSDwoHc2VydmljZRgBIAEoCRIOCgZ0ZW5hbnQYAiABKAkSDwoHcmVsZWFzZRgDIAEoCSJnChJHZXRSZWxlYXNlUmVzcG9uc2USJAoHcmVsZWFzZRgBIAEoCzITLnNsaXB3YXkudjEuUmVsZWFzZRIrCgtkZXBsb3ltZW50cxgCIAMoCzIWLnNsaXB3YXkudjEuRGVwbG95bWVudDLgBAoSRW52aXJvbm1lbnRTZXJ2aWNlEmAKEUNyZWF0ZUVudmlyb25tZW50EiQuc2xpcHdheS52MS5DcmVhdGVFbnZpcm9ubWVudFJlcXVlc3QaJS5zbGlwd2F5LnYxLkNyZWF0ZUVudmlyb25tZW50UmVzcG9uc2USYAoRVXBkYXRlRW52aXJvbm1lbnQSJC5zbGlwd2F5LnYxLlVwZGF0ZUVudmlyb25tZW50UmVxdWVzdBolLnNsaXB3YXkudjEuVXBkYXRlRW52aXJvbm1lbnRSZXNwb25zZRJiChBMaXN0RW52aXJvbm1lbnRzEiMuc2xpcHdheS52MS5MaXN0RW52aXJvbm1lbnRzUmVxdWVzdBokLnNsaXB3YXkudjEuTGlzdEVudmlyb25tZW50c1Jlc3BvbnNlIgOQAgESXAoOR2V0RW52aXJvbm1lbnQSIS5zbGlwd2F5LnYxLkdldEVudmlyb25tZW50UmVxdWVzdBoiLnNsaXB3YXkudjEuR2V0RW52aXJvbm1lbnRSZXNwb25zZSIDkAIBEmIKEERpZmZFbnZpcm9ubWVudHMSIy5zbGlwd2F5LnYxLkRpZmZFbnZpcm9ubWVudHNSZXF1ZXN0GiQuc2xpcHdheS52MS5EaWZmRW52aXJvbm1lbnRzUmVzcG9uc2UiA5ACARJgChFSZW1vdmVFbnZpcm9ubWVudBIkLnNsaXB3YXkudjEuUmVtb3ZlRW52aXJvbm1lbnRSZXF1ZXN0GiUuc2xpcHdheS52MS5SZW1vdmVFbnZpcm9ubWVudFJlc3BvbnNlMooJCg5Ib3N0aW5nU2VydmljZRJWCgxMaXN0U2VydmljZXMSHy5zbGlwd2F5LnYxLkxpc3RTZXJ2aWNlc1JlcXVlc3QaIC5zbGlwd2F5LnYxLkxpc3RTZXJ2aWNlc1Jlc3BvbnNlIgOQAgESUAoKR2V0U2VydmljZRIdLnNsaXB3YXkudjEuR2V0U2VydmljZVJlcXVlc3QaHi5zbGlwd2F5LnYxLkdldFNlcnZpY2VSZXNwb25zZSIDkAIBEl8KD0xpc3REZXBsb3ltZW50cxIiLnNsaXB3YXkudjEuTGlzdERlcGxveW1lbnRzUmVxdWVzdBojLnNsaXB3YXkudjEuTGlzdERlcGxveW1lbnRzUmVzcG9uc2UiA5ACARJZCg1HZXREZXBsb3ltZW50EiAuc2xpcHdheS52MS5HZXREZXBsb3ltZW50UmVxdWVzdBohLnNsaXB3YXkudjEuR2V0RGVwbG95bWVudFJlc3BvbnNlIgOQAgESXwoPRGlmZkRlcGxveW1lbnRzEiIuc2xpcHdheS52MS5EaWZmRGVwbG95bWVudHNSZXF1ZXN0GiMuc2xpcHdheS52MS5EaWZmRGVwbG95bWVudHNSZXNwb25zZSIDkAIBElEKDFNjYWxlU2VydmljZRIfLnNsaXB3YXkudjEuU2NhbGVTZXJ2aWNlUmVxdWVzdBogLnNsaXB3YXkudjEuU2NhbGVTZXJ2aWNlUmVzcG9uc2USVwoOUmVzdGFydFNlcnZpY2USIS5zbGlwd2F5LnYxLlJlc3RhcnRTZXJ2aWNlUmVxdWVzdBoiLnNsaXB3YXkudjEuUmVzdGFydFNlcnZpY2VSZXNwb25zZRJdChBDYW5jZWxEZXBsb3ltZW50EiMuc2xpcHdheS52MS5DYW5jZWxEZXBsb3ltZW50UmVxdWVzdBokLnNsaXB3YXkudjEuQ2FuY2VsRGVwbG95bWVudFJlc3BvbnNlElQKDVJlbW92ZVNlcnZpY2USIC5zbGlwd2F5LnYxLlJlbW92ZVNlcnZpY2VSZXF1ZXN0GiEuc2xpcHdheS52MS5SZW1vdmVTZXJ2aWNlUmVzcG9uc2USUwoLTGlzdFZvbHVtZXMSHi5zbGlwd2F5LnYxLkxpc3RWb2x1bWVzUmVxdWVzdBofLnNsaXB3YXkudjEuTGlzdFZvbHVtZXNSZXNwb25zZSIDkAIBElEKDFJlbW92ZVZvbHVtZRIfLnNsaXB3YXkudjEuUmVtb3ZlVm9sdW1lUmVxdWVzdBogLnNsaXB3YXkudjEuUmVtb3ZlVm9sdW1lUmVzcG9uc2USVgoMTGlzdFJlbGVhc2VzEh8uc2xpcHdheS52MS5MaXN0UmVsZWFzZXNSZXF1ZXN0GiAuc2xpcHdheS52MS5MaXN0UmVsZWFzZXNSZXNwb25zZSIDkAIBElAKCkdldFJlbGVhc2USHS5zbGlwd2F5LnYxLkdldFJlbGVhc2VSZXF1ZXN0Gh4uc2xpcHdheS52MS5HZXRSZWxlYXNlUmVzcG9uc2UiA5ACAUI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_slipway_v1_metrics]);
+  fileDesc("ChhzbGlwd2F5L3YxL2hvc3RpbmcucHJvdG8SCnNsaXB3YXkudjEi4gIKC0Vudmlyb25tZW50EgwKBG5hbWUYASABKAkSDAoEdGllchgCIAEoCRINCgVwb29scxgDIAMoCRIQCghyZXNlcnZlZBgEIAEoCBIOCgZkb21haW4YBSABKAkSNwoLY2VydGlmaWNhdGUYBiABKAsyIi5zbGlwd2F5LnYxLkVudmlyb25tZW50Q2VydGlmaWNhdGUSMQoFcm9sZXMYByADKAsyIi5zbGlwd2F5LnYxLkVudmlyb25tZW50LlJvbGVzRW50cnkSKgoFaG9zdHMYCCADKAsyGy5zbGlwd2F5LnYxLkVudmlyb25tZW50SG9zdBIQCghzZXJ2aWNlcxgJIAEoBRIuCgpjcmVhdGVkX2F0GAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBosCgpSb2xlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiVgoWRW52aXJvbm1lbnRDZXJ0aWZpY2F0ZRINCgVuYW1lcxgBIAMoCRItCglub3RfYWZ0ZXIYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInMKD0Vudmlyb25tZW50SG9zdBINCgVhZ2VudBgBIAEoCRIMCgR6b25lGAIgASgJEg0KBXN0YXRlGAMgASgJEg0KBXJlYWR5GAQgASgIEhEKCWh0dHBfcG9ydBgFIAEoBRISCgpodHRwc19wb3J0GAYgASgFIrACChNFbnZpcm9ubWVudFNldHRpbmdzEhEKBHRpZXIYASABKAlIAIgBARINCgVwb29scxgCIAMoCRIVCghyZXNlcnZlZBgDIAEoCEgBiAEBEhMKBmRvbWFpbhgEIAEoCUgCiAEBEhwKD2NlcnRpZmljYXRlX3BlbRgFIAEoCUgDiAEBEg8KB2tleV9wZW0YBiABKAkSOQoFcm9sZXMYByADKAsyKi5zbGlwd2F5LnYxLkVudmlyb25tZW50U2V0dGluZ3MuUm9sZXNFbnRyeRosCgpSb2xlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCBwoFX3RpZXJCCwoJX3Jlc2VydmVkQgkKB19kb21haW5CEgoQX2NlcnRpZmljYXRlX3BlbSJbChhDcmVhdGVFbnZpcm9ubWVudFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIxCghzZXR0aW5ncxgCIAEoCzIfLnNsaXB3YXkudjEuRW52aXJvbm1lbnRTZXR0aW5ncyJbChlDcmVhdGVFbnZpcm9ubWVudFJlc3BvbnNlEiwKC2Vudmlyb25tZW50GAEgASgLMhcuc2xpcHdheS52MS5FbnZpcm9ubWVudBIQCgh3YXJuaW5ncxgCIAMoCSJbChhVcGRhdGVFbnZpcm9ubWVudFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIxCghzZXR0aW5ncxgCIAEoCzIfLnNsaXB3YXkudjEuRW52aXJvbm1lbnRTZXR0aW5ncyJbChlVcGRhdGVFbnZpcm9ubWVudFJlc3BvbnNlEiwKC2Vudmlyb25tZW50GAEgASgLMhcuc2xpcHdheS52MS5FbnZpcm9ubWVudBIQCgh3YXJuaW5ncxgCIAMoCSIZChdMaXN0RW52aXJvbm1lbnRzUmVxdWVzdCJJChhMaXN0RW52aXJvbm1lbnRzUmVzcG9uc2USLQoMZW52aXJvbm1lbnRzGAEgAygLMhcuc2xpcHdheS52MS5FbnZpcm9ubWVudCI1ChVHZXRFbnZpcm9ubWVudFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIOCgZ0ZW5hbnQYAiABKAkigAEKFkdldEVudmlyb25tZW50UmVzcG9uc2USLAoLZW52aXJvbm1lbnQYASABKAsyFy5zbGlwd2F5LnYxLkVudmlyb25tZW50EiUKCHNlcnZpY2VzGAIgAygLMhMuc2xpcHdheS52MS5TZXJ2aWNlEhEKCXVuZ3VhcmRlZBgDIAMoCSJUChdEaWZmRW52aXJvbm1lbnRzUmVxdWVzdBIMCgRmcm9tGAEgASgJEgoKAnRvGAIgASgJEg8KB3NlcnZpY2UYAyABKAkSDgoGdGVuYW50GAQgASgJIkUKGERpZmZFbnZpcm9ubWVudHNSZXNwb25zZRIpCghzZXJ2aWNlcxgBIAMoCzIXLnNsaXB3YXkudjEuU2VydmljZURpZmYiWgoLU2VydmljZURpZmYSDwoHc2VydmljZRgBIAEoCRIPCgdvbmx5X2luGAIgASgJEikKB2NoYW5nZXMYAyADKAsyGC5zbGlwd2F5LnYxLkNvbmZpZ0NoYW5nZSIoChhSZW1vdmVFbnZpcm9ubWVudFJlcXVlc3QSDAoEbmFtZRgBIAEoCSIbChlSZW1vdmVFbnZpcm9ubWVudFJlc3BvbnNlIt0ECgdTZXJ2aWNlEgwKBG5hbWUYASABKAkSEwoLZW52aXJvbm1lbnQYAiABKAkSDwoHc2FuZGJveBgDIAEoCRIOCgZ0ZW5hbnQYBCABKAkSDQoFc3RhdGUYBSABKAkSDwoHbWVzc2FnZRgGIAEoCRILCgN1cmwYByABKAkSDwoHcmVsZWFzZRgIIAEoCRINCgVpbWFnZRgJIAEoCRIOCgZjb21taXQYCiABKAkSEAoIcmVwbGljYXMYCyABKAUSDwoHaGVhbHRoeRgMIAEoBRIOCgZzY2FsZWQYDSABKAgSJwoHY3VycmVudBgOIAEoCzIWLnNsaXB3YXkudjEuRGVwbG95bWVudBImCgZsYXRlc3QYDyABKAsyFi5zbGlwd2F5LnYxLkRlcGxveW1lbnQSEAoIdmVyaWZpZWQYECABKAUSLgoJaW5zdGFuY2VzGBEgAygLMhsuc2xpcHdheS52MS5TZXJ2aWNlSW5zdGFuY2USIwoHdm9sdW1lcxgSIAMoCzISLnNsaXB3YXkudjEuVm9sdW1lEi4KCmNyZWF0ZWRfYXQYEyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCHdhcm5pbmdzGBQgAygJEhcKD3JvbGxiYWNrX3RhcmdldBgVIAEoBRIOCgZzb3VyY2UYHiABKAkSLAoLYXV0b3NjYWxpbmcYMiADKAsyFy5zbGlwd2F5LnYxLkF1dG9zY2FsaW5nEi0KCXByb2Nlc3Nlcxg8IAMoCzIaLnNsaXB3YXkudjEuU2VydmljZVByb2Nlc3MiUQoOU2VydmljZVByb2Nlc3MSDAoEbmFtZRgBIAEoCRIQCghyZXBsaWNhcxgCIAEoBRIPCgdoZWFsdGh5GAMgASgFEg4KBnNjYWxlZBgEIAEoCCKWAgoPU2VydmljZUluc3RhbmNlEgoKAmlkGAEgASgJEhIKCmRlcGxveW1lbnQYAiABKAUSDwoHcmVsZWFzZRgDIAEoCRINCgVhZ2VudBgEIAEoCRIMCgR6b25lGAUgASgJEg0KBXN0YXRlGAYgASgJEg8KB21lc3NhZ2UYByABKAkSDAoEcm9sZRgIIAEoCRIQCghyZXN0YXJ0cxgJIAEoBRIuCgpjcmVhdGVkX2F0GAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBI0Cg9yZWNlbnRfcmVzdGFydHMYCyADKAsyGy5zbGlwd2F5LnYxLkluc3RhbmNlUmVzdGFydBIPCgdwcm9jZXNzGDwgASgJIkkKD0luc3RhbmNlUmVzdGFydBImCgJhdBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGcmVhc29uGAIgASgJIuoDCgpEZXBsb3ltZW50Eg8KB3NlcnZpY2UYASABKAkSEwoLZW52aXJvbm1lbnQYAiABKAkSDwoHc2FuZGJveBgDIAEoCRIOCgZudW1iZXIYBCABKAUSDAoEa2luZBgFIAEoCRIPCgdyZWxlYXNlGAYgASgJEg0KBWltYWdlGAcgASgJEg4KBmNvbW1pdBgIIAEoCRINCgVwaGFzZRgJIAEoCRIMCgRkb25lGAogASgIEg4KBnJlYXNvbhgLIAEoCRIUCgx2ZXJpZmljYXRpb24YDCABKAkSEAoIcmVwbGljYXMYDSABKAUSDwoHaGVhbHRoeRgOIAEoBRIQCghvdXRkYXRlZBgPIAEoBRIQCghyZXN0b3JlcxgQIAEoBRIMCgRub3RlGBEgASgJEgoKAmJ5GBIgASgJEi4KCnN0YXJ0ZWRfYXQYEyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2ZpbmlzaGVkX2F0GBQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBInCgZjb25maWcYFSADKAsyFy5zbGlwd2F5LnYxLkNvbmZpZ0VudHJ5EikKBmNhbmFyeRgyIAEoCzIZLnNsaXB3YXkudjEuQ2FuYXJ5VmVyZGljdCIpCgtDb25maWdFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAkiTwoMQ29uZmlnQ2hhbmdlEgsKA2tleRgBIAEoCRIRCgRmcm9tGAIgASgJSACIAQESDwoCdG8YAyABKAlIAYgBAUIHCgVfZnJvbUIFCgNfdG8isAIKB1JlbGVhc2USDAoEbmFtZRgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg4KBnRlbmFudBgDIAEoCRIKCgJpZBgEIAEoCRINCgVpbWFnZRgFIAEoCRIOCgZkaWdlc3QYBiABKAkSDgoGY29tbWl0GAcgASgJEg4KBmJyYW5jaBgIIAEoCRIMCgRyZXBvGAkgASgJEgsKA3J1bhgKIAEoCRINCgV0cnVzdBgLIAEoCRIUCgxlbnZpcm9ubWVudHMYDCADKAkSEAoIcGlwZWxpbmUYDSADKAkSEgoKY3JlYXRlZF9ieRgOIAEoCRIuCgpjcmVhdGVkX2F0GA8gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIVCg1tYW51YWxfaW5wdXRzGB4gAygJIsUBCgZWb2x1bWUSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdzZXJ2aWNlGAMgASgJEhMKC2Vudmlyb25tZW50GAQgASgJEg8KB3NhbmRib3gYBSABKAkSDgoGdGVuYW50GAYgASgJEg0KBWFnZW50GAcgASgJEg0KBXN0YXRlGAggASgJEgwKBHBhdGgYCSABKAkSLgoKY3JlYXRlZF9hdBgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAihQEKE0xpc3RTZXJ2aWNlc1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhMKC2Vudmlyb25tZW50GAIgASgJEg8KB3NlcnZpY2UYAyABKAkSEQoJc2FuZGJveGVzGAQgASgIEg8KB3ZlcnNpb24YBSABKAkSFAoMd2FpdF9zZWNvbmRzGAYgASgBImQKFExpc3RTZXJ2aWNlc1Jlc3BvbnNlEiUKCHNlcnZpY2VzGAEgAygLMhMuc2xpcHdheS52MS5TZXJ2aWNlEhQKDGVudmlyb25tZW50cxgCIAMoCRIPCgd2ZXJzaW9uGAMgASgJIoEBChFHZXRTZXJ2aWNlUmVxdWVzdBITCgtlbnZpcm9ubWVudBgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg8KB3NhbmRib3gYAyABKAkSDgoGdGVuYW50GAQgASgJEg8KB3ZlcnNpb24YBSABKAkSFAoMd2FpdF9zZWNvbmRzGAYgASgBIksKEkdldFNlcnZpY2VSZXNwb25zZRIkCgdzZXJ2aWNlGAEgASgLMhMuc2xpcHdheS52MS5TZXJ2aWNlEg8KB3ZlcnNpb24YAiABKAkibgoWTGlzdERlcGxveW1lbnRzUmVxdWVzdBITCgtlbnZpcm9ubWVudBgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg8KB3NhbmRib3gYAyABKAkSDgoGdGVuYW50GAQgASgJEg0KBWxpbWl0GAUgASgFIlcKF0xpc3REZXBsb3ltZW50c1Jlc3BvbnNlEisKC2RlcGxveW1lbnRzGAEgAygLMhYuc2xpcHdheS52MS5EZXBsb3ltZW50Eg8KB2N1cnJlbnQYAiABKAUilAEKFEdldERlcGxveW1lbnRSZXF1ZXN0EhMKC2Vudmlyb25tZW50GAEgASgJEg8KB3NlcnZpY2UYAiABKAkSDwoHc2FuZGJveBgDIAEoCRIOCgZ0ZW5hbnQYBCABKAkSDgoGbnVtYmVyGAUgASgFEg8KB3ZlcnNpb24YBiABKAkSFAoMd2FpdF9zZWNvbmRzGAcgASgBIqMBChVHZXREZXBsb3ltZW50UmVzcG9uc2USKgoKZGVwbG95bWVudBgBIAEoCzIWLnNsaXB3YXkudjEuRGVwbG95bWVudBIuCglpbnN0YW5jZXMYAiADKAsyGy5zbGlwd2F5LnYxLlNlcnZpY2VJbnN0YW5jZRILCgN1cmwYAyABKAkSDwoHdmVyc2lvbhgEIAEoCRIQCgh3YXJuaW5ncxgFIAMoCSJ5ChZEaWZmRGVwbG95bWVudHNSZXF1ZXN0EhMKC2Vudmlyb25tZW50GAEgASgJEg8KB3NlcnZpY2UYAiABKAkSDwoHc2FuZGJveBgDIAEoCRIOCgZ0ZW5hbnQYBCABKAkSDAoEZnJvbRgFIAEoBRIKCgJ0bxgGIAEoBSJeChdEaWZmRGVwbG95bWVudHNSZXNwb25zZRIMCgRmcm9tGAEgASgFEgoKAnRvGAIgASgFEikKB2NoYW5nZXMYAyADKAsyGC5zbGlwd2F5LnYxLkNvbmZpZ0NoYW5nZSKAAQoTU2NhbGVTZXJ2aWNlUmVxdWVzdBITCgtlbnZpcm9ubWVudBgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg8KB3NhbmRib3gYAyABKAkSDgoGdGVuYW50GAQgASgJEhUKCHJlcGxpY2FzGAUgASgFSACIAQFCCwoJX3JlcGxpY2FzIjwKFFNjYWxlU2VydmljZVJlc3BvbnNlEiQKB3NlcnZpY2UYASABKAsyEy5zbGlwd2F5LnYxLlNlcnZpY2UihQEKFVJlc3RhcnRTZXJ2aWNlUmVxdWVzdBITCgtlbnZpcm9ubWVudBgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg8KB3NhbmRib3gYAyABKAkSDgoGdGVuYW50GAQgASgJEgwKBG5vdGUYBSABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAYgASgJIkQKFlJlc3RhcnRTZXJ2aWNlUmVzcG9uc2USKgoKZGVwbG95bWVudBgBIAEoCzIWLnNsaXB3YXkudjEuRGVwbG95bWVudCJ+ChdDYW5jZWxEZXBsb3ltZW50UmVxdWVzdBITCgtlbnZpcm9ubWVudBgBIAEoCRIPCgdzZXJ2aWNlGAIgASgJEg8KB3NhbmRib3gYAyABKAkSDgoGdGVuYW50GAQgASgJEg4KBm51bWJlchgFIAEoBRIMCgRub3RlGAYgASgJIkYKGENhbmNlbERlcGxveW1lbnRSZXNwb25zZRIqCgpkZXBsb3ltZW50GAEgASgLMhYuc2xpcHdheS52MS5EZXBsb3ltZW50IkwKFFJlbW92ZVNlcnZpY2VSZXF1ZXN0EhMKC2Vudmlyb25tZW50GAEgASgJEg8KB3NlcnZpY2UYAiABKAkSDgoGdGVuYW50GAMgASgJIjwKFVJlbW92ZVNlcnZpY2VSZXNwb25zZRIjCgd2b2x1bWVzGAEgAygLMhIuc2xpcHdheS52MS5Wb2x1bWUiSgoSTGlzdFZvbHVtZXNSZXF1ZXN0EhMKC2Vudmlyb25tZW50GAEgASgJEg8KB3NlcnZpY2UYAiABKAkSDgoGdGVuYW50GAMgASgJIjoKE0xpc3RWb2x1bWVzUmVzcG9uc2USIwoHdm9sdW1lcxgBIAMoCzISLnNsaXB3YXkudjEuVm9sdW1lImoKE1JlbW92ZVZvbHVtZVJlcXVlc3QSEwoLZW52aXJvbm1lbnQYASABKAkSDwoHc2VydmljZRgCIAEoCRIMCgRuYW1lGAMgASgJEg4KBnRlbmFudBgEIAEoCRIPCgdjb25maXJtGAUgASgJIhYKFFJlbW92ZVZvbHVtZVJlc3BvbnNlIkUKE0xpc3RSZWxlYXNlc1JlcXVlc3QSDwoHc2VydmljZRgBIAEoCRIOCgZ0ZW5hbnQYAiABKAkSDQoFbGltaXQYAyABKAUiPQoUTGlzdFJlbGVhc2VzUmVzcG9uc2USJQoIcmVsZWFzZXMYASADKAsyEy5zbGlwd2F5LnYxLlJlbGVhc2UiRQoRR2V0UmVsZWFzZVJlcXVlc3QSDwoHc2VydmljZRgBIAEoCRIOCgZ0ZW5hbnQYAiABKAkSDwoHcmVsZWFzZRgDIAEoCSJnChJHZXRSZWxlYXNlUmVzcG9uc2USJAoHcmVsZWFzZRgBIAEoCzITLnNsaXB3YXkudjEuUmVsZWFzZRIrCgtkZXBsb3ltZW50cxgCIAMoCzIWLnNsaXB3YXkudjEuRGVwbG95bWVudDLgBAoSRW52aXJvbm1lbnRTZXJ2aWNlEmAKEUNyZWF0ZUVudmlyb25tZW50EiQuc2xpcHdheS52MS5DcmVhdGVFbnZpcm9ubWVudFJlcXVlc3QaJS5zbGlwd2F5LnYxLkNyZWF0ZUVudmlyb25tZW50UmVzcG9uc2USYAoRVXBkYXRlRW52aXJvbm1lbnQSJC5zbGlwd2F5LnYxLlVwZGF0ZUVudmlyb25tZW50UmVxdWVzdBolLnNsaXB3YXkudjEuVXBkYXRlRW52aXJvbm1lbnRSZXNwb25zZRJiChBMaXN0RW52aXJvbm1lbnRzEiMuc2xpcHdheS52MS5MaXN0RW52aXJvbm1lbnRzUmVxdWVzdBokLnNsaXB3YXkudjEuTGlzdEVudmlyb25tZW50c1Jlc3BvbnNlIgOQAgESXAoOR2V0RW52aXJvbm1lbnQSIS5zbGlwd2F5LnYxLkdldEVudmlyb25tZW50UmVxdWVzdBoiLnNsaXB3YXkudjEuR2V0RW52aXJvbm1lbnRSZXNwb25zZSIDkAIBEmIKEERpZmZFbnZpcm9ubWVudHMSIy5zbGlwd2F5LnYxLkRpZmZFbnZpcm9ubWVudHNSZXF1ZXN0GiQuc2xpcHdheS52MS5EaWZmRW52aXJvbm1lbnRzUmVzcG9uc2UiA5ACARJgChFSZW1vdmVFbnZpcm9ubWVudBIkLnNsaXB3YXkudjEuUmVtb3ZlRW52aXJvbm1lbnRSZXF1ZXN0GiUuc2xpcHdheS52MS5SZW1vdmVFbnZpcm9ubWVudFJlc3BvbnNlMooJCg5Ib3N0aW5nU2VydmljZRJWCgxMaXN0U2VydmljZXMSHy5zbGlwd2F5LnYxLkxpc3RTZXJ2aWNlc1JlcXVlc3QaIC5zbGlwd2F5LnYxLkxpc3RTZXJ2aWNlc1Jlc3BvbnNlIgOQAgESUAoKR2V0U2VydmljZRIdLnNsaXB3YXkudjEuR2V0U2VydmljZVJlcXVlc3QaHi5zbGlwd2F5LnYxLkdldFNlcnZpY2VSZXNwb25zZSIDkAIBEl8KD0xpc3REZXBsb3ltZW50cxIiLnNsaXB3YXkudjEuTGlzdERlcGxveW1lbnRzUmVxdWVzdBojLnNsaXB3YXkudjEuTGlzdERlcGxveW1lbnRzUmVzcG9uc2UiA5ACARJZCg1HZXREZXBsb3ltZW50EiAuc2xpcHdheS52MS5HZXREZXBsb3ltZW50UmVxdWVzdBohLnNsaXB3YXkudjEuR2V0RGVwbG95bWVudFJlc3BvbnNlIgOQAgESXwoPRGlmZkRlcGxveW1lbnRzEiIuc2xpcHdheS52MS5EaWZmRGVwbG95bWVudHNSZXF1ZXN0GiMuc2xpcHdheS52MS5EaWZmRGVwbG95bWVudHNSZXNwb25zZSIDkAIBElEKDFNjYWxlU2VydmljZRIfLnNsaXB3YXkudjEuU2NhbGVTZXJ2aWNlUmVxdWVzdBogLnNsaXB3YXkudjEuU2NhbGVTZXJ2aWNlUmVzcG9uc2USVwoOUmVzdGFydFNlcnZpY2USIS5zbGlwd2F5LnYxLlJlc3RhcnRTZXJ2aWNlUmVxdWVzdBoiLnNsaXB3YXkudjEuUmVzdGFydFNlcnZpY2VSZXNwb25zZRJdChBDYW5jZWxEZXBsb3ltZW50EiMuc2xpcHdheS52MS5DYW5jZWxEZXBsb3ltZW50UmVxdWVzdBokLnNsaXB3YXkudjEuQ2FuY2VsRGVwbG95bWVudFJlc3BvbnNlElQKDVJlbW92ZVNlcnZpY2USIC5zbGlwd2F5LnYxLlJlbW92ZVNlcnZpY2VSZXF1ZXN0GiEuc2xpcHdheS52MS5SZW1vdmVTZXJ2aWNlUmVzcG9uc2USUwoLTGlzdFZvbHVtZXMSHi5zbGlwd2F5LnYxLkxpc3RWb2x1bWVzUmVxdWVzdBofLnNsaXB3YXkudjEuTGlzdFZvbHVtZXNSZXNwb25zZSIDkAIBElEKDFJlbW92ZVZvbHVtZRIfLnNsaXB3YXkudjEuUmVtb3ZlVm9sdW1lUmVxdWVzdBogLnNsaXB3YXkudjEuUmVtb3ZlVm9sdW1lUmVzcG9uc2USVgoMTGlzdFJlbGVhc2VzEh8uc2xpcHdheS52MS5MaXN0UmVsZWFzZXNSZXF1ZXN0GiAuc2xpcHdheS52MS5MaXN0UmVsZWFzZXNSZXNwb25zZSIDkAIBElAKCkdldFJlbGVhc2USHS5zbGlwd2F5LnYxLkdldFJlbGVhc2VSZXF1ZXN0Gh4uc2xpcHdheS52MS5HZXRSZWxlYXNlUmVzcG9uc2UiA5ACAUI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_slipway_v1_metrics]);
 
 /**
  * Environment is a place to run services.
@@ -659,6 +659,13 @@ export type Service = Message<"slipway.v1.Service"> & {
    * @generated from field: repeated slipway.v1.Autoscaling autoscaling = 50;
    */
   autoscaling: Autoscaling[];
+
+  /**
+   * replicas and healthy above are those of deploy
+   *
+   * @generated from field: repeated slipway.v1.ServiceProcess processes = 60;
+   */
+  processes: ServiceProcess[];
 };
 
 /**
@@ -667,6 +674,44 @@ export type Service = Message<"slipway.v1.Service"> & {
  */
 export const ServiceSchema: GenMessage<Service> = /*@__PURE__*/
   messageDesc(file_slipway_v1_hosting, 17);
+
+/**
+ * ServiceProcess is an entry of a service's `processes`.
+ *
+ * @generated from message slipway.v1.ServiceProcess
+ */
+export type ServiceProcess = Message<"slipway.v1.ServiceProcess"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * desired
+   *
+   * @generated from field: int32 replicas = 2;
+   */
+  replicas: number;
+
+  /**
+   * @generated from field: int32 healthy = 3;
+   */
+  healthy: number;
+
+  /**
+   * replicas overrides the configuration
+   *
+   * @generated from field: bool scaled = 4;
+   */
+  scaled: boolean;
+};
+
+/**
+ * Describes the message slipway.v1.ServiceProcess.
+ * Use `create(ServiceProcessSchema)` to create a new message.
+ */
+export const ServiceProcessSchema: GenMessage<ServiceProcess> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_hosting, 18);
 
 /**
  * ServiceInstance is one container of a service.
@@ -715,7 +760,7 @@ export type ServiceInstance = Message<"slipway.v1.ServiceInstance"> & {
 
   /**
    * replica, before (runs the before command), pull (fetches the image), standby (serves only sandboxes),
-   * kept (out of rotation, for investigation) or stopping
+   * kept (out of rotation, for investigation), job, one-off or stopping
    *
    * @generated from field: string role = 8;
    */
@@ -737,6 +782,13 @@ export type ServiceInstance = Message<"slipway.v1.ServiceInstance"> & {
    * @generated from field: repeated slipway.v1.InstanceRestart recent_restarts = 11;
    */
   recentRestarts: InstanceRestart[];
+
+  /**
+   * the process or job that it runs; empty for deploy
+   *
+   * @generated from field: string process = 60;
+   */
+  process: string;
 };
 
 /**
@@ -744,7 +796,7 @@ export type ServiceInstance = Message<"slipway.v1.ServiceInstance"> & {
  * Use `create(ServiceInstanceSchema)` to create a new message.
  */
 export const ServiceInstanceSchema: GenMessage<ServiceInstance> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 18);
+  messageDesc(file_slipway_v1_hosting, 19);
 
 /**
  * InstanceRestart is why an instance's container was restarted.
@@ -768,7 +820,7 @@ export type InstanceRestart = Message<"slipway.v1.InstanceRestart"> & {
  * Use `create(InstanceRestartSchema)` to create a new message.
  */
 export const InstanceRestartSchema: GenMessage<InstanceRestart> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 19);
+  messageDesc(file_slipway_v1_hosting, 20);
 
 /**
  * Deployment is one rollout of a release.
@@ -912,7 +964,7 @@ export type Deployment = Message<"slipway.v1.Deployment"> & {
  * Use `create(DeploymentSchema)` to create a new message.
  */
 export const DeploymentSchema: GenMessage<Deployment> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 20);
+  messageDesc(file_slipway_v1_hosting, 21);
 
 /**
  * ConfigEntry is one setting, named as in the service file: health.http, env.LOG. Secrets show a name and version.
@@ -936,7 +988,7 @@ export type ConfigEntry = Message<"slipway.v1.ConfigEntry"> & {
  * Use `create(ConfigEntrySchema)` to create a new message.
  */
 export const ConfigEntrySchema: GenMessage<ConfigEntry> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 21);
+  messageDesc(file_slipway_v1_hosting, 22);
 
 /**
  * ConfigChange is a setting that differs. An unset side does not have it.
@@ -965,7 +1017,7 @@ export type ConfigChange = Message<"slipway.v1.ConfigChange"> & {
  * Use `create(ConfigChangeSchema)` to create a new message.
  */
 export const ConfigChangeSchema: GenMessage<ConfigChange> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 22);
+  messageDesc(file_slipway_v1_hosting, 23);
 
 /**
  * Release is an immutable version of a service.
@@ -1073,7 +1125,7 @@ export type Release = Message<"slipway.v1.Release"> & {
  * Use `create(ReleaseSchema)` to create a new message.
  */
 export const ReleaseSchema: GenMessage<Release> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 23);
+  messageDesc(file_slipway_v1_hosting, 24);
 
 /**
  * Volume is persistent storage on one host.
@@ -1143,7 +1195,7 @@ export type Volume = Message<"slipway.v1.Volume"> & {
  * Use `create(VolumeSchema)` to create a new message.
  */
 export const VolumeSchema: GenMessage<Volume> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 24);
+  messageDesc(file_slipway_v1_hosting, 25);
 
 /**
  * @generated from message slipway.v1.ListServicesRequest
@@ -1189,7 +1241,7 @@ export type ListServicesRequest = Message<"slipway.v1.ListServicesRequest"> & {
  * Use `create(ListServicesRequestSchema)` to create a new message.
  */
 export const ListServicesRequestSchema: GenMessage<ListServicesRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 25);
+  messageDesc(file_slipway_v1_hosting, 26);
 
 /**
  * @generated from message slipway.v1.ListServicesResponse
@@ -1220,7 +1272,7 @@ export type ListServicesResponse = Message<"slipway.v1.ListServicesResponse"> & 
  * Use `create(ListServicesResponseSchema)` to create a new message.
  */
 export const ListServicesResponseSchema: GenMessage<ListServicesResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 26);
+  messageDesc(file_slipway_v1_hosting, 27);
 
 /**
  * @generated from message slipway.v1.GetServiceRequest
@@ -1262,7 +1314,7 @@ export type GetServiceRequest = Message<"slipway.v1.GetServiceRequest"> & {
  * Use `create(GetServiceRequestSchema)` to create a new message.
  */
 export const GetServiceRequestSchema: GenMessage<GetServiceRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 27);
+  messageDesc(file_slipway_v1_hosting, 28);
 
 /**
  * @generated from message slipway.v1.GetServiceResponse
@@ -1284,7 +1336,7 @@ export type GetServiceResponse = Message<"slipway.v1.GetServiceResponse"> & {
  * Use `create(GetServiceResponseSchema)` to create a new message.
  */
 export const GetServiceResponseSchema: GenMessage<GetServiceResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 28);
+  messageDesc(file_slipway_v1_hosting, 29);
 
 /**
  * @generated from message slipway.v1.ListDeploymentsRequest
@@ -1323,7 +1375,7 @@ export type ListDeploymentsRequest = Message<"slipway.v1.ListDeploymentsRequest"
  * Use `create(ListDeploymentsRequestSchema)` to create a new message.
  */
 export const ListDeploymentsRequestSchema: GenMessage<ListDeploymentsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 29);
+  messageDesc(file_slipway_v1_hosting, 30);
 
 /**
  * @generated from message slipway.v1.ListDeploymentsResponse
@@ -1345,7 +1397,7 @@ export type ListDeploymentsResponse = Message<"slipway.v1.ListDeploymentsRespons
  * Use `create(ListDeploymentsResponseSchema)` to create a new message.
  */
 export const ListDeploymentsResponseSchema: GenMessage<ListDeploymentsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 30);
+  messageDesc(file_slipway_v1_hosting, 31);
 
 /**
  * @generated from message slipway.v1.GetDeploymentRequest
@@ -1394,7 +1446,7 @@ export type GetDeploymentRequest = Message<"slipway.v1.GetDeploymentRequest"> & 
  * Use `create(GetDeploymentRequestSchema)` to create a new message.
  */
 export const GetDeploymentRequestSchema: GenMessage<GetDeploymentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 31);
+  messageDesc(file_slipway_v1_hosting, 32);
 
 /**
  * @generated from message slipway.v1.GetDeploymentResponse
@@ -1433,7 +1485,7 @@ export type GetDeploymentResponse = Message<"slipway.v1.GetDeploymentResponse"> 
  * Use `create(GetDeploymentResponseSchema)` to create a new message.
  */
 export const GetDeploymentResponseSchema: GenMessage<GetDeploymentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 32);
+  messageDesc(file_slipway_v1_hosting, 33);
 
 /**
  * @generated from message slipway.v1.DiffDeploymentsRequest
@@ -1479,7 +1531,7 @@ export type DiffDeploymentsRequest = Message<"slipway.v1.DiffDeploymentsRequest"
  * Use `create(DiffDeploymentsRequestSchema)` to create a new message.
  */
 export const DiffDeploymentsRequestSchema: GenMessage<DiffDeploymentsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 33);
+  messageDesc(file_slipway_v1_hosting, 34);
 
 /**
  * @generated from message slipway.v1.DiffDeploymentsResponse
@@ -1506,7 +1558,7 @@ export type DiffDeploymentsResponse = Message<"slipway.v1.DiffDeploymentsRespons
  * Use `create(DiffDeploymentsResponseSchema)` to create a new message.
  */
 export const DiffDeploymentsResponseSchema: GenMessage<DiffDeploymentsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 34);
+  messageDesc(file_slipway_v1_hosting, 35);
 
 /**
  * @generated from message slipway.v1.ScaleServiceRequest
@@ -1545,7 +1597,7 @@ export type ScaleServiceRequest = Message<"slipway.v1.ScaleServiceRequest"> & {
  * Use `create(ScaleServiceRequestSchema)` to create a new message.
  */
 export const ScaleServiceRequestSchema: GenMessage<ScaleServiceRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 35);
+  messageDesc(file_slipway_v1_hosting, 36);
 
 /**
  * @generated from message slipway.v1.ScaleServiceResponse
@@ -1562,7 +1614,7 @@ export type ScaleServiceResponse = Message<"slipway.v1.ScaleServiceResponse"> & 
  * Use `create(ScaleServiceResponseSchema)` to create a new message.
  */
 export const ScaleServiceResponseSchema: GenMessage<ScaleServiceResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 36);
+  messageDesc(file_slipway_v1_hosting, 37);
 
 /**
  * @generated from message slipway.v1.RestartServiceRequest
@@ -1604,7 +1656,7 @@ export type RestartServiceRequest = Message<"slipway.v1.RestartServiceRequest"> 
  * Use `create(RestartServiceRequestSchema)` to create a new message.
  */
 export const RestartServiceRequestSchema: GenMessage<RestartServiceRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 37);
+  messageDesc(file_slipway_v1_hosting, 38);
 
 /**
  * @generated from message slipway.v1.RestartServiceResponse
@@ -1621,7 +1673,7 @@ export type RestartServiceResponse = Message<"slipway.v1.RestartServiceResponse"
  * Use `create(RestartServiceResponseSchema)` to create a new message.
  */
 export const RestartServiceResponseSchema: GenMessage<RestartServiceResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 38);
+  messageDesc(file_slipway_v1_hosting, 39);
 
 /**
  * @generated from message slipway.v1.CancelDeploymentRequest
@@ -1665,7 +1717,7 @@ export type CancelDeploymentRequest = Message<"slipway.v1.CancelDeploymentReques
  * Use `create(CancelDeploymentRequestSchema)` to create a new message.
  */
 export const CancelDeploymentRequestSchema: GenMessage<CancelDeploymentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 39);
+  messageDesc(file_slipway_v1_hosting, 40);
 
 /**
  * @generated from message slipway.v1.CancelDeploymentResponse
@@ -1682,7 +1734,7 @@ export type CancelDeploymentResponse = Message<"slipway.v1.CancelDeploymentRespo
  * Use `create(CancelDeploymentResponseSchema)` to create a new message.
  */
 export const CancelDeploymentResponseSchema: GenMessage<CancelDeploymentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 40);
+  messageDesc(file_slipway_v1_hosting, 41);
 
 /**
  * @generated from message slipway.v1.RemoveServiceRequest
@@ -1709,7 +1761,7 @@ export type RemoveServiceRequest = Message<"slipway.v1.RemoveServiceRequest"> & 
  * Use `create(RemoveServiceRequestSchema)` to create a new message.
  */
 export const RemoveServiceRequestSchema: GenMessage<RemoveServiceRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 41);
+  messageDesc(file_slipway_v1_hosting, 42);
 
 /**
  * @generated from message slipway.v1.RemoveServiceResponse
@@ -1726,7 +1778,7 @@ export type RemoveServiceResponse = Message<"slipway.v1.RemoveServiceResponse"> 
  * Use `create(RemoveServiceResponseSchema)` to create a new message.
  */
 export const RemoveServiceResponseSchema: GenMessage<RemoveServiceResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 42);
+  messageDesc(file_slipway_v1_hosting, 43);
 
 /**
  * @generated from message slipway.v1.ListVolumesRequest
@@ -1753,7 +1805,7 @@ export type ListVolumesRequest = Message<"slipway.v1.ListVolumesRequest"> & {
  * Use `create(ListVolumesRequestSchema)` to create a new message.
  */
 export const ListVolumesRequestSchema: GenMessage<ListVolumesRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 43);
+  messageDesc(file_slipway_v1_hosting, 44);
 
 /**
  * @generated from message slipway.v1.ListVolumesResponse
@@ -1770,7 +1822,7 @@ export type ListVolumesResponse = Message<"slipway.v1.ListVolumesResponse"> & {
  * Use `create(ListVolumesResponseSchema)` to create a new message.
  */
 export const ListVolumesResponseSchema: GenMessage<ListVolumesResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 44);
+  messageDesc(file_slipway_v1_hosting, 45);
 
 /**
  * @generated from message slipway.v1.RemoveVolumeRequest
@@ -1809,7 +1861,7 @@ export type RemoveVolumeRequest = Message<"slipway.v1.RemoveVolumeRequest"> & {
  * Use `create(RemoveVolumeRequestSchema)` to create a new message.
  */
 export const RemoveVolumeRequestSchema: GenMessage<RemoveVolumeRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 45);
+  messageDesc(file_slipway_v1_hosting, 46);
 
 /**
  * @generated from message slipway.v1.RemoveVolumeResponse
@@ -1822,7 +1874,7 @@ export type RemoveVolumeResponse = Message<"slipway.v1.RemoveVolumeResponse"> & 
  * Use `create(RemoveVolumeResponseSchema)` to create a new message.
  */
 export const RemoveVolumeResponseSchema: GenMessage<RemoveVolumeResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 46);
+  messageDesc(file_slipway_v1_hosting, 47);
 
 /**
  * @generated from message slipway.v1.ListReleasesRequest
@@ -1851,7 +1903,7 @@ export type ListReleasesRequest = Message<"slipway.v1.ListReleasesRequest"> & {
  * Use `create(ListReleasesRequestSchema)` to create a new message.
  */
 export const ListReleasesRequestSchema: GenMessage<ListReleasesRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 47);
+  messageDesc(file_slipway_v1_hosting, 48);
 
 /**
  * @generated from message slipway.v1.ListReleasesResponse
@@ -1868,7 +1920,7 @@ export type ListReleasesResponse = Message<"slipway.v1.ListReleasesResponse"> & 
  * Use `create(ListReleasesResponseSchema)` to create a new message.
  */
 export const ListReleasesResponseSchema: GenMessage<ListReleasesResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 48);
+  messageDesc(file_slipway_v1_hosting, 49);
 
 /**
  * @generated from message slipway.v1.GetReleaseRequest
@@ -1897,7 +1949,7 @@ export type GetReleaseRequest = Message<"slipway.v1.GetReleaseRequest"> & {
  * Use `create(GetReleaseRequestSchema)` to create a new message.
  */
 export const GetReleaseRequestSchema: GenMessage<GetReleaseRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 49);
+  messageDesc(file_slipway_v1_hosting, 50);
 
 /**
  * @generated from message slipway.v1.GetReleaseResponse
@@ -1919,7 +1971,7 @@ export type GetReleaseResponse = Message<"slipway.v1.GetReleaseResponse"> & {
  * Use `create(GetReleaseResponseSchema)` to create a new message.
  */
 export const GetReleaseResponseSchema: GenMessage<GetReleaseResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_hosting, 50);
+  messageDesc(file_slipway_v1_hosting, 51);
 
 /**
  * EnvironmentService manages environments. They are cluster-wide, and only cluster administrators change them.
