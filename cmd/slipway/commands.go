@@ -97,6 +97,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		deploy.RollbackCommand(env),
 		sandbox.Command(env),
 		service.Command(env),
+		service.JobCommand(env),
 		volume.Command(env),
 	)
 	addGroup(root, "access", "Manage access:",

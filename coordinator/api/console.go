@@ -96,8 +96,8 @@ func whyExecNeedsAdmin(v *state.View, s *service.Service) string {
 }
 
 // chooseInstance returns the instance whose ID ends with suffix. Without a suffix it
-// returns the oldest that runs, and prefers one that serves.
-func chooseInstance(v *state.View, s *service.Service, suffix string) (*service.Instance, error) {
+// returns the oldest of a process that runs, and prefers one that is healthy.
+func chooseInstance(v *state.View, s *service.Service, suffix, process string) (*service.Instance, error) {
 	var found []*service.Instance
 	var ids []string
 	for i := range s.Instances {
@@ -105,13 +105,17 @@ func chooseInstance(v *state.View, s *service.Service, suffix string) (*service.
 		switch in.Status.State {
 		case service.StateStarting, service.StateHealthy, service.StateUnhealthy, service.StateDraining:
 			ids = append(ids, string(in.ID))
-			if strings.HasSuffix(string(in.ID), suffix) && (suffix != "" || !in.Task) {
+			selected := in.Process == storedProcess(process) && (!in.Task || in.IsJob()) || suffix != "" && process == ""
+			if selected && strings.HasSuffix(string(in.ID), suffix) {
 				found = append(found, in)
 			}
 		default:
 		}
 	}
 	switch {
+	case len(found) == 0 && process != "":
+		return nil, ci.FieldErrorf(ci.NotFound, "process", "%s has no such running instance of process %q; see `slipway service show %s`",
+			s.Key, ci.Cut(process, maxName), s.Key.Environment)
 	case len(found) == 0 && suffix == "":
 		return nil, ci.Errorf(ci.Conflict, "%s has no running instance; see `slipway service show %s`", s.Key, s.Key.Environment)
 	case len(found) == 0:
@@ -123,7 +127,7 @@ func chooseInstance(v *state.View, s *service.Service, suffix string) (*service.
 		switch agent := v.Agent(in.Agent); {
 		case agent == nil || agent.Away():
 			return 2
-		case !in.Serves():
+		case !in.Healthy():
 			return 1
 		}
 		return 0
@@ -147,7 +151,7 @@ func (c consoleService) StartExec(ctx context.Context, req *pb.StartExecRequest)
 	if err != nil {
 		return nil, err
 	}
-	in, err := chooseInstance(v, s, strings.ToLower(req.GetInstance()))
+	in, err := chooseInstance(v, s, strings.ToLower(req.GetInstance()), req.GetProcess())
 	if err != nil {
 		return nil, err
 	}

@@ -94,6 +94,9 @@ func (s deployService) release(ctx context.Context, v *state.View, req *pb.Deplo
 		return nil, nil, ci.FieldErrorf(ci.Invalid, "service", "the service file describes %s, not %q", file.Service, ci.Cut(req.GetService(), maxName))
 	}
 	problems = append(problems, spec.CheckServiceNames([]byte(req.GetServiceYaml()), ci.Cut(req.GetFile(), maxName), selectableNames(v, tenant.ID))...)
+	if err := file.LoadContents(func(source string) ([]byte, error) { return contentOf(req, source), nil }); err != nil {
+		return nil, nil, err
+	}
 	image := req.GetImage()
 	// The dev registry's address stays, because workflows pass it to the host's engine.
 	if s.a.cfg.Images != nil && !strings.HasPrefix(image, s.a.cfg.Info.Registry+"/") {
@@ -107,6 +110,14 @@ func (s deployService) release(ctx context.Context, v *state.View, req *pb.Deplo
 		}
 	}
 	return r, messages(problems), err
+}
+
+// contentOf returns a file of a request, or nil if it has none.
+func contentOf(req *pb.DeployRequest, source string) []byte {
+	if data, ok := req.GetContents()[source]; ok {
+		return append([]byte{}, data...)
+	}
+	return nil
 }
 
 // Rollback restores an earlier deployment.

@@ -29,7 +29,7 @@ func (f forwardService) StartForward(ctx context.Context, req *pb.StartForwardRe
 	candidates.Instances = slices.DeleteFunc(slices.Clone(s.Instances), func(in service.Instance) bool {
 		return req.GetInstance() == "" && cmp.Or(in.Process, service.MainProcess) != cmp.Or(req.GetProcess(), service.MainProcess)
 	})
-	in, err := chooseInstance(v, &candidates, strings.ToLower(req.GetInstance()))
+	in, err := chooseInstance(v, &candidates, strings.ToLower(req.GetInstance()), "")
 	if err != nil {
 		return nil, err
 	}

@@ -55,6 +55,7 @@ func renderService(v *state.View, s *service.Service) *pb.Service {
 	default:
 		out.State, out.Message = "degraded", obstacle(v, s, s.Current)
 	}
+	addProcesses(v, s, out)
 	return out
 }
 
@@ -96,7 +97,7 @@ func obstacle(v *state.View, s *service.Service, number int) string {
 	}
 	for i := range s.Instances {
 		in := &s.Instances[i]
-		if in.Deployment != number || in.Want != service.WantRun && in.Want != service.WantPrepare {
+		if in.Deployment != number || in.IsJob() || in.Want != service.WantRun && in.Want != service.WantPrepare {
 			continue
 		}
 		if message := instanceMessage(v, in); message != "" {
@@ -123,6 +124,7 @@ func renderInstances(v *state.View, s *service.Service) (list []*pb.ServiceInsta
 			Id: string(in.ID), Deployment: int32(in.Deployment), Agent: string(in.Agent), State: in.Status.State.String(),
 			Message: instanceMessage(v, in), Role: instanceRole(in), Restarts: int32(in.Status.Restarts), CreatedAt: timestamppb.New(in.CreatedAt),
 		}
+		out.Process = in.Process
 		if a := v.Agent(in.Agent); a != nil {
 			out.Agent, out.Zone = a.Name, a.Tags[zoneTag]
 		}
@@ -145,6 +147,10 @@ func instanceRole(in *service.Instance) string {
 		return "stopping"
 	case in.Want == service.WantKeep:
 		return "kept"
+	case in.Process == service.OneOff:
+		return "one-off"
+	case in.IsJob():
+		return "job"
 	case in.Task:
 		return "before"
 	case in.Want == service.WantPrepare:
@@ -184,7 +190,7 @@ func renderDeployment(v *state.View, d *service.Deployment) *pb.Deployment {
 		switch in := &s.Instances[i]; {
 		case in.Deployment == d.Number && receivesTraffic(v, in):
 			out.Healthy++
-		case in.Deployment < d.Number && d.Number == s.Target && instanceRole(in) == "replica":
+		case in.Deployment < d.Number && d.Number == s.Target && in.Process == "" && instanceRole(in) == "replica":
 			out.Outdated++
 		}
 	}

@@ -55,6 +55,7 @@ func deploymentWarnings(v *state.View, d *service.Deployment) *serviceWarnings {
 		}
 	}
 	w.peers(v, d)
+	w.notifications(v, d)
 	return w
 }
 
@@ -86,7 +87,7 @@ func (w *serviceWarnings) peers(v *state.View, d *service.Deployment) {
 	for _, p := range caller.Peers {
 		target, url, _, _ := caller.Resolve(p.Name)
 		if peer := v.Route(target); url == "" && (peer == nil || !peer.Allows(caller)) {
-			w.add("peer_unavailable", "peer %s is not deployed in %s, or does not allow %s", p.Name, target.Environment, d.Key.Service)
+			w.add("peer_unavailable", "peer %s is not deployed in %s, or does not allow %s", p.Target(), target.Environment, d.Key.Service)
 		}
 	}
 	for _, p := range d.Config.Related() {

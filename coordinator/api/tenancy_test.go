@@ -193,6 +193,14 @@ var crossings = map[string]crossing{
 
 	"MetricsService/GetServiceMetrics": {`{"environment":"beta","service":"shop-api"}`, notFound},
 
+	"ProcessService/ListJobs":     {`{}`, noObject},
+	"ProcessService/ListJobRuns":  {`{}`, noObject},
+	"ProcessService/ScaleProcess": {`{}`, noObject},
+	"ProcessService/StartJob":     {`{}`, noObject},
+	"ProcessService/CancelJob":    {`{}`, noObject},
+	"ProcessService/StartOneOff":  {`{}`, noObject},
+	"ProcessService/AttachOneOff": {`{}`, noObject},
+
 	"ConsoleService/StreamServiceLogs": {`{}`, noObject}, // a stream; see TestConsoleRoles
 	"ConsoleService/StartExec":         {`{}`, noObject},
 	"ConsoleService/ReadExec":          {`{}`, noObject},

@@ -194,6 +194,14 @@ var methods = map[string]Permission{
 
 	"/slipway.v1.MetricsService/GetServiceMetrics": Read,
 
+	"/slipway.v1.ProcessService/ListJobs":     Read,
+	"/slipway.v1.ProcessService/ListJobRuns":  Read,
+	"/slipway.v1.ProcessService/ScaleProcess": Operate,
+	"/slipway.v1.ProcessService/StartJob":     Operate,
+	"/slipway.v1.ProcessService/CancelJob":    Operate,
+	"/slipway.v1.ProcessService/StartOneOff":  Operate,
+	"/slipway.v1.ProcessService/AttachOneOff": Operate,
+
 	"/slipway.v1.ConsoleService/StreamServiceLogs": Read,
 	"/slipway.v1.ConsoleService/StartExec":         Operate,
 	"/slipway.v1.ConsoleService/ReadExec":          Operate,

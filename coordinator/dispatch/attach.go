@@ -7,6 +7,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
 )
 
 // attach gives a rendered step with runs_in the network, variables and secrets of its target.
@@ -49,6 +50,11 @@ func attach(v *state.View, r *ci.Run, at *ci.Attempt, def *ci.Step) error {
 		for _, name := range slices.Sorted(maps.Keys(d.Config.Secrets)) {
 			if !own[name] {
 				def.Secrets = append(def.Secrets, ci.SecretRef{Name: ci.DeploymentSecret(d.Config.Secrets[name]), Env: name})
+			}
+		}
+		for _, name := range slices.Sorted(maps.Keys(d.Config.Composed)) {
+			if !own[name] {
+				def.Secrets = append(def.Secrets, ci.SecretRef{Name: service.ComposedSecret(name), Env: name})
 			}
 		}
 	}

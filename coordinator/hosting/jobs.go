@@ -89,7 +89,7 @@ func (j *jobPlan) plan(def *service.Process) {
 	}
 	stored := len(j.old.Runs) > 0 || j.old.Schedule != ""
 	j.update.Delete = stored && j.current == nil && len(j.active)+len(j.instances) == 0
-	if u := j.update; u.Delete || len(u.Runs) > 0 || u.Schedule != j.old.Schedule || !u.Cursor.Equal(j.old.Cursor) {
+	if u := j.update; u.Delete || len(u.Runs) > 0 || u.Schedule != j.old.Schedule || !u.Next.Equal(j.old.Next) {
 		j.op.Jobs = append(j.op.Jobs, u)
 	}
 }
@@ -106,39 +106,16 @@ func progressOf(r *service.JobRun) progress {
 	return progress{r.State, r.Instance, r.Message, r.Skipped}
 }
 
-// NextTick returns when a job's schedule fires next. That is in the past if the tick is overdue,
-// and zero if the job has no schedule there. current is the deployment that serves.
-func NextTick(current *service.Deployment, job *service.Job) time.Time {
-	def := current.Config.Job(job.Name)
-	if def == nil || current.Key.Sandbox != "" {
-		return time.Time{}
-	}
-	schedule, cursor, ok := position(current, def, job)
-	if !ok {
-		return time.Time{}
-	}
-	return schedule.Next(cursor)
-}
-
-func scheduleName(def *service.Process) string {
-	return def.Schedule + " " + cmp.Or(def.Timezone, "UTC")
-}
-
-// position returns a job's schedule and the time up to which its ticks are handled. A new or
-// changed schedule begins when its deployment succeeded.
-func position(current *service.Deployment, def *service.Process, job *service.Job) (_ cron.Timer, cursor time.Time, ok bool) {
-	schedule, err := cron.ParseTimer(def.Schedule, def.Timezone, current.Key.String()+" "+def.Name)
-	if cursor = job.Cursor; job.Schedule != scheduleName(def) && current.FinishedAt.After(cursor) {
-		cursor = current.FinishedAt
-	}
-	return schedule, cursor, err == nil // the parser of service files has reported the error
-}
-
 // schedule handles the ticks that have passed: one run stands for all of them, unless a run is still active.
 func (j *jobPlan) schedule(def *service.Process) {
-	schedule, cursor, ok := position(j.current, def, j.old)
-	if !ok {
+	schedule, err := cron.ParseTimer(def.Schedule, def.Timezone, j.service.Key.String()+" "+def.Name)
+	if err != nil { // the parser of service files has reported it
 		return
+	}
+	// A new or changed schedule begins when its deployment succeeded.
+	name, cursor := def.Schedule+" "+cmp.Or(def.Timezone, "UTC"), j.old.Cursor
+	if j.old.Schedule != name && j.current.FinishedAt.After(cursor) {
+		cursor = j.current.FinishedAt
 	}
 	ticks, next := 0, schedule.Next(cursor)
 	for ; !next.IsZero() && !next.After(j.Wall); next = schedule.Next(cursor) {
@@ -146,7 +123,7 @@ func (j *jobPlan) schedule(def *service.Process) {
 			cursor = j.Wall
 		}
 	}
-	j.update.Schedule, j.update.Cursor = scheduleName(def), cursor.UTC()
+	j.update.Schedule, j.update.Cursor, j.update.Next = name, cursor.UTC(), next.UTC()
 	if !next.IsZero() {
 		j.due(j.Now.Add(min(next.Sub(j.Wall), clockCheck)))
 	}

@@ -81,7 +81,9 @@ func (s *Service) readFile(ctx context.Context, tenant ci.TenantID, link ci.Repo
 	var err error
 	switch {
 	case src.Archive != "":
-		text, err = s.readArchive(ctx, logpath.Source(s.cfg.Root, tenant, src.Archive), name)
+		var files map[string][]byte
+		files, err = s.readArchive(ctx, logpath.Source(s.cfg.Root, tenant, src.Archive), name)
+		text = files[name]
 	case src.Repo != "":
 		text, err = s.cfg.Repos.ReadSource(ctx, tenant, link, src, name, service.MaxFileSize)
 	}
@@ -95,11 +97,14 @@ func (s *Service) readFile(ctx context.Context, tenant ci.TenantID, link ci.Repo
 	if errs := problems.Errors(); len(errs) > 0 {
 		return nil, ci.Errorf(ci.Invalid, "%s:%d:%d: %s", name, errs[0].Line, errs[0].Col, errs[0].Msg)
 	}
+	if err := s.loadContents(ctx, tenant, link, src, name, f); err != nil {
+		return nil, err
+	}
 	return f, nil
 }
 
-// readArchive returns a regular file of an uploaded work tree, or nil.
-func (s *Service) readArchive(ctx context.Context, key, name string) ([]byte, error) {
+// readArchive returns those of the named regular files that an uploaded work tree has.
+func (s *Service) readArchive(ctx context.Context, key string, names ...string) (map[string][]byte, error) {
 	body, err := s.cfg.Download(ctx, key, 0, -1)
 	if err != nil {
 		return nil, err
@@ -110,17 +115,22 @@ func (s *Service) readArchive(ctx context.Context, key, name string) ([]byte, er
 		return nil, err
 	}
 	defer z.Close()
-	for in := tar.NewReader(io.LimitReader(z, maxArchiveScan)); ; {
+	files := map[string][]byte{}
+	for in := tar.NewReader(io.LimitReader(z, maxArchiveScan)); len(files) < len(names); {
 		h, err := in.Next()
 		switch {
 		case errors.Is(err, io.EOF):
-			return nil, nil
+			return files, nil
 		case err != nil:
 			return nil, err
-		case h.Typeflag == tar.TypeReg && path.Clean(h.Name) == name:
-			return io.ReadAll(io.LimitReader(in, service.MaxFileSize+1)) // the parser reports the excess
+		case h.Typeflag == tar.TypeReg && slices.Contains(names, path.Clean(h.Name)):
+			limit := int64(max(service.MaxFileSize, service.MaxContentSize)) + 1 // the caller reports the excess
+			if files[path.Clean(h.Name)], err = io.ReadAll(io.LimitReader(in, limit)); err != nil {
+				return nil, err
+			}
 		}
 	}
+	return files, nil
 }
 
 // BuiltBy reports whether a run is one of the file's release workflow.
@@ -284,5 +294,7 @@ func (s *Service) releaseBuild(ctx context.Context, b *promotion.Build, op *stat
 }
 
 func rulesOf(v *state.View, r *ci.Run, f *service.File) *promotion.Rules {
-	return &promotion.Rules{File: *f, Repo: r.Trigger.Repo, Source: r.Source, Run: r.ID, DefaultBranch: onDefaultBranch(v, r.Trigger.Repo, r.Source)}
+	file := *f
+	file.Contents = nil // only a release needs them
+	return &promotion.Rules{File: file, Repo: r.Trigger.Repo, Source: r.Source, Run: r.ID, DefaultBranch: onDefaultBranch(v, r.Trigger.Repo, r.Source)}
 }

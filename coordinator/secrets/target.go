@@ -5,6 +5,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
 )
 
 // addDeploymentSecrets adds the secrets of the deployment that an attempt runs beside, but
@@ -23,6 +24,9 @@ func (l *Releaser) addDeploymentSecrets(ctx context.Context, v *state.View, r *c
 	}
 	for name, value := range deployed.Secrets {
 		c.Secrets[ci.DeploymentSecret(name)] = value
+	}
+	for variable, value := range d.Config.Composed {
+		c.Secrets[service.ComposedSecret(variable)] = []byte(value.Render(deployed.Secrets))
 	}
 	return nil
 }

@@ -83,6 +83,7 @@ type JobUpdate struct {
 	Name     string
 	Schedule string    `json:",omitempty"`
 	Cursor   time.Time `json:",omitzero"`
+	Next     time.Time `json:",omitzero"`
 	// Runs are the new and the changed runs.
 	Runs []service.JobRun `json:",omitempty"`
 	// Delete drops a job that the service file no longer has, with its history.
@@ -96,7 +97,7 @@ func (x *tx) updateJobs(s *service.Service, updates []JobUpdate) {
 			continue
 		}
 		job := *JobsOf(x.view()).Get(s.Key, u.Name)
-		job.Schedule, job.Cursor = u.Schedule, u.Cursor
+		job.Schedule, job.Cursor, job.Next = u.Schedule, u.Cursor, u.Next
 		x.putJob(job, u.Runs...)
 	}
 }

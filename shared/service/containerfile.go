@@ -2,6 +2,7 @@ package service
 
 import (
 	"maps"
+	"path"
 	"slices"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -10,6 +11,7 @@ import (
 // Limits of the key `files`. A release stores the contents, so they are part of the replicated state.
 const (
 	MaxContainerFiles = 20        // of one mapping
+	MaxContents       = 50        // files of a release
 	MaxContentSize    = 64 << 10  // of one file
 	MaxContentsSize   = 128 << 10 // of all files of a release
 )
@@ -39,11 +41,25 @@ func (f *File) Sources() (paths []string) {
 	return slices.Compact(paths)
 }
 
+// ContentsDir returns the directory at which the sources of a service file start: the one that holds
+// .slipway, or the file's own directory if it is elsewhere. The paths have slashes.
+func ContentsDir(file string) string {
+	for dir := path.Dir(file); dir != path.Dir(dir); dir = path.Dir(dir) {
+		if path.Base(dir) == ".slipway" {
+			return path.Dir(dir)
+		}
+	}
+	return path.Dir(file)
+}
+
 // LoadContents fills in Contents. The function read returns a file, or nil if there is none. It need
 // not return more than MaxContentSize+1 bytes.
 func (f *File) LoadContents(read func(source string) ([]byte, error)) error {
 	total := 0
 	f.Contents = nil
+	if n := len(f.Sources()); n > MaxContents {
+		return ci.FieldErrorf(ci.Invalid, "files", "files: the release would have %d files, and the limit is %d", n, MaxContents)
+	}
 	for _, source := range f.Sources() {
 		data, err := read(source)
 		total += len(data)

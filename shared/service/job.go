@@ -22,7 +22,9 @@ type Job struct {
 	Schedule string `json:",omitempty"`
 	// Cursor is the time up to which every tick has been handled. It never goes back.
 	Cursor time.Time `json:",omitzero"`
-	Runs   []JobRun  `json:",omitempty"` // newest first
+	// Next is the first tick after Cursor. It is zero while the job is not scheduled.
+	Next time.Time `json:",omitzero"`
+	Runs []JobRun  `json:",omitempty"` // newest first
 }
 
 // NextNumber returns the number of the job's next run.

@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // Value is the value of a variable that has secrets inside.
@@ -49,6 +51,10 @@ func (v Value) Render(secrets map[string][]byte) string {
 	}
 	return b.String()
 }
+
+// ComposedSecret returns the key in Credentials.Secrets of a variable of Config.Composed, for a step
+// that runs beside a deployment. No secret can have that name.
+func ComposedSecret(variable string) string { return ci.DeploymentSecret("$" + variable) }
 
 // URLEncode percent-encodes all but the unreserved characters of RFC 3986.
 func URLEncode(text string) string { return strings.ReplaceAll(url.QueryEscape(text), "+", "%20") }

@@ -92,6 +92,9 @@ func Config(d *service.Deployment, secretVersions bool) []Entry {
 	for _, name := range slices.Sorted(maps.Keys(c.Secrets)) {
 		s.text("secrets."+name, pinned(c.Secrets[name], false))
 	}
+	secret := func(name string) string { return pinned(name, false) }
+	s.program(c, secret)
+	s.processes(c, secret)
 	for _, name := range c.Registry {
 		s.text("registry_auth."+name, pinned(name, true))
 	}
@@ -181,7 +184,9 @@ func Compared(r *service.Release, d *service.Deployment, secretVersions bool) []
 	s.text("release", r.Name())
 	s.text("image", cmp.Or(r.Digest, r.Image))
 	s.text("commit", r.Source.SHA)
-	return append(s, Config(d, secretVersions)...)
+	s = append(s, Config(d, secretVersions)...)
+	s.contents(r, d, false)
+	return s
 }
 
 // Approved is everything that an approval of a deployment covers: Compared, the release's
@@ -189,6 +194,7 @@ func Compared(r *service.Release, d *service.Deployment, secretVersions bool) []
 // hide or reorder is quoted.
 func Approved(r *service.Release, d *service.Deployment) []Entry {
 	s, rules := settings(Compared(r, d, true)), r.File.For(d.Key.Environment)
+	s.contents(r, d, true)
 	for i, in := range r.Artifacts {
 		s.text("artifacts."+strconv.Itoa(i+1), in.Step)
 	}

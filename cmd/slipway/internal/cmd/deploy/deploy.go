@@ -83,11 +83,13 @@ func describeRelease(ctx context.Context, env *cli.Env, req *pb.DeployRequest) (
 	} else if err != nil {
 		return fmt.Errorf("cannot read the service file: %w", errors.Unwrap(err))
 	}
-	if file, problems := spec.ParseService(text, spec.Options{File: req.GetFile()}); file == nil {
+	file, problems := spec.ParseService(text, spec.Options{File: req.GetFile()})
+	if file == nil {
 		return problems
 	}
 	req.ServiceYaml = string(text)
-	return nil
+	req.Contents, err = serviceview.Contents(req.GetFile(), file)
+	return err
 }
 
 // RollbackCommand returns `slipway rollback`.

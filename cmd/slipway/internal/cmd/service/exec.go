@@ -28,8 +28,8 @@ const (
 
 type execOptions struct {
 	target
-	instance string
-	tty      bool
+	instance, process string
+	tty               bool
 }
 
 func execCommand(env *cli.Env) *cobra.Command {
@@ -68,6 +68,7 @@ secret that is protected or behind another service's gates.`,
 	}
 	o.bind(cmd)
 	cmd.Flags().StringVar(&o.instance, "instance", "", "run in the instance with this `ID`, or end of an ID (default the oldest healthy one)")
+	cmd.Flags().StringVar(&o.process, "process", "", "run in an instance of the process or job with this `NAME` (default deploy)")
 	cmd.Flags().BoolVar(&o.tty, "tty", false, "allocate a terminal (default true if standard input and output are terminals)")
 	return cmd
 }
@@ -104,11 +105,17 @@ func (s *execSession) size() *pb.TerminalSize {
 func (s *execSession) run(ctx context.Context, command []string, interactive bool) error {
 	started, err := s.console.StartExec(ctx, &pb.StartExecRequest{
 		Environment: s.environment, Service: s.service, Sandbox: s.sandbox, Tenant: s.tenant, Instance: s.instance, Command: command, Terminal: s.size(),
+		Process: s.process,
 	})
 	if err != nil {
 		return err
 	}
 	s.id = started.GetSession()
+	return s.relay(ctx, interactive)
+}
+
+// relay passes input and output until the command exits.
+func (s *execSession) relay(ctx context.Context, interactive bool) error {
 	if s.tty && interactive {
 		state, err := term.MakeRaw(s.in)
 		if err != nil {

@@ -3,7 +3,6 @@ package service
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -14,11 +13,13 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
 )
 
 func scaleCommand(env *cli.Env) *cobra.Command {
 	var t target
 	var wait bool
+	var process string
 	cmd := &cobra.Command{
 		Use:   "scale ENV REPLICAS",
 		Short: "Change the number of replicas",
@@ -26,6 +27,7 @@ func scaleCommand(env *cli.Env) *cobra.Command {
 number in the service file. A REPLICAS of "default" returns to the file's number.
 A number suspends autoscaling, and "default" resumes it.`,
 		Example: `  slipway service scale prod 6 --wait
+  slipway service scale prod 3 --process worker
   slipway service scale prod default`,
 		Args: cli.Exactly(2, "an environment and a number of replicas"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -34,6 +36,9 @@ A number suspends autoscaling, and "default" resumes it.`,
 				req.Replicas = new(int32(n))
 			} else if args[1] != "default" {
 				return cli.Usagef("REPLICAS must be a number or default, not %q", args[1])
+			}
+			if process != "" && process != service.MainProcess {
+				return t.scaleProcess(cmd.Context(), env, args[0], process, req.Replicas, wait)
 			}
 			hosting, err := t.resolve(cmd.Context(), env, args[0])
 			if err != nil {
@@ -54,14 +59,13 @@ A number suspends autoscaling, and "default" resumes it.`,
 		},
 	}
 	t.bind(cmd)
+	cmd.Flags().StringVar(&process, "process", "", "scale the process with this `NAME` (default deploy)")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until that many replicas are healthy and the others have stopped")
 	return cmd
 }
 
 func settled(s *pb.Service) bool {
-	return s.GetHealthy() == s.GetReplicas() && !slices.ContainsFunc(s.GetInstances(), func(in *pb.ServiceInstance) bool {
-		return in.GetRole() == "stopping" || in.GetRole() == "replica" && in.GetState() != "healthy"
-	})
+	return s.GetHealthy() == s.GetReplicas() && !unsettled(s, "")
 }
 
 // await shows a service's progress until done returns true.

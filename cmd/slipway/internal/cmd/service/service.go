@@ -19,6 +19,7 @@ func Command(env *cli.Env) *cobra.Command {
 		logsCommand(env),
 		metricsCommand(env),
 		execCommand(env),
+		runCommand(env),
 		forwardCommand(env),
 		historyCommand(env),
 		diffCommand(env),

@@ -88,7 +88,8 @@ func printService(env *cli.Env, s *pb.Service, config bool) error {
 	}
 	serviceview.Fields(env.Out,
 		"Service", fmt.Sprintf("%s in %s (tenant %s)", s.GetName(), serviceview.Place(s), s.GetTenant()), "State", s.GetState(), "URL", s.GetUrl(),
-		"Release", s.GetRelease(), "Image", s.GetImage(), "Commit", s.GetCommit(), "Replicas", replicas, "Deployed", deployed,
+		"Release", s.GetRelease(), "Image", s.GetImage(), "Commit", s.GetCommit(), "Replicas", replicas,
+		"Processes", describeProcesses(s), "Deployed", deployed,
 		"Verified", s.GetCurrent().GetVerification(), "Source", s.GetSource())
 	serviceview.Fields(env.Out, "Canary", serviceview.Canary(cmp.Or(s.GetLatest(), s.GetCurrent())))
 	printAutoscaling(env, s)
@@ -113,7 +114,7 @@ func printService(env *cli.Env, s *pb.Service, config bool) error {
 	for _, in := range s.GetInstances() {
 		message, _, _ := strings.Cut(in.GetMessage(), "\n")
 		instances = append(instances, []string{
-			in.GetId(), in.GetRelease(), in.GetAgent(), cmp.Or(in.GetZone(), "-"), in.GetRole(), in.GetState(),
+			in.GetId(), in.GetRelease(), in.GetAgent(), cmp.Or(in.GetZone(), "-"), roleOf(in), in.GetState(),
 			strconv.Itoa(int(in.GetRestarts())), render.Ago(in.GetCreatedAt(), time.Now()), message,
 		})
 	}

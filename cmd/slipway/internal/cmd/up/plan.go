@@ -14,6 +14,7 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/project"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/worktree"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
@@ -23,6 +24,8 @@ import (
 
 // plan is what `slipway up` builds and deploys. Its paths start at the root of the upload.
 type plan struct {
+	contents map[string][]byte // of the service file's `files`
+
 	name string
 	file string        // where the service file is, or would be
 	own  *service.File // nil without a service file
@@ -113,7 +116,8 @@ func (p *plan) readServiceFile(o options) error {
 		return cli.Usagef("cannot use --port with a service file; set deploy.port in %s", p.file)
 	}
 	p.name, p.own, p.serviceYAML = file.Service, file, string(text)
-	return nil
+	p.contents, err = serviceview.Contents(full, file)
+	return err
 }
 
 // inspect finds or generates the Dockerfile of a build context, and generates the texts that the service file does not provide.

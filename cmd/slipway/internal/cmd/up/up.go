@@ -80,6 +80,7 @@ func up(ctx context.Context, env *cli.Env, o options, environment string) error 
 	}
 	deploys := slipway.Service(cl, slipwayv1connect.NewDeployServiceClient)
 	req := &pb.DeployRequest{Environment: environment, Tenant: env.Tenant, ServiceYaml: p.serviceYAML, File: p.file, DryRun: true}
+	req.Contents = p.contents
 	checked, err := deploys.Deploy(ctx, req)
 	if err != nil {
 		return p.explain(err)
@@ -114,7 +115,7 @@ func up(ctx context.Context, env *cli.Env, o options, environment string) error 
 	heading(env, "Deploying %s to %s", p.name, environment)
 	notes(env, found)
 	res, err := deploys.Deploy(ctx, &pb.DeployRequest{
-		Environment: environment, Tenant: tenant, ServiceYaml: p.serviceYAML, File: p.file,
+		Environment: environment, Tenant: tenant, ServiceYaml: p.serviceYAML, File: p.file, Contents: p.contents,
 		Image: outputs[ci.BuildOutputRef], Run: run.GetId(), Note: o.note, IdempotencyKey: id.New(),
 	})
 	if err != nil {
