@@ -306,7 +306,7 @@ func (a *agent) describe() ci.Agent {
 		Slots: a.cfg.Slots, Executors: a.runtimes.offers(a.cfg.Executors),
 		Capabilities: append([]ci.Capability{
 			ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs,
-			ci.CapEnvironment, ci.CapStepServices, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions,
+			ci.CapEnvironment, ci.CapStepServices, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions, ci.CapServiceData,
 			ci.CapProcesses,
 			ci.CapServiceMetrics, ci.CapSites,
 		}, a.registryCapabilities()...),

@@ -33,6 +33,8 @@ func (o orders) Do(ctx context.Context, order session.Order) (session.Answer, er
 		return o.serviceMetrics(order)
 	case logpath.ServiceLogOrder:
 		return o.stepServiceLog(ctx, order)
+	case "transfer":
+		return o.transfer(ctx, order)
 	case "stop":
 		return o.stop(order)
 	case "upgrade":

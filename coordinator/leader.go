@@ -25,6 +25,8 @@ func (c *coordinator) lead(ctx context.Context) error {
 		Source: c.store, Proposer: c.node, Orders: c.dispatch, Now: c.node.Now, Log: c.cfg.Log,
 	}).Run)
 	g.Add("buckets", c.createBuckets)
+	g.Add("databases", c.keepDatabases)
+	g.Add("backups", c.keepBackups)
 	g.Add("stacks", c.reconcileStacks)
 	g.Add("certificates", c.orderCertificates)
 	g.Add("agent capabilities", c.recordCapabilities)

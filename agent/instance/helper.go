@@ -63,15 +63,20 @@ func volumeMount(name, target string, seed bool) mount.Mount {
 }
 
 func (e *engine) withContainer(ctx context.Context, imageID string, mounts []mount.Mount, use func(name string) error) error {
+	cfg := &container.Config{Image: imageID, Entrypoint: []string{"/never-started"}}
+	return e.withScratch(ctx, cfg, &container.HostConfig{NetworkMode: network.NetworkNone, Mounts: mounts}, use)
+}
+
+// withScratch calls use with a new container that belongs to no instance, and removes it.
+func (e *engine) withScratch(ctx context.Context, cfg *container.Config, host *container.HostConfig, use func(name string) error) error {
 	name := service.DockerPrefix + "helper-" + strings.ToLower(rand.Text())
 	e.helpers.Store(name, true)
 	defer e.helpers.Delete(name)
-	labels := map[string]string{labelOwner: e.owner, labelHelper: name}
-	cfg := &container.Config{Image: imageID, Entrypoint: []string{"/never-started"}, Labels: labels}
+	cfg.Labels = map[string]string{labelOwner: e.owner, labelHelper: name}
 	// The engine would complete a canceled request after the removal below.
 	creating, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
-	_, err := e.api.ContainerCreate(creating, cfg, &container.HostConfig{NetworkMode: network.NetworkNone, Mounts: mounts}, nil, nil, name)
+	_, err := e.api.ContainerCreate(creating, cfg, host, nil, nil, name)
 	if err == nil {
 		err = use(name)
 	}

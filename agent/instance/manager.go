@@ -9,6 +9,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"net/http"
 	"net/netip"
 	"slices"
 	"sync"
@@ -51,6 +52,8 @@ type Config struct {
 	Pull func(context.Context, *service.Assignment, []ci.RegistryLogin) (Image, error)
 	// Credentials fetches an instance's secrets. It may wait for a coordinator.
 	Credentials func(context.Context, service.Key, service.InstanceID) (*ci.Credentials, error)
+	// Store follows the presigned links of backups. Optional.
+	Store *http.Client
 
 	// VolumeDir, if set, holds the data of volumes instead of the engine's own storage.
 	// RemoveAll must then be able to delete what containers write there.
@@ -71,6 +74,8 @@ type Manager struct {
 	volumes  *volumes
 	router   *router
 	console  *console
+
+	transfers *transfers
 
 	needed  chan struct{} // signals that the host may have become part of an environment
 	ready   chan struct{} // closed after the first inventory
@@ -99,6 +104,7 @@ func New(cfg Config) (*Manager, error) {
 	m.volumes = &volumes{engine: m.engine, dir: cfg.VolumeDir, removeAll: cfg.RemoveAll}
 	m.router = &router{m: m, dirty: make(chan struct{}, 1)}
 	m.console = &console{m: m, sessions: map[string]*session{}}
+	m.transfers = newTransfers(m)
 	m.routing = m.store.routing()
 	for _, rec := range m.store.records() {
 		m.workers[rec.Assignment.ID] = newWorker(m, rec, true)

@@ -75,6 +75,9 @@ func (c consoleService) findForExec(ctx context.Context, v *state.View, req serv
 
 // whyExecNeedsAdmin checks the deployment of every instance, because an instance of a failed or replaced one still has its secrets.
 func whyExecNeedsAdmin(v *state.View, s *service.Service) string {
+	if owner := v.Service(s.Key.Owner()); owner != nil { // a database is judged as its service
+		s = owner
+	}
 	numbers := []int{s.Current, s.Target}
 	for _, in := range s.Instances {
 		numbers = append(numbers, in.Deployment)

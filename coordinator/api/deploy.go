@@ -145,10 +145,10 @@ func (a *API) restart(ctx context.Context, s *service.Service, note, idempotency
 	if d := v.Deployment(s.Key, s.Current); d != nil && d.Config.Workflow != "" {
 		return nil, ci.Errorf(ci.Invalid, "cannot restart %s: a workflow deploys it, so it has no instances; use `slipway promote` to deploy it again", s.Key)
 	}
-	if p := v.ActivePromotion(s.Key); p != nil && p.State == promotion.Verifying {
+	if p := v.ActivePromotion(s.Key.Owner()); p != nil && p.State == promotion.Verifying {
 		return nil, ci.Errorf(ci.Conflict, "cannot restart %s while promotion %s verifies it", s.Key, p.ID)
 	}
-	if err := a.cfg.Pipelines.CheckOperation(ctx, s.Key, policy.OperationRestart, a.cfg.Caller(ctx).owner()); err != nil {
+	if err := a.cfg.Pipelines.CheckOperation(ctx, s.Key.Owner(), policy.OperationRestart, a.cfg.Caller(ctx).owner()); err != nil {
 		return nil, err
 	}
 	if err := a.propose(ctx, "", op); err != nil {

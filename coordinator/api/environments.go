@@ -217,7 +217,7 @@ func renderEnvironment(v *state.View, e *service.Environment, in func(ci.TenantI
 // servicesIn returns an environment's services by name, without sandboxes.
 func servicesIn(v *state.View, environment string, in func(ci.TenantID) bool) []*service.Service {
 	return slices.DeleteFunc(v.Services(), func(s *service.Service) bool {
-		return s.Key.Environment != environment || s.Key.Sandbox != "" || !in(s.Tenant)
+		return s.Key.Resource() != "" || s.Key.Environment != environment || s.Key.Sandbox != "" || !in(s.Tenant)
 	})
 }
 

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -32,8 +33,10 @@ func (a *API) mountHosting(mux *http.ServeMux, opts []connect.HandlerOption) []s
 	mux.Handle(slipwayv1connect.NewMetricsServiceHandler(metricsService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewForwardServiceHandler(forwardService{consoleService{a}}, opts...))
 	mux.Handle(slipwayv1connect.NewStepLogServiceHandler(stepLogService{a}, opts...))
+	mux.Handle(slipwayv1connect.NewBackupServiceHandler(backupService{a}, opts...))
 	mux.Handle("GET /schemas/service.v1.json", serveSchema(spec.ServiceSchema))
 	return []string{
+		slipwayv1connect.BackupServiceName,
 		slipwayv1connect.MetricsServiceName,
 		slipwayv1connect.ResourceServiceName, slipwayv1connect.ForwardServiceName, slipwayv1connect.StepLogServiceName,
 		slipwayv1connect.ProcessServiceName,
@@ -76,7 +79,7 @@ func (a *API) findServiceName(ctx context.Context, v *state.View, tenant, name s
 	if owner == "" || !in(owner) {
 		return "", "", ci.FieldErrorf(ci.NotFound, "service", "there is no service %q; there are %s", ci.Cut(name, maxName), names(serviceNames(v, in)))
 	}
-	return name, owner, a.cfg.Caller(ctx).authorize(owner)
+	return name, owner, cmp.Or(a.cfg.Caller(ctx).authorize(owner), state.CheckNotCompanion(service.Key{Service: name}))
 }
 
 // serviceNames returns the names of the deployed services in scope. If there are none, it
@@ -89,7 +92,7 @@ func serviceNames(v *state.View, in func(ci.TenantID) bool) []string {
 		}
 		released = append(released, v.ServiceNames(t.ID)...)
 		for _, s := range v.ServicesOf(t.ID) {
-			deployed = append(deployed, s.Key.Service)
+			deployed = append(deployed, s.Key.Owner().Service)
 		}
 	}
 	if len(deployed) == 0 {
@@ -108,9 +111,13 @@ type serviceRequest interface {
 
 // findService returns the service or sandbox that a request names, if the caller may use it.
 func (a *API) findService(ctx context.Context, v *state.View, req serviceRequest) (*service.Service, error) {
-	name, _, err := a.findServiceName(ctx, v, req.GetTenant(), req.GetService())
-	if err != nil {
+	requested := service.Key{Service: req.GetService()}
+	name, _, err := a.findServiceName(ctx, v, req.GetTenant(), requested.Owner().Service)
+	if err = cmp.Or(err, checkCompanionCall(req)); err != nil {
 		return nil, err
+	}
+	if requested.Resource() != "" {
+		name = service.Key{Service: name}.Companion(ci.Cut(requested.Resource(), maxName)).Service
 	}
 	if _, err := findEnvironment(v, req.GetEnvironment()); err != nil {
 		return nil, err

@@ -71,7 +71,7 @@ func restoreWarnings(v *state.View) (warnings []string) {
 
 func renderServiceDetails(v *state.View, s *service.Service) *pb.Service {
 	out := renderService(v, s)
-	out.Source = sourceOf(v, s.Key.Service)
+	out.Source, out.Data = sourceOf(v, s.Key.Owner().Service), renderServiceData(v, s)
 	out.Instances, out.Volumes = renderInstances(v, s), renderVolumes(v, v.VolumesOf(s.Key))
 	out.Warnings = deploymentWarnings(v, v.Deployment(s.Key, cmp.Or(s.Target, s.Current))).texts()
 	if d := pipeline.RollbackTarget(v, s.Key); d != nil {

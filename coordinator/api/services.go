@@ -39,7 +39,7 @@ func (h hostingService) ListServices(ctx context.Context, req *pb.ListServicesRe
 		}
 		res := &pb.ListServicesResponse{Environments: environmentOrder(v)}
 		for _, s := range v.Services() {
-			if listed(s.Key, s.Tenant) && (s.Key.Sandbox == "" || req.GetSandboxes()) {
+			if listed(s.Key, s.Tenant) && s.Key.Resource() == "" && (s.Key.Sandbox == "" || req.GetSandboxes()) {
 				res.Services = append(res.Services, renderService(v, s))
 			}
 		}
@@ -228,7 +228,11 @@ func (h hostingService) RemoveService(ctx context.Context, req *pb.RemoveService
 		return nil, err
 	}
 	v := h.a.cfg.Store.View()
-	return &pb.RemoveServiceResponse{Volumes: renderVolumes(v, v.VolumesOf(s.Key))}, nil
+	volumes := v.VolumesOf(s.Key)
+	for _, row := range state.DataOf(v).DatabasesOf(s.Key) {
+		volumes = append(volumes, v.VolumesOf(row.Key)...)
+	}
+	return &pb.RemoveServiceResponse{Volumes: renderVolumes(v, volumes)}, nil
 }
 
 // ListVolumes lists volumes, including those of removed services.
@@ -238,7 +242,9 @@ func (h hostingService) ListVolumes(ctx context.Context, req *pb.ListVolumesRequ
 	if err != nil {
 		return nil, err
 	}
-	volumes := slices.DeleteFunc(v.Volumes(), func(volume *service.Volume) bool { return !listed(volume.Key, volume.Tenant) })
+	volumes := slices.DeleteFunc(v.Volumes(), func(volume *service.Volume) bool {
+		return !listed(volume.Key, volume.Tenant) && !listed(volume.Key.Owner(), volume.Tenant)
+	})
 	return &pb.ListVolumesResponse{Volumes: renderVolumes(v, volumes)}, nil
 }
 

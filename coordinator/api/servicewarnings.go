@@ -45,6 +45,7 @@ func deploymentWarnings(v *state.View, d *service.Deployment) *serviceWarnings {
 		return w
 	}
 	if d.Config.Workflow == "" {
+		w.data(v, d)
 		w.volumes(v, d)
 		w.instances(v, s, d)
 		w.listener(v, d)

@@ -220,6 +220,13 @@ var methods = map[string]Permission{
 	"/slipway.v1.PromotionService/ListPipelines":      Read,
 	"/slipway.v1.PromotionService/GetDeliveryMetrics": Read,
 
+	"/slipway.v1.BackupService/ListBackups":    Read,
+	"/slipway.v1.BackupService/GetBackup":      Read,
+	"/slipway.v1.BackupService/StartBackup":    Operate,
+	"/slipway.v1.BackupService/StartRestore":   Operate,
+	"/slipway.v1.BackupService/DeleteBackup":   Manage,
+	"/slipway.v1.BackupService/SetBackupQuota": Govern,
+
 	"/slipway.v1.ImageService/ListImages":    Read,
 	"/slipway.v1.ImageService/DeleteImage":   Operate,
 	"/slipway.v1.ImageService/CollectImages": Manage,

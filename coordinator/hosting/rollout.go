@@ -24,6 +24,8 @@ type rollout struct {
 	current, target *service.Deployment // current may be nil
 	phase           service.Phase
 	since           ci.ClusterTime
+	// awaitsData says that the rollout waits for a database or a restore, which have their own time limits.
+	awaitsData bool
 }
 
 func (p *planner) rollOut(current, target *service.Deployment) {
@@ -43,7 +45,7 @@ func (p *planner) rollOut(current, target *service.Deployment) {
 		r.fail(nil, reason)
 		return
 	}
-	if r.phase == service.PhasePulling {
+	if r.phase == service.PhasePulling && r.dataReady() {
 		if pulled := r.pull(); r.pullProcesses() && pulled && r.peersReady() {
 			r.enter(service.PhaseMigrating)
 		}
@@ -66,7 +68,7 @@ func (p *planner) rollOut(current, target *service.Deployment) {
 		p.converge(current, service.MaxReplicas, target)
 		p.keepStandby(current)
 	}
-	if reason := r.stalled(); reason != "" {
+	if reason := r.stalled(); reason != "" && !r.awaitsData {
 		r.fail(nil, reason)
 	}
 }

@@ -32,6 +32,7 @@ func (m *Metrics) read(report metric.Report) {
 	t := totals{}
 	m.forges(v, t)
 	hosting(v, t)
+	backups(v, t)
 	pipelines(v, t)
 	certificateGauges(v, t)
 	t.report(report)

@@ -30,7 +30,7 @@ func hosting(v *state.View, t totals) {
 	for _, s := range v.Services() {
 		tenant, env := string(s.Tenant), s.Key.Environment
 		if s.Key.Sandbox != "" {
-			t.add(sandboxes, 1, tenant, env)
+			t.add(sandboxes, one(s.Key.Resource() == ""), tenant, env)
 			continue
 		}
 		t.add(rollouts, one(s.Target != 0), tenant, env)

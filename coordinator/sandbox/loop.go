@@ -82,7 +82,7 @@ func (t *term) enqueue(c state.Changes) {
 // creates one if its pull request closes while it is being requested.
 func orphaned(v *state.View, k service.Key) bool {
 	s := v.Service(k)
-	return s != nil && k.Sandbox != "" && !s.Removing && v.SandboxAt(k) == nil
+	return s != nil && k.Sandbox != "" && k.Resource() == "" && !s.Removing && v.SandboxAt(k) == nil
 }
 
 func (l *Leader) reconcile(ctx context.Context, j job) (reconcile.Result, error) {

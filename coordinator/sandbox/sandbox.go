@@ -90,7 +90,7 @@ func (l *Leader) deploy(ctx context.Context, s *state.Sandbox, b state.SandboxBu
 	if settings == nil || !l.Releases.BuiltBy(run, file) {
 		return nil
 	}
-	if err := l.reviewed(ctx, run, s, key); err != nil {
+	if err := l.reviewed(ctx, run, s, key, file.For(key.Environment).Config.DataFrom); err != nil {
 		return err
 	}
 	if err := admit(l.Store.View(), s.Tenant, key); err != nil {
@@ -121,7 +121,7 @@ func target(file *service.File, pullRequest int) (service.Key, *service.Sandbox)
 // reviewed checks that the default branch's service file gives the pull request the same key
 // as its own file. The key selects the secrets, hosts and IAM role that unreviewed code gets.
 // The base branch would not do: a pull request's author can push any base for it.
-func (l *Leader) reviewed(ctx context.Context, run *ci.Run, s *state.Sandbox, k service.Key) error {
+func (l *Leader) reviewed(ctx context.Context, run *ci.Run, s *state.Sandbox, k service.Key, dataFrom string) error {
 	v := l.Store.View()
 	repo := v.Repo(s.Repo)
 	if repo == nil {
@@ -139,6 +139,10 @@ func (l *Leader) reviewed(ctx context.Context, run *ci.Run, s *state.Sandbox, k 
 	if allowed, _ := target(file, s.PullRequest); allowed != k {
 		return ci.Errorf(ci.Forbidden, "the service file on branch %s has no sandboxes of %s in environment %s; merge that setting first",
 			repo.DefaultBranch, k.Service, k.Environment)
+	}
+	if dataFrom != "" && dataFrom != file.For(k.Environment).Config.DataFrom {
+		return ci.Errorf(ci.Forbidden, "the service file on branch %s does not give sandboxes the data of %s; merge data_from first",
+			repo.DefaultBranch, dataFrom)
 	}
 	return nil
 }

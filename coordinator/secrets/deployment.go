@@ -35,5 +35,5 @@ func (v *Vault) DeploymentCredentials(ctx context.Context, view *state.View, d *
 		}
 		c.Secrets[s.ID.Name] = value
 	}
-	return c, nil
+	return c, v.addDatabasePasswords(ctx, view, d, c)
 }

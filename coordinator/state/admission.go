@@ -22,6 +22,9 @@ func (v *View) PlanDeployment(o *StartDeployment) (*service.Deployment, error) {
 	if v.Environment(o.Key.Environment) == nil {
 		return nil, noEnvironment(o.Key.Environment)
 	}
+	if err := CheckNotCompanion(o.Key); err != nil && o.Kind != service.KindRestart {
+		return nil, err
+	}
 	if o.Key.Sandbox != "" {
 		if err := service.CheckName("sandbox", o.Key.Sandbox); err != nil {
 			return nil, err
@@ -55,7 +58,7 @@ func (v *View) PlanDeployment(o *StartDeployment) (*service.Deployment, error) {
 	if err := v.admitReplicas(d, startingReplicas(v, s, d)); err != nil {
 		return nil, err
 	}
-	return d, cmp.Or(v.admitNames(d), StacksOf(v).admit(d))
+	return d, cmp.Or(v.admitNames(d), StacksOf(v).admit(d), DataOf(v).admit(d))
 }
 
 // describeDeployment selects the release, configuration and secret versions.
@@ -102,7 +105,7 @@ func (v *View) describeDeployment(o *StartDeployment, s *service.Service) (*serv
 		return nil, ci.FieldErrorf(ci.Invalid, "image", "release %s has no image, and environment %s runs %s as containers", r.Name(), o.Key.Environment, r.Service)
 	}
 	var err error
-	if o.Kind != service.KindRollback {
+	if o.Kind != service.KindRollback && d.Config.Runs == "" { // a database has only its own password
 		d.Secrets, err = v.pinSecrets(d, r.Trust)
 	}
 	return d, err
@@ -186,7 +189,7 @@ func admitService(v *View, own *service.Service, d *service.Deployment, replicas
 		if s.Key == d.Key || s.Removing {
 			continue
 		}
-		if s.Key.Sandbox != "" {
+		if s.Key.Sandbox != "" && s.Key.Resource() == "" && s.Key != d.Key.Owner() {
 			sandboxes++
 		}
 		wanted := v.wanted(s)

@@ -41,6 +41,7 @@ func (v *View) assignment(agent *ci.Agent, d *service.Deployment, in *service.In
 	}
 	a.Env["SLIPWAY_INSTANCE"] = string(in.ID)
 	describeProcess(v, &a, r, in)
+	DataOf(v).attach(&a, d)
 	switch in.Status.State {
 	case service.StatePending, service.StatePulling, service.StatePrepared:
 	default:

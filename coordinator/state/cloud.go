@@ -102,7 +102,7 @@ func (v *View) BucketCount(tenant ci.TenantID) (n int) {
 func (v *View) CloudAccess(k service.Key) service.CloudAccess {
 	a := service.CloudAccess{Key: k}
 	s, env := v.Service(k), v.Environment(k.Environment)
-	if s == nil || env == nil {
+	if s == nil || env == nil || k.Resource() != "" {
 		return a
 	}
 	a.Tenant, a.Role = s.Tenant, env.Roles[s.Tenant]

@@ -47,6 +47,7 @@ func (g Guard) includes(other Guard) bool {
 // GuardOf returns the policies of a key, and the approval rules of the given files, of the protected branch's
 // and of the one that the environment runs. All of them hold, so removing a rule needs its approval once more.
 func (v *View) GuardOf(tenant ci.TenantID, k service.Key, files ...*service.File) (g Guard) {
+	k = k.Owner() // a database is guarded like its service
 	if protected := v.Pipeline(k.Service).Rules; protected != nil {
 		files = append(slices.Clip(files), &protected.File)
 	}
@@ -181,7 +182,7 @@ func (v *View) hasGuardedSecrets(d *service.Deployment) bool {
 func (v *View) UnguardedServices(tenant ci.TenantID, environment string, next *policy.Policy) (names []string) {
 	guarded := false
 	for _, s := range v.ServicesOf(tenant) {
-		if s.Key.Environment != environment || s.Key.Sandbox != "" || s.Removing {
+		if s.Key.Environment != environment || s.Key.Sandbox != "" || s.Key.Resource() != "" || s.Removing {
 			continue
 		}
 		g := v.GuardOf(tenant, s.Key)

@@ -73,6 +73,7 @@ func (v *View) FindRelease(name, release string) *service.Release {
 // ServiceOwner returns the tenant that owns a service name, or "" if it is free.
 // The first release takes the name, and claimName frees it once it is abandoned.
 func (v *View) ServiceOwner(name string) (tenant ci.TenantID) {
+	name = service.Key{Service: name}.Owner().Service
 	v.t.releases.indexes[releasesByNumber].ascend(name+sep, func(s string) bool {
 		tenant = v.Release(split(s)[2]).Tenant
 		return false
@@ -83,7 +84,9 @@ func (v *View) ServiceOwner(name string) (tenant ci.TenantID) {
 // ServiceNames returns the service names that a tenant owns, in order.
 func (v *View) ServiceNames(tenant ci.TenantID) (names []string) {
 	v.t.releases.indexes[releasesByTenant].ascend(string(tenant)+sep, func(s string) bool {
-		names = append(names, split(s)[1])
+		if name := split(s)[1]; (service.Key{Service: name}).Resource() == "" {
+			names = append(names, name)
+		}
 		return true
 	})
 	return slices.Compact(names)

@@ -18,6 +18,8 @@ func (t *tables) keepHosting(from *tables) {
 	replaceRows(t.jobs, from.jobs)
 	replaceRows(t.volumes, from.volumes)
 	replaceRows(t.buckets, from.buckets)
+	replaceRows(t.databases, from.databases)
+	replaceRows(t.transfers, from.transfers)
 	replaceRows(t.stacks, from.stacks)
 	replaceRows(t.resourceTypes, from.resourceTypes)
 	t.services.scan(func(_ service.Key, s *service.Service) bool { t.hold(s, 1); return true })

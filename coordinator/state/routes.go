@@ -61,7 +61,7 @@ func (v *View) peersOf(s *service.Service, active []*service.Deployment) (peers 
 		}
 	}
 	for _, d := range deployments {
-		for _, p := range d.Config.Peers {
+		for _, p := range slices.Concat(d.Config.Peers, databasePeers(d)) {
 			if !v.Foreign(d, p) && !slices.ContainsFunc(peers, func(o service.Peer) bool { return o.Name == p.Name }) {
 				p.Tenant = ""
 				peers = append(peers, p)

@@ -98,6 +98,7 @@ func (x *tx) deleteService(s *service.Service) {
 	}
 	x.deleteJobs(s.Key)
 	x.t.services.delete(s.Key)
+	x.pruneCompanionReleases(s.Key)
 	x.serviceChanged(s, nil)
 }
 

@@ -64,6 +64,7 @@ type tables struct {
 	sandboxes      *table[string, *Sandbox]
 	events         eventLog
 	hostingTables
+	dataTables
 	httpsTables
 	promotionTables
 
@@ -228,6 +229,8 @@ var registry = []registeredTable{
 	dayTable,
 	buildTable,
 	sandboxTable,
+	databaseTable,
+	transferTable,
 	jobTable,
 	certificateTable,
 	acmeTable,

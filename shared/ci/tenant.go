@@ -15,6 +15,8 @@ type Tenant struct {
 	CreatedBy string `json:",omitempty" level:"3"`
 	// ImageQuota limits the bytes that the tenant keeps in the cluster's registry. Zero is the default.
 	ImageQuota int64 `json:",omitempty" level:"4"`
+	// BackupQuota limits the bytes of the tenant's backups in the bucket. Zero is the default.
+	BackupQuota int64 `json:",omitempty" level:"4"`
 }
 
 // DefaultMaxQueued bounds the waiting steps of a tenant without a quota.

@@ -145,6 +145,13 @@ type Config struct {
 	Allow []string `json:",omitempty"`
 	// Buckets names the S3 buckets under `resources`.
 	Buckets []string `json:",omitempty"`
+	// Databases and Backups are sorted by name.
+	Databases []Database     `json:",omitempty" level:"4"`
+	Backups   []BackupPolicy `json:",omitempty" level:"4"`
+	// DataFrom is the environment from whose backups a sandbox starts.
+	DataFrom string `json:",omitempty" level:"4"`
+	// Runs is set in the configuration of a companion; see Database.
+	Runs DatabaseType `json:",omitempty" level:"4"`
 	// Stacks are the resources whose types an administrator has published.
 	Stacks []StackRequest `json:",omitempty" level:"4"`
 }
@@ -160,6 +167,9 @@ func (c *Config) Requires() []ci.Capability {
 	}
 	if c.NeedsMetrics() {
 		need = append(need, ci.CapServiceMetrics)
+	}
+	if c.usesData() {
+		need = append(need, ci.CapServiceData)
 	}
 	if c.usesProcessKeys() {
 		need = append(need, ci.CapProcesses)

@@ -59,6 +59,8 @@ func (r *Route) Resolve(name string) (key Key, url string, stable, ok bool) {
 	switch p := r.Peers[i]; {
 	case p.URL != "":
 		return Key{}, p.URL, false, true
+	case p.Service == r.Key.Companion(name).Service:
+		return r.Key.Companion(name), "", false, true
 	case p.Environment != "":
 		return Key{Environment: p.Environment, Service: p.Target()}, "", r.Key.Sandbox != "", true
 	case r.PeersFrom != "":
@@ -75,6 +77,9 @@ func (r *Route) Resolve(name string) (key Key, url string, stable, ok bool) {
 func (r *Route) Allows(caller *Route) bool {
 	if caller.Key == r.Key {
 		return true
+	}
+	if r.Key.Resource() != "" { // a database is private
+		return caller.Key == r.Key.Owner() && caller.Tenant == r.Tenant
 	}
 	env := r.Key.Environment
 	if caller.Key.Environment == env || caller.PeersFrom == env {

@@ -34,7 +34,7 @@ var (
 	}
 	stopKeys  = keySet{what: "stop", known: words(`drain signal grace`)}
 	mountKeys = keySet{
-		what: "a volume", known: words(`name path`),
+		what: "a volume", known: words(`name path backup`),
 		hints: map[string]string{"source": "did you mean name?", "target": "did you mean path?"},
 	}
 )
@@ -73,6 +73,7 @@ func (r *serviceReader) config(m *mapping, d *draft) {
 			c.Registry = merged(r.parser, v, key, c.Registry, r.texts(v, key, r.secretName), func(name string) string { return name })
 		case "volumes":
 			c.Volumes = r.volumes(v)
+			r.data().volumeBackups(v, d)
 		case "resources":
 			r.limits(r.mapping(v, limitKeys), &c.Resources)
 		case "shm":

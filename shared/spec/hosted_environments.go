@@ -22,7 +22,7 @@ const (
 var (
 	targetKeys = keySet{
 		what:  "the environment of a service",
-		known: slices.Concat(deployKeys.known, words(`deploy processes jobs notify peers allow verify approvals from peers_from ttl allow_tenants`)),
+		known: slices.Concat(deployKeys.known, words(`deploy processes jobs notify peers allow verify approvals from peers_from data_from ttl allow_tenants`)),
 		hints: map[string]string{"params": "it belongs in verify", "tier": "an administrator sets it with `slipway env set`"},
 	}
 	verifyKeys    = keySet{what: "verify", known: words(`workflow params`)}
@@ -187,7 +187,7 @@ func (r *serviceReader) serviceApprovals(n *yaml.Node) *service.Approvals {
 // inherit what only one service can have, nor the replicas meant for production traffic.
 func (r *serviceReader) sandbox(m *mapping, d *draft) {
 	if !m.has("from") {
-		for _, key := range words("peers_from ttl allow_tenants") {
+		for _, key := range words("peers_from data_from ttl allow_tenants") {
 			if m.has(key) {
 				r.errorf(m.keys[key], codeValue, "add from: pull_request, or remove it", "%s applies only to sandboxes", key)
 			}
@@ -197,6 +197,7 @@ func (r *serviceReader) sandbox(m *mapping, d *draft) {
 	r.oneOf(m.at("from"), "from", "pull_request")
 	d.mark("from", m.keys["from"])
 	d.Sandbox = &service.Sandbox{TTL: defaultSandboxTTL}
+	r.data().dataFrom(m, d)
 	r.wait(m, "ttl", time.Second, &d.Sandbox.TTL)
 	if v := m.at("allow_tenants"); v != nil {
 		for _, name := range r.texts(v, "allow_tenants", r.text) {
@@ -234,6 +235,7 @@ func (r *serviceReader) sandbox(m *mapping, d *draft) {
 
 // settle applies the defaults that depend on other keys, and refuses contradictions.
 func (r *serviceReader) settle(d *draft) service.Settings {
+	r.data().settle(d)
 	c := &d.Config
 	if len(c.Env) == 0 {
 		c.Env = nil

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/slipway-ci/slipway/shared/service"
 )
 
 var bucketKeys = keySet{what: "a bucket", known: words(`type`)}
@@ -42,6 +44,8 @@ func (r *serviceReader) cloudResources(n *yaml.Node, base *draft, drafts []*draf
 			for _, d := range append([]*draft{base}, drafts...) {
 				d.Config.Buckets = append(slices.Clip(d.Config.Buckets), name)
 			}
+		case string(service.Postgres), string(service.Redis):
+			r.data().database(m.keys[key], v, service.DatabaseType(kind.Value), base, drafts)
 		default:
 			r.stack(name, v, kind, base, drafts)
 		}

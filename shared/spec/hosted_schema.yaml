@@ -41,7 +41,7 @@ properties:
   resources:
     description: Cloud resources by name
     type: object
-    additionalProperties: { anyOf: [{ type: string }, { $ref: "#/definitions/bucket" }, { $ref: "#/definitions/stack" }] }
+    additionalProperties: { anyOf: [{ type: string }, { $ref: "#/definitions/bucket" }, { $ref: "#/definitions/database" }, { $ref: "#/definitions/stack" }] }
   verify: &verify { description: "The workflow that verifies a deployment, or none", anyOf: [*text, { $ref: "#/definitions/verify" }] }
   environments:
     description: Settings by environment, merged over deploy
@@ -122,6 +122,7 @@ definitions:
       approvals: { description: Approvals that a promotion needs, anyOf: [*integer, { $ref: "#/definitions/approvals" }] }
       from: { description: Run a sandbox for each pull request, const: pull_request }
       peers_from: { description: The environment in which a sandbox finds its peers, type: string }
+      data_from: { description: The environment from whose backups a sandbox starts, type: string }
       ttl: { description: How long a sandbox lives after its last update, <<: *duration }
       allow_tenants: { description: Other tenants whose steps may run on a sandbox's network, <<: *texts }
   release:
@@ -138,6 +139,34 @@ definitions:
     required: [type]
     properties:
       type: { description: Kind of resource, const: s3 }
+  database:
+    title: a database
+    <<: *object
+    required: [type]
+    properties:
+      type: { description: Kind of database, enum: [postgres, redis] }
+      <<: &database
+        image: { description: "The image; the default is postgres:17 or redis:7", <<: *text }
+        cpu: { description: "Cores, as 2, 0.5 or 500m", type: [string, number] }
+        memory: { description: "Memory, as 256Mi or 2GB", type: [string, number] }
+        backup: &backup { description: "hourly, daily, weekly, a cron expression, none or a mapping", anyOf: [*text, { $ref: "#/definitions/backup" }] }
+      environments:
+        description: Settings by environment; none leaves the database out
+        type: object
+        additionalProperties: { anyOf: [{ enum: [none, false] }, { $ref: "#/definitions/database_environment" }] }
+  database_environment:
+    title: the environment of a database
+    <<: *object
+    properties: *database
+  backup:
+    title: backup
+    <<: *object
+    properties:
+      schedule: { description: "hourly, daily, weekly or a cron expression; the default is daily", type: string }
+      tz: { description: The schedule's time zone; the default is UTC, type: string }
+      keep: { description: "Scheduled backups to keep; the default is 7, or 24 if hourly", <<: *integer }
+      dump: { description: A command in the instance that writes the backup to standard output, <<: *texts }
+      restore: { description: A command that reads the backup from standard input into an empty volume, <<: *texts }
   stack:
     title: a resource from a template
     <<: *object
@@ -261,6 +290,7 @@ definitions:
     properties:
       name: { description: Name of the volume, type: string }
       path: { description: Mount point in the container, type: string }
+      backup: *backup
   peer:
     title: a peer
     <<: *object

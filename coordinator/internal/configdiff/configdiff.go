@@ -103,6 +103,7 @@ func Config(d *service.Deployment, secretVersions bool) []Entry {
 	}
 	s.text("peers_from", c.PeersFrom)
 	s.text("allow", strings.Join(c.Allow, ", "))
+	s.data(c)
 	for _, name := range c.Buckets {
 		s.text("resources."+name+".type", "s3")
 	}

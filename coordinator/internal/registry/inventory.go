@@ -175,7 +175,7 @@ func (g *Registry) releasesOf(v *state.View, tenant ci.TenantID) releases {
 	}
 	all := releases{}
 	for _, owner := range owners {
-		for _, service := range v.ServiceNames(owner.ID) {
+		for _, service := range append(v.ServiceNames(owner.ID), state.DataOf(v).CompanionNames(owner.ID)...) {
 			for _, r := range v.Releases(service) {
 				name, d, pinned := strings.Cut(r.Digest, "@")
 				if !pinned {

@@ -1057,6 +1057,7 @@ type Service struct {
 	Warnings       []string               `protobuf:"bytes,20,rep,name=warnings,proto3" json:"warnings,omitempty"`                                    // about the deployment in progress, or else the current one; only from GetService
 	RollbackTarget int32                  `protobuf:"varint,21,opt,name=rollback_target,json=rollbackTarget,proto3" json:"rollback_target,omitempty"` // the deployment that a rollback restores by default, or 0; only from GetService
 	Source         string                 `protobuf:"bytes,30,opt,name=source,proto3" json:"source,omitempty"`                                        // the linked repository and directory that may release it; empty until it is bound
+	Data           *ServiceData           `protobuf:"bytes,45,opt,name=data,proto3" json:"data,omitempty"`                                            // its databases and scheduled backups; only from GetService
 	Autoscaling    []*Autoscaling         `protobuf:"bytes,50,rep,name=autoscaling,proto3" json:"autoscaling,omitempty"`
 	Processes      []*ServiceProcess      `protobuf:"bytes,60,rep,name=processes,proto3" json:"processes,omitempty"` // replicas and healthy above are those of deploy
 	unknownFields  protoimpl.UnknownFields
@@ -1245,6 +1246,13 @@ func (x *Service) GetSource() string {
 		return x.Source
 	}
 	return ""
+}
+
+func (x *Service) GetData() *ServiceData {
+	if x != nil {
+		return x.Data
+	}
+	return nil
 }
 
 func (x *Service) GetAutoscaling() []*Autoscaling {
@@ -3765,7 +3773,7 @@ var File_slipway_v1_hosting_proto protoreflect.FileDescriptor
 const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/hosting.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/metrics.proto\"\xc3\x03\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/backups.proto\x1a\x18slipway/v1/metrics.proto\"\xc3\x03\n" +
 	"\vEnvironment\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04tier\x18\x02 \x01(\tR\x04tier\x12\x14\n" +
@@ -3845,7 +3853,7 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\achanges\x18\x03 \x03(\v2\x18.slipway.v1.ConfigChangeR\achanges\".\n" +
 	"\x18RemoveEnvironmentRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x1b\n" +
-	"\x19RemoveEnvironmentResponse\"\xbd\x06\n" +
+	"\x19RemoveEnvironmentResponse\"\xea\x06\n" +
 	"\aService\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\venvironment\x18\x02 \x01(\tR\venvironment\x12\x18\n" +
@@ -3870,7 +3878,8 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"created_at\x18\x13 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1a\n" +
 	"\bwarnings\x18\x14 \x03(\tR\bwarnings\x12'\n" +
 	"\x0frollback_target\x18\x15 \x01(\x05R\x0erollbackTarget\x12\x16\n" +
-	"\x06source\x18\x1e \x01(\tR\x06source\x129\n" +
+	"\x06source\x18\x1e \x01(\tR\x06source\x12+\n" +
+	"\x04data\x18- \x01(\v2\x17.slipway.v1.ServiceDataR\x04data\x129\n" +
 	"\vautoscaling\x182 \x03(\v2\x17.slipway.v1.AutoscalingR\vautoscaling\x128\n" +
 	"\tprocesses\x18< \x03(\v2\x1a.slipway.v1.ServiceProcessR\tprocesses\"r\n" +
 	"\x0eServiceProcess\x12\x12\n" +
@@ -4183,8 +4192,9 @@ var file_slipway_v1_hosting_proto_goTypes = []any{
 	nil,                               // 52: slipway.v1.Environment.RolesEntry
 	nil,                               // 53: slipway.v1.EnvironmentSettings.RolesEntry
 	(*timestamppb.Timestamp)(nil),     // 54: google.protobuf.Timestamp
-	(*Autoscaling)(nil),               // 55: slipway.v1.Autoscaling
-	(*CanaryVerdict)(nil),             // 56: slipway.v1.CanaryVerdict
+	(*ServiceData)(nil),               // 55: slipway.v1.ServiceData
+	(*Autoscaling)(nil),               // 56: slipway.v1.Autoscaling
+	(*CanaryVerdict)(nil),             // 57: slipway.v1.CanaryVerdict
 }
 var file_slipway_v1_hosting_proto_depIdxs = []int32{
 	1,  // 0: slipway.v1.Environment.certificate:type_name -> slipway.v1.EnvironmentCertificate
@@ -4207,74 +4217,75 @@ var file_slipway_v1_hosting_proto_depIdxs = []int32{
 	19, // 17: slipway.v1.Service.instances:type_name -> slipway.v1.ServiceInstance
 	25, // 18: slipway.v1.Service.volumes:type_name -> slipway.v1.Volume
 	54, // 19: slipway.v1.Service.created_at:type_name -> google.protobuf.Timestamp
-	55, // 20: slipway.v1.Service.autoscaling:type_name -> slipway.v1.Autoscaling
-	18, // 21: slipway.v1.Service.processes:type_name -> slipway.v1.ServiceProcess
-	54, // 22: slipway.v1.ServiceInstance.created_at:type_name -> google.protobuf.Timestamp
-	20, // 23: slipway.v1.ServiceInstance.recent_restarts:type_name -> slipway.v1.InstanceRestart
-	54, // 24: slipway.v1.InstanceRestart.at:type_name -> google.protobuf.Timestamp
-	54, // 25: slipway.v1.Deployment.started_at:type_name -> google.protobuf.Timestamp
-	54, // 26: slipway.v1.Deployment.finished_at:type_name -> google.protobuf.Timestamp
-	22, // 27: slipway.v1.Deployment.config:type_name -> slipway.v1.ConfigEntry
-	56, // 28: slipway.v1.Deployment.canary:type_name -> slipway.v1.CanaryVerdict
-	54, // 29: slipway.v1.Release.created_at:type_name -> google.protobuf.Timestamp
-	54, // 30: slipway.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	17, // 31: slipway.v1.ListServicesResponse.services:type_name -> slipway.v1.Service
-	17, // 32: slipway.v1.GetServiceResponse.service:type_name -> slipway.v1.Service
-	21, // 33: slipway.v1.ListDeploymentsResponse.deployments:type_name -> slipway.v1.Deployment
-	21, // 34: slipway.v1.GetDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
-	19, // 35: slipway.v1.GetDeploymentResponse.instances:type_name -> slipway.v1.ServiceInstance
-	23, // 36: slipway.v1.DiffDeploymentsResponse.changes:type_name -> slipway.v1.ConfigChange
-	17, // 37: slipway.v1.ScaleServiceResponse.service:type_name -> slipway.v1.Service
-	21, // 38: slipway.v1.RestartServiceResponse.deployment:type_name -> slipway.v1.Deployment
-	21, // 39: slipway.v1.CancelDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
-	25, // 40: slipway.v1.RemoveServiceResponse.volumes:type_name -> slipway.v1.Volume
-	25, // 41: slipway.v1.ListVolumesResponse.volumes:type_name -> slipway.v1.Volume
-	24, // 42: slipway.v1.ListReleasesResponse.releases:type_name -> slipway.v1.Release
-	24, // 43: slipway.v1.GetReleaseResponse.release:type_name -> slipway.v1.Release
-	21, // 44: slipway.v1.GetReleaseResponse.deployments:type_name -> slipway.v1.Deployment
-	4,  // 45: slipway.v1.EnvironmentService.CreateEnvironment:input_type -> slipway.v1.CreateEnvironmentRequest
-	6,  // 46: slipway.v1.EnvironmentService.UpdateEnvironment:input_type -> slipway.v1.UpdateEnvironmentRequest
-	8,  // 47: slipway.v1.EnvironmentService.ListEnvironments:input_type -> slipway.v1.ListEnvironmentsRequest
-	10, // 48: slipway.v1.EnvironmentService.GetEnvironment:input_type -> slipway.v1.GetEnvironmentRequest
-	12, // 49: slipway.v1.EnvironmentService.DiffEnvironments:input_type -> slipway.v1.DiffEnvironmentsRequest
-	15, // 50: slipway.v1.EnvironmentService.RemoveEnvironment:input_type -> slipway.v1.RemoveEnvironmentRequest
-	26, // 51: slipway.v1.HostingService.ListServices:input_type -> slipway.v1.ListServicesRequest
-	28, // 52: slipway.v1.HostingService.GetService:input_type -> slipway.v1.GetServiceRequest
-	30, // 53: slipway.v1.HostingService.ListDeployments:input_type -> slipway.v1.ListDeploymentsRequest
-	32, // 54: slipway.v1.HostingService.GetDeployment:input_type -> slipway.v1.GetDeploymentRequest
-	34, // 55: slipway.v1.HostingService.DiffDeployments:input_type -> slipway.v1.DiffDeploymentsRequest
-	36, // 56: slipway.v1.HostingService.ScaleService:input_type -> slipway.v1.ScaleServiceRequest
-	38, // 57: slipway.v1.HostingService.RestartService:input_type -> slipway.v1.RestartServiceRequest
-	40, // 58: slipway.v1.HostingService.CancelDeployment:input_type -> slipway.v1.CancelDeploymentRequest
-	42, // 59: slipway.v1.HostingService.RemoveService:input_type -> slipway.v1.RemoveServiceRequest
-	44, // 60: slipway.v1.HostingService.ListVolumes:input_type -> slipway.v1.ListVolumesRequest
-	46, // 61: slipway.v1.HostingService.RemoveVolume:input_type -> slipway.v1.RemoveVolumeRequest
-	48, // 62: slipway.v1.HostingService.ListReleases:input_type -> slipway.v1.ListReleasesRequest
-	50, // 63: slipway.v1.HostingService.GetRelease:input_type -> slipway.v1.GetReleaseRequest
-	5,  // 64: slipway.v1.EnvironmentService.CreateEnvironment:output_type -> slipway.v1.CreateEnvironmentResponse
-	7,  // 65: slipway.v1.EnvironmentService.UpdateEnvironment:output_type -> slipway.v1.UpdateEnvironmentResponse
-	9,  // 66: slipway.v1.EnvironmentService.ListEnvironments:output_type -> slipway.v1.ListEnvironmentsResponse
-	11, // 67: slipway.v1.EnvironmentService.GetEnvironment:output_type -> slipway.v1.GetEnvironmentResponse
-	13, // 68: slipway.v1.EnvironmentService.DiffEnvironments:output_type -> slipway.v1.DiffEnvironmentsResponse
-	16, // 69: slipway.v1.EnvironmentService.RemoveEnvironment:output_type -> slipway.v1.RemoveEnvironmentResponse
-	27, // 70: slipway.v1.HostingService.ListServices:output_type -> slipway.v1.ListServicesResponse
-	29, // 71: slipway.v1.HostingService.GetService:output_type -> slipway.v1.GetServiceResponse
-	31, // 72: slipway.v1.HostingService.ListDeployments:output_type -> slipway.v1.ListDeploymentsResponse
-	33, // 73: slipway.v1.HostingService.GetDeployment:output_type -> slipway.v1.GetDeploymentResponse
-	35, // 74: slipway.v1.HostingService.DiffDeployments:output_type -> slipway.v1.DiffDeploymentsResponse
-	37, // 75: slipway.v1.HostingService.ScaleService:output_type -> slipway.v1.ScaleServiceResponse
-	39, // 76: slipway.v1.HostingService.RestartService:output_type -> slipway.v1.RestartServiceResponse
-	41, // 77: slipway.v1.HostingService.CancelDeployment:output_type -> slipway.v1.CancelDeploymentResponse
-	43, // 78: slipway.v1.HostingService.RemoveService:output_type -> slipway.v1.RemoveServiceResponse
-	45, // 79: slipway.v1.HostingService.ListVolumes:output_type -> slipway.v1.ListVolumesResponse
-	47, // 80: slipway.v1.HostingService.RemoveVolume:output_type -> slipway.v1.RemoveVolumeResponse
-	49, // 81: slipway.v1.HostingService.ListReleases:output_type -> slipway.v1.ListReleasesResponse
-	51, // 82: slipway.v1.HostingService.GetRelease:output_type -> slipway.v1.GetReleaseResponse
-	64, // [64:83] is the sub-list for method output_type
-	45, // [45:64] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	55, // 20: slipway.v1.Service.data:type_name -> slipway.v1.ServiceData
+	56, // 21: slipway.v1.Service.autoscaling:type_name -> slipway.v1.Autoscaling
+	18, // 22: slipway.v1.Service.processes:type_name -> slipway.v1.ServiceProcess
+	54, // 23: slipway.v1.ServiceInstance.created_at:type_name -> google.protobuf.Timestamp
+	20, // 24: slipway.v1.ServiceInstance.recent_restarts:type_name -> slipway.v1.InstanceRestart
+	54, // 25: slipway.v1.InstanceRestart.at:type_name -> google.protobuf.Timestamp
+	54, // 26: slipway.v1.Deployment.started_at:type_name -> google.protobuf.Timestamp
+	54, // 27: slipway.v1.Deployment.finished_at:type_name -> google.protobuf.Timestamp
+	22, // 28: slipway.v1.Deployment.config:type_name -> slipway.v1.ConfigEntry
+	57, // 29: slipway.v1.Deployment.canary:type_name -> slipway.v1.CanaryVerdict
+	54, // 30: slipway.v1.Release.created_at:type_name -> google.protobuf.Timestamp
+	54, // 31: slipway.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	17, // 32: slipway.v1.ListServicesResponse.services:type_name -> slipway.v1.Service
+	17, // 33: slipway.v1.GetServiceResponse.service:type_name -> slipway.v1.Service
+	21, // 34: slipway.v1.ListDeploymentsResponse.deployments:type_name -> slipway.v1.Deployment
+	21, // 35: slipway.v1.GetDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
+	19, // 36: slipway.v1.GetDeploymentResponse.instances:type_name -> slipway.v1.ServiceInstance
+	23, // 37: slipway.v1.DiffDeploymentsResponse.changes:type_name -> slipway.v1.ConfigChange
+	17, // 38: slipway.v1.ScaleServiceResponse.service:type_name -> slipway.v1.Service
+	21, // 39: slipway.v1.RestartServiceResponse.deployment:type_name -> slipway.v1.Deployment
+	21, // 40: slipway.v1.CancelDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
+	25, // 41: slipway.v1.RemoveServiceResponse.volumes:type_name -> slipway.v1.Volume
+	25, // 42: slipway.v1.ListVolumesResponse.volumes:type_name -> slipway.v1.Volume
+	24, // 43: slipway.v1.ListReleasesResponse.releases:type_name -> slipway.v1.Release
+	24, // 44: slipway.v1.GetReleaseResponse.release:type_name -> slipway.v1.Release
+	21, // 45: slipway.v1.GetReleaseResponse.deployments:type_name -> slipway.v1.Deployment
+	4,  // 46: slipway.v1.EnvironmentService.CreateEnvironment:input_type -> slipway.v1.CreateEnvironmentRequest
+	6,  // 47: slipway.v1.EnvironmentService.UpdateEnvironment:input_type -> slipway.v1.UpdateEnvironmentRequest
+	8,  // 48: slipway.v1.EnvironmentService.ListEnvironments:input_type -> slipway.v1.ListEnvironmentsRequest
+	10, // 49: slipway.v1.EnvironmentService.GetEnvironment:input_type -> slipway.v1.GetEnvironmentRequest
+	12, // 50: slipway.v1.EnvironmentService.DiffEnvironments:input_type -> slipway.v1.DiffEnvironmentsRequest
+	15, // 51: slipway.v1.EnvironmentService.RemoveEnvironment:input_type -> slipway.v1.RemoveEnvironmentRequest
+	26, // 52: slipway.v1.HostingService.ListServices:input_type -> slipway.v1.ListServicesRequest
+	28, // 53: slipway.v1.HostingService.GetService:input_type -> slipway.v1.GetServiceRequest
+	30, // 54: slipway.v1.HostingService.ListDeployments:input_type -> slipway.v1.ListDeploymentsRequest
+	32, // 55: slipway.v1.HostingService.GetDeployment:input_type -> slipway.v1.GetDeploymentRequest
+	34, // 56: slipway.v1.HostingService.DiffDeployments:input_type -> slipway.v1.DiffDeploymentsRequest
+	36, // 57: slipway.v1.HostingService.ScaleService:input_type -> slipway.v1.ScaleServiceRequest
+	38, // 58: slipway.v1.HostingService.RestartService:input_type -> slipway.v1.RestartServiceRequest
+	40, // 59: slipway.v1.HostingService.CancelDeployment:input_type -> slipway.v1.CancelDeploymentRequest
+	42, // 60: slipway.v1.HostingService.RemoveService:input_type -> slipway.v1.RemoveServiceRequest
+	44, // 61: slipway.v1.HostingService.ListVolumes:input_type -> slipway.v1.ListVolumesRequest
+	46, // 62: slipway.v1.HostingService.RemoveVolume:input_type -> slipway.v1.RemoveVolumeRequest
+	48, // 63: slipway.v1.HostingService.ListReleases:input_type -> slipway.v1.ListReleasesRequest
+	50, // 64: slipway.v1.HostingService.GetRelease:input_type -> slipway.v1.GetReleaseRequest
+	5,  // 65: slipway.v1.EnvironmentService.CreateEnvironment:output_type -> slipway.v1.CreateEnvironmentResponse
+	7,  // 66: slipway.v1.EnvironmentService.UpdateEnvironment:output_type -> slipway.v1.UpdateEnvironmentResponse
+	9,  // 67: slipway.v1.EnvironmentService.ListEnvironments:output_type -> slipway.v1.ListEnvironmentsResponse
+	11, // 68: slipway.v1.EnvironmentService.GetEnvironment:output_type -> slipway.v1.GetEnvironmentResponse
+	13, // 69: slipway.v1.EnvironmentService.DiffEnvironments:output_type -> slipway.v1.DiffEnvironmentsResponse
+	16, // 70: slipway.v1.EnvironmentService.RemoveEnvironment:output_type -> slipway.v1.RemoveEnvironmentResponse
+	27, // 71: slipway.v1.HostingService.ListServices:output_type -> slipway.v1.ListServicesResponse
+	29, // 72: slipway.v1.HostingService.GetService:output_type -> slipway.v1.GetServiceResponse
+	31, // 73: slipway.v1.HostingService.ListDeployments:output_type -> slipway.v1.ListDeploymentsResponse
+	33, // 74: slipway.v1.HostingService.GetDeployment:output_type -> slipway.v1.GetDeploymentResponse
+	35, // 75: slipway.v1.HostingService.DiffDeployments:output_type -> slipway.v1.DiffDeploymentsResponse
+	37, // 76: slipway.v1.HostingService.ScaleService:output_type -> slipway.v1.ScaleServiceResponse
+	39, // 77: slipway.v1.HostingService.RestartService:output_type -> slipway.v1.RestartServiceResponse
+	41, // 78: slipway.v1.HostingService.CancelDeployment:output_type -> slipway.v1.CancelDeploymentResponse
+	43, // 79: slipway.v1.HostingService.RemoveService:output_type -> slipway.v1.RemoveServiceResponse
+	45, // 80: slipway.v1.HostingService.ListVolumes:output_type -> slipway.v1.ListVolumesResponse
+	47, // 81: slipway.v1.HostingService.RemoveVolume:output_type -> slipway.v1.RemoveVolumeResponse
+	49, // 82: slipway.v1.HostingService.ListReleases:output_type -> slipway.v1.ListReleasesResponse
+	51, // 83: slipway.v1.HostingService.GetRelease:output_type -> slipway.v1.GetReleaseResponse
+	65, // [65:84] is the sub-list for method output_type
+	46, // [46:65] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_hosting_proto_init() }
@@ -4282,6 +4293,7 @@ func file_slipway_v1_hosting_proto_init() {
 	if File_slipway_v1_hosting_proto != nil {
 		return
 	}
+	file_slipway_v1_backups_proto_init()
 	file_slipway_v1_metrics_proto_init()
 	file_slipway_v1_hosting_proto_msgTypes[3].OneofWrappers = []any{}
 	file_slipway_v1_hosting_proto_msgTypes[23].OneofWrappers = []any{}

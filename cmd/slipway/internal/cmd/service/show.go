@@ -130,6 +130,9 @@ func printService(env *cli.Env, s *pb.Service, config bool) error {
 			return err
 		}
 	}
+	if err := serviceview.Data(env, s.GetData()); err != nil {
+		return err
+	}
 	if !config {
 		return nil
 	}

@@ -91,8 +91,18 @@ func quotaCommand(env *cli.Env) *cobra.Command {
 		Args: cli.Exactly(1, "a tenant"),
 	}
 	limits := addLimitFlags(cmd.Flags())
+	backups := cmd.Flags().String("backups", "", "keep at most `SIZE` of backups in the bucket, such as 200Gi; 0 restores the default")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		change := limits.changed("max-running", "cpu", "memory")
+		if limits.changed("backups") {
+			set, err := limits.setBackupQuota(cmd.Context(), env, args[0], *backups)
+			if err != nil {
+				return err
+			}
+			if !change && !limits.changed("max-queued", "images") {
+				return env.Print(set, args[0], env.Line("tenant %s can keep %s of backups", args[0], render.Size(float64(set.GetQuotaBytes()))))
+			}
+		}
 		if limits.changed("images") {
 			if err := limits.apply(&pb.Quota{}); err != nil { // a wrong flag must change nothing
 				return err
@@ -134,6 +144,7 @@ func quotaCommand(env *cli.Env) *cobra.Command {
 				rows = append(rows, []string{name, used[i], limit[i]})
 			}
 			rows = append(rows, imageRow(cmd.Context(), env, args[0]))
+			rows = append(rows, backupRows(cmd.Context(), env, args[0])...)
 			return render.Table(env.Out, []string{"RESOURCE", "USED", "LIMIT"}, rows)
 		})
 	}

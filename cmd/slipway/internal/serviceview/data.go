@@ -1,0 +1,44 @@
+package serviceview
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// Data prints the tables of a service's databases and scheduled backups, each after an empty line.
+func Data(env *cli.Env, data *pb.ServiceData) error {
+	var databases, backups [][]string
+	for _, db := range data.GetDatabases() {
+		databases = append(databases, []string{
+			db.GetName(), db.GetType(), db.GetState(), cmp.Or(db.GetImage(), "-"), cmp.Or(db.GetVariable(), "-"),
+			cmp.Or(db.GetVolume(), "-"), cmp.Or(db.GetAgent(), "-"),
+		})
+	}
+	for _, b := range data.GetBackups() {
+		last, due := "none", "-"
+		if good := b.GetLastGood(); good != nil {
+			last = render.Ago(good.GetStartedAt(), time.Now()) + ", " + render.Size(float64(good.GetStoredBytes()))
+		}
+		if b.GetDueAt() != nil {
+			due = b.GetDueAt().AsTime().UTC().Format("2006-01-02 15:04 UTC")
+		}
+		backups = append(backups, []string{b.GetVolume(), b.GetSchedule(), strconv.Itoa(int(b.GetKeep())), b.GetState(), last, due})
+	}
+	table := func(rows [][]string, header ...string) error {
+		if len(rows) == 0 {
+			return nil
+		}
+		fmt.Fprintln(env.Out)
+		return render.Table(env.Out, header, rows)
+	}
+	if err := table(databases, "DATABASE", "TYPE", "STATE", "IMAGE", "VARIABLE", "VOLUME", "AGENT"); err != nil {
+		return err
+	}
+	return table(backups, "BACKUP OF", "SCHEDULE", "KEEP", "STATE", "LAST GOOD", "DUE")
+}

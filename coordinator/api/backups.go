@@ -1,0 +1,195 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/slipway-ci/slipway/coordinator/internal/backups"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/shared/service"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// maxListedBackups bounds one response of ListBackups.
+const maxListedBackups = 1000
+
+// backupService serves BackupService.
+type backupService struct{ a *API }
+
+// ListBackups lists backups and restores, including those of removed services.
+func (b backupService) ListBackups(ctx context.Context, req *pb.ListBackupsRequest) (*pb.ListBackupsResponse, error) {
+	v := b.a.cfg.Store.View()
+	listed, err := b.a.listFilter(ctx, v, req)
+	if err != nil {
+		return nil, err
+	}
+	data := state.DataOf(v)
+	found := slices.DeleteFunc(data.AllTransfers(), func(t *service.Transfer) bool {
+		return t.State == service.TransferDeleting || cmp.Or(req.GetName(), t.Volume.Name) != t.Volume.Name ||
+			!listed(t.Volume.Key, t.Tenant) && (req.GetName() != "" || !listed(t.Volume.Key.Owner(), t.Tenant))
+	})
+	slices.SortStableFunc(found, func(a, b *service.Transfer) int { return b.StartedAt.Compare(a.StartedAt) })
+	res, tenant := &pb.ListBackupsResponse{}, ci.TenantID(req.GetTenant())
+	for _, t := range firstN(firstN(found, req.GetLimit()), maxListedBackups) {
+		res.Backups = append(res.Backups, renderTransfer(v, t))
+	}
+	res.Truncated = len(res.GetBackups()) < len(found)
+	if len(found) > 0 && !slices.ContainsFunc(found, func(t *service.Transfer) bool { return t.Tenant != found[0].Tenant }) {
+		tenant = found[0].Tenant
+	}
+	if tenant != "" {
+		res.UsedBytes, res.QuotaBytes = data.Usage(tenant)
+	}
+	return res, nil
+}
+
+// findTransfer returns a backup or restore by its ID, if the caller may use it.
+func (b backupService) findTransfer(ctx context.Context, v *state.View, tenant, name string) (*service.Transfer, error) {
+	in, err := b.a.tenantScope(ctx, tenant)
+	if err != nil {
+		return nil, err
+	}
+	t := state.DataOf(v).Transfer(strings.ToLower(name))
+	if t == nil || t.State == service.TransferDeleting || !in(t.Tenant) {
+		return nil, ci.FieldErrorf(ci.NotFound, "id", "there is no backup or restore %q; see `slipway volume backups`", ci.Cut(name, maxName))
+	}
+	return t, b.a.cfg.Caller(ctx).authorize(t.Tenant)
+}
+
+// GetBackup returns a backup or restore once it has changed.
+func (b backupService) GetBackup(ctx context.Context, req *pb.GetBackupRequest) (*pb.GetBackupResponse, error) {
+	rendered, version, err := pollView(ctx, b.a, req, func(v *state.View) (*pb.Backup, error) {
+		t, err := b.findTransfer(ctx, v, req.GetTenant(), req.GetId())
+		if err != nil {
+			return nil, err
+		}
+		return renderTransfer(v, t), nil
+	})
+	return &pb.GetBackupResponse{Backup: rendered, Version: version}, err
+}
+
+// findVolume resolves ENV/SERVICE/NAME for a caller who may read and replace the service's data. The volume need not exist.
+func (b backupService) findVolume(ctx context.Context, v *state.View, tenant, path string) (service.VolumeRef, ci.TenantID, error) {
+	parts := strings.Split(path, "/")
+	if len(parts) != 3 || slices.Contains(parts, "") || len(path) > 2*maxName || strings.ContainsRune(path, 0) {
+		return service.VolumeRef{}, "", ci.FieldErrorf(ci.Invalid, "volume", "name the volume as ENV/SERVICE/NAME, as `slipway volume ls` does")
+	}
+	ref := service.VolumeRef{Key: service.Key{Environment: parts[0], Service: parts[1]}, Name: parts[2]}
+	_, owner, err := b.a.findServiceName(ctx, v, tenant, ref.Key.Owner().Service)
+	if err != nil {
+		return ref, "", err
+	}
+	if volume := v.Volume(ref.Key, ref.Name); volume != nil && volume.Tenant != owner {
+		return ref, "", ci.FieldErrorf(ci.NotFound, "volume", "volume %s does not exist; see `slipway volume ls`", ref)
+	}
+	return ref, owner, b.needAdmin(ctx, owner, ref, state.DataOf(v).WhyPrivate(owner, ref.Key))
+}
+
+// needAdmin refuses a member if there is a reason to.
+func (b backupService) needAdmin(ctx context.Context, tenant ci.TenantID, ref service.VolumeRef, reason string) error {
+	caller := b.a.cfg.Caller(ctx)
+	if reason == "" || caller.roleIn(tenant) == ci.RoleAdmin {
+		return nil
+	}
+	return ci.Errorf(ci.Forbidden, "backups and restores of %s need the role admin in tenant %s, because %s; %s has the role %s",
+		ref, tenant, reason, caller.Actor.Name, caller.roleIn(tenant))
+}
+
+// transferID returns the same ID for a repeated request.
+func transferID(kind string, ref service.VolumeRef, tenant ci.TenantID, idempotencyKey string) string {
+	if idempotencyKey == "" {
+		return id.New()
+	}
+	return id.Hash(strings.Join([]string{kind, string(tenant), ref.String(), idempotencyKey}, "\x00"))[:26]
+}
+
+// StartBackup starts a manual backup.
+func (b backupService) StartBackup(ctx context.Context, req *pb.StartBackupRequest) (*pb.StartBackupResponse, error) {
+	ref, tenant, err := b.findVolume(ctx, b.a.cfg.Store.View(), req.GetTenant(), req.GetVolume())
+	if err != nil {
+		return nil, err
+	}
+	vault, ok := b.a.cfg.Vault.(backups.Sealer)
+	if !ok {
+		return nil, ci.Errorf(ci.Unsupported, "this coordinator cannot encrypt backups")
+	}
+	op := &state.StartBackup{ID: transferID("backup", ref, tenant, req.GetIdempotencyKey()), Volume: ref}
+	if op.Identity, err = backups.NewKey(ctx, vault, tenant, op.ID); err != nil {
+		return nil, err
+	}
+	started, err := b.start(ctx, op, op.ID)
+	return &pb.StartBackupResponse{Backup: started}, err
+}
+
+func (b backupService) start(ctx context.Context, op state.Op, transfer string) (*pb.Backup, error) {
+	if err := b.a.propose(ctx, "", op); err != nil {
+		return nil, err
+	}
+	v := b.a.cfg.Store.View()
+	t := state.DataOf(v).Transfer(transfer)
+	if t == nil {
+		return nil, ci.Errorf(ci.Conflict, "%s was deleted as it started", transfer)
+	}
+	return renderTransfer(v, t), nil
+}
+
+// StartRestore starts to replace a volume by one of its backups.
+func (b backupService) StartRestore(ctx context.Context, req *pb.StartRestoreRequest) (*pb.StartRestoreResponse, error) {
+	v := b.a.cfg.Store.View()
+	ref, tenant, err := b.findVolume(ctx, v, req.GetTenant(), req.GetVolume())
+	if err != nil {
+		return nil, err
+	}
+	suffix := strings.ToLower(req.GetBackup())
+	found := slices.DeleteFunc(state.DataOf(v).Transfers(ref), func(t *service.Transfer) bool {
+		return !t.Good() || t.Tenant != tenant || !strings.HasSuffix(t.ID, suffix)
+	})
+	switch {
+	case len(found) == 0:
+		return nil, ci.FieldErrorf(ci.NotFound, "backup", "volume %s has no complete %s; see `slipway volume backups`",
+			ref, strings.TrimSpace("backup "+ci.Cut(suffix, maxName)))
+	case len(found) > 1 && suffix != "":
+		return nil, ci.FieldErrorf(ci.Invalid, "backup", "%q matches several backups; give more of the ID", suffix)
+	case found[0].Guarded:
+		if err := b.needAdmin(ctx, tenant, ref, "the service was guarded when the backup was taken"); err != nil {
+			return nil, err
+		}
+	}
+	if req.GetConfirm() != ref.String() {
+		return nil, ci.FieldErrorf(ci.Invalid, "confirm", "a restore replaces the volume's data; confirm it with %s", ref)
+	}
+	op := &state.StartRestore{ID: transferID("restore", ref, tenant, req.GetIdempotencyKey()), Volume: ref, Backup: found[0].ID}
+	if req.GetAgent() != "" {
+		a, err := findAgent(v, b.a.cfg.Caller(ctx), req.GetAgent())
+		if err != nil {
+			return nil, err
+		}
+		op.Agent = a.ID
+	}
+	started, err := b.start(ctx, op, op.ID)
+	return &pb.StartRestoreResponse{Restore: started}, err
+}
+
+// DeleteBackup deletes a backup, or cancels a backup or restore.
+func (b backupService) DeleteBackup(ctx context.Context, req *pb.DeleteBackupRequest) (*pb.DeleteBackupResponse, error) {
+	t, err := b.findTransfer(ctx, b.a.cfg.Store.View(), req.GetTenant(), req.GetId())
+	if err != nil {
+		return nil, err
+	}
+	return &pb.DeleteBackupResponse{}, b.a.propose(ctx, "", &state.DeleteTransfer{ID: t.ID, Cancel: req.GetCancel()})
+}
+
+// SetBackupQuota limits the size of a tenant's backups.
+func (b backupService) SetBackupQuota(ctx context.Context, req *pb.SetBackupQuotaRequest) (*pb.SetBackupQuotaResponse, error) {
+	t, err := b.a.tenant(ctx, req.GetTenant())
+	if err != nil {
+		return nil, err
+	}
+	err = b.a.propose(ctx, "", &state.SetBackupQuota{Tenant: t.ID, Bytes: req.GetQuotaBytes()})
+	return &pb.SetBackupQuotaResponse{QuotaBytes: cmp.Or(req.GetQuotaBytes(), state.DefaultBackupQuota)}, err
+}

@@ -1,0 +1,29 @@
+package secrets
+
+import (
+	"context"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+// addDatabasePasswords adds a companion's own password, or the passwords and URLs of an owner's databases.
+func (v *Vault) addDatabasePasswords(ctx context.Context, view *state.View, d *service.Deployment, c *ci.Credentials) error {
+	databases := d.Config.Databases
+	if d.Config.Runs != "" {
+		databases = []service.Database{{Name: d.Key.Resource(), Type: d.Config.Runs}}
+	}
+	for _, db := range databases {
+		row := state.DataOf(view).Database(d.Key.Owner().Companion(db.Name))
+		if row == nil || row.Tenant != d.Tenant {
+			return ci.Errorf(ci.Unavailable, "resource %s has not been created yet", db.Name)
+		}
+		password, err := v.Open(ctx, row.Tenant, service.DatabasePasswordPurpose(row.Key), row.Password)
+		if err != nil {
+			return undecryptable(err)
+		}
+		c.Secrets[service.PasswordSecret(db.Name)], c.Secrets[service.URLSecret(db.Name)] = password, []byte(db.URL(string(password)))
+	}
+	return nil
+}

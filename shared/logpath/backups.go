@@ -1,0 +1,4 @@
+package logpath
+
+// Backups returns the prefix of the keys of all backups of volumes.
+func Backups(root string) string { return rootKey(root, "backups/") }
