@@ -24,7 +24,7 @@ func httpsOps() []Op {
 		&SetACME{ACME: account}, &StartCertificateOrder{ID: id}, &SetCertificateChallenge{ID: id, KeyAuthorization: "token.thumb"},
 		&FinishCertificateOrder{ID: id, Error: "e"}, &RetryCertificate{ID: id},
 		&FinishCertificateOrder{ID: id, Directory: account.Directory, Pair: pair}, &RemoveCertificate{ID: id},
-		releaseOf("secure", "shop", "secure", automatic("*.secure.test/a")),
+		releaseOf("secure", "shop", "secure", automatic("secure.test")),
 		&StartDeployment{ID: "secure", Key: service.ParseKey("beta/secure"), Kind: service.KindDeploy, Release: "secure"},
 		&UploadCertificate{ID: upload, Pair: *pair}, &WarnCertificate{ID: upload, Fingerprint: pair.Fingerprint},
 	}

@@ -212,6 +212,29 @@ groups:
           summary: "An automatic rollback of tenant {{ $labels.tenant }} in {{ $labels.environment }} failed"
           description: A release that failed its verification may still serve. slipway promotion ls gives the reason.
 
+      - alert: SlipwayCertificateOrdersFail
+        expr: max by (tenant, environment) (slipway_certificate_orders_failing) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate of tenant {{ $labels.tenant }} in {{ $labels.environment }} cannot be issued or renewed"
+          description: slipway certificate ls gives the reason, or slipway acme show for the coordinators.
+
+      - alert: SlipwayCertificateExpiring
+        expr: max by (tenant, environment) (slipway_certificates{state="expiring"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate of tenant {{ $labels.tenant }} in {{ $labels.environment }} expires within 14 days"
+          description: slipway certificate ls names it. Replace an uploaded one, or fix what keeps an automatic one from renewing.
+
+      - alert: SlipwayCertificateExpired
+        expr: min by (tenant, environment) (slipway_certificate_expiry_seconds) < 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A certificate of tenant {{ $labels.tenant }} in {{ $labels.environment }} has expired"
+          description: Clients refuse its host names. slipway certificate ls names it.
+
       - alert: SlipwayPromotionStuck
         expr: max by (tenant, environment, state) (slipway_promotion_oldest_seconds{state=~"verifying|rolling_back"}) > 7200
         for: 5m

@@ -43,6 +43,9 @@ tests:
       - { series: 'slipway_services{instance="a",tenant="t",environment="prod",health="down"}', values: 1x30 }
       - { series: 'slipway_services{instance="b",tenant="t",environment="prod",health="down"}', values: 1x30 }
       - { series: 'slipway_rollout_oldest_seconds{instance="a",tenant="t",environment="prod"}', values: 3600+60x30 }
+      - { series: 'slipway_certificate_orders_failing{instance="a",tenant="t",environment="prod"}', values: 1x30 }
+      - { series: 'slipway_certificates{instance="a",tenant="t",environment="prod",state="expiring"}', values: 1x30 }
+      - { series: 'slipway_certificate_expiry_seconds{instance="a",tenant="t",environment="prod"}', values: 600-60x30 }
       - { series: 'slipway_deployments_total{instance="a",tenant="t",environment="prod",outcome="failed"}', values: 0x20 1x9 }
       - { series: 'slipway_rollbacks_total{instance="a",tenant="t",environment="prod"}', values: 0x20 1x9 }
       - { series: 'slipway_promotions_total{instance="a",tenant="t",environment="prod",outcome="rollback_failed"}', values: 0x20 1x9 }
@@ -66,5 +69,8 @@ tests:
           - { labels: '{alertname="SlipwayProductionDeploymentFailed"}', value: 1 }
           - { labels: '{alertname="SlipwayProductionRolledBack"}', value: 1 }
           - { labels: '{alertname="SlipwayRollbackFailed"}', value: 1 }
+          - { labels: '{alertname="SlipwayCertificateOrdersFail"}', value: 1 }
+          - { labels: '{alertname="SlipwayCertificateExpiring"}', value: 1 }
+          - { labels: '{alertname="SlipwayCertificateExpired"}', value: 1 }
           - { labels: '{alertname="SlipwayPromotionStuck"}', value: 1 }
           - { labels: '{alertname="SlipwayPromotionWaiting"}', value: 1 }
