@@ -53,6 +53,7 @@ func (u *usage) next(now time.Time, status service.Status, r reading) (v telemet
 	// A restarted container counts its CPU from zero.
 	if elapsed := r.at.Sub(last.at); !last.at.IsZero() && elapsed > 0 && elapsed <= maxReadingGap && v.Restarts == 0 && r.cpu >= last.cpu {
 		v.Seconds, v.CPUSeconds = elapsed.Seconds(), (r.cpu - last.cpu).Seconds()
+		v.Intervals = max(int(elapsed.Round(telemetry.Interval)/telemetry.Interval), 1)
 		v.ByteSeconds, v.PeakMemory = float64(r.memory)*v.Seconds, r.memory
 	}
 	if v != (telemetry.Values{}) {

@@ -198,7 +198,7 @@ func TestAccessLog(t *testing.T) {
 	var texts []string
 	for _, n := range c.nodes {
 		for _, route := range c.routes {
-			lines, reader, err := n.meters.store.ReadAccess(route.Key, route.Tenant, service.LogQuery{Tail: 10})
+			lines, reader, err := n.meters.store.ReadAccess(route.Key, route.Tenant, 10, func(*service.LogLine) bool { return true })
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -122,7 +122,8 @@ func renderMetricValues(v *telemetry.Values, period time.Duration) *pb.MetricVal
 	out := &pb.MetricValues{
 		Requests: float64(v.Total()), Errors: float64(v.Requests[telemetry.Error]),
 		ClientErrors: float64(v.Requests[telemetry.ClientError]), Canceled: float64(v.Requests[telemetry.Canceled]),
-		RequestsPerSecond: float64(v.Total()) / period.Seconds(), Instances: v.Seconds / period.Seconds(), Restarts: int32(v.Restarts),
+		RequestsPerSecond: float64(v.Total()) / period.Seconds(), Restarts: int32(v.Restarts),
+		Instances: float64(v.Intervals) * telemetry.Interval.Seconds() / period.Seconds(),
 	}
 	if v.Completed() > 0 {
 		out.ErrorRate = new(out.GetErrors() / float64(v.Completed()))

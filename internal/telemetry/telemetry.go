@@ -78,7 +78,9 @@ type Values struct {
 	Latency        [Buckets]uint64 `json:",omitzero"`
 	LatencySeconds float64         `json:",omitempty"`
 
-	// Seconds is how long instances were measured, summed over the instances.
+	// Seconds is how long instances were measured, summed over the instances. Intervals is the
+	// same in whole intervals, without the jitter of the readings.
+	Intervals   int     `json:",omitempty"`
 	Seconds     float64 `json:",omitempty"`
 	CPUSeconds  float64 `json:",omitempty"`
 	ByteSeconds float64 `json:",omitempty"` // of memory
@@ -98,6 +100,7 @@ func (v *Values) Add(o *Values) {
 	}
 	v.Dropped += o.Dropped
 	v.LatencySeconds += o.LatencySeconds
+	v.Intervals += o.Intervals
 	v.Seconds += o.Seconds
 	v.CPUSeconds += o.CPUSeconds
 	v.ByteSeconds += o.ByteSeconds

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -45,14 +44,16 @@ func (s Store) AppendAccess(key service.Key, tenant ci.TenantID, lines []service
 // AccessReader reads a service's access log from its recent lines on. It is not safe for concurrent use.
 type AccessReader struct {
 	dir     string
-	query   service.LogQuery
+	selects func(*service.LogLine) bool
 	file    *os.File // nil until the log exists
 	partial []byte   // the start of a line that is being written
 }
 
-// ReadAccess returns the recent lines that a query selects, and a reader of later ones, which the caller must close.
-func (s Store) ReadAccess(key service.Key, tenant ci.TenantID, q service.LogQuery) ([]service.LogLine, *AccessReader, error) {
-	r := &AccessReader{dir: s.dir(key, tenant), query: q}
+// ReadAccess returns the last selected lines, and a reader of later ones, which the caller must close. selects may edit a line.
+func (s Store) ReadAccess(
+	key service.Key, tenant ci.TenantID, tail int, selects func(*service.LogLine) bool,
+) ([]service.LogLine, *AccessReader, error) {
+	r := &AccessReader{dir: s.dir(key, tenant), selects: selects}
 	older, err := os.ReadFile(filepath.Join(r.dir, olderAccessFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, err
@@ -63,7 +64,7 @@ func (s Store) ReadAccess(key service.Key, tenant ci.TenantID, q service.LogQuer
 		return nil, nil, err
 	}
 	var lines []service.LogLine
-	for data := append(older, current...); len(data) > 0 && len(lines) < q.Tail; {
+	for data := append(older, current...); len(data) > 0 && len(lines) < tail; {
 		i := bytes.LastIndexByte(data, '\n')
 		if line, ok := r.decode(data[i+1:]); ok {
 			lines = append(lines, line)
@@ -71,7 +72,7 @@ func (s Store) ReadAccess(key service.Key, tenant ci.TenantID, q service.LogQuer
 		data = data[:max(i, 0)]
 	}
 	slices.Reverse(lines)
-	return service.LastLines(lines, q.Tail, service.MaxLogBytes), r, nil
+	return service.LastLines(lines, tail, service.MaxLogBytes), r, nil
 }
 
 // Next returns the lines that were added since the last call.
@@ -94,8 +95,8 @@ func (r *AccessReader) Close() {
 }
 
 func (r *AccessReader) decode(text []byte) (line service.LogLine, selected bool) {
-	err := json.Unmarshal(text, &line)
-	return line, err == nil && line.At.After(r.query.Since) && strings.HasSuffix(string(line.Instance), r.query.Instance)
+	selected = json.Unmarshal(text, &line) == nil && r.selects(&line)
+	return line, selected
 }
 
 // read returns the complete lines that follow its position. After a rotation it finishes the

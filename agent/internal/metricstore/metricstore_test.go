@@ -115,7 +115,7 @@ func FuzzScan(f *testing.F) {
 func TestAccessLogIsBoundedAndFollowedAcrossRotation(t *testing.T) {
 	t.Parallel()
 	s := Store(t.TempDir())
-	_, reader, err := s.ReadAccess(web, "shop", service.LogQuery{})
+	_, reader, err := s.ReadAccess(web, "shop", 0, func(*service.LogLine) bool { return true })
 	must(t, err)
 	defer reader.Close()
 	const count = 10
