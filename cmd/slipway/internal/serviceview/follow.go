@@ -65,7 +65,7 @@ func Stage(d *pb.Deployment) string {
 			text += fmt.Sprintf(", %d old", d.GetOutdated())
 		}
 	}
-	if note := canaryNote(d); note != "" {
+	if note := canaryNote(d); note != "" && d.GetPhase() == "canary" {
 		text += "; " + render.OneLine(note)
 	}
 	if reason, _, _ := strings.Cut(d.GetReason(), "\n"); reason != "" {

@@ -16,11 +16,24 @@ export function Logs({ target, service }: SectionProps) {
   const [filter, setFilters] = useFilters();
   const instance = filter("instance");
   const search = filter("search");
+  const access = filter("log") === "access";
+  const searchLabel = access ? "Search the requests" : "Search the last 7 days";
+  const logsRequests = service.current?.config.some(({ key }) => key === "access_log") ?? false;
   const known = service.instances.map(({ id, release }): Option => [id, `${shortId(id)} (${release})`]);
   const gone: Option[] = instance && !service.instances.some(({ id }) => id === instance) ? [[instance, shortId(instance)]] : [];
   return (
     <>
       <div className="actions">
+        {(logsRequests || access) && (
+          <select aria-label="Log" value={access ? "access" : ""} onChange={(event) => setFilters({ log: event.target.value })}>
+            <Options
+              options={[
+                ["", "Output"],
+                ["access", "Requests"],
+              ]}
+            />
+          </select>
+        )}
         <select aria-label="Instance" value={instance} onChange={(event) => setFilters({ instance: event.target.value })}>
           <Options options={[["", "All instances"], ...known, ...gone]} />
         </select>
@@ -32,24 +45,17 @@ export function Logs({ target, service }: SectionProps) {
             setFilters({ search: typeof text === "string" ? text : "" });
           }}
         >
-          <input
-            key={search}
-            type="search"
-            name="search"
-            aria-label="Search the last 7 days"
-            placeholder="Search the last 7 days"
-            defaultValue={search}
-          />
+          <input key={search} type="search" name="search" aria-label={searchLabel} placeholder={searchLabel} defaultValue={search} />
         </form>
       </div>
-      <Viewer key={`${instance} ${search}`} target={target} instance={instance} query={search} />
-      <Snippet text={`slipway service logs ${serviceArgs(target)} --follow`} />
+      <Viewer key={`${instance} ${search} ${access}`} target={target} instance={instance} query={search} access={access} />
+      <Snippet text={`slipway service logs ${serviceArgs(target)} --follow${access ? " --access" : ""}`} />
     </>
   );
 }
 
-function Viewer({ target, instance, query }: { target: ServiceKey; instance: string; query: string }) {
-  const { data, error, refetch } = useServiceLog(target, instance, query);
+function Viewer({ target, instance, query, access }: { target: ServiceKey; instance: string; query: string; access: boolean }) {
+  const { data, error, refetch } = useServiceLog(target, instance, query, access);
   const [search, setSearch] = useState("");
   const [timestamps, toggleTimestamps] = usePreference("service-timestamps", true);
   const [wrap, toggleWrap] = usePreference("wrap", true);

@@ -34,7 +34,12 @@ function later(a: Timestamp | undefined, b: Timestamp | undefined): Timestamp | 
 }
 
 /** Follows the output of a service's instances. A hidden tab releases its connection and catches up later. */
-export function useServiceLog({ service, environment, sandbox }: ServiceKey, instance: string, search: string): Query<Log> {
+export function useServiceLog(
+  { service, environment, sandbox }: ServiceKey,
+  instance: string,
+  search: string,
+  access: boolean,
+): Query<Log> {
   const [state, setState] = useState<{ data?: Log; error?: unknown }>({});
   const [round, setRound] = useState(0);
   useEffect(() => {
@@ -51,7 +56,7 @@ export function useServiceLog({ service, environment, sandbox }: ServiceKey, ins
       return { id: serial++, time: at ? timestampMs(at) : 0, spans, text: plain.toLowerCase(), instance, release, task, process };
     };
     const stream = async (interrupt: AbortController) => {
-      const request = { service, environment, sandbox, instance, search, since, tail: since ? maxLines : 500, follow: true };
+      const request = { service, environment, sandbox, instance, search, since, tail: since ? maxLines : 500, access, follow: true };
       let timer = setTimeout(() => interrupt.abort(), silenceMs);
       let warnings: string[] = [];
       try {
@@ -92,6 +97,6 @@ export function useServiceLog({ service, environment, sandbox }: ServiceKey, ins
     };
     void follow();
     return () => controller.abort();
-  }, [service, environment, sandbox, instance, search, round]);
+  }, [service, environment, sandbox, instance, search, access, round]);
   return { data: state.data, error: state.error, refetch: () => setRound((n) => n + 1) };
 }

@@ -1,4 +1,4 @@
-import{n as e}from"./rolldown-runtime-Dl_DZoUm.js";import{$t as i,in as n,y as r}from"./vendor-CEol1xb6.js";import{t}from"./policy_pb-gOhTpO3M.js";import{d,g}from"./index-DTsU11sn.js";import{a,o,u}from"./Form-BwxcuKZN.js";import{J as l,Y as s,at as f}from"./Layout-DHJtMYgl.js";var p=e(i(),1),m=n();function h(){let{tenants:e,clusterRole:i}=u();return[...i===`admin`?[``]:[],...e.filter(({role:e})=>e===`admin`).map(({tenant:e})=>e)]}var c=`policy: production
+import{n as e}from"./rolldown-runtime-Dl_DZoUm.js";import{$t as i,in as n,y as r}from"./vendor-CEol1xb6.js";import{t}from"./policy_pb-gOhTpO3M.js";import{d,g}from"./index-BZRVuG2L.js";import{a,o,u}from"./Form-BwxcuKZN.js";import{J as l,Y as s,at as f}from"./Layout-DHJtMYgl.js";var p=e(i(),1),m=n();function h(){let{tenants:e,clusterRole:i}=u();return[...i===`admin`?[``]:[],...e.filter(({role:e})=>e===`admin`).map(({tenant:e})=>e)]}var c=`policy: production
 applies: { tier: production }
 promote:
   approvals: { count: 1 }
