@@ -26,6 +26,8 @@ type world struct {
 	tasks   map[string]int // runs of `before`, by image
 	// unassigned has what hosts run after a restore without an assignment.
 	unassigned map[ci.AgentID][]service.InstanceReport
+	// behave, if set, can decide the next status of an instance.
+	behave func(*service.Assignment, service.Status) (service.Status, bool)
 	// check runs after every entry.
 	check func()
 }
@@ -43,7 +45,7 @@ func newWorld(t testing.TB, zones ...string) *world {
 		id := ci.AgentID(fmt.Sprint("a", i))
 		w.must(&state.RegisterAgent{Agent: ci.Agent{
 			ID: id, Name: string(id), Slots: 1, Executors: []string{ci.ExecutorDocker}, Tags: map[string]string{"zone": zone},
-			Capacity: ci.Resources{MilliCPU: 4000, Memory: 4 << 30},
+			Capacity: ci.Resources{MilliCPU: 4000, Memory: 4 << 30}, Capabilities: []ci.Capability{ci.CapProcesses},
 		}})
 		w.must(&state.ReportHost{Agent: id, Incarnation: 1, Report: service.Report{Host: &service.Host{Address: string(id)}}})
 	}
@@ -128,7 +130,8 @@ func (w *world) advance() {
 
 func (w *world) lead() bool {
 	changes := w.watcher.Changed()
-	cmds := w.tracker.plan(Input{View: w.view(), Now: w.now, LostAfter: maxLostAfter, NewID: w.newID}, changes)
+	in := Input{View: w.view(), Now: w.now, Wall: time.Unix(1e9, int64(w.now)), LostAfter: maxLostAfter, NewID: w.newID}
+	cmds := w.tracker.plan(in, changes)
 	for _, c := range cmds {
 		if err := w.try(c.Op); err != nil {
 			w.tracker.wake[c.Op.(*state.ReconcileService).Key] = w.now
@@ -182,6 +185,11 @@ func (w *world) work(id ci.AgentID) bool {
 }
 
 func (w *world) next(a *service.Assignment, image string, s service.Status) service.Status {
+	if w.behave != nil {
+		if next, ok := w.behave(a, s); ok {
+			return next
+		}
+	}
 	started := s.State != service.StatePending && s.State != service.StatePrepared
 	switch {
 	case a.Want == service.WantStop && s.State == service.StateHealthy:

@@ -249,6 +249,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		stackOps(),
 		{&RecordForward{Key: service.Key{Environment: "stacks", Service: "queued"}, Instance: "i", Port: 80}},
 		autoscaleOps(),
+		processOps(),
 		httpsOps(),
 	}
 }

@@ -15,7 +15,8 @@ const printSecrets = `echo "$DB $SIGNING" | sed "s/./&-/g"`
 // reviewedFiles are the default branch, to which the member cannot push. Like many real
 // scripts, its steps run a command that a variable can replace.
 var reviewedFiles = map[string]string{
-	".slipway/service.yaml": serviceFile("api", "true", "DB") + "verify: smoke\npipeline: [prod]\n",
+	".slipway/service.yaml": serviceFile("api", "true", "DB") + "verify: smoke\npipeline: [prod]\n" +
+		"processes: { worker: { command: [sleep, 3600], replicas: 0 } }\njobs: { report: 'echo $DB; exit 1' }\n",
 	".slipway/build.yaml": `on: { push: [main] }
 params: { image: { default: "` + busybox + `" } }
 checkout: false
@@ -55,6 +56,7 @@ var memberReads = strings.Fields(`
 	RunService/ListArtifacts RunService/ListRuns RunService/ReadLog RunService/WatchRun SandboxService/ListSandboxes
 	ResourceService/ListResources ResourceService/ListResourceTypes StepLogService/ReadStepServiceLog
 	SecretService/ListSecrets TenantService/GetQuota WorkflowService/GetRunWorkflow
+	ProcessService/ListJobs ProcessService/ListJobRuns
 	CertificateService/ListCertificates ImageService/ListImages ImageService/GetProvenance`)
 
 // memberMoves are what the member does. A name begins with the move's method, if it has one.
@@ -150,6 +152,21 @@ var memberMoves = map[string]func(*model){
 		}
 	},
 	"ForwardService/CloseForward": func(m *model) { m.call("ForwardService/CloseForward", args{"environment": "prod", "service": "api"}) },
+	"ProcessService/ScaleProcess": func(m *model) {
+		m.call("ProcessService/ScaleProcess", args{"process": pick(m, "worker", "report", "deploy"), "replicas": 0})
+	},
+	"ProcessService/StartJob": func(m *model) {
+		m.call("ProcessService/StartJob", args{"environment": "prod", "service": "api", "job": pick(m, "report", "report", "run")})
+		m.call("ProcessService/ListJobRuns", args{"environment": "prod", "service": "api", "job": "report"})
+	},
+	"ProcessService/CancelJob": func(m *model) { m.call("ProcessService/CancelJob", args{"job": pick(m, "report", "run")}) },
+	"ProcessService/StartOneOff": func(m *model) {
+		at := args{"environment": "prod", "service": "api", "command": []string{"sh", "-c", printSecrets}}
+		if strings.Contains(m.call("ProcessService/StartOneOff", at), `"number"`) {
+			m.t.Error("the member may run a command in production")
+		}
+	},
+	"ProcessService/AttachOneOff": func(m *model) { m.call("ProcessService/AttachOneOff", args{"number": 1}) },
 	"ImageService/DeleteImage": func(m *model) {
 		pushed := pushRandomImage(m.t, m.f.apiHost()+"/default/base:stable", registryLogin(m.f.token))
 		m.call("ImageService/DeleteImage", args{"image": pick(m, "base:stable", "base@"+pushed)})

@@ -27,6 +27,7 @@ import { History } from "./History";
 import { Instances } from "./Instances";
 import { Logs } from "./Logs";
 import { Monitoring } from "./Monitoring";
+import { Processes } from "./Processes";
 import { Rollout } from "./Rollout";
 import { Warnings } from "./Warnings";
 
@@ -38,6 +39,7 @@ export interface SectionProps {
 /** The sections at /services/SERVICE/environments/ENVIRONMENT/ID. */
 const sections: { id: string; title: string; view: ComponentType<SectionProps> }[] = [
   { id: "", title: "Instances", view: Instances },
+  { id: "processes", title: "Processes and jobs", view: Processes },
   { id: "monitoring", title: "Monitoring", view: Monitoring },
   { id: "logs", title: "Logs", view: Logs },
   { id: "history", title: "History", view: History },

@@ -11,6 +11,8 @@ import type { SectionProps } from "./EnvironmentTab";
 
 const roles: Record<string, string> = {
   before: "Runs the before command",
+  job: "Runs a job",
+  "one-off": "Runs a one-off command",
   pull: "Pulls the image",
   standby: "Serves only sandboxes",
   kept: "Kept for investigation",
@@ -41,9 +43,10 @@ export function Instances({ target, service: { instances, volumes, state } }: Se
             columns={[
               {
                 title: "Instance",
-                cell: ({ id, role }) => (
+                cell: ({ id, role, process }) => (
                   <div className="lines">
                     <code title={id}>{shortId(id)}</code>
+                    {process && role !== "one-off" && <strong>{process}</strong>}
                     {role !== "replica" && <small>{roles[role] ?? role}</small>}
                   </div>
                 ),

@@ -1,0 +1,50 @@
+package notify
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+	"github.com/slipway-ci/slipway/shared/spec"
+)
+
+func TestServiceNotifications(t *testing.T) {
+	b, key := newBed(t), service.Key{Environment: "prod", Service: "api"}
+	b.cfg.ServiceURL = func(environment, name string) string { return "https://ci.test/" + name + "/" + environment }
+	text := "service: api\ndeploy: {}\nnotify: [{ webhook: '" + b.url + "', events: job.failed }, { slack: '#ci', events: backup.failed }]"
+	file, problems := spec.ParseService([]byte(text), spec.Options{})
+	if file == nil {
+		t.Fatal(problems)
+	}
+	b.must(&state.PutEnvironment{Environment: service.Environment{Name: "prod"}, Create: true})
+	b.must(&state.CreateRelease{Release: service.Release{ID: "r", Tenant: "shop", Image: "api", File: *file}})
+	b.must(&state.StartDeployment{ID: "d", Key: key, Kind: service.KindDeploy, Release: "r"})
+	for _, c := range []struct {
+		wait  time.Duration
+		event ci.NotifyEvent
+		want  string // empty if nothing is sent
+	}{
+		{0, ci.NotifyJobFailed, `"service":{"name":"api","environment":"prod","tenant":"shop","url":"https://ci.test/api/prod"},"subject":"x"`},
+		{9 * time.Minute, ci.NotifyJobFailed, ""},
+		{0, ci.NotifyBackupFailed, `api in prod: the backup of x failed\n\u003c!channel\u003e","type":"plain_text"`},
+		{0, ci.NotifyBackupOverdue, ""},
+		{2 * time.Minute, ci.NotifyJobFailed, `"type":"job.failed"`},
+	} {
+		b.pass(c.wait)
+		before := len(b.requests())
+		b.must(&state.NotifyService{Key: key, Event: c.event, Subject: "x", Message: "<!channel>"})
+		b.pass(0)
+		got := b.requests()[before:]
+		if c.want == "" && len(got) > 0 || c.want != "" && (len(got) != 1 || !strings.Contains(got[0].body, c.want)) {
+			t.Errorf("%s: got %v, want %q", c.event, got, c.want)
+		}
+	}
+	for _, event := range ci.ServiceEvents() {
+		if serviceHeadlines[event] == "" {
+			t.Errorf("%s has no headline", event)
+		}
+	}
+}
