@@ -7,6 +7,7 @@ inputs:
       - ../../../proto/slipway/v1/api.proto
       - ../../../proto/slipway/v1/approvals.proto
       - ../../../proto/slipway/v1/audit.proto
+      - ../../../proto/slipway/v1/certificates.proto
       - ../../../proto/slipway/v1/cluster.proto
       - ../../../proto/slipway/v1/console.proto
       - ../../../proto/slipway/v1/deploy.proto
@@ -15,13 +16,16 @@ inputs:
       - ../../../proto/slipway/v1/merge.proto
       - ../../../proto/slipway/v1/metrics.proto
       - ../../../proto/slipway/v1/policy.proto
+      - ../../../proto/slipway/v1/processes.proto
       - ../../../proto/slipway/v1/promotions.proto
       - ../../../proto/slipway/v1/repos.proto
+      - ../../../proto/slipway/v1/resources.proto
       - ../../../proto/slipway/v1/results.proto
       - ../../../proto/slipway/v1/sandboxes.proto
       - ../../../proto/slipway/v1/secrets.proto
       - ../../../proto/slipway/v1/selfservice.proto
       - ../../../proto/slipway/v1/signin.proto
+      - ../../../proto/slipway/v1/steplogs.proto
       - ../../../proto/slipway/v1/views.proto
 plugins:
   - local: node_modules/.bin/protoc-gen-es

@@ -20,6 +20,7 @@ import { paths, type ServiceKey } from "@/lib/paths";
 import { toneOf } from "@/lib/states";
 import { automationFacts } from "./Automation";
 import { AwsResources } from "./AwsResources";
+import { Certificates } from "./Certificates";
 import { Configuration } from "./Configuration";
 import { RestartDialog, RollbackDialog, ScaleDialog } from "./dialogs";
 import { healthText } from "./health";
@@ -42,6 +43,7 @@ const sections: { id: string; title: string; view: ComponentType<SectionProps> }
   { id: "processes", title: "Processes and jobs", view: Processes },
   { id: "monitoring", title: "Monitoring", view: Monitoring },
   { id: "logs", title: "Logs", view: Logs },
+  { id: "https", title: "HTTPS", view: Certificates },
   { id: "history", title: "History", view: History },
   { id: "config", title: "Configuration", view: Configuration },
 ];
