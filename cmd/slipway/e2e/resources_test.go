@@ -21,7 +21,9 @@ import (
 // startMoto starts the AWS emulator with a bucket. The test has a network of its own, so the port is free.
 func startMoto(t *testing.T, program string) objectstore.Config {
 	cfg := objectstore.Config{Endpoint: "http://127.0.0.1:5000", Region: "us-east-1", Bucket: "fleet", AccessKey: "test", SecretKey: "test"}
-	moto := startProcess(t, exec.Command(program, "-H", "127.0.0.1", "-p", "5000"), t.TempDir()+"/moto.log")
+	cmd := exec.Command(program, "-H", "127.0.0.1", "-p", "5000")
+	cmd.Env = append(os.Environ(), "MOTO_ACCOUNT_ID=123456789012") // also for the services' roles
+	moto := startProcess(t, cmd, t.TempDir()+"/moto.log")
 	t.Cleanup(moto.Kill)
 	store, err := objectstore.Open(t.Context(), cfg)
 	if err != nil {
@@ -29,6 +31,12 @@ func startMoto(t *testing.T, program string) objectstore.Config {
 	}
 	defer store.Close()
 	poll(t, "moto answers", func() bool { return store.CreateBucket(t.Context(), cfg.Bucket) == nil })
+	// moto loads its CloudFormation code at the first call, and fails other calls meanwhile.
+	load := exec.Command("curl", "-fsS", cfg.Endpoint, "-d", "Action=ValidateTemplate&Version=2010-05-15&TemplateBody=Resources: {Q: {Type: AWS::SNS::Topic}}",
+		"-H", "Authorization: AWS4-HMAC-SHA256 Credential=test/20260101/us-east-1/cloudformation/aws4_request")
+	if out, err := load.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
 	return cfg
 }
 
@@ -46,6 +54,7 @@ resources:
 
 // callSQS calls an action on the service's queue, with the credentials of its instance.
 const callSQS = `key=$(wget -qO- "http://169.254.170.2$AWS_CONTAINER_CREDENTIALS_RELATIVE_URI" | sed 's/.*AccessKeyId":"\([A-Z0-9]*\).*/\1/')
+echo "calling $EVENTS_URL as $key"
 wget -qO- http://169.254.170.3/ --header "X-Amz-Target: AmazonSQS.$1" --header "Content-Type: application/x-amz-json-1.0" \
   --header "Authorization: AWS4-HMAC-SHA256 Credential=$key/20260101/$AWS_REGION/sqs/aws4_request, SignedHeaders=host, Signature=0" \
   --post-data "{\"QueueUrl\": \"$EVENTS_URL\"$2}"`
@@ -82,7 +91,7 @@ func TestE2EResourcesForwardAndLogSearch(t *testing.T) {
 	expect(f.do("resource", "rm", "dev/shop/events", "--yes"), 1, "in use")
 
 	var forward struct{ Address string }
-	forwarder := startProcess(t, f.command("service", "forward", "dev", "-o", "json"), f.path("forward.log"))
+	forwarder := startProcess(t, f.command("service", "forward", "dev", "-o", "jsonl"), f.path("forward.log"))
 	t.Cleanup(forwarder.Kill)
 	if err := forwarder.Ready(patience, &forward); err != nil {
 		t.Fatal(err)
