@@ -18,7 +18,7 @@ import (
 
 var (
 	seedFlag = flag.Uint64("seed", 0, "seed of the schedule of faults; 0 takes one from the clock. The scheduler of goroutines has a say too, so a seed repeats the schedule, not every step of it")
-	hours    = flag.Float64("hours", 1, "how long the faults go on, in virtual hours")
+	hours    = flag.Float64("hours", 0.25, "how long the faults go on, in virtual hours; `make sim`, which CI runs, uses 1")
 	logFile  = flag.String("simlog", "", "file for the log of all processes, for when something fails")
 )
 
