@@ -233,7 +233,7 @@ func renderVolumes(v *state.View, volumes []*service.Volume) (list []*pb.Volume)
 		}
 		if s := v.Service(volume.Key); s != nil {
 			out.Path = mountPath(s.Current)
-			if slices.ContainsFunc(s.Instances, func(in service.Instance) bool { return mountPath(in.Deployment) != "" }) {
+			if slices.ContainsFunc(s.Instances, func(in service.Instance) bool { return in.Process == "" && mountPath(in.Deployment) != "" }) {
 				out.State = "in_use"
 			}
 		}

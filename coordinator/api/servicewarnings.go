@@ -160,7 +160,10 @@ func (w *serviceWarnings) instances(v *state.View, s *service.Service, d *servic
 			continue
 		}
 		for line := range strings.Lines(in.Status.Warnings) {
-			w.add("instance", "%s", strings.TrimSpace(line))
+			if line = strings.TrimSpace(line); in.Process != "" {
+				line = "process " + in.Process + ": " + line
+			}
+			w.add("instance", "%s", line)
 		}
 		if a := v.Agent(in.Agent); a != nil && len(d.Config.Volumes) > 0 && !slices.Contains(a.Capabilities, ci.CapServiceOptions) {
 			w.add("agent_outdated", "agent %s is too old to keep data below a VOLUME of the image on the service's volume; "+

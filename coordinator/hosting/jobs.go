@@ -203,7 +203,8 @@ func (j *jobPlan) follow(run *service.JobRun) {
 	}
 	in := j.instances[i]
 	status, config := in.Status, &j.deployment(in.Deployment).Config
-	if run.StartedAt.IsZero() && (status.State == service.StateStarting || status.State == service.StateCompleted || status.ExitCode != 0) {
+	started := status.State == service.StateStarting || status.State == service.StateCompleted || status.ExitCode != 0 || status.TimedOut
+	if started && run.StartedAt.IsZero() {
 		run.State, run.StartedAt, run.Since = service.JobRunning, j.Wall.UTC(), j.Now
 	}
 	// The agent enforces the timeout. This deadline is for a host that does not report.

@@ -110,6 +110,11 @@ func TestProcessScaleLastsUntilTheFileChanges(t *testing.T) {
 	if err := w.try(&state.ScaleProcess{Key: api, Process: "worker", Replicas: new(4)}); err == nil {
 		t.Error("the process was scaled beyond the quota")
 	}
+	w.setQuota(1000)
+	if err := w.try(&state.ScaleProcess{Key: api, Process: "worker", Replicas: new(service.MaxReplicas)}); err == nil {
+		t.Error("the service was scaled beyond its limit")
+	}
+	w.setQuota(4)
 	w.must(&state.ScaleProcess{Key: api, Process: "worker", Replicas: new(3)})
 	if err := w.try(&state.ScaleService{Key: api, Replicas: 2}); err == nil {
 		t.Error("deploy took the quota of the process")
@@ -119,6 +124,20 @@ func TestProcessScaleLastsUntilTheFileChanges(t *testing.T) {
 	w.deploy("three", withWorker(sized(1), 2, "work"))
 	w.deploy("four", withWorker(sized(1), 1, "work"))
 	w.wantInstances(":four worker:four")
+}
+
+func TestProcessDoesNotStandInForDeploy(t *testing.T) {
+	w := processWorld(t, 10)
+	w.deploy("one", withWorker(withVolume(sized(1)), 1, "work"))
+	w.must(&state.ScaleService{Key: api})
+	w.settle()
+	w.must(&state.DeleteVolume{Key: api, Volume: "data"})
+	if w.wantInstances("worker:one"); !w.view().Idle(api) {
+		t.Error("a worker verifies a release whose deploy has not run")
+	}
+	if w.deploy("two", withWorker(sized(0), 1, "work")); w.view().Idle(api) {
+		t.Error("a service that has only a worker cannot be verified")
+	}
 }
 
 func TestProcessLeavesALostHostAndEndsWithItsService(t *testing.T) {

@@ -164,7 +164,8 @@ func (r *rollout) canary() bool {
 // failure returns why the deployment has failed, or "".
 func (r *rollout) failure() (culprit *service.Instance, reason string) {
 	for _, in := range r.service.Instances {
-		if in.Task && in.Process == "" && r.process == "" && in.Deployment == r.target.Number && in.Want == service.WantRun && len(r.own(func(o *service.Instance) bool { return o.ID == in.ID })) == 0 {
+		migrates := in.Task && in.Process == "" && r.process == "" && in.Deployment == r.target.Number && in.Want == service.WantRun
+		if migrates && len(r.own(func(o *service.Instance) bool { return o.ID == in.ID })) == 0 {
 			return nil, "the agent that ran the `before` command left the cluster; its outcome is unknown"
 		}
 	}

@@ -181,6 +181,8 @@ func admitService(v *View, own *service.Service, d *service.Deployment, replicas
 		return ci.FieldErrorf(ci.Invalid, "replicas", "a service has 0 to %d replicas", service.MaxReplicas)
 	case replicas > 1 && len(d.Config.Volumes) > 0:
 		return ci.FieldErrorf(ci.Invalid, "replicas", "service %s has a volume, so it can have only one replica", d.Key.Service)
+	case replicas+processReplicas(own, d) > service.MaxReplicas: // one command must hold all instances
+		return ci.FieldErrorf(ci.Invalid, "replicas", "a service has at most %d replicas, including those of its processes", service.MaxReplicas)
 	}
 	need := fullNeed(own, d, replicas)
 	cpu, memory := need.MilliCPU, need.Memory

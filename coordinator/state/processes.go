@@ -78,6 +78,20 @@ func fullNeed(s *service.Service, d *service.Deployment, replicas int) ci.Resour
 	return need
 }
 
+// processReplicas returns the replicas of all processes of a deployment. s may be nil.
+func processReplicas(s *service.Service, d *service.Deployment) (n int) {
+	for _, p := range d.Config.Processes {
+		n += cmp.Or(s, &service.Service{}).Replicas(d.For(p.Name))
+	}
+	return n
+}
+
+// provesHealth reports whether an instance shows that its release works. A process does so only if
+// the service file gives `deploy` no replicas, or a worker could soak for a web server that is down.
+func provesHealth(d *service.Deployment, in *service.Instance) bool {
+	return in.Process == "" || d.Config.Replicas == 0
+}
+
 // keptProcessScale returns the overrides that outlast a successful deployment.
 func keptProcessScale(s *service.Service, d *service.Deployment) (kept map[string]service.ProcessScale) {
 	for name, scale := range s.ProcessScale {

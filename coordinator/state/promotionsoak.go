@@ -26,7 +26,7 @@ func (v *View) Idle(k service.Key) bool {
 	}
 	d := v.Deployment(k, s.Current)
 	return d != nil && d.Config.Workflow == "" &&
-		!slices.ContainsFunc(v.instancesOf(s, d.Release), func(in *service.Instance) bool { return in.HealthySince != 0 })
+		!slices.ContainsFunc(v.instancesOf(s, d.Release), func(in *service.Instance) bool { return in.HealthySince != 0 && provesHealth(d, in) })
 }
 
 // addVerified records the verification of the release that a key runs.
@@ -52,7 +52,8 @@ func (x *tx) trackSoak(old, s *service.Service) {
 	}
 	instances := v.instancesOf(s, d.Release)
 	restarts := old != nil && slices.ContainsFunc(instances, func(in *service.Instance) bool { return crashed(old.Instance(in.ID), in) })
-	healthy, paused := slices.ContainsFunc(instances, (*service.Instance).Serves), !record.Paused.IsZero()
+	healthy := slices.ContainsFunc(instances, func(in *service.Instance) bool { return in.Healthy() && provesHealth(d, in) })
+	paused := !record.Paused.IsZero()
 	if !restarts && healthy != paused {
 		return
 	}

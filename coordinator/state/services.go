@@ -122,7 +122,9 @@ func (o *DeleteVolume) apply(x *tx) error {
 		mounts := func(d *service.Deployment) bool {
 			return d != nil && slices.ContainsFunc(d.Config.Volumes, func(m service.Mount) bool { return m.Name == o.Volume })
 		}
-		used := slices.ContainsFunc(s.Instances, func(in service.Instance) bool { return mounts(v.Deployment(o.Key, in.Deployment)) })
+		used := slices.ContainsFunc(s.Instances, func(in service.Instance) bool {
+			return mounts(v.Deployment(o.Key, in.Deployment).For(in.Process))
+		})
 		if used || slices.ContainsFunc(v.activeDeployments(s), func(d *service.Deployment) bool { return mounts(d) && s.Replicas(d) > 0 }) {
 			return ci.Errorf(ci.Conflict, "volume %s is in use by %s; scale the service to 0 or remove it, and wait for it to stop", o.Volume, o.Key)
 		}

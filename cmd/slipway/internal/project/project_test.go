@@ -86,12 +86,18 @@ func TestProcfile(t *testing.T) {
 	const web = `gunicorn -b "0.0.0.0:$PORT" 'app:create()' # main`
 	config, notes := configOf(t, inspect(files{
 		"Dockerfile": "FROM a\nENTRYPOINT [\"tini\"]",
-		"Procfile":   "# types\r\nweb:" + web + "\r\nrelease: ./manage migrate\r\nworker: a\r\nclock: b\r\n",
+		"Procfile":   "# types\r\nweb:" + web + "\r\nrelease: ./manage migrate\r\nworker: a, \"b c\"\r\nThe_clock: b\r\nrun: c\r\n",
 	}))
 	if !slices.Equal(config.Command, []string{"/bin/sh", "-ec", web}) || !slices.Equal(config.Before, []string{"./manage", "migrate"}) {
 		t.Errorf("got %+v", config)
 	}
-	if config.Port != defaultPort || !strings.Contains(notes, "will not run: worker, clock") || !strings.Contains(notes, "ENTRYPOINT") {
+	if w := config.Process("worker"); w == nil || !slices.Equal(w.Command, []string{"a,", "b c"}) || w.Replicas != 0 {
+		t.Errorf("got %+v", config.Processes)
+	}
+	if !strings.Contains(notes, "not converted: run") {
+		t.Errorf("notes:\n%s", notes)
+	}
+	if config.Port != defaultPort || !strings.Contains(notes, "will not run: the-clock, worker") || !strings.Contains(notes, "ENTRYPOINT") {
 		t.Errorf("port %d, notes:\n%s", config.Port, notes)
 	}
 	for command, want := range map[string]int{"serve --port 5001": 5001, "gunicorn -b :5001 a": 5001, "serve -p ${PORT:-5001}": 81} {

@@ -67,10 +67,6 @@ func (p *Project) Service(opt ServiceOptions) (*Service, error) {
 		deploy.add("  before: %s", yamlString(p.procfile.release))
 		s.Notes = append(s.Notes, "the Procfile's release process runs before each rollout")
 	}
-	if others := p.procfile.others; len(others) > 0 {
-		s.Notes = append(s.Notes, "these process types of the Procfile were not converted and will not run: "+
-			strings.Join(others, ", ")+"; each needs a service of its own")
-	}
 	if p.image.healthcheck {
 		deploy.add("  health: image")
 		s.Notes = append(s.Notes, "the health check is the Dockerfile's HEALTHCHECK")
@@ -80,6 +76,7 @@ func (p *Project) Service(opt ServiceOptions) (*Service, error) {
 	} else {
 		text.add("deploy:\n%s", strings.TrimSuffix(deploy.String(), "\n"))
 	}
+	s.Notes = append(s.Notes, p.procfile.processes(&text)...)
 	text.add("# After `slipway repo link`, each push moves through the environments that this key lists:\n# pipeline: [beta, prod]")
 	s.Text = text.String()
 	if file, problems := spec.ParseService([]byte(s.Text), spec.Options{}); file == nil {
