@@ -18,7 +18,12 @@ func leaves(v reflect.Value, path string, visit func(path string, change func())
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
 		leaves(v.Index(0), path, visit)
 	case reflect.Map:
-		visit(path, func() { v.Set(reflect.ValueOf(map[string]string{"k": "v"})) })
+		visit(path, func() {
+			value := reflect.New(v.Type().Elem()).Elem()
+			leaves(value, path, func(_ string, change func()) { change() })
+			v.Set(reflect.MakeMap(v.Type()))
+			v.SetMapIndex(reflect.ValueOf("k").Convert(v.Type().Key()), value)
+		})
 	case reflect.String:
 		visit(path, func() { v.SetString(v.String() + "x") })
 	case reflect.Bool:
@@ -42,6 +47,7 @@ func TestEveryFieldIsListed(t *testing.T) {
 			}
 		})
 		d.Config.Port, d.Config.Update.Canary, d.Config.Volumes[0].Path = 80, 1, "/data"
+		d.Config.Update.MaxErrorRate, d.Config.Autoscale.Max, d.Config.Processes[0].Autoscale.Max = 1, 1, 1
 		if path == ".Update.StopFirst" { // a volume implies it
 			d.Config.Volumes = nil
 		}
