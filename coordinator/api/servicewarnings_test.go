@@ -42,7 +42,7 @@ func TestConfigurationWarnings(t *testing.T) {
 	t.Parallel()
 	b := hostingBed(t)
 	env := *b.store.View().Environment("test")
-	env.Certificate = &service.Certificate{Names: []string{"*.test.localhost", "*.Shop.example"}}
+	env.Certificate = &service.Certificate{Names: []string{"*.test.localhost", "*.Shop.example"}, NotAfter: time.Now().AddDate(1, 0, 0)}
 	b.do(&state.PutEnvironment{Environment: env})
 	for keys, want := range map[string][]string{
 		"port: 80, hosts: www.shop.example":                 nil,

@@ -78,6 +78,11 @@ func (h HTTPS) ledger(tenant ci.TenantID, now time.Time) *orderLedger {
 	return l
 }
 
+// renews reports whether the certificate's next order is the first attempt to renew it.
+func (c *Certificate) renews(settings *ACME) bool {
+	return c.Pair != nil && c.Directory == settings.Directory && c.Attempts == 0
+}
+
 // NextOrder returns the earliest time of a certificate's next order, and the quota that delays it, if any.
 // The first attempt to renew is exempt, so that a tenant's failing names cannot make its working ones expire.
 func (h HTTPS) NextOrder(id CertificateID, now time.Time) (at time.Time, quota string) {
@@ -87,7 +92,7 @@ func (h HTTPS) NextOrder(id CertificateID, now time.Time) (at time.Time, quota s
 	}
 	c = cmp.Or(c, &Certificate{})
 	at = c.RetryAt
-	if c.Pair != nil && c.Directory == settings.Directory && c.Attempts == 0 {
+	if c.renews(settings) {
 		// A CA that backdates a short-lived certificate must not cause a loop of renewals.
 		halfway := c.UpdatedAt.Add(c.Pair.NotAfter.Sub(c.UpdatedAt) / 2)
 		return slices.MaxFunc([]time.Time{c.Pair.RenewAt(), halfway}, time.Time.Compare), ""
@@ -177,12 +182,14 @@ func (o *StartCertificateOrder) apply(x *tx) error {
 		return ci.Errorf(ci.Conflict, "the certificate for %s is not due", o.ID)
 	}
 	c := *cmp.Or(h.Certificate(o.ID), &Certificate{ID: o.ID})
+	if !c.renews(h.ACME()) {
+		l := h.ledger(o.ID.Tenant, now)
+		l.Orders = append(l.Orders, now)
+		x.t.orders.put(l.Tenant, l)
+	}
 	c.Attempts++
 	c.RetryAt, c.RateLimited = now.Add(orderBackoff(c.Attempts)), false
 	x.putCertificate(&c)
-	l := h.ledger(o.ID.Tenant, now)
-	l.Orders = append(l.Orders, now)
-	x.t.orders.put(l.Tenant, l)
 	return nil
 }
 

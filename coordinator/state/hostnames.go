@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/policy"
+	"github.com/slipway-ci/slipway/shared/promotion"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -61,7 +63,7 @@ func checkRival(v *View, k service.Key, tenant ci.TenantID, claim string, other 
 		return nil // the other service gets only its one name
 	case production(other.Key) && !production(k):
 		return usedClaim(claim, other.claim, " in production")
-	case !holdsHost(self, host):
+	case !holdsHost(self, host), claim == other.claim && !holdsClaim(self, claim):
 	// Two services of one rank share a claim only after a change of a tier or a reservation.
 	case host != otherHost || cmp.Or(other.CreatedAt.Compare(self.CreatedAt), other.Key.Compare(k)) >= 0:
 		return nil
@@ -101,14 +103,32 @@ func admitOverlap(v *View, d *service.Deployment, claim string) error {
 		if other.Key == d.Key || other.Tenant != d.Tenant || kept || d.Kind == service.KindRestart || !takesFrom(claim, other.claim) {
 			continue
 		}
-		sharesHosts := slices.ContainsFunc(v.Environment(d.Key.Environment).Pools, v.Environment(other.Key.Environment).HasPool)
-		if sharesHosts && !v.GuardOf(d.Tenant, d.Key, &v.Release(d.Release).File).includes(v.GuardOf(other.Tenant, other.Key)) {
-			return ci.FieldErrorf(ci.Forbidden, "hosts",
-				"%s would take requests from %s of the guarded service %s; give %s the same policies and approvals",
-				claim, other.claim, other.Key, d.Key.Service)
+		if !slices.ContainsFunc(v.Environment(d.Key.Environment).Pools, v.Environment(other.Key.Environment).HasPool) {
+			continue // no host has both routes
+		}
+		if remedy := missingGates(v, d, other.Service); remedy != "" {
+			return ci.FieldErrorf(ci.Forbidden, "hosts", "%s would take requests from %s of the guarded service %s; %s",
+				claim, other.claim, other.Key, remedy)
 		}
 	}
 	return nil
+}
+
+// missingGates says what a deployment needs to be as trusted as those of another service, or returns "".
+// Without a second person, the gates of that service trust only its own repository.
+func missingGates(v *View, d *service.Deployment, other *service.Service) string {
+	release, guard := v.Release(d.Release), v.GuardOf(other.Tenant, other.Key)
+	if !v.GuardOf(d.Tenant, d.Key, &release.File).includes(guard) {
+		return "give " + d.Key.Service + " the same policies and approvals"
+	}
+	approved := len(guard.Approvals) > 0 || slices.ContainsFunc(guard.Policies, func(p *policy.Policy) bool {
+		return p.Promote != nil && p.Promote.Approvals != nil && p.Promote.Approvals.Count > 0
+	})
+	source, repo := v.SourceOf(other.Key.Service), v.Repo(release.Repo)
+	if guard.Any() && !approved && source != nil && repo != nil && !(promotion.Binding{URL: source.URL, AnyDir: true}).Matches(repo) {
+		return "build both from one repository, or require approvals for both"
+	}
+	return ""
 }
 
 // OutdatedProxies names the responsive hosts of an environment whose proxies know only plain host names.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/policy"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -99,6 +100,16 @@ func TestOverlappingHostNames(t *testing.T) {
 	}
 }
 
+func TestAnOlderServiceCannotTakeASiblingsPath(t *testing.T) {
+	t.Parallel()
+	w := tenancyWorld(t, tenancyLevel)
+	w.ships("shop", "prod/old", hosted("a.test/old"))
+	w.ships("shop", "prod/new", hosted("a.test/new"))
+	if err := w.ship("shop", "prod/old", hosted("a.test/old", "a.test/new")); ci.KindOf(err) != ci.Conflict {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestProductionDisplacesPathsButNotAWholeWildcard(t *testing.T) {
 	t.Parallel()
 	w := tenancyWorld(t, tenancyLevel)
@@ -168,6 +179,26 @@ func TestAGuardedAddressNeedsItsGates(t *testing.T) {
 		if step.refused && ci.KindOf(step.err) != ci.Forbidden || !step.refused && step.err != nil {
 			t.Errorf("step %d: %v", i, step.err)
 		}
+	}
+}
+
+func TestGatesWithoutApprovalsTrustOneRepository(t *testing.T) {
+	t.Parallel()
+	w := tenancyWorld(t, tenancyLevel)
+	w.link("app", "shop")
+	w.link("second", "shop")
+	w.must(&ApplyPolicy{Policy: policy.Policy{Name: "built", Promote: &policy.Promote{BuiltHere: true}}})
+	w.ships("shop", "prod/guarded", hosted("a.test"))
+	w.must(&BindService{Service: "guarded", Repo: "app"})
+	deploy := func(repo ci.RepoID) error {
+		release := releaseOf(string(repo), "shop", string(repo), hosted("a.test/login"))
+		release.Release.Repo = repo
+		w.must(release)
+		k := service.Key{Environment: "prod", Service: string(repo)}
+		return w.try(&StartDeployment{ID: string(repo), Key: k, Kind: service.KindDeploy, Release: string(repo)})
+	}
+	if foreign, own := deploy("second"), deploy("app"); ci.KindOf(foreign) != ci.Forbidden || own != nil {
+		t.Errorf("got %v and %v", foreign, own)
 	}
 }
 

@@ -145,6 +145,7 @@ func (f *httpsFleet) failure(t *testing.T) {
 
 // renewal keeps both hosts under load until each has served two certificates.
 func (f *httpsFleet) renewal(t *testing.T) {
+	f.expect(t, f.do("secret", "rotate-key", "--yes"), true) // the renewal needs the account's key
 	var renewed, requests atomic.Int32
 	var wg sync.WaitGroup
 	stop := make(chan struct{})

@@ -154,7 +154,7 @@ func Warnings(v *state.View, s *service.Service, now time.Time) (warnings []stri
 	for i, n := range names {
 		// The default name matters less to a service that has names of its own.
 		if n.Problem != "" && (i > 0 || len(names) == 1) {
-			warnings = append(warnings, fmt.Sprintf("%s has no HTTPS: %s", n.Host, n.Problem))
+			warnings = append(warnings, fmt.Sprintf("the name %s has no HTTPS: %s", n.Host, n.Problem))
 		}
 		if n.Serving != nil && n.Serving.Source == Automatic && n.Obstacle != "" {
 			warnings = append(warnings, fmt.Sprintf("the certificate for %s will not be renewed: %s", n.Host, n.Obstacle))

@@ -17,6 +17,9 @@ func leaves(v reflect.Value, path string, visit func(path string, change func())
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
 		leaves(v.Index(0), path, visit)
+	case reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		leaves(v.Elem(), path, visit)
 	case reflect.Map:
 		visit(path, func() {
 			value := reflect.New(v.Type().Elem()).Elem()
