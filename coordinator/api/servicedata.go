@@ -13,10 +13,10 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// checkCompanionCall refuses the calls that would stop a database apart from its owner. The state refuses deployments.
+// checkCompanionCall refuses the calls that would change a database apart from its owner. The state refuses deployments.
 func checkCompanionCall(req serviceRequest) error {
 	switch req.(type) {
-	case *pb.ScaleServiceRequest, *pb.CancelDeploymentRequest, *pb.RemoveServiceRequest:
+	case *pb.ScaleServiceRequest, *pb.CancelDeploymentRequest, *pb.RemoveServiceRequest, *pb.RollbackRequest:
 		return state.CheckNotCompanion(service.Key{Service: req.GetService()})
 	}
 	return nil

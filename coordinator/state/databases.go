@@ -120,7 +120,7 @@ func (d Data) Outdated(owner *service.Deployment, db *service.Database) bool {
 }
 
 // Wait returns why a rollout cannot pull its image yet, or "". Progressing says that the awaited
-// work has time limits of its own.
+// work ends by itself, or fails the rollout.
 func (d Data) Wait(target *service.Deployment) (why string, progressing bool) {
 	if seeds := d.Unseeded(target); len(seeds) > 0 {
 		return fmt.Sprintf("volume %s is being restored from a backup of %s", seeds[0].Name, target.Config.DataFrom), true
@@ -128,7 +128,7 @@ func (d Data) Wait(target *service.Deployment) (why string, progressing bool) {
 	for _, db := range target.Config.Databases {
 		switch s := d.v.Service(target.Key.Companion(db.Name)); {
 		case d.Outdated(target, &db):
-			return "resource " + db.Name + " is being created", false
+			return "resource " + db.Name + " is being created", true
 		case s.Target != 0:
 			return "resource " + db.Name + " is starting" + prefixed(": ", s.Waiting), true
 		case d.v.HealthyInstances(s) == 0 && target.Kind != service.KindRollback:

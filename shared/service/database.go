@@ -172,6 +172,7 @@ cat "$file"`
 
 // restoreRedis stores the snapshot as an append-only file, of which it is a valid start. Redis would ignore a dump.rdb.
 const restoreRedis = `cat >/data/appendonly.aof
+chown "$(stat -c %u:%g /data)" /data/appendonly.aof
 redis-check-rdb /data/appendonly.aof >&2`
 
 // Method returns how the database is dumped and restored. It covers all of a server's databases.

@@ -1,0 +1,30 @@
+//go:build e2e
+
+package e2e
+
+import "strings"
+
+// The member's moves on databases and backups.
+func init() {
+	memberReads = append(memberReads, "BackupService/ListBackups", "BackupService/GetBackup")
+	for _, method := range []string{"BackupService/StartBackup", "BackupService/StartRestore"} {
+		memberMoves[method] = func(m *model) {
+			volume := pick(m, "prod/api/data", "prod/api--db/data")
+			request := args{"volume": volume}
+			if method == "BackupService/StartRestore" {
+				request["confirm"] = volume
+			}
+			if body := m.call(method, request); !strings.Contains(body, "permission_denied") {
+				m.t.Fatalf("%s of %s: %s", method, volume, body)
+			}
+		}
+	}
+	memberMoves["DeployService/Deploy with a database"] = func(m *model) {
+		file := serviceFile("api", "true", "DB") + "resources: { db: { type: redis, image: 'sha256:" + strings.Repeat("0", 64) + "' } }\n"
+		m.call("DeployService/Deploy", args{"environment": "prod", "service": "api", "service_yaml": file, "image": busybox})
+		m.check()
+		if body := m.call("HostingService/GetService", args{"environment": "prod", "service": "api--db"}); !strings.Contains(body, "not_found") {
+			m.t.Fatalf("a database has started without passing the gates: %s", body)
+		}
+	}
+}

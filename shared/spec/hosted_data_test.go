@@ -1,0 +1,135 @@
+package spec
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+const dataFile = `service: shop
+build: .
+deploy:
+  port: 80
+  volumes:
+    - { name: uploads, path: /uploads, backup: hourly }
+    - { name: search, path: /search, backup: { dump: [index, export], restore: index import } }
+resources:
+  cache: redis
+  db:
+    type: postgres
+    memory: 512Mi
+    backup: { schedule: "30 2 * * *", tz: Europe/Berlin }
+    environments:
+      prod: { image: "postgres:16", cpu: 2, backup: { keep: 30 } }
+      beta: { backup: none }
+      edge: none
+environments:
+  prod: {}
+  beta: { volumes: ["uploads:/uploads"] }
+  edge: { secrets: [db-url] }
+  sandbox: { from: pull_request, data_from: beta }
+`
+
+func TestDatabasesAndBackups(t *testing.T) {
+	file, problems := ParseService([]byte(dataFile), Options{})
+	if len(problems) > 0 {
+		t.Fatal(problems)
+	}
+	cache := service.Database{Name: "cache", Type: service.Redis, Image: "redis:7"}
+	db := service.Database{Name: "db", Type: service.Postgres, Image: "postgres:17", Resources: ci.Resources{Memory: 512 << 20}}
+	large := service.Database{Name: "db", Type: service.Postgres, Image: "postgres:16", Resources: ci.Resources{MilliCPU: 2000, Memory: 512 << 20}}
+	uploads := service.BackupPolicy{Name: "uploads", Schedule: "hourly", Keep: 24}
+	search := service.BackupPolicy{
+		Name: "search", Schedule: "daily", Keep: 7, Dump: []string{"index", "export"}, Restore: []string{"index", "import"},
+	}
+	nightly := func(keep int) service.BackupPolicy {
+		return service.BackupPolicy{Name: "db", Database: true, Schedule: "30 2 * * *", TZ: "Europe/Berlin", Keep: keep}
+	}
+	for environment, want := range map[string]service.Config{
+		"other":   {Databases: []service.Database{cache, db}, Backups: []service.BackupPolicy{nightly(7), search, uploads}},
+		"prod":    {Databases: []service.Database{cache, large}, Backups: []service.BackupPolicy{nightly(30), search, uploads}},
+		"beta":    {Databases: []service.Database{cache, db}},
+		"edge":    {Databases: []service.Database{cache}, Backups: []service.BackupPolicy{search, uploads}},
+		"sandbox": {Databases: []service.Database{cache, db}, Backups: []service.BackupPolicy{search}, DataFrom: "beta"},
+	} {
+		c := file.For(environment).Config
+		if diff := cmp.Diff(want, service.Config{Databases: c.Databases, Backups: c.Backups, DataFrom: c.DataFrom}); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", environment, diff)
+		}
+	}
+}
+
+var dataProblems = map[string]string{
+	`deploy: {}, resources: { db: { type: postgres, backup: nightly } }`:                       `"nightly" is not a schedule`,
+	`deploy: {}, resources: { db: { type: postgres, backup: "0 0 30 2 *" } }`:                  "0 0 30 2 *",
+	`deploy: {}, resources: { db: { type: postgres, backup: { keep: 0 } } }`:                   "keep",
+	`deploy: {}, resources: { db: { type: postgres, backup: { tz: Mars } } }`:                  "tz: ",
+	`deploy: {}, resources: { db: { type: postgres, backup: { dump: a } } }`:                   "built-in dump command",
+	`deploy: {}, resources: { db: { type: postgres, backup: [daily] } }`:                       "must be a mapping",
+	`deploy: {}, resources: { db: { type: postgres, version: 16 } }`:                           "set image",
+	`deploy: {}, resources: { db: { type: postgres, image: "Not Valid" } }`:                    "not the name of an image",
+	`deploy: {}, resources: { db: { type: postgres, environments: { prdo: none } } }`:          "no environment prdo",
+	`deploy: {}, resources: { shop: redis }`:                                                   "cannot be called shop",
+	`deploy: { env: { DB_URL: x } }, resources: { db: postgres }`:                              "already sets the variable DB_URL",
+	`deploy: {}, peers: [db], resources: { db: postgres }`:                                     "a peer has the name of resource db",
+	`deploy: {}, peers: [blog--db]`:                                                            "blog--db",
+	`deploy: {}, peers: [{ name: db, service: shop--db }]`:                                     "shop--db",
+	`deploy: { workflow: ship }, resources: { db: postgres }`:                                  "needs containers",
+	`deploy: { volumes: [{ name: a, path: /a, backup: { dump: a } }] }`:                        "both dump and restore",
+	`deploy: { volumes: [{ name: a, path: /a, backup: { dump: "a | gzip", restore: b } }] }`:   "a pipe hides the failure",
+	`deploy: {}, resources: { db: postgres }, environments: { beta: { data_from: prod } }`:     "only to sandboxes",
+	`deploy: {}, build: ., environments: { sandbox: { from: pull_request, data_from: beta } }`: "no effect without a database or a volume",
+}
+
+func TestDataProblems(t *testing.T) {
+	for keys, want := range dataProblems {
+		_, problems := ParseService([]byte("{ service: shop, "+keys+" }"), Options{})
+		if len(problems) != 1 || !strings.Contains(fmt.Sprint(problems[0].Msg, problems[0].Hint), want) {
+			t.Errorf("%s: got %v, want one problem with %q", keys, problems, want)
+		}
+	}
+}
+
+func TestShopExample(t *testing.T) {
+	text, err := os.ReadFile("../../deploy/examples/shop/" + ServicePath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if problems := LintService(text, Options{}, map[string]*ci.Workflow{}); len(problems) > 0 {
+		t.Error(problems)
+	}
+}
+
+func FuzzData(f *testing.F) {
+	f.Add(dataFile)
+	for keys := range dataProblems {
+		f.Add("{ service: shop, " + keys + " }")
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		file, problems := ParseService([]byte(text), Options{})
+		for _, p := range problems {
+			if p.Code == codeInternal {
+				t.Fatal(p)
+			}
+		}
+		if file == nil {
+			return
+		}
+		for _, settings := range file.Environments {
+			c := &settings.Config
+			for _, p := range c.Backups {
+				mounted := slices.ContainsFunc(c.Volumes, func(m service.Mount) bool { return m.Name == p.Name })
+				if p.Keep < 1 || p.Database && c.Database(p.Name) == nil || !p.Database && !mounted {
+					t.Errorf("a backup has no retention or no subject: %+v", p)
+				}
+			}
+		}
+	})
+}
