@@ -80,7 +80,7 @@ var dataProblems = map[string]string{
 	`deploy: { env: { DB_URL: x } }, resources: { db: postgres }`:                              "already sets the variable DB_URL",
 	`deploy: {}, peers: [db], resources: { db: postgres }`:                                     "a peer has the name of resource db",
 	`deploy: {}, peers: [blog--db]`:                                                            "blog--db",
-	`deploy: {}, peers: [{ name: db, service: shop--db }]`:                                     "shop--db",
+	`deploy: {}, peers: [{ name: shop--db, as: db }]`:                                     "shop--db",
 	`deploy: { workflow: ship }, resources: { db: postgres }`:                                  "needs containers",
 	`deploy: { volumes: [{ name: a, path: /a, backup: { dump: a } }] }`:                        "both dump and restore",
 	`deploy: { volumes: [{ name: a, path: /a, backup: { dump: "a | gzip", restore: b } }] }`:   "a pipe hides the failure",
