@@ -168,6 +168,7 @@ e2e: build $(TOOLS)/nfpm ## real processes, Docker, namespaces, the real binary 
 	@.ci/registry-tools
 	@.ci/moto
 	@.ci/pebble
+	@cd deploy/examples/shop && go mod download
 	@packages=$$(grep -rlE '^//go:build .*\be2e\b' --include='*_test.go' agent cmd coordinator shared | xargs -rn1 dirname | sort -u | sed 's#^#./#'); \
 	test -n "$$packages" || { echo "e2e: no end-to-end tests found" >&2; exit 1; }; \
 	$(GOBUILD) -tags failpoint -o bin/slipway-failpoint ./cmd/slipway; \
@@ -231,6 +232,11 @@ bench-sandbox: build ## the sandbox of a pull request among 2 and among 20 servi
 bench-pipeline: build ## the time from a merge to production, beside the sum of its build, rollouts and verifications
 	.ci/forges
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,bench -count=1 -v -run '^TestE2EPipelineOverhead$$' ./cmd/slipway/e2e
+
+.PHONY: bench-backup
+bench-backup: build ## the backup of a volume beside tar, zstd and a plain upload (root; MIB=1024)
+	@deploy/test-images.sh
+	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkBackup$$' -benchtime 3x ./agent/instance -backup.mib $(or $(MIB),1024)
 
 .PHONY: bench-engine
 bench-engine: build ## a cached build on a private engine, beside one on the host's engine (root)

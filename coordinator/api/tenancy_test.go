@@ -161,6 +161,13 @@ var crossings = map[string]crossing{
 	"PromotionService/ListPipelines":      {`{"tenant":"shop"}`, notFound},
 	"PromotionService/GetDeliveryMetrics": {`{"tenant":"shop"}`, notFound},
 
+	"BackupService/ListBackups":    {`{"tenant":"shop"}`, notFound},
+	"BackupService/GetBackup":      {`{"tenant":"shop","id":"b"}`, notFound},
+	"BackupService/StartBackup":    {`{"volume":"beta/shop-api--db/data"}`, notFound},
+	"BackupService/StartRestore":   {`{"volume":"beta/shop-api/data","confirm":"beta/shop-api/data"}`, notFound},
+	"BackupService/DeleteBackup":   {`{"tenant":"shop","id":"b"}`, notFound},
+	"BackupService/SetBackupQuota": {`{"tenant":"shop"}`, governs},
+
 	"ImageService/ListImages":    {`{"tenant":"shop"}`, notFound},
 	"ImageService/DeleteImage":   {`{"tenant":"shop","image":"web:v1"}`, notFound},
 	"ImageService/CollectImages": {`{"tenant":"shop"}`, notFound},

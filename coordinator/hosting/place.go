@@ -107,7 +107,8 @@ func (p *planner) hosts(d *service.Deployment, mounts []service.Mount) (hosts []
 		case v.Deleting:
 			return nil, fmt.Sprintf("volume %s is being deleted on agent %s", v.Name, v.AgentName)
 		case a == nil || a.State == ci.AgentGone:
-			return nil, fmt.Sprintf("volume %s is on agent %s, which has left the cluster; bring that host back, or give up the data with `slipway volume rm`", v.Name, v.AgentName)
+			return nil, fmt.Sprintf("volume %s is on agent %s, which has left the cluster; bring that host back, "+
+				"restore a backup with `slipway volume restore`, or give up the data with `slipway volume rm`", v.Name, v.AgentName)
 		case a.Away():
 			return nil, fmt.Sprintf("volume %s is on agent %s, which is unreachable", v.Name, a.Name)
 		case p.lacks(a, d) != "":

@@ -251,6 +251,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		autoscaleOps(),
 		processOps(),
 		httpsOps(),
+		dataOps(),
 	}
 }
 

@@ -29,7 +29,7 @@ func (*ScaleService) Name() string { return "service.scale" }
 
 func (o *ScaleService) apply(x *tx) error {
 	old, err := x.service(o.Key)
-	if err != nil {
+	if err = cmp.Or(err, CheckNotCompanion(o.Key)); err != nil {
 		return err
 	}
 	v := x.view()
@@ -118,7 +118,12 @@ func (o *DeleteVolume) apply(x *tx) error {
 	if volume == nil {
 		return ci.FieldErrorf(ci.NotFound, "volume", "service %s has no volume %q", o.Key, o.Volume)
 	}
-	if s := v.Service(o.Key); s != nil {
+	if s := v.Service(o.Key); s != nil && o.Key.Resource() != "" { // a database cannot be scaled to 0
+		if a := v.Agent(volume.Agent); a != nil && a.State != ci.AgentGone && !volume.Deleting {
+			return ci.Errorf(ci.Conflict, "volume %s is in use by %s; remove the resource from the service file, and wait for it to stop",
+				o.Volume, o.Key)
+		}
+	} else if s != nil {
 		mounts := func(d *service.Deployment) bool {
 			return d != nil && slices.ContainsFunc(d.Config.Volumes, func(m service.Mount) bool { return m.Name == o.Volume })
 		}

@@ -183,6 +183,22 @@ groups:
           summary: "{{ $value }} services of tenant {{ $labels.tenant }} in {{ $labels.environment }} are {{ $labels.health }}"
           description: Fewer instances are healthy than desired. slipway service show gives the cause.
 
+      - alert: SlipwayVolumeBackupFailed
+        expr: max by (tenant, environment, service, volume) (slipway_backup_failed) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup of volume {{ $labels.environment }}/{{ $labels.service }}/{{ $labels.volume }} of tenant {{ $labels.tenant }} failed"
+          description: It is retried every 15 minutes. slipway volume backups gives the cause.
+
+      - alert: SlipwayVolumeBackupOverdue
+        expr: max by (tenant, environment, service, volume) (slipway_backup_overdue) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup of volume {{ $labels.environment }}/{{ $labels.service }}/{{ $labels.volume }} of tenant {{ $labels.tenant }} is overdue"
+          description: More than an hour after its scheduled time there is no good backup. slipway volume backups lists the attempts.
+
       - alert: SlipwayRolloutStuck
         expr: max by (tenant, environment) (slipway_rollout_oldest_seconds) > 3600
         for: 5m

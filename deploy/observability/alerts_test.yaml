@@ -25,6 +25,16 @@ tests:
       - { expr: 'count(ALERTS{alertname="SlipwayBackupOverdue"})', eval_time: 25h, exp_samples: [] }
       - { expr: 'count(ALERTS{alertname="SlipwayBackupOverdue",alertstate="firing"})', eval_time: 28h, exp_samples: [{ labels: "{}", value: 1 }] }
 
+  - name: the backup of a volume fails, becomes overdue and then succeeds
+    interval: 1m
+    input_series:
+      - { series: 'slipway_backup_failed{instance="a",tenant="t",environment="prod",service="s--db",volume="data"}', values: 1x90 0x30 }
+      - { series: 'slipway_backup_overdue{instance="a",tenant="t",environment="prod",service="s--db",volume="data"}', values: 0x60 1x29 0x30 }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertname=~"SlipwayVolumeBackup.*",alertstate="firing"})', eval_time: 30m, exp_samples: [{ labels: "{}", value: 1 }] }
+      - { expr: 'count(ALERTS{alertname=~"SlipwayVolumeBackup.*",alertstate="firing"})', eval_time: 80m, exp_samples: [{ labels: "{}", value: 2 }] }
+      - { expr: 'count(ALERTS{alertname=~"SlipwayVolumeBackup.*"})', eval_time: 100m, exp_samples: [] }
+
   - name: each fault fires one alert, although two members report it
     interval: 1m
     input_series:
