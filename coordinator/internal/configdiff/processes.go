@@ -66,7 +66,7 @@ func (s *settings) process(section string, p *service.Process, secret func(strin
 		return e.Key == "stop.drain" || job && (group == "replicas" || group == "health" || group == "update")
 	})
 	if own.text("schedule", p.Schedule); job {
-		if p.Schedule != "" {
+		if p.Schedule != "" && !strings.HasPrefix(p.Schedule, "@every") {
 			own.text("tz", cmp.Or(p.Timezone, "UTC"))
 		}
 		own.duration("timeout", p.Timeout)
