@@ -18,7 +18,7 @@ var fileWithContents = strings.Replace(plainFile, "port: 80,", "port: 80, files:
 
 func TestBuildsStoreTheFilesOfTheirCommit(t *testing.T) {
 	b := newBedIn(t, "services/api", fileWithContents)
-	b.ship(files{"conf/a": "one", "empty": ""})
+	b.ship(files{"conf/a": "one", "empty": "\n"})
 	b.ship(files{"conf/a": strings.Repeat("x", service.MaxContentSize+1)})
 	releases := b.view().Releases("api")
 	if len(releases) != 1 || string(releases[0].File.Contents["conf/a"]) != "one" || len(releases[0].File.Contents) != 2 {

@@ -2,12 +2,15 @@ package configdiff
 
 import (
 	"reflect"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
-// leaves calls visit for each scalar below v. It gives every slice and map one element.
+// leaves calls visit for each scalar below v. It gives every slice and map one element, and every
+// text and number a value, because many settings are shown only beside another.
 func leaves(v reflect.Value, path string, visit func(path string, change func())) {
 	switch v.Kind() {
 	case reflect.Struct:
@@ -21,24 +24,33 @@ func leaves(v reflect.Value, path string, visit func(path string, change func())
 		v.Set(reflect.New(v.Type().Elem()))
 		leaves(v.Elem(), path, visit)
 	case reflect.Map:
-		visit(path, func() {
-			value := reflect.New(v.Type().Elem()).Elem()
-			leaves(value, path, func(_ string, change func()) { change() })
-			v.Set(reflect.MakeMap(v.Type()))
-			v.SetMapIndex(reflect.ValueOf("k").Convert(v.Type().Key()), value)
-		})
+		v.Set(reflect.MakeMap(v.Type()))
+		value := reflect.New(v.Type().Elem()).Elem()
+		store := func() { v.SetMapIndex(reflect.ValueOf("k").Convert(v.Type().Key()), value) }
+		leaves(value, path, func(path string, change func()) { visit(path, func() { change(); store() }) })
+		store()
 	case reflect.String:
+		v.SetString("a")
 		visit(path, func() { v.SetString(v.String() + "x") })
 	case reflect.Bool:
 		visit(path, func() { v.SetBool(!v.Bool()) })
 	default:
+		v.SetInt(1)
 		visit(path, func() { v.SetInt(v.Int() + 1) })
 	}
 }
 
+// unsettable matches the fields that no service file can set.
+var unsettable = regexp.MustCompile(strings.Join([]string{
+	`\.Resources\.(Disk|Pids)$`, // they apply only to steps
+	`^\.Processes\.(Timeout|Stop\.Drain)$`,
+	`^\.Jobs\.(Replicas|Autoscale|Health|StopFirst|MaxParallel|Stop\.Drain)`,
+	`^\.Notify\.If$`,
+	`^\.Runs$`, // it marks a database's own deployment
+}, "|"))
+
 // An approver must see every field that a service file can set.
 func TestEveryFieldIsListed(t *testing.T) {
-	unused := map[string]bool{".Resources.Disk": true, ".Resources.Pids": true} // they apply only to steps
 	var paths []string
 	leaves(reflect.ValueOf(&service.Config{}).Elem(), "", func(path string, _ func()) { paths = append(paths, path) })
 	for _, path := range paths {
@@ -49,14 +61,18 @@ func TestEveryFieldIsListed(t *testing.T) {
 				change = f
 			}
 		})
-		d.Config.Port, d.Config.Update.Canary, d.Config.Volumes[0].Path = 80, 1, "/data"
-		d.Config.Update.MaxErrorRate, d.Config.Autoscale.Max, d.Config.Processes[0].Autoscale.Max = 1, 1, 1
-		if path == ".Update.StopFirst" { // a volume implies it
-			d.Config.Volumes = nil
+		// Each of these would hide another field.
+		c := &d.Config
+		c.Workflow, c.PublicPort, c.Peers[0].URL = "", 0, ""
+		if path == ".Update.StopFirst" {
+			c.Volumes = nil
+		}
+		if strings.HasSuffix(path, ".Composed.Text") {
+			c.Composed["k"][0].Secret, c.Processes[0].Composed["k"][0].Secret, c.Jobs[0].Composed["k"][0].Secret = "", "", ""
 		}
 		before := Approved(r, d)
 		change()
-		if len(Diff(before, Approved(r, d))) == 0 && !unused[path] {
+		if len(Diff(before, Approved(r, d))) == 0 && !unsettable.MatchString(path) {
 			t.Errorf("a change of Config%s is not shown", path)
 		}
 	}
