@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -25,11 +24,7 @@ func (f forwardService) StartForward(ctx context.Context, req *pb.StartForwardRe
 	if err != nil {
 		return nil, err
 	}
-	candidates := *s
-	candidates.Instances = slices.DeleteFunc(slices.Clone(s.Instances), func(in service.Instance) bool {
-		return req.GetInstance() == "" && cmp.Or(in.Process, service.MainProcess) != cmp.Or(req.GetProcess(), service.MainProcess)
-	})
-	in, err := chooseInstance(v, &candidates, strings.ToLower(req.GetInstance()), "")
+	in, err := chooseInstance(v, s, strings.ToLower(req.GetInstance()), req.GetProcess())
 	if err != nil {
 		return nil, err
 	}
