@@ -217,6 +217,7 @@ jobs:
   broken: 'echo "cannot log in with $DB_PASSWORD"; exit 7'
   hangs: { args: [sleep, "3600"], timeout: 1s }
   endless: [sleep, "3600"]
+  silent: "true"
 `)
 	a.expect(1, "job start beta broken --wait", "failed: exited with code 7", "cannot log in with ***")
 	a.expect(0, "job logs beta broken 1", "cannot log in with ***")
@@ -224,6 +225,7 @@ jobs:
 		a.Errorf("history: %+v", runs)
 	}
 	a.expect(1, "job start beta hangs --wait", "timed out: did not finish within 1s")
+	a.expect(0, "job start beta silent --wait", "succeeded")
 	a.expect(0, "job start beta endless")
 	a.awaitRun("endless", 1, "running")
 	if r := a.fleet.in(a.dir, "job", "start", "beta", "endless"); r.code == 0 || !strings.Contains(r.stderr, "has not finished") {
@@ -232,6 +234,7 @@ jobs:
 	a.expect(0, "job cancel beta endless")
 	a.awaitRun("endless", 1, "canceled")
 	a.awaitReplicas()
+	a.expect(0, "job logs beta silent")
 	a.expect(0, "job ls beta", "manual", "canceled by")
 	poll(a, "both failures are notified", func() bool {
 		mu.Lock()

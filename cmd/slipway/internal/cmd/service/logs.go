@@ -13,6 +13,7 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // shortID is how much of an instance's ID a log line shows. The end of an ID is its random part.
@@ -139,7 +140,7 @@ func (o *logsOptions) stream(ctx context.Context, env *cli.Env, console slipwayv
 			}
 		}
 	}
-	return received, stream.Err()
+	return received, wire.FromConnect(stream.Err())
 }
 
 func (o *logsOptions) print(env *cli.Env, res *pb.StreamServiceLogsResponse) error {
