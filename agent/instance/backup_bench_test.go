@@ -98,9 +98,13 @@ func startStore(b *testing.B) *objectstore.S3 {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { _ = server.Wait() }) // the end of its context kills it
-	var ready struct{ Endpoint, Bucket string }
-	if err := json.NewDecoder(out).Decode(&ready); err != nil {
-		b.Fatal(err)
+	var ready struct {
+		Endpoint string `json:"s3_endpoint"`
+		Bucket   string `json:"bucket"`
+	}
+	// An empty endpoint would mean AWS.
+	if err := json.NewDecoder(out).Decode(&ready); err != nil || !strings.HasPrefix(ready.Endpoint, "http://127.0.0.1:") {
+		b.Fatalf("the store is at %q: %v", ready.Endpoint, err)
 	}
 	cfg.Endpoint, cfg.Bucket = ready.Endpoint, ready.Bucket
 	bucket, err := objectstore.Open(b.Context(), cfg)

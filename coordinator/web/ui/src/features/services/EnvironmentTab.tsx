@@ -22,6 +22,7 @@ import { automationFacts } from "./Automation";
 import { AwsResources } from "./AwsResources";
 import { Certificates } from "./Certificates";
 import { Configuration } from "./Configuration";
+import { Data } from "./Data";
 import { RestartDialog, RollbackDialog, ScaleDialog } from "./dialogs";
 import { healthText } from "./health";
 import { History } from "./History";
@@ -79,6 +80,7 @@ export function EnvironmentTab({ target, pipeline }: { target: ServiceKey; pipel
               tabs={sections.map(({ id, title }) => ({ title, href: paths.environment(target, id), current: id === section }))}
             />
             {current ? <current.view target={target} service={service} /> : <NotFound what="Page" />}
+            {section === "" && <Data target={target} service={service} />}
           </>
         )
       }
