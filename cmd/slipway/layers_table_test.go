@@ -289,7 +289,7 @@ var libs = []lib{
 	{"github.com/gofiber/fiber", []string{"shared/objectstore/s3dev"}, "part of the embedded S3 server"},
 	{"go.uber.org/goleak", nil, "a check of tests"},
 	{"github.com/santhosh-tekuri/jsonschema", []string{"shared/spec"}, "tests validate the examples against the published schema"},
-	{"go.yaml.in/yaml", []string{"shared/spec", "agent/mask", "cmd/*"}, "everything else sees a parsed workflow; the masker finds values in YAML secrets; the command line prints and reads its own configuration"},
+	{"go.yaml.in/yaml", []string{"coordinator/internal/stacks", "shared/spec", "agent/mask", "cmd/*"}, "everything else sees a parsed workflow; the masker finds values in YAML secrets; the command line prints and reads its own configuration; resource types are CloudFormation templates"},
 	{"golang.org/x/crypto", []string{"coordinator/secrets"}, "checks SSH keys and known hosts before they are stored"},
 	{"golang.org/x/mod", []string{"cmd/*"}, "versions of modules"},
 	{"golang.org/x/net", []string{"agent/gateway/dockerproxy", "agent/internal/engines"}, "frames of HTTP/2, to read along what buildx says to BuildKit; DNS messages"},
