@@ -19,11 +19,14 @@ func TestArgsFilesAndValues(t *testing.T) {
 	t.Parallel()
 	h, a := newHost(t), taskOf("report", "")
 	a.Image = derive(t, "mkdir -m 1777 /shared && echo old > /shared/kept", `ENTRYPOINT ["/app/bin/start", "first"]`, `CMD ["unused"]`)
-	a.Contents = map[string][]byte{"start": []byte("#!/bin/sh\necho $* $PWD $URL $(cat /shared/kept /run/key) $(stat -c %a /shared); exit 4\n")}
+	const script = "#!/bin/sh\necho $* $PWD $URL $(cat /shared/kept /run/key) $(stat -c %a /shared); exit 4\n"
+	a.Contents = map[string][]byte{"start": []byte(script)}
 	c := &a.Config
 	c.Command, c.Args, c.Workdir, c.User, c.Secrets = nil, []string{"second"}, "/app", "1000", nil
 	c.Composed = map[string]service.Value{"URL": {{Text: "db://"}, {Secret: "token"}}}
-	c.Files = []service.ContainerFile{{Path: "/app/bin/start", Source: "start"}, {Path: "/run/key", Secret: "token"}, {Path: "/shared/kept", Source: "empty"}}
+	c.Files = []service.ContainerFile{
+		{Path: "/app/bin/start", Source: "start"}, {Path: "/run/key", Secret: "token"}, {Path: "/shared/kept", Source: "empty"},
+	}
 	blocked := taskOf("blocked", "true")
 	blocked.Config.Files = []service.ContainerFile{{Path: "/bin", Secret: "token"}}
 	h.assign(a, blocked)
@@ -55,7 +58,8 @@ func TestOneOffLivesAsLongAsItsSession(t *testing.T) {
 	}
 	for _, a := range []service.Assignment{closed, restarted, terminal} {
 		h.await(a, service.StatePrepared, "")
-		attach := service.ConsoleRequest{Key: apiKey, Tenant: "shop", Session: string(a.ID), Exec: &service.ExecCommand{Instance: a.ID, Attach: true}}
+		attach := service.ConsoleRequest{Key: apiKey, Tenant: "shop", Session: string(a.ID)}
+		attach.Exec = &service.ExecCommand{Instance: a.ID, Attach: true}
 		h.console(attach)
 		h.console(attach) // a repeated request
 		attach.Session = "second"

@@ -296,5 +296,7 @@ func (s *Service) releaseBuild(ctx context.Context, b *promotion.Build, op *stat
 func rulesOf(v *state.View, r *ci.Run, f *service.File) *promotion.Rules {
 	file := *f
 	file.Contents = nil // only a release needs them
-	return &promotion.Rules{File: file, Repo: r.Trigger.Repo, Source: r.Source, Run: r.ID, DefaultBranch: onDefaultBranch(v, r.Trigger.Repo, r.Source)}
+	return &promotion.Rules{
+		File: file, Repo: r.Trigger.Repo, Source: r.Source, Run: r.ID, DefaultBranch: onDefaultBranch(v, r.Trigger.Repo, r.Source),
+	}
 }

@@ -107,7 +107,8 @@ func (v *View) unlistedIsNews(a *ci.Agent, s *service.Service, r service.Instanc
 	if s.Restore == nil || s.Removing || now.Running == (service.Running{}) || len(s.Instances)+len(s.Newer()) >= maxAdopted {
 		return false
 	}
-	valid := checkID("instance", string(r.ID)) == nil && len(r.Running.Release)+len(r.Running.Commit)+len(r.Running.Protocol)+len(r.Running.Process) <= maxName
+	size := len(r.Running.Release) + len(r.Running.Commit) + len(r.Running.Protocol) + len(r.Running.Process)
+	valid := checkID("instance", string(r.ID)) == nil && size <= maxName
 	if !valid || !v.Environment(s.Key.Environment).HasPool(a.Pool) || !v.Pool(a.Pool).Serves(s.Tenant) {
 		return false
 	}

@@ -34,7 +34,8 @@ func (o *ScaleProcess) apply(x *tx) error {
 	case old.Target != 0:
 		return ci.Errorf(ci.Conflict, "cannot scale %s while deployment %d is rolling out", o.Key, old.Target)
 	case len(old.Newer()) > 0:
-		return ci.Errorf(ci.Conflict, "cannot scale %s: it runs a release that is newer than the restored snapshot; deploy a release first", o.Key)
+		return ci.Errorf(ci.Conflict,
+			"cannot scale %s: it runs a release that is newer than the restored snapshot; deploy a release first", o.Key)
 	case current.Config.Process(o.Process) == nil:
 		return ci.FieldErrorf(ci.NotFound, "process", "%s has no process %q; see `slipway service show %s`",
 			o.Key, ci.Cut(o.Process, maxName), o.Key.Environment)

@@ -67,7 +67,8 @@ func (f *File) LoadContents(read func(source string) ([]byte, error)) error {
 		case err != nil:
 			return err
 		case data == nil:
-			return ci.FieldErrorf(ci.Invalid, "files", "files: there is no regular file %s; paths start at the directory that holds .slipway", source)
+			return ci.FieldErrorf(ci.Invalid, "files",
+				"files: there is no regular file %s; paths start at the directory that holds .slipway", source)
 		case len(data) > MaxContentSize:
 			return ci.FieldErrorf(ci.Invalid, "files", "files: %s is larger than %d KiB; put it into the image", source, MaxContentSize>>10)
 		case total > MaxContentsSize:

@@ -1,8 +1,8 @@
 package service
 
 import (
+	"fmt"
 	"maps"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -44,7 +44,7 @@ func (v Value) Render(secrets map[string][]byte) string {
 		case p.Secret == "":
 			b.WriteString(p.Text)
 		case p.URLEncode:
-			b.WriteString(URLEncode(string(secrets[p.Secret])))
+			b.WriteString(urlEncode(secrets[p.Secret]))
 		default:
 			b.Write(secrets[p.Secret])
 		}
@@ -56,8 +56,18 @@ func (v Value) Render(secrets map[string][]byte) string {
 // that runs beside a deployment. No secret can have that name.
 func ComposedSecret(variable string) string { return ci.DeploymentSecret("$" + variable) }
 
-// URLEncode percent-encodes all but the unreserved characters of RFC 3986.
-func URLEncode(text string) string { return strings.ReplaceAll(url.QueryEscape(text), "+", "%20") }
+// urlEncode percent-encodes all but the unreserved characters of RFC 3986. A pure package cannot import net/url.
+func urlEncode(data []byte) string {
+	var b strings.Builder
+	for _, c := range data {
+		if c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.IndexByte("-_.~", c) >= 0 {
+			b.WriteRune(rune(c))
+		} else {
+			fmt.Fprintf(&b, "%%%02X", c)
+		}
+	}
+	return b.String()
+}
 
 // SecretNames returns the sorted names of all secrets that the configuration uses: as variables,
 // inside values and as files, in `deploy` and in every process and job.

@@ -21,8 +21,9 @@ const (
 
 var (
 	targetKeys = keySet{
-		what:  "the environment of a service",
-		known: slices.Concat(deployKeys.known, words(`deploy processes jobs notify peers allow verify approvals from peers_from data_from ttl allow_tenants`)),
+		what: "the environment of a service",
+		known: slices.Concat(deployKeys.known, words(`deploy processes jobs notify
+			peers allow verify approvals from peers_from data_from ttl allow_tenants`)),
 		hints: map[string]string{"params": "it belongs in verify", "tier": "an administrator sets it with `slipway env set`"},
 	}
 	verifyKeys    = keySet{what: "verify", known: words(`workflow params`)}

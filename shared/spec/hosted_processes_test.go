@@ -120,7 +120,8 @@ func TestPeerAlias(t *testing.T) {
 
 func TestLoadContents(t *testing.T) {
 	t.Parallel()
-	f := mustParseService(t, serviceWith("files: { /a: a }\njobs: { j: { args: x, files: { /b: b } } }\nenvironments: { e: { files: { /c: c } } }"))
+	const keys = "files: { /a: a }\njobs: { j: { args: x, files: { /b: b } } }\nenvironments: { e: { files: { /c: c } } }"
+	f := mustParseService(t, serviceWith(keys))
 	for want, sizes := range map[string]map[string]int{
 		"":                                {"a": 0, "b": service.MaxContentSize, "c": service.MaxContentSize},
 		"no regular file c":               {"a": 1, "b": 1},

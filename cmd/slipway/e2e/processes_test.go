@@ -269,7 +269,8 @@ peers: [{ name: clock, as: time }]
 	cmd.Dir = a.dir
 	session := a.fleet.attach(cmd)
 	session.says("private data")
-	if r := a.fleet.in(a.dir, "service", "logs", "beta"); strings.Contains(r.stdout+r.stderr, "private") || strings.Contains(r.stderr, "warning") {
+	r = a.fleet.in(a.dir, "service", "logs", "beta")
+	if strings.Contains(r.stdout+r.stderr, "private") || strings.Contains(r.stderr, "warning") {
 		a.Errorf("the logs of a one-off command: %v", r)
 	}
 	if err := cmd.Process.Signal(syscall.SIGINT); err != nil {

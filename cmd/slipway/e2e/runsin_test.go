@@ -47,7 +47,8 @@ func TestE2ERunsIn(t *testing.T) {
 	betaURL, prodURL := newCanary(), newCanary()+"-prod"
 	f.feed(betaURL, "secret", "set", "db-url", "--environment", "beta")
 	f.feed(prodURL, "secret", "set", "db-url", "--environment", "prod")
-	api := parityService("api", "  secrets: [db-url]\npeers: [billing, bank/vault]\n")
+	api := parityService("api", "  secrets: [db-url]\npeers: [billing, bank/vault]\n"+
+		"environments: { beta: { env: { DSN: 'url=${{ secrets.db-url }}' } } }\n")
 	var deploys []interface{ end() result }
 	for _, s := range []struct{ name, tenant, file string }{
 		{"api", "default", api}, {"billing", "default", parityService("billing", "")}, {"vault", "bank", parityService("vault", "")},
@@ -74,15 +75,19 @@ steps:
       echo ---
       wget -qO- http://api/cgi-bin/probe
   - { id: own, needs: [], runs_in: environment, service: api, env: { COLOR: red }, run: 'echo $COLOR $DB_URL ${AWS_ACCESS_KEY_ID:-no keys}' }
+  - { id: value, needs: [], runs_in: environment, service: api, run: 'test "$DSN" = "url=$DB_URL" && echo $DSN' }
   - { id: ambiguous, needs: [], runs_in: environment, run: "true" }
   - { id: foreign, needs: [], runs_in: environment, service: vault, run: "true" }
 `, "--environment", "beta").ID)
-	r.ends(t, 1, "probe=passed own=passed ambiguous=failed(policy) foreign=failed(policy)")
+	r.ends(t, 1, "probe=passed own=passed value=passed ambiguous=failed(policy) foreign=failed(policy)")
 	step, service, _ := strings.Cut(f.rawLog(r.ID+"/probe"), "---\n")
 	want := "api beta r1 blue " + strconv.Itoa(len(betaURL)) + "\napi: api called by beta/api\nbilling: billing called by beta/api\n" +
 		"vault: wget: server returned error: HTTP/1.1 403 Forbidden\nno socket\n"
 	if step != service || !strings.HasPrefix(step, want) {
 		t.Errorf("the step sees:\n%s\nthe service sees:\n%s\nwant:\n%s", step, service, want)
+	}
+	if log := f.rawLog(r.ID + "/value"); log != "***\n" {
+		t.Errorf("the step printed %q for a value with a secret inside", log)
 	}
 	if log := f.rawLog(r.ID + "/own"); log != "red *** no keys\n" {
 		t.Errorf("the step with its own variable printed %q", log)
