@@ -115,8 +115,8 @@ steps:
 			decisions++
 		}
 	}
-	if decisions != 6 {
-		t.Errorf("the audit log has %d decisions, want 6", decisions)
+	if decisions != 7 {
+		t.Errorf("the audit log has %d decisions, want 7", decisions)
 	}
 	f.eventually("the steps' containers are removed", func() bool { return len(f.containers("label=io.slipway.attempt")) == 0 })
 }
