@@ -3,6 +3,8 @@ package backup
 import (
 	"bytes"
 	"context"
+	"crypto/md5"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -179,6 +181,10 @@ func (s *Stream) requestOnce(ctx context.Context, method, link string, data []by
 	if err != nil {
 		return backoff.Permanent(err)
 	}
+	if body != nil { // the store refuses a part that was damaged on its way
+		sum := md5.Sum(data)
+		req.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
+	}
 	res, err := s.client.Do(req)
 	if err != nil {
 		return err
@@ -201,7 +207,7 @@ func (s *Stream) requestOnce(ctx context.Context, method, link string, data []by
 		code = string(m[1])
 	}
 	err = fmt.Errorf("the store answered %d %s", res.StatusCode, code)
-	if res.StatusCode < 500 && res.StatusCode != http.StatusTooManyRequests && code != "RequestTimeout" {
+	if res.StatusCode < 500 && res.StatusCode != http.StatusTooManyRequests && code != "RequestTimeout" && code != "BadDigest" {
 		return backoff.Permanent(err)
 	}
 	return err
