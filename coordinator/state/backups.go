@@ -48,6 +48,9 @@ func (d Data) PlanBackup(ref service.VolumeRef) (*service.Transfer, error) {
 	switch {
 	case ref.Key.Sandbox != "":
 		return nil, ci.Errorf(ci.Invalid, "the volumes of a sandbox have no backups")
+	case volume == nil && d.Database(ref.Key.Companion(ref.Name)) != nil:
+		return nil, ci.FieldErrorf(ci.NotFound, "volume", "the volume of resource %s is %s/%s",
+			ref.Name, ref.Key.Companion(ref.Name), service.DatabaseVolume)
 	case volume == nil || !volume.Created || volume.Deleting:
 		return nil, ci.FieldErrorf(ci.NotFound, "volume", "volume %s does not exist; see `slipway volume ls`", ref)
 	case dep == nil:

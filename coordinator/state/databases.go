@@ -196,7 +196,7 @@ func (d Data) admit(dep *service.Deployment) error {
 		}
 		// The tag is resolved after the gates. No member controls the official images of Docker Hub.
 		mutable := strings.Contains(db.Image, "/") && !strings.Contains(db.Image, "@sha256:")
-		if mutable && dep.Kind == service.KindDeploy && d.v.GuardOf(dep.Tenant, dep.Key, &d.v.Release(dep.Release).File).Any() {
+		if mutable && d.Outdated(dep, &db) && d.v.GuardOf(dep.Tenant, dep.Key, &d.v.Release(dep.Release).File).Any() {
 			return ci.FieldErrorf(ci.Invalid, "resources", "resource %s: %s is guarded, and an approval cannot cover a tag; write %s@sha256:DIGEST",
 				db.Name, dep.Key, db.Image)
 		}

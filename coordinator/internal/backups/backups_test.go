@@ -47,6 +47,18 @@ func TestScheduleAndRetention(t *testing.T) {
 	})
 }
 
+func TestRollbackDeletesNoBackup(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.deploy(shop, hourly)
+		w.deploy(shop, strings.Replace(hourly, "keep: 2", "keep: 4", 1))
+		w.pass(5 * time.Hour)
+		w.run(&state.StartDeployment{ID: "back", Key: shop, Kind: service.KindRollback})
+		if n := len(w.backups(db, service.TransferSucceeded)); n != 4 || w.data().Policy(db).Keep != 2 {
+			w.t.Errorf("after a rollback to keep: 2, %d of 4 backups remain", n)
+		}
+	})
+}
+
 func TestFailuresNeverDisplaceAGoodBackup(t *testing.T) {
 	for _, outcome := range []string{"the dump command exited with code 1", "lie"} {
 		inWorld(t, func(w *world) {
@@ -138,7 +150,7 @@ func TestSandboxStartsFromABackup(t *testing.T) {
 		}
 		w.agentsReport("hang")
 		w.must(w.request(sandbox, seededFrom("beta")))
-		w.pass(20 * time.Minute)
+		w.pass(11 * time.Minute) // longer than any health deadline
 		copied := service.VolumeRef{Key: sandbox.Companion("db"), Name: db.Name}
 		if s := w.view().Service(copied.Key); len(s.Instances) > 0 || w.view().Service(sandbox).Target == 0 {
 			w.t.Fatalf("during a long restore, the database is %+v", s)

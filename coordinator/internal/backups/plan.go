@@ -1,7 +1,6 @@
 package backups
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -120,12 +119,26 @@ func seedFailure(d *service.Deployment, reason string) state.Op {
 	return &state.EndDeployment{Key: d.Key, Number: d.Number, Phase: service.PhaseFailed, Reason: reason}
 }
 
+// keptScheduled returns how many scheduled backups a volume keeps. Without a schedule, as after a service's removal,
+// all stay. A rollback passes fewer gates than a deployment, so it does not lower the number.
+func keptScheduled(v *state.View, ref service.VolumeRef) int {
+	policy := state.DataOf(v).Policy(ref)
+	if policy == nil {
+		return service.MaxKeptBackups
+	}
+	for _, d := range v.Deployments(ref.Key.Owner()) {
+		if p := d.Config.Backup(policy.Name, policy.Database); p != nil && d.Kind == service.KindDeploy && d.Phase == service.PhaseSucceeded {
+			return max(p.Keep, policy.Keep)
+		}
+	}
+	return policy.Keep
+}
+
 // expire deletes the backups beyond the newest ones to keep. Only complete backups count, so failures never
-// displace one, and age alone deletes none. Without a schedule, as after a service's removal, all scheduled ones stay.
+// displace one, and age alone deletes none.
 func (s *step) expire(v *state.View, ref service.VolumeRef, now time.Time) {
 	data := state.DataOf(v)
-	scheduled := cmp.Or(data.Policy(ref), &service.BackupPolicy{Keep: service.MaxKeptBackups}).Keep
-	manual, failures, restores := keptManual, keptRecords, keptRecords
+	scheduled, manual, failures, restores := keptScheduled(v, ref), keptManual, keptRecords, keptRecords
 	for _, t := range data.Transfers(ref) {
 		left := &failures
 		switch {

@@ -57,7 +57,7 @@ func Of(v *state.View, owner service.Key) (list []Status) {
 			status.Volume = service.VolumeRef{Key: owner.Companion(p.Name), Name: service.DatabaseVolume}
 		}
 		for _, t := range state.DataOf(v).Transfers(status.Volume) {
-			if status.Good != nil || !t.IsBackup() {
+			if status.Good != nil || !t.IsBackup() || t.Tenant != s.Tenant { // the name may have had another owner
 				continue
 			}
 			switch {

@@ -1,4 +1,5 @@
 import { useQuery } from "@connectrpc/connect-query";
+import type { ReactNode } from "react";
 import { type Backup, type BackupSchedule, BackupService, type ServiceDatabase } from "@proto/backups_pb";
 import { act, report } from "@/api/action";
 import { useAccess } from "@/app/session";
@@ -50,7 +51,7 @@ function Databases({ databases }: { databases: ServiceDatabase[] }) {
   );
 }
 
-function Outcome({ badge, error }: { badge: React.ReactNode; error: string }) {
+function Outcome({ badge, error }: { badge: ReactNode; error: string }) {
   return (
     <div>
       {badge}
@@ -106,12 +107,19 @@ function Backups({ target: { service, environment }, tenant, volumes, schedules 
             rows={data.backups}
             rowKey={({ id }) => id}
             columns={[
-              { title: "ID", cell: ({ id }) => <code title={id}>{shortId(id)}</code> },
-              { title: "Volume", cell: ({ volume }) => volume },
+              {
+                title: "ID",
+                cell: ({ id }) => (
+                  <code className="numeric" title={id}>
+                    {shortId(id)}
+                  </code>
+                ),
+              },
+              { title: "Volume", cell: ({ volume }) => <span className="numeric">{volume}</span> },
               { title: "Kind", cell: ({ kind }) => words(kind) },
               { title: "State", cell: ({ state, error }) => <Outcome badge={<StatusBadge state={state} />} error={error} /> },
               { title: "Release", cell: ({ release }) => release },
-              { title: "Size", cell: ({ storedBytes }) => bytes(Number(storedBytes)) },
+              { title: "Size", cell: ({ storedBytes }) => <span className="numeric">{bytes(Number(storedBytes))}</span> },
               { title: "Started", cell: ({ startedAt }) => <Ago at={startedAt} /> },
               operate && {
                 cell: (backup) =>
