@@ -169,6 +169,21 @@ func TestJobOnALostHostBlocksTicksUntilItsTimeout(t *testing.T) {
 	w.want("r1 lost missed=0 skipped=6, r1 running")
 }
 
+func TestRestoredSnapshotRepeatsNoTick(t *testing.T) {
+	w := newJobWorld(t)
+	w.deploy("one", withWorker(withJob("@hourly", ""), 1, "work"))
+	snapshot := w.snapshot()
+	w.pass(time.Hour)
+	w.exit(0)
+	w.loseCluster(snapshot)
+	w.reconnect("a0", "a1")
+	w.pass(2 * time.Minute)
+	w.want("")
+	w.wantInstances(":one worker:one")
+	w.pass(time.Hour)
+	w.want("r1 running")
+}
+
 func TestJobWaitsForQuotaAndThenFails(t *testing.T) {
 	w := newJobWorld(t)
 	w.setQuota(1)
