@@ -53,7 +53,7 @@ func BenchmarkBackup(b *testing.B) {
 	signal(m.needed)
 	tasks := lifecycle.NewTasks(context.Background())
 	tasks.Go("manager", func(ctx context.Context) { _ = m.Run(ctx) })
-	defer tasks.Stop()
+	defer func() { _ = tasks.Stop() }()
 	volume := service.VolumeMount{ID: id.New(), Mount: service.Mount{Name: "data", Path: "/data"}}
 	data := filepath.Join(m.volumes.path(volume.ID), "data")
 	fillVolume(b, data)

@@ -56,7 +56,8 @@ func (b backupService) findTransfer(ctx context.Context, v *state.View, tenant, 
 	}
 	t := state.DataOf(v).Transfer(strings.ToLower(name))
 	if t == nil || t.State == service.TransferDeleting || !in(t.Tenant) {
-		return nil, ci.FieldErrorf(ci.NotFound, "id", "there is no backup or restore %q; see `slipway volume backups`", ci.Cut(name, maxName))
+		return nil, ci.FieldErrorf(ci.NotFound, "id", "there is no backup or restore %q; see `slipway volume backups`",
+			ci.Cut(name, maxName))
 	}
 	return t, b.a.cfg.Caller(ctx).authorize(t.Tenant)
 }
@@ -77,7 +78,8 @@ func (b backupService) GetBackup(ctx context.Context, req *pb.GetBackupRequest) 
 func (b backupService) findVolume(ctx context.Context, v *state.View, tenant, path string) (service.VolumeRef, ci.TenantID, error) {
 	parts := strings.Split(path, "/")
 	if len(parts) != 3 || slices.Contains(parts, "") || len(path) > 2*maxName || strings.ContainsRune(path, 0) {
-		return service.VolumeRef{}, "", ci.FieldErrorf(ci.Invalid, "volume", "name the volume as ENV/SERVICE/NAME, as `slipway volume ls` does")
+		return service.VolumeRef{}, "", ci.FieldErrorf(ci.Invalid, "volume",
+			"name the volume as ENV/SERVICE/NAME, as `slipway volume ls` does")
 	}
 	ref := service.VolumeRef{Key: service.Key{Environment: parts[0], Service: parts[1]}, Name: parts[2]}
 	_, owner, err := b.a.findServiceName(ctx, v, tenant, ref.Key.Owner().Service)

@@ -9,11 +9,14 @@ import (
 )
 
 var (
-	backupLabels  = []string{"tenant", "environment", "service", "volume"}
-	backupFailed  = metric.NewGauge("slipway_backup_failed", "1 if a volume's last scheduled backup failed and no good one followed.", backupLabels...)
-	backupOverdue = metric.NewGauge("slipway_backup_overdue", "1 if a volume's scheduled backup is more than an hour late.", backupLabels...)
-	backupAge     = metric.NewGauge("slipway_backup_age_seconds", "Age of the last good backup of a volume with a schedule.", backupLabels...)
-	backupBytes   = metric.NewGauge("slipway_backup_bytes", "Stored size of a tenant's backups, and its quota.", "tenant", "state")
+	backupLabels = []string{"tenant", "environment", "service", "volume"}
+	backupFailed = metric.NewGauge("slipway_backup_failed", "1 if a volume's last scheduled backup failed and no good one followed.",
+		backupLabels...)
+	backupOverdue = metric.NewGauge("slipway_backup_overdue", "1 if a volume's scheduled backup is more than an hour late.",
+		backupLabels...)
+	backupAge = metric.NewGauge("slipway_backup_age_seconds", "Age of the last good backup of a volume with a schedule.",
+		backupLabels...)
+	backupBytes = metric.NewGauge("slipway_backup_bytes", "Stored size of a tenant's backups, and its quota.", "tenant", "state")
 )
 
 func backups(v *state.View, t totals) {

@@ -21,10 +21,11 @@ func (f *fixedFile) ServiceFile(context.Context, *ci.Run) (*service.File, error)
 func TestPullRequestCannotChooseItsData(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	c.do(&state.LinkRepo{Repo: ci.Repo{ID: "link", Tenant: "shop", Name: "acme/api", URL: "https://forge.test/acme/api", DefaultBranch: "main"}},
-		&state.AdvanceRepo{ID: "link", Heads: []ci.Head{{Ref: "refs/heads/main", Commit: "c"}}})
+	repo := ci.Repo{ID: "link", Tenant: "shop", Name: "acme/api", URL: "https://forge.test/acme/api", DefaultBranch: "main"}
+	c.do(&state.LinkRepo{Repo: repo}, &state.AdvanceRepo{ID: "link", Heads: []ci.Head{{Ref: "refs/heads/main", Commit: "c"}}})
 	settings := service.Settings{Sandbox: &service.Sandbox{}, Config: service.Config{DataFrom: "beta"}}
-	l := &Leader{Store: c, Releases: &fixedFile{file: service.File{Service: "api", Environments: map[string]service.Settings{"preview": settings}}}}
+	file := service.File{Service: "api", Environments: map[string]service.Settings{"preview": settings}}
+	l := &Leader{Store: c, Releases: &fixedFile{file: file}}
 	key := service.Key{Environment: "preview", Service: "api", Sandbox: "pr-1"}
 	for dataFrom, refused := range map[string]bool{"": false, "beta": false, "staging": true} {
 		err := l.reviewed(t.Context(), &ci.Run{}, &state.Sandbox{Repo: "link", PullRequest: 1}, key, dataFrom)

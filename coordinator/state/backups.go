@@ -70,8 +70,9 @@ func (d Data) PlanBackup(ref service.VolumeRef) (*service.Transfer, error) {
 		return nil, ci.Errorf(ci.Conflict, "%s has no healthy instance to run the dump command", ref.Key)
 	}
 	if used, quota := d.Usage(t.Tenant); used >= quota {
-		return nil, ci.Errorf(ci.Exhausted, "the backups of tenant %s fill its quota of %d MiB; delete some with `slipway volume rm-backup`, "+
-			"or ask an administrator to run `slipway tenant quota --backups`", t.Tenant, quota>>20)
+		return nil, ci.Errorf(ci.Exhausted,
+			"the backups of tenant %s fill its quota of %d MiB; delete some with `slipway volume rm-backup`, "+
+				"or ask an administrator to run `slipway tenant quota --backups`", t.Tenant, quota>>20)
 	}
 	return t, nil
 }
@@ -185,7 +186,8 @@ func (d Data) checkRestore(ref service.VolumeRef, dep *service.Deployment, backu
 				backup.ID, backup.Volume.Key.Owner())
 		}
 	}
-	if format := d.Method(dep, ref.Name).Format; backup.Format != format && (backup.Format != service.FormatFiles || dep.Config.Runs != "") {
+	if format := d.Method(dep, ref.Name).Format; backup.Format != format &&
+		(backup.Format != service.FormatFiles || dep.Config.Runs != "") {
 		return ci.Errorf(ci.Invalid, "backup %s has the format %s, and volume %s now has the format %s; "+
 			"deploy a release with the restore command for it", backup.ID, backup.Format, ref, format)
 	}
@@ -230,7 +232,8 @@ func (d Data) restoreHost(dep *service.Deployment, name string, requested ci.Age
 	case best != nil:
 		return best, nil
 	case requested != "":
-		return nil, ci.FieldErrorf(ci.Invalid, "agent", "that agent is not a ready, upgraded host of %s with capacity for %s", env.Name, dep.Key)
+		return nil, ci.FieldErrorf(ci.Invalid, "agent", "that agent is not a ready, upgraded host of %s with capacity for %s", env.Name,
+			dep.Key)
 	}
 	return nil, ci.Errorf(ci.Exhausted, "environment %s has no ready, upgraded host with capacity for %s", env.Name, dep.Key)
 }

@@ -82,7 +82,9 @@ func (d Data) LastGood(tenant ci.TenantID, ref service.VolumeRef) *service.Trans
 
 // Reader returns a restore that is reading a backup, or nil.
 func (d Data) Reader(backup *service.Transfer) *service.Transfer {
-	return firstTransfer(d.TenantTransfers(backup.Tenant), func(t *service.Transfer) bool { return t.Source == backup.ID && t.State.Active() })
+	return firstTransfer(d.TenantTransfers(backup.Tenant), func(t *service.Transfer) bool {
+		return t.Source == backup.ID && t.State.Active()
+	})
 }
 
 // Usage returns the stored size of a tenant's backups, including those in progress, and its quota.

@@ -9,11 +9,13 @@ import (
 func dataOps() []Op {
 	key, sealed := service.Key{Environment: "beta", Service: "stored"}, ci.Sealed{Key: "k", Data: []byte{1}}
 	files := service.VolumeRef{Key: key, Name: "files"}
+	limits := ci.Resources{MilliCPU: 1, Memory: 1}
+	policy := service.BackupPolicy{Name: "other", Schedule: "daily", TZ: "UTC", Keep: 1, Dump: []string{"d"}, Restore: []string{"r"}}
 	config := service.Config{
 		Replicas: 1, Volumes: []service.Mount{{Name: files.Name, Path: "/files"}},
-		Databases: []service.Database{{Name: "db", Type: service.Postgres, Image: "postgres:17", Resources: ci.Resources{MilliCPU: 1, Memory: 1}}},
-		Backups:   []service.BackupPolicy{{Name: "other", Schedule: "daily", TZ: "UTC", Keep: 1, Dump: []string{"d"}, Restore: []string{"r"}}},
-		Resources: ci.Resources{MilliCPU: 1, Memory: 1},
+		Databases: []service.Database{{Name: "db", Type: service.Postgres, Image: "postgres:17", Resources: limits}},
+		Backups:   []service.BackupPolicy{policy},
+		Resources: limits,
 	}
 	report := service.Report{Volumes: []service.VolumeReport{{ID: "stored", Key: key, Name: files.Name, Tenant: "shop"}}}
 	return []Op{

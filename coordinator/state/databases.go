@@ -116,7 +116,8 @@ func (d Data) Outdated(owner *service.Deployment, db *service.Database) bool {
 	if has == nil || has.Config.Runs != db.Type {
 		return true
 	}
-	return owner.Kind == service.KindDeploy && !slices.Equal(d.v.Release(has.Release).File.Default.Config.Databases, []service.Database{*db})
+	return owner.Kind == service.KindDeploy &&
+		!slices.Equal(d.v.Release(has.Release).File.Default.Config.Databases, []service.Database{*db})
 }
 
 // Wait returns why a rollout cannot pull its image yet, or "". Progressing says that the awaited
@@ -191,13 +192,15 @@ func (d Data) admit(dep *service.Deployment) error {
 	for _, db := range dep.Config.Databases {
 		key := dep.Key.Companion(db.Name)
 		if row := d.Database(key); row != nil && row.Type != db.Type && d.holdsData(key) {
-			return ci.FieldErrorf(ci.Conflict, "resources", "resource %s holds %s data, so it cannot become %s; give the new resource another name",
+			return ci.FieldErrorf(ci.Conflict, "resources",
+				"resource %s holds %s data, so it cannot become %s; give the new resource another name",
 				db.Name, row.Type, db.Type)
 		}
 		// The tag is resolved after the gates. No member controls the official images of Docker Hub.
 		mutable := strings.Contains(db.Image, "/") && !strings.Contains(db.Image, "@sha256:")
 		if mutable && d.Outdated(dep, &db) && d.v.GuardOf(dep.Tenant, dep.Key, &d.v.Release(dep.Release).File).Any() {
-			return ci.FieldErrorf(ci.Invalid, "resources", "resource %s: %s is guarded, and an approval cannot cover a tag; write %s@sha256:DIGEST",
+			return ci.FieldErrorf(ci.Invalid, "resources",
+				"resource %s: %s is guarded, and an approval cannot cover a tag; write %s@sha256:DIGEST",
 				db.Name, dep.Key, db.Image)
 		}
 	}
@@ -249,10 +252,11 @@ func (o *DeployDatabase) apply(x *tx) error {
 		return ci.Errorf(ci.Conflict, "service %s has changed", o.Owner)
 	}
 	db, from := owner.Config.Database(o.Resource), v.Release(owner.Release)
+	logins := slices.DeleteFunc(slices.Clone(owner.Secrets), func(p service.PinnedSecret) bool { return p.ID.Kind != ci.SecretRegistry })
 	d := &service.Deployment{
 		ID: o.ID, Key: key, Number: s.Last + 1, Tenant: owner.Tenant, Kind: service.KindDeploy, Release: o.ID,
 		Config: data.companionConfig(owner, db), Note: fmt.Sprintf("for %s %s", o.Owner.Service, from.Name()),
-		Secrets: slices.DeleteFunc(slices.Clone(owner.Secrets), func(p service.PinnedSecret) bool { return p.ID.Kind != ci.SecretRegistry }),
+		Secrets: logins,
 		Phase:   service.PhasePulling, PhaseSince: x.stamp.Cluster, By: owner.By, StartedAt: x.stamp.Wall,
 	}
 	if err := v.admitReplicas(d, 1); err != nil {
@@ -264,9 +268,10 @@ func (o *DeployDatabase) apply(x *tx) error {
 			return ci.Errorf(ci.Invalid, "it holds %s data", old.Type)
 		}
 	}
+	definition := service.Config{Databases: []service.Database{*db}} // Data.Outdated compares with it
 	r := &service.Release{
 		ID: o.ID, Service: key.Service, Number: 1, Tenant: d.Tenant, Image: db.Image, Trust: from.Trust,
-		File:      service.File{Service: key.Service, Default: service.Settings{Config: service.Config{Databases: []service.Database{*db}}}},
+		File:      service.File{Service: key.Service, Default: service.Settings{Config: definition}},
 		CreatedBy: owner.By, CreatedAt: x.stamp.Wall,
 	}
 	if all := v.Releases(key.Service); len(all) > 0 {

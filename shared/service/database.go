@@ -182,6 +182,7 @@ func (t DatabaseType) Method() BackupMethod {
 		return BackupMethod{Format: string(t), Dump: shell(dumpRedis), Restore: shell(restoreRedis)}
 	}
 	return BackupMethod{
-		Format: string(t), Dump: []string{"pg_dumpall", "--lock-wait-timeout=5min"}, Restore: shell(restorePostgres), AppendImageCommand: true,
+		Format: string(t), Dump: []string{"pg_dumpall", "--lock-wait-timeout=5min"}, Restore: shell(restorePostgres),
+		AppendImageCommand: true,
 	}
 }

@@ -20,7 +20,7 @@ const (
 var (
 	databaseKeys = keySet{
 		what: "a database", known: words(`type image cpu memory backup environments`),
-		hints: map[string]string{"version": "set image, as in postgres:16", "resources": "set cpu and memory directly", "backups": "did you mean backup?"},
+		hints: map[string]string{"version": "set image, as in postgres:16", "resources": "set cpu and memory directly"},
 	}
 	databaseEnvironmentKeys = keySet{what: "the environment of a database", known: words(`image cpu memory backup`)}
 	backupKeys              = keySet{
@@ -38,7 +38,8 @@ func (r *serviceReader) data() dataReader { return dataReader{r} }
 func (r dataReader) database(key, n *yaml.Node, kind service.DatabaseType, base *draft, drafts []*draft) {
 	name := key.Value
 	if name == "localhost" || name == r.file.Service || name == "slipway" || strings.HasPrefix(name, "slipway-") {
-		r.errorf(key, codeValue, "its name becomes a host name and a variable; choose one such as db", "a database cannot be called %s", name)
+		r.errorf(key, codeValue, "its name becomes a host name and a variable; choose one such as db", "a database cannot be called %s",
+			name)
 	}
 	var m, overrides *mapping
 	if n.Kind == yaml.MappingNode {
@@ -49,7 +50,8 @@ func (r dataReader) database(key, n *yaml.Node, kind service.DatabaseType, base 
 	if overrides != nil {
 		for _, env := range overrides.list {
 			if !slices.ContainsFunc(drafts, func(d *draft) bool { return d.name == env }) {
-				r.errorf(overrides.keys[env], codeValue, "list it under environments at the top of the file", "the file has no environment %s", short(env))
+				r.errorf(overrides.keys[env], codeValue, "list it under environments at the top of the file",
+					"the file has no environment %s", short(env))
 			}
 		}
 	}
@@ -101,7 +103,9 @@ func (r dataReader) volumeBackups(n *yaml.Node, d *draft) {
 }
 
 func setBackup(c *service.Config, name string, database bool, p *service.BackupPolicy) {
-	c.Backups = slices.DeleteFunc(slices.Clone(c.Backups), func(o service.BackupPolicy) bool { return o.Name == name && o.Database == database })
+	c.Backups = slices.DeleteFunc(slices.Clone(c.Backups), func(o service.BackupPolicy) bool {
+		return o.Name == name && o.Database == database
+	})
 	if p != nil {
 		c.Backups = append(c.Backups, *p)
 	}
@@ -171,7 +175,8 @@ func (r dataReader) dataFrom(m *mapping, d *draft) {
 	if v := m.at("data_from"); v != nil {
 		d.mark("data_from", v)
 		if d.Config.DataFrom, _ = r.label(v, "environment"); d.Config.DataFrom == d.name {
-			r.errorf(v, codeValue, "name an environment with backups, such as beta", "sandboxes cannot take their data from their own environment")
+			r.errorf(v, codeValue, "name an environment with backups, such as beta",
+				"sandboxes cannot take their data from their own environment")
 		}
 	}
 }
@@ -203,11 +208,14 @@ func (r dataReader) settle(d *draft) {
 		_, plain := c.Env[variable]
 		switch {
 		case c.Workflow != "":
-			r.errorf(d.blame("workflow", key), codeValue, turnOff, "resource %s needs containers, and a workflow deploys the service", db.Name)
+			r.errorf(d.blame("workflow", key), codeValue, turnOff, "resource %s needs containers, and a workflow deploys the service",
+				db.Name)
 		case plain || c.Secrets[variable] != "" || c.Composed[variable] != nil:
-			r.errorf(cmp.Or(d.set["$"+variable].node, d.blame(key)), codeDuplicate, "remove it, or "+turnOff, "resource %s already sets the variable %s", db.Name, variable)
+			r.errorf(cmp.Or(d.set["$"+variable].node, d.blame(key)), codeDuplicate, "remove it, or "+turnOff,
+				"resource %s already sets the variable %s", db.Name, variable)
 		case slices.ContainsFunc(c.Peers, func(p service.Peer) bool { return p.Name == db.Name }):
-			r.errorf(d.blame(key), codeDuplicate, "rename the resource, or give the peer an alias", "a peer has the name of resource %s", db.Name)
+			r.errorf(d.blame(key), codeDuplicate, "rename the resource, or give the peer an alias", "a peer has the name of resource %s",
+				db.Name)
 		}
 	}
 }

@@ -44,7 +44,8 @@ func TestDatabasesAndBackups(t *testing.T) {
 	}
 	cache := service.Database{Name: "cache", Type: service.Redis, Image: "redis:7"}
 	db := service.Database{Name: "db", Type: service.Postgres, Image: "postgres:17", Resources: ci.Resources{Memory: 512 << 20}}
-	large := service.Database{Name: "db", Type: service.Postgres, Image: "postgres:16", Resources: ci.Resources{MilliCPU: 2000, Memory: 512 << 20}}
+	large := db
+	large.Image, large.Resources.MilliCPU = "postgres:16", 2000
 	uploads := service.BackupPolicy{Name: "uploads", Schedule: "hourly", Keep: 24}
 	search := service.BackupPolicy{
 		Name: "search", Schedule: "daily", Keep: 7, Dump: []string{"index", "export"}, Restore: []string{"index", "import"},
@@ -80,7 +81,7 @@ var dataProblems = map[string]string{
 	`deploy: { env: { DB_URL: x } }, resources: { db: postgres }`:                              "already sets the variable DB_URL",
 	`deploy: {}, peers: [db], resources: { db: postgres }`:                                     "a peer has the name of resource db",
 	`deploy: {}, peers: [blog--db]`:                                                            "blog--db",
-	`deploy: {}, peers: [{ name: shop--db, as: db }]`:                                     "shop--db",
+	`deploy: {}, peers: [{ name: shop--db, as: db }]`:                                          "shop--db",
 	`deploy: { workflow: ship }, resources: { db: postgres }`:                                  "needs containers",
 	`deploy: { volumes: [{ name: a, path: /a, backup: { dump: a } }] }`:                        "both dump and restore",
 	`deploy: { volumes: [{ name: a, path: /a, backup: { dump: "a | gzip", restore: b } }] }`:   "a pipe hides the failure",

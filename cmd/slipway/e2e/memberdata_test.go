@@ -23,7 +23,8 @@ func init() {
 		file := serviceFile("api", "true", "DB") + "resources: { db: { type: redis, image: 'sha256:" + strings.Repeat("0", 64) + "' } }\n"
 		m.call("DeployService/Deploy", args{"environment": "prod", "service": "api", "service_yaml": file, "image": busybox})
 		m.check()
-		if body := m.call("HostingService/GetService", args{"environment": "prod", "service": "api--db"}); !strings.Contains(body, "not_found") {
+		body := m.call("HostingService/GetService", args{"environment": "prod", "service": "api--db"})
+		if !strings.Contains(body, "not_found") {
 			m.t.Fatalf("a database has started without passing the gates: %s", body)
 		}
 	}

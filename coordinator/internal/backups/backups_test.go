@@ -131,7 +131,8 @@ func TestRestoreReplacesTheVolumeOnlyWhenComplete(t *testing.T) {
 		w.elect()
 		w.pass(time.Second)
 		volumes, s := w.view().VolumesOf(db.Key), w.view().Service(db.Key)
-		if len(volumes) != 1 || volumes[0].ID != "moved" || volumes[0].Name != db.Name || !s.Instances[0].Serves() || s.Instances[0].Agent != other {
+		if len(volumes) != 1 || volumes[0].ID != "moved" || volumes[0].Name != db.Name || !s.Instances[0].Serves() ||
+			s.Instances[0].Agent != other {
 			w.t.Errorf("after the restore, the volumes are %v and the instances %+v", volumes, s.Instances)
 		}
 	})
@@ -145,7 +146,8 @@ func TestSandboxStartsFromABackup(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.deploy(shop, seededFrom("beta"))
 		w.agentsReport("the backup is damaged")
-		if d := w.run(w.request(sandbox, seededFrom("beta"))); !strings.Contains(d.Reason, "cannot start from a backup of beta: the backup is") {
+		d := w.run(w.request(sandbox, seededFrom("beta")))
+		if !strings.Contains(d.Reason, "cannot start from a backup of beta: the backup is") {
 			w.t.Errorf("with a damaged backup, the deployment is %s: %s", d.Phase, d.Reason)
 		}
 		w.agentsReport("hang")

@@ -43,10 +43,11 @@ func TestOnlyItsOwnKeysRestartADatabase(t *testing.T) {
 		if resized == first || !bytes.Equal(w.data().Database(db.Key).Password.Data, password) {
 			w.t.Error("a new limit must restart the database with the same password")
 		}
-		if d := w.run(w.request(shop, "resources: { db: { type: postgres, image: broken } }")); !strings.Contains(d.Reason, "no such image") {
+		d := w.run(w.request(shop, "resources: { db: { type: postgres, image: broken } }"))
+		if !strings.Contains(d.Reason, "no such image") {
 			w.t.Errorf("with a wrong image, the deployment is %s: %s", d.Phase, d.Reason)
 		}
-		d := w.run(&state.StartDeployment{ID: "back", Key: shop, Kind: service.KindRollback, Restores: 1})
+		d = w.run(&state.StartDeployment{ID: "back", Key: shop, Kind: service.KindRollback, Restores: 1})
 		if d.Phase != service.PhaseSucceeded || instance() != resized {
 			w.t.Errorf("the rollback is %s, or has restarted the database", d.Phase)
 		}
@@ -85,7 +86,8 @@ func TestDatabaseIsPrivate(t *testing.T) {
 		w.deploy(sandbox, keys)
 		v := w.view()
 		for _, key := range []service.Key{shop, sandbox} {
-			if target, _, _, ok := v.Route(key).Resolve("db"); !ok || target != key.Companion("db") || !v.Route(target).Allows(v.Route(key)) {
+			if target, _, _, ok := v.Route(key).Resolve("db"); !ok || target != key.Companion("db") ||
+				!v.Route(target).Allows(v.Route(key)) {
 				w.t.Errorf("%s calls db as %s", key, target)
 			}
 		}
@@ -97,7 +99,8 @@ func TestDatabaseIsPrivate(t *testing.T) {
 
 		w.must(&state.RemoveService{Key: sandbox})
 		w.settle()
-		if gone := sandbox.Companion("db"); w.view().Service(gone) != nil || len(w.view().VolumesOf(gone)) > 0 || w.data().Database(gone) != nil {
+		if gone := sandbox.Companion("db"); w.view().Service(gone) != nil || len(w.view().VolumesOf(gone)) > 0 ||
+			w.data().Database(gone) != nil {
 			w.t.Error("the database outlives its sandbox")
 		}
 	})

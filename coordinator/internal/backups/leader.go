@@ -120,7 +120,7 @@ func (t *term) enqueue(c state.Changes) {
 func (t *term) reconcile(ctx context.Context, key service.Key) (reconcile.Result, error) {
 	v, now := t.Store.View(), time.Now()
 	for _, transfer := range state.DataOf(v).TransfersOf(key) {
-		if transfer.State != service.TransferSucceeded && !(transfer.State == service.TransferFailed && transfer.Cleaned) {
+		if !settled(transfer) {
 			t.queue.Add(job{transfer: transfer.ID})
 		}
 	}

@@ -55,7 +55,8 @@ func plan(v *state.View, key service.Key, now time.Time) (s step) {
 		s.expire(v, service.VolumeRef{Key: key, Name: name}, now)
 	}
 	for _, volume := range v.VolumesOf(key) {
-		if a := v.Agent(volume.Agent); state.Discarded(volume) && (a == nil || a.State == ci.AgentGone) && v.Volume(key, volume.Name) == volume {
+		if a := v.Agent(volume.Agent); state.Discarded(volume) && (a == nil || a.State == ci.AgentGone) &&
+			v.Volume(key, volume.Name) == volume {
 			s.ops = append(s.ops, &state.DeleteVolume{Key: key, Volume: volume.Name})
 		} else if state.Discarded(volume) {
 			s.wakeAt(now.Add(time.Minute)) // its host may be removed
@@ -105,7 +106,8 @@ func (s *step) seed(v *state.View, key service.Key) {
 		}
 		switch {
 		case last != nil && last.State.Active():
-		case last != nil && last.State == service.TransferFailed && last.Deployment == target.Number && !last.StartedAt.Before(target.StartedAt):
+		case last != nil && last.State == service.TransferFailed && last.Deployment == target.Number &&
+			!last.StartedAt.Before(target.StartedAt):
 			s.ops = append(s.ops, seedFailure(target, last.Error))
 			return
 		default:
@@ -127,7 +129,8 @@ func keptScheduled(v *state.View, ref service.VolumeRef) int {
 		return service.MaxKeptBackups
 	}
 	for _, d := range v.Deployments(ref.Key.Owner()) {
-		if p := d.Config.Backup(policy.Name, policy.Database); p != nil && d.Kind == service.KindDeploy && d.Phase == service.PhaseSucceeded {
+		if p := d.Config.Backup(policy.Name, policy.Database); p != nil && d.Kind == service.KindDeploy &&
+			d.Phase == service.PhaseSucceeded {
 			return max(p.Keep, policy.Keep)
 		}
 	}

@@ -33,6 +33,11 @@ func (t *term) part(backup *service.Transfer, n int) string {
 	return fmt.Sprintf("%s%08d", t.objects(backup), n)
 }
 
+// settled reports whether a transfer needs no more work.
+func settled(t *service.Transfer) bool {
+	return t.State == service.TransferSucceeded || t.State == service.TransferFailed && t.Cleaned
+}
+
 // advance sends one order about an active transfer, or cleans up after one that has ended.
 func (t *term) advance(ctx context.Context, id string) (reconcile.Result, error) {
 	v := t.Store.View()
@@ -190,7 +195,7 @@ func (t *term) verify(ctx context.Context, backup *service.Transfer, stored int6
 
 // clean stops a failed transfer on its agent, and deletes the objects of a failed or deleted backup.
 func (t *term) clean(ctx context.Context, transfer *service.Transfer) error {
-	if transfer == nil || transfer.State == service.TransferSucceeded || transfer.State == service.TransferFailed && transfer.Cleaned {
+	if transfer == nil || settled(transfer) {
 		return nil
 	}
 	if transfer.State == service.TransferFailed {

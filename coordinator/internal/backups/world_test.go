@@ -229,7 +229,8 @@ func (w *world) work(name ci.AgentID) bool {
 // request stores a release of shop with more top-level keys, and returns the op that deploys it.
 func (w *world) request(key service.Key, keys string) *state.StartDeployment {
 	w.t.Helper()
-	file, problems := spec.ParseService([]byte("{ service: shop, build: ., deploy: { port: 80, before: migrate }, "+keys+" }"), spec.Options{})
+	file, problems := spec.ParseService([]byte("{ service: shop, build: ., deploy: { port: 80, before: migrate }, "+keys+" }"),
+		spec.Options{})
 	if file == nil {
 		w.t.Fatal(problems)
 	}

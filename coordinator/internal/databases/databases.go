@@ -80,7 +80,8 @@ func (l *Leader) reconcile(ctx context.Context, owner service.Key) (reconcile.Re
 
 func (l *Leader) deploy(ctx context.Context, tenant ci.TenantID, op *state.DeployDatabase) (err error) {
 	op.ID = id.New()
-	if op.Password, err = l.Seal(ctx, tenant, service.DatabasePasswordPurpose(op.Owner.Companion(op.Resource)), []byte(rand.Text())); err != nil {
+	purpose := service.DatabasePasswordPurpose(op.Owner.Companion(op.Resource))
+	if op.Password, err = l.Seal(ctx, tenant, purpose, []byte(rand.Text())); err != nil {
 		return err
 	}
 	return l.propose(ctx, op)

@@ -236,7 +236,7 @@ func (p *shopProof) underLoad(t *testing.T, change func()) (orders int) {
 	var mu sync.Mutex
 	var failures []error
 	clients := lifecycle.NewTasks(t.Context())
-	defer clients.Stop()
+	defer func() { _ = clients.Stop() }()
 	for _, h := range p.hosts {
 		clients.Go("client", func(ctx context.Context) {
 			c, pace := newHTTPClient(), rate.NewLimiter(50, 1)
@@ -266,7 +266,8 @@ func (p *shopProof) rollOutUnderLoad(t *testing.T) {
 	orders := p.underLoad(t, func() {
 		p.deploy(t, "2")
 		until(t, "the old instances are gone", func() bool {
-			return !slices.ContainsFunc(p.show(t, "prod", "shop").GetInstances(), func(in *pb.ServiceInstance) bool { return in.GetRelease() != "r2" })
+			return !slices.ContainsFunc(p.show(t, "prod", "shop").GetInstances(),
+				func(in *pb.ServiceInstance) bool { return in.GetRelease() != "r2" })
 		})
 	})
 	if after := p.sql(t, started); after != before {

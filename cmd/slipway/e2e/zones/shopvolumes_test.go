@@ -55,10 +55,10 @@ func (p *shopProof) otherVolumes(t *testing.T) {
 	}
 	p.member.refuses(t, "no complete backup", "volume", "restore", "beta/store/notes", "--yes")
 
-	must(`cd /files; mkdir -m 700 private empty; head -c 9000000 /dev/urandom > "private/größe 1"; ln private/g* hard; ln -s /etc/passwd link
-		chmod 750 .; echo note > /notes/text; ` + redis + `set key value`)
-	const contents = `cd /files; find . | sort | while read -r f; do stat -c '%N %F %a %u:%g %h' "$f"; done; md5sum hard; cat /notes/text; ` +
-		redis + `keys '*'`
+	must(`cd /files; mkdir -m 700 private empty; head -c 9000000 /dev/urandom > "private/größe 1"
+		ln private/g* hard; ln -s /etc/passwd link; chmod 750 .; echo note > /notes/text; ` + redis + `set key value`)
+	const contents = `cd /files; find . | sort | while read -r f; do stat -c '%N %F %a %u:%g %h' "$f"; done
+		md5sum hard; cat /notes/text; ` + redis + `keys '*'`
 	want := must(contents)
 	volumes := []string{"beta/store/files", "beta/store/notes", "beta/store--cache/data"}
 	for _, volume := range volumes {

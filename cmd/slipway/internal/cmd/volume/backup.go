@@ -18,9 +18,11 @@ import (
 	"github.com/slipway-ci/slipway/shared/id"
 )
 
+type client = slipwayv1connect.BackupServiceClient
+
 var oneVolume = cli.Exactly(1, "a volume as ENV/SERVICE/NAME")
 
-func backupClient(env *cli.Env) (slipwayv1connect.BackupServiceClient, error) {
+func backupClient(env *cli.Env) (client, error) {
 	return cli.Service(env, slipwayv1connect.NewBackupServiceClient)
 }
 
@@ -38,7 +40,8 @@ redis resource is ENV/SERVICE--RESOURCE/data. A volume keeps its last 10 manual 
 			if err != nil {
 				return err
 			}
-			res, err := backups.StartBackup(cmd.Context(), &pb.StartBackupRequest{Tenant: env.Tenant, Volume: args[0], IdempotencyKey: id.New()})
+			res, err := backups.StartBackup(cmd.Context(),
+				&pb.StartBackupRequest{Tenant: env.Tenant, Volume: args[0], IdempotencyKey: id.New()})
 			if err != nil {
 				return err
 			}
@@ -146,7 +149,7 @@ restore uses another. The command asks for confirmation unless you pass --yes.`,
 }
 
 // chooseBackup finds the backup first, so that the user confirms exactly the one that is restored.
-func chooseBackup(ctx context.Context, env *cli.Env, backups slipwayv1connect.BackupServiceClient, volume, suffix string) (*pb.Backup, error) {
+func chooseBackup(ctx context.Context, env *cli.Env, backups client, volume, suffix string) (*pb.Backup, error) {
 	req, err := listRequest(env, volume)
 	if err != nil || req.GetName() == "" {
 		return nil, cli.Usagef("name the volume as ENV/SERVICE/NAME, as `slipway volume ls` does")
@@ -163,7 +166,8 @@ func chooseBackup(ctx context.Context, env *cli.Env, backups slipwayv1connect.Ba
 	}
 	switch {
 	case len(found) == 0:
-		return nil, ci.Errorf(ci.NotFound, "volume %s has no complete %s; see `slipway volume backups`", volume, strings.TrimSpace("backup "+suffix))
+		return nil, ci.Errorf(ci.NotFound, "volume %s has no complete %s; see `slipway volume backups`", volume,
+			strings.TrimSpace("backup "+suffix))
 	case len(found) > 1 && suffix != "":
 		return nil, cli.Usagef("%q matches several backups; give more of the ID", suffix)
 	}
@@ -171,7 +175,7 @@ func chooseBackup(ctx context.Context, env *cli.Env, backups slipwayv1connect.Ba
 }
 
 // report follows a backup or restore until it ends, prints it, and returns an error unless it succeeded.
-func report(ctx context.Context, env *cli.Env, backups slipwayv1connect.BackupServiceClient, b *pb.Backup, detach bool) error {
+func report(ctx context.Context, env *cli.Env, backups client, b *pb.Backup, detach bool) error {
 	title := fmt.Sprintf("backup %s of %s", b.GetId(), b.GetVolume())
 	if b.GetKind() == "restore" {
 		title = fmt.Sprintf("restore %s of %s on agent %s", b.GetId(), b.GetVolume(), b.GetAgent())
@@ -197,7 +201,8 @@ func report(ctx context.Context, env *cli.Env, backups slipwayv1connect.BackupSe
 		b, req.Version = res.GetBackup(), res.GetVersion()
 	}
 	if b.GetState() == "succeeded" {
-		return env.Print(b, b.GetId(), env.Line("%s succeeded: %s of data, %s stored", title, size(b.GetDataBytes()), size(b.GetStoredBytes())))
+		return env.Print(b, b.GetId(),
+			env.Line("%s succeeded: %s of data, %s stored", title, size(b.GetDataBytes()), size(b.GetStoredBytes())))
 	}
 	if err := env.Print(b, b.GetId(), func() error { return nil }); err != nil {
 		return err
