@@ -149,7 +149,9 @@ func (d *Database) Config() Config {
 
 // restorePostgres gets the image's entrypoint and command as arguments. The dump of a cluster
 // creates the superuser, which already exists, and gives it the password of the source.
-const restorePostgres = `"$@" </dev/null >/tmp/server.log 2>&1 &
+// The initialization scripts of an image such as PostGIS would create what the dump creates again.
+const restorePostgres = `rm -f /docker-entrypoint-initdb.d/* 2>/dev/null || true
+"$@" </dev/null >/tmp/server.log 2>&1 &
 server=$!
 until pg_isready --quiet --host 127.0.0.1; do
 	kill -0 $server 2>/dev/null || { tail -n 10 /tmp/server.log >&2; exit 1; }
