@@ -67,7 +67,8 @@ func answerChallenge(w http.ResponseWriter, req *http.Request, host virtualHost)
 
 // needsRedirect reports whether a client has used plain HTTP and can use HTTPS instead.
 func (s *server) needsRedirect(rs *routes, req *http.Request, name string, host virtualHost) bool {
-	if strings.HasPrefix(req.URL.Path, challengePath) || !strings.HasPrefix(req.URL.Path, "/") && req.URL.Path != "" {
+	token, challenge := strings.CutPrefix(req.URL.Path, challengePath)
+	if challenge && challengeToken.MatchString(token) || !strings.HasPrefix(req.URL.Path, "/") && req.URL.Path != "" {
 		return false
 	}
 	if scheme := s.forwardedScheme(req); scheme != "" {

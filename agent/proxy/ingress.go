@@ -38,6 +38,9 @@ func (s *server) servePublic(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	site, ambiguous := host.match(req.URL)
+	if site == nil && !ambiguous {
+		site, ambiguous = rs.belowWildcard(name, host, req.URL)
+	}
 	switch {
 	case rs.misdirected(req, name, host):
 		http.Error(w, "slipway: this connection has the certificate of another host name", http.StatusMisdirectedRequest)

@@ -82,6 +82,15 @@ func (rs *routes) virtualHost(name string) virtualHost {
 	return nil
 }
 
+// belowWildcard matches a path that none of a host's own sites has against the wildcard of the same tenant and environment.
+func (rs *routes) belowWildcard(name string, host virtualHost, u *url.URL) (s *site, ambiguous bool) {
+	wildcard, own := rs.byHost[service.WildcardOf(name)], host[0].route
+	if wildcard == nil || wildcard[0].route.Tenant != own.Tenant || wildcard[0].route.Key.Environment != own.Key.Environment {
+		return nil, false
+	}
+	return wildcard.match(u)
+}
+
 // certificate returns the tenant's certificate for the host, or nil.
 func (h virtualHost) certificate() *tls.Certificate {
 	for _, s := range h {

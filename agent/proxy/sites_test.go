@@ -80,7 +80,7 @@ func TestWildcardsAndPaths(t *testing.T) {
 		"pages.test":                       "404",
 		"reserved.pages.test":              "404",
 		"only.pages.test/shop":             "200 shop",
-		"only.pages.test/":                 "404",
+		"only.pages.test/":                 "200 wild",
 	} {
 		if got := get(c.nodes[1].public(), "http://"+url); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: got %q, want %q", url, got, want)
@@ -145,6 +145,7 @@ func TestRedirectAndChallenge(t *testing.T) {
 		client := n.trusting(pair, "")
 		for url, want := range map[string]string{
 			"http://shop.example.com//a%2Fb?c":                       "https://shop.example.com//a%2Fb?c",
+			"http://shop.example.com" + challengePath + "../../a":    "https://shop.example.com" + challengePath + "../../a",
 			"http://shop.example.com:8080/":                          "https://shop.example.com/",
 			fmt.Sprint("http://shop.example.com:", n.ports.HTTP, ""): fmt.Sprint("https://shop.example.com:", n.ports.HTTPS, "/"),
 		} {

@@ -186,6 +186,12 @@ func (o *RemoveCertificate) apply(x *tx) error {
 	if !ok {
 		return noCertificate(o.ID)
 	}
+	h, now := HTTPSOf(x.view()), x.stamp.Wall
+	if old.Pair != nil && now.Before(old.Pair.NotAfter) && slices.Contains(h.Wanted(o.ID.Tenant, now), o.ID) &&
+		len(h.ledger(o.ID.Tenant, now).Issued) >= h.ACME().WeeklyCertificates && o.ID.Tenant != "" {
+		return ci.Errorf(ci.Exhausted, "%s would be without HTTPS, because the tenant has used its quota of new certificates for this week; "+
+			"upload another one first, or ask an administrator to run `slipway acme set --weekly-certificates`", o.ID.Name)
+	}
 	x.t.certificates.delete(o.ID.key())
 	x.touchRoutes(o.ID)
 	x.record(ci.AuditEntry{Tenant: o.ID.Tenant, Before: describePair(o.ID, old.Pair)}, old.Pair != nil)

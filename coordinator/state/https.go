@@ -125,9 +125,12 @@ func (h HTTPS) choose(n *PublicName, tenant ci.TenantID, env *service.Environmen
 	if n.Shared && env.Certificate.NotAfter.Sub(now) > expiryNotice {
 		return
 	}
-	if n.TLS != nil && n.TLS.Auto {
+	auto := n.TLS != nil && n.TLS.Auto
+	if auto {
 		n.Obstacle = h.obstacle(n.Host)
 		n.Order = n.Obstacle == ""
+	}
+	if auto || isSplit(h.v, n.Host) { // the services of a host name share its certificate
 		c := h.Certificate(CertificateID{Tenant: tenant, Environment: env.Name, Name: n.Host})
 		if c != nil && c.Pair != nil && (expiring == nil || now.Before(c.Pair.ExpiringAt()) || c.Pair.NotAfter.After(expiring.Pair.NotAfter)) {
 			expiring = c
