@@ -86,12 +86,25 @@ func (s Stacks) Wait(d *service.Deployment) string {
 
 // admit refuses the resources that a deployment cannot get.
 func (s Stacks) admit(d *service.Deployment) error {
+	owners := map[string]string{} // of variables
+	for _, db := range d.Config.Databases {
+		for _, suffix := range []string{"URL", "HOST", "PORT", "PASSWORD", "USER", "NAME"} {
+			owners[db.Variable(suffix)] = db.Name
+		}
+	}
 	for _, r := range d.Config.Stacks {
 		if s.Ready(d, r) && d.Kind != service.KindDeploy {
 			continue
 		}
 		if err := s.admitOne(d, r); err != nil {
 			return ci.FieldErrorf(ci.KindOf(err), "resources", "resource %s: %v", r.Name, err)
+		}
+		for _, output := range s.Type(r.Type).Outputs {
+			variable := service.OutputVariable(r.Name, output)
+			if other, taken := owners[variable]; taken {
+				return ci.FieldErrorf(ci.Invalid, "resources", "resources %s and %s would both set %s; rename one", other, r.Name, variable)
+			}
+			owners[variable] = r.Name
 		}
 	}
 	return nil
@@ -343,14 +356,14 @@ func (o *DeleteStack) apply(x *tx) error {
 		return ci.FieldErrorf(ci.NotFound, "resource", "there is no resource %s; see `slipway resource ls`", o.Key)
 	case old.Deleting:
 		return nil
-	case old.Change != nil:
+	case old.Change != nil && old.Error == "": // one that keeps failing must not block the deletion
 		return ci.Errorf(ci.Conflict, "resource %s is %s; wait for that to end", o.Key, old.State())
 	}
 	if users := stacks.Users(o.Key); len(users) > 0 {
 		return ci.Errorf(ci.Conflict, "resource %s is in use by %s; deploy a release without it, or remove the service", o.Key, users[0].Key)
 	}
 	s := *old
-	s.Deleting, s.Applied, s.Status, s.Error = true, "", "", ""
+	s.Deleting, s.Change, s.Applied, s.Status, s.Error = true, nil, "", "", ""
 	x.putStack(&s)
 	x.record(ci.AuditEntry{Tenant: s.Key.Tenant, Before: fmt.Sprintf("%s: %s, stack %s", s.Key, s.Type, s.Name)}, true)
 	return nil

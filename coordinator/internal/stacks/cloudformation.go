@@ -55,7 +55,7 @@ func (c *CloudFormation) Read(ctx context.Context, name, template string, fixed 
 	switch err = objectstore.ServiceError("CloudFormation ValidateTemplate", err); {
 	case err == nil:
 		return t, nil
-	case !c.onAWS:
+	case !c.onAWS && !strings.Contains(err.Error(), "ValidationError"):
 		return nil, ci.Errorf(ci.Invalid, "resource types need a cluster whose store is Amazon S3, or an emulator that serves CloudFormation too: %v", err)
 	}
 	// The caller's own credentials are not at fault, whatever AWS says about the coordinator's.

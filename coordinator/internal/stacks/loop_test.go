@@ -257,6 +257,13 @@ func TestSandboxesShareAStackOfTheirOwn(t *testing.T) {
 		if err := c.start(other, events("a")); ci.KindOf(err) != ci.Exhausted {
 			t.Errorf("a third stack under a limit of 2: %v", err)
 		}
+		kind := *state.StacksOf(c.Store.View()).Type("queue")
+		kind.Limit, kind.Outputs = 9, []string{"Url", "DeadUrl"}
+		c.must(&state.PublishResourceType{Type: kind})
+		clash := service.StackRequest{Name: "events-dead", Type: "queue"}
+		if err := c.start(other, events("a"), clash); err == nil || !strings.Contains(err.Error(), "both set EVENTS_DEAD_URL") {
+			t.Errorf("two resources with one variable: %v", err)
+		}
 		if err := c.start(other, service.StackRequest{Name: "events", Type: "qeue"}); err == nil || !strings.Contains(err.Error(), "queue") {
 			t.Errorf("an unknown type: %v", err)
 		}

@@ -36,7 +36,9 @@ func template(resource, arn string) string {
 }
 
 var templateCases = []struct{ text, problem string }{
-	{template(`{ Type: AWS::SQS::Queue, Properties: { QueueName: !Sub "q-${Text}" } }`, "!GetAtt R.Arn"), ""},
+	{template(`{ Type: AWS::SQS::Queue, Properties: { QueueName: !Sub "${AWS::StackName}-${Text}" } }`, "!GetAtt R.Arn"), ""},
+	{template(`{ Type: AWS::SQS::Queue, Properties: { QueueName: !Ref Text } }`, "!GetAtt R.Arn"), "used in QueueName"},
+	{template(`{ Type: AWS::SNS::Subscription, Properties: { Endpoint: !Ref Text } }`, "a"), "used in Endpoint"},
 	{template(`{ Type: AWS::IAM::Role, Properties: { Path: !Ref Choice, MaxSessionDuration: !Ref Count } }`, "!GetAtt R.Arn"), ""},
 	{`{"Resources": {"R": {"Type": "AWS::SQS::Queue"}}}`, ""},
 	{template(`{ Type: AWS::IAM::Role, Properties: { Path: !Ref Text } }`, "a"), "line 8, column 50: tenants can set parameter Text"},

@@ -1,6 +1,7 @@
 package stacks
 
 import (
+	"cmp"
 	"iter"
 	"regexp"
 	"slices"
@@ -15,7 +16,10 @@ import (
 var (
 	// sensitiveType and sensitiveKey match the resources and properties that grant access, run code or name other objects.
 	sensitiveType = regexp.MustCompile(`^AWS::(IAM|CloudFormation|SSO)::|^Custom::|(Policy|Permission|Grant)$`)
-	sensitiveKey  = regexp.MustCompile(`(?i)polic(y|ies)|role|arns?$|principal|acl$|kms|ids?$|identifier|snapshot|source|code|userdata|importvalue`)
+	sensitiveKey  = regexp.MustCompile(
+		`(?i)polic(y|ies)|role|arns?$|principal|acl$|kms|ids?$|identifier|snapshot|source|code|userdata|importvalue|endpoint|ur[il]s?$`)
+	// physicalName matches the properties that name a resource, and so decide the ARN that a policy grants.
+	physicalName = regexp.MustCompile(`Name$`)
 )
 
 // smallNumber bounds the numbers that cannot be an account ID.
@@ -34,7 +38,7 @@ func checkUses(t *service.ResourceType, root *yaml.Node) error {
 			if kind := scalar(child(resource, "Type")); sensitiveType.MatchString(kind) {
 				where = "resource " + name.Value + " of type " + kind
 			}
-			if err := u.check(resource, where); err != nil {
+			if err := cmp.Or(u.check(resource, where), u.checkNames(child(resource, "Properties"))); err != nil {
 				return err
 			}
 		}
@@ -76,6 +80,19 @@ func (u uses) check(n *yaml.Node, where string) error {
 		}
 		if err := u.check(c, inner); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// checkNames refuses free text in a resource's own name, unless that starts with the stack's.
+func (u uses) checkNames(properties *yaml.Node) error {
+	for key, value := range pairs(properties) {
+		scoped := strings.HasPrefix(cmp.Or(scalar(child(value, "Fn::Sub")), value.Value), "${AWS::StackName}-")
+		if physicalName.MatchString(key.Value) && key.Value != "DisplayName" && key.Value != "DBName" && !scoped {
+			if err := u.check(value, key.Value+", unless that starts with ${AWS::StackName}-"); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
