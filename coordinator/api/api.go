@@ -173,6 +173,8 @@ type Config struct {
 	Pipelines *pipeline.Service
 	// Images is the registry, which is served below /v2/. Optional.
 	Images *registry.Registry
+	// Backups is the bucket from which backups are downloaded. Optional.
+	Backups objectstore.Bucket
 	// Templates reads the templates of resource types. Optional.
 	Templates Templates
 	// Signer signs provenance statements. Optional.

@@ -63,11 +63,11 @@ func (c consoleService) findForExec(ctx context.Context, v *state.View, req serv
 		return s, nil
 	}
 	if v.Environment(s.Key.Environment).Tier == service.TierProduction {
-		return nil, ci.Errorf(ci.Forbidden, "exec in the production environment %s needs the role admin in tenant %s, and %s has the role %s",
-			s.Key.Environment, s.Tenant, caller.Actor.Name, caller.roleIn(s.Tenant))
+		return nil, ci.Errorf(ci.Forbidden, "exec, run or forward in the production environment %s needs the role admin in tenant %s, "+
+			"and %s has the role %s", s.Key.Environment, s.Tenant, caller.Actor.Name, caller.roleIn(s.Tenant))
 	}
 	if why := whyExecNeedsAdmin(v, s); why != "" {
-		return nil, ci.Errorf(ci.Forbidden, "exec in %s needs the role admin in tenant %s, because %s; %s has the role %s",
+		return nil, ci.Errorf(ci.Forbidden, "exec, run or forward in %s needs the role admin in tenant %s, because %s; %s has the role %s",
 			s.Key, s.Tenant, why, caller.Actor.Name, caller.roleIn(s.Tenant))
 	}
 	return s, nil

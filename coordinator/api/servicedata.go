@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -31,6 +32,7 @@ func renderTransfer(v *state.View, t *service.Transfer) *pb.Backup {
 		Error: valid(t.Error), Format: t.Format, Release: t.Release, Agent: t.AgentName, DataBytes: t.Progress.Bytes,
 		StoredBytes: t.Progress.Stored, Source: t.Source, By: t.By.String(), StartedAt: timestamppb.New(t.StartedAt),
 	}
+	out.VolumeId, out.Starting = t.VolumeID, awaitsInstance(v, t)
 	if t.Scheduled {
 		out.Kind = "scheduled"
 	} else if !t.IsBackup() {
@@ -43,6 +45,16 @@ func renderTransfer(v *state.View, t *service.Transfer) *pb.Backup {
 		out.FinishedAt = timestamppb.New(t.FinishedAt)
 	}
 	return out
+}
+
+// awaitsInstance reports whether a restore has replaced a volume, and the instance for the new one does not serve yet.
+func awaitsInstance(v *state.View, t *service.Transfer) bool {
+	s, volume := v.Service(t.Volume.Key), v.Volume(t.Volume.Key, t.Volume.Name)
+	if t.IsBackup() || s == nil || s.Current == 0 || s.Removing || volume == nil || volume.ID != t.VolumeID {
+		return false
+	}
+	return s.Replicas(v.Deployment(s.Key, s.Current)) > 0 &&
+		!slices.ContainsFunc(s.Instances, func(in service.Instance) bool { return in.Serves() && in.Status.Routed })
 }
 
 // renderServiceData returns the databases and backup schedules of a service, or nil if it has none.

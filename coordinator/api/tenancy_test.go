@@ -166,6 +166,7 @@ var crossings = map[string]crossing{
 	"BackupService/StartBackup":    {`{"volume":"beta/shop-api--db/data"}`, notFound},
 	"BackupService/StartRestore":   {`{"volume":"beta/shop-api/data","confirm":"beta/shop-api/data"}`, notFound},
 	"BackupService/DeleteBackup":   {`{"tenant":"shop","id":"b"}`, notFound},
+	"BackupService/DownloadBackup": {`{}`, noObject}, // a stream; it finds its backup as GetBackup does
 	"BackupService/SetBackupQuota": {`{"tenant":"shop"}`, governs},
 
 	"ImageService/ListImages":    {`{"tenant":"shop"}`, notFound},

@@ -225,6 +225,7 @@ var methods = map[string]Permission{
 	"/slipway.v1.BackupService/StartBackup":    Operate,
 	"/slipway.v1.BackupService/StartRestore":   Operate,
 	"/slipway.v1.BackupService/DeleteBackup":   Manage,
+	"/slipway.v1.BackupService/DownloadBackup": Manage,
 	"/slipway.v1.BackupService/SetBackupQuota": Govern,
 
 	"/slipway.v1.ImageService/ListImages":    Read,

@@ -252,6 +252,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		processOps(),
 		httpsOps(),
 		dataOps(),
+		{&RecordBackupDownload{ID: "backup"}},
 	}
 }
 

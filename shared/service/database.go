@@ -147,24 +147,46 @@ func (d *Database) Config() Config {
 	return c
 }
 
-// restorePostgres gets the image's entrypoint and command as arguments. The dump of a cluster
-// creates the superuser, which already exists, and gives it the password of the source.
-// The initialization scripts of an image such as PostGIS would create what the dump creates again.
+// dumpPostgres starts with the settings of ALTER SYSTEM, as comments, because pg_dumpall leaves them out.
+const dumpPostgres = `sed -n 's/^[^#]/-- setting: &/p' "$PGDATA/postgresql.auto.conf"
+exec pg_dumpall --lock-wait-timeout=5min`
+
+// restorePostgres gets the image's entrypoint and command as arguments.
+//   - The initialization scripts of an image such as PostGIS would create what the dump creates again.
+//   - The settings come first, because an extension may need its library preloaded.
+//   - The dump creates the superuser, which already exists, and gives it the password of the source.
+//   - The dump's empty search path breaks indexes on functions that call others without a schema.
+//   - A database's own defaults, such as being read-only, must not apply to the restore.
 const restorePostgres = `rm -f /docker-entrypoint-initdb.d/* 2>/dev/null || true
-"$@" </dev/null >/tmp/server.log 2>&1 &
-server=$!
-until pg_isready --quiet --host 127.0.0.1; do
-	kill -0 $server 2>/dev/null || { tail -n 10 /tmp/server.log >&2; exit 1; }
-	sleep 0.2
-done
-load() { psql --no-psqlrc --quiet --set ON_ERROR_STOP=1 --dbname postgres >/dev/null; }
+start() {
+	"$@" </dev/null >/tmp/server.log 2>&1 &
+	server=$!
+	until pg_isready --quiet --host 127.0.0.1; do
+		kill -0 $server 2>/dev/null || { tail -n 10 /tmp/server.log >&2; exit 1; }
+		sleep 0.2
+	done
+}
+stop() { kill -INT "$(head -n 1 "$PGDATA/postmaster.pid")"; wait $server; }
+load() {
+	PGOPTIONS='-c default_transaction_read_only=off -c statement_timeout=0' \
+		psql --no-psqlrc --quiet --set ON_ERROR_STOP=1 --dbname postgres >/dev/null
+}
+while IFS= read -r line && [ "$line" != 'CREATE ROLE postgres;' ]; do printf '%s\n' "$line"; done >/tmp/head.sql
+sed -n 's/^-- setting: //p' /tmp/head.sql >/tmp/settings.conf
+start "$@"
+if [ -s /tmp/settings.conf ]; then
+	stop
+	cat /tmp/settings.conf >>"$PGDATA/postgresql.auto.conf"
+	start "$@"
+fi
 {
-	while IFS= read -r line && [ "$line" != 'CREATE ROLE postgres;' ]; do printf '%s\n' "$line"; done
-	cat
+	cat /tmp/head.sql
+	LC_ALL=C sed -e '/^COPY .* FROM stdin;$/,/^\\\.$/b' \
+		-e "s/^SELECT pg_catalog.set_config('search_path', '', false);\$/SET search_path = public;/" || : >/tmp/incomplete
 } | load
+[ ! -e /tmp/incomplete ]
 printf "ALTER ROLE postgres PASSWORD '%s';\nANALYZE;\n" "$POSTGRES_PASSWORD" | load
-kill -INT "$(head -n 1 "$PGDATA/postmaster.pid")"
-wait $server`
+stop`
 
 // dumpRedis goes through a file, because redis-cli cannot remove the replication trailer from a pipe.
 const dumpRedis = `file=$(mktemp)
@@ -183,8 +205,5 @@ func (t DatabaseType) Method() BackupMethod {
 	if t == Redis {
 		return BackupMethod{Format: string(t), Dump: shell(dumpRedis), Restore: shell(restoreRedis)}
 	}
-	return BackupMethod{
-		Format: string(t), Dump: []string{"pg_dumpall", "--lock-wait-timeout=5min"}, Restore: shell(restorePostgres),
-		AppendImageCommand: true,
-	}
+	return BackupMethod{Format: string(t), Dump: shell(dumpPostgres), Restore: shell(restorePostgres), AppendImageCommand: true}
 }

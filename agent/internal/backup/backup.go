@@ -178,7 +178,7 @@ func (c *checkedReader) Read(p []byte) (int, error) {
 	}
 	n, err := c.r.Read(p)
 	c.count.Add(int64(n))
-	if err != nil && err != io.EOF { //nolint:errorlint // a wrapped EOF is a truncated stream
+	if err != nil && err != io.EOF { // a wrapped EOF is a truncated stream
 		c.err = err
 	}
 	return n, err

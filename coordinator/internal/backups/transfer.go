@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"filippo.io/age"
-
 	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -24,14 +22,6 @@ const (
 	// silenceLimit is how long a transfer waits for an unreachable agent, and timeLimit how long it may take in all.
 	silenceLimit, timeLimit = time.Minute, 24 * time.Hour
 )
-
-func (t *term) objects(backup *service.Transfer) string {
-	return t.Prefix + string(backup.Tenant) + "/" + backup.ID + "/"
-}
-
-func (t *term) part(backup *service.Transfer, n int) string {
-	return fmt.Sprintf("%s%08d", t.objects(backup), n)
-}
 
 // settled reports whether a transfer needs no more work.
 func settled(t *service.Transfer) bool {
@@ -112,7 +102,7 @@ func (t *term) ask(ctx context.Context, v *state.View, transfer *service.Transfe
 		end = min(end, service.BackupParts(backup.Progress.Stored))
 	}
 	for n := order.FirstPart; n < end; n++ {
-		link, err := sign(ctx, t.part(backup, n), linkLife)
+		link, err := sign(ctx, part(t.Prefix, backup, n), linkLife)
 		if err != nil {
 			return nil, err
 		}
@@ -139,13 +129,9 @@ func (t *term) job(ctx context.Context, v *state.View, transfer, backup *service
 	if err != nil {
 		return nil, err
 	}
-	key, err := t.Vault.Open(ctx, backup.Tenant, service.BackupKeyPurpose(backup.ID), backup.Identity)
+	identity, err := openKey(ctx, t.Vault, backup)
 	if err != nil {
 		return nil, err
-	}
-	identity, err := age.ParseX25519Identity(string(key))
-	if err != nil {
-		return nil, ci.Errorf(ci.Invalid, "the key of backup %s is damaged", backup.ID)
 	}
 	i := slices.IndexFunc(d.Config.Volumes, func(m service.Mount) bool { return m.Name == transfer.Volume.Name })
 	job := &service.TransferJob{
@@ -166,7 +152,7 @@ func (t *term) job(ctx context.Context, v *state.View, transfer, backup *service
 // list calls visit with each page of a backup's objects.
 func (t *term) list(ctx context.Context, backup *service.Transfer, visit func([]objectstore.Object) error) error {
 	for after := ""; ; {
-		page, err := t.Bucket.List(ctx, t.objects(backup), after)
+		page, err := t.Bucket.List(ctx, objects(t.Prefix, backup), after)
 		if err != nil || len(page) == 0 {
 			return err
 		}
@@ -182,7 +168,7 @@ func (t *term) verify(ctx context.Context, backup *service.Transfer, stored int6
 	n, left, intact := 0, stored, true
 	err := t.list(ctx, backup, func(page []objectstore.Object) error {
 		for _, o := range page {
-			intact = intact && o.Key == t.part(backup, n) && o.Size == min(left, service.BackupPartSize)
+			intact = intact && o.Key == part(t.Prefix, backup, n) && o.Size == min(left, service.BackupPartSize)
 			n, left = n+1, left-o.Size
 		}
 		return nil

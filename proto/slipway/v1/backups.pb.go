@@ -44,6 +44,8 @@ type Backup struct {
 	By            string                 `protobuf:"bytes,15,opt,name=by,proto3" json:"by,omitempty"`
 	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	FinishedAt    *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	VolumeId      string                 `protobuf:"bytes,18,opt,name=volume_id,json=volumeId,proto3" json:"volume_id,omitempty"` // changes when a volume is replaced, or deleted and created again
+	Starting      bool                   `protobuf:"varint,19,opt,name=starting,proto3" json:"starting,omitempty"`                // the restore has succeeded, and no instance serves its volume yet
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -195,6 +197,20 @@ func (x *Backup) GetFinishedAt() *timestamppb.Timestamp {
 		return x.FinishedAt
 	}
 	return nil
+}
+
+func (x *Backup) GetVolumeId() string {
+	if x != nil {
+		return x.VolumeId
+	}
+	return ""
+}
+
+func (x *Backup) GetStarting() bool {
+	if x != nil {
+		return x.Starting
+	}
+	return false
 }
 
 // BackupSchedule is the health of a volume's scheduled backups.
@@ -1045,6 +1061,102 @@ func (*DeleteBackupResponse) Descriptor() ([]byte, []int) {
 	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{13}
 }
 
+type DownloadBackupRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DownloadBackupRequest) Reset() {
+	*x = DownloadBackupRequest{}
+	mi := &file_slipway_v1_backups_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DownloadBackupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DownloadBackupRequest) ProtoMessage() {}
+
+func (x *DownloadBackupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_backups_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DownloadBackupRequest.ProtoReflect.Descriptor instead.
+func (*DownloadBackupRequest) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *DownloadBackupRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *DownloadBackupRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+type DownloadBackupResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DownloadBackupResponse) Reset() {
+	*x = DownloadBackupResponse{}
+	mi := &file_slipway_v1_backups_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DownloadBackupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DownloadBackupResponse) ProtoMessage() {}
+
+func (x *DownloadBackupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_backups_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DownloadBackupResponse.ProtoReflect.Descriptor instead.
+func (*DownloadBackupResponse) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *DownloadBackupResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
 type SetBackupQuotaRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -1055,7 +1167,7 @@ type SetBackupQuotaRequest struct {
 
 func (x *SetBackupQuotaRequest) Reset() {
 	*x = SetBackupQuotaRequest{}
-	mi := &file_slipway_v1_backups_proto_msgTypes[14]
+	mi := &file_slipway_v1_backups_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1067,7 +1179,7 @@ func (x *SetBackupQuotaRequest) String() string {
 func (*SetBackupQuotaRequest) ProtoMessage() {}
 
 func (x *SetBackupQuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_backups_proto_msgTypes[14]
+	mi := &file_slipway_v1_backups_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1080,7 +1192,7 @@ func (x *SetBackupQuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBackupQuotaRequest.ProtoReflect.Descriptor instead.
 func (*SetBackupQuotaRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SetBackupQuotaRequest) GetTenant() string {
@@ -1106,7 +1218,7 @@ type SetBackupQuotaResponse struct {
 
 func (x *SetBackupQuotaResponse) Reset() {
 	*x = SetBackupQuotaResponse{}
-	mi := &file_slipway_v1_backups_proto_msgTypes[15]
+	mi := &file_slipway_v1_backups_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1118,7 +1230,7 @@ func (x *SetBackupQuotaResponse) String() string {
 func (*SetBackupQuotaResponse) ProtoMessage() {}
 
 func (x *SetBackupQuotaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_backups_proto_msgTypes[15]
+	mi := &file_slipway_v1_backups_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1131,7 +1243,7 @@ func (x *SetBackupQuotaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBackupQuotaResponse.ProtoReflect.Descriptor instead.
 func (*SetBackupQuotaResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SetBackupQuotaResponse) GetQuotaBytes() int64 {
@@ -1146,7 +1258,7 @@ var File_slipway_v1_backups_proto protoreflect.FileDescriptor
 const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/backups.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe7\x03\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa0\x04\n" +
 	"\x06Backup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
@@ -1169,7 +1281,9 @@ const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\n" +
 	"started_at\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12;\n" +
 	"\vfinished_at\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"finishedAt\"\xe8\x01\n" +
+	"finishedAt\x12\x1b\n" +
+	"\tvolume_id\x18\x12 \x01(\tR\bvolumeId\x12\x1a\n" +
+	"\bstarting\x18\x13 \x01(\bR\bstarting\"\xe8\x01\n" +
 	"\x0eBackupSchedule\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\x12\x1a\n" +
 	"\bschedule\x18\x02 \x01(\tR\bschedule\x12\x12\n" +
@@ -1231,20 +1345,26 @@ const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
 	"\x06cancel\x18\x03 \x01(\bR\x06cancel\"\x16\n" +
-	"\x14DeleteBackupResponse\"P\n" +
+	"\x14DeleteBackupResponse\"?\n" +
+	"\x15DownloadBackupRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\",\n" +
+	"\x16DownloadBackupResponse\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"P\n" +
 	"\x15SetBackupQuotaRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1f\n" +
 	"\vquota_bytes\x18\x02 \x01(\x03R\n" +
 	"quotaBytes\"9\n" +
 	"\x16SetBackupQuotaResponse\x12\x1f\n" +
 	"\vquota_bytes\x18\x01 \x01(\x03R\n" +
-	"quotaBytes2\x82\x04\n" +
+	"quotaBytes2\xdd\x04\n" +
 	"\rBackupService\x12S\n" +
 	"\vListBackups\x12\x1e.slipway.v1.ListBackupsRequest\x1a\x1f.slipway.v1.ListBackupsResponse\"\x03\x90\x02\x01\x12M\n" +
 	"\tGetBackup\x12\x1c.slipway.v1.GetBackupRequest\x1a\x1d.slipway.v1.GetBackupResponse\"\x03\x90\x02\x01\x12N\n" +
 	"\vStartBackup\x12\x1e.slipway.v1.StartBackupRequest\x1a\x1f.slipway.v1.StartBackupResponse\x12Q\n" +
 	"\fStartRestore\x12\x1f.slipway.v1.StartRestoreRequest\x1a .slipway.v1.StartRestoreResponse\x12Q\n" +
-	"\fDeleteBackup\x12\x1f.slipway.v1.DeleteBackupRequest\x1a .slipway.v1.DeleteBackupResponse\x12W\n" +
+	"\fDeleteBackup\x12\x1f.slipway.v1.DeleteBackupRequest\x1a .slipway.v1.DeleteBackupResponse\x12Y\n" +
+	"\x0eDownloadBackup\x12!.slipway.v1.DownloadBackupRequest\x1a\".slipway.v1.DownloadBackupResponse0\x01\x12W\n" +
 	"\x0eSetBackupQuota\x12!.slipway.v1.SetBackupQuotaRequest\x1a\".slipway.v1.SetBackupQuotaResponseB\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fBackupsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
@@ -1262,7 +1382,7 @@ func file_slipway_v1_backups_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_backups_proto_rawDescData
 }
 
-var file_slipway_v1_backups_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_slipway_v1_backups_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_slipway_v1_backups_proto_goTypes = []any{
 	(*Backup)(nil),                 // 0: slipway.v1.Backup
 	(*BackupSchedule)(nil),         // 1: slipway.v1.BackupSchedule
@@ -1278,15 +1398,17 @@ var file_slipway_v1_backups_proto_goTypes = []any{
 	(*StartRestoreResponse)(nil),   // 11: slipway.v1.StartRestoreResponse
 	(*DeleteBackupRequest)(nil),    // 12: slipway.v1.DeleteBackupRequest
 	(*DeleteBackupResponse)(nil),   // 13: slipway.v1.DeleteBackupResponse
-	(*SetBackupQuotaRequest)(nil),  // 14: slipway.v1.SetBackupQuotaRequest
-	(*SetBackupQuotaResponse)(nil), // 15: slipway.v1.SetBackupQuotaResponse
-	(*timestamppb.Timestamp)(nil),  // 16: google.protobuf.Timestamp
+	(*DownloadBackupRequest)(nil),  // 14: slipway.v1.DownloadBackupRequest
+	(*DownloadBackupResponse)(nil), // 15: slipway.v1.DownloadBackupResponse
+	(*SetBackupQuotaRequest)(nil),  // 16: slipway.v1.SetBackupQuotaRequest
+	(*SetBackupQuotaResponse)(nil), // 17: slipway.v1.SetBackupQuotaResponse
+	(*timestamppb.Timestamp)(nil),  // 18: google.protobuf.Timestamp
 }
 var file_slipway_v1_backups_proto_depIdxs = []int32{
-	16, // 0: slipway.v1.Backup.started_at:type_name -> google.protobuf.Timestamp
-	16, // 1: slipway.v1.Backup.finished_at:type_name -> google.protobuf.Timestamp
+	18, // 0: slipway.v1.Backup.started_at:type_name -> google.protobuf.Timestamp
+	18, // 1: slipway.v1.Backup.finished_at:type_name -> google.protobuf.Timestamp
 	0,  // 2: slipway.v1.BackupSchedule.last_good:type_name -> slipway.v1.Backup
-	16, // 3: slipway.v1.BackupSchedule.due_at:type_name -> google.protobuf.Timestamp
+	18, // 3: slipway.v1.BackupSchedule.due_at:type_name -> google.protobuf.Timestamp
 	2,  // 4: slipway.v1.ServiceData.databases:type_name -> slipway.v1.ServiceDatabase
 	1,  // 5: slipway.v1.ServiceData.backups:type_name -> slipway.v1.BackupSchedule
 	0,  // 6: slipway.v1.ListBackupsResponse.backups:type_name -> slipway.v1.Backup
@@ -1298,15 +1420,17 @@ var file_slipway_v1_backups_proto_depIdxs = []int32{
 	8,  // 12: slipway.v1.BackupService.StartBackup:input_type -> slipway.v1.StartBackupRequest
 	10, // 13: slipway.v1.BackupService.StartRestore:input_type -> slipway.v1.StartRestoreRequest
 	12, // 14: slipway.v1.BackupService.DeleteBackup:input_type -> slipway.v1.DeleteBackupRequest
-	14, // 15: slipway.v1.BackupService.SetBackupQuota:input_type -> slipway.v1.SetBackupQuotaRequest
-	5,  // 16: slipway.v1.BackupService.ListBackups:output_type -> slipway.v1.ListBackupsResponse
-	7,  // 17: slipway.v1.BackupService.GetBackup:output_type -> slipway.v1.GetBackupResponse
-	9,  // 18: slipway.v1.BackupService.StartBackup:output_type -> slipway.v1.StartBackupResponse
-	11, // 19: slipway.v1.BackupService.StartRestore:output_type -> slipway.v1.StartRestoreResponse
-	13, // 20: slipway.v1.BackupService.DeleteBackup:output_type -> slipway.v1.DeleteBackupResponse
-	15, // 21: slipway.v1.BackupService.SetBackupQuota:output_type -> slipway.v1.SetBackupQuotaResponse
-	16, // [16:22] is the sub-list for method output_type
-	10, // [10:16] is the sub-list for method input_type
+	14, // 15: slipway.v1.BackupService.DownloadBackup:input_type -> slipway.v1.DownloadBackupRequest
+	16, // 16: slipway.v1.BackupService.SetBackupQuota:input_type -> slipway.v1.SetBackupQuotaRequest
+	5,  // 17: slipway.v1.BackupService.ListBackups:output_type -> slipway.v1.ListBackupsResponse
+	7,  // 18: slipway.v1.BackupService.GetBackup:output_type -> slipway.v1.GetBackupResponse
+	9,  // 19: slipway.v1.BackupService.StartBackup:output_type -> slipway.v1.StartBackupResponse
+	11, // 20: slipway.v1.BackupService.StartRestore:output_type -> slipway.v1.StartRestoreResponse
+	13, // 21: slipway.v1.BackupService.DeleteBackup:output_type -> slipway.v1.DeleteBackupResponse
+	15, // 22: slipway.v1.BackupService.DownloadBackup:output_type -> slipway.v1.DownloadBackupResponse
+	17, // 23: slipway.v1.BackupService.SetBackupQuota:output_type -> slipway.v1.SetBackupQuotaResponse
+	17, // [17:24] is the sub-list for method output_type
+	10, // [10:17] is the sub-list for method input_type
 	10, // [10:10] is the sub-list for extension type_name
 	10, // [10:10] is the sub-list for extension extendee
 	0,  // [0:10] is the sub-list for field type_name
@@ -1323,7 +1447,7 @@ func file_slipway_v1_backups_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_backups_proto_rawDesc), len(file_slipway_v1_backups_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

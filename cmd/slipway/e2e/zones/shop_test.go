@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -209,7 +210,7 @@ func (p *shopProof) sql(t *testing.T, query string) string {
 	return p.admin.do(t, "", "service", "exec", "prod", "--service", "shop--db", "--", "psql", "-Atv", "ON_ERROR_STOP=1", "-c", query)
 }
 
-func order(c *http.Client, h *serviceHost) error {
+func placeOrder(c *http.Client, h *serviceHost) error {
 	req, err := http.NewRequest(http.MethodPost, "http://"+h.host.addr+":7080/orders?item=tea", nil)
 	if err != nil {
 		return err
@@ -231,7 +232,7 @@ func order(c *http.Client, h *serviceHost) error {
 func (p *shopProof) underLoad(t *testing.T, change func()) (orders int) {
 	t.Helper()
 	for _, h := range p.hosts {
-		until(t, h.host.name+" has the route", func() bool { return order(newHTTPClient(), h) == nil })
+		until(t, h.host.name+" has the route", func() bool { return placeOrder(newHTTPClient(), h) == nil })
 	}
 	var mu sync.Mutex
 	var failures []error
@@ -242,7 +243,7 @@ func (p *shopProof) underLoad(t *testing.T, change func()) (orders int) {
 			c, pace := newHTTPClient(), rate.NewLimiter(50, 1)
 			defer c.CloseIdleConnections()
 			for pace.Wait(ctx) == nil {
-				err := order(c, h)
+				err := placeOrder(c, h)
 				mu.Lock()
 				if orders++; err != nil {
 					failures = append(failures, fmt.Errorf("through %s: %w", h.host.name, err))
@@ -307,11 +308,25 @@ func (p *shopProof) restoreAfterHostLoss(t *testing.T) {
 	// A backup covers the roles and the other databases that an application creates.
 	p.sql(t, `CREATE ROLE reports; INSERT INTO orders (item, shipped) VALUES (E'CREATE ROLE postgres;\n\\. größe', now())`)
 	p.sql(t, "CREATE DATABASE queue OWNER reports")
-	const contents = `SELECT count(*), md5(string_agg(orders::text, '' ORDER BY id)),
+	// A plain dump of these does not load, or loses them.
+	p.sql(t, "CREATE DATABASE frozen")
+	p.sql(t, "ALTER DATABASE frozen SET default_transaction_read_only = on")
+	p.sql(t, "ALTER SYSTEM SET work_mem = '7MB'")
+	p.sql(t, `CREATE FUNCTION inner_key(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower($1)';
+		CREATE FUNCTION outer_key(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT inner_key($1)';
+		CREATE INDEX ON orders (outer_key(item));
+		CREATE TABLE notes AS SELECT $$SELECT pg_catalog.set_config('search_path', '', false);$$ AS note`)
+	const contents = `SELECT (SELECT note FROM notes), count(*), md5(string_agg(orders::text, '' ORDER BY id)),
 		(SELECT datdba::regrole FROM pg_database WHERE datname = 'queue') FROM orders`
 	want := p.sql(t, contents)
 	backup := decode(t, p.admin, &pb.Backup{}, "volume", "backup", shopData)
 	p.sql(t, "INSERT INTO orders (item) VALUES ('after the backup')")
+	dump := filepath.Join(t.TempDir(), "shop.sql")
+	p.member.refuses(t, "admin", "volume", "download", backup.GetId(), dump)
+	p.admin.do(t, "", "volume", "download", backup.GetId(), dump)
+	if data, err := os.ReadFile(dump); err != nil || int64(len(data)) != backup.GetDataBytes() || !strings.Contains(string(data), "größe") {
+		t.Errorf("the download has %d of %d bytes: %v", len(data), backup.GetDataBytes(), err)
+	}
 
 	i := slices.IndexFunc(p.hosts, func(h *serviceHost) bool { return h.host.name == backup.GetAgent() })
 	lost, other := p.hosts[i], p.hosts[1-i]
@@ -326,14 +341,16 @@ func (p *shopProof) restoreAfterHostLoss(t *testing.T) {
 	if restore.GetAgent() != other.host.name || restore.GetSource() != backup.GetId() {
 		t.Errorf("got %v, want a restore of %s on %s", restore, backup.GetId(), other.host.name)
 	}
-	until(t, "the database is healthy", func() bool { return p.show(t, "prod", "shop--db").GetState() == "healthy" })
+	if got := p.sql(t, "SHOW work_mem"); got != "7MB" {
+		t.Errorf("the restored server has work_mem %s", got)
+	}
 	if got := p.sql(t, contents); got != want {
 		t.Errorf("the restored database has %s, and the backup had %s", got, want)
 	}
-	until(t, "the shop takes orders again", func() bool { return order(newHTTPClient(), other) == nil })
+	until(t, "the shop takes orders again", func() bool { return placeOrder(newHTTPClient(), other) == nil })
 
 	p.must(t, "agent", "remove", lost.host.name, "--yes")
-	for _, action := range []string{"backup.start", "restore.start", "restore.succeed", "database.deploy"} {
+	for _, action := range []string{"backup.start", "backup.download", "restore.start", "restore.succeed", "database.deploy"} {
 		if !strings.Contains(p.admin.do(t, "", "audit", "ls", "--action", action), action) {
 			t.Errorf("the audit log lacks %s", action)
 		}

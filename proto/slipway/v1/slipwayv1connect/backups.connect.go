@@ -48,6 +48,9 @@ const (
 	// BackupServiceDeleteBackupProcedure is the fully-qualified name of the BackupService's
 	// DeleteBackup RPC.
 	BackupServiceDeleteBackupProcedure = "/slipway.v1.BackupService/DeleteBackup"
+	// BackupServiceDownloadBackupProcedure is the fully-qualified name of the BackupService's
+	// DownloadBackup RPC.
+	BackupServiceDownloadBackupProcedure = "/slipway.v1.BackupService/DownloadBackup"
 	// BackupServiceSetBackupQuotaProcedure is the fully-qualified name of the BackupService's
 	// SetBackupQuota RPC.
 	BackupServiceSetBackupQuotaProcedure = "/slipway.v1.BackupService/SetBackupQuota"
@@ -65,6 +68,9 @@ type BackupServiceClient interface {
 	StartRestore(context.Context, *v1.StartRestoreRequest) (*v1.StartRestoreResponse, error)
 	// DeleteBackup deletes a backup, or cancels a backup or restore in progress. It is for the tenant's admins.
 	DeleteBackup(context.Context, *v1.DeleteBackupRequest) (*v1.DeleteBackupResponse, error)
+	// DownloadBackup streams a backup's decrypted data, which is complete only if the stream ends without an error.
+	// It is for the tenant's admins.
+	DownloadBackup(context.Context, *v1.DownloadBackupRequest) (*connect.ServerStreamForClient[v1.DownloadBackupResponse], error)
 	// SetBackupQuota limits the size of a tenant's backups. It is for cluster administrators.
 	SetBackupQuota(context.Context, *v1.SetBackupQuotaRequest) (*v1.SetBackupQuotaResponse, error)
 }
@@ -112,6 +118,12 @@ func NewBackupServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			connect.WithSchema(backupServiceMethods.ByName("DeleteBackup")),
 			connect.WithClientOptions(opts...),
 		),
+		downloadBackup: connect.NewClient[v1.DownloadBackupRequest, v1.DownloadBackupResponse](
+			httpClient,
+			baseURL+BackupServiceDownloadBackupProcedure,
+			connect.WithSchema(backupServiceMethods.ByName("DownloadBackup")),
+			connect.WithClientOptions(opts...),
+		),
 		setBackupQuota: connect.NewClient[v1.SetBackupQuotaRequest, v1.SetBackupQuotaResponse](
 			httpClient,
 			baseURL+BackupServiceSetBackupQuotaProcedure,
@@ -128,6 +140,7 @@ type backupServiceClient struct {
 	startBackup    *connect.Client[v1.StartBackupRequest, v1.StartBackupResponse]
 	startRestore   *connect.Client[v1.StartRestoreRequest, v1.StartRestoreResponse]
 	deleteBackup   *connect.Client[v1.DeleteBackupRequest, v1.DeleteBackupResponse]
+	downloadBackup *connect.Client[v1.DownloadBackupRequest, v1.DownloadBackupResponse]
 	setBackupQuota *connect.Client[v1.SetBackupQuotaRequest, v1.SetBackupQuotaResponse]
 }
 
@@ -176,6 +189,11 @@ func (c *backupServiceClient) DeleteBackup(ctx context.Context, req *v1.DeleteBa
 	return nil, err
 }
 
+// DownloadBackup calls slipway.v1.BackupService.DownloadBackup.
+func (c *backupServiceClient) DownloadBackup(ctx context.Context, req *v1.DownloadBackupRequest) (*connect.ServerStreamForClient[v1.DownloadBackupResponse], error) {
+	return c.downloadBackup.CallServerStream(ctx, connect.NewRequest(req))
+}
+
 // SetBackupQuota calls slipway.v1.BackupService.SetBackupQuota.
 func (c *backupServiceClient) SetBackupQuota(ctx context.Context, req *v1.SetBackupQuotaRequest) (*v1.SetBackupQuotaResponse, error) {
 	response, err := c.setBackupQuota.CallUnary(ctx, connect.NewRequest(req))
@@ -197,6 +215,9 @@ type BackupServiceHandler interface {
 	StartRestore(context.Context, *v1.StartRestoreRequest) (*v1.StartRestoreResponse, error)
 	// DeleteBackup deletes a backup, or cancels a backup or restore in progress. It is for the tenant's admins.
 	DeleteBackup(context.Context, *v1.DeleteBackupRequest) (*v1.DeleteBackupResponse, error)
+	// DownloadBackup streams a backup's decrypted data, which is complete only if the stream ends without an error.
+	// It is for the tenant's admins.
+	DownloadBackup(context.Context, *v1.DownloadBackupRequest, *connect.ServerStream[v1.DownloadBackupResponse]) error
 	// SetBackupQuota limits the size of a tenant's backups. It is for cluster administrators.
 	SetBackupQuota(context.Context, *v1.SetBackupQuotaRequest) (*v1.SetBackupQuotaResponse, error)
 }
@@ -240,6 +261,12 @@ func NewBackupServiceHandler(svc BackupServiceHandler, opts ...connect.HandlerOp
 		connect.WithSchema(backupServiceMethods.ByName("DeleteBackup")),
 		connect.WithHandlerOptions(opts...),
 	)
+	backupServiceDownloadBackupHandler := connect.NewServerStreamHandlerSimple(
+		BackupServiceDownloadBackupProcedure,
+		svc.DownloadBackup,
+		connect.WithSchema(backupServiceMethods.ByName("DownloadBackup")),
+		connect.WithHandlerOptions(opts...),
+	)
 	backupServiceSetBackupQuotaHandler := connect.NewUnaryHandlerSimple(
 		BackupServiceSetBackupQuotaProcedure,
 		svc.SetBackupQuota,
@@ -258,6 +285,8 @@ func NewBackupServiceHandler(svc BackupServiceHandler, opts ...connect.HandlerOp
 			backupServiceStartRestoreHandler.ServeHTTP(w, r)
 		case BackupServiceDeleteBackupProcedure:
 			backupServiceDeleteBackupHandler.ServeHTTP(w, r)
+		case BackupServiceDownloadBackupProcedure:
+			backupServiceDownloadBackupHandler.ServeHTTP(w, r)
 		case BackupServiceSetBackupQuotaProcedure:
 			backupServiceSetBackupQuotaHandler.ServeHTTP(w, r)
 		default:
@@ -287,6 +316,10 @@ func (UnimplementedBackupServiceHandler) StartRestore(context.Context, *v1.Start
 
 func (UnimplementedBackupServiceHandler) DeleteBackup(context.Context, *v1.DeleteBackupRequest) (*v1.DeleteBackupResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.BackupService.DeleteBackup is not implemented"))
+}
+
+func (UnimplementedBackupServiceHandler) DownloadBackup(context.Context, *v1.DownloadBackupRequest, *connect.ServerStream[v1.DownloadBackupResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.BackupService.DownloadBackup is not implemented"))
 }
 
 func (UnimplementedBackupServiceHandler) SetBackupQuota(context.Context, *v1.SetBackupQuotaRequest) (*v1.SetBackupQuotaResponse, error) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,6 +20,9 @@ import (
 )
 
 type client = slipwayv1connect.BackupServiceClient
+
+// startLimit is how long a restore waits for its instance. It exceeds a database's stop and health limits.
+const startLimit = 15 * time.Minute
 
 var oneVolume = cli.Exactly(1, "a volume as ENV/SERVICE/NAME")
 
@@ -171,6 +175,16 @@ func chooseBackup(ctx context.Context, env *cli.Env, backups client, volume, suf
 	case len(found) > 1 && suffix != "":
 		return nil, cli.Usagef("%q matches several backups; give more of the ID", suffix)
 	}
+	// The newest backup of a volume that has started empty, as after a loss or an upgrade, is rarely the one that is meant.
+	earlier := slices.IndexFunc(found, func(b *pb.Backup) bool { return b.GetVolumeId() != found[0].GetVolumeId() })
+	restored := slices.ContainsFunc(res.GetBackups(), func(b *pb.Backup) bool {
+		return b.GetKind() == "restore" && b.GetVolumeId() == found[0].GetVolumeId()
+	})
+	if earlier > 0 && !restored {
+		return nil, cli.Usagef("the volume was created again, so choose with --backup: %s (%s) is the newest backup, "+
+			"and %s (%s) is the last one of the earlier data",
+			found[0].GetId(), size(found[0].GetDataBytes()), found[earlier].GetId(), size(found[earlier].GetDataBytes()))
+	}
 	return found[0], nil
 }
 
@@ -185,15 +199,20 @@ func report(ctx context.Context, env *cli.Env, backups client, b *pb.Backup, det
 	}
 	ctx, progress := serviceview.NewProgress(ctx, env)
 	progress.Print("started " + title)
-	for req := (&pb.GetBackupRequest{Tenant: env.Tenant, Id: b.GetId(), WaitSeconds: serviceview.PollSeconds}); !b.GetDone(); {
-		if total := b.GetTotalBytes(); b.GetDataBytes() > 0 && total > 0 {
+	for req := (&pb.GetBackupRequest{Tenant: env.Tenant, Id: b.GetId(), WaitSeconds: serviceview.PollSeconds}); !b.GetDone() || b.GetStarting(); {
+		if b.GetStarting() && time.Since(b.GetFinishedAt().AsTime()) > startLimit {
+			return &cli.ExitError{Code: cli.ExitFailed, Err: fmt.Errorf("%s has replaced the data, but no instance is healthy after %s; "+
+				"see `slipway service show`", title, startLimit)}
+		} else if b.GetStarting() {
+			progress.Print("the data is restored; waiting for the instance to restart")
+		} else if total := b.GetTotalBytes(); b.GetDataBytes() > 0 && total > 0 {
 			progress.Print(fmt.Sprintf("restored %s of %s", size(b.GetDataBytes()), size(total)))
 		} else if b.GetDataBytes() > 0 {
 			progress.Print(fmt.Sprintf("read %s, uploaded %s", size(b.GetDataBytes()), size(b.GetStoredBytes())))
 		}
 		res, err := backups.GetBackup(ctx, req)
 		if err != nil {
-			if ctx.Err() != nil && !env.Quiet {
+			if ctx.Err() != nil && !env.Quiet && !b.GetDone() {
 				fmt.Fprintf(env.Err, "it continues; stop it with `slipway volume cancel %s`\n", b.GetId())
 			}
 			return err

@@ -14,7 +14,8 @@ import (
 // Command returns `slipway volume`.
 func Command(env *cli.Env) *cobra.Command {
 	return cli.Noun("volume", "List, back up, restore and delete the volumes of services", listCommand(env), removeCommand(env),
-		backupCommand(env), backupsCommand(env), restoreCommand(env), cancelCommand(env), removeBackupCommand(env))
+		backupCommand(env), backupsCommand(env), restoreCommand(env), downloadCommand(env),
+		cancelCommand(env), removeBackupCommand(env))
 }
 
 func listCommand(env *cli.Env) *cobra.Command {

@@ -118,7 +118,8 @@ func (f *Settings) check() error {
 
 func (f *Settings) checkRoles() error {
 	for _, r := range []struct{ key, arn, example string }{
-		{"store.bucket_role", f.Store.BucketRole, "buckets"}, {"store.agent_role", f.Store.AgentRole, "agents"},
+		{"store.bucket_role", f.Store.BucketRole, "buckets"},
+		{"store.agent_role", f.Store.AgentRole, "agents"},
 		{"store.stack_role", f.Store.StackRole, "stacks"},
 	} {
 		if r.arn != "" && (!strings.HasPrefix(r.arn, "arn:") || !strings.Contains(r.arn, ":role/")) {
