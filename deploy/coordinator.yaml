@@ -118,9 +118,13 @@
 ##   Do not send S3 credentials to joining agents. Each host then needs its own.
 #   withhold_keys: false
 
-##   ARN of the IAM role through which services use their buckets on AWS. See
-##   docs/delivery/cloud-resources.md#setting-up.
+##   ARN of the IAM role through which services use their buckets and other resources on AWS.
+##   See docs/delivery/cloud-resources.md#setting-up.
 #   bucket_role: arn:aws:iam::123456789012:role/slipway-buckets
+
+##   ARN of the IAM role as which CloudFormation creates the resources of services. See
+##   docs/delivery/resource-types.md#setting-up.
+#   stack_role: arn:aws:iam::123456789012:role/slipway-stacks
 
 ##   Give agents temporary credentials for their pool's tenants instead of the S3 keys. See
 ##   docs/security/build-hosts.md#temporary-s3-credentials. Default: false.

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/backups.proto.
  */
 export const file_slipway_v1_backups: GenFile = /*@__PURE__*/
-  fileDesc("ChhzbGlwd2F5L3YxL2JhY2t1cHMucHJvdG8SCnNsaXB3YXkudjEi2gIKBkJhY2t1cBIKCgJpZBgBIAEoCRIMCgRraW5kGAIgASgJEg4KBnZvbHVtZRgDIAEoCRIOCgZ0ZW5hbnQYBCABKAkSDQoFc3RhdGUYBSABKAkSDAoEZG9uZRgGIAEoCBINCgVlcnJvchgHIAEoCRIOCgZmb3JtYXQYCCABKAkSDwoHcmVsZWFzZRgJIAEoCRINCgVhZ2VudBgKIAEoCRISCgpkYXRhX2J5dGVzGAsgASgDEhQKDHN0b3JlZF9ieXRlcxgMIAEoAxITCgt0b3RhbF9ieXRlcxgNIAEoAxIOCgZzb3VyY2UYDiABKAkSCgoCYnkYDyABKAkSLgoKc3RhcnRlZF9hdBgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIrEBCg5CYWNrdXBTY2hlZHVsZRIOCgZ2b2x1bWUYASABKAkSEAoIc2NoZWR1bGUYAiABKAkSDAoEa2VlcBgDIAEoBRINCgVzdGF0ZRgEIAEoCRIlCglsYXN0X2dvb2QYBSABKAsyEi5zbGlwd2F5LnYxLkJhY2t1cBIqCgZkdWVfYXQYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWVycm9yGAcgASgJIp4BCg9TZXJ2aWNlRGF0YWJhc2USDAoEbmFtZRgBIAEoCRIMCgR0eXBlGAIgASgJEg8KB3NlcnZpY2UYAyABKAkSDQoFc3RhdGUYBCABKAkSDwoHbWVzc2FnZRgFIAEoCRINCgVpbWFnZRgGIAEoCRIQCgh2YXJpYWJsZRgHIAEoCRIOCgZ2b2x1bWUYCCABKAkSDQoFYWdlbnQYCSABKAkiagoLU2VydmljZURhdGESLgoJZGF0YWJhc2VzGAEgAygLMhsuc2xpcHdheS52MS5TZXJ2aWNlRGF0YWJhc2USKwoHYmFja3VwcxgCIAMoCzIaLnNsaXB3YXkudjEuQmFja3VwU2NoZWR1bGUiZwoSTGlzdEJhY2t1cHNSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRITCgtlbnZpcm9ubWVudBgCIAEoCRIPCgdzZXJ2aWNlGAMgASgJEgwKBG5hbWUYBCABKAkSDQoFbGltaXQYBSABKAUidgoTTGlzdEJhY2t1cHNSZXNwb25zZRIjCgdiYWNrdXBzGAEgAygLMhIuc2xpcHdheS52MS5CYWNrdXASEQoJdHJ1bmNhdGVkGAIgASgIEhIKCnVzZWRfYnl0ZXMYAyABKAMSEwoLcXVvdGFfYnl0ZXMYBCABKAMiVQoQR2V0QmFja3VwUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSCgoCaWQYAiABKAkSDwoHdmVyc2lvbhgDIAEoCRIUCgx3YWl0X3NlY29uZHMYBCABKAEiSAoRR2V0QmFja3VwUmVzcG9uc2USIgoGYmFja3VwGAEgASgLMhIuc2xpcHdheS52MS5CYWNrdXASDwoHdmVyc2lvbhgCIAEoCSJNChJTdGFydEJhY2t1cFJlcXVlc3QSDgoGdGVuYW50GAEgASgJEg4KBnZvbHVtZRgCIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYAyABKAkiOQoTU3RhcnRCYWNrdXBSZXNwb25zZRIiCgZiYWNrdXAYASABKAsyEi5zbGlwd2F5LnYxLkJhY2t1cCJ+ChNTdGFydFJlc3RvcmVSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIOCgZ2b2x1bWUYAiABKAkSDgoGYmFja3VwGAMgASgJEg0KBWFnZW50GAQgASgJEg8KB2NvbmZpcm0YBSABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAYgASgJIjsKFFN0YXJ0UmVzdG9yZVJlc3BvbnNlEiMKB3Jlc3RvcmUYASABKAsyEi5zbGlwd2F5LnYxLkJhY2t1cCJBChNEZWxldGVCYWNrdXBSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIKCgJpZBgCIAEoCRIOCgZjYW5jZWwYAyABKAgiFgoURGVsZXRlQmFja3VwUmVzcG9uc2UiPAoVU2V0QmFja3VwUXVvdGFSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRITCgtxdW90YV9ieXRlcxgCIAEoAyItChZTZXRCYWNrdXBRdW90YVJlc3BvbnNlEhMKC3F1b3RhX2J5dGVzGAEgASgDMoIECg1CYWNrdXBTZXJ2aWNlElMKC0xpc3RCYWNrdXBzEh4uc2xpcHdheS52MS5MaXN0QmFja3Vwc1JlcXVlc3QaHy5zbGlwd2F5LnYxLkxpc3RCYWNrdXBzUmVzcG9uc2UiA5ACARJNCglHZXRCYWNrdXASHC5zbGlwd2F5LnYxLkdldEJhY2t1cFJlcXVlc3QaHS5zbGlwd2F5LnYxLkdldEJhY2t1cFJlc3BvbnNlIgOQAgESTgoLU3RhcnRCYWNrdXASHi5zbGlwd2F5LnYxLlN0YXJ0QmFja3VwUmVxdWVzdBofLnNsaXB3YXkudjEuU3RhcnRCYWNrdXBSZXNwb25zZRJRCgxTdGFydFJlc3RvcmUSHy5zbGlwd2F5LnYxLlN0YXJ0UmVzdG9yZVJlcXVlc3QaIC5zbGlwd2F5LnYxLlN0YXJ0UmVzdG9yZVJlc3BvbnNlElEKDERlbGV0ZUJhY2t1cBIfLnNsaXB3YXkudjEuRGVsZXRlQmFja3VwUmVxdWVzdBogLnNsaXB3YXkudjEuRGVsZXRlQmFja3VwUmVzcG9uc2USVwoOU2V0QmFja3VwUXVvdGESIS5zbGlwd2F5LnYxLlNldEJhY2t1cFF1b3RhUmVxdWVzdBoiLnNsaXB3YXkudjEuU2V0QmFja3VwUXVvdGFSZXNwb25zZUI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp]);
+  fileDesc("ChhzbGlwd2F5L3YxL2JhY2t1cHMucHJvdG8SCnNsaXB3YXkudjEi/wIKBkJhY2t1cBIKCgJpZBgBIAEoCRIMCgRraW5kGAIgASgJEg4KBnZvbHVtZRgDIAEoCRIOCgZ0ZW5hbnQYBCABKAkSDQoFc3RhdGUYBSABKAkSDAoEZG9uZRgGIAEoCBINCgVlcnJvchgHIAEoCRIOCgZmb3JtYXQYCCABKAkSDwoHcmVsZWFzZRgJIAEoCRINCgVhZ2VudBgKIAEoCRISCgpkYXRhX2J5dGVzGAsgASgDEhQKDHN0b3JlZF9ieXRlcxgMIAEoAxITCgt0b3RhbF9ieXRlcxgNIAEoAxIOCgZzb3VyY2UYDiABKAkSCgoCYnkYDyABKAkSLgoKc3RhcnRlZF9hdBgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXZvbHVtZV9pZBgSIAEoCRIQCghzdGFydGluZxgTIAEoCCKxAQoOQmFja3VwU2NoZWR1bGUSDgoGdm9sdW1lGAEgASgJEhAKCHNjaGVkdWxlGAIgASgJEgwKBGtlZXAYAyABKAUSDQoFc3RhdGUYBCABKAkSJQoJbGFzdF9nb29kGAUgASgLMhIuc2xpcHdheS52MS5CYWNrdXASKgoGZHVlX2F0GAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVlcnJvchgHIAEoCSKeAQoPU2VydmljZURhdGFiYXNlEgwKBG5hbWUYASABKAkSDAoEdHlwZRgCIAEoCRIPCgdzZXJ2aWNlGAMgASgJEg0KBXN0YXRlGAQgASgJEg8KB21lc3NhZ2UYBSABKAkSDQoFaW1hZ2UYBiABKAkSEAoIdmFyaWFibGUYByABKAkSDgoGdm9sdW1lGAggASgJEg0KBWFnZW50GAkgASgJImoKC1NlcnZpY2VEYXRhEi4KCWRhdGFiYXNlcxgBIAMoCzIbLnNsaXB3YXkudjEuU2VydmljZURhdGFiYXNlEisKB2JhY2t1cHMYAiADKAsyGi5zbGlwd2F5LnYxLkJhY2t1cFNjaGVkdWxlImcKEkxpc3RCYWNrdXBzUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSEwoLZW52aXJvbm1lbnQYAiABKAkSDwoHc2VydmljZRgDIAEoCRIMCgRuYW1lGAQgASgJEg0KBWxpbWl0GAUgASgFInYKE0xpc3RCYWNrdXBzUmVzcG9uc2USIwoHYmFja3VwcxgBIAMoCzISLnNsaXB3YXkudjEuQmFja3VwEhEKCXRydW5jYXRlZBgCIAEoCBISCgp1c2VkX2J5dGVzGAMgASgDEhMKC3F1b3RhX2J5dGVzGAQgASgDIlUKEEdldEJhY2t1cFJlcXVlc3QSDgoGdGVuYW50GAEgASgJEgoKAmlkGAIgASgJEg8KB3ZlcnNpb24YAyABKAkSFAoMd2FpdF9zZWNvbmRzGAQgASgBIkgKEUdldEJhY2t1cFJlc3BvbnNlEiIKBmJhY2t1cBgBIAEoCzISLnNsaXB3YXkudjEuQmFja3VwEg8KB3ZlcnNpb24YAiABKAkiTQoSU3RhcnRCYWNrdXBSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIOCgZ2b2x1bWUYAiABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAMgASgJIjkKE1N0YXJ0QmFja3VwUmVzcG9uc2USIgoGYmFja3VwGAEgASgLMhIuc2xpcHdheS52MS5CYWNrdXAifgoTU3RhcnRSZXN0b3JlUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDgoGdm9sdW1lGAIgASgJEg4KBmJhY2t1cBgDIAEoCRINCgVhZ2VudBgEIAEoCRIPCgdjb25maXJtGAUgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgGIAEoCSI7ChRTdGFydFJlc3RvcmVSZXNwb25zZRIjCgdyZXN0b3JlGAEgASgLMhIuc2xpcHdheS52MS5CYWNrdXAiQQoTRGVsZXRlQmFja3VwUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSCgoCaWQYAiABKAkSDgoGY2FuY2VsGAMgASgIIhYKFERlbGV0ZUJhY2t1cFJlc3BvbnNlIjMKFURvd25sb2FkQmFja3VwUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSCgoCaWQYAiABKAkiJgoWRG93bmxvYWRCYWNrdXBSZXNwb25zZRIMCgRkYXRhGAEgASgMIjwKFVNldEJhY2t1cFF1b3RhUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSEwoLcXVvdGFfYnl0ZXMYAiABKAMiLQoWU2V0QmFja3VwUXVvdGFSZXNwb25zZRITCgtxdW90YV9ieXRlcxgBIAEoAzLdBAoNQmFja3VwU2VydmljZRJTCgtMaXN0QmFja3VwcxIeLnNsaXB3YXkudjEuTGlzdEJhY2t1cHNSZXF1ZXN0Gh8uc2xpcHdheS52MS5MaXN0QmFja3Vwc1Jlc3BvbnNlIgOQAgESTQoJR2V0QmFja3VwEhwuc2xpcHdheS52MS5HZXRCYWNrdXBSZXF1ZXN0Gh0uc2xpcHdheS52MS5HZXRCYWNrdXBSZXNwb25zZSIDkAIBEk4KC1N0YXJ0QmFja3VwEh4uc2xpcHdheS52MS5TdGFydEJhY2t1cFJlcXVlc3QaHy5zbGlwd2F5LnYxLlN0YXJ0QmFja3VwUmVzcG9uc2USUQoMU3RhcnRSZXN0b3JlEh8uc2xpcHdheS52MS5TdGFydFJlc3RvcmVSZXF1ZXN0GiAuc2xpcHdheS52MS5TdGFydFJlc3RvcmVSZXNwb25zZRJRCgxEZWxldGVCYWNrdXASHy5zbGlwd2F5LnYxLkRlbGV0ZUJhY2t1cFJlcXVlc3QaIC5zbGlwd2F5LnYxLkRlbGV0ZUJhY2t1cFJlc3BvbnNlElkKDkRvd25sb2FkQmFja3VwEiEuc2xpcHdheS52MS5Eb3dubG9hZEJhY2t1cFJlcXVlc3QaIi5zbGlwd2F5LnYxLkRvd25sb2FkQmFja3VwUmVzcG9uc2UwARJXCg5TZXRCYWNrdXBRdW90YRIhLnNsaXB3YXkudjEuU2V0QmFja3VwUXVvdGFSZXF1ZXN0GiIuc2xpcHdheS52MS5TZXRCYWNrdXBRdW90YVJlc3BvbnNlQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp]);
 
 /**
  * Backup is a backup or a restore.
@@ -124,6 +124,20 @@ export type Backup = Message<"slipway.v1.Backup"> & {
    * @generated from field: google.protobuf.Timestamp finished_at = 17;
    */
   finishedAt?: Timestamp | undefined;
+
+  /**
+   * changes when a volume is replaced, or deleted and created again
+   *
+   * @generated from field: string volume_id = 18;
+   */
+  volumeId: string;
+
+  /**
+   * the restore has succeeded, and no instance serves its volume yet
+   *
+   * @generated from field: bool starting = 19;
+   */
+  starting: boolean;
 };
 
 /**
@@ -560,6 +574,45 @@ export const DeleteBackupResponseSchema: GenMessage<DeleteBackupResponse> = /*@_
   messageDesc(file_slipway_v1_backups, 13);
 
 /**
+ * @generated from message slipway.v1.DownloadBackupRequest
+ */
+export type DownloadBackupRequest = Message<"slipway.v1.DownloadBackupRequest"> & {
+  /**
+   * @generated from field: string tenant = 1;
+   */
+  tenant: string;
+
+  /**
+   * @generated from field: string id = 2;
+   */
+  id: string;
+};
+
+/**
+ * Describes the message slipway.v1.DownloadBackupRequest.
+ * Use `create(DownloadBackupRequestSchema)` to create a new message.
+ */
+export const DownloadBackupRequestSchema: GenMessage<DownloadBackupRequest> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_backups, 14);
+
+/**
+ * @generated from message slipway.v1.DownloadBackupResponse
+ */
+export type DownloadBackupResponse = Message<"slipway.v1.DownloadBackupResponse"> & {
+  /**
+   * @generated from field: bytes data = 1;
+   */
+  data: Uint8Array;
+};
+
+/**
+ * Describes the message slipway.v1.DownloadBackupResponse.
+ * Use `create(DownloadBackupResponseSchema)` to create a new message.
+ */
+export const DownloadBackupResponseSchema: GenMessage<DownloadBackupResponse> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_backups, 15);
+
+/**
  * @generated from message slipway.v1.SetBackupQuotaRequest
  */
 export type SetBackupQuotaRequest = Message<"slipway.v1.SetBackupQuotaRequest"> & {
@@ -581,7 +634,7 @@ export type SetBackupQuotaRequest = Message<"slipway.v1.SetBackupQuotaRequest"> 
  * Use `create(SetBackupQuotaRequestSchema)` to create a new message.
  */
 export const SetBackupQuotaRequestSchema: GenMessage<SetBackupQuotaRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_backups, 14);
+  messageDesc(file_slipway_v1_backups, 16);
 
 /**
  * @generated from message slipway.v1.SetBackupQuotaResponse
@@ -598,7 +651,7 @@ export type SetBackupQuotaResponse = Message<"slipway.v1.SetBackupQuotaResponse"
  * Use `create(SetBackupQuotaResponseSchema)` to create a new message.
  */
 export const SetBackupQuotaResponseSchema: GenMessage<SetBackupQuotaResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_backups, 15);
+  messageDesc(file_slipway_v1_backups, 17);
 
 /**
  * BackupService backs up and restores volumes. A volume is named ENV/SERVICE/NAME, and that of a
@@ -656,6 +709,17 @@ export const BackupService: GenService<{
     methodKind: "unary";
     input: typeof DeleteBackupRequestSchema;
     output: typeof DeleteBackupResponseSchema;
+  },
+  /**
+   * DownloadBackup streams a backup's decrypted data, which is complete only if the stream ends without an error.
+   * It is for the tenant's admins.
+   *
+   * @generated from rpc slipway.v1.BackupService.DownloadBackup
+   */
+  downloadBackup: {
+    methodKind: "server_streaming";
+    input: typeof DownloadBackupRequestSchema;
+    output: typeof DownloadBackupResponseSchema;
   },
   /**
    * SetBackupQuota limits the size of a tenant's backups. It is for cluster administrators.

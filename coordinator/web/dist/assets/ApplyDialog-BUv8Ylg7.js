@@ -1,4 +1,4 @@
-import{n as e}from"./rolldown-runtime-Dl_DZoUm.js";import{on as i,tn as n,y as r}from"./vendor-D4bJ91bB.js";import{t}from"./policy_pb-s2SaR8ot.js";import{d,g}from"./index-A6Ahh36C.js";import{a,o,u}from"./Form-CnzTcces.js";import{J as l,Y as s,at as f}from"./Layout-CbzQ8A7x.js";var p=e(n(),1),m=i();function h(){let{tenants:e,clusterRole:i}=u();return[...i===`admin`?[``]:[],...e.filter(({role:e})=>e===`admin`).map(({tenant:e})=>e)]}var c=`policy: production
+import{n as e}from"./rolldown-runtime-Dl_DZoUm.js";import{on as i,tn as n,y as r}from"./vendor-D4bJ91bB.js";import{t}from"./policy_pb-s2SaR8ot.js";import{d,g}from"./index-CzyXudbu.js";import{a,o,u}from"./Form-CnzTcces.js";import{J as l,Y as s,at as f}from"./Layout-CbzQ8A7x.js";var p=e(n(),1),m=i();function h(){let{tenants:e,clusterRole:i}=u();return[...i===`admin`?[``]:[],...e.filter(({role:e})=>e===`admin`).map(({tenant:e})=>e)]}var c=`policy: production
 applies: { tier: production }
 promote:
   approvals: { count: 1 }
