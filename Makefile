@@ -156,8 +156,9 @@ test: $(EMBED) ## the tests, on any Linux machine; what is missing there is skip
 
 # End-to-end tests are TestE2E... in files with the build tag e2e (a test sees to
 # the names); SLIPWAY_BIN tells them which binary to drive.
-# The longest tests of the fleet run only if RUN selects them, as e2e-long and chaos do.
-LONG := (Drills$$|DrillRotate|History|PrivateEngines|SourceToProduction|Zones(AgentKilled|AgentAwayLong|DiskFails|Minority|ZoneLost))
+# The longest tests of the fleet run only if RUN selects them, as e2e-long and chaos do. Those with
+# constant traffic or ticks are among them: beside all others, they would take several times as long.
+LONG := (Drills$$|DrillRotate|History|HTTPS|PrivateEngines|Processes$$|ResourcesForward|ServiceMetrics|Shop|SourceToProduction|Zones(AgentKilled|AgentAwayLong|DiskFails|Minority|ZoneLost))
 
 # nfpm is built first: inside its test, the build would compete with all others for that test's time.
 .PHONY: e2e
@@ -176,7 +177,7 @@ e2e: build $(TOOLS)/nfpm ## real processes, Docker, namespaces, the real binary 
 
 .PHONY: e2e-long
 e2e-long: RUN = $(LONG)
-e2e-long: e2e ## the runbook drills, long fault tests and private engine proofs that e2e leaves out
+e2e-long: e2e ## the runbook drills, long fault tests and proofs of private engines and applications that e2e leaves out
 
 .PHONY: chaos
 chaos: ## faults in full: a kill at every place, many in a row, logs of a GiB (RUN='(A|B)' narrows it)

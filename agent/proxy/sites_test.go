@@ -157,7 +157,7 @@ func TestRedirectAndChallenge(t *testing.T) {
 		wantPrefix(t, get(client, "https://shop.example.com"), "200 shop")
 		wantPrefix(t, get(client, "http://shop.example.com"+healthPath), "200 ok")
 		wantPrefix(t, get(client, "http://shop.example.com"+challengePath+token), "200 "+token+".thumb")
-		wantPrefix(t, get(client, "http://shop.example.com"+challengePath+"%3Cscript%3E"+token), "200 shop")
+		wantPrefix(t, get(client, "http://shop.example.com"+challengePath+"%3Cscript%3E"+token), "308")
 		wantPrefix(t, get(client, "http://shop.test"+challengePath+token), "200 shop")
 		wantPrefix(t, get(client, "http://pending.example.com"), "200 shop")
 

@@ -152,8 +152,7 @@ test("a change goes from a pull request to production and is rolled back", async
       await expect(region(page, "Changes in deployment 3")).toContainText("env.GREETING");
       await check(page, "history");
       await link(page, "Monitoring").click();
-      await expect(region(page, "Memory").getByRole("img")).toHaveAccessibleName(/at most: \d/);
-      await expect(region(page, "Memory").getByRole("img")).toContainText("Deployment 1");
+      await expect(region(page, "Memory").getByRole("img", { name: /at most: \d/ })).toContainText("Deployment 1");
       await check(page, "monitoring");
 
       await link(page, "Configuration").click();
