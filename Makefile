@@ -160,6 +160,9 @@ test: $(EMBED) ## the tests, on any Linux machine; what is missing there is skip
 # constant traffic or ticks are among them: beside all others, they would take several times as long.
 LONG := (Drills$$|DrillRotate|History|HTTPS|PrivateEngines|Processes$$|ResourcesForward|ServiceMetrics|Shop|SourceToProduction|Zones(AgentKilled|AgentAwayLong|DiskFails|Minority|ZoneLost))
 
+# These load tests do not fit into CI's hour. chaos runs them.
+LOAD := (Bench|LongLine|QueueFull)$$
+
 # nfpm is built first: inside its test, the build would compete with all others for that test's time.
 .PHONY: e2e
 e2e: build $(TOOLS)/nfpm ## real processes, Docker, namespaces, the real binary (RUN=NAME narrows it)
@@ -173,7 +176,7 @@ e2e: build $(TOOLS)/nfpm ## real processes, Docker, namespaces, the real binary 
 	@packages=$$(grep -rlE '^//go:build .*\be2e\b' --include='*_test.go' agent cmd coordinator shared | xargs -rn1 dirname | sort -u | sed 's#^#./#'); \
 	test -n "$$packages" || { echo "e2e: no end-to-end tests found" >&2; exit 1; }; \
 	$(GOBUILD) -tags failpoint -o bin/slipway-failpoint ./cmd/slipway; \
-	set -x; SLIPWAY_FAILPOINT_BIN=$(CURDIR)/bin/slipway-failpoint SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -v -tags $(or $(TAGS),e2e) -count=1 -parallel $(or $(PARALLEL),4) -timeout $(or $(TIMEOUT),27m) -run '^TestE2E$(RUN)' $(if $(RUN),,-skip '^TestE2E$(LONG)') $$packages | .ci/test-report figures=1
+	set -x; SLIPWAY_FAILPOINT_BIN=$(CURDIR)/bin/slipway-failpoint SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -v -tags $(or $(TAGS),e2e) -count=1 -parallel $(or $(PARALLEL),4) -timeout $(or $(TIMEOUT),27m) -run '^TestE2E$(RUN)' $(if $(RUN),,-skip '^TestE2E($(LONG)|$(LOAD))') $$packages | .ci/test-report figures=1
 
 .PHONY: e2e-long
 e2e-long: RUN = $(LONG)
@@ -181,7 +184,7 @@ e2e-long: e2e ## the runbook drills, long fault tests and proofs of private engi
 
 .PHONY: chaos
 chaos: ## faults in full: a kill at every place, many in a row, logs of a GiB (RUN='(A|B)' narrows it)
-	@SLIPWAY_CHAOS=1 $(MAKE) e2e TAGS=e2e,chaos TIMEOUT=60m RUN="$(or $(RUN),(Failpoints|KillsInARow|GatewayOutlivesKills|AgentKilledInAPut|FencedWhileStopped|StoreFaults|SlowStore|CancelChildren|CancelAtAnyMoment|KillsUnderLoad|History|HostReboot|LogFloods|Clock|Zones|Upgrade|Drill|PackagesRPM))"
+	@SLIPWAY_CHAOS=1 $(MAKE) e2e TAGS=e2e,chaos TIMEOUT=60m RUN="$(or $(RUN),(Failpoints|KillsInARow|GatewayOutlivesKills|AgentKilledInAPut|FencedWhileStopped|StoreFaults|SlowStore|CancelChildren|CancelAtAnyMoment|KillsUnderLoad|History|HostReboot|LogFloods|Clock|Zones|Upgrade|Drill|PackagesRPM|$(LOAD)))"
 
 .PHONY: soak
 soak: build ## pushes, builds, promotions and traffic under random faults; not part of CI (DURATION=30m SEED=N)

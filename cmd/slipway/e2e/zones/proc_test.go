@@ -68,13 +68,12 @@ func (p *proc) ended(t testing.TB) int {
 func until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	late := time.Now().Add(patience)
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
+	for began := time.Now(); !ok(); began = time.Now() {
 		if time.Now().After(late) {
 			t.Fatalf("never happened within %s: %s", patience, what)
 		}
-		<-tick.C
+		// A check that starts programs must leave CPU time for what it awaits.
+		<-time.After(min(max(50*time.Millisecond, 2*time.Since(began)), 400*time.Millisecond))
 	}
 }
 
