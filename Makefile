@@ -161,7 +161,7 @@ test: $(EMBED) ## the tests, on any Linux machine; what is missing there is skip
 LONG := (Drills$$|DrillRotate|History|HTTPS|PrivateEngines|Processes$$|ResourcesForward|ServiceMetrics|Shop|SourceToProduction|Zones(AgentKilled|AgentAwayLong|DiskFails|Minority|ZoneLost))
 
 # These load tests do not fit into CI's hour. chaos runs them.
-LOAD := (Bench|LongLine|QueueFull)$$
+LOAD := (Bench|LongLine|QueueFull)
 
 # nfpm is built first: inside its test, the build would compete with all others for that test's time.
 .PHONY: e2e
