@@ -48,7 +48,7 @@ func ParseEventCursor(text string) (EventCursor, error) {
 	i, err := strconv.ParseUint(index, 10, 63)
 	count, nerr := strconv.ParseUint(n, 10, 31)
 	if !ok || err != nil || nerr != nil {
-		return EventCursor{}, fmt.Errorf("%q is no cursor: one looks like 1234.0, as an earlier answer gave it, or is 0 for the oldest event that is kept", text)
+		return EventCursor{}, fmt.Errorf("%q is not a cursor: use one from an earlier response, such as 1234.0, or 0 for the oldest retained event", text)
 	}
 	return EventCursor{Index: i, N: int(count)}, nil
 }

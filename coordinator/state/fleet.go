@@ -13,7 +13,7 @@ func (o *InitCluster) apply(x *tx) error {
 		return nil
 	}
 	if c.ID != "" {
-		return ci.Errorf(ci.Conflict, "cannot make this the cluster %s: it is the cluster %s", o.ID, c.ID)
+		return ci.Errorf(ci.Conflict, "cannot set the cluster ID to %s: it is already %s", o.ID, c.ID)
 	}
 	if err := checkID("cluster", o.ID); err != nil {
 		return err

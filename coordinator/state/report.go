@@ -93,7 +93,7 @@ func (o *ReportAttempt) apply(x *tx) error {
 	// be reporting may well say so again.
 	ok = ok && (o.Phase != PhaseExited || a.State >= ci.AttemptAccepted) || a.State == to
 	if !ok {
-		return ci.Errorf(ci.Conflict, "cannot make attempt %s %s: it is %s", a.ID, to, a.State)
+		return ci.Errorf(ci.Conflict, "cannot set attempt %s to %s: it is %s", a.ID, to, a.State)
 	}
 	e := x.edit(r)
 	o.write(x, e.attempt(i, j), to, final)

@@ -185,19 +185,19 @@ func (o *SetRun) apply(x *tx) error {
 		return nil
 	}
 	if r.State.Terminal() {
-		return ci.Errorf(ci.Conflict, "cannot make run %s %s: it has finished (%s)", r.ID, o.State, r.State)
+		return ci.Errorf(ci.Conflict, "cannot set run %s to %s: it has finished (%s)", r.ID, o.State, r.State)
 	}
 	switch {
 	case o.State.Terminal():
 		for _, s := range r.Steps {
 			if !s.State.Terminal() {
-				return ci.Errorf(ci.Conflict, "cannot make run %s %s: its step %s is %s", r.ID, o.State, s.ID, s.State)
+				return ci.Errorf(ci.Conflict, "cannot set run %s to %s: its step %s is %s", r.ID, o.State, s.ID, s.State)
 			}
 		}
 	case o.State != ci.RunRunning && o.State != ci.RunBlocked:
-		return ci.Errorf(ci.Invalid, "cannot make run %s %q", r.ID, o.State)
+		return ci.Errorf(ci.Invalid, "cannot set run %s to %q", r.ID, o.State)
 	case r.Cancel != nil:
-		return ci.Errorf(ci.Conflict, "cannot make run %s %s: it is being canceled", r.ID, o.State)
+		return ci.Errorf(ci.Conflict, "cannot set run %s to %s: it is being canceled", r.ID, o.State)
 	}
 	e := x.edit(r)
 	e.run.State, e.run.Reason, e.run.Message = o.State, o.Reason, o.Message

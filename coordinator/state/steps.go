@@ -86,7 +86,7 @@ func (o *EndStep) check(r *ci.Run, s *ci.StepRun) error {
 		if s.State == o.State && s.Reason == o.Reason && s.Result == o.Result {
 			return nil
 		}
-		return ci.Errorf(ci.Conflict, "cannot make step %s of run %s %s: it is %s", s.ID, r.ID, o.State, s.State)
+		return ci.Errorf(ci.Conflict, "cannot set step %s of run %s to %s: it is %s", s.ID, r.ID, o.State, s.State)
 	}
 	if !o.State.Terminal() {
 		return ci.Errorf(ci.Invalid, "cannot end step %s of run %s as %q", s.ID, r.ID, o.State)

@@ -70,10 +70,10 @@ const maxGrowth = 8 << 10
 func replace(args ...any) (any, error) {
 	s, from, to := args[0].(string), args[1].(string), args[2].(string)
 	if from == "" {
-		return nil, fmt.Errorf("replace needs something to look for")
+		return nil, fmt.Errorf("replace needs a non-empty search string")
 	}
 	if n := strings.Count(s, from); n*(len(to)-len(from)) > maxGrowth {
-		return nil, fmt.Errorf("replace makes a text longer by more than %d KiB", maxGrowth>>10)
+		return nil, fmt.Errorf("replace would grow the text by more than %d KiB", maxGrowth>>10)
 	}
 	return strings.ReplaceAll(s, from, to), nil
 }
@@ -126,7 +126,7 @@ func size(re *syntax.Regexp) int {
 func match(args ...any) (any, error) {
 	s, pattern := args[0].(string), args[1].(string)
 	if len(s) > maxSubject {
-		return nil, fmt.Errorf("matches looks at no more than %d KiB of text", maxSubject>>10)
+		return nil, fmt.Errorf("matches accepts at most %d KiB of text", maxSubject>>10)
 	}
 	if err := CheckPattern(pattern); err != nil {
 		return nil, err

@@ -125,7 +125,7 @@ func (a *analysis) call(x *ast.CallNode) {
 			case strings.HasPrefix(pattern.Value, "/") || slices.Contains(strings.Split(pattern.Value, "/"), ".."):
 				a.fail(arg, "", "hash takes file patterns below the workspace")
 			case !glob.Valid(pattern.Value):
-				a.fail(arg, "", "%q is no file pattern", pattern.Value)
+				a.fail(arg, "", "%q is not a file pattern", pattern.Value)
 			}
 		}
 	case callee.Value != "replace":

@@ -93,7 +93,7 @@ func (s *Sum) State() []byte {
 	}
 	state, err := m.MarshalBinary()
 	if err != nil {
-		panic("sha256 cannot tell its state: " + err.Error())
+		panic("cannot save the sha256 state: " + err.Error())
 	}
 	return state
 }

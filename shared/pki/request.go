@@ -149,7 +149,7 @@ func (a *Authority) Sign(csr []byte, role Role, nodeID string, ttl time.Duration
 func NotAfter(certPEM []byte) (time.Time, error) {
 	ders := ders(certPEM)
 	if len(ders) == 0 {
-		return time.Time{}, ci.Errorf(ci.Invalid, "this is no certificate")
+		return time.Time{}, ci.Errorf(ci.Invalid, "this is not a certificate")
 	}
 	cert, err := x509.ParseCertificate(ders[0])
 	if err != nil {

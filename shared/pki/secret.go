@@ -32,7 +32,7 @@ type Secret struct {
 func CreateSecret(path string) (*Secret, error) {
 	switch _, err := os.Lstat(path); {
 	case err == nil:
-		return nil, ci.Errorf(ci.Conflict, "cannot create a cluster secret: %s is there already; use it, or name another file", path)
+		return nil, ci.Errorf(ci.Conflict, "cannot create a cluster secret: %s already exists; use it, or name another file", path)
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("cannot create a cluster secret: %w", err)
 	}

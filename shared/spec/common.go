@@ -133,7 +133,7 @@ func (p *parser) image(n *yaml.Node, u use) string {
 	}
 	named, err := reference.ParseNormalizedNamed(s)
 	if err != nil {
-		p.errorf(n, codeValue, "as in golang:1.26 or registry.example.com/team/image:tag", "%s is no image: %s", short(s), err)
+		p.errorf(n, codeValue, "as in golang:1.26 or registry.example.com/team/image:tag", "%s is not a valid image: %s", short(s), err)
 		return s
 	}
 	tagged, ok := named.(reference.Tagged)

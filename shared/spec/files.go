@@ -26,7 +26,7 @@ func (p *parser) outputs(n *yaml.Node) map[string]string {
 			}
 		}
 		if _, ok := out[name]; ok {
-			p.errorf(at, codeDuplicate, "", "the output %s is there twice", name)
+			p.errorf(at, codeDuplicate, "", "the output %s is listed twice", name)
 			return
 		}
 		out[name] = key

@@ -180,7 +180,7 @@ func (p *parser) fields(n *yaml.Node, s *ci.Step) {
 		case !identifier.MatchString(name):
 			p.errorf(key, codeValue, "letters, digits and _, not starting with a digit", "a field cannot be called %s", short(name))
 		case s.Outputs[name] != "":
-			p.errorf(key, codeDuplicate, "", "the field %s is there twice", name)
+			p.errorf(key, codeDuplicate, "", "the field %s is listed twice", name)
 		case len(s.Outputs) == maxFields:
 			p.errorf(key, codeLimit, "", "more than %d fields", maxFields)
 		default:

@@ -54,7 +54,7 @@ func TestFlowProblems(t *testing.T) {
 		"block: {allow: {users: [a], min: 2}}":    "only 1 users",
 		"block: {allow: []}":                      "needs 1 to",
 		"block: {fields: [{type: string}]}":       "has no key",
-		"block: {fields: [{key: a}, {key: a}]}":   "there twice",
+		"block: {fields: [{key: a}, {key: a}]}":   "listed twice",
 		"block: '${{ steps.nope.outputs.x }}'":    "nope",
 		"trigger: {ref: main}":                    "needs a workflow",
 		"run: x, priority: 101":                   "100",

@@ -38,7 +38,7 @@ var (
 
 	// serviceHints replaces the loader's hints that are specific to workflows.
 	serviceHints = map[string]string{
-		"the least is a list of steps:": "it needs at least service and deploy",
+		"a workflow needs at least a list of steps": "it needs at least service and deploy",
 		"one file is one workflow":      "a file describes one service",
 		"split the workflow":            "",
 	}

@@ -112,7 +112,7 @@ func (r *serviceReader) settleAutoscale(d *draft) {
 		r.errorf(d.blame("autoscale"), codeValue, "use replicas", "a sandbox cannot autoscale")
 	case d.Sandbox != nil || d.own("replicas") && !d.own("autoscale"):
 	case d.own("replicas"):
-		r.errorf(d.blame("replicas"), codeValue, "autoscale.min is the least number", "replicas has no effect beside autoscale")
+		r.errorf(d.blame("replicas"), codeValue, "set the minimum with autoscale.min", "replicas has no effect beside autoscale")
 	case len(c.Volumes) > 0:
 		r.errorf(d.blame("autoscale", "volumes"), codeValue, "an instance with a volume never runs twice",
 			"a service with volumes cannot autoscale")

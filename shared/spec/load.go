@@ -32,7 +32,7 @@ func (p *parser) load() *yaml.Node {
 		return nil
 	}
 	if doc.Kind != yaml.DocumentNode || len(doc.Content) == 0 {
-		p.errorAt(1, 1, codeSyntax, "the least is a list of steps:", "the file is empty")
+		p.errorAt(1, 1, codeSyntax, "a workflow needs at least a list of steps", "the file is empty")
 		return nil
 	}
 	root := doc.Content[0]
@@ -121,7 +121,7 @@ func (p *parser) syntax(err error) {
 		msg := many.Errors[0].Message
 		switch {
 		case strings.Contains(msg, "no documents"):
-			p.errorAt(1, 1, codeSyntax, "the least is a list of steps:", "the file is empty")
+			p.errorAt(1, 1, codeSyntax, "a workflow needs at least a list of steps", "the file is empty")
 		case strings.Contains(msg, "found multiple"):
 			p.errorAt(p.secondDocument(), 1, codeSyntax, "one file is one workflow", "a second document begins")
 		default:
@@ -157,7 +157,7 @@ func (p *parser) syntax(err error) {
 		line, col = one.ContextMark.Line, one.ContextMark.Column
 		msg = "the quote that opens here is never closed"
 	case strings.Contains(msg, "did not find expected"):
-		hint = "look at the indentation and for a missing bracket"
+		hint = "check the indentation and the closing brackets"
 		if one.ContextMsg != "" {
 			msg = one.ContextMsg + ": " + msg
 		}

@@ -166,7 +166,7 @@ func TestMatrixErrors(t *testing.T) {
 		`{matrix: ["${{ run.id }}"]}`:                              "not templated",
 		`{matrix: x}`:                                              "must be a mapping",
 		`{image: "a:${{ matrix.go }}"}`:                            "only in the keys of a step that has a matrix",
-		`{matrix: [UPPER], image: "${{ matrix.value }}:1"}`:        "is no image",
+		`{matrix: [UPPER], image: "${{ matrix.value }}:1"}`:        "is not a valid image",
 	} {
 		refused(t, preamble+"steps: ["+steps+"]", Options{}, want)
 	}

@@ -91,7 +91,7 @@ func (p *parser) pairs(n *yaml.Node, what string) *mapping {
 			continue
 		}
 		if k.Kind != yaml.ScalarNode || isNull(k) {
-			p.errorf(n.Content[i], codeType, "", "a key must be a word, not %s", kindName(k))
+			p.errorf(n.Content[i], codeType, "", "a key must be a string, not %s", kindName(k))
 			continue
 		}
 		if first, ok := m.keys[k.Value]; ok {
@@ -127,7 +127,7 @@ func (p *parser) merge(m *mapping, v *yaml.Node, depth int) {
 		for i := 0; i+1 < len(v.Content); i += 2 {
 			k := deref(v.Content[i])
 			if k.Kind != yaml.ScalarNode {
-				p.errorf(k, codeType, "", "a key must be a word, not %s", kindName(k))
+				p.errorf(k, codeType, "", "a key must be a string, not %s", kindName(k))
 				continue
 			}
 			if k.Value == "<<" && k.Style == 0 {

@@ -144,7 +144,7 @@ func (p *parser) options(n *yaml.Node) []string {
 		switch {
 		case !ok:
 		case slices.Contains(out, s):
-			p.errorf(item, codeDuplicate, "", "the option %s is there twice", short(s))
+			p.errorf(item, codeDuplicate, "", "the option %s is listed twice", short(s))
 		default:
 			out = append(out, s)
 		}

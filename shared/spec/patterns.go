@@ -29,7 +29,7 @@ func badGlob(s string) string {
 		return msg
 	}
 	if !glob.Valid(s) {
-		return "is no valid pattern"
+		return "is not a valid pattern"
 	}
 	return ""
 }

@@ -93,7 +93,7 @@ func (p *parser) reasons(n *yaml.Node) []ci.Reason {
 			if hint == "" {
 				hint = "the reasons are " + strings.Join(known, ", ")
 			}
-			p.errorf(item, codeValue, hint, "%s is no reason to retry on", short(s))
+			p.errorf(item, codeValue, hint, "%s is not a retry reason", short(s))
 		case slices.Contains(out, ci.Reason(s)):
 			p.errorf(item, codeDuplicate, "", "on names %s twice", s)
 		default:

@@ -140,7 +140,7 @@ func (p *parser) duration(n *yaml.Node, what string) (time.Duration, bool) {
 		} else if calendarUnit.MatchString(n.Value) {
 			hint = "months and years vary in length: write it in days or weeks"
 		}
-		p.errorf(n, codeValue, hint, "%s: %s is no duration", what, short(n.Value))
+		p.errorf(n, codeValue, hint, "%s: %s is not a duration", what, short(n.Value))
 		return 0, false
 	}
 	if d < 0 || d > maxDuration {

@@ -119,13 +119,13 @@ func canonical(p *ci.Param, text string) (string, error) {
 	case ci.ParamInteger:
 		i, err := strconv.Atoi(text)
 		if err != nil {
-			return "", fmt.Errorf("%q is no whole number", short(text))
+			return "", fmt.Errorf("%q is not a whole number", short(text))
 		}
 		return strconv.Itoa(i), inBounds(p, float64(i))
 	case ci.ParamNumber:
 		f, err := strconv.ParseFloat(text, 64)
 		if err != nil || f-f != 0 { // neither infinite nor NaN
-			return "", fmt.Errorf("%q is no number", short(text))
+			return "", fmt.Errorf("%q is not a number", short(text))
 		}
 		return expr.FormatNumber(f), inBounds(p, f)
 	case ci.ParamChoice:

@@ -86,7 +86,7 @@ func (p *parser) allSteps(m *mapping) {
 		if m.keys["steps"] == nil && m.has("templates") {
 			p.errorf(m.node, codeMissing, "keep files of templates in a subdirectory, such as .slipway/lib", "the workflow has no steps")
 		} else if m.keys["steps"] == nil {
-			p.errorf(m.node, codeMissing, "the least is steps: with one run: and image:", "the workflow has no steps")
+			p.errorf(m.node, codeMissing, "add steps: with one step that has run: and image:", "the workflow has no steps")
 		}
 	} else if items, ok := p.items(n, "steps"); ok {
 		if len(items) == 0 {

@@ -87,7 +87,7 @@ func ReportFrom(m *pb.ReportRequest) (*Report, error) {
 	}
 	outcome, ok := ci.ParseAttemptState(m.GetOutcome())
 	if !ok || !outcome.Terminal() {
-		return nil, ci.FieldErrorf(ci.Invalid, "outcome", "cannot take a report of attempt %s: %q is no outcome", r.Attempt, m.GetOutcome())
+		return nil, ci.FieldErrorf(ci.Invalid, "outcome", "cannot take a report of attempt %s: %q is not an outcome", r.Attempt, m.GetOutcome())
 	}
 	r.Outcome = outcome
 	return r, nil
@@ -119,7 +119,7 @@ func ProgressMessage(p *Progress) *pb.AttemptProgress {
 func ProgressFrom(m *pb.AttemptProgress) (*Progress, error) {
 	s, ok := ci.ParseAttemptState(m.GetState())
 	if !ok || s < ci.AttemptPreparing || s > ci.AttemptReporting {
-		return nil, fmt.Errorf("cannot take progress of attempt %s: %q is no state of a working attempt", m.GetAttempt(), m.GetState())
+		return nil, fmt.Errorf("cannot take progress of attempt %s: %q is not a state of an active attempt", m.GetAttempt(), m.GetState())
 	}
 	return &Progress{
 		Attempt: ci.AttemptID(m.GetAttempt()), Fence: m.GetFence(), State: s,

@@ -99,7 +99,7 @@ disk:
 		"agent.yaml:4:1: the key slots is already there in line 3",
 		`agent.yaml:5:8: quiet: "yes" must be true or false`,
 		"agent.yaml:7:3: disk.refuse has no value",
-		`agent.yaml:8:10: disk.fresh: "30" is no duration`,
+		`agent.yaml:8:10: disk.fresh: "30" is not a duration`,
 		`agent.yaml:9:17: disk.caps.cache: "big" is no size`,
 		`SLIPWAY_DISK_MIN_FREE: "lots" is no size`,
 		"--set slot: unknown key (did you mean slots?)",

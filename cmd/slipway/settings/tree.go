@@ -31,7 +31,7 @@ func (t tree) pairs(n *yaml.Node, what string) (keys, values []*yaml.Node) {
 		k, v := deref(n.Content[i]), deref(n.Content[i+1])
 		switch {
 		case k.Kind != yaml.ScalarNode:
-			t.problem(n.Content[i], "a key must be a word")
+			t.problem(n.Content[i], "a key must be a string")
 		case seen[k.Value] > 0:
 			t.problem(k, "the key %s is already there in line %d", k.Value, seen[k.Value])
 		default:

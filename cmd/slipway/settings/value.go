@@ -52,7 +52,7 @@ func scalar(v reflect.Value, text string) error {
 	case v.Type() == durationType:
 		d, err := spec.ParseDuration(text)
 		if err != nil || d < 0 {
-			return fmt.Errorf("%q is no duration: it must look like 90s, 20m, 1h30m or 7d", text)
+			return fmt.Errorf("%q is not a duration: it must look like 90s, 20m, 1h30m or 7d", text)
 		}
 		v.SetInt(int64(d))
 	case v.Type() == reflect.TypeFor[Size]():

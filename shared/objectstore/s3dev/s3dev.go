@@ -73,7 +73,7 @@ func Run(ctx context.Context, cfg Config, ready func(endpoint string)) error {
 			continue
 		}
 		if inUse {
-			return ci.Errorf(ci.Conflict, "cannot start the embedded S3 server: %s is taken by another program: %w", cfg.Listen, err)
+			return ci.Errorf(ci.Conflict, "cannot start the embedded S3 server: %s is in use by another process: %w", cfg.Listen, err)
 		}
 		return ci.Errorf(ci.KindOf(err), "cannot run the embedded S3 server in %s: %w", cfg.Dir, err)
 	}
