@@ -203,7 +203,7 @@ func TestEnvironments(t *testing.T) {
 			t.Errorf("%q without environments: %v", name, err)
 		}
 	}
-	refused(t, params+"environments: {dev: {params: {n: many}}}\n"+oneStep("run: x"), Options{}, "no whole number")
+	refused(t, params+"environments: {dev: {params: {n: many}}}\n"+oneStep("run: x"), Options{}, "not a whole number")
 }
 
 func TestTriggersChooseEnvironments(t *testing.T) {

@@ -104,7 +104,7 @@ func poison() map[string]struct{ src, want string } {
 		"regexps":               {"timeout: 1m\nparams:\n" + lines(190, "  p%d: {type: string, default: x, pattern: '"+repeat("(a{9}){9}", 6)+"'}\n") + "steps: [{run: x, image: 'a:1'}]\n", "does not match"},
 		"big regexps":           {"timeout: 1m\nparams:\n" + lines(190, "  p%d: {type: string, default: x, pattern: '"+repeat("(a{9}){90}", 19)+"'}\n") + "steps: [{run: x, image: 'a:1'}]\n", "the pattern is too complex"},
 		"patterns":              {head + lines(1900, "- {run: x, if: \"ref.name matches '(x{50}){9}%d'\"}\n"), ""},
-		"globs":                 {head + "- {run: x, artifacts: [{paths: ['" + repeat("{a,", 10_000) + "']}]}\n", "no valid pattern"},
+		"globs":                 {head + "- {run: x, artifacts: [{paths: ['" + repeat("{a,", 10_000) + "']}]}\n", "not a valid pattern"},
 		"parameters":            {"params: {" + lines(9_000, "p%d: {type: string},") + "}\nsteps: []\n", "more than 200 parameters"},
 	}
 }

@@ -54,9 +54,9 @@ func TestAmbiguousShorthandIsRefused(t *testing.T) {
 	t.Parallel()
 	for keys, want := range map[string]string{
 		`timeout: 30`:                    "give it a unit",
-		`timeout: 1M`:                    "no duration",
-		`timeout: 1 month`:               "no duration",
-		`timeout: 1 30 min`:              "no duration",
+		`timeout: 1M`:                    "not a duration",
+		`timeout: 1 month`:               "not a duration",
+		`timeout: 1 30 min`:              "not a duration",
 		`retry: true`:                    "as in retry: 2",
 		`retry: 21`:                      "from 0 to 20",
 		`env: [HOME]`:                    "must be NAME=VALUE",
