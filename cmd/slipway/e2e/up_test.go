@@ -98,7 +98,7 @@ func upFailures(t *testing.T, dir *repo, from string) {
 	dir.f.in(dir.dir, "up").want(t, 1, "cannot open the database")
 	dir.write(map[string]string{
 		"Dockerfile":            from + pageDockerfile,
-		".slipway/service.yaml": "service: failures\ndeploy: { port: 81, health: { interval: 200ms, healthy_after: 0, deadline: 3s } }\n",
+		".slipway/service.yaml": "service: failures\ndeploy: { port: 81, health: { interval: 200ms, healthy_after: 0, deadline: 15s } }\n",
 	})
 	dir.f.in(dir.dir, "up").want(t, 1, "8080, and not on port 81", "change deploy.port")
 }
