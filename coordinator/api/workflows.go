@@ -36,7 +36,9 @@ func (s workflowService) GetRunWorkflow(ctx context.Context, req *pb.GetRunWorkf
 		res.Resolved, err = spec.Describe(r.Workflow)
 	default:
 		if _, err = findStep(r, req.GetStep()); err == nil {
-			res.Resolved, err = spec.Describe(r.Workflow.Step(req.GetStep()))
+			step := r.Workflow.Step(req.GetStep())
+			res.Script, res.Command = step.Run, step.Command
+			res.Resolved, err = spec.Describe(step)
 		}
 	}
 	return res, err

@@ -30,7 +30,7 @@ func RunRow(r *ci.Run) *pb.Run {
 		Round:    int32(r.Round),
 		ExitCode: uint32(ci.ExitCode(r)), Final: Final(r), Hint: r.Reason.Explain(),
 	}
-	m.Event, m.ConcurrencyGroup = string(r.Event()), r.Group
+	m.Event, m.ConcurrencyGroup, m.IdleSeconds = string(r.Event()), r.Group, r.Idle().Seconds()
 	if r.Trigger != nil {
 		m.PullRequest = int32(r.Trigger.PullRequest)
 	}

@@ -57,6 +57,7 @@ type Run struct {
 	ConcurrencyGroup string                 `protobuf:"bytes,27,opt,name=concurrency_group,json=concurrencyGroup,proto3" json:"concurrency_group,omitempty"`
 	Environment      string                 `protobuf:"bytes,40,opt,name=environment,proto3" json:"environment,omitempty"`                       // chosen at submit; empty for none
 	Warnings         []*Problem             `protobuf:"bytes,41,rep,name=warnings,proto3" json:"warnings,omitempty"`                             // likely mistakes in the workflow file; not in lists
+	IdleSeconds      float64                `protobuf:"fixed64,70,opt,name=idle_seconds,json=idleSeconds,proto3" json:"idle_seconds,omitempty"`  // the pauses before manual retries, which its duration leaves out
 	ManualInputs     []*ManualInput         `protobuf:"bytes,45,rep,name=manual_inputs,json=manualInputs,proto3" json:"manual_inputs,omitempty"` // who supplied what, oldest first; not in lists
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -293,6 +294,13 @@ func (x *Run) GetWarnings() []*Problem {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *Run) GetIdleSeconds() float64 {
+	if x != nil {
+		return x.IdleSeconds
+	}
+	return 0
 }
 
 func (x *Run) GetManualInputs() []*ManualInput {
@@ -2690,7 +2698,7 @@ var File_slipway_v1_types_proto protoreflect.FileDescriptor
 const file_slipway_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/types.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xff\a\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa2\b\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
@@ -2725,7 +2733,8 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\fpull_request\x18\x1a \x01(\x05R\vpullRequest\x12+\n" +
 	"\x11concurrency_group\x18\x1b \x01(\tR\x10concurrencyGroup\x12 \n" +
 	"\venvironment\x18( \x01(\tR\venvironment\x12/\n" +
-	"\bwarnings\x18) \x03(\v2\x13.slipway.v1.ProblemR\bwarnings\x12<\n" +
+	"\bwarnings\x18) \x03(\v2\x13.slipway.v1.ProblemR\bwarnings\x12!\n" +
+	"\fidle_seconds\x18F \x01(\x01R\vidleSeconds\x12<\n" +
 	"\rmanual_inputs\x18- \x03(\v2\x17.slipway.v1.ManualInputR\fmanualInputs\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

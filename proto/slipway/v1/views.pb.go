@@ -539,6 +539,8 @@ type GetRunWorkflowResponse struct {
 	Params        []*ParamSpec           `protobuf:"bytes,2,rep,name=params,proto3" json:"params,omitempty"`
 	Resolved      string                 `protobuf:"bytes,3,opt,name=resolved,proto3" json:"resolved,omitempty"` // YAML for reading; it is not a workflow file
 	Overrides     []*StepOverride        `protobuf:"bytes,4,rep,name=overrides,proto3" json:"overrides,omitempty"`
+	Script        string                 `protobuf:"bytes,5,opt,name=script,proto3" json:"script,omitempty"`   // with step: its `run`
+	Command       []string               `protobuf:"bytes,6,rep,name=command,proto3" json:"command,omitempty"` // with step: its `command`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -597,6 +599,20 @@ func (x *GetRunWorkflowResponse) GetResolved() string {
 func (x *GetRunWorkflowResponse) GetOverrides() []*StepOverride {
 	if x != nil {
 		return x.Overrides
+	}
+	return nil
+}
+
+func (x *GetRunWorkflowResponse) GetScript() string {
+	if x != nil {
+		return x.Script
+	}
+	return ""
+}
+
+func (x *GetRunWorkflowResponse) GetCommand() []string {
+	if x != nil {
+		return x.Command
 	}
 	return nil
 }
@@ -1719,12 +1735,14 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x1f\n" +
 	"\vparams_only\x18\x03 \x01(\bR\n" +
-	"paramsOnly\"\xaf\x01\n" +
+	"paramsOnly\"\xe1\x01\n" +
 	"\x16GetRunWorkflowResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x06params\x18\x02 \x03(\v2\x15.slipway.v1.ParamSpecR\x06params\x12\x1a\n" +
 	"\bresolved\x18\x03 \x01(\tR\bresolved\x126\n" +
-	"\toverrides\x18\x04 \x03(\v2\x18.slipway.v1.StepOverrideR\toverrides\"\xbd\x01\n" +
+	"\toverrides\x18\x04 \x03(\v2\x18.slipway.v1.StepOverrideR\toverrides\x12\x16\n" +
+	"\x06script\x18\x05 \x01(\tR\x06script\x12\x18\n" +
+	"\acommand\x18\x06 \x03(\tR\acommand\"\xbd\x01\n" +
 	"\fStepOverride\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\tR\x04step\x12<\n" +
 	"\x06params\x18\x02 \x03(\v2$.slipway.v1.StepOverride.ParamsEntryR\x06params\x12\x10\n" +
