@@ -83,6 +83,11 @@ var anywhere = map[string]bool{
 
 	"/slipway.v1.MetricsService/GetServiceMetrics": true,
 
+	"/slipway.v1.OverviewService/ListAttention":      true,
+	"/slipway.v1.OverviewService/GetServiceOverview": true,
+	"/slipway.v1.OverviewService/PlanRollback":       true,
+	"/slipway.v1.OverviewService/GetRunDelivery":     true,
+
 	"/slipway.v1.ConsoleService/ReadExec":  true,
 	"/slipway.v1.ConsoleService/WriteExec": true,
 

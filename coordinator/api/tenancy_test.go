@@ -201,6 +201,11 @@ var crossings = map[string]crossing{
 
 	"MetricsService/GetServiceMetrics": {`{"environment":"beta","service":"shop-api"}`, notFound},
 
+	"OverviewService/ListAttention":      {`{"tenant":"shop"}`, notFound},
+	"OverviewService/GetServiceOverview": {`{"service":"shop-api"}`, notFound},
+	"OverviewService/PlanRollback":       {`{"environment":"beta","service":"shop-api"}`, notFound},
+	"OverviewService/GetRunDelivery":     {`{"run":"RUN"}`, notFound},
+
 	"ProcessService/ListJobs":     {`{}`, noObject},
 	"ProcessService/ListJobRuns":  {`{}`, noObject},
 	"ProcessService/ScaleProcess": {`{}`, noObject},

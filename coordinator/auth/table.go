@@ -194,6 +194,11 @@ var methods = map[string]Permission{
 
 	"/slipway.v1.MetricsService/GetServiceMetrics": Read,
 
+	"/slipway.v1.OverviewService/ListAttention":      Read,
+	"/slipway.v1.OverviewService/GetServiceOverview": Read,
+	"/slipway.v1.OverviewService/PlanRollback":       Read,
+	"/slipway.v1.OverviewService/GetRunDelivery":     Read,
+
 	"/slipway.v1.ProcessService/ListJobs":     Read,
 	"/slipway.v1.ProcessService/ListJobRuns":  Read,
 	"/slipway.v1.ProcessService/ScaleProcess": Operate,

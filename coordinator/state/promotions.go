@@ -313,19 +313,26 @@ type ReviewPromotion struct{ ID, User, Note string }
 // Name returns "promotion.review".
 func (*ReviewPromotion) Name() string { return "promotion.review" }
 
+// CheckReview returns why a user cannot review a promotion, or nil.
+func CheckReview(p *promotion.Promotion, user string) error {
+	switch {
+	case p.Review == nil:
+		return ci.Errorf(ci.Conflict, "promotion %s needs no review: it has not started with break-glass", p.ID)
+	case p.Review.By != "":
+		return ci.Errorf(ci.Conflict, "%s has already reviewed promotion %s", p.Review.By, p.ID)
+	case user == p.Requester:
+		return ci.Errorf(ci.Forbidden, "%s requested promotion %s, so another administrator must review it", user, p.ID)
+	}
+	return nil
+}
+
 func (o *ReviewPromotion) apply(x *tx) error {
 	old, err := x.promotion(o.ID)
-	switch {
-	case err != nil:
+	if err != nil || old.Review != nil && old.Review.By == o.User {
 		return err
-	case old.Review == nil:
-		return ci.Errorf(ci.Conflict, "promotion %s needs no review: it has not started with break-glass", old.ID)
-	case old.Review.By == o.User:
-		return nil
-	case old.Review.By != "":
-		return ci.Errorf(ci.Conflict, "%s has already reviewed promotion %s", old.Review.By, old.ID)
-	case o.User == old.Requester:
-		return ci.Errorf(ci.Forbidden, "%s requested promotion %s, so another administrator must review it", o.User, old.ID)
+	}
+	if err := CheckReview(old, o.User); err != nil {
+		return err
 	}
 	p := new(*old)
 	p.Review = &promotion.Review{Due: old.Review.Due, By: o.User, At: x.stamp.Wall, Note: ci.Cut(o.Note, service.MaxMessage)}

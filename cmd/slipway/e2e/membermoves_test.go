@@ -57,6 +57,7 @@ var memberReads = strings.Fields(`
 	ResourceService/ListResources ResourceService/ListResourceTypes StepLogService/ReadStepServiceLog
 	SecretService/ListSecrets TenantService/GetQuota WorkflowService/GetRunWorkflow
 	ProcessService/ListJobs ProcessService/ListJobRuns
+	OverviewService/ListAttention OverviewService/GetServiceOverview OverviewService/PlanRollback OverviewService/GetRunDelivery
 	CertificateService/ListCertificates ImageService/ListImages ImageService/GetProvenance`)
 
 // memberMoves are what the member does. A name begins with the move's method, if it has one.

@@ -15,6 +15,7 @@ inputs:
       - ../../../proto/slipway/v1/images.proto
       - ../../../proto/slipway/v1/merge.proto
       - ../../../proto/slipway/v1/metrics.proto
+      - ../../../proto/slipway/v1/overview.proto
       - ../../../proto/slipway/v1/policy.proto
       - ../../../proto/slipway/v1/processes.proto
       - ../../../proto/slipway/v1/promotions.proto

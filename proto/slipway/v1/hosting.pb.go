@@ -1529,31 +1529,32 @@ func (x *InstanceRestart) GetReason() string {
 
 // Deployment is one rollout of a release.
 type Deployment struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	Environment   string                 `protobuf:"bytes,2,opt,name=environment,proto3" json:"environment,omitempty"`
-	Sandbox       string                 `protobuf:"bytes,3,opt,name=sandbox,proto3" json:"sandbox,omitempty"`
-	Number        int32                  `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
-	Kind          string                 `protobuf:"bytes,5,opt,name=kind,proto3" json:"kind,omitempty"` // deploy, rollback or restart
-	Release       string                 `protobuf:"bytes,6,opt,name=release,proto3" json:"release,omitempty"`
-	Image         string                 `protobuf:"bytes,7,opt,name=image,proto3" json:"image,omitempty"` // the digest, once it is known
-	Commit        string                 `protobuf:"bytes,8,opt,name=commit,proto3" json:"commit,omitempty"`
-	Phase         string                 `protobuf:"bytes,9,opt,name=phase,proto3" json:"phase,omitempty"` // pulling, migrating, canary, rolling or workflow; then succeeded, failed or canceled
-	Done          bool                   `protobuf:"varint,10,opt,name=done,proto3" json:"done,omitempty"`
-	Reason        string                 `protobuf:"bytes,11,opt,name=reason,proto3" json:"reason,omitempty"`             // why it failed, was canceled or is waiting
-	Verification  string                 `protobuf:"bytes,12,opt,name=verification,proto3" json:"verification,omitempty"` // passed or failed; empty until then
-	Replicas      int32                  `protobuf:"varint,13,opt,name=replicas,proto3" json:"replicas,omitempty"`        // desired
-	Healthy       int32                  `protobuf:"varint,14,opt,name=healthy,proto3" json:"healthy,omitempty"`          // instances of this deployment that receive traffic
-	Outdated      int32                  `protobuf:"varint,15,opt,name=outdated,proto3" json:"outdated,omitempty"`        // during the rollout, instances of earlier deployments that still run
-	Restores      int32                  `protobuf:"varint,16,opt,name=restores,proto3" json:"restores,omitempty"`        // number of the deployment that a rollback restores
-	Note          string                 `protobuf:"bytes,17,opt,name=note,proto3" json:"note,omitempty"`
-	By            string                 `protobuf:"bytes,18,opt,name=by,proto3" json:"by,omitempty"`
-	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	FinishedAt    *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
-	Config        []*ConfigEntry         `protobuf:"bytes,21,rep,name=config,proto3" json:"config,omitempty"`
-	Canary        *CanaryVerdict         `protobuf:"bytes,50,opt,name=canary,proto3" json:"canary,omitempty"` // only with update.max_error_rate
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Service        string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	Environment    string                 `protobuf:"bytes,2,opt,name=environment,proto3" json:"environment,omitempty"`
+	Sandbox        string                 `protobuf:"bytes,3,opt,name=sandbox,proto3" json:"sandbox,omitempty"`
+	Number         int32                  `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
+	Kind           string                 `protobuf:"bytes,5,opt,name=kind,proto3" json:"kind,omitempty"` // deploy, rollback or restart
+	Release        string                 `protobuf:"bytes,6,opt,name=release,proto3" json:"release,omitempty"`
+	Image          string                 `protobuf:"bytes,7,opt,name=image,proto3" json:"image,omitempty"` // the digest, once it is known
+	Commit         string                 `protobuf:"bytes,8,opt,name=commit,proto3" json:"commit,omitempty"`
+	Phase          string                 `protobuf:"bytes,9,opt,name=phase,proto3" json:"phase,omitempty"` // pulling, migrating, canary, rolling or workflow; then succeeded, failed or canceled
+	Done           bool                   `protobuf:"varint,10,opt,name=done,proto3" json:"done,omitempty"`
+	Reason         string                 `protobuf:"bytes,11,opt,name=reason,proto3" json:"reason,omitempty"`             // why it failed, was canceled or is waiting
+	Verification   string                 `protobuf:"bytes,12,opt,name=verification,proto3" json:"verification,omitempty"` // passed or failed; empty until then
+	Replicas       int32                  `protobuf:"varint,13,opt,name=replicas,proto3" json:"replicas,omitempty"`        // desired
+	Healthy        int32                  `protobuf:"varint,14,opt,name=healthy,proto3" json:"healthy,omitempty"`          // instances of this deployment that receive traffic
+	Outdated       int32                  `protobuf:"varint,15,opt,name=outdated,proto3" json:"outdated,omitempty"`        // during the rollout, instances of earlier deployments that still run
+	Restores       int32                  `protobuf:"varint,16,opt,name=restores,proto3" json:"restores,omitempty"`        // number of the deployment that a rollback restores
+	Note           string                 `protobuf:"bytes,17,opt,name=note,proto3" json:"note,omitempty"`
+	By             string                 `protobuf:"bytes,18,opt,name=by,proto3" json:"by,omitempty"`
+	StartedAt      *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	FinishedAt     *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	Config         []*ConfigEntry         `protobuf:"bytes,21,rep,name=config,proto3" json:"config,omitempty"`
+	Canary         *CanaryVerdict         `protobuf:"bytes,50,opt,name=canary,proto3" json:"canary,omitempty"`                                       // only with update.max_error_rate
+	ReleaseFailure string                 `protobuf:"bytes,70,opt,name=release_failure,json=releaseFailure,proto3" json:"release_failure,omitempty"` // as Release.failure, for this environment; only from ListDeployments and PlanRollback
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Deployment) Reset() {
@@ -1740,6 +1741,13 @@ func (x *Deployment) GetCanary() *CanaryVerdict {
 	return nil
 }
 
+func (x *Deployment) GetReleaseFailure() string {
+	if x != nil {
+		return x.ReleaseFailure
+	}
+	return ""
+}
+
 // ConfigEntry is one setting, named as in the service file: health.http, env.LOG. Secrets show a name and version.
 type ConfigEntry struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1873,6 +1881,8 @@ type Release struct {
 	CreatedBy     string                 `protobuf:"bytes,14,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	ManualInputs  []string               `protobuf:"bytes,30,rep,name=manual_inputs,json=manualInputs,proto3" json:"manual_inputs,omitempty"` // what people supplied to the run that built it
+	Results       []*ReleaseResult       `protobuf:"bytes,70,rep,name=results,proto3" json:"results,omitempty"`                               // in the environments that it has reached, without sandboxes; only from ListReleases and GetRelease
+	Failure       string                 `protobuf:"bytes,71,opt,name=failure,proto3" json:"failure,omitempty"`                               // set if a result is failed or rolled_back, such as: failed verification in beta
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2019,6 +2029,89 @@ func (x *Release) GetManualInputs() []string {
 	return nil
 }
 
+func (x *Release) GetResults() []*ReleaseResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+func (x *Release) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+// ReleaseResult is how a release has last fared in an environment.
+type ReleaseResult struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Environment   string                 `protobuf:"bytes,1,opt,name=environment,proto3" json:"environment,omitempty"`
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`         // deploying, verifying, passed, deployed (without verification), failed or rolled_back
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`       // of failed and rolled_back
+	Promotion     string                 `protobuf:"bytes,4,opt,name=promotion,proto3" json:"promotion,omitempty"` // while it is retained
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseResult) Reset() {
+	*x = ReleaseResult{}
+	mi := &file_slipway_v1_hosting_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseResult) ProtoMessage() {}
+
+func (x *ReleaseResult) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_hosting_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseResult.ProtoReflect.Descriptor instead.
+func (*ReleaseResult) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *ReleaseResult) GetEnvironment() string {
+	if x != nil {
+		return x.Environment
+	}
+	return ""
+}
+
+func (x *ReleaseResult) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *ReleaseResult) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *ReleaseResult) GetPromotion() string {
+	if x != nil {
+		return x.Promotion
+	}
+	return ""
+}
+
 // Volume is persistent storage on one host.
 type Volume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2038,7 +2131,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[25]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2050,7 +2143,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[25]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2063,7 +2156,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Volume) GetId() string {
@@ -2150,7 +2243,7 @@ type ListServicesRequest struct {
 
 func (x *ListServicesRequest) Reset() {
 	*x = ListServicesRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[26]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2162,7 +2255,7 @@ func (x *ListServicesRequest) String() string {
 func (*ListServicesRequest) ProtoMessage() {}
 
 func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[26]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2175,7 +2268,7 @@ func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesRequest.ProtoReflect.Descriptor instead.
 func (*ListServicesRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListServicesRequest) GetTenant() string {
@@ -2231,7 +2324,7 @@ type ListServicesResponse struct {
 
 func (x *ListServicesResponse) Reset() {
 	*x = ListServicesResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[27]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2243,7 +2336,7 @@ func (x *ListServicesResponse) String() string {
 func (*ListServicesResponse) ProtoMessage() {}
 
 func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[27]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2256,7 +2349,7 @@ func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesResponse.ProtoReflect.Descriptor instead.
 func (*ListServicesResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{27}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListServicesResponse) GetServices() []*Service {
@@ -2294,7 +2387,7 @@ type GetServiceRequest struct {
 
 func (x *GetServiceRequest) Reset() {
 	*x = GetServiceRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[28]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2306,7 +2399,7 @@ func (x *GetServiceRequest) String() string {
 func (*GetServiceRequest) ProtoMessage() {}
 
 func (x *GetServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[28]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2319,7 +2412,7 @@ func (x *GetServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServiceRequest.ProtoReflect.Descriptor instead.
 func (*GetServiceRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{28}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetServiceRequest) GetEnvironment() string {
@@ -2374,7 +2467,7 @@ type GetServiceResponse struct {
 
 func (x *GetServiceResponse) Reset() {
 	*x = GetServiceResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[29]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2386,7 +2479,7 @@ func (x *GetServiceResponse) String() string {
 func (*GetServiceResponse) ProtoMessage() {}
 
 func (x *GetServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[29]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2399,7 +2492,7 @@ func (x *GetServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServiceResponse.ProtoReflect.Descriptor instead.
 func (*GetServiceResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{29}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetServiceResponse) GetService() *Service {
@@ -2429,7 +2522,7 @@ type ListDeploymentsRequest struct {
 
 func (x *ListDeploymentsRequest) Reset() {
 	*x = ListDeploymentsRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[30]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2441,7 +2534,7 @@ func (x *ListDeploymentsRequest) String() string {
 func (*ListDeploymentsRequest) ProtoMessage() {}
 
 func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[30]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2454,7 +2547,7 @@ func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{30}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListDeploymentsRequest) GetEnvironment() string {
@@ -2502,7 +2595,7 @@ type ListDeploymentsResponse struct {
 
 func (x *ListDeploymentsResponse) Reset() {
 	*x = ListDeploymentsResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[31]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2514,7 +2607,7 @@ func (x *ListDeploymentsResponse) String() string {
 func (*ListDeploymentsResponse) ProtoMessage() {}
 
 func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[31]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2527,7 +2620,7 @@ func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{31}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListDeploymentsResponse) GetDeployments() []*Deployment {
@@ -2559,7 +2652,7 @@ type GetDeploymentRequest struct {
 
 func (x *GetDeploymentRequest) Reset() {
 	*x = GetDeploymentRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[32]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2571,7 +2664,7 @@ func (x *GetDeploymentRequest) String() string {
 func (*GetDeploymentRequest) ProtoMessage() {}
 
 func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[32]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2584,7 +2677,7 @@ func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*GetDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{32}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetDeploymentRequest) GetEnvironment() string {
@@ -2649,7 +2742,7 @@ type GetDeploymentResponse struct {
 
 func (x *GetDeploymentResponse) Reset() {
 	*x = GetDeploymentResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[33]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2661,7 +2754,7 @@ func (x *GetDeploymentResponse) String() string {
 func (*GetDeploymentResponse) ProtoMessage() {}
 
 func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[33]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2674,7 +2767,7 @@ func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*GetDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{33}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GetDeploymentResponse) GetDeployment() *Deployment {
@@ -2726,7 +2819,7 @@ type DiffDeploymentsRequest struct {
 
 func (x *DiffDeploymentsRequest) Reset() {
 	*x = DiffDeploymentsRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[34]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2738,7 +2831,7 @@ func (x *DiffDeploymentsRequest) String() string {
 func (*DiffDeploymentsRequest) ProtoMessage() {}
 
 func (x *DiffDeploymentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[34]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2751,7 +2844,7 @@ func (x *DiffDeploymentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiffDeploymentsRequest.ProtoReflect.Descriptor instead.
 func (*DiffDeploymentsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{34}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DiffDeploymentsRequest) GetEnvironment() string {
@@ -2807,7 +2900,7 @@ type DiffDeploymentsResponse struct {
 
 func (x *DiffDeploymentsResponse) Reset() {
 	*x = DiffDeploymentsResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[35]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2819,7 +2912,7 @@ func (x *DiffDeploymentsResponse) String() string {
 func (*DiffDeploymentsResponse) ProtoMessage() {}
 
 func (x *DiffDeploymentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[35]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2832,7 +2925,7 @@ func (x *DiffDeploymentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiffDeploymentsResponse.ProtoReflect.Descriptor instead.
 func (*DiffDeploymentsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{35}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DiffDeploymentsResponse) GetFrom() int32 {
@@ -2869,7 +2962,7 @@ type ScaleServiceRequest struct {
 
 func (x *ScaleServiceRequest) Reset() {
 	*x = ScaleServiceRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[36]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2881,7 +2974,7 @@ func (x *ScaleServiceRequest) String() string {
 func (*ScaleServiceRequest) ProtoMessage() {}
 
 func (x *ScaleServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[36]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2894,7 +2987,7 @@ func (x *ScaleServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleServiceRequest.ProtoReflect.Descriptor instead.
 func (*ScaleServiceRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{36}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ScaleServiceRequest) GetEnvironment() string {
@@ -2941,7 +3034,7 @@ type ScaleServiceResponse struct {
 
 func (x *ScaleServiceResponse) Reset() {
 	*x = ScaleServiceResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[37]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2953,7 +3046,7 @@ func (x *ScaleServiceResponse) String() string {
 func (*ScaleServiceResponse) ProtoMessage() {}
 
 func (x *ScaleServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[37]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2966,7 +3059,7 @@ func (x *ScaleServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleServiceResponse.ProtoReflect.Descriptor instead.
 func (*ScaleServiceResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{37}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ScaleServiceResponse) GetService() *Service {
@@ -2990,7 +3083,7 @@ type RestartServiceRequest struct {
 
 func (x *RestartServiceRequest) Reset() {
 	*x = RestartServiceRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[38]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3002,7 +3095,7 @@ func (x *RestartServiceRequest) String() string {
 func (*RestartServiceRequest) ProtoMessage() {}
 
 func (x *RestartServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[38]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3015,7 +3108,7 @@ func (x *RestartServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartServiceRequest.ProtoReflect.Descriptor instead.
 func (*RestartServiceRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{38}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RestartServiceRequest) GetEnvironment() string {
@@ -3069,7 +3162,7 @@ type RestartServiceResponse struct {
 
 func (x *RestartServiceResponse) Reset() {
 	*x = RestartServiceResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[39]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3081,7 +3174,7 @@ func (x *RestartServiceResponse) String() string {
 func (*RestartServiceResponse) ProtoMessage() {}
 
 func (x *RestartServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[39]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3094,7 +3187,7 @@ func (x *RestartServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartServiceResponse.ProtoReflect.Descriptor instead.
 func (*RestartServiceResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{39}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RestartServiceResponse) GetDeployment() *Deployment {
@@ -3118,7 +3211,7 @@ type CancelDeploymentRequest struct {
 
 func (x *CancelDeploymentRequest) Reset() {
 	*x = CancelDeploymentRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[40]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3130,7 +3223,7 @@ func (x *CancelDeploymentRequest) String() string {
 func (*CancelDeploymentRequest) ProtoMessage() {}
 
 func (x *CancelDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[40]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3143,7 +3236,7 @@ func (x *CancelDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*CancelDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{40}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CancelDeploymentRequest) GetEnvironment() string {
@@ -3197,7 +3290,7 @@ type CancelDeploymentResponse struct {
 
 func (x *CancelDeploymentResponse) Reset() {
 	*x = CancelDeploymentResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[41]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3209,7 +3302,7 @@ func (x *CancelDeploymentResponse) String() string {
 func (*CancelDeploymentResponse) ProtoMessage() {}
 
 func (x *CancelDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[41]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3222,7 +3315,7 @@ func (x *CancelDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*CancelDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{41}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CancelDeploymentResponse) GetDeployment() *Deployment {
@@ -3243,7 +3336,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[42]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3255,7 +3348,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[42]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3268,7 +3361,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{42}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RemoveServiceRequest) GetEnvironment() string {
@@ -3301,7 +3394,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[43]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3313,7 +3406,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[43]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3326,7 +3419,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{43}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RemoveServiceResponse) GetVolumes() []*Volume {
@@ -3347,7 +3440,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[44]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3359,7 +3452,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[44]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3372,7 +3465,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{44}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListVolumesRequest) GetEnvironment() string {
@@ -3405,7 +3498,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[45]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3417,7 +3510,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[45]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3430,7 +3523,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{45}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListVolumesResponse) GetVolumes() []*Volume {
@@ -3453,7 +3546,7 @@ type RemoveVolumeRequest struct {
 
 func (x *RemoveVolumeRequest) Reset() {
 	*x = RemoveVolumeRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[46]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3465,7 +3558,7 @@ func (x *RemoveVolumeRequest) String() string {
 func (*RemoveVolumeRequest) ProtoMessage() {}
 
 func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[46]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3478,7 +3571,7 @@ func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{46}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RemoveVolumeRequest) GetEnvironment() string {
@@ -3524,7 +3617,7 @@ type RemoveVolumeResponse struct {
 
 func (x *RemoveVolumeResponse) Reset() {
 	*x = RemoveVolumeResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[47]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3536,7 +3629,7 @@ func (x *RemoveVolumeResponse) String() string {
 func (*RemoveVolumeResponse) ProtoMessage() {}
 
 func (x *RemoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[47]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3549,7 +3642,7 @@ func (x *RemoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{47}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{48}
 }
 
 type ListReleasesRequest struct {
@@ -3563,7 +3656,7 @@ type ListReleasesRequest struct {
 
 func (x *ListReleasesRequest) Reset() {
 	*x = ListReleasesRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[48]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3575,7 +3668,7 @@ func (x *ListReleasesRequest) String() string {
 func (*ListReleasesRequest) ProtoMessage() {}
 
 func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[48]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3588,7 +3681,7 @@ func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesRequest.ProtoReflect.Descriptor instead.
 func (*ListReleasesRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{48}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListReleasesRequest) GetService() string {
@@ -3621,7 +3714,7 @@ type ListReleasesResponse struct {
 
 func (x *ListReleasesResponse) Reset() {
 	*x = ListReleasesResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[49]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3633,7 +3726,7 @@ func (x *ListReleasesResponse) String() string {
 func (*ListReleasesResponse) ProtoMessage() {}
 
 func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[49]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3646,7 +3739,7 @@ func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesResponse.ProtoReflect.Descriptor instead.
 func (*ListReleasesResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{49}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ListReleasesResponse) GetReleases() []*Release {
@@ -3667,7 +3760,7 @@ type GetReleaseRequest struct {
 
 func (x *GetReleaseRequest) Reset() {
 	*x = GetReleaseRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[50]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3679,7 +3772,7 @@ func (x *GetReleaseRequest) String() string {
 func (*GetReleaseRequest) ProtoMessage() {}
 
 func (x *GetReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[50]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3692,7 +3785,7 @@ func (x *GetReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReleaseRequest.ProtoReflect.Descriptor instead.
 func (*GetReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{50}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *GetReleaseRequest) GetService() string {
@@ -3726,7 +3819,7 @@ type GetReleaseResponse struct {
 
 func (x *GetReleaseResponse) Reset() {
 	*x = GetReleaseResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[51]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3738,7 +3831,7 @@ func (x *GetReleaseResponse) String() string {
 func (*GetReleaseResponse) ProtoMessage() {}
 
 func (x *GetReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[51]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3751,7 +3844,7 @@ func (x *GetReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReleaseResponse.ProtoReflect.Descriptor instead.
 func (*GetReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{51}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *GetReleaseResponse) GetRelease() *Release {
@@ -3906,7 +3999,7 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\aprocess\x18< \x01(\tR\aprocess\"U\n" +
 	"\x0fInstanceRestart\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xaa\x05\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xd3\x05\n" +
 	"\n" +
 	"Deployment\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12 \n" +
@@ -3933,7 +4026,8 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\vfinished_at\x18\x14 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"finishedAt\x12/\n" +
 	"\x06config\x18\x15 \x03(\v2\x17.slipway.v1.ConfigEntryR\x06config\x121\n" +
-	"\x06canary\x182 \x01(\v2\x19.slipway.v1.CanaryVerdictR\x06canary\"5\n" +
+	"\x06canary\x182 \x01(\v2\x19.slipway.v1.CanaryVerdictR\x06canary\x12'\n" +
+	"\x0frelease_failure\x18F \x01(\tR\x0ereleaseFailure\"5\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"^\n" +
@@ -3942,7 +4036,7 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\x04from\x18\x02 \x01(\tH\x00R\x04from\x88\x01\x01\x12\x13\n" +
 	"\x02to\x18\x03 \x01(\tH\x01R\x02to\x88\x01\x01B\a\n" +
 	"\x05_fromB\x05\n" +
-	"\x03_to\"\xb8\x03\n" +
+	"\x03_to\"\x87\x04\n" +
 	"\aRelease\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
@@ -3962,7 +4056,14 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"created_by\x18\x0e \x01(\tR\tcreatedBy\x129\n" +
 	"\n" +
 	"created_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12#\n" +
-	"\rmanual_inputs\x18\x1e \x03(\tR\fmanualInputs\"\x95\x02\n" +
+	"\rmanual_inputs\x18\x1e \x03(\tR\fmanualInputs\x123\n" +
+	"\aresults\x18F \x03(\v2\x19.slipway.v1.ReleaseResultR\aresults\x12\x18\n" +
+	"\afailure\x18G \x01(\tR\afailure\"}\n" +
+	"\rReleaseResult\x12 \n" +
+	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1c\n" +
+	"\tpromotion\x18\x04 \x01(\tR\tpromotion\"\x95\x02\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -4135,7 +4236,7 @@ func file_slipway_v1_hosting_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_hosting_proto_rawDescData
 }
 
-var file_slipway_v1_hosting_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_slipway_v1_hosting_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_slipway_v1_hosting_proto_goTypes = []any{
 	(*Environment)(nil),               // 0: slipway.v1.Environment
 	(*EnvironmentCertificate)(nil),    // 1: slipway.v1.EnvironmentCertificate
@@ -4162,47 +4263,48 @@ var file_slipway_v1_hosting_proto_goTypes = []any{
 	(*ConfigEntry)(nil),               // 22: slipway.v1.ConfigEntry
 	(*ConfigChange)(nil),              // 23: slipway.v1.ConfigChange
 	(*Release)(nil),                   // 24: slipway.v1.Release
-	(*Volume)(nil),                    // 25: slipway.v1.Volume
-	(*ListServicesRequest)(nil),       // 26: slipway.v1.ListServicesRequest
-	(*ListServicesResponse)(nil),      // 27: slipway.v1.ListServicesResponse
-	(*GetServiceRequest)(nil),         // 28: slipway.v1.GetServiceRequest
-	(*GetServiceResponse)(nil),        // 29: slipway.v1.GetServiceResponse
-	(*ListDeploymentsRequest)(nil),    // 30: slipway.v1.ListDeploymentsRequest
-	(*ListDeploymentsResponse)(nil),   // 31: slipway.v1.ListDeploymentsResponse
-	(*GetDeploymentRequest)(nil),      // 32: slipway.v1.GetDeploymentRequest
-	(*GetDeploymentResponse)(nil),     // 33: slipway.v1.GetDeploymentResponse
-	(*DiffDeploymentsRequest)(nil),    // 34: slipway.v1.DiffDeploymentsRequest
-	(*DiffDeploymentsResponse)(nil),   // 35: slipway.v1.DiffDeploymentsResponse
-	(*ScaleServiceRequest)(nil),       // 36: slipway.v1.ScaleServiceRequest
-	(*ScaleServiceResponse)(nil),      // 37: slipway.v1.ScaleServiceResponse
-	(*RestartServiceRequest)(nil),     // 38: slipway.v1.RestartServiceRequest
-	(*RestartServiceResponse)(nil),    // 39: slipway.v1.RestartServiceResponse
-	(*CancelDeploymentRequest)(nil),   // 40: slipway.v1.CancelDeploymentRequest
-	(*CancelDeploymentResponse)(nil),  // 41: slipway.v1.CancelDeploymentResponse
-	(*RemoveServiceRequest)(nil),      // 42: slipway.v1.RemoveServiceRequest
-	(*RemoveServiceResponse)(nil),     // 43: slipway.v1.RemoveServiceResponse
-	(*ListVolumesRequest)(nil),        // 44: slipway.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),       // 45: slipway.v1.ListVolumesResponse
-	(*RemoveVolumeRequest)(nil),       // 46: slipway.v1.RemoveVolumeRequest
-	(*RemoveVolumeResponse)(nil),      // 47: slipway.v1.RemoveVolumeResponse
-	(*ListReleasesRequest)(nil),       // 48: slipway.v1.ListReleasesRequest
-	(*ListReleasesResponse)(nil),      // 49: slipway.v1.ListReleasesResponse
-	(*GetReleaseRequest)(nil),         // 50: slipway.v1.GetReleaseRequest
-	(*GetReleaseResponse)(nil),        // 51: slipway.v1.GetReleaseResponse
-	nil,                               // 52: slipway.v1.Environment.RolesEntry
-	nil,                               // 53: slipway.v1.EnvironmentSettings.RolesEntry
-	(*timestamppb.Timestamp)(nil),     // 54: google.protobuf.Timestamp
-	(*ServiceData)(nil),               // 55: slipway.v1.ServiceData
-	(*Autoscaling)(nil),               // 56: slipway.v1.Autoscaling
-	(*CanaryVerdict)(nil),             // 57: slipway.v1.CanaryVerdict
+	(*ReleaseResult)(nil),             // 25: slipway.v1.ReleaseResult
+	(*Volume)(nil),                    // 26: slipway.v1.Volume
+	(*ListServicesRequest)(nil),       // 27: slipway.v1.ListServicesRequest
+	(*ListServicesResponse)(nil),      // 28: slipway.v1.ListServicesResponse
+	(*GetServiceRequest)(nil),         // 29: slipway.v1.GetServiceRequest
+	(*GetServiceResponse)(nil),        // 30: slipway.v1.GetServiceResponse
+	(*ListDeploymentsRequest)(nil),    // 31: slipway.v1.ListDeploymentsRequest
+	(*ListDeploymentsResponse)(nil),   // 32: slipway.v1.ListDeploymentsResponse
+	(*GetDeploymentRequest)(nil),      // 33: slipway.v1.GetDeploymentRequest
+	(*GetDeploymentResponse)(nil),     // 34: slipway.v1.GetDeploymentResponse
+	(*DiffDeploymentsRequest)(nil),    // 35: slipway.v1.DiffDeploymentsRequest
+	(*DiffDeploymentsResponse)(nil),   // 36: slipway.v1.DiffDeploymentsResponse
+	(*ScaleServiceRequest)(nil),       // 37: slipway.v1.ScaleServiceRequest
+	(*ScaleServiceResponse)(nil),      // 38: slipway.v1.ScaleServiceResponse
+	(*RestartServiceRequest)(nil),     // 39: slipway.v1.RestartServiceRequest
+	(*RestartServiceResponse)(nil),    // 40: slipway.v1.RestartServiceResponse
+	(*CancelDeploymentRequest)(nil),   // 41: slipway.v1.CancelDeploymentRequest
+	(*CancelDeploymentResponse)(nil),  // 42: slipway.v1.CancelDeploymentResponse
+	(*RemoveServiceRequest)(nil),      // 43: slipway.v1.RemoveServiceRequest
+	(*RemoveServiceResponse)(nil),     // 44: slipway.v1.RemoveServiceResponse
+	(*ListVolumesRequest)(nil),        // 45: slipway.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),       // 46: slipway.v1.ListVolumesResponse
+	(*RemoveVolumeRequest)(nil),       // 47: slipway.v1.RemoveVolumeRequest
+	(*RemoveVolumeResponse)(nil),      // 48: slipway.v1.RemoveVolumeResponse
+	(*ListReleasesRequest)(nil),       // 49: slipway.v1.ListReleasesRequest
+	(*ListReleasesResponse)(nil),      // 50: slipway.v1.ListReleasesResponse
+	(*GetReleaseRequest)(nil),         // 51: slipway.v1.GetReleaseRequest
+	(*GetReleaseResponse)(nil),        // 52: slipway.v1.GetReleaseResponse
+	nil,                               // 53: slipway.v1.Environment.RolesEntry
+	nil,                               // 54: slipway.v1.EnvironmentSettings.RolesEntry
+	(*timestamppb.Timestamp)(nil),     // 55: google.protobuf.Timestamp
+	(*ServiceData)(nil),               // 56: slipway.v1.ServiceData
+	(*Autoscaling)(nil),               // 57: slipway.v1.Autoscaling
+	(*CanaryVerdict)(nil),             // 58: slipway.v1.CanaryVerdict
 }
 var file_slipway_v1_hosting_proto_depIdxs = []int32{
 	1,  // 0: slipway.v1.Environment.certificate:type_name -> slipway.v1.EnvironmentCertificate
-	52, // 1: slipway.v1.Environment.roles:type_name -> slipway.v1.Environment.RolesEntry
+	53, // 1: slipway.v1.Environment.roles:type_name -> slipway.v1.Environment.RolesEntry
 	2,  // 2: slipway.v1.Environment.hosts:type_name -> slipway.v1.EnvironmentHost
-	54, // 3: slipway.v1.Environment.created_at:type_name -> google.protobuf.Timestamp
-	54, // 4: slipway.v1.EnvironmentCertificate.not_after:type_name -> google.protobuf.Timestamp
-	53, // 5: slipway.v1.EnvironmentSettings.roles:type_name -> slipway.v1.EnvironmentSettings.RolesEntry
+	55, // 3: slipway.v1.Environment.created_at:type_name -> google.protobuf.Timestamp
+	55, // 4: slipway.v1.EnvironmentCertificate.not_after:type_name -> google.protobuf.Timestamp
+	54, // 5: slipway.v1.EnvironmentSettings.roles:type_name -> slipway.v1.EnvironmentSettings.RolesEntry
 	3,  // 6: slipway.v1.CreateEnvironmentRequest.settings:type_name -> slipway.v1.EnvironmentSettings
 	0,  // 7: slipway.v1.CreateEnvironmentResponse.environment:type_name -> slipway.v1.Environment
 	3,  // 8: slipway.v1.UpdateEnvironmentRequest.settings:type_name -> slipway.v1.EnvironmentSettings
@@ -4215,77 +4317,78 @@ var file_slipway_v1_hosting_proto_depIdxs = []int32{
 	21, // 15: slipway.v1.Service.current:type_name -> slipway.v1.Deployment
 	21, // 16: slipway.v1.Service.latest:type_name -> slipway.v1.Deployment
 	19, // 17: slipway.v1.Service.instances:type_name -> slipway.v1.ServiceInstance
-	25, // 18: slipway.v1.Service.volumes:type_name -> slipway.v1.Volume
-	54, // 19: slipway.v1.Service.created_at:type_name -> google.protobuf.Timestamp
-	55, // 20: slipway.v1.Service.data:type_name -> slipway.v1.ServiceData
-	56, // 21: slipway.v1.Service.autoscaling:type_name -> slipway.v1.Autoscaling
+	26, // 18: slipway.v1.Service.volumes:type_name -> slipway.v1.Volume
+	55, // 19: slipway.v1.Service.created_at:type_name -> google.protobuf.Timestamp
+	56, // 20: slipway.v1.Service.data:type_name -> slipway.v1.ServiceData
+	57, // 21: slipway.v1.Service.autoscaling:type_name -> slipway.v1.Autoscaling
 	18, // 22: slipway.v1.Service.processes:type_name -> slipway.v1.ServiceProcess
-	54, // 23: slipway.v1.ServiceInstance.created_at:type_name -> google.protobuf.Timestamp
+	55, // 23: slipway.v1.ServiceInstance.created_at:type_name -> google.protobuf.Timestamp
 	20, // 24: slipway.v1.ServiceInstance.recent_restarts:type_name -> slipway.v1.InstanceRestart
-	54, // 25: slipway.v1.InstanceRestart.at:type_name -> google.protobuf.Timestamp
-	54, // 26: slipway.v1.Deployment.started_at:type_name -> google.protobuf.Timestamp
-	54, // 27: slipway.v1.Deployment.finished_at:type_name -> google.protobuf.Timestamp
+	55, // 25: slipway.v1.InstanceRestart.at:type_name -> google.protobuf.Timestamp
+	55, // 26: slipway.v1.Deployment.started_at:type_name -> google.protobuf.Timestamp
+	55, // 27: slipway.v1.Deployment.finished_at:type_name -> google.protobuf.Timestamp
 	22, // 28: slipway.v1.Deployment.config:type_name -> slipway.v1.ConfigEntry
-	57, // 29: slipway.v1.Deployment.canary:type_name -> slipway.v1.CanaryVerdict
-	54, // 30: slipway.v1.Release.created_at:type_name -> google.protobuf.Timestamp
-	54, // 31: slipway.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	17, // 32: slipway.v1.ListServicesResponse.services:type_name -> slipway.v1.Service
-	17, // 33: slipway.v1.GetServiceResponse.service:type_name -> slipway.v1.Service
-	21, // 34: slipway.v1.ListDeploymentsResponse.deployments:type_name -> slipway.v1.Deployment
-	21, // 35: slipway.v1.GetDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
-	19, // 36: slipway.v1.GetDeploymentResponse.instances:type_name -> slipway.v1.ServiceInstance
-	23, // 37: slipway.v1.DiffDeploymentsResponse.changes:type_name -> slipway.v1.ConfigChange
-	17, // 38: slipway.v1.ScaleServiceResponse.service:type_name -> slipway.v1.Service
-	21, // 39: slipway.v1.RestartServiceResponse.deployment:type_name -> slipway.v1.Deployment
-	21, // 40: slipway.v1.CancelDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
-	25, // 41: slipway.v1.RemoveServiceResponse.volumes:type_name -> slipway.v1.Volume
-	25, // 42: slipway.v1.ListVolumesResponse.volumes:type_name -> slipway.v1.Volume
-	24, // 43: slipway.v1.ListReleasesResponse.releases:type_name -> slipway.v1.Release
-	24, // 44: slipway.v1.GetReleaseResponse.release:type_name -> slipway.v1.Release
-	21, // 45: slipway.v1.GetReleaseResponse.deployments:type_name -> slipway.v1.Deployment
-	4,  // 46: slipway.v1.EnvironmentService.CreateEnvironment:input_type -> slipway.v1.CreateEnvironmentRequest
-	6,  // 47: slipway.v1.EnvironmentService.UpdateEnvironment:input_type -> slipway.v1.UpdateEnvironmentRequest
-	8,  // 48: slipway.v1.EnvironmentService.ListEnvironments:input_type -> slipway.v1.ListEnvironmentsRequest
-	10, // 49: slipway.v1.EnvironmentService.GetEnvironment:input_type -> slipway.v1.GetEnvironmentRequest
-	12, // 50: slipway.v1.EnvironmentService.DiffEnvironments:input_type -> slipway.v1.DiffEnvironmentsRequest
-	15, // 51: slipway.v1.EnvironmentService.RemoveEnvironment:input_type -> slipway.v1.RemoveEnvironmentRequest
-	26, // 52: slipway.v1.HostingService.ListServices:input_type -> slipway.v1.ListServicesRequest
-	28, // 53: slipway.v1.HostingService.GetService:input_type -> slipway.v1.GetServiceRequest
-	30, // 54: slipway.v1.HostingService.ListDeployments:input_type -> slipway.v1.ListDeploymentsRequest
-	32, // 55: slipway.v1.HostingService.GetDeployment:input_type -> slipway.v1.GetDeploymentRequest
-	34, // 56: slipway.v1.HostingService.DiffDeployments:input_type -> slipway.v1.DiffDeploymentsRequest
-	36, // 57: slipway.v1.HostingService.ScaleService:input_type -> slipway.v1.ScaleServiceRequest
-	38, // 58: slipway.v1.HostingService.RestartService:input_type -> slipway.v1.RestartServiceRequest
-	40, // 59: slipway.v1.HostingService.CancelDeployment:input_type -> slipway.v1.CancelDeploymentRequest
-	42, // 60: slipway.v1.HostingService.RemoveService:input_type -> slipway.v1.RemoveServiceRequest
-	44, // 61: slipway.v1.HostingService.ListVolumes:input_type -> slipway.v1.ListVolumesRequest
-	46, // 62: slipway.v1.HostingService.RemoveVolume:input_type -> slipway.v1.RemoveVolumeRequest
-	48, // 63: slipway.v1.HostingService.ListReleases:input_type -> slipway.v1.ListReleasesRequest
-	50, // 64: slipway.v1.HostingService.GetRelease:input_type -> slipway.v1.GetReleaseRequest
-	5,  // 65: slipway.v1.EnvironmentService.CreateEnvironment:output_type -> slipway.v1.CreateEnvironmentResponse
-	7,  // 66: slipway.v1.EnvironmentService.UpdateEnvironment:output_type -> slipway.v1.UpdateEnvironmentResponse
-	9,  // 67: slipway.v1.EnvironmentService.ListEnvironments:output_type -> slipway.v1.ListEnvironmentsResponse
-	11, // 68: slipway.v1.EnvironmentService.GetEnvironment:output_type -> slipway.v1.GetEnvironmentResponse
-	13, // 69: slipway.v1.EnvironmentService.DiffEnvironments:output_type -> slipway.v1.DiffEnvironmentsResponse
-	16, // 70: slipway.v1.EnvironmentService.RemoveEnvironment:output_type -> slipway.v1.RemoveEnvironmentResponse
-	27, // 71: slipway.v1.HostingService.ListServices:output_type -> slipway.v1.ListServicesResponse
-	29, // 72: slipway.v1.HostingService.GetService:output_type -> slipway.v1.GetServiceResponse
-	31, // 73: slipway.v1.HostingService.ListDeployments:output_type -> slipway.v1.ListDeploymentsResponse
-	33, // 74: slipway.v1.HostingService.GetDeployment:output_type -> slipway.v1.GetDeploymentResponse
-	35, // 75: slipway.v1.HostingService.DiffDeployments:output_type -> slipway.v1.DiffDeploymentsResponse
-	37, // 76: slipway.v1.HostingService.ScaleService:output_type -> slipway.v1.ScaleServiceResponse
-	39, // 77: slipway.v1.HostingService.RestartService:output_type -> slipway.v1.RestartServiceResponse
-	41, // 78: slipway.v1.HostingService.CancelDeployment:output_type -> slipway.v1.CancelDeploymentResponse
-	43, // 79: slipway.v1.HostingService.RemoveService:output_type -> slipway.v1.RemoveServiceResponse
-	45, // 80: slipway.v1.HostingService.ListVolumes:output_type -> slipway.v1.ListVolumesResponse
-	47, // 81: slipway.v1.HostingService.RemoveVolume:output_type -> slipway.v1.RemoveVolumeResponse
-	49, // 82: slipway.v1.HostingService.ListReleases:output_type -> slipway.v1.ListReleasesResponse
-	51, // 83: slipway.v1.HostingService.GetRelease:output_type -> slipway.v1.GetReleaseResponse
-	65, // [65:84] is the sub-list for method output_type
-	46, // [46:65] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	58, // 29: slipway.v1.Deployment.canary:type_name -> slipway.v1.CanaryVerdict
+	55, // 30: slipway.v1.Release.created_at:type_name -> google.protobuf.Timestamp
+	25, // 31: slipway.v1.Release.results:type_name -> slipway.v1.ReleaseResult
+	55, // 32: slipway.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	17, // 33: slipway.v1.ListServicesResponse.services:type_name -> slipway.v1.Service
+	17, // 34: slipway.v1.GetServiceResponse.service:type_name -> slipway.v1.Service
+	21, // 35: slipway.v1.ListDeploymentsResponse.deployments:type_name -> slipway.v1.Deployment
+	21, // 36: slipway.v1.GetDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
+	19, // 37: slipway.v1.GetDeploymentResponse.instances:type_name -> slipway.v1.ServiceInstance
+	23, // 38: slipway.v1.DiffDeploymentsResponse.changes:type_name -> slipway.v1.ConfigChange
+	17, // 39: slipway.v1.ScaleServiceResponse.service:type_name -> slipway.v1.Service
+	21, // 40: slipway.v1.RestartServiceResponse.deployment:type_name -> slipway.v1.Deployment
+	21, // 41: slipway.v1.CancelDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
+	26, // 42: slipway.v1.RemoveServiceResponse.volumes:type_name -> slipway.v1.Volume
+	26, // 43: slipway.v1.ListVolumesResponse.volumes:type_name -> slipway.v1.Volume
+	24, // 44: slipway.v1.ListReleasesResponse.releases:type_name -> slipway.v1.Release
+	24, // 45: slipway.v1.GetReleaseResponse.release:type_name -> slipway.v1.Release
+	21, // 46: slipway.v1.GetReleaseResponse.deployments:type_name -> slipway.v1.Deployment
+	4,  // 47: slipway.v1.EnvironmentService.CreateEnvironment:input_type -> slipway.v1.CreateEnvironmentRequest
+	6,  // 48: slipway.v1.EnvironmentService.UpdateEnvironment:input_type -> slipway.v1.UpdateEnvironmentRequest
+	8,  // 49: slipway.v1.EnvironmentService.ListEnvironments:input_type -> slipway.v1.ListEnvironmentsRequest
+	10, // 50: slipway.v1.EnvironmentService.GetEnvironment:input_type -> slipway.v1.GetEnvironmentRequest
+	12, // 51: slipway.v1.EnvironmentService.DiffEnvironments:input_type -> slipway.v1.DiffEnvironmentsRequest
+	15, // 52: slipway.v1.EnvironmentService.RemoveEnvironment:input_type -> slipway.v1.RemoveEnvironmentRequest
+	27, // 53: slipway.v1.HostingService.ListServices:input_type -> slipway.v1.ListServicesRequest
+	29, // 54: slipway.v1.HostingService.GetService:input_type -> slipway.v1.GetServiceRequest
+	31, // 55: slipway.v1.HostingService.ListDeployments:input_type -> slipway.v1.ListDeploymentsRequest
+	33, // 56: slipway.v1.HostingService.GetDeployment:input_type -> slipway.v1.GetDeploymentRequest
+	35, // 57: slipway.v1.HostingService.DiffDeployments:input_type -> slipway.v1.DiffDeploymentsRequest
+	37, // 58: slipway.v1.HostingService.ScaleService:input_type -> slipway.v1.ScaleServiceRequest
+	39, // 59: slipway.v1.HostingService.RestartService:input_type -> slipway.v1.RestartServiceRequest
+	41, // 60: slipway.v1.HostingService.CancelDeployment:input_type -> slipway.v1.CancelDeploymentRequest
+	43, // 61: slipway.v1.HostingService.RemoveService:input_type -> slipway.v1.RemoveServiceRequest
+	45, // 62: slipway.v1.HostingService.ListVolumes:input_type -> slipway.v1.ListVolumesRequest
+	47, // 63: slipway.v1.HostingService.RemoveVolume:input_type -> slipway.v1.RemoveVolumeRequest
+	49, // 64: slipway.v1.HostingService.ListReleases:input_type -> slipway.v1.ListReleasesRequest
+	51, // 65: slipway.v1.HostingService.GetRelease:input_type -> slipway.v1.GetReleaseRequest
+	5,  // 66: slipway.v1.EnvironmentService.CreateEnvironment:output_type -> slipway.v1.CreateEnvironmentResponse
+	7,  // 67: slipway.v1.EnvironmentService.UpdateEnvironment:output_type -> slipway.v1.UpdateEnvironmentResponse
+	9,  // 68: slipway.v1.EnvironmentService.ListEnvironments:output_type -> slipway.v1.ListEnvironmentsResponse
+	11, // 69: slipway.v1.EnvironmentService.GetEnvironment:output_type -> slipway.v1.GetEnvironmentResponse
+	13, // 70: slipway.v1.EnvironmentService.DiffEnvironments:output_type -> slipway.v1.DiffEnvironmentsResponse
+	16, // 71: slipway.v1.EnvironmentService.RemoveEnvironment:output_type -> slipway.v1.RemoveEnvironmentResponse
+	28, // 72: slipway.v1.HostingService.ListServices:output_type -> slipway.v1.ListServicesResponse
+	30, // 73: slipway.v1.HostingService.GetService:output_type -> slipway.v1.GetServiceResponse
+	32, // 74: slipway.v1.HostingService.ListDeployments:output_type -> slipway.v1.ListDeploymentsResponse
+	34, // 75: slipway.v1.HostingService.GetDeployment:output_type -> slipway.v1.GetDeploymentResponse
+	36, // 76: slipway.v1.HostingService.DiffDeployments:output_type -> slipway.v1.DiffDeploymentsResponse
+	38, // 77: slipway.v1.HostingService.ScaleService:output_type -> slipway.v1.ScaleServiceResponse
+	40, // 78: slipway.v1.HostingService.RestartService:output_type -> slipway.v1.RestartServiceResponse
+	42, // 79: slipway.v1.HostingService.CancelDeployment:output_type -> slipway.v1.CancelDeploymentResponse
+	44, // 80: slipway.v1.HostingService.RemoveService:output_type -> slipway.v1.RemoveServiceResponse
+	46, // 81: slipway.v1.HostingService.ListVolumes:output_type -> slipway.v1.ListVolumesResponse
+	48, // 82: slipway.v1.HostingService.RemoveVolume:output_type -> slipway.v1.RemoveVolumeResponse
+	50, // 83: slipway.v1.HostingService.ListReleases:output_type -> slipway.v1.ListReleasesResponse
+	52, // 84: slipway.v1.HostingService.GetRelease:output_type -> slipway.v1.GetReleaseResponse
+	66, // [66:85] is the sub-list for method output_type
+	47, // [47:66] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_hosting_proto_init() }
@@ -4297,14 +4400,14 @@ func file_slipway_v1_hosting_proto_init() {
 	file_slipway_v1_metrics_proto_init()
 	file_slipway_v1_hosting_proto_msgTypes[3].OneofWrappers = []any{}
 	file_slipway_v1_hosting_proto_msgTypes[23].OneofWrappers = []any{}
-	file_slipway_v1_hosting_proto_msgTypes[36].OneofWrappers = []any{}
+	file_slipway_v1_hosting_proto_msgTypes[37].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_hosting_proto_rawDesc), len(file_slipway_v1_hosting_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   54,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -62,7 +62,10 @@ type Promotion struct {
 	CreatedAt          *timestamppb.Timestamp `protobuf:"bytes,30,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	StartedAt          *timestamppb.Timestamp `protobuf:"bytes,31,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	FinishedAt         *timestamppb.Timestamp `protobuf:"bytes,32,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
-	Warnings           []string               `protobuf:"bytes,33,rep,name=warnings,proto3" json:"warnings,omitempty"` // about its deployment, while the promotion is open or the deployment serves
+	Warnings           []string               `protobuf:"bytes,33,rep,name=warnings,proto3" json:"warnings,omitempty"`                                   // about its deployment, while the promotion is open or the deployment serves
+	CannotCancel       string                 `protobuf:"bytes,70,opt,name=cannot_cancel,json=cannotCancel,proto3" json:"cannot_cancel,omitempty"`       // why the caller cannot cancel it, while it is open
+	CannotReview       string                 `protobuf:"bytes,71,opt,name=cannot_review,json=cannotReview,proto3" json:"cannot_review,omitempty"`       // why the caller cannot review it, while it needs a review
+	ReleaseFailure     string                 `protobuf:"bytes,72,opt,name=release_failure,json=releaseFailure,proto3" json:"release_failure,omitempty"` // as Release.failure, while it has not started
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -326,6 +329,27 @@ func (x *Promotion) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *Promotion) GetCannotCancel() string {
+	if x != nil {
+		return x.CannotCancel
+	}
+	return ""
+}
+
+func (x *Promotion) GetCannotReview() string {
+	if x != nil {
+		return x.CannotReview
+	}
+	return ""
+}
+
+func (x *Promotion) GetReleaseFailure() string {
+	if x != nil {
+		return x.ReleaseFailure
+	}
+	return ""
 }
 
 // PromotionApproval is one user's approval.
@@ -713,19 +737,22 @@ func (x *PlanPromotionRequest) GetReason() string {
 }
 
 type PlanPromotionResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	Environment   string                 `protobuf:"bytes,2,opt,name=environment,proto3" json:"environment,omitempty"`
-	Release       string                 `protobuf:"bytes,3,opt,name=release,proto3" json:"release,omitempty"`
-	Image         string                 `protobuf:"bytes,4,opt,name=image,proto3" json:"image,omitempty"`
-	Commit        string                 `protobuf:"bytes,5,opt,name=commit,proto3" json:"commit,omitempty"`
-	Verdict       *Verdict               `protobuf:"bytes,6,opt,name=verdict,proto3" json:"verdict,omitempty"`
-	Changes       *ShippedChanges        `protobuf:"bytes,7,opt,name=changes,proto3" json:"changes,omitempty"`
-	Promotion     string                 `protobuf:"bytes,8,opt,name=promotion,proto3" json:"promotion,omitempty"` // the open promotion of this release, whose approvals count
-	Deployed      bool                   `protobuf:"varint,9,opt,name=deployed,proto3" json:"deployed,omitempty"`  // the environment already runs this release
-	Warnings      []string               `protobuf:"bytes,10,rep,name=warnings,proto3" json:"warnings,omitempty"`  // about the deployment that it would start
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Service        string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	Environment    string                 `protobuf:"bytes,2,opt,name=environment,proto3" json:"environment,omitempty"`
+	Release        string                 `protobuf:"bytes,3,opt,name=release,proto3" json:"release,omitempty"`
+	Image          string                 `protobuf:"bytes,4,opt,name=image,proto3" json:"image,omitempty"`
+	Commit         string                 `protobuf:"bytes,5,opt,name=commit,proto3" json:"commit,omitempty"`
+	Verdict        *Verdict               `protobuf:"bytes,6,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	Changes        *ShippedChanges        `protobuf:"bytes,7,opt,name=changes,proto3" json:"changes,omitempty"`
+	Promotion      string                 `protobuf:"bytes,8,opt,name=promotion,proto3" json:"promotion,omitempty"`                                  // the open promotion of this release, whose approvals count
+	Deployed       bool                   `protobuf:"varint,9,opt,name=deployed,proto3" json:"deployed,omitempty"`                                   // the environment already runs this release
+	Warnings       []string               `protobuf:"bytes,10,rep,name=warnings,proto3" json:"warnings,omitempty"`                                   // about the deployment that it would start
+	Refusal        string                 `protobuf:"bytes,70,opt,name=refusal,proto3" json:"refusal,omitempty"`                                     // why Promote would refuse the caller's request; empty if it would start or wait
+	CanBreakGlass  bool                   `protobuf:"varint,71,opt,name=can_break_glass,json=canBreakGlass,proto3" json:"can_break_glass,omitempty"` // a gate is closed, and a policy lets the caller bypass it
+	ReleaseFailure string                 `protobuf:"bytes,72,opt,name=release_failure,json=releaseFailure,proto3" json:"release_failure,omitempty"` // as Release.failure
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *PlanPromotionResponse) Reset() {
@@ -826,6 +853,27 @@ func (x *PlanPromotionResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *PlanPromotionResponse) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
+}
+
+func (x *PlanPromotionResponse) GetCanBreakGlass() bool {
+	if x != nil {
+		return x.CanBreakGlass
+	}
+	return false
+}
+
+func (x *PlanPromotionResponse) GetReleaseFailure() string {
+	if x != nil {
+		return x.ReleaseFailure
+	}
+	return ""
 }
 
 type PromoteRequest struct {
@@ -2106,6 +2154,7 @@ type PipelineRelease struct {
 	Run           string                 `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
 	Blocked       string                 `protobuf:"bytes,5,opt,name=blocked,proto3" json:"blocked,omitempty"` // the reason, if it is blocked
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	Failure       string                 `protobuf:"bytes,70,opt,name=failure,proto3" json:"failure,omitempty"` // as Release.failure
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2182,6 +2231,13 @@ func (x *PipelineRelease) GetCreatedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *PipelineRelease) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
 // PipelineStage is one environment of a service.
 type PipelineStage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2193,6 +2249,7 @@ type PipelineStage struct {
 	Hold          string                 `protobuf:"bytes,6,opt,name=hold,proto3" json:"hold,omitempty"`          // why automatic promotion is paused
 	Open          []*Promotion           `protobuf:"bytes,7,rep,name=open,proto3" json:"open,omitempty"`          // oldest first
 	Last          *Promotion             `protobuf:"bytes,8,opt,name=last,proto3" json:"last,omitempty"`          // the latest that has ended
+	Next          *PipelineRelease       `protobuf:"bytes,70,opt,name=next,proto3" json:"next,omitempty"`         // the release to promote here: the newest that is ready, unless it is on its way, blocked or has failed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2279,6 +2336,13 @@ func (x *PipelineStage) GetOpen() []*Promotion {
 func (x *PipelineStage) GetLast() *Promotion {
 	if x != nil {
 		return x.Last
+	}
+	return nil
+}
+
+func (x *PipelineStage) GetNext() *PipelineRelease {
+	if x != nil {
+		return x.Next
 	}
 	return nil
 }
@@ -2679,7 +2743,7 @@ var File_slipway_v1_promotions_proto protoreflect.FileDescriptor
 const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\n" +
 	"\x1bslipway/v1/promotions.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/hosting.proto\x1a\x17slipway/v1/policy.proto\"\xf7\b\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/hosting.proto\x1a\x17slipway/v1/policy.proto\"\xea\t\n" +
 	"\tPromotion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x18\n" +
@@ -2723,7 +2787,10 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"started_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12;\n" +
 	"\vfinished_at\x18  \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"finishedAt\x12\x1a\n" +
-	"\bwarnings\x18! \x03(\tR\bwarnings\"g\n" +
+	"\bwarnings\x18! \x03(\tR\bwarnings\x12#\n" +
+	"\rcannot_cancel\x18F \x01(\tR\fcannotCancel\x12#\n" +
+	"\rcannot_review\x18G \x01(\tR\fcannotReview\x12'\n" +
+	"\x0frelease_failure\x18H \x01(\tR\x0ereleaseFailure\"g\n" +
 	"\x11PromotionApproval\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
 	"\x04note\x18\x02 \x01(\tR\x04note\x12*\n" +
@@ -2756,7 +2823,7 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\arelease\x18\x04 \x01(\tR\arelease\x12\x1f\n" +
 	"\vbreak_glass\x18\x05 \x01(\bR\n" +
 	"breakGlass\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason\"\xd6\x02\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\"\xc1\x03\n" +
 	"\x15PlanPromotionResponse\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12 \n" +
 	"\venvironment\x18\x02 \x01(\tR\venvironment\x12\x18\n" +
@@ -2768,7 +2835,10 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\tpromotion\x18\b \x01(\tR\tpromotion\x12\x1a\n" +
 	"\bdeployed\x18\t \x01(\bR\bdeployed\x12\x1a\n" +
 	"\bwarnings\x18\n" +
-	" \x03(\tR\bwarnings\"\xe0\x01\n" +
+	" \x03(\tR\bwarnings\x12\x18\n" +
+	"\arefusal\x18F \x01(\tR\arefusal\x12&\n" +
+	"\x0fcan_break_glass\x18G \x01(\bR\rcanBreakGlass\x12'\n" +
+	"\x0frelease_failure\x18H \x01(\tR\x0ereleaseFailure\"\xe0\x01\n" +
 	"\x0ePromoteRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
@@ -2857,7 +2927,7 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\x06latest\x18\x03 \x01(\v2\x1b.slipway.v1.PipelineReleaseR\x06latest\x121\n" +
 	"\x06stages\x18\x04 \x03(\v2\x19.slipway.v1.PipelineStageR\x06stages\x125\n" +
 	"\ablocked\x18\x05 \x03(\v2\x1b.slipway.v1.PipelineReleaseR\ablocked\x12\x16\n" +
-	"\x06source\x18\x1e \x01(\tR\x06source\"\xba\x01\n" +
+	"\x06source\x18\x1e \x01(\tR\x06source\"\xd4\x01\n" +
 	"\x0fPipelineRelease\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05image\x18\x02 \x01(\tR\x05image\x12\x16\n" +
@@ -2865,7 +2935,8 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\x03run\x18\x04 \x01(\tR\x03run\x12\x18\n" +
 	"\ablocked\x18\x05 \x01(\tR\ablocked\x129\n" +
 	"\n" +
-	"created_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"\xa3\x02\n" +
+	"created_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x18\n" +
+	"\afailure\x18F \x01(\tR\afailure\"\xd4\x02\n" +
 	"\rPipelineStage\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x12\n" +
 	"\x04tier\x18\x02 \x01(\tR\x04tier\x12\x1f\n" +
@@ -2875,7 +2946,8 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\bverified\x18\x05 \x01(\bR\bverified\x12\x12\n" +
 	"\x04hold\x18\x06 \x01(\tR\x04hold\x12)\n" +
 	"\x04open\x18\a \x03(\v2\x15.slipway.v1.PromotionR\x04open\x12)\n" +
-	"\x04last\x18\b \x01(\v2\x15.slipway.v1.PromotionR\x04last\"\xa8\x01\n" +
+	"\x04last\x18\b \x01(\v2\x15.slipway.v1.PromotionR\x04last\x12/\n" +
+	"\x04next\x18F \x01(\v2\x1b.slipway.v1.PipelineReleaseR\x04next\"\xa8\x01\n" +
 	"\x0eReleaseFailure\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04repo\x18\x02 \x01(\tR\x04repo\x12\x10\n" +
@@ -3014,40 +3086,41 @@ var file_slipway_v1_promotions_proto_depIdxs = []int32{
 	28, // 29: slipway.v1.PipelineStage.current:type_name -> slipway.v1.PipelineRelease
 	0,  // 30: slipway.v1.PipelineStage.open:type_name -> slipway.v1.Promotion
 	0,  // 31: slipway.v1.PipelineStage.last:type_name -> slipway.v1.Promotion
-	36, // 32: slipway.v1.ReleaseFailure.at:type_name -> google.protobuf.Timestamp
-	33, // 33: slipway.v1.GetDeliveryMetricsResponse.services:type_name -> slipway.v1.ServiceDeliveryMetrics
-	34, // 34: slipway.v1.ServiceDeliveryMetrics.total:type_name -> slipway.v1.DeliveryPeriod
-	34, // 35: slipway.v1.ServiceDeliveryMetrics.periods:type_name -> slipway.v1.DeliveryPeriod
-	36, // 36: slipway.v1.DeliveryPeriod.start:type_name -> google.protobuf.Timestamp
-	5,  // 37: slipway.v1.PromotionService.PlanPromotion:input_type -> slipway.v1.PlanPromotionRequest
-	7,  // 38: slipway.v1.PromotionService.Promote:input_type -> slipway.v1.PromoteRequest
-	9,  // 39: slipway.v1.PromotionService.ListPromotions:input_type -> slipway.v1.ListPromotionsRequest
-	11, // 40: slipway.v1.PromotionService.GetPromotion:input_type -> slipway.v1.GetPromotionRequest
-	13, // 41: slipway.v1.PromotionService.ApprovePromotion:input_type -> slipway.v1.ApprovePromotionRequest
-	15, // 42: slipway.v1.PromotionService.RejectPromotion:input_type -> slipway.v1.RejectPromotionRequest
-	17, // 43: slipway.v1.PromotionService.CancelPromotion:input_type -> slipway.v1.CancelPromotionRequest
-	19, // 44: slipway.v1.PromotionService.ReviewPromotion:input_type -> slipway.v1.ReviewPromotionRequest
-	21, // 45: slipway.v1.PromotionService.BlockRelease:input_type -> slipway.v1.BlockReleaseRequest
-	23, // 46: slipway.v1.PromotionService.UnblockRelease:input_type -> slipway.v1.UnblockReleaseRequest
-	25, // 47: slipway.v1.PromotionService.ListPipelines:input_type -> slipway.v1.ListPipelinesRequest
-	31, // 48: slipway.v1.PromotionService.GetDeliveryMetrics:input_type -> slipway.v1.GetDeliveryMetricsRequest
-	6,  // 49: slipway.v1.PromotionService.PlanPromotion:output_type -> slipway.v1.PlanPromotionResponse
-	8,  // 50: slipway.v1.PromotionService.Promote:output_type -> slipway.v1.PromoteResponse
-	10, // 51: slipway.v1.PromotionService.ListPromotions:output_type -> slipway.v1.ListPromotionsResponse
-	12, // 52: slipway.v1.PromotionService.GetPromotion:output_type -> slipway.v1.GetPromotionResponse
-	14, // 53: slipway.v1.PromotionService.ApprovePromotion:output_type -> slipway.v1.ApprovePromotionResponse
-	16, // 54: slipway.v1.PromotionService.RejectPromotion:output_type -> slipway.v1.RejectPromotionResponse
-	18, // 55: slipway.v1.PromotionService.CancelPromotion:output_type -> slipway.v1.CancelPromotionResponse
-	20, // 56: slipway.v1.PromotionService.ReviewPromotion:output_type -> slipway.v1.ReviewPromotionResponse
-	22, // 57: slipway.v1.PromotionService.BlockRelease:output_type -> slipway.v1.BlockReleaseResponse
-	24, // 58: slipway.v1.PromotionService.UnblockRelease:output_type -> slipway.v1.UnblockReleaseResponse
-	26, // 59: slipway.v1.PromotionService.ListPipelines:output_type -> slipway.v1.ListPipelinesResponse
-	32, // 60: slipway.v1.PromotionService.GetDeliveryMetrics:output_type -> slipway.v1.GetDeliveryMetricsResponse
-	49, // [49:61] is the sub-list for method output_type
-	37, // [37:49] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	28, // 32: slipway.v1.PipelineStage.next:type_name -> slipway.v1.PipelineRelease
+	36, // 33: slipway.v1.ReleaseFailure.at:type_name -> google.protobuf.Timestamp
+	33, // 34: slipway.v1.GetDeliveryMetricsResponse.services:type_name -> slipway.v1.ServiceDeliveryMetrics
+	34, // 35: slipway.v1.ServiceDeliveryMetrics.total:type_name -> slipway.v1.DeliveryPeriod
+	34, // 36: slipway.v1.ServiceDeliveryMetrics.periods:type_name -> slipway.v1.DeliveryPeriod
+	36, // 37: slipway.v1.DeliveryPeriod.start:type_name -> google.protobuf.Timestamp
+	5,  // 38: slipway.v1.PromotionService.PlanPromotion:input_type -> slipway.v1.PlanPromotionRequest
+	7,  // 39: slipway.v1.PromotionService.Promote:input_type -> slipway.v1.PromoteRequest
+	9,  // 40: slipway.v1.PromotionService.ListPromotions:input_type -> slipway.v1.ListPromotionsRequest
+	11, // 41: slipway.v1.PromotionService.GetPromotion:input_type -> slipway.v1.GetPromotionRequest
+	13, // 42: slipway.v1.PromotionService.ApprovePromotion:input_type -> slipway.v1.ApprovePromotionRequest
+	15, // 43: slipway.v1.PromotionService.RejectPromotion:input_type -> slipway.v1.RejectPromotionRequest
+	17, // 44: slipway.v1.PromotionService.CancelPromotion:input_type -> slipway.v1.CancelPromotionRequest
+	19, // 45: slipway.v1.PromotionService.ReviewPromotion:input_type -> slipway.v1.ReviewPromotionRequest
+	21, // 46: slipway.v1.PromotionService.BlockRelease:input_type -> slipway.v1.BlockReleaseRequest
+	23, // 47: slipway.v1.PromotionService.UnblockRelease:input_type -> slipway.v1.UnblockReleaseRequest
+	25, // 48: slipway.v1.PromotionService.ListPipelines:input_type -> slipway.v1.ListPipelinesRequest
+	31, // 49: slipway.v1.PromotionService.GetDeliveryMetrics:input_type -> slipway.v1.GetDeliveryMetricsRequest
+	6,  // 50: slipway.v1.PromotionService.PlanPromotion:output_type -> slipway.v1.PlanPromotionResponse
+	8,  // 51: slipway.v1.PromotionService.Promote:output_type -> slipway.v1.PromoteResponse
+	10, // 52: slipway.v1.PromotionService.ListPromotions:output_type -> slipway.v1.ListPromotionsResponse
+	12, // 53: slipway.v1.PromotionService.GetPromotion:output_type -> slipway.v1.GetPromotionResponse
+	14, // 54: slipway.v1.PromotionService.ApprovePromotion:output_type -> slipway.v1.ApprovePromotionResponse
+	16, // 55: slipway.v1.PromotionService.RejectPromotion:output_type -> slipway.v1.RejectPromotionResponse
+	18, // 56: slipway.v1.PromotionService.CancelPromotion:output_type -> slipway.v1.CancelPromotionResponse
+	20, // 57: slipway.v1.PromotionService.ReviewPromotion:output_type -> slipway.v1.ReviewPromotionResponse
+	22, // 58: slipway.v1.PromotionService.BlockRelease:output_type -> slipway.v1.BlockReleaseResponse
+	24, // 59: slipway.v1.PromotionService.UnblockRelease:output_type -> slipway.v1.UnblockReleaseResponse
+	26, // 60: slipway.v1.PromotionService.ListPipelines:output_type -> slipway.v1.ListPipelinesResponse
+	32, // 61: slipway.v1.PromotionService.GetDeliveryMetrics:output_type -> slipway.v1.GetDeliveryMetricsResponse
+	50, // [50:62] is the sub-list for method output_type
+	38, // [38:50] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_promotions_proto_init() }
