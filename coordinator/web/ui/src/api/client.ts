@@ -56,9 +56,14 @@ export function errorText(error: unknown): string {
   return rawMessage.charAt(0).toUpperCase() + rawMessage.slice(1);
 }
 
+/** Query options that refresh at an interval, and every few seconds during an outage. */
+export function refreshEvery(ms: number | false) {
+  return { refetchInterval: ({ state }: { state: { error: unknown } }) => (state.error && isTransient(state.error) ? 3000 : ms) };
+}
+
 export const queryClient = new QueryClient({
   defaultOptions: {
-    queries: { retry: (failures, error) => failures < 2 && isTransient(error), networkMode: "always" },
+    queries: { retry: (failures, error) => failures < 2 && isTransient(error), networkMode: "always", ...refreshEvery(false) },
     mutations: { networkMode: "always" },
   },
 });

@@ -3,6 +3,7 @@ import { TriangleAlert } from "lucide-react";
 import { Component, type ReactNode, Suspense, useEffect } from "react";
 import { Route, Switch, useLocation } from "wouter";
 import { SessionService } from "@proto/signin_pb";
+import { refreshEvery } from "@/api/client";
 import { Button } from "@/components/Button";
 import { Empty, Failure, Loading, NotFound } from "@/components/States";
 import { Toasts } from "@/components/Toasts";
@@ -27,7 +28,7 @@ function SignedIn() {
   useEffect(() => {
     scrollTo(0, 0);
   }, [page]);
-  const session = useQuery(SessionService.method.getCurrentUser, {}, { refetchInterval: 60_000 });
+  const session = useQuery(SessionService.method.getCurrentUser, {}, refreshEvery(60_000));
   if (!session.data) return <main>{session.error ? <Failure error={session.error} retry={session.refetch} /> : <Loading />}</main>;
   return (
     <SessionContext value={session.data}>

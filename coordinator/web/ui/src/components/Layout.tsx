@@ -64,6 +64,8 @@ export interface Tab {
   title: string;
   current: boolean;
   count?: number;
+  /** Shown in place of the count. */
+  failures?: number;
 }
 
 /** Tabs are links, so that each view has a URL. */
@@ -80,7 +82,11 @@ export function Tabs({ label, tabs, vertical }: { label: string; tabs: Tab[]; ve
       {tabs.map((tab) => (
         <Link key={tab.title} href={tab.href} aria-current={tab.current ? "page" : undefined}>
           {tab.title}
-          {tab.count ? <span className="count">{tab.count.toLocaleString("en")}</span> : null}
+          {tab.failures ? (
+            <span className="count tone-danger">{tab.failures.toLocaleString("en")} failed</span>
+          ) : tab.count ? (
+            <span className="count">{tab.count.toLocaleString("en")}</span>
+          ) : null}
         </Link>
       ))}
     </nav>

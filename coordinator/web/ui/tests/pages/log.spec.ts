@@ -49,13 +49,15 @@ test("a long log is virtualized, searched on the server, linked and downloaded",
 });
 
 test("colours, groups and timestamps are shown", async ({ page, fleet, tenant, signIn }) => {
-  const script = String.raw`printf '::group::Install\nfetching\n::endgroup::\n\033[31mred\033[0m\n10%%\r100%%\n'`;
+  const script = String.raw`printf '::group::Install\nfetching\n::endgroup::\n\033[31mred\033[0m\nsee http://127.0.0.1:9/report.\n10%%\r'; sleep 0.3; printf '100%%\n'`;
   const run = await fleet.submit(tenant, { steps: [{ id: "a", run: script }] });
   await fleet.finished(run);
   await signIn("viewer");
   await page.goto(`/runs/${run}`);
   await expect(line(page, "red")).toHaveCSS("color", "rgb(255, 133, 137)");
   await expect(line(page, "100%")).toBeVisible();
+  await expect(line(page, "10%")).toBeHidden();
+  await expect(logLines(page).getByRole("link", { name: "report" })).toHaveAttribute("href", "http://127.0.0.1:9/report");
   const group = page.getByRole("button", { name: "Install" });
   await expect(group).toHaveAttribute("aria-expanded", "false");
   await expect(line(page, "fetching")).toBeHidden();

@@ -5,7 +5,7 @@ params: { replicas: { type: integer, default: 1 } }
 environments: { dev: , prod: { params: { replicas: 6 }, skip: [load] } }
 defaults: { executor: process, timeout: 1m }
 steps:
-  - { id: unit, matrix: { db: [pg, my] }, run: echo "$MATRIX_DB with $PARAM_REPLICAS in $SLIPWAY_ENVIRONMENT" }
+  - { id: unit, name: Unit tests, matrix: { db: [pg, my] }, run: echo "$MATRIX_DB with $PARAM_REPLICAS in $SLIPWAY_ENVIRONMENT" }
   - { id: load, run: exit 1 }
 `;
 
@@ -20,9 +20,9 @@ test("a run starts in an environment, and its matrix is one group", async ({ pag
   await expect(page.locator(".run-name").getByText("prod", { exact: true })).toBeVisible();
 
   const steps = page.getByRole("navigation", { name: "Steps" });
-  await steps.getByRole("link", { name: "unit (my)" }).click();
+  await steps.getByRole("link", { name: "Unit tests (my)" }).click();
   await expect(logLines(page)).toContainText("my with 6 in prod");
   await expect(steps.getByRole("link")).toHaveCount(3);
-  await steps.getByRole("button", { name: /unit.*2\/2 passed/ }).click();
+  await steps.getByRole("button", { name: /Unit tests.*2\/2 passed/ }).click();
   await expect(steps.getByRole("link")).toHaveCount(1);
 });

@@ -1,11 +1,19 @@
+import { checkAppearance } from "../support/appearance";
 import { button, expect, runState, test } from "../support/test";
 
-test("a run shows failed and flaky tests, findings and notes as text", async ({ page, fleet, tenant, signIn }) => {
+test("a run shows failed and flaky tests, findings, and notes that cannot run or load anything", async ({
+  page,
+  fleet,
+  tenant,
+  signIn,
+}) => {
   const fixed = fleet.gate();
   const failure = `<failure message="want &lt;b&gt;4">at cart.go:12</failure>`;
   const script = `
     echo '<checkstyle><file name="cart.go"><error line="3" column="2" message="unused x" source="vet"/></file></checkstyle>' > lint.xml
-    echo '<h1>Coverage</h1> is 81%' > note.md
+    printf '%s\\n\\n' '# Coverage' '<script>alert(1)</script><img src=x onerror=alert(1)>' '![chart](http://127.0.0.1:9/chart.png)' \\
+      '[run](javascript:alert(1)) [local](/auth/logout) [data](data:text/html,x) **81%**' > note.md
+    printf '| File | Lines |\\n|---|--:|\\n| cart.go | 12 |\\n' >> note.md
     failure='${failure}'
     if ${fixed.isOpen}; then failure=; fi
     echo "<testsuite name='cart'><testcase name='empty'/><testcase name='total' time='1.5'>$failure</testcase></testsuite>" > junit.xml
@@ -16,10 +24,19 @@ test("a run shows failed and flaky tests, findings and notes as text", async ({ 
   await signIn("member");
 
   await page.goto(`/runs/${run}/annotations`);
-  await expect(page.getByText("<h1>Coverage</h1> is 81%")).toBeVisible();
+  const note = page.locator(".markdown");
+  await expect(note.getByRole("heading", { name: "Coverage" })).toBeVisible();
+  await expect(note.getByRole("cell", { name: "12" })).toHaveCSS("text-align", "right");
+  await expect(note).toContainText("<script>alert(1)</script>");
+  await expect(note.locator("script, img")).toHaveCount(0);
+  await expect(note.getByRole("link")).toHaveText(["Image: chart"]);
+  await checkAppearance(page, "markdown");
   await expect(page.getByRole("row", { name: /cart\.go:3:2/ })).toContainText("unused x");
 
-  await page.getByRole("link", { name: "Tests" }).click();
+  await page.getByRole("link", { name: "Steps" }).click();
+  await page.getByText("Command", { exact: true }).click();
+  await expect(page.locator(".step-command pre")).toContainText('[ -z "$failure" ]');
+  await page.getByRole("link", { name: "Tests 1 failed" }).click();
   await expect(page.getByText("no file matches more.xml")).toBeVisible();
   await page.getByText("want <b>4").click();
   await expect(page.getByText("at cart.go:12")).toBeVisible();

@@ -89,7 +89,7 @@ test("a waiting step says why, and is skipped with a reason", async ({ page, fle
 
 test("a block step waits on the home page and is approved", async ({ page, fleet, tenant, signIn }) => {
   const block = { prompt: "Ship it?", fields: [{ key: "canary", options: ["10%", "50%"], default: "10%" }] };
-  await fleet.submit(tenant, {
+  const run = await fleet.submit(tenant, {
     name: "release",
     steps: [
       { id: "ship", block },
@@ -99,6 +99,13 @@ test("a block step waits on the home page and is approved", async ({ page, fleet
   await signIn("member");
   await page.goto("/");
   await page.getByRole("region", { name: "Waiting for you" }).getByRole("link", { name: "release" }).click();
+  await expect(button(page, "Approve")).toBeVisible();
+
+  // The run is opened by its short ID, during an outage.
+  await page.route("**/slipway.v1.*/*", (route) => route.abort());
+  await page.goto(`/runs/${run.slice(-8)}`);
+  await expect(page.getByText("Slipway is unavailable")).toBeVisible();
+  await page.unrouteAll();
   await button(page, "Approve").click();
   await submitDialog(page, "Approve", { canary: "50%" });
   await page.getByRole("navigation", { name: "Steps" }).getByRole("link", { name: "deploy" }).click();

@@ -1,7 +1,11 @@
+import { create } from "@bufbuild/protobuf";
 import { expect, test } from "@playwright/test";
+import { LogRecordSchema } from "@proto/types_pb";
 import { parseAnsi } from "@/features/log/ansi";
 import { failurePattern } from "@/features/log/failures";
 import { groupsOf, hides, lineAt, rowOf } from "@/features/log/folds";
+import { type Line, parseRecord } from "@/features/log/lines";
+import { withLinks } from "@/features/log/links";
 
 const text = (line: string) =>
   parseAnsi(line)
@@ -21,6 +25,43 @@ test("ANSI colours and attributes are parsed", () => {
   ];
   for (const [parameters, style] of styles) expect(parseAnsi(`\x1b[${parameters}mx`).spans, parameters).toEqual([{ text: "x", style }]);
   expect(parseAnsi("next line", parseAnsi("\x1b[32mgreen").style).spans[0]?.style).toEqual({ foreground: 2 });
+});
+
+test("URLs become links", () => {
+  const links = (line: string) => [...new Set(withLinks(parseAnsi(line).spans).flatMap(({ href }) => href ?? []))];
+  const cases: [string, string[]][] = [
+    ["see https://a.test/x?y=1&z=%20#top.", ["https://a.test/x?y=1&z=%20#top"]],
+    ["(http://a.test/Go_(language)), <http://b.test>", ["http://a.test/Go_(language)", "http://b.test"]],
+    [`{"url":"http://[::1]:80/a"} 'http://c.test'`, ["http://[::1]:80/a", "http://c.test"]],
+    ["\x1b[36mhttp://localhost:\x1b[1m5173\x1b[22m/\x1b[39m ready", ["http://localhost:5173/"]],
+    ["http://a.test/\u202eevil", ["http://a.test/"]],
+    ["javascript:alert(1) file:///etc http:// http://host:port", []],
+  ];
+  for (const [line, want] of cases) {
+    expect(links(line), line).toEqual(want);
+    expect(
+      withLinks(parseAnsi(line).spans)
+        .map((piece) => piece.text)
+        .join(""),
+    ).toBe(text(line));
+  }
+});
+
+test("the parts of a slow line are joined", () => {
+  const join = (...parts: (string | Uint8Array)[]) => {
+    let line: Line | undefined;
+    for (const part of parts) {
+      const data = typeof part === "string" ? new TextEncoder().encode(part) : part;
+      line = parseRecord(create(LogRecordSchema, { stream: "stdout", data, partial: true }), line, {});
+    }
+    return line?.spans.map((span) => span.text).join("");
+  };
+  expect(join("10%\r", "50%\r", "100%")).toBe("100%");
+  expect(join("\r10%", "\r5", "0%")).toBe("50%");
+  expect(join("testing..", ". \x1b[3", "2mok")).toBe("testing... ok");
+  expect(join(new Uint8Array([0xe2, 0x96]), new Uint8Array([0x88]))).toBe("█");
+  expect(join(`${"1%\r".repeat(5000)}2`, "%")).toBe("2%");
+  expect(join("x".repeat(16384), "y")).toBe("y");
 });
 
 test("other escape sequences are dropped", () => {

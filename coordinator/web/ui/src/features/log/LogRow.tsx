@@ -3,7 +3,8 @@ import { type CSSProperties, memo, type ReactNode, useState } from "react";
 import { count } from "@/lib/format";
 import { type Colour, plain, type Span, type Style } from "./ansi";
 import { groupMarker } from "./folds";
-import type { Line } from "./source";
+import type { Line } from "./lines";
+import { withLinks } from "./links";
 
 interface Props {
   index: number;
@@ -30,6 +31,8 @@ export const LogRow = memo(function LogRow({ index, line, mark, highlight, times
     event.preventDefault();
     onSelect(index, event.shiftKey);
   };
+  // The next row has this one's text. The empty element keeps the line addressable.
+  if (line?.continued && !mark) return <div data-line={index} />;
   const text = line?.spans.map((span) => span.text).join("") ?? "";
   const marker = groupMarker.exec(text);
   return (
@@ -58,12 +61,18 @@ export function LogText({ spans, length, highlight }: { spans: Span[]; length: n
   const limit = expanded ? length : maxLength;
   const parts: ReactNode[] = [];
   let used = 0;
-  for (const { text, style } of spans) {
+  for (const { text, style, href } of withLinks(spans)) {
     if (used >= limit) break;
     const content = highlighted(text.slice(0, limit - used), highlight);
     parts.push(
       <span key={used} style={style === plain ? undefined : css(style)}>
-        {content}
+        {href ? (
+          <a href={href} target="_blank" rel="noopener noreferrer nofollow">
+            {content}
+          </a>
+        ) : (
+          content
+        )}
       </span>,
     );
     used += text.length;

@@ -1,20 +1,14 @@
-import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
 import type { ReadLogResponse } from "@proto/api_pb";
 import { isTransient, runClient } from "@/api/client";
 import { backoff, longPoll, pause } from "@/api/poll";
-import { parseAnsi, plain, type Span } from "./ansi";
+import { plain } from "./ansi";
+import { type Line, parseRecord } from "./lines";
 
 export interface LogRef {
   run: string;
   step: string;
   attempt: number;
-}
-
-export interface Line {
-  time: number;
-  system: boolean;
-  spans: Span[];
 }
 
 export interface LogStatus {
@@ -29,7 +23,6 @@ const pageSize = 200;
 const maxPages = 16;
 const maxRequests = 3;
 const followLimit = 1000;
-const decoder = new TextDecoder();
 
 /**
  * Gives random access to the lines of a log. It keeps a few pages around the lines on
@@ -157,12 +150,16 @@ export class LogSource {
     let index = Number(cursor) - records.length;
     let style = plain;
     for (const record of records) {
-      const system = record.stream === "system";
-      const parsed = parseAnsi(decoder.decode(record.data), system ? plain : style);
-      if (!system) style = parsed.style;
+      const before = this.line(index - 1);
+      const line = parseRecord(record, before, style);
+      if (!line.system) style = line.style;
+      // A new object, so that its row renders again.
+      if (before && line.continues)
+        this.pages.get(Math.floor((index - 1) / pageSize))?.splice((index - 1) % pageSize, 1, { ...before, continued: true });
       const number = Math.floor(index / pageSize);
       const page = this.pages.get(number) ?? [];
-      page[index++ % pageSize] ??= { time: record.at ? timestampMs(record.at) : 0, system, spans: parsed.spans };
+      if (line.continues || !page[index % pageSize]) page[index % pageSize] = { ...line, continued: page[index % pageSize]?.continued };
+      index++;
       this.pages.set(number, page);
     }
     const keep = new Set(this.wanted.map((line) => Math.floor(line / pageSize)));

@@ -1,8 +1,9 @@
 import { MessageSquareText } from "lucide-react";
+import { lazy, Suspense } from "react";
 import { Link } from "wouter";
 import type { ListAnnotationsResponse } from "@proto/results_pb";
 import { Card } from "@/components/Layout";
-import { Empty, Loaded } from "@/components/States";
+import { Empty, Loaded, Loading } from "@/components/States";
 import { Badge } from "@/components/Status";
 import { Table } from "@/components/Table";
 import { count } from "@/lib/format";
@@ -10,6 +11,8 @@ import { paths } from "@/lib/paths";
 import type { Tone } from "@/lib/states";
 import { ReportProblems, resultClient, useReports } from "./reports";
 import type { RunTabProps } from "./RunPage";
+
+const Markdown = lazy(() => import("./Markdown"));
 
 const tones: Record<string, Tone> = { error: "danger", warning: "warning" };
 
@@ -40,7 +43,7 @@ function Annotations({ run, data: { annotations, omitted, problems } }: { run: s
       {notes.map(({ step, file, format, message }) => (
         <Card key={`${step}/${format}/${file}`} title={`${step}: ${file}`} padded>
           <div className="report-text">
-            <pre>{message}</pre>
+            <Suspense fallback={<Loading />}>{format === "markdown" ? <Markdown text={message} /> : <pre>{message}</pre>}</Suspense>
           </div>
         </Card>
       ))}

@@ -8,7 +8,7 @@ import { paths } from "@/lib/paths";
 import { isActive, isFailed, toneOf } from "@/lib/states";
 import { layOut, place, type Place } from "./graph";
 import type { RunTabProps } from "./RunPage";
-import { stepName } from "./useRun";
+import { stepInterval, stepName } from "./useRun";
 
 const node = { width: 196, height: 52 };
 const gap = { x: 52, y: 20 };
@@ -89,7 +89,7 @@ export function GraphTab({ run }: RunTabProps) {
                   {step.startedAt && (
                     <>
                       {" "}
-                      · <Elapsed of={step} />
+                      · <Elapsed of={stepInterval(step)} />
                     </>
                   )}
                 </small>

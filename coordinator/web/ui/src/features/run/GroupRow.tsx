@@ -1,6 +1,6 @@
 import { ChevronDown, ChevronRight } from "lucide-react";
 import { StatusIcon } from "@/components/Status";
-import { type Group, groupState } from "./groups";
+import { type Group, groupName, groupState } from "./groups";
 
 /** The row of a matrix in the step list. It shows and hides the matrix's steps. */
 export function GroupRow({ group, onToggle }: { group: Group; onToggle: () => void }) {
@@ -9,7 +9,7 @@ export function GroupRow({ group, onToggle }: { group: Group; onToggle: () => vo
   return (
     <button type="button" className="step-group" aria-expanded={group.open} onClick={onToggle}>
       <StatusIcon state={groupState(group)} />
-      <span className="truncate">{group.id}</span>
+      <span className="truncate">{groupName(group)}</span>
       <small>
         {passed}/{group.steps.length} passed
       </small>

@@ -1,6 +1,6 @@
 import { Code, ConnectError } from "@connectrpc/connect";
 import { type ComponentType, useEffect } from "react";
-import { useParams } from "wouter";
+import { Redirect, useParams } from "wouter";
 import type { Run } from "@proto/types_pb";
 import { isTransient } from "@/api/client";
 import { Tabs } from "@/components/Layout";
@@ -17,7 +17,7 @@ import { ManualInputs } from "./ManualInputs";
 import { RunHeader } from "./RunHeader";
 import { RunWarnings } from "./RunWarnings";
 import { StepsTab } from "./StepsTab";
-import { TestsTab } from "./TestsTab";
+import { TestsTab, useFailedTests } from "./TestsTab";
 import { TimelineTab } from "./TimelineTab";
 import { useRun } from "./useRun";
 import { WorkflowTab } from "./WorkflowTab";
@@ -50,6 +50,11 @@ export function RunPage() {
   if (error && ConnectError.from(error).code === Code.NotFound) return <NotFound what="Run" />;
   if (error && (!run || !isTransient(error))) return <Failure error={error} retry={retry} />;
   if (!run) return <Loading />;
+  // The page's links use the full ID. Following one from another name of the run would reset the page and close its dialog.
+  if (params.run !== run.id) {
+    const rest = location.pathname.split("/").slice(3);
+    return <Redirect replace to={[paths.run(run.id), ...rest].join("/") + location.search + location.hash} />;
+  }
   const current = params.tab ? tabs.find((tab) => tab.id === params.tab) : tabs[0];
   return (
     <div className="run">
@@ -58,18 +63,26 @@ export function RunPage() {
         <RunWarnings warnings={run.warnings} />
         <ManualInputs inputs={run.manualInputs} />
         {error ? <Stale /> : null}
-        <Tabs
-          label="Run"
-          tabs={tabs.map((tab, i) => ({
-            title: tab.title,
-            href: paths.run(run.id, i > 0 ? tab.id : undefined),
-            current: tab === current,
-            count: tab.count?.(run),
-          }))}
-        />
+        <RunTabs run={run} current={current?.id} />
       </div>
       {current ? <current.view run={run} item={params.item} /> : <NotFound what="Page" />}
     </div>
+  );
+}
+
+function RunTabs({ run, current }: { run: Run; current: string | undefined }) {
+  const failedTests = useFailedTests(run);
+  return (
+    <Tabs
+      label="Run"
+      tabs={tabs.map((tab, i) => ({
+        title: tab.title,
+        href: paths.run(run.id, i > 0 ? tab.id : undefined),
+        current: tab.id === current,
+        count: tab.count?.(run),
+        failures: tab.id === "tests" ? failedTests : undefined,
+      }))}
+    />
   );
 }
 

@@ -30,6 +30,7 @@ import { paths } from "@/lib/paths";
 import { isFailed, isFinished, isWaiting, toneOf } from "@/lib/states";
 import { Approval } from "./Approval";
 import { CancelStepDialog, RetryDialog, SkipDialog } from "./dialogs";
+import { StepCommand } from "./StepCommand";
 import { StepDetails } from "./StepDetails";
 import { stepName } from "./useRun";
 
@@ -99,6 +100,7 @@ export function StepPanel({ run, step }: { run: Run; step: Step }) {
         ) : (
           <StepReason run={run} step={step} />
         )}
+        {attempt && !details && (isFailed(attempt.state) || step.state === "soft_failed") && <StepCommand run={run} step={step} />}
         {attempt?.usage?.warning && (
           <Callout tone="warning">{sentence(attempt.usage.warning)}. Raise resources.memory before the step runs out.</Callout>
         )}

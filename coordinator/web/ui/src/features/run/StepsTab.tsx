@@ -14,7 +14,7 @@ import { GroupRow } from "./GroupRow";
 import { groupRows } from "./groups";
 import type { RunTabProps } from "./RunPage";
 import { StepPanel } from "./StepPanel";
-import { stepName, stepOfInterest } from "./useRun";
+import { stepInterval, stepName, stepOfInterest } from "./useRun";
 import { VirtualList } from "./VirtualList";
 
 export function StepsTab({ run, item }: RunTabProps) {
@@ -111,7 +111,7 @@ function StepList({ run, selected }: { run: Run; selected: Step | undefined }) {
                 </span>
               )}
               <small>
-                <Elapsed of={step} />
+                <Elapsed of={stepInterval(step)} />
               </small>
             </Link>
           )

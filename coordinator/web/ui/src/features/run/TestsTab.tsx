@@ -1,6 +1,7 @@
 import { FlaskConical } from "lucide-react";
 import { Link } from "wouter";
 import type { ListTestsResponse, TestResult } from "@proto/results_pb";
+import type { Run } from "@proto/types_pb";
 import { TextFilter } from "@/components/Filters";
 import { Card } from "@/components/Layout";
 import { Empty, Loaded } from "@/components/States";
@@ -9,8 +10,17 @@ import { Table } from "@/components/Table";
 import { count } from "@/lib/format";
 import { useFilters } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
+import { isFailed } from "@/lib/states";
 import { ReportProblems, resultClient, useReports } from "./reports";
 import type { RunTabProps } from "./RunPage";
+
+/** Returns how many tests failed in the latest attempts. Only a run with a failed step is worth reading its reports for. */
+export function useFailedTests(run: Run): number | undefined {
+  const failing = run.steps.some(({ state }) => isFailed(state) || state === "soft_failed");
+  const load = async (signal: AbortSignal) =>
+    failing ? ((await resultClient.listTests({ run: run.id, latest: true, limit: 1 }, { signal })).totals?.failed ?? 0) : 0;
+  return useReports(run, ["failed tests", failing], load).data;
+}
 
 export function TestsTab({ run }: RunTabProps) {
   const [filter, setFilters] = useFilters();

@@ -7,7 +7,7 @@ import { useNow } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
 import { isFinished, toneOf } from "@/lib/states";
 import type { RunTabProps } from "./RunPage";
-import { stepName } from "./useRun";
+import { stepInterval, stepName } from "./useRun";
 import { VirtualList } from "./VirtualList";
 
 export function TimelineTab({ run }: RunTabProps) {
@@ -55,7 +55,7 @@ export function TimelineTab({ run }: RunTabProps) {
               ))}
             </span>
             <small>
-              <Elapsed of={step} />
+              <Elapsed of={stepInterval(step)} />
             </small>
           </Link>
         )}

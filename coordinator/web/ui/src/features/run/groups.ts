@@ -20,6 +20,16 @@ export function groupRows(steps: Step[], isOpen: (group: string) => boolean): (S
   return rows;
 }
 
+/** Returns the name that the steps of a group share before their combination, or else the group's ID. */
+export function groupName({ id, steps }: Group): string {
+  const words = steps[0]?.name.split(" ") ?? [];
+  for (; words.length > 0; words.pop()) {
+    const name = words.join(" ");
+    if (steps.every((step) => step.name.startsWith(`${name} (`))) return name;
+  }
+  return id;
+}
+
 const urgency = [
   ["failed", "timed_out", "lost", "expired"],
   ["running", "preparing", "reporting", "canceling", "assigned"],

@@ -2,6 +2,7 @@ import { useCallback, useEffect, useState } from "react";
 import type { Run, Step } from "@proto/types_pb";
 import { isTransient, runClient } from "@/api/client";
 import { backoff, longPoll, pause } from "@/api/poll";
+import type { Interval } from "@/lib/format";
 import { isActive, isFailed } from "@/lib/states";
 
 /** Wait reasons are not replicated, so a change of one does not end a long poll. */
@@ -58,6 +59,12 @@ export function stepOfInterest({ steps }: Run): Step | undefined {
     steps.findLast((step) => step.attempts.length > 0 && !step.finally) ??
     steps[0]
   );
+}
+
+/** Returns the interval that every view shows as a step's duration: that of its current attempt, if it has one. */
+export function stepInterval(step: Step): Interval {
+  const attempt = step.attempts.at(-1);
+  return attempt?.generation === step.generation ? attempt : step;
 }
 
 export function stepName(step: Step): string {

@@ -4,6 +4,7 @@ import { Bars, type Series } from "@/components/Bars";
 import { Options } from "@/components/Form";
 import { Card } from "@/components/Layout";
 import { count, duration } from "@/lib/format";
+import { useNarrow } from "@/lib/hooks";
 
 const dayFormat = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" });
 const dayOf = (stats: RunStats | undefined) => (stats?.start ? dayFormat.format(timestampDate(stats.start)) : "");
@@ -20,6 +21,17 @@ const durations: Series<RunStats>[] = [
 export function Charts({ stats, days, onDays }: { stats: GetRunStatsResponse; days: number; onDays: (days: string) => void }) {
   const { passed = 0, failed = 0, medianSeconds = 0, p95Seconds = 0 } = stats.total ?? {};
   const finished = passed + failed;
+  // On a phone, the charts would push the runs off the first screen.
+  if (useNarrow()) {
+    return (
+      finished > 0 && (
+        <p className="muted">
+          {Math.floor((100 * passed) / finished)}% of {count(finished, "run")} passed in {days} days
+          {p95Seconds > 0 && `, with a median of ${duration(medianSeconds)}`}.
+        </p>
+      )
+    );
+  }
   return (
     <div className="grid">
       <Card padded>
