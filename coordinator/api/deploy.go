@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -33,7 +34,7 @@ func (s deployService) Deploy(ctx context.Context, req *pb.DeployRequest) (*pb.D
 	}
 	if req.GetDryRun() {
 		res := &pb.DeployResponse{Release: &pb.Release{Service: release.Service, Tenant: string(release.Tenant)}, Warnings: warnings}
-		return res, state.CheckClaim(v, release.Tenant, release.Service, time.Now())
+		return res, cmp.Or(state.CheckClaim(v, release.Tenant, release.Service, time.Now()), state.CheckSecrets(v, release, req.GetEnvironment()))
 	}
 	key := service.Key{Environment: req.GetEnvironment(), Service: release.Service}
 	if release.File.For(key.Environment).Config.Workflow == "" && release.Image == "" {

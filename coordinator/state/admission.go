@@ -136,6 +136,14 @@ func (v *View) RollbackTarget(k service.Key) *service.Deployment {
 	return nil
 }
 
+// CheckSecrets returns the error with which a deployment of a release would be refused
+// for a secret that is missing or withheld. The release need not be stored.
+func CheckSecrets(v *View, r *service.Release, environment string) error {
+	key := service.Key{Environment: environment, Service: r.Service}
+	_, err := v.pinSecrets(&service.Deployment{Key: key, Tenant: r.Tenant, Config: r.File.For(environment).Config}, r.Trust)
+	return err
+}
+
 // pinSecrets resolves a deployment's secret names. A secret of the environment
 // hides a tenant-wide one of the same name.
 func (v *View) pinSecrets(d *service.Deployment, trust ci.Trust) (pinned []service.PinnedSecret, err error) {

@@ -39,8 +39,8 @@ type DeployRequest struct {
 	BreakGlass     bool   `protobuf:"varint,10,opt,name=break_glass,json=breakGlass,proto3" json:"break_glass,omitempty"` // needs note
 	// run is the passed run whose build step reported image. The release records it as its provenance.
 	Run string `protobuf:"bytes,11,opt,name=run,proto3" json:"run,omitempty"`
-	// dry_run changes nothing. It checks the caller's role, the environment, service_yaml and the service's name,
-	// and needs no image. The response has only warnings, and a release with its service and tenant.
+	// dry_run changes nothing. It checks the caller's role, the environment, service_yaml, the service's name
+	// and its secrets, and needs no image. The response has only warnings, and a release with its service and tenant.
 	DryRun bool `protobuf:"varint,12,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// contents has the files that service_yaml names under `files`, by the path that it gives as their source.
 	Contents      map[string][]byte `protobuf:"bytes,60,rep,name=contents,proto3" json:"contents,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`

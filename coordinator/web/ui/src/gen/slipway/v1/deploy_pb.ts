@@ -90,8 +90,8 @@ export type DeployRequest = Message<"slipway.v1.DeployRequest"> & {
   run: string;
 
   /**
-   * dry_run changes nothing. It checks the caller's role, the environment, service_yaml and the service's name,
-   * and needs no image. The response has only warnings, and a release with its service and tenant.
+   * dry_run changes nothing. It checks the caller's role, the environment, service_yaml, the service's name
+   * and its secrets, and needs no image. The response has only warnings, and a release with its service and tenant.
    *
    * @generated from field: bool dry_run = 12;
    */
