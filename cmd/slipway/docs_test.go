@@ -21,11 +21,11 @@ var inner = regexp.MustCompile(`\$\([^)]*\)`)
 func TestShownCommands(t *testing.T) {
 	t.Parallel()
 	found := 0
+	root := newRoot(cli.New(nil, os.Stdout, os.Stderr))
+	root.InitDefaultCompletionCmd()
 	for _, file := range append(markdownFiles(t, "docs"), "README.md", "SECURITY.md") {
 		for _, m := range shownCommand.FindAllStringSubmatch(repositoryText(t, file), -1) {
 			found++
-			root := newRoot(cli.New(nil, os.Stdout, os.Stderr))
-			root.InitDefaultCompletionCmd()
 			if why := untypable(root, strings.Fields(inner.ReplaceAllString(m[1]+m[2], "VALUE"))[1:]); why != "" {
 				t.Errorf("%s: %s: %s", file, m[1]+m[2], why)
 			}

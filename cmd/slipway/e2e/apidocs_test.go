@@ -67,42 +67,13 @@ func TestE2EAPIDocument(t *testing.T) {
 	f.nothingLeft()
 }
 
-// TestE2EVerbs: each verb that docs/reference/cli.md names is one of the program.
-func TestE2EVerbs(t *testing.T) {
+func TestE2ECompletionScripts(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../../../docs/reference/cli.md")
+	bin, err := binary()
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &fleet{t: t, home: t.TempDir()}
-	if f.bin, err = binary(); err != nil {
-		t.Fatal(err)
-	}
-	found := 0
-	for _, part := range strings.Split(string(text), "`") {
-		rest, ok := strings.CutPrefix(part, "slipway ")
-		if !ok {
-			continue
-		}
-		var verb []string
-		for _, word := range strings.Fields(rest) {
-			if strings.Trim(word, "abcdefghijklmnopqrstuvwxyz") != "" {
-				break
-			}
-			verb = append(verb, word)
-		}
-		if len(verb) == 0 {
-			continue
-		}
-		found++
-		res := f.do(append(verb, "--help")...)
-		if res.code != 0 || !strings.Contains(res.stdout, "slipway "+strings.Join(verb, " ")) {
-			t.Errorf("docs/reference/cli.md names `slipway %s`: %s", strings.Join(verb, " "), res)
-		}
-	}
-	if found < 25 {
-		t.Errorf("only %d verbs found", found)
-	}
+	f := &fleet{t: t, home: t.TempDir(), bin: bin}
 	for _, shell := range []string{"bash", "zsh", "fish"} {
 		if res := f.do("completion", shell); res.code != 0 || len(res.stdout) < 500 {
 			t.Errorf("completion %s: %.300s", shell, res.String())

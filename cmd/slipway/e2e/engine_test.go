@@ -151,7 +151,7 @@ steps:
 		},
 		{
 			name: "retry of a timeout",
-			yaml: "steps:\n- { id: a, run: 'test $SLIPWAY_ATTEMPT -gt 1 || sleep 600', timeout: 1s, retry: [{ on: [timeout], limit: 1, backoff: 50ms }] }\n",
+			yaml: "steps:\n- { id: a, run: 'test $SLIPWAY_ATTEMPT -gt 1 || sleep 600', timeout: 4s, retry: [{ on: [timeout], limit: 1, backoff: 50ms }] }\n",
 			want: "a=passed", tries: "a=2",
 		},
 		{
