@@ -10,6 +10,7 @@ import "github.com/slipway-ci/slipway/shared/ci"
 // that a user created.
 func (t *tables) keepSignIn(now *tables) {
 	replaceRows(t.sessions, now.sessions)
+	replaceRows(t.invitations, newTables().invitations) // they may have been used, and are easy to repeat
 	for _, token := range rowsOf(t.tokens) {
 		if _, current := now.tokens.get(token.ID); token.Owner != "" && !current {
 			t.tokens.delete(token.ID)

@@ -49,6 +49,7 @@ type tables struct {
 	users          *table[string, *ci.User]
 	sessions       *table[string, *ci.Session]
 	bindings       *table[bindingKey, *ci.RoleBinding]
+	invitations    *table[string, *ci.Invitation]
 	providers      *table[string, *ci.Provider]
 	templates      *table[string, *ci.TenantTemplate]
 	forges         *table[string, *ci.Forge]
@@ -235,6 +236,7 @@ var registry = []registeredTable{
 	certificateTable,
 	acmeTable,
 	orderTable,
+	invitationTable,
 
 	register(tableSpec[ci.AgentID, Load]{
 		field: func(t *tables) **table[ci.AgentID, Load] { return &t.load }, less: cmp.Less[ci.AgentID],

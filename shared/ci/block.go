@@ -52,6 +52,8 @@ func (a *Approvers) Check(r *Run, u *User, now time.Time) error {
 		return nil
 	case u == nil:
 		return Errorf(Forbidden, "only a signed-in user may decide this step: run `slipway login`")
+	case u.CheckApprover() != nil:
+		return u.CheckApprover()
 	case a.NotAuthor && u.started(r):
 		return Errorf(Forbidden, "%s started this run, and the step needs another user's decision", u.Name)
 	case len(a.Teams)+len(a.Users) == 0, slices.Contains(a.Users, u.Name):

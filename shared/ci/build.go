@@ -33,6 +33,10 @@ type Build struct {
 	Secrets []string `json:",omitempty"`
 	// Push lists the repositories that also receive the image, with an optional tag.
 	Push []string `json:",omitempty"` // templates
+	// GeneratedDockerfile and GeneratedIgnore are texts that stand in for the Dockerfile and the
+	// .dockerignore of a source that has none. No workflow key sets them.
+	GeneratedDockerfile string `json:",omitempty"`
+	GeneratedIgnore     string `json:",omitempty"`
 }
 
 // Templates returns the values of the build that may hold ${{ }}. b may be nil.

@@ -15,6 +15,9 @@ func User(u *ci.User) *pb.User {
 		Name: u.Name, DisplayName: u.DisplayName, Email: u.Email, Provider: u.Provider, Issuer: u.Issuer, Subject: u.Subject,
 		Groups: u.Groups, CreatedAt: stamp(u.CreatedAt), SignedInAt: stamp(u.SignedInAt), Removed: u.Removed != nil,
 	}
+	if u.Guest != nil {
+		m.GuestOf = u.Guest.InvitedBy.String()
+	}
 	for _, a := range u.Accounts {
 		m.Accounts = append(m.Accounts, &pb.ForgeAccount{Url: a.URL, Login: a.Login, Id: a.ID})
 	}
@@ -34,7 +37,7 @@ func RoleBinding(b *ci.RoleBinding, user *ci.User) *pb.RoleBinding {
 		Tenant: string(b.Tenant), User: b.User, Group: b.Group, Role: string(b.Role), CreatedBy: b.CreatedBy.String(), CreatedAt: stamp(b.CreatedAt),
 	}
 	if user != nil {
-		m.DisplayName = user.DisplayName
+		m.DisplayName, m.Guest = user.DisplayName, user.Guest != nil
 	}
 	return m
 }

@@ -25,6 +25,7 @@ inputs:
       - ../../../proto/slipway/v1/sandboxes.proto
       - ../../../proto/slipway/v1/secrets.proto
       - ../../../proto/slipway/v1/selfservice.proto
+      - ../../../proto/slipway/v1/setup.proto
       - ../../../proto/slipway/v1/signin.proto
       - ../../../proto/slipway/v1/steplogs.proto
       - ../../../proto/slipway/v1/views.proto

@@ -33,7 +33,7 @@
 // UNAUTHENTICATED, and the page should open /signin?next=PATH. An object of a
 // tenant in which the caller has no role is NOT_FOUND. A role that is too low
 // is PERMISSION_DENIED. A user without any role can call only SessionService,
-// PersonalTokenService and TenantService.CreateOwnTenant.
+// PersonalTokenService, TenantService.CreateOwnTenant and InvitationService.AcceptInvitation.
 
 package slipwayv1
 
@@ -232,6 +232,7 @@ type User struct {
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	SignedInAt    *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=signed_in_at,json=signedInAt,proto3" json:"signed_in_at,omitempty"` // unset: never
 	Removed       bool                   `protobuf:"varint,11,opt,name=removed,proto3" json:"removed,omitempty"`
+	GuestOf       string                 `protobuf:"bytes,12,opt,name=guest_of,json=guestOf,proto3" json:"guest_of,omitempty"` // who invited a guest, whose approvals do not count yet; empty for any other user
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -341,6 +342,13 @@ func (x *User) GetRemoved() bool {
 		return x.Removed
 	}
 	return false
+}
+
+func (x *User) GetGuestOf() string {
+	if x != nil {
+		return x.GuestOf
+	}
+	return ""
 }
 
 // ForgeAccount is an account on a forge that the user has proved to own.
@@ -1232,6 +1240,7 @@ type RoleBinding struct {
 	DisplayName   string                 `protobuf:"bytes,5,opt,name=display_name,json=displayName,proto3" json:"display_name,omitempty"` // of the user
 	CreatedBy     string                 `protobuf:"bytes,6,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	Guest         bool                   `protobuf:"varint,8,opt,name=guest,proto3" json:"guest,omitempty"` // see User.guest_of
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1313,6 +1322,13 @@ func (x *RoleBinding) GetCreatedAt() *timestamppb.Timestamp {
 		return x.CreatedAt
 	}
 	return nil
+}
+
+func (x *RoleBinding) GetGuest() bool {
+	if x != nil {
+		return x.Guest
+	}
+	return false
 }
 
 type ListRoleBindingsRequest struct {
@@ -2400,7 +2416,7 @@ const file_slipway_v1_signin_proto_rawDesc = "" +
 	"\x19ListSignInOptionsResponse\x122\n" +
 	"\aoptions\x18\x01 \x03(\v2\x18.slipway.v1.SignInOptionR\aoptions\x12\x1d\n" +
 	"\n" +
-	"public_url\x18\x02 \x01(\tR\tpublicUrl\"\x82\x03\n" +
+	"public_url\x18\x02 \x01(\tR\tpublicUrl\"\x9d\x03\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12!\n" +
 	"\fdisplay_name\x18\x02 \x01(\tR\vdisplayName\x12\x14\n" +
@@ -2415,7 +2431,8 @@ const file_slipway_v1_signin_proto_rawDesc = "" +
 	"\fsigned_in_at\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"signedInAt\x12\x18\n" +
-	"\aremoved\x18\v \x01(\bR\aremoved\"F\n" +
+	"\aremoved\x18\v \x01(\bR\aremoved\x12\x19\n" +
+	"\bguest_of\x18\f \x01(\tR\aguestOf\"F\n" +
 	"\fForgeAccount\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x14\n" +
 	"\x05login\x18\x02 \x01(\tR\x05login\x12\x0e\n" +
@@ -2473,7 +2490,7 @@ const file_slipway_v1_signin_proto_rawDesc = "" +
 	"\x06tokens\x18\x01 \x03(\v2\x19.slipway.v1.PersonalTokenR\x06tokens\",\n" +
 	"\x1aRevokePersonalTokenRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x1d\n" +
-	"\x1bRevokePersonalTokenResponse\"\xe0\x01\n" +
+	"\x1bRevokePersonalTokenResponse\"\xf6\x01\n" +
 	"\vRoleBinding\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x14\n" +
@@ -2483,7 +2500,8 @@ const file_slipway_v1_signin_proto_rawDesc = "" +
 	"\n" +
 	"created_by\x18\x06 \x01(\tR\tcreatedBy\x129\n" +
 	"\n" +
-	"created_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"R\n" +
+	"created_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x14\n" +
+	"\x05guest\x18\b \x01(\bR\x05guest\"R\n" +
 	"\x17ListRoleBindingsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1f\n" +
 	"\vall_tenants\x18\x02 \x01(\bR\n" +

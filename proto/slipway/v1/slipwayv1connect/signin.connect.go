@@ -31,7 +31,7 @@
 // UNAUTHENTICATED, and the page should open /signin?next=PATH. An object of a
 // tenant in which the caller has no role is NOT_FOUND. A role that is too low
 // is PERMISSION_DENIED. A user without any role can call only SessionService,
-// PersonalTokenService and TenantService.CreateOwnTenant.
+// PersonalTokenService, TenantService.CreateOwnTenant and InvitationService.AcceptInvitation.
 package slipwayv1connect
 
 import (

@@ -13,9 +13,9 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/project"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/worktree"
+	"github.com/slipway-ci/slipway/internal/project"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
 	"github.com/slipway-ci/slipway/shared/service"

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/project"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/worktree"
+	"github.com/slipway-ci/slipway/internal/project"
 )
 
 // within reports whether a path is a directory or is below it.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/localfile"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/project"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/worktree"
+	"github.com/slipway-ci/slipway/internal/project"
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
