@@ -138,27 +138,32 @@ func (s deployService) Rollback(ctx context.Context, req *pb.RollbackRequest) (*
 
 // restart replaces a service's instances. The release stays the same, so it is no promotion.
 func (a *API) restart(ctx context.Context, s *service.Service, note, idempotencyKey string) (*pb.Deployment, error) {
-	v := a.cfg.Store.View()
 	op := &state.StartDeployment{ID: id.New(), Key: s.Key, Kind: service.KindRestart, Note: ci.Cut(note, service.MaxMessage)}
 	if idempotencyKey != "" {
 		op.ID = id.Hash("restart\x00" + idempotencyKey)[:26]
 	}
-	if d := v.Deployment(s.Key, s.Current); d != nil && d.Config.Workflow != "" {
-		return nil, ci.Errorf(ci.Invalid, "cannot restart %s: a workflow deploys it, so it has no instances; use `slipway promote` to deploy it again", s.Key)
-	}
-	if p := v.ActivePromotion(s.Key.Owner()); p != nil && p.State == promotion.Verifying {
-		return nil, ci.Errorf(ci.Conflict, "cannot restart %s while promotion %s verifies it", s.Key, p.ID)
-	}
-	if err := a.cfg.Pipelines.CheckOperation(ctx, s.Key.Owner(), policy.OperationRestart, a.cfg.Caller(ctx).owner()); err != nil {
+	if err := a.checkRestart(ctx, s); err != nil {
 		return nil, err
 	}
 	if err := a.propose(ctx, "", op); err != nil {
 		return nil, err
 	}
-	v = a.cfg.Store.View()
+	v := a.cfg.Store.View()
 	d := v.DeploymentByID(s.Key, op.ID)
 	if d == nil {
 		return nil, ci.Errorf(ci.Conflict, "service %s was removed while it was being restarted", s.Key)
 	}
 	return renderDeployment(v, d), nil
+}
+
+// checkRestart returns why the caller cannot restart a service now, or nil.
+func (a *API) checkRestart(ctx context.Context, s *service.Service) error {
+	v := a.cfg.Store.View()
+	if d := v.Deployment(s.Key, s.Current); d != nil && d.Config.Workflow != "" {
+		return ci.Errorf(ci.Invalid, "cannot restart %s: a workflow deploys it, so it has no instances; use `slipway promote` to deploy it again", s.Key)
+	}
+	if p := v.ActivePromotion(s.Key.Owner()); p != nil && p.State == promotion.Verifying {
+		return ci.Errorf(ci.Conflict, "cannot restart %s while promotion %s verifies it", s.Key, p.ID)
+	}
+	return a.cfg.Pipelines.CheckOperation(ctx, s.Key.Owner(), policy.OperationRestart, a.cfg.Caller(ctx).owner())
 }

@@ -34,10 +34,11 @@ func (a *API) mountHosting(mux *http.ServeMux, opts []connect.HandlerOption) []s
 	mux.Handle(slipwayv1connect.NewForwardServiceHandler(forwardService{consoleService{a}}, opts...))
 	mux.Handle(slipwayv1connect.NewStepLogServiceHandler(stepLogService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewBackupServiceHandler(backupService{a}, opts...))
+	mux.Handle(slipwayv1connect.NewOverviewServiceHandler(overviewService{a}, opts...))
 	mux.Handle("GET /schemas/service.v1.json", serveSchema(spec.ServiceSchema))
 	return []string{
 		slipwayv1connect.BackupServiceName,
-		slipwayv1connect.MetricsServiceName,
+		slipwayv1connect.MetricsServiceName, slipwayv1connect.OverviewServiceName,
 		slipwayv1connect.ResourceServiceName, slipwayv1connect.ForwardServiceName, slipwayv1connect.StepLogServiceName,
 		slipwayv1connect.ProcessServiceName,
 		slipwayv1connect.EnvironmentServiceName, slipwayv1connect.HostingServiceName, slipwayv1connect.ConsoleServiceName,

@@ -65,20 +65,25 @@ func (s promotionService) ListPipelines(ctx context.Context, req *pb.ListPipelin
 	return res, nil
 }
 
-func (s promotionService) renderPipeline(ctx context.Context, v *state.View, name string) *pb.Pipeline {
-	stored, order := v.Pipeline(name), pipeline.Order(v, name)
-	out := &pb.Pipeline{Service: name, Tenant: string(v.ServiceOwner(name)), Source: sourceOf(v, name)}
-	if n := len(stored.Built); n > 0 {
-		out.Latest = renderPipelineRelease(v, stored.Built[n-1])
-	}
-	for _, b := range stored.Blocks {
-		out.Blocked = append(out.Blocked, renderPipelineRelease(v, b.Release))
-	}
-	others := slices.DeleteFunc(environmentOrder(v), func(e string) bool {
+// stageOrder returns the environments of a service's pipeline, then the others that it has reached.
+func stageOrder(v *state.View, name string) []string {
+	order := pipeline.Order(v, name)
+	return slices.Concat(order, slices.DeleteFunc(environmentOrder(v), func(e string) bool {
 		k := service.Key{Environment: e, Service: name}
 		return slices.Contains(order, e) || v.Service(k) == nil && !v.HasOpenPromotion(k)
-	})
-	for _, environment := range slices.Concat(order, others) {
+	}))
+}
+
+func (s promotionService) renderPipeline(ctx context.Context, v *state.View, name string) *pb.Pipeline {
+	stored, order, results := v.Pipeline(name), pipeline.Order(v, name), pipeline.ResultsOf(v, name)
+	out := &pb.Pipeline{Service: name, Tenant: string(v.ServiceOwner(name)), Source: sourceOf(v, name)}
+	if n := len(stored.Built); n > 0 {
+		out.Latest = renderPipelineRelease(v, results, stored.Built[n-1])
+	}
+	for _, b := range stored.Blocks {
+		out.Blocked = append(out.Blocked, renderPipelineRelease(v, results, b.Release))
+	}
+	for _, environment := range stageOrder(v, name) {
 		k, stage := service.Key{Environment: environment, Service: name}, stored.Stages[environment]
 		m := &pb.PipelineStage{Environment: environment, InPipeline: slices.Contains(order, environment), Hold: stage.Hold}
 		if e := v.Environment(environment); e != nil {
@@ -86,8 +91,11 @@ func (s promotionService) renderPipeline(ctx context.Context, v *state.View, nam
 		}
 		if svc := v.Service(k); svc != nil && svc.Current != 0 {
 			release := v.Deployment(k, svc.Current).Release
-			m.Current = renderPipelineRelease(v, release)
+			m.Current = renderPipelineRelease(v, results, release)
 			m.Verified = stage.Proven(release)
+		}
+		if next := results.Next(v, k); next != nil {
+			m.Next = renderPipelineRelease(v, results, next.ID)
 		}
 		var last *promotion.Promotion
 		for _, p := range v.Promotions(k) {
@@ -105,12 +113,13 @@ func (s promotionService) renderPipeline(ctx context.Context, v *state.View, nam
 	return out
 }
 
-func renderPipelineRelease(v *state.View, id string) *pb.PipelineRelease {
+func renderPipelineRelease(v *state.View, results pipeline.Results, id string) *pb.PipelineRelease {
 	r := v.Release(id)
 	if r == nil {
 		return nil
 	}
 	out := &pb.PipelineRelease{Name: r.Name(), Image: cmp.Or(r.Digest, r.Image), Commit: r.Source.SHA, Run: string(r.Run), CreatedAt: timestamppb.New(r.CreatedAt)}
+	out.Failure = results.Failure(id)
 	if b := v.BlockOf(r); b != nil {
 		out.Blocked = b.Reason
 	}
@@ -142,6 +151,15 @@ func (a *API) renderPromotion(ctx context.Context, p *promotion.Promotion) *pb.P
 	if p.BreakGlass {
 		r := cmp.Or(p.Review, &promotion.Review{})
 		out.BreakGlass = &pb.BreakGlassReview{DueAt: timeIfSet(r.Due), ReviewedBy: r.By, ReviewedAt: timeIfSet(r.At), Note: r.Note}
+	}
+	if !p.State.Final() {
+		out.CannotCancel = a.cannotCancel(ctx, v, p)
+	}
+	if p.NeedsReview() {
+		out.CannotReview = a.cannotReview(ctx, p)
+	}
+	if p.State == promotion.Waiting && p.Via != promotion.ViaRollback {
+		out.ReleaseFailure = pipeline.ResultsOf(v, p.Key.Service).Failure(p.Release)
 	}
 	if out.GetNeedsApproval() {
 		out.CannotApprove = a.cannotApprove(ctx, p)

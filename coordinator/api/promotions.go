@@ -102,6 +102,8 @@ func (s promotionService) PlanPromotion(ctx context.Context, req *pb.PlanPromoti
 		Verdict: renderVerdict(plan.Verdict), Changes: renderChanges(plan.Changes, plan.Diff(v)), Deployed: plan.Deployed,
 		Warnings: releaseWarnings(v, request.Key, r).texts(),
 	}
+	res.Refusal, res.CanBreakGlass = cmp.Or(s.a.cannotOperate(ctx, request.Key), plan.Refusal()), s.a.canBreakGlass(ctx, request)
+	res.ReleaseFailure = pipeline.ResultsOf(v, r.Service).Failure(r.ID)
 	if plan.Open != nil {
 		res.Promotion = plan.Open.ID
 	}

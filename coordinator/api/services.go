@@ -83,11 +83,8 @@ func (h hostingService) ListDeployments(ctx context.Context, req *pb.ListDeploym
 	if err != nil {
 		return nil, err
 	}
-	res := &pb.ListDeploymentsResponse{Current: int32(s.Current)}
-	for _, d := range firstN(v.Deployments(s.Key), req.GetLimit()) {
-		res.Deployments = append(res.Deployments, renderDeployment(v, d))
-	}
-	return res, nil
+	deployments := renderDeployments(v, s.Key, firstN(v.Deployments(s.Key), req.GetLimit()))
+	return &pb.ListDeploymentsResponse{Current: int32(s.Current), Deployments: deployments}, nil
 }
 
 // findDeployment returns a deployment by its number, or the latest for 0.
@@ -277,11 +274,7 @@ func (h hostingService) ListReleases(ctx context.Context, req *pb.ListReleasesRe
 	if err != nil {
 		return nil, err
 	}
-	res := &pb.ListReleasesResponse{}
-	for _, r := range firstN(v.Releases(name), req.GetLimit()) {
-		res.Releases = append(res.Releases, renderRelease(v, r))
-	}
-	return res, nil
+	return &pb.ListReleasesResponse{Releases: renderReleases(v, firstN(v.Releases(name), req.GetLimit())...)}, nil
 }
 
 // findRelease returns a release of a service that the caller may use, or its newest for an empty name.
@@ -304,7 +297,7 @@ func (h hostingService) GetRelease(ctx context.Context, req *pb.GetReleaseReques
 	if err != nil {
 		return nil, err
 	}
-	res := &pb.GetReleaseResponse{Release: renderRelease(v, r)}
+	res := &pb.GetReleaseResponse{Release: renderReleases(v, r)[0]}
 	for _, s := range v.ServicesOf(r.Tenant) {
 		if s.Key.Service != r.Service {
 			continue

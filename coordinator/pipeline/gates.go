@@ -131,21 +131,22 @@ func NeedsApproval(p *promotion.Promotion) bool {
 }
 
 // waits reports whether a user's request is worth keeping: approvals or time will open every closed gate.
-func (e *Evaluation) waits() bool {
-	return !slices.ContainsFunc(e.Verdict.Unmet(), func(c policy.Condition) bool {
-		switch c.Gate {
-		case policy.GateApprovals, policy.GateDigest:
-			return false
-		case policy.GateSoak: // without a remedy, it is running or paused
-			return c.Remedy != ""
-		case policy.GateWindow:
-			return c.Changes.IsZero()
-		case policy.GateBreakGlass: // a policy has accepted the requester and asks for a second person
-			return c.Source == policy.SourceBuiltIn
-		default:
-			return true
-		}
-	})
+func (e *Evaluation) waits() bool { return !slices.ContainsFunc(e.Verdict.Unmet(), refuses) }
+
+// refuses reports whether a closed gate refuses a user's request, instead of keeping it waiting.
+func refuses(c policy.Condition) bool {
+	switch c.Gate {
+	case policy.GateApprovals, policy.GateDigest:
+		return false
+	case policy.GateSoak: // without a remedy, it is running or paused
+		return c.Remedy != ""
+	case policy.GateWindow:
+		return c.Changes.IsZero()
+	case policy.GateBreakGlass: // a policy has accepted the requester and asks for a second person
+		return c.Source == policy.SourceBuiltIn
+	default:
+		return true
+	}
 }
 
 func facts(v *state.View, p *promotion.Promotion, r *service.Release, now time.Time, shipped changes) gates.Promotion {

@@ -22,7 +22,11 @@ func pickRollback(v *state.View, k service.Key, automatic bool) *service.Deploym
 		return nil
 	}
 	stage := v.Pipeline(k.Service).Stages[k.Environment]
-	return lastDifferent(v.Deployments(k), v.Deployment(k, cmp.Or(s.Target, s.Current)), func(d *service.Deployment) bool {
+	from, results := v.Deployment(k, cmp.Or(s.Target, s.Current)), ResultsIn(v, k)
+	return lastDifferent(v.Deployments(k), from, func(d *service.Deployment) bool {
+		if d.Release != from.Release && results[d.Release].Bad() { // in a later deployment than this one
+			return false
+		}
 		r := v.Release(d.Release)
 		_, verified := stage.Verification(d.Release)
 		return v.BlockOf(r) == nil && (verified || !automatic && !guarded(v, k, r))

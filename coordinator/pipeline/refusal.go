@@ -1,0 +1,48 @@
+package pipeline
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/slipway-ci/slipway/shared/policy"
+)
+
+// Refusal returns why the gates would refuse the request, or "" if it would start or wait.
+func (p *Plan) Refusal() string {
+	if p.waits() {
+		return ""
+	}
+	why, remedy := explain(slices.DeleteFunc(p.Verdict.Unmet(), func(c policy.Condition) bool { return !refuses(c) }))
+	return strings.TrimSuffix(why+"; "+remedy, "; ")
+}
+
+// CanBreakGlass reports whether break-glass would be accepted for a request, and would open one of its gates.
+func (s *Service) CanBreakGlass(ctx context.Context, req Request) bool {
+	req.BreakGlass, req.Note = false, ""
+	plain, err := s.Plan(ctx, req)
+	if err != nil || plain.Verdict.Open() {
+		return false
+	}
+	req.BreakGlass, req.Note = true, "plan"
+	bypass, err := s.Plan(ctx, req)
+	if err != nil || !bypass.waits() {
+		return false
+	}
+	left := slices.DeleteFunc(bypass.Verdict.Unmet(), func(c policy.Condition) bool { return c.Gate == policy.GateBreakGlass })
+	return len(left) < len(plain.Verdict.Unmet())
+}
+
+// explain joins the reasons and the remedies of conditions. A policy and the service file can set the same one.
+func explain(conditions []policy.Condition) (why, remedy string) {
+	var reasons, remedies []string
+	for _, c := range conditions {
+		if !slices.Contains(reasons, c.Why) {
+			reasons = append(reasons, c.Why)
+		}
+		if c.Remedy != "" && !slices.Contains(remedies, c.Remedy) {
+			remedies = append(remedies, c.Remedy)
+		}
+	}
+	return strings.Join(reasons, "; "), strings.Join(remedies, "; ")
+}
