@@ -165,6 +165,7 @@ var packages = map[string]row{
 	"coordinator/events":                {layer: clusterLayer, may: []string{"shared/*"}},
 	"coordinator/metrics":               {layer: clusterLayer, may: []string{"shared/*"}},
 	"coordinator/internal/backupstatus": {layer: clusterLayer, visible: "coordinator", may: []string{"shared/cron"}},
+	"coordinator/internal/search":       {layer: runsLayer, visible: "coordinator"},
 	"coordinator/internal/reconcile":    {layer: clusterLayer, visible: "coordinator"},
 
 	"coordinator/state":                 {layer: stateLayer, pure: true, visible: "coordinator"},

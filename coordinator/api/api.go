@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/registry"
+	"github.com/slipway-ci/slipway/coordinator/internal/search"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/pipeline"
 	"github.com/slipway-ci/slipway/coordinator/results"
@@ -189,6 +190,7 @@ type Config struct {
 type API struct {
 	cfg     Config
 	changes *changes
+	search  *search.Index
 	// readerPatience is how long a reader of a stream may take for one message.
 	// After that its stream is cut, and it goes on from the last cursor it has read.
 	readerPatience time.Duration
@@ -210,12 +212,13 @@ func New(cfg Config) *API {
 	if cfg.Pipelines == nil {
 		cfg.Pipelines = pipeline.New(pipeline.Config{Store: cfg.Store, Proposer: cfg.Proposer, Log: cfg.Log})
 	}
-	return &API{cfg: cfg, changes: newChanges(), readerPatience: 20 * time.Second}
+	return &API{cfg: cfg, changes: newChanges(), search: search.New(cfg.Store), readerPatience: 20 * time.Second}
 }
 
 // Run wakes long polls until ctx ends; then it ends them, each with what it has.
 func (a *API) Run(ctx context.Context) error {
 	defer a.changes.stop()
+	defer a.search.Close()
 	w := a.cfg.Store.Watch()
 	defer w.Close()
 	for {

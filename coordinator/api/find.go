@@ -9,11 +9,14 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// find returns the run that a caller names: its id, or a unique beginning or
-// end of it; for one that has left the state, its id alone.
+// find returns the run that a caller names: its id, a name such as ci#12, or a unique
+// beginning or end of its id. An archived run needs its name or its whole id.
 func (a *API) find(ctx context.Context, v *state.View, name string) (*ci.Run, error) {
-	name = strings.ToLower(strings.TrimSpace(name))
-	if name == "" {
+	name, err := a.runNamed(ctx, v, strings.TrimSpace(name))
+	if err != nil {
+		return nil, err
+	}
+	if name = strings.ToLower(name); name == "" {
 		return nil, ci.FieldErrorf(ci.Invalid, "run", "the call names no run")
 	}
 	who := a.cfg.Caller(ctx)

@@ -87,6 +87,7 @@ func (a *API) services() http.Handler {
 		slipwayv1connect.AuditServiceName,
 		slipwayv1connect.ForgeServiceName, slipwayv1connect.RepoServiceName,
 		slipwayv1connect.LogServiceName, slipwayv1connect.WorkflowServiceName, slipwayv1connect.DashboardServiceName,
+		slipwayv1connect.SearchServiceName, slipwayv1connect.BadgeServiceName,
 	)...)
 	mux.Handle(grpcreflect.NewHandlerV1(reflector, opts...))
 	mux.Handle(grpcreflect.NewHandlerV1Alpha(reflector, opts...))

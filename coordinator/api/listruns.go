@@ -32,6 +32,7 @@ type runQuery struct {
 	workflow, branch string
 	sha              string
 	createdBy        string
+	repository       string
 	before           ci.RunID
 	limit            int
 }
@@ -45,6 +46,7 @@ func (a *API) runQuery(ctx context.Context, req *pb.ListRunsRequest) (*runQuery,
 		who: a.cfg.Caller(ctx), tenant: ci.TenantID(req.GetTenant()), state: ci.RunState(req.GetState()),
 		workflow: req.GetWorkflow(), branch: req.GetBranch(), sha: strings.ToLower(req.GetSha()),
 		before: ci.RunID(strings.ToLower(req.GetBefore())), limit: limit, createdBy: req.GetCreatedBy(),
+		repository: req.GetRepository(),
 	}
 	if err := knownState(q.state); err != nil {
 		return nil, err
@@ -65,7 +67,7 @@ func (q *runQuery) sees(t ci.TenantID) bool {
 }
 
 func (q *runQuery) filter() state.RunFilter {
-	return state.RunFilter{State: q.state, Workflow: q.workflow, Branch: q.branch, SHA: q.sha, CreatedBy: q.createdBy}
+	return state.RunFilter{State: q.state, Workflow: q.workflow, Branch: q.branch, SHA: q.sha, CreatedBy: q.createdBy, Repo: q.repository}
 }
 
 func (q *runQuery) wants(r *ci.Run) bool { return q.sees(r.Tenant) && q.filter().Matches(r) }

@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/promotion"
 	"github.com/slipway-ci/slipway/shared/service"
+	"github.com/slipway-ci/slipway/shared/wire"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -141,6 +142,9 @@ func (a *API) renderPromotion(ctx context.Context, p *promotion.Promotion) *pb.P
 	}
 	if r := v.Release(p.Release); r != nil && r.Digest != "" {
 		out.Image = r.Digest
+	}
+	if r := v.Release(p.Release); r != nil {
+		out.Change = wire.Change(r.Source, r.Change)
 	}
 	if p.Via == promotion.ViaStep {
 		out.Step = string(p.Step.Run) + "/" + p.Step.Step

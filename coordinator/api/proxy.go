@@ -62,6 +62,10 @@ var anywhere = map[string]bool{
 	"/slipway.v1.MergeService/ListPullRequests":       true,
 	"/slipway.v1.MergeService/GetPullRequest":         true,
 
+	"/slipway.v1.SearchService/Search":              true,
+	"/slipway.v1.SearchService/ListRepositoryNames": true,
+	"/slipway.v1.BadgeService/ListBadges":           true,
+
 	"/slipway.v1.ImageService/ListImages": true,
 
 	"/slipway.v1.CertificateService/ListCertificates": true,

@@ -11,6 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/pipeline"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/service"
+	"github.com/slipway-ci/slipway/shared/wire"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -177,6 +178,7 @@ func renderDeployment(v *state.View, d *service.Deployment) *pb.Deployment {
 	}
 	if r := v.Release(d.Release); r != nil {
 		out.Release, out.Image, out.Commit = r.Name(), cmp.Or(r.Digest, r.Image), r.Source.SHA
+		out.Change = wire.Change(r.Source, r.Change)
 	}
 	s := v.Service(d.Key)
 	if s == nil || d.Number != s.Current && d.Number != s.Target {
@@ -202,6 +204,7 @@ func renderRelease(v *state.View, r *service.Release) *pb.Release {
 		Name: r.Name(), Service: r.Service, Tenant: string(r.Tenant), Id: r.ID, Image: r.Image, Digest: r.Digest,
 		Commit: r.Source.SHA, Branch: r.Source.Branch, Repo: r.Source.Repo, Run: string(r.Run), Trust: r.Trust.String(),
 		Pipeline: r.File.Pipeline, CreatedBy: r.CreatedBy.String(), CreatedAt: timestamppb.New(r.CreatedAt),
+		Change: wire.Change(r.Source, r.Change), RunName: r.RunName,
 	}
 	if r.Provenance != nil {
 		out.Run = string(r.Provenance.Run)

@@ -36,6 +36,7 @@ func (a *API) SubmitRun(ctx context.Context, req *pb.SubmitRunRequest) (*pb.Subm
 		},
 		Params: req.GetParams(), Only: req.GetOnly(), Skip: req.GetSkip(),
 		Environment: req.GetEnvironment(), Changes: sentChanges(req.GetChanges()),
+		Change: ci.NewChange(ci.Change{Subject: req.GetCommitSubject(), Author: req.GetCommitAuthor(), Repo: req.GetRepositoryName()}),
 	})
 }
 

@@ -44,6 +44,11 @@ var crossings = map[string]crossing{
 	"RunService/GetArtifact":   {`{"run":"RUN","path":"bin/app"}`, notFound},
 	"RunService/CreateUpload":  {`{"tenant":"shop","sha256":"SUM","size":"1"}`, notFound},
 
+	"SearchService/Search":              {`{"tenant":"shop","query":"main"}`, notFound},
+	"SearchService/ListRepositoryNames": {`{"tenant":"shop"}`, notFound},
+	"BadgeService/ListBadges":           {`{"tenant":"shop"}`, notFound},
+	"BadgeService/SetBadge":             {`{"tenant":"shop","workflow":"ci"}`, notFound},
+
 	"AuditService/ExportAudit": {`{}`, governs},
 	"AuditService/GetAuditKey": {`{}`, governs},
 	"AuditService/TraceCommit": {`{"sha":"abcd","tenant":"shop"}`, notFound},

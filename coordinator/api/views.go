@@ -13,6 +13,9 @@ func (a *API) mountViews(mux *http.ServeMux, opts []connect.HandlerOption) {
 	mux.Handle(slipwayv1connect.NewLogServiceHandler(logService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewWorkflowServiceHandler(workflowService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewDashboardServiceHandler(dashboardService{a}, opts...))
+	mux.Handle(slipwayv1connect.NewSearchServiceHandler(searchService{a}, opts...))
+	mux.Handle(slipwayv1connect.NewBadgeServiceHandler(badgeService{a}, opts...))
+	mux.HandleFunc("GET "+badgePath+"{file}", a.serveBadge)
 	mux.HandleFunc("GET "+logDownloadPath, logService{a}.download)
 	if a.cfg.Web != nil {
 		mux.Handle("/", a.cfg.Web)

@@ -104,7 +104,7 @@ func (s workflowService) RepeatRun(ctx context.Context, req *pb.RepeatRunRequest
 	created, err := s.a.cfg.Submitter.Submit(ctx, submit.Request{
 		Tenant: r.Tenant, Actor: who.Actor, Key: req.GetIdempotencyKey(), Workflow: r.Workflow, Source: r.Source,
 		Params: params, Only: r.Only, Skip: r.Skip, HostPaths: who.Tenant == "", Trigger: link, Environment: r.Environment,
-		Warnings: r.Warnings, Admin: who.roleIn(r.Tenant) == ci.RoleAdmin,
+		Warnings: r.Warnings, Admin: who.roleIn(r.Tenant) == ci.RoleAdmin, Change: r.Change,
 	})
 	if err != nil {
 		return nil, err

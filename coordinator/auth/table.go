@@ -34,6 +34,11 @@ var methods = map[string]Permission{
 	"/slipway.v1.RunService/GetArtifact":   Read,
 	"/slipway.v1.RunService/CreateUpload":  Operate,
 
+	"/slipway.v1.SearchService/Search":              Read,
+	"/slipway.v1.SearchService/ListRepositoryNames": Read,
+	"/slipway.v1.BadgeService/ListBadges":           Read,
+	"/slipway.v1.BadgeService/SetBadge":             Manage,
+
 	"/slipway.v1.AuditService/ExportAudit": Govern,
 	"/slipway.v1.AuditService/GetAuditKey": Govern,
 	"/slipway.v1.AuditService/TraceCommit": Read,

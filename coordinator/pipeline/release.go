@@ -186,6 +186,7 @@ func (s *Service) release(r *ci.Run, f *service.File, image string) (_ *service.
 	content, _ := json.Marshal(out) // plain data cannot fail
 	out.ID = fmt.Sprintf("%.16x", sha256.Sum256(content))
 	out.Provenance = record(s.cfg.Store.View(), r, out.Image)
+	out.Change, out.RunName = r.Change, ci.RunName(r.Workflow.Name, r.Number)
 	return out, nil
 }
 
@@ -204,6 +205,12 @@ func BuiltIn(v *state.View, release *service.Release, r *ci.Run) (*service.Relea
 	out := *release
 	if out.Provenance = record(v, r, release.Image); r.Tenant != release.Tenant || out.Provenance.Build == nil {
 		return nil, ci.FieldErrorf(ci.Invalid, "run", "no build step of run %s has built that image for tenant %s", r.ID, release.Tenant)
+	}
+	// The description stays unverified even if the run's is not, because the release is not that commit's.
+	change := *cmp.Or(r.Change, &ci.Change{})
+	change.Repo, change.Verified = ci.RepoName(r.Source, r.Change), false
+	if out.Number == 0 { // otherwise it is a stored release
+		out.Change, out.RunName = ci.NewChange(change), ci.RunName(r.Workflow.Name, r.Number)
 	}
 	return &out, nil
 }

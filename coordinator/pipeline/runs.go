@@ -74,6 +74,9 @@ func (s *Service) submitRun(ctx context.Context, v *state.View, p *promotion.Pro
 		req.Trust = ci.TrustMember // the workflow runs an image or artifacts that a member may have chosen
 	}
 	req.Target = &ci.Target{Service: p.Key.Service, Environment: p.Key.Environment, Sandbox: p.Key.Sandbox, Deployment: d.Number, Granted: true}
+	if r.Change != nil && r.Change.Verified && r.Source.SHA == source.SHA {
+		req.Change = r.Change // with the title of a sandbox's pull request
+	}
 	req.Trigger.Upstream = r.Run
 	req.Trigger.Promotion = &ci.PromotionRun{
 		ID: p.ID, Phase: string(p.State), Service: r.Service, Release: r.Name(), Image: image, URL: v.URL(p.Key), Rollback: rollsBack(p),

@@ -43,6 +43,7 @@ func (o *ArchiveRuns) apply(x *tx) error {
 			continue
 		}
 		x.t.runs.delete(r.ID)
+		x.t.keepSummary(r, MaxSummaries)
 		x.t.give(r.Tenant, share{bytes: -x.t.weight(r)})
 		x.t.useWorkflow(r.WorkflowHash, -1, x.stamp.Cluster)
 		x.t.away.put(r.ID, &awayRow{Run: r.ID, Index: r.Index, At: x.stamp.Cluster})

@@ -74,6 +74,7 @@ func (x *tx) putRun(old, r *ci.Run) {
 	x.triggeredRunChanged(old, r)
 	x.deliveryRunChanged(old, r)
 	x.queueNotifications(old, r)
+	x.updateBadge(old, r)
 	x.releaseGroup(old, r)
 }
 

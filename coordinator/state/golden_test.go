@@ -253,6 +253,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		httpsOps(),
 		dataOps(),
 		{&RecordBackupDownload{ID: "backup"}},
+		{&SetBadge{Repo: "source", File: "f", ID: "badge"}},
 		invitationOps(),
 	}
 }

@@ -17,7 +17,11 @@ type PutWorkflow struct {
 // Params, Only and Skip; apply fills the rest, CreatedBy from the command's
 // actor. With a known key nothing is recorded and the caller finds the earlier
 // run by View.Key.
-type CreateRun struct{ Run ci.Run }
+type CreateRun struct {
+	Run ci.Run
+	// Numbered gives the run its workflow's next number. Every new request sets it.
+	Numbered bool `json:",omitempty" level:"4" optional:"true"`
+}
 
 // CancelRun cancels a run; its finally steps still run unless Hard. An empty
 // Reason is canceled_user; timeout makes it end as timed_out.

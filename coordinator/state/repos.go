@@ -110,6 +110,7 @@ func (o *UnlinkRepo) apply(x *tx) error {
 	deleteOf(x.t.heads, r.ID)
 	deleteOf(x.t.deliveries, r.ID)
 	deleteOf(x.t.reports, r.ID)
+	deleteOf(x.t.badges, r.ID)
 	x.dropPulls(r)
 	x.removeSandboxesOf(r.ID)
 	x.record(ci.AuditEntry{Tenant: r.Tenant, Before: describeRepo(r)}, false)

@@ -16,6 +16,8 @@ type RunFilter struct {
 	CreatedBy string
 	// SHA is a lowercase prefix of the commit.
 	SHA string
+	// Repo is the name of the repository; see ci.RepoName.
+	Repo string
 }
 
 // Matches reports whether a run passes the filter.
@@ -24,6 +26,7 @@ func (f RunFilter) Matches(r *ci.Run) bool {
 		(f.Workflow == "" || workflowName(r) == f.Workflow) &&
 		(f.Branch == "" || r.Source.Branch == f.Branch) &&
 		(f.CreatedBy == "" || r.CreatedBy.Name == f.CreatedBy) &&
+		(f.Repo == "" || ci.RepoName(r.Source, r.Change) == f.Repo) &&
 		strings.HasPrefix(r.Source.SHA, f.SHA)
 }
 
@@ -42,6 +45,7 @@ const (
 	byBranch
 	byCreator
 	bySHA
+	byRepo
 	listFields
 )
 
@@ -52,7 +56,7 @@ const indexedSHA = 4
 type listValues [listFields]string
 
 func (f RunFilter) values() listValues {
-	v := listValues{byState: string(f.State), byWorkflow: f.Workflow, byBranch: f.Branch, byCreator: f.CreatedBy}
+	v := listValues{byState: string(f.State), byWorkflow: f.Workflow, byBranch: f.Branch, byCreator: f.CreatedBy, byRepo: f.Repo}
 	if len(f.SHA) >= indexedSHA {
 		v[bySHA] = f.SHA[:indexedSHA]
 	}
@@ -64,7 +68,7 @@ func runValues(r *ci.Run) listValues {
 		return listValues{}
 	}
 	v := RunFilter{State: r.State, Workflow: workflowName(r), Branch: r.Source.Branch, CreatedBy: r.CreatedBy.Name, SHA: r.Source.SHA}.values()
-	v[byTenant] = string(r.Tenant)
+	v[byTenant], v[byRepo] = string(r.Tenant), ci.RepoName(r.Source, r.Change)
 	return v
 }
 

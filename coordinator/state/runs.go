@@ -48,6 +48,9 @@ func (o *CreateRun) apply(x *tx) error {
 	if err := x.resolveConflict(r); err != nil {
 		return err
 	}
+	if o.Numbered {
+		r.Number = x.t.nextRunNumber(r.Tenant, w.Workflow.Name)
+	}
 	x.t.useWorkflow(r.WorkflowHash, 1, x.stamp.Cluster)
 	x.putRun(nil, r)
 	x.noteWorkflowSecrets(r)
@@ -96,7 +99,7 @@ func NewRun(in *ci.Run, w *ci.Workflow, by ci.Actor, at Stamp) *ci.Run {
 		CreatedBy: by, State: ci.RunQueued, Round: 1,
 		Created: at.Cluster, CreatedAt: at.Wall,
 	}
-	r.Manual, r.Role = slices.Clone(in.Manual), in.Role
+	r.Manual, r.Role, r.Change = slices.Clone(in.Manual), in.Role, in.Change
 	for i := range r.Manual {
 		if r.Manual[i].Run == "" {
 			r.Manual[i].At = at.Wall

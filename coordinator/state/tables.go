@@ -63,6 +63,9 @@ type tables struct {
 	pulls          *table[string, *policy.Pull]
 	contributions  *table[string, *Contribution]
 	sandboxes      *table[string, *Sandbox]
+	runCounters    *table[string, *runCounter]
+	summaries      *table[string, *RunSummary]
+	badges         *table[string, *Badge]
 	events         eventLog
 	hostingTables
 	dataTables
@@ -72,6 +75,8 @@ type tables struct {
 	// derived
 	load   *table[ci.AgentID, Load]
 	shares *table[ci.TenantID, share]
+
+	summaryCounts *table[string, int] // by tenant
 }
 
 // The places of the indexes within their tables.
@@ -236,6 +241,9 @@ var registry = []registeredTable{
 	certificateTable,
 	acmeTable,
 	orderTable,
+	runCounterTable,
+	summaryTable,
+	badgeTable,
 	invitationTable,
 
 	register(tableSpec[ci.AgentID, Load]{
@@ -244,6 +252,7 @@ var registry = []registeredTable{
 	register(tableSpec[ci.TenantID, share]{
 		field: func(t *tables) **table[ci.TenantID, share] { return &t.shares }, less: cmp.Less[ci.TenantID],
 	}),
+	summaryCountTable,
 }
 
 // liveKeys emits agent, run, step and attempt of each attempt that an agent

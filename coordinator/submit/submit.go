@@ -78,6 +78,8 @@ type Request struct {
 	Admin bool
 	// Upstream is the run that this one follows, or whose trigger step starts it. Its manual input is inherited.
 	Upstream *ci.Run
+	// Change describes the commit. Only texts that the server read from the repository may be Verified.
+	Change *ci.Change
 }
 
 // Result identifies the run of a request.
@@ -101,7 +103,7 @@ func (s *Submitter) Submit(ctx context.Context, req Request) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	run.Trigger, run.Warnings = req.Trigger, req.Warnings
+	run.Trigger, run.Warnings, run.Change = req.Trigger, req.Warnings, req.Change
 	recordInput(s.cfg.Store.View(), req, &run)
 	if run.Group, err = group(s.cfg.Store.View(), run, req.Workflow); err != nil {
 		return Result{}, err
@@ -207,7 +209,7 @@ func (s *Submitter) storeWorkflow(ctx context.Context, req Request) error {
 
 // commit creates the run and queues its first steps in one log entry.
 func (s *Submitter) commit(ctx context.Context, req Request, run ci.Run) error {
-	cmds := []state.Command{{Key: req.Key, Actor: req.Actor, Op: &state.CreateRun{Run: run}}}
+	cmds := []state.Command{{Key: req.Key, Actor: req.Actor, Op: &state.CreateRun{Run: run, Numbered: true}}}
 	if s.cfg.First != nil && run.Group == "" { // only the state knows whether a group has a free place
 		at := state.Stamp{Wall: time.Now().UTC(), Cluster: s.cfg.Now()}
 		first := s.cfg.First(state.NewRun(&run, req.Workflow, req.Actor, at))

@@ -74,6 +74,9 @@ func (s *Service) Find(ctx context.Context, l Lookup) (Found, error) {
 		return Found{}, links.Explain("workflow", err)
 	}
 	found.Request = request(r, head, ci.OnDispatch, decide.File{Path: found.File})
+	if found.Request.Change, err = describe(ctx, client, r, head); err != nil {
+		return Found{}, links.Explain("repo", err)
+	}
 	if r.ID == "" {
 		found.Request.Trust, found.Request.Trigger = ci.TrustMember, nil
 	}

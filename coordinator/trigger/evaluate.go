@@ -112,6 +112,13 @@ func (w *worker) settle(ctx context.Context, c *change, check *ci.Check, files [
 		if w.repo().Forge != "" {
 			req.Trigger.Check = check.Name
 		}
+		if c.described == nil {
+			var err error
+			if c.described, err = describe(ctx, w.forge, w.repo(), h); err != nil {
+				return err
+			}
+		}
+		req.Change = c.described
 		run, err := w.start(ctx, c.delivery, req)
 		if err == nil || reconcile.Temporary(err) {
 			check.Run = run

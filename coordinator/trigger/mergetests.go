@@ -63,6 +63,10 @@ func (s *Service) StartMergeTests(ctx context.Context, id ci.RepoID, p *policy.P
 			if !changes.Incomplete {
 				req.Changes = &submit.Changes{Paths: changes.Paths}
 			}
+			// The test's own commit is a merge that Slipway has created, so people know the head better.
+			if req.Change, err = describe(ctx, w.forge, r, stored); err != nil {
+				return nil, err
+			}
 			res, err := s.cfg.Submitter.Submit(ctx, req)
 			if err != nil {
 				return nil, err

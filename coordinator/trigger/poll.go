@@ -122,7 +122,7 @@ func (w *worker) baseline(ctx context.Context, refs []forge.Ref, pulls []forge.P
 	}
 	for _, p := range pulls {
 		if h, _ := decide.Pull(nil, pullState(p)); h != nil && w.view().Head(w.id, h.Ref) == nil {
-			h.Pull.LastComment = lastComment
+			h.Pull.LastComment, h.Pull.Title = lastComment, pullTitle(p)
 			heads = append(heads, *h)
 		}
 	}

@@ -157,6 +157,9 @@ func (w *worker) startAt(ctx context.Context, d *ci.Delivery, head *ci.Head, eve
 	if req.Key = key; d.Run != "" {
 		req.Trigger.Upstream, req.Trigger.Depth = d.Run, d.Depth+1
 	}
+	if req.Change, err = describe(ctx, w.forge, w.repo(), head); err != nil {
+		return err
+	}
 	if _, err = w.start(ctx, d, req); err != nil && !reconcile.Temporary(err) {
 		d.Outcome = append(d.Outcome, path.Base(d.File)+": not started: "+brief(err.Error()))
 		return nil

@@ -85,5 +85,6 @@ func (s *Service) WorkflowAt(ctx context.Context, link ci.RepoID, src ci.Source,
 	}
 	req := request(r, &ci.Head{Commit: src.SHA}, ci.OnPromotion, file)
 	req.Source.Ref, req.Source.Branch, req.Source.Tag = src.Ref, src.Branch, src.Tag
-	return req, nil
+	req.Change, err = describe(ctx, client, r, &ci.Head{Commit: src.SHA})
+	return req, links.Explain("repo", err)
 }

@@ -101,6 +101,7 @@ func (w *worker) syncPull(ctx context.Context, d *ci.Delivery) error {
 		c.note("the pull request is closed")
 		return w.record(ctx, c)
 	}
+	c.head.Pull.Title = pullTitle(now)
 	if now.Fork && (old == nil || old.Commit != next.Commit) {
 		if c.head.Pull.LastComment, err = w.lastComment(ctx); err != nil {
 			return err
@@ -166,13 +167,14 @@ func (w *worker) actor(login string) ci.Actor {
 
 // change is a new head on its way into the state.
 type change struct {
-	head     ci.Head
-	delivery *ci.Delivery
-	by       ci.Actor
-	statuses []ci.Check
-	pushers  []string
-	comment  int64
-	changes  *submit.Changes // nil if they are unknown
+	head      ci.Head
+	delivery  *ci.Delivery
+	by        ci.Actor
+	statuses  []ci.Check
+	pushers   []string
+	comment   int64
+	changes   *submit.Changes // nil if they are unknown
+	described *ci.Change      // nil until a run needs it
 }
 
 func (c *change) note(format string, args ...any) {

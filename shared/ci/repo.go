@@ -148,6 +148,8 @@ type PullHead struct {
 	// Author is the login that opened the pull request, and MergeCommit what its merge produced.
 	Author      string `json:",omitempty" level:"4" optional:"true"`
 	MergeCommit string `json:",omitempty" level:"4" optional:"true"`
+	// Title is the title at the time of the last change that could start runs.
+	Title string `json:",omitempty" level:"4" optional:"true"`
 }
 
 // CheckState says what a workflow did about a commit.

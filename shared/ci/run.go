@@ -139,6 +139,11 @@ type Run struct {
 	// Role is the role that the run acts with beside a deployment: admin if an admin started it,
 	// and otherwise member. It is empty for a workflow that cannot get there, and in older runs.
 	Role Role `json:",omitempty" level:"4" optional:"true"`
+
+	// Number counts the tenant's runs of this workflow name from 1. The state assigns it; it is 0 in older runs.
+	Number int `json:",omitempty" level:"4" optional:"true"`
+	// Change describes the commit. It is nil if nothing is known.
+	Change *Change `json:",omitempty" level:"4" optional:"true"`
 }
 
 // Warning is a likely mistake in a file. Line and Column are 0 if unknown.

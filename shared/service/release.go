@@ -37,6 +37,9 @@ type Release struct {
 	Manual []ci.ManualInput `json:",omitempty" level:"4" optional:"true"`
 	// Provenance is set if a run built the release. It has no part in gates.
 	Provenance *Provenance `json:",omitempty" level:"4" optional:"true"`
+	// Change describes the commit, and RunName is the name of the run that built it. They have no part in gates.
+	Change  *ci.Change `json:",omitempty" level:"4" optional:"true"`
+	RunName string     `json:",omitempty" level:"4" optional:"true"`
 }
 
 // Name returns the short name that users see, such as r12.

@@ -37,6 +37,7 @@ func RunRow(r *ci.Run) *pb.Run {
 	if r.Workflow != nil {
 		m.Workflow, m.Description = r.Workflow.Name, r.Workflow.Description
 	}
+	m.Number, m.Name, m.Change = int32(r.Number), ci.RunName(m.GetWorkflow(), r.Number), Change(r.Source, r.Change)
 	return m
 }
 

@@ -7,6 +7,7 @@ inputs:
       - ../../../proto/slipway/v1/api.proto
       - ../../../proto/slipway/v1/approvals.proto
       - ../../../proto/slipway/v1/audit.proto
+      - ../../../proto/slipway/v1/badges.proto
       - ../../../proto/slipway/v1/certificates.proto
       - ../../../proto/slipway/v1/cluster.proto
       - ../../../proto/slipway/v1/console.proto
@@ -23,6 +24,7 @@ inputs:
       - ../../../proto/slipway/v1/resources.proto
       - ../../../proto/slipway/v1/results.proto
       - ../../../proto/slipway/v1/sandboxes.proto
+      - ../../../proto/slipway/v1/search.proto
       - ../../../proto/slipway/v1/secrets.proto
       - ../../../proto/slipway/v1/selfservice.proto
       - ../../../proto/slipway/v1/setup.proto

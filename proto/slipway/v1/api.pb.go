@@ -43,10 +43,14 @@ type SubmitRunRequest struct {
 	Tenant         string                 `protobuf:"bytes,14,opt,name=tenant,proto3" json:"tenant,omitempty"`           // default: the token's, else "default"
 	Environment    string                 `protobuf:"bytes,20,opt,name=environment,proto3" json:"environment,omitempty"` // selects parameters and skipped steps; it grants nothing
 	// The text of each included file, by its path or by REPO@REF:PATH.
-	Includes      map[string]string `protobuf:"bytes,21,rep,name=includes,proto3" json:"includes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Changes       *ChangedFiles     `protobuf:"bytes,22,opt,name=changes,proto3" json:"changes,omitempty"` // for if_changed; if absent, every step runs
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Includes map[string]string `protobuf:"bytes,21,rep,name=includes,proto3" json:"includes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Changes  *ChangedFiles     `protobuf:"bytes,22,opt,name=changes,proto3" json:"changes,omitempty"` // for if_changed; if absent, every step runs
+	// These describe the commit for people, and the run shows them as unverified. Long texts are shortened.
+	CommitSubject  string `protobuf:"bytes,70,opt,name=commit_subject,json=commitSubject,proto3" json:"commit_subject,omitempty"`
+	CommitAuthor   string `protobuf:"bytes,71,opt,name=commit_author,json=commitAuthor,proto3" json:"commit_author,omitempty"`
+	RepositoryName string `protobuf:"bytes,72,opt,name=repository_name,json=repositoryName,proto3" json:"repository_name,omitempty"` // such as acme/shop; only for a run without repo
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SubmitRunRequest) Reset() {
@@ -196,6 +200,27 @@ func (x *SubmitRunRequest) GetChanges() *ChangedFiles {
 		return x.Changes
 	}
 	return nil
+}
+
+func (x *SubmitRunRequest) GetCommitSubject() string {
+	if x != nil {
+		return x.CommitSubject
+	}
+	return ""
+}
+
+func (x *SubmitRunRequest) GetCommitAuthor() string {
+	if x != nil {
+		return x.CommitAuthor
+	}
+	return ""
+}
+
+func (x *SubmitRunRequest) GetRepositoryName() string {
+	if x != nil {
+		return x.RepositoryName
+	}
+	return ""
 }
 
 // ChangedFiles lists every file that a commit changes, from the root of the repository.
@@ -410,6 +435,7 @@ type ListRunsRequest struct {
 	Tenant        string                 `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	CreatedBy     string                 `protobuf:"bytes,8,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`        // name of the user, without its kind
 	SkipArchive   bool                   `protobuf:"varint,9,opt,name=skip_archive,json=skipArchive,proto3" json:"skip_archive,omitempty"` // answer from the index alone; filtering archived runs reads each of them
+	Repository    string                 `protobuf:"bytes,70,opt,name=repository,proto3" json:"repository,omitempty"`                      // as in ChangeSummary
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -505,6 +531,13 @@ func (x *ListRunsRequest) GetSkipArchive() bool {
 		return x.SkipArchive
 	}
 	return false
+}
+
+func (x *ListRunsRequest) GetRepository() string {
+	if x != nil {
+		return x.Repository
+	}
+	return ""
 }
 
 type ListRunsResponse struct {
@@ -3172,7 +3205,7 @@ var File_slipway_v1_api_proto protoreflect.FileDescriptor
 const file_slipway_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"\x14slipway/v1/api.proto\x12\n" +
-	"slipway.v1\x1a\x16slipway/v1/types.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9e\x05\n" +
+	"slipway.v1\x1a\x16slipway/v1/types.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x93\x06\n" +
 	"\x10SubmitRunRequest\x12#\n" +
 	"\rworkflow_yaml\x18\x01 \x01(\tR\fworkflowYaml\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12\x12\n" +
@@ -3191,7 +3224,10 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x06tenant\x18\x0e \x01(\tR\x06tenant\x12 \n" +
 	"\venvironment\x18\x14 \x01(\tR\venvironment\x12F\n" +
 	"\bincludes\x18\x15 \x03(\v2*.slipway.v1.SubmitRunRequest.IncludesEntryR\bincludes\x122\n" +
-	"\achanges\x18\x16 \x01(\v2\x18.slipway.v1.ChangedFilesR\achanges\x1a9\n" +
+	"\achanges\x18\x16 \x01(\v2\x18.slipway.v1.ChangedFilesR\achanges\x12%\n" +
+	"\x0ecommit_subject\x18F \x01(\tR\rcommitSubject\x12#\n" +
+	"\rcommit_author\x18G \x01(\tR\fcommitAuthor\x12'\n" +
+	"\x0frepository_name\x18H \x01(\tR\x0erepositoryName\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
@@ -3208,7 +3244,7 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x03run\x18\x01 \x01(\tR\x03run\"I\n" +
 	"\x0eGetRunResponse\x12!\n" +
 	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\tR\x05index\"\xf5\x01\n" +
+	"\x05index\x18\x02 \x01(\tR\x05index\"\x95\x02\n" +
 	"\x0fListRunsRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\x05R\x05limit\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\tR\x06before\x12\x14\n" +
@@ -3219,7 +3255,10 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x06tenant\x18\a \x01(\tR\x06tenant\x12\x1d\n" +
 	"\n" +
 	"created_by\x18\b \x01(\tR\tcreatedBy\x12!\n" +
-	"\fskip_archive\x18\t \x01(\bR\vskipArchive\"t\n" +
+	"\fskip_archive\x18\t \x01(\bR\vskipArchive\x12\x1e\n" +
+	"\n" +
+	"repository\x18F \x01(\tR\n" +
+	"repository\"t\n" +
 	"\x10ListRunsResponse\x12#\n" +
 	"\x04runs\x18\x01 \x03(\v2\x0f.slipway.v1.RunR\x04runs\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12'\n" +

@@ -63,6 +63,7 @@ type Promotion struct {
 	StartedAt          *timestamppb.Timestamp `protobuf:"bytes,31,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	FinishedAt         *timestamppb.Timestamp `protobuf:"bytes,32,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
 	Warnings           []string               `protobuf:"bytes,33,rep,name=warnings,proto3" json:"warnings,omitempty"`                                   // about its deployment, while the promotion is open or the deployment serves
+	Change             *ChangeSummary         `protobuf:"bytes,90,opt,name=change,proto3" json:"change,omitempty"`                                       // of its release
 	CannotCancel       string                 `protobuf:"bytes,70,opt,name=cannot_cancel,json=cannotCancel,proto3" json:"cannot_cancel,omitempty"`       // why the caller cannot cancel it, while it is open
 	CannotReview       string                 `protobuf:"bytes,71,opt,name=cannot_review,json=cannotReview,proto3" json:"cannot_review,omitempty"`       // why the caller cannot review it, while it needs a review
 	ReleaseFailure     string                 `protobuf:"bytes,72,opt,name=release_failure,json=releaseFailure,proto3" json:"release_failure,omitempty"` // as Release.failure, while it has not started
@@ -327,6 +328,13 @@ func (x *Promotion) GetFinishedAt() *timestamppb.Timestamp {
 func (x *Promotion) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *Promotion) GetChange() *ChangeSummary {
+	if x != nil {
+		return x.Change
 	}
 	return nil
 }
@@ -2743,7 +2751,8 @@ var File_slipway_v1_promotions_proto protoreflect.FileDescriptor
 const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\n" +
 	"\x1bslipway/v1/promotions.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/hosting.proto\x1a\x17slipway/v1/policy.proto\"\xea\t\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/hosting.proto\x1a\x17slipway/v1/policy.proto\x1a\x16slipway/v1/types.proto\"\x9d\n" +
+	"\n" +
 	"\tPromotion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x18\n" +
@@ -2787,7 +2796,8 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"started_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12;\n" +
 	"\vfinished_at\x18  \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"finishedAt\x12\x1a\n" +
-	"\bwarnings\x18! \x03(\tR\bwarnings\x12#\n" +
+	"\bwarnings\x18! \x03(\tR\bwarnings\x121\n" +
+	"\x06change\x18Z \x01(\v2\x19.slipway.v1.ChangeSummaryR\x06change\x12#\n" +
 	"\rcannot_cancel\x18F \x01(\tR\fcannotCancel\x12#\n" +
 	"\rcannot_review\x18G \x01(\tR\fcannotReview\x12'\n" +
 	"\x0frelease_failure\x18H \x01(\tR\x0ereleaseFailure\"g\n" +
@@ -3051,7 +3061,8 @@ var file_slipway_v1_promotions_proto_goTypes = []any{
 	(*DeliveryPeriod)(nil),             // 34: slipway.v1.DeliveryPeriod
 	(*Verdict)(nil),                    // 35: slipway.v1.Verdict
 	(*timestamppb.Timestamp)(nil),      // 36: google.protobuf.Timestamp
-	(*ConfigChange)(nil),               // 37: slipway.v1.ConfigChange
+	(*ChangeSummary)(nil),              // 37: slipway.v1.ChangeSummary
+	(*ConfigChange)(nil),               // 38: slipway.v1.ConfigChange
 }
 var file_slipway_v1_promotions_proto_depIdxs = []int32{
 	35, // 0: slipway.v1.Promotion.verdict:type_name -> slipway.v1.Verdict
@@ -3061,66 +3072,67 @@ var file_slipway_v1_promotions_proto_depIdxs = []int32{
 	36, // 4: slipway.v1.Promotion.created_at:type_name -> google.protobuf.Timestamp
 	36, // 5: slipway.v1.Promotion.started_at:type_name -> google.protobuf.Timestamp
 	36, // 6: slipway.v1.Promotion.finished_at:type_name -> google.protobuf.Timestamp
-	36, // 7: slipway.v1.PromotionApproval.at:type_name -> google.protobuf.Timestamp
-	36, // 8: slipway.v1.BreakGlassReview.due_at:type_name -> google.protobuf.Timestamp
-	36, // 9: slipway.v1.BreakGlassReview.reviewed_at:type_name -> google.protobuf.Timestamp
-	4,  // 10: slipway.v1.ShippedChanges.commits:type_name -> slipway.v1.ShippedCommit
-	37, // 11: slipway.v1.ShippedChanges.settings:type_name -> slipway.v1.ConfigChange
-	4,  // 12: slipway.v1.ShippedChanges.removed:type_name -> slipway.v1.ShippedCommit
-	36, // 13: slipway.v1.ShippedCommit.time:type_name -> google.protobuf.Timestamp
-	35, // 14: slipway.v1.PlanPromotionResponse.verdict:type_name -> slipway.v1.Verdict
-	3,  // 15: slipway.v1.PlanPromotionResponse.changes:type_name -> slipway.v1.ShippedChanges
-	0,  // 16: slipway.v1.PromoteResponse.promotion:type_name -> slipway.v1.Promotion
-	0,  // 17: slipway.v1.ListPromotionsResponse.promotions:type_name -> slipway.v1.Promotion
-	0,  // 18: slipway.v1.GetPromotionResponse.promotion:type_name -> slipway.v1.Promotion
-	0,  // 19: slipway.v1.ApprovePromotionResponse.promotion:type_name -> slipway.v1.Promotion
-	0,  // 20: slipway.v1.RejectPromotionResponse.promotion:type_name -> slipway.v1.Promotion
-	0,  // 21: slipway.v1.CancelPromotionResponse.promotion:type_name -> slipway.v1.Promotion
-	0,  // 22: slipway.v1.ReviewPromotionResponse.promotion:type_name -> slipway.v1.Promotion
-	27, // 23: slipway.v1.ListPipelinesResponse.pipelines:type_name -> slipway.v1.Pipeline
-	30, // 24: slipway.v1.ListPipelinesResponse.failures:type_name -> slipway.v1.ReleaseFailure
-	28, // 25: slipway.v1.Pipeline.latest:type_name -> slipway.v1.PipelineRelease
-	29, // 26: slipway.v1.Pipeline.stages:type_name -> slipway.v1.PipelineStage
-	28, // 27: slipway.v1.Pipeline.blocked:type_name -> slipway.v1.PipelineRelease
-	36, // 28: slipway.v1.PipelineRelease.created_at:type_name -> google.protobuf.Timestamp
-	28, // 29: slipway.v1.PipelineStage.current:type_name -> slipway.v1.PipelineRelease
-	0,  // 30: slipway.v1.PipelineStage.open:type_name -> slipway.v1.Promotion
-	0,  // 31: slipway.v1.PipelineStage.last:type_name -> slipway.v1.Promotion
-	28, // 32: slipway.v1.PipelineStage.next:type_name -> slipway.v1.PipelineRelease
-	36, // 33: slipway.v1.ReleaseFailure.at:type_name -> google.protobuf.Timestamp
-	33, // 34: slipway.v1.GetDeliveryMetricsResponse.services:type_name -> slipway.v1.ServiceDeliveryMetrics
-	34, // 35: slipway.v1.ServiceDeliveryMetrics.total:type_name -> slipway.v1.DeliveryPeriod
-	34, // 36: slipway.v1.ServiceDeliveryMetrics.periods:type_name -> slipway.v1.DeliveryPeriod
-	36, // 37: slipway.v1.DeliveryPeriod.start:type_name -> google.protobuf.Timestamp
-	5,  // 38: slipway.v1.PromotionService.PlanPromotion:input_type -> slipway.v1.PlanPromotionRequest
-	7,  // 39: slipway.v1.PromotionService.Promote:input_type -> slipway.v1.PromoteRequest
-	9,  // 40: slipway.v1.PromotionService.ListPromotions:input_type -> slipway.v1.ListPromotionsRequest
-	11, // 41: slipway.v1.PromotionService.GetPromotion:input_type -> slipway.v1.GetPromotionRequest
-	13, // 42: slipway.v1.PromotionService.ApprovePromotion:input_type -> slipway.v1.ApprovePromotionRequest
-	15, // 43: slipway.v1.PromotionService.RejectPromotion:input_type -> slipway.v1.RejectPromotionRequest
-	17, // 44: slipway.v1.PromotionService.CancelPromotion:input_type -> slipway.v1.CancelPromotionRequest
-	19, // 45: slipway.v1.PromotionService.ReviewPromotion:input_type -> slipway.v1.ReviewPromotionRequest
-	21, // 46: slipway.v1.PromotionService.BlockRelease:input_type -> slipway.v1.BlockReleaseRequest
-	23, // 47: slipway.v1.PromotionService.UnblockRelease:input_type -> slipway.v1.UnblockReleaseRequest
-	25, // 48: slipway.v1.PromotionService.ListPipelines:input_type -> slipway.v1.ListPipelinesRequest
-	31, // 49: slipway.v1.PromotionService.GetDeliveryMetrics:input_type -> slipway.v1.GetDeliveryMetricsRequest
-	6,  // 50: slipway.v1.PromotionService.PlanPromotion:output_type -> slipway.v1.PlanPromotionResponse
-	8,  // 51: slipway.v1.PromotionService.Promote:output_type -> slipway.v1.PromoteResponse
-	10, // 52: slipway.v1.PromotionService.ListPromotions:output_type -> slipway.v1.ListPromotionsResponse
-	12, // 53: slipway.v1.PromotionService.GetPromotion:output_type -> slipway.v1.GetPromotionResponse
-	14, // 54: slipway.v1.PromotionService.ApprovePromotion:output_type -> slipway.v1.ApprovePromotionResponse
-	16, // 55: slipway.v1.PromotionService.RejectPromotion:output_type -> slipway.v1.RejectPromotionResponse
-	18, // 56: slipway.v1.PromotionService.CancelPromotion:output_type -> slipway.v1.CancelPromotionResponse
-	20, // 57: slipway.v1.PromotionService.ReviewPromotion:output_type -> slipway.v1.ReviewPromotionResponse
-	22, // 58: slipway.v1.PromotionService.BlockRelease:output_type -> slipway.v1.BlockReleaseResponse
-	24, // 59: slipway.v1.PromotionService.UnblockRelease:output_type -> slipway.v1.UnblockReleaseResponse
-	26, // 60: slipway.v1.PromotionService.ListPipelines:output_type -> slipway.v1.ListPipelinesResponse
-	32, // 61: slipway.v1.PromotionService.GetDeliveryMetrics:output_type -> slipway.v1.GetDeliveryMetricsResponse
-	50, // [50:62] is the sub-list for method output_type
-	38, // [38:50] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	37, // 7: slipway.v1.Promotion.change:type_name -> slipway.v1.ChangeSummary
+	36, // 8: slipway.v1.PromotionApproval.at:type_name -> google.protobuf.Timestamp
+	36, // 9: slipway.v1.BreakGlassReview.due_at:type_name -> google.protobuf.Timestamp
+	36, // 10: slipway.v1.BreakGlassReview.reviewed_at:type_name -> google.protobuf.Timestamp
+	4,  // 11: slipway.v1.ShippedChanges.commits:type_name -> slipway.v1.ShippedCommit
+	38, // 12: slipway.v1.ShippedChanges.settings:type_name -> slipway.v1.ConfigChange
+	4,  // 13: slipway.v1.ShippedChanges.removed:type_name -> slipway.v1.ShippedCommit
+	36, // 14: slipway.v1.ShippedCommit.time:type_name -> google.protobuf.Timestamp
+	35, // 15: slipway.v1.PlanPromotionResponse.verdict:type_name -> slipway.v1.Verdict
+	3,  // 16: slipway.v1.PlanPromotionResponse.changes:type_name -> slipway.v1.ShippedChanges
+	0,  // 17: slipway.v1.PromoteResponse.promotion:type_name -> slipway.v1.Promotion
+	0,  // 18: slipway.v1.ListPromotionsResponse.promotions:type_name -> slipway.v1.Promotion
+	0,  // 19: slipway.v1.GetPromotionResponse.promotion:type_name -> slipway.v1.Promotion
+	0,  // 20: slipway.v1.ApprovePromotionResponse.promotion:type_name -> slipway.v1.Promotion
+	0,  // 21: slipway.v1.RejectPromotionResponse.promotion:type_name -> slipway.v1.Promotion
+	0,  // 22: slipway.v1.CancelPromotionResponse.promotion:type_name -> slipway.v1.Promotion
+	0,  // 23: slipway.v1.ReviewPromotionResponse.promotion:type_name -> slipway.v1.Promotion
+	27, // 24: slipway.v1.ListPipelinesResponse.pipelines:type_name -> slipway.v1.Pipeline
+	30, // 25: slipway.v1.ListPipelinesResponse.failures:type_name -> slipway.v1.ReleaseFailure
+	28, // 26: slipway.v1.Pipeline.latest:type_name -> slipway.v1.PipelineRelease
+	29, // 27: slipway.v1.Pipeline.stages:type_name -> slipway.v1.PipelineStage
+	28, // 28: slipway.v1.Pipeline.blocked:type_name -> slipway.v1.PipelineRelease
+	36, // 29: slipway.v1.PipelineRelease.created_at:type_name -> google.protobuf.Timestamp
+	28, // 30: slipway.v1.PipelineStage.current:type_name -> slipway.v1.PipelineRelease
+	0,  // 31: slipway.v1.PipelineStage.open:type_name -> slipway.v1.Promotion
+	0,  // 32: slipway.v1.PipelineStage.last:type_name -> slipway.v1.Promotion
+	28, // 33: slipway.v1.PipelineStage.next:type_name -> slipway.v1.PipelineRelease
+	36, // 34: slipway.v1.ReleaseFailure.at:type_name -> google.protobuf.Timestamp
+	33, // 35: slipway.v1.GetDeliveryMetricsResponse.services:type_name -> slipway.v1.ServiceDeliveryMetrics
+	34, // 36: slipway.v1.ServiceDeliveryMetrics.total:type_name -> slipway.v1.DeliveryPeriod
+	34, // 37: slipway.v1.ServiceDeliveryMetrics.periods:type_name -> slipway.v1.DeliveryPeriod
+	36, // 38: slipway.v1.DeliveryPeriod.start:type_name -> google.protobuf.Timestamp
+	5,  // 39: slipway.v1.PromotionService.PlanPromotion:input_type -> slipway.v1.PlanPromotionRequest
+	7,  // 40: slipway.v1.PromotionService.Promote:input_type -> slipway.v1.PromoteRequest
+	9,  // 41: slipway.v1.PromotionService.ListPromotions:input_type -> slipway.v1.ListPromotionsRequest
+	11, // 42: slipway.v1.PromotionService.GetPromotion:input_type -> slipway.v1.GetPromotionRequest
+	13, // 43: slipway.v1.PromotionService.ApprovePromotion:input_type -> slipway.v1.ApprovePromotionRequest
+	15, // 44: slipway.v1.PromotionService.RejectPromotion:input_type -> slipway.v1.RejectPromotionRequest
+	17, // 45: slipway.v1.PromotionService.CancelPromotion:input_type -> slipway.v1.CancelPromotionRequest
+	19, // 46: slipway.v1.PromotionService.ReviewPromotion:input_type -> slipway.v1.ReviewPromotionRequest
+	21, // 47: slipway.v1.PromotionService.BlockRelease:input_type -> slipway.v1.BlockReleaseRequest
+	23, // 48: slipway.v1.PromotionService.UnblockRelease:input_type -> slipway.v1.UnblockReleaseRequest
+	25, // 49: slipway.v1.PromotionService.ListPipelines:input_type -> slipway.v1.ListPipelinesRequest
+	31, // 50: slipway.v1.PromotionService.GetDeliveryMetrics:input_type -> slipway.v1.GetDeliveryMetricsRequest
+	6,  // 51: slipway.v1.PromotionService.PlanPromotion:output_type -> slipway.v1.PlanPromotionResponse
+	8,  // 52: slipway.v1.PromotionService.Promote:output_type -> slipway.v1.PromoteResponse
+	10, // 53: slipway.v1.PromotionService.ListPromotions:output_type -> slipway.v1.ListPromotionsResponse
+	12, // 54: slipway.v1.PromotionService.GetPromotion:output_type -> slipway.v1.GetPromotionResponse
+	14, // 55: slipway.v1.PromotionService.ApprovePromotion:output_type -> slipway.v1.ApprovePromotionResponse
+	16, // 56: slipway.v1.PromotionService.RejectPromotion:output_type -> slipway.v1.RejectPromotionResponse
+	18, // 57: slipway.v1.PromotionService.CancelPromotion:output_type -> slipway.v1.CancelPromotionResponse
+	20, // 58: slipway.v1.PromotionService.ReviewPromotion:output_type -> slipway.v1.ReviewPromotionResponse
+	22, // 59: slipway.v1.PromotionService.BlockRelease:output_type -> slipway.v1.BlockReleaseResponse
+	24, // 60: slipway.v1.PromotionService.UnblockRelease:output_type -> slipway.v1.UnblockReleaseResponse
+	26, // 61: slipway.v1.PromotionService.ListPipelines:output_type -> slipway.v1.ListPipelinesResponse
+	32, // 62: slipway.v1.PromotionService.GetDeliveryMetrics:output_type -> slipway.v1.GetDeliveryMetricsResponse
+	51, // [51:63] is the sub-list for method output_type
+	39, // [39:51] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_promotions_proto_init() }
@@ -3130,6 +3142,7 @@ func file_slipway_v1_promotions_proto_init() {
 	}
 	file_slipway_v1_hosting_proto_init()
 	file_slipway_v1_policy_proto_init()
+	file_slipway_v1_types_proto_init()
 	file_slipway_v1_promotions_proto_msgTypes[34].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

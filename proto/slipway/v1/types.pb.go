@@ -59,6 +59,9 @@ type Run struct {
 	Warnings         []*Problem             `protobuf:"bytes,41,rep,name=warnings,proto3" json:"warnings,omitempty"`                             // likely mistakes in the workflow file; not in lists
 	IdleSeconds      float64                `protobuf:"fixed64,70,opt,name=idle_seconds,json=idleSeconds,proto3" json:"idle_seconds,omitempty"`  // the pauses before manual retries, which its duration leaves out
 	ManualInputs     []*ManualInput         `protobuf:"bytes,45,rep,name=manual_inputs,json=manualInputs,proto3" json:"manual_inputs,omitempty"` // who supplied what, oldest first; not in lists
+	Number           int32                  `protobuf:"varint,90,opt,name=number,proto3" json:"number,omitempty"`                                // among the tenant's runs of this workflow name; 0 for an old run
+	Name             string                 `protobuf:"bytes,91,opt,name=name,proto3" json:"name,omitempty"`                                     // such as ci#12, which any call accepts in place of the id; empty without a number
+	Change           *ChangeSummary         `protobuf:"bytes,92,opt,name=change,proto3" json:"change,omitempty"`                                 // absent if nothing is known
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -310,6 +313,105 @@ func (x *Run) GetManualInputs() []*ManualInput {
 	return nil
 }
 
+func (x *Run) GetNumber() int32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Run) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Run) GetChange() *ChangeSummary {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+// ChangeSummary describes a commit for people. Each text is one printable line, and may be empty.
+type ChangeSummary struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Subject          string                 `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
+	Author           string                 `protobuf:"bytes,2,opt,name=author,proto3" json:"author,omitempty"`                                               // the name in the commit, which its creator chooses
+	Repository       string                 `protobuf:"bytes,3,opt,name=repository,proto3" json:"repository,omitempty"`                                       // such as acme/shop
+	PullRequestTitle string                 `protobuf:"bytes,4,opt,name=pull_request_title,json=pullRequestTitle,proto3" json:"pull_request_title,omitempty"` // display it in place of subject
+	// A client supplied the texts, and the server has not read them from the repository. Always display this with them.
+	Unverified    bool `protobuf:"varint,5,opt,name=unverified,proto3" json:"unverified,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeSummary) Reset() {
+	*x = ChangeSummary{}
+	mi := &file_slipway_v1_types_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeSummary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeSummary) ProtoMessage() {}
+
+func (x *ChangeSummary) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeSummary.ProtoReflect.Descriptor instead.
+func (*ChangeSummary) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ChangeSummary) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *ChangeSummary) GetAuthor() string {
+	if x != nil {
+		return x.Author
+	}
+	return ""
+}
+
+func (x *ChangeSummary) GetRepository() string {
+	if x != nil {
+		return x.Repository
+	}
+	return ""
+}
+
+func (x *ChangeSummary) GetPullRequestTitle() string {
+	if x != nil {
+		return x.PullRequestTitle
+	}
+	return ""
+}
+
+func (x *ChangeSummary) GetUnverified() bool {
+	if x != nil {
+		return x.Unverified
+	}
+	return false
+}
+
 // ManualInput is something that a person supplied to a run, beyond what its workflow file says.
 type ManualInput struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -324,7 +426,7 @@ type ManualInput struct {
 
 func (x *ManualInput) Reset() {
 	*x = ManualInput{}
-	mi := &file_slipway_v1_types_proto_msgTypes[1]
+	mi := &file_slipway_v1_types_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -336,7 +438,7 @@ func (x *ManualInput) String() string {
 func (*ManualInput) ProtoMessage() {}
 
 func (x *ManualInput) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[1]
+	mi := &file_slipway_v1_types_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -349,7 +451,7 @@ func (x *ManualInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManualInput.ProtoReflect.Descriptor instead.
 func (*ManualInput) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{1}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ManualInput) GetKind() string {
@@ -425,7 +527,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_slipway_v1_types_proto_msgTypes[2]
+	mi := &file_slipway_v1_types_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -437,7 +539,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[2]
+	mi := &file_slipway_v1_types_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -450,7 +552,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{2}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Step) GetId() string {
@@ -667,7 +769,7 @@ type StepService struct {
 
 func (x *StepService) Reset() {
 	*x = StepService{}
-	mi := &file_slipway_v1_types_proto_msgTypes[3]
+	mi := &file_slipway_v1_types_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -679,7 +781,7 @@ func (x *StepService) String() string {
 func (*StepService) ProtoMessage() {}
 
 func (x *StepService) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[3]
+	mi := &file_slipway_v1_types_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -692,7 +794,7 @@ func (x *StepService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepService.ProtoReflect.Descriptor instead.
 func (*StepService) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{3}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StepService) GetId() string {
@@ -725,7 +827,7 @@ type Block struct {
 
 func (x *Block) Reset() {
 	*x = Block{}
-	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	mi := &file_slipway_v1_types_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -737,7 +839,7 @@ func (x *Block) String() string {
 func (*Block) ProtoMessage() {}
 
 func (x *Block) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	mi := &file_slipway_v1_types_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -750,7 +852,7 @@ func (x *Block) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Block.ProtoReflect.Descriptor instead.
 func (*Block) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{4}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Block) GetFields() []*BlockField {
@@ -815,7 +917,7 @@ type BlockField struct {
 
 func (x *BlockField) Reset() {
 	*x = BlockField{}
-	mi := &file_slipway_v1_types_proto_msgTypes[5]
+	mi := &file_slipway_v1_types_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -827,7 +929,7 @@ func (x *BlockField) String() string {
 func (*BlockField) ProtoMessage() {}
 
 func (x *BlockField) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[5]
+	mi := &file_slipway_v1_types_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -840,7 +942,7 @@ func (x *BlockField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockField.ProtoReflect.Descriptor instead.
 func (*BlockField) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{5}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *BlockField) GetName() string {
@@ -890,7 +992,7 @@ type BlockApproval struct {
 
 func (x *BlockApproval) Reset() {
 	*x = BlockApproval{}
-	mi := &file_slipway_v1_types_proto_msgTypes[6]
+	mi := &file_slipway_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -902,7 +1004,7 @@ func (x *BlockApproval) String() string {
 func (*BlockApproval) ProtoMessage() {}
 
 func (x *BlockApproval) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[6]
+	mi := &file_slipway_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -915,7 +1017,7 @@ func (x *BlockApproval) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockApproval.ProtoReflect.Descriptor instead.
 func (*BlockApproval) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *BlockApproval) GetBy() string {
@@ -974,7 +1076,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_slipway_v1_types_proto_msgTypes[7]
+	mi := &file_slipway_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -986,7 +1088,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[7]
+	mi := &file_slipway_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -999,7 +1101,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Attempt) GetId() string {
@@ -1150,7 +1252,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_slipway_v1_types_proto_msgTypes[8]
+	mi := &file_slipway_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1162,7 +1264,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[8]
+	mi := &file_slipway_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1175,7 +1277,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Usage) GetCpuSeconds() float64 {
@@ -1234,7 +1336,7 @@ type LogManifest struct {
 
 func (x *LogManifest) Reset() {
 	*x = LogManifest{}
-	mi := &file_slipway_v1_types_proto_msgTypes[9]
+	mi := &file_slipway_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1246,7 +1348,7 @@ func (x *LogManifest) String() string {
 func (*LogManifest) ProtoMessage() {}
 
 func (x *LogManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[9]
+	mi := &file_slipway_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1259,7 +1361,7 @@ func (x *LogManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogManifest.ProtoReflect.Descriptor instead.
 func (*LogManifest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LogManifest) GetLines() float64 {
@@ -1315,7 +1417,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_slipway_v1_types_proto_msgTypes[10]
+	mi := &file_slipway_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1327,7 +1429,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[10]
+	mi := &file_slipway_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1340,7 +1442,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Artifact) GetPath() string {
@@ -1412,7 +1514,7 @@ type WaitReason struct {
 
 func (x *WaitReason) Reset() {
 	*x = WaitReason{}
-	mi := &file_slipway_v1_types_proto_msgTypes[11]
+	mi := &file_slipway_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1424,7 +1526,7 @@ func (x *WaitReason) String() string {
 func (*WaitReason) ProtoMessage() {}
 
 func (x *WaitReason) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[11]
+	mi := &file_slipway_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1437,7 +1539,7 @@ func (x *WaitReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitReason.ProtoReflect.Descriptor instead.
 func (*WaitReason) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WaitReason) GetCode() string {
@@ -1496,7 +1598,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_slipway_v1_types_proto_msgTypes[12]
+	mi := &file_slipway_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1508,7 +1610,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[12]
+	mi := &file_slipway_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1521,7 +1623,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Agent) GetId() string {
@@ -1671,7 +1773,7 @@ type AgentDrain struct {
 
 func (x *AgentDrain) Reset() {
 	*x = AgentDrain{}
-	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1683,7 +1785,7 @@ func (x *AgentDrain) String() string {
 func (*AgentDrain) ProtoMessage() {}
 
 func (x *AgentDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1696,7 +1798,7 @@ func (x *AgentDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentDrain.ProtoReflect.Descriptor instead.
 func (*AgentDrain) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AgentDrain) GetBy() string {
@@ -1753,7 +1855,7 @@ type Upgrade struct {
 
 func (x *Upgrade) Reset() {
 	*x = Upgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1765,7 +1867,7 @@ func (x *Upgrade) String() string {
 func (*Upgrade) ProtoMessage() {}
 
 func (x *Upgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1778,7 +1880,7 @@ func (x *Upgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upgrade.ProtoReflect.Descriptor instead.
 func (*Upgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Upgrade) GetId() string {
@@ -1865,7 +1967,7 @@ type AgentUpgrade struct {
 
 func (x *AgentUpgrade) Reset() {
 	*x = AgentUpgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1877,7 +1979,7 @@ func (x *AgentUpgrade) String() string {
 func (*AgentUpgrade) ProtoMessage() {}
 
 func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1890,7 +1992,7 @@ func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentUpgrade.ProtoReflect.Descriptor instead.
 func (*AgentUpgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AgentUpgrade) GetId() string {
@@ -1941,7 +2043,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1953,7 +2055,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1966,7 +2068,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DiskReport) GetFileSystems() []*FileSystem {
@@ -2016,7 +2118,7 @@ type FileSystem struct {
 
 func (x *FileSystem) Reset() {
 	*x = FileSystem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +2130,7 @@ func (x *FileSystem) String() string {
 func (*FileSystem) ProtoMessage() {}
 
 func (x *FileSystem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +2143,7 @@ func (x *FileSystem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSystem.ProtoReflect.Descriptor instead.
 func (*FileSystem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FileSystem) GetPath() string {
@@ -2128,7 +2230,7 @@ type DiskKind struct {
 
 func (x *DiskKind) Reset() {
 	*x = DiskKind{}
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2140,7 +2242,7 @@ func (x *DiskKind) String() string {
 func (*DiskKind) ProtoMessage() {}
 
 func (x *DiskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2153,7 +2255,7 @@ func (x *DiskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskKind.ProtoReflect.Descriptor instead.
 func (*DiskKind) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DiskKind) GetKind() string {
@@ -2205,7 +2307,7 @@ type DiskEviction struct {
 
 func (x *DiskEviction) Reset() {
 	*x = DiskEviction{}
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2217,7 +2319,7 @@ func (x *DiskEviction) String() string {
 func (*DiskEviction) ProtoMessage() {}
 
 func (x *DiskEviction) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2230,7 +2332,7 @@ func (x *DiskEviction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskEviction.ProtoReflect.Descriptor instead.
 func (*DiskEviction) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DiskEviction) GetKind() string {
@@ -2281,7 +2383,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2395,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2408,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Resources) GetCpu() float64 {
@@ -2357,7 +2459,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2369,7 +2471,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2382,7 +2484,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AuditEntry) GetIndex() string {
@@ -2475,7 +2577,7 @@ type LogRecord struct {
 
 func (x *LogRecord) Reset() {
 	*x = LogRecord{}
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2487,7 +2589,7 @@ func (x *LogRecord) String() string {
 func (*LogRecord) ProtoMessage() {}
 
 func (x *LogRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2500,7 +2602,7 @@ func (x *LogRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRecord.ProtoReflect.Descriptor instead.
 func (*LogRecord) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LogRecord) GetAt() *timestamppb.Timestamp {
@@ -2543,7 +2645,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2555,7 +2657,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2568,7 +2670,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ErrorDetail) GetKind() string {
@@ -2609,7 +2711,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2621,7 +2723,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2634,7 +2736,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Problem) GetFile() string {
@@ -2698,7 +2800,7 @@ var File_slipway_v1_types_proto protoreflect.FileDescriptor
 const file_slipway_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/types.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa2\b\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x81\t\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
@@ -2735,10 +2837,23 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\venvironment\x18( \x01(\tR\venvironment\x12/\n" +
 	"\bwarnings\x18) \x03(\v2\x13.slipway.v1.ProblemR\bwarnings\x12!\n" +
 	"\fidle_seconds\x18F \x01(\x01R\vidleSeconds\x12<\n" +
-	"\rmanual_inputs\x18- \x03(\v2\x17.slipway.v1.ManualInputR\fmanualInputs\x1a9\n" +
+	"\rmanual_inputs\x18- \x03(\v2\x17.slipway.v1.ManualInputR\fmanualInputs\x12\x16\n" +
+	"\x06number\x18Z \x01(\x05R\x06number\x12\x12\n" +
+	"\x04name\x18[ \x01(\tR\x04name\x121\n" +
+	"\x06change\x18\\ \x01(\v2\x19.slipway.v1.ChangeSummaryR\x06change\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x83\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaf\x01\n" +
+	"\rChangeSummary\x12\x18\n" +
+	"\asubject\x18\x01 \x01(\tR\asubject\x12\x16\n" +
+	"\x06author\x18\x02 \x01(\tR\x06author\x12\x1e\n" +
+	"\n" +
+	"repository\x18\x03 \x01(\tR\n" +
+	"repository\x12,\n" +
+	"\x12pull_request_title\x18\x04 \x01(\tR\x10pullRequestTitle\x12\x1e\n" +
+	"\n" +
+	"unverified\x18\x05 \x01(\bR\n" +
+	"unverified\"\x83\x01\n" +
 	"\vManualInput\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
@@ -3016,91 +3131,93 @@ func file_slipway_v1_types_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_types_proto_rawDescData
 }
 
-var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_slipway_v1_types_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: slipway.v1.Run
-	(*ManualInput)(nil),           // 1: slipway.v1.ManualInput
-	(*Step)(nil),                  // 2: slipway.v1.Step
-	(*StepService)(nil),           // 3: slipway.v1.StepService
-	(*Block)(nil),                 // 4: slipway.v1.Block
-	(*BlockField)(nil),            // 5: slipway.v1.BlockField
-	(*BlockApproval)(nil),         // 6: slipway.v1.BlockApproval
-	(*Attempt)(nil),               // 7: slipway.v1.Attempt
-	(*Usage)(nil),                 // 8: slipway.v1.Usage
-	(*LogManifest)(nil),           // 9: slipway.v1.LogManifest
-	(*Artifact)(nil),              // 10: slipway.v1.Artifact
-	(*WaitReason)(nil),            // 11: slipway.v1.WaitReason
-	(*Agent)(nil),                 // 12: slipway.v1.Agent
-	(*AgentDrain)(nil),            // 13: slipway.v1.AgentDrain
-	(*Upgrade)(nil),               // 14: slipway.v1.Upgrade
-	(*AgentUpgrade)(nil),          // 15: slipway.v1.AgentUpgrade
-	(*DiskReport)(nil),            // 16: slipway.v1.DiskReport
-	(*FileSystem)(nil),            // 17: slipway.v1.FileSystem
-	(*DiskKind)(nil),              // 18: slipway.v1.DiskKind
-	(*DiskEviction)(nil),          // 19: slipway.v1.DiskEviction
-	(*Resources)(nil),             // 20: slipway.v1.Resources
-	(*AuditEntry)(nil),            // 21: slipway.v1.AuditEntry
-	(*LogRecord)(nil),             // 22: slipway.v1.LogRecord
-	(*ErrorDetail)(nil),           // 23: slipway.v1.ErrorDetail
-	(*Problem)(nil),               // 24: slipway.v1.Problem
-	nil,                           // 25: slipway.v1.Run.ParamsEntry
-	nil,                           // 26: slipway.v1.Step.OutputsEntry
-	nil,                           // 27: slipway.v1.Step.MatrixEntry
-	nil,                           // 28: slipway.v1.BlockApproval.FieldsEntry
-	nil,                           // 29: slipway.v1.Agent.TagsEntry
-	(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
+	(*ChangeSummary)(nil),         // 1: slipway.v1.ChangeSummary
+	(*ManualInput)(nil),           // 2: slipway.v1.ManualInput
+	(*Step)(nil),                  // 3: slipway.v1.Step
+	(*StepService)(nil),           // 4: slipway.v1.StepService
+	(*Block)(nil),                 // 5: slipway.v1.Block
+	(*BlockField)(nil),            // 6: slipway.v1.BlockField
+	(*BlockApproval)(nil),         // 7: slipway.v1.BlockApproval
+	(*Attempt)(nil),               // 8: slipway.v1.Attempt
+	(*Usage)(nil),                 // 9: slipway.v1.Usage
+	(*LogManifest)(nil),           // 10: slipway.v1.LogManifest
+	(*Artifact)(nil),              // 11: slipway.v1.Artifact
+	(*WaitReason)(nil),            // 12: slipway.v1.WaitReason
+	(*Agent)(nil),                 // 13: slipway.v1.Agent
+	(*AgentDrain)(nil),            // 14: slipway.v1.AgentDrain
+	(*Upgrade)(nil),               // 15: slipway.v1.Upgrade
+	(*AgentUpgrade)(nil),          // 16: slipway.v1.AgentUpgrade
+	(*DiskReport)(nil),            // 17: slipway.v1.DiskReport
+	(*FileSystem)(nil),            // 18: slipway.v1.FileSystem
+	(*DiskKind)(nil),              // 19: slipway.v1.DiskKind
+	(*DiskEviction)(nil),          // 20: slipway.v1.DiskEviction
+	(*Resources)(nil),             // 21: slipway.v1.Resources
+	(*AuditEntry)(nil),            // 22: slipway.v1.AuditEntry
+	(*LogRecord)(nil),             // 23: slipway.v1.LogRecord
+	(*ErrorDetail)(nil),           // 24: slipway.v1.ErrorDetail
+	(*Problem)(nil),               // 25: slipway.v1.Problem
+	nil,                           // 26: slipway.v1.Run.ParamsEntry
+	nil,                           // 27: slipway.v1.Step.OutputsEntry
+	nil,                           // 28: slipway.v1.Step.MatrixEntry
+	nil,                           // 29: slipway.v1.BlockApproval.FieldsEntry
+	nil,                           // 30: slipway.v1.Agent.TagsEntry
+	(*timestamppb.Timestamp)(nil), // 31: google.protobuf.Timestamp
 }
 var file_slipway_v1_types_proto_depIdxs = []int32{
-	25, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
-	30, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
-	30, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
-	30, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
-	2,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
-	24, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
-	1,  // 6: slipway.v1.Run.manual_inputs:type_name -> slipway.v1.ManualInput
-	30, // 7: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
-	11, // 8: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
-	26, // 9: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
-	30, // 10: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
-	30, // 11: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
-	7,  // 12: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
-	27, // 13: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
-	4,  // 14: slipway.v1.Step.block:type_name -> slipway.v1.Block
-	3,  // 15: slipway.v1.Step.services:type_name -> slipway.v1.StepService
-	5,  // 16: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
-	6,  // 17: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
-	30, // 18: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
-	28, // 19: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
-	30, // 20: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
-	30, // 21: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	30, // 22: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	9,  // 23: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
-	10, // 24: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
-	8,  // 25: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
-	30, // 26: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
-	30, // 27: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
-	29, // 28: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
-	20, // 29: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
-	20, // 30: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
-	30, // 31: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
-	30, // 32: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
-	13, // 33: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
-	30, // 34: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
-	30, // 35: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
-	15, // 36: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
-	30, // 37: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
-	17, // 38: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
-	18, // 39: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
-	30, // 40: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
-	30, // 41: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
-	30, // 42: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	30, // 43: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
-	24, // 44: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
-	45, // [45:45] is the sub-list for method output_type
-	45, // [45:45] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	26, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
+	31, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
+	31, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
+	31, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
+	3,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
+	25, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
+	2,  // 6: slipway.v1.Run.manual_inputs:type_name -> slipway.v1.ManualInput
+	1,  // 7: slipway.v1.Run.change:type_name -> slipway.v1.ChangeSummary
+	31, // 8: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
+	12, // 9: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
+	27, // 10: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
+	31, // 11: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
+	31, // 12: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
+	8,  // 13: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
+	28, // 14: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
+	5,  // 15: slipway.v1.Step.block:type_name -> slipway.v1.Block
+	4,  // 16: slipway.v1.Step.services:type_name -> slipway.v1.StepService
+	6,  // 17: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
+	7,  // 18: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
+	31, // 19: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
+	29, // 20: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
+	31, // 21: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
+	31, // 22: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	31, // 23: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	10, // 24: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
+	11, // 25: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
+	9,  // 26: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
+	31, // 27: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
+	31, // 28: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
+	30, // 29: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
+	21, // 30: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
+	21, // 31: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
+	31, // 32: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
+	31, // 33: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
+	14, // 34: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
+	31, // 35: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
+	31, // 36: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
+	16, // 37: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
+	31, // 38: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
+	18, // 39: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
+	19, // 40: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
+	31, // 41: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
+	31, // 42: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
+	31, // 43: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	31, // 44: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
+	25, // 45: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
+	46, // [46:46] is the sub-list for method output_type
+	46, // [46:46] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_types_proto_init() }
@@ -3108,15 +3225,15 @@ func file_slipway_v1_types_proto_init() {
 	if File_slipway_v1_types_proto != nil {
 		return
 	}
-	file_slipway_v1_types_proto_msgTypes[5].OneofWrappers = []any{}
-	file_slipway_v1_types_proto_msgTypes[7].OneofWrappers = []any{}
+	file_slipway_v1_types_proto_msgTypes[6].OneofWrappers = []any{}
+	file_slipway_v1_types_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_types_proto_rawDesc), len(file_slipway_v1_types_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

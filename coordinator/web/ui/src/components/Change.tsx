@@ -1,0 +1,69 @@
+import { FolderGit2, PenLine } from "lucide-react";
+import type { ChangeSummary, Run } from "@proto/types_pb";
+import { shortId } from "@/lib/format";
+import "./change.css";
+
+/** Returns the pull request's title, or else the commit's subject. It is empty for old runs. */
+export function changeTitle(change: ChangeSummary | undefined): string {
+  return change?.pullRequestTitle || change?.subject || "";
+}
+
+/** Returns a run's name, such as ci#12. An old run has its workflow and the end of its ID. */
+export function runName(run: Run): string {
+  return run.name || `${run.workflow} ${shortId(run.id)}`;
+}
+
+/**
+ * Shows what a run, release, deployment or promotion contains, or nothing if that is unknown.
+ * Text that a client supplied is always marked. `details` adds the author and the repository.
+ */
+export function Change({ change, details }: { change: ChangeSummary | undefined; details?: boolean }) {
+  const title = changeTitle(change);
+  if (!change || !(title || details)) return null;
+  return (
+    <span className="change">
+      {title && (
+        <span className="change-title">
+          <bdi className="truncate" title={title}>
+            {title}
+          </bdi>
+          {change.unverified && <Unverified />}
+        </span>
+      )}
+      {details && (
+        <span className="change-details">
+          <ChangeDetails change={change} />
+        </span>
+      )}
+    </span>
+  );
+}
+
+/** Shows the repository and the commit's author, for a row of facts under the title. */
+export function ChangeDetails({ change }: { change: ChangeSummary | undefined }) {
+  return (
+    <>
+      {change?.repository && (
+        <span className="inline" title="Repository">
+          <FolderGit2 size={14} />
+          <bdi className="truncate">{change.repository}</bdi>
+        </span>
+      )}
+      {change?.author && (
+        <span className="inline" title="Author of the commit">
+          <PenLine size={14} />
+          <bdi className="truncate">{change.author}</bdi>
+          {change.unverified && !changeTitle(change) && <Unverified />}
+        </span>
+      )}
+    </>
+  );
+}
+
+function Unverified() {
+  return (
+    <span className="change-unverified" title="A client supplied this description. Slipway has not read it from the repository.">
+      unverified
+    </span>
+  );
+}
