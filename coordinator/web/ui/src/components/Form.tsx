@@ -1,7 +1,7 @@
 import { type ComponentProps, type ReactNode, useId, useState } from "react";
 import { errorText } from "@/api/client";
 import { Button } from "./Button";
-import { Callout } from "./Status";
+import { Callout, WithCode } from "./Status";
 
 /** Returns the value of a named control; "" if it is missing or unchecked. */
 export type Values = (name: string) => string;
@@ -37,7 +37,9 @@ export function Form({ submit, danger, disabled, onSubmit, onCancel, children }:
       {children}
       {error !== undefined && (
         <Callout tone="danger" role="alert">
-          <span className="pre-wrap">{errorText(error)}</span>
+          <span className="pre-wrap">
+            <WithCode text={errorText(error)} />
+          </span>
         </Callout>
       )}
       <div className="form-actions">

@@ -16,11 +16,26 @@ export function Menu({ trigger, align = "end", children }: { trigger: ReactNode;
   );
 }
 
-export function MenuItem({ icon: Icon, onSelect, children }: { icon: LucideIcon; onSelect: () => void; children: ReactNode }) {
+interface ItemProps {
+  icon: LucideIcon;
+  onSelect: () => void;
+  /** Why the action would be refused. It disables the item. */
+  refusal?: ReactNode;
+  children: ReactNode;
+}
+
+export function MenuItem({ icon: Icon, onSelect, refusal, children }: ItemProps) {
   return (
-    <Radix.Item className="menu-item" onSelect={onSelect}>
+    <Radix.Item className="menu-item" onSelect={onSelect} disabled={Boolean(refusal)}>
       <Icon size={15} />
-      {children}
+      {refusal ? (
+        <span className="lines">
+          {children}
+          <small className="pre-wrap">{refusal}</small>
+        </span>
+      ) : (
+        children
+      )}
     </Radix.Item>
   );
 }

@@ -4,7 +4,7 @@ import type { ReactNode } from "react";
 import { Link } from "wouter";
 import { errorText, isTransient } from "@/api/client";
 import { Button } from "./Button";
-import { Callout } from "./Status";
+import { Callout, WithCode } from "./Status";
 
 /** Explains why there is nothing to show, and what to do next. */
 export function Empty({ icon: Icon, title, children }: { icon: LucideIcon; title: string; children?: ReactNode }) {
@@ -47,7 +47,9 @@ export function Failure({ error, retry }: { error: unknown; retry?: () => unknow
   if (code === Code.PermissionDenied) {
     return (
       <Empty icon={Lock} title="Your role does not allow this">
-        <p>{errorText(error)}</p>
+        <p>
+          <WithCode text={errorText(error)} />
+        </p>
         <p>Ask an admin for a higher role.</p>
       </Empty>
     );
@@ -56,7 +58,9 @@ export function Failure({ error, retry }: { error: unknown; retry?: () => unknow
   return (
     <div role="alert">
       <Empty icon={transient ? CloudOff : TriangleAlert} title={transient ? "Slipway is unavailable" : "The request failed"}>
-        <p>{errorText(error)}</p>
+        <p>
+          <WithCode text={errorText(error)} />
+        </p>
         {retry && <Button onClick={retry}>Try again</Button>}
       </Empty>
     </div>

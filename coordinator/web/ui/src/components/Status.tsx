@@ -15,7 +15,9 @@ import {
   Undo2,
 } from "lucide-react";
 import type { ReactNode } from "react";
-import { words } from "@/lib/format";
+import { Link } from "wouter";
+import { shortId, words } from "@/lib/format";
+import { paths } from "@/lib/paths";
 import { type Tone, toneOf } from "@/lib/states";
 
 const byTone: Record<Tone, LucideIcon> = {
@@ -60,9 +62,26 @@ export function StatusBadge({ state }: { state: string }) {
   return <Badge tone={toneOf(state)}>{words(state)}</Badge>;
 }
 
-/** Renders a message from the server, with its `code` spans. */
+const reference = /(\brun [0-9a-z]{26}\b|\b(?:promotion|rollback|deployment) p-[0-9a-f]{12}\b)/i;
+const stateCode = /\b(timed_out|soft_failed|not_run|rolled_back|rolling_back|rollback_failed)\b/g;
+
+/** Links the runs and promotions that a text names by ID, and spells out state codes. */
+function linked(text: string): ReactNode[] {
+  return text.split(reference).map((part, i) => {
+    if (i % 2 === 0) return part.replace(stateCode, (code) => code.replace("_", " "));
+    const [noun = "", id = ""] = part.split(" ");
+    const run = noun.toLowerCase() === "run";
+    return (
+      <Link key={i} className="reference" href={run ? paths.run(id) : paths.promotion(id)} title={id}>
+        {run ? `${noun} ${shortId(id)}` : part}
+      </Link>
+    );
+  });
+}
+
+/** Renders a message from the server, with its `code` spans and with links in place of IDs. */
 export function WithCode({ text }: { text: string }) {
-  return <span>{text.split("`").map((part, i) => (i % 2 === 1 ? <code key={i}>{part}</code> : part))}</span>;
+  return <span>{text.split("`").map((part, i) => (i % 2 === 1 ? <code key={i}>{part}</code> : linked(part)))}</span>;
 }
 
 export function AllClear({ children }: { children: string }) {

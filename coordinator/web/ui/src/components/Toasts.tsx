@@ -1,5 +1,6 @@
 import { X } from "lucide-react";
 import { useSyncExternalStore } from "react";
+import { WithCode } from "./Status";
 
 interface Toast {
   text: string;
@@ -35,7 +36,7 @@ export function Toasts() {
     <div className="toasts" aria-live="polite">
       {shown && (
         <div className={`toast ${shown.kind}`}>
-          {shown.text}
+          <WithCode text={shown.text} />
           <button type="button" className="button quiet icon-only" aria-label="Dismiss" onClick={() => show(undefined)}>
             <X size={15} />
           </button>

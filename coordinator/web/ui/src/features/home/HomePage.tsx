@@ -15,7 +15,8 @@ import { actorName } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import "./home.css";
 
-const WaitingPromotions = lazy(() => import("@/features/promotions/WaitingPromotions"));
+const NeedsAttention = lazy(() => import("./Delivery").then((module) => ({ default: module.NeedsAttention })));
+const Services = lazy(() => import("./Delivery").then((module) => ({ default: module.Services })));
 
 export function HomePage() {
   const { tenants, canCreateTenant, actor } = useSession();
@@ -43,30 +44,38 @@ export function HomePage() {
     <Page title="Home">
       <div className="home">
         <div className="stack">
+          <Suspense>
+            <NeedsAttention />
+          </Suspense>
           <Loaded query={home}>{(data) => <Overview home={data} />}</Loaded>
         </div>
-        <Card
-          title="Tenants"
-          actions={
-            canCreateTenant && (
-              <Link className="button" href="/new-tenant">
-                <Plus size={15} />
-                New
-              </Link>
-            )
-          }
-        >
-          <ul className="tenant-list">
-            {tenants.map(({ tenant, role }) => (
-              <li key={tenant}>
-                <Link href={paths.tenant(tenant)}>
-                  <strong className="truncate">{tenant}</strong>
-                  <Badge>{role}</Badge>
+        <div className="stack">
+          <Suspense>
+            <Services />
+          </Suspense>
+          <Card
+            title="Tenants"
+            actions={
+              canCreateTenant && (
+                <Link className="button" href="/new-tenant">
+                  <Plus size={15} />
+                  New
                 </Link>
-              </li>
-            ))}
-          </ul>
-        </Card>
+              )
+            }
+          >
+            <ul className="tenant-list">
+              {tenants.map(({ tenant, role }) => (
+                <li key={tenant}>
+                  <Link href={paths.tenant(tenant)}>
+                    <strong className="truncate">{tenant}</strong>
+                    <Badge>{role}</Badge>
+                  </Link>
+                </li>
+              ))}
+            </ul>
+          </Card>
+        </div>
       </div>
     </Page>
   );
@@ -76,12 +85,11 @@ function Overview({ home: { mine, broken, blocked } }: { home: GetHomeResponse }
   const streaks = new Map(broken.map((entry) => [entry.run, entry]));
   return (
     <>
-      <Card title="Waiting for you">
-        {blocked.length > 0 && <RunList runs={blocked} showTenant />}
-        <Suspense>
-          <WaitingPromotions empty={blocked.length === 0 && <AllClear>Nothing needs your approval.</AllClear>} />
-        </Suspense>
-      </Card>
+      {blocked.length > 0 && (
+        <Card title="Waiting for you" lead="Open a run to approve its step.">
+          <RunList runs={blocked} showTenant />
+        </Card>
+      )}
       <Card title="Broken default branches">
         {broken.length > 0 ? (
           <RunList

@@ -7,12 +7,15 @@ import "./conditions.css";
 
 /** Lists the conditions of a verdict, unmet ones first, with what clears each. */
 export function Conditions({ verdict, none }: { verdict: Verdict | undefined; none: string }) {
-  const conditions = verdict?.conditions.toSorted((a, b) => Number(a.met) - Number(b.met)) ?? [];
+  const all = verdict?.conditions.toSorted((a, b) => Number(a.met) - Number(b.met)) ?? [];
+  // A policy and the service file can set the same condition.
+  const same = (a: Condition) => (b: Condition) => a.gate === b.gate && a.why === b.why && a.remedy === b.remedy;
+  const conditions = all.filter((condition, i) => all.findIndex(same(condition)) === i);
   if (conditions.length === 0) return <p className="muted">{none}</p>;
   return (
     <ul className="conditions">
       {conditions.map((condition, i) => (
-        <Row key={i} condition={condition} />
+        <Row key={i} condition={condition} sources={[...new Set(all.filter(same(condition)).map(({ source }) => source))]} />
       ))}
     </ul>
   );
@@ -20,6 +23,7 @@ export function Conditions({ verdict, none }: { verdict: Verdict | undefined; no
 
 const gateNames: Record<string, string> = {
   blocked: "Release block",
+  upstream: "Earlier environment",
   digest: "Image digest",
   manual: "Manual promotion",
   soak: "Soak time",
@@ -29,7 +33,7 @@ const gateNames: Record<string, string> = {
   break_glass_review: "Break-glass review",
 };
 
-function Row({ condition: { gate, met, waived, why, source, remedy, changesAt } }: { condition: Condition }) {
+function Row({ condition: { gate, met, waived, why, remedy, changesAt }, sources }: { condition: Condition; sources: string[] }) {
   const [Icon, tone, label] = waived
     ? [CircleMinus, "neutral", "Waived"]
     : met
@@ -57,7 +61,7 @@ function Row({ condition: { gate, met, waived, why, source, remedy, changesAt } 
               Changes on <ExactTime at={changesAt} /> ·{" "}
             </>
           )}
-          {["built-in", "service file"].includes(source) ? sentence(source) : `From ${source}`}
+          {sources.map((source) => (["built-in", "service file"].includes(source) ? sentence(source) : `From ${source}`)).join(" · ")}
         </small>
       </div>
     </li>

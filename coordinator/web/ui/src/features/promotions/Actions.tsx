@@ -1,17 +1,28 @@
-import { Ban, Check, ClipboardCheck, X } from "lucide-react";
+import { Ban, Check, ClipboardCheck, Play, X } from "lucide-react";
 import { type Promotion, PromotionService } from "@proto/promotions_pb";
 import { act } from "@/api/action";
 import { useAccess } from "@/app/session";
 import { Button } from "@/components/Button";
+import { Change } from "@/components/Change";
 import { FormDialog, useDialog } from "@/components/Dialog";
 import { Input } from "@/components/Form";
+import { Callout } from "@/components/Status";
 import { toast } from "@/components/Toasts";
+import { words } from "@/lib/format";
+import { GuardedButton } from "./Guarded";
+import { PromoteDialog } from "./PromoteDialog";
 import { Difference } from "./Shipment";
 
 /** Returns a text such as "api r12 to prod". */
 export function promotionName({ service, release, environment, sandbox, via }: Promotion): string {
   const place = sandbox ? `sandbox ${sandbox}` : environment;
   return via === "rollback" ? `${service} in ${place} back to ${release}` : `${service} ${release} to ${place}`;
+}
+
+/** Names the state of a promotion. One that waits is named after what it waits for. */
+export function promotionState({ state, needsApproval, verdict }: Promotion): string {
+  if (state === "waiting" && verdict?.conditions.some(({ gate, met }) => gate === "hold" && !met)) return "On hold";
+  return needsApproval ? "Needs approval" : words(state);
 }
 
 export function needsReview({ breakGlass }: Promotion): boolean {
@@ -24,14 +35,25 @@ export function PromotionActions({ promotion }: { promotion: Promotion }) {
   const [dialog, open, close] = useDialog();
   // A dialog keeps the promotion as it was when it opened, so an approval names the revision that the user saw.
   const props = { promotion, onClose: close };
+  const { service, environment, release, releaseFailure } = promotion;
+  const held = promotionState(promotion) === "On hold";
   return (
     <>
+      {operate && held && !releaseFailure && (
+        <Button
+          variant="primary"
+          icon={Play}
+          onClick={() => open(<PromoteDialog service={service} release={release} environments={[environment]} resume onClose={close} />)}
+        >
+          Resume with {release}
+        </Button>
+      )}
       {promotion.canApprove ? (
         <>
           <Button icon={X} onClick={() => open(<RejectDialog {...props} />)}>
             Reject
           </Button>
-          <Button variant="primary" icon={Check} onClick={() => open(<ApproveDialog {...props} />)}>
+          <Button variant={held || releaseFailure ? undefined : "primary"} icon={Check} onClick={() => open(<ApproveDialog {...props} />)}>
             Approve
           </Button>
         </>
@@ -39,15 +61,20 @@ export function PromotionActions({ promotion }: { promotion: Promotion }) {
         operate &&
         !promotion.done &&
         promotion.state !== "rolling_back" && (
-          <Button icon={Ban} onClick={() => open(<CancelDialog {...props} />)}>
+          <GuardedButton icon={Ban} refusal={promotion.cannotCancel} onClick={() => open(<CancelDialog {...props} />)}>
             Cancel
-          </Button>
+          </GuardedButton>
         )
       )}
       {manage && needsReview(promotion) && (
-        <Button variant="primary" icon={ClipboardCheck} onClick={() => open(<ReviewDialog {...props} />)}>
+        <GuardedButton
+          variant="primary"
+          icon={ClipboardCheck}
+          refusal={promotion.cannotReview}
+          onClick={() => open(<ReviewDialog {...props} />)}
+        >
           Review
-        </Button>
+        </GuardedButton>
       )}
       {dialog}
     </>
@@ -59,7 +86,7 @@ interface Props {
   onClose: () => void;
 }
 
-function ApproveDialog({ promotion, onClose }: Props) {
+export function ApproveDialog({ promotion, onClose }: Props) {
   const { id, revision } = promotion;
   const name = promotionName(promotion);
   return (
@@ -73,6 +100,8 @@ function ApproveDialog({ promotion, onClose }: Props) {
         act(PromotionService.method.approvePromotion, { id, revision, note: values("note") }).then(() => toast(`Approved ${name}`))
       }
     >
+      <Change change={promotion.change} details />
+      {promotion.releaseFailure && <Callout tone="danger" title={`${promotion.release} ${promotion.releaseFailure}`} />}
       <div className="shipment">
         <div>
           <Difference changes={promotion.changes} />
@@ -83,7 +112,7 @@ function ApproveDialog({ promotion, onClose }: Props) {
   );
 }
 
-function RejectDialog({ promotion, onClose }: Props) {
+export function RejectDialog({ promotion, onClose }: Props) {
   const { id } = promotion;
   return (
     <FormDialog
@@ -100,7 +129,7 @@ function RejectDialog({ promotion, onClose }: Props) {
   );
 }
 
-function CancelDialog({ promotion, onClose }: Props) {
+export function CancelDialog({ promotion, onClose }: Props) {
   const { id, startedAt, state } = promotion;
   const effect = state === "verifying" ? "This counts as a failed verification, which rolls the release back." : "Its rollout stops.";
   return (
@@ -118,7 +147,7 @@ function CancelDialog({ promotion, onClose }: Props) {
   );
 }
 
-function ReviewDialog({ promotion, onClose }: Props) {
+export function ReviewDialog({ promotion, onClose }: Props) {
   const { id } = promotion;
   return (
     <FormDialog

@@ -4,11 +4,14 @@ import { useState } from "react";
 import { useLocation } from "wouter";
 import { PromotionService } from "@proto/promotions_pb";
 import { act } from "@/api/action";
+import { live } from "@/api/client";
 import { FormDialog } from "@/components/Dialog";
 import { Checkbox, Input, Select } from "@/components/Form";
 import { Loaded } from "@/components/States";
+import { Callout, WithCode } from "@/components/Status";
 import { useDebounced } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
+import { refusalText } from "./Guarded";
 import { Shipment } from "./Shipment";
 
 interface Props {
@@ -16,30 +19,42 @@ interface Props {
   release: string;
   /** The choices. The first is the default. */
   environments: string[];
+  /** The promotion lifts the environment's hold. */
+  resume?: boolean;
+  breakGlass?: boolean;
   onClose: () => void;
 }
 
 /** Shows the plan of a promotion and requests it. */
-export function PromoteDialog({ service, release, environments, onClose }: Props) {
+export function PromoteDialog({ service, release, environments, resume, breakGlass, onClose }: Props) {
   const [, navigate] = useLocation();
   const [environment, setEnvironment] = useState(environments[0] ?? "");
-  const [breakGlass, setBreakGlass] = useState(false);
-  const [reason, setReason] = useState("");
-  const settledReason = useDebounced(breakGlass ? reason : "", 300);
-  const target = { service, release, environment, breakGlass };
-  const plan = useQuery(PromotionService.method.planPromotion, { ...target, reason: settledReason }, { placeholderData: keepPreviousData });
-  const closed = plan.data?.verdict?.open === false;
+  const reason = useReason(breakGlass);
+  const target = { service, release, environment };
+  const plan = useQuery(
+    PromotionService.method.planPromotion,
+    { ...target, ...reason.planned },
+    { ...live, placeholderData: keepPreviousData },
+  );
+  const { refusal = "", canBreakGlass = false, releaseFailure = "" } = plan.data ?? {};
   const promote = async () => {
-    const { promotion } = await act(PromotionService.method.promote, { ...target, reason });
+    const { promotion } = await act(PromotionService.method.promote, { ...target, breakGlass: reason.breakGlass, reason: reason.text });
     if (promotion) navigate(paths.promotion(promotion.id));
   };
+  let submit = resume ? "Resume" : "Promote";
+  if (releaseFailure) submit = "Promote anyway";
+  if (reason.breakGlass) submit = "Break glass and promote";
   return (
     <FormDialog
-      title={`Promote ${service} ${release} to ${environment}`}
-      description="A promotion waits for approvals, soak time and deploy windows. Any other closed gate refuses it."
-      submit={breakGlass ? "Break glass and promote" : "Promote"}
-      danger={breakGlass}
-      disabled={!plan.data || plan.isPlaceholderData}
+      title={resume ? `Resume ${service} in ${environment} with ${release}` : `Promote ${service} ${release} to ${environment}`}
+      description={
+        resume
+          ? "Once this release has succeeded there, the hold ends and new releases arrive automatically again."
+          : "A promotion waits for approvals, soak time and deploy windows. Any other closed gate refuses it."
+      }
+      submit={submit}
+      danger={reason.breakGlass || releaseFailure !== ""}
+      disabled={!plan.data || plan.isError || refusal !== "" || (plan.isPlaceholderData && plan.data.environment !== environment)}
       onSubmit={promote}
       onClose={onClose}
       command={`slipway promote ${environment} --service ${service} --release ${release}`}
@@ -47,27 +62,60 @@ export function PromoteDialog({ service, release, environments, onClose }: Props
       {environments.length > 1 && (
         <Select label="Environment" value={environment} onChange={(event) => setEnvironment(event.target.value)} options={environments} />
       )}
+      {releaseFailure && (
+        <Callout tone="danger" title={`${release} ${releaseFailure}`}>
+          Promote it again only if the cause was outside the release.
+        </Callout>
+      )}
       <Loaded query={plan}>{({ verdict, changes }) => <Shipment verdict={verdict} changes={changes} />}</Loaded>
-      <Input
-        label="Reason"
-        value={reason}
-        onChange={(event) => setReason(event.target.value)}
-        required={breakGlass}
-        hint={breakGlass ? "Required. It is recorded for the review." : "Optional."}
-        autoFocus
-      />
-      {(closed || breakGlass) && <BreakGlass checked={breakGlass} onChange={setBreakGlass} />}
+      <Reason reason={reason} canBreakGlass={canBreakGlass} refusal={refusal} />
     </FormDialog>
   );
 }
 
-export function BreakGlass({ checked, onChange }: { checked: boolean; onChange: (checked: boolean) => void }) {
+/** Holds the reason of a request and whether it breaks glass. A plan with break-glass needs a reason, so it follows the text. */
+export function useReason(initial = false) {
+  const [breakGlass, setBreakGlass] = useState(initial);
+  const [text, setText] = useState("");
+  const settled = useDebounced(breakGlass ? text.trim() : "", 300);
+  const planned = breakGlass && settled ? { breakGlass, reason: settled } : {};
+  return { breakGlass, setBreakGlass, text, setText, planned };
+}
+
+/** Asks for the reason, offers break-glass to a user whom a policy allows it, and says why the request would be refused. */
+export function Reason({
+  reason,
+  canBreakGlass,
+  refusal,
+}: {
+  reason: ReturnType<typeof useReason>;
+  canBreakGlass: boolean;
+  refusal: string;
+}) {
+  const { breakGlass, setBreakGlass, text, setText } = reason;
   return (
-    <Checkbox
-      label="Break glass"
-      checked={checked}
-      onChange={(event) => onChange(event.target.checked)}
-      hint="Bypass the gates in an emergency, if a policy allows you to. An admin must review it afterwards."
-    />
+    <>
+      <Input
+        label="Reason"
+        value={text}
+        onChange={(event) => setText(event.target.value)}
+        required={breakGlass}
+        hint={breakGlass ? "Required. It is recorded for the review." : "Optional."}
+        autoFocus
+      />
+      {(canBreakGlass || breakGlass) && (
+        <Checkbox
+          label="Break glass"
+          checked={breakGlass}
+          onChange={(event) => setBreakGlass(event.target.checked)}
+          hint="Bypass the gates in an emergency. Another admin must review it afterwards."
+        />
+      )}
+      {refusal && (
+        <Callout tone="warning" role="status" title="The request would be refused">
+          <WithCode text={refusalText(refusal)} />
+        </Callout>
+      )}
+    </>
   );
 }

@@ -1,12 +1,14 @@
 import { Link } from "wouter";
 import type { Promotion } from "@proto/promotions_pb";
+import { Change } from "@/components/Change";
 import { Card } from "@/components/Layout";
 import { RunLink } from "@/components/Links";
-import { Badge, Callout, StatusBadge, StatusIcon, WithCode } from "@/components/Status";
+import { Badge, Callout, StatusIcon, WithCode } from "@/components/Status";
 import { Ago } from "@/components/Time";
 import { actorName, sentence } from "@/lib/format";
 import { paths } from "@/lib/paths";
-import { needsReview, PromotionActions, promotionName } from "./Actions";
+import { toneOf } from "@/lib/states";
+import { needsReview, PromotionActions, promotionName, promotionState } from "./Actions";
 import { Shipment } from "./Shipment";
 
 export function Requested({ promotion: { automatic, requestedBy, createdAt } }: { promotion: Promotion }) {
@@ -24,10 +26,13 @@ export function PromotionSummary({ promotion }: { promotion: Promotion }) {
     <>
       <div className="promotion-state">
         <span role="status" aria-label="Promotion state">
-          <StatusBadge state={state} />
+          <Badge tone={toneOf(state)}>{promotionState(promotion)}</Badge>
         </span>
-        <WithCode text={message} />
+        {/* The message of a waiting promotion repeats its closed gates. */}
+        {state !== "waiting" && <WithCode text={sentence(message)} />}
       </div>
+      <Change change={promotion.change} details />
+      {promotion.releaseFailure && <Callout tone="danger" title={`${promotion.release} ${promotion.releaseFailure}`} />}
       {breakGlass ? (
         <Callout tone={needsReview(promotion) ? "warning" : "neutral"} title={`Break-glass: ${note}`}>
           {breakGlass.reviewedBy ? (
@@ -47,12 +52,16 @@ export function PromotionSummary({ promotion }: { promotion: Promotion }) {
         note && <Callout tone="neutral">Note: {note}</Callout>
       )}
       <Shipment verdict={promotion.verdict} changes={promotion.changes} />
-      {needsApproval && cannotApprove && <Callout tone="neutral">You cannot approve it: {cannotApprove}</Callout>}
+      {needsApproval && cannotApprove && (
+        <Callout tone="neutral">
+          <WithCode text={`You cannot approve it: ${cannotApprove}`} />
+        </Callout>
+      )}
     </>
   );
 }
 
-export function PromotionCard({ promotion }: { promotion: Promotion }) {
+export function PromotionCard({ promotion, readOnly }: { promotion: Promotion; readOnly?: boolean }) {
   const { id, deployRun, verifyRun } = promotion;
   return (
     <Card
@@ -67,7 +76,7 @@ export function PromotionCard({ promotion }: { promotion: Promotion }) {
           <RunLink run={verifyRun}>Verification run</RunLink>
         </span>
       }
-      actions={<PromotionActions promotion={promotion} />}
+      actions={!readOnly && <PromotionActions promotion={promotion} />}
       padded
     >
       <PromotionSummary promotion={promotion} />
@@ -76,8 +85,9 @@ export function PromotionCard({ promotion }: { promotion: Promotion }) {
 }
 
 /** Joins the state and the message, unless the message already starts with the state. */
-function outcome({ state, message }: Promotion): string {
-  const name = state.replaceAll("_", " ");
+function outcome(promotion: Promotion): string {
+  const { message } = promotion;
+  const name = promotionState(promotion).toLowerCase();
   return sentence(message.startsWith(name) ? message : [name, message].filter(Boolean).join(": "));
 }
 
@@ -95,6 +105,7 @@ export function PromotionList({ promotions }: { promotions: Promotion[] }) {
               </Link>
               {promotion.breakGlass && <Badge tone="warning">Break-glass</Badge>}
             </span>
+            <Change change={promotion.change} />
             <small>
               <WithCode text={outcome(promotion)} />
             </small>

@@ -28,14 +28,18 @@ export function Difference({ changes }: { changes: ShippedChanges | undefined })
   const { commits = [], fromRelease = "", more = false, unknown = "", removed = [], moreRemoved = false, settings = [] } = changes ?? {};
   return (
     <>
-      <h3>
-        {commits.length > 0 ? `${more ? "More than " : ""}${count(commits.length, "commit")}` : "Commits"}
-        {fromRelease && ` since ${fromRelease}`}
-      </h3>
-      {commits.length === 0 ? (
-        <p className="muted">{sentence(unknown) || (changes ? "No new commits." : "The commits are not known.")}</p>
-      ) : (
-        <Commits commits={commits} />
+      {(commits.length > 0 || removed.length === 0) && (
+        <>
+          <h3>
+            {commits.length > 0 ? `${more ? "More than " : ""}${count(commits.length, "commit")}` : "Commits"}
+            {fromRelease && ` since ${fromRelease}`}
+          </h3>
+          {commits.length === 0 ? (
+            <p className="muted">{sentence(unknown) || (changes ? "No new commits." : "The commits are not known.")}</p>
+          ) : (
+            <Commits commits={commits} />
+          )}
+        </>
       )}
       {commits.length > 0 && unknown && <p className="muted">{sentence(unknown)}</p>}
       {(removed.length > 0 || moreRemoved) && (

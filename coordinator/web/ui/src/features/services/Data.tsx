@@ -1,4 +1,5 @@
 import { useQuery } from "@connectrpc/connect-query";
+import { Database } from "lucide-react";
 import type { ReactNode } from "react";
 import { type Backup, type BackupSchedule, BackupService, type ServiceDatabase } from "@proto/backups_pb";
 import { act, report } from "@/api/action";
@@ -7,17 +8,18 @@ import { Button } from "@/components/Button";
 import { FormDialog, useDialog } from "@/components/Dialog";
 import { Input } from "@/components/Form";
 import { Card } from "@/components/Layout";
-import { Badge, StatusBadge, WithCode } from "@/components/Status";
+import { Empty } from "@/components/States";
+import { StatusBadge, WithCode } from "@/components/Status";
 import { Table } from "@/components/Table";
 import { Ago, ExactTime } from "@/components/Time";
 import { bytes, sentence, shortId, shortImage, words } from "@/lib/format";
-import type { Tone } from "@/lib/states";
+import { AwsResources } from "./AwsResources";
 import type { SectionProps } from "./EnvironmentTab";
+import { BackupState } from "./Parts";
 
-const scheduleTones: Record<string, Tone> = { ok: "success", failed: "danger", overdue: "danger" };
 const listed = 20;
 
-/** The service's databases and backups. It renders nothing for a service without any. */
+/** The service's databases, backups and AWS resources. */
 export function Data({ target, service: { data, volumes, tenant } }: SectionProps) {
   const databases = data?.databases ?? [];
   const paths = [
@@ -28,6 +30,16 @@ export function Data({ target, service: { data, volumes, tenant } }: SectionProp
     <>
       {databases.length > 0 && <Databases databases={databases} />}
       {paths.length > 0 && !target.sandbox && <Backups target={target} tenant={tenant} volumes={paths} schedules={data?.backups ?? []} />}
+      {databases.length + paths.length === 0 && (
+        <Card>
+          <Empty icon={Database} title="No databases or volumes">
+            <p>
+              Add <code>resources</code> to the service file for a database, and <code>volumes</code> for files that outlive an instance.
+            </p>
+          </Empty>
+        </Card>
+      )}
+      <AwsResources target={target} />
     </>
   );
 }
@@ -89,11 +101,7 @@ function Backups({ target: { service, environment }, tenant, volumes, schedules 
             {
               title: "State",
               cell: ({ schedule }) =>
-                schedule && (
-                  <Badge tone={scheduleTones[schedule.state] ?? "neutral"} title={schedule.error}>
-                    {schedule.state === "ok" ? "OK" : words(schedule.state)}
-                  </Badge>
-                ),
+                schedule && <Outcome badge={<BackupState state={schedule.state} error={schedule.error} />} error={schedule.error} />,
             },
             { title: "Last good", cell: ({ schedule }) => <Ago at={schedule?.lastGood?.startedAt} /> },
             { title: "Due", cell: ({ schedule }) => <ExactTime at={schedule?.dueAt} /> },

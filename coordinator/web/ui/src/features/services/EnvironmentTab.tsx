@@ -1,12 +1,15 @@
-import { CloudOff, Ellipsis, RotateCw, Scaling, Undo2 } from "lucide-react";
+import { useQuery } from "@connectrpc/connect-query";
+import { CloudOff, Ellipsis, RotateCw, Scaling } from "lucide-react";
 import type { ComponentType } from "react";
 import { Link, useParams } from "wouter";
 import { HostingService, type Service } from "@proto/hosting_pb";
+import { type EnvironmentOverview, OverviewService } from "@proto/overview_pb";
 import type { Pipeline } from "@proto/promotions_pb";
-import { isNotFound } from "@/api/client";
+import { isNotFound, live } from "@/api/client";
 import { useWatch } from "@/api/watch";
 import { useAccess } from "@/app/session";
 import { Button, Snippet } from "@/components/Button";
+import { Change } from "@/components/Change";
 import { useDialog } from "@/components/Dialog";
 import { Card, Facts, Tabs } from "@/components/Layout";
 import { CommitLink, OutsideLink } from "@/components/Links";
@@ -14,22 +17,25 @@ import { Menu, MenuItem } from "@/components/Menu";
 import { Empty, Loaded, NotFound } from "@/components/States";
 import { Badge, Callout, StatusBadge, WithCode } from "@/components/Status";
 import { Ago } from "@/components/Time";
+import { refusalText } from "@/features/promotions/Guarded";
 import { PromotionList } from "@/features/promotions/PromotionCard";
 import { actorName, sentence, shortImage } from "@/lib/format";
 import { paths, type ServiceKey } from "@/lib/paths";
 import { toneOf } from "@/lib/states";
+import { AttentionCard } from "./Attention";
 import { automationFacts } from "./Automation";
-import { AwsResources } from "./AwsResources";
 import { Certificates } from "./Certificates";
 import { Configuration } from "./Configuration";
 import { Data } from "./Data";
-import { RestartDialog, RollbackDialog, ScaleDialog } from "./dialogs";
+import { RestartDialog, ScaleDialog } from "./dialogs";
 import { healthText } from "./health";
 import { History } from "./History";
 import { Instances } from "./Instances";
 import { Logs } from "./Logs";
 import { Monitoring } from "./Monitoring";
+import { useOverview } from "./overview";
 import { Processes } from "./Processes";
+import { RollbackButton } from "./RollbackDialog";
 import { Rollout } from "./Rollout";
 import { Warnings } from "./Warnings";
 
@@ -44,6 +50,7 @@ const sections: { id: string; title: string; view: ComponentType<SectionProps> }
   { id: "processes", title: "Processes and jobs", view: Processes },
   { id: "monitoring", title: "Monitoring", view: Monitoring },
   { id: "logs", title: "Logs", view: Logs },
+  { id: "data", title: "Data", view: Data },
   { id: "https", title: "HTTPS", view: Certificates },
   { id: "history", title: "History", view: History },
   { id: "config", title: "Configuration", view: Configuration },
@@ -54,10 +61,22 @@ export function EnvironmentTab({ target, pipeline }: { target: ServiceKey; pipel
   const query = useWatch(HostingService.method.getService, target);
   const current = sections.find(({ id }) => id === section);
   const open = target.sandbox ? [] : (pipeline.stages.find(({ environment }) => environment === target.environment)?.open ?? []);
-  const promotions = open.length > 0 && (
-    <Card>
-      <PromotionList promotions={open} />
-    </Card>
+  const overview = useOverview(pipeline)?.environments.find(({ environment }) => !target.sandbox && environment === target.environment);
+  const attention = useQuery(OverviewService.method.listAttention, { service: target.service }, { ...live, enabled: !target.sandbox });
+  // The overview shows the health and the rollout itself, and has the button that rolls back.
+  const items = (attention.data?.items ?? [])
+    .filter(({ environment, kind }) => !target.sandbox && environment === target.environment && kind !== "unhealthy" && kind !== "rollout")
+    .map((item) => ({ ...item, actions: item.actions.filter(({ kind }) => kind !== "rollback") }));
+  const underWay = open.filter(({ state }) => state !== "waiting");
+  const promotions = (
+    <>
+      {section !== "logs" && <AttentionCard items={items} />}
+      {underWay.length > 0 && (
+        <Card>
+          <PromotionList promotions={underWay} />
+        </Card>
+      )}
+    </>
   );
   if (isNotFound(query.error)) {
     return (
@@ -72,15 +91,13 @@ export function EnvironmentTab({ target, pipeline }: { target: ServiceKey; pipel
       {({ service }) =>
         service && (
           <>
-            <Overview target={target} service={service} brief={section === "logs"} />
+            <Overview target={target} service={service} overview={overview} brief={section === "logs"} />
             {promotions}
-            {section === "" && <AwsResources target={target} />}
             <Tabs
               label="Environment"
               tabs={sections.map(({ id, title }) => ({ title, href: paths.environment(target, id), current: id === section }))}
             />
             {current ? <current.view target={target} service={service} /> : <NotFound what="Page" />}
-            {section === "" && <Data target={target} service={service} />}
           </>
         )
       }
@@ -107,8 +124,13 @@ function NotDeployed({ target: { service, environment, sandbox } }: { target: Se
   );
 }
 
+interface ActionsProps extends SectionProps {
+  /** A sandbox has none. */
+  overview: EnvironmentOverview | undefined;
+}
+
 /** A brief overview leaves the screen to the log. */
-function Overview({ target, service, brief }: SectionProps & { brief: boolean }) {
+function Overview({ target, service, overview, brief }: ActionsProps & { brief: boolean }) {
   const { state, message, url, current, latest, commit, image } = service;
   return (
     <section className="card card-body" aria-label="Overview">
@@ -123,7 +145,7 @@ function Overview({ target, service, brief }: SectionProps & { brief: boolean })
           {["healthy", "degraded", "down"].includes(state) && <span className="muted">{healthText(service)}</span>}
           {service.scaled && <Badge title="The number of replicas overrides the service file">Scaled</Badge>}
         </div>
-        <Actions target={target} service={service} />
+        <Actions target={target} service={service} overview={overview} />
       </div>
       {message && message !== latest?.reason && (
         <Callout tone={toneOf(state)}>
@@ -136,6 +158,7 @@ function Overview({ target, service, brief }: SectionProps & { brief: boolean })
         <Facts
           rows={[
             ["URL", url && <OutsideLink url={url} />],
+            ["Change", current.change && <Change change={current.change} details />],
             ["Commit", commit && <CommitLink sha={commit} />],
             ["Source", service.source && <code>{service.source}</code>],
             ["Image", image && <code title={image}>{shortImage(image)}</code>],
@@ -153,25 +176,22 @@ function Overview({ target, service, brief }: SectionProps & { brief: boolean })
   );
 }
 
-function Actions({ target, service }: SectionProps) {
+function Actions({ target, service, overview }: ActionsProps) {
   const { operate } = useAccess(service.tenant);
   const [dialog, open, close] = useDialog();
   if (!operate || !service.current || service.state === "removing") return null;
   const props = { target, service, onClose: close };
+  const reason = (refusal = "") => refusal && <WithCode text={refusalText(refusal)} />;
   const containers = !service.current.config.some(({ key }) => key === "workflow");
   return (
     <div className="actions">
-      {!target.sandbox && (
-        <Button icon={Undo2} onClick={() => open(<RollbackDialog {...props} />)}>
-          Roll back
-        </Button>
-      )}
+      {overview && <RollbackButton target={target} refusal={overview.rollbackRefusal} />}
       {containers && (
         <Menu trigger={<Button icon={Ellipsis} label="More service actions" />}>
-          <MenuItem icon={RotateCw} onSelect={() => open(<RestartDialog {...props} />)}>
+          <MenuItem icon={RotateCw} refusal={reason(overview?.restartRefusal)} onSelect={() => open(<RestartDialog {...props} />)}>
             Restart…
           </MenuItem>
-          <MenuItem icon={Scaling} onSelect={() => open(<ScaleDialog {...props} />)}>
+          <MenuItem icon={Scaling} refusal={reason(overview?.scaleRefusal)} onSelect={() => open(<ScaleDialog {...props} />)}>
             Scale…
           </MenuItem>
         </Menu>

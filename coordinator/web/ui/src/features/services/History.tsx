@@ -5,6 +5,7 @@ import { type Deployment, HostingService } from "@proto/hosting_pb";
 import { live } from "@/api/client";
 import { useAccess } from "@/app/session";
 import { Button } from "@/components/Button";
+import { Change } from "@/components/Change";
 import { useDialog } from "@/components/Dialog";
 import { Card } from "@/components/Layout";
 import { CommitLink } from "@/components/Links";
@@ -17,8 +18,8 @@ import { useFilters } from "@/lib/hooks";
 import { paths, type ServiceKey } from "@/lib/paths";
 import { Canary } from "./Automation";
 import { Changes } from "./Changes";
-import { canRestore, RollbackDialog } from "./dialogs";
 import type { SectionProps } from "./EnvironmentTab";
+import { RollbackDialog } from "./RollbackDialog";
 
 export function History({ target, service }: SectionProps) {
   const { operate } = useAccess(service.tenant);
@@ -55,10 +56,13 @@ export function History({ target, service }: SectionProps) {
                 },
                 {
                   title: "Release",
-                  cell: ({ release, commit }) => (
-                    <span className="inline">
-                      {release} <CommitLink sha={commit} />
-                    </span>
+                  cell: ({ release, commit, change }) => (
+                    <div className="lines release-name">
+                      <span className="inline">
+                        {release} <CommitLink sha={commit} />
+                      </span>
+                      <Change change={change} details />
+                    </div>
                   ),
                 },
                 { title: "Result", cell: (deployment) => <Result deployment={deployment} /> },
@@ -74,12 +78,15 @@ export function History({ target, service }: SectionProps) {
                 operate &&
                   !target.sandbox && {
                     cell: (deployment) =>
-                      canRestore(deployment, current) && (
+                      deployment.number < current &&
+                      deployment.phase === "succeeded" &&
+                      deployment.verification !== "failed" &&
+                      !deployment.releaseFailure && (
                         <Button
                           variant="quiet"
                           icon={Undo2}
                           label={`Roll back to deployment ${deployment.number}`}
-                          onClick={() => open(<RollbackDialog target={target} service={service} to={deployment.number} onClose={close} />)}
+                          onClick={() => open(<RollbackDialog target={target} to={deployment.number} onClose={close} />)}
                         />
                       ),
                   },
@@ -94,14 +101,24 @@ export function History({ target, service }: SectionProps) {
 }
 
 function Result({ deployment }: { deployment: Deployment }) {
-  const { phase, verification, reason } = deployment;
+  const { phase, verification, reason, releaseFailure } = deployment;
+  const succeeded = phase === "succeeded";
   return (
     <div className="lines">
       <span className="chips">
-        <StatusBadge state={phase} />
-        {verification === "passed" && <Badge tone="success">Verified</Badge>}
-        {verification === "failed" && <Badge tone="danger">Verification failed</Badge>}
+        {verification === "failed" && succeeded ? (
+          <Badge tone="danger">Verification failed</Badge>
+        ) : verification === "passed" && succeeded ? (
+          <Badge tone={releaseFailure ? "neutral" : "success"}>Verified</Badge>
+        ) : (
+          <StatusBadge state={phase} />
+        )}
       </span>
+      {releaseFailure && succeeded && (
+        <small className="release-failure">
+          {deployment.release} {releaseFailure}
+        </small>
+      )}
       <Canary deployment={deployment} />
       {reason && (
         <small>

@@ -1,54 +1,70 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { ArrowRight, Package, Rocket } from "lucide-react";
 import { Link } from "wouter";
-import type { Service } from "@proto/hosting_pb";
+import { HostingService, type Service } from "@proto/hosting_pb";
+import { OverviewService, type ServiceBuild } from "@proto/overview_pb";
 import { type Pipeline, type PipelineRelease, type PipelineStage, type Promotion, PromotionService } from "@proto/promotions_pb";
 import { SandboxService } from "@proto/sandboxes_pb";
+import type { ChangeSummary } from "@proto/types_pb";
 import { live } from "@/api/client";
+import { useWatch } from "@/api/watch";
 import { useAccess } from "@/app/session";
-import { Button } from "@/components/Button";
+import { Change } from "@/components/Change";
 import { useDialog } from "@/components/Dialog";
 import { Card } from "@/components/Layout";
-import { CommitLink, RunLink } from "@/components/Links";
+import { CommitLink, OutsideLink, RunLink } from "@/components/Links";
 import { Loaded } from "@/components/States";
-import { Badge, Callout, StatusIcon, WithCode } from "@/components/Status";
+import { Badge, Callout, StatusIcon } from "@/components/Status";
+import { Table } from "@/components/Table";
 import { Ago } from "@/components/Time";
+import { promotionState } from "@/features/promotions/Actions";
+import { GuardedButton } from "@/features/promotions/Guarded";
 import { PromoteDialog } from "@/features/promotions/PromoteDialog";
 import { PromotionCard, PromotionList } from "@/features/promotions/PromotionCard";
 import { Shipment } from "@/features/promotions/Shipment";
-import { releaseNumber, words } from "@/lib/format";
+import { sentence, words } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import { toneOf } from "@/lib/states";
+import { AttentionCard } from "./Attention";
+import { Builds } from "./Builds";
 import { healthText } from "./health";
+import { useOverview } from "./overview";
+import { Parts } from "./Parts";
+import { releaseColumn } from "./ReleasesTab";
+import { resultColumns } from "./Results";
+import { RollbackButton } from "./RollbackDialog";
 import { SandboxTable } from "./SandboxTable";
-
-/** Returns the release before a stage, if it is newer than the stage's own and no promotion of it is open. */
-function candidate({ stages, latest }: Pipeline, index: number): PipelineRelease | undefined {
-  const stage = stages[index];
-  const upstream = index === 0 ? latest : stages[index - 1]?.current;
-  if (!stage?.inPipeline || !stage.tier) return undefined;
-  const newest = Math.max(releaseNumber(stage.current?.name), ...stage.open.map(({ release }) => releaseNumber(release)));
-  return releaseNumber(upstream?.name) > newest ? upstream : undefined;
-}
 
 export function PipelineTab({ pipeline, services }: { pipeline: Pipeline; services: Service[] }) {
   const { service, tenant, stages, latest } = pipeline;
+  const { operate } = useAccess(tenant);
+  const attention = useWatch(OverviewService.method.listAttention, { service }).data?.items ?? [];
+  const { builds = [], environments = [] } = useOverview(pipeline) ?? {};
   const sandboxes = useQuery(SandboxService.method.listSandboxes, { service }, live).data?.sandboxes ?? [];
+  const releases = useQuery(HostingService.method.listReleases, { service, limit: 5 }, live).data?.releases ?? [];
   const promotions = useQuery(PromotionService.method.listPromotions, { service, limit: 50 }, live).data?.promotions ?? [];
-  const ended = promotions.filter(({ done, sandbox }) => done && !sandbox).slice(0, 10);
+  const ended = promotions.filter(({ done, sandbox }) => done && !sandbox).slice(0, 5);
+  // Each action appears once: what needs attention has its buttons at the top.
+  const offered = (environment: string, ...kinds: string[]) =>
+    attention.some((item) => item.environment === environment && item.actions.some(({ kind }) => kinds.includes(kind)));
   return (
     <>
+      <AttentionCard items={attention} />
       <ol className="pipeline-map" aria-label="Pipeline">
-        {latest && <Build release={latest} />}
-        {stages.map((stage, i) => (
-          <Stage
-            key={stage.environment}
-            name={service}
-            stage={stage}
-            service={services.find(({ environment, sandbox }) => environment === stage.environment && !sandbox)}
-            linked={stage.inPipeline && (i > 0 || latest !== undefined)}
-          />
-        ))}
+        {latest && <Build release={latest} change={releases.find(({ name }) => name === latest.name)?.change} build={builds[0]} />}
+        {stages.map((stage, i) => {
+          const overview = environments.find(({ environment }) => environment === stage.environment);
+          return (
+            <Stage
+              key={stage.environment}
+              name={service}
+              stage={stage}
+              service={services.find(({ environment, sandbox }) => environment === stage.environment && !sandbox)}
+              linked={stage.inPipeline && (i > 0 || latest !== undefined)}
+              rollbackRefusal={operate && stage.current && !offered(stage.environment, "rollback") ? overview?.rollbackRefusal : undefined}
+            />
+          );
+        })}
       </ol>
       {!stages.some(({ inPipeline }) => inPipeline) && (
         <Callout tone="neutral" title="This service has no pipeline">
@@ -58,13 +74,19 @@ export function PipelineTab({ pipeline, services }: { pipeline: Pipeline; servic
           </span>
         </Callout>
       )}
-      {stages.flatMap(({ environment, open }, i) => {
-        const release = candidate(pipeline, i)?.name;
-        return [
-          ...open.map((promotion) => <PromotionCard key={promotion.id} promotion={promotion} />),
-          release && <Plan key={environment} tenant={tenant} service={service} environment={environment} release={release} />,
-        ];
-      })}
+      {stages.flatMap(({ environment, open, next }) => [
+        ...open.map((promotion) => <PromotionCard key={promotion.id} promotion={promotion} readOnly={promotion.state === "waiting"} />),
+        next && !offered(environment, "resume", "retry") && (
+          <Plan key={environment} tenant={tenant} service={service} environment={environment} release={next.name} />
+        ),
+      ])}
+      {releases.length > 0 && (
+        <Card title="Latest releases" actions={<Link href={paths.service(service, "releases")}>All releases</Link>}>
+          <Table rows={releases} rowKey={({ id }) => id} columns={[releaseColumn(pipeline), ...resultColumns(stages)]} />
+        </Card>
+      )}
+      <Builds service={service} builds={builds} />
+      <Parts name={service} tenant={tenant} overviews={environments} services={services} />
       {sandboxes.length > 0 && (
         <Card title="Sandboxes">
           <SandboxTable sandboxes={sandboxes} />
@@ -79,38 +101,70 @@ export function PipelineTab({ pipeline, services }: { pipeline: Pipeline; servic
   );
 }
 
-function ReleaseLine({ release: { name, commit, blocked }, verified }: { release: PipelineRelease; verified?: boolean }) {
+function ReleaseLine({ release, change, verified }: { release: PipelineRelease; change: ChangeSummary | undefined; verified?: boolean }) {
+  const { name, commit, blocked, failure } = release;
   return (
-    <div className="stage-release">
-      <strong>{name}</strong>
-      <CommitLink sha={commit} />
-      {verified && <Badge tone="success">Verified</Badge>}
-      {blocked && (
-        <Badge tone="danger" title={blocked}>
-          Blocked
-        </Badge>
-      )}
-    </div>
+    <>
+      <div className="stage-release">
+        <strong>{name}</strong>
+        <CommitLink sha={commit} />
+        {verified && <Badge tone="success">Verified</Badge>}
+        {blocked && (
+          <Badge tone="danger" title={blocked}>
+            Blocked
+          </Badge>
+        )}
+      </div>
+      <Change change={change} />
+      {failure && <span className="release-failure">{sentence(failure)}</span>}
+    </>
   );
 }
 
-function Build({ release }: { release: PipelineRelease }) {
+/** Shows the newest release, and a later build that is running or has given none. */
+function Build({
+  release,
+  change,
+  build,
+}: {
+  release: PipelineRelease;
+  change: ChangeSummary | undefined;
+  build: ServiceBuild | undefined;
+}) {
+  const later = build && !build.release && build.run && build.run.id > release.run ? build.run : undefined;
+  const state = build?.error ? "failed" : (later?.state ?? "");
   return (
-    <li className="stage tone-neutral" aria-label="Latest build">
+    <li className={`stage tone-${later ? toneOf(state) : "neutral"}`} aria-label="Latest build">
       <h2 className="inline">
         <Package size={16} /> Latest build
       </h2>
-      <ReleaseLine release={release} />
+      <ReleaseLine release={release} change={change} />
       <span className="meta">
         <Ago at={release.createdAt} />
         <RunLink run={release.run}>Open the run</RunLink>
       </span>
+      {later && (
+        <Link className={`stage-promotion tone-${toneOf(state)}`} href={paths.run(later.id)}>
+          <StatusIcon state={state} size={15} />
+          <strong>Newer build</strong>
+          {build?.error ? "No release" : words(state)}
+        </Link>
+      )}
     </li>
   );
 }
 
-function Stage({ name, stage, service, linked }: { name: string; stage: PipelineStage; service: Service | undefined; linked: boolean }) {
-  const { environment, tier, current, verified, hold, open, last } = stage;
+interface StageProps {
+  name: string;
+  stage: PipelineStage;
+  service: Service | undefined;
+  linked: boolean;
+  /** Without one, the stage has no button. */
+  rollbackRefusal: string | undefined;
+}
+
+function Stage({ name, stage, service, linked, rollbackRefusal }: StageProps) {
+  const { environment, tier, current, verified, hold, open, last, inPipeline } = stage;
   const setback = open.length === 0 && last && last.state !== "succeeded" ? [last] : [];
   return (
     <li className={`stage tone-${toneOf(service?.state ?? "")}`} aria-label={environment}>
@@ -120,37 +174,43 @@ function Stage({ name, stage, service, linked }: { name: string; stage: Pipeline
           {environment}
         </Link>
         {tier && tier !== environment && <Badge>{words(tier)}</Badge>}
+        {hold && inPipeline && (
+          <Badge tone="warning" title={sentence(hold)}>
+            On hold
+          </Badge>
+        )}
       </h2>
-      {current ? <ReleaseLine release={current} verified={verified} /> : <div className="stage-release muted">Not deployed</div>}
+      {current ? (
+        <ReleaseLine release={current} change={service?.current?.change} verified={verified} />
+      ) : (
+        <div className="stage-release muted">{tier ? "Not deployed" : "The environment does not exist"}</div>
+      )}
       {service && (
         <span className="inline muted">
           <StatusIcon state={service.state} size={15} />
           {healthText(service)}
         </span>
       )}
-      {!tier && (
-        <Callout tone="warning">
-          <WithCode text={`This environment does not exist. A cluster administrator can run \`slipway env create ${environment}\`.`} />
-        </Callout>
-      )}
+      {service && <OutsideLink url={service.url} />}
       {[...open, ...setback].map((promotion) => (
         <Incoming key={promotion.id} promotion={promotion} />
       ))}
-      {hold && (
-        <Callout tone="warning" title="Automatic promotion is paused">
-          <WithCode text={hold} />
-        </Callout>
+      {rollbackRefusal !== undefined && (
+        <div className="actions">
+          <RollbackButton target={{ service: name, environment }} refusal={rollbackRefusal} />
+        </div>
       )}
     </li>
   );
 }
 
-function Incoming({ promotion: { id, release, state, needsApproval } }: { promotion: Promotion }) {
+function Incoming({ promotion }: { promotion: Promotion }) {
+  const { id, release, state } = promotion;
   return (
     <Link className={`stage-promotion tone-${toneOf(state)}`} href={paths.promotion(id)}>
       <StatusIcon state={state} size={15} />
       <strong>{release}</strong>
-      {needsApproval ? "Needs approval" : words(state)}
+      {promotionState(promotion)}
     </Link>
   );
 }
@@ -167,10 +227,16 @@ function Plan({ tenant, ...target }: { tenant: string; service: string; environm
       title={`Next for ${environment}: ${release}`}
       lead="No promotion of this release is open."
       actions={
-        operate && (
-          <Button variant={plan.data?.verdict?.open ? "primary" : undefined} icon={Rocket} onClick={promote}>
+        operate &&
+        plan.data && (
+          <GuardedButton
+            variant={plan.data.verdict?.open ? "primary" : undefined}
+            icon={Rocket}
+            refusal={plan.data.canBreakGlass ? "" : plan.data.refusal}
+            onClick={promote}
+          >
             Promote
-          </Button>
+          </GuardedButton>
         )
       }
       padded

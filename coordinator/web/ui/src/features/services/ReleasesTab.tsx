@@ -7,6 +7,7 @@ import { act } from "@/api/action";
 import { live } from "@/api/client";
 import { useAccess } from "@/app/session";
 import { Button } from "@/components/Button";
+import { Change } from "@/components/Change";
 import { FormDialog, useDialog } from "@/components/Dialog";
 import { Input } from "@/components/Form";
 import { Card } from "@/components/Layout";
@@ -14,12 +15,14 @@ import { CommitLink, RunLink } from "@/components/Links";
 import { Menu, MenuItem } from "@/components/Menu";
 import { Loaded } from "@/components/States";
 import { Badge } from "@/components/Status";
-import { Table } from "@/components/Table";
+import { type Column, Table } from "@/components/Table";
 import { Ago } from "@/components/Time";
 import { warn } from "@/components/Toasts";
 import { PromoteDialog } from "@/features/promotions/PromoteDialog";
 import { actorName, shortImage } from "@/lib/format";
 import { paths } from "@/lib/paths";
+import { UnblockDialog } from "./dialogs";
+import { resultColumns } from "./Results";
 
 export function ReleasesTab({ pipeline, environments }: { pipeline: Pipeline; environments: string[] }) {
   const { service, tenant, stages, blocked } = pipeline;
@@ -42,38 +45,21 @@ export function ReleasesTab({ pipeline, environments }: { pipeline: Pipeline; en
             rows={releases}
             rowKey={({ id }) => id}
             columns={[
+              releaseColumn(pipeline),
+              ...resultColumns(stages),
               {
-                title: "Release",
-                cell: ({ name, trust }) => (
+                title: "Built",
+                cell: ({ createdAt, createdBy, image, digest, run, runName, branch }) => (
                   <div className="lines">
-                    <span className="inline">
-                      <strong>{name}</strong>
-                      {trust === "protected" && <Badge title="It was built from a protected ref">Protected</Badge>}
-                      {blockOf(name) && <Badge tone="danger">Blocked</Badge>}
+                    <span>
+                      <Ago at={createdAt} /> by {actorName(createdBy)}
                     </span>
-                    <small>{blockOf(name)}</small>
-                  </div>
-                ),
-              },
-              { title: "Runs in", cell: (release) => release.environments.length > 0 && <Places release={release} /> },
-              {
-                title: "Source",
-                cell: ({ commit, branch, run }) =>
-                  (commit || run) && (
-                    <span className="meta">
-                      <CommitLink sha={commit} />
+                    <small className="meta">
+                      <RunLink run={run}>{runName || "Build"}</RunLink>
                       {branch && <span className="truncate">{branch}</span>}
-                      <RunLink run={run}>Build</RunLink>
-                    </span>
-                  ),
-              },
-              { title: "Image", cell: ({ image, digest }) => <code title={digest || image}>{shortImage(image)}</code> },
-              {
-                title: "Created",
-                cell: ({ createdAt, createdBy }) => (
-                  <>
-                    <Ago at={createdAt} /> by {actorName(createdBy)}
-                  </>
+                      <code title={digest || image}>{shortImage(image)}</code>
+                    </small>
+                  </div>
                 ),
               },
               operate && {
@@ -108,19 +94,32 @@ export function ReleasesTab({ pipeline, environments }: { pipeline: Pipeline; en
   );
 }
 
-function Places({ release: { service, environments } }: { release: Release }) {
-  return (
-    <span className="meta">
-      {environments.map((place) => {
-        const [environment = "", sandbox] = place.split("/");
-        return (
-          <Link key={place} href={paths.environment({ service, environment, sandbox })}>
-            {sandbox ?? environment}
-          </Link>
-        );
-      })}
-    </span>
-  );
+/** Returns the column that names a release, its change and the sandboxes that run it. */
+export function releaseColumn({ blocked }: Pipeline): Column<Release> {
+  return {
+    title: "Release",
+    cell: ({ service, name, trust, commit, change, environments }) => {
+      const block = blocked.find((release) => release.name === name)?.blocked;
+      const sandboxes = environments.map((place) => place.split("/")).filter(([, sandbox]) => sandbox);
+      return (
+        <div className="lines release-name">
+          <span className="meta">
+            <strong>{name}</strong>
+            <CommitLink sha={commit} />
+            {trust === "protected" && <Badge title="It was built from a protected ref">Protected</Badge>}
+            {block && <Badge tone="danger">Blocked</Badge>}
+            {sandboxes.map(([environment = "", sandbox]) => (
+              <Link key={sandbox} href={paths.environment({ service, environment, sandbox })}>
+                Sandbox {sandbox}
+              </Link>
+            ))}
+          </span>
+          <Change change={change} details />
+          {block && <small>{block}</small>}
+        </div>
+      );
+    },
+  };
 }
 
 interface Props {
@@ -145,21 +144,6 @@ function BlockDialog({ service, release, onClose }: Props) {
       onSubmit={(values) => block(values("reason"))}
     >
       <Input name="reason" label="Reason" required />
-    </FormDialog>
-  );
-}
-
-function UnblockDialog({ service, release, onClose }: Props) {
-  return (
-    <FormDialog
-      title={`Unblock ${service} ${release}?`}
-      description="It can be deployed again, under the usual gates."
-      submit="Unblock"
-      onClose={onClose}
-      command={`slipway release unblock ${release} --service ${service}`}
-      onSubmit={(values) => act(PromotionService.method.unblockRelease, { service, release, reason: values("reason") })}
-    >
-      <Input name="reason" label="Reason" hint="Optional." />
     </FormDialog>
   );
 }

@@ -1,4 +1,4 @@
-import { Boxes, SearchX } from "lucide-react";
+import { Boxes, Plus, SearchX } from "lucide-react";
 import { Link } from "wouter";
 import { HostingService, type Service } from "@proto/hosting_pb";
 import { type Pipeline, type PipelineStage, PromotionService, type ReleaseFailure } from "@proto/promotions_pb";
@@ -8,13 +8,15 @@ import { Snippet } from "@/components/Button";
 import { TextFilter } from "@/components/Filters";
 import { Options } from "@/components/Form";
 import { Card, Page } from "@/components/Layout";
-import { RunLink } from "@/components/Links";
+import { OutsideLink, RunLink } from "@/components/Links";
 import { Empty, Loaded } from "@/components/States";
-import { Callout, StatusIcon } from "@/components/Status";
+import { Callout, StatusIcon, WithCode } from "@/components/Status";
 import { Table } from "@/components/Table";
-import { count, sentence, shortId, words } from "@/lib/format";
+import { promotionState } from "@/features/promotions/Actions";
+import { count, sentence, shortId } from "@/lib/format";
 import { useFilters } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
+import { isFailed } from "@/lib/states";
 import { healthText } from "./health";
 import "./services.css";
 
@@ -50,7 +52,18 @@ export default function ServicesPage() {
   const list = useWatch(HostingService.method.listServices, { tenant, sandboxes: true });
   const { pipelines = [], failures = [] } = useWatch(PromotionService.method.listPipelines, { tenant }).data ?? {};
   return (
-    <Page title="Services" lead="The release that each environment runs.">
+    <Page
+      title="Services"
+      lead="The release that each environment runs."
+      actions={
+        tenants.some(({ role }) => role !== "viewer") && (
+          <Link className="button primary" href="/new-service">
+            <Plus size={15} />
+            New service
+          </Link>
+        )
+      }
+    >
       {failures.map((failure) => (
         <NoRelease key={failure.run} failure={failure} />
       ))}
@@ -84,7 +97,9 @@ export default function ServicesPage() {
 function NoRelease({ failure: { repo, run, error } }: { failure: ReleaseFailure }) {
   return (
     <Callout tone="danger" title={`The latest build of ${repo} produced no release`}>
-      <span className="pre-wrap">{sentence(error)}</span>
+      <span className="pre-wrap">
+        <WithCode text={sentence(error)} />
+      </span>
       <RunLink run={run}>Open run {shortId(run)}</RunLink>
     </Callout>
   );
@@ -141,7 +156,8 @@ function Grid({ rows, environments }: { rows: Row[]; environments: string[] }) {
 }
 
 function Cell({ service, stage }: { service: Service | undefined; stage: PipelineStage | undefined }) {
-  const next = stage?.open[0];
+  const setback = stage?.last && isFailed(stage.last.state) ? stage.last : undefined;
+  const next = stage?.open[0] ?? setback;
   return (
     <div className="service-cell">
       {service ? (
@@ -153,15 +169,19 @@ function Cell({ service, stage }: { service: Service | undefined; stage: Pipelin
       ) : (
         <span className="muted">Not deployed</span>
       )}
-      {next ? (
+      {service?.url && (
+        <small>
+          <OutsideLink url={service.url} />
+        </small>
+      )}
+      {next && (
         <small>
           <Link href={paths.promotion(next.id)}>
-            {next.release} {next.needsApproval ? "needs approval" : `is ${words(next.state).toLowerCase()}`}
+            {next.release}: {promotionState(next).toLowerCase()}
           </Link>
         </small>
-      ) : (
-        stage?.hold && <small title={stage.hold}>Automatic promotion is paused</small>
       )}
+      {!next && stage?.hold && stage.inPipeline && <small title={stage.hold}>On hold</small>}
     </div>
   );
 }

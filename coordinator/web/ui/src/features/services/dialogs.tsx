@@ -1,17 +1,11 @@
-import { useQuery } from "@connectrpc/connect-query";
-import { useState } from "react";
-import { useLocation } from "wouter";
-import { DeployService } from "@proto/deploy_pb";
 import { type Deployment, HostingService, type Service } from "@proto/hosting_pb";
+import { PromotionService } from "@proto/promotions_pb";
+import { SecretService } from "@proto/secrets_pb";
 import { act } from "@/api/action";
 import { FormDialog } from "@/components/Dialog";
-import { Input, Select } from "@/components/Form";
-import { Card } from "@/components/Layout";
-import { Loaded } from "@/components/States";
-import { Callout } from "@/components/Status";
-import { BreakGlass } from "@/features/promotions/PromoteDialog";
-import { paths, type ServiceKey } from "@/lib/paths";
-import { Changes } from "./Changes";
+import { Input, TextArea } from "@/components/Form";
+import { warn } from "@/components/Toasts";
+import type { ServiceKey } from "@/lib/paths";
 
 interface Props {
   target: ServiceKey;
@@ -25,78 +19,6 @@ export function serviceArgs({ service, environment, sandbox }: ServiceKey, ...mo
 }
 
 const placeOf = ({ service, environment, sandbox }: ServiceKey) => `${service} in ${sandbox || environment}`;
-
-export function canRestore({ number, phase, verification }: Deployment, current: number): boolean {
-  return number < current && phase === "succeeded" && verification !== "failed";
-}
-
-export function RollbackDialog({ target, service, to: preset, onClose }: Props & { to?: number }) {
-  const list = useQuery(HostingService.method.listDeployments, target);
-  const from = list.data?.current ?? 0;
-  const choices =
-    list.data?.deployments.filter((deployment) => canRestore(deployment, from) || deployment.number === service.rollbackTarget) ?? [];
-  const [chosen, setChosen] = useState(preset);
-  const [breakGlass, setBreakGlass] = useState(false);
-  const [, navigate] = useLocation();
-  const to = chosen ?? (service.rollbackTarget || undefined);
-  const diff = useQuery(HostingService.method.diffDeployments, { ...target, from, to }, { enabled: from > 0 && to !== undefined });
-  return (
-    <FormDialog
-      title={`Roll back ${placeOf(target)}?`}
-      description="It restores the release, configuration and secret versions of an earlier deployment. Data and migrations are not undone."
-      submit="Roll back"
-      danger
-      disabled={to === undefined}
-      onClose={onClose}
-      command={to === undefined ? undefined : `slipway rollback ${serviceArgs(target)} --to ${to}`}
-      onSubmit={(values) =>
-        act(DeployService.method.rollback, {
-          service: target.service,
-          environment: target.environment,
-          to,
-          note: values("note"),
-          breakGlass,
-        }).then(({ deployment, promotion }) => {
-          // Without a deployment, a gate is closed. The promotion's page says which.
-          if (!deployment && promotion && promotion.state !== "queued") navigate(paths.promotion(promotion.id));
-        })
-      }
-    >
-      <Loaded query={list}>
-        {() =>
-          to === undefined ? (
-            <Callout tone="neutral">
-              There is no earlier good deployment with another release or configuration. To restore a specific one, choose it under History.
-            </Callout>
-          ) : (
-            <>
-              <Select
-                label="Restore"
-                value={to}
-                onChange={(event) => setChosen(Number(event.target.value))}
-                options={choices.map(({ number, release, commit }) => [
-                  String(number),
-                  `Deployment ${number}: ${release}${commit && ` (${commit.slice(0, 8)})`}`,
-                ])}
-              />
-              <Card>
-                <Loaded query={diff}>{({ changes }) => <Changes changes={changes} from="Now" to="Afterwards" />}</Loaded>
-              </Card>
-            </>
-          )
-        }
-      </Loaded>
-      <Input
-        name="note"
-        label="Reason"
-        required={breakGlass}
-        hint={breakGlass ? "Required. It is recorded for the review." : "Optional."}
-        autoFocus
-      />
-      <BreakGlass checked={breakGlass} onChange={setBreakGlass} />
-    </FormDialog>
-  );
-}
 
 export function RestartDialog({ target, service, onClose }: Props) {
   return (
@@ -142,7 +64,11 @@ export function ScaleDialog({ target, service, onClose }: Props) {
   );
 }
 
-export function CancelRolloutDialog({ target, deployment, onClose }: Omit<Props, "service"> & { deployment: Deployment }) {
+export function CancelRolloutDialog({
+  target,
+  deployment,
+  onClose,
+}: Omit<Props, "service"> & { deployment: Pick<Deployment, "release" | "number"> }) {
   return (
     <FormDialog
       title={`Cancel the rollout of ${deployment.release}?`}
@@ -154,6 +80,45 @@ export function CancelRolloutDialog({ target, deployment, onClose }: Omit<Props,
       onSubmit={(values) => act(HostingService.method.cancelDeployment, { ...target, number: deployment.number, note: values("note") })}
     >
       <Input name="note" label="Reason" hint="Optional." />
+    </FormDialog>
+  );
+}
+
+export function UnblockDialog({ service, release, onClose }: { service: string; release: string; onClose: () => void }) {
+  return (
+    <FormDialog
+      title={`Unblock ${service} ${release}?`}
+      description="It can be deployed again, under the usual gates."
+      submit="Unblock"
+      onClose={onClose}
+      command={`slipway release unblock ${release} --service ${service}`}
+      onSubmit={(values) => act(PromotionService.method.unblockRelease, { service, release, reason: values("reason") })}
+    >
+      <Input name="reason" label="Reason" hint="Optional." />
+    </FormDialog>
+  );
+}
+
+interface SecretProps {
+  tenant: string;
+  environment: string;
+  name: string;
+  onClose: () => void;
+}
+
+export function SetSecretDialog({ tenant, environment, name, onClose }: SecretProps) {
+  const save = (text: string) =>
+    act(SecretService.method.setSecret, { tenant, name, environment, content: { case: "value", value: new TextEncoder().encode(text) } });
+  return (
+    <FormDialog
+      title={`Set the secret ${name} for ${environment}`}
+      description={`Services in ${environment} receive this value with their next deployment or restart.`}
+      submit="Save"
+      onClose={onClose}
+      command={`slipway secret set ${name} --tenant ${tenant} --environment ${environment}`}
+      onSubmit={(values) => save(values("value")).then(warn)}
+    >
+      <TextArea name="value" label="Value" required rows={3} autoFocus />
     </FormDialog>
   );
 }

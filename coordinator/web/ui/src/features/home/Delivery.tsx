@@ -1,0 +1,78 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { Plus } from "lucide-react";
+import { Link } from "wouter";
+import { HostingService } from "@proto/hosting_pb";
+import { OverviewService } from "@proto/overview_pb";
+import { live } from "@/api/client";
+import { useWatch } from "@/api/watch";
+import { useSession } from "@/app/session";
+import { Card } from "@/components/Layout";
+import { OutsideLink } from "@/components/Links";
+import { Loaded } from "@/components/States";
+import { AllClear, StatusIcon } from "@/components/Status";
+import { AttentionCard } from "@/features/services/Attention";
+import { paths } from "@/lib/paths";
+
+/** Lists the failures and waiting states of all services that the user can see. */
+export function NeedsAttention() {
+  const query = useWatch(OverviewService.method.listAttention, {});
+  return (
+    <Loaded query={query}>
+      {({ items }) => <AttentionCard items={items} showService empty={<AllClear>No service has failed or is waiting.</AllClear>} />}
+    </Loaded>
+  );
+}
+
+const listed = 8;
+
+/** Lists services with their release in each environment, and the URL of the last one. */
+export function Services() {
+  const { tenants } = useSession();
+  const { data } = useQuery(HostingService.method.listServices, {}, live);
+  const names = [...new Set(data?.services.map(({ name }) => name))];
+  return (
+    <Card
+      title="Services"
+      actions={
+        tenants.some(({ role }) => role !== "viewer") && (
+          <Link className="button" href="/new-service">
+            <Plus size={15} />
+            New service
+          </Link>
+        )
+      }
+    >
+      {data && names.length === 0 && <p className="all-clear">Nothing is deployed yet.</p>}
+      <ul className="rows home-services">
+        {names.slice(0, listed).map((name) => {
+          const places = data?.services.filter((service) => service.name === name) ?? [];
+          return (
+            <li key={name}>
+              <div className="lines">
+                <Link href={paths.service(name)}>
+                  <strong>{name}</strong>
+                </Link>
+                <small className="meta">
+                  {places.map(({ environment, state, release }) => (
+                    <span key={environment} className="inline">
+                      <StatusIcon state={state} size={14} />
+                      {environment} {release}
+                    </span>
+                  ))}
+                </small>
+                <small>
+                  <OutsideLink url={places.findLast(({ url }) => url)?.url ?? ""} />
+                </small>
+              </div>
+            </li>
+          );
+        })}
+        {names.length > listed && (
+          <li>
+            <Link href="/services">All {names.length} services</Link>
+          </li>
+        )}
+      </ul>
+    </Card>
+  );
+}
