@@ -12,6 +12,7 @@ const policy = `policy: production
 description: One approval for production
 applies: { tier: production }
 promote:
+  from: [beta]
   approvals: { count: 1 }
 `;
 const reviewPolicy = `policy: review
@@ -58,7 +59,7 @@ test("a change goes from a pull request to production and is rolled back", async
       await button(page, "Add policy").click();
       await page.getByLabel("Policy file").fill(policy.replace("approvals", "aprovals"));
       await button(page, "Apply").click();
-      await expect(page.getByRole("dialog").getByRole("alert")).toContainText("policy.yaml:5:3");
+      await expect(page.getByRole("dialog").getByRole("alert")).toContainText("policy.yaml:6:3");
       await submitDialog(page, "Apply", { "Policy file": policy });
       await expect(region(page, "Version 1")).toContainText("count: 1");
       await shop.addService();
@@ -77,11 +78,11 @@ test("a change goes from a pull request to production and is rolled back", async
       await expect(stage(page, "prod")).toContainText("Needs approval");
       await shop.propose(title, "welcome-back");
       await link(page, "Home").click();
-      await expect(region(page, "Waiting for you")).toContainText("storefront r1 to prod");
+      await expect(region(page, "Needs attention")).toContainText("r1 needs approval for prod");
       await check(page, "home-approval");
       await button(page, "Approve").click();
       await submitDialog(page, "Approve");
-      await expect(region(page, "Waiting for you")).toContainText("Nothing needs your approval");
+      await expect(region(page, "Needs attention")).toContainText("No service has failed or is waiting");
     });
 
     await test.step("a pull request shows its conditions and sandbox until it is merged", async () => {
@@ -110,6 +111,9 @@ test("a change goes from a pull request to production and is rolled back", async
       await check(page, "services");
       await link(page, "storefront").click();
       await expect(stage(page, "prod")).toContainText("Needs approval");
+      await expect(stage(page, "beta").getByRole("link", { name: "storefront.beta.localhost" })).toBeVisible();
+      await expect(page.getByText("verified in beta")).toHaveCount(1);
+      await expect(page.getByRole("list", { name: "Calls" })).toContainText(/stock\s*Not deployed/);
       await check(page, "pipeline");
       await button(page, "Reject").click();
       await submitDialog(page, "Reject", { Reason: "not during the sale" });
@@ -141,11 +145,14 @@ test("a change goes from a pull request to production and is rolled back", async
       await link(page, "Logs").click();
       await expect(logLines(page)).toContainText("<img src=x onerror=alert(1)>");
       await button(page, "Roll back").click();
-      await expect(page.getByRole("dialog").getByRole("row", { name: "env.GREETING" })).toHaveText(/welcome-back\s*hello/);
+      await expect(page.getByRole("dialog")).toContainText(/Gates.*- env.GREETING: welcome-back\s*\+ env.GREETING: hello/s);
+      await expect(page.getByLabel("Break glass")).toHaveCount(0);
       await check(page, "rollback-dialog");
       await submitDialog(page, "Roll back", { Reason: "wrong greeting" });
       await expect(logLines(page)).toContainText(/serving welcome-back.*serving hello/s);
       await expect(region(page, "Overview").getByRole("heading", { level: 2 })).toHaveText("r1");
+      await expect(button(page, "Roll back")).toBeDisabled();
+      await expect(button(page, "Roll back")).toHaveAccessibleDescription(/no earlier good deployment/);
       await check(page, "logs");
       await link(page, "History").click();
       await link(page, "Deployment 3").click();
@@ -160,12 +167,48 @@ test("a change goes from a pull request to production and is rolled back", async
       await expect(page.getByRole("row", { name: "env.GREETING" })).toHaveText(/hello\s*welcome-back/);
     });
 
+    await test.step("the home page leads to a failed verification, and resumes the pipeline with the fix", async () => {
+      const attention = region(page, "Needs attention");
+      await link(page, "Home").click();
+      await expect(attention).toContainText("beta is on hold");
+      await expect(attention.getByRole("button")).toHaveCount(0);
+      await shop.push("Try a new greeting", "broken");
+      await attention.getByRole("button", { name: "Resume with" }).click();
+      await submitDialog(page, "Resume");
+      await link(page, "Home").click();
+      await expect(attention).toContainText("failed in beta and was rolled back");
+      await expect(attention).toContainText("Try a new greeting");
+      await expect(attention).not.toContainText(/[0-9a-z]{26}|`/);
+      await check(page, "home-failure");
+      await link(page, "Open the failed run").click();
+      await expect(page.getByRole("main")).toContainText("so it cannot be retried");
+      await expect(button(page, "Retry failed")).toBeDisabled();
+      await link(page, "storefront").click();
+      await expect(region(page, "Latest releases").getByRole("row", { name: "Try a new greeting" })).toContainText("Rolled back");
+      await expect(page.getByRole("button", { name: /Promote|Resume/ })).toHaveCount(0);
+      await check(page, "pipeline-failure");
+      await region(page, "Builds").getByRole("row", { name: "Try a new greeting" }).getByRole("link").first().click();
+      await expect(page.getByRole("main")).toContainText(/Built storefront r\d+, which was rolled back in beta/);
+
+      await shop.push("Restore the greeting", "hello-again");
+      await link(page, "Home").click();
+      await attention.getByRole("button", { name: "Resume with" }).click();
+      await submitDialog(page, "Resume");
+      await expect(page.getByRole("status", { name: "Promotion state" })).toHaveText("Succeeded");
+      await go(page, service);
+      await expect(stage(page, "beta")).toContainText("Restore the greeting");
+      await expect(stage(page, "beta")).not.toContainText("On hold");
+    });
+
     await test.step("a blocked release counts as a failed change", async () => {
       await link(page, "Releases").click();
-      await page.getByRole("row", { name: "prod" }).getByRole("button").click();
+      await page
+        .getByRole("row", { name: /Rolled back.*Serving/ })
+        .getByRole("button")
+        .click();
       await page.getByRole("menuitem", { name: "Block" }).click();
       await submitDialog(page, "Block", { Reason: "greets strangers" });
-      await expect(page.getByRole("row", { name: "prod" })).toContainText("greets strangers");
+      await expect(page.getByRole("row", { name: /Rolled back.*Serving/ })).toContainText("greets strangers");
       await button(page, "Dismiss").click();
       await check(page, "releases");
       await link(page, "Metrics").click();

@@ -18,7 +18,7 @@ steps: [{ id: test, executor: process, timeout: 2m, run: "true" }]
 
 const smoke = `
 name: smoke
-steps: [{ id: probe, executor: process, timeout: 2m, run: "true" }]
+steps: [{ id: probe, executor: process, timeout: 2m, run: "if grep broken .slipway/service.yaml; then exit 1; fi" }]
 `;
 
 /** Its last step waits for an agent that does not exist. */
@@ -40,6 +40,8 @@ deploy:
     echo '<img src=x onerror=alert(1)>'
     exec httpd -f -p 8080 -h /www
   port: 8080
+  public: true
+  peers: [stock]
   env: { GREETING: ${greeting} }
   health: { http: /, interval: 200ms, healthy_after: 0 }
   stop: { signal: SIGKILL }
@@ -100,6 +102,13 @@ export class Shop {
       content: btoa(serviceFile(this.image, greeting)),
     });
     await this.gitea.call("dev", "POST /repos/acme/shop/pulls", { title, head: "greeting", base: "main" });
+  }
+
+  /** Changes the greeting on main. One with the word "broken" fails verification. */
+  async push(message: string, greeting: string): Promise<void> {
+    const path = "/repos/acme/shop/contents/.slipway/service.yaml";
+    const { sha } = await this.gitea.call<{ sha: string }>("dev", `GET ${path}`);
+    await this.gitea.call("dev", `PUT ${path}`, { sha, message, content: btoa(serviceFile(this.image, greeting)) });
   }
 
   async approveAndMerge(): Promise<void> {

@@ -9,6 +9,7 @@ import { useDialog } from "@/components/Dialog";
 import { Menu, MenuItem } from "@/components/Menu";
 import { Badge, StatusBadge, StatusIcon } from "@/components/Status";
 import { Ago, Elapsed } from "@/components/Time";
+import { RunDelivery, useRetryRefusal } from "@/features/promotions/RunDelivery";
 import { actorName, sentence, shortId } from "@/lib/format";
 import { paths, withQuery } from "@/lib/paths";
 import { isFailed, isFinished } from "@/lib/states";
@@ -57,6 +58,7 @@ export function RunHeader({ run }: { run: Run }) {
             </span>
           )}
           <ForgeLink run={run} />
+          <RunDelivery run={run} />
           {run.message && !(failing && run.state === "failed") && <span>{sentence(run.message)}</span>}
         </div>
       </div>
@@ -70,11 +72,18 @@ function RunActions({ run, failing }: { run: Run; failing: boolean }) {
   const { operate } = useAccess(run.tenant);
   const [dialog, open, close] = useDialog();
   const finished = isFinished(run.state);
+  const refusal = useRetryRefusal(run);
   const retryable = operate && run.state !== "canceling" && (failing || (finished && run.state !== "passed"));
   return (
     <div className="actions">
       {retryable && (
-        <Button variant="primary" icon={RotateCw} onClick={() => report(act(RunService.method.retryRun, { run: run.id, failed: true }))}>
+        <Button
+          variant={refusal === "" ? "primary" : undefined}
+          disabled={refusal !== ""}
+          title={refusal?.replaceAll("`", "")}
+          icon={RotateCw}
+          onClick={() => report(act(RunService.method.retryRun, { run: run.id, failed: true }))}
+        >
           {failing ? "Retry failed" : "Retry"}
         </Button>
       )}
@@ -84,7 +93,7 @@ function RunActions({ run, failing }: { run: Run; failing: boolean }) {
         </Button>
       )}
       <Menu trigger={<Button icon={Ellipsis} label="More run actions" />}>
-        {retryable && (
+        {retryable && refusal === "" && (
           <MenuItem icon={SlidersHorizontal} onSelect={() => open(<RetryDialog run={run} onClose={close} />)}>
             Retry with changes…
           </MenuItem>

@@ -25,6 +25,7 @@ import { Empty, Loading } from "@/components/States";
 import { Badge, Callout, StatusIcon, WithCode } from "@/components/Status";
 import { Ago, Elapsed } from "@/components/Time";
 import { LogViewer } from "@/features/log/LogViewer";
+import { useRetryRefusal } from "@/features/promotions/RunDelivery";
 import { actorName, count, sentence, shortId, words } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import { isFailed, isFinished, isWaiting, toneOf } from "@/lib/states";
@@ -208,6 +209,7 @@ function StepReason({ run, step }: { run: Run; step: Step }) {
 function StepActions({ run, step }: { run: Run; step: Step }) {
   const [, navigate] = useLocation();
   const [dialog, open, close] = useDialog();
+  const refusal = useRetryRefusal(run);
   if (!useAccess(run.tenant).operate || run.state === "canceling") return null;
   const props = { run, step, onClose: close };
   const finished = isFinished(step.state);
@@ -217,22 +219,27 @@ function StepActions({ run, step }: { run: Run; step: Step }) {
   return (
     <>
       {finished && (
-        <Button icon={RotateCw} disabled={forbidden !== ""} title={forbidden} onClick={() => retry({ steps: [step.id] })}>
+        <Button
+          icon={RotateCw}
+          disabled={forbidden !== "" || refusal !== ""}
+          title={forbidden || refusal?.replaceAll("`", "")}
+          onClick={() => retry({ steps: [step.id] })}
+        >
           Retry step
         </Button>
       )}
       <Menu trigger={<Button icon={Ellipsis} label="More step actions" />}>
-        {finished && (
+        {finished && refusal === "" && (
           <MenuItem icon={FastForward} onSelect={() => void retry({ from: step.id })}>
             Retry from here
           </MenuItem>
         )}
-        {finished && (
+        {finished && refusal === "" && (
           <MenuItem icon={SlidersHorizontal} onSelect={() => open(<RetryDialog {...props} />)}>
             Retry with changes…
           </MenuItem>
         )}
-        {!step.block?.guarded && !["passed", "soft_failed", "skipped"].includes(step.state) && (
+        {!step.block?.guarded && (!finished || refusal === "") && !["passed", "soft_failed", "skipped"].includes(step.state) && (
           <MenuItem icon={SkipForward} onSelect={() => open(<SkipDialog {...props} />)}>
             Skip…
           </MenuItem>
