@@ -41,7 +41,7 @@ func (c *coordinator) wireRepos(reader *logs.Reader) {
 	}
 	l := links.New(links.Config{
 		Store: c.store, Proposer: c.node, Vault: c.vault, Driver: driver, PublicURL: cfg.PublicURL, NodeURL: c.apiURL(),
-		CacheDir: filepath.Join(cfg.Dir, "git"), AllowLocal: cfg.LocalRepos, Log: cfg.Log,
+		CacheDir: filepath.Join(cfg.Dir, "git"), AllowLocal: cfg.LocalRepos, ConvertManifest: drivers.ConvertManifest, Log: cfg.Log,
 	})
 	c.releaser.Linked = l.CloneCredential
 	c.repos = repos{

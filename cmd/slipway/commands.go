@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/events"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/forge"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/image"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/invitation"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/login"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/logs"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/member"
@@ -104,6 +105,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		audit.Command(env),
 		contexts.Command(env),
 		contexts.WhoamiCommand(env),
+		invitation.Command(env),
 		login.Command(env),
 		login.LogoutCommand(env),
 		member.Command(env),

@@ -125,6 +125,8 @@ var packages = map[string]row{
 	"coordinator/internal/servicemetrics":        {layer: deliveryLayer, visible: "coordinator", may: []string{"proto/*"}},
 	"coordinator/internal/servicemetrics/decide": {layer: deliveryLayer, pure: true},
 
+	"coordinator/internal/newservice": {layer: deliveryLayer, visible: "coordinator", may: []string{"internal/project", "shared/expr", "shared/spec"}},
+
 	"coordinator/links":                   {layer: repositoriesLayer, visible: "coordinator"},
 	"coordinator/webhook":                 {layer: repositoriesLayer},
 	"coordinator/trigger":                 {layer: repositoriesLayer, visible: "coordinator", may: []string{"shared/cron", "shared/spec"}},

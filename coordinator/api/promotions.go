@@ -232,6 +232,11 @@ func (s promotionService) ReviewPromotion(ctx context.Context, req *pb.ReviewPro
 		if err != nil {
 			return err
 		}
+		if p.Requester != user { // the state refuses the requester
+			if err := s.a.checkSecondPerson(ctx, p.By, "review promotion "+p.ID); err != nil {
+				return err
+			}
+		}
 		return s.a.propose(ctx, "", &state.ReviewPromotion{ID: p.ID, User: user, Note: ci.Cut(req.GetNote(), service.MaxMessage)})
 	})
 	return &pb.ReviewPromotionResponse{Promotion: p}, err

@@ -43,6 +43,8 @@ var anywhere = map[string]bool{
 	"/slipway.v1.SessionService/GetCurrentUser":    true,
 	"/slipway.v1.MemberService/ListRoleBindings":   true,
 	"/slipway.v1.TenantService/GetQuota":           true,
+	"/slipway.v1.SetupService/GetSetup":            true,
+	"/slipway.v1.SetupService/ListRepoProblems":    true,
 	"/slipway.v1.DomainService/ListDomains":        true,
 
 	"/slipway.v1.EnvironmentService/ListEnvironments": true,

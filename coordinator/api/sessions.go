@@ -50,6 +50,7 @@ func (a *API) mountSignIn(mux *http.ServeMux, opts []connect.HandlerOption) (ser
 	mount(slipwayv1connect.NewTenantServiceHandler(tenantService{a}, opts...))
 	mount(slipwayv1connect.NewDomainServiceHandler(domainService{a}, opts...))
 	mount(slipwayv1connect.NewCertificateServiceHandler(certificateService{a}, opts...))
+	a.mountSetup(mount, opts)
 	if a.cfg.SignIn != nil {
 		mount(slipwayv1connect.NewSessionServiceHandler(sessionService{a}, opts...))
 		mount(slipwayv1connect.NewPersonalTokenServiceHandler(personalTokenService{a}, opts...))

@@ -111,6 +111,21 @@ var crossings = map[string]crossing{
 	"TenantService/GetQuota":                   {`{"tenant":"shop"}`, notFound},
 	"TenantService/SetQuota":                   {`{"tenant":"shop"}`, governs},
 
+	"InvitationService/CreateInvitation": {`{"tenant":"shop"}`, notFound},
+	"InvitationService/ListInvitations":  {`{"tenant":"shop"}`, notFound},
+	"InvitationService/RevokeInvitation": {`{"tenant":"shop","id":"i"}`, notFound},
+	"InvitationService/GetInvitation":    {`{}`, noObject}, // the code is the credential
+	"InvitationService/AcceptInvitation": {`{}`, noObject},
+	"InvitationService/JoinAsGuest":      {`{}`, noObject},
+	"InvitationService/ConfirmGuest":     {`{"user":"u"}`, governs},
+	"SetupService/GetSetup":              {`{}`, governs},
+	"SetupService/ListRepoProblems":      {`{"tenant":"shop"}`, notFound},
+	"SetupService/StartGitHubApp":        {`{}`, governs},
+	"SetupService/FinishGitHubApp":       {`{}`, governs},
+	"NewServiceService/PlanNewService":   {`{"choices":{"tenant":"mine","repo":"r1"}}`, notFound},
+	"NewServiceService/BuildNewService":  {`{"choices":{"tenant":"shop","repo":"r1"}}`, notFound},
+	"NewServiceService/DeployNewService": {`{"choices":{"tenant":"shop","repo":"r1"},"run":"RUN"}`, notFound},
+
 	"ForwardService/StartForward":       {`{"environment":"beta","service":"shop-api"}`, notFound},
 	"ForwardService/CloseForward":       {`{"environment":"beta","service":"shop-api"}`, notFound},
 	"StepLogService/ReadStepServiceLog": {`{"run":"RUN","step":"build","service":"db"}`, notFound},

@@ -69,7 +69,7 @@ func (s userService) ReinstateUser(ctx context.Context, req *pb.ReinstateUserReq
 // CreateSignInLink returns a one-time sign-in link for a local user.
 func (s userService) CreateSignInLink(ctx context.Context, req *pb.CreateSignInLinkRequest) (*pb.CreateSignInLinkResponse, error) {
 	name := userName(req.GetUser())
-	if !userNameForm.MatchString(name) {
+	if !userNameForm.MatchString(name) && s.a.cfg.Store.View().User(name) == nil { // a guest's name has another form
 		return nil, ci.FieldErrorf(ci.Invalid, "user", "cannot use %q as a user's name: it has 1 to 40 letters, digits, dots, hyphens and underscores", name)
 	}
 	ttl := defaultLinkTTL

@@ -94,6 +94,23 @@ var methods = map[string]Permission{
 	"/slipway.v1.MemberService/SetRoleBinding":    Manage,
 	"/slipway.v1.MemberService/RemoveRoleBinding": Manage,
 
+	"/slipway.v1.InvitationService/CreateInvitation": Manage,
+	"/slipway.v1.InvitationService/ListInvitations":  Manage,
+	"/slipway.v1.InvitationService/RevokeInvitation": Manage,
+	"/slipway.v1.InvitationService/GetInvitation":    Public,
+	"/slipway.v1.InvitationService/JoinAsGuest":      Public,
+	"/slipway.v1.InvitationService/AcceptInvitation": Self,
+	"/slipway.v1.InvitationService/ConfirmGuest":     Govern,
+
+	"/slipway.v1.SetupService/GetSetup":         Govern,
+	"/slipway.v1.SetupService/ListRepoProblems": Read,
+	"/slipway.v1.SetupService/StartGitHubApp":   Govern,
+	"/slipway.v1.SetupService/FinishGitHubApp":  Govern,
+
+	"/slipway.v1.NewServiceService/PlanNewService":   Operate,
+	"/slipway.v1.NewServiceService/BuildNewService":  Operate,
+	"/slipway.v1.NewServiceService/DeployNewService": Operate,
+
 	"/slipway.v1.UserService/ListUsers":        Govern,
 	"/slipway.v1.UserService/RemoveUser":       Govern,
 	"/slipway.v1.UserService/ReinstateUser":    Govern,

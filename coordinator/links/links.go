@@ -38,6 +38,8 @@ type Config struct {
 	Proposer state.Proposer
 	Vault    Vault
 	Driver   func(forge.Config) (forge.Forge, error)
+	// ConvertManifest finishes the registration of a GitHub App. Optional.
+	ConvertManifest func(ctx context.Context, cfg forge.Config, code string) (forge.App, error)
 	// PublicURL is where forges and users reach the cluster. If it is empty, new webhooks
 	// use NodeURL, the address of this coordinator, and existing ones are left alone.
 	PublicURL, NodeURL string

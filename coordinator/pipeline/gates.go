@@ -189,7 +189,7 @@ func facts(v *state.View, p *promotion.Promotion, r *service.Release, now time.T
 
 func user(v *state.View, name string, now time.Time) gates.User {
 	if u := v.User(name); u != nil {
-		return gates.User{Name: name, Groups: u.GroupsAt(now)}
+		return gates.User{Name: name, Groups: u.GroupsAt(now), Guest: u.CheckApprover() != nil}
 	}
 	return gates.User{Name: name}
 }

@@ -27,6 +27,8 @@ func (in *Promotion) ineligible(rule *policy.Approvals, u User) string {
 	switch {
 	case u.Name == "":
 		return "is not a signed-in user"
+	case u.Guest:
+		return "is a guest whom no cluster administrator has confirmed"
 	case !rule.AllowAuthor && slices.Contains(in.Release.Authors, u.Name):
 		return "is an author of the release"
 	case !rule.AllowRequester && (u.Name == in.Requester.Name || slices.Contains(in.Requesters, u.Name)):

@@ -103,6 +103,8 @@ type Verification struct {
 type User struct {
 	Name   string
 	Groups []string
+	// Guest is set for a user whose approvals never count; see ci.User.CheckApprover.
+	Guest bool
 }
 
 // Approval is a user's approval of a promotion.

@@ -26,6 +26,11 @@ var dist embed.FS
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'self'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
+// manifestPage posts the manifest of a GitHub App to a server that the administrator names, so only its forms may leave the origin.
+const manifestPage = "/admin/github"
+
+var manifestPolicy = strings.Replace(policy, "form-action 'self'", "form-action 'self' https: http://localhost:* http://127.0.0.1:*", 1)
+
 // contentTypes does not depend on the host's MIME tables, as package mime does.
 var contentTypes = map[string]string{
 	".html": "text/html; charset=utf-8",
@@ -93,6 +98,9 @@ func Handler() http.Handler {
 func (a *asset) serve(w http.ResponseWriter, r *http.Request, hashed bool) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", policy)
+	if r.URL.Path == manifestPage {
+		h.Set("Content-Security-Policy", manifestPolicy)
+	}
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")

@@ -102,6 +102,11 @@ func (p *Project) BuildKey() string {
 	return "build: ."
 }
 
+// BuildOnly returns a service file that builds the project, for a run that precedes the real one.
+func (p *Project) BuildOnly(name string) string {
+	return fmt.Sprintf("service: %q\n%s\ndeploy: {}\n", name, p.BuildKey())
+}
+
 var (
 	plainYAML   = regexp.MustCompile(`^[A-Za-z./][\w ./=$-]*[\w./]$`)
 	yamlKeyword = regexp.MustCompile(`^(?i:true|false|null|\.inf|\.nan|\.\d.*)$`)

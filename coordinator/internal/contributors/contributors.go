@@ -78,10 +78,16 @@ func Of(v *state.View, c Change) Set {
 		names := append([]string{u.Name, u.Email, u.DisplayName}, logins...)
 		if slices.Contains(s.Users, u.Name) || slices.ContainsFunc(names, func(name string) bool { return known[strings.ToLower(name)] }) {
 			s.Users, s.Logins = append(s.Users, u.Name), append(s.Logins, logins...)
+			if u.Guest != nil { // whoever invited a guest may be that guest
+				s.Users = append(s.Users, u.Guest.Sponsors...)
+			}
 		}
 	}
 	return Set{Users: sorted(s.Users), Logins: sorted(s.Logins)}
 }
+
+// Behind returns the users who may be the person behind an actor.
+func Behind(v *state.View, a ci.Actor) []string { return Of(v, Change{Actors: []ci.Actor{a}}).Users }
 
 // recorded returns the logins that the state has seen opening the change's pull requests or pushing to its branches.
 func recorded(v *state.View, c Change) (logins []string) {

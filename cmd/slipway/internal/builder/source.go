@@ -62,6 +62,9 @@ func openSource(job *buildjob.Job) (*source, error) {
 			s.path, text, err = path.Join(dir, "dockerfile"), lower, nil
 		}
 	}
+	if errors.Is(err, errAbsent) && job.Build.GeneratedDockerfile != "" {
+		text, err = []byte(job.Build.GeneratedDockerfile), nil
+	}
 	if errors.Is(err, errAbsent) {
 		return nil, fmt.Errorf("cannot read %s: %w; add it (`slipway init` can write one), or set build.dockerfile relative to the context",
 			s.path, err)
@@ -78,7 +81,11 @@ func openSource(job *buildjob.Job) (*source, error) {
 	for _, c := range s.caches {
 		files[c.file()] = []byte(strings.Join(lines[:c.last.last], "\n") + "\n")
 	}
-	if ignore, err := readFile(workspace, s.path+".dockerignore"); err == nil {
+	ignore, err := readFile(workspace, s.path+".dockerignore")
+	if errors.Is(err, errAbsent) && job.Build.GeneratedIgnore != "" {
+		ignore, err = []byte(job.Build.GeneratedIgnore), nil
+	}
+	if err == nil {
 		for _, name := range slices.Collect(maps.Keys(files)) {
 			files[name+".dockerignore"] = ignore
 		}

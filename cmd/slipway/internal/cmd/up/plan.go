@@ -139,7 +139,7 @@ func (p *plan) inspect(o options, top string, tracked []string) error {
 		return cli.Usagef("cannot build %s: it has no Dockerfile, and %s; write a Dockerfile", dir, p.project.Unbuildable)
 	}
 	if p.buildYAML == "" {
-		p.buildYAML = fmt.Sprintf("service: %q\n%s\ndeploy: {}\n", p.name, p.project.BuildKey())
+		p.buildYAML = p.project.BuildOnly(p.name)
 	}
 	if p.own == nil {
 		s, err := p.project.Service(project.ServiceOptions{Name: p.name, Port: int(o.port)})

@@ -18,7 +18,7 @@ import (
 // Command returns `slipway user`.
 func Command(env *cli.Env) *cobra.Command {
 	return cli.Noun("user", "Manage users, sign-in links and your personal tokens",
-		listCommand(env), linkCommand(env), removeCommand(env), reinstateCommand(env), tokenCommand(env))
+		listCommand(env), linkCommand(env), confirmCommand(env), removeCommand(env), reinstateCommand(env), tokenCommand(env))
 }
 
 func listCommand(env *cli.Env) *cobra.Command {
