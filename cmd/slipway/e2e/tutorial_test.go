@@ -36,6 +36,7 @@ var tutorialResults = []struct {
 	{output: `beta[^\n]*r4[^\n]*wait`, repeat: true},
 	{output: `(?s)r4 to beta: succeeded.*r4 to prod: succeeded.*Hello again`},
 	{output: `approved by admin`},
+	{output: `Hello, world\n`},
 	{output: `signed out`},
 }
 
