@@ -7,6 +7,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/agent"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/artifact"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/audit"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/badge"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/certificate"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/cluster"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/contexts"
@@ -32,6 +33,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/run"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/runs"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/sandbox"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/search"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/secret"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/service"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/step"
@@ -74,6 +76,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 	addGroup(root, "runs", "Run workflows:",
 		results.AnnotationsCommand(env),
 		artifact.Command(env),
+		badge.Command(env),
 		forge.Command(env),
 		logs.Command(env),
 		notification.Command(env),
@@ -81,6 +84,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		repo.Command(env),
 		run.Command(env),
 		runs.Command(env),
+		search.Command(env),
 		step.Command(env),
 		results.TestsCommand(env),
 		trace.Command(env),

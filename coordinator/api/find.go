@@ -10,7 +10,7 @@ import (
 )
 
 // find returns the run that a caller names: its id, a name such as ci#12, or a unique
-// beginning or end of its id. An archived run needs its name or its whole id.
+// beginning or end of its id. An archived run needs its name, its id or the last 8 characters of it.
 func (a *API) find(ctx context.Context, v *state.View, name string) (*ci.Run, error) {
 	name, err := a.runNamed(ctx, v, strings.TrimSpace(name))
 	if err != nil {
@@ -23,7 +23,7 @@ func (a *API) find(ctx context.Context, v *state.View, name string) (*ci.Run, er
 	found := v.FindRun(name, func(r *ci.Run) bool { return who.knows(r.Tenant) })
 	switch len(found) {
 	case 0:
-		r, err := a.archived(ctx, v, ci.RunID(name))
+		r, err := a.archived(ctx, v, a.fullRunID(ctx, v, name))
 		if r == nil && err == nil {
 			err = ci.FieldErrorf(ci.NotFound, "run", "there is no run %q; `slipway runs ls` lists them", name)
 		}

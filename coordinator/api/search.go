@@ -151,3 +151,15 @@ func (a *API) runNamed(ctx context.Context, v *state.View, name string) (string,
 	slices.Sort(choices)
 	return "", ci.FieldErrorf(ci.Invalid, "run", "several tenants have a run %s; choose one of %s", name, names(choices))
 }
+
+// fullRunID returns the ID of the one run whose short ID is given, and any other text unchanged.
+func (a *API) fullRunID(ctx context.Context, v *state.View, text string) ci.RunID {
+	archived := func(t ci.TenantID) bool {
+		_, some := v.Archived(t)
+		return some && a.cfg.Caller(ctx).knows(t)
+	}
+	if found := a.search.WithShortID(tenantsWhere(v, archived), text); len(found) == 1 {
+		return found[0].ID
+	}
+	return ci.RunID(text)
+}

@@ -15,7 +15,8 @@ func describe(ctx context.Context, client forge.Forge, r *ci.Repo, h *ci.Head) (
 	if reconcile.Temporary(err) {
 		return nil, err
 	}
-	c := ci.Change{Subject: commit.Message, Author: commit.Author, Verified: true}
+	// A member can name any host's acme/shop for a run, so only a linked repository is a verified source.
+	c := ci.Change{Subject: commit.Message, Author: commit.Author, Verified: r.ID != ""}
 	if h.Pull != nil {
 		c.Title = h.Pull.Title
 	}

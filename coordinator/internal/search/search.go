@@ -5,6 +5,7 @@ package search
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -59,6 +60,14 @@ func (x *Index) Named(tenants []ci.TenantID, workflow string, number int) []*sta
 	return x.find(tenants, []string{nameTerm(workflow, number)}, 1, func(s *state.RunSummary) bool {
 		return s.Workflow == workflow && s.Number == number
 	})
+}
+
+// WithShortID returns up to two runs of each tenant whose ID ends with the given 8 characters.
+func (x *Index) WithShortID(tenants []ci.TenantID, short string) []*state.RunSummary {
+	if len(short) != shortID || len(tenants) == 0 {
+		return nil
+	}
+	return x.find(tenants, []string{short}, 2, func(s *state.RunSummary) bool { return strings.HasSuffix(string(s.ID), short) })
 }
 
 // find returns up to limit runs of each tenant, newest first. The signatures only propose

@@ -22,5 +22,5 @@ export default defineConfig({
       output: { codeSplitting: { groups: [{ name: "vendor", test: /node_modules/ }] } },
     },
   },
-  server: { proxy: { "/slipway.v1.": coordinator, "/auth/": coordinator, "/download/": coordinator } },
+  server: { proxy: { "/slipway.v1.": coordinator, "/auth/": coordinator, "/download/": coordinator, "/badges/": coordinator } },
 });

@@ -190,6 +190,9 @@ func submitRequest(ctx context.Context, env *cli.Env, f options, args []string) 
 	if err := chooseSource(ctx, env, req, f, tree); err != nil {
 		return nil, err
 	}
+	if req.GetSha() != "" || f.local { // otherwise it is a bare file
+		req.CommitSubject, req.CommitAuthor, req.RepositoryName = tree.Describe(ctx, req.GetSha())
+	}
 	warnOfUnmatchedPaths(ctx, env, req, f, tree)
 	return req, attachChanges(ctx, req, f, tree)
 }

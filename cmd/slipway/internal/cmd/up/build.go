@@ -31,6 +31,7 @@ func build(ctx context.Context, env *cli.Env, cl *slipway.Client, p *plan, tenan
 		WorkflowYaml: p.buildYAML, File: p.file, Archive: archive, Tenant: tenant, IdempotencyKey: id.New(),
 		Sha: tree.SHA, Ref: tree.Ref, Branch: tree.Branch, Tag: tree.Tag, Dirty: tree.Dirty || len(p.upload.Generated) > 0,
 	}
+	req.CommitSubject, req.CommitAuthor, req.RepositoryName = tree.Describe(ctx, tree.SHA)
 	res, err := cl.Runs().SubmitRun(ctx, req)
 	if err == nil {
 		progress, mode := *env, runview.Logs // standard output is for the result

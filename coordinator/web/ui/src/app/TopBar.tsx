@@ -9,6 +9,7 @@ import { Button } from "@/components/Button";
 import { Dialog, useDialog } from "@/components/Dialog";
 import { Facts } from "@/components/Layout";
 import { Menu, MenuChoice, MenuItem, MenuLabel, MenuSeparator } from "@/components/Menu";
+import { Search } from "@/features/search/Search";
 import { actorName } from "@/lib/format";
 import { useNarrow, useShortcut } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
@@ -74,6 +75,7 @@ export function TopBar() {
           </Menu>
         )}
       </nav>
+      <Search />
       <UserMenu />
     </header>
   );
@@ -86,6 +88,7 @@ const themes: [Theme, string][] = [
 ];
 
 const shortcuts: [string, string][] = [
+  ["Search runs and services", "s"],
   ["Next step", "j"],
   ["Previous step", "k"],
   ["Next failed step", "f"],
@@ -108,7 +111,7 @@ function UserMenu() {
   const name = session.user?.displayName || actorName(session.actor);
   const showShortcuts = () =>
     open(
-      <Dialog title="Keyboard shortcuts" description="These keys work on the page of a run." onClose={close}>
+      <Dialog title="Keyboard shortcuts" description="The keys for steps and logs work on the page of a run." onClose={close}>
         <Facts rows={shortcuts.map(([action, key]) => [action, <kbd>{key}</kbd>])} />
       </Dialog>,
     );

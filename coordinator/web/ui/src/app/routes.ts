@@ -9,6 +9,7 @@ import { RunPage } from "@/features/run/RunPage";
  */
 export const routes: { path: string; page: ComponentType }[] = [
   { path: "/", page: HomePage },
+  { path: "/runs", page: lazy(() => import("@/features/run/RunsPage")) },
   { path: "/runs/:run/:tab?/:item?", page: RunPage },
   { path: "/tenants/:tenant/:tab?/:section?/:item?", page: lazy(() => import("@/features/tenant/TenantPage")) },
   { path: "/services", page: lazy(() => import("@/features/services/ServicesPage")) },
@@ -30,6 +31,7 @@ export const routes: { path: string; page: ComponentType }[] = [
 /** The links in the top bar. */
 export const navigation = [
   { href: "/", title: "Home" },
+  { href: "/runs", title: "Runs" },
   { href: "/services", title: "Services" },
   { href: "/pulls", title: "Pull requests" },
   { href: "/approvals", title: "Approvals" },

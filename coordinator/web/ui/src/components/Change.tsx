@@ -62,7 +62,10 @@ export function ChangeDetails({ change }: { change: ChangeSummary | undefined })
 
 function Unverified() {
   return (
-    <span className="change-unverified" title="A client supplied this description. Slipway has not read it from the repository.">
+    <span
+      className="change-unverified"
+      title="Slipway has not read this description from a linked repository. Whoever started the run could choose it."
+    >
       unverified
     </span>
   );

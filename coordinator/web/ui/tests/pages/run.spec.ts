@@ -42,7 +42,7 @@ test("a run is retried with other parameters, repeated and compared", async ({ p
   await submitDialog(page, "Start run", { suite: "smoke" });
   await expect(runState(page)).toHaveText("Passed");
   await page.getByRole("link", { name: "Compare" }).click();
-  await page.getByRole("link", { name: run.slice(-8) }).click();
+  await page.getByRole("main").getByTitle(run).click();
   await expect(page.getByRole("row", { name: "Parameter suite" })).toHaveText(/smoke\s*full/);
   await expect(page.getByRole("row", { name: "Unit tests" })).toHaveText(/Passed.*Failed.*Result/);
 

@@ -133,7 +133,7 @@ test("a change goes from a pull request to production and is rolled back", async
       await expect(region(page, "Approved by")).toContainText(user);
       await check(page, "promotion");
       await region(page, "Details").getByTitle("Trace").click();
-      await expect(page.getByRole("main")).toContainText("pull_request.merge");
+      await expect(page.getByRole("main")).toContainText("Pull request merged");
       await expect(page.getByRole("main")).toContainText("the sale has ended");
       await check(page, "commit");
     });

@@ -20,10 +20,11 @@ import { AuditService, type TraceEvent } from "@proto/audit_pb";
 import { Button } from "@/components/Button";
 import { CommitLink } from "@/components/Links";
 import { Empty, Loaded } from "@/components/States";
-import { Callout } from "@/components/Status";
+import { Callout, WithCode } from "@/components/Status";
 import { ExactTime } from "@/components/Time";
 import { actorName, sentence, shortId, shortImage } from "@/lib/format";
 import { paths } from "@/lib/paths";
+import { actionTitle } from "./actions";
 import "./trace.css";
 
 const icons: Record<string, LucideIcon> = {
@@ -92,11 +93,16 @@ function Event({ event: { at, kind, action, actor, sha, run, step, summary, reas
         <Icon size={14} />
       </span>
       <div className="lines">
-        <span>{abbreviate(summary) || action}</span>
-        {reason && <small>{abbreviate(reason)}</small>}
+        <span>
+          <strong>{actionTitle(action)}</strong> <WithCode text={abbreviate(summary)} />
+        </span>
+        {reason && (
+          <small>
+            <WithCode text={abbreviate(reason)} />
+          </small>
+        )}
         <span className="meta">
           <ExactTime at={at} />
-          <code>{action}</code>
           {actor && <span>{actorName(actor)}</span>}
           {run && <Link href={step ? paths.step(run, step) : paths.run(run)}>Run {shortId(run)}</Link>}
           {sha !== traced && <CommitLink sha={sha} />}

@@ -5,17 +5,18 @@ import type { Run } from "@proto/types_pb";
 import { act, report } from "@/api/action";
 import { useAccess } from "@/app/session";
 import { Button } from "@/components/Button";
+import { Change, ChangeDetails } from "@/components/Change";
 import { useDialog } from "@/components/Dialog";
 import { Menu, MenuItem } from "@/components/Menu";
 import { Badge, StatusBadge, StatusIcon } from "@/components/Status";
 import { Ago, Elapsed } from "@/components/Time";
 import { RunDelivery, useRetryRefusal } from "@/features/promotions/RunDelivery";
-import { actorName, sentence, shortId } from "@/lib/format";
+import { sentence, shortId } from "@/lib/format";
 import { paths, withQuery } from "@/lib/paths";
 import { isFailed, isFinished } from "@/lib/states";
 import { CancelRunDialog, RepeatDialog, RetryDialog } from "./dialogs";
 import { ForgeLink } from "./ForgeLink";
-import { RunSource } from "./RunSource";
+import { RunSource, startedBy } from "./RunSource";
 
 export function RunHeader({ run }: { run: Run }) {
   const failing = run.steps.some((step) => isFailed(step.state));
@@ -27,10 +28,13 @@ export function RunHeader({ run }: { run: Run }) {
           <h1>
             <Link href={paths.tenant(run.tenant)}>{run.tenant}</Link> <span className="muted">/</span>{" "}
             <Link href={withQuery(paths.tenant(run.tenant), { workflow: run.workflow })}>{run.workflow}</Link>
+            {run.number > 0 && <span title={run.id}>#{run.number}</span>}
           </h1>
-          <code className="muted" title={run.id}>
-            {shortId(run.id)}
-          </code>
+          {run.number === 0 && (
+            <code className="muted" title={run.id}>
+              {shortId(run.id)}
+            </code>
+          )}
           <span role="status" aria-label="Run state" className="inline">
             <StatusBadge state={run.state} />
           </span>
@@ -43,12 +47,16 @@ export function RunHeader({ run }: { run: Run }) {
             </Badge>
           )}
         </div>
+        <div className="run-change">
+          <Change change={run.change} />
+        </div>
         <div className="meta">
+          <ChangeDetails change={run.change} />
           <RunSource run={run} />
           <span className="inline">
             <User size={14} />
             <span>
-              {actorName(run.createdBy)}, <Ago at={run.createdAt} />
+              Started {startedBy(run)}, <Ago at={run.createdAt} />
             </span>
           </span>
           {run.startedAt && (

@@ -1,11 +1,12 @@
 import type { ReactNode } from "react";
 import { Link } from "wouter";
 import type { Run } from "@proto/types_pb";
+import { Change, ChangeDetails, changeTitle } from "@/components/Change";
 import { StatusIcon } from "@/components/Status";
 import { Ago, Elapsed } from "@/components/Time";
-import { actorName, shortId } from "@/lib/format";
+import { shortId } from "@/lib/format";
 import { paths } from "@/lib/paths";
-import { RunSource } from "./RunSource";
+import { RunSource, startedBy } from "./RunSource";
 import "./list.css";
 
 interface Props {
@@ -23,18 +24,18 @@ export function RunList({ runs, showTenant, href = (run) => paths.run(run.id), n
           <Link href={href(run)}>
             <StatusIcon state={run.state} size={18} />
             <span className="run-list-title">
-              <strong className="truncate">
-                {showTenant && <span className="muted">{run.tenant} / </span>}
-                {run.workflow}
+              <strong>
+                <RunTitle run={run} showTenant={showTenant} />
               </strong>
-              <code className="muted">{shortId(run.id)}</code>
             </span>
             <span className="run-list-time">
               <Ago at={run.createdAt} />
             </span>
             <span className="meta">
+              {changeTitle(run.change) && <RunLabel run={run} showTenant={showTenant} />}
+              <ChangeDetails change={run.change} />
               <RunSource run={run} />
-              <span>{note ? note(run) : actorName(run.createdBy)}</span>
+              <span>{note ? note(run) : startedBy(run)}</span>
             </span>
             <span className="run-list-time">
               <Elapsed of={run} />
@@ -43,5 +44,23 @@ export function RunList({ runs, showTenant, href = (run) => paths.run(run.id), n
         </li>
       ))}
     </ul>
+  );
+}
+
+/** Shows the change that a run is for, or else the run's name. */
+export function RunTitle({ run, showTenant }: { run: Run; showTenant?: boolean }) {
+  return changeTitle(run.change) ? <Change change={run.change} /> : <RunLabel run={run} showTenant={showTenant} />;
+}
+
+/** Shows a run's workflow and number. An old run has the end of its ID instead of a number. */
+export function RunLabel({ run, showTenant }: { run: Run; showTenant?: boolean }) {
+  return (
+    <span className="run-label" title={run.id}>
+      <span className="truncate">
+        {showTenant && <span className="muted">{run.tenant} / </span>}
+        {run.workflow}
+      </span>
+      {run.number ? <span>#{run.number}</span> : <code className="muted">{shortId(run.id)}</code>}
+    </span>
   );
 }

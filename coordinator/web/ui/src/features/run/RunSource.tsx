@@ -1,5 +1,6 @@
 import { GitBranch, GitCommitHorizontal, GitPullRequest, Tag } from "lucide-react";
 import type { Run } from "@proto/types_pb";
+import { actorName } from "@/lib/format";
 
 /** Shows the branch or tag and the commit of a run. */
 export function RunSource({ run }: { run: Run }) {
@@ -24,4 +25,19 @@ export function RunSource({ run }: { run: Run }) {
       )}
     </>
   );
+}
+
+const causes: Record<string, string> = {
+  push: "push",
+  tag: "new tag",
+  pull_request: "pull request",
+  schedule: "schedule",
+  workflow: "another workflow",
+  trigger: "another run",
+  promotion: "promotion",
+};
+
+/** Names the user who started a run, or the event if Slipway did. */
+export function startedBy(run: Run): string {
+  return `by ${(run.createdBy.startsWith("system") && causes[run.event]) || actorName(run.createdBy)}`;
 }

@@ -4,6 +4,7 @@ import { Tabs } from "@/components/Layout";
 import { NotFound } from "@/components/States";
 import { paths } from "@/lib/paths";
 import { Agents } from "./Agents";
+import { Badges } from "./Badges";
 import { Deliveries } from "./Deliveries";
 import { Domains } from "./Domains";
 import { Members } from "./Members";
@@ -17,6 +18,7 @@ import "./settings.css";
 const sections: { id: string; title: string; view: ComponentType<{ tenant: string }> }[] = [
   { id: "repositories", title: "Repositories", view: Repositories },
   { id: "deliveries", title: "Deliveries", view: Deliveries },
+  { id: "badges", title: "Badges", view: Badges },
   { id: "secrets", title: "Secrets", view: Secrets },
   { id: "members", title: "Members", view: Members },
   { id: "tokens", title: "Tokens", view: Tokens },

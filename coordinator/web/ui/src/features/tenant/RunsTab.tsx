@@ -1,11 +1,13 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { keepPreviousData } from "@tanstack/react-query";
 import { Archive, Rocket, SearchX } from "lucide-react";
+import type { ReactNode } from "react";
 import { Link } from "wouter";
 import { RunService } from "@proto/api_pb";
+import { SearchService } from "@proto/search_pb";
 import { DashboardService } from "@proto/views_pb";
 import { live } from "@/api/client";
-import { useAccess } from "@/app/session";
+import { useAccess, useSession } from "@/app/session";
 import { Button, Snippet } from "@/components/Button";
 import { TextFilter } from "@/components/Filters";
 import { type Option, Options } from "@/components/Form";
@@ -20,7 +22,7 @@ import { runStates } from "@/lib/states";
 import { Charts } from "./Charts";
 
 const states: Option[] = [["", "Any state"], ...runStates.map((state): Option => [state, words(state)])];
-const noFilters = { workflow: "", branch: "", state: "", author: "", commit: "", archive: "" };
+const noFilters = { repository: "", workflow: "", branch: "", state: "", author: "", commit: "", archive: "" };
 
 export function RunsTab({ tenant }: { tenant: string }) {
   const [filter, setFilters] = useFilters();
@@ -31,6 +33,28 @@ export function RunsTab({ tenant }: { tenant: string }) {
     { ...scope, days, utcOffsetMinutes: -new Date().getTimezoneOffset() },
     { refetchInterval: 15_000, placeholderData: keepPreviousData },
   );
+  const charts = (
+    <Loaded query={stats}>{(data) => <Charts stats={data} days={days} onDays={(next) => setFilters({ days: next })} />}</Loaded>
+  );
+  // The statistics cover all repositories, so they would contradict a list of one.
+  return <FilteredRuns tenant={tenant} suggestions={stats.data} charts={!filter("repository") && charts} />;
+}
+
+interface Props {
+  /** Without a tenant, the list has the runs of all the user's tenants. */
+  tenant?: string;
+  suggestions?: { workflows: string[]; branches: string[] };
+  charts?: ReactNode;
+}
+
+/** A list of runs with its filters, which are in the URL. */
+export function FilteredRuns({ tenant, suggestions, charts }: Props) {
+  const [filter, setFilters] = useFilters();
+  const { tenants } = useSession();
+  const repository = filter("repository");
+  const scope = { tenant, repository, workflow: filter("workflow"), branch: filter("branch") };
+  const names = useQuery(SearchService.method.listRepositoryNames, { tenant }, { refetchInterval: 15_000 }).data?.names ?? [];
+  const repositories = [...new Set([...names, repository])].filter(Boolean).map((name): Option => [name, name]);
   const archive = filter("archive") !== "";
   const runs = useQuery(
     RunService.method.listRuns,
@@ -47,18 +71,21 @@ export function RunsTab({ tenant }: { tenant: string }) {
   );
   const filtered = [...Object.keys(noFilters), "before"].some(filter);
   if (!filtered && runs.data?.runs.length === 0 && !runs.data.archiveSkipped && !runs.isPlaceholderData)
-    return <FirstRun tenant={tenant} />;
+    return <FirstRun tenant={tenant ?? tenants[0]?.tenant ?? ""} />;
 
-  const text = (name: string, label: string, suggestions?: string[]) => (
-    <TextFilter label={label} value={filter(name)} suggestions={suggestions} onChange={(value) => setFilters({ [name]: value })} />
+  const text = (name: string, label: string, known?: string[]) => (
+    <TextFilter label={label} value={filter(name)} suggestions={known} onChange={(value) => setFilters({ [name]: value })} />
   );
   return (
     <>
-      <Loaded query={stats}>{(data) => <Charts stats={data} days={days} onDays={(next) => setFilters({ days: next })} />}</Loaded>
+      {charts}
       <Card>
         <div className="filters" role="search" aria-label="Filter runs">
-          {text("workflow", "Workflow", stats.data?.workflows)}
-          {text("branch", "Branch", stats.data?.branches)}
+          <select aria-label="Repository" value={repository} onChange={(event) => setFilters({ repository: event.target.value })}>
+            <Options options={[["", "Any repository"], ...repositories]} />
+          </select>
+          {text("workflow", "Workflow", suggestions?.workflows)}
+          {text("branch", "Branch", suggestions?.branches)}
           {text("author", "Started by")}
           {text("commit", "Commit")}
           <select aria-label="State" value={filter("state")} onChange={(event) => setFilters({ state: event.target.value })}>
@@ -74,7 +101,7 @@ export function RunsTab({ tenant }: { tenant: string }) {
           {({ runs: rows, next, archiveSkipped }) => (
             <>
               {rows.length > 0 ? (
-                <RunList runs={rows} />
+                <RunList runs={rows} showTenant={!tenant && tenants.length > 1} />
               ) : (
                 <Empty icon={SearchX} title="No run matches">
                   <p>
@@ -116,7 +143,7 @@ function FirstRun({ tenant }: { tenant: string }) {
             )}
           </>
         ) : (
-          <p>Runs appear here when a member of this tenant starts one.</p>
+          <p>Runs appear here when a member starts one.</p>
         )}
       </Empty>
     </Card>
