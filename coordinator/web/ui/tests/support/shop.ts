@@ -40,11 +40,10 @@ deploy:
     echo '<img src=x onerror=alert(1)>'
     exec httpd -f -p 8080 -h /www
   port: 8080
-  public: true
-  peers: [stock]
   env: { GREETING: ${greeting} }
   health: { http: /, interval: 200ms, healthy_after: 0 }
   stop: { signal: SIGKILL }
+peers: [stock]
 verify: smoke
 environments:
   sandbox: { from: pull_request, peers_from: beta }
