@@ -30,7 +30,7 @@ const signInWhenNeeded: Interceptor = (next) => async (request) => {
   try {
     return await next(request);
   } catch (error) {
-    if (ConnectError.from(error).code === Code.Unauthenticated && location.pathname !== "/signin") {
+    if (ConnectError.from(error).code === Code.Unauthenticated && !["/signin", "/invite"].includes(location.pathname)) {
       location.replace(paths.signIn(location.pathname + location.search + location.hash));
     }
     throw error;

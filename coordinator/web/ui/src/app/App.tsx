@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { TriangleAlert } from "lucide-react";
-import { Component, type ReactNode, Suspense, useEffect } from "react";
+import { Component, lazy, type ReactNode, Suspense, useEffect } from "react";
 import { Route, Switch, useLocation } from "wouter";
 import { SessionService } from "@proto/signin_pb";
 import { refreshEvery } from "@/api/client";
@@ -13,10 +13,17 @@ import { SessionContext } from "./session";
 import { TopBar } from "./TopBar";
 import "./app.css";
 
+const InvitePage = lazy(() => import("@/features/account/InvitePage"));
+
 export function App() {
   return (
     <Switch>
       <Route path="/signin" component={SignInPage} />
+      <Route path="/invite">
+        <Suspense>
+          <InvitePage />
+        </Suspense>
+      </Route>
       <Route component={SignedIn} />
     </Switch>
   );

@@ -1,4 +1,4 @@
-import { ChevronDown, Keyboard, KeyRound, LogOut, MenuIcon, Plus } from "lucide-react";
+import { ChevronDown, Keyboard, KeyRound, LogOut, MenuIcon, Plus, Settings } from "lucide-react";
 import { useState } from "react";
 import { Link, useLocation } from "wouter";
 import { SessionService } from "@proto/signin_pb";
@@ -19,7 +19,7 @@ import { applyTheme, storedTheme, type Theme } from "./theme";
 
 export function TopBar() {
   const [path, navigate] = useLocation();
-  const { tenants, canCreateTenant } = useSession();
+  const { tenants, canCreateTenant, clusterRole } = useSession();
   const narrow = useNarrow();
   const [, section = "", name] = path.split("/");
   return (
@@ -67,7 +67,7 @@ export function TopBar() {
               options={tenants.map(({ tenant }) => [tenant, tenant])}
               onChange={(tenant) => navigate(paths.tenant(tenant))}
             />
-            {canCreateTenant && (
+            {(canCreateTenant || clusterRole === "admin") && (
               <MenuItem icon={Plus} onSelect={() => navigate("/new-tenant")}>
                 New tenant
               </MenuItem>
@@ -133,6 +133,11 @@ function UserMenu() {
         <MenuItem icon={KeyRound} onSelect={() => navigate("/account")}>
           Account and tokens
         </MenuItem>
+        {session.clusterRole === "admin" && (
+          <MenuItem icon={Settings} onSelect={() => navigate("/admin")}>
+            Cluster settings
+          </MenuItem>
+        )}
         <MenuItem icon={Keyboard} onSelect={showShortcuts}>
           Keyboard shortcuts
         </MenuItem>

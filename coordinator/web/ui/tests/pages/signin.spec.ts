@@ -65,9 +65,10 @@ test("a new team goes from its first sign-in through Gitea to a green run", asyn
       await submitDialog(page, "Save", { Name: "deploy-token", Value: "do-not-print-this" });
       await page.getByRole("link", { name: "Agents" }).click();
       await button(page, "Add agents").click();
-      await submitDialog(page, "Create join token");
-      const [, ...args] = (await page.getByText(/^slipway agent join/).innerText()).split(" ");
+      await button(page, "Create join token").click();
+      const args = (await page.getByText(/^slipway agent join/).innerText()).split(" ").slice(1, 6);
       await checkAppearance(page, "team-join");
+      await button(page, "Close").click();
       const data = ["--data", join(fleet.directory, "shop-agent")];
       await fleet.spawn("agent", ...args, ...data, "--name", "shop-1").exited;
       fleet.spawn("agent", "agent", "run", ...data, "--set", "executors=process");

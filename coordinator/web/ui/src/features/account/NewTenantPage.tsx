@@ -1,11 +1,12 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Lock } from "lucide-react";
 import { useLocation } from "wouter";
+import { IdentityService } from "@proto/identity_pb";
 import { TenantService } from "@proto/selfservice_pb";
 import { act } from "@/api/action";
 import { queryClient } from "@/api/client";
 import { useSession } from "@/app/session";
-import { Form, Input, type Values } from "@/components/Form";
+import { Checkbox, Form, Input, type Values } from "@/components/Form";
 import { Card, Facts, Page } from "@/components/Layout";
 import { Empty } from "@/components/States";
 import { bytes } from "@/lib/format";
@@ -13,17 +14,20 @@ import { paths } from "@/lib/paths";
 
 export default function NewTenantPage() {
   const [, navigate] = useLocation();
-  const { canCreateTenant } = useSession();
-  const quota = useQuery(TenantService.method.getTenantTemplate, {}).data?.template?.quota;
+  const { canCreateTenant, clusterRole } = useSession();
+  const governs = clusterRole === "admin";
+  const quota = useQuery(TenantService.method.getTenantTemplate, {}, { enabled: !governs }).data?.template?.quota;
   const create = async (values: Values) => {
-    await act(TenantService.method.createOwnTenant, { name: values("name") });
+    if (governs) await act(IdentityService.method.createTenant, { id: values("name"), restricted: !values("host") });
+    else await act(TenantService.method.createOwnTenant, { name: values("name") });
     await queryClient.invalidateQueries(); // the tenant's page needs the new role
     navigate(paths.tenant(values("name")));
   };
+  const lead = `A tenant holds a team’s repositories, runs and secrets.${governs ? "" : " You become its admin."}`;
   return (
-    <Page title="Create a tenant" lead="A tenant holds a team’s repositories, runs and secrets. You become its admin." narrow>
+    <Page title="Create a tenant" lead={lead} narrow>
       <Card padded>
-        {canCreateTenant ? (
+        {canCreateTenant || governs ? (
           <Form submit="Create tenant" onSubmit={create}>
             <Input
               name="name"
@@ -34,6 +38,13 @@ export default function NewTenantPage() {
               placeholder="payments"
               hint="Lowercase letters, digits and hyphens. It cannot be changed."
             />
+            {governs && (
+              <Checkbox
+                name="host"
+                label="Allow host access"
+                hint="Its steps can then run outside containers and use the host’s Docker engine. Allow it only for a team that you trust with the shared hosts."
+              />
+            )}
             {quota && (
               <Facts
                 rows={[

@@ -1,5 +1,6 @@
 import type { ComponentType } from "react";
-import { useParams } from "wouter";
+import { Link, useParams } from "wouter";
+import { useSession } from "@/app/session";
 import { Page, Tabs } from "@/components/Layout";
 import { NotFound } from "@/components/States";
 import { AgentsTab } from "./AgentsTab";
@@ -16,9 +17,19 @@ const tabs: { id: string; title: string; view: ComponentType }[] = [
 export default function FleetPage() {
   const { tab: id } = useParams<{ tab?: string }>();
   const current = id ? tabs.find((tab) => tab.id === id) : tabs[0];
+  const settings = useSession().clusterRole === "admin" && (
+    <>
+      <Link className="button" href="/admin">
+        Cluster settings
+      </Link>
+      <Link className="button" href="/admin/pools">
+        Add agents
+      </Link>
+    </>
+  );
   if (!current) return <NotFound what="Page" />;
   return (
-    <Page title="Fleet">
+    <Page title="Fleet" actions={settings}>
       <Tabs
         label="Fleet"
         tabs={tabs.map((tab, i) => ({ title: tab.title, href: i > 0 ? `/fleet/${tab.id}` : "/fleet", current: tab === current }))}

@@ -1,11 +1,10 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { Boxes, Play, Plus } from "lucide-react";
+import { Boxes, Plus } from "lucide-react";
 import { lazy, Suspense } from "react";
 import { Link } from "wouter";
 import { DashboardService, type GetHomeResponse } from "@proto/views_pb";
 import { live } from "@/api/client";
 import { useSession } from "@/app/session";
-import { Snippet } from "@/components/Button";
 import { Card, Page } from "@/components/Layout";
 import { Empty, Loaded } from "@/components/States";
 import { AllClear, Badge } from "@/components/Status";
@@ -13,13 +12,16 @@ import { Ago } from "@/components/Time";
 import { RunList } from "@/features/run/RunList";
 import { actorName } from "@/lib/format";
 import { paths } from "@/lib/paths";
+import { RecentRuns } from "./RecentRuns";
 import "./home.css";
 
+const Checklist = lazy(() => import("@/features/setup/Checklist"));
+const RepoProblems = lazy(() => import("@/features/setup/RepoProblems"));
 const NeedsAttention = lazy(() => import("./Delivery").then((module) => ({ default: module.NeedsAttention })));
 const Services = lazy(() => import("./Delivery").then((module) => ({ default: module.Services })));
 
 export function HomePage() {
-  const { tenants, canCreateTenant, actor } = useSession();
+  const { tenants, canCreateTenant, clusterRole, actor } = useSession();
   const home = useQuery(DashboardService.method.getHome, {}, { ...live, enabled: tenants.length > 0 });
   if (tenants.length === 0) {
     return (
@@ -27,7 +29,7 @@ export function HomePage() {
         <Card>
           <Empty icon={Boxes} title="You are not a member of any tenant yet">
             <p>
-              A tenant holds a team’s repositories, runs and secrets. To join one, ask its admin to add the user{" "}
+              A tenant holds a team’s repositories, runs and secrets. To join one, ask its admin for an invitation, or to add the user{" "}
               <strong>{actorName(actor)}</strong>.
             </p>
             {canCreateTenant && (
@@ -45,6 +47,10 @@ export function HomePage() {
       <div className="home">
         <div className="stack">
           <Suspense>
+            <RepoProblems />
+            {clusterRole === "admin" && <Checklist />}
+          </Suspense>
+          <Suspense>
             <NeedsAttention />
           </Suspense>
           <Loaded query={home}>{(data) => <Overview home={data} />}</Loaded>
@@ -56,7 +62,7 @@ export function HomePage() {
           <Card
             title="Tenants"
             actions={
-              canCreateTenant && (
+              (canCreateTenant || clusterRole === "admin") && (
                 <Link className="button" href="/new-tenant">
                   <Plus size={15} />
                   New
@@ -110,16 +116,13 @@ function Overview({ home: { mine, broken, blocked } }: { home: GetHomeResponse }
           <AllClear>No default branch is failing.</AllClear>
         )}
       </Card>
-      <Card title="Your runs">
-        {mine.length > 0 ? (
+      {mine.length > 0 ? (
+        <Card title="Your runs">
           <RunList runs={mine} showTenant note={() => null} />
-        ) : (
-          <Empty icon={Play} title="You have no runs yet">
-            <p>Push to a linked repository, start a run on a tenant’s page, or run this in a work tree:</p>
-            <Snippet text="slipway run --follow" />
-          </Empty>
-        )}
-      </Card>
+        </Card>
+      ) : (
+        <RecentRuns />
+      )}
     </>
   );
 }

@@ -3,6 +3,7 @@ import { Pencil, Plus, User, Users } from "lucide-react";
 import { useState } from "react";
 import { MemberService, type RoleBinding } from "@proto/signin_pb";
 import { act } from "@/api/action";
+import { live } from "@/api/client";
 import { roles, useAccess } from "@/app/session";
 import { Button } from "@/components/Button";
 import { FormDialog, useDialog } from "@/components/Dialog";
@@ -14,18 +15,32 @@ import { Badge } from "@/components/Status";
 import { Table } from "@/components/Table";
 import { Ago } from "@/components/Time";
 import { actorName } from "@/lib/format";
+import { Invitations } from "./Invitations";
 
 const nameOf = ({ user, group }: RoleBinding) => user || group;
 
-export function Members({ tenant }: { tenant: string }) {
+/** A tenant's members, and for its admins the open invitations. */
+export function TenantMembers({ tenant }: { tenant: string }) {
   const { manage } = useAccess(tenant);
+  return (
+    <>
+      <Members tenant={tenant} />
+      {manage && <Invitations tenant={tenant} />}
+    </>
+  );
+}
+
+/** The empty tenant stands for all tenants, on a cluster administrator's page. */
+export function Members({ tenant }: { tenant: string }) {
+  const manage = useAccess(tenant).manage || !tenant;
+  const scope = { tenant, allTenants: !tenant };
   const [dialog, open, close] = useDialog();
-  const members = useQuery(MemberService.method.listRoleBindings, { tenant });
+  const members = useQuery(MemberService.method.listRoleBindings, scope, live);
   const edit = (member?: RoleBinding) => open(<MemberDialog tenant={tenant} member={member} onClose={close} />);
   return (
     <Card
-      title="Members"
-      lead="If several entries match a user, the highest role applies."
+      title={tenant ? "Members" : "Roles in all tenants"}
+      lead={tenant ? "If several entries match a user, the highest role applies." : "An admin here also administers the cluster."}
       actions={
         manage && (
           <Button icon={Plus} onClick={() => edit()}>
@@ -52,6 +67,14 @@ export function Members({ tenant }: { tenant: string }) {
                       {member.group ? <Users size={15} role="img" aria-label="Group" /> : <User size={15} />}
                       <strong>{nameOf(member)}</strong>
                       {member.displayName !== member.user && <span className="muted">{member.displayName}</span>}
+                      {member.guest && (
+                        <Badge
+                          tone="warning"
+                          title="A guest’s approvals count only after a cluster administrator has confirmed the account"
+                        >
+                          Guest
+                        </Badge>
+                      )}
                     </span>
                   ),
                 },
@@ -72,7 +95,7 @@ export function Members({ tenant }: { tenant: string }) {
                         verb="Remove"
                         name={nameOf(member)}
                         consequence="The access that this entry gives ends immediately."
-                        onConfirm={() => act(MemberService.method.removeRoleBinding, { tenant, user: member.user, group: member.group })}
+                        onConfirm={() => act(MemberService.method.removeRoleBinding, { ...scope, user: member.user, group: member.group })}
                       />
                     </div>
                   ),
@@ -91,7 +114,7 @@ function MemberDialog({ tenant, member, onClose }: { tenant: string; member: Rol
   const [kind, setKind] = useState("user");
   const save = (values: Values) => {
     const subject = member ? { user: member.user, group: member.group } : { [kind]: values("name").trim() };
-    return act(MemberService.method.setRoleBinding, { tenant, role: values("role"), ...subject });
+    return act(MemberService.method.setRoleBinding, { tenant, allTenants: !tenant, role: values("role"), ...subject });
   };
   return (
     <FormDialog
@@ -103,7 +126,12 @@ function MemberDialog({ tenant, member, onClose }: { tenant: string; member: Rol
     >
       {!member && (
         <div className="field-row">
-          <Input name="name" label="Name" required hint={kind === "user" ? "The user must have signed in once." : "PROVIDER:GROUP"} />
+          <Input
+            name="name"
+            label="Name"
+            required
+            hint={kind === "user" ? "Someone who has never signed in needs an invitation." : "PROVIDER:GROUP"}
+          />
           <Select
             label="Type"
             value={kind}

@@ -7,7 +7,7 @@ import { live } from "@/api/client";
 import { useAccess, useSession } from "@/app/session";
 import { Button } from "@/components/Button";
 import { FormDialog, useDialog } from "@/components/Dialog";
-import { Input, type Values } from "@/components/Form";
+import { Checkbox, Input, type Values } from "@/components/Form";
 import { Card } from "@/components/Layout";
 import { RemoveButton } from "@/components/RemoveButton";
 import { Empty, Loaded } from "@/components/States";
@@ -106,7 +106,7 @@ function Health({ repo: { readError, reportError, ready } }: { repo: Repo }) {
   );
 }
 
-function LinkDialog({ tenant, onClose }: { tenant: string; onClose: () => void }) {
+export function LinkDialog({ tenant, onClose, onLinked }: { tenant: string; onClose: () => void; onLinked?: (id: string) => void }) {
   const { clusterRole } = useSession();
   const link = (values: Values) =>
     act(RepoService.method.linkRepo, {
@@ -117,7 +117,11 @@ function LinkDialog({ tenant, onClose }: { tenant: string; onClose: () => void }
       protected: values("protected")
         .split(/[\s,]+/)
         .filter(Boolean),
-    }).then(warn);
+      noWebhook: values("poll") !== "",
+    }).then((linked) => {
+      warn(linked);
+      onLinked?.(linked.repo?.id ?? "");
+    });
   return (
     <FormDialog
       title="Link a repository"
@@ -135,6 +139,7 @@ function LinkDialog({ tenant, onClose }: { tenant: string; onClose: () => void }
         placeholder="release/*"
         hint="Their runs receive protected secrets, as those of the default branch do."
       />
+      <Checkbox name="poll" label="Poll instead" hint="Installs no webhook. Choose it if the forge cannot reach this cluster." />
       {clusterRole !== "admin" && (
         <Input
           name="token"

@@ -7,7 +7,7 @@ import { Agents } from "./Agents";
 import { Badges } from "./Badges";
 import { Deliveries } from "./Deliveries";
 import { Domains } from "./Domains";
-import { Members } from "./Members";
+import { TenantMembers } from "./Members";
 import { Quota } from "./Quota";
 import { Repositories } from "./Repositories";
 import { Secrets } from "./Secrets";
@@ -20,7 +20,7 @@ const sections: { id: string; title: string; view: ComponentType<{ tenant: strin
   { id: "deliveries", title: "Deliveries", view: Deliveries },
   { id: "badges", title: "Badges", view: Badges },
   { id: "secrets", title: "Secrets", view: Secrets },
-  { id: "members", title: "Members", view: Members },
+  { id: "members", title: "Members", view: TenantMembers },
   { id: "tokens", title: "Tokens", view: Tokens },
   { id: "agents", title: "Agents", view: Agents },
   { id: "domains", title: "Domains", view: Domains },

@@ -6,6 +6,7 @@ import { Page, Tabs } from "@/components/Layout";
 import { NotFound } from "@/components/States";
 import { ImagesTab } from "@/features/images/ImagesTab";
 import { SettingsTab } from "@/features/settings/SettingsTab";
+import RepoProblems from "@/features/setup/RepoProblems";
 import { paths } from "@/lib/paths";
 import { RunsTab } from "./RunsTab";
 import { StartRun } from "./StartRun";
@@ -38,6 +39,7 @@ export default function TenantPage() {
           tab.title ? { title: tab.title, href: paths.tenant(tenant, i > 0 ? tab.id : undefined), current: tab === current } : [],
         )}
       />
+      {current === tabs[0] && <RepoProblems tenant={tenant} />}
       <current.view tenant={tenant} />
     </Page>
   );

@@ -1,0 +1,134 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { Layers, Pencil, Plus } from "lucide-react";
+import { type Environment, EnvironmentService } from "@proto/hosting_pb";
+import { IdentityService } from "@proto/identity_pb";
+import { act } from "@/api/action";
+import { live } from "@/api/client";
+import { Button } from "@/components/Button";
+import { FormDialog, useDialog } from "@/components/Dialog";
+import { Checkbox, Input, Select, type Values } from "@/components/Form";
+import { Card } from "@/components/Layout";
+import { RemoveButton } from "@/components/RemoveButton";
+import { Empty, Loaded } from "@/components/States";
+import { Badge } from "@/components/Status";
+import { Table } from "@/components/Table";
+import { warn } from "@/components/Toasts";
+import { count } from "@/lib/format";
+import "./admin.css";
+
+export function Environments() {
+  const [dialog, open, close] = useDialog();
+  const environments = useQuery(EnvironmentService.method.listEnvironments, {}, live);
+  const edit = (environment?: Environment) => open(<EnvironmentDialog environment={environment} onClose={close} />);
+  return (
+    <Card
+      title="Environments"
+      lead="Services run in an environment, on the agents of its pools."
+      actions={
+        <Button icon={Plus} onClick={() => edit()}>
+          New environment
+        </Button>
+      }
+    >
+      <Loaded query={environments}>
+        {({ environments: rows }) =>
+          rows.length === 0 ? (
+            <Empty icon={Layers} title="No environments">
+              <p>Create one to host services. Many teams start with beta and prod.</p>
+            </Empty>
+          ) : (
+            <Table
+              rows={rows}
+              rowKey={({ name }) => name}
+              columns={[
+                {
+                  title: "Environment",
+                  cell: ({ name, domain }) => (
+                    <div className="lines">
+                      <strong>{name}</strong>
+                      <small>*.{domain}</small>
+                    </div>
+                  ),
+                },
+                { title: "Tier", cell: ({ tier }) => <Badge tone={tier === "production" ? "active" : "neutral"}>{tier}</Badge> },
+                { title: "Pools", cell: ({ pools, reserved }) => pools.join(", ") + (reserved ? " (reserved)" : "") },
+                {
+                  title: "Hosts",
+                  cell: ({ hosts }) => (hosts.length > 0 ? count(hosts.length, "host") : <Badge tone="warning">None</Badge>),
+                },
+                {
+                  cell: (environment) => (
+                    <div className="actions">
+                      <Button variant="quiet" icon={Pencil} label={`Change ${environment.name}`} onClick={() => edit(environment)} />
+                      <RemoveButton
+                        verb="Remove"
+                        name={environment.name}
+                        consequence="Only an environment without services can be removed."
+                        onConfirm={() => act(EnvironmentService.method.removeEnvironment, { name: environment.name })}
+                      />
+                    </div>
+                  ),
+                },
+              ]}
+            />
+          )
+        }
+      </Loaded>
+      {dialog}
+    </Card>
+  );
+}
+
+function EnvironmentDialog({ environment, onClose }: { environment: Environment | undefined; onClose: () => void }) {
+  const pools = useQuery(IdentityService.method.listPools, {}).data?.pools ?? [];
+  const chosen = environment?.pools ?? ["default"];
+  const save = async (values: Values) => {
+    const settings = {
+      tier: values("tier"),
+      domain: values("domain").trim() || undefined,
+      reserved: values("reserved") !== "",
+      pools: pools.map(({ name }) => name).filter((name) => values(`pool ${name}`)),
+    };
+    if (settings.pools.length === 0) throw new Error("choose at least one pool");
+    warn(
+      environment
+        ? await act(EnvironmentService.method.updateEnvironment, { name: environment.name, settings })
+        : await act(EnvironmentService.method.createEnvironment, { name: values("name").trim(), settings }),
+    );
+  };
+  return (
+    <FormDialog
+      title={environment ? `Change ${environment.name}` : "Create an environment"}
+      description="Policies can select environments by their tier."
+      submit={environment ? "Save" : "Create environment"}
+      disabled={pools.length === 0}
+      onSubmit={save}
+      onClose={onClose}
+    >
+      <div className="field-row">
+        {!environment && <Input name="name" label="Name" required placeholder="prod" />}
+        <Select name="tier" label="Tier" defaultValue={environment?.tier} options={["development", "staging", "production"]} />
+      </div>
+      <Input
+        name="domain"
+        label="Domain"
+        defaultValue={environment?.domain}
+        required={Boolean(environment)}
+        placeholder="apps.example.com"
+        hint="A service answers at SERVICE.DOMAIN. The default is NAME.localhost."
+      />
+      <fieldset className="choices">
+        <legend>Pools</legend>
+        {pools.map(({ name }) => (
+          <Checkbox key={name} name={`pool ${name}`} label={name} defaultChecked={chosen.includes(name)} />
+        ))}
+      </fieldset>
+      <Checkbox
+        name="reserved"
+        label="Reserve the pools"
+        defaultChecked={environment?.reserved}
+        hint="Builds and other environments then stay off their hosts."
+      />
+    </FormDialog>
+  );
+}
