@@ -225,7 +225,7 @@ func TestRegisterRoundTrip(t *testing.T) {
 func TestNothingForgotten(t *testing.T) {
 	t.Parallel()
 	run := filled[ci.Run]()
-	run.State = ci.RunFailed
+	run.State, run.Change.Verified = ci.RunFailed, false
 	run.Workflow.Steps[0].ID = run.Steps[0].ID
 	s := run.Steps[0]
 	s.Message = "m"

@@ -83,5 +83,6 @@ export function serviceBuild(pause = 0): object {
 }
 
 export function commit(branch: string, sha = "9f3c2ab41d07e58c6b1a90f4d2e7c3b85a6f1d04") {
-  return { repo: "https://git.example.com/acme/payments.git", sha, ref: `refs/heads/${branch}`, branch };
+  const described = { commitSubject: "Round partial refunds to whole cents before the ledger entry is written", commitAuthor: "Ada" };
+  return { repo: "https://git.example.com/acme/payments.git", sha, ref: `refs/heads/${branch}`, branch, ...described };
 }

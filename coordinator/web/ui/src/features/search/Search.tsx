@@ -36,7 +36,7 @@ export function Search() {
       >
         <SearchIcon size={15} />
         <span>Search</span>
-        <kbd>s</kbd>
+        <kbd aria-hidden="true" />
       </button>
       {open && <SearchDialog onClose={() => setOpen(false)} />}
     </>
