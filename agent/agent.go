@@ -326,7 +326,7 @@ func (a *agent) run(ctx context.Context) error {
 	defer quit()
 	a.quit = quit
 	if a.past.told {
-		why := "it ends once nothing runs, as it was told to"
+		why := "it was asked to stop, and exits when its steps have finished"
 		a.leaving.Store(&why)
 		a.sup.CloseDoor()
 		a.stopped <- struct{}{}

@@ -38,7 +38,7 @@ func onlyHere(who pki.Identity) (release func(), err error) {
 		return nil, ci.FieldErrorf(ci.Conflict, "identity",
 			"cannot run agent %s: a process with its identity already runs on this host with another data directory; each directory needs its own identity: run `slipway agent join` with an empty directory", who.NodeID)
 	case err != nil:
-		return nil, ci.Errorf(ci.Invalid, "cannot make sure that agent %s runs once on this host: %w", who.NodeID, err)
+		return nil, ci.Errorf(ci.Invalid, "cannot check that agent %s is not already running on this host: %w", who.NodeID, err)
 	}
 	return func() { _ = l.Close() }, nil
 }

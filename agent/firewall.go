@@ -63,13 +63,13 @@ func (f *firewall) look(ctx context.Context) bool {
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
-		f.log.Debug("cannot look whether a firewall keeps containers out", "error", err)
+		f.log.Debug("cannot check whether a firewall blocks containers", "error", err)
 	case reached && f.closed.Swap(false):
 		_ = os.Remove(f.mark)
 		f.log.Info("containers reach this host now: their steps get S3 endpoints again")
 	case !reached && !f.closed.Swap(true):
 		_ = os.WriteFile(f.mark, nil, 0o600) // a file less costs a few steps their endpoint after the next start
-		f.log.Warn("a firewall of this host keeps out what comes from containers: their steps get no S3 endpoint for LOG_PATH until it lets them in; docs/operate/install.md tells how", "endpoint", address)
+		f.log.Warn("a firewall on this host blocks connections from containers: their steps get no S3 endpoint for LOG_PATH until it allows them; see docs/operate/install.md", "endpoint", address)
 	}
 	return reached && err == nil
 }

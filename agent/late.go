@@ -28,7 +28,7 @@ func (a *agent) awaitEngine(ctx context.Context) (came error) {
 		if _, err := a.runtimes.late.Ping(within); err != nil {
 			return
 		}
-		a.cfg.Log.Info("the Docker engine answers: this agent begins anew, with containers")
+		a.cfg.Log.Info("the Docker engine is available: restarting the agent with container support")
 		came = a.beginAnew()
 		stop()
 	})
@@ -48,7 +48,7 @@ func (a *agent) sameEngine(ctx context.Context) (other error) {
 		if err != nil || now.Version == r.info.Version && now.Root == r.info.Root && now.Images == r.info.Images {
 			return
 		}
-		a.cfg.Log.Info("the Docker engine is another: this agent begins anew", "version", now.Version, "data", now.Root, "version before", r.info.Version, "data before", r.info.Root)
+		a.cfg.Log.Info("the Docker engine has changed: restarting the agent", "version", now.Version, "data", now.Root, "version before", r.info.Version, "data before", r.info.Root)
 		other = a.beginAnew()
 		stop()
 	})

@@ -33,11 +33,11 @@ const (
 func (l Life) over(up, idle time.Duration, steps int) string {
 	switch {
 	case l.Steps > 0 && steps >= l.Steps:
-		return fmt.Sprintf("it has had its %d steps, the most by max_steps", l.Steps)
+		return fmt.Sprintf("it has run its %d steps, the limit of max_steps", l.Steps)
 	case l.Uptime > 0 && up >= l.Uptime:
-		return "it has run for " + l.Uptime.String() + ", the most by max_uptime"
+		return "it has run for " + l.Uptime.String() + ", the limit of max_uptime"
 	case l.Idle > 0 && idle >= l.Idle:
-		return "nothing has run for " + l.Idle.String() + ", the most by exit_when_idle"
+		return "nothing has run for " + l.Idle.String() + ", the limit of exit_when_idle"
 	default:
 		return ""
 	}

@@ -19,7 +19,7 @@ func (o orders) Do(ctx context.Context, order session.Order) (session.Answer, er
 		report, err := o.disk.Report(ctx)
 		return session.Answer{Disk: report}, err
 	case "collect":
-		o.cfg.Log.Info("somebody has room made", "all", order.All, "kinds", order.Kinds, "dry_run", order.DryRun)
+		o.cfg.Log.Info("disk cleanup requested", "all", order.All, "kinds", order.Kinds, "dry_run", order.DryRun)
 		evicted, report, err := o.disk.Collect(ctx, disk.Request{DryRun: order.DryRun, All: order.All, Kinds: order.Kinds})
 		return session.Answer{Disk: report, Evicted: evicted}, err
 	case "renew":
@@ -39,7 +39,7 @@ func (o orders) Do(ctx context.Context, order session.Order) (session.Answer, er
 		return o.stop(order)
 	case "upgrade":
 		if o.cfg.CheckProgram == nil {
-			return session.Answer{}, ci.Errorf(ci.Conflict, "keeps its program: %s", o.cfg.NoStop)
+			return session.Answer{}, ci.Errorf(ci.Conflict, "keeps its binary: %s", o.cfg.NoStop)
 		}
 		runs, err := o.upgrade.Ask(order.Upgrade, order.Program)
 		return session.Answer{Program: runs}, err
@@ -80,7 +80,7 @@ func (a *agent) end(ctx context.Context, quit func()) error {
 		return nil //nolint:nilerr // something else stops the agent first
 	}
 	a.awaitMoves(ctx)
-	a.cfg.Log.Info("nothing runs any more: the agent ends, as it was told to")
+	a.cfg.Log.Info("no steps are running: the agent exits as requested")
 	quit()
 	return nil
 }

@@ -32,7 +32,7 @@ func (k *Keeper) makeRoom(ctx context.Context) error {
 				k.cfg.Log.Warn("cannot delete an item to free disk space", "kind", e.Kind, "name", e.Name, "problem", e.Problem)
 				continue
 			}
-			k.cfg.Log.Info("made room", "kind", e.Kind, "name", e.Name, "bytes", e.Bytes, "last_used", e.Used)
+			k.cfg.Log.Info("freed disk space", "kind", e.Kind, "name", e.Name, "bytes", e.Bytes, "last_used", e.Used)
 		}
 		k.look()
 	}

@@ -105,7 +105,7 @@ func watchLife(ctx context.Context, cfg Config, socket string, life Life, h *han
 		if !missing(cfg.Dir) && !missing(socket) {
 			gone = 0
 		} else if gone++; gone == 2 {
-			cfg.Log.Info("the gateway ends: the agent's folder is gone, or the socket at which agents ask")
+			cfg.Log.Info("the gateway exits: the agent's directory or the control socket was removed")
 			return
 		}
 		if h.alone() >= life.Alone && h.server.Stop(ctx) == nil {

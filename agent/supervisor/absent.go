@@ -18,7 +18,7 @@ import (
 func (w *worker) absent(ctx, wantCtx context.Context, why error) error {
 	w.rlog.Error("cannot supervise a step that an earlier agent started: it waits for an agent with its executor", "error", why)
 	w.tell(func(p *Progress) {
-		p.State, p.StartedAt, p.Note = ci.AttemptRunning, w.entry.StartedAt, "it may run, but cannot be looked after: "+why.Error()
+		p.State, p.StartedAt, p.Note = ci.AttemptRunning, w.entry.StartedAt, "it may be running, but cannot be supervised: "+why.Error()
 	})
 	if w.leased() && w.entry.Stage == StageStarted {
 		if err := w.takeLease(); err != nil {

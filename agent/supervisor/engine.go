@@ -20,7 +20,7 @@ func (w *worker) blameEngine(ctx context.Context, o *Outcome) {
 	defer cancel()
 	lost, err := doors.EngineLost(ctx, w.id)
 	if err != nil {
-		w.rlog.Info("nobody knows whether a step has lost its Docker engine; its exit code counts", "error", err)
+		w.rlog.Info("cannot determine whether a step has lost its Docker engine; using its exit code", "error", err)
 	}
 	if lost || engines != nil && engines.Lost(ctx, a) {
 		*o = Outcome{State: ci.AttemptLost, Reason: ci.ReasonDockerRestarted, Message: fmt.Sprintf(

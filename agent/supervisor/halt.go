@@ -146,7 +146,7 @@ func (w *worker) halt(ctx context.Context) error {
 	case ci.KindOf(err) == ci.Conflict:
 		return w.finish(o, s) // it never ran, and has no log
 	default:
-		w.rlog.Info("nobody knows how a stopped step has exited", "error", err)
+		w.rlog.Info("cannot determine how a stopped step has exited", "error", err)
 	}
 	if err := s.drain(ctx); err != nil {
 		return err

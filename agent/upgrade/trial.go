@@ -26,7 +26,7 @@ const (
 )
 
 // wentBack is what coordinators hear of a trial that has failed.
-const wentBack = "went back to its old program, since the new one does not run here"
+const wentBack = "reverted to the previous binary, because the new one does not run on this host"
 
 // record is upgrade.json in the agent's folder.
 type record struct {

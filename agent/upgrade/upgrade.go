@@ -112,14 +112,14 @@ func (u *Upgrader) Ask(upgrade, sum string) (runs string, err error) {
 func (u *Upgrader) work(ctx context.Context, upgrade, sum string) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	u.cfg.Log.Info("the program of this agent is being replaced", "sha256", sum)
+	u.cfg.Log.Info("the binary of this agent is being replaced", "sha256", sum)
 	err := u.replace(ctx, upgrade, sum)
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.busy = false
 	if err != nil {
 		u.cfg.Log.Error("cannot upgrade this agent; it keeps its current binary", "error", err)
-		u.last.Why = "keeps its program: " + err.Error()
+		u.last.Why = "keeps its binary: " + err.Error()
 		return
 	}
 	close(u.ready)

@@ -113,7 +113,7 @@ func (a *API) ResumeAgent(ctx context.Context, req *pb.ResumeAgentRequest) (*pb.
 		return nil, err
 	}
 	if ag.Drain != nil && ag.Drain.Stop {
-		return nil, ci.Errorf(ci.Conflict, "cannot resume agent %s: it was told to stop, and ends once nothing runs; start it again", ag.Name)
+		return nil, ci.Errorf(ci.Conflict, "cannot resume agent %s: it was asked to stop, and exits when its steps have finished; start it again", ag.Name)
 	}
 	m, err := a.changeAgent(ctx, req.GetIdempotencyKey(), ag.ID, &state.ResumeAgent{ID: ag.ID})
 	return &pb.ResumeAgentResponse{Agent: m}, err

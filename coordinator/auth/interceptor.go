@@ -84,7 +84,7 @@ func (i *Interceptor) enter(ctx context.Context, method, from string, h http.Hea
 	leave, ok := i.open.enter(string(c.id))
 	if !ok {
 		return nil, nil, wire.Later(ci.Errorf(ci.Exhausted,
-			"the token of %s has %d calls open at once; nothing was done: try again when some have ended", name, maxOpen), time.Second)
+			"the token of %s has %d concurrent calls; nothing was done: try again when some have ended", name, maxOpen), time.Second)
 	}
 	i.audit.allowed(ctx, method, c.principal.Actor)
 	return in, leave, nil
@@ -156,7 +156,7 @@ func (i *Interceptor) slowed(from string, why error) error {
 func allow(ctx context.Context, method string, p Principal) (context.Context, error) {
 	need, known := methods[method]
 	if !known {
-		return nil, ci.Errorf(ci.Forbidden, "nobody may call %s: it has no entry in the table of permissions", method)
+		return nil, ci.Errorf(ci.Forbidden, "cannot call %s: it has no entry in the permission table", method)
 	}
 	p = p.calling(need)
 	switch {

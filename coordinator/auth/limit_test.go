@@ -93,7 +93,7 @@ func TestOpenCallsAreCounted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := enter(); wire.RetryAfter(err) != time.Second || !strings.Contains(err.Error(), "vera has 5000 calls open") {
+	if _, err := enter(); wire.RetryAfter(err) != time.Second || !strings.Contains(err.Error(), "vera has 5000 concurrent calls") {
 		t.Errorf("one too many: %v", err)
 	}
 	leave()

@@ -182,7 +182,7 @@ func (n *Node) AwaitGone(ctx context.Context, id string) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return ci.Errorf(ci.Unavailable, "%s may not call any more, and leaves the members as soon as a quorum is there without it: %w", id, ctx.Err())
+			return ci.Errorf(ci.Unavailable, "%s may not call any more, and is removed from the members as soon as there is a quorum without it: %w", id, ctx.Err())
 		}
 	}
 }

@@ -198,7 +198,7 @@ func (n *Node) restore(job *restoration) error {
 	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: snap.Index(), Size: size}
 	info := job.info
 	if err := n.raft.Restore(meta, file, restoreWithin); err != nil {
-		err = ci.Errorf(ci.Unavailable, "the restore was on its way when it failed; look at the epoch in `slipway cluster status` before you repeat it: %w", err)
+		err = ci.Errorf(ci.Unavailable, "the restore had started when it failed; check the epoch in `slipway cluster status` before you repeat it: %w", err)
 		if !n.isRaftLeader() && n.cfg.Store.View().Cluster().Epoch == info.Epoch {
 			// The state is restored here, and perhaps nowhere else. Raft would take no entry of
 			// another leader; after a start it does, and failStop sees whether they fit.

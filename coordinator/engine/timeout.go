@@ -224,7 +224,7 @@ func (e *Engine) judgeOverdue(ctx context.Context, ids []ci.RunID, runs *deadlin
 						message: "the agent did not end it when its timeout had passed",
 					}
 					if a.Want != ci.WantRun {
-						late.reason, late.message = a.WantReason, "the agent did not end it when it was told to"
+						late.reason, late.message = a.WantReason, "the agent did not stop it when asked"
 					}
 					list = append(list, late)
 				}

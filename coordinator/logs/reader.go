@@ -163,7 +163,7 @@ func (r *Reader) givenBack(ctx context.Context, l Log, q Query, kept int64, wait
 		if ctx.Err() != nil {
 			return Page{}, ci.Errorf(ci.Canceled, "stopped reading the log of attempt %s: %w", l.Attempt, ctx.Err())
 		}
-		r.cfg.Log.DebugContext(ctx, "the bucket is away, following without the beginning", "attempt", l.Attempt, "error", err)
+		r.cfg.Log.DebugContext(ctx, "the bucket is unavailable; following the log without its beginning", "attempt", l.Attempt, "error", err)
 		return without(q.From, kept), nil
 	}
 }

@@ -141,6 +141,6 @@ func (l *Leader) judge(a *ci.AgentUpgrade, want, runs string, err error) (to ci.
 	case err != nil:
 		return ci.AgentFailed, "did not come back within " + late.String() + ": " + err.Error()
 	default:
-		return ci.AgentFailed, "still runs its old program after " + late.String()
+		return ci.AgentFailed, "still runs its old binary after " + late.String()
 	}
 }

@@ -74,7 +74,7 @@ func (f *Fleet) explain(need Need) WhyNot {
 				float64(n.Resources.MilliCPU)/1000, n.Resources.Memory>>20, slots, float64(max(cpu, 0))/1000, max(memory, 0)>>20) + kept,
 		}
 	case mute > 0:
-		silence := fmt.Sprintf("agent %s is connected, and does not answer when it is given the step: look into its log, and restart it", silent.Name)
+		silence := fmt.Sprintf("agent %s is connected, but does not respond to the assignment: check its log, and restart it", silent.Name)
 		return WhyNot{Code: ci.WaitUnanswered, Message: silence, Detail: fmt.Sprintf("%d of %d matching agents do not answer", mute, mute+full+away)}
 	case full > 0:
 		refusal := fmt.Sprintf("agent %s refuses work: %s", refusing.Name, refusing.Refuses)

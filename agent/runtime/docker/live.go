@@ -29,7 +29,7 @@ func (r *Runtime) live(ctx context.Context) (liveImages, error) {
 	names, err := r.cfg.Live(ctx)
 	if err != nil {
 		l.unknown = true
-		err = fmt.Errorf("cannot tell which images running steps use, so that those stay which the agent did not pull: %w", err)
+		err = fmt.Errorf("cannot list the images of running steps, so images that the agent did not pull are kept: %w", err)
 	}
 	for _, name := range names {
 		l.names[familiar(name)] = true

@@ -99,7 +99,7 @@ func (r *Runtime) removeFile(ctx context.Context, f swarmChild) error {
 	if listErr != nil || len(late) > 0 {
 		return errors.Join(err, listErr) // the next try removes the step's own service first
 	}
-	r.cfg.Log.Info("what a step made stays, since a service of somebody else uses it", "attempt", f.labels[LabelAttempt], "error", err)
+	r.cfg.Log.Info("keeping an object that a step created, because another service uses it", "attempt", f.labels[LabelAttempt], "error", err)
 	theirs := maps.Clone(f.labels)
 	maps.DeleteFunc(theirs, func(k, _ string) bool { return strings.HasPrefix(k, "io.slipway.") })
 	if err := f.relabel(ctx, theirs); err != nil && !errdefs.IsNotFound(err) {

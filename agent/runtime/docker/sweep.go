@@ -57,7 +57,7 @@ func (r *Runtime) Sweep(ctx context.Context) error {
 	}
 	r.pool.mu.Unlock()
 	if len(found) > 0 {
-		r.cfg.Log.Debug("removing network sandboxes that nobody holds", "sandboxes", len(found))
+		r.cfg.Log.Debug("removing unused network sandboxes", "sandboxes", len(found))
 	}
 	var g errgroup.Group
 	g.SetLimit(removals)

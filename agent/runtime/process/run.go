@@ -153,7 +153,7 @@ func exit(e stepinit.Exit, ordered bool) runtime.Exit {
 		out.Message = e.Error
 	case e.Stopped && !ordered:
 		// Whatever it made of that is not its own end: many programs answer with 0.
-		out.Reason, out.Message = ci.ReasonInfra, "the step was told to end from outside, by a signal to its init"
+		out.Reason, out.Message = ci.ReasonInfra, "the step was stopped by an external signal to its init"
 	case e.OOM && !e.Stopped:
 		out.Reason, out.Message = ci.ReasonOOM, "the step used more memory than its limit"
 	case e.Lost > 0:

@@ -71,9 +71,9 @@ func judgeClock(addr string, ahead time.Duration) Finding {
 	off := ahead.Abs().Round(time.Second)
 	switch {
 	case off >= skewFail:
-		return bad(check, Fail, do, "%s away from that of %s", off, addr)
+		return bad(check, Fail, do, "%s off that of %s", off, addr)
 	case off >= skewWarn:
-		return bad(check, Warn, do, "%s away from that of %s", off, addr)
+		return bad(check, Warn, do, "%s off that of %s", off, addr)
 	default:
 		return ok(check, "agrees with that of %s", addr)
 	}
@@ -100,7 +100,7 @@ func Bucket(ctx context.Context, cfg objectstore.Config, prefix string) Finding 
 		}
 	}
 	if err != nil {
-		return bad(check, Fail, "see that the endpoint can be reached from here, that the bucket is there, and that the keys may read, write and delete in it", "bucket %s: %v", where, err)
+		return bad(check, Fail, "check that the endpoint is reachable from here, that the bucket exists, and that the keys may read, write and delete in it", "bucket %s: %v", where, err)
 	}
 	return ok(check, "bucket %s takes an object and gives it back in %s", where, time.Since(began).Round(time.Millisecond))
 }

@@ -20,7 +20,7 @@ func TestE2EEphemeralAgents(t *testing.T) {
 	if code := h.over(); code != 0 {
 		t.Errorf("after its steps it ends with %d", code)
 	}
-	h.says("it has had its 2 steps")
+	h.says("it has run its 2 steps")
 	if got := f.show(three.ID).states(); strings.Count(got, "passed") != 2 {
 		t.Errorf("after two steps: %s", got)
 	}

@@ -100,7 +100,7 @@ func TestE2EInstallByOneLine(t *testing.T) {
 	}
 	// A host that is another cluster's agent stays that, whole.
 	other := regexp.MustCompile(`SWJ1\.agent\.[0-9a-f]+`).ReplaceAllString(line, "SWJ1.agent."+strings.Repeat("0", 32))
-	if res := h.sh("rm /usr/local/bin/slipway; echo old >/usr/local/bin/slipway; " + other); res.code == 0 || !strings.Contains(res.stderr, "--force makes a new agent of it") {
+	if res := h.sh("rm /usr/local/bin/slipway; echo old >/usr/local/bin/slipway; " + other); res.code == 0 || !strings.Contains(res.stderr, "--force joins it as a new agent") {
 		t.Errorf("the line of another cluster: %s", res)
 	}
 	if res := h.sh("cat /usr/local/bin/slipway; ls /usr/local/bin"); res.stdout != "old\nslipway\n" {

@@ -137,7 +137,7 @@ func TestE2EUpgradeHalts(t *testing.T) {
 	f := startFleet(t, noDocker(), failpoints(t))
 	_, run := f.oldPool(3, "SLIPWAY_TEST_BROKEN=it is broken")
 	res := f.do("agent", "upgrade", "--pool", "builders", "--max-parallel", "1", "--wait")
-	if res.code == 0 || !strings.Contains(res.stderr, "went back to its old program") || !strings.Contains(res.stderr, "it is broken") {
+	if res.code == 0 || !strings.Contains(res.stderr, "reverted to the previous binary") || !strings.Contains(res.stderr, "it is broken") {
 		t.Errorf("%s", res)
 	}
 	if out := f.must("agent", "upgrade", "--status").stdout; strings.Count(out, "waiting") != 2 || strings.Count(out, "failed") < 1 {

@@ -100,8 +100,8 @@ disk:
 		`agent.yaml:5:8: quiet: "yes" must be true or false`,
 		"agent.yaml:7:3: disk.refuse has no value",
 		`agent.yaml:8:10: disk.fresh: "30" is not a duration`,
-		`agent.yaml:9:17: disk.caps.cache: "big" is no size`,
-		`SLIPWAY_DISK_MIN_FREE: "lots" is no size`,
+		`agent.yaml:9:17: disk.caps.cache: "big" is not a size`,
+		`SLIPWAY_DISK_MIN_FREE: "lots" is not a size`,
 		"--set slot: unknown key (did you mean slots?)",
 		"--set tags:", "--set quiet: it must look like key=value",
 	} {

@@ -58,7 +58,7 @@ func scalar(v reflect.Value, text string) error {
 	case v.Type() == reflect.TypeFor[Size]():
 		n, err := spec.ParseSize(text)
 		if err != nil {
-			return fmt.Errorf("%q is no size: it must look like 512Mi, 8Gi or 2GB", text)
+			return fmt.Errorf("%q is not a size: it must look like 512Mi, 8Gi or 2GB", text)
 		}
 		v.SetInt(n)
 	case v.Kind() == reflect.String:
@@ -97,7 +97,7 @@ func Millis(text string) (int64, error) {
 		f *= 1000
 	}
 	if err != nil || !(f >= 1 && f <= 1e6) {
-		return 0, fmt.Errorf("%q is no number of cores: it must look like 2, 0.5 or 500m", text)
+		return 0, fmt.Errorf("%q is not a number of cores: it must look like 2, 0.5 or 500m", text)
 	}
 	return int64(math.Round(f)), nil
 }

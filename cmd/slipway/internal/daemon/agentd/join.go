@@ -150,11 +150,11 @@ func mayJoin(dir string, o joinOptions) (*join.Kit, error) {
 	case err != nil:
 		old = &join.Kit{} // nobody can tell any more
 	case !o.force && !ended(old):
-		return nil, ci.Errorf(ci.Conflict, "cannot join over %s: it is agent %s of cluster %s already; run it with: slipway agent run --data %s; --force makes a new agent of it", dir, old.NodeID, old.Cluster, dir)
+		return nil, ci.Errorf(ci.Conflict, "cannot join over %s: it is agent %s of cluster %s already; run it with: slipway agent run --data %s; --force joins it as a new agent", dir, old.NodeID, old.Cluster, dir)
 	}
 	configured, err := localfile.Exists(filepath.Join(dir, agentFile))
 	if err == nil && configured && !o.said(dir) && !o.force {
-		err = ci.Errorf(ci.Conflict, "cannot write %s: it is there already; say name, zone, queues and tags in it and leave the flags out, or let --force replace it", filepath.Join(dir, agentFile))
+		err = ci.Errorf(ci.Conflict, "cannot write %s: it already exists; set name, zone, queues and tags in it and omit the flags, or replace it with --force", filepath.Join(dir, agentFile))
 	}
 	return old, err
 }

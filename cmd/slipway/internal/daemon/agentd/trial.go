@@ -47,7 +47,7 @@ func tryAgent(ctx context.Context, cfg agent.Config) error {
 			cfg.Log.Error("the next start rolls back to the old binary", "error", err)
 		}
 		passed.Store(true)
-		cfg.Log.Info("this agent runs a new program", "version", cfg.Version)
+		cfg.Log.Info("this agent runs a new binary", "version", cfg.Version)
 		ready(i)
 	}
 	err = agent.Run(trying, cfg)

@@ -142,7 +142,7 @@ func (f *Settings) expect(joined bool) (int, error) {
 		return 0, nil
 	}
 	return 0, ci.FieldErrorf(ci.Invalid, "bootstrap_expect",
-		"a coordinator needs bootstrap_expect: 1 for one that stands alone, 3 or 5 on each of the nodes that found a cluster together; or seeds, to be added to one that is there")
+		"a coordinator needs bootstrap_expect: 1 for one that stands alone, 3 or 5 on each of the nodes that found a cluster together; or seeds, to join an existing cluster")
 }
 
 // pathStyle tells whether the bucket stands in the path of URLs. Amazon wants it before the

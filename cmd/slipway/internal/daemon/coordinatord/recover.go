@@ -93,7 +93,7 @@ func runRecover(ctx context.Context, env *cli.Env, o *recoverOptions) error {
 		if o.dryRun {
 			return nil
 		}
-		_, err := fmt.Fprintf(env.Out, "%s is the only voter now: start it, then start new coordinators with empty data folders\n", found.Node)
+		_, err := fmt.Fprintf(env.Out, "%s is the only voter now: start it, then start new coordinators with empty data directories\n", found.Node)
 		return err
 	})
 }
