@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/alias"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/agent"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/artifact"
@@ -21,6 +22,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/logs"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/member"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/notification"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/open"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/policy"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pool"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pr"
@@ -36,6 +38,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/search"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/secret"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/service"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/status"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/step"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/tenant"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/token"
@@ -72,6 +75,8 @@ func newRoot(env *cli.Env) *cobra.Command {
 		workflow.LintCommand(env),
 		workflow.SchemaCommand(env),
 		up.Command(env),
+		status.Command(env),
+		open.Command(env),
 	)
 	addGroup(root, "runs", "Run workflows:",
 		results.AnnotationsCommand(env),
@@ -131,7 +136,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		server.s3dev,
 	)
 	root.AddCommand(version.Command(env), server.gate, server.proxy)
-	return root
+	return alias.Add(root)
 }
 
 func addGroup(root *cobra.Command, id, title string, commands ...*cobra.Command) {

@@ -3,10 +3,15 @@
 package main
 
 import (
+	"strings"
 	"fmt"
 	"os"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/spf13/cobra"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/alias"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/complete"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
 )
 
 func main() {
@@ -20,8 +25,15 @@ func execute(args []string) int {
 	defer stop()
 	env := cli.New(os.Stdin, os.Stdout, os.Stderr)
 	root := newRoot(env)
-	root.SetArgs(args)
-	err := root.ExecuteContext(ctx)
+	if len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) {
+		complete.Install(root, env)
+	}
+	root.SetArgs(alias.RunVerbs(ctx, root, args))
+	cmd, err := root.ExecuteContextC(ctx)
+	err = serviceview.SuggestServiceFlag(ctx, env, cmd, err)
+	if err := env.SignOutOfDev(ctx); err != nil {
+		fmt.Fprintln(os.Stderr, "note: cannot sign out of the dev fleet:", err)
+	}
 	if err := env.Remember(); err != nil {
 		fmt.Fprintln(os.Stderr, "note: cannot save the cluster members in the context:", err)
 	}

@@ -45,7 +45,7 @@ func TestE2EClockSteps(t *testing.T) {
 		})
 		if i == 1 {
 			// A client whose own clock is right sees an hour, and nothing else.
-			if out := f.must("runs", "ls").stdout; !strings.Contains(out, r.ID) {
+			if out := f.must("runs", "ls").stdout; !strings.Contains(out, r.ID[len(r.ID)-8:]) {
 				t.Errorf("runs ls:\n%s", out)
 			}
 		}

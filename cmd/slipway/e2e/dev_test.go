@@ -199,7 +199,7 @@ func TestE2EInit(t *testing.T) {
 	f := startFleet(t, noDocker())
 	code := f.newRepo(map[string]string{"go.mod": "module example.com/x\n", "sub/x": ""})
 	f.in(code.dir, "init").ends(t, 0)
-	f.in(code.dir, "init").ends(t, 2, "is there already")
+	f.in(code.dir, "init").ends(t, 2, "already exists")
 	f.in(code.dir, "lint").ends(t, 0)
 	text, err := os.ReadFile(filepath.Join(code.dir, ".slipway", "workflow.yaml"))
 	if err != nil || !strings.Contains(string(text), "golang:") || !strings.Contains(string(text), "go test") {

@@ -152,7 +152,7 @@ func followDetached(t *testing.T, f *fleet) {
 	s.says("a | up")
 	s.signal(syscall.SIGINT)
 	res := s.end()
-	res.ends(t, 130, "detached; the run goes on", "slipway runs cancel ")
+	res.ends(t, 130, "detached; the run continues", "slipway runs cancel ")
 	id := regexp.MustCompile(`runs cancel (\w+)`).FindStringSubmatch(res.stderr)
 	if id == nil {
 		t.Fatalf("it names no run: %s", res.stderr)

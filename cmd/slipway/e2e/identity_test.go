@@ -53,7 +53,7 @@ func TestE2ETokensAndTenants(t *testing.T) {
 
 	file := f.oneStep("hello", `run: echo hello`)
 	f.with(ada.Secret, "run", "-f", file, "--wait").ends(t, 0)
-	if out := f.with(ada.Secret, "runs", "ls").stdout; !strings.Contains(out, "hello") || strings.Contains(out, other.ID) {
+	if out := f.with(ada.Secret, "runs", "ls").stdout; !strings.Contains(out, "hello") || strings.Contains(out, other.ID[len(other.ID)-8:]) {
 		t.Errorf("ada sees\n%s", out)
 	}
 	f.with(ada.Secret, "runs", "show", other.ID).ends(t, 5, "there is no run")

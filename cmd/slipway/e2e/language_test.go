@@ -57,7 +57,7 @@ func TestE2EWorkflowLanguage(t *testing.T) {
 			}
 		}
 	}
-	want(f.in(code.dir, "lint"), "0 warning(s)")
+	want(f.in(code.dir, "lint"), "0 warnings")
 	want(f.in(code.dir, "run", "--environment", "prod", "--wait"), "unit-my-1")
 	want(f.do("logs"), "on pg, pg 0/2", "on my, my 1/2", "ship 6 to cloud in prod", "!web ran", "!load ran")
 	want(f.do("runs", "show"), "env       prod", "4 passed", "no changed file matches if_changed", "skipped in the environment prod")

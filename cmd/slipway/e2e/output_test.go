@@ -104,7 +104,7 @@ func (f *fleet) formats(run string) {
 	if strings.Contains(table, "\x1b") {
 		t.Errorf("colours where no terminal is:\n%q", table)
 	}
-	for _, want := range []string{"RUN", "WORKFLOW", "STATE", run, "passed"} {
+	for _, want := range []string{"RUN", "WORKFLOW", "STATE", run[len(run)-8:], "passed"} {
 		if !strings.Contains(table, want) {
 			t.Errorf("the table lacks %s:\n%s", want, table)
 		}

@@ -37,7 +37,7 @@ steps:
 		}
 	})
 	timed("runs ls", func() {
-		if out := f.must("runs", "ls", "--state", "failed").stdout; !strings.Contains(out, r.ID) {
+		if out := f.must("runs", "ls", "--state", "failed").stdout; !strings.Contains(out, r.ID[len(r.ID)-8:]) {
 			t.Errorf("it is not listed:\n%s", out)
 		}
 	})

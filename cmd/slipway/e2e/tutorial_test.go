@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"encoding/json"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,20 +23,20 @@ var tutorialResults = []struct {
 }{
 	{output: `hello r1 is running in dev at http://hello\.dev\.localhost:\d+\nHello, world\n`},
 	{output: `prod`},
-	{output: `ok: 2 file\(s\), 0 warning`},
+	{output: `ok: 2 files, 0 warnings`},
 	{output: `production`},
 	{output: `Add the hello service`},
-	{output: `(?s)prod[^\n]*r2[^\n]*wait.*Hello, world`, repeat: true},
-	{output: `0 of 1 approvals`, code: 1},
+	{output: `(?s)Waiting for you.*r2 needs approval for prod.*\$ slipway promotion approve p-.*#\d+ +passed[^\n]*Add the hello service` +
+		`.*beta +healthy +r2[^\n]*http://hello\.beta\..*Hello, world`, repeat: true},
+	{output: `(?s)0 of 1 approvals.*any signed-in member can approve`, code: 1},
 	{output: `(?s)r2 to prod: succeeded.*Hello, world`},
 	{output: `Replace the page`},
 	{output: `(?s)r3 +beta +rolled_back.*Hello, world`, repeat: true},
 	{output: `Restore the greeting`},
-	{output: `beta[^\n]*r4[^\n]*wait`, repeat: true},
+	{output: `r4 is on hold for beta(?s:.*)\$ slipway promote beta `, repeat: true},
 	{output: `(?s)r4 to beta: succeeded.*r4 to prod: succeeded.*Hello again`},
 	{output: `approved by admin`},
 	{output: `Hello, world\n`},
-	{output: `signed out`},
 }
 
 // TestE2ETutorial runs the commands of docs/start/tutorial.md. Only the base image's name differs.
@@ -50,10 +49,6 @@ func TestE2ETutorial(t *testing.T) {
 	}
 	f := startPageFleet(t) // `slipway dev` on free ports
 	base := f.pushBusybox("default")
-	browser := newPerson(t, f.bin, f.URL)
-	var link struct{ URL string }
-	f.must("user", "link", "admin", "--admin", "-o", "json").decode(t, &link)
-	browser.Open(link.URL)
 
 	// curl reaches the port that the proxy has here in place of 7080.
 	var port string
@@ -79,11 +74,7 @@ func TestE2ETutorial(t *testing.T) {
 		done := func() bool {
 			cmd := exec.Command("sh", "-eu", "-c", "trap 'pwd > ~/cwd' EXIT\n"+strings.ReplaceAll(block, "busybox:1.37", base))
 			cmd.Dir, cmd.Env = dir, f.environ("PATH="+filepath.Dir(f.bin)+":"+os.Getenv("PATH"), "BROWSER=true")
-			s := f.attach(cmd)
-			if strings.Contains(block, "slipway login") {
-				browser.approveCode(s)
-			}
-			r = s.end()
+			r = f.attach(cmd).end()
 			return r.code == want.code && regexp.MustCompile(want.output).MatchString(r.stdout)
 		}
 		if want.repeat {
@@ -97,14 +88,34 @@ func TestE2ETutorial(t *testing.T) {
 		}
 		dir = strings.TrimSpace(string(cwd))
 	}
+	tutorialCommands(t, f, dir)
 }
 
-// approveCode approves the code that a running `slipway login` prints.
-func (p *person) approveCode(s *session) {
-	var m []string
-	s.f.eventually("slipway login prints its code", func() bool {
-		m = regexp.MustCompile(`/device\?code=(\S+)\n`).FindStringSubmatch(s.stderr.String())
-		return m != nil
-	})
-	p.rpc(http.StatusOK, "", "SessionService/ApproveLogin", `{"code":"`+m[1]+`"}`)
+// tutorialCommands tries names, aliases and completion on what the tutorial has left behind.
+func tutorialCommands(t *testing.T, f *fleet, dir string) {
+	for command, want := range map[string]string{
+		"run ls --sha HEAD~1":            `(?m)^\w{8}  smoke#\d+ +failed .*Replace the page$`,
+		"runs show HEAD~1":               `commit +\w{8} main  Replace the page`,
+		"releases ls":                    `r3 .*Replace the page +\S`,
+		"service history prod":           `r4 .*Restore the greeting`,
+		"status -o json":                 `"branch": "main"`,
+		"open --print":                   `^http://\S+/services/hello\n$`,
+		"open prod --print":              `^http://hello\.prod\.localhost:\d+\n$`,
+		"open latest --print":            `/runs/\w{26}\n$`,
+		"__complete deploy b":            `^beta\t`,
+		"__complete service ls -s h":     `^hello\n`,
+		"__complete logs latest/":        `^latest/\S+\t`,
+		"__complete runs show smoke#":    `^smoke#\d+\t`,
+		"__complete promote --release r": `^r4\tRestore the greeting`,
+	} {
+		if r := f.in(dir, strings.Fields(command)...); r.code != 0 || !regexp.MustCompile(want).MatchString(r.stdout) {
+			t.Errorf("%s: want %s: %v", command, want, r)
+		}
+	}
+	f.in(dir, "runs", "retry", "HEAD").want(t, 2, "name one of them")
+	for _, verb := range []string{"show", "logs"} {
+		f.in(dir, "service", verb, "hello").want(t, 5, "slipway service "+verb+" ENV -s hello")
+	}
+	// An explicit token is never exchanged for the dev fleet's user.
+	f.in(dir, "promote", "prod", "--release", "r4", "--break-glass", "-m", "test").want(t, 6, "slipway login")
 }

@@ -164,4 +164,9 @@ func upSecrets(t *testing.T, dir *repo, from string) {
 	if r := dir.f.in(dir.dir, "up").want(t, 1, "cannot use protected secrets"); strings.Contains(r.stderr, "forks") {
 		t.Error(r)
 	}
+	dir.write(map[string]string{".slipway/service.yaml": "service: secrets\nbuild: .\ndeploy: { secrets: { A: absent, B: token } }\n"})
+	r := dir.f.in(dir.dir, "up").want(t, 5, "slipway secret set absent --environment dev", "token is available only to releases")
+	if strings.Contains(r.stderr, "Building") {
+		t.Errorf("the build has started: %v", r)
+	}
 }

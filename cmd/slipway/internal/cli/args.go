@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 )
 
 // Noun makes a command that only groups verbs, and complains about unknown ones.
@@ -38,7 +39,7 @@ func Exactly(n int, what string) cobra.PositionalArgs {
 func AtMost(n int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) > n {
-			return Usagef("%s takes at most %d argument(s); see %q", cmd.CommandPath(), n, cmd.CommandPath()+" --help")
+			return Usagef("%s takes at most %s; see %q", cmd.CommandPath(), render.Count(n, "argument"), cmd.CommandPath()+" --help")
 		}
 		return nil
 	}

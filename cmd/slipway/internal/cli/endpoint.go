@@ -40,6 +40,9 @@ func (e Endpoint) Local() bool {
 // Endpoint finds the server: flags, then SLIPWAY_URL and SLIPWAY_TOKEN, then
 // the context, then a running dev.
 func (env *Env) Endpoint() (Endpoint, error) {
+	if env.devSession != nil {
+		return *env.devSession, nil
+	}
 	token := os.Getenv("SLIPWAY_TOKEN")
 	if env.URL != "" {
 		return env.withToken(env.URL, Endpoint{Token: token, Origin: "--url"})
@@ -66,14 +69,14 @@ func (env *Env) Endpoint() (Endpoint, error) {
 	}
 	if dev == nil {
 		return Endpoint{}, ci.Errorf(ci.Unavailable,
-			"no server to talk to: start a fleet on this machine with `slipway dev`, set SLIPWAY_URL and SLIPWAY_TOKEN, or add a context with `slipway context add`")
+			"no server is configured: start a fleet on this machine with `slipway dev`, set SLIPWAY_URL and SLIPWAY_TOKEN, or add a context with `slipway context add`")
 	}
 	if token == "" {
 		if token, err = ReadToken(dev.TokenFile); err != nil {
 			return Endpoint{}, err
 		}
 	}
-	return Endpoint{Servers: Servers(dev.URL), Token: token, Origin: "the running dev"}, nil
+	return Endpoint{Servers: Servers(dev.URL), Token: token, Origin: devOrigin}, nil
 }
 
 // withToken is the endpoint of a list of servers; a missing token is filled from a

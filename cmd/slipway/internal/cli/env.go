@@ -32,6 +32,8 @@ type Env struct {
 
 	dialled   *slipway.Client // the last one that was made
 	dialledAt Endpoint
+
+	devSession *Endpoint // replaces the running dev's own endpoint; see signInToDev
 }
 
 // New returns an Env on the given streams. Root binds the global flags to it.

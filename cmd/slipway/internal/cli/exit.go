@@ -102,7 +102,7 @@ func (env *Env) complainAbout(err error, faults []*pb.Problem) {
 // KindCode maps what kind of failure it was to the exit code.
 func KindCode(err error) int {
 	var known *ci.Error
-	if !errors.As(err, &known) {
+	if !errors.As(err, &known) && !errors.As(wire.FromConnect(err), &known) { // a stream's error is not converted yet
 		return ExitUsage // flags, files and arguments: the caller can mend it
 	}
 	switch known.Kind {

@@ -17,12 +17,13 @@ func Root(env *Env) *cobra.Command {
 		Long: `Slipway is a self-hosted CI/CD platform. This binary is the client, the coordinator and
 the agent.
 
-Refer to a run by its ID or any unique part of it, to a step as RUN/STEP, and to an
-attempt as RUN/STEP#NUMBER.`,
+Refer to a run by its ID, its number (ci#12 or 12), a commit, HEAD or latest. Refer to a
+step as RUN/STEP, and to an attempt as RUN/STEP#NUMBER.`,
 		Example: `  slipway dev             # start a fleet on this machine
   slipway up              # build and deploy this directory
   slipway init            # create a workflow and a service file for it
-  slipway run --local --follow`,
+  slipway run --local --follow
+  slipway status          # see its builds and URLs, and what waits for you`,
 		Version:       version.String(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
@@ -36,7 +37,7 @@ attempt as RUN/STEP#NUMBER.`,
 				cmd.SetContext(ctx)
 				env.late = func() bool { return errors.Is(ctx.Err(), context.DeadlineExceeded) }
 			}
-			return nil
+			return env.signInToDev(cmd)
 		},
 	}
 	root.SetIn(env.In)

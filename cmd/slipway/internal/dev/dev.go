@@ -122,7 +122,7 @@ func logBytes(text string) (int64, error) {
 	}
 	n, err := spec.ParseSize(text)
 	if err != nil || n < 1<<10 {
-		return 0, cli.Usagef("%q is no size for logs: it must look like 512Mi or 8Gi, and be 1Ki at least", text)
+		return 0, cli.Usagef("%q is not a size for logs: it must look like 512Mi or 8Gi, and be at least 1Ki", text)
 	}
 	return n, nil
 }
@@ -182,7 +182,7 @@ func (f *devFleet) announce(ctx context.Context, a cli.Announcement) error {
 		f.log.Warn("cannot create a sign-in link; try `slipway user link NAME --admin`", "error", err)
 	}
 	if f.cli.Output == "table" {
-		f.block(a)
+		f.block(a, f.serviceURLs(ctx, a))
 	} else if err := json.NewEncoder(f.cli.Out).Encode(a); err != nil {
 		return err
 	}
@@ -209,11 +209,14 @@ func retract() error {
 }
 
 // block prints where everything is and what to do next.
-func (f *devFleet) block(a cli.Announcement) {
+func (f *devFleet) block(a cli.Announcement, services string) {
 	how := "in containers of Docker " + f.engine + " and as processes"
 	up := "  slipway up              build it, deploy it and print its URL\n"
 	if f.engine == "" {
 		how, up = "as processes; with a Docker engine also in containers", ""
+	}
+	if services != "" {
+		services = "  services  " + services + "\n"
 	}
 	st := f.cli.Style(f.cli.Out)
 	fmt.Fprintf(f.cli.Out, `%s
@@ -225,11 +228,13 @@ func (f *devFleet) block(a cli.Announcement) {
   registry  %s
   data      %s
   steps     %s
-
+%s
 next, in a project's directory:
 %s  slipway init            write its workflow, service file and Dockerfile
   slipway run --follow    run its workflow
-`, st.Bold("The fleet is ready."), cmp.Or(a.SignInURL, a.URL), a.URL, a.TokenFile, a.S3Endpoint, a.Bucket, a.Registry, a.DataDir, how, up)
+  slipway status          see its builds and URLs
+`, st.Bold("The fleet is ready."), cmp.Or(a.SignInURL, a.URL), a.URL, a.TokenFile, a.S3Endpoint, a.Bucket, a.Registry, a.DataDir, how,
+		services, up)
 }
 
 // signInLink returns a one-time link that signs a browser in as the local user "admin".
@@ -239,7 +244,7 @@ func (f *devFleet) signInLink(ctx context.Context, a cli.Announcement) (string, 
 		return "", err
 	}
 	defer cl.Close()
-	req := &pb.CreateSignInLinkRequest{User: "admin", ClusterAdmin: true, TtlSeconds: (24 * time.Hour).Seconds()}
+	req := &pb.CreateSignInLinkRequest{User: cli.DevUser, ClusterAdmin: true, TtlSeconds: (24 * time.Hour).Seconds()}
 	res, err := slipway.Service(cl, slipwayv1connect.NewUserServiceClient).CreateSignInLink(ctx, req)
 	return res.GetUrl(), err
 }

@@ -1,6 +1,8 @@
 package dev
 
 import (
+	"time"
+	"fmt"
 	"context"
 
 	slipway "github.com/slipway-ci/slipway/client"
@@ -32,4 +34,31 @@ func (f *devFleet) ensureEnvironment(ctx context.Context, a cli.Announcement) er
 	}
 	_, err = environments.CreateEnvironment(ctx, &pb.CreateEnvironmentRequest{Name: Environment})
 	return err
+}
+
+// serviceURLs returns the form of a service's URL, whose port is not the default if that was taken.
+// It returns "" if the fleet cannot host services.
+func (f *devFleet) serviceURLs(ctx context.Context, a cli.Announcement) string {
+	cl, err := f.client(a)
+	if err != nil || f.engine == "" {
+		return ""
+	}
+	defer cl.Close()
+	environments := slipway.Service(cl, slipwayv1connect.NewEnvironmentServiceClient)
+	// The proxy reports its port just after the agent has registered.
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	for tick := time.Tick(20 * time.Millisecond); ; <-tick {
+		list, err := environments.ListEnvironments(ctx, &pb.ListEnvironmentsRequest{})
+		if err != nil {
+			return ""
+		}
+		for _, e := range list.GetEnvironments() {
+			for _, host := range e.GetHosts() {
+				if host.GetHttpPort() != 0 {
+					return fmt.Sprintf("http://SERVICE.%s:%d", e.GetDomain(), host.GetHttpPort())
+				}
+			}
+		}
+	}
 }

@@ -270,7 +270,7 @@ func (f *devFleet) runAnnouncement(ctx, fleet context.Context) error {
 	}
 	if err == nil && !cli.Terminated(fleet) && render.IsTerminal(f.cli.Err) {
 		// It may take as long as the longest grace of a step.
-		fmt.Fprintln(f.cli.Err, "\nstopping: steps that run are being canceled (a second Ctrl-C leaves them and ends at once)")
+		fmt.Fprintln(f.cli.Err, "\nstopping: canceling running steps (a second Ctrl-C exits immediately and leaves them running)")
 	}
 	return errors.Join(err, retract())
 }

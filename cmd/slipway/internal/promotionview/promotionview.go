@@ -245,8 +245,10 @@ func Table(env *cli.Env, promotions []*pb.Promotion) error {
 			by = p.GetVia()
 		}
 		rows = append(rows, []string{
-			p.GetId(), p.GetService(), p.GetRelease(), serviceview.Place(p), p.GetState(), render.Ago(p.GetCreatedAt(), time.Now()), by, ci.Cut(message, 100),
+			p.GetId(), p.GetService(), p.GetRelease(), serviceview.Place(p), p.GetState(), render.Ago(p.GetCreatedAt(), time.Now()), by,
+			cmp.Or(render.Cell(env.Out, render.Subject(p.GetChange()), 40), "-"), render.Cell(env.Out, message, 100),
 		})
 	}
-	return render.Table(env.Out, []string{"PROMOTION", "SERVICE", "RELEASE", "ENVIRONMENT", "STATE", "REQUESTED", "BY", "DETAIL"}, rows)
+	header := []string{"PROMOTION", "SERVICE", "RELEASE", "ENVIRONMENT", "STATE", "REQUESTED", "BY", "SUBJECT", "DETAIL"}
+	return render.Table(env.Out, header, rows)
 }

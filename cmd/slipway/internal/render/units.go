@@ -60,7 +60,7 @@ func Size(n float64) string {
 func Expiry(at *timestamppb.Timestamp, over bool) string {
 	switch {
 	case at == nil:
-		return "for ever"
+		return "no expiry"
 	case over:
 		return "expired"
 	default:

@@ -69,7 +69,7 @@ func Follow(ctx context.Context, env *cli.Env, cl *slipway.Client, run *pb.Run, 
 func FollowWith(ctx context.Context, env *cli.Env, cl *slipway.Client, run *pb.Run, opt Options) error {
 	last, err := Watch(ctx, env, cl, run, opt)
 	if ctx.Err() != nil {
-		fmt.Fprintf(env.Err, "detached; the run goes on. Cancel it with: slipway runs cancel %s\n", run.GetId())
+		fmt.Fprintf(env.Err, "detached; the run continues. Cancel it with: slipway runs cancel %s\n", run.GetId())
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return ctx.Err() // --timeout
 		}

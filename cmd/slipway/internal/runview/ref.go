@@ -37,7 +37,7 @@ func ParseRef(text string) (Ref, error) {
 	ref.Step = step
 	if numbered {
 		if _, err := fmt.Sscanf(number, "%d", &ref.Attempt); err != nil || ref.Attempt < 1 || fmt.Sprint(ref.Attempt) != number {
-			return ref, cli.Usagef("cannot read %q: behind # stands an attempt's number, 1 or more", text)
+			return ref, cli.Usagef("cannot read %q: # must be followed by an attempt's number, 1 or more", text)
 		}
 	}
 	if run == "" || (numbered && step == "") || (strings.Contains(text, "/") && step == "") {

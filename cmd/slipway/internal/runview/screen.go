@@ -78,7 +78,7 @@ func (s *screen) clear() {
 
 func (s *screen) draw() {
 	if s.live && s.stays() != "" {
-		fmt.Fprint(s.w, s.style.Dim(clip(s.stays(), s.columns()-1)))
+		fmt.Fprint(s.w, s.style.Dim(render.Clip(s.stays(), s.columns()-1)))
 	}
 }
 
@@ -97,12 +97,4 @@ func (s *screen) columns() int {
 		}
 	}
 	return 80
-}
-
-func clip(text string, n int) string {
-	runes := []rune(text)
-	if len(runes) <= n || n < 1 {
-		return text
-	}
-	return strings.TrimRight(string(runes[:n-1]), " ") + "…"
 }

@@ -70,11 +70,14 @@ func Deployments(env *cli.Env, deployments []*pb.Deployment, first func(*pb.Depl
 		if note := canaryNote(d); note != "" && !strings.Contains(detail, d.GetCanary().GetReason()) {
 			detail = strings.TrimSuffix(note+"; "+detail, "; ")
 		}
+		detail = cmp.Or(detail, d.GetReleaseFailure())
 		rows = append(rows, []string{
-			first(d), kind, d.GetRelease(), d.GetPhase(), cmp.Or(d.GetVerification(), "-"), render.Ago(d.GetStartedAt(), time.Now()), d.GetBy(), detail,
+			first(d), kind, d.GetRelease(), d.GetPhase(), cmp.Or(d.GetVerification(), "-"), render.Ago(d.GetStartedAt(), time.Now()), d.GetBy(),
+			cmp.Or(render.Author(d.GetChange()), "-"), cmp.Or(render.Cell(env.Out, render.Subject(d.GetChange()), 50), "-"), detail,
 		})
 	}
-	return render.Table(env.Out, []string{"DEPLOYMENT", "KIND", "RELEASE", "RESULT", "VERIFICATION", "STARTED", "BY", "NOTE"}, rows)
+	header := []string{"DEPLOYMENT", "KIND", "RELEASE", "RESULT", "VERIFICATION", "STARTED", "BY", "AUTHOR", "SUBJECT", "NOTE"}
+	return render.Table(env.Out, header, rows)
 }
 
 // Changes prints a table of settings with their values on both sides.

@@ -86,7 +86,8 @@ func showCommand(env *cli.Env) *cobra.Command {
 					fmt.Fprintf(env.Out, "refuses   new steps: %s\n", render.OneLine(a.GetRefuses()))
 				}
 				fmt.Fprintf(env.Out, "queues    %s\nexecutors %s\n", strings.Join(a.GetQueues(), ", "), strings.Join(a.GetExecutors(), ", "))
-				fmt.Fprintf(env.Out, "capacity  %.1f cores, %s, %d steps\n", a.GetCapacity().GetCpu(), render.Size(a.GetCapacity().GetMemory()), a.GetSlots())
+				fmt.Fprintf(env.Out, "capacity  %.1f cores, %s, %s\n",
+					a.GetCapacity().GetCpu(), render.Size(a.GetCapacity().GetMemory()), render.Count(a.GetSlots(), "step"))
 				for _, k := range slices.Sorted(maps.Keys(a.GetTags())) {
 					fmt.Fprintf(env.Out, "tag       %s=%s\n", k, a.GetTags()[k])
 				}

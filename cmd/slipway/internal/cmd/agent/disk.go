@@ -67,7 +67,7 @@ AGENT if there is only one.`,
 func showDisk(env *cli.Env, d *pb.DiskReport) error {
 	st, now := env.Style(env.Out), time.Now()
 	for _, f := range d.GetFileSystems() {
-		fmt.Fprintf(env.Out, "%s: %s of %s free, %.0f%% used (inodes %.0f%%)\n  room is made from %.0f%% on, also of what was used lately from %.0f%%; new steps are refused from %.0f%% or with less than %s free\n",
+		fmt.Fprintf(env.Out, "%s: %s of %s free, %.0f%% used (inodes %.0f%%)\n  cleanup starts at %.0f%%, and includes recently used data from %.0f%%; new steps are refused from %.0f%% or with less than %s free\n",
 			st.Bold(f.GetPath()+" ("+f.GetWhat()+")"), render.Size(f.GetFree()), render.Size(f.GetSize()), f.GetUsedPercent(), f.GetInodesUsedPercent(),
 			f.GetStartPercent(), f.GetHardPercent(), f.GetRefusePercent(), render.Size(f.GetMinFree()))
 	}

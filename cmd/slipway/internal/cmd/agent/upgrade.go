@@ -42,7 +42,7 @@ rollout halts when --max-failures agents have failed.`,
 				return cli.Usagef("--status and --cancel do not go together")
 			}
 			if (o.status || o.cancel) && (len(args) > 0 || cmd.Flags().Changed("pool")) {
-				return cli.Usagef("--status and --cancel are of the whole upgrade: there is one at a time")
+				return cli.Usagef("--status and --cancel apply to the current upgrade, and take no agents")
 			}
 			return upgradeAgents(cmd.Context(), env, &o)
 		},
@@ -132,7 +132,7 @@ func countUpgrades(u *pb.Upgrade, state ci.AgentUpgradeState) (n int) {
 }
 
 func upgradeText(u *pb.Upgrade) string {
-	text := fmt.Sprintf("upgrade to %s %s: %d of %d agents are through", u.GetVersion(), u.GetState(), countUpgrades(u, ci.AgentUpgraded), len(u.GetAgents()))
+	text := fmt.Sprintf("upgrade to %s %s: %d of %d agents are upgraded", u.GetVersion(), u.GetState(), countUpgrades(u, ci.AgentUpgraded), len(u.GetAgents()))
 	for _, s := range []ci.AgentUpgradeState{ci.AgentUpgrading, ci.AgentFailed, ci.AgentAway} {
 		if n := countUpgrades(u, s); n > 0 {
 			text += fmt.Sprintf(", %d %s", n, s)

@@ -44,6 +44,9 @@ func listCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if ref.Run, err = runview.ResolveRef(cmd.Context(), env, cl, ref, runview.ToRead); err != nil {
+				return err
+			}
 			res, err := cl.Runs().ListArtifacts(cmd.Context(), &pb.ListArtifactsRequest{Run: ref.Run, Step: ref.Step})
 			if err != nil {
 				return err
@@ -96,6 +99,9 @@ func getCommand(env *cli.Env) *cobra.Command {
 			}
 			cl, err := env.Client()
 			if err != nil {
+				return err
+			}
+			if ref.Run, err = runview.ResolveRef(cmd.Context(), env, cl, ref, runview.ToRead); err != nil {
 				return err
 			}
 			res, err := cl.Runs().GetArtifact(cmd.Context(), &pb.GetArtifactRequest{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Path: path.Clean(args[1])})

@@ -68,7 +68,7 @@ func fetchDirectory(ctx context.Context, env *cli.Env, list lister, req *pb.List
 		}
 	}
 	return true, cli.PrintList(env, all, all.GetArtifacts(), (*pb.Artifact).GetPath, func() error {
-		_, err := fmt.Fprintf(env.Out, "%s: %d files, %s\n", to, all.GetTotal(), render.Size(size))
+		_, err := fmt.Fprintf(env.Out, "%s: %s, %s\n", to, render.Count(all.GetTotal(), "file"), render.Size(size))
 		return err
 	})
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/clone"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runview"
 )
 
 // Command returns `slipway audit`.
@@ -29,6 +31,12 @@ func Command(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if req.Run, err = runview.Resolve(cmd.Context(), env, cl, req.GetRun(), runview.ToRead); err != nil {
+				return err
+			}
+			if req.Sha, err = clone.Commit(cmd.Context(), req.GetSha()); err != nil {
+				return err
+			}
 			if since > 0 {
 				req.Since = timestamppb.New(time.Now().Add(-since))
 			}
@@ -39,7 +47,7 @@ func Command(env *cli.Env) *cobra.Command {
 			return cli.PrintList(env, res, res.GetEntries(), (*pb.AuditEntry).GetIndex, func() error {
 				defer func() {
 					if res.GetNext() != "" && !env.Quiet {
-						fmt.Fprintf(env.Err, "older ones: slipway audit ls --before %s\n", res.GetNext())
+						fmt.Fprintf(env.Err, "for older ones: slipway audit ls --before %s\n", res.GetNext())
 					}
 				}()
 				if len(res.GetEntries()) == 0 {

@@ -43,7 +43,7 @@ func export(ctx context.Context, env *cli.Env) error {
 			fmt.Fprintln(env.Err, "warning: the export is incomplete:", render.OneLine(warning))
 		}
 		if entries += strings.Count("\n"+page.GetText(), "\n"+`{"seq":`); !env.Quiet {
-			fmt.Fprintf(env.Err, "exported %d entries\n", entries)
+			fmt.Fprintf(env.Err, "exported %s\n", render.Count(entries, "entry"))
 		}
 		if cursor = page.GetNext(); cursor == "" {
 			return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	"github.com/slipway-ci/slipway/shared/auditlog"
 )
 
@@ -109,6 +110,6 @@ func printReport(w io.Writer, r *auditlog.Report) error {
 	for _, p := range r.Problems {
 		fmt.Fprintf(w, "line %d: %s: %s\n", p.Line, p.Kind, p.Message)
 	}
-	_, err := fmt.Fprintf(w, "verification failed: %d problem(s)\n", len(r.Problems)+r.Omitted)
+	_, err := fmt.Fprintf(w, "verification failed: %s\n", render.Count(len(r.Problems)+r.Omitted, "problem"))
 	return err
 }

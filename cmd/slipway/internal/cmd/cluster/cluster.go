@@ -57,7 +57,7 @@ bootstrap_expect: 1 creates its own secret.`,
 				Secret  string `json:"secret_file"`
 			}{s.Authority.Cluster(), file}
 			return env.PrintValue(made, made.Cluster, func() error {
-				_, err := fmt.Fprintf(env.Out, "made the secret of cluster %s in %s\ncopy it to each coordinator's secret_file, and keep one copy apart\n", made.Cluster, file)
+				_, err := fmt.Fprintf(env.Out, "created the secret of cluster %s in %s\ncopy it to each coordinator's secret_file, and keep a backup\n", made.Cluster, file)
 				return err
 			})
 		},
@@ -206,6 +206,6 @@ Do not remove a coordinator that is temporarily offline: it rejoins automaticall
 		},
 	}
 	cmd.Flags().BoolVar(&req.Force, "force", false, "remove the node even if too few other voters are reachable to keep a quorum")
-	cmd.Flags().StringVar(&req.Reason, "reason", "", "`REASON` for the audit log")
+	cmd.Flags().StringVarP(&req.Reason, "reason", "m", "", "`REASON` for the audit log")
 	return cmd
 }

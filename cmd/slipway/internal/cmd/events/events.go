@@ -16,6 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runview"
 )
 
 // options are the flags of `slipway events`.
@@ -48,13 +49,20 @@ list starts at the oldest of the latest 100,000 events. Older events are read fr
 			}
 			if env.Output == "json" || env.Output == "yaml" {
 				if f.follow {
-					return cli.Usagef("--follow prints as it goes: take -o jsonl or table")
+					return cli.Usagef("--follow prints events as they arrive; use -o jsonl or table")
 				}
 			}
-			if f.follow {
-				return followEvents(cmd.Context(), env, f)
+			cl, err := env.Client()
+			if err != nil {
+				return err
 			}
-			return listEvents(cmd.Context(), env, f)
+			if f.run, err = runview.Resolve(cmd.Context(), env, cl, f.run, runview.ToRead); err != nil {
+				return err
+			}
+			if f.follow {
+				return followEvents(cmd.Context(), env, cl, f)
+			}
+			return listEvents(cmd.Context(), env, cl, f)
 		},
 	}
 	fl := cmd.Flags()
@@ -67,11 +75,7 @@ list starts at the oldest of the latest 100,000 events. Older events are read fr
 }
 
 // listEvents prints what is there, from the oldest.
-func listEvents(ctx context.Context, env *cli.Env, f options) error {
-	cl, err := env.Client()
-	if err != nil {
-		return err
-	}
+func listEvents(ctx context.Context, env *cli.Env, cl *slipway.Client, f options) error {
 	events := slipway.Service(cl, slipwayv1connect.NewEventServiceClient)
 	all := &pb.ListEventsResponse{Cursor: cmp.Or(f.from, "0")}
 	for more := true; more && len(all.Events) < f.limit; {
@@ -85,7 +89,7 @@ func listEvents(ctx context.Context, env *cli.Env, f options) error {
 		all.Cursor, more = page.GetCursor(), page.GetMore()
 		all.More = more
 	}
-	err = cli.PrintList(env, all, all.GetEvents(), (*pb.Event).GetCursor, func() error {
+	err := cli.PrintList(env, all, all.GetEvents(), (*pb.Event).GetCursor, func() error {
 		if len(all.GetEvents()) == 0 {
 			_, err := fmt.Fprintln(env.Out, "no events")
 			return err
@@ -97,7 +101,7 @@ func listEvents(ctx context.Context, env *cli.Env, f options) error {
 		return render.Table(env.Out, []string{"CURSOR", "TIME", "EVENT", "OF", "WHAT", "BY"}, rows)
 	})
 	if err == nil && env.Output == "table" && !env.Quiet {
-		next := "go on with"
+		next := "continue with"
 		if all.GetMore() {
 			next = "there are more"
 		}
@@ -107,17 +111,13 @@ func listEvents(ctx context.Context, env *cli.Env, f options) error {
 }
 
 // followEvents prints events as they come, until Ctrl-C.
-func followEvents(ctx context.Context, env *cli.Env, f options) error {
-	cl, err := env.Client()
-	if err != nil {
-		return err
-	}
+func followEvents(ctx context.Context, env *cli.Env, cl *slipway.Client, f options) error {
 	// Whoever mistyped the server or the token shall hear it, and not wait.
 	if _, err := cl.Info(ctx); err != nil {
 		return err
 	}
 	cursor := f.from
-	err = cl.Events(ctx, slipway.EventsOptions{
+	err := cl.Events(ctx, slipway.EventsOptions{
 		From: f.from, Run: f.run, Tenant: env.Tenant, Kinds: f.kinds,
 		At: func(at string) error { cursor = at; return nil },
 		Away: func(err error) {
@@ -141,7 +141,7 @@ func followEvents(ctx context.Context, env *cli.Env, f options) error {
 		return env.PrintRaw(raw)
 	})
 	if ctx.Err() != nil && cursor != "" && !env.Quiet {
-		fmt.Fprintf(env.Err, "go on with: slipway events --follow --from %s\n", cursor)
+		fmt.Fprintf(env.Err, "continue with: slipway events --follow --from %s\n", cursor)
 	}
 	if errors.Is(err, context.Canceled) {
 		return &cli.ExitError{Code: cli.ExitInterrupted}

@@ -187,7 +187,7 @@ last hour stays, as does one whose run finished in the last 10 minutes.`,
 				verb = "would delete"
 			}
 			size := render.Size(float64(res.GetFreedBytes()))
-			line := env.Line("%s %d images and %d blobs, %s", verb, res.GetImages(), res.GetBlobs(), size)
+			line := env.Line("%s %s and %s, %s", verb, render.Count(res.GetImages(), "image"), render.Count(res.GetBlobs(), "blob"), size)
 			return env.Print(res, fmt.Sprint(res.GetFreedBytes()), line)
 		},
 	}

@@ -27,7 +27,7 @@ func createCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create [NOTE]",
 		Short: "Print a link that gives a role to the first person who accepts it",
-		Long: `Print an invitation link. Send it privately: whoever accepts it first gets the role.
+		Long: `Print an invitation link. Send it privately: the first user to accept it gets the role.
 NOTE reminds the tenant's admins who it is for.
 
 The recipient signs in through a provider. On a cluster without one, the recipient becomes

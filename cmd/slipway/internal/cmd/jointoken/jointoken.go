@@ -88,7 +88,8 @@ func joinLine(env *cli.Env, res *pb.CreateJoinTokenResponse) error {
 	if t.GetRole() == Coordinator {
 		line = "slipway coordinator --config FILE --join " + address + " --token " + res.GetSecret()
 	}
-	fmt.Fprintf(env.Err, "join token %s, %d uses, %s; it is shown once. On the new host:\n", t.GetId(), t.GetUses(), render.Expiry(t.GetExpiresAt(), t.GetExpired()))
+	fmt.Fprintf(env.Err, "join token %s, %s, %s; it is shown once. On the new host:\n",
+		t.GetId(), render.Count(t.GetUses(), "use"), render.Expiry(t.GetExpiresAt(), t.GetExpired()))
 	_, err := fmt.Fprintln(env.Out, line)
 	if i := res.GetInstall(); i != nil && err == nil {
 		fmt.Fprintln(env.Err, "\nor, as root on a host without slipway:")

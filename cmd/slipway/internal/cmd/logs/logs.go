@@ -58,7 +58,7 @@ was printed in pieces or is longer than 16 KiB.`,
 			if err != nil {
 				return err
 			}
-			if ref.Run, err = runview.ResolveLatest(cmd.Context(), env, cl, ref.Run); err != nil {
+			if ref.Run, err = runview.ResolveRef(cmd.Context(), env, cl, ref, runview.ToRead); err != nil {
 				return err
 			}
 			if ref.Step == "" {

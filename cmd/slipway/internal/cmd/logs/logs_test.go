@@ -74,7 +74,7 @@ func (r *relay) logs(t *testing.T, flags string) (string, error) {
 	env := cli.New(strings.NewReader(""), &out, &out)
 	cmd := cli.Root(env)
 	cmd.AddCommand(Command(env))
-	cmd.SetArgs(append([]string{"logs", "1", "--url", h.URL}, strings.Fields(flags)...))
+	cmd.SetArgs(append([]string{"logs", "01k3", "--url", h.URL}, strings.Fields(flags)...))
 	err := cmd.ExecuteContext(t.Context())
 	return out.String(), err
 }

@@ -33,7 +33,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			run, err := runview.ResolveLatest(cmd.Context(), env, cl, runview.RunArg(args))
+			run, err := runview.Resolve(cmd.Context(), env, cl, runview.RunArg(args), runview.ToRead)
 			if err != nil {
 				return err
 			}

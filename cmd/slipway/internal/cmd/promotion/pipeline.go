@@ -12,7 +12,6 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/promotionview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
-	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // PipelineCommand returns `slipway pipeline`.
@@ -57,12 +56,18 @@ func printPipelines(env *cli.Env, res *pb.ListPipelinesResponse) error {
 			case s.GetTier() == "":
 				status = "the environment does not exist; see `slipway env create`"
 			case latest != nil:
-				status = ci.Cut(latest.GetId()+" "+latest.GetRelease()+" "+promotionview.State(latest), 110)
+				status = render.Cell(env.Out, latest.GetId()+" "+latest.GetRelease()+" "+promotionview.State(latest), 110)
+			}
+			if failure := s.GetCurrent().GetFailure(); failure != "" {
+				notes = append(notes, fmt.Sprintf("%s %s still runs in %s: %s", p.GetService(), s.GetCurrent().GetName(), s.GetEnvironment(), failure))
 			}
 			rows = append(rows, []string{p.GetService(), s.GetEnvironment(), cmp.Or(s.GetCurrent().GetName(), "-"), verified, status})
 			if s.GetHold() != "" {
 				notes = append(notes, fmt.Sprintf("%s is on hold in %s: %s; `slipway promote %[2]s` lifts the hold", p.GetService(), s.GetEnvironment(), s.GetHold()))
 			}
+		}
+		if r := p.GetLatest(); r.GetFailure() != "" {
+			notes = append(notes, fmt.Sprintf("%s %s, the newest release: %s", p.GetService(), r.GetName(), r.GetFailure()))
 		}
 		if p.GetSource() != "" {
 			notes = append(notes, fmt.Sprintf("%s belongs to %s", p.GetService(), p.GetSource()))

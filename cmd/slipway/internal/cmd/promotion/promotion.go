@@ -34,9 +34,9 @@ func Command(env *cli.Env) *cobra.Command {
 	}
 	return cli.Noun("promotion", "List, approve and cancel promotions",
 		listCommand(env), showCommand(env), approveCommand(env),
-		actionCommand(env, "reject", "rejected", "Reject a promotion that waits for approval", reject),
+		cli.NeedsUser(actionCommand(env, "reject", "rejected", "Reject a promotion that waits for approval", reject)),
 		actionCommand(env, "cancel", "canceled", "Withdraw a promotion, stop its rollout, or fail its verification", cancel),
-		actionCommand(env, "review", "reviewed", "Record your review of another user's break-glass promotion", review))
+		cli.NeedsUser(actionCommand(env, "review", "reviewed", "Record your review of another user's break-glass promotion", review)))
 }
 
 func listCommand(env *cli.Env) *cobra.Command {
@@ -72,20 +72,20 @@ func listCommand(env *cli.Env) *cobra.Command {
 
 func showCommand(env *cli.Env) *cobra.Command {
 	var wait bool
+	var which selector
 	cmd := &cobra.Command{
-		Use:   "show PROMOTION",
+		Use:   "show PROMOTION|ENV",
 		Short: "Show a promotion with its gates, and the settings and commits that it changes",
-		Args:  cli.Exactly(1, "the ID of a promotion"),
+		Args:  onePromotion,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := promotionview.Client(env)
 			if err != nil {
 				return err
 			}
-			res, err := c.GetPromotion(cmd.Context(), &pb.GetPromotionRequest{Id: args[0]})
+			p, err := which.find(cmd.Context(), env, c, args[0])
 			if err != nil {
 				return err
 			}
-			p := res.GetPromotion()
 			if wait {
 				return promotionview.Report(cmd.Context(), env, p, true)
 			}
@@ -93,6 +93,7 @@ func showCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&wait, "wait", false, waitUsage)
+	which.bind(cmd)
 	return cmd
 }
 
@@ -112,7 +113,9 @@ func printPromotion(env *cli.Env, p *pb.Promotion) error {
 	serviceview.Fields(env.Out,
 		"Promotion", fmt.Sprintf("%s of %s %s to %s", p.GetId(), p.GetService(), p.GetRelease(), serviceview.Place(p)), "State", promotionview.State(p),
 		"Requested", fmt.Sprintf("%s by %s (%s)", render.Ago(p.GetCreatedAt(), now), p.GetRequestedBy(), p.GetVia()), "Reason", p.GetNote(),
-		"Break-glass", breakGlass, "Image", p.GetImage(), "Commit", p.GetCommit(), "Revision", p.GetRevision(), "Step", p.GetStep(),
+		"Break-glass", breakGlass, "Image", p.GetImage(), "Commit", p.GetCommit(),
+		"Subject", render.Subject(p.GetChange()), "Author", render.Author(p.GetChange()), "Failure", p.GetReleaseFailure(),
+		"Revision", p.GetRevision(), "Step", p.GetStep(),
 		"Built by", p.GetBuildRun(), "Deployment", deployment, "Deploy run", p.GetDeployRun(), "Verify run", p.GetVerifyRun())
 	for _, a := range p.GetApprovals() {
 		serviceview.Fields(env.Out, "Approved", strings.TrimSuffix(render.Ago(a.GetAt(), now)+" by "+a.GetUser()+": "+a.GetNote(), ": "))
@@ -127,21 +130,29 @@ func printPromotion(env *cli.Env, p *pb.Promotion) error {
 func approveCommand(env *cli.Env) *cobra.Command {
 	var req pb.ApprovePromotionRequest
 	var wait bool
+	var which selector
 	cmd := &cobra.Command{
-		Use:   "approve PROMOTION",
+		Use:   "approve PROMOTION|ENV",
 		Short: "Approve a promotion as the signed-in user",
 		Long: `Approve a promotion, and print what it changes. The approval counts for this image digest,
 configuration, secret versions and policies only. If one of them changes before the rollout
 starts, approve it again. To review it first, run "slipway promotion show" and pass the
-revision that it prints.`,
-		Example: `  slipway promotion approve p-3f9a1c2b7d4e --wait`,
-		Args:    cli.Exactly(1, "the ID of a promotion"),
+revision that it prints.
+
+ENV names the only promotion that needs an approval in that environment.`,
+		Example: `  slipway promotion approve p-3f9a1c2b7d4e --wait
+  slipway promotion approve prod --release r12`,
+		Args:    onePromotion,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := promotionview.Client(env)
 			if err != nil {
 				return err
 			}
-			req.Id = args[0]
+			found, err := which.find(cmd.Context(), env, c, args[0])
+			if err != nil {
+				return err
+			}
+			req.Id = found.GetId()
 			res, err := c.ApprovePromotion(cmd.Context(), &req)
 			if err != nil {
 				return err
@@ -157,21 +168,27 @@ revision that it prints.`,
 	f.StringVarP(&req.Note, "reason", "m", "", "`TEXT` for the audit log")
 	f.StringVar(&req.Revision, "revision", "", "approve only if the promotion still has this `REVISION`")
 	f.BoolVar(&wait, "wait", false, waitUsage)
-	return cmd
+	which.bind(cmd)
+	return cli.NeedsUser(cmd)
 }
 
 func actionCommand(env *cli.Env, verb, past, short string, act func(ctx context.Context, c client, id, note string) (*pb.Promotion, error)) *cobra.Command {
 	var note string
+	var which selector
 	cmd := &cobra.Command{
-		Use:   verb + " PROMOTION",
+		Use:   verb + " PROMOTION|ENV",
 		Short: short,
-		Args:  cli.Exactly(1, "the ID of a promotion"),
+		Args:  onePromotion,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := promotionview.Client(env)
 			if err != nil {
 				return err
 			}
-			p, err := act(cmd.Context(), c, args[0], note)
+			p, err := which.find(cmd.Context(), env, c, args[0])
+			if err != nil {
+				return err
+			}
+			p, err = act(cmd.Context(), c, p.GetId(), note)
 			if err != nil {
 				return err
 			}
@@ -183,5 +200,6 @@ func actionCommand(env *cli.Env, verb, past, short string, act func(ctx context.
 		},
 	}
 	cmd.Flags().StringVarP(&note, "reason", "m", "", "`TEXT` for the history and the audit log")
+	which.bind(cmd)
 	return cmd
 }

@@ -48,9 +48,12 @@ func listCommand(env *cli.Env) *cobra.Command {
 					rows = append(rows, []string{
 						r.GetName(), serviceview.Short(cmp.Or(r.GetImage(), "-")), serviceview.Short(cmp.Or(r.GetCommit(), "-")),
 						cmp.Or(strings.Join(r.GetEnvironments(), ", "), "-"), render.Ago(r.GetCreatedAt(), time.Now()), r.GetCreatedBy(),
+						cmp.Or(render.Text(r.GetRunName()), "-"), cmp.Or(render.Author(r.GetChange()), "-"),
+						cmp.Or(render.Cell(env.Out, render.Subject(r.GetChange()), 50), "-"), env.Style(env.Out).Red(r.GetFailure()),
 					})
 				}
-				return render.Table(env.Out, []string{"RELEASE", "IMAGE", "COMMIT", "RUNS IN", "CREATED", "BY"}, rows)
+				header := []string{"RELEASE", "IMAGE", "COMMIT", "RUNS IN", "CREATED", "BY", "RUN", "AUTHOR", "SUBJECT", "FAILURE"}
+				return render.Table(env.Out, header, rows)
 			})
 		},
 	}
@@ -109,10 +112,15 @@ func printProvenance(ctx context.Context, env *cli.Env, req *pb.GetReleaseReques
 }
 
 func printRelease(env *cli.Env, res *pb.GetReleaseResponse) error {
-	r := res.GetRelease()
+	r, run := res.GetRelease(), res.GetRelease().GetRun()
+	if r.GetRunName() != "" {
+		run += " (" + render.Text(r.GetRunName()) + ")"
+	}
 	serviceview.Fields(env.Out,
 		"Release", fmt.Sprintf("%s of %s (tenant %s)", r.GetName(), r.GetService(), r.GetTenant()), "Image", r.GetImage(), "Digest", r.GetDigest(),
-		"Repository", r.GetRepo(), "Branch", r.GetBranch(), "Commit", r.GetCommit(), "Run", r.GetRun(), "Trust", r.GetTrust(),
+		"Repository", r.GetRepo(), "Branch", r.GetBranch(), "Commit", r.GetCommit(),
+		"Subject", render.Subject(r.GetChange()), "Author", render.Author(r.GetChange()),
+		"Run", run, "Trust", r.GetTrust(), "Failure", r.GetFailure(),
 		"Pipeline", strings.Join(r.GetPipeline(), ", "), "Runs in", strings.Join(r.GetEnvironments(), ", "),
 		"Manual input", render.OneLine(strings.Join(r.GetManualInputs(), "; ")),
 		"Created", render.Ago(r.GetCreatedAt(), time.Now())+" by "+r.GetCreatedBy())

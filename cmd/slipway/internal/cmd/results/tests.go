@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/clone"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -35,7 +36,7 @@ func TestsCommand(env *cli.Env) *cobra.Command {
 		Long: `List which tests ran, where, and with what result. The default is the latest run.
 A test is flaky if it both failed and passed with the same commit, step and parameters.`,
 		Example: `  slipway tests 01k3/unit --result failed
-  slipway tests --sha "$(git rev-parse HEAD)" --name checkout`,
+  slipway tests --sha HEAD --name checkout`,
 		Args: cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			switch {
@@ -43,6 +44,8 @@ A test is flaky if it both failed and passed with the same commit, step and para
 				req.Run, req.Step, err = runAndStep(cmd.Context(), env, args)
 			case len(args) > 0:
 				err = cli.Usagef("give a run or --sha, not both")
+			default:
+				req.Sha, err = clone.Commit(cmd.Context(), req.GetSha())
 			}
 			if err != nil {
 				return err
@@ -76,7 +79,7 @@ func runAndStep(ctx context.Context, env *cli.Env, args []string) (run, step str
 	if err != nil {
 		return "", "", err
 	}
-	run, err = runview.ResolveLatest(ctx, env, cl, ref.Run)
+	run, err = runview.ResolveRef(ctx, env, cl, ref, runview.ToRead)
 	return run, ref.Step, err
 }
 

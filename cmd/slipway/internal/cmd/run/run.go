@@ -105,6 +105,7 @@ func submit(ctx context.Context, env *cli.Env, f options, args []string) error {
 	if res.GetExisted() && !env.Quiet {
 		fmt.Fprintf(env.Err, "note: run %s was started with the same --idempotency-key before; this starts none\n", run.GetId())
 	}
+	explainRelease(ctx, env, f, args, run)
 	if f.follow {
 		return runview.Follow(ctx, env, cl, run, runview.Logs)
 	}

@@ -1,8 +1,6 @@
 package runs
 
 import (
-	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -13,34 +11,21 @@ import (
 func openCommand(env *cli.Env) *cobra.Command {
 	var printOnly bool
 	cmd := &cobra.Command{
-		Use:     "open RUN[/STEP]",
+		Use:     "open [RUN[/STEP]]",
 		Short:   "Open a run or a step in the web UI",
 		Example: `  slipway runs open 01k3/test`,
-		Args:    cli.Exactly(1, "a run"),
+		Args:    cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			cl, err := env.Client()
 			if err != nil {
 				return err
 			}
-			name, step, _ := strings.Cut(args[0], "/")
-			run, _, err := runview.GetRun(ctx, cl, name)
+			page, err := runview.FindPage(ctx, env, cl, runview.RunArg(args))
 			if err != nil {
 				return err
 			}
-			if step != "" {
-				if _, err := runview.FindStep(run, step); err != nil {
-					return err
-				}
-			}
-			page, err := runview.PageURL(ctx, cl, run.GetId(), step)
-			if err != nil {
-				return err
-			}
-			if !printOnly && !cli.OpenBrowser(ctx, page) {
-				fmt.Fprintln(env.Err, "cannot open a browser; set BROWSER, or open the address yourself")
-			}
-			return env.PrintValue(map[string]string{"url": page}, page, env.Line("%s", page))
+			return env.Open(ctx, page, printOnly)
 		},
 	}
 	cmd.Flags().BoolVar(&printOnly, "print", false, "print the address without opening a browser")

@@ -23,7 +23,7 @@ type RetryOptions struct {
 func (r *RetryOptions) AddFlags(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar(&r.params, "param", nil, "override a parameter for the retried steps, as `NAME=VALUE` (repeatable)")
 	cmd.Flags().StringArrayVar(&r.env, "env", nil, "override an environment variable for the retried steps, as `NAME=VALUE` (repeatable)")
-	cmd.Flags().BoolVar(&r.follow, "follow", false, "stream the logs and exit with the run's exit code")
+	cmd.Flags().BoolVarP(&r.follow, "follow", "f", false, "stream the logs and exit with the run's exit code")
 }
 
 func retryCommand(env *cli.Env) *cobra.Command {
@@ -35,7 +35,7 @@ func retryCommand(env *cli.Env) *cobra.Command {
 		Long: `Retry the steps that did not pass and the steps that did not run because of them. Use
 --from or --step to select other steps. A step named with --step runs even if its
 dependencies did not pass.`,
-		Example: `  slipway runs retry 01k3 --follow
+		Example: `  slipway runs retry latest --follow
   slipway runs retry 01k3 --from deploy --param dry_run=false`,
 		Args: cli.Exactly(1, "a run"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -71,6 +71,13 @@ func Retry(ctx context.Context, env *cli.Env, req *pb.RetryRunRequest, flags Ret
 	}
 	cl, err := env.Client()
 	if err != nil {
+		return err
+	}
+	ref := runview.Ref{Run: req.GetRun(), Step: req.GetFrom()}
+	if len(req.GetSteps()) > 0 {
+		ref.Step = req.GetSteps()[0]
+	}
+	if req.Run, err = runview.ResolveRef(ctx, env, cl, ref, runview.ToChange); err != nil {
 		return err
 	}
 	req.IdempotencyKey = id.New()

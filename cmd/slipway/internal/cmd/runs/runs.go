@@ -3,6 +3,7 @@ package runs
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,11 +12,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/clone"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/id"
 )
 
 // Command returns `slipway runs`.
@@ -39,6 +43,12 @@ func listCommand(env *cli.Env) *cobra.Command {
 				return err
 			}
 			req.Tenant = env.Tenant
+			if req.Sha, err = clone.Commit(cmd.Context(), req.GetSha()); err != nil {
+				return err
+			}
+			if req.Before, err = fullID(cmd.Context(), env, cl, req.GetBefore()); err != nil {
+				return err
+			}
 			res, err := cl.Runs().ListRuns(cmd.Context(), &req)
 			if err != nil {
 				return err
@@ -53,14 +63,31 @@ func listCommand(env *cli.Env) *cobra.Command {
 	f.StringVar(&req.Workflow, "workflow", "", "show only runs of this `WORKFLOW`")
 	f.StringVar(&req.Branch, "branch", "", "show only runs of this `BRANCH`")
 	f.StringVar(&req.CreatedBy, "created-by", "", "show only runs that `USER` started")
-	f.StringVar(&req.Sha, "sha", "", "show only runs whose commit starts with `PREFIX`")
+	f.StringVar(&req.Sha, "sha", "", "show only runs whose commit starts with `PREFIX`, or is a revision such as HEAD")
+	f.StringVar(&req.Repository, "repo", "", "show only runs of the repository with this `NAME`, such as acme/shop")
 	return cmd
+}
+
+// fullID returns the ID of the run with any name. An ID need not exist, because it only marks a place in the list.
+func fullID(ctx context.Context, env *cli.Env, cl *slipway.Client, name string) (string, error) {
+	if name == "" || id.Valid(strings.ToLower(name)) {
+		return name, nil
+	}
+	resolved, err := runview.Resolve(ctx, env, cl, name, runview.ToRead)
+	var run *pb.Run
+	if err == nil {
+		run, _, err = runview.GetRun(ctx, cl, resolved)
+	}
+	if err != nil && ci.KindOf(err) == ci.NotFound {
+		return "", cli.Usagef("cannot use --before %q: %w", name, err)
+	}
+	return run.GetId(), err
 }
 
 func runTable(env *cli.Env, res *pb.ListRunsResponse) error {
 	defer func() {
 		if res.GetNext() != "" && !env.Quiet {
-			fmt.Fprintf(env.Err, "older ones: slipway runs ls --before %s\n", res.GetNext())
+			fmt.Fprintf(env.Err, "for older ones: slipway runs ls --before %s\n", res.GetNext())
 		}
 	}()
 	if len(res.GetRuns()) == 0 {
@@ -71,28 +98,11 @@ func runTable(env *cli.Env, res *pb.ListRunsResponse) error {
 	var rows [][]string
 	for _, r := range res.GetRuns() {
 		rows = append(rows, []string{
-			r.GetId(), r.GetWorkflow(), st.State(r.GetState()), commitOf(r), render.Ago(r.GetCreatedAt(), now),
-			render.Span(r.GetStartedAt(), r.GetFinishedAt(), now), repoOf(r),
+			runview.ShortID(r.GetId()), runview.Name(r), st.State(r.GetState()), runview.Commit(r), render.Ago(r.GetCreatedAt(), now),
+			runview.Took(r, now), repoOf(r), cmp.Or(render.Author(r.GetChange()), "-"), runview.SubjectCell(env.Out, r),
 		})
 	}
-	return render.Table(env.Out, []string{"RUN", "WORKFLOW", "STATE", "COMMIT", "CREATED", "TOOK", "REPO"}, rows)
-}
-
-func commitOf(r *pb.Run) string {
-	text := r.GetSha()
-	if len(text) > 8 {
-		text = text[:8]
-	}
-	if r.GetDirty() {
-		text += "+"
-	}
-	if r.GetBranch() != "" {
-		text += " " + r.GetBranch()
-	}
-	if text == "" {
-		return "-"
-	}
-	return text
+	return render.Table(env.Out, []string{"RUN", "WORKFLOW", "STATE", "COMMIT", "CREATED", "TOOK", "REPO", "AUTHOR", "SUBJECT"}, rows)
 }
 
 func showCommand(env *cli.Env) *cobra.Command {
@@ -100,9 +110,10 @@ func showCommand(env *cli.Env) *cobra.Command {
 		Use:   "show [RUN]",
 		Short: "Show a run and its steps",
 		Long: `Show a run and its steps, with each step's CPU time and peak memory, and a hint for each
-failure reason. RUN is a run ID or any unique part of one, and defaults to the newest run.`,
-		Example: `  slipway runs show 01k3`,
-		Args:    cli.AtMost(1),
+failure reason. RUN defaults to the newest run.`,
+		Example: `  slipway runs show ci#12
+  slipway runs show HEAD`,
+		Args: cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if run, step, ok := strings.Cut(runview.RunArg(args), "/"); ok {
 				return cli.Usagef("%q is a step: slipway step show %s/%s", args[0], run, step)
@@ -111,11 +122,11 @@ failure reason. RUN is a run ID or any unique part of one, and defaults to the n
 			if err != nil {
 				return err
 			}
-			id, err := runview.ResolveLatest(cmd.Context(), env, cl, runview.RunArg(args))
+			name, err := runview.Resolve(cmd.Context(), env, cl, runview.RunArg(args), runview.ToRead)
 			if err != nil {
 				return err
 			}
-			run, _, err := runview.GetRun(cmd.Context(), cl, id)
+			run, _, err := runview.GetRun(cmd.Context(), cl, name)
 			if err != nil {
 				return err
 			}
@@ -127,8 +138,10 @@ failure reason. RUN is a run ID or any unique part of one, and defaults to the n
 
 func showRun(env *cli.Env, r *pb.Run) error {
 	st, now := env.Style(env.Out), time.Now()
-	fmt.Fprintf(env.Out, "run       %s\nworkflow  %s\nstate     %s%s\n", st.Bold(r.GetId()), r.GetWorkflow(), st.State(r.GetState()), runview.Because(r.GetReason(), r.GetMessage()))
-	fmt.Fprintf(env.Out, "commit    %s\ncreated   %s by %s\ntook      %s\n", commitOf(r), render.Ago(r.GetCreatedAt(), now), r.GetCreatedBy(), render.Span(r.GetStartedAt(), r.GetFinishedAt(), now))
+	fmt.Fprintf(env.Out, "run       %s\nworkflow  %s\nstate     %s%s\n",
+		st.Bold(r.GetId()), runview.Name(r), st.State(r.GetState()), runview.Because(r.GetReason(), r.GetMessage()))
+	showChange(env, r)
+	fmt.Fprintf(env.Out, "created   %s by %s\ntook      %s\n", render.Ago(r.GetCreatedAt(), now), r.GetCreatedBy(), runview.Took(r, now))
 	if r.GetEnvironment() != "" {
 		fmt.Fprintf(env.Out, "env       %s\n", r.GetEnvironment())
 	}
@@ -164,6 +177,21 @@ func showRun(env *cli.Env, r *pb.Run) error {
 	return nil
 }
 
+func showChange(env *cli.Env, r *pb.Run) {
+	c := r.GetChange()
+	commit := &pb.ChangeSummary{Subject: c.GetSubject(), Author: c.GetAuthor(), Unverified: c.GetUnverified()}
+	for _, line := range [][2]string{
+		{"repo", render.Text(c.GetRepository())},
+		{"title", render.Text(c.GetPullRequestTitle())},
+		{"commit", strings.TrimSpace(runview.Commit(r) + "  " + render.Subject(commit))},
+		{"author", render.Author(c)},
+	} {
+		if line[1] != "" {
+			fmt.Fprintf(env.Out, "%-9s %s\n", line[0], line[1])
+		}
+	}
+}
+
 func stepTable(env *cli.Env, r *pb.Run) error {
 	st, now := env.Style(env.Out), time.Now()
 	var rows [][]string
@@ -182,9 +210,10 @@ func stepTable(env *cli.Env, r *pb.Run) error {
 			note = runview.Progress(s)
 		}
 		agent, exit, cpu, memory := "-", "-", "-", "-"
+		took := render.Span(s.GetStartedAt(), s.GetFinishedAt(), now)
 		if n := len(s.GetAttempts()); n > 0 {
 			a := s.GetAttempts()[n-1]
-			agent = cmp.Or(a.GetAgent(), "-")
+			agent, took = cmp.Or(a.GetAgent(), "-"), render.Span(a.GetStartedAt(), a.GetFinishedAt(), now)
 			cpu, memory = runview.UsageCells(a)
 			if a.ExitCode != nil {
 				exit = fmt.Sprint(a.GetExitCode())
@@ -192,7 +221,7 @@ func stepTable(env *cli.Env, r *pb.Run) error {
 		}
 		rows = append(rows, []string{
 			id, st.State(s.GetState()), fmt.Sprint(len(s.GetAttempts())), exit, agent,
-			render.Span(s.GetStartedAt(), s.GetFinishedAt(), now), cpu, memory, note,
+			took, cpu, memory, note,
 		})
 	}
 	return render.Table(env.Out, []string{"STEP", "STATE", "TRIES", "EXIT", "AGENT", "TOOK", "CPU", "MEMORY", "WHY"}, rows)
@@ -210,11 +239,11 @@ func watchCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			id, err := runview.ResolveLatest(cmd.Context(), env, cl, runview.RunArg(args))
+			name, err := runview.Resolve(cmd.Context(), env, cl, runview.RunArg(args), runview.ToRead)
 			if err != nil {
 				return err
 			}
-			run, _, err := runview.GetRun(cmd.Context(), cl, id)
+			run, _, err := runview.GetRun(cmd.Context(), cl, name)
 			if err != nil {
 				return err
 			}
@@ -241,7 +270,9 @@ func cancelCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			req.Run = args[0]
+			if req.Run, err = runview.Resolve(cmd.Context(), env, cl, args[0], runview.ToChange); err != nil {
+				return err
+			}
 			res, err := cl.Runs().CancelRun(cmd.Context(), &req)
 			if err != nil {
 				return err

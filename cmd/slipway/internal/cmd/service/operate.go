@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 )
 
 func scaleCommand(env *cli.Env) *cobra.Command {
@@ -77,7 +78,7 @@ func await(ctx context.Context, env *cli.Env, hosting slipwayv1connect.HostingSe
 		if s = res.GetService(); err != nil || done(s) {
 			return s, err
 		}
-		line := fmt.Sprintf("%s: %d healthy of %d instances", s.GetState(), s.GetHealthy(), len(s.GetInstances()))
+		line := fmt.Sprintf("%s: %d healthy of %s", s.GetState(), s.GetHealthy(), render.Count(len(s.GetInstances()), "instance"))
 		if s.GetMessage() != "" {
 			line += " (" + serviceview.Lines(s.GetMessage()) + ")"
 		}

@@ -88,7 +88,8 @@ func printService(env *cli.Env, s *pb.Service, config bool) error {
 	}
 	serviceview.Fields(env.Out,
 		"Service", fmt.Sprintf("%s in %s (tenant %s)", s.GetName(), serviceview.Place(s), s.GetTenant()), "State", s.GetState(), "URL", s.GetUrl(),
-		"Release", s.GetRelease(), "Image", s.GetImage(), "Commit", s.GetCommit(), "Replicas", replicas,
+		"Release", s.GetRelease(), "Image", s.GetImage(), "Commit", s.GetCommit(),
+		"Subject", render.Subject(s.GetCurrent().GetChange()), "Author", render.Author(s.GetCurrent().GetChange()), "Replicas", replicas,
 		"Processes", describeProcesses(s), "Deployed", deployed,
 		"Verified", s.GetCurrent().GetVerification(), "Source", s.GetSource())
 	serviceview.Fields(env.Out, "Canary", serviceview.Canary(cmp.Or(s.GetLatest(), s.GetCurrent())))

@@ -37,8 +37,8 @@ func approveCommand(env *cli.Env) *cobra.Command {
 	})
 	cmd.Example = `  slipway step approve 4k2p/ship --field canary=50% -m "checked the dashboards"`
 	cmd.Flags().StringArrayVar(&pairs, "field", nil, "value of a field, as KEY=VALUE (repeatable)")
-	cmd.Flags().StringVarP(&note, "message", "m", "", "note for the run and the audit log")
-	return cmd
+	cmd.Flags().StringVarP(&note, "message", "m", "", "`TEXT` for the run and the audit log")
+	return cli.NeedsUser(cmd)
 }
 
 func rejectCommand(env *cli.Env) *cobra.Command {
@@ -51,8 +51,8 @@ func rejectCommand(env *cli.Env) *cobra.Command {
 		}
 		return runview.PrintChange(env, res.GetRun(), "rejected step %s of run %s", ref.Step, res.GetRun().GetId())
 	})
-	cmd.Flags().StringVarP(&note, "message", "m", "", "note for the run and the audit log")
-	return cmd
+	cmd.Flags().StringVarP(&note, "message", "m", "", "`TEXT` for the run and the audit log")
+	return cli.NeedsUser(cmd)
 }
 
 // showFlow prints the fields and approvals of a block step, and the run of a trigger step.

@@ -41,6 +41,13 @@ func subcommand(env *cli.Env, use, short string, act func(cmd *cobra.Command, cl
 			if err != nil {
 				return err
 			}
+			purpose := runview.ToChange
+			if use == "show" || use == "why" {
+				purpose = runview.ToRead
+			}
+			if ref.Run, err = runview.ResolveRef(cmd.Context(), env, cl, ref, purpose); err != nil {
+				return err
+			}
 			return act(cmd, cl, ref)
 		},
 	}

@@ -23,7 +23,7 @@ func Command(env *cli.Env) *cobra.Command {
 
 func printTenant(env *cli.Env, t *pb.Tenant, what string) error {
 	return env.Print(t, t.GetId(), func() error {
-		_, err := fmt.Fprintf(env.Out, "tenant %s %s: at most %d waiting steps\n", t.GetId(), what, t.GetMaxQueued())
+		_, err := fmt.Fprintf(env.Out, "tenant %s %s: at most %s\n", t.GetId(), what, render.Count(t.GetMaxQueued(), "waiting step"))
 		return err
 	})
 }
@@ -55,7 +55,7 @@ self-service tenant: restricted, with the template's quota, and with the user as
 			if err != nil {
 				return err
 			}
-			return printTenant(env, res.GetTenant(), "is there")
+			return printTenant(env, res.GetTenant(), "is ready")
 		},
 	}
 	cmd.Flags().StringSliceVar(&req.Grants, "grant", nil, "give the tenant a `GRANT`, such as docker_raw (repeatable)")

@@ -16,6 +16,7 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/clone"
 )
 
 // shortSHA is the length of commit IDs in the table.
@@ -29,12 +30,17 @@ func Command(env *cli.Env) *cobra.Command {
 		Short: "Show the history of a commit, from its tests to its deployments",
 		Long: `Show the history of a commit in time order: runs and their tests, the merge, releases,
 approvals, policy decisions, deployments and rollbacks. It includes archived runs, and
-both the head of a pull request and the commit that it was merged as.`,
-		Example: `  slipway trace "$(git rev-parse HEAD)"
+both the head of a pull request and the commit that it was merged as. SHA can also be
+a revision of the repository in this directory, such as HEAD or a branch.`,
+		Example: `  slipway trace HEAD
   slipway trace 3f2a9c1 -o json`,
 		Args: cli.Exactly(1, "a commit ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req := &pb.TraceCommitRequest{Sha: args[0], Tenant: env.Tenant}
+			sha, err := clone.Commit(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			req := &pb.TraceCommitRequest{Sha: sha, Tenant: env.Tenant}
 			if until != "" {
 				at, err := time.Parse(time.RFC3339, until)
 				if err != nil {

@@ -110,7 +110,7 @@ that the user created, and block the next sign-in.`,
 			return env.Print(res.GetUser(), res.GetUser().GetName(), env.Line("removed user %s", res.GetUser().GetName()))
 		},
 	}
-	cmd.Flags().StringVar(&req.Reason, "reason", "", "record `TEXT` in the audit log")
+	cmd.Flags().StringVarP(&req.Reason, "reason", "m", "", "record `TEXT` in the audit log")
 	return cmd
 }
 

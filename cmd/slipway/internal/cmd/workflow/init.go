@@ -115,7 +115,7 @@ func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
 		fmt.Fprintf(env.Err, "note: `slipway up` and pushes read only %s; rename %s to use it\n", spec.ServicePath, project.MisnamedService)
 	}
 	if len(result.Written) == 0 {
-		return cli.Usagef("%s is there already; edit it, and check it with `slipway lint`", filepath.FromSlash(workflow.Path))
+		return cli.Usagef("%s already exists; edit it, and check it with `slipway lint`", filepath.FromSlash(workflow.Path))
 	}
 	if err := result.write(); err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/worktree"
 	"github.com/slipway-ci/slipway/shared/spec"
 )
@@ -89,7 +90,7 @@ func lint(ctx context.Context, env *cli.Env, files []string, format string) erro
 		return &cli.ExitError{Code: cli.ExitLint}
 	}
 	if format == "text" && !env.Quiet {
-		fmt.Fprintf(env.Out, "%s: %d file(s), %d warning(s)\n", env.Style(env.Out).Green("ok"), len(files), len(all))
+		fmt.Fprintf(env.Out, "%s: %s, %s\n", env.Style(env.Out).Green("ok"), render.Count(len(files), "file"), render.Count(len(all), "warning"))
 	}
 	return nil
 }

@@ -1,0 +1,21 @@
+package render
+
+import (
+	"cmp"
+	"strings"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// Subject returns the pull request's title or the commit's subject, or "". It starts with a mark if a client
+// has supplied the description, because a table may cut off the end.
+func Subject(c *pb.ChangeSummary) string {
+	text := Text(cmp.Or(c.GetPullRequestTitle(), c.GetSubject()))
+	if c.GetUnverified() && text+c.GetAuthor() != "" {
+		return strings.TrimSpace("(unverified) " + text)
+	}
+	return text
+}
+
+// Author returns the commit's author, or "". Print Subject with it.
+func Author(c *pb.ChangeSummary) string { return Text(c.GetAuthor()) }
