@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -78,7 +79,7 @@ func setupStep[T any](id string, optional bool, found []T, name func(T) string) 
 		all = append(all, valid(name(item)))
 	}
 	all = slices.Compact(slices.Sorted(slices.Values(all)))
-	step.Detail = names(all[:min(len(all), shown)])
+	step.Detail = strings.Join(all[:min(len(all), shown)], ", ")
 	if len(all) > shown {
 		step.Detail += fmt.Sprintf(" and %d more", len(all)-shown)
 	}

@@ -120,8 +120,9 @@ func (p *Plan) inspect(src *source, top string) (*project.Project, error) {
 	files := src.below(top)
 	found := project.Inspect(directory{src, top}, files, files)
 	switch recipe := found.Recipe; {
-	case src.reads > maxReads:
-		return nil, fmt.Errorf("cannot derive a Dockerfile from at most %d files; run `slipway init` in a clone, and commit its files", maxReads)
+	case src.exceeded():
+		return nil, fmt.Errorf("cannot derive the files from at most %d sources of %d MiB; run `slipway init` in a clone, and commit them",
+			maxReads, maxBytes>>20)
 	case recipe != nil:
 		p.Files = append(p.Files, File{path.Join(top, "Dockerfile"), recipe.Dockerfile, true})
 		p.Notes = append(p.Notes, recipe.Notes...)

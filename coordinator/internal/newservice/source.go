@@ -9,8 +9,11 @@ import (
 	"strings"
 )
 
-// maxReads bounds the files of one plan, because each costs a request to the forge.
-const maxReads = 200
+// The limits of one plan. Each file costs a request to the forge.
+const (
+	maxReads = 200
+	maxBytes = 16 << 20
+)
 
 // Repository reads one commit. Paths start at the root of the repository.
 type Repository interface {
@@ -26,6 +29,7 @@ type source struct {
 	files []string
 	texts map[string][]byte
 	reads int
+	bytes int
 	err   error
 }
 
@@ -33,15 +37,18 @@ func (s *source) read(name string) []byte {
 	if text, ok := s.texts[name]; ok {
 		return text
 	}
-	if s.reads++; s.err != nil || s.reads > maxReads {
+	if s.reads++; s.err != nil || s.exceeded() {
 		return nil
 	}
 	if s.texts == nil {
 		s.texts = map[string][]byte{}
 	}
 	s.texts[name], s.err = s.repo.Read(name)
+	s.bytes += len(s.texts[name])
 	return s.texts[name]
 }
+
+func (s *source) exceeded() bool { return s.reads > maxReads || s.bytes > maxBytes }
 
 func (s *source) all() []string {
 	if s.files == nil && s.err == nil {

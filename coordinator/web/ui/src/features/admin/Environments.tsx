@@ -1,5 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Layers, Pencil, Plus } from "lucide-react";
+import { useState } from "react";
 import { type Environment, EnvironmentService } from "@proto/hosting_pb";
 import { IdentityService } from "@proto/identity_pb";
 import { act } from "@/api/action";
@@ -10,16 +11,16 @@ import { Checkbox, Input, Select, type Values } from "@/components/Form";
 import { Card } from "@/components/Layout";
 import { RemoveButton } from "@/components/RemoveButton";
 import { Empty, Loaded } from "@/components/States";
-import { Badge } from "@/components/Status";
+import { Badge, Callout, WithCode } from "@/components/Status";
 import { Table } from "@/components/Table";
-import { warn } from "@/components/Toasts";
-import { count } from "@/lib/format";
+import { count, sentence } from "@/lib/format";
 import "./admin.css";
 
 export function Environments() {
   const [dialog, open, close] = useDialog();
   const environments = useQuery(EnvironmentService.method.listEnvironments, {}, live);
-  const edit = (environment?: Environment) => open(<EnvironmentDialog environment={environment} onClose={close} />);
+  const [warnings, setWarnings] = useState<string[]>([]);
+  const edit = (environment?: Environment) => open(<EnvironmentDialog environment={environment} onSaved={setWarnings} onClose={close} />);
   return (
     <Card
       title="Environments"
@@ -30,6 +31,11 @@ export function Environments() {
         </Button>
       }
     >
+      {warnings.map((text) => (
+        <Callout key={text} tone="warning" role="status">
+          <WithCode text={sentence(text)} />
+        </Callout>
+      ))}
       <Loaded query={environments}>
         {({ environments: rows }) =>
           rows.length === 0 ? (
@@ -79,7 +85,13 @@ export function Environments() {
   );
 }
 
-function EnvironmentDialog({ environment, onClose }: { environment: Environment | undefined; onClose: () => void }) {
+interface DialogProps {
+  environment: Environment | undefined;
+  onSaved: (warnings: string[]) => void;
+  onClose: () => void;
+}
+
+function EnvironmentDialog({ environment, onSaved, onClose }: DialogProps) {
   const pools = useQuery(IdentityService.method.listPools, {}).data?.pools ?? [];
   const chosen = environment?.pools ?? ["default"];
   const save = async (values: Values) => {
@@ -90,11 +102,10 @@ function EnvironmentDialog({ environment, onClose }: { environment: Environment 
       pools: pools.map(({ name }) => name).filter((name) => values(`pool ${name}`)),
     };
     if (settings.pools.length === 0) throw new Error("choose at least one pool");
-    warn(
-      environment
+    const { warnings } = environment
         ? await act(EnvironmentService.method.updateEnvironment, { name: environment.name, settings })
-        : await act(EnvironmentService.method.createEnvironment, { name: values("name").trim(), settings }),
-    );
+        : await act(EnvironmentService.method.createEnvironment, { name: values("name").trim(), settings });
+    onSaved(warnings);
   };
   return (
     <FormDialog

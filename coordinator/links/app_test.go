@@ -1,0 +1,96 @@
+package links_test
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/links"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// withApps gives the bed a GitHub that converts the code "good" once.
+func (b *bed) withApps(public string) {
+	used := false
+	b.Service = links.New(links.Config{
+		Store: b.store, Proposer: b, Vault: plainVault{}, PublicURL: public, Log: slog.New(slog.DiscardHandler),
+		Driver: func(forge.Config) (forge.Forge, error) { return b.forge, nil },
+		ConvertManifest: func(_ context.Context, cfg forge.Config, code string) (forge.App, error) {
+			if code != "good" || used {
+				return forge.App{}, forge.ErrNotFound
+			}
+			used = true
+			return forge.App{ID: 7, WebURL: cfg.URL + "/apps/ci", Key: "pem", WebhookSecret: "from GitHub, long enough"}, nil
+		},
+	})
+}
+
+func TestAppFlow(t *testing.T) {
+	b, start := newBed(t), time.Unix(1e9, 0)
+	b.withApps("https://ci.test")
+	req := links.AppRequest{Name: "hub2", URL: "https://github.test", Organization: "acme"}
+	action, _, err := b.StartApp(req, "session", start)
+	b.check(err)
+	to, _ := url.Parse(action)
+	if to.Host != "github.test" || to.Path != "/organizations/acme/settings/apps/new" {
+		t.Errorf("the form goes to %s", action)
+	}
+	state := to.Query().Get("state")
+	for _, c := range []struct {
+		code, state, session string
+		after                time.Duration
+		want                 string
+	}{
+		{"good", state, "another session", 0, "did not start"},
+		{"good", "x" + state, "session", 0, "did not start"},
+		{"good", "", "session", 0, "did not start"},
+		{"good", state, "session", 61 * time.Minute, "more than an hour"},
+		{"../good", state, "session", 0, "no valid code"},
+		{"old", state, "session", 0, "has expired"},
+		{"good", state, "session", 59 * time.Minute, "https://github.test/apps/ci/installations/new"},
+		{"good", state, "session", 0, "already a forge"},
+	} {
+		_, got, err := b.FinishApp(t.Context(), links.AppReturn{Actor: ci.System, Code: c.code, State: c.state}, c.session, start.Add(c.after))
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+	if opened, err := b.Open(t.Context(), "hub2"); err != nil || opened.WebhookSecret != "from GitHub, long enough" {
+		t.Errorf("the forge is %+v, %v", opened, err)
+	}
+	for _, bad := range []links.AppRequest{req, {Name: "a", Organization: "acme/../x"}, {Name: "a", URL: "javascript:alert(1)"}} {
+		if action, _, err := b.StartApp(bad, "session", start); err == nil {
+			t.Errorf("%+v goes to %s", bad, action)
+		}
+	}
+}
+
+func TestAppManifest(t *testing.T) {
+	b := newBed(t)
+	for _, c := range []struct{ public, hook, contents string }{
+		{"https://a-rather-long-name.ci.example.com", "https://a-rather-long-name.ci.example.com/hooks/a", "read"},
+		{"http://127.0.0.1:7070", "", "write"}, // GitHub refuses such a webhook
+	} {
+		b.withApps(c.public)
+		_, text, err := b.StartApp(links.AppRequest{Name: "a", URL: "https://github.test", MergeQueue: c.contents == "write"}, "session", time.Now())
+		b.check(err)
+		var m struct {
+			Name        string
+			Hook        struct{ URL string } `json:"hook_attributes"`
+			Events      []string             `json:"default_events"`
+			Permissions map[string]string    `json:"default_permissions"`
+		}
+		b.check(json.Unmarshal([]byte(text), &m))
+		if len(m.Name) > 34 || m.Hook.URL != c.hook || (len(m.Events) > 0) != (c.hook != "") || m.Permissions["contents"] != c.contents {
+			t.Errorf("%s: %s", c.public, text)
+		}
+	}
+}
