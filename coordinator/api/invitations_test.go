@@ -29,7 +29,10 @@ func (b *bed) localAdmin(name string) string {
 // guest invites an admin of tenant shop with a credential, accepts as a guest and returns the guest's session.
 func (b *bed) guest(inviter, name string) string {
 	b.t.Helper()
-	var answer struct{ URL, SignInPath string }
+	var answer struct {
+		URL        string
+		SignInPath string `json:"sign_in_path"`
+	}
 	ask := func(token, method, body string) {
 		if code, got := b.post("/slipway.v1.InvitationService/"+method, token, body); code != http.StatusOK || json.Unmarshal([]byte(got), &answer) != nil {
 			b.t.Fatalf("%s: %d %s", method, code, got)
