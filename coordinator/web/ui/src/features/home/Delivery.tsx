@@ -35,9 +35,9 @@ export function Services() {
       title="Services"
       actions={
         tenants.some(({ role }) => role !== "viewer") && (
-          <Link className="button" href="/new-service">
+          <Link className="button" href="/new-service" aria-label="New service">
             <Plus size={15} />
-            New service
+            New
           </Link>
         )
       }

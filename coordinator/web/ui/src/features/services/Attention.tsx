@@ -3,7 +3,7 @@ import type { ReactNode } from "react";
 import { Link } from "wouter";
 import type { Attention, AttentionAction } from "@proto/overview_pb";
 import { useAccess } from "@/app/session";
-import { Change } from "@/components/Change";
+import { Change, ChangeDetails } from "@/components/Change";
 import { useDialog } from "@/components/Dialog";
 import { Card } from "@/components/Layout";
 import { RunLink } from "@/components/Links";
@@ -131,12 +131,7 @@ function Row({
             <strong>{title.startsWith("the ") ? sentence(title) : title}</strong>
           </Link>
         </span>
-        {change && (
-          <span className="meta attention-change">
-            <Change change={change} details />
-            {commits > 1 && <span className="muted">and {count(commits - 1, "more commit")}</span>}
-          </span>
-        )}
+        <Change change={change} />
         {detail && (
           <small>
             <WithCode text={sentence(detail)} />
@@ -148,6 +143,8 @@ function Row({
           </small>
         )}
         <small className="meta">
+          <ChangeDetails change={change} />
+          {commits > 1 && <span>{count(commits, "commit")}</span>}
           <Ago at={since} />
           {until && (
             <span>
