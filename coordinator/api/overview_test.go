@@ -57,6 +57,22 @@ func TestPeersHideOtherTenants(t *testing.T) {
 	}
 }
 
+func TestDefaultReleaseThatFailedIsWarnedOf(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	b.hostShop()
+	key := service.Key{Environment: "beta", Service: "shop-api"}
+	b.do(&state.VerifyDeployment{Key: key, Number: 1, Outcome: service.VerificationFailed})
+	const body, want = `{"environment":"beta","service":"shop-api"}`, "the newest release, r1, failed in beta"
+	plan := ask(b, "PromotionService/PlanPromotion", body, &pb.PlanPromotionResponse{})
+	promoted := ask(b, "PromotionService/Promote", body, &pb.PromoteResponse{})
+	for _, warnings := range [][]string{plan.GetWarnings(), promoted.GetPromotion().GetWarnings()} {
+		if !strings.Contains(fmt.Sprint(warnings), want) {
+			t.Errorf("the warnings are %q, want %q", warnings, want)
+		}
+	}
+}
+
 func TestAttentionSaysWhyAnActionIsRefused(t *testing.T) {
 	t.Parallel()
 	b, _ := ofShop(t)

@@ -104,10 +104,20 @@ func (s promotionService) PlanPromotion(ctx context.Context, req *pb.PlanPromoti
 	}
 	res.Refusal, res.CanBreakGlass = cmp.Or(s.a.cannotOperate(ctx, request.Key), plan.Refusal()), s.a.canBreakGlass(ctx, request)
 	res.ReleaseFailure = pipeline.ResultsOf(v, r.Service).Failure(r.ID)
+	res.Warnings = append(res.Warnings, defaultWarning(req, r.Name(), res.GetReleaseFailure())...)
 	if plan.Open != nil {
 		res.Promotion = plan.Open.ID
 	}
 	return res, nil
+}
+
+// defaultWarning warns a caller who has named no release if the default one has failed. Scripts
+// repeat such a request after a flaky verification, so it is not refused.
+func defaultWarning(req promoteRequest, release, failure string) []string {
+	if req.GetRelease() != "" || failure == "" {
+		return nil
+	}
+	return []string{"the newest release, " + release + ", " + failure + "; promote it again only if the cause was outside the release"}
 }
 
 // Promote requests a promotion.
@@ -117,11 +127,15 @@ func (s promotionService) Promote(ctx context.Context, req *pb.PromoteRequest) (
 		return nil, err
 	}
 	request.IdempotencyKey = req.GetIdempotencyKey()
+	before := s.a.cfg.Store.View()
 	p, err := s.a.requestPromotion(ctx, request)
 	if err != nil {
 		return nil, err
 	}
-	return &pb.PromoteResponse{Promotion: s.a.renderPromotion(ctx, p)}, nil
+	res := &pb.PromoteResponse{Promotion: s.a.renderPromotion(ctx, p)}
+	failure := pipeline.ResultsOf(before, p.Key.Service).Failure(p.Release)
+	res.Promotion.Warnings = append(res.Promotion.Warnings, defaultWarning(req, p.ReleaseName(), failure)...)
+	return res, nil
 }
 
 // ListPromotions lists promotions, newest first.

@@ -67,7 +67,7 @@ type attender struct {
 func (all Results) Attend(v *state.View, k service.Key, now time.Time) (list []Attention) {
 	a := attender{v: v, key: k, now: now, results: all}
 	list = slices.Concat(a.blocked(), a.setback())
-	explained := slices.ContainsFunc(list, func(item Attention) bool { return item.Kind == "failed" })
+	hold := a.hold(list)
 	for _, p := range v.Promotions(k) {
 		switch {
 		case p.State == promotion.Waiting:
@@ -81,7 +81,7 @@ func (all Results) Attend(v *state.View, k service.Key, now time.Time) (list []A
 			})
 		}
 	}
-	return slices.Concat(list, a.hold(explained), a.rollout())
+	return slices.Concat(list, hold, a.rollout())
 }
 
 // RollbackAction returns the action that restores the last good deployment of a key.
@@ -236,7 +236,7 @@ func (a attender) waiting(p *promotion.Promotion) Attention {
 }
 
 // hold reports a hold that no open promotion shows or is about to lift. A failure may have explained it already.
-func (a attender) hold(explained bool) []Attention {
+func (a attender) hold(failures []Attention) []Attention {
 	why, env := a.held(), a.key.Environment
 	if why == "" || a.open(func(p *promotion.Promotion) bool {
 		return p.State.Active() || p.Via != promotion.ViaRollback && !p.Older
@@ -247,10 +247,13 @@ func (a attender) hold(explained bool) []Attention {
 	if last := a.lastOutcome(); last != nil {
 		item.Since = last.FinishedAt
 	}
+	explains := func(f Attention) bool { return f.Kind == "failed" }
 	if r := a.results.Next(a.v, a.key); r != nil {
 		item.Release, item.Remedy = r.Name(), "a member can resume "+env+" with "+r.Name()
 		item.Actions = []Action{{Kind: ActionResume, Release: r.Name(), Recommended: true}}
-	} else if explained {
+		explains = func(f Attention) bool { return f.Release == r.Name() } // trying it again lifts the hold
+	}
+	if slices.ContainsFunc(failures, explains) {
 		return nil
 	}
 	return []Attention{item}

@@ -63,6 +63,7 @@ export function StatusBadge({ state }: { state: string }) {
 }
 
 const reference = /(\brun [0-9a-z]{26}\b|\b(?:promotion|rollback|deployment) p-[0-9a-f]{12}\b)/i;
+const nouns: Record<string, string> = { promotion: "the promotion", Promotion: "The promotion", rollback: "the rollback" };
 const stateCode = /\b(timed_out|soft_failed|not_run|rolled_back|rolling_back|rollback_failed)\b/g;
 
 /** Links the runs and promotions that a text names by ID, and spells out state codes. */
@@ -73,7 +74,7 @@ function linked(text: string): ReactNode[] {
     const run = noun.toLowerCase() === "run";
     return (
       <Link key={i} className="reference" href={run ? paths.run(id) : paths.promotion(id)} title={id}>
-        {run ? `${noun} ${shortId(id)}` : part}
+        {run ? `${noun} ${shortId(id)}` : (nouns[noun] ?? noun)}
       </Link>
     );
   });

@@ -190,14 +190,19 @@ test("a change goes from a pull request to production and is rolled back", async
       await region(page, "Builds").getByRole("row", { name: "Try a new greeting" }).getByRole("link").first().click();
       await expect(page.getByRole("main")).toContainText(/Built storefront r\d+, which was rolled back in beta/);
 
-      await shop.push("Restore the greeting", "hello-again");
+      await shop.push("Restore the greeting", "hello-again", ["smtp"]);
       await link(page, "Home").click();
-      await attention.getByRole("button", { name: "Resume with" }).click();
-      await submitDialog(page, "Resume");
+      await expect(button(page, "Try again")).toHaveAccessibleDescription(/smtp is missing/);
+      await check(page, "home-secret");
+      await button(page, "Set secret smtp").click();
+      await submitDialog(page, "Save", { Value: "smtp://mail.test" });
+      await button(page, "Try again").click();
+      await submitDialog(page, "Promote");
       await expect(page.getByRole("status", { name: "Promotion state" })).toHaveText("Succeeded");
       await go(page, service);
       await expect(stage(page, "beta")).toContainText("Restore the greeting");
       await expect(stage(page, "beta")).not.toContainText("On hold");
+      await expect(region(page, "Running in prod")).toContainText(/smtp\s*Missing/);
     });
 
     await test.step("a blocked release counts as a failed change", async () => {

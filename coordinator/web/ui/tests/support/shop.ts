@@ -104,10 +104,11 @@ export class Shop {
   }
 
   /** Changes the greeting on main. One with the word "broken" fails verification. */
-  async push(message: string, greeting: string): Promise<void> {
+  async push(message: string, greeting: string, secrets: string[] = []): Promise<void> {
     const path = "/repos/acme/shop/contents/.slipway/service.yaml";
     const { sha } = await this.gitea.call<{ sha: string }>("dev", `GET ${path}`);
-    await this.gitea.call("dev", `PUT ${path}`, { sha, message, content: btoa(serviceFile(this.image, greeting)) });
+    const text = serviceFile(this.image, greeting).replace("  port:", `  secrets: [${secrets.join()}]\n  port:`);
+    await this.gitea.call("dev", `PUT ${path}`, { sha, message, content: btoa(text) });
   }
 
   async approveAndMerge(): Promise<void> {

@@ -134,7 +134,7 @@ function Row({
         <Change change={change} />
         {detail && (
           <small>
-            <WithCode text={sentence(detail)} />
+            <WithCode text={kind === "hold" ? `Because ${detail}` : sentence(detail)} />
           </small>
         )}
         {remedy && !mine && (

@@ -22,7 +22,7 @@ export function AwsResources({ target: { service, environment, sandbox } }: { ta
         rowKey={({ stack }) => stack}
         columns={[
           { title: "Resource", cell: ({ name, stack }) => <strong title={stack}>{name}</strong> },
-          { title: "Type", cell: ({ type }) => type },
+          { title: "Type", cell: ({ type }) => <span className="result">{type}</span> },
           { title: "State", cell: (resource) => <State resource={resource} /> },
           { title: "Variables", cell: ({ variables }) => <Variables variables={variables} /> },
           { title: "Changed", cell: ({ updatedAt }) => <Ago at={updatedAt} /> },
@@ -55,7 +55,9 @@ function Variables({ variables }: Pick<Resource, "variables">) {
         .sort()
         .map(([name, value]) => (
           <div key={name}>
-            <code title={value}>{name}</code>
+            <code className="result" title={value}>
+              {name}
+            </code>
           </div>
         ))}
     </div>

@@ -13,7 +13,7 @@ import { Badge, WithCode } from "@/components/Status";
 import { Table } from "@/components/Table";
 import { ExactTime } from "@/components/Time";
 import { toast } from "@/components/Toasts";
-import { sentence } from "@/lib/format";
+import { sentence, words } from "@/lib/format";
 import type { Tone } from "@/lib/states";
 import type { SectionProps } from "./EnvironmentTab";
 
@@ -69,7 +69,7 @@ function State({ name: { certificate, problem } }: { name: PublicName }) {
     <>
       <div className="inline">
         <Badge tone={tones[certificate?.state ?? ""]} title={certificate?.issuer}>
-          {certificate?.state ?? "none"}
+          {words(certificate?.state ?? "none")}
         </Badge>
         <span className="muted">{certificate?.source}</span>
       </div>

@@ -127,7 +127,10 @@ function Backups({ target: { service, environment }, tenant, volumes, schedules 
               { title: "Kind", cell: ({ kind }) => words(kind) },
               { title: "State", cell: ({ state, error }) => <Outcome badge={<StatusBadge state={state} />} error={error} /> },
               { title: "Release", cell: ({ release }) => release },
-              { title: "Size", cell: ({ storedBytes }) => <span className="numeric">{bytes(Number(storedBytes))}</span> },
+              {
+                title: "Size",
+                cell: ({ storedBytes }) => storedBytes > 0 && <span className="numeric">{bytes(Number(storedBytes))}</span>,
+              },
               { title: "Started", cell: ({ startedAt }) => <Ago at={startedAt} /> },
               operate && {
                 cell: (backup) =>

@@ -43,12 +43,12 @@ export function History({ target, service }: SectionProps) {
                     <div className="lines">
                       <span className="inline">
                         <Link href={paths.environment(target, "history", { deployment: number })} title="Show what it changed">
-                          <strong>Deployment {number}</strong>
+                          <strong className="result">Deployment {number}</strong>
                         </Link>
-                        {number === current && <Badge tone="active">Current</Badge>}
+                        {number === current && <Badge tone="active">Serving</Badge>}
                       </span>
                       {kind !== "deploy" && (
-                        <small>{restores > 0 && kind === "rollback" ? `Rollback to ${restores}` : sentence(kind)}</small>
+                        <small>{restores > 0 && kind === "rollback" ? `Restores deployment ${restores}` : sentence(kind)}</small>
                       )}
                       {note && <small>{note}</small>}
                     </div>

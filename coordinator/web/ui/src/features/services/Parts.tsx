@@ -78,10 +78,10 @@ export function Parts({ name, tenant, overviews, services }: Props) {
               {jobs.map(({ name: job, lastRun, nextAt }) => (
                 <li key={job}>
                   <Link href={paths.environment(target, "processes", { job })}>{job}</Link>
-                  {lastRun ? <StatusBadge state={lastRun.state} /> : <span className="muted">has not run yet</span>}
+                  {lastRun ? <StatusBadge state={lastRun.state} /> : <Badge>No run yet</Badge>}
                   {nextAt && (
                     <span className="muted">
-                      next <Ago at={nextAt} />
+                      next run <Ago at={nextAt} />
                     </span>
                   )}
                 </li>

@@ -18,7 +18,7 @@ function Result({ release, stage }: { release: Release; stage: PipelineStage }) 
   const state = result?.state ?? pending?.state;
   if (!state) return <span className="muted">Not deployed</span>;
   const promotion = result ? result.promotion : pending?.id;
-  const text = !result && pending ? promotionState(pending) : words(state);
+  const text = !result && pending ? promotionState(pending) : words(state === "passed" ? "verified" : state);
   return (
     <span className="inline result" title={sentence(result?.reason ?? "")}>
       <span aria-hidden className="inline">
