@@ -63,10 +63,10 @@ func (v *View) RoleBindings(tenant ci.TenantID) (list []*ci.RoleBinding) {
 }
 
 // Rights returns a user's roles at the given time. Active is false if the user
-// has no access at all: the user was removed, or their provider no longer admits them.
+// has no access at all: the user or a guest's inviter was removed, or their provider no longer admits them.
 func (v *View) Rights(user string, now time.Time) (rights ci.Rights, active bool) {
 	u := v.User(user)
-	if u == nil || u.Removed != nil {
+	if u == nil || u.Removed != nil || v.t.sponsorRemoved(u) {
 		return rights, false
 	}
 	if p := v.Provider(u.Provider); u.Provider != ci.LocalProvider && (p == nil || !p.Admits(u, now)) {

@@ -76,6 +76,14 @@ func (s Invitations) In(tenant ci.TenantID, now time.Time) (list []*ci.Invitatio
 // AdmitGuests reports whether an invitation may create a user. A cluster with a provider admits only that provider's users.
 func (s Invitations) AdmitGuests() bool { return s.v.t.providers.len() == 0 }
 
+// sponsorRemoved reports whether a user is the guest of a removed user, who could otherwise keep access through that account.
+func (t *tables) sponsorRemoved(u *ci.User) bool {
+	return u.Guest != nil && slices.ContainsFunc(u.Guest.Sponsors, func(name string) bool {
+		sponsor, ok := t.users.get(name)
+		return ok && sponsor.Removed != nil
+	})
+}
+
 func describeInvitation(i *ci.Invitation) string {
 	return "invitation " + string(i.ID) + " as " + string(i.Role)
 }
@@ -187,7 +195,8 @@ func (o *AcceptInvitation) addGuest(x *tx, i *ci.Invitation) (string, error) {
 	if !InvitationsOf(x.view()).AdmitGuests() {
 		return "", ci.Errorf(ci.Forbidden, "this cluster has a sign-in provider; sign in, and then accept the invitation")
 	}
-	if guests := slices.DeleteFunc(rowsOf(x.t.users), func(u *ci.User) bool { return u.Guest == nil }); len(guests) >= maxGuests {
+	guests := slices.DeleteFunc(rowsOf(x.t.users), func(u *ci.User) bool { return u.Guest == nil || u.Removed != nil })
+	if len(guests) >= maxGuests {
 		return "", ci.Errorf(ci.Conflict, "the cluster has reached the limit of %d guests; an administrator can add a sign-in provider", maxGuests)
 	}
 	name, err := x.t.freeUserName(ci.GuestPrefix + o.User)

@@ -93,6 +93,25 @@ func TestGuestIsAlwaysANewUser(t *testing.T) {
 	}
 }
 
+func TestRemovedInviterKeepsNoAccessThroughAGuest(t *testing.T) {
+	t.Parallel()
+	w := signInWorld(t)
+	w.must(w.signIn("1", "ann"))
+	w.must(&RemoveProvider{Provider: "sso"})
+	op := invite("h", "", ci.RoleAdmin)
+	op.Invitation.Sponsors = []string{"ann"}
+	w.must(op)
+	w.must(joinAsGuest("h", "bob"))
+	for _, step := range []struct {
+		op   Op
+		want ci.Role
+	}{{&RemoveUser{User: "ann"}, ""}, {&ConfirmGuest{User: "_bob"}, ci.RoleAdmin}} {
+		if w.must(step.op); w.roleOf("_bob", "shop") != step.want {
+			t.Errorf("after %s the guest has the role %q", step.op.Name(), w.roleOf("_bob", "shop"))
+		}
+	}
+}
+
 func TestOpenInvitationsAreLimited(t *testing.T) {
 	t.Parallel()
 	w := signInWorld(t)
