@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -71,7 +72,7 @@ func liveHeap() float64 {
 	return float64(m.HeapAlloc)
 }
 
-// BenchmarkSearch reports the time of a Search call over loopback HTTP at 500 and at 50,000 runs.
+// BenchmarkSearch reports the median time of a Search call over loopback HTTP at 500 and at 50,000 runs.
 // The goal is a ratio of at most 2. "first" is the call that builds the index.
 func BenchmarkSearch(b *testing.B) {
 	var clients [2]slipwayv1connect.SearchServiceClient
@@ -115,16 +116,20 @@ func BenchmarkSearch(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			search(b, 0, c.query, c.want)
 			search(b, 1, c.query, c.want)
-			var took [2]time.Duration
+			var took [2][]time.Duration
 			for b.Loop() {
 				for size := range took { // alternating, so that load on the machine affects both alike
-					took[size] += search(b, size, c.query, c.want)
+					took[size] = append(took[size], search(b, size, c.query, c.want))
 				}
 			}
 			b.ReportMetric(0, "ns/op")
-			b.ReportMetric(took[0].Seconds()*1e6/float64(b.N), "µs/500-runs")
-			b.ReportMetric(took[1].Seconds()*1e6/float64(b.N), "µs/50000-runs")
-			b.ReportMetric(float64(took[1])/float64(took[0]), "ratio")
+			median := func(size int) float64 {
+				slices.Sort(took[size])
+				return took[size][len(took[size])/2].Seconds() * 1e6
+			}
+			b.ReportMetric(median(0), "µs/500-runs")
+			b.ReportMetric(median(1), "µs/50000-runs")
+			b.ReportMetric(median(1)/median(0), "ratio")
 		})
 	}
 }

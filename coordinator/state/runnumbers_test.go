@@ -31,7 +31,8 @@ func TestRunNumbersAreNeverReused(t *testing.T) {
 	w.numbered("k", "default", "r1")
 	w.numbered("k", "default", "resubmitted")
 	w.numbered("", "default", "r1")
-	w.fails(&CreateRun{Run: ci.Run{ID: "bad", Tenant: "default", WorkflowHash: w.put(def("a")), Only: []string{"x"}}, Numbered: true}, ci.Invalid)
+	refused := ci.Run{ID: "bad", Tenant: "default", WorkflowHash: w.put(def("a")), Only: []string{"x"}}
+	w.fails(&CreateRun{Run: refused, Numbered: true}, ci.Invalid)
 	w.numbered("", "bank", "b1")
 	w.numbered("", "default", "r2")
 	want("old", 0)

@@ -2,6 +2,7 @@ package search
 
 import (
 	"hash/maphash"
+	"math"
 	"math/bits"
 	"slices"
 
@@ -9,10 +10,10 @@ import (
 )
 
 const (
-	rowBits = 11
-	rows    = 1 << rowBits // bits of a run's signature, which therefore takes 256 bytes
-	// probes is how many bits a prefix sets. Together they use 55 bits of its hash.
-	probes = 5
+	rows = 2048 // bits of a run's signature, which therefore takes 256 bytes
+	// probes is how many bits a prefix sets. A typical run has 110 prefixes, and is then a
+	// false candidate for about one word in 6,000.
+	probes = 9
 	// maxPrefix is the length of the longest prefix of a word in a signature, in bytes.
 	maxPrefix = 20
 )
@@ -38,8 +39,8 @@ func newSignatures(capacity int) *signatures {
 func eachRow(prefix string, fn func(row int)) {
 	h := maphash.String(seed, prefix)
 	for range probes {
-		fn(int(h % rows))
-		h >>= rowBits
+		fn(int(h / (math.MaxUint64/rows + 1)))
+		h = h*6364136223846793005 + 1 // the next value of a linear congruential generator
 	}
 }
 

@@ -74,7 +74,8 @@ func printResults(env *cli.Env, res *pb.SearchResponse) error {
 		fmt.Fprintln(env.Out)
 	}
 	if len(runs) > 0 {
-		if err := render.Table(env.Out, []string{"RUN", "TENANT", "STATE", "REPOSITORY", "REF", "COMMIT", "CREATED", "CHANGE"}, runs); err != nil {
+		header := []string{"RUN", "TENANT", "STATE", "REPOSITORY", "REF", "COMMIT", "CREATED", "CHANGE"}
+		if err := render.Table(env.Out, header, runs); err != nil {
 			return err
 		}
 	}

@@ -2,6 +2,7 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { RunService } from "@proto/api_pb";
+import { IdentityService } from "@proto/identity_pb";
 import { RepoService } from "@proto/repos_pb";
 import { checkAppearance } from "../support/appearance";
 import { button, expect, submitDialog, test } from "../support/test";
@@ -23,7 +24,8 @@ test("runs are named, found and published as a badge", async ({ page, fleet, ten
   await fleet.finished(pushed?.id ?? "");
   const claimed = { repo: "https://git.example.com/acme/api.git", sha: "5d".repeat(20), branch: "refund-limits" };
   await fleet.submit(tenant, { steps }, { ...claimed, commitSubject: "Limit refunds by currency", commitAuthor: "Grace" });
-  await fleet.submit("default", { steps }, { commitSubject: "Refunds of another tenant" });
+  await fleet.api(IdentityService).createTenant({ id: `${tenant}-other` });
+  await fleet.submit(`${tenant}-other`, { steps }, { commitSubject: "Refunds of another tenant" });
   await signIn("admin");
 
   await test.step("Runs lists subjects and filters by repository", async () => {

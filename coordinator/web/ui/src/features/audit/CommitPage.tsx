@@ -1,17 +1,15 @@
-import { useQuery } from "@connectrpc/connect-query";
 import { useParams } from "wouter";
-import { SearchService } from "@proto/search_pb";
 import { Snippet } from "@/components/Button";
 import { Change } from "@/components/Change";
 import { Card, Page } from "@/components/Layout";
 import { shellWord } from "@/lib/format";
-import { Trace } from "./Trace";
+import { Trace, useCommitRuns } from "./Trace";
 
 export default function CommitPage() {
   const { sha } = useParams<{ sha: string }>();
-  const runs = useQuery(SearchService.method.search, { query: sha, limit: 100 }).data?.runs ?? [];
+  const runs = useCommitRuns(sha);
   // Only the repository knows what the commit says. A run that a client has described does not count.
-  const change = runs.find((run) => run.sha.startsWith(sha) && run.change?.subject && !run.change.unverified)?.change;
+  const change = runs.find((run) => run.change?.subject && !run.change.unverified)?.change;
   return (
     <Page title={`Commit ${sha.slice(0, 8)}`} lead="Its runs, tests, merge, approvals, policy decisions and deployments, oldest first.">
       {change && (

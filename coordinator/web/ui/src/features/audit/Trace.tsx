@@ -17,6 +17,8 @@ import {
 import { useState } from "react";
 import { Link } from "wouter";
 import { AuditService, type TraceEvent } from "@proto/audit_pb";
+import { SearchService } from "@proto/search_pb";
+import type { Run } from "@proto/types_pb";
 import { Button } from "@/components/Button";
 import { CommitLink } from "@/components/Links";
 import { Empty, Loaded } from "@/components/States";
@@ -39,11 +41,18 @@ const icons: Record<string, LucideIcon> = {
   sandbox: Box,
 };
 
+/** Returns the newest runs of a commit, for their names and its subject. */
+export function useCommitRuns(sha: string): Run[] {
+  const { data } = useQuery(SearchService.method.search, { query: sha, limit: 100 });
+  return data?.runs.filter((run) => run.sha.startsWith(sha)) ?? [];
+}
+
 /** Lists what happened to a commit, oldest first. */
 export function Trace({ sha, until }: { sha: string; until?: Timestamp }) {
   // A trace reads the archive, so it is refreshed less often than other lists.
   const trace = useQuery(AuditService.method.traceCommit, { sha, until }, { refetchInterval: until ? false : 15_000 });
   const [older, setOlder] = useState<Timestamp>();
+  const runs = useCommitRuns(sha);
   return (
     <Loaded query={trace}>
       {({ sha: full, events, warnings, incompleteBefore }) => (
@@ -65,7 +74,7 @@ export function Trace({ sha, until }: { sha: string; until?: Timestamp }) {
           {events.length > 0 ? (
             <ol className="trace">
               {events.map((event, i) => (
-                <Event key={i} event={event} traced={full} />
+                <Event key={i} event={event} traced={full} runName={runs.find((run) => run.id === event.run)?.name} />
               ))}
             </ol>
           ) : (
@@ -85,7 +94,15 @@ export function Trace({ sha, until }: { sha: string; until?: Timestamp }) {
 /** Shortens the commit IDs in a text, and an image digest at its end. */
 const abbreviate = (text: string) => shortImage(text).replace(/\b([0-9a-f]{8})[0-9a-f]{32}\b/g, "$1");
 
-function Event({ event: { at, kind, action, actor, sha, run, step, summary, reason }, traced }: { event: TraceEvent; traced: string }) {
+function Event({
+  event: { at, kind, action, actor, sha, run, step, summary, reason },
+  traced,
+  runName,
+}: {
+  event: TraceEvent;
+  traced: string;
+  runName?: string;
+}) {
   const Icon = icons[kind] ?? Dot;
   return (
     <li>
@@ -104,7 +121,7 @@ function Event({ event: { at, kind, action, actor, sha, run, step, summary, reas
         <span className="meta">
           <ExactTime at={at} />
           {actor && <span>{actorName(actor)}</span>}
-          {run && <Link href={step ? paths.step(run, step) : paths.run(run)}>Run {shortId(run)}</Link>}
+          {run && <Link href={step ? paths.step(run, step) : paths.run(run)}>{runName || `Run ${shortId(run)}`}</Link>}
           {sha !== traced && <CommitLink sha={sha} />}
         </span>
       </div>
