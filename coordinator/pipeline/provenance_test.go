@@ -19,12 +19,16 @@ func TestAUsersReleaseGainsNoTrustFromItsBuild(t *testing.T) {
 			ID: "image", State: ci.StepPassed, Result: "a", Attempts: []*ci.Attempt{{ID: "a"}}, Outputs: map[string]string{"ref": image},
 		}},
 	}
+	run.Workflow.Name, run.Number, run.Change = "ci", 7, &ci.Change{Subject: "Fix a typo", Verified: true}
 	r, err := BuiltIn(v, &service.Release{Tenant: "shop", Image: image}, run)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if r.Provenance.Run != run.ID || r.Trust != ci.TrustMember || r.Run != "" || r.Repo != "" || r.Source != (ci.Source{}) {
 		t.Errorf("got %+v", r)
+	}
+	if r.RunName != "ci#7" || *r.Change != (ci.Change{Subject: "Fix a typo"}) {
+		t.Errorf("a user's service file gets the run %q and the change %+v, which must not be verified", r.RunName, r.Change)
 	}
 	for _, other := range []*service.Release{{Tenant: "shop", Image: image + "b"}, {Tenant: "bank", Image: image}} {
 		if _, err := BuiltIn(v, other, run); ci.KindOf(err) != ci.Invalid {

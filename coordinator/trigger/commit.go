@@ -16,6 +16,7 @@ type Commit struct {
 	repo   *ci.Repo
 	client forge.Forge
 	head   *ci.Head
+	change *ci.Change
 }
 
 // OpenCommit opens the commit that a ref of a link names. The empty ref is the default branch.
@@ -24,14 +25,18 @@ func (s *Service) OpenCommit(ctx context.Context, link *ci.Repo, ref string) (*C
 	if err != nil {
 		return nil, err
 	}
-	return &Commit{r, client, head}, nil
+	change, err := describe(ctx, client, r, head)
+	if err != nil {
+		return nil, links.Explain("repo", err)
+	}
+	return &Commit{r, client, head, change}, nil
 }
 
 // Request describes a run at the commit, of a workflow that the repository does not hold.
 // The run therefore has the trust level member, even on a protected ref.
 func (c *Commit) Request(file string, w *ci.Workflow) submit.Request {
 	req := request(c.repo, c.head, ci.OnDispatch, decide.File{Path: file, Workflow: w})
-	req.Trust = ci.TrustMember
+	req.Trust, req.Change = ci.TrustMember, c.change
 	return req
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/trigger"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/policy"
 )
 
 func TestRunsDescribeTheirCommit(t *testing.T) {
@@ -34,6 +35,12 @@ func TestRunsDescribeTheirCommit(t *testing.T) {
 		if want("pull request", b.last(4).Change, head, opened.PullRequest.Title); b.last(4).Change.Title == "" || b.last(4).Number != 4 {
 			b.Errorf("the run of the pull request is number %d, %+v", b.last(4).Number, b.last(4).Change)
 		}
+
+		merged := b.forge.Push(repo, "merge", files{"a": "3"}).After
+		pull := &policy.Pull{Number: 1, Head: head, Base: "main", Test: policy.Test{Commit: merged, BaseCommit: sha}}
+		_, err := b.triggers.StartMergeTests(b.Context(), link.ID, pull, "refs/heads/merge")
+		b.check(err)
+		want("merge queue", b.last(5).Change, head, opened.PullRequest.Title)
 
 		found, err := b.triggers.Find(b.Context(), trigger.Lookup{Tenant: "shop", URL: repoURL})
 		b.check(err)
