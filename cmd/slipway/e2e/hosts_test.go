@@ -198,7 +198,7 @@ func TestE2EAgentsOnOneHost(t *testing.T) {
 	if code := h2.over(); code != 0 {
 		t.Errorf("h2 ends with %d when told to stop", code)
 	}
-	h2.says("it was asked to stop")
+	h2.says("the agent exits as requested")
 }
 
 // TestE2EClonedAgent: of two processes with one identity exactly one goes on,

@@ -94,10 +94,11 @@ func TestE2ETutorial(t *testing.T) {
 // tutorialCommands tries names, aliases and completion on what the tutorial has left behind.
 func tutorialCommands(t *testing.T, f *fleet, dir string) {
 	for command, want := range map[string]string{
-		"run ls --sha HEAD~1":            `(?m)^\w{8}  smoke#\d+ +failed .*Replace the page$`,
+		"runs ls --sha HEAD~1":           `(?m)^\w{8}  smoke#\d+ +failed .*Replace the page$`,
 		"runs show HEAD~1":               `commit +\w{8} main  Replace the page`,
 		"releases ls":                    `r3 .*Replace the page +\S`,
 		"service history prod":           `r4 .*Restore the greeting`,
+		"run ls --state failed":          `smoke#`,
 		"status -o json":                 `"branch": "main"`,
 		"open --print":                   `^http://\S+/services/hello\n$`,
 		"open prod --print":              `^http://hello\.prod\.localhost:\d+\n$`,
