@@ -54,11 +54,13 @@ func (s invitationService) CreateInvitation(ctx context.Context, req *pb.CreateI
 	case len(note) > maxLabel:
 		return nil, ci.FieldErrorf(ci.Invalid, "note", "the note has %d bytes, and the maximum is %d", len(note), maxLabel)
 	case !strings.HasPrefix(public, "https://") && !loopback(public):
-		return nil, ci.Errorf(ci.Conflict, "cannot invite a user to %s: sign-in needs HTTPS; set public_url to the https:// address", public)
+		return nil, ci.Errorf(ci.Conflict,
+			"cannot invite a user to %s: sign-in needs HTTPS; set public_url to the https:// address", public)
 	}
 	who, code := s.a.cfg.Caller(ctx), id.Secret(tokenBytes)
 	invitation := ci.Invitation{
-		ID: ci.TokenID(id.New()), Hash: invitationHash(code), Tenant: tenant.ID, Role: cmp.Or(ci.Role(ci.Cut(req.GetRole(), maxLabel)), ci.RoleMember),
+		ID: ci.TokenID(id.New()), Hash: invitationHash(code), Tenant: tenant.ID,
+		Role: cmp.Or(ci.Role(ci.Cut(req.GetRole(), maxLabel)), ci.RoleMember),
 		Note: note, Owner: who.owner(), Sponsors: contributors.Behind(s.a.cfg.Store.View(), who.Actor),
 	}
 	if err := s.a.propose(ctx, "", &state.CreateInvitation{Invitation: invitation, TTL: ttl}); err != nil {
@@ -135,7 +137,10 @@ func (s invitationService) JoinAsGuest(ctx context.Context, req *pb.JoinAsGuestR
 			"cannot use %q as a name: use 1 to 40 letters, digits, dots, hyphens and underscores, starting with a letter or digit", name)
 	}
 	code := id.Secret(tokenBytes)
-	op := &state.AcceptInvitation{Hash: i.Hash, User: name, Link: &ci.Session{ID: ci.TokenID(id.New()), Hash: id.Hash(code)}, LinkTTL: guestLinkTTL}
+	op := &state.AcceptInvitation{
+		Hash: i.Hash, User: name, Link: &ci.Session{ID: ci.TokenID(id.New()), Hash: id.Hash(code)},
+		LinkTTL: guestLinkTTL,
+	}
 	if _, err := s.a.cfg.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: op}); err != nil {
 		return nil, err
 	}

@@ -34,13 +34,15 @@ func (b *bed) guest(inviter, name string) string {
 		SignInPath string `json:"sign_in_path"`
 	}
 	ask := func(token, method, body string) {
-		if code, got := b.post("/slipway.v1.InvitationService/"+method, token, body); code != http.StatusOK || json.Unmarshal([]byte(got), &answer) != nil {
+		if code, got := b.post("/slipway.v1.InvitationService/"+method, token, body); code != http.StatusOK ||
+			json.Unmarshal([]byte(got), &answer) != nil {
 			b.t.Fatalf("%s: %d %s", method, code, got)
 		}
 	}
 	ask(inviter, "CreateInvitation", `{"tenant":"shop","role":"admin","note":"private note"}`)
 	_, code, _ := strings.Cut(answer.URL, "/invite#")
-	if status, got := b.post("/slipway.v1.InvitationService/GetInvitation", "", `{"code":"`+code+`"}`); status != http.StatusOK || strings.Contains(got, "private") {
+	if status, got := b.post("/slipway.v1.InvitationService/GetInvitation", "", `{"code":"`+code+`"}`); status != http.StatusOK ||
+		strings.Contains(got, "private") {
 		b.t.Errorf("a preview gets %d %s", status, got)
 	}
 	b.call(http.StatusBadRequest, "", "InvitationService/JoinAsGuest", `{"code":"`+code+`","name":"gitea/ann"}`)

@@ -111,7 +111,8 @@ func (s newServiceService) check(ctx context.Context, d *serviceDraft, c *pb.New
 func (d *serviceDraft) deployRequest(ctx context.Context) (*pb.DeployRequest, error) {
 	err := d.Service.LoadContents(func(source string) ([]byte, error) { return d.commit.Read(ctx, path.Join(d.link.Dir, source)) })
 	return &pb.DeployRequest{
-		Tenant: string(d.link.Tenant), Environment: d.environment, File: d.Files[0].Path, ServiceYaml: d.Files[0].Text, Contents: d.Service.Contents,
+		Tenant: string(d.link.Tenant), Environment: d.environment, File: d.Files[0].Path, ServiceYaml: d.Files[0].Text,
+		Contents: d.Service.Contents,
 	}, err
 }
 
@@ -145,7 +146,8 @@ func (s newServiceService) BuildNewService(ctx context.Context, req *pb.BuildNew
 	case err != nil:
 		return nil, err
 	case d.commit.SHA() != req.GetSha():
-		return nil, ci.FieldErrorf(ci.Conflict, "sha", "%s is now at commit %.8s; review its files again", d.commit.DefaultBranch(), d.commit.SHA())
+		return nil, ci.FieldErrorf(ci.Conflict, "sha",
+			"%s is now at commit %.8s; review its files again", d.commit.DefaultBranch(), d.commit.SHA())
 	case d.Refusal != "":
 		return nil, ci.Errorf(ci.Invalid, "%s", ci.Cut(d.Refusal, maxText))
 	case d.Build == nil:

@@ -119,7 +119,8 @@ func (s setupService) ListRepoProblems(ctx context.Context, req *pb.ListRepoProb
 func (s setupService) flowKey(ctx context.Context) (string, error) {
 	session := s.a.cfg.Caller(ctx).session()
 	if session == nil || session.Kind != ci.SessionBrowser {
-		return "", ci.Errorf(ci.Forbidden, "only a user in a browser can register a GitHub App; for an existing App, use `slipway forge add`")
+		return "", ci.Errorf(ci.Forbidden,
+			"only a user in a browser can register a GitHub App; for an existing App, use `slipway forge add`")
 	}
 	return session.Hash, nil
 }

@@ -65,7 +65,7 @@ func openFlow(state, key string, now time.Time) (flow appFlow, _ error) {
 	case !hmac.Equal([]byte(signFlow(payload, key)), []byte(state)) || err != nil || json.Unmarshal(raw, &flow) != nil:
 		return flow, ci.FieldErrorf(ci.Forbidden, "state", "this browser session did not start the registration; start it again here")
 	case now.Unix() > flow.Expires:
-		return flow, ci.FieldErrorf(ci.Conflict, "state", "the registration took more than an hour; delete the App on GitHub, and start again")
+		return flow, ci.FieldErrorf(ci.Conflict, "state", "the registration took more than an hour; delete the App on GitHub and retry")
 	}
 	return flow, nil
 }
@@ -91,7 +91,8 @@ func (s *Service) StartApp(req AppRequest, key string, now time.Time) (action, m
 	action = f.URL
 	if req.Organization != "" {
 		if !organizationName.MatchString(req.Organization) {
-			return "", "", ci.FieldErrorf(ci.Invalid, "organization", "%q is not the login of an organization, such as acme", ci.Cut(req.Organization, 100))
+			return "", "", ci.FieldErrorf(ci.Invalid, "organization",
+				"%q is not the login of an organization, such as acme", ci.Cut(req.Organization, 100))
 		}
 		action += "/organizations/" + req.Organization
 	}
@@ -102,9 +103,12 @@ func (s *Service) StartApp(req AppRequest, key string, now time.Time) (action, m
 
 // appManifest asks for what docs/start/github.md lists.
 func appManifest(public string, f ci.Forge, mergeQueue bool) map[string]any {
-	permissions := map[string]string{"checks": "write", "contents": "read", "issues": "read", "metadata": "read", "pull_requests": "write"}
+	permissions := map[string]string{
+		"checks": "write", "contents": "read", "issues": "read", "metadata": "read", "pull_requests": "write",
+	}
 	if mergeQueue {
-		permissions["contents"], permissions["workflows"], permissions["members"], permissions["statuses"] = "write", "write", "read", "read"
+		permissions["contents"], permissions["workflows"] = "write", "write"
+		permissions["members"], permissions["statuses"] = "read", "read"
 	}
 	name := "Slipway " + hostName(public)
 	manifest := map[string]any{
@@ -148,7 +152,8 @@ func (s *Service) FinishApp(ctx context.Context, back AppReturn, key string, now
 	defer cancel()
 	app, err := s.cfg.ConvertManifest(ctx, forge.Config{Kind: forge.GitHub, URL: flow.URL, CACert: back.CACert}, back.Code)
 	if errors.Is(err, forge.ErrNotFound) {
-		return nil, "", ci.FieldErrorf(ci.Conflict, "code", "GitHub's code has expired or was already used; delete the App on GitHub, and start again")
+		return nil, "", ci.FieldErrorf(ci.Conflict, "code",
+			"GitHub's code has expired or was already used; delete the App on GitHub, and start again")
 	} else if err != nil {
 		return nil, "", Explain("code", err)
 	}
@@ -158,7 +163,8 @@ func (s *Service) FinishApp(ctx context.Context, back AppReturn, key string, now
 	})
 	if err != nil {
 		return nil, "", ci.Errorf(ci.Conflict,
-			"GitHub has registered App %d, but it cannot be stored: %v; generate a private key in its settings, and connect it by its ID", app.ID, err)
+			"GitHub has registered App %d, but it cannot be stored: %v; generate a private key in its settings, and connect it by its ID",
+			app.ID, err)
 	}
 	if strings.HasPrefix(app.WebURL, flow.URL+"/") { // it becomes a link
 		install = app.WebURL + "/installations/new"

@@ -55,7 +55,8 @@ func TestAppFlow(t *testing.T) {
 		{"good", state, "session", 59 * time.Minute, "https://github.test/apps/ci/installations/new"},
 		{"good", state, "session", 0, "already a forge"},
 	} {
-		_, got, err := b.FinishApp(t.Context(), links.AppReturn{Actor: ci.System, Code: c.code, State: c.state}, c.session, start.Add(c.after))
+		_, got, err := b.FinishApp(t.Context(), links.AppReturn{Actor: ci.System, Code: c.code, State: c.state}, c.session,
+			start.Add(c.after))
 		if err != nil {
 			got = err.Error()
 		}
@@ -80,7 +81,8 @@ func TestAppManifest(t *testing.T) {
 		{"http://127.0.0.1:7070", "", "write"}, // GitHub refuses such a webhook
 	} {
 		b.withApps(c.public)
-		_, text, err := b.StartApp(links.AppRequest{Name: "a", URL: "https://github.test", MergeQueue: c.contents == "write"}, "session", time.Now())
+		_, text, err := b.StartApp(links.AppRequest{Name: "a", URL: "https://github.test", MergeQueue: c.contents == "write"},
+			"session", time.Now())
 		b.check(err)
 		var m struct {
 			Name        string

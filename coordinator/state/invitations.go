@@ -171,7 +171,8 @@ func (o *AcceptInvitation) apply(x *tx) error {
 		return err
 	}
 	x.t.invitations.delete(i.Hash)
-	x.recordAs(name, ci.AuditEntry{Tenant: i.Tenant, Before: describeInvitation(i) + " from " + i.CreatedBy.String(), After: "user " + name})
+	before := describeInvitation(i) + " from " + i.CreatedBy.String()
+	x.recordAs(name, ci.AuditEntry{Tenant: i.Tenant, Before: before, After: "user " + name})
 	proposer := x.actor
 	x.actor = i.CreatedBy // the member list shows who gave the role
 	x.bind(ci.RoleBinding{Tenant: i.Tenant, User: name, Role: i.Role})
@@ -185,7 +186,8 @@ func (x *tx) checkInvitee(name string, i *ci.Invitation) error {
 		return err
 	}
 	if rights, _ := x.view().Rights(name, x.stamp.Wall); rights.In(i.Tenant).Covers(i.Role) {
-		return ci.Errorf(ci.Conflict, "%s already has the role %s in tenant %s, so the invitation stays open", name, rights.In(i.Tenant), i.Tenant)
+		return ci.Errorf(ci.Conflict,
+			"%s already has the role %s in tenant %s, so the invitation stays open", name, rights.In(i.Tenant), i.Tenant)
 	}
 	return nil
 }
@@ -197,7 +199,8 @@ func (o *AcceptInvitation) addGuest(x *tx, i *ci.Invitation) (string, error) {
 	}
 	guests := slices.DeleteFunc(rowsOf(x.t.users), func(u *ci.User) bool { return u.Guest == nil || u.Removed != nil })
 	if len(guests) >= maxGuests {
-		return "", ci.Errorf(ci.Conflict, "the cluster has reached the limit of %d guests; an administrator can add a sign-in provider", maxGuests)
+		return "", ci.Errorf(ci.Conflict,
+			"the cluster has reached the limit of %d guests; an administrator can add a sign-in provider", maxGuests)
 	}
 	name, err := x.t.freeUserName(ci.GuestPrefix + o.User)
 	link := *o.Link

@@ -10,7 +10,9 @@ import (
 
 // invitationOps holds every op of invitations, with every field set.
 func invitationOps() []Op {
-	invitation := ci.Invitation{ID: "i1", Hash: "ih1", Tenant: "shop", Role: ci.RoleMember, Note: "n", Owner: "admin", Sponsors: []string{"admin"}}
+	invitation := ci.Invitation{
+		ID: "i1", Hash: "ih1", Tenant: "shop", Role: ci.RoleMember, Note: "n", Owner: "admin", Sponsors: []string{"admin"},
+	}
 	return []Op{
 		&CreateInvitation{Invitation: invitation, TTL: time.Hour},
 		&RevokeInvitation{Tenant: "shop", ID: "i1"},
@@ -21,7 +23,8 @@ func invitationOps() []Op {
 }
 
 func invite(hash, owner string, role ci.Role) *CreateInvitation {
-	return &CreateInvitation{Invitation: ci.Invitation{ID: ci.TokenID(hash), Hash: hash, Tenant: "shop", Role: role, Owner: owner}, TTL: time.Hour}
+	invitation := ci.Invitation{ID: ci.TokenID(hash), Hash: hash, Tenant: "shop", Role: role, Owner: owner}
+	return &CreateInvitation{Invitation: invitation, TTL: time.Hour}
 }
 
 func joinAsGuest(hash, name string) *AcceptInvitation {
@@ -82,7 +85,8 @@ func TestGuestIsAlwaysANewUser(t *testing.T) {
 		hash := fmt.Sprint("h", i)
 		w.must(invite(hash, "", ci.RoleViewer))
 		w.must(joinAsGuest(hash, want.asked))
-		if link := w.s.View().Session("link-"+hash, w.stamp().Wall); link.User != want.got || w.s.View().User(want.got).CheckApprover() == nil {
+		link := w.s.View().Session("link-"+hash, w.stamp().Wall)
+		if link.User != want.got || w.s.View().User(want.got).CheckApprover() == nil {
 			t.Errorf("the guest who asked for %s is %+v", want.asked, w.s.View().User(link.User))
 		}
 	}

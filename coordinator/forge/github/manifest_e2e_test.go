@@ -24,7 +24,8 @@ func TestE2EConvertManifest(t *testing.T) {
 			Examples map[string]struct{ Value json.RawMessage }
 		}
 	}
-	text, err := os.ReadFile(needs.Cached(t, "octokit-24.0.0-7.6.1/node_modules/@octokit/openapi/generated/api.github.com.json", ".ci/forges"))
+	text, err := os.ReadFile(needs.Cached(t, "octokit-24.0.0-7.6.1/node_modules/@octokit/openapi/generated/api.github.com.json",
+		".ci/forges"))
 	if err = errors.Join(err, json.Unmarshal(text, &description)); err != nil {
 		t.Fatal(err)
 	}

@@ -55,7 +55,10 @@ func TestPlan(t *testing.T) {
 		options Options
 		want    string
 	}{
-		"own files": {files: files{serviceFile: own, "Dockerfile": dockerfile}, want: "api:80 .slipway/service.yaml Dockerfile; workflow build-api"},
+		"own files": {
+			files: files{serviceFile: own, "Dockerfile": dockerfile},
+			want:  "api:80 .slipway/service.yaml Dockerfile; workflow build-api",
+		},
 		"release workflow": {
 			files: files{serviceFile: "service: api\nrelease: { workflow: ci, image: base }\ndeploy: { port: 80 }\n"},
 			want:  "api:80 .slipway/service.yaml; workflow ci",
@@ -64,12 +67,16 @@ func TestPlan(t *testing.T) {
 			files: files{serviceFile: "service: api\ndeploy: { port: 80 }\n", "Containerfile": dockerfile},
 			want:  "api:80 .slipway/service.yaml Containerfile; build . Containerfile false false",
 		},
-		"only a Dockerfile": {files: files{"Dockerfile": dockerfile}, want: "my-shop:9000 +.slipway/service.yaml Dockerfile; build .  false false"},
+		"only a Dockerfile": {
+			files: files{"Dockerfile": dockerfile},
+			want:  "my-shop:9000 +.slipway/service.yaml Dockerfile; build .  false false",
+		},
 		"choices":           {files: files{"Dockerfile": dockerfile}, options: Options{Service: "web", Port: 81}, want: "web:81 "},
 		"port of the image": {files: files{"Dockerfile": "FROM base"}, options: Options{Exposed: "22,3000"}, want: "my-shop:3000 "},
 		"Go in a monorepo": {
-			files: files{"Dockerfile": dockerfile, "apps/pay/go.mod": "module pay\ngo 1.24\n", "apps/pay/main.go": goServer}, dir: "apps/pay",
-			want: "pay:7000 +apps/pay/.slipway/service.yaml +apps/pay/Dockerfile +apps/pay/.dockerignore; build apps/pay  true true",
+			files: files{"Dockerfile": dockerfile, "apps/pay/go.mod": "module pay\ngo 1.24\n", "apps/pay/main.go": goServer},
+			dir:   "apps/pay",
+			want:  "pay:7000 +apps/pay/.slipway/service.yaml +apps/pay/Dockerfile +apps/pay/.dockerignore; build apps/pay  true true",
 		},
 		"own ignore file": {
 			files: files{serviceFile: own, "go.mod": "module api\ngo 1.24\n", "main.go": goServer, ".dockerignore": ""},

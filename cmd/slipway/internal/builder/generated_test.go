@@ -17,7 +17,8 @@ func TestGeneratedFilesStandInForMissingOnes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if files := s.definition.(memoryFS); string(files["Dockerfile"]) != "FROM "+want || string(files["Dockerfile.dockerignore"]) != want {
+		if files := s.definition.(memoryFS); string(files["Dockerfile"]) != "FROM "+want ||
+			string(files["Dockerfile.dockerignore"]) != want {
 			t.Errorf("%s: %q", context, files)
 		}
 	}

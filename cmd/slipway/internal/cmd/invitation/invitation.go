@@ -16,7 +16,8 @@ import (
 
 // Command returns `slipway invitation`.
 func Command(env *cli.Env) *cobra.Command {
-	cmd := cli.Noun("invitation", "Invite someone who has never signed in to a tenant", createCommand(env), listCommand(env), revokeCommand(env))
+	cmd := cli.Noun("invitation", "Invite someone who has never signed in to a tenant", createCommand(env), listCommand(env),
+		revokeCommand(env))
 	cmd.Aliases = append(cmd.Aliases, "invite")
 	return cmd
 }
@@ -79,7 +80,8 @@ func listCommand(env *cli.Env) *cobra.Command {
 				var rows [][]string
 				for _, i := range res.GetInvitations() {
 					rows = append(rows, []string{
-						i.GetId(), cmp.Or(render.OneLine(i.GetNote()), "-"), i.GetRole(), i.GetCreatedBy(), render.Expiry(i.GetExpiresAt(), false),
+						i.GetId(), cmp.Or(render.OneLine(i.GetNote()), "-"), i.GetRole(), i.GetCreatedBy(),
+						render.Expiry(i.GetExpiresAt(), false),
 					})
 				}
 				return render.Table(env.Out, []string{"ID", "FOR", "ROLE", "CREATED BY", "VALID"}, rows)

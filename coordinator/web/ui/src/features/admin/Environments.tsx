@@ -103,8 +103,8 @@ function EnvironmentDialog({ environment, onSaved, onClose }: DialogProps) {
     };
     if (settings.pools.length === 0) throw new Error("choose at least one pool");
     const { warnings } = environment
-        ? await act(EnvironmentService.method.updateEnvironment, { name: environment.name, settings })
-        : await act(EnvironmentService.method.createEnvironment, { name: values("name").trim(), settings });
+      ? await act(EnvironmentService.method.updateEnvironment, { name: environment.name, settings })
+      : await act(EnvironmentService.method.createEnvironment, { name: values("name").trim(), settings });
     onSaved(warnings);
   };
   return (

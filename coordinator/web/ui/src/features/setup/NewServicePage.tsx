@@ -33,7 +33,8 @@ export default function NewServicePage() {
     const repos = linked.data?.repos.filter((repo) => repo.tenant === tenant) ?? [];
     const repo = param("repo") || (repos[0]?.id ?? "");
     const choices = { tenant, repo, service: param("service"), port: Number(param("port")) || 0, environment: param("environment") };
-    if (run) return <Progress key={run} choices={choices} run={run} confirmed={run === started} />;
+    if (run)
+      return <Progress key={[run, choices.environment, choices.port].join()} choices={choices} run={run} confirmed={run === started} />;
     const onStart = (id: string, final: Choices) => {
       setStarted(id);
       set({ ...final, port: String(final.port || ""), run: id });

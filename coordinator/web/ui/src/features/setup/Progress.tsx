@@ -11,6 +11,8 @@ import { act } from "@/api/action";
 import { errorText, isTransient } from "@/api/client";
 import { pause } from "@/api/poll";
 import { Button } from "@/components/Button";
+import { Change } from "@/components/Change";
+import { Form, Input, Select, type Values } from "@/components/Form";
 import { Card } from "@/components/Layout";
 import { Loaded } from "@/components/States";
 import { Callout, StatusIcon, WithCode } from "@/components/Status";
@@ -48,11 +50,16 @@ export function Progress({ choices, run: id, confirmed }: { choices: Choices; ru
   return (
     <Loaded query={run}>
       {({ run: build }) => (
-        <Card title="Progress" actions={stopped && <Button onClick={() => set({ run: "", promotion: "" })}>Review and try again</Button>}>
+        <Card
+          title="Progress"
+          lead={build?.change?.subject ? <Change change={build.change} details /> : build?.change?.repository}
+          actions={stopped && <Button onClick={() => set({ run: "", promotion: "" })}>Review and try again</Button>}
+        >
           <ol className="checklist">
             {build && <Build run={build} />}
             <Stage state={state} title={`Deploy to ${choices.environment}`}>
               {refusal !== undefined && <Problem text={errorText(refusal)} />}
+              {refusal !== undefined && <Redirect choices={choices} />}
               {promotion && <Rollout promotion={promotion} />}
               {passed && !wanted && !param("promotion") && (
                 <span>
@@ -89,10 +96,33 @@ function useDeployment({ tenant, repo, service, port, environment }: Choices, ru
       }
       return undefined;
     };
-    request().then((promotion) => promotion && !stop.signal.aborted && set({ promotion }), setRefusal);
+    request().then((promotion) => {
+      if (promotion && !stop.signal.aborted) set({ promotion });
+    }, setRefusal);
     return () => stop.abort();
   }, [enabled, tenant, repo, service, port, environment, run, set]);
   return refusal;
+}
+
+/** Sends a refused build to another environment or port, without building it again. */
+function Redirect({ choices }: { choices: Choices }) {
+  const [, set] = useFilters();
+  const plan = useQuery(NewServiceService.method.planNewService, { choices }).data;
+  if (!plan || (plan.hasServiceFile && plan.environments.length < 2)) return null;
+  const deploy = (values: Values) => {
+    set({ environment: values("environment"), port: values("port") });
+    return Promise.resolve();
+  };
+  return (
+    <Form submit="Deploy this build" onSubmit={deploy}>
+      <div className="field-row">
+        <Select name="environment" label="Environment" defaultValue={choices.environment} options={plan.environments} />
+        {!plan.hasServiceFile && (
+          <Input name="port" label="Port" type="number" min={1} max={65535} defaultValue={choices.port || plan.port || ""} />
+        )}
+      </div>
+    </Form>
+  );
 }
 
 function Stage({ state, title, children }: { state: string; title: string; children?: ReactNode }) {
