@@ -311,7 +311,7 @@ type AttentionAction struct {
 	// approve, reject, cancel, review (of Attention.promotion); promote, resume (a promotion that lifts the hold), retry (a promotion
 	// that is repeated), break_glass (a promotion with it); rollback, cancel_rollout, unblock, set_secret
 	Kind          string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	Release       string `protobuf:"bytes,2,opt,name=release,proto3" json:"release,omitempty"`          // that it deploys, restores or unblocks
+	Release       string `protobuf:"bytes,2,opt,name=release,proto3" json:"release,omitempty"`          // that it deploys, restores, stops or unblocks
 	Secret        string `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`            // the name, for set_secret
 	Recommended   bool   `protobuf:"varint,4,opt,name=recommended,proto3" json:"recommended,omitempty"` // it clears the state; never set if it would deploy a release that has failed
 	Refusal       string `protobuf:"bytes,5,opt,name=refusal,proto3" json:"refusal,omitempty"`
@@ -564,7 +564,7 @@ type EnvironmentOverview struct {
 	Secrets         []*ServiceSecret       `protobuf:"bytes,2,rep,name=secrets,proto3" json:"secrets,omitempty"` // of the release that serves and of the next one
 	Calls           []*ServicePeer         `protobuf:"bytes,3,rep,name=calls,proto3" json:"calls,omitempty"`
 	Callers         []*ServicePeer         `protobuf:"bytes,4,rep,name=callers,proto3" json:"callers,omitempty"`                                        // only those that the caller can see
-	RollbackRefusal string                 `protobuf:"bytes,5,opt,name=rollback_refusal,json=rollbackRefusal,proto3" json:"rollback_refusal,omitempty"` // empty if some deployment can be restored, if necessary with break-glass
+	RollbackRefusal string                 `protobuf:"bytes,5,opt,name=rollback_refusal,json=rollbackRefusal,proto3" json:"rollback_refusal,omitempty"` // of a rollback to the default deployment; empty if break-glass would allow it
 	RestartRefusal  string                 `protobuf:"bytes,6,opt,name=restart_refusal,json=restartRefusal,proto3" json:"restart_refusal,omitempty"`
 	ScaleRefusal    string                 `protobuf:"bytes,7,opt,name=scale_refusal,json=scaleRefusal,proto3" json:"scale_refusal,omitempty"`
 	unknownFields   protoimpl.UnknownFields

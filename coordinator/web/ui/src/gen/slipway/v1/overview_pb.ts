@@ -207,7 +207,7 @@ export type AttentionAction = Message<"slipway.v1.AttentionAction"> & {
   kind: string;
 
   /**
-   * that it deploys, restores or unblocks
+   * that it deploys, restores, stops or unblocks
    *
    * @generated from field: string release = 2;
    */
@@ -361,7 +361,7 @@ export type EnvironmentOverview = Message<"slipway.v1.EnvironmentOverview"> & {
   callers: ServicePeer[];
 
   /**
-   * empty if some deployment can be restored, if necessary with break-glass
+   * of a rollback to the default deployment; empty if break-glass would allow it
    *
    * @generated from field: string rollback_refusal = 5;
    */
