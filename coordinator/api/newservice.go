@@ -205,7 +205,7 @@ func (s newServiceService) DeployNewService(ctx context.Context, req *pb.DeployN
 }
 
 // promote returns the promotion of a run's release, and requests one unless the pipeline has.
-// It returns nil until the leader has created the release.
+// It returns nil until the leader has created the release and, with a pipeline, its promotion.
 func (s newServiceService) promote(ctx context.Context, d *serviceDraft, r *ci.Run) (*pb.Promotion, error) {
 	v := s.a.cfg.Store.View()
 	release, err := releaseOfRun(v, d.Name, r.ID)
@@ -217,6 +217,11 @@ func (s newServiceService) promote(ctx context.Context, d *serviceDraft, r *ci.R
 			return s.a.renderPromotion(ctx, p), nil
 		}
 	}
+	// A request that overtook the pipeline's own would deploy the release twice.
+	if line := v.Pipeline(d.Name); len(release.File.Pipeline) > 0 && slices.Contains(line.Built, release.ID) &&
+		line.Stages[d.environment].Offered < release.Number && v.BlockOf(release) == nil {
+		return nil, nil
+	}
 	res, err := promotionService(s).Promote(ctx, &pb.PromoteRequest{
 		Tenant: string(r.Tenant), Service: d.Name, Environment: d.environment, Release: release.Name(),
 	})
@@ -225,16 +230,16 @@ func (s newServiceService) promote(ctx context.Context, d *serviceDraft, r *ci.R
 
 // releaseOfRun returns neither a release nor an error while the run waits to become one.
 func releaseOfRun(v *state.View, name string, run ci.RunID) (*service.Release, error) {
-	for _, release := range v.Releases(name) {
-		if release.Run == run {
-			return release, nil
-		}
-	}
 	for _, b := range v.Builds() {
 		if b.Run == run && b.Error == "" {
 			return nil, nil
 		} else if b.Run == run {
 			return nil, ci.Errorf(ci.Conflict, "the build has produced no release: %s", b.Error)
+		}
+	}
+	for _, release := range v.Releases(name) {
+		if release.Run == run {
+			return release, nil
 		}
 	}
 	return nil, ci.Errorf(ci.Conflict, "run %s has produced no release of %s", run, name)
