@@ -178,3 +178,25 @@ func TestRefusalAndBreakGlass(t *testing.T) {
 	b.settle()
 	b.attends(prod, "r1 reached prod by break-glass and needs a review [*review]")
 }
+
+// The policy is the tutorial's.
+func TestOnePersonRollsBackAndResumes(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, plainFile)
+	b.policy("promote: { from: [beta], approvals: { count: 1, not: [author] }, rollback: { skip: [approvals] } }")
+	for range 2 {
+		b.ship(nil)
+		b.check(b.approve("bob", b.last(prod)))
+		b.settle()
+	}
+	b.ask("bob", Request{Key: prod, Via: promotion.ViaRollback})
+	b.settle()
+	b.attends(prod, "prod is on hold []")
+
+	b.ship(nil)
+	b.attends(prod, "r3 is on hold for prod [*resume r3, *approve, reject]")
+	b.check(b.approve("bob", b.ask("bob", Request{Key: prod, Via: promotion.ViaPromote, Release: "r3"})))
+	b.settle()
+	b.expect(prod, "r3", "r1 succeeded, r2 succeeded, r1 succeeded, r3 succeeded")
+	b.attends(prod)
+}
