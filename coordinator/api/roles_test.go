@@ -111,11 +111,14 @@ func TestCallersWithoutARole(t *testing.T) {
 			body = `{}`
 		}
 		public := method == "SessionService/ListSignInOptions" || method == "SessionService/RedeemLogin"
-		if code, got := b.post("/slipway.v1."+method, "", body); (code == http.StatusOK) != public {
+		byCode := method == "InvitationService/GetInvitation" || method == "InvitationService/JoinAsGuest" // and the body has none
+		if code, got := b.post("/slipway.v1."+method, "", body); (code == http.StatusOK) != public ||
+			byCode && code != http.StatusNotFound {
 			t.Errorf("%s without credentials: %d %s", method, code, got)
 		}
 		own := strings.HasPrefix(method, "SessionService/") || strings.HasPrefix(method, "PersonalTokenService/") ||
-			method == "TenantService/CreateOwnTenant" || method == "TenantService/GetTenantTemplate"
+			method == "TenantService/CreateOwnTenant" || method == "TenantService/GetTenantTemplate" ||
+			byCode || method == "InvitationService/AcceptInvitation"
 		if code, got := b.post("/slipway.v1."+method, b.user("new", nil), body); (code == http.StatusForbidden) == own {
 			t.Errorf("%s without a role: %d %s", method, code, got)
 		}

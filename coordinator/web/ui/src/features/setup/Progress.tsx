@@ -86,13 +86,14 @@ function useDeployment({ tenant, repo, service, port, environment }: Choices, ru
     const stop = new AbortController();
     const request = async () => {
       const choices = { tenant, repo, service, port, environment };
-      for (; !stop.signal.aborted; await pause(1000, stop.signal)) {
+      while (!stop.signal.aborted) {
         try {
           const { promotion } = await act(NewServiceService.method.deployNewService, { choices, run });
           if (promotion) return promotion.id;
         } catch (error) {
           if (!isTransient(error)) throw error;
         }
+        await pause(1000, stop.signal);
       }
       return undefined;
     };
