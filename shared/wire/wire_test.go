@@ -235,6 +235,7 @@ func TestNothingForgotten(t *testing.T) {
 	}
 	last := s.Attempts[len(s.Attempts)-1]
 	last.Generation, last.State = s.Generation, ci.AttemptReporting
+	run.Round, s.Generation, last.Generation, last.QueuedAt = 2, 2, 2, run.StartedAt.Add(time.Hour) // a later retry
 	m := Run(run, RunContext{
 		AgentName: func(ci.AgentID) string { return "builder" },
 		LogPath:   func(*ci.Run, string, *ci.Attempt) string { return "s3://b/p" },
