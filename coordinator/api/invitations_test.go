@@ -52,6 +52,17 @@ func (b *bed) guest(inviter, name string) string {
 	return b.redeem(id.Hash(strings.TrimPrefix(answer.SignInPath, "/auth/link?code=")))
 }
 
+func TestLastClusterAdminKeepsTheRole(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	ann, leave := b.localAdmin("ann"), `{"all_tenants":true,"user":"ann"}`
+	if code, got := b.post("/slipway.v1.MemberService/RemoveRoleBinding", ann, leave); !strings.Contains(got, "last cluster administrator") {
+		t.Errorf("got %d %s", code, got)
+	}
+	b.localAdmin("bob")
+	b.call(http.StatusOK, ann, "MemberService/RemoveRoleBinding", leave)
+}
+
 func TestOnlyASecondPersonConfirmsAGuest(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)

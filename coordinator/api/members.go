@@ -77,7 +77,9 @@ func (s memberService) set(ctx context.Context, req scopedRequest, user, group s
 			return b, err
 		}
 	}
-	return b, s.a.propose(ctx, "", &state.SetRoleBinding{Binding: b, KeepAdmin: !who.sees("")})
+	// Only a token without an owner is sure to keep its access once the last cluster admin is gone.
+	keepAdmin := !who.sees("") || b.Tenant == "" && who.owner() != ""
+	return b, s.a.propose(ctx, "", &state.SetRoleBinding{Binding: b, KeepAdmin: keepAdmin})
 }
 
 // userName accepts a user's name also as runs and audit entries show it.

@@ -248,12 +248,12 @@ func renderReleases(v *state.View, releases ...*service.Release) (list []*pb.Rel
 	return list
 }
 
-// renderDeployments returns deployments of one key, and marks the releases that have failed there.
+// renderDeployments returns deployments of one key, and marks the releases that have failed there or in another environment.
 func renderDeployments(v *state.View, k service.Key, deployments []*service.Deployment) (list []*pb.Deployment) {
-	results := pipeline.ResultsIn(v, k)
+	results, everywhere := pipeline.ResultsIn(v, k), pipeline.ResultsOf(v, k.Service)
 	for _, d := range deployments {
 		out := renderDeployment(v, d)
-		out.ReleaseFailure = results[d.Release].Failure()
+		out.ReleaseFailure = cmp.Or(results[d.Release].Failure(), everywhere.Failure(d.Release))
 		list = append(list, out)
 	}
 	return list

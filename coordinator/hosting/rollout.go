@@ -238,7 +238,7 @@ func (r *rollout) stalled() string {
 	if !r.due(progress.Add(limit)) {
 		return ""
 	}
-	return fmt.Sprintf("no progress for %s: %s", limit, cmp.Or(r.op.Waiting, "a host does not report on its instances"))
+	return fmt.Sprintf("%s%s: %s", service.StalledReason, limit, cmp.Or(r.op.Waiting, "a host does not report on its instances"))
 }
 
 // fail ends the deployment. Its healthy instances serve until the next plan has

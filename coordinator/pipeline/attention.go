@@ -166,7 +166,7 @@ func (a attender) setback() (list []Attention) {
 	case p.Via == promotion.ViaRollback:
 		item.Title, item.Remedy = fmt.Sprintf("the rollback to %s failed in %s", r.Name(), env), "a member can roll back again, or push a fix"
 		item.Actions = []Action{RollbackAction(a.v, a.key, true)}
-	case p.Deployment == 0:
+	case p.Deployment == 0 || a.v.Deployment(a.key, p.Deployment).Stalled():
 		item.Kind, item.Title = "not_started", fmt.Sprintf("%s could not start in %s", r.Name(), env)
 		item.Remedy = "remove the cause, and try again"
 		for _, s := range SecretsOf(a.v, a.key, r) {

@@ -96,6 +96,29 @@ func TestRolledBackReleaseIsNotRecommended(t *testing.T) {
 	b.judges("r2", "")
 }
 
+func TestStalledRolloutCanBeRetried(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, plainFile)
+	b.noHost = true
+	b.ship(nil)
+	b.judges("r1", "")
+	b.attends(beta, "r1 could not start in beta [*retry r1]")
+}
+
+func TestRollbackSkipsReleaseThatFailedElsewhere(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, plainFile)
+	b.ship(nil)
+	b.ship(nil)
+	b.ask("bob", Request{Key: prod, Via: promotion.ViaRollback})
+	b.settle()
+	b.judges("r2", "was rolled back in prod")
+	b.ship(nil)
+	if got := RollbackAction(b.view(), beta, true).Release; got != "r1" {
+		t.Errorf("a rollback of beta from r3 would restore %q, want r1", got)
+	}
+}
+
 func TestRollbackSkipsReleaseThatFailedLater(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, plainFile)

@@ -64,6 +64,8 @@ type bed struct {
 
 	// badTests and badImages hold the commits whose verification or rollout fails.
 	badTests, badImages map[string]bool
+	// noHost makes every rollout stall.
+	noHost bool
 	// lose decides whether a proposal is lost before it commits, or its answer afterwards.
 	lose func() (before, after bool)
 	// applied observes each log entry.
@@ -281,6 +283,8 @@ func (b *bed) rollOut() {
 		op := &state.ReconcileService{Key: s.Key, Version: s.Version, Phase: service.PhaseSucceeded}
 		if b.badImages[b.view().Release(d.Release).Source.SHA] {
 			op.Phase, op.Reason, op.Instances = service.PhaseFailed, "the health check failed", s.Instances
+		} else if b.noHost {
+			op.Phase, op.Reason, op.Instances = service.PhaseFailed, service.StalledReason+"5m: no host has capacity", s.Instances
 		} else if s.Replicas(d) > 0 {
 			op.Instances = []service.Instance{{
 				ID: service.InstanceID(id.New()), Deployment: d.Number, Agent: "a1", Want: service.WantRun,

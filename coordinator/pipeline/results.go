@@ -83,8 +83,8 @@ func ResultsIn(v *state.View, k service.Key) map[string]Result {
 			canceled = d
 			continue
 		case d.Phase == service.PhaseFailed:
-			// A release that has already run here is not at fault if another rollout of it fails.
-			if !known || before.Bad() {
+			// A release is not at fault if it has already run here, or if its rollout only waited.
+			if (!known || before.Bad()) && !d.Stalled() {
 				set(d.Release, ResultFailed, d.Reason, d.ID)
 			}
 			continue

@@ -22,9 +22,13 @@ func pickRollback(v *state.View, k service.Key, automatic bool) *service.Deploym
 		return nil
 	}
 	stage := v.Pipeline(k.Service).Stages[k.Environment]
-	from, results := v.Deployment(k, cmp.Or(s.Target, s.Current)), ResultsIn(v, k)
+	from, results, everywhere := v.Deployment(k, cmp.Or(s.Target, s.Current)), ResultsIn(v, k), Results{}
+	// An automatic rollback must restore service, so only this environment's experience counts for it.
+	if !automatic {
+		everywhere = ResultsOf(v, k.Service)
+	}
 	return lastDifferent(v.Deployments(k), from, func(d *service.Deployment) bool {
-		if d.Release != from.Release && results[d.Release].Bad() { // in a later deployment than this one
+		if d.Release != from.Release && (results[d.Release].Bad() || everywhere.Failure(d.Release) != "") {
 			return false
 		}
 		r := v.Release(d.Release)

@@ -117,6 +117,9 @@ func (o *SetRoleBinding) apply(x *tx) error {
 	case b.Role == "" && !had:
 		return ci.FieldErrorf(ci.NotFound, "user", "%s is not a member; `slipway member ls` lists the members", b.Member())
 	case o.KeepAdmin && had && old.Role == ci.RoleAdmin && b.Role != ci.RoleAdmin && !otherAdmin:
+		if b.Tenant == "" {
+			return ci.Errorf(ci.Conflict, "%s is the last cluster administrator; add another one first", b.Member())
+		}
 		return ci.Errorf(ci.Conflict, "%s is the last admin of tenant %s; add another admin first", b.Member(), b.Tenant)
 	case !had && len(all) >= maxBindings:
 		return ci.Errorf(ci.Conflict, "cannot add %s: the limit is %d members; bind a group instead", b.Member(), maxBindings)

@@ -2,6 +2,7 @@ package service
 
 import (
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -129,4 +130,12 @@ const (
 type PinnedSecret struct {
 	ID      ci.SecretID
 	Version int
+}
+
+// StalledReason starts the Reason of a rollout that has waited too long, for example for a host or a quota.
+const StalledReason = "no progress for "
+
+// Stalled reports whether the rollout has failed without a fault of its instances.
+func (d *Deployment) Stalled() bool {
+	return d != nil && d.Phase == PhaseFailed && strings.HasPrefix(d.Reason, StalledReason)
 }

@@ -6,7 +6,7 @@ import { callUnaryMethod } from "@connectrpc/connect-query";
 import { report } from "@/api/action";
 import { transport } from "@/api/client";
 import { Button } from "@/components/Button";
-import { Dialog, useDialog } from "@/components/Dialog";
+import { Dialog, FormDialog, useDialog } from "@/components/Dialog";
 import { Facts } from "@/components/Layout";
 import { Menu, MenuChoice, MenuItem, MenuLabel, MenuSeparator } from "@/components/Menu";
 import { Search } from "@/features/search/Search";
@@ -109,6 +109,17 @@ function UserMenu() {
   const [theme, setTheme] = useState(storedTheme);
   const [dialog, open, close] = useDialog();
   const name = session.user?.displayName || actorName(session.actor);
+  const confirmSignOut = () =>
+    open(
+      <FormDialog
+        title="Sign out?"
+        description="You are a guest. To sign in again, you need a link from a cluster administrator."
+        submit="Sign out"
+        danger
+        onSubmit={signOut}
+        onClose={close}
+      />,
+    );
   const showShortcuts = () =>
     open(
       <Dialog title="Keyboard shortcuts" description="The keys for steps and logs work on the page of a run." onClose={close}>
@@ -144,7 +155,7 @@ function UserMenu() {
         <MenuSeparator />
         <MenuChoice label="Theme" value={theme} options={themes} onChange={chooseTheme} />
         <MenuSeparator />
-        <MenuItem icon={LogOut} onSelect={() => void report(signOut())}>
+        <MenuItem icon={LogOut} onSelect={session.user?.guestOf ? confirmSignOut : () => void report(signOut())}>
           Sign out
         </MenuItem>
       </Menu>

@@ -238,13 +238,13 @@ test("a cluster goes from its first sign-in to a recovered service, without a te
     const [ben, url] = await invite(page, browser, "Ben");
     await check(page, "members", true);
     await guest.goto(url); // a link preview that even runs scripts
-    await expect(button(guest, "Accept as _ben")).toBeVisible();
+    await expect(button(guest, "Accept as user _ben")).toBeVisible();
     await link(ben, "Continue with gitea").click();
     await ben.locator("#user_name").fill("ben");
     await ben.locator("#password").fill(password);
     await ben.keyboard.press("Enter");
     await ben.getByRole("button", { name: "Authorize Application" }).click();
-    await button(ben, "Accept as ben").click();
+    await button(ben, "Accept as user ben").click();
     await expect(region(ben, "Tenants")).toContainText("shop");
     await guest.reload();
     await expect(guest.getByRole("heading", { name: "This invitation is not valid" })).toBeVisible();

@@ -57,7 +57,7 @@ function Offer({ code, offer: { invitation, guests } }: { code: string; offer: G
   };
   let action = session.error ? <Failure error={session.error} retry={session.refetch} /> : <Loading />;
   if (session.data) {
-    action = <Form submit={`Accept as ${actorName(session.data.actor)}`} onSubmit={accept} />;
+    action = <Form submit={`Accept as user ${actorName(session.data.actor)}`} onSubmit={accept} />;
   } else if (signedOut && guests) {
     action = (
       <Form submit="Accept invitation" onSubmit={join}>

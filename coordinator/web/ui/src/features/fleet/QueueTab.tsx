@@ -18,7 +18,7 @@ const ordinary = ["fair_share", "agents_full", "backoff"];
 export function QueueTab() {
   const queue = useQuery(DashboardService.method.listQueue, {}, live);
   const agents = useQuery(AdminService.method.listAgents, {}, live).data?.agents ?? [];
-  const ready = agents.filter(({ state }) => state === "ready");
+  const ready = agents.filter(({ state, refuses }) => state === "ready" && !refuses);
   const running = agents.reduce((sum, agent) => sum + agent.running, 0);
   return (
     <Loaded query={queue}>

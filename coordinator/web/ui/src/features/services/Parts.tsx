@@ -41,7 +41,7 @@ export function Parts({ name, tenant, overviews, services }: Props) {
   const target = { service: name, environment };
   const enabled = deployed(environment);
   const service = useQuery(HostingService.method.getService, target, { ...slow, enabled }).data?.service;
-  const jobs = useQuery(ProcessService.method.listJobs, target, { ...slow, enabled }).data?.jobs ?? [];
+  const jobs = useQuery(ProcessService.method.listJobs, target, { ...slow, enabled }).data?.jobs;
   if (!overview) return null;
   const processes = paths.environment(target, "processes");
   return (
@@ -60,7 +60,7 @@ export function Parts({ name, tenant, overviews, services }: Props) {
         rows={[
           [
             "Processes",
-            <List none="Not deployed">
+            <List none={enabled ? "…" : "Not deployed"}>
               {(service ? [{ name, text: healthText(service), href: paths.environment(target) }] : [])
                 .concat(
                   service?.processes.map((p) => ({ name: p.name, text: `${p.healthy} of ${p.replicas} healthy`, href: processes })) ?? [],
@@ -74,8 +74,8 @@ export function Parts({ name, tenant, overviews, services }: Props) {
           ],
           [
             "Jobs",
-            <List none="None">
-              {jobs.map(({ name: job, lastRun, nextAt }) => (
+            <List none={enabled && !jobs ? "…" : "None"}>
+              {(jobs ?? []).map(({ name: job, lastRun, nextAt }) => (
                 <li key={job}>
                   <Link href={paths.environment(target, "processes", { job })}>{job}</Link>
                   {lastRun ? <StatusBadge state={lastRun.state} /> : <Badge>No run yet</Badge>}

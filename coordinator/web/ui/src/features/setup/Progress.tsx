@@ -17,7 +17,7 @@ import { Card } from "@/components/Layout";
 import { Loaded } from "@/components/States";
 import { Callout, StatusIcon, WithCode } from "@/components/Status";
 import { parseAnsi } from "@/features/log/ansi";
-import { sentence } from "@/lib/format";
+import { sentence, words } from "@/lib/format";
 import { useFilters } from "@/lib/hooks";
 import { httpUrl, paths } from "@/lib/paths";
 
@@ -156,7 +156,7 @@ function Build({ run }: { run: Run }) {
   return (
     <Stage state={run.state} title="Build">
       {step?.waitReason && <WithCode text={sentence(step.waitReason.message)} />}
-      {failed && <Problem text={step?.message || run.reason || run.state} hint={step?.reason === "reported_failure" ? "" : step?.hint} />}
+      {failed && <Problem text={step?.message || run.message || words(run.state)} hint={step?.reason === "reported_failure" ? "" : step?.hint} />}
       {step && step.attempts.length > 0 && <Tail run={run} step={step} />}
       <small>
         <Link href={step ? paths.step(run.id, step.id) : paths.run(run.id)}>Open the build’s log</Link>
