@@ -3,15 +3,15 @@
 package main
 
 import (
-	"strings"
 	"fmt"
 	"os"
+	"strings"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
-	"github.com/spf13/cobra"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/alias"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/complete"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
+	"github.com/spf13/cobra"
 )
 
 func main() {

@@ -108,7 +108,7 @@ func TestListEvents(t *testing.T) {
 	}
 	for text, req := range map[string]*pb.ListEventsRequest{
 		`there is no kind of event "runs"`: {Kinds: []string{"runs"}},
-		`"7" is not a cursor`:                 {From: "7"},
+		`"7" is not a cursor`:              {From: "7"},
 		"no tenant":                        {Tenant: "nobody"},
 		"not between 1 and":                {Limit: 5001},
 		"101 kinds are too many":           {Kinds: slices.Repeat([]string{"run"}, 101)},

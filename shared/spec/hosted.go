@@ -39,8 +39,8 @@ var (
 	// serviceHints replaces the loader's hints that are specific to workflows.
 	serviceHints = map[string]string{
 		"a workflow needs at least a list of steps": "it needs at least service and deploy",
-		"one file is one workflow":      "a file describes one service",
-		"split the workflow":            "",
+		"one file is one workflow":                  "a file describes one service",
+		"split the workflow":                        "",
 	}
 )
 

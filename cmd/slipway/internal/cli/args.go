@@ -4,8 +4,8 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	"github.com/spf13/cobra"
 )
 
 // Noun makes a command that only groups verbs, and complains about unknown ones.

@@ -1,9 +1,9 @@
 package dev
 
 import (
-	"time"
-	"fmt"
 	"context"
+	"fmt"
+	"time"
 
 	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"

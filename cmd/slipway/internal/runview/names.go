@@ -25,13 +25,13 @@ func Subject(r *pb.Run) string { return render.Subject(r.GetChange()) }
 // SubjectCell is Subject for a table on w.
 func SubjectCell(w io.Writer, r *pb.Run) string { return render.Cell(w, Subject(r), subjectWidth) }
 
-// Commit returns the start of a run's commit ID, a plus if the work tree had changes, and the branch.
+// Commit returns the start of a run's commit ID, a plus if the work tree had changes, and the branch or tag.
 func Commit(r *pb.Run) string {
 	text := r.GetSha()[:min(len(r.GetSha()), 8)]
 	if r.GetDirty() {
 		text += "+"
 	}
-	return cmp.Or(strings.TrimSpace(text+" "+render.Text(r.GetBranch())), "-")
+	return cmp.Or(strings.TrimSpace(text+" "+render.Text(cmp.Or(r.GetBranch(), r.GetTag()))), "-")
 }
 
 // Took returns how long a run has taken, without the pauses before manual retries.

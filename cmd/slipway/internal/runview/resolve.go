@@ -39,7 +39,7 @@ const (
 const (
 	// maxCandidates bounds the runs that a name is compared with, and maxListed those that an error lists.
 	maxCandidates, maxListed = 500, 10
-	// minIDPart is the length from which a number that no run has may still select a run to change by its ID.
+	// minIDPart is the length from which a part of an ID selects a run to change, and a number that no run has is taken for one.
 	minIDPart = 4
 )
 
@@ -102,8 +102,11 @@ func (r resolver) candidates(name string) ([]*pb.Run, error) {
 			return nil, err
 		}
 		found, err := r.ofCommit(commit)
+		if here := clone.Here(r.ctx); here != nil && r.purpose == ToChange { // a fork has the same commits
+			found = slices.DeleteFunc(found, func(run *pb.Run) bool { return foreign(here, run) })
+		}
 		if err == nil && len(found) == 0 {
-			err = ci.Errorf(ci.NotFound, "%s (%.8s) has no run; push it, or start one with `slipway run`", name, commit)
+			err = ci.Errorf(ci.NotFound, "%s (%.8s) has no run here; push it, or start one with `slipway run`", name, commit)
 		}
 		return found, err
 	case numberName.MatchString(name):
@@ -111,10 +114,12 @@ func (r resolver) candidates(name string) ([]*pb.Run, error) {
 		if err != nil || len(found) > 0 {
 			return found, err
 		}
-		// A mistyped number must not cancel a run whose ID happens to end with it.
-		if strings.HasPrefix(name, "#") || r.purpose == ToChange && len(name) < minIDPart {
+		// A mistyped number must not select a run whose ID happens to end with it.
+		if strings.HasPrefix(name, "#") || len(name) < minIDPart {
 			return nil, ci.Errorf(ci.NotFound, "there is no run with the number %s; `slipway runs ls` lists them", name)
 		}
+	case r.purpose == ToChange && len(name) < minIDPart && !strings.Contains(name, "#"):
+		return nil, cli.Usagef("%q is too short to select a run to change; give at least %d characters of its ID", name, minIDPart)
 	}
 	if !commitName.MatchString(name) {
 		return nil, nil
@@ -171,7 +176,12 @@ func (r resolver) latest() ([]*pb.Run, error) {
 	return append(res.GetRuns(), siblings...), err
 }
 
-// ofCommit searches the archive only if it must, because that reads every archived run.
+func foreign(here *clone.Clone, run *pb.Run) bool {
+	return run.GetRepo() != "" && !here.Has(run.GetRepo())
+}
+
+// ofCommit returns the runs of a commit. Those with local changes on top of it count only if there is no other.
+// It searches the archive only if it must, because that reads every archived run.
 func (r resolver) ofCommit(commit string) ([]*pb.Run, error) {
 	req := &pb.ListRunsRequest{Tenant: r.tenant, Sha: commit, Limit: maxCandidates, SkipArchive: true}
 	res, err := r.cl.Runs().ListRuns(r.ctx, req)
@@ -179,29 +189,33 @@ func (r resolver) ofCommit(commit string) ([]*pb.Run, error) {
 		req.SkipArchive, req.Limit = false, maxListed
 		res, err = r.cl.Runs().ListRuns(r.ctx, req)
 	}
+	if exact := slices.DeleteFunc(slices.Clone(res.GetRuns()), (*pb.Run).GetDirty); len(exact) > 0 {
+		return exact, err
+	}
 	return res.GetRuns(), err
 }
 
-// numbered finds the runs with a number among the workflows that have run lately: those of this repository, if it has any.
+// numbered finds the runs with a number among the workflows that have run lately: those of this repository.
+// To read, a repository without runs stands for all.
 func (r resolver) numbered(number string) (found []*pb.Run, _ error) {
 	res, err := r.cl.Runs().ListRuns(r.ctx, &pb.ListRunsRequest{Tenant: r.tenant, Limit: maxCandidates, SkipArchive: true})
 	if err != nil {
 		return nil, err
 	}
 	recent, here := res.GetRuns(), clone.Here(r.ctx)
-	foreign := func(run *pb.Run) bool { return run.GetRepo() != "" && !here.Has(run.GetRepo()) }
-	scoped := here != nil && slices.ContainsFunc(recent, func(run *pb.Run) bool { return here.Has(run.GetRepo()) })
+	scoped := here != nil &&
+		(r.purpose == ToChange || slices.ContainsFunc(recent, func(run *pb.Run) bool { return here.Has(run.GetRepo()) }))
 	asked := map[string]bool{}
 	for _, run := range recent {
 		name := run.GetTenant() + ":" + run.GetWorkflow() + "#" + number
-		if asked[name] || run.GetNumber() == 0 || scoped && foreign(run) {
+		if asked[name] || run.GetNumber() == 0 || scoped && foreign(here, run) {
 			continue
 		}
 		asked[name] = true
 		switch run, _, err := GetRun(r.ctx, r.cl, name); {
 		case err != nil && ci.KindOf(err) != ci.NotFound:
 			return nil, err
-		case err == nil && (!scoped || !foreign(run)): // repositories share the numbers of a workflow name
+		case err == nil && (!scoped || !foreign(here, run)): // repositories share the numbers of a workflow name
 			found = append(found, run)
 		}
 	}

@@ -62,7 +62,11 @@ func TestResolve(t *testing.T) {
 			Repo: repo, Sha: sha, Event: "push", Steps: []*pb.Step{{Id: step}},
 		}
 	}
+	local := run("7-local", "ci", 0, "", head, "test")
+	local.Dirty = true
 	all := []*pb.Run{
+		local,
+		run("6-fork", "ci", 0, "https://example.com/fork/shop", head, "test"),
 		run("5-blog-77", "docs", 2, blog, "bbbbbbb1", "site"),
 		run("4-lint", "lint", 1, shop, head, "vet"),
 		run("3-ci", "ci", 2, shop, head, "test"),
@@ -84,23 +88,25 @@ func TestResolve(t *testing.T) {
 		name         string
 		read, change string // the result, or a part of the error
 	}{
-		{0, "latest", "5-blog-77", "another repository"},
-		{1, "latest", "4-lint", "matches 2 runs"},
-		{1, "latest/test", "4-lint", "matches 2 runs"},
-		{3, "latest", "2-ci", "2-ci"},
-		{0, "HEAD", "4-lint", "matches 2 runs"},
-		{0, "HEAD/test", "3-ci", "3-ci"},
-		{0, "HEAD~1", "has no run", "has no run"},
-		{0, "HEAD~9", "not a commit ID", "not a commit ID"},
-		{0, head[:12], "4-lint", "matches 2 runs"},
-		{0, "1234567", "2-ci", "2-ci"},
-		{0, "abcdef12", "abcdef12", "abcdef12"}, // a part of an ID wins over a commit
-		{0, "2", "3-ci", "3-ci"},                // docs#2 is of another repository
-		{0, "#1", "4-lint", "matches 2 runs"},
-		{0, "77", "77", "no run with the number 77"},
-		{0, "ci#2", "acme:ci#2", "acme:ci#2"},
-		{0, "other:ci#2", "other:ci#2", "other:ci#2"},
-		{0, "nosuchid", "nosuchid", "nosuchid"},
+		{2, "latest", "5-blog-77", "another repository"},
+		{3, "latest", "4-lint", "matches 2 runs"},
+		{3, "latest/test", "4-lint", "matches 2 runs"},
+		{5, "latest", "2-ci", "2-ci"},
+		{2, "HEAD", "4-lint", "matches 2 runs"},
+		{2, "HEAD/test", "3-ci", "3-ci"},
+		{2, "HEAD~1", "has no run", "has no run"},
+		{2, "HEAD~9", "not a commit ID", "not a commit ID"},
+		{2, head[:12], "4-lint", "matches 2 runs"},
+		{2, "1234567", "2-ci", "2-ci"},
+		{2, "abcdef12", "abcdef12", "abcdef12"}, // a part of an ID wins over a commit
+		{2, "2", "3-ci", "3-ci"},                // docs#2 is of another repository
+		{2, "#1", "4-lint", "matches 2 runs"},
+		{2, "77", "no run with the number 77", "no run with the number 77"},
+		{2, "t", "t", "too short"},
+		{0, "HEAD/test", "6-fork", "3-ci"},
+		{2, "ci#2", "acme:ci#2", "acme:ci#2"},
+		{2, "other:ci#2", "other:ci#2", "other:ci#2"},
+		{2, "nosuchid", "nosuchid", "nosuchid"},
 	} {
 		server.runs = all[tt.from:]
 		ref, err := ParseRef(tt.name)

@@ -10,10 +10,10 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
-	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/clone"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runview"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
 // Command returns `slipway audit`.

@@ -14,9 +14,9 @@ import (
 	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/runview"
 )
 
 // options are the flags of `slipway events`.

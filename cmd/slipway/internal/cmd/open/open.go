@@ -136,9 +136,21 @@ func (o *opener) here(ctx context.Context) (string, error) {
 	case len(here.Pipelines) > 1:
 		return o.pageAt(ctx, "services")
 	case len(here.Runs) > 0:
-		return o.pageAt(ctx, "runs", here.Runs[0].GetId())
+		return o.pageAt(ctx, "runs", closestRun(here).GetId())
 	}
 	return o.pageAt(ctx)
+}
+
+// closestRun returns the newest run of the current commit, else of the current branch, else of the repository.
+func closestRun(r *status.Report) *pb.Run {
+	if r.Clone == nil {
+		return r.Runs[0]
+	}
+	i := slices.IndexFunc(r.Runs, func(run *pb.Run) bool { return run.GetSha() == r.Clone.Commit })
+	if i < 0 {
+		i = slices.IndexFunc(r.Runs, func(run *pb.Run) bool { return run.GetBranch() == r.Clone.Branch })
+	}
+	return r.Runs[max(i, 0)]
 }
 
 func onlyService(r *status.Report) string {

@@ -142,7 +142,7 @@ revision that it prints.
 ENV names the only promotion that needs an approval in that environment.`,
 		Example: `  slipway promotion approve p-3f9a1c2b7d4e --wait
   slipway promotion approve prod --release r12`,
-		Args:    onePromotion,
+		Args: onePromotion,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := promotionview.Client(env)
 			if err != nil {

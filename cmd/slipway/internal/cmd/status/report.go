@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -211,17 +212,18 @@ func (r *Report) readRuns(ctx context.Context, env *cli.Env, cl *slipway.Client)
 
 // latest keeps the newest run of each workflow and branch, and the newest of each workflow at the commit head.
 // One push can start a workflow name once for each linked directory of a monorepo, and it keeps all of those.
+// A manual run may have local changes or only some steps, so it never replaces another kind.
 func latest(runs []*pb.Run, head string) (kept []*pb.Run) {
 	slices.SortFunc(runs, func(a, b *pb.Run) int { return cmp.Compare(b.GetId(), a.GetId()) })
-	newest := map[[4]string]*pb.Run{}
+	newest := map[[5]string]*pb.Run{}
 	for _, run := range slices.CompactFunc(runs, func(a, b *pb.Run) bool { return a.GetId() == b.GetId() }) {
-		keep := false
+		keep, manual := false, run.GetEvent() == string(ci.OnDispatch)
 		places := []string{run.GetBranch()}
 		if head != "" && run.GetSha() == head {
 			places = append(places, run.GetBranch()+" at HEAD")
 		}
 		for _, place := range places {
-			key := [4]string{run.GetTenant(), run.GetChange().GetRepository(), run.GetWorkflow(), place}
+			key := [5]string{run.GetTenant(), run.GetChange().GetRepository(), run.GetWorkflow(), place, strconv.FormatBool(manual)}
 			first := cmp.Or(newest[key], run)
 			newest[key] = first
 			pushed := run.GetEvent() == string(ci.OnPush) && first.GetEvent() == run.GetEvent() && first.GetSha() == run.GetSha()

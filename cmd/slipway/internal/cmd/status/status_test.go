@@ -26,10 +26,11 @@ func TestLatest(t *testing.T) {
 		run("3", "ci", "main", "c", "push"), run("4", "ci", "main", "c", "push"), // two directories of a monorepo
 		run("4", "ci", "main", "c", "push"), // found by two queries
 		run("5", "nightly", "main", "c", "schedule"), run("6", "nightly", "main", "c", "schedule"), run("7", "ci", "fix", "d", "push"),
+		run("8", "ci", "main", "c", "dispatch"),
 	}, "head") {
 		got = append(got, r.GetId())
 	}
-	if want := []string{"7", "6", "4", "3", "2"}; !slices.Equal(got, want) {
+	if want := []string{"8", "7", "6", "4", "3", "2"}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
