@@ -35,7 +35,12 @@ export function Users() {
         onSubmit={createLink}
         onClose={close}
       >
-        <Input name="name" label="User" required hint="An existing local user, or a new one without a role. A guest’s name starts with an underscore." />
+        <Input
+          name="name"
+          label="User"
+          required
+          hint="An existing local user, or a new one without a role. A guest’s name starts with an underscore."
+        />
       </FormDialog>,
     );
   return (

@@ -156,7 +156,9 @@ function Build({ run }: { run: Run }) {
   return (
     <Stage state={run.state} title="Build">
       {step?.waitReason && <WithCode text={sentence(step.waitReason.message)} />}
-      {failed && <Problem text={step?.message || run.message || words(run.state)} hint={step?.reason === "reported_failure" ? "" : step?.hint} />}
+      {failed && (
+        <Problem text={step?.message || run.message || words(run.state)} hint={step?.reason === "reported_failure" ? "" : step?.hint} />
+      )}
       {step && step.attempts.length > 0 && <Tail run={run} step={step} />}
       <small>
         <Link href={step ? paths.step(run.id, step.id) : paths.run(run.id)}>Open the build’s log</Link>

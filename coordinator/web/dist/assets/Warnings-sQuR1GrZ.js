@@ -1,1 +1,0 @@
-import{T as e,x as t,z as n}from"./Layout-CbzQ8A7x.js";import{on as r}from"./vendor-D4bJ91bB.js";var i=r();function a({warnings:r}){return r.map(r=>i.jsx(t,{tone:`warning`,children:i.jsx(e,{text:n(r)})},r))}export{a as t};
