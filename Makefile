@@ -146,7 +146,7 @@ ui-test: build $(UI)/node_modules ## the web UI in Chromium against the real bin
 
 .PHONY: ui-bench
 ui-bench: build $(UI)/node_modules ## the web UI with large logs, runs and run lists, beside small ones
-	$(GOTEST) -run '^$$' -bench FilteredRunList ./coordinator/api
+	$(GOTEST) -run '^$$' -bench 'FilteredRunList|Search' ./coordinator/api
 	cd $(UI) && npm run --silent bench
 
 .PHONY: test

@@ -98,7 +98,7 @@ func (s newServiceService) check(ctx context.Context, d *serviceDraft, c *pb.New
 		return err
 	}
 	req.DryRun = true
-	if _, err := (deployService{s.a}).Deploy(ctx, req); err != nil {
+	if _, err := deployService(s).Deploy(ctx, req); err != nil {
 		return err
 	}
 	if v.Service(service.Key{Environment: d.environment, Service: d.Name}) != nil {

@@ -19,7 +19,10 @@ export default defineConfig({
     rolldownOptions: {
       checks: { moduleLevelDirective: false }, // "use client" concerns server rendering only
       // Libraries get a chunk of their own, so that a change of the UI leaves it untouched in git and in caches.
-      output: { codeSplitting: { groups: [{ name: "vendor", test: /node_modules/ }] } },
+      // The Markdown parser stays out of it, because few pages need it.
+      output: {
+        codeSplitting: { groups: [{ name: "vendor", test: /node_modules.(?!markdown-it|entities|linkify-it|mdurl|punycode|uc\.micro)/ }] },
+      },
     },
   },
   server: { proxy: { "/slipway.v1.": coordinator, "/auth/": coordinator, "/download/": coordinator, "/badges/": coordinator } },

@@ -60,7 +60,7 @@ async function populate(fleet: Fleet, page: Page, tenant: string): Promise<[name
     ["run-blocked", `/runs/${blocked}`, "Who can approve"],
     ["home", "/", "First failure"],
     ["runs", "/runs", "The runs of all your tenants"],
-    ["tenant", `/tenants/${tenant}`, "Pass rate"],
+    ["tenant", `/tenants/${tenant}`, "of 2 runs"],
     ["images", `/tenants/${tenant}/images`, "v1.4.0"],
     ["start", `/tenants/${tenant}/new`, "What to print"],
     ["repositories", settings, "No linked repositories"],

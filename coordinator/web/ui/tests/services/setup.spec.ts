@@ -6,7 +6,7 @@ import { checkAppearance, screenshots } from "../support/appearance";
 import { Fleet } from "../support/fleet";
 import { password } from "../support/gitea";
 import { publishBusybox, Team } from "../support/team";
-import { test as base, button, expect, logLines, submitDialog } from "../support/test";
+import { test as base, button, expect, logLines, shieldScripts, submitDialog } from "../support/test";
 
 // The story starts with a cluster that no other test has used.
 const test = base.extend<{ team: Team }>({
@@ -102,11 +102,6 @@ async function clicksFromHome(page: Page, action: () => Promise<void>): Promise<
   });
   await action();
   return page.evaluate(() => sessionStorage.getItem("clicks")?.length ?? NaN);
-}
-
-/** Loads scripts outside Chromium, which aborts a request when a container starts. A page does not survive a lost script. */
-async function shieldScripts(page: Page) {
-  await page.route(/\/assets\/[\w-]+\.(js|css)$/, async (route) => route.fulfill({ response: await route.fetch() }));
 }
 
 async function checklist(page: Page, step: string) {
@@ -216,7 +211,6 @@ async function addProvider(page: Page, { gitea }: Team) {
 
 test("a cluster goes from its first sign-in to a recovered service, without a terminal", async ({ page, browser, fleet, team }) => {
   test.setTimeout(900_000);
-  await shieldScripts(page);
   await team.start("storefront", "status");
   await team.push("storefront", "Add the storefront", storefront);
   await team.push("status", "Add a status page", { Dockerfile: dockerfile });

@@ -19,6 +19,11 @@ export function reportNetworkChanges(page: Page): void {
   });
 }
 
+/** Loads scripts outside Chromium, which aborts a request when a container starts. A page does not survive a lost script. */
+export async function shieldScripts(page: Page): Promise<void> {
+  await page.route(/\/assets\/[\w-]+\.(js|css)$/, async (route) => route.fulfill({ response: await route.fetch() }));
+}
+
 let serial = 0;
 
 export const test = base.extend<Fixtures, { fleet: Fleet; docker: boolean }>({
@@ -37,13 +42,15 @@ export const test = base.extend<Fixtures, { fleet: Fleet; docker: boolean }>({
   baseURL: ({ fleet }, use) => use(fleet.url),
 
   // Every test also checks that no script fails and that nothing violates the content security policy.
-  page: async ({ page, fleet }, use) => {
+  page: async ({ page, fleet, docker }, use) => {
     const problems: string[] = [];
     const ours = () => page.url().startsWith(fleet.url);
     page.on("pageerror", (error) => ours() && problems.push(error.message));
     page.on("console", (message) => ours() && /Content Security Policy|Trusted/.test(message.text()) && problems.push(message.text()));
     reportNetworkChanges(page);
+    if (docker) await shieldScripts(page);
     await use(page);
+    await page.unrouteAll({ behavior: "ignoreErrors" });
     expect(problems).toEqual([]);
   },
 

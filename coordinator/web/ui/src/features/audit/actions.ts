@@ -11,18 +11,28 @@ const titles: Record<string, string> = {
 
 const participles: Record<string, string> = {
   approve: "approved",
+  block: "blocked",
   cancel: "canceled",
   create: "created",
+  expire: "expired",
+  fail: "failed",
   finish: "finished",
   merge: "merged",
+  refuse: "refused",
   reject: "rejected",
   remove: "removed",
   request: "requested",
+  resolve: "resolved",
   retry: "retried",
   review: "reviewed",
   rollback: "rolled back",
   skip: "skipped",
   start: "started",
+  succeed: "succeeded",
+  supersede: "superseded",
+  unblock: "unblocked",
+  update: "updated",
+  verify: "verified",
 };
 
 /** Turns an audit action such as pull_request.merge into "Pull request merged". */

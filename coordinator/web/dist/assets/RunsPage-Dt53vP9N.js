@@ -1,1 +1,0 @@
-import{G as e}from"./index-4HFi9PK4.js";import{t}from"./RunsTab-2qTGSLSX.js";import{vn as n}from"./vendor-D1KU8WXa.js";var r=n();function i(){return r.jsx(e,{title:`Runs`,lead:`The runs of all your tenants, newest first.`,children:r.jsx(t,{})})}export{i as default};
