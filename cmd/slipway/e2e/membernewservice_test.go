@@ -4,8 +4,8 @@ package e2e
 
 // The member's moves of set-up: a new service from either repository, and invitations with a guessed code.
 func init() {
-	memberReads = append(memberReads, "SetupService/ListRepoProblems", "InvitationService/GetInvitation")
-	for _, method := range []string{"InvitationService/AcceptInvitation", "InvitationService/JoinAsGuest"} {
+	memberReads = append(memberReads, "SetupService/ListRepoProblems")
+	for _, method := range []string{"InvitationService/GetInvitation", "InvitationService/AcceptInvitation", "InvitationService/JoinAsGuest"} {
 		memberMoves[method] = func(m *model) { m.call(method, args{"code": "guess"}) }
 	}
 	memberMoves["NewServiceService/PlanNewService"] = func(m *model) { m.call("NewServiceService/PlanNewService", m.newService()) }

@@ -113,7 +113,7 @@ func TestE2EUpgradeAgents(t *testing.T) {
 	began := time.Now()
 	res := f.must("agent", "upgrade", "--pool", "builders", "--max-parallel", part, "--wait")
 	t.Logf("%d agents upgraded, 2 at a time, each with a step: %s", agents, time.Since(began).Round(100*time.Millisecond))
-	if !strings.Contains(res.stdout, fmt.Sprintf("done: %d of %[1]d agents are through", agents)) {
+	if !strings.Contains(res.stdout, fmt.Sprintf("done: %d of %[1]d agents are upgraded", agents)) {
 		t.Errorf("%s", res)
 	}
 	if got := f.versions(); len(got) != 1 || got[oldVersion] != 0 {
