@@ -88,9 +88,9 @@ TRIMPATH ?= -trimpath
 .PHONY: packages
 packages: export GOARCH := $(ARCH)
 packages: INITFLAGS := $(TRIMPATH)
-packages: $(TOOLS)/nfpm $(EMBED) ## .deb and .rpm into bin/packages (ARCH=arm64 TO=FOLDER)
+packages: $(TOOLS)/nfpm $(EMBED) ## .deb and .rpm into bin/packages (ARCH=arm64 TO=FOLDER KINDS=deb)
 	$(GOBUILD) $(TRIMPATH) -o bin/packages/slipway ./cmd/slipway
-	@for kind in deb rpm; do \
+	@for kind in $(or $(KINDS),deb rpm); do \
 		ARCH=$(ARCH) VERSION=$(or $(VERSION:v%=%),0.0.0~$(shell git log -1 --format=%cd.%h --date=format:%Y%m%d%H%M%S)) \
 			$(TOOLS)/nfpm package --config deploy/packages/nfpm.yaml --packager $$kind --target $(or $(TO),bin/packages)/; \
 	done
@@ -158,10 +158,10 @@ test: $(EMBED) ## the tests, on any Linux machine; what is missing there is skip
 # the names); SLIPWAY_BIN tells them which binary to drive.
 # The longest tests of the fleet run only if RUN selects them, as e2e-long and chaos do. Those with
 # constant traffic or ticks are among them: beside all others, they would take several times as long.
-LONG := (Drills$$|DrillRotate|History|HTTPS|PrivateEngines|Processes$$|ResourcesForward|ServiceMetrics|Shop|SourceToProduction|Zones(AgentKilled|AgentAwayLong|DiskFails|Minority|ZoneLost))
+LONG := (DrillRotate|History|HTTPS|PrivateEngines|Processes$$|ResourcesForward|ServiceMetrics|Shop|SourceToProduction|Zones(AgentKilled|AgentAwayLong|DiskFails|Minority|ZoneLost))
 
-# These load tests do not fit into CI's hour. chaos runs them.
-LOAD := (Bench|LongLine|QueueFull)
+# These load tests, and the drills on six installed hosts, do not fit into CI's hour. chaos runs them.
+LOAD := (Bench|Drills$$|LongLine|QueueFull)
 
 # nfpm is built first: inside its test, the build would compete with all others for that test's time.
 .PHONY: e2e
@@ -180,7 +180,7 @@ e2e: build $(TOOLS)/nfpm ## real processes, Docker, namespaces, the real binary 
 
 .PHONY: e2e-long
 e2e-long: RUN = $(LONG)
-e2e-long: e2e ## the runbook drills, long fault tests and proofs of private engines and applications that e2e leaves out
+e2e-long: e2e ## the key rotations, long fault tests and proofs of private engines and applications that e2e leaves out
 
 .PHONY: chaos
 chaos: ## faults in full: a kill at every place, many in a row, logs of a GiB (RUN='(A|B)' narrows it)
@@ -269,7 +269,7 @@ microbench: $(EMBED) ## the benchmarks of packages, with allocations
 .PHONY: lint
 lint: $(TOOLS)/golangci-lint $(EMBED) ## golangci-lint with go vet, formatting; alerts and dashboard by Prometheus's and Grafana's own code
 	go vet -tags bench ./shared/gossip
-	$(TOOLS)/golangci-lint run --timeout 14m
+	$(TOOLS)/golangci-lint run
 	cd deploy/observability && go vet . && go test .
 
 .PHONY: stores

@@ -20,6 +20,9 @@ import (
 
 const patience = 3 * time.Minute
 
+// scriptTimeout lets a script compile and compress the binary beside other tests.
+const scriptTimeout = 10 * time.Minute
+
 // root is the top of the repository.
 func root(t testing.TB) string {
 	t.Helper()
@@ -33,7 +36,7 @@ func root(t testing.TB) string {
 // sh runs a script at the top of the repository and returns what it prints.
 func sh(t testing.TB, script string, env ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), scriptTimeout)
 	defer cancel()
 	var out, errs bytes.Buffer
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script)

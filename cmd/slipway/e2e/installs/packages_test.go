@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 )
@@ -25,39 +24,19 @@ func shown(t *testing.T, doc string) (blocks []string) {
 	return blocks
 }
 
-// built are the packages of two versions.
-var built struct {
-	once sync.Once
-	dir  string
-}
-
-// packages returns the files of an older and a newer package: deb or rpm.
+// packages builds an older and a newer package, deb or rpm, and returns their files.
 func packages(t *testing.T, kind string) (old, newer string) {
 	t.Helper()
-	built.once.Do(func() {
-		dir, err := os.MkdirTemp("", "slipway-packages-")
-		if err != nil {
-			t.Fatal(err)
-		}
-		built.dir = dir
-		for _, version := range []string{"v0.1.0", "v0.2.0"} {
-			// Without -trimpath what is compiled already can be used.
-			sh(t, "make packages TRIMPATH= VERSION="+version+" TO="+dir)
-		}
-	})
-	files, err := filepath.Glob(built.dir + "/slipway*." + kind)
+	dir := t.TempDir()
+	for _, version := range []string{"v0.1.0", "v0.2.0"} {
+		// Without -trimpath what is compiled already can be used.
+		sh(t, "make packages TRIMPATH= VERSION="+version+" KINDS="+kind+" TO="+dir)
+	}
+	files, err := filepath.Glob(dir + "/slipway*." + kind)
 	if err != nil || len(files) != 2 {
 		t.Fatalf("make packages left %v, %v", files, err)
 	}
 	return files[0], files[1]
-}
-
-func TestMain(m *testing.M) {
-	code := m.Run()
-	if built.dir != "" {
-		_ = os.RemoveAll(built.dir)
-	}
-	os.Exit(code)
 }
 
 // TestE2EPackages follows docs/operate/install.md on a host with nothing but Debian: a
