@@ -55,6 +55,13 @@ type UpToDateRule interface {
 	Outdated(ctx context.Context, repo string, p PullRequest) (bool, error)
 }
 
+// ConflictCheck reads the result of the forge's own check for conflicts. Gitea implements it,
+// because its check finds conflicts where git finds none, for example in a renamed file.
+type ConflictCheck interface {
+	// Mergeable reports whether the check has finished and found no conflict.
+	Mergeable(ctx context.Context, repo string, number int) (bool, error)
+}
+
 // ActionReviewed is the Action of an EventPullRequest for a submitted or dismissed review.
 const ActionReviewed = "reviewed"
 

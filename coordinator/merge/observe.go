@@ -86,6 +86,13 @@ func (w *pull) Observe(ctx context.Context, p policy.Pull) (sequence.Facts, erro
 			return f, err
 		}
 	}
+	if check, ok := w.forge.(forge.ConflictCheck); ok && sequence.Refused(p) {
+		mergeable, err := check.Mergeable(ctx, w.link.Name, p.Number)
+		if err != nil {
+			return f, err
+		}
+		f.Unmergeable = !mergeable
+	}
 	f.Passed = p.Test.Started
 	for _, t := range p.Test.Runs {
 		run, err := w.run(ctx, t.Tenant, t.Run)

@@ -146,8 +146,8 @@ func describeTest(t *policy.Test, head, base string) string {
 	case t.Failure != "":
 		return fmt.Sprintf("**Waiting** in the queue of %s. Its test behind %s failed: %s. If one of them leaves the queue, %s is tested again.",
 			base, links.Code(t.AheadText()), links.Code(t.Failure), head)
-	case len(t.Ahead) > 0:
+	case len(t.Ahead) > 0 && t.Confirmed == "":
 		return fmt.Sprintf("**Testing** %s against %s behind %s. It merges after them, when the tests have passed.", head, base, links.Code(t.AheadText()))
 	}
-	return fmt.Sprintf("**Testing** %s against %s at %s. It merges when the tests have passed.", head, base, links.Code(ci.Cut(t.BaseCommit, 12)))
+	return fmt.Sprintf("**Testing** %s against %s at %s. It merges when the tests have passed.", head, base, links.Code(ci.Cut(t.Target(), 12)))
 }

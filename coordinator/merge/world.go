@@ -16,11 +16,11 @@ import (
 
 const (
 	// queueRefPrefix and a base branch name the commit that is tested against that branch.
-	queueRefPrefix = "refs/slipway/queue/"
+	queueRefPrefix = ci.MergeTestRefPrefix + "queue/"
 	// speculativeRefPrefix and a pull request's number modulo speculativeRefs name its commit when it is tested behind others.
 	// Reusing the names bounds them without a cleanup that a new leader could miss. Two tests that share
 	// a name do not disturb each other, because runs fetch their commit by its hash.
-	speculativeRefPrefix = "refs/slipway/speculative/"
+	speculativeRefPrefix = ci.MergeTestRefPrefix + "speculative/"
 	speculativeRefs      = 256
 )
 

@@ -21,6 +21,7 @@ var _ interface {
 	forge.Rebases
 	forge.PullHistory
 	forge.UpToDateRule
+	forge.ConflictCheck
 	forge.RepositoryIDs
 } = (*client)(nil)
 
@@ -120,6 +121,11 @@ func (c *client) Rebase(ctx context.Context, repo string, number int, head strin
 		return err
 	}
 	return c.api.repo(ctx, http.MethodPost, repo, fmt.Sprintf("/pulls/%d/merge", number), map[string]string{"Do": "rebase", "head_commit_id": head}, nil)
+}
+
+func (c *client) Mergeable(ctx context.Context, repo string, number int) (bool, error) {
+	p, err := get[struct{ Mergeable bool }](ctx, c.api, repo, fmt.Sprintf("/pulls/%d", number))
+	return p.Mergeable, err
 }
 
 func (c *client) Outdated(ctx context.Context, repo string, p forge.PullRequest) (bool, error) {

@@ -17,12 +17,23 @@ const (
 	// refusalLimit is how long a refused merge is repeated. Both forges refuse for a
 	// while after the base branch or a required status has changed.
 	refusalLimit = 2 * time.Minute
+	// conflictLimit is how long the forge's own check for conflicts may hold the queue. Gitea's API
+	// does not distinguish a running check from a conflict, so the pull request then waits outside the queue.
+	conflictLimit = 30 * time.Second
 	// testLimit is how long one pull request may hold the queue for its tests.
 	testLimit = 6 * time.Hour
 )
 
 const outdatedMessage = "update the branch: %s requires branches to be up to date. " +
 	"An administrator can turn that rule off, because the queue tests each merge against the current base"
+
+const conflictMessage = "the forge finds a conflict with the base branch, or has not finished checking for one. " +
+	"If the pull request's page shows a conflict, update the branch"
+
+// Refused reports whether the forge's refusal to merge holds a pull request back. Next reads Facts.Unmergeable only then.
+func Refused(p policy.Pull) bool {
+	return p.State == policy.PullMerging && p.Message != "" || p.State == policy.PullWaiting && p.Message == conflictMessage
+}
 
 // Facts is what the forge, the policies and the runs say about a pull request now.
 type Facts struct {
@@ -42,6 +53,8 @@ type Facts struct {
 	Failure string
 	// Outdated is set if the forge would refuse the merge because Head lacks commits of Base.
 	Outdated bool
+	// Unmergeable is set if the forge's own check for conflicts has found one or has not finished.
+	Unmergeable bool
 	// Turn is set if no other pull request is ahead in the queue of the stored base branch.
 	Turn bool
 	// Ahead lists the pull requests that are ahead, in order. For one outside the queue, that is all of them.
@@ -112,6 +125,8 @@ func Next(p policy.Pull, f Facts) (policy.Pull, Action) {
 		// Slipway does not update the branch itself, because the new head would void the approvals.
 		p.RequestedBy, p.Commented = cmp.Or(p.RequestedBy, ci.System), true
 		return leave(p, policy.PullWaiting, fmt.Sprintf(outdatedMessage, p.Base)), None
+	case p.State == policy.PullWaiting && Refused(p) && f.Unmergeable:
+		return p, None
 	case p.State == policy.PullWaiting:
 		p.RequestedBy = cmp.Or(p.RequestedBy, ci.System)
 		p.State, p.Message, p.QueuedAt = policy.PullQueued, "", arrival(f)
@@ -130,7 +145,13 @@ func atFront(p policy.Pull, f Facts, mergeable bool) (policy.Pull, Action) {
 	switch {
 	case p.State == policy.PullQueued || !holds(&p.Test, f) || !p.Test.Started && len(p.Test.Ahead) > 0:
 		return newTest(p, f, f.BaseCommit), StartTests
-	case mergeable && p.State == policy.PullMerging && p.Message != "" && f.Now.Sub(p.MergeSince) >= refusalLimit:
+	case mergeable && Refused(p) && f.Unmergeable && f.Now.Sub(p.MergeSince) >= conflictLimit:
+		if f.Now.Before(p.Unsettled) {
+			return p, None
+		}
+		p.Commented = true
+		return leave(p, policy.PullWaiting, conflictMessage), None
+	case mergeable && Refused(p) && f.Now.Sub(p.MergeSince) >= refusalLimit:
 		if f.Now.Before(p.Unsettled) {
 			return p, None
 		}

@@ -49,6 +49,7 @@ type world struct {
 	chaos    bool
 	auto     bool
 	refuse   bool
+	conflict bool // the forge's own check blocks every merge
 	paused   bool
 	parallel int
 	stacked  int // merges whose test was speculative
@@ -161,6 +162,8 @@ func (w *world) disturb() bool {
 		w.prioritize(n, []policy.Priority{policy.PriorityHigh, policy.PriorityUrgent}[w.rand.IntN(2)])
 	case 21:
 		w.paused = w.rand.IntN(4) == 0
+	case 22:
+		w.conflict = w.rand.IntN(8) == 0
 	case 19:
 		if len(w.late) > 0 {
 			if r := w.late[0]; w.now.Before(r.until) {
@@ -175,7 +178,7 @@ func (w *world) disturb() bool {
 // land merges on the forge, and checks everything that must hold for a merge.
 func (w *world) land(n int, head string) error {
 	c := w.changes[n]
-	if c.merged || c.head != head || w.refuse {
+	if c.merged || c.head != head || w.refuse || w.conflict {
 		return errRefused
 	}
 	tested := tree(w.base() + "+" + head)
@@ -208,7 +211,7 @@ func (w *world) Observe(_ context.Context, p policy.Pull) (sequence.Facts, error
 	f.Verdict = evaluate.EvaluateReview(policies, evaluate.PullRequest{Head: f.Head, Author: "author", Reviews: c.reviews})
 	f.Ahead, f.Parallel, f.Paused, f.Fork = p.Ahead(all), w.parallel, w.paused, fork(p.Number)
 	f.Reproduced = p.Position(all) == 1 && p.Test.Started && len(p.Test.Ahead) > 0 && tree(p.Test.BaseCommit) == tree(f.BaseCommit)
-	f.Now, f.Turn = w.now, p.Position(all) == 1
+	f.Now, f.Turn, f.Unmergeable = w.now, p.Position(all) == 1, w.conflict
 	if f.Passed = p.Test.Started && w.runs[tree(p.Test.Commit)]; f.Passed && strings.Count(p.Test.Commit, "!") > 1 {
 		f.Passed, f.Failure = false, "the test failed"
 	}
@@ -283,7 +286,7 @@ func (w *world) advance(n int) policy.Pull {
 func TestQueueProperties(t *testing.T) {
 	t.Parallel()
 	mergedInChaos, stacked := 0, 0
-	for seed := range uint64(300) {
+	for seed := range uint64(400) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w := newWorld(t, seed, 5)
 			numbers := slices.Sorted(maps.Keys(w.changes))
@@ -294,7 +297,7 @@ func TestQueueProperties(t *testing.T) {
 			mergedInChaos, stacked = mergedInChaos+len(w.main), stacked+w.stacked
 
 			// Without faults, everything that can merge does.
-			w.chaos, w.paused, w.late, w.now = false, false, nil, w.now.Add(sequence.Settle)
+			w.chaos, w.paused, w.conflict, w.late, w.now = false, false, false, nil, w.now.Add(sequence.Settle)
 			for _, n := range numbers {
 				w.approve(n)
 				w.advance(n)
@@ -353,6 +356,23 @@ func TestMovedBaseIsTestedAgain(t *testing.T) {
 	w.main = append(w.main, "direct")
 	if p := w.advance(1); p.State != policy.PullTesting || p.Test.BaseCommit != "direct" {
 		t.Errorf("after a direct push: %s against %q", p.State, p.Test.BaseCommit)
+	}
+}
+
+func TestForgeConflictWaitsOutsideTheQueue(t *testing.T) {
+	t.Parallel()
+	w := ready(t)
+	w.finishRuns()
+	w.conflict = true
+	for _, want := range []policy.PullState{policy.PullMerging, policy.PullMerging, policy.PullWaiting, policy.PullWaiting} {
+		if p := w.advance(1); p.State != want || want == policy.PullWaiting && !strings.Contains(p.Message, "finds a conflict") {
+			t.Fatalf("the pull request is %s, want %s: %s", p.State, want, p.Message)
+		}
+		w.now = w.now.Add(20 * time.Second)
+	}
+	w.conflict = false // the check was only slow
+	if p := w.advance(1); p.State != policy.PullMerged {
+		t.Errorf("after the check: %s: %s", p.State, p.Message)
 	}
 }
 
