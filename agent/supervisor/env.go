@@ -49,8 +49,8 @@ func environment(in envInput) (env, refused []string) {
 	put(in.Step.Env)
 	put(in.SecretPaths)
 	fixed := fixedEnv(in)
-	for k := range fixed {
-		if _, set := in.Step.Env[k]; set {
+	for k, want := range fixed {
+		if value, set := in.Step.Env[k]; set && value != want {
 			refused = append(refused, k)
 		}
 	}
@@ -137,6 +137,9 @@ func fixedEnv(in envInput) map[string]string {
 		"SLIPWAY_BRANCH":     in.Source.Branch,
 		"SLIPWAY_TAG":        in.Source.Tag,
 		"SLIPWAY_PR":         ci.PullNumber(in.Source.Ref),
+	}
+	if ci.IsMergeTestRef(in.Source.Ref) {
+		env["SLIPWAY_PR"] = in.Step.Env["SLIPWAY_PR"] // set by the coordinator, over the workflow's value
 	}
 	if in.Docker != "" {
 		env["DOCKER_HOST"] = in.Docker

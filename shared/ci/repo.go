@@ -130,6 +130,12 @@ func PullNumber(ref string) string {
 	return text
 }
 
+// MergeTestRefPrefix starts the refs of the commits that the merge queue tests.
+const MergeTestRefPrefix = "refs/slipway/"
+
+// IsMergeTestRef reports whether the merge queue owns a ref. Such a ref does not name its pull request.
+func IsMergeTestRef(ref string) bool { return strings.HasPrefix(ref, MergeTestRefPrefix) }
+
 // PullHead is what a Head records of a pull request.
 type PullHead struct {
 	Number     int

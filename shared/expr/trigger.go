@@ -8,13 +8,16 @@ import (
 
 // triggerEnv returns the variables that describe the event of a triggered run. They
 // travel in the step's environment, which agents of every version pass on.
-func triggerEnv(t *ci.Trigger) map[string]string {
+func triggerEnv(t *ci.Trigger, ref string) map[string]string {
 	if t == nil {
 		return nil
 	}
 	env := map[string]string{
 		"SLIPWAY_EVENT": string(t.Event), "SLIPWAY_REPO_DIR": "./" + t.Dir,
 		"SLIPWAY_BASE_BRANCH": t.BaseBranch, "SLIPWAY_UPSTREAM_RUN": string(t.Upstream),
+	}
+	if t.PullRequest != 0 && ci.IsMergeTestRef(ref) { // for other runs, the agent reads the number from the ref
+		env["SLIPWAY_PR"] = strconv.Itoa(t.PullRequest)
 	}
 	if p := t.Promotion; p != nil {
 		env["SLIPWAY_SERVICE"], env["SLIPWAY_SERVICE_URL"], env["SLIPWAY_ROLLBACK"] = p.Service, p.URL, strconv.FormatBool(p.Rollback)

@@ -8,7 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/forge/gitea"
 	"github.com/slipway-ci/slipway/coordinator/forge/gitea/giteatest"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
@@ -26,7 +28,8 @@ func TestE2EMergeQueueParallel(t *testing.T) {
 	})
 	// The files a and b pass alone and fail together.
 	p.start = p.push("main", map[string]string{
-		".slipway/test.yaml": "on: { pull_request: }\nsteps:\n  - id: s\n    image: " + busybox + "\n    run: test ! -e a || test ! -e b\n",
+		".slipway/test.yaml": "on: { pull_request: }\nsteps:\n  - id: s\n    image: " + busybox + "\n    run: test ! -e a || test ! -e b\n" +
+			"  - id: number\n    image: " + busybox + "\n    run: test \"$SLIPWAY_PR\" -gt 0\n",
 	})
 	base := p.push("main", map[string]string{"newer": "new\n"})
 	p.f.pipe("policy: review\nreview: { parallel: 4, method: rebase }", "policy", "apply", "-f", "-")
@@ -63,6 +66,37 @@ func TestE2EMergeQueueParallel(t *testing.T) {
 	if got := p.work.Git("log", "--reverse", "--format=%P %T", "refs/paused..FETCH_HEAD"); got != strings.Join(want, "\n") {
 		t.Errorf("the new commits of main have the parents and trees\n%s\nwant\n%s", got, strings.Join(want, "\n"))
 	}
+}
+
+// TestE2EMergeQueueForgeConflict queues an edit of a renamed file, which git merges and Gitea does not.
+func TestE2EMergeQueueForgeConflict(t *testing.T) {
+	t.Parallel()
+	host := giteatest.Start(t, giteatest.Options{})
+	p := &queueProject{project: newProject(t, startFleet(t), host, host.Config())}
+	text := strings.Repeat("a line\n", 20)
+	p.start = p.push("main", map[string]string{"old": text})
+	edit, other := p.open("edit", map[string]string{"old": text + "edited\n"}), p.open("other", map[string]string{"other": "new\n"})
+	p.work.Git("checkout", "--quiet", "--detach", p.start)
+	p.work.Git("mv", "old", "new")
+	renamed := p.push("main", map[string]string{"new": text})
+	client, err := gitea.New(host.Config())
+	if err != nil {
+		t.Fatal(err)
+	}
+	poll(t, "Gitea checks the edit against the new base", func() bool {
+		mergeable, err := client.(forge.ConflictCheck).Mergeable(t.Context(), p.repo, edit.number)
+		return err == nil && !mergeable
+	})
+	p.f.pipe("policy: review\nreview: { auto_merge: true }", "policy", "apply", "-f", "-")
+	p.awaitReply(edit, "the forge finds a conflict with the base branch")
+	p.await(other, "Merged as")
+	p.await(edit, "waiting", "update the branch")
+
+	p.work.Git("checkout", "--quiet", "--detach", edit.head)
+	p.work.Git("merge", "--quiet", "--no-edit", renamed)
+	edit.head = p.work.Git("rev-parse", "HEAD")
+	p.work.Push("HEAD:refs/heads/edit")
+	p.await(edit, "Merged as")
 }
 
 // awaitTest waits until a pull request has passed a test behind exactly these others, and returns the tested commit.
