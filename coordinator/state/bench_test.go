@@ -3,12 +3,14 @@ package state
 import (
 	"bytes"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"runtime"
 	"testing"
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/id"
 )
 
 // BenchmarkApply measures an entry of one command among n runs of 50 steps,
@@ -218,4 +220,59 @@ func (w *quick) life(id ci.RunID) {
 		w.do(&EndStep{Run: id, Step: step, Generation: 1, State: ci.StepPassed, Result: at})
 	}
 	w.do(&SetRun{Run: id, State: ci.RunPassed})
+}
+
+// BenchmarkRecovery measures the two parts of a restart with a long queue: replaying the log, and loading a snapshot.
+func BenchmarkRecovery(b *testing.B) {
+	const tenants, runs, batch = 200, 60_000, 12
+	hash, parts, err := PackWorkflow(&ci.Workflow{Name: "w", Steps: []ci.Step{def("test")}})
+	if err != nil {
+		b.Fatal(err)
+	}
+	commands := []Command{{Actor: ci.System, Op: &parts[0]}}
+	for i := range tenants {
+		commands = append(commands, Command{Actor: ci.System, Op: &CreateTenant{Tenant: ci.Tenant{ID: ci.TenantID(fmt.Sprint("team-", i))}}})
+	}
+	var log [][]byte
+	for i := range runs {
+		tenant, run := ci.TenantID(fmt.Sprint("team-", i%tenants)), ci.RunID(id.New())
+		source := ci.Source{
+			Repo: "https://git.example.com/" + string(tenant), SHA: fmt.Sprintf("%x", sha256.Sum256([]byte(run)))[:40], Ref: "refs/heads/main", Branch: "main",
+		}
+		commands = append(commands,
+			Command{Key: id.New(), Actor: ci.Actor{Kind: ci.ActorUser, Name: "ann"}, Op: &CreateRun{Run: ci.Run{ID: run, Tenant: tenant, WorkflowHash: hash, Source: source}}},
+			Command{Actor: ci.System, Op: &QueueAttempt{Run: run, Step: "test", Attempt: ci.AttemptID(id.New())}})
+		if (i+1)%batch == 0 {
+			entry, err := EncodeEntry(Entry{Commands: commands})
+			if err != nil {
+				b.Fatal(err)
+			}
+			log, commands = append(log, entry), nil
+		}
+	}
+	replay := func(b *testing.B) *Store {
+		s := New()
+		for i, entry := range log {
+			if err := errors.Join(s.ApplyEntry(uint64(i+1), entry)...); err != nil {
+				b.Fatal(err)
+			}
+		}
+		return s
+	}
+	b.Run("replay", func(b *testing.B) {
+		for b.Loop() {
+			replay(b)
+		}
+	})
+	b.Run("load", func(b *testing.B) {
+		var snapshot bytes.Buffer
+		if err := replay(b).Snapshot().Persist(&snapshot); err != nil {
+			b.Fatal(err)
+		}
+		for b.Loop() {
+			if err := New().Restore(bytes.NewReader(snapshot.Bytes())); err != nil {
+				b.Fatal(err)
+			}
+		}
+	})
 }
