@@ -34,7 +34,7 @@ func TestE2ELogFloods(t *testing.T) {
 	if chaotic() {
 		size = 1000 << 20
 	}
-	f := startFleet(t)
+	f := startFleet(t, withEnv("GOGC=25")) // see TestE2ELongLine
 	yaml := "timeout: 10m\nsteps:\n"
 	for i := range 5 {
 		yaml += strings.TrimSuffix(inside(t, "process", fmt.Sprint("flood", i), "flood", fmt.Sprint(size/floodBytes)), " }\n") + ", outputs: [sha256], resources: { cpu: 0.1 } }\n"
@@ -74,13 +74,14 @@ func TestE2ELogFloods(t *testing.T) {
 	t.Logf("5 x %.0f MB printed, kept and final in %s: %.0f MB/s; floor, a pipe and sha256: %.0f MB/s; the fleet takes a CPU second for %.0f MB, its peak RSS is %d MiB",
 		float64(text)/5e6, took.Round(time.Millisecond), mb(text, took), pipeFloor(t), mb(text, cpu), peak>>20)
 	t.Logf("read back %.0f MB at %.0f MB/s; fleet's peak RSS now %d MiB", float64(n)/1e6, mb(n, read), f.peakRSS()>>20)
+	// Agent messages count as lines, and so do the fragments of a line whose writer had to wait for a CPU.
+	extra := int(r.step(t, "flood0").last(t).Log.Lines) - size/floodBytes
 	for _, line := range []int{1, size / floodBytes / 2, size/floodBytes - 10} {
 		begin := time.Now()
 		first := f.firstLine("logs", r.ID+"/flood0", "--from", fmt.Sprint(line))
-		// In the second half of a long log a word of the agent counts as a line, too.
-		want, behind := fmt.Sprintf("line %06d ", line-1), fmt.Sprintf("line %06d ", line-2)
-		if !strings.HasPrefix(first, want) && !(chaotic() && line > size/floodBytes/2 && strings.HasPrefix(first, behind)) {
-			t.Errorf("--from %d begins with %q", line, first)
+		got, err := strconv.Atoi(strings.TrimRight(strings.TrimPrefix(first, "line "), " x\n"))
+		if err != nil || got > line-1 || got < line-1-extra {
+			t.Errorf("--from %d begins with %q, in a log with %d additional lines", line, first, extra)
 		}
 		t.Logf("opened at line %d in %s", line, time.Since(begin).Round(time.Millisecond))
 	}
