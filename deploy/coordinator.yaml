@@ -66,8 +66,9 @@
 ## with shared CPUs.
 # raft_multiplier: 2
 
-## Log entries between Raft snapshots, at least 128. A lower value keeps the log smaller on disk
-## and writes more snapshots.
+## Log entries after which Raft takes a snapshot, at least 128. It takes one sooner if the log
+## would be slow to replay. A lower value keeps the log smaller on disk and writes more
+## snapshots.
 # raft_snapshot_entries: 8192
 
 ## Level of the coordinator's log on standard error: debug, info, warn or error.

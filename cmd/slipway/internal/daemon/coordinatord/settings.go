@@ -71,7 +71,8 @@ type Settings struct {
 	// failover on dedicated hosts, and 3 across regions or on hosts with shared CPUs.
 	// Default: `2`
 	RaftMultiplier int `key:"raft_multiplier"`
-	// Log entries between Raft snapshots, at least 128. A lower value keeps the log smaller on disk and writes more snapshots.
+	// Log entries after which Raft takes a snapshot, at least 128. It takes one sooner if the log would be slow to replay.
+	// A lower value keeps the log smaller on disk and writes more snapshots.
 	// Default: `8192`
 	SnapshotEntries int `key:"raft_snapshot_entries"`
 	// Level of the coordinator's log on standard error: `debug`, `info`, `warn` or `error`.
