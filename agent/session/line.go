@@ -182,7 +182,7 @@ func messages(records []logpath.Record) []*pb.LogRecord {
 
 // beat sends heartbeats until too many of them fail.
 func (s *Session) beat(ctx context.Context, l *line) error {
-	misses := 0
+	misses, connected := 0, false
 	for {
 		sent := s.cfg.Boottime()
 		err := s.beatOnce(ctx, l)
@@ -196,7 +196,10 @@ func (s *Session) beat(ctx context.Context, l *line) error {
 				return fmt.Errorf("coordinator %s acknowledges no heartbeat: %w", l.addr, err)
 			}
 		default:
-			misses = 0
+			if !connected { // a resumed session sends nothing before its first heartbeat
+				s.cfg.Log.Info("connected to a coordinator", "coordinator", l.addr, "session", l.incarnation)
+			}
+			misses, connected = 0, true
 			s.mu.Lock()
 			s.lastAck, s.leaseEnd = sent, sent+s.selfFence
 			s.mu.Unlock()

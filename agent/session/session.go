@@ -248,7 +248,6 @@ func (s *Session) hold(ctx context.Context, addr string) error {
 	l.calls.start(l.tails)
 	s.set(l)
 	defer s.set(nil)
-	s.cfg.Log.Info("connected to a coordinator", "coordinator", addr, "session", l.incarnation)
 	var g lifecycle.Group
 	g.Add("tails", l.tails.Run)
 	g.Add("heartbeat", func(ctx context.Context) error { return s.beat(ctx, l) })
