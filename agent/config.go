@@ -57,7 +57,7 @@ type Config struct {
 	Reclaim string
 
 	DockerHost  string   // default what DOCKER_HOST says, or the usual socket
-	ProcessInit []string // command line of stepinit; default the program itself
+	ProcessInit []string // command line of stepinit; default the embedded one, else the program itself
 	// Gate is the command line that starts the gateway of steps' sockets, which
 	// outlives the agent; nil: they are served by the agent and end with it.
 	Gate []string

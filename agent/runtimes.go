@@ -53,7 +53,7 @@ type runtimes struct {
 func openRuntimes(ctx context.Context, cfg Config, live func(context.Context) ([]string, error), changed func()) (*runtimes, error) {
 	r := &runtimes{byExecutor: map[string]runtime.Runtime{}}
 	if cfg.has(ci.ExecutorProcess) {
-		p, err := process.New(process.Config{Root: filepath.Join(cfg.Dir, "process"), Init: cfg.ProcessInit, InitLog: filepath.Join(cfg.Dir, "init.log"), Log: cfg.Log})
+		p, err := process.New(process.Config{Root: filepath.Join(cfg.Dir, "process"), Init: processInit(ctx, cfg), InitLog: filepath.Join(cfg.Dir, "init.log"), Log: cfg.Log})
 		if err != nil {
 			return nil, err
 		}
@@ -99,6 +99,28 @@ func openRuntimes(ctx context.Context, cfg Config, live func(context.Context) ([
 	r.engine, r.watch = d, &engineWatch{ask: d.Answers, changed: changed, log: cfg.Log}
 	r.byExecutor[ci.ExecutorDocker] = dockerRuntime{d, r.watch}
 	return r, nil
+}
+
+// processInit returns the command line of the init of process steps, or nil for the runtime's default.
+// That default is usually the slipway binary itself, which takes many times longer to start than the embedded init.
+func processInit(ctx context.Context, cfg Config) []string {
+	if len(cfg.ProcessInit) > 0 {
+		return cfg.ProcessInit
+	}
+	dir, err := filepath.Abs(cfg.Dir)
+	if err != nil {
+		return nil
+	}
+	path, err := embedded.Extract(dir)
+	if err == nil && path != "" {
+		if err = works(ctx, path); err == nil {
+			return []string{path}
+		}
+	}
+	if err != nil {
+		cfg.Log.Info("process steps start more slowly, because the embedded init cannot be used", "error", err)
+	}
+	return nil
 }
 
 // containerInit puts slipway-init into the agent's folder, for the engine to mount:

@@ -1,10 +1,23 @@
 package agent
 
 import (
+	"log/slog"
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/slipway-ci/slipway/agent/stepinit/embedded"
 )
+
+func TestProcessStepsUseTheEmbeddedInit(t *testing.T) {
+	// Not parallel, for the reason in TestInitThatDoesNotWork.
+	dir := t.TempDir()
+	got := processInit(t.Context(), Config{Dir: dir, Log: slog.New(slog.DiscardHandler)})
+	want, err := embedded.Extract(dir) // empty in a build without make
+	if err != nil || strings.Join(got, " ") != want {
+		t.Errorf("the init is %q, want %q; error %v", got, want, err)
+	}
+}
 
 // What is not a slipway-init of this version cannot be pid 1 of a step.
 func TestInitThatDoesNotWork(t *testing.T) {
