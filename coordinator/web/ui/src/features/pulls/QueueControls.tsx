@@ -78,9 +78,11 @@ export function PauseNotice({ pause }: { pause: MergePause }) {
         {actorName(pausedBy)} paused the merge queue of <code>{branch}</code> in {repo}: {reason}
       </span>
       {operate && (
-        <Button icon={Play} onClick={resume}>
-          Resume
-        </Button>
+        <div className="actions">
+          <Button icon={Play} onClick={resume}>
+            Resume
+          </Button>
+        </div>
       )}
       {dialog}
     </Callout>
