@@ -53,6 +53,8 @@ type soak struct {
 	samples map[soakcheck.Series][]soakcheck.Sample
 	backups map[string]soakcheck.Backup
 	halfway sync.Once
+	logRead map[string]int // how much of each log hasLed has read
+	led     map[int]bool   // by process ID
 
 	hosting    slipwayv1connect.HostingServiceClient
 	promotions slipwayv1connect.PromotionServiceClient

@@ -237,8 +237,10 @@ func (s *soak) sample() {
 	leader, _ := s.leads(s.t)
 	for _, c := range s.coordinators {
 		role := "follower"
-		if c == leader {
+		if led := s.hasLed(c); c == leader {
 			role = "leader"
+		} else if led {
+			role = "former leader"
 		}
 		u := s.measure(c.host.name, []int{c.PID()}, c.log)
 		if profile, err := c.profile("heap?debug=1"); err == nil {
@@ -258,6 +260,22 @@ func (s *soak) sample() {
 		process("proxy "+h.host.zone, h.proxyPIDs(), h.dir+"/proxy/proxy.log")
 		add("agent "+h.host.zone, "", readings{soakcheck.Disk: sizeOf(h.dir) >> 10})
 	}
+}
+
+// hasLed reports whether a coordinator's present process has been the leader, also between two samples.
+// Its first term allocates memory that later terms reuse.
+func (s *soak) hasLed(c *coordinator) bool {
+	text, err := os.ReadFile(c.log)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	if s.logRead == nil {
+		s.logRead, s.led = map[string]int{}, map[int]bool{}
+	}
+	pid := c.PID()
+	s.led[pid] = s.led[pid] || strings.Contains(string(text[min(len(text), s.logRead[c.log]):]), " msg=leading ")
+	s.logRead[c.log] = len(text)
+	return s.led[pid]
 }
 
 func (c *coordinator) profile(name string) ([]byte, error) {
@@ -294,11 +312,14 @@ func (s *soak) measure(daemon string, pids []int, log string) usage {
 	return usage{heap, goroutines, int64(len(descriptors))}
 }
 
-// sizeOf skips the files that disappear while it walks. It also skips the private engines' data,
-// which is a cache that grows until the agent needs the disk space.
+// unmeasured lists what grows by design for longer than a soak. The private engines' data and the git mirrors
+// are caches that grow until the agent needs the disk space, and the service metrics hold the last 24 hours.
+var unmeasured = []string{"/engines", "/mirrors", "/proxy/metrics"}
+
+// sizeOf skips the files that disappear while it walks, and the unmeasured directories.
 func sizeOf(dir string) (size int64) {
 	_ = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if path == filepath.Join(dir, "engines") {
+		if slices.Contains(unmeasured, strings.TrimPrefix(path, dir)) {
 			return fs.SkipDir
 		}
 		if err == nil {
