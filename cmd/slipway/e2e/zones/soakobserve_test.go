@@ -245,7 +245,8 @@ func (s *soak) sample() {
 		u := s.measure(c.host.name, []int{c.PID()}, c.log)
 		if profile, err := c.profile("heap?debug=1"); err == nil {
 			add("coordinator "+c.host.zone, role, readings{
-				soakcheck.Heap: (u.heap - soakcheck.RaftBuffers(string(profile))) >> 10, soakcheck.Disk: sizeOf(s.home+"/"+c.host.name) >> 10,
+				soakcheck.CoordinatorHeap:       (u.heap - soakcheck.RaftBuffers(string(profile))) >> 10,
+				soakcheck.CoordinatorDisk:       sizeOf(s.home+"/"+c.host.name) >> 10,
 				soakcheck.CoordinatorGoroutines: u.goroutines, soakcheck.CoordinatorDescriptors: u.descriptors,
 			})
 		}

@@ -17,19 +17,28 @@ type Resource struct {
 	Slack int64
 	// Drift is the steady growth per hour that is no leak.
 	Drift float64
+	// Fills is how long the resource grows by design. Earlier samples are not part of its trend.
+	Fills time.Duration
 }
 
 // The resources that are measured.
 var (
-	Heap        = Resource{"live heap (KiB)", 768, 128}
-	Goroutines  = Resource{"goroutines", 10, 0}
-	Descriptors = Resource{"file descriptors", 8, 0}
-	Disk        = Resource{"data directory (KiB)", 768, 128}
+	Heap        = Resource{"live heap (KiB)", 768, 128, 0}
+	Goroutines  = Resource{"goroutines", 10, 0, 0}
+	Descriptors = Resource{"file descriptors", 8, 0, 0}
+	Disk        = Resource{"data directory (KiB)", 768, 128, 0}
 
 	// A coordinator keeps pools of Raft and S3 connections, which fill in bursts and empty when a peer restarts.
-	CoordinatorGoroutines  = Resource{Goroutines.Name, 24, 0}
-	CoordinatorDescriptors = Resource{Descriptors.Name, 16, 0}
+	CoordinatorGoroutines  = Resource{Goroutines.Name, 24, 0, 0}
+	CoordinatorDescriptors = Resource{Descriptors.Name, 16, 0, 0}
+
+	// A coordinator retains 50 releases of a service, and 50 deployments in each environment.
+	CoordinatorHeap = Resource{Heap.Name, Heap.Slack, Heap.Drift, historyFills}
+	CoordinatorDisk = Resource{Disk.Name, Disk.Slack, Disk.Drift, historyFills}
 )
+
+// historyFills is how long the soak takes to deploy 50 times to prod.
+const historyFills = 30 * time.Minute
 
 // RaftBuffers returns the bytes that Raft's connections hold, by a heap profile in text form.
 // Each connection has 512 KiB, so a few more in the pool would look like a leak or hide one.
@@ -84,7 +93,8 @@ func CheckLevels(samples map[Series][]Sample, length time.Duration) (levels []Le
 		if len(thirds[1]) < minSamples || len(thirds[2]) < minSamples {
 			continue
 		}
-		l := Level{s, lowerQuartile(thirds[1]), lowerQuartile(thirds[2]), trendOf(slices.Concat(thirds[1], thirds[2]))}
+		filled := slices.DeleteFunc(slices.Concat(thirds[1], thirds[2]), func(x Sample) bool { return x.At < s.Resource.Fills })
+		l := Level{s, lowerQuartile(thirds[1]), lowerQuartile(thirds[2]), trendOf(filled)}
 		levels = append(levels, l)
 		switch {
 		case l.Last-l.Middle > s.Resource.Slack:

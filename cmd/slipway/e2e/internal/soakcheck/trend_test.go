@@ -44,3 +44,17 @@ func TestSlowLeakIsToldFromNoise(t *testing.T) {
 		}
 	}
 }
+
+func TestRetainedHistoryIsNoLeak(t *testing.T) {
+	t.Parallel()
+	for growsFor, leaks := range map[time.Duration]bool{historyFills: false, time.Hour: true} {
+		var samples []Sample
+		for at := time.Duration(0); at < time.Hour; at += 20 * time.Second {
+			samples = append(samples, Sample{At: at, Value: int64(1024 * min(at, growsFor).Hours())})
+		}
+		_, v := CheckLevels(map[Series][]Sample{{Daemon: "coordinator", Resource: CoordinatorHeap}: samples}, time.Hour)
+		if found := len(v) > 0; found != leaks {
+			t.Errorf("growth for %s: %v", growsFor, v)
+		}
+	}
+}
