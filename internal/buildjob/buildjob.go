@@ -16,6 +16,8 @@ type Job struct {
 	Tenant  ci.TenantID
 	Attempt ci.AttemptID
 	Trust   ci.Trust
+	// NoCache runs every instruction, and replaces the layer caches of the trust level with the result.
+	NoCache bool
 
 	Workspace string
 	// Report is the file for the step's final report.

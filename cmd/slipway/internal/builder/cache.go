@@ -56,6 +56,9 @@ func readableCaches(trust ci.Trust) []ci.Trust {
 
 func (b *builder) cacheSources() []string {
 	sources := []string{}
+	if b.job.NoCache {
+		return sources
+	}
 	for _, trust := range readableCaches(b.job.Trust) {
 		if !b.earlier.builtHere() {
 			sources = append(sources, b.repository+":"+cacheTag(trust, ""))

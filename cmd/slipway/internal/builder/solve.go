@@ -60,6 +60,9 @@ func (b *builder) solve(ctx context.Context, file, target string, out io.Writer,
 		"version": {"2"}, "session": {b.session.id}, "remote": {"client-session"}, "dockerfile": {file},
 		"target": {target}, "t": {name}, "buildargs": {string(args)}, "cachefrom": {string(caches)},
 	}
+	if b.job.NoCache && file == definitionName {
+		query.Set("nocache", "1")
+	}
 	if b.pull {
 		query.Set("pull", "1")
 	}
