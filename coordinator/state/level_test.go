@@ -2,6 +2,8 @@ package state
 
 import (
 	"bytes"
+	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -64,6 +66,41 @@ func TestNewOpsHaveALevel(t *testing.T) {
 	for name := range makers {
 		if old := slices.Contains(strings.Fields(string(first)), name); old == (levels[name] > 0) && name != "cluster.level" {
 			t.Errorf("op %s has level %d: one of level0.txt has none, and all later ones have one", name, levels[name])
+		}
+	}
+}
+
+// releasedOps lists the ops of the last release, one "name level" a line. It is regenerated with releasedSchema.
+const releasedOps = "testdata/released-ops.txt"
+
+// A released coordinator halts on an unknown op, so a new op must not have a released level.
+func TestStoredSchemaOnlyGrowsInOps(t *testing.T) {
+	t.Parallel()
+	current := map[string]int{}
+	for name := range makers {
+		current[fmt.Sprintf("%s %d\n", name, levels[name])] = levels[name]
+	}
+	if os.Getenv("SLIPWAY_RELEASE") == "1" {
+		lines := slices.Sorted(maps.Keys(current))
+		err := os.WriteFile(releasedOps, []byte(strings.Join(lines, "")), 0o644)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	text, err := os.ReadFile(releasedOps)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		_, exists := current[line]
+		if !exists {
+			t.Errorf("the released op %q was renamed, removed or given another level", line)
+		}
+		delete(current, line)
+	}
+	for line, level := range current {
+		if level != Level {
+			t.Errorf("the new op %q needs level %d", line, Level)
 		}
 	}
 }
