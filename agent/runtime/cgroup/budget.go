@@ -96,7 +96,7 @@ func (b *Budgets) Attempt(parent string) ci.AttemptID {
 // processes more there may be than the step asked for. It may be repeated.
 func (b *Budgets) Make(ctx context.Context, id ci.AttemptID, r ci.Resources, pids int64) error {
 	if b.slices {
-		return makeSlice(ctx, b.slice(id), b.properties(r, pids))
+		return startUnit(ctx, b.slice(id), b.properties(r, pids))
 	}
 	num := func(n int64) string { return strconv.FormatInt(n, 10) }
 	limits := map[string][][2]string{}
@@ -165,7 +165,7 @@ func (b *Budgets) handDown() error {
 // systemd has only some.
 func (b *Budgets) Remove(ctx context.Context, id ci.AttemptID) error {
 	if b.slices {
-		if err := removeSlice(ctx, b.slice(id)); err != nil {
+		if err := stopUnit(ctx, b.slice(id)); err != nil {
 			return err
 		}
 	}

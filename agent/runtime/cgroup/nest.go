@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	systemd "github.com/coreos/go-systemd/v22/dbus"
 	"github.com/godbus/dbus/v5"
@@ -24,18 +26,24 @@ const (
 	// maxDescendants bounds the kernel memory that empty groups take.
 	maxDescendants = "4096"
 	cpuPeriod      = 100_000 // microseconds
+	// scopeTimeout bounds how long systemd may take to start a scope.
+	scopeTimeout = time.Minute
 )
 
 // Nest is the pair of groups of a private engine. Root owns the outer group, which has the
 // limits and also holds the containers of the engine's steps. The inner group is delegated to
 // the engine, which therefore cannot raise the limits.
+//
+// Under systemd, the outer group is a slice, whose controllers systemd resets whenever it likes.
+// The inner group therefore lies in a scope with Delegate=yes, which lasts as long as its processes.
 type Nest struct {
-	b  *Budgets
-	id ci.AttemptID
+	b   *Budgets
+	id  ci.AttemptID
+	uid *int // of the inner group's owner; set by Create
 }
 
 // Nest returns the groups with this name, which must not contain a dash. It creates nothing.
-func (b *Budgets) Nest(name string) Nest { return Nest{b, ci.AttemptID(name)} }
+func (b *Budgets) Nest(name string) Nest { return Nest{b, ci.AttemptID(name), new(int)} }
 
 // Parent is the outer group in the form that the host's engine accepts.
 func (n Nest) Parent() string { return n.b.Parent(n.id) }
@@ -56,24 +64,55 @@ func (n Nest) outer(controller string) string {
 	return n.b.dir(controller, n.id)
 }
 
-func (n Nest) inner(controller string) string { return filepath.Join(n.outer(controller), innerName) }
+func (n Nest) scope() string { return strings.TrimSuffix(n.b.slice(n.id), ".slice") + ".scope" }
 
-// Create creates both groups, and delegates the inner one to a user.
+func (n Nest) inner(controller string) string {
+	if n.b.slices {
+		return filepath.Join(n.outer(controller), n.scope(), innerName)
+	}
+	return filepath.Join(n.outer(controller), innerName)
+}
+
+// Create creates both groups, and delegates the inner one to a user. Under systemd, the inner
+// group exists only after the first Enter.
 func (n Nest) Create(ctx context.Context, uid int) error {
 	if err := n.Clear(ctx); err != nil {
 		return err
 	}
+	*n.uid = uid
 	if n.b.slices {
 		description := systemd.PropDescription("A private Docker engine of Slipway and its steps")
-		if err := makeSlice(ctx, n.b.slice(n.id), []systemd.Property{description}); err != nil {
-			return err
-		}
+		return startUnit(ctx, n.b.slice(n.id), []systemd.Property{description})
 	}
+	err := n.createInner()
+	if err != nil || !n.b.unified {
+		return err
+	}
+	err = n.b.handDown()
+	if err != nil {
+		return err
+	}
+	return n.enableControllers()
+}
+
+func (n Nest) createInner() error {
 	for _, controller := range n.hierarchies() {
-		if err := n.create(controller, uid); err != nil {
+		if err := n.create(controller, *n.uid); err != nil {
 			return fmt.Errorf("cannot create the control group of a private engine: %w", err)
 		}
 	}
+	return nil
+}
+
+// enableControllers gives the inner group its controllers of version 2. Its parent must hold no process.
+func (n Nest) enableControllers() error {
+	parent := filepath.Dir(n.inner(""))
+	err := write(parent, "cgroup.subtree_control", "+memory +pids +cpu")
+	if err != nil {
+		return fmt.Errorf("cannot enable the memory, pids and cpu controllers for a private engine: %w", err)
+	}
+	// Only options such as `docker run --cpuset-cpus` need this one, and dockerd warns of them without it.
+	_ = write(parent, "cgroup.subtree_control", "+cpuset")
 	return nil
 }
 
@@ -82,18 +121,13 @@ func (n Nest) create(controller string, uid int) error {
 	if err := os.MkdirAll(inner, 0o755); err != nil {
 		return err
 	}
-	for _, dir := range []string{filepath.Dir(outer), outer, inner} {
-		var err error
-		if n.b.unified {
-			err = write(filepath.Dir(dir), "cgroup.subtree_control", "+memory +pids +cpu")
-		} else {
-			err = errors.Join(inherit(dir, "cpuset.cpus"), inherit(dir, "cpuset.mems"))
-		}
-		if err != nil {
-			return err
+	var err error
+	if !n.b.unified {
+		for _, dir := range []string{filepath.Dir(outer), outer, filepath.Dir(inner), inner} {
+			err = errors.Join(err, inherit(dir, "cpuset.cpus"), inherit(dir, "cpuset.mems"))
 		}
 	}
-	err := errors.Join(optional(write(outer, "cgroup.max.descendants", maxDescendants)), os.Chown(inner, uid, uid))
+	err = errors.Join(err, optional(write(inner, "cgroup.max.descendants", maxDescendants)), os.Chown(inner, uid, uid))
 	for _, file := range []string{"cgroup.procs", "cgroup.threads", "cgroup.subtree_control", "cgroup.clone_children", "tasks"} {
 		err = errors.Join(err, optional(os.Chown(filepath.Join(inner, file), uid, uid)))
 	}
@@ -115,6 +149,27 @@ func inherit(dir, file string) error {
 
 // Enter moves a process into the inner group.
 func (n Nest) Enter(pid int) error {
+	if !n.b.slices {
+		return n.move(pid)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), scopeTimeout) //nolint:forbidigo // the released signature has no context
+	defer cancel()
+	err := startUnit(ctx, n.scope(), delegatedScope(n.b.slice(n.id), pid))
+	if err != nil {
+		return err
+	}
+	err = n.createInner()
+	if err != nil {
+		return err
+	}
+	err = n.move(pid)
+	if err != nil || !n.b.unified {
+		return err
+	}
+	return n.enableControllers()
+}
+
+func (n Nest) move(pid int) error {
 	for _, controller := range n.hierarchies() {
 		if err := write(n.inner(controller), "cgroup.procs", strconv.Itoa(pid)); err != nil {
 			return fmt.Errorf("cannot move a private engine into its control group: %w", err)
@@ -127,9 +182,13 @@ func (n Nest) Enter(pid int) error {
 func (n Nest) Limit(ctx context.Context, r ci.Resources) error {
 	var err error
 	if n.b.slices {
-		err = n.limitSlice(ctx, r) // systemd would otherwise reset the files when it reloads
+		err = n.limitSlice(ctx, r)
 	}
-	if err = errors.Join(err, n.limit(n.outer, r, true)); err != nil {
+	// With version 1, systemd has no property for swap.
+	if !n.b.slices || !n.b.unified {
+		err = errors.Join(err, n.limit(n.outer, r, true))
+	}
+	if err != nil {
 		return fmt.Errorf("cannot set the limits of a private engine: %w", err)
 	}
 	return nil
@@ -229,6 +288,12 @@ func (n Nest) Processes() (count int) {
 // Clear removes the inner group, whose processes must have been killed.
 func (n Nest) Clear(ctx context.Context) error {
 	n.Thaw()
+	if n.b.slices {
+		err := stopUnit(ctx, n.scope())
+		if err != nil {
+			return err
+		}
+	}
 	return n.Unshare(ctx, "")
 }
 

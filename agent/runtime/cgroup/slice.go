@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	systemd "github.com/coreos/go-systemd/v22/dbus"
 	"github.com/godbus/dbus/v5"
@@ -44,10 +45,23 @@ func (b *Budgets) properties(r ci.Resources, pids int64) []systemd.Property {
 	return all
 }
 
-// makeSlice starts a slice, which stays until it is stopped. One that is there is no error.
-func makeSlice(ctx context.Context, name string, limits []systemd.Property) error {
+// delegatedScope describes a scope whose subgroups systemd leaves alone. Delegation also keeps
+// systemd from stopping the scope when the kernel kills one of its processes for lack of memory.
+func delegatedScope(slice string, pid int) []systemd.Property {
+	return []systemd.Property{
+		systemd.PropDescription("A private Docker engine of Slipway"),
+		systemd.PropSlice(slice),
+		systemd.PropPids(uint32(pid)),
+		{Name: "Delegate", Value: dbus.MakeVariant(true)},
+		{Name: "TasksMax", Value: dbus.MakeVariant(uint64(math.MaxUint64))}, // the slice has the limit
+		{Name: "CollectMode", Value: dbus.MakeVariant("inactive-or-failed")},
+	}
+}
+
+// startUnit starts a transient unit. One that exists is no error.
+func startUnit(ctx context.Context, name string, properties []systemd.Property) error {
 	err := job(ctx, func(bus *systemd.Conn, done chan<- string) error {
-		_, err := bus.StartTransientUnitContext(ctx, name, "fail", limits, done)
+		_, err := bus.StartTransientUnitContext(ctx, name, "fail", properties, done)
 		return err
 	})
 	if err != nil && !isBus(err, "UnitExists") {
@@ -56,8 +70,8 @@ func makeSlice(ctx context.Context, name string, limits []systemd.Property) erro
 	return nil
 }
 
-// removeSlice stops a slice with all that is in it. One that is not there is no error.
-func removeSlice(ctx context.Context, name string) error {
+// stopUnit stops a unit with all that is in it. A missing unit is no error.
+func stopUnit(ctx context.Context, name string) error {
 	err := job(ctx, func(bus *systemd.Conn, done chan<- string) error {
 		_, err := bus.StopUnitContext(ctx, name, "replace", done)
 		return err
