@@ -28,9 +28,6 @@ var packages = [][2]string{
 	{"runc", "runc"},
 	{"ip", "iproute2"},
 	{"iptables-restore", "iptables"},
-	{"mount", "mount"},
-	{"unshare", "util-linux"},
-	{"pivot_root", "util-linux"},
 }
 
 // HostSocket returns the path of the socket of the host's engine, or "" if the engine is remote.

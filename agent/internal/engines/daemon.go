@@ -2,66 +2,22 @@ package engines
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
-
-// enterScript is the first program in an engine's namespaces. It waits until the keeper has
-// moved it into its control group, and then leaves the host's file systems.
-const enterScript = `set -e
-read -r ready
-mount -n --rbind ` + rootDir + ` ` + rootDir + `
-cd ` + rootDir + `
-mount -n -t proc proc proc
-mount -n -t sysfs sysfs sys
-mount -n -t devpts -o newinstance,ptmxmode=0666 devpts dev/pts
-for dir in run/docker run/containerd run/runc; do mkdir $dir; mount -n -t tmpfs -o mode=711 state $dir; done
-pivot_root . .host
-cd /
-umount -n -l /.host
-rmdir /.host
-mount -n --make-rshared /
-exec unshare --cgroup sh -c "$1" slipway-engine </dev/null
-`
-
-// initScript is pid 1 of an engine. It mounts the delegated control groups, and runs dockerd
-// on the socket in descriptor 3.
-const initScript = `set -e
-echo engine >/proc/sys/kernel/hostname || true
-cd /sys/fs/cgroup
-if grep -q :memory: /proc/self/cgroup; then
-	mount -n -t tmpfs -o mode=755 cgroup /sys/fs/cgroup
-	cd /sys/fs/cgroup
-	while IFS=: read -r id names path; do
-		case $names in
-		"") ;;
-		name=*) mkdir "${names#name=}"; mount -n -t cgroup -o "none,$names" cgroup "${names#name=}" ;;
-		*) mkdir "$names"; mount -n -t cgroup -o "$names" cgroup "$names" ;;
-		esac
-	done </proc/self/cgroup
-else
-	mount -n -t cgroup2 cgroup /sys/fs/cgroup
-	cd /sys/fs/cgroup
-	mkdir init
-	echo $$ >init/cgroup.procs
-	for name in $(cat cgroup.controllers); do echo "+$name" >cgroup.subtree_control; done
-fi
-cd /
-sh -c 'LISTEN_FDS=1 LISTEN_PID=$$ exec dockerd --host fd://' &
-exec 3<&-
-trap 'kill $!; wait $!' TERM
-wait $!
-`
 
 // ownProcesses is how many processes an engine without containers has: init, dockerd and containerd.
 const ownProcesses = 3
@@ -76,16 +32,22 @@ type daemon struct {
 	exited  chan struct{}
 }
 
-// startDaemon creates the namespaces. Their first process waits for proceed.
-func startDaemon(tasks *lifecycle.Tasks, root int, env []string, socket *os.File, log io.Writer) (*daemon, error) {
+// startDaemon creates the namespaces. Their first process has the keeper's command line, and waits for proceed.
+func startDaemon(tasks *lifecycle.Tasks, root int, p paths, socket *os.File, log io.Writer) (*daemon, error) {
+	binary, err := openOwnBinary(p)
+	if err != nil {
+		return nil, fmt.Errorf("cannot prepare the engine's init: %w", err)
+	}
+	defer binary.Close()
 	// Compose files for search engines set `memlock: -1`, and nothing in a user namespace can raise a
 	// hard limit. The control group still counts locked memory.
 	_ = unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: 8 << 20, Max: unix.RLIM_INFINITY})
 	ids := []syscall.SysProcIDMap{{ContainerID: 0, HostID: root, Size: idsInSlot}}
-	cmd := exec.Command("/bin/sh", "-c", enterScript, "slipway-engine", initScript)
-	// dockerd skips AppArmor, which it could not load here, if "container" is set.
-	cmd.Env = append([]string{"PATH=" + searchPath, "HOME=/root", "container=slipway"}, env...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = "/", log, log, []*os.File{socket}
+	cmd := &exec.Cmd{
+		Path: "/proc/self/fd/3", Args: os.Args, Dir: "/",
+		Env:    []string{"GOMAXPROCS=2", "GOMEMLIMIT=64MiB"}, // its threads and memory count toward the engine's limits
+		Stdout: socket, Stderr: log, ExtraFiles: []*os.File{binary},
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags:  unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID | unix.CLONE_NEWNET | unix.CLONE_NEWIPC | unix.CLONE_NEWUTS,
 		UidMappings: ids, GidMappings: ids, GidMappingsEnableSetgroups: true,
@@ -119,6 +81,29 @@ func startDaemon(tasks *lifecycle.Tasks, root int, env []string, socket *os.File
 	return d, nil
 }
 
+// openOwnBinary opens the running binary, or a copy unless the engine's users can execute it and cannot change it.
+func openOwnBinary(p paths) (*os.File, error) {
+	binary, err := os.Open("/proc/self/exe")
+	if err != nil {
+		return nil, err
+	}
+	info, err := binary.Stat()
+	if err == nil && info.Mode()&0o007 == 0o005 {
+		return binary, nil
+	}
+	defer binary.Close()
+	path := filepath.Join(p.Dir, "init")
+	err = atomicfile.WriteFunc(path, 0o755, func(w io.Writer) error {
+		_, err := io.Copy(w, binary)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer os.Remove(path)
+	return os.Open(path)
+}
+
 // withOwnKeyring keeps the agent's session keyring from the children of the calling thread.
 func withOwnKeyring() error {
 	_, err := unix.KeyctlInt(unix.KEYCTL_JOIN_SESSION_KEYRING, 0, 0, 0, 0)
@@ -128,8 +113,8 @@ func withOwnKeyring() error {
 	return nil
 }
 
-func (d *daemon) proceed() error {
-	_, err := io.WriteString(d.release, "\n")
+func (d *daemon) proceed(cfg initConfig) error {
+	err := json.NewEncoder(d.release).Encode(launchConfig{Init: &cfg})
 	return errors.Join(err, d.release.Close())
 }
 

@@ -66,8 +66,14 @@ type Key struct {
 	Seed string
 }
 
+// formatSuffix ends the directory names of current engines. An engine without it may have exported
+// layers with wrong files. It gets no new attempts, and is deleted after its last one.
+const formatSuffix = "-2"
+
 // name is the engine's directory.
-func (k Key) name() string {
+func (k Key) name() string { return k.obsoleteName() + formatSuffix }
+
+func (k Key) obsoleteName() string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", k.Tenant, k.Trust, k.Run, k.Seed))
 	return fmt.Sprintf("%x", sum[:16])
 }
@@ -95,7 +101,8 @@ type Endpoint struct {
 // Manager is the agent's side of its engines. It keeps no state that a restart could lose, and
 // is safe for concurrent use.
 type Manager struct {
-	cfg Config
+	cfg      Config
+	lifetime time.Duration // see launchConfig
 
 	mu      sync.Mutex
 	turns   map[string]chan struct{} // by directory; closed when the operation on it ends
@@ -114,6 +121,17 @@ func (m *Manager) paths(name string) paths {
 	id := fmt.Sprintf("%x", sum[:6])
 	return paths{ID: id, Dir: dir, Run: filepath.Join(m.cfg.RuntimeDir, "e"+id)}
 }
+
+// pathsOf locates an attempt's engine, which is an obsolete one if an older agent attached the attempt.
+func (m *Manager) pathsOf(key Key, id ci.AttemptID) paths {
+	old := m.paths(key.obsoleteName())
+	if slices.Contains(claims(old), id) {
+		return old
+	}
+	return m.paths(key.name())
+}
+
+func (p paths) obsolete() bool { return !strings.HasSuffix(p.Dir, formatSuffix) }
 
 // all returns every engine that has a directory.
 func (m *Manager) all() (all []paths) {
@@ -161,7 +179,7 @@ func attemptPath(id ci.AttemptID) string { return "/attempts/" + string(id) }
 
 // Endpoint returns an attempt's addresses, which work between Attach and Detach.
 func (m *Manager) Endpoint(key Key, id ci.AttemptID) Endpoint {
-	p := m.paths(key.name())
+	p := m.pathsOf(key, id)
 	return Endpoint{
 		Socket: p.link(id), Control: p.control(), PortsPath: attemptPath(id) + "/ports",
 		PublishAddr: publishAddr(id).String(), Cgroup: "/" + shareName(id),
@@ -171,7 +189,10 @@ func (m *Manager) Endpoint(key Key, id ci.AttemptID) Endpoint {
 // Attach starts the engine unless it runs, and admits an attempt to it. It returns the control
 // group for the step's own container. Call Detach even after an error.
 func (m *Manager) Attach(ctx context.Context, key Key, a Attempt, say func(string)) (cgroupParent string, err error) {
-	p := m.paths(key.name())
+	p := m.pathsOf(key, a.ID)
+	if p.obsolete() {
+		return "", errors.New("an upgrade has replaced the private Docker engine while the step was starting")
+	}
 	release, err := m.take(ctx, p)
 	if err != nil {
 		return "", err
@@ -200,7 +221,7 @@ func (m *Manager) Attach(ctx context.Context, key Key, a Attempt, say func(strin
 // Detach removes what an attempt has in its engine. The step's own container must be gone. An
 // attempt that is not attached is no error.
 func (m *Manager) Detach(ctx context.Context, key Key, id ci.AttemptID) error {
-	return m.detach(ctx, m.paths(key.name()), id)
+	return m.detach(ctx, m.pathsOf(key, id), id)
 }
 
 func (m *Manager) detach(ctx context.Context, p paths, id ci.AttemptID) error {
@@ -222,13 +243,13 @@ func (m *Manager) detach(ctx context.Context, p paths, id ci.AttemptID) error {
 
 // Lost reports whether the engine has stopped since the attempt was attached.
 func (m *Manager) Lost(ctx context.Context, key Key, id ci.AttemptID) bool {
-	s, err := statusOf(ctx, m.paths(key.name()))
+	s, err := statusOf(ctx, m.pathsOf(key, id))
 	return ctx.Err() == nil && (err != nil || !slices.Contains(s.Attempts, id))
 }
 
 // Written returns by how many bytes an attempt with a disk limit has grown the engine's data.
 func (m *Manager) Written(ctx context.Context, key Key, id ci.AttemptID) (bytes int64, err error) {
-	err = call(ctx, m.paths(key.name()).control(), http.MethodGet, attemptPath(id)+"/written", nil, &bytes)
+	err = call(ctx, m.pathsOf(key, id).control(), http.MethodGet, attemptPath(id)+"/written", nil, &bytes)
 	return bytes, err
 }
 
@@ -236,7 +257,7 @@ func (m *Manager) Written(ctx context.Context, key Key, id ci.AttemptID) (bytes 
 func (m *Manager) Pressure(ctx context.Context, key Key, id ci.AttemptID) (p Pressure, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askWait)
 	defer cancel()
-	err = call(ctx, m.paths(key.name()).control(), http.MethodGet, attemptPath(id)+"/pressure", nil, &p)
+	err = call(ctx, m.pathsOf(key, id).control(), http.MethodGet, attemptPath(id)+"/pressure", nil, &p)
 	return p, err
 }
 

@@ -123,6 +123,15 @@ func TestInheritLeavesOutCredentials(t *testing.T) {
 	}
 }
 
+func TestInsecureRegistriesKeepTheirScheme(t *testing.T) {
+	t.Parallel()
+	s := settings{Insecure: []string{"plain:5000", "self-signed"}}
+	s.complete(daemonFile{Insecure: []string{"http://plain:5000", "self-signed"}})
+	if !slices.Equal(s.Insecure, []string{"http://plain:5000", "self-signed"}) {
+		t.Errorf("got %q", s.Insecure)
+	}
+}
+
 func TestResolvConfReplacesLoopbackResolver(t *testing.T) {
 	t.Parallel()
 	got := string(resolvConf([]byte("# stub\nnameserver 127.0.0.53\noptions edns0\nsearch corp.example")))

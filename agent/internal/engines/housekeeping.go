@@ -54,14 +54,16 @@ func (m *Manager) Evict(ctx context.Context, id string) error {
 func (m *Manager) StopIdle(ctx context.Context) error {
 	var g errgroup.Group
 	for _, p := range m.all() {
-		g.Go(func() error {
-			if err := m.stop(ctx, p, false); !errors.Is(err, ErrInUse) {
-				return err
-			}
-			return nil
-		})
+		g.Go(func() error { return unlessInUse(m.stop(ctx, p, false)) })
 	}
 	return g.Wait()
+}
+
+func unlessInUse(err error) error {
+	if errors.Is(err, ErrInUse) {
+		return nil
+	}
+	return err
 }
 
 func (m *Manager) stop(ctx context.Context, p paths, deleteData bool) error {
@@ -109,7 +111,7 @@ func (m *Manager) afterStop(ctx context.Context, p paths, deleteData bool) error
 	return nil
 }
 
-// Sweep detaches the attempts that are not live, and cleans up after engines that have stopped.
+// Sweep detaches the attempts that are not live, and cleans up after engines that have stopped or are obsolete.
 func (m *Manager) Sweep(ctx context.Context, live func(ci.AttemptID) bool) (err error) {
 	for _, p := range m.all() {
 		s, stopped := statusOf(ctx, p)
@@ -117,6 +119,10 @@ func (m *Manager) Sweep(ctx context.Context, live func(ci.AttemptID) bool) (err 
 			if !live(id) {
 				err = errors.Join(err, m.detach(ctx, p, id))
 			}
+		}
+		if p.obsolete() {
+			err = errors.Join(err, unlessInUse(m.stop(ctx, p, true)))
+			continue
 		}
 		if stopped == nil {
 			continue

@@ -12,9 +12,9 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -64,6 +64,7 @@ type keeper struct {
 
 // RunKeeper is the process that Config.Command starts. It reads its configuration from in,
 // reports the result of the start to out and closes it, and returns when the engine has stopped.
+// The keeper starts the same command again as the engine's init.
 func RunKeeper(ctx context.Context, in io.Reader, out io.WriteCloser) error {
 	k := &keeper{attempts: map[ci.AttemptID]*attached{}}
 	k.registry.Store(new(string))
@@ -72,6 +73,13 @@ func RunKeeper(ctx context.Context, in io.Reader, out io.WriteCloser) error {
 		_ = out.Close()
 	}
 	err := json.NewDecoder(in).Decode(&k.cfg)
+	if err == nil && k.cfg.Init != nil {
+		err = runInit(ctx, *k.cfg.Init)
+		if err != nil {
+			fmt.Fprintln(os.Stderr, strings.ReplaceAll(err.Error(), "\n", "; ")) // the keeper reports the last line
+		}
+		return err
+	}
 	if err == nil {
 		err = k.run(ctx, report)
 	}
@@ -110,6 +118,10 @@ func (k *keeper) run(ctx context.Context, ready func()) error {
 	defer k.tearDown(context.WithoutCancel(ctx))
 	ctx, k.stop = context.WithCancelCause(ctx)
 	defer k.stop(nil)
+	if k.cfg.Lifetime > 0 {
+		expiry := time.AfterFunc(k.cfg.Lifetime, func() { k.stop(errors.New("its lifetime has expired")) })
+		defer expiry.Stop()
+	}
 	if err := k.start(ctx, boundedLog{logFile}); err != nil {
 		return err
 	}
@@ -133,10 +145,14 @@ func (k *keeper) start(ctx context.Context, log io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(ownData(k.cfg.Paths.data(), k.root), k.removeSockets()); err != nil {
+	storage, err := chooseStorage(ctx)
+	if err != nil {
 		return err
 	}
-	if err := buildRoot(k.cfg, k.root, mtu); err != nil {
+	if err := errors.Join(ownData(k.cfg.Paths.data(), k.root, storage), k.removeSockets()); err != nil {
+		return err
+	}
+	if err := buildRoot(k.cfg.Paths, k.root, k.cfg.Settings.daemonConfig(mtu, storage)); err != nil {
 		return err
 	}
 	if err := k.nest.Create(ctx, k.root); err != nil {
@@ -152,7 +168,7 @@ func (k *keeper) start(ctx context.Context, log io.Writer) (err error) {
 	if err = errors.Join(err, listener.Close()); err != nil {
 		return err
 	}
-	k.daemon, err = startDaemon(k.tasks, k.root, k.cfg.Settings.environment(), socket, log)
+	k.daemon, err = startDaemon(k.tasks, k.root, k.cfg.Paths, socket, log)
 	if err = errors.Join(err, socket.Close()); err != nil {
 		return err
 	}
@@ -171,12 +187,9 @@ func (k *keeper) start(ctx context.Context, log io.Writer) (err error) {
 	if err := errors.Join(k.nest.Enter(k.daemon.process.Pid), k.connect(ctx, mtu)); err != nil {
 		return err
 	}
-	if err := k.daemon.proceed(); err != nil {
+	err = k.startDockerd(ctx, storage)
+	if err != nil {
 		return err
-	}
-	if err := call(ctx, k.cfg.Paths.docker(), http.MethodGet, "/_ping", nil, nil); err != nil {
-		k.daemon.stop(k.nest.Thaw) // this completes its log
-		return fmt.Errorf("dockerd did not start: %s", lastLine(k.cfg.Paths.log()))
 	}
 	k.idleSince = time.Now()
 	if err := removeObjects(ctx, k.cfg.Paths.docker(), ""); err != nil {
@@ -186,13 +199,18 @@ func (k *keeper) start(ctx context.Context, log io.Writer) (err error) {
 	return err
 }
 
-// ownData creates the engine's data directory. Data of another range of IDs is only a cache,
-// and is deleted.
-func ownData(dir string, root int) error {
-	if info, err := os.Stat(dir); err == nil && int(info.Sys().(*syscall.Stat_t).Uid) == root {
-		return nil
+// startDockerd returns once dockerd answers with a storage driver that exports correct layers.
+func (k *keeper) startDockerd(ctx context.Context, storage string) error {
+	var info storageInfo
+	err := k.daemon.proceed(initConfig{Storage: storage, Env: k.cfg.Settings.environment()})
+	if err == nil {
+		err = call(ctx, k.cfg.Paths.docker(), http.MethodGet, "/info", nil, &info)
 	}
-	return errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o711), os.Chown(dir, root, root))
+	if err != nil {
+		k.daemon.stop(k.nest.Thaw) // this completes its log
+		return fmt.Errorf("dockerd did not start: %s", lastLine(k.cfg.Paths.log()))
+	}
+	return info.check()
 }
 
 func lastLine(path string) []byte {

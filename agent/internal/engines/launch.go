@@ -94,7 +94,7 @@ func (m *Manager) start(ctx context.Context, key Key, p paths) error {
 	}
 	m.limitIdle(ctx)
 	cfg := launchConfig{
-		Paths: p, Slot: r.Slot, Idle: m.cfg.Idle, Discard: r.Discard,
+		Paths: p, Slot: r.Slot, Idle: m.cfg.Idle, Discard: r.Discard, Lifetime: m.lifetime,
 		CgroupDriver: m.cfg.CgroupDriver, CgroupOwner: m.cfg.Dir, HostSocket: m.cfg.HostSocket,
 	}
 	if r.Discard {

@@ -63,14 +63,15 @@ link set engine0 up
 LINKS
 `
 
-// engineScript configures the engine's end. The route to the host's address $1
-// keeps the steps' S3 endpoint reachable if a network in the engine has the same range.
+// engineScript configures the engine's end. The routes to the host's address $1 keep the steps' S3
+// endpoint reachable. The second carries no traffic: dockerd gives its networks no range with an on-link route.
 const engineScript = `ip -batch - <<LINKS
 link set lo up
 address add ` + engineAddr + `/30 dev eth0
 link set eth0 up
 route add default via ` + uplinkAddr + `
 route add $1 via ` + uplinkAddr + `
+route add $1 dev eth0 scope link metric 1000
 LINKS
 `
 

@@ -28,12 +28,23 @@ type launchConfig struct {
 	Slot    int           // the range of IDs that owns the data
 	Idle    time.Duration // without attempts, after which the engine stops
 	Discard bool          // the data is deleted when the engine stops
+	// Lifetime, unless zero, stops the engine even if it has attempts.
+	Lifetime time.Duration
 
 	CgroupDriver, CgroupOwner string
 
 	HostSocket string // of the host's engine
 	Uplink     Uplink
 	Settings   settings
+
+	// Init is set, and nothing else, when a keeper starts its engine's init.
+	Init *initConfig
+}
+
+// initConfig is what pid 1 of an engine needs. A tenant can read it.
+type initConfig struct {
+	Storage string   // the storage driver
+	Env     []string // added to that of dockerd
 }
 
 // Uplink is a container on the host's engine whose network carries a private engine's traffic.
@@ -140,10 +151,11 @@ func hasStatus(err error, status int) bool {
 	return errors.As(err, &r) && r.status == status
 }
 
-// call makes one JSON request to a keeper or a Docker engine. In and out may be nil.
+// call makes one JSON request to a keeper or a Docker engine. In and out may be nil, and a
+// byte slice is sent as it is.
 func call(ctx context.Context, socket, method, path string, in, out any) error {
-	var body []byte
-	if in != nil {
+	body, raw := in.([]byte)
+	if in != nil && !raw {
 		var err error
 		if body, err = json.Marshal(in); err != nil {
 			return err
@@ -153,6 +165,7 @@ func call(ctx context.Context, socket, method, path string, in, out any) error {
 	if err != nil {
 		return err
 	}
+	req.Header.Set("Content-Type", "application/json")
 	transport := &http.Transport{
 		DisableKeepAlives: true, DisableCompression: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -166,7 +179,9 @@ func call(ctx context.Context, socket, method, path string, in, out any) error {
 	defer res.Body.Close()
 	if res.StatusCode/100 != 2 {
 		text, _ := io.ReadAll(io.LimitReader(res.Body, 4<<10)) // the status says enough without it
-		return &refusal{res.StatusCode, strings.TrimSpace(string(text))}
+		answer := struct{ Message string }{string(text)}
+		_ = json.Unmarshal(text, &answer) // Docker sends JSON, and a keeper plain text
+		return &refusal{res.StatusCode, strings.TrimSpace(answer.Message)}
 	}
 	if out == nil {
 		return nil

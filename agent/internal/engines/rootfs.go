@@ -19,6 +19,8 @@ const (
 	// rootDir is where each keeper mounts its engine's root, in a mount namespace of its own.
 	rootDir = hostDir + "/root"
 	dataDir = "/var/lib/docker"
+	// oldRoot holds the host's root between pivot_root and its unmounting.
+	oldRoot = "/.host"
 
 	// restrictions are cleared where no writer can create device nodes. BuildKit, `docker cp` and
 	// `docker run --init` remount without these flags, which fails while they are locked.
@@ -43,20 +45,20 @@ var caBundles = []string{
 
 // buildRoot mounts the engine's root file system at rootDir. The engine does not run yet, so
 // paths below it are still safe to follow.
-func buildRoot(cfg launchConfig, root, mtu int) error {
+func buildRoot(p paths, root int, daemonConfig map[string]any) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("cannot detach from the host's mounts: %w", err)
 	}
 	// Containers write to the root through bind mounts. On disk, that counts toward the disk limit
 	// and takes no memory from later steps.
-	source := cfg.Paths.root()
+	source := p.root()
 	if err := errors.Join(os.MkdirAll(rootDir, 0o755), os.RemoveAll(source), os.Mkdir(source, 0o755)); err != nil {
 		return err
 	}
 	if err := bind(source, "", unix.MountAttr{Attr_clr: restrictions}); err != nil {
 		return err
 	}
-	files, err := etcFiles(cfg.Settings, mtu)
+	files, err := etcFiles(daemonConfig)
 	if err != nil {
 		return err
 	}
@@ -76,7 +78,7 @@ func buildRoot(cfg launchConfig, root, mtu int) error {
 			return err
 		}
 	}
-	if err := bind(cfg.Paths.data(), dataDir, unix.MountAttr{Attr_clr: restrictions}); err != nil {
+	if err := bind(p.data(), dataDir, unix.MountAttr{Attr_clr: restrictions}); err != nil {
 		return err
 	}
 	// Mounts that reach the engine by propagation have their flags locked by the kernel.
@@ -92,8 +94,8 @@ func removeRoot(p paths) error {
 var devices = []string{"null", "zero", "full", "random", "urandom", "tty"}
 
 // etcFiles returns the engine's configuration by path. It takes no credentials from the host.
-func etcFiles(s settings, mtu int) (map[string][]byte, error) {
-	daemon, err := json.Marshal(s.daemonConfig(mtu))
+func etcFiles(daemonConfig map[string]any) (map[string][]byte, error) {
+	daemon, err := json.Marshal(daemonConfig)
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +140,7 @@ func populate(files map[string][]byte, owner int) error {
 	links := map[string]string{
 		"/var/run": "../run", "/dev/ptmx": "pts/ptmx", "/dev/fd": "/proc/self/fd", "/etc/mtab": "/proc/self/mounts",
 	}
-	dirs := []string{"/proc", "/sys", "/run", "/tmp", "/root", "/dev/pts", "/dev/shm", "/dev/mqueue", "/.host", dataDir}
+	dirs := []string{"/proc", "/sys", "/run", "/tmp", "/root", "/dev/pts", "/dev/shm", "/dev/mqueue", oldRoot, dataDir}
 	for _, dir := range programDirs {
 		if target, err := os.Readlink(dir); err == nil {
 			links[dir] = target

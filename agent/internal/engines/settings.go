@@ -49,12 +49,28 @@ func readSettings(ctx context.Context, hostSocket string, stepEnv map[string]str
 		return settings{}, fmt.Errorf("cannot read the settings of the host's engine: %w", err)
 	}
 	s := inherit(info, stepEnv)
-	// The API does not report this setting, with which operators avoid a range of their network.
-	var file struct{ Bip string }
-	if text, err := os.ReadFile("/etc/docker/daemon.json"); err == nil && json.Unmarshal(text, &file) == nil {
-		s.Bridge = file.Bip
+	var file daemonFile
+	text, err := os.ReadFile("/etc/docker/daemon.json")
+	if err == nil && json.Unmarshal(text, &file) == nil {
+		s.complete(file)
 	}
 	return s, nil
+}
+
+// daemonFile is the part of the host's daemon.json that the API does not report in full.
+type daemonFile struct {
+	Bip      string
+	Insecure []string `json:"insecure-registries"`
+}
+
+// complete adds the bridge's address, and the schemes of insecure registries.
+func (s *settings) complete(file daemonFile) {
+	s.Bridge = file.Bip
+	for i, name := range s.Insecure {
+		if slices.Contains(file.Insecure, "http://"+name) {
+			s.Insecure[i] = "http://" + name
+		}
+	}
 }
 
 // inherit derives a private engine's settings. A tenant can read them, so the host's credentials
@@ -92,9 +108,10 @@ func withoutLogin(address string) string {
 }
 
 // daemonConfig is the content of the engine's daemon.json.
-func (s settings) daemonConfig(mtu int) map[string]any {
+func (s settings) daemonConfig(mtu int, storage string) map[string]any {
 	config := map[string]any{
-		"storage-driver": "overlay2", // never vfs, which copies every layer
+		"storage-driver": storage,
+		"experimental":   storage == pluginDriver, // required for storage plugins
 		"exec-opts":      []string{"native.cgroupdriver=cgroupfs"},
 		"mtu":            mtu,
 		"log-level":      "warn",
