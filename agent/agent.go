@@ -341,6 +341,10 @@ func (a *agent) run(ctx context.Context) error {
 		g.Add("engine", a.runtimes.watch.run)
 		g.Add("offers", a.offer)
 		g.Add("same engine", a.sameEngine)
+		if a.engines.Available() {
+			g.Add("private engine probes", a.probeEngines)
+			g.Add("private engine reports", a.reportEngines)
+		}
 	case a.runtimes.missing != nil:
 		g.Add("engine", a.awaitEngine)
 	}

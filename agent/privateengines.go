@@ -20,6 +20,9 @@ import (
 // engineSweepWait bounds one sweep of the private engines.
 const engineSweepWait = 5 * time.Minute
 
+// maxEngineCause bounds the error in the tag of failing engines, in bytes.
+const maxEngineCause = 400
+
 // RunEngineKeeper is the process that Config.EngineKeeper starts for each private engine. It
 // takes the process's standard input and output, and returns when the engine has stopped.
 func RunEngineKeeper(ctx context.Context, in io.Reader, out io.WriteCloser) error {
@@ -39,7 +42,8 @@ func CheckPrivateEngines(dir, dockerHost string) (problem, remedy string) {
 // turned off, to clean up after earlier ones.
 type privateEngines struct {
 	manager  *engines.Manager
-	problem  string // why new attempts get no engine, or ""
+	health   *engines.Health
+	problem  string // what the host lacked when the agent started, or ""
 	registry string // the address of the agent's registry endpoint
 }
 
@@ -49,11 +53,10 @@ func (a *agent) newPrivateEngines() *privateEngines {
 	if host == nil {
 		return nil
 	}
-	p := &privateEngines{manager: engines.New(engines.Config{
-		Dir: filepath.Join(cfg.Dir, "engines"), RuntimeDir: cfg.RuntimeDir, Command: cfg.EngineKeeper,
-		HostSocket: engines.HostSocket(cfg.DockerHost), CgroupDriver: a.runtimes.info.Driver, Uplinks: host,
-		StepEnv: cfg.StepEnv, Idle: cfg.PrivateEngineIdle, MaxIdle: cfg.Slots, Log: cfg.Log,
-	})}
+	p := &privateEngines{
+		manager: engines.New(engineConfig(cfg, a.runtimes, filepath.Join(cfg.Dir, "engines"))),
+		health:  engines.NewHealth(),
+	}
 	if a.registry != nil {
 		p.registry = a.registry.Addr()
 	}
@@ -72,14 +75,28 @@ func (a *agent) newPrivateEngines() *privateEngines {
 	return p
 }
 
+func engineConfig(cfg Config, host *runtimes, dir string) engines.Config {
+	return engines.Config{
+		Dir: dir, RuntimeDir: cfg.RuntimeDir, Command: cfg.EngineKeeper,
+		HostSocket: engines.HostSocket(cfg.DockerHost), CgroupDriver: host.info.Driver, Uplinks: host.engine,
+		StepEnv: cfg.StepEnv, Idle: cfg.PrivateEngineIdle, MaxIdle: cfg.Slots, Log: cfg.Log,
+	}
+}
+
 // declare adds the capability, or the tag that explains its absence.
 func (p *privateEngines) declare(a *ci.Agent) {
+	if p == nil {
+		return
+	}
+	failure := p.health.Err()
 	switch {
-	case p == nil:
-	case p.problem == "":
-		a.Capabilities = append(a.Capabilities, ci.CapPrivateEngine)
-	default:
+	case p.problem != "":
 		a.Tags[ci.TagPrivateEngines] = p.problem
+	case failure != nil:
+		cause := strings.Join(strings.Fields(failure.Error()), " ")
+		a.Tags[ci.TagPrivateEngines] = ci.PrivateEnginesFailing + strings.ToValidUTF8(cause[:min(len(cause), maxEngineCause)], "")
+	default:
+		a.Capabilities = append(a.Capabilities, ci.CapPrivateEngine)
 	}
 }
 
@@ -107,7 +124,9 @@ func (p *privateEngines) socket(a *supervisor.Assignment, want *supervisor.Priva
 	}
 }
 
-func (p *privateEngines) Available() bool { return p.problem == "" }
+func (p *privateEngines) Available() bool { return p.problem == "" && p.health.Err() == nil }
+
+func (p *privateEngines) StepFinished(passed bool) { p.health.StepFinished(passed) }
 
 func (p *privateEngines) Attach(ctx context.Context, e *supervisor.Entry, use supervisor.EngineUse) (string, error) {
 	a := &e.Assignment
@@ -120,7 +139,11 @@ func (p *privateEngines) Attach(ctx context.Context, e *supervisor.Entry, use su
 	if a.Step.Build == nil { // a builder sends its context through the socket
 		attempt.Sockets, attempt.Mounts = use.Sockets, engineMounts(e.Workspace.Dir, use, e.Caches)
 	}
-	return p.manager.Attach(ctx, engineKey(a), attempt, use.Say)
+	cgroupParent, err := p.manager.Attach(ctx, engineKey(a), attempt, use.Say)
+	if err != nil && ctx.Err() == nil {
+		p.health.EngineFailed()
+	}
+	return cgroupParent, err
 }
 
 // engineMounts lists the directories of a step that its containers can mount. Other steps write

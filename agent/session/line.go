@@ -226,7 +226,7 @@ func (s *Session) beat(ctx context.Context, l *line) error {
 func (s *Session) beatOnce(ctx context.Context, l *line) error {
 	ctx, cancel := context.WithTimeout(ctx, beatTimeout)
 	defer cancel()
-	req := &pb.HeartbeatRequest{Incarnation: l.incarnation, Capabilities: wire.CapabilityNames(s.cfg.Agent.Capabilities)}
+	req := &pb.HeartbeatRequest{Incarnation: l.incarnation, Capabilities: wire.CapabilityNames(s.capabilities())}
 	for _, p := range s.cfg.Work.Progress() {
 		req.Attempts = append(req.Attempts, wire.ProgressMessage(&p))
 	}

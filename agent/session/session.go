@@ -134,7 +134,9 @@ const (
 
 // Session is the line of one agent. It is safe for concurrent use.
 type Session struct {
-	cfg Config
+	cfg Config // mu guards the capabilities and tags of its Agent
+
+	updating sync.Mutex // keeps an older registration from overtaking a newer one
 
 	mu          sync.Mutex
 	line        *line
@@ -353,12 +355,33 @@ func (s *Session) about() *pb.RegisterRequest {
 // Offer tells the coordinators of other executors than before. The session stays, and all
 // that runs in it.
 func (s *Session) Offer(ctx context.Context, executors []string) error {
+	return s.update(ctx, func() { s.executors = executors })
+}
+
+// Declare replaces the agent's capabilities and tags. The session stays, and all that runs in it.
+func (s *Session) Declare(ctx context.Context, capabilities []ci.Capability, tags map[string]string) error {
+	return s.update(ctx, func() {
+		s.cfg.Agent.Capabilities = capabilities
+		s.cfg.Agent.Tags = tags
+	})
+}
+
+func (s *Session) capabilities() []ci.Capability {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.cfg.Agent.Capabilities
+}
+
+// update calls change with s.mu held, and registers the agent again.
+func (s *Session) update(ctx context.Context, change func()) error {
+	s.updating.Lock()
+	defer s.updating.Unlock()
 	l, err := s.wait(ctx)
 	if err != nil {
 		return err
 	}
 	s.mu.Lock()
-	s.executors = executors
+	change()
 	s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

@@ -29,6 +29,17 @@ func (w *worker) blameEngine(ctx context.Context, o *Outcome) {
 	}
 }
 
+// resultCounter is an optional method of Engines, with which they detect that they run no containers.
+type resultCounter interface{ StepFinished(passed bool) }
+
+// countResult reports the outcome of a step to its private engine, if it has one.
+func (w *worker) countResult(o *Outcome) {
+	counter, ok := w.engines(&w.entry.Assignment).(resultCounter)
+	if ok {
+		counter.StepFinished(o.State == ci.AttemptSucceeded)
+	}
+}
+
 // engineMemory begins the message about memory that ran out in the engine, which the step's own usage does not show.
 const engineMemory = "the private Docker engine reached the step's memory limit of "
 

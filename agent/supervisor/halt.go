@@ -48,6 +48,7 @@ func (s *stretch) exited(ctx context.Context, verdict *Outcome, exit runtime.Exi
 		if s.w.blameEngineLimits(ctx, &o); ctx.Err() != nil {
 			return ctx.Err()
 		}
+		s.w.countResult(&o)
 		if o.State == ci.AttemptSucceeded && exit.Message != "" { // a failure's is told with it
 			s.w.log.Say("%s", exit.Message)
 		}

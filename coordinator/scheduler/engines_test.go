@@ -28,6 +28,7 @@ func TestPlaceByPrivateEngine(t *testing.T) {
 		"a restricted build":               {Need{Build: true, Restricted: true}, []*Host{without("needs-root")}, "", "agent without needs root"},
 		"a fork's build":                   {Need{Build: true, Untrusted: true}, []*Host{without("off")}, "", "turned off"},
 		"a fork's private step":            {Need{Requires: private, Untrusted: true}, []*Host{without("off"), with}, "with", ""},
+		"failing engines":                  {Need{Requires: private}, []*Host{without(ci.PrivateEnginesFailing + "no docker-init")}, "", "keep failing: no docker-init"},
 		"an old agent":                     {Need{Requires: private}, []*Host{host("old", nil)}, "", "upgrade"},
 		"a restricted docker: host":        {Need{Docker: true, Host: true, Restricted: true}, []*Host{with}, "", "docker: private"},
 	} {

@@ -170,6 +170,11 @@ func noPrivateEngine(agent, problem string) WhyNot {
 		Message: fmt.Sprintf("the step needs a private Docker engine, and agent %s %s", agent, strings.ReplaceAll(problem, "-", " ")),
 		Detail:  "run `slipway doctor` on that host for the remedy",
 	}
+	cause, failing := strings.CutPrefix(problem, ci.PrivateEnginesFailing)
+	if failing {
+		why.Message = fmt.Sprintf("the step needs a private Docker engine, and those of agent %s keep failing: %s", agent, cause)
+		why.Detail = "fix the host and check it with `slipway doctor`; the agent then recovers within minutes"
+	}
 	if problem == "off" {
 		why.Message = fmt.Sprintf("the step needs a private Docker engine, and agent %s has them turned off", agent)
 		why.Detail = "remove `private_engines: false` from its agent.yaml, or --no-private-engines from `slipway dev`"

@@ -13,6 +13,9 @@ import (
 // keeperVerb is the only argument of the process that keeps a private engine.
 const keeperVerb = "engine-keeper"
 
+// KeeperCommand returns the value of agent.Config.EngineKeeper for this binary.
+func KeeperCommand() []string { return []string{"/proc/self/exe", keeperVerb} }
+
 // MaybeKeepEngine never returns if an agent has started this binary as the keeper of a private engine.
 func MaybeKeepEngine() {
 	if len(os.Args) != 2 || os.Args[1] != keeperVerb {

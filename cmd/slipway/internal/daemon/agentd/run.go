@@ -123,7 +123,7 @@ func WithDefaults(cfg agent.Config, identity *pki.Source, log *slog.Logger) agen
 	cfg.Identity, cfg.Log, cfg.Version = identity, log, version.Version
 	cfg.Gate = []string{"/proc/self/exe", "gate"}
 	cfg.Builds = true
-	cfg.EngineKeeper = []string{"/proc/self/exe", keeperVerb}
+	cfg.EngineKeeper = KeeperCommand()
 	return cfg
 }
 

@@ -39,7 +39,8 @@ func Command(env *cli.Env) *cobra.Command {
 		Use:   "doctor",
 		Short: "Check this host and suggest fixes",
 		Long: `Check the kernel, cgroups, git, Docker, the container init and disk space, and suggest a
-fix for each problem. No fleet needs to be running.
+fix for each problem. No fleet needs to be running. As root, doctor also starts a private
+Docker engine and runs a container in it, which takes a few seconds.
 
 On a host that has joined a cluster, doctor also checks the agent's certificate, the
 connection to the coordinators, the clock and S3. With --coordinator, it checks the
@@ -96,17 +97,20 @@ func doctorAgent(ctx context.Context, data string) ([]doctor.Finding, error) {
 			return nil, ci.Errorf(ci.NotFound, "there is no agent in %s: slipway agent join creates one", data)
 		}
 		dir := filepath.Join(localfile.XDG("XDG_STATE_HOME", ".local/state"), "slipway", "dev")
+		docker := doctor.Docker(ctx, "", false)
 		return []doctor.Finding{
-			doctor.Git(ctx), doctor.Docker(ctx, "", false), doctor.Init(), privateEngines(true, dir, ""), doctor.Disk("slipway dev", dir),
+			doctor.Git(ctx), docker, doctor.Init(), privateEngines(ctx, agent.Config{Dir: dir}, docker), doctor.Disk("slipway dev", dir),
 		}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
 	containers := len(s.Executors) == 0 || slices.Contains(s.Executors, ci.ExecutorDocker)
-	found := []doctor.Finding{doctor.Git(ctx), doctor.Docker(ctx, s.DockerHost, containers), doctor.Disk("the agent", s.DataDir)}
+	docker := doctor.Docker(ctx, s.DockerHost, containers)
+	found := []doctor.Finding{doctor.Git(ctx), docker, doctor.Disk("the agent", s.DataDir)}
 	if containers {
-		found = append(found, doctor.Init(), privateEngines(s.PrivateEngines, s.DataDir, s.DockerHost))
+		cfg := agent.Config{Dir: s.DataDir, RuntimeDir: s.RuntimeDir, DockerHost: s.DockerHost, StepEnv: s.StepEnv, NoPrivateEngines: !s.PrivateEngines}
+		found = append(found, doctor.Init(), privateEngines(ctx, cfg, docker))
 	}
 	identity, err := pki.NewSource(kit.Bundle)
 	if err != nil {
@@ -119,15 +123,39 @@ func doctorAgent(ctx context.Context, data string) ([]doctor.Finding, error) {
 	return append(found, checkBucket(ctx, s.DataDir, kit)), nil
 }
 
-// privateEngines is at most a warning: tenants with host access can build without them.
-func privateEngines(enabled bool, dir, dockerHost string) doctor.Finding {
-	f := doctor.Finding{Check: "private engines", State: doctor.OK, Found: "this host can start them"}
-	switch problem, remedy := agent.CheckPrivateEngines(dir, dockerHost); {
-	case !enabled:
+// privateEngines only warns of a missing requirement, because tenants with host access can build
+// without them. It fails if an agent would offer engines that do not work.
+func privateEngines(ctx context.Context, cfg agent.Config, docker doctor.Finding) doctor.Finding {
+	f := doctor.Finding{Check: "private engines", State: doctor.OK, Found: "started one with limits, and ran a container in it"}
+	problem, remedy := agent.CheckPrivateEngines(cfg.Dir, cfg.DockerHost)
+	switch {
+	case cfg.NoPrivateEngines:
 		f.Found = "turned off by private_engines: false"
 	case problem != "":
-		f.State, f.Do = doctor.Warn, remedy
-		f.Found = "no `docker: private` steps and no builds of restricted tenants: the agent " + strings.ReplaceAll(problem, "-", " ")
+		f.State = doctor.Warn
+		f.Found = "no `docker: private` steps, and no builds or Actions jobs of restricted tenants: the agent " + strings.ReplaceAll(problem, "-", " ")
+		f.Do = remedy
+	default:
+		cfg.EngineKeeper = agentd.KeeperCommand()
+		err := agent.ProbePrivateEngines(ctx, cfg)
+		if err != nil {
+			return probeFailure(f, err, docker, doctor.Init())
+		}
+	}
+	return f
+}
+
+// probeFailure refers to the first prerequisite that is not met, and then has its state.
+func probeFailure(f doctor.Finding, err error, prerequisites ...doctor.Finding) doctor.Finding {
+	f.State = doctor.Fail
+	f.Found = err.Error()
+	f.Do = "fix this error, or set private_engines: false in agent.yaml; see docs/operate/private-engines.md"
+	for _, p := range prerequisites {
+		if p.State != doctor.OK {
+			f.State = p.State
+			f.Do = fmt.Sprintf("fix the check %q first", p.Check)
+			break
+		}
 	}
 	return f
 }
