@@ -49,8 +49,11 @@ type SubmitRunRequest struct {
 	CommitSubject  string `protobuf:"bytes,70,opt,name=commit_subject,json=commitSubject,proto3" json:"commit_subject,omitempty"`
 	CommitAuthor   string `protobuf:"bytes,71,opt,name=commit_author,json=commitAuthor,proto3" json:"commit_author,omitempty"`
 	RepositoryName string `protobuf:"bytes,72,opt,name=repository_name,json=repositoryName,proto3" json:"repository_name,omitempty"` // such as acme/shop; only for a run without repo
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Every build step skips the layer cache. Send such a request as JSON: an older coordinator
+	// then refuses the field, which it would ignore in the binary encoding.
+	NoCache       bool `protobuf:"varint,73,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubmitRunRequest) Reset() {
@@ -221,6 +224,13 @@ func (x *SubmitRunRequest) GetRepositoryName() string {
 		return x.RepositoryName
 	}
 	return ""
+}
+
+func (x *SubmitRunRequest) GetNoCache() bool {
+	if x != nil {
+		return x.NoCache
+	}
+	return false
 }
 
 // ChangedFiles lists every file that a commit changes, from the root of the repository.
@@ -3205,7 +3215,7 @@ var File_slipway_v1_api_proto protoreflect.FileDescriptor
 const file_slipway_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"\x14slipway/v1/api.proto\x12\n" +
-	"slipway.v1\x1a\x16slipway/v1/types.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x93\x06\n" +
+	"slipway.v1\x1a\x16slipway/v1/types.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xae\x06\n" +
 	"\x10SubmitRunRequest\x12#\n" +
 	"\rworkflow_yaml\x18\x01 \x01(\tR\fworkflowYaml\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12\x12\n" +
@@ -3227,7 +3237,8 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\achanges\x18\x16 \x01(\v2\x18.slipway.v1.ChangedFilesR\achanges\x12%\n" +
 	"\x0ecommit_subject\x18F \x01(\tR\rcommitSubject\x12#\n" +
 	"\rcommit_author\x18G \x01(\tR\fcommitAuthor\x12'\n" +
-	"\x0frepository_name\x18H \x01(\tR\x0erepositoryName\x1a9\n" +
+	"\x0frepository_name\x18H \x01(\tR\x0erepositoryName\x12\x19\n" +
+	"\bno_cache\x18I \x01(\bR\anoCache\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +

@@ -1551,9 +1551,10 @@ type Deployment struct {
 	StartedAt      *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	FinishedAt     *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
 	Config         []*ConfigEntry         `protobuf:"bytes,21,rep,name=config,proto3" json:"config,omitempty"`
-	Canary         *CanaryVerdict         `protobuf:"bytes,50,opt,name=canary,proto3" json:"canary,omitempty"`                                       // only with update.max_error_rate
-	Change         *ChangeSummary         `protobuf:"bytes,90,opt,name=change,proto3" json:"change,omitempty"`                                       // of its release
-	ReleaseFailure string                 `protobuf:"bytes,70,opt,name=release_failure,json=releaseFailure,proto3" json:"release_failure,omitempty"` // as Release.failure, for this environment; only from ListDeployments and PlanRollback
+	Canary         *CanaryVerdict         `protobuf:"bytes,50,opt,name=canary,proto3" json:"canary,omitempty"`                                        // only with update.max_error_rate
+	Change         *ChangeSummary         `protobuf:"bytes,90,opt,name=change,proto3" json:"change,omitempty"`                                        // of its release
+	ReleaseFailure string                 `protobuf:"bytes,70,opt,name=release_failure,json=releaseFailure,proto3" json:"release_failure,omitempty"`  // as Release.failure, for this environment; only from ListDeployments and PlanRollback
+	ReleaseDeleted bool                   `protobuf:"varint,91,opt,name=release_deleted,json=releaseDeleted,proto3" json:"release_deleted,omitempty"` // a rollback cannot restore this deployment
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1756,6 +1757,13 @@ func (x *Deployment) GetReleaseFailure() string {
 	return ""
 }
 
+func (x *Deployment) GetReleaseDeleted() bool {
+	if x != nil {
+		return x.ReleaseDeleted
+	}
+	return false
+}
+
 // ConfigEntry is one setting, named as in the service file: health.http, env.LOG. Secrets show a name and version.
 type ConfigEntry struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1890,9 +1898,11 @@ type Release struct {
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	ManualInputs  []string               `protobuf:"bytes,30,rep,name=manual_inputs,json=manualInputs,proto3" json:"manual_inputs,omitempty"` // what people supplied to the run that built it
 	Change        *ChangeSummary         `protobuf:"bytes,90,opt,name=change,proto3" json:"change,omitempty"`
-	RunName       string                 `protobuf:"bytes,91,opt,name=run_name,json=runName,proto3" json:"run_name,omitempty"` // such as ci#12
-	Results       []*ReleaseResult       `protobuf:"bytes,70,rep,name=results,proto3" json:"results,omitempty"`                // in the environments that it has reached, without sandboxes; only from ListReleases and GetRelease
-	Failure       string                 `protobuf:"bytes,71,opt,name=failure,proto3" json:"failure,omitempty"`                // set if a result is failed or rolled_back, such as: failed verification in beta
+	RunName       string                 `protobuf:"bytes,91,opt,name=run_name,json=runName,proto3" json:"run_name,omitempty"`       // such as ci#12
+	Results       []*ReleaseResult       `protobuf:"bytes,70,rep,name=results,proto3" json:"results,omitempty"`                      // in the environments that it has reached, without sandboxes; only from ListReleases and GetRelease
+	Failure       string                 `protobuf:"bytes,71,opt,name=failure,proto3" json:"failure,omitempty"`                      // set if a result is failed or rolled_back, such as: failed verification in beta
+	DeletedAt     *timestamppb.Timestamp `protobuf:"bytes,92,opt,name=deleted_at,json=deletedAt,proto3" json:"deleted_at,omitempty"` // set for a deleted release, which lists omit
+	DeletedBy     string                 `protobuf:"bytes,93,opt,name=deleted_by,json=deletedBy,proto3" json:"deleted_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2063,6 +2073,20 @@ func (x *Release) GetResults() []*ReleaseResult {
 func (x *Release) GetFailure() string {
 	if x != nil {
 		return x.Failure
+	}
+	return ""
+}
+
+func (x *Release) GetDeletedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DeletedAt
+	}
+	return nil
+}
+
+func (x *Release) GetDeletedBy() string {
+	if x != nil {
+		return x.DeletedBy
 	}
 	return ""
 }
@@ -4023,7 +4047,7 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\aprocess\x18< \x01(\tR\aprocess\"U\n" +
 	"\x0fInstanceRestart\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x86\x06\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xaf\x06\n" +
 	"\n" +
 	"Deployment\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12 \n" +
@@ -4052,7 +4076,8 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\x06config\x18\x15 \x03(\v2\x17.slipway.v1.ConfigEntryR\x06config\x121\n" +
 	"\x06canary\x182 \x01(\v2\x19.slipway.v1.CanaryVerdictR\x06canary\x121\n" +
 	"\x06change\x18Z \x01(\v2\x19.slipway.v1.ChangeSummaryR\x06change\x12'\n" +
-	"\x0frelease_failure\x18F \x01(\tR\x0ereleaseFailure\"5\n" +
+	"\x0frelease_failure\x18F \x01(\tR\x0ereleaseFailure\x12'\n" +
+	"\x0frelease_deleted\x18[ \x01(\bR\x0ereleaseDeleted\"5\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"^\n" +
@@ -4061,7 +4086,7 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\x04from\x18\x02 \x01(\tH\x00R\x04from\x88\x01\x01\x12\x13\n" +
 	"\x02to\x18\x03 \x01(\tH\x01R\x02to\x88\x01\x01B\a\n" +
 	"\x05_fromB\x05\n" +
-	"\x03_to\"\xd5\x04\n" +
+	"\x03_to\"\xaf\x05\n" +
 	"\aRelease\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
@@ -4085,7 +4110,11 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\x06change\x18Z \x01(\v2\x19.slipway.v1.ChangeSummaryR\x06change\x12\x19\n" +
 	"\brun_name\x18[ \x01(\tR\arunName\x123\n" +
 	"\aresults\x18F \x03(\v2\x19.slipway.v1.ReleaseResultR\aresults\x12\x18\n" +
-	"\afailure\x18G \x01(\tR\afailure\"}\n" +
+	"\afailure\x18G \x01(\tR\afailure\x129\n" +
+	"\n" +
+	"deleted_at\x18\\ \x01(\v2\x1a.google.protobuf.TimestampR\tdeletedAt\x12\x1d\n" +
+	"\n" +
+	"deleted_by\x18] \x01(\tR\tdeletedBy\"}\n" +
 	"\rReleaseResult\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -4361,64 +4390,65 @@ var file_slipway_v1_hosting_proto_depIdxs = []int32{
 	55, // 31: slipway.v1.Release.created_at:type_name -> google.protobuf.Timestamp
 	59, // 32: slipway.v1.Release.change:type_name -> slipway.v1.ChangeSummary
 	25, // 33: slipway.v1.Release.results:type_name -> slipway.v1.ReleaseResult
-	55, // 34: slipway.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	17, // 35: slipway.v1.ListServicesResponse.services:type_name -> slipway.v1.Service
-	17, // 36: slipway.v1.GetServiceResponse.service:type_name -> slipway.v1.Service
-	21, // 37: slipway.v1.ListDeploymentsResponse.deployments:type_name -> slipway.v1.Deployment
-	21, // 38: slipway.v1.GetDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
-	19, // 39: slipway.v1.GetDeploymentResponse.instances:type_name -> slipway.v1.ServiceInstance
-	23, // 40: slipway.v1.DiffDeploymentsResponse.changes:type_name -> slipway.v1.ConfigChange
-	17, // 41: slipway.v1.ScaleServiceResponse.service:type_name -> slipway.v1.Service
-	21, // 42: slipway.v1.RestartServiceResponse.deployment:type_name -> slipway.v1.Deployment
-	21, // 43: slipway.v1.CancelDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
-	26, // 44: slipway.v1.RemoveServiceResponse.volumes:type_name -> slipway.v1.Volume
-	26, // 45: slipway.v1.ListVolumesResponse.volumes:type_name -> slipway.v1.Volume
-	24, // 46: slipway.v1.ListReleasesResponse.releases:type_name -> slipway.v1.Release
-	24, // 47: slipway.v1.GetReleaseResponse.release:type_name -> slipway.v1.Release
-	21, // 48: slipway.v1.GetReleaseResponse.deployments:type_name -> slipway.v1.Deployment
-	4,  // 49: slipway.v1.EnvironmentService.CreateEnvironment:input_type -> slipway.v1.CreateEnvironmentRequest
-	6,  // 50: slipway.v1.EnvironmentService.UpdateEnvironment:input_type -> slipway.v1.UpdateEnvironmentRequest
-	8,  // 51: slipway.v1.EnvironmentService.ListEnvironments:input_type -> slipway.v1.ListEnvironmentsRequest
-	10, // 52: slipway.v1.EnvironmentService.GetEnvironment:input_type -> slipway.v1.GetEnvironmentRequest
-	12, // 53: slipway.v1.EnvironmentService.DiffEnvironments:input_type -> slipway.v1.DiffEnvironmentsRequest
-	15, // 54: slipway.v1.EnvironmentService.RemoveEnvironment:input_type -> slipway.v1.RemoveEnvironmentRequest
-	27, // 55: slipway.v1.HostingService.ListServices:input_type -> slipway.v1.ListServicesRequest
-	29, // 56: slipway.v1.HostingService.GetService:input_type -> slipway.v1.GetServiceRequest
-	31, // 57: slipway.v1.HostingService.ListDeployments:input_type -> slipway.v1.ListDeploymentsRequest
-	33, // 58: slipway.v1.HostingService.GetDeployment:input_type -> slipway.v1.GetDeploymentRequest
-	35, // 59: slipway.v1.HostingService.DiffDeployments:input_type -> slipway.v1.DiffDeploymentsRequest
-	37, // 60: slipway.v1.HostingService.ScaleService:input_type -> slipway.v1.ScaleServiceRequest
-	39, // 61: slipway.v1.HostingService.RestartService:input_type -> slipway.v1.RestartServiceRequest
-	41, // 62: slipway.v1.HostingService.CancelDeployment:input_type -> slipway.v1.CancelDeploymentRequest
-	43, // 63: slipway.v1.HostingService.RemoveService:input_type -> slipway.v1.RemoveServiceRequest
-	45, // 64: slipway.v1.HostingService.ListVolumes:input_type -> slipway.v1.ListVolumesRequest
-	47, // 65: slipway.v1.HostingService.RemoveVolume:input_type -> slipway.v1.RemoveVolumeRequest
-	49, // 66: slipway.v1.HostingService.ListReleases:input_type -> slipway.v1.ListReleasesRequest
-	51, // 67: slipway.v1.HostingService.GetRelease:input_type -> slipway.v1.GetReleaseRequest
-	5,  // 68: slipway.v1.EnvironmentService.CreateEnvironment:output_type -> slipway.v1.CreateEnvironmentResponse
-	7,  // 69: slipway.v1.EnvironmentService.UpdateEnvironment:output_type -> slipway.v1.UpdateEnvironmentResponse
-	9,  // 70: slipway.v1.EnvironmentService.ListEnvironments:output_type -> slipway.v1.ListEnvironmentsResponse
-	11, // 71: slipway.v1.EnvironmentService.GetEnvironment:output_type -> slipway.v1.GetEnvironmentResponse
-	13, // 72: slipway.v1.EnvironmentService.DiffEnvironments:output_type -> slipway.v1.DiffEnvironmentsResponse
-	16, // 73: slipway.v1.EnvironmentService.RemoveEnvironment:output_type -> slipway.v1.RemoveEnvironmentResponse
-	28, // 74: slipway.v1.HostingService.ListServices:output_type -> slipway.v1.ListServicesResponse
-	30, // 75: slipway.v1.HostingService.GetService:output_type -> slipway.v1.GetServiceResponse
-	32, // 76: slipway.v1.HostingService.ListDeployments:output_type -> slipway.v1.ListDeploymentsResponse
-	34, // 77: slipway.v1.HostingService.GetDeployment:output_type -> slipway.v1.GetDeploymentResponse
-	36, // 78: slipway.v1.HostingService.DiffDeployments:output_type -> slipway.v1.DiffDeploymentsResponse
-	38, // 79: slipway.v1.HostingService.ScaleService:output_type -> slipway.v1.ScaleServiceResponse
-	40, // 80: slipway.v1.HostingService.RestartService:output_type -> slipway.v1.RestartServiceResponse
-	42, // 81: slipway.v1.HostingService.CancelDeployment:output_type -> slipway.v1.CancelDeploymentResponse
-	44, // 82: slipway.v1.HostingService.RemoveService:output_type -> slipway.v1.RemoveServiceResponse
-	46, // 83: slipway.v1.HostingService.ListVolumes:output_type -> slipway.v1.ListVolumesResponse
-	48, // 84: slipway.v1.HostingService.RemoveVolume:output_type -> slipway.v1.RemoveVolumeResponse
-	50, // 85: slipway.v1.HostingService.ListReleases:output_type -> slipway.v1.ListReleasesResponse
-	52, // 86: slipway.v1.HostingService.GetRelease:output_type -> slipway.v1.GetReleaseResponse
-	68, // [68:87] is the sub-list for method output_type
-	49, // [49:68] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	55, // 34: slipway.v1.Release.deleted_at:type_name -> google.protobuf.Timestamp
+	55, // 35: slipway.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	17, // 36: slipway.v1.ListServicesResponse.services:type_name -> slipway.v1.Service
+	17, // 37: slipway.v1.GetServiceResponse.service:type_name -> slipway.v1.Service
+	21, // 38: slipway.v1.ListDeploymentsResponse.deployments:type_name -> slipway.v1.Deployment
+	21, // 39: slipway.v1.GetDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
+	19, // 40: slipway.v1.GetDeploymentResponse.instances:type_name -> slipway.v1.ServiceInstance
+	23, // 41: slipway.v1.DiffDeploymentsResponse.changes:type_name -> slipway.v1.ConfigChange
+	17, // 42: slipway.v1.ScaleServiceResponse.service:type_name -> slipway.v1.Service
+	21, // 43: slipway.v1.RestartServiceResponse.deployment:type_name -> slipway.v1.Deployment
+	21, // 44: slipway.v1.CancelDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
+	26, // 45: slipway.v1.RemoveServiceResponse.volumes:type_name -> slipway.v1.Volume
+	26, // 46: slipway.v1.ListVolumesResponse.volumes:type_name -> slipway.v1.Volume
+	24, // 47: slipway.v1.ListReleasesResponse.releases:type_name -> slipway.v1.Release
+	24, // 48: slipway.v1.GetReleaseResponse.release:type_name -> slipway.v1.Release
+	21, // 49: slipway.v1.GetReleaseResponse.deployments:type_name -> slipway.v1.Deployment
+	4,  // 50: slipway.v1.EnvironmentService.CreateEnvironment:input_type -> slipway.v1.CreateEnvironmentRequest
+	6,  // 51: slipway.v1.EnvironmentService.UpdateEnvironment:input_type -> slipway.v1.UpdateEnvironmentRequest
+	8,  // 52: slipway.v1.EnvironmentService.ListEnvironments:input_type -> slipway.v1.ListEnvironmentsRequest
+	10, // 53: slipway.v1.EnvironmentService.GetEnvironment:input_type -> slipway.v1.GetEnvironmentRequest
+	12, // 54: slipway.v1.EnvironmentService.DiffEnvironments:input_type -> slipway.v1.DiffEnvironmentsRequest
+	15, // 55: slipway.v1.EnvironmentService.RemoveEnvironment:input_type -> slipway.v1.RemoveEnvironmentRequest
+	27, // 56: slipway.v1.HostingService.ListServices:input_type -> slipway.v1.ListServicesRequest
+	29, // 57: slipway.v1.HostingService.GetService:input_type -> slipway.v1.GetServiceRequest
+	31, // 58: slipway.v1.HostingService.ListDeployments:input_type -> slipway.v1.ListDeploymentsRequest
+	33, // 59: slipway.v1.HostingService.GetDeployment:input_type -> slipway.v1.GetDeploymentRequest
+	35, // 60: slipway.v1.HostingService.DiffDeployments:input_type -> slipway.v1.DiffDeploymentsRequest
+	37, // 61: slipway.v1.HostingService.ScaleService:input_type -> slipway.v1.ScaleServiceRequest
+	39, // 62: slipway.v1.HostingService.RestartService:input_type -> slipway.v1.RestartServiceRequest
+	41, // 63: slipway.v1.HostingService.CancelDeployment:input_type -> slipway.v1.CancelDeploymentRequest
+	43, // 64: slipway.v1.HostingService.RemoveService:input_type -> slipway.v1.RemoveServiceRequest
+	45, // 65: slipway.v1.HostingService.ListVolumes:input_type -> slipway.v1.ListVolumesRequest
+	47, // 66: slipway.v1.HostingService.RemoveVolume:input_type -> slipway.v1.RemoveVolumeRequest
+	49, // 67: slipway.v1.HostingService.ListReleases:input_type -> slipway.v1.ListReleasesRequest
+	51, // 68: slipway.v1.HostingService.GetRelease:input_type -> slipway.v1.GetReleaseRequest
+	5,  // 69: slipway.v1.EnvironmentService.CreateEnvironment:output_type -> slipway.v1.CreateEnvironmentResponse
+	7,  // 70: slipway.v1.EnvironmentService.UpdateEnvironment:output_type -> slipway.v1.UpdateEnvironmentResponse
+	9,  // 71: slipway.v1.EnvironmentService.ListEnvironments:output_type -> slipway.v1.ListEnvironmentsResponse
+	11, // 72: slipway.v1.EnvironmentService.GetEnvironment:output_type -> slipway.v1.GetEnvironmentResponse
+	13, // 73: slipway.v1.EnvironmentService.DiffEnvironments:output_type -> slipway.v1.DiffEnvironmentsResponse
+	16, // 74: slipway.v1.EnvironmentService.RemoveEnvironment:output_type -> slipway.v1.RemoveEnvironmentResponse
+	28, // 75: slipway.v1.HostingService.ListServices:output_type -> slipway.v1.ListServicesResponse
+	30, // 76: slipway.v1.HostingService.GetService:output_type -> slipway.v1.GetServiceResponse
+	32, // 77: slipway.v1.HostingService.ListDeployments:output_type -> slipway.v1.ListDeploymentsResponse
+	34, // 78: slipway.v1.HostingService.GetDeployment:output_type -> slipway.v1.GetDeploymentResponse
+	36, // 79: slipway.v1.HostingService.DiffDeployments:output_type -> slipway.v1.DiffDeploymentsResponse
+	38, // 80: slipway.v1.HostingService.ScaleService:output_type -> slipway.v1.ScaleServiceResponse
+	40, // 81: slipway.v1.HostingService.RestartService:output_type -> slipway.v1.RestartServiceResponse
+	42, // 82: slipway.v1.HostingService.CancelDeployment:output_type -> slipway.v1.CancelDeploymentResponse
+	44, // 83: slipway.v1.HostingService.RemoveService:output_type -> slipway.v1.RemoveServiceResponse
+	46, // 84: slipway.v1.HostingService.ListVolumes:output_type -> slipway.v1.ListVolumesResponse
+	48, // 85: slipway.v1.HostingService.RemoveVolume:output_type -> slipway.v1.RemoveVolumeResponse
+	50, // 86: slipway.v1.HostingService.ListReleases:output_type -> slipway.v1.ListReleasesResponse
+	52, // 87: slipway.v1.HostingService.GetRelease:output_type -> slipway.v1.GetReleaseResponse
+	69, // [69:88] is the sub-list for method output_type
+	50, // [50:69] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_hosting_proto_init() }

@@ -1307,6 +1307,7 @@ type RunRepoRequest struct {
 	IdempotencyKey string                 `protobuf:"bytes,9,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	LinkedOnly     bool                   `protobuf:"varint,10,opt,name=linked_only,json=linkedOnly,proto3" json:"linked_only,omitempty"` // answer not_found for a repository that is not linked
 	Environment    string                 `protobuf:"bytes,11,opt,name=environment,proto3" json:"environment,omitempty"`                  // selects parameters and skipped steps; it grants nothing
+	NoCache        bool                   `protobuf:"varint,12,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`          // as in SubmitRunRequest
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1416,6 +1417,13 @@ func (x *RunRepoRequest) GetEnvironment() string {
 		return x.Environment
 	}
 	return ""
+}
+
+func (x *RunRepoRequest) GetNoCache() bool {
+	if x != nil {
+		return x.NoCache
+	}
+	return false
 }
 
 var File_slipway_v1_repos_proto protoreflect.FileDescriptor
@@ -1533,7 +1541,7 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\x16ListDeliveriesResponse\x124\n" +
 	"\n" +
 	"deliveries\x18\x01 \x03(\v2\x14.slipway.v1.DeliveryR\n" +
-	"deliveries\"\x8d\x03\n" +
+	"deliveries\"\xa8\x03\n" +
 	"\x0eRunRepoRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04repo\x18\x02 \x01(\tR\x04repo\x12\x12\n" +
@@ -1547,7 +1555,8 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\vlinked_only\x18\n" +
 	" \x01(\bR\n" +
 	"linkedOnly\x12 \n" +
-	"\venvironment\x18\v \x01(\tR\venvironment\x1a9\n" +
+	"\venvironment\x18\v \x01(\tR\venvironment\x12\x19\n" +
+	"\bno_cache\x18\f \x01(\bR\anoCache\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\xf7\x01\n" +

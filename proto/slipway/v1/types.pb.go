@@ -64,6 +64,7 @@ type Run struct {
 	Change           *ChangeSummary         `protobuf:"bytes,92,opt,name=change,proto3" json:"change,omitempty"`                                                                        // absent if nothing is known
 	Vars             map[string]string      `protobuf:"bytes,100,rep,name=vars,proto3" json:"vars,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // the stored variables that the workflow reads, as they were at its creation; not in lists
 	Actions          *ActionsRun            `protobuf:"bytes,101,opt,name=actions,proto3" json:"actions,omitempty"`                                                                     // set for a run of a GitHub Actions workflow; not in lists
+	NoCache          bool                   `protobuf:"varint,102,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`                                                     // its build steps skip the layer cache
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -348,6 +349,13 @@ func (x *Run) GetActions() *ActionsRun {
 		return x.Actions
 	}
 	return nil
+}
+
+func (x *Run) GetNoCache() bool {
+	if x != nil {
+		return x.NoCache
+	}
+	return false
 }
 
 // ActionsRun describes a run of a GitHub Actions workflow.
@@ -2946,7 +2954,7 @@ var File_slipway_v1_types_proto protoreflect.FileDescriptor
 const file_slipway_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/types.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9b\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb6\n" +
 	"\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -2989,7 +2997,8 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x04name\x18[ \x01(\tR\x04name\x121\n" +
 	"\x06change\x18\\ \x01(\v2\x19.slipway.v1.ChangeSummaryR\x06change\x12-\n" +
 	"\x04vars\x18d \x03(\v2\x19.slipway.v1.Run.VarsEntryR\x04vars\x120\n" +
-	"\aactions\x18e \x01(\v2\x16.slipway.v1.ActionsRunR\aactions\x1a9\n" +
+	"\aactions\x18e \x01(\v2\x16.slipway.v1.ActionsRunR\aactions\x12\x19\n" +
+	"\bno_cache\x18f \x01(\bR\anoCache\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +

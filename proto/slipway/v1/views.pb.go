@@ -1000,6 +1000,7 @@ type RepeatRunRequest struct {
 	Run            string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Params         map[string]string      `protobuf:"bytes,2,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // override those of the earlier run
 	IdempotencyKey string                 `protobuf:"bytes,3,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	NoCache        *bool                  `protobuf:"varint,4,opt,name=no_cache,json=noCache,proto3,oneof" json:"no_cache,omitempty"` // as in SubmitRunRequest; default: as the earlier run
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1053,6 +1054,13 @@ func (x *RepeatRunRequest) GetIdempotencyKey() string {
 		return x.IdempotencyKey
 	}
 	return ""
+}
+
+func (x *RepeatRunRequest) GetNoCache() bool {
+	if x != nil && x.NoCache != nil {
+		return *x.NoCache
+	}
+	return false
 }
 
 type RepeatRunResponse struct {
@@ -1774,14 +1782,16 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\x03ref\x18\x03 \x01(\tR\x03ref\"p\n" +
 	"\x19ListRepoWorkflowsResponse\x12\x10\n" +
 	"\x03sha\x18\x01 \x01(\tR\x03sha\x12A\n" +
-	"\tworkflows\x18\x02 \x03(\v2#.slipway.v1.InspectWorkflowResponseR\tworkflows\"\xca\x01\n" +
+	"\tworkflows\x18\x02 \x03(\v2#.slipway.v1.InspectWorkflowResponseR\tworkflows\"\xf7\x01\n" +
 	"\x10RepeatRunRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12@\n" +
 	"\x06params\x18\x02 \x03(\v2(.slipway.v1.RepeatRunRequest.ParamsEntryR\x06params\x12'\n" +
-	"\x0fidempotency_key\x18\x03 \x01(\tR\x0eidempotencyKey\x1a9\n" +
+	"\x0fidempotency_key\x18\x03 \x01(\tR\x0eidempotencyKey\x12\x1e\n" +
+	"\bno_cache\x18\x04 \x01(\bH\x00R\anoCache\x88\x01\x01\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"6\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\v\n" +
+	"\t_no_cache\"6\n" +
 	"\x11RepeatRunResponse\x12!\n" +
 	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\"\x10\n" +
 	"\x0eGetHomeRequest\"\x93\x01\n" +
@@ -1953,6 +1963,7 @@ func file_slipway_v1_views_proto_init() {
 	}
 	file_slipway_v1_types_proto_init()
 	file_slipway_v1_views_proto_msgTypes[5].OneofWrappers = []any{}
+	file_slipway_v1_views_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
