@@ -113,9 +113,9 @@ func (a *agent) registryCapabilities() []ci.Capability {
 	case a.registry == nil:
 		return nil
 	case a.cfg.Builds && a.registry.ServesJobs():
-		return []ci.Capability{ci.CapRegistry, ci.CapBuild, ci.CapActions}
+		return []ci.Capability{ci.CapRegistry, ci.CapBuild, ci.CapNoCache, ci.CapActions}
 	case a.cfg.Builds:
-		return []ci.Capability{ci.CapRegistry, ci.CapBuild}
+		return []ci.Capability{ci.CapRegistry, ci.CapBuild, ci.CapNoCache}
 	default:
 		return []ci.Capability{ci.CapRegistry}
 	}

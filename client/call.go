@@ -94,7 +94,7 @@ func (i calls) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 		undo := giveKey(req.Any())
 		defer undo()
-		return i.c.repeat(ctx, req, next)
+		return i.c.repeat(ctx, req, i.c.sender(req.Any(), next))
 	}
 }
 

@@ -49,7 +49,12 @@ type Client struct {
 	events    slipwayv1connect.EventServiceClient
 }
 
-const defaultPatience = 5 * time.Second
+const (
+	defaultPatience = 5 * time.Second
+	maxResponse     = 64 << 20
+	// memberURL is a placeholder, which router replaces.
+	memberURL = "http://member"
+)
 
 // New returns a client. Nothing is sent yet.
 func New(cfg Config) (*Client, error) {
@@ -122,13 +127,13 @@ func (c *Client) Admin() slipwayv1connect.AdminServiceClient { return c.admin }
 func Service[T any](c *Client, make func(connect.HTTPClient, string, ...connect.ClientOption) T) T {
 	opts := []connect.ClientOption{
 		connect.WithInterceptors(calls{c}),
-		connect.WithReadMaxBytes(64 << 20),
+		connect.WithReadMaxBytes(maxResponse),
 	}
 	if c.members.local() {
 		// Packing costs more than it saves where nothing crosses a wire.
 		opts = append(opts, connect.WithAcceptCompression("gzip", nil, nil))
 	}
-	return make(router{c}, "http://member", opts...)
+	return make(router{c}, memberURL, opts...)
 }
 
 // CheckURL refuses what is no server's URL.

@@ -42,6 +42,7 @@ type Assignment struct {
 	Restricted  bool            `json:",omitempty"` // no host access
 	Credentials bool            `json:",omitempty"` // Deps.Credentials has values for it
 	Requires    []ci.Capability `json:",omitempty"`
+	NoCache     bool            `json:",omitempty"` // a build step skips the layer cache
 }
 
 // Phases of a report.

@@ -44,7 +44,7 @@ func (a *API) SubmitRun(ctx context.Context, req *pb.SubmitRunRequest) (*pb.Subm
 			Branch: req.GetBranch(), Tag: req.GetTag(), Archive: req.GetArchive(), Dirty: req.GetDirty(),
 		},
 		Params: req.GetParams(), Only: req.GetOnly(), Skip: req.GetSkip(),
-		Environment: req.GetEnvironment(), Changes: sentChanges(req.GetChanges()),
+		Environment: req.GetEnvironment(), Changes: sentChanges(req.GetChanges()), NoCache: req.GetNoCache(),
 		Change: ci.NewChange(ci.Change{Subject: req.GetCommitSubject(), Author: req.GetCommitAuthor(), Repo: req.GetRepositoryName()}),
 	})
 }

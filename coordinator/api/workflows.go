@@ -109,11 +109,16 @@ func (s workflowService) RepeatRun(ctx context.Context, req *pb.RepeatRunRequest
 	if t := r.Trigger; t != nil { // the link and its directory, but not the event or the commit status
 		link = &ci.Trigger{Repo: t.Repo, Event: ci.OnDispatch, File: t.File, Dir: t.Dir}
 	}
+	noCache := r.NoCache
+	if req.NoCache != nil {
+		noCache = req.GetNoCache()
+	}
 	who := s.a.cfg.Caller(ctx)
 	created, err := s.a.cfg.Submitter.Submit(ctx, submit.Request{
 		Tenant: r.Tenant, Actor: who.Actor, Key: req.GetIdempotencyKey(), Workflow: r.Workflow, Source: r.Source,
 		Params: params, Only: r.Only, Skip: r.Skip, HostPaths: who.Tenant == "", Trigger: link, Environment: r.Environment,
 		Warnings: r.Warnings, Admin: who.roleIn(r.Tenant) == ci.RoleAdmin, Change: r.Change, Actions: actionsevent.Repeat(r, who.Actor.Name),
+		NoCache: noCache,
 	})
 	if err != nil {
 		return nil, err

@@ -86,6 +86,7 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 		Want:      at.Want, WantReason: at.WantReason, State: at.State,
 		Trust: at.Trust, Fork: at.Trust == ci.TrustUntrusted, Restricted: restricted, Requires: requires,
 		Credentials: def.ReceivesSecrets() || slices.Contains(requires, ci.CapGitCredentials),
+		NoCache:     slices.Contains(requires, ci.CapNoCache),
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -63,6 +64,28 @@ func TestStepsFollowTheirEngine(t *testing.T) {
 	} {
 		if got := index.scores(c.uses)["a"] > 0; got != c.want {
 			t.Errorf("%s: prefers the agent: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestBuildWithoutCacheWaitsForAnUpgrade(t *testing.T) {
+	t.Parallel()
+	old := host("old", func(h *Host) { h.Agent.Capabilities = []ci.Capability{ci.CapBuild} })
+	for name, c := range map[string]struct {
+		noCache bool
+		step    ci.Step
+		waits   bool
+	}{
+		"a build without the cache": {true, ci.Step{Build: &ci.Build{}}, true},
+		"a script of the same run":  {true, ci.Step{}, false},
+		"a cached build":            {false, ci.Step{Build: &ci.Build{}}, false},
+	} {
+		requires := state.New().View().Requires(&ci.Run{NoCache: c.noCache}, &c.step)
+		agent, why := place(Need{Tenant: "t", Executor: "docker", Queue: "default", Requires: requires}, &Fleet{hosts: []*Host{old}})
+		placed := agent != ""
+		asksForUpgrade := why.Code == ci.WaitUpgrade
+		if placed == c.waits || asksForUpgrade != c.waits {
+			t.Errorf("%s: got %q, %+v", name, agent, why)
 		}
 	}
 }

@@ -46,6 +46,9 @@ func (v *View) Requires(r *ci.Run, s *ci.Step) []ci.Capability {
 	if r.Environment != "" {
 		need = append(need, ci.CapEnvironment)
 	}
+	if r.NoCache && s.Build != nil {
+		need = append(need, ci.CapNoCache)
+	}
 	return need
 }
 

@@ -101,7 +101,8 @@ func NewRun(in *ci.Run, w *ci.Workflow, by ci.Actor, at Stamp) *ci.Run {
 	}
 	r.Manual, r.Role, r.Change = slices.Clone(in.Manual), in.Role, in.Change
 	r.Actions = in.Actions
-	r.Vars, r.Actions = in.Vars, in.Actions
+	r.Vars = in.Vars
+	r.NoCache = in.NoCache
 	for i := range r.Manual {
 		if r.Manual[i].Run == "" {
 			r.Manual[i].At = at.Wall

@@ -146,6 +146,7 @@ func TestLevelFollowsContent(t *testing.T) {
 	}{
 		"plain run":              {&CreateRun{Run: ci.Run{ID: "r"}}, 0},
 		"protected run":          {&CreateRun{Run: ci.Run{Trust: ci.TrustProtected}}, 3},
+		"run without the cache":  {WithoutOptional(&CreateRun{Run: ci.Run{NoCache: true}}, 4), 5},
 		"restricted tenant":      {&CreateTenant{Tenant: ci.Tenant{Restricted: true}}, 3},
 		"plain workflow":         {packed(plain), 0},
 		"workflow with a secret": {packed(secret), 3},

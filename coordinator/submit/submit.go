@@ -82,6 +82,8 @@ type Request struct {
 	Change *ci.Change
 	// Actions describes the event that starts a GitHub Actions workflow. What it leaves empty gets a default.
 	Actions *ci.ActionsRun
+	// NoCache makes the run's build steps skip the layer cache.
+	NoCache bool
 }
 
 // Result identifies the run of a request.
@@ -171,7 +173,7 @@ func (s *Submitter) check(ctx context.Context, req Request) (ci.Run, error) {
 	return ci.Run{
 		ID: ci.RunID(id.New()), Tenant: tenant.ID, WorkflowHash: hash, Source: source,
 		Params: params, Only: req.Only, Skip: req.Skip, Trust: req.Trust, RepoLogin: sealed,
-		Environment: req.Environment, Target: req.Target, Unchanged: unchanged(req),
+		Environment: req.Environment, Target: req.Target, Unchanged: unchanged(req), NoCache: req.NoCache,
 	}, nil
 }
 

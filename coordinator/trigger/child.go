@@ -70,6 +70,7 @@ func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, c
 	req.Actor, req.Key, req.Params, req.Upstream = parent.CreatedBy, key, child.Params, parent
 	req.Trigger.Event, req.Trigger.Upstream, req.Trigger.Step, req.Trigger.Depth = ci.OnStep, parent.ID, step, depth
 	req.Trigger.ParallelTest = parent.ParallelTest()
+	req.NoCache = parent.NoCache
 	res, err := s.cfg.Submitter.Submit(ctx, req)
 	return res.Run, err
 }

@@ -150,6 +150,9 @@ type Run struct {
 	// Actions is set for a run of a GitHub Actions workflow. Locks are its places in the concurrency groups of jobs.
 	Actions *ActionsRun `json:",omitempty" level:"4"`
 	Locks   []JobLock   `json:",omitempty" level:"4"`
+
+	// NoCache makes every build step skip the layer cache, in every attempt.
+	NoCache bool `json:",omitempty" level:"5"`
 }
 
 // Warning is a likely mistake in a file. Line and Column are 0 if unknown.

@@ -44,6 +44,8 @@ type Assignment struct {
 	Credentials bool
 	// Requires lists the capabilities that the agent must have.
 	Requires []ci.Capability
+	// NoCache makes a build step skip the layer cache.
+	NoCache bool
 }
 
 // strictCBOR refuses unknown fields: an agent that dropped one would run a
@@ -77,6 +79,7 @@ func AssignmentMessage(a *Assignment) (*pb.Assignment, error) {
 		LogPath: a.LogPath, CacheSeed: a.CacheSeed, Fork: a.Fork,
 		Want: a.Want.String(), WantReason: string(a.WantReason),
 		Trust: string(a.Trust), Restricted: a.Restricted, Credentials: a.Credentials, Requires: CapabilityNames(a.Requires),
+		NoCache: a.NoCache,
 	}
 	if a.State != 0 {
 		m.State = a.State.String()
@@ -96,7 +99,7 @@ func AssignmentFrom(m *pb.Assignment) (*Assignment, error) {
 		LogPath: m.GetLogPath(), CacheSeed: m.GetCacheSeed(), Fork: m.GetFork(),
 		WantReason: ci.Reason(m.GetWantReason()),
 		Trust:      ci.Trust(m.GetTrust()), Restricted: m.GetRestricted(), Credentials: m.GetCredentials(),
-		Requires: CapabilitiesFrom(m.GetRequires()),
+		Requires: CapabilitiesFrom(m.GetRequires()), NoCache: m.GetNoCache(),
 	}
 	if len(a.Requires) != len(m.GetRequires()) {
 		return nil, fmt.Errorf("cannot take attempt %s: it needs the capabilities %q; upgrade this agent", a.Attempt, m.GetRequires())

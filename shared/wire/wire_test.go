@@ -105,6 +105,7 @@ func TestAssignmentRoundTrip(t *testing.T) {
 	t.Parallel()
 	want := filled[Assignment]()
 	want.Requires = ci.Capabilities()
+	want.NoCache = true
 	m, err := AssignmentMessage(want)
 	if err != nil {
 		t.Fatal(err)

@@ -35,6 +35,7 @@ type options struct {
 
 	environment  string
 	changedSince string
+	noCache      bool
 }
 
 // Command returns `slipway run`.
@@ -77,6 +78,7 @@ With --repo and --ref the server reads the workflow, so no clone is needed.`,
 	fl.StringSliceVar(&f.skip, "skip", nil, "skip these comma-separated `STEPS`")
 	fl.StringVar(&f.environment, "environment", "", "use the parameters and skipped steps of this `ENVIRONMENT`")
 	fl.StringVar(&f.changedSince, "changed-since", "", "decide if_changed against this `COMMIT` (default: the default branch)")
+	fl.BoolVar(&f.noCache, "no-cache", false, "run every build step without the layer cache")
 	fl.StringVar(&f.key, "idempotency-key", "", "return the existing run if this `KEY` was used in the last 24 hours")
 	return cmd
 }
@@ -160,7 +162,7 @@ func submitRequest(ctx context.Context, env *cli.Env, f options, args []string) 
 		return nil, err
 	}
 	req := &pb.SubmitRunRequest{
-		Params: params, Only: f.only, Skip: f.skip, IdempotencyKey: f.key, Environment: f.environment,
+		Params: params, Only: f.only, Skip: f.skip, IdempotencyKey: f.key, Environment: f.environment, NoCache: f.noCache,
 	}
 	if req.IdempotencyKey == "" {
 		req.IdempotencyKey = id.New() // so that a repeat on a lost answer starts nothing twice

@@ -145,6 +145,9 @@ func showRun(env *cli.Env, r *pb.Run) error {
 	if r.GetEnvironment() != "" {
 		fmt.Fprintf(env.Out, "env       %s\n", r.GetEnvironment())
 	}
+	if r.GetNoCache() {
+		fmt.Fprintln(env.Out, "cache     not used by build steps (--no-cache)")
+	}
 	if n := r.GetPullRequest(); n != 0 {
 		fmt.Fprintf(env.Out, "event     %s #%d\n", r.GetEvent(), n)
 	} else if event := r.GetEvent(); event != "" && event != "dispatch" {

@@ -27,6 +27,7 @@ type options struct {
 	service string
 	port    uint16
 	note    string
+	noCache bool
 }
 
 // Command returns `slipway up`.
@@ -57,6 +58,7 @@ Ctrl-C cancels the build, but leaves a rollout running.`,
 	f.StringVarP(&o.service, "service", "s", "", "`NAME` of the service, without a service file (default from the directory)")
 	f.Uint16Var(&o.port, "port", 0, "`PORT` that the service listens on, without a service file (default from the image)")
 	f.StringVarP(&o.note, "message", "m", "", "`TEXT` for the history and the audit log")
+	f.BoolVar(&o.noCache, "no-cache", false, "build the image without the layer cache")
 	return cmd
 }
 
@@ -102,7 +104,7 @@ func up(ctx context.Context, env *cli.Env, o options, environment string) error 
 	for _, warning := range p.warnings {
 		fmt.Fprintln(env.Err, "warning:", warning)
 	}
-	run, err := build(ctx, env, cl, p, tenant)
+	run, err := build(ctx, env, cl, p, tenant, o.noCache)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,43 @@
+package client
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// sender returns the function that sends a request. An older coordinator ignores an unknown field in
+// the binary encoding and refuses it in JSON, so a request with no_cache is sent as JSON. Unlike
+// a check before the call, this also holds when the leader changes in between.
+func (c *Client) sender(msg any, binary connect.UnaryFunc) connect.UnaryFunc {
+	run, ok := msg.(interface{ GetNoCache() bool })
+	if !ok || !run.GetNoCache() {
+		return binary
+	}
+	switch msg := msg.(type) {
+	case *pb.SubmitRunRequest:
+		return sendJSON[pb.SubmitRunResponse](c, msg)
+	case *pb.RunRepoRequest:
+		return sendJSON[pb.SubmitRunResponse](c, msg)
+	case *pb.RepeatRunRequest:
+		return sendJSON[pb.RepeatRunResponse](c, msg)
+	}
+	return binary
+}
+
+// sendJSON returns a function that sends msg as JSON.
+func sendJSON[Response, Request any](c *Client, msg *Request) connect.UnaryFunc {
+	return func(ctx context.Context, original connect.AnyRequest) (connect.AnyResponse, error) {
+		url := memberURL + original.Spec().Procedure
+		client := connect.NewClient[Request, Response](router{c}, url, connect.WithProtoJSON(), connect.WithReadMaxBytes(maxResponse))
+		req := connect.NewRequest(msg)
+		c.sign(req.Header())
+		res, err := client.CallUnary(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		return res, nil
+	}
+}
