@@ -74,7 +74,10 @@ func (s deployService) release(ctx context.Context, v *state.View, req *pb.Deplo
 			return nil, nil, ci.FieldErrorf(ci.Invalid, "release", "a release is immutable: name a release, or a service file and an image")
 		}
 		r, err := s.a.findRelease(ctx, v, req.GetTenant(), req.GetService(), req.GetRelease())
-		return r, nil, err
+		if err != nil {
+			return nil, nil, err
+		}
+		return r, nil, state.CheckNotDeleted(r)
 	}
 	file, problems := spec.ParseService([]byte(req.GetServiceYaml()), spec.Options{File: ci.Cut(req.GetFile(), maxName)})
 	name := req.GetTenant()

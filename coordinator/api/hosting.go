@@ -24,6 +24,7 @@ func (a *API) mountHosting(mux *http.ServeMux, opts []connect.HandlerOption) []s
 	mux.Handle(slipwayv1connect.NewHostingServiceHandler(hostingService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewDeployServiceHandler(deployService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewSandboxServiceHandler(sandboxService{a}, opts...))
+	mux.Handle(slipwayv1connect.NewReleaseServiceHandler(releaseService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewSourceServiceHandler(sourceService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewProcessServiceHandler(processService{a}, opts...))
 	mux.Handle(slipwayv1connect.NewConsoleServiceHandler(consoleService{a}, opts...))
@@ -43,7 +44,7 @@ func (a *API) mountHosting(mux *http.ServeMux, opts []connect.HandlerOption) []s
 		slipwayv1connect.ProcessServiceName,
 		slipwayv1connect.EnvironmentServiceName, slipwayv1connect.HostingServiceName, slipwayv1connect.ConsoleServiceName,
 		slipwayv1connect.DeployServiceName, slipwayv1connect.PromotionServiceName, slipwayv1connect.SandboxServiceName,
-		slipwayv1connect.SourceServiceName, slipwayv1connect.ImageServiceName,
+		slipwayv1connect.SourceServiceName, slipwayv1connect.ImageServiceName, slipwayv1connect.ReleaseServiceName,
 	}
 }
 

@@ -196,7 +196,7 @@ func (s overviewService) PlanRollback(ctx context.Context, req *pb.PlanRollbackR
 	}
 	res.To = cmp.Or(req.GetTo(), res.GetRecommended())
 	res.Choices = renderDeployments(v, svc.Key, slices.DeleteFunc(v.Deployments(svc.Key), func(d *service.Deployment) bool {
-		return d.Phase != service.PhaseSucceeded || d.Number == cmp.Or(svc.Target, svc.Current)
+		return d.Phase != service.PhaseSucceeded || d.Number == cmp.Or(svc.Target, svc.Current) || v.Release(d.Release).Deleted != nil
 	}))
 	if plan, err := s.a.cfg.Pipelines.Plan(ctx, request); err == nil {
 		res.Verdict, res.Changes = renderVerdict(plan.Verdict), renderChanges(plan.Changes, plan.Diff(v))
@@ -219,7 +219,7 @@ func (s overviewService) GetRunDelivery(ctx context.Context, req *pb.GetRunDeliv
 		return res, nil
 	}
 	for _, name := range v.ServiceNames(r.Tenant) {
-		built := slices.DeleteFunc(v.Releases(name), func(release *service.Release) bool {
+		built := slices.DeleteFunc(state.AvailableReleases(v, name), func(release *service.Release) bool {
 			return release.Run != r.ID && (release.Provenance == nil || release.Provenance.Run != r.ID)
 		})
 		res.Releases = append(res.Releases, renderReleases(v, built...)...)

@@ -179,6 +179,7 @@ func renderDeployment(v *state.View, d *service.Deployment) *pb.Deployment {
 	if r := v.Release(d.Release); r != nil {
 		out.Release, out.Image, out.Commit = r.Name(), cmp.Or(r.Digest, r.Image), r.Source.SHA
 		out.Change = wire.Change(r.Source, r.Change)
+		out.ReleaseDeleted = r.Deleted != nil
 	}
 	s := v.Service(d.Key)
 	if s == nil || d.Number != s.Current && d.Number != s.Target {
@@ -205,6 +206,10 @@ func renderRelease(v *state.View, r *service.Release) *pb.Release {
 		Commit: r.Source.SHA, Branch: r.Source.Branch, Repo: r.Source.Repo, Run: string(r.Run), Trust: r.Trust.String(),
 		Pipeline: r.File.Pipeline, CreatedBy: r.CreatedBy.String(), CreatedAt: timestamppb.New(r.CreatedAt),
 		Change: wire.Change(r.Source, r.Change), RunName: r.RunName,
+	}
+	if r.Deleted != nil {
+		out.DeletedAt = timestamppb.New(r.Deleted.At)
+		out.DeletedBy = r.Deleted.By.String()
 	}
 	if r.Provenance != nil {
 		out.Run = string(r.Provenance.Run)

@@ -274,16 +274,21 @@ func (h hostingService) ListReleases(ctx context.Context, req *pb.ListReleasesRe
 	if err != nil {
 		return nil, err
 	}
-	return &pb.ListReleasesResponse{Releases: renderReleases(v, firstN(v.Releases(name), req.GetLimit())...)}, nil
+	return &pb.ListReleasesResponse{Releases: renderReleases(v, firstN(state.AvailableReleases(v, name), req.GetLimit())...)}, nil
 }
 
 // findRelease returns a release of a service that the caller may use, or its newest for an empty name.
+// The release may be deleted.
 func (a *API) findRelease(ctx context.Context, v *state.View, tenant, name, release string) (*service.Release, error) {
 	name, _, err := a.findServiceName(ctx, v, tenant, name)
 	if err != nil {
 		return nil, err
 	}
 	newest := v.Releases(name)[0] // a service exists through its releases
+	available := state.AvailableReleases(v, name)
+	if len(available) > 0 {
+		newest = available[0]
+	}
 	if r := v.FindRelease(name, cmp.Or(release, newest.ID)); r != nil {
 		return r, nil
 	}

@@ -161,6 +161,7 @@ var crossings = map[string]crossing{
 	"HostingService/GetRelease":            {`{"service":"shop-api"}`, notFound},
 	"DeployService/Deploy":                 {`{"environment":"beta","service":"shop-api","release":"r1"}`, notFound},
 	"DeployService/Rollback":               {`{"environment":"beta","service":"shop-api"}`, notFound},
+	"ReleaseService/DeleteReleases":        {`{"service":"shop-api","keep":0}`, notFound},
 	"SourceService/BindService":            {`{"service":"shop-api","repo":"https://example.com/shop"}`, notFound},
 	"SandboxService/ListSandboxes":         {`{"tenant":"shop"}`, notFound},
 	"SandboxService/RemoveSandbox":         {`{"service":"shop-api","name":"pr-1"}`, notFound},

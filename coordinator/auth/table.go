@@ -189,6 +189,7 @@ var methods = map[string]Permission{
 	"/slipway.v1.DeployService/Rollback":               Operate,
 	"/slipway.v1.SandboxService/ListSandboxes":         Read,
 	"/slipway.v1.SandboxService/RemoveSandbox":         Operate,
+	"/slipway.v1.ReleaseService/DeleteReleases":        Manage,
 	"/slipway.v1.SourceService/BindService":            Manage,
 	"/slipway.v1.PolicyService/ApplyPolicy":            Manage,
 	"/slipway.v1.PolicyService/ListPolicies":           Read,

@@ -155,7 +155,7 @@ func (a attender) setback() (list []Attention) {
 	}
 	r := a.v.Release(p.Release)
 	followed := a.open(func(o *promotion.Promotion) bool { return o.Seq > p.Seq || o.State.Active() })
-	if r == nil || followed || a.v.BlockOf(r) != nil {
+	if r == nil || r.Deleted != nil || followed || a.v.BlockOf(r) != nil {
 		return list
 	}
 	item := Attention{

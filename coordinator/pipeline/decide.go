@@ -97,6 +97,8 @@ func offered(v *state.View, k service.Key) *service.Release {
 		}
 		switch {
 		case v.BlockOf(r) != nil:
+		case r.Deleted != nil: // deleting a release must not ship an older one
+			return nil
 		case slices.ContainsFunc(v.Promotions(k), func(p *promotion.Promotion) bool { return p.Release == id && !p.State.Final() }):
 			return nil
 		default:

@@ -40,7 +40,7 @@ func NewRelease(v *state.View, tenant ci.TenantID, file *service.File, image, id
 		}
 	}
 	want, _ := json.Marshal(file) // plain data cannot fail
-	for _, r := range v.Releases(file.Service) {
+	for _, r := range state.AvailableReleases(v, file.Service) {
 		if r.Tenant != tenant || r.Digest != image || image == "" {
 			continue
 		}

@@ -125,6 +125,7 @@ func (d decider) resolve(req Request) (*Plan, error) {
 
 // newestReady returns the newest release that is verified in the environments before a key.
 // Without one it returns the newest release, whose gates then say what is missing.
+// A deleted release counts: otherwise promoting an older one would lift a hold.
 func newestReady(v *state.View, k service.Key) (newest *service.Release) {
 	pipeline := v.Pipeline(k.Service)
 	for _, r := range v.Releases(k.Service) {
@@ -160,7 +161,8 @@ func (d decider) rollbackTarget(number int) (*service.Deployment, error) {
 		return target, nil
 	case number == 0:
 		return nil, ci.FieldErrorf(ci.NotFound, "deployment",
-			"cannot roll back %s: it has no earlier good deployment with another release or configuration; see `slipway service history`", k)
+			"cannot roll back %s: it has no earlier good deployment with another release or configuration, "+
+				"or that release was deleted; see `slipway service history`", k)
 	}
 	return nil, ci.FieldErrorf(ci.NotFound, "deployment", "cannot roll back %s: it has no successful deployment %d; see `slipway service history`", k, number)
 }

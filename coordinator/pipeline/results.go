@@ -145,11 +145,11 @@ func (all Results) Failure(release string) string {
 }
 
 // Next returns the release to recommend for a key, or nil: the newest that is ready for it, unless that one
-// has reached it, is on its way, is blocked, or has failed in any environment.
+// has reached it, is on its way, is blocked or deleted, or has failed in any environment.
 func (all Results) Next(v *state.View, k service.Key) *service.Release {
 	r := newestReady(v, k)
 	if r == nil || v.Environment(k.Environment) == nil || !slices.Contains(Order(v, k.Service), k.Environment) ||
-		all.Failure(r.ID) != "" || v.BlockOf(r) != nil {
+		all.Failure(r.ID) != "" || v.BlockOf(r) != nil || r.Deleted != nil {
 		return nil
 	}
 	if current := serving(v, k); current != nil && current.Number >= r.Number {

@@ -32,6 +32,9 @@ func pickRollback(v *state.View, k service.Key, automatic bool) *service.Deploym
 			return false
 		}
 		r := v.Release(d.Release)
+		if r.Deleted != nil {
+			return false
+		}
 		_, verified := stage.Verification(d.Release)
 		return v.BlockOf(r) == nil && (verified || !automatic && !guarded(v, k, r))
 	})

@@ -90,6 +90,10 @@ func (v *View) describeDeployment(o *StartDeployment, s *service.Service) (*serv
 	if r == nil || r.Service != o.Key.Service {
 		return nil, ci.FieldErrorf(ci.NotFound, "release", "service %s has no release %s", o.Key.Service, d.Release)
 	}
+	err := CheckNotDeleted(r)
+	if err != nil {
+		return nil, err
+	}
 	if d.Tenant = r.Tenant; v.Tenant(d.Tenant) == nil {
 		return nil, ci.FieldErrorf(ci.NotFound, "tenant", "there is no tenant %q", d.Tenant)
 	}
@@ -104,7 +108,6 @@ func (v *View) describeDeployment(o *StartDeployment, s *service.Service) (*serv
 	} else if r.Image == "" {
 		return nil, ci.FieldErrorf(ci.Invalid, "image", "release %s has no image, and environment %s runs %s as containers", r.Name(), o.Key.Environment, r.Service)
 	}
-	var err error
 	if o.Kind != service.KindRollback && d.Config.Runs == "" { // a database has only its own password
 		d.Secrets, err = v.pinSecrets(d, r.Trust)
 	}

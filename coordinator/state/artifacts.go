@@ -7,7 +7,7 @@ import "github.com/slipway-ci/slipway/shared/ci"
 func (v *View) ReleasedArtifacts(tenant ci.TenantID) map[string]bool {
 	paths := map[string]bool{}
 	for _, name := range v.ServiceNames(tenant) {
-		for _, r := range v.Releases(name) {
+		for _, r := range AvailableReleases(v, name) {
 			for _, in := range r.Artifacts {
 				paths[in.LogPath] = true
 			}

@@ -215,7 +215,8 @@ func (o *VerifyDeployment) apply(x *tx) error {
 	case s.Verified == d.Number:
 		s.Verified = 0
 		for _, earlier := range x.view().Deployments(s.Key) {
-			if earlier.Phase == service.PhaseSucceeded && earlier.Verification == service.VerificationPassed {
+			passed := earlier.Phase == service.PhaseSucceeded && earlier.Verification == service.VerificationPassed
+			if passed && x.view().Release(earlier.Release).Deleted == nil {
 				s.Verified = max(s.Verified, earlier.Number)
 			}
 		}

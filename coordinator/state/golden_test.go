@@ -262,6 +262,10 @@ func goldenEntries(t *testing.T) [][]Op {
 		jobOps(t),
 		rejoinOps(),
 		{setAuditKey("public")},
+		{
+			&CreateRelease{Release: service.Release{ID: "old1", Tenant: "shop", Image: "old:1", File: service.File{Service: "old"}}},
+			&DeleteReleases{Releases: []string{"old1"}},
+		},
 	}
 }
 

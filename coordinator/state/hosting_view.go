@@ -50,7 +50,7 @@ func (v *View) Release(id string) *service.Release {
 	return r
 }
 
-// Releases returns the retained releases of a service, newest first.
+// Releases returns the retained releases of a service, newest first, including the deleted ones.
 func (v *View) Releases(name string) (list []*service.Release) {
 	v.t.releases.indexes[releasesByNumber].ascend(name+sep, func(s string) bool {
 		list = append(list, v.Release(split(s)[2]))

@@ -41,6 +41,16 @@ type Release struct {
 	// Change describes the commit, and RunName is the name of the run that built it. They have no part in gates.
 	Change  *ci.Change `json:",omitempty" level:"4" optional:"true"`
 	RunName string     `json:",omitempty" level:"4" optional:"true"`
+
+	// Deleted is set once a user has deleted the release. It then cannot be deployed, and keeps no
+	// image or artifacts. The record stays, because gates, histories and release numbers depend on it.
+	Deleted *Deletion `json:",omitempty" level:"5"`
+}
+
+// Deletion records who deleted a release.
+type Deletion struct {
+	By ci.Actor
+	At time.Time
 }
 
 // Name returns the short name that users see, such as r12.

@@ -146,7 +146,10 @@ func (s space) findGarbage(ctx context.Context, opt CollectOptions, announced *g
 	if err != nil {
 		return garbage{}, err
 	}
-	p := policy{now: began, retention: s.cfg.Retention, early: opt.Early, releases: s.releasesOf(v, s.tenant.ID), run: runStatus(v, began)}
+	p := policy{
+		now: began, retention: s.cfg.Retention, early: opt.Early,
+		releases: s.releasesOf(v, s.tenant.ID), run: runStatus(v, began, runGracePeriod),
+	}
 	if began.Sub(restored) < restoreHold {
 		p.restored = restored
 	}
@@ -156,15 +159,15 @@ func (s space) findGarbage(ctx context.Context, opt CollectOptions, announced *g
 	return plan(inv, p), nil
 }
 
-// runStatus treats a run as active until shortly after its end, and while it waits to become a release.
-func runStatus(v *state.View, now time.Time) func(ci.RunID) (known, active bool) {
+// runStatus treats a run as active for a grace period after its end, and while it waits to become a release.
+func runStatus(v *state.View, now time.Time, grace time.Duration) func(ci.RunID) (known, active bool) {
 	waiting := map[ci.RunID]bool{}
 	for _, b := range v.Builds() {
 		waiting[b.Run] = true
 	}
 	return func(id ci.RunID) (bool, bool) {
 		r := v.Run(id)
-		return r != nil, waiting[id] || r != nil && (!r.State.Terminal() || now.Sub(r.FinishedAt) < runGracePeriod)
+		return r != nil, waiting[id] || r != nil && (!r.State.Terminal() || now.Sub(r.FinishedAt) < grace)
 	}
 }
 
@@ -207,7 +210,7 @@ func (s space) collectForks(ctx context.Context, opt CollectOptions, done *Colle
 	if err := s.catchUp(ctx); err != nil {
 		return err
 	}
-	status := runStatus(s.cfg.Source.View(), time.Now())
+	status := runStatus(s.cfg.Source.View(), time.Now(), runGracePeriod)
 	var records, parts []string
 	sum := *done
 	for _, o := range objects {

@@ -3,12 +3,10 @@ package registry
 import (
 	"context"
 	"path"
-	"strings"
 	"time"
 
 	"github.com/opencontainers/go-digest"
 
-	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
@@ -157,48 +155,4 @@ func loadCached[T any](ctx context.Context, s space, dir string, load func(conte
 		}
 		return value, err
 	})
-}
-
-// releases holds the retained releases by the digest of their image.
-type releases map[digest.Digest][]release
-
-type release struct {
-	name       string // SERVICE/r12
-	repository string // with any host
-}
-
-// releasesOf returns the releases that can refer to a tenant's images.
-func (g *Registry) releasesOf(v *state.View, tenant ci.TenantID) releases {
-	owners := []*ci.Tenant{{ID: tenant}}
-	if g.cfg.LocalAddress != "" && tenant == ci.DefaultTenant {
-		owners = v.Tenants()
-	}
-	all := releases{}
-	for _, owner := range owners {
-		for _, service := range append(v.ServiceNames(owner.ID), state.DataOf(v).CompanionNames(owner.ID)...) {
-			for _, r := range v.Releases(service) {
-				name, d, pinned := strings.Cut(r.Digest, "@")
-				if !pinned {
-					name, d, pinned = strings.Cut(r.Image, "@")
-				}
-				if colon := strings.LastIndexByte(name, ':'); colon > strings.LastIndexByte(name, '/') {
-					name = name[:colon]
-				}
-				if pinned {
-					all[digest.Digest(d)] = append(all[digest.Digest(d)], release{service + "/" + r.Name(), name})
-				}
-			}
-		}
-	}
-	return all
-}
-
-// of returns the names of an image's releases. It ignores the host, because a registry has many addresses.
-func (r releases) of(i image) (names []string) {
-	for _, candidate := range r[i.digest] {
-		if strings.HasSuffix(candidate.repository, "/"+i.repo) {
-			names = append(names, candidate.name)
-		}
-	}
-	return names
 }

@@ -117,18 +117,25 @@ func plan(inv *inventory, p policy) (g garbage) {
 // liveImages returns the manifests that are kept, with their children and referrers.
 func liveImages(inv *inventory, p policy, keep func(digest.Digest) bool) map[image]bool {
 	var queue []image
-	referrers := map[image][]image{}
 	for i, e := range inv.manifests {
 		if keep(i.digest) || len(p.releases.of(i)) > 0 || e.origin.At.Before(p.restored) {
 			queue = append(queue, i)
 		}
+	}
+	for _, t := range inv.tags {
+		queue = append(queue, image{t.repo, t.digest})
+	}
+	return reachable(inv, queue)
+}
+
+// reachable returns those of the queued manifests that exist, with their children and referrers at any depth.
+func reachable(inv *inventory, queue []image) map[image]bool {
+	referrers := map[image][]image{}
+	for i, e := range inv.manifests {
 		if e.doc.subject != "" {
 			subject := image{i.repo, e.doc.subject}
 			referrers[subject] = append(referrers[subject], i)
 		}
-	}
-	for _, t := range inv.tags {
-		queue = append(queue, image{t.repo, t.digest})
 	}
 	live := map[image]bool{}
 	for len(queue) > 0 {

@@ -37,6 +37,8 @@ type account struct {
 
 	reclaiming sync.Mutex
 	reclaimed  time.Time
+	// hasGarbage is set by a deletion, and lifts reclaimInterval once.
+	hasGarbage atomic.Bool
 
 	mu       sync.Mutex
 	measured time.Time
@@ -79,6 +81,9 @@ func (a *account) invalidate() {
 	a.measured = time.Time{}
 }
 
+// allowReclaim lets the next push at the quota collect what a deletion has left.
+func (a *account) allowReclaim() { a.hasGarbage.Store(true) }
+
 // measure lists the billed space. The caller holds a.mu.
 func (a *account) measure(ctx context.Context, billed space) error {
 	objects, err := billed.list(ctx, "")
@@ -117,7 +122,8 @@ func (s space) reserve(ctx context.Context, key string, size int64) error {
 	}
 	a := s.account(s)
 	a.reclaiming.Lock()
-	if time.Since(a.reclaimed) >= reclaimInterval {
+	hasGarbage := a.hasGarbage.Swap(false)
+	if hasGarbage || time.Since(a.reclaimed) >= reclaimInterval {
 		a.reclaimed = time.Now()
 		if _, err := s.Collect(ctx, s.tenant, ci.System, CollectOptions{Early: true}); err != nil {
 			s.cfg.Log.WarnContext(ctx, "cannot collect the images of a tenant at its quota", "tenant", s.tenant.ID, "error", err)
@@ -138,8 +144,8 @@ func (s space) charge(ctx context.Context, key string, size int64) error {
 			return err
 		}
 	}
-	const remedy = "delete images with `slipway image rm NAME@DIGEST`, which frees their space at the next `slipway image gc` " +
-		"(deleting only a tag frees nothing until the retention delay has passed)"
+	const remedy = "see `slipway image ls`, then delete old releases with `slipway release rm --service NAME --keep 2` (as a tenant admin) " +
+		"or other images with `slipway image rm NAME@DIGEST` (deleting only a tag frees nothing until the retention delay has passed)"
 	switch {
 	case fits():
 		a.bytes, a.objects, a.pending[s.prefix+key] = a.bytes+size, a.objects+1, size

@@ -51,7 +51,8 @@ func (p repository) auditDeletion(ctx context.Context, what string) {
 	}
 }
 
-// removeImage runs under a sweep. The image's blobs stay until the next collection.
+// removeImage runs under a sweep. The image's blobs, platform images and referrers stay until the next
+// collection, so a client that deletes them one by one still finds them.
 func (p repository) removeImage(ctx context.Context, ref reference) error {
 	inv, err := p.inventory(ctx)
 	if err != nil {
@@ -73,6 +74,11 @@ func (p repository) removeImage(ctx context.Context, ref reference) error {
 	if err := p.checkUnused(ctx, inv, target); err != nil {
 		return err
 	}
+	// This comes first, so that a repeat after an error still finds the image and its parts.
+	err = p.endRetention(ctx, inv, []image{target.image}, p.caller)
+	if err != nil {
+		return err
+	}
 	for _, t := range tags {
 		if err := p.deleteTag(ctx, t); err != nil {
 			return err
@@ -91,7 +97,8 @@ func (p repository) checkUnused(ctx context.Context, inv *inventory, target *ent
 	}
 	for _, e := range inv.manifests {
 		if e.repo == p.repo && slices.ContainsFunc(e.doc.children, func(l link) bool { return l.digest == target.digest }) {
-			return ci.Errorf(ci.Conflict, "cannot delete %s: it is part of the index %s; delete that first", name, e.digest)
+			return ci.Errorf(ci.Conflict, "cannot delete %s: it is part of the index %s; delete that with `slipway image rm %s@%[2]s`",
+				name, e.digest, p.fullName(p.repo))
 		}
 	}
 	if p.fork {
@@ -100,8 +107,10 @@ func (p repository) checkUnused(ctx context.Context, inv *inventory, target *ent
 	if err := p.catchUp(ctx); err != nil {
 		return err
 	}
-	if names := p.releasesOf(p.cfg.Source.View(), p.tenant.ID).of(target.image); len(names) > 0 {
-		return ci.Errorf(ci.Conflict, "cannot delete %s: the release %s needs it, and is retained for rollbacks", name, names[0])
+	v := p.cfg.Source.View()
+	needing := p.releasesOf(v, p.tenant.ID).using(target.image)
+	if len(needing) > 0 {
+		return neededByReleases(v, name, needing)
 	}
 	return nil
 }

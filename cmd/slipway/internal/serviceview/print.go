@@ -71,8 +71,12 @@ func Deployments(env *cli.Env, deployments []*pb.Deployment, first func(*pb.Depl
 			detail = strings.TrimSuffix(note+"; "+detail, "; ")
 		}
 		detail = cmp.Or(detail, d.GetReleaseFailure())
+		release := d.GetRelease()
+		if d.GetReleaseDeleted() {
+			release += " (deleted)"
+		}
 		rows = append(rows, []string{
-			first(d), kind, d.GetRelease(), d.GetPhase(), cmp.Or(d.GetVerification(), "-"), render.Ago(d.GetStartedAt(), time.Now()), d.GetBy(),
+			first(d), kind, release, d.GetPhase(), cmp.Or(d.GetVerification(), "-"), render.Ago(d.GetStartedAt(), time.Now()), d.GetBy(),
 			cmp.Or(render.Author(d.GetChange()), "-"), cmp.Or(render.Cell(env.Out, render.Subject(d.GetChange()), 50), "-"), detail,
 		})
 	}

@@ -102,8 +102,9 @@ func removeCommand(env *cli.Env) *cobra.Command {
 		Short:   "Delete a tag, or an image with all its tags",
 		Long: `Delete a tag, or an image with all its tags. A digest can be as short as in "image ls".
 Deleting a tag frees no space until the image's retention delay has passed. Deleting an
-image by its digest frees the space at the next garbage collection. The image of a
-retained release cannot be deleted. The command asks before it deletes an image, unless
+image by its digest frees the space at the next garbage collection, with that of its
+platform images and attestations unless something else refers to them. For the image of a
+release, use "slipway release rm". The command asks before it deletes an image, unless
 you pass --yes.`,
 		Example: `  slipway image rm web:preview
   slipway image rm web@sha256:9f3c2ab41d07`,

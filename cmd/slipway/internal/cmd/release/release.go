@@ -19,7 +19,8 @@ import (
 
 // Command returns `slipway release`.
 func Command(env *cli.Env) *cobra.Command {
-	return cli.Noun("release", "Inspect and block the releases of a service", listCommand(env), showCommand(env), blockCommand(env), unblockCommand(env))
+	return cli.Noun("release", "Inspect, block and delete the releases of a service",
+		listCommand(env), showCommand(env), blockCommand(env), unblockCommand(env), removeCommand(env))
 }
 
 func listCommand(env *cli.Env) *cobra.Command {
@@ -116,6 +117,10 @@ func printRelease(env *cli.Env, res *pb.GetReleaseResponse) error {
 	if r.GetRunName() != "" {
 		run += " (" + render.Text(r.GetRunName()) + ")"
 	}
+	deleted := ""
+	if r.GetDeletedAt() != nil {
+		deleted = render.Ago(r.GetDeletedAt(), time.Now()) + " by " + r.GetDeletedBy()
+	}
 	serviceview.Fields(env.Out,
 		"Release", fmt.Sprintf("%s of %s (tenant %s)", r.GetName(), r.GetService(), r.GetTenant()), "Image", r.GetImage(), "Digest", r.GetDigest(),
 		"Repository", r.GetRepo(), "Branch", r.GetBranch(), "Commit", r.GetCommit(),
@@ -123,7 +128,7 @@ func printRelease(env *cli.Env, res *pb.GetReleaseResponse) error {
 		"Run", run, "Trust", r.GetTrust(), "Failure", r.GetFailure(),
 		"Pipeline", strings.Join(r.GetPipeline(), ", "), "Runs in", strings.Join(r.GetEnvironments(), ", "),
 		"Manual input", render.OneLine(strings.Join(r.GetManualInputs(), "; ")),
-		"Created", render.Ago(r.GetCreatedAt(), time.Now())+" by "+r.GetCreatedBy())
+		"Created", render.Ago(r.GetCreatedAt(), time.Now())+" by "+r.GetCreatedBy(), "Deleted", deleted)
 	if len(res.GetDeployments()) == 0 {
 		return nil
 	}
