@@ -21,6 +21,7 @@ inputs:
       - ../../../proto/slipway/v1/policy.proto
       - ../../../proto/slipway/v1/processes.proto
       - ../../../proto/slipway/v1/promotions.proto
+      - ../../../proto/slipway/v1/releases.proto
       - ../../../proto/slipway/v1/repos.proto
       - ../../../proto/slipway/v1/resources.proto
       - ../../../proto/slipway/v1/results.proto

@@ -1,6 +1,6 @@
 import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { callUnaryMethod } from "@connectrpc/connect-query";
-import { errorText, isTransient, queryClient, transport } from "./client";
+import { errorText, isTransient, queryClient, strictTransport, transport } from "./client";
 import { toast } from "@/components/Toasts";
 
 /**
@@ -13,9 +13,10 @@ export async function act<I extends DescMessage, O extends DescMessage>(
 ): Promise<MessageShape<O>> {
   const repeatable = "idempotencyKey" in method.input.field;
   const request = repeatable ? { ...input, idempotencyKey: crypto.getRandomValues(new Uint32Array(4)).join("-") } : input;
+  const strict = "noCache" in input && input.noCache === true;
   for (let failures = 0; ; failures++) {
     try {
-      const response = await callUnaryMethod(transport, method, request);
+      const response = await callUnaryMethod(strict ? strictTransport : transport, method, request);
       void queryClient.invalidateQueries();
       return response;
     } catch (error) {

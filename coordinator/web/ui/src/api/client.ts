@@ -37,7 +37,10 @@ const signInWhenNeeded: Interceptor = (next) => async (request) => {
   }
 };
 
-export const transport = createConnectTransport({ baseUrl: "/", useBinaryFormat: true, interceptors: [signInWhenNeeded, monotonicReads] });
+const connection = { baseUrl: "/", interceptors: [signInWhenNeeded, monotonicReads] };
+export const transport = createConnectTransport({ ...connection, useBinaryFormat: true });
+/** Sends JSON, in which an older coordinator refuses an unknown field instead of ignoring it. */
+export const strictTransport = createConnectTransport(connection);
 export const runClient = createClient(RunService, transport);
 export const logClient = createClient(LogService, transport);
 

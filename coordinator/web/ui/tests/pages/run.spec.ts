@@ -1,4 +1,5 @@
 import { IdentityService } from "@proto/identity_pb";
+import { checkAppearance } from "../support/appearance";
 import { commit, serviceBuild } from "../support/examples";
 import { button, chooseFromMenu, expect, logLines, runState, submitDialog, test } from "../support/test";
 
@@ -140,6 +141,30 @@ steps: [{ executor: process, timeout: 1m, run: echo "got $PARAM_SIZE $PARAM_FAST
   await page.getByLabel("colour", { exact: true }).selectOption("blue");
   await button(page, "Start run").click();
   await expect(logLines(page)).toContainText("got 7 false blue");
+});
+
+test("a run is started without the cache, and repeated with it", async ({ page, tenant, signIn }) => {
+  await signIn("member");
+  await page.goto(`/tenants/${tenant}/new`);
+  await page.getByLabel("Workflow file").fill("steps: [{ executor: process, timeout: 1m, run: echo done }]");
+  await page.getByLabel("Build without cache").check();
+  await checkAppearance(page, "light-desktop-start-no-cache");
+  const request = page.waitForRequest(/SubmitRun/);
+  await button(page, "Start run").click();
+  // An older coordinator would ignore the field in the binary encoding.
+  expect((await request).headers()["content-type"]).toBe("application/json");
+  await expect(runState(page)).toHaveText("Passed");
+  await expect(page.getByText("No cache")).toBeVisible();
+
+  const first = page.url();
+  await chooseFromMenu(page, "More run actions", "Run again");
+  await expect(page.getByLabel("Build without cache")).toBeChecked();
+  await checkAppearance(page, "light-desktop-repeat-no-cache");
+  await page.getByLabel("Build without cache").uncheck();
+  await submitDialog(page, "Start run");
+  await expect(page).not.toHaveURL(first);
+  await expect(runState(page)).toHaveText("Passed");
+  await expect(page.getByText("No cache")).toBeHidden();
 });
 
 test("a viewer cannot act", async ({ page, fleet, tenant, signIn }) => {

@@ -10,6 +10,7 @@ import { Loaded } from "@/components/States";
 import { Callout } from "@/components/Status";
 import { shellWord, shortId } from "@/lib/format";
 import { paths } from "@/lib/paths";
+import { NoCacheField } from "./NoCacheField";
 import { changedParams, ParamFields } from "./ParamFields";
 import { stepName } from "./useRun";
 
@@ -83,7 +84,7 @@ export function RepeatDialog({ run, onClose }: RunProps) {
   const specs = useParamSpecs(run);
   const repeat = async (values: Values) => {
     const params = changedParams(specs.data?.params ?? [], values, run.params);
-    const response = await act(WorkflowService.method.repeatRun, { run: run.id, params });
+    const response = await act(WorkflowService.method.repeatRun, { run: run.id, params, noCache: values("noCache") !== "" });
     if (response.run) navigate(paths.run(response.run.id));
   };
   return (
@@ -99,6 +100,7 @@ export function RepeatDialog({ run, onClose }: RunProps) {
         <Callout tone="warning">The new run will not receive protected secrets. To keep them, retry this run instead.</Callout>
       )}
       <Loaded query={specs}>{({ params }) => <ParamFields specs={params} current={run.params} />}</Loaded>
+      <NoCacheField defaultChecked={run.noCache} />
     </FormDialog>
   );
 }

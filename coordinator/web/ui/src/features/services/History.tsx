@@ -81,7 +81,8 @@ export function History({ target, service }: SectionProps) {
                       deployment.number < current &&
                       deployment.phase === "succeeded" &&
                       deployment.verification !== "failed" &&
-                      !deployment.releaseFailure && (
+                      !deployment.releaseFailure &&
+                      !deployment.releaseDeleted && (
                         <Button
                           variant="quiet"
                           icon={Undo2}
@@ -114,6 +115,7 @@ function Result({ deployment }: { deployment: Deployment }) {
           <StatusBadge state={phase} />
         )}
       </span>
+      {deployment.releaseDeleted && <small>{deployment.release} was deleted</small>}
       {releaseFailure && succeeded && (
         <small className="release-failure">
           {deployment.release} {releaseFailure}

@@ -1,5 +1,5 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { Ban, Ellipsis, LockOpen, Rocket } from "lucide-react";
+import { Ban, Ellipsis, LockOpen, Package, Rocket, Trash2 } from "lucide-react";
 import { Link } from "wouter";
 import { HostingService, type Release } from "@proto/hosting_pb";
 import { type Pipeline, PromotionService } from "@proto/promotions_pb";
@@ -13,7 +13,7 @@ import { Input } from "@/components/Form";
 import { Card } from "@/components/Layout";
 import { CommitLink, RunLink } from "@/components/Links";
 import { Menu, MenuItem } from "@/components/Menu";
-import { Loaded } from "@/components/States";
+import { Empty, Loaded } from "@/components/States";
 import { Badge } from "@/components/Status";
 import { type Column, Table } from "@/components/Table";
 import { Ago } from "@/components/Time";
@@ -21,12 +21,13 @@ import { warn } from "@/components/Toasts";
 import { PromoteDialog } from "@/features/promotions/PromoteDialog";
 import { actorName, shortImage } from "@/lib/format";
 import { paths } from "@/lib/paths";
+import { DeleteOldReleasesDialog, DeleteReleaseDialog } from "./DeleteReleases";
 import { UnblockDialog } from "./dialogs";
 import { resultColumns } from "./Results";
 
 export function ReleasesTab({ pipeline, environments }: { pipeline: Pipeline; environments: string[] }) {
   const { service, tenant, stages, blocked } = pipeline;
-  const { operate } = useAccess(tenant);
+  const { operate, manage } = useAccess(tenant);
   const [dialog, open, close] = useDialog();
   const list = useQuery(HostingService.method.listReleases, { service }, live);
   const blockOf = (release: string) => blocked.find(({ name }) => name === release)?.blocked;
@@ -38,56 +39,77 @@ export function ReleasesTab({ pipeline, environments }: { pipeline: Pipeline; en
     open(<PromoteDialog service={service} release={release.name} environments={choices} onClose={close} />);
   };
   return (
-    <Card title="Releases" lead="A release is immutable: the same image and service file go to every environment.">
+    <Card
+      title="Releases"
+      lead="A release is immutable: the same image and service file go to every environment."
+      actions={
+        manage && (
+          <Button icon={Trash2} onClick={() => open(<DeleteOldReleasesDialog service={service} onClose={close} />)}>
+            Delete old releases
+          </Button>
+        )
+      }
+    >
       <Loaded query={list}>
-        {({ releases }) => (
-          <Table
-            rows={releases}
-            rowKey={({ id }) => id}
-            columns={[
-              releaseColumn(pipeline),
-              ...resultColumns(stages),
-              {
-                title: "Built",
-                cell: ({ createdAt, createdBy, image, digest, run, runName, branch }) => (
-                  <div className="lines">
-                    <span>
-                      <Ago at={createdAt} /> by {actorName(createdBy)}
-                    </span>
-                    <small className="meta">
-                      <RunLink run={run}>{runName || "Build"}</RunLink>
-                      {branch && <span className="truncate">{branch}</span>}
-                      <code title={digest || image}>{shortImage(image)}</code>
-                    </small>
-                  </div>
-                ),
-              },
-              operate && {
-                cell: (release) => {
-                  const props = { service, release: release.name, onClose: close };
-                  return (
-                    <Menu trigger={<Button variant="quiet" icon={Ellipsis} label={`Actions for ${release.name}`} />}>
-                      {blockOf(release.name) ? (
-                        <MenuItem icon={LockOpen} onSelect={() => open(<UnblockDialog {...props} />)}>
-                          Unblock…
-                        </MenuItem>
-                      ) : (
-                        <>
-                          <MenuItem icon={Rocket} onSelect={() => promote(release)}>
-                            Promote…
-                          </MenuItem>
-                          <MenuItem icon={Ban} onSelect={() => open(<BlockDialog {...props} />)}>
-                            Block…
-                          </MenuItem>
-                        </>
-                      )}
-                    </Menu>
-                  );
+        {({ releases }) =>
+          releases.length === 0 ? (
+            <Empty icon={Package} title="All releases were deleted">
+              <p>The next build or deployment creates a new one.</p>
+            </Empty>
+          ) : (
+            <Table
+              rows={releases}
+              rowKey={({ id }) => id}
+              columns={[
+                releaseColumn(pipeline),
+                ...resultColumns(stages),
+                {
+                  title: "Built",
+                  cell: ({ createdAt, createdBy, image, digest, run, runName, branch }) => (
+                    <div className="lines">
+                      <span>
+                        <Ago at={createdAt} /> by {actorName(createdBy)}
+                      </span>
+                      <small className="meta">
+                        <RunLink run={run}>{runName || "Build"}</RunLink>
+                        {branch && <span className="truncate">{branch}</span>}
+                        <code title={digest || image}>{shortImage(image)}</code>
+                      </small>
+                    </div>
+                  ),
                 },
-              },
-            ]}
-          />
-        )}
+                operate && {
+                  cell: (release) => {
+                    const props = { service, release: release.name, onClose: close };
+                    return (
+                      <Menu trigger={<Button variant="quiet" icon={Ellipsis} label={`Actions for ${release.name}`} />}>
+                        {blockOf(release.name) ? (
+                          <MenuItem icon={LockOpen} onSelect={() => open(<UnblockDialog {...props} />)}>
+                            Unblock…
+                          </MenuItem>
+                        ) : (
+                          <>
+                            <MenuItem icon={Rocket} onSelect={() => promote(release)}>
+                              Promote…
+                            </MenuItem>
+                            <MenuItem icon={Ban} onSelect={() => open(<BlockDialog {...props} />)}>
+                              Block…
+                            </MenuItem>
+                          </>
+                        )}
+                        {manage && release.environments.length === 0 && (
+                          <MenuItem icon={Trash2} onSelect={() => open(<DeleteReleaseDialog {...props} />)}>
+                            Delete…
+                          </MenuItem>
+                        )}
+                      </Menu>
+                    );
+                  },
+                },
+              ]}
+            />
+          )
+        }
       </Loaded>
       {dialog}
     </Card>

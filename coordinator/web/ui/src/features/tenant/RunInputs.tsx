@@ -29,8 +29,12 @@ export function RunInputs({ workflow }: { workflow: InspectWorkflowResponse }) {
   );
 }
 
-/** Reads the controls of RunInputs as the fields of a request. */
+/** Reads the controls of RunInputs and NoCacheField as the fields of a request. */
 export function runInputs(workflow: InspectWorkflowResponse | undefined, values: Values) {
   const environment = values("environment");
-  return { environment, params: changedParams(workflow?.params ?? [], values, environmentOf(workflow, environment)?.params) };
+  return {
+    environment,
+    noCache: values("noCache") !== "",
+    params: changedParams(workflow?.params ?? [], values, environmentOf(workflow, environment)?.params),
+  };
 }

@@ -14,6 +14,7 @@ import { Form, Input, Select, TextArea, type Values } from "@/components/Form";
 import { Card, Tabs } from "@/components/Layout";
 import { Empty, Loaded } from "@/components/States";
 import { Callout } from "@/components/Status";
+import { NoCacheField } from "@/features/run/NoCacheField";
 import { sentence } from "@/lib/format";
 import { useDebounced } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
@@ -124,6 +125,7 @@ function FromRepo({ tenant, repos }: { tenant: string; repos: Repo[] }) {
           }
         </Loaded>
       )}
+      <NoCacheField />
     </Form>
   );
 }
@@ -159,6 +161,7 @@ function FromFile({ tenant }: { tenant: string }) {
         onChange={(event) => setText(event.target.value)}
       />
       <Loaded query={inspected}>{(workflow) => <Inspection workflow={workflow} />}</Loaded>
+      <NoCacheField />
     </Form>
   );
 }

@@ -1,1 +1,0 @@
-import{G as e}from"./index-BghL-xN8.js";import{t}from"./RunsTab-CJDRyKq9.js";import{yn as n}from"./vendor-BijM30u2.js";var r=n();function i(){return r.jsx(e,{title:`Runs`,lead:`The runs of all your tenants, newest first.`,children:r.jsx(t,{})})}export{i as default};
