@@ -152,12 +152,14 @@ func (m *Manager) Prepare(ctx context.Context, req Request, tell func(string)) (
 	}
 	switch {
 	case req.Source.Archive != "":
-		return ws, m.unpack(ctx, req, target, tell)
+		err = m.unpack(ctx, req, target, tell)
 	case req.Source.Repo != "" && req.Source.SHA != "":
 		ws.Mirror, err = m.checkout(ctx, req, target, tell)
-		return ws, err
 	}
-	return ws, nil
+	if err == nil && req.Shown {
+		warnOfPointers(req, target, tell)
+	}
+	return ws, err
 }
 
 // Release gives the workspace back and deletes what is in it. An attempt that was adopted

@@ -2,7 +2,10 @@ package checkout
 
 import (
 	"context"
+	"os"
 	"slices"
+
+	"github.com/slipway-ci/slipway/internal/lfs"
 )
 
 // The filters of Git LFS, with fallbacks for an image that lacks it. There, a file that still
@@ -34,4 +37,13 @@ func largeFiles(ctx context.Context, origin *remote, target string, submodules b
 		}
 	}
 	return nil
+}
+
+// warnOfPointers reports the files whose content is missing from a workspace from which a script can build an image.
+func warnOfPointers(req Request, target string, tell func(string)) {
+	pointers := lfs.Pointers(os.DirFS(target))
+	if len(pointers) > 0 {
+		tell("warning: the workspace has " + lfs.Describe(pointers) + ", and `docker build` would copy them; " +
+			lfs.Remedy(req.Source.Archive != ""))
+	}
 }

@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/slipway-ci/slipway/internal/lfs"
 )
 
 // maxFile is how much of a file is read, in bytes.
@@ -28,6 +30,7 @@ type Project struct {
 
 	image    image
 	procfile procfile
+	usesLFS  bool
 }
 
 // Recipe is a generated Dockerfile.
@@ -56,7 +59,7 @@ var DockerfileNames = []string{"Dockerfile", "dockerfile", "Containerfile"}
 // tracked lists those of the files that git tracks.
 func Inspect(fsys fs.FS, files, tracked []string) *Project {
 	s := source{fsys, slices.Sorted(slices.Values(files)), tracked}
-	p := &Project{Dockerfile: s.first(DockerfileNames...), HasTests: hasTests(s)}
+	p := &Project{Dockerfile: s.first(DockerfileNames...), HasTests: hasTests(s), usesLFS: usesLFS(s)}
 	p.procfile = parseProcfile(s.read("Procfile"))
 	if p.Dockerfile != "" {
 		p.image = parseDockerfile(s.read(p.Dockerfile))
@@ -83,6 +86,10 @@ func Inspect(fsys fs.FS, files, tracked []string) *Project {
 		p.Unbuildable = "this is not a Go, Node or Python project"
 	}
 	return p
+}
+
+func usesLFS(s source) bool {
+	return slices.ContainsFunc(s.files, func(name string) bool { return path.Base(name) == lfs.AttributesFile && lfs.Tracks(s.read(name)) })
 }
 
 // IsRoot reports whether a directory is the top of a project.

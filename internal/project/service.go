@@ -96,10 +96,17 @@ func HasMisnamedService(fsys fs.FS) bool {
 
 // BuildKey returns the line of a service file that builds the project.
 func (p *Project) BuildKey() string {
+	var keys []string
 	if p.Dockerfile != "" && p.Dockerfile != "Dockerfile" {
-		return "build: { dockerfile: " + p.Dockerfile + " }"
+		keys = append(keys, "dockerfile: "+p.Dockerfile)
 	}
-	return "build: ."
+	if p.usesLFS {
+		keys = append(keys, "checkout: { lfs: true }")
+	}
+	if len(keys) == 0 {
+		return "build: ."
+	}
+	return "build: { " + strings.Join(keys, ", ") + " }"
 }
 
 // BuildOnly returns a service file that builds the project, for a run that precedes the real one.
