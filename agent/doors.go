@@ -3,11 +3,14 @@ package agent
 import (
 	"context"
 	"errors"
+	"maps"
+	"strings"
 
 	"github.com/slipway-ci/slipway/agent/gateway"
 	"github.com/slipway-ci/slipway/agent/gateway/stepapi"
 	"github.com/slipway-ci/slipway/agent/runtime/docker"
 	"github.com/slipway-ci/slipway/agent/supervisor"
+	"github.com/slipway-ci/slipway/internal/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -121,6 +124,8 @@ func (d doors) Close(ctx context.Context, a *supervisor.Assignment) error {
 		if images, err := d.link.Images(ctx, a.Attempt); err == nil {
 			d.engine.Used(ctx, images)
 			if a.Step.Build != nil {
+				// The record of a base can name an image that a user has pulled, which disk clean-up must keep.
+				maps.DeleteFunc(images, func(name, _ string) bool { return strings.HasPrefix(name, buildjob.BaseRecords+":") })
 				d.engine.Built(ctx, images)
 			}
 		}

@@ -114,8 +114,6 @@ func (a *agent) registryCapabilities() []ci.Capability {
 		return nil
 	case a.cfg.Builds && a.registry.ServesJobs():
 		return []ci.Capability{ci.CapRegistry, ci.CapBuild, ci.CapNoCache, ci.CapActions}
-	case a.cfg.Builds:
-		return []ci.Capability{ci.CapRegistry, ci.CapBuild, ci.CapNoCache}
 	default:
 		return []ci.Capability{ci.CapRegistry}
 	}

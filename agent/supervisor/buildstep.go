@@ -9,6 +9,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/internal/buildjob"
+	"github.com/slipway-ci/slipway/internal/jobendpoint"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -37,11 +38,17 @@ func (w *worker) runBuilder(e *Entry, creds *ci.Credentials, spec *runtime.Spec)
 	if err != nil {
 		return fmt.Errorf("cannot install the builder: %w", err)
 	}
+	_, endpoint, err := w.jobEndpoint() // its socket also serves the registry
+	if err != nil {
+		return err
+	}
 	job := buildjob.Job{
 		Build: *a.Step.Build, Tenant: a.Tenant, Attempt: a.Attempt, Trust: a.Trust, NoCache: a.NoCache,
 		Workspace: e.Workspace.Dir, Report: filepath.Join(w.reportDir(), "report.json"), Socket: dockerSocket,
 		Registry: logins[0].Registry, Logins: slices.Concat(logins, creds.Registries),
 		Secrets: map[string]string{}, Proxies: map[string]string{},
+		Uploaded: a.Source.Archive != "", PrivateEngine: dockerMode(a) == ci.DockerPrivate,
+		RegistrySocket: filepath.Join(endpoint.Target, jobendpoint.SocketName),
 	}
 	for _, ref := range a.Step.Secrets {
 		job.Secrets[ref.Name] = filepath.Join(secretsTarget, ref.Env)
@@ -57,9 +64,9 @@ func (w *worker) runBuilder(e *Entry, creds *ci.Credentials, spec *runtime.Spec)
 		return err
 	}
 	spec.Builder, spec.Command = true, append(slices.Clone(builder.Command), buildjob.Verb, jobTarget+"/job.json")
-	spec.Mounts = append(spec.Mounts, builder.Mount, runtime.Mount{Source: dir, Target: jobTarget, ReadOnly: true})
+	spec.Mounts = append(spec.Mounts, builder.Mount, endpoint, runtime.Mount{Source: dir, Target: jobTarget, ReadOnly: true})
 	spec.Writable = append(spec.Writable, dir)
-	// The builder talks only to the engine's socket, and a workflow's variables must not configure it.
+	// The builder talks only to Unix sockets, and a workflow's variables must not configure it.
 	spec.Network = ci.NetworkNone
 	spec.Env = []string{"SLIPWAY_RUN_ID=" + string(a.Run), "SLIPWAY_STEP=" + a.Step.ID}
 	return nil

@@ -18,7 +18,7 @@ func (w *worker) jobEndpoint() (token string, mount runtime.Mount, err error) {
 		token, dir = w.sup.deps.JobEndpoint(w.id)
 	}
 	if token == "" {
-		return "", mount, ci.Errorf(ci.Unsupported, "this agent has no endpoint for GitHub Actions jobs; its log has the cause")
+		return "", mount, ci.Errorf(ci.Unsupported, "this agent has no endpoint for builds and GitHub Actions jobs; its log has the cause")
 	}
 	return token, runtime.Mount{Source: dir, Target: jobendpoint.SocketDir, ReadOnly: true}, nil
 }

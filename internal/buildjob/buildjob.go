@@ -10,6 +10,9 @@ import (
 // Verb is the hidden subcommand of the builder. Its only argument is the path of a Job in JSON.
 const Verb = "build-step"
 
+// BaseRecords is the repository on an engine whose tags record the last digest of each base image.
+const BaseRecords = "slipway.invalid/base"
+
 // Job is one build. Its paths are those inside the builder's container.
 type Job struct {
 	Build   ci.Build // rendered
@@ -20,10 +23,16 @@ type Job struct {
 	NoCache bool
 
 	Workspace string
+	// Uploaded is set if the workspace holds a user's work tree, not a checkout.
+	Uploaded bool
 	// Report is the file for the step's final report.
 	Report string
 	// Socket is the Docker engine's.
 	Socket string
+	// PrivateEngine is set if that engine is the tenant's, not the host's.
+	PrivateEngine bool
+	// RegistrySocket serves the cluster's registry to the builder itself, which has no network.
+	RegistrySocket string
 	// Registry is the name under which the engine reaches the cluster's registry.
 	Registry string
 	Logins   []ci.RegistryLogin

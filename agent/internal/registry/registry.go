@@ -42,7 +42,7 @@ const (
 type Config struct {
 	// File keeps the port and the key of the logins across restarts.
 	File string
-	// JobDir, if set, receives the socket of the job endpoint.
+	// JobDir, if set, receives the socket of the job endpoint, which also serves the registry to builders.
 	JobDir string
 	// Coordinators returns the node addresses, in order of preference.
 	Coordinators func() []string
@@ -94,7 +94,7 @@ func Open(cfg Config) (*Endpoint, error) {
 	e := &Endpoint{key: s.Key, listener: listener, upstream: newUpstream(cfg)}
 	if cfg.JobDir != "" {
 		if e.runners, err = listenForRunners(cfg.JobDir); err != nil {
-			cfg.Log.Warn("cannot open the socket of the job endpoint; GitHub Actions jobs fail on this agent", "error", err)
+			cfg.Log.Warn("cannot open the socket of the job endpoint; builds and GitHub Actions jobs cannot run on this agent", "error", err)
 		}
 	}
 	images, jobs := e.handler(cfg.Log), e.jobHandler(cfg.Log)

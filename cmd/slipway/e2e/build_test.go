@@ -98,6 +98,7 @@ func testBuildStep(t *testing.T, f *fleet, private bool) {
 
 	if private { // one engine is enough for these
 		testBuildFailures(t, f, code, outputs["ref"])
+		testBuildHighIDs(t, f, code)
 		testBuildInterruptions(t, f, code)
 	}
 	f.nowhere(token)

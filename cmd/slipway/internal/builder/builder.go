@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/slipway-ci/slipway/internal/buildjob"
@@ -78,33 +79,57 @@ type builder struct {
 	source  *source
 	session *session
 	out     io.Writer
-	// repository is where the engine pushes the image.
+	sayMu   sync.Mutex
+
+	registry *clusterRegistry
+	// path is the image's repository in the cluster's registry, and repository is the engine's name of it.
+	path       string
 	repository string
-	// pull makes BuildKit resolve base images at their registries, even if the engine has their tags.
-	pull    bool
-	earlier earlier
+
+	// pinned maps the names with digests that BuildKit receives to what the Dockerfile says.
+	pinned map[string]baseUse
+	// pull makes BuildKit resolve the other bases at their registries, even if the engine has their tags.
+	pull bool
+
+	caches     []storedCache // in the order of readableTags
+	generation generation
+	reset      bool // the build starts its generation, and reuses nothing
+	earlier    earlier
 }
 
 // run builds and pushes the image, and returns the step's outputs.
 func run(ctx context.Context, job *buildjob.Job, out io.Writer) (map[string]string, error) {
-	b := &builder{job: job, engine: newEngine(job.Socket), out: out}
-	defer b.engine.client.CloseIdleConnections()
-	path := string(job.Tenant) + "/" + job.Build.Name
-	b.repository = job.Registry + "/" + path
+	b := &builder{job: job, registry: newClusterRegistry(job), out: out, path: string(job.Tenant) + "/" + job.Build.Name}
+	defer b.registry.client.CloseIdleConnections()
+	b.repository = job.Registry + "/" + b.path
 	targets, err := pushTargets(job)
 	if err != nil {
 		return nil, err
 	}
-	if b.source, err = openSource(job); err != nil {
+	b.source, err = openSource(job)
+	if err != nil {
 		return nil, err
 	}
-	if b.session, err = openSession(ctx, b.engine, job, b.source); err != nil {
+	b.engine, err = connect(ctx, job.Socket)
+	if err != nil {
+		return nil, err
+	}
+	defer b.engine.client.CloseIdleConnections()
+	err = b.findCaches(ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = b.pinBases(ctx)
+	if err != nil {
+		return nil, err
+	}
+	b.session, err = openSession(ctx, b.engine, job, b.source)
+	if err != nil {
 		return nil, err
 	}
 	defer b.session.close()
 
 	tag := cacheTag(job.Trust, "")
-	b.earlier = b.findEarlier(ctx)
 	built, err := b.build(ctx, b.uniqueName(tag))
 	if err != nil {
 		return nil, err
@@ -117,9 +142,8 @@ func run(ctx context.Context, job *buildjob.Job, out io.Writer) (map[string]stri
 	if image, err = b.preferEarlier(ctx, built, image, b.uniqueName(tag)); err != nil {
 		return nil, err
 	}
-	// This fails at worst against a concurrent build, whose image is as good to keep.
-	_ = b.engine.tag(ctx, b.uniqueName(tag), b.latestName())
-	digest, err := b.push(ctx, ci.RegistryHost+"/"+path, func() (string, error) { return b.pushOnce(ctx, b.uniqueName(tag)) })
+	b.dropStaleStages(ctx)
+	digest, current, err := b.pushImage(ctx, b.uniqueName(tag))
 	if err != nil {
 		return nil, err
 	}
@@ -128,8 +152,10 @@ func run(ctx context.Context, job *buildjob.Job, out io.Writer) (map[string]stri
 			return nil, err
 		}
 	}
-	b.exportStages(ctx, built)
-	ref := ci.RegistryHost + "/" + path + "@" + digest
+	if current {
+		b.exportStages(ctx, built)
+	}
+	ref := ci.RegistryHost + "/" + b.path + "@" + digest
 	b.say("built %s", ref)
 	return map[string]string{
 		ci.BuildOutputRef: ref, ci.BuildOutputPorts: tcpPorts(image),
@@ -137,16 +163,24 @@ func run(ctx context.Context, job *buildjob.Job, out io.Writer) (map[string]stri
 	}, nil
 }
 
-func (b *builder) say(format string, args ...any) { fmt.Fprintf(b.out, format+"\n", args...) }
+func (b *builder) say(format string, args ...any) {
+	b.sayMu.Lock()
+	defer b.sayMu.Unlock()
+	fmt.Fprintf(b.out, format+"\n", args...)
+}
 
 // uniqueName returns the name on the engine whose push moves tag in the cluster's registry.
 func (b *builder) uniqueName(tag string) string {
 	return b.repository + ":" + buildjob.UniqueTag(tag, b.job.Attempt)
 }
 
-// canonical replaces the engine's name of the cluster's registry in a text.
+// canonical restores the user's names in a text of the engine: that of the cluster's registry, and the images in flags.
 func (b *builder) canonical(text string) string {
-	return strings.ReplaceAll(text, b.job.Registry+"/", ci.RegistryHost+"/")
+	text = strings.ReplaceAll(text, b.job.Registry+"/", ci.RegistryHost+"/")
+	for name, use := range b.pinned {
+		text = strings.ReplaceAll(text, "from="+name, "from="+use.written)
+	}
+	return text
 }
 
 func tcpPorts(i *image) string {

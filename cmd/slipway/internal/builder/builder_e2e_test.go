@@ -23,7 +23,7 @@ func TestE2EBuilder(t *testing.T) {
 	h := startHost(t, cluster, other)
 	for name, test := range map[string]func(*testing.T, *testHost){
 		"like docker build": testLikeDockerBuild, "failures": testFailures, "secrets": testSecrets, "moved base": testMovedBase,
-		"concurrent": testConcurrent, "trust levels": testTrustLevels,
+		"concurrent": testConcurrent, "trust levels": testTrustLevels, "LFS pointers": testPointers, "newer syntax": testNewerSyntax,
 		"other registry": func(t *testing.T, h *testHost) { testOtherRegistry(t, h, other) },
 		"second host":    func(t *testing.T, h *testHost) { testSecondHost(t, h, startHost(t, cluster, other)) },
 	} {
@@ -79,6 +79,42 @@ func testFailures(t *testing.T, h *testHost) {
 	}
 }
 
+// An engine either knows the syntax, or the error says how to get it.
+func testNewerSyntax(t *testing.T, h *testHost) {
+	for name, text := range map[string]string{
+		"script": "RUN <<EOF\necho a\nEOF\n", "file": "COPY <<EOF /a\nsome text\nEOF\n", "link": "COPY --link Dockerfile /\n",
+	} {
+		r := h.try(t, newJob(t, map[string]string{"Dockerfile": from + text}))
+		if r.err != nil && !strings.Contains(r.err.Error(), "# syntax=docker/dockerfile:1") {
+			t.Errorf("%s: %v", name, r.err)
+		}
+	}
+}
+
+func testPointers(t *testing.T, h *testHost) {
+	pointer := "version https://git-lfs.github.com/spec/v1\noid sha256:" + strings.Repeat("a", 64) + "\nsize 8\n"
+	job := newJob(t, map[string]string{"www/logo.png": pointer, "www/index.html": ""})
+	for _, c := range []struct {
+		name, copied, ignored, allow string
+		fails, warns                 bool
+	}{
+		{name: "allowed", copied: ".", allow: "1", warns: true},
+		{name: "cached", copied: ".", fails: true},
+		{name: "pattern", copied: "www/*.png", fails: true},
+		{name: "ignored", copied: ".", ignored: "**/*.png"},
+		{name: "not copied", copied: "www/index.html"},
+	} {
+		writeFiles(t, job.Workspace, map[string]string{"Dockerfile": from + "COPY " + c.copied + " /app/\n", ".dockerignore": c.ignored})
+		job.Build.Args = map[string]string{allowPointersArg: c.allow}
+		r := h.try(t, job)
+		const finding = "content of www/logo.png; set `checkout: { lfs: true }`"
+		named := strings.Contains(fmt.Sprint(r.err), finding)
+		if (r.err != nil) != c.fails || named != c.fails || strings.Contains(r.log, finding) != c.warns {
+			t.Errorf("%s: %v\n%s", c.name, r.err, r.log)
+		}
+	}
+}
+
 func testSecrets(t *testing.T, h *testHost) {
 	const value, proxy = "canary-7d1f0b6c8e2a", "http://user:canary-proxy@127.0.0.1:1"
 	job := newJob(t, map[string]string{
@@ -121,9 +157,7 @@ func testMovedBase(t *testing.T, h *testHost) {
 		}
 		if version == "1" {
 			local := strings.Replace(name, ci.RegistryHost, endpoint, 1) + ":stable"
-			if err := newEngine(h.socket).pull(t.Context(), strings.TrimSuffix(local, ":stable"), "stable", authHeader(base.Logins[0])); err != nil {
-				t.Fatal(err)
-			}
+			h.docker(t, "--config", loginConfig(t), "pull", local)
 		}
 	}
 }
@@ -142,9 +176,7 @@ func testConcurrent(t *testing.T, h *testHost) {
 			t.Fatal(r.err, r.log)
 		}
 		_, digest, _ := strings.Cut(r.ref(), "@")
-		if err := newEngine(h.socket).pull(t.Context(), endpoint+"/shop/concurrent", digest, authHeader(newJob(t, nil).Logins[0])); err != nil {
-			t.Fatal(err)
-		}
+		h.docker(t, "--config", loginConfig(t), "pull", endpoint+"/shop/concurrent@"+digest)
 		if got := h.sh(t, r, "cat /n"); got != fmt.Sprint(i) {
 			t.Errorf("build %d reported the image of build %s", i, got)
 		}
@@ -214,8 +246,8 @@ func BenchmarkCachedBuild(b *testing.B) {
 	for i := range 500 {
 		files[fmt.Sprint("lib/", i)] = strings.Repeat("x", 4000)
 	}
-	job, config := newJob(b, files), b.TempDir()
-	writeFiles(b, config, map[string]string{"config.json": `{"auths":{"` + endpoint + `":{"auth":"dTpyaWdodA=="}}}`})
+	job := newJob(b, files)
+	config := loginConfig(b)
 	var ours, build, push time.Duration
 	round := func() {
 		timed := func(total *time.Duration, f func()) {

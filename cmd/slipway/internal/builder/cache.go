@@ -54,22 +54,6 @@ func readableCaches(trust ci.Trust) []ci.Trust {
 	}
 }
 
-func (b *builder) cacheSources() []string {
-	sources := []string{}
-	if b.job.NoCache {
-		return sources
-	}
-	for _, trust := range readableCaches(b.job.Trust) {
-		if !b.earlier.builtHere() {
-			sources = append(sources, b.repository+":"+cacheTag(trust, ""))
-		}
-		for _, c := range b.source.caches {
-			sources = append(sources, b.repository+":"+cacheTag(trust, c.name))
-		}
-	}
-	return sources
-}
-
 // stageCaches returns the caches of the stages before the target. It stops at the first instruction
 // that mounts a secret: authors rely on the files of an earlier stage staying out of the registry.
 func (d *dockerfile) stageCaches(target string, isDir func(string) bool) (caches []stageCache) {
@@ -122,22 +106,35 @@ func (s *stage) sourceIndex(isDir func(string) bool) int {
 	return index
 }
 
-// ran reports whether a build has executed an instruction instead of taking it from a cache.
-func (p *progress) ran(d *dockerfile, want instruction) bool {
-	return slices.ContainsFunc(p.vertices, func(v *vertex) bool {
+// vertexOf returns the finished vertex of an instruction, or nil if the build did not need it.
+func (p *progress) vertexOf(d *dockerfile, want instruction) *vertex {
+	for _, v := range p.vertices {
 		s, ok := v.step()
-		if !ok || v.cached || !v.finished {
-			return false
+		if !ok || !v.finished {
+			continue
 		}
 		in := d.locate(s)
-		return in != nil && *in == want
-	})
+		if in != nil && *in == want {
+			return v
+		}
+	}
+	return nil
 }
 
-// exportStages pushes the stage caches that have new layers. A failure costs only time on another host.
+// needsExport reports whether a stage has new layers, or an older agent has overwritten its cache.
+func (b *builder) needsExport(built *progress, c stageCache) bool {
+	v := built.vertexOf(b.source.dockerfile, c.last)
+	if v == nil {
+		return false
+	}
+	tag := cacheTag(b.job.Trust, c.name)
+	return !v.cached || slices.ContainsFunc(b.caches, func(stored storedCache) bool { return stored.tag == tag && stored.obsolete })
+}
+
+// exportStages pushes the stage caches that the registry lacks. A failure costs only time on another host.
 func (b *builder) exportStages(ctx context.Context, built *progress) {
 	for _, c := range b.source.caches {
-		if b.job.Trust == ci.TrustUntrusted || !built.ran(b.source.dockerfile, c.last) {
+		if b.job.Trust == ci.TrustUntrusted || !b.needsExport(built, c) {
 			continue
 		}
 		began, name := time.Now(), b.uniqueName(cacheTag(b.job.Trust, c.name))

@@ -1,7 +1,6 @@
 package builder
 
 import (
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -184,36 +183,14 @@ func (d *dockerfile) selectsImage(arg string) bool {
 	return used[arg]
 }
 
-// baseOf returns the image that a stage starts from, or "" for scratch and for an earlier stage.
-func (d *dockerfile) baseOf(index int, args map[string]string) string {
-	values := map[string]string{}
-	expand := func(text string) string {
-		return os.Expand(text, func(ref string) string {
-			name, fallback, _ := strings.Cut(ref, ":-")
-			if values[name] == "" {
-				return fallback
-			}
-			return values[name]
-		})
+// instructions returns all instructions in order.
+func (d *dockerfile) instructions() []instruction {
+	all := slices.Clone(d.globals)
+	for _, s := range d.stages {
+		all = append(all, s.instructions...)
 	}
-	for _, in := range d.globals {
-		for _, declared := range declarations(in) {
-			value, given := args[declared[0]]
-			if !given {
-				value = expand(declared[1])
-			}
-			values[declared[0]] = value[:min(len(value), maxImageName)]
-		}
-	}
-	base := strings.Trim(expand(d.stages[index].base), `"'`)
-	if base == "scratch" || slices.ContainsFunc(d.stages[:index], func(s stage) bool { return strings.EqualFold(s.name, base) }) {
-		return ""
-	}
-	return base
+	return all
 }
-
-// maxImageName keeps arguments that are defined by each other from growing exponentially.
-const maxImageName = 512
 
 // stageNamed returns a stage by its name in BuildKit's progress, which is empty if there is only one.
 func (d *dockerfile) stageNamed(name string) *stage {

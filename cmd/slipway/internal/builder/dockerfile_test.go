@@ -50,8 +50,9 @@ func TestLocate(t *testing.T) {
 				t.Errorf("%s: line %d, want %d", name, got, want)
 			}
 		}
-		if first, second := d.baseOf(0, map[string]string{"GO": "1.27"}), d.baseOf(1, nil); first != "golang:1.27" || second != "" {
-			t.Errorf("the bases are %q and %q", first, second)
+		uses, _ := d.baseUses("", map[string]string{"GO": "1.27"})
+		if len(uses) != 2 || uses[0].name != "docker.io/docker/dockerfile:1" || uses[1].name != "docker.io/library/golang:1.27" {
+			t.Errorf("the bases are %+v", uses)
 		}
 	}
 }
@@ -77,8 +78,9 @@ func FuzzDockerfile(f *testing.F) {
 			got != strings.TrimPrefix(text, "\ufeff") {
 			t.Errorf("the text became %q", got)
 		}
-		for i := range d.stages {
-			d.baseOf(i, nil)
+		uses, _ := d.baseUses("", nil)
+		for _, use := range uses {
+			use.replaceIn(d.lines, nil, "image")
 		}
 		for _, c := range d.stageCaches("", func(name string) bool { return name == "src" }) {
 			if c.last.last > len(d.lines) {

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-
-	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // An image that BuildKit assembles from an imported cache has a poorer inline cache than the original,
@@ -16,25 +14,11 @@ import (
 // earlier is the previous image of the repository at the run's trust level.
 type earlier struct {
 	local  *image // the last one that this engine built, or nil
-	digest string // of the last one in the registry, or ""
+	digest string // of the last one in the registry if it is of the build's generation, or ""
 }
 
 // latestName keeps the last image on the engine.
 func (b *builder) latestName() string { return b.repository + ":last-" + b.job.Trust.String() }
-
-// findEarlier ignores errors, which only make the build slower.
-func (b *builder) findEarlier(ctx context.Context) (e earlier) {
-	e.local, _ = b.engine.inspect(ctx, b.latestName())
-	if b.job.Trust == ci.TrustUntrusted {
-		return e
-	}
-	var remote struct{ Descriptor struct{ Digest string } }
-	name := b.repository + ":" + cacheTag(b.job.Trust, "")
-	if b.engine.get(ctx, "/distribution/"+name+"/json", b.auth(name), &remote) == nil {
-		e.digest = remote.Descriptor.Digest
-	}
-	return e
-}
 
 // builtHere reports whether the registry's last image is this engine's.
 func (e earlier) builtHere() bool {
@@ -45,9 +29,9 @@ func (e earlier) builtHere() bool {
 // preferEarlier gives name to an earlier image with the content of the built one, and returns the image that has the name.
 func (b *builder) preferEarlier(ctx context.Context, p *progress, built *image, name string) (*image, error) {
 	same := b.earlier.local
-	if b.earlier.digest != "" && !b.earlier.builtHere() && b.fromCache(p) &&
-		b.engine.pull(ctx, b.repository, b.earlier.digest, b.auth(name)) == nil {
-		if remote, err := b.engine.inspect(ctx, b.repository+"@"+b.earlier.digest); err == nil && remote.sameContent(built) {
+	if b.earlier.digest != "" && !b.earlier.builtHere() && b.fromCache(p) {
+		remote, err := b.pullEarlier(ctx)
+		if err == nil && remote.sameContent(built) {
 			same = remote
 		}
 	}
@@ -61,6 +45,14 @@ func (b *builder) preferEarlier(ctx context.Context, p *progress, built *image, 
 		return built, nil //nolint:nilerr // the earlier image is gone, and the built one is as good
 	}
 	return same, nil
+}
+
+func (b *builder) pullEarlier(ctx context.Context) (*image, error) {
+	_, err := b.engine.pull(ctx, b.repository, b.earlier.digest, b.auth(b.repository), func() {})
+	if err != nil {
+		return nil, err
+	}
+	return b.engine.inspect(ctx, b.repository+"@"+b.earlier.digest)
 }
 
 // fromCache reports whether no instruction of the image's own stage had to run.

@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -21,19 +22,51 @@ import (
 
 var errEngineLost = errors.New("lost the connection to the Docker engine")
 
-// engine is a client of the few Docker API calls that a build needs. Its paths have no version,
-// because no single version is accepted by all supported engines and negotiation costs a round trip.
+// The minor versions of the Docker API 1.x that the builder asks for. An older engine is asked for its newest one.
+const (
+	// apiVersion is the oldest that Docker 29 accepts. POST /session is deprecated from 1.53 on.
+	apiVersion = 44
+	// inspectVersion is the first that reports an image's Identity.
+	inspectVersion = 53
+)
+
+// engine is a client of the few Docker API calls that a build needs.
 type engine struct {
 	socket string
 	client *http.Client
+	newest int // the engine's minor API version
 }
 
-func newEngine(socket string) *engine {
-	e := &engine{socket: socket}
+// connect returns a client of the engine at a socket.
+func connect(ctx context.Context, socket string) (e *engine, err error) {
+	e = &engine{socket: socket}
 	e.client = &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return e.dial(ctx)
 	}}}
-	return e
+	e.newest, err = e.ping(ctx)
+	return e, err
+}
+
+// ping returns the engine's minor API version, or errEngineLost.
+func (e *engine) ping(ctx context.Context) (int, error) {
+	res, err := e.client.Do(newRequest(ctx, http.MethodGet, "/_ping", nil, nil))
+	if err != nil {
+		return 0, fmt.Errorf("%w: %w", errEngineLost, err)
+	}
+	defer res.Body.Close()
+	minor, err := strconv.Atoi(strings.TrimPrefix(res.Header.Get("Api-Version"), "1."))
+	if err != nil {
+		return 0, fmt.Errorf("%w: it answered %s without an API version", errEngineLost, res.Status)
+	}
+	return minor, nil
+}
+
+func (e *engine) versioned(version int, path string) string {
+	return "/v1." + strconv.Itoa(min(version, e.newest)) + path
+}
+
+func (e *engine) request(ctx context.Context, method, path string, query url.Values, header http.Header) *http.Request {
+	return newRequest(ctx, method, e.versioned(apiVersion, path), query, header)
 }
 
 func (e *engine) dial(ctx context.Context) (net.Conn, error) {
@@ -124,8 +157,25 @@ func (i *image) localOnly() bool {
 	return len(i.RepoDigests) == 0 || i.Identity != nil && len(i.Identity.Pull) == 0
 }
 
-func (e *engine) get(ctx context.Context, path string, header http.Header, into any) error {
-	body, err := e.call(newRequest(ctx, http.MethodGet, path, nil, header))
+// digestIn returns the image's digest in a repository with a full name, or "".
+func (i *image) digestIn(repository string) string {
+	for _, entry := range i.RepoDigests {
+		digest, found := strings.CutPrefix(fullName(entry), repository+"@")
+		if found {
+			return digest
+		}
+	}
+	return ""
+}
+
+func (i *image) label(name string) string {
+	labels, _ := i.Config["Labels"].(map[string]any)
+	value, _ := labels[name].(string)
+	return value
+}
+
+func (e *engine) get(req *http.Request, into any) error {
+	body, err := e.call(req)
 	if err != nil {
 		return err
 	}
@@ -135,21 +185,16 @@ func (e *engine) get(ctx context.Context, path string, header http.Header, into 
 
 func (e *engine) inspect(ctx context.Context, name string) (*image, error) {
 	var i image
-	if err := e.get(ctx, "/images/"+name+"/json", nil, &i); err != nil {
+	err := e.get(newRequest(ctx, http.MethodGet, e.versioned(inspectVersion, "/images/"+name+"/json"), nil, nil), &i)
+	if err != nil {
 		return nil, err
 	}
 	return &i, nil
 }
 
-// pull fetches a tag or a digest.
-func (e *engine) pull(ctx context.Context, repository, tag string, auth http.Header) error {
-	query := url.Values{"fromImage": {repository}, "tag": {tag}}
-	return e.stream(newRequest(ctx, http.MethodPost, "/images/create", query, auth), func(message) {})
-}
-
 func (e *engine) tag(ctx context.Context, source, target string) error {
 	repository, tag := splitTag(target)
-	req := newRequest(ctx, http.MethodPost, "/images/"+source+"/tag", url.Values{"repo": {repository}, "tag": {tag}}, nil)
+	req := e.request(ctx, http.MethodPost, "/images/"+source+"/tag", url.Values{"repo": {repository}, "tag": {tag}}, nil)
 	return e.stream(req, func(message) {})
 }
 
@@ -157,7 +202,7 @@ func (e *engine) tag(ctx context.Context, source, target string) error {
 func (e *engine) untag(ctx context.Context, name string) {
 	// Without force, the engine refuses if a container runs the image.
 	query := url.Values{"noprune": {"1"}, "force": {"1"}}
-	if body, err := e.call(newRequest(ctx, http.MethodDelete, "/images/"+name, query, nil)); err == nil {
+	if body, err := e.call(e.request(ctx, http.MethodDelete, "/images/"+name, query, nil)); err == nil {
 		_ = body.Close()
 	}
 }
@@ -182,7 +227,8 @@ func (e *engine) hijack(ctx context.Context, path string, header http.Header) (n
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	header.Set("Connection", "Upgrade")
 	header.Set("Upgrade", "h2c")
-	req, reader := newRequest(ctx, http.MethodPost, path, nil, header), bufio.NewReader(conn)
+	req := e.request(ctx, http.MethodPost, path, nil, header)
+	reader := bufio.NewReader(conn)
 	var res *http.Response
 	if err = req.Write(conn); err == nil {
 		res, err = http.ReadResponse(reader, req)

@@ -41,6 +41,7 @@ func (b *builder) explain(err error, p *progress) error {
 	cause := b.canonical(err.Error())
 	v := p.failed(cause)
 	in := b.culprit(v, cause)
+	remedy := b.remedy(v, in, cause)
 	cause = wrappers.ReplaceAllString(cause, "")
 	if at := errorLine.FindStringIndex(cause); at != nil && in != nil {
 		cause = cause[at[1]:]
@@ -51,15 +52,7 @@ func (b *builder) explain(err error, p *progress) error {
 	} else if strings.HasSuffix(cause, "not found") && in != nil && (in.keyword == "COPY" || in.keyword == "ADD") {
 		cause += "; check the path, the build context and .dockerignore"
 	}
-	lines := []string{b.source.path + ": " + cause}
-	if in != nil {
-		text := []rune(strings.TrimSpace(in.keyword + " " + in.text))
-		if len(text) > maxShownText {
-			text = append(text[:maxShownText], '…')
-		}
-		lines[0] = fmt.Sprintf("%s:%d: %s: %s", b.source.path, in.first, string(text), cause)
-	}
-	lines = append(lines, b.session.missingSecrets()...)
+	lines := append([]string{b.headline(in, withRemedy(cause, remedy))}, b.notes()...)
 	if v != nil {
 		for _, line := range v.tail {
 			if len(line) > maxMessageLine {
@@ -71,14 +64,54 @@ func (b *builder) explain(err error, p *progress) error {
 	return errors.New(strings.Join(lines, "\n"))
 }
 
+// explainBase turns a failure to resolve a base into the step's message. It returns nil for nil.
+func (b *builder) explainBase(use baseUse, err error) error {
+	if err == nil || errors.Is(err, errEngineLost) {
+		return err
+	}
+	cause := err.Error()
+	remedy := registryRemedy(cause, use.name)
+	if b.job.PrivateEngine && unmappedID(cause) {
+		remedy = idRemedy
+	}
+	return errors.New(b.headline(&use.at, withRemedy(cause, remedy)))
+}
+
+// headline returns the first line of the step's message. in may be nil.
+func (b *builder) headline(in *instruction, cause string) string {
+	if in == nil || in.first == 0 {
+		return b.source.path + ": " + cause
+	}
+	text := []rune(strings.TrimSpace(in.keyword + " " + in.text))
+	if len(text) > maxShownText {
+		text = append(text[:maxShownText], '…')
+	}
+	return fmt.Sprintf("%s:%d: %s: %s", b.source.path, in.first, string(text), cause)
+}
+
+// remedy returns what a user can do about a failed build, or "". v and in may be nil.
+func (b *builder) remedy(v *vertex, in *instruction, cause string) string {
+	highID := unmappedID(cause)
+	if v != nil {
+		highID = highID || v.unmappedID
+	}
+	switch {
+	case highID && b.job.PrivateEngine:
+		return idRemedy
+	case metadataOf(v) != "":
+		return registryRemedy(cause, metadataOf(v))
+	default:
+		return syntaxRemedyFor(in, cause)
+	}
+}
+
 // culprit returns the instruction that a failed vertex or an error belongs to, or nil. v may be nil.
 func (b *builder) culprit(v *vertex, cause string) *instruction {
 	d := b.source.dockerfile
 	if name := metadataOf(v); name != "" {
-		for i := range d.stages {
-			if fullName(b.canonical(d.baseOf(i, b.source.args))) == name {
-				return &d.stages[i].instructions[0]
-			}
+		use, pinned := b.pinned[name]
+		if pinned {
+			return &use.at
 		}
 		return nil
 	}
@@ -92,10 +125,7 @@ func (b *builder) culprit(v *vertex, cause string) *instruction {
 		return nil
 	}
 	line, _ := strconv.Atoi(m[1])
-	all := slices.Clone(d.globals)
-	for _, s := range d.stages {
-		all = append(all, s.instructions...)
-	}
+	all := d.instructions()
 	if i := slices.IndexFunc(all, func(in instruction) bool { return in.first <= line && line <= in.last }); i >= 0 {
 		return &all[i]
 	}

@@ -17,7 +17,7 @@ func TestGeneratedFilesStandInForMissingOnes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if files := s.definition.(memoryFS); string(files["Dockerfile"]) != "FROM "+want ||
+		if files := s.definition(); string(files["Dockerfile"]) != "FROM "+want ||
 			string(files["Dockerfile.dockerignore"]) != want {
 			t.Errorf("%s: %q", context, files)
 		}

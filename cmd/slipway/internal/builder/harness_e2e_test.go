@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"net"
@@ -42,6 +43,7 @@ const (
 type testRegistry struct {
 	store    http.Handler
 	failures atomic.Int32 // of manifest uploads, still to come
+	status   atomic.Int32 // of every request for content, unless it is 0
 }
 
 func newTestRegistry() *testRegistry {
@@ -52,6 +54,14 @@ func (reg *testRegistry) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if _, password, _ := r.BasicAuth(); password != "right" {
 		w.Header().Set("WWW-Authenticate", `Basic realm="test"`)
 		http.Error(w, `{"errors":[{"code":"UNAUTHORIZED","message":"authentication required"}]}`, http.StatusUnauthorized)
+		return
+	}
+	status := int(reg.status.Load())
+	if status != 0 && r.URL.Path != "/v2/" {
+		code := map[int]string{401: "UNAUTHORIZED", 404: "MANIFEST_UNKNOWN", 429: "TOOMANYREQUESTS", 503: "UNAVAILABLE"}[status]
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(status)
+		fmt.Fprintf(w, `{"errors":[{"code":%q,"message":"as the test demands"}]}`, code)
 		return
 	}
 	if dir, tag := path.Split(r.URL.Path); r.Method == http.MethodPut && strings.HasSuffix(dir, "/manifests/") {
@@ -65,7 +75,11 @@ func (reg *testRegistry) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // testHost is a Docker engine in a network namespace of its own, where it reaches both registries.
-type testHost struct{ socket string }
+type testHost struct {
+	socket         string
+	registrySocket string
+	servers        map[string]*http.Server // by address
+}
 
 func startHost(t testing.TB, cluster, other *testRegistry) *testHost {
 	t.Helper()
@@ -75,7 +89,8 @@ func startHost(t testing.TB, cluster, other *testRegistry) *testHost {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h, output := &testHost{socket: dir + "/d.sock"}, &bytes.Buffer{}
+	h := &testHost{socket: dir + "/d.sock", registrySocket: dir + "/r.sock", servers: map[string]*http.Server{}}
+	output := &bytes.Buffer{}
 	dockerd := exec.Command(needs.Program(t, "dockerd"), "--data-root", dir+"/data", "--exec-root", dir+"/exec", "--pidfile", dir+"/pid",
 		"--host", "unix://"+h.socket, "--iptables=false", "--containerd-namespace", filepath.Base(dir))
 	dockerd.Env, dockerd.Stderr, dockerd.WaitDelay = []string{"PATH=" + os.Getenv("PATH")}, output, time.Second
@@ -86,7 +101,8 @@ func startHost(t testing.TB, cluster, other *testRegistry) *testHost {
 			err = exec.Command("ip", "link", "set", "lo", "up").Run()
 		}
 		if err == nil {
-			err = errors.Join(serve(t, endpoint, cluster), serve(t, external, other), dockerd.Start())
+			err = errors.Join(h.serve(t, "tcp", endpoint, cluster), h.serve(t, "tcp", external, other),
+				h.serve(t, "unix", h.registrySocket, cluster), dockerd.Start())
 		}
 	})
 	if thread.Wait(); err != nil {
@@ -117,12 +133,13 @@ func startHost(t testing.TB, cluster, other *testRegistry) *testHost {
 	return h
 }
 
-func serve(t testing.TB, addr string, handler http.Handler) error {
-	l, err := net.Listen("tcp", addr)
+func (h *testHost) serve(t testing.TB, network, addr string, handler http.Handler) error {
+	l, err := net.Listen(network, addr)
 	if err != nil {
 		return err
 	}
 	server := &http.Server{Handler: handler}
+	h.servers[addr] = server
 	var served sync.WaitGroup
 	served.Go(func() { _ = server.Serve(l) })
 	t.Cleanup(func() { server.Close(); served.Wait() })
@@ -179,10 +196,24 @@ func newJob(t testing.TB, files map[string]string) buildjob.Job {
 	return job
 }
 
+// loginConfig returns a directory for the client's --config, with a login for the cluster's registry.
+func loginConfig(t testing.TB) string {
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]string{"config.json": `{"auths":{"` + endpoint + `":{"auth":"dTpyaWdodA=="}}}`})
+	return dir
+}
+
+// assign returns a new attempt of a job on the host.
+func (h *testHost) assign(job buildjob.Job) *buildjob.Job {
+	job.Socket = h.socket
+	job.RegistrySocket = h.registrySocket
+	job.Attempt = ci.AttemptID(strings.ToLower(rand.Text()))
+	return &job
+}
+
 func (h *testHost) try(t testing.TB, job buildjob.Job) result {
-	job.Socket, job.Attempt = h.socket, ci.AttemptID(strings.ToLower(rand.Text()))
 	var log strings.Builder
-	outputs, err := run(t.Context(), &job, &log)
+	outputs, err := run(t.Context(), h.assign(job), &log)
 	return result{outputs, log.String(), err}
 }
 

@@ -28,6 +28,8 @@ type vertex struct {
 	sent     int64    // bytes of the context
 	partial  string   // of the last output line
 	tail     []string // the last output lines
+	// unmappedID is set if any output line complains of a user or group ID. An archive's listing can follow that line.
+	unmappedID bool
 }
 
 // step is a vertex that runs an instruction, such as "[app 2/5] RUN make".
@@ -192,6 +194,7 @@ func (p *progress) output(v *vertex, data string) {
 func (p *progress) endLine(v *vertex) {
 	line := strings.TrimRight(v.partial, "\r")
 	v.partial, v.tail = "", append(v.tail[max(0, len(v.tail)-tailLines+1):], line)
+	v.unmappedID = v.unmappedID || unmappedID(line)
 	p.print(v, "%s", line)
 }
 

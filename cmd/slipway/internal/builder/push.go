@@ -79,7 +79,7 @@ func (b *builder) auth(name string) http.Header {
 // pushOnce pushes a tag of the engine and returns the digest.
 func (b *builder) pushOnce(ctx context.Context, name string) (digest string, err error) {
 	repository, tag := splitTag(name)
-	req := newRequest(ctx, http.MethodPost, "/images/"+repository+"/push", url.Values{"tag": {tag}}, b.auth(name))
+	req := b.engine.request(ctx, http.MethodPost, "/images/"+repository+"/push", url.Values{"tag": {tag}}, b.auth(name))
 	err = b.engine.stream(req, func(m message) {
 		var result struct{ Digest string }
 		if match := pushedDigest.FindStringSubmatch(m.Status); match != nil {

@@ -122,11 +122,12 @@ func (s *session) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (s *session) sendFiles(c *call) error {
 	var dir fsutil.FS
-	switch name := c.r.Header.Get("Dir-Name"); name {
+	name := c.r.Header.Get("Dir-Name")
+	switch name {
 	case "context":
 		dir = s.source.context
 	case "dockerfile":
-		dir = s.source.definition
+		dir = s.source.definition()
 	default:
 		return fmt.Errorf("directory %s: %w", name, errNotFound)
 	}
@@ -135,6 +136,9 @@ func (s *session) sendFiles(c *call) error {
 	})
 	if err != nil {
 		return err
+	}
+	if name == "context" {
+		dir = checkedFS{FS: dir, check: s.source.pointers}
 	}
 	return fsutil.Send(c.Context(), c, dir, nil)
 }

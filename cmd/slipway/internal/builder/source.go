@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"path"
 	"path/filepath"
@@ -35,8 +36,10 @@ const (
 // source is the input of a build.
 type source struct {
 	context    fsutil.FS
-	definition fsutil.FS // the Dockerfile, its parts for the caches, and its own ignore file
+	pointers   *pointerCheck
 	dockerfile *dockerfile
+	lines      []string // of the Dockerfile, as the engine receives them
+	ignore     []byte   // the Dockerfile's own ignore file, or nil
 	caches     []stageCache
 	path       string            // of the Dockerfile in the workspace
 	args       map[string]string // as the engine receives them
@@ -76,25 +79,33 @@ func openSource(job *buildjob.Job) (*source, error) {
 		_, info, err := resolve(contextDir, path.Join(".", name))
 		return err == nil && info.IsDir()
 	})
-	lines := s.dockerfile.withRegistry(job.Registry)
-	files := memoryFS{definitionName: []byte(strings.Join(lines, "\n"))}
-	for _, c := range s.caches {
-		files[c.file()] = []byte(strings.Join(lines[:c.last.last], "\n") + "\n")
-	}
-	ignore, err := readFile(workspace, s.path+".dockerignore")
-	if errors.Is(err, errAbsent) && job.Build.GeneratedIgnore != "" {
-		ignore, err = []byte(job.Build.GeneratedIgnore), nil
-	}
-	if err == nil {
-		for _, name := range slices.Collect(maps.Keys(files)) {
-			files[name+".dockerignore"] = ignore
-		}
-	} else if !errors.Is(err, errAbsent) {
+	s.lines = s.dockerfile.withRegistry(job.Registry)
+	s.ignore, err = readFile(workspace, s.path+".dockerignore")
+	if err != nil && !errors.Is(err, errAbsent) {
 		return nil, fmt.Errorf("cannot read %s.dockerignore: %w", s.path, err)
 	}
-	s.definition, s.args = files, buildArgs(job, s.dockerfile)
+	if err != nil && job.Build.GeneratedIgnore != "" {
+		s.ignore = []byte(job.Build.GeneratedIgnore)
+	}
+	s.args = buildArgs(job, s.dockerfile)
+	allowed, _ := strconv.ParseBool(s.args[allowPointersArg])
+	s.pointers = &pointerCheck{context: os.DirFS(contextDir), allowed: allowed, uploaded: job.Uploaded}
 	s.context, err = contextFS(contextDir, s.args)
 	return s, err
+}
+
+// definition returns the Dockerfile, its parts for the stage caches, and their ignore files.
+func (s *source) definition() memoryFS {
+	files := memoryFS{definitionName: []byte(strings.Join(s.lines, "\n"))}
+	for _, c := range s.caches {
+		files[c.file()] = []byte(strings.Join(s.lines[:c.last.last], "\n") + "\n")
+	}
+	if s.ignore != nil {
+		for _, name := range slices.Collect(maps.Keys(files)) {
+			files[name+".dockerignore"] = s.ignore
+		}
+	}
+	return files
 }
 
 var errAbsent = errors.New("it does not exist in the workspace")
@@ -170,10 +181,16 @@ func contextFS(dir string, args map[string]string) (fsutil.FS, error) {
 		return nil, err
 	}
 	keepGit, _ := strconv.ParseBool(args[keepGitArg])
+	// BuildKit keeps the last build's copy of a file whose size and time are unchanged. Each checkout has new times,
+	// unless the file system stores whole seconds. Those get a fraction, which layers do not record.
+	fraction := 1 + rand.Int64N(int64(time.Second/4))
 	return fsutil.NewFilterFS(all, &fsutil.FilterOpt{Map: func(name string, stat *types.Stat) fsutil.MapResult {
 		switch {
 		case keepGit || path.Base(name) != ".git":
 			stat.Uid, stat.Gid = 0, 0
+			if stat.ModTime%int64(time.Second) == 0 {
+				stat.ModTime += fraction
+			}
 			return fsutil.MapResultKeep
 		case stat.IsDir():
 			return fsutil.MapResultSkipDir

@@ -60,15 +60,18 @@ func TestOpenSource(t *testing.T) {
 	}
 }
 
-func TestCacheSources(t *testing.T) {
+func TestReadableTags(t *testing.T) {
 	t.Parallel()
 	for trust, want := range map[ci.Trust][]string{
 		ci.TrustProtected: {"r:cache-protected", "r:cache-protected-deps"},
 		ci.TrustMember:    {"r:cache-member", "r:cache-member-deps", "r:cache-protected", "r:cache-protected-deps"},
 		ci.TrustUntrusted: {},
 	} {
-		b := &builder{job: &buildjob.Job{Trust: trust}, source: &source{caches: []stageCache{{name: "deps"}}}, repository: "r"}
-		if got := b.cacheSources(); !slices.Equal(got, want) {
+		var got []string
+		for _, c := range readableTags(trust, []stageCache{{name: "deps"}}) {
+			got = append(got, "r:"+c.tag)
+		}
+		if !slices.Equal(got, want) {
 			t.Errorf("%s: got %v, want %v", trust, got, want)
 		}
 	}
