@@ -78,8 +78,12 @@ func stageOrder(v *state.View, name string) []string {
 func (s promotionService) renderPipeline(ctx context.Context, v *state.View, name string) *pb.Pipeline {
 	stored, order, results := v.Pipeline(name), pipeline.Order(v, name), pipeline.ResultsOf(v, name)
 	out := &pb.Pipeline{Service: name, Tenant: string(v.ServiceOwner(name)), Source: sourceOf(v, name)}
-	if n := len(stored.Built); n > 0 {
-		out.Latest = renderPipelineRelease(v, results, stored.Built[n-1])
+	for _, id := range slices.Backward(stored.Built) {
+		r := v.Release(id)
+		if r != nil && r.Deleted == nil {
+			out.Latest = renderPipelineRelease(v, results, id)
+			break
+		}
 	}
 	for _, b := range stored.Blocks {
 		out.Blocked = append(out.Blocked, renderPipelineRelease(v, results, b.Release))

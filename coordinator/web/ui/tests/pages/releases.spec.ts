@@ -43,4 +43,14 @@ test("a tenant admin deletes old releases, which frees their images", async ({ p
   await page.goto(`/services/${service}/environments/${environment}/history`);
   await expect(page.getByText("r1 was deleted")).toBeVisible();
   await checkAppearance(page, "light-desktop-deleted-history");
+
+  fleet.cli("service", "cancel", environment, "--service", service, "--yes");
+  fleet.cli("service", "rm", environment, "--service", service, "--yes", "--wait");
+  await page.goto(`/services/${service}/releases`);
+  await chooseFromMenu(page, "Actions for r4", "Delete");
+  await submitDialog(page, "Delete");
+  await expect(page.getByText("the image of r4 remains, because it has the tag latest")).toBeVisible();
+  await expect(page.getByText("All releases were deleted")).toBeVisible();
+  await checkAppearance(page, "light-desktop-no-releases");
+  fleet.cli("env", "rm", environment, "--yes");
 });
