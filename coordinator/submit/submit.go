@@ -110,6 +110,7 @@ func (s *Submitter) Submit(ctx context.Context, req Request) (Result, error) {
 	run.Trigger, run.Warnings, run.Change = req.Trigger, req.Warnings, req.Change
 	run.Vars = state.VariablesOf(s.cfg.Store.View()).Values(run.Tenant, req.Workflow.Vars)
 	recordInput(s.cfg.Store.View(), req, &run)
+	warnOfUnusedNoCache(req, &run)
 	if req.Workflow.Actions != nil {
 		err = bindActions(s.cfg.Store.View(), &req, &run)
 	} else {

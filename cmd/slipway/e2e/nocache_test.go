@@ -50,12 +50,12 @@ steps:
 	// A linked service's current commit is built again, released and deployed.
 	f.must("repo", "link", code.dir)
 	release := func(flags ...string) string {
-		before := f.must("release", "ls", "-o", "name", "--limit", "1").stdout
-		f.must(append([]string{"run", "service", "--repo", code.dir, "--ref", "main", "--wait"}, flags...)...)
-		f.eventually("a new release serves", func() bool {
+		var run runJSON
+		f.must(append([]string{"run", "service", "--repo", code.dir, "--ref", "main", "-o", "json"}, flags...)...).decode(t, &run)
+		f.wait(run.ID)
+		f.eventually("the run's release serves", func() bool {
 			f.must("service", "show", "dev", "-o", "json").decode(t, &site)
-			newest := f.must("release", "ls", "-o", "name", "--limit", "1").stdout
-			return newest != before && site.Release == strings.TrimSpace(newest)
+			return strings.Contains(f.must("release", "show", site.Release).stdout, run.ID)
 		})
 		return servedAt(t, site.URL)
 	}

@@ -155,6 +155,7 @@ test("a run is started without the cache, and repeated with it", async ({ page, 
   expect((await request).headers()["content-type"]).toBe("application/json");
   await expect(runState(page)).toHaveText("Passed");
   await expect(page.getByText("No cache")).toBeVisible();
+  await expect(page.getByText("applies only to build steps")).toBeAttached();
 
   const first = page.url();
   await chooseFromMenu(page, "More run actions", "Run again");
@@ -165,6 +166,7 @@ test("a run is started without the cache, and repeated with it", async ({ page, 
   await expect(page).not.toHaveURL(first);
   await expect(runState(page)).toHaveText("Passed");
   await expect(page.getByText("No cache")).toBeHidden();
+  await expect(page.getByText("applies only to build steps")).not.toBeAttached();
 });
 
 test("a viewer cannot act", async ({ page, fleet, tenant, signIn }) => {
