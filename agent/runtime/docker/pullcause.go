@@ -29,7 +29,7 @@ var pullCauses = []pullCause{
 	{
 		ci.Exhausted,
 		[]string{"toomanyrequests", "rate limit", "too many requests"},
-		"%[1]s limits how much is pulled; wait, log this host in (`docker login %[1]s`), or use a mirror",
+		"%[1]s limits how much is pulled; wait, store a login with `slipway credential` and name it under registry_auth, or copy the image to the cluster's registry",
 	},
 	{
 		ci.NotFound,

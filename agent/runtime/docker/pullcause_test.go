@@ -40,7 +40,7 @@ func TestExplainPull(t *testing.T) {
 		{"r.example/app:1", known, "failed to resolve reference \"r.example/app:1\": r.example/app:1: not found", ci.NotFound, "r.example has no such image or tag"},
 		{"nginx", anonymous, "no matching manifest for linux/arm64/v8 in the manifest list entries", ci.NotFound, "not for this host's platform"},
 		{"nginx", anonymous, "toomanyrequests: You have reached your pull rate limit. You may increase the limit by authenticating and upgrading: https://www.docker.com/increase-rate-limit", ci.Exhausted, "docker.io limits how much is pulled"},
-		{"nginx", anonymous, "toomanyrequests: You have reached your unauthenticated pull rate limit. unauthorized", ci.Exhausted, "docker.io limits"},
+		{"nginx", anonymous, "toomanyrequests: You have reached your unauthenticated pull rate limit. unauthorized", ci.Exhausted, "name it under registry_auth"},
 		{"r.example/app", anonymous, `Get "https://r.example/v2/": dial tcp: lookup r.example on 10.0.0.1:53: no such host`, ci.Unavailable, "r.example is not known to this host"},
 		{"r.example/app", anonymous, `Get "https://r.example/v2/": dial tcp: lookup r.example: Temporary failure in name resolution`, ci.Unavailable, "the host's DNS"},
 		{"10.0.0.9:5000/app", anonymous, `Get "https://10.0.0.9:5000/v2/": dial tcp 10.0.0.9:5000: connect: connection refused`, ci.Unavailable, "10.0.0.9:5000 cannot be reached from this host"},
