@@ -35,6 +35,9 @@ func (a *agent) wireHosting(ctx context.Context) (err error) {
 			return a.session.InstanceCredentials(ctx, key, id)
 		},
 	}
+	if a.runtimes.engine != nil {
+		cfg.Limits = a.runtimes.engine
+	}
 	if a.cfg.ContainServices {
 		cfg.VolumeDir, cfg.RemoveAll = filepath.Join(cfg.Dir, "volumes"), a.removeAll(ctx)
 		cfg.RemoveOnExit = func() bool { return !a.anew.Load() }

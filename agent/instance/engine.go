@@ -48,11 +48,20 @@ const (
 // callTimeout bounds an engine call that does not wait for a container.
 const callTimeout = 2 * time.Minute
 
+// Limits provides the process limits that the engine can grant.
+type Limits interface {
+	// Ulimits returns the limits for a new container, or nil for the engine's defaults.
+	Ulimits(context.Context) []*container.Ulimit
+	// StartFailed takes the error of a container's start, which may show that the limits are outdated.
+	StartFailed(error)
+}
+
 // engine is the Docker engine, limited to the objects of one owner.
 type engine struct {
 	api     *client.Client
 	cluster string
 	owner   string
+	limits  Limits      // may be nil
 	noInit  atomic.Bool // the engine has no docker-init
 	helpers sync.Map    // the names of the helpers in use
 }
@@ -243,6 +252,9 @@ func (e *engine) create(
 		Resources: container.Resources{NanoCPUs: limits.MilliCPU * 1e6, Memory: limits.Memory, MemorySwap: limits.Memory},
 		Mounts:    mounts, ShmSize: a.Config.Shm,
 	}
+	if e.limits != nil {
+		host.Ulimits = e.limits.Ulimits(ctx)
+	}
 	if isOneOff(a) {
 		configureOneOff(a, cfg, host)
 	}
@@ -279,6 +291,9 @@ func (e *engine) start(ctx context.Context, id service.InstanceID) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	err := e.api.ContainerStart(ctx, containerName(id), container.StartOptions{})
+	if err != nil && e.limits != nil {
+		e.limits.StartFailed(err)
+	}
 	if err != nil && strings.Contains(err.Error(), "docker-init") && !e.noInit.Swap(true) {
 		return missingInit{err}
 	}

@@ -54,6 +54,8 @@ type Config struct {
 	Credentials func(context.Context, service.Key, service.InstanceID) (*ci.Credentials, error)
 	// Store follows the presigned links of backups. Optional.
 	Store *http.Client
+	// Limits sets the process limits of new containers. Optional.
+	Limits Limits
 
 	// VolumeDir, if set, holds the data of volumes instead of the engine's own storage.
 	// RemoveAll must then be able to delete what containers write there.
@@ -99,7 +101,7 @@ func New(cfg Config) (*Manager, error) {
 		cfg: cfg, store: &store{dir: cfg.Dir, log: cfg.Log}, workers: map[service.InstanceID]*worker{},
 		needed: make(chan struct{}, 1), ready: make(chan struct{}), tidy: make(chan struct{}, 1), changed: make(chan struct{}, 1),
 	}
-	m.engine = &engine{cluster: cfg.Cluster}
+	m.engine = &engine{cluster: cfg.Cluster, limits: cfg.Limits}
 	m.networks = &networks{engine: m.engine, pool: cfg.Subnets, holds: map[service.Key]int{}}
 	m.volumes = &volumes{engine: m.engine, dir: cfg.VolumeDir, removeAll: cfg.RemoveAll}
 	m.router = &router{m: m, dirty: make(chan struct{}, 1)}

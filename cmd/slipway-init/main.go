@@ -4,6 +4,7 @@
 // [OPTIONS] -- COMMAND`, in one that only holds a network as `slipway-init pause`, and in one
 // that deletes what another left, gives it to the agent, or tells whether it reaches an
 // address, as `slipway-init delete FOLDER`, `give FOLDER` or `reach ADDRESS`.
+// `slipway-init open-files` prints a container's hard limit of open files.
 package main
 
 import (

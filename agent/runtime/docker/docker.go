@@ -107,6 +107,9 @@ type Runtime struct {
 
 	subnetTurn chan struct{} // holds a value while an attempt network is created
 
+	openFiles     atomic.Pointer[openFiles]
+	openFilesTurn chan struct{} // holds a value while openFiles is probed
+
 	// tasks are calls that outlive who asked for them.
 	tasks *lifecycle.Tasks
 
@@ -184,7 +187,7 @@ func New(cfg Config) (*Runtime, error) {
 	}
 	r := &Runtime{
 		cfg: cfg, connect: connect, answers: 5 * time.Minute, book: openBook(cfg.Records, cfg.Log), memos: map[ci.AttemptID]*memo{},
-		pool: newSandboxes(cfg.Sandboxes), subnetTurn: make(chan struct{}, 1),
+		pool: newSandboxes(cfg.Sandboxes), subnetTurn: make(chan struct{}, 1), openFilesTurn: make(chan struct{}, 1),
 		tasks: lifecycle.NewTasks(context.Background()), //nolint:forbidigo // until Close
 	}
 	r.pool.servers = hostServers

@@ -34,7 +34,7 @@ func (r *Runtime) Reach(ctx context.Context, address string) (bool, error) {
 const errandEnd = 2 * time.Second
 
 // errand has slipway-init do something, named by what, in a container of its own, and returns
-// its exit code with the last line that it said when that is not 0.
+// its exit code with the last line that it said when that is not 0, or with cfg.AttachStderr.
 func (r *Runtime) errand(ctx context.Context, what string, args []string, cfg *container.Config, host *container.HostConfig) (code int64, said string, err error) {
 	if r.init() == "" {
 		return -1, "", ci.Errorf(ci.Unavailable, "cannot %s: there is no slipway-init", what)
@@ -88,7 +88,7 @@ func (r *Runtime) errand(ctx context.Context, what string, args []string, cfg *c
 	if code, err = r.gone(ctx, name); err != nil {
 		return -1, "", infra(err, "%s in a container", what)
 	}
-	if code != 0 {
+	if code != 0 || cfg.AttachStderr {
 		said, _ = r.lastWords(ctx, name)
 	}
 	return code, said, nil

@@ -108,6 +108,7 @@ func (r *Runtime) patient(ctx context.Context) (context.Context, context.CancelF
 // createFor makes the container of a step, in a warm sandbox if there is one, and
 // tells what it is made of.
 func (r *Runtime) createFor(ctx context.Context, s runtime.Spec, img found, gateway string) (container.CreateResponse, *container.Config, error) {
+	ulimits := r.Ulimits(ctx)
 	defer r.enter()()
 	m, sandbox := r.memo(s.Attempt), ""
 	if s.Network != ci.NetworkNone && !knowsItself(s) && !s.OwnNetwork && len(s.Services)+len(s.ExtraHosts) == 0 && s.Join == nil {
@@ -115,6 +116,7 @@ func (r *Runtime) createFor(ctx context.Context, s runtime.Spec, img found, gate
 	}
 	for {
 		cfg, host := r.container(s, img, gateway, sandbox)
+		host.Ulimits = ulimits
 		if err := errors.Join(secretEnv(s.EnvFile, cfg), r.ownNames(s, sandbox, host), makePoints(host.Mounts)); err != nil {
 			return container.CreateResponse{}, nil, err
 		}

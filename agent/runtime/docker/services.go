@@ -63,6 +63,7 @@ func (r *Runtime) createService(ctx context.Context, s runtime.Spec, svc runtime
 		LogConfig: container.LogConfig{Type: "json-file", Config: map[string]string{"max-size": "5m", "max-file": "2"}},
 		Resources: container.Resources{NanoCPUs: svc.Resources.MilliCPU * 1e6, Memory: svc.Resources.Memory, MemorySwap: svc.Resources.Memory},
 	}
+	host.Ulimits = r.Ulimits(ctx)
 	if s.Resources.Pids > 0 {
 		host.PidsLimit = &s.Resources.Pids
 	}
@@ -107,6 +108,7 @@ func (r *Runtime) StartService(ctx context.Context, attempt ci.AttemptID, svc ru
 	starting, cancel := r.patient(ctx)
 	defer cancel()
 	if err := r.api().ContainerStart(starting, id, container.StartOptions{}); err != nil {
+		r.StartFailed(err)
 		if c, inspectErr := r.api().ContainerInspect(starting, id); inspectErr == nil && unstartable(c) {
 			return unready("service %s cannot start: %s", svc.ID, unstartableText(c, c.Path, c.State.Error))
 		}

@@ -51,6 +51,7 @@ func (r *Runtime) Start(ctx context.Context, h runtime.Handle) error {
 		m.started.Store(true)
 		return nil
 	}
+	r.StartFailed(err)
 	if unasked(err) {
 		return infra(err, "start attempt %s", h.Attempt)
 	}
