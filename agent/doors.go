@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/agent/gateway"
+	"github.com/slipway-ci/slipway/agent/gateway/dockerproxy"
 	"github.com/slipway-ci/slipway/agent/gateway/stepapi"
+	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/runtime/docker"
 	"github.com/slipway-ci/slipway/agent/supervisor"
 	"github.com/slipway-ci/slipway/internal/buildjob"
@@ -75,6 +77,11 @@ func (d doors) Open(ctx context.Context, a *supervisor.Assignment, e supervisor.
 	}
 	if e.Private != nil {
 		d.private.socket(a, e.Private, want.Docker)
+	}
+	if e.Job != nil {
+		want.Docker.Job = &dockerproxy.Job{
+			Container: docker.ContainerName(a.Attempt), Network: runtime.AttemptNetwork(a.Attempt), PortsSocket: e.Job.PortsSocket, Paths: e.Job.Paths,
+		}
 	}
 	got, err := d.link.Open(ctx, want)
 	if err != nil {

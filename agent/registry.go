@@ -113,7 +113,7 @@ func (a *agent) registryCapabilities() []ci.Capability {
 	case a.registry == nil:
 		return nil
 	case a.cfg.Builds && a.registry.ServesJobs():
-		return []ci.Capability{ci.CapRegistry, ci.CapBuild, ci.CapNoCache, ci.CapActions}
+		return []ci.Capability{ci.CapRegistry, ci.CapBuild, ci.CapNoCache, ci.CapActions, ci.CapActionsOnHost}
 	default:
 		return []ci.Capability{ci.CapRegistry}
 	}

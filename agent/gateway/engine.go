@@ -50,7 +50,8 @@ func (d *dockerDoor) close() error {
 // new one; the caller holds mu.
 func (s *Server) openDocker(attempt ci.AttemptID, path string, d Docker) (*dockerDoor, error) {
 	p, err := dockerproxy.New(dockerproxy.Config{
-		Host: cmp.Or(d.Engine, s.setup.Engine), Private: d.Private, Labels: d.Labels, CgroupParent: d.Cgroup, Socket: path, Log: s.cfg.Log,
+		Host: cmp.Or(d.Engine, s.setup.Engine), Private: d.Private, Job: d.Job,
+		Labels: d.Labels, CgroupParent: d.Cgroup, Socket: path, Log: s.cfg.Log,
 	})
 	if err != nil {
 		return nil, err

@@ -96,6 +96,8 @@ type Docker struct {
 	// Engine is the address of a private engine, which Private describes. Both are empty for the host's.
 	Engine  string               `json:"engine,omitempty"`
 	Private *dockerproxy.Private `json:"private,omitempty"`
+	// Job is set for a GitHub Actions job on the host's engine.
+	Job *dockerproxy.Job `json:"job,omitempty"`
 }
 
 // Opened is where an attempt's doors are.

@@ -98,6 +98,8 @@ type Spec struct {
 	ExtraHosts []string `json:",omitempty"`
 	// Services run beside the step; see ServiceRunner.
 	Services []Service `json:",omitempty"`
+	// OnAttemptNetwork puts the step on its AttemptNetwork even without Services. It needs DockerSocket.
+	OnAttemptNetwork bool `json:",omitempty"`
 	// Join is the network of a hosted service, which the step uses instead of the steps' own.
 	Join *Network `json:",omitempty"`
 	// Registry is the access to the cluster's registry. It is nil if the engine cannot reach that.
@@ -111,6 +113,9 @@ type Spec struct {
 	// Builder runs Command in an empty image instead of Image.
 	Builder bool `json:",omitempty"`
 }
+
+// AttemptNetwork returns the name of the network that a step shares only with its own containers.
+func AttemptNetwork(id ci.AttemptID) string { return "slipway-" + string(id) }
 
 // Registry is the access of an attempt or a service to the cluster's registry.
 type Registry interface {

@@ -20,7 +20,7 @@ const (
 	actionsWork = "/home/runner/work"
 )
 
-// actionsPaths returns the PrivateSocket.Paths of a GitHub Actions job, and nil for other steps.
+// actionsPaths returns the paths that a GitHub Actions job's Docker socket translates, and nil for other steps.
 func actionsPaths(e *Entry) map[string]string {
 	if e.Assignment.Step.Actions == nil {
 		return nil
@@ -50,10 +50,14 @@ func (w *worker) runActionsJob(e *Entry, creds *ci.Credentials, spec *runtime.Sp
 	if err != nil {
 		return err
 	}
+	hostEngine, err := w.prepareHostEngine(a, spec)
+	if err != nil {
+		return err
+	}
 	data, _ := json.Marshal(actionsjob.Job{ // strings always encode
 		Task: *task, Attempt: a.Attempt, Secrets: jobSecrets(creds), Token: token,
 		IDToken: a.Step.Actions.Permissions["id-token"] == "write" && a.Trust != ci.TrustUntrusted,
-		Dir:     actionsWork, ReportDir: w.reportDir(), Socket: dockerSocket,
+		Dir:     actionsWork, ReportDir: w.reportDir(), Socket: dockerSocket, HostEngine: hostEngine,
 	})
 	dir := w.actionsDir()
 	if err := writePrivate(dir, map[string][]byte{"job.json": data}); err != nil {

@@ -36,6 +36,7 @@ const (
 //	registry/config.json  the same with the cluster's registry, for a step with the host's engine
 //	build/job.json      the input of a build step's builder
 //	actions/job.json    the input of a GitHub Actions job's runner
+//	ports/ports.sock    the socket of that runner, on the host's engine
 //	git/                SSH keys, during the checkout only; never mounted
 type secretsDir string
 
@@ -86,7 +87,7 @@ func (d secretsDir) deliver(step *ci.Step, creds *ci.Credentials) (delivery, err
 			out.paths[name] = filepath.Join(dir, name)
 		}
 	}
-	if len(step.RegistryAuth) > 0 || step.Docker == ci.DockerPrivate {
+	if len(step.RegistryAuth) > 0 || startsLoggedIn(step) {
 		// The Docker CLI and buildx write there. Other steps must not fill the host's memory.
 		readOnly := !step.Docker.Reaches() && step.Docker != ci.DockerPrivate
 		out.paths["DOCKER_CONFIG"], err = share("docker", dockerConfigTarget, readOnly, map[string][]byte{"config.json": dockerConfig(creds.Registries)})

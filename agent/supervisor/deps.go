@@ -153,6 +153,16 @@ type Entrance struct {
 	Lease     string  // folder of the step's lease; empty without one
 	// Private is set if the step gets a socket to its private engine.
 	Private *PrivateSocket
+	// Job is set, with Docker, for a GitHub Actions job on the host's engine.
+	Job *JobSocket
+}
+
+// JobSocket describes the Docker socket of a GitHub Actions job on the host's engine.
+type JobSocket struct {
+	// PortsSocket is where the job's runner takes requests to forward published ports.
+	PortsSocket string
+	// Paths maps directories of the job to their paths on the host.
+	Paths map[string]string
 }
 
 // PrivateSocket describes a Docker socket that leads to a private engine.

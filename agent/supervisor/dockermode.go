@@ -41,16 +41,26 @@ type EngineUse struct {
 	Say       func(string)
 }
 
-// chooseEngine decides the engine of a build step when its attempt arrives. The choice is
-// journalled with the assignment, so it also holds for an agent with other settings.
+// chooseEngine decides the engine of a build step or a GitHub Actions job once, when its attempt arrives.
+// The choice is journalled with the assignment, so it holds if the agent gains or loses private engines.
+// An attempt without host access always chooses a private engine, and is retried if there is none.
 func (d *Deps) chooseEngine(a *Assignment) {
-	if a.Step.Build != nil {
-		a.Step.PrivateEngine = d.Engines != nil && d.Engines.Available()
+	fallback := a.Step.EngineFallback()
+	if fallback == "" {
+		return
+	}
+	capabilities := []ci.Capability{fallback}
+	if d.Engines != nil && d.Engines.Available() {
+		capabilities = append(capabilities, ci.CapPrivateEngine)
+	}
+	onHost := ci.FallsBackToHost(fallback, capabilities, a.Restricted)
+	a.Step.PrivateEngine = !onHost
+	if onHost && a.Step.Actions != nil {
+		a.Step.Docker = ci.DockerHost
 	}
 }
 
-// dockerMode decides which Docker engine an attempt reaches. A build step without a private
-// engine gets the host's, and checkHostAccess rejects it if the run has no host access.
+// dockerMode returns which Docker engine an attempt reaches, after chooseEngine.
 func dockerMode(a *Assignment) ci.DockerMode {
 	switch {
 	case a.Step.Build == nil:

@@ -13,23 +13,35 @@ type someEngines struct {
 
 func (e someEngines) Available() bool { return e.available }
 
-func TestEngineOfBuildStep(t *testing.T) {
+func TestChooseEngine(t *testing.T) {
 	t.Parallel()
+	build := ci.Step{Executor: ci.ExecutorDocker, Build: &ci.Build{}}
+	var job ci.Step
+	job.SetActions(&ci.ActionsStep{})
 	for name, c := range map[string]struct {
-		engines Engines
-		want    ci.DockerMode
+		engines    Engines
+		restricted bool
+		want       ci.DockerMode
 	}{
-		"available":  {someEngines{available: true}, ci.DockerPrivate},
-		"turned off": {someEngines{}, ci.DockerHost},
-		"none":       {nil, ci.DockerHost},
+		"available":                              {engines: someEngines{available: true}, want: ci.DockerPrivate},
+		"turned off":                             {engines: someEngines{}, want: ci.DockerHost},
+		"none":                                   {want: ci.DockerHost},
+		"withdrawn after a restricted placement": {engines: someEngines{}, restricted: true, want: ci.DockerPrivate},
 	} {
-		a := Assignment{Restricted: true, Step: ci.Step{Executor: ci.ExecutorDocker, Build: &ci.Build{}}}
-		(&Deps{Engines: c.engines}).chooseEngine(&a)
-		if got := dockerMode(&a); got != c.want {
-			t.Errorf("%s: got %s, want %s", name, got, c.want)
-		}
-		if refused := checkHostAccess(&a) != nil; refused != (c.want == ci.DockerHost) {
-			t.Errorf("%s: a restricted build is refused: %v", name, refused)
+		for kind, step := range map[string]ci.Step{"build": build, "job": job} {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				a := Assignment{Restricted: c.restricted, Step: step}
+				(&Deps{Engines: c.engines}).chooseEngine(&a)
+				got := dockerMode(&a)
+				if got != c.want {
+					t.Errorf("got %s, want %s", got, c.want)
+				}
+				a.Restricted = true
+				refused := checkHostAccess(&a) != nil
+				if refused != (c.want == ci.DockerHost) {
+					t.Errorf("without host access, the choice is refused: %v", refused)
+				}
+			})
 		}
 	}
 }

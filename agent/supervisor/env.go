@@ -77,7 +77,7 @@ func fleetEnv(in envInput) map[string]string {
 	if in.Step.Docker.Reaches() || in.Step.Docker == ci.DockerPrivate {
 		env["COMPOSE_PROJECT_NAME"] = composeProject(in.Step.ID, in.Workspace.Dir)
 	}
-	if in.Step.Docker == ci.DockerPrivate {
+	if in.Step.Docker == ci.DockerPrivate || in.Step.Actions != nil {
 		env["TESTCONTAINERS_HOST_OVERRIDE"] = "localhost" // in a container, it would try the bridge's gateway
 	}
 	if in.Workspace.Mirror != "" {

@@ -223,7 +223,7 @@ func (w *worker) open(ctx context.Context, e *Entry) (Opened, error) {
 	}
 	want := Entrance{
 		Executor: executorOf(step), Path: w.path, Token: e.Token, ReportDir: w.reportDir(),
-		Docker: dockerMode(&e.Assignment) == ci.DockerHost,
+		Docker: dockerMode(&e.Assignment) == ci.DockerHost, Job: w.jobSocket(e),
 	}
 	if w.engines(&e.Assignment) != nil {
 		want.Private = &PrivateSocket{Caches: e.Caches, Paths: actionsPaths(e)}

@@ -49,10 +49,13 @@ func (w *worker) localMasker(a *Assignment) *mask.Masker {
 	return nil
 }
 
+// startsLoggedIn reports whether the step's DOCKER_CONFIG has the login for the cluster's registry.
+func startsLoggedIn(s *ci.Step) bool { return s.Docker == ci.DockerPrivate || s.Actions != nil }
+
 // deliverAll writes the step's credentials, with its login for the cluster's registry.
 func (w *worker) deliverAll(a *Assignment, creds *ci.Credentials) (delivery, error) {
 	dir, logins := w.secretsDir(), w.registryLogins(a)
-	if a.Step.Docker == ci.DockerPrivate {
+	if startsLoggedIn(&a.Step) {
 		creds = w.withRegistryLogin(a, creds)
 	}
 	out, err := dir.deliver(&a.Step, creds)
@@ -60,7 +63,7 @@ func (w *worker) deliverAll(a *Assignment, creds *ci.Credentials) (delivery, err
 		return out, err
 	}
 	out.paths["SLIPWAY_REGISTRY"] = logins[0].Registry + "/" + string(a.Tenant)
-	if !a.Step.Docker.Reaches() {
+	if !a.Step.Docker.Reaches() || startsLoggedIn(&a.Step) {
 		return out, nil
 	}
 	// DOCKER_CONFIG would hide the logins and plugins that the image or the host provides.

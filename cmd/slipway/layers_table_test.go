@@ -220,7 +220,7 @@ var packages = map[string]row{
 	"agent/proxy":                {layer: agentLayer, may: []string{"shared/connlimit", "shared/dirlock"}},
 	"agent/proxy/table":          {layer: libraryLayer, visible: "agent"},
 	"agent/gateway/connquota":    {layer: libraryLayer, visible: "agent/gateway"},
-	"agent/gateway/dockerproxy":  {layer: agentLayer},
+	"agent/gateway/dockerproxy":  {layer: agentLayer, may: []string{"internal/actionsjob"}},
 	"agent/gateway/s3gate":       {layer: agentLayer, may: []string{"shared/objectstore", "shared/logpath"}},
 	"agent/gateway/stepapi":      {layer: agentLayer, may: []string{"shared/logpath"}},
 

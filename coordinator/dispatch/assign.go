@@ -61,6 +61,9 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 		return nil, ci.Errorf(ci.Forbidden, "tenant %s no longer holds the grant %s", r.Tenant, ci.GrantDockerRaw)
 	}
 	requires := v.Requires(r, &def)
+	if def.Actions != nil && !slices.Contains(agent.Capabilities, def.EngineFallback()) {
+		requires = append(requires, ci.CapPrivateEngine) // this agent does not choose the job's engine
+	}
 	if restricted {
 		requires = append(requires, ci.CapRestricted)
 		limitProcesses(&def)

@@ -17,6 +17,10 @@ func TestPlaceByPrivateEngine(t *testing.T) {
 			h.Agent.Tags, h.Slots = map[string]string{ci.TagPrivateEngines: problem}, 100
 		})
 	}
+	unprivileged := without("needs-root")
+	unprivileged.Agent.Capabilities = append(unprivileged.Agent.Capabilities, ci.CapActionsOnHost)
+	released := host("released", func(h *Host) { h.Agent.Capabilities = []ci.Capability{ci.CapPrivateEngine} })
+	const job = ci.CapActionsOnHost
 	private := []ci.Capability{ci.CapPrivateEngine}
 	for name, c := range map[string]struct {
 		need  Need
@@ -32,6 +36,13 @@ func TestPlaceByPrivateEngine(t *testing.T) {
 		"failing engines":                  {Need{Requires: private}, []*Host{without(ci.PrivateEnginesFailing + "no docker-init")}, "", "keep failing: no docker-init"},
 		"an old agent":                     {Need{Requires: private}, []*Host{host("old", nil)}, "", "upgrade"},
 		"a restricted docker: host":        {Need{Docker: true, Host: true, Restricted: true}, []*Host{with}, "", "docker: private"},
+
+		"a job prefers a private engine":   {Need{Fallback: job}, []*Host{unprivileged, with}, "with", ""},
+		"a job with host access":           {Need{Fallback: job}, []*Host{unprivileged}, "without", ""},
+		"a restricted job":                 {Need{Fallback: job, Restricted: true}, []*Host{unprivileged}, "", "tenant t has no access"},
+		"a fork's job":                     {Need{Fallback: job, Untrusted: true}, []*Host{unprivileged}, "", "forks never use"},
+		"a job, old agent with engines":    {Need{Fallback: job}, []*Host{released}, "released", ""},
+		"a job, old agent without engines": {Need{Fallback: job}, []*Host{without("needs-root")}, "", "too old"},
 	} {
 		c.need.Tenant, c.need.Executor, c.need.Queue = "t", "docker", "default"
 		with.Slots = 4

@@ -153,7 +153,7 @@ func (h *Host) barred(n *Need) (WhyNot, bool) {
 			Detail:  fmt.Sprintf("join an agent to a pool of the tenant, or ask an administrator to run `slipway tenant grant %s host_access`", n.Tenant),
 		}, true
 	case c == ci.CapPrivateEngine && problem != "":
-		return noPrivateEngine(h.Agent.Name, problem), true
+		return h.explainNoFallback(n, noPrivateEngine(h.Agent.Name, problem)), true
 	case c != "":
 		return WhyNot{
 			Code: ci.WaitUpgrade, Message: fmt.Sprintf("no matching agent supports %s: upgrade the agents with `slipway agent upgrade`", c),
@@ -161,6 +161,22 @@ func (h *Host) barred(n *Need) (WhyNot, bool) {
 		}, true
 	}
 	return WhyNot{}, false
+}
+
+// explainNoFallback adds why a build or an Actions job cannot use the host's engine instead.
+func (h *Host) explainNoFallback(n *Need, why WhyNot) WhyNot {
+	switch {
+	case n.fallback() == "":
+	case n.Untrusted:
+		why.Message += "; pull requests from forks never use the host's engine"
+	case h.restricts(n):
+		why.Message += fmt.Sprintf("; tenant %s has no access to the host's engine", n.Tenant)
+		why.Detail += fmt.Sprintf(", or ask an administrator to run `slipway tenant grant %s %s`", n.Tenant, ci.GrantHostAccess)
+	default:
+		why.Message += "; that agent is too old to use the host's engine instead"
+		why.Detail += ", or upgrade the agent with `slipway agent upgrade`"
+	}
+	return why
 }
 
 // noPrivateEngine explains an agent's ci.TagPrivateEngines.

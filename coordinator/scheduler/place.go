@@ -34,15 +34,24 @@ type Need struct {
 	Restricted bool
 	// Build marks a build step, which needs a private engine or host access.
 	Build bool
+	// Fallback is the step's ci.Step.EngineFallback. Build implies ci.CapBuild.
+	Fallback ci.Capability
 	// Environment is set for a step that runs in one.
 	Environment string
+}
+
+func (n *Need) fallback() ci.Capability {
+	if n.Build {
+		return ci.CapBuild
+	}
+	return n.Fallback
 }
 
 // class names the needs that are alike to Place but for their preferences.
 func (n Need) class() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s|%v|%s|%d|%d|%d", n.Executor, n.Docker, n.Queue, n.Resources.MilliCPU, n.Resources.Memory, n.Resources.Disk)
-	fmt.Fprintf(&b, "|%v|%v|%v|%v|%s", n.Requires, n.Host, n.Build, n.Untrusted, n.Environment)
+	fmt.Fprintf(&b, "|%v|%v|%v|%v|%s", n.Requires, n.Host, n.fallback(), n.Untrusted, n.Environment)
 	for _, k := range slices.Sorted(maps.Keys(n.Tags)) {
 		fmt.Fprintf(&b, "|%q=%q", k, n.Tags[k])
 	}
@@ -60,8 +69,9 @@ type WhyNot struct {
 }
 
 // Place returns the agent that takes a step with this need; false when none does.
-// Of those that can, it prefers one not to be avoided, then a reachable one, then for a build one with private engines,
-// then one with the step's caches and engine, then the warm one, then the one with the most free slots and memory.
+// Of those that can, it prefers one not to be avoided, then a reachable one, then for a build or an Actions job
+// one with private engines, then one with the step's caches and engine, then the warm one, then the one with the
+// most free slots and memory.
 func Place(n Need, f *Fleet) (agent ci.AgentID, ok bool) { return f.place(&n, f.hosts) }
 
 // place is Place among some of the fleet's hosts.
@@ -100,7 +110,7 @@ func better(n *Need, a, b *Host) bool {
 	if a.reached != b.reached {
 		return a.reached
 	}
-	if n.Build && a.privateEngines() != b.privateEngines() {
+	if n.fallback() != "" && a.privateEngines() != b.privateEngines() {
 		return a.privateEngines()
 	}
 	if x, y := n.Cached[a.Agent.ID], n.Cached[b.Agent.ID]; x != y {
@@ -136,7 +146,8 @@ func (h *Host) lacks(n *Need) ci.Capability {
 	if h.restricts(n) && !slices.Contains(h.Agent.Capabilities, ci.CapRestricted) {
 		return ci.CapRestricted
 	}
-	if n.Build && h.restricts(n) && !h.privateEngines() {
+	needsPrivate := n.fallback() != "" && !ci.FallsBackToHost(n.fallback(), h.Agent.Capabilities, h.restricts(n))
+	if needsPrivate && !h.privateEngines() {
 		return ci.CapPrivateEngine
 	}
 	return ""

@@ -225,7 +225,7 @@ func (t *term) learnStep(v *state.View, r *ci.Run, i int) {
 		Tenant: r.Tenant, Executor: rendered.Executor, Queue: rendered.Queue, Tags: rendered.Tags,
 		Docker: def.Docker.Reaches() || def.Docker == ci.DockerPrivate, Build: def.Build != nil, Resources: a.Resources,
 		Requires: v.Requires(r, &rendered), Host: rendered.NeedsHost(), Untrusted: r.Trust == ci.TrustUntrusted,
-		Passes: passes(s, t.session),
+		Passes: passes(s, t.session), Fallback: def.EngineFallback(),
 	}
 	if a.Target != nil {
 		n.Environment = a.Target.Environment

@@ -22,6 +22,7 @@ type Job struct {
 	// Dir is the step's empty workspace. The step's Docker socket translates it in the sources of bind mounts.
 	Dir       string
 	ReportDir string
-	// Socket is the private engine's.
-	Socket string
+	// Socket leads to the job's engine, which is a private one unless HostEngine is set.
+	Socket     string
+	HostEngine *HostEngine
 }

@@ -12,6 +12,7 @@ import (
 
 const (
 	// Host is the loopback address in the runner's container, and the uplink in the containers of a private engine.
+	// In those of the host's engine, it is the runner's container.
 	Host = "job.slipway.internal"
 	// Port is one that a job's own servers are unlikely to want.
 	Port = "17079"

@@ -29,8 +29,13 @@ func dial(ctx context.Context, socket string) (net.Conn, error) {
 }
 
 // Relay makes URL work in the runner's container, where Host is the loopback address, until stop is called.
-func Relay() (stop func(), err error) {
-	l, err := net.Listen("tcp", "127.0.0.1:"+Port)
+// With forContainers, it also serves the other containers of the runner's network.
+func Relay(forContainers bool) (stop func(), err error) {
+	address := "127.0.0.1:" + Port
+	if forContainers {
+		address = ":" + Port
+	}
+	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("cannot listen for the job endpoint: %w", err)
 	}

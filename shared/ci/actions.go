@@ -199,7 +199,7 @@ const (
 	ActionsAnnotationsFile = "annotations.xml"
 )
 
-// SetActions makes s execute a job with the runner, on the tenant's private engine.
+// SetActions makes s execute a job with the runner, on the tenant's private engine unless FallsBackToHost.
 func (s *Step) SetActions(a *ActionsStep) {
 	s.Actions, s.Executor, s.Pull, s.Network, s.Completion = a, ExecutorDocker, PullIfNotPresent, NetworkBridge, CompletionAuto
 	s.Docker, s.PrivateEngine, s.S3 = DockerPrivate, true, false

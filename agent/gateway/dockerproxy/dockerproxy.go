@@ -40,6 +40,8 @@ type Config struct {
 	Log    *slog.Logger // default: nothing is logged
 	// Private is set if Host is a private engine.
 	Private *Private
+	// Job is set if a GitHub Actions job uses the host's engine.
+	Job *Job
 }
 
 // Proxy passes the requests of one step to the engine.
@@ -101,6 +103,12 @@ func New(cfg Config) (*Proxy, error) {
 func (p *Proxy) modifyResponse(res *http.Response) error {
 	if p.cfg.Private != nil {
 		return p.syncPorts(res) // the tenant controls the engine, so its answers are never buffered
+	}
+	if p.cfg.Job != nil {
+		err := p.syncPorts(res)
+		if err != nil {
+			return err
+		}
 	}
 	return errors.Join(hideHosted(res), p.noteLoaded(res))
 }
@@ -184,6 +192,8 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Header.Get("Upgrade") != "", post && hijackPath.MatchString(path):
 		p.tunnel(w, r)
 		return
+	default:
+		err = p.adaptJobRequest(r)
 	}
 	if err != nil {
 		p.refuse(w, r, err)

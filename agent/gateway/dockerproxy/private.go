@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
 	"path"
 	"regexp"
 	"strings"
@@ -36,12 +37,19 @@ func (p *Proxy) enginePath(source string) string {
 	if p.isSocket(source) {
 		return p.cfg.Socket
 	}
-	if p.cfg.Private == nil || !path.IsAbs(source) {
+	var paths map[string]string
+	switch {
+	case p.cfg.Private != nil:
+		paths = p.cfg.Private.Paths
+	case p.cfg.Job != nil:
+		paths = p.cfg.Job.Paths
+	}
+	if len(paths) == 0 || !path.IsAbs(source) {
 		return source
 	}
 	for _, name := range []string{path.Clean(source), homePath.ReplaceAllString(path.Clean(source), "~/")} {
 		for dir := name; dir != "/" && dir != "."; dir = path.Dir(dir) {
-			if mapped, ok := p.cfg.Private.Paths[dir]; ok {
+			if mapped, ok := paths[dir]; ok {
 				return mapped + name[len(dir):]
 			}
 		}
@@ -96,20 +104,34 @@ func (p *Proxy) syncPorts(res *http.Response) error {
 	if m == nil || res.StatusCode != http.StatusNoContent {
 		return nil
 	}
-	err := p.askKeeper(r.Context())
+	err := p.askForwarder(r.Context())
 	if err == nil || !strings.HasSuffix(m[3], "start") {
-		return nil // the keeper also checks the ports periodically
+		return nil // the forwarder also checks the ports periodically
 	}
 	return &answered{http.StatusInternalServerError, "slipway: " + err.Error()}
 }
 
-func (p *Proxy) askKeeper(ctx context.Context) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://keeper"+p.cfg.Private.PortsPath, nil)
+// askForwarder calls the process that forwards the step's ports: its engine's keeper, or a job's runner.
+func (p *Proxy) askForwarder(ctx context.Context) error {
+	if p.cfg.Private != nil {
+		return postTo(ctx, p.cfg.Private.Control, p.cfg.Private.PortsPath)
+	}
+	// The directory's path may be longer than a socket's address can be.
+	dir, err := os.Open(path.Dir(p.cfg.Job.PortsSocket))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return postTo(ctx, fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), path.Base(p.cfg.Job.PortsSocket)), "/")
+}
+
+func postTo(ctx context.Context, socket, target string) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://forwarder"+target, nil)
 	if err != nil {
 		return err
 	}
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", p.cfg.Private.Control)
+		return new(net.Dialer).DialContext(ctx, "unix", socket)
 	}}
 	res, err := transport.RoundTrip(req)
 	if err != nil {

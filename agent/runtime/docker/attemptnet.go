@@ -30,7 +30,9 @@ const (
 )
 
 // attemptNetwork is the name of the network of an attempt with services.
-func attemptNetwork(id ci.AttemptID) string { return name(id) }
+func attemptNetwork(id ci.AttemptID) string { return runtime.AttemptNetwork(id) }
+
+func hasAttemptNetwork(s runtime.Spec) bool { return s.OnAttemptNetwork || len(s.Services) > 0 }
 
 // childLabels mark a container or network that is removed with the attempt.
 func (r *Runtime) childLabels(s runtime.Spec) map[string]string {

@@ -299,7 +299,7 @@ func (r *Runtime) container(s runtime.Spec, img found, gateway, sandbox string) 
 	default:
 		r.attach(host, gateway)
 		host.ExtraHosts = append(host.ExtraHosts, s.ExtraHosts...)
-		if len(s.Services) > 0 {
+		if hasAttemptNetwork(s) {
 			host.NetworkMode = container.NetworkMode(attemptNetwork(s.Attempt))
 		}
 	}

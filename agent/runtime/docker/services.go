@@ -25,7 +25,7 @@ func serviceName(attempt ci.AttemptID, id string) string { return name(attempt) 
 
 // prepareServices creates the attempt's network and the containers of its services.
 func (r *Runtime) prepareServices(ctx context.Context, s runtime.Spec) error {
-	if len(s.Services) == 0 {
+	if !hasAttemptNetwork(s) {
 		return nil
 	}
 	if err := r.createAttemptNetwork(ctx, s); err != nil {

@@ -28,11 +28,17 @@ type actionsFleet struct {
 	actionsDir string
 }
 
-func startActionsFleet(t testing.TB) *actionsFleet {
+func startActionsFleet(t testing.TB, opts ...option) *actionsFleet {
 	needs.Root(t)
 	needs.Image(t, actionsImage)
-	f := &actionsFleet{fleet: startFleet(t), actionsDir: t.TempDir()}
+	f := startFleet(t, opts...)
 	t.Cleanup(func() { f.stop() }) // which stops the engines
+	return configureActions(t, f)
+}
+
+// configureActions gives a running fleet its runners and its server of actions.
+func configureActions(t testing.TB, running *fleet) *actionsFleet {
+	f := &actionsFleet{fleet: running, actionsDir: t.TempDir()}
 	server := httptest.NewServer(forgetest.GitHandler(t, f.actionsDir))
 	t.Cleanup(server.Close)
 	runners := []map[string]any{
@@ -100,8 +106,8 @@ const awaitSignal = `echo "waiting in $SLIPWAY_WORKSPACE${PWD#/home/runner/work}
 // shopBase is BusyBox in the cluster's registry.
 const shopBase = ci.RegistryHost + "/shop/base:1"
 
-// seed publishes the actions and the image that the jobs of shop use.
-func (f *actionsFleet) seed() {
+// publishKinds publishes an action of each kind. The Docker action is built from base.
+func (f *actionsFleet) publishKinds(base string) {
 	const script = `const fs = require("fs"); console.log("%s", process.env["INPUT_THE-NAME"], process.env.STATE_from ?? "");
 fs.appendFileSync(process.env.GITHUB_STATE, "from=%[1]s\n"); fs.appendFileSync(process.env.GITHUB_OUTPUT, "node=%[1]s\n");`
 	f.publish("acme/kinds", map[string]string{
@@ -109,11 +115,16 @@ fs.appendFileSync(process.env.GITHUB_STATE, "from=%[1]s\n"); fs.appendFileSync(p
 		"js/pre.js":     fmt.Sprintf(script, "pre"), "js/main.js": fmt.Sprintf(script, "main"), "js/post.js": fmt.Sprintf(script, "post"),
 		"docker/action.yml": `inputs: { url: { description: an address } }
 runs: { using: docker, image: Dockerfile, entrypoint: sh /main.sh, args: ["${{ inputs.url }}"], post-entrypoint: echo docker post }`,
-		"docker/Dockerfile": "FROM " + shopBase + "\nCOPY main.sh /\n",
+		"docker/Dockerfile": "FROM " + base + "\nCOPY main.sh /\n",
 		"docker/main.sh":    `test -z "$ACT" && cd /github/workspace && wget -qO page "$1" && echo "page=$(cat page)" >>$GITHUB_OUTPUT`,
 		"action.yml": `outputs: { page: { description: the page, value: "${{ steps.get.outputs.page }}" } }
 runs: { using: composite, steps: [{ id: get, uses: acme/kinds/docker@v1, with: { url: "http://web" } }] }`,
 	}, "v1")
+}
+
+// seed publishes the actions and the image that the jobs of shop use.
+func (f *actionsFleet) seed() {
+	f.publishKinds(shopBase)
 	f.passes(actionsWorkflow(`
   seed:
     runs-on: ubuntu-latest
@@ -143,7 +154,7 @@ func actionsContainers(t *testing.T, f *actionsFleet) {
     steps:
       - id: push
         run: |
-          printf 'FROM `+shopBase+`\nCMD mkdir /www; echo $PAGE >/www/index.html; exec httpd -f -h /www\n' |
+          printf 'FROM %s\nCMD mkdir /www; echo $PAGE >/www/index.html; exec httpd -f -h /www\n' $SLIPWAY_REGISTRY/base:1 |
             docker build -q -t $SLIPWAY_REGISTRY/web:1 -
           docker push -q $SLIPWAY_REGISTRY/web:1; docker rmi $SLIPWAY_REGISTRY/web:1
           echo "name=$SLIPWAY_REGISTRY/web:1" >>$GITHUB_OUTPUT
@@ -154,10 +165,10 @@ func actionsContainers(t *testing.T, f *actionsFleet) {
       - run: '`+awaitSignal+`'
       - run: test "$(wget -qO- localhost:8080) $(wget -qO- localhost:${{ job.services.web.ports[80] }})" = "host host"
       - { id: composite, uses: acme/kinds@v1 }
-      - run: test "${{ steps.composite.outputs.page }} $(docker run --rm -v $PWD:/w `+shopBase+` cat /w/page)" = "host host"
+      - run: test "${{ steps.composite.outputs.page }} $(docker run --rm -v $PWD:/w $SLIPWAY_REGISTRY/base:1 cat /w/page)" = "host host"
       - { uses: "docker://`+shopBase+`", with: { args: grep host page } }
       - run: |
-          docker run --rm -v "$PWD:/w" --mount "type=bind,src=$RUNNER_TEMP,dst=/t" `+shopBase+` cat /w/job /t/job >seen
+          docker run --rm -v "$PWD:/w" --mount "type=bind,src=$RUNNER_TEMP,dst=/t" $SLIPWAY_REGISTRY/base:1 cat /w/job /t/job >seen
           test "$(xargs <seen)" = "host host"
           cat >paths.sh <<'END'
           `+paths+` && grep host $RUNNER_TEMP/job

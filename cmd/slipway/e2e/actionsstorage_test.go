@@ -34,7 +34,6 @@ const storageJobs = `
     runs-on: ubuntu-latest
     permissions: { id-token: write }
     steps:
-      - run: '` + importBase + `'
       - uses: acme/toolkit@v1
         with:
           script: |
@@ -83,7 +82,7 @@ const storageJobs = `
   boxed:
     needs: save
     runs-on: ubuntu-latest
-    container: base
+    container: ` + shopBase + `
     steps:
       - uses: acme/toolkit@v1
         with:
@@ -98,8 +97,8 @@ const storageJobs = `
             assert.deepEqual((await artifact.listArtifacts()).artifacts.map((a) => a.name), ["note", "note é.txt", "dist"]);
 `
 
-// actionsStorage uses GitHub's own clients for caches, artifacts and ID tokens.
-func actionsStorage(t *testing.T, f *actionsFleet) {
+// publishToolkit publishes toolkitMain as acme/toolkit@v1.
+func (f *actionsFleet) publishToolkit(t *testing.T) {
 	clients, err := os.ReadFile(needs.Cached(t, "actions-clients-1/clients.js", ".ci/actions-clients"))
 	if err != nil {
 		t.Fatal(err)
@@ -108,6 +107,11 @@ func actionsStorage(t *testing.T, f *actionsFleet) {
 		"action.yml": "inputs: { script: { description: a script } }\nruns: { using: node20, main: main.js }",
 		"main.js":    toolkitMain, "clients.js": string(clients),
 	}, "v1")
+}
+
+// actionsStorage uses GitHub's own clients for caches, artifacts and ID tokens.
+func actionsStorage(t *testing.T, f *actionsFleet) {
+	f.publishToolkit(t)
 	r := f.run(actionsWorkflow(storageJobs), "--tenant", "shop")
 	if r.State != "passed" {
 		t.Fatalf("the run is %s: %s", r.State, f.allLogs(r))

@@ -1,6 +1,6 @@
 // Package actionsrunner is the program of a step that executes a GitHub Actions job with nektos/act.
 // The step's container is the job's machine. Services, the job's own container and Docker actions
-// run on the step's private engine. DESIGN.md lists what the runner changes in act's behavior.
+// run on the step's Docker engine. DESIGN.md lists what the runner changes in act's behavior.
 package actionsrunner
 
 import (
@@ -61,7 +61,7 @@ func runFile(ctx context.Context, path string) error {
 		fmt.Println("Error: cannot read the job:", err)
 		return err
 	}
-	stopRelay, err := jobendpoint.Relay()
+	stopRelay, err := jobendpoint.Relay(input.HostEngine != nil)
 	if err != nil {
 		fmt.Println("Error: cannot serve the job endpoint:", err)
 		return err
@@ -94,6 +94,11 @@ func (j *job) run(ctx context.Context, connect connector) error {
 		return j.failSetUp(err)
 	}
 	defer stopAdapter()
+	stopPorts, err := j.forwardPorts(ctx)
+	if err != nil {
+		return j.failSetUp(err)
+	}
+	defer stopPorts()
 	err = j.execute(ctx)
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpWait)
@@ -114,7 +119,7 @@ func (j *job) writeOutputs(outputs map[string]string) error {
 	var text []byte
 	delimiter := rand.Text()
 	for name, value := range outputs {
-		text = fmt.Appendf(text, "%s<<%s\n%s\n%[2]s\n", name, delimiter, value)
+		text = fmt.Appendf(text, "%s<<%s\n%s\n%[2]s\n", name, delimiter, j.canonicalImages(value))
 	}
 	return atomicfile.WriteUnsynced(filepath.Join(j.ReportDir, "outputs"), text, 0o644)
 }

@@ -17,8 +17,6 @@ import (
 	"github.com/kballard/go-shellquote"
 	"github.com/nektos/act/pkg/container"
 	"gopkg.in/yaml.v3"
-
-	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // The directories that GitHub gives containers.
@@ -82,8 +80,8 @@ func (j *job) startContainers(ctx context.Context) error {
 		return nil
 	}
 	j.log.begin("Initialize containers", false)
-	j.network = j.containerName("")
-	if err := container.NewDockerNetworkCreateExecutor(j.network)(ctx); err != nil {
+	err := j.provideNetwork(ctx)
+	if err != nil {
 		return fmt.Errorf("cannot create the job's network: %w", err)
 	}
 	j.services = slices.Sorted(maps.Keys(services))
@@ -112,9 +110,20 @@ func (j *job) startContainers(ctx context.Context) error {
 	return nil
 }
 
+// provideNetwork sets the job's network. On the host's engine, the agent has created it.
+func (j *job) provideNetwork(ctx context.Context) error {
+	if j.HostEngine != nil {
+		j.network = j.HostEngine.Network
+		return nil
+	}
+	j.network = j.containerName("")
+	return container.NewDockerNetworkCreateExecutor(j.network)(ctx)
+}
+
 // create pulls the image of s and creates a container. It completes input from s.
 func (j *job) create(ctx context.Context, s containerSpec, input *container.NewContainerInput) (container.ExecutionsEnvironment, error) {
-	input.Image, input.NetworkMode = strings.TrimPrefix(unescape(s.Image), "docker://"), j.network
+	input.Image = j.localImages(strings.TrimPrefix(unescape(s.Image), "docker://"))
+	input.NetworkMode = j.network
 	input.Stdout, input.Stderr = io.Discard, io.Discard
 	if c := s.Credentials; c != nil {
 		if (c.Username == "") != (c.Password == "") {
@@ -135,7 +144,7 @@ func (j *job) create(ctx context.Context, s containerSpec, input *container.NewC
 	input.Options = unescape(strings.TrimSpace(shellquote.Join(flags...) + " " + s.Options))
 	c := container.NewContainer(input)
 	// A job on another host may have moved a tag of the cluster's registry.
-	if err := c.Pull(strings.HasPrefix(input.Image, ci.RegistryHost+"/"))(ctx); err != nil {
+	if err := c.Pull(strings.HasPrefix(input.Image, j.registryPrefix()))(ctx); err != nil {
 		return nil, fmt.Errorf("cannot pull %s: %w", input.Image, err)
 	}
 	return c, c.Create(nil, nil)(ctx)

@@ -24,7 +24,7 @@ import (
 // actionImageTag ends the name of each image that act builds for a Docker action.
 const actionImageTag = "-dockeraction:latest"
 
-// engine is the client of the private engine, and the adapter through which act reaches it. act
+// engine is the client of the job's engine, and the adapter through which act reaches it. act
 // has no settings for the containers and images of Docker actions: it would give concurrent jobs
 // one tool cache volume and the same image names.
 type engine struct {

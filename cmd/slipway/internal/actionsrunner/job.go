@@ -129,6 +129,7 @@ func (j *job) setUp(ctx context.Context, connect connector) (err error) {
 	}
 	j.log.hide(slices.Collect(maps.Values(from.secrets))...)
 	for _, step := range j.definition.steps {
+		step.Uses = j.localImages(step.Uses)
 		if from.uses != nil {
 			if step.Uses, err = from.uses(ctx, step.Uses); err != nil {
 				return err
@@ -164,8 +165,8 @@ func (j *job) setUp(ctx context.Context, connect connector) (err error) {
 	}
 	github, _ := escapeJSON(given.GitHub).(map[string]any)
 	*j.contexts = contexts{
-		GitHub: github, Needs: escapeJSON(given.Needs), Inputs: escapeJSON(given.Inputs), Matrix: escapeJSON(given.Matrix),
-		Strategy: escapeJSON(given.Strategy), Job: map[string]any{},
+		GitHub: github, Needs: escapeJSON(j.localImagesIn(given.Needs)), Inputs: escapeJSON(j.localImagesIn(given.Inputs)),
+		Matrix: escapeJSON(j.localImagesIn(given.Matrix)), Strategy: escapeJSON(given.Strategy), Job: map[string]any{},
 	}
 	event, _ = json.Marshal(cmp.Or[any](github["event"], struct{}{}))
 	j.act = j.newRunContext(from, given.Vars, string(event))
@@ -212,6 +213,9 @@ func (j *job) setUpMachine() error {
 	}
 	// Containers may run as any user.
 	err := os.Chmod(j.Dir, 0o755)
+	if errors.Is(err, os.ErrPermission) {
+		err = nil // an agent without root keeps the directory, and has opened it for all users
+	}
 	for _, dir := range []string{parent, j.machine.Path, j.path(tempDir), j.path(toolDir), j.path(homeDir)} {
 		err = errors.Join(err, os.MkdirAll(dir, 0o777))
 		if dir != j.machine.Path {
