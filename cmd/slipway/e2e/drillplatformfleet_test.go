@@ -110,6 +110,7 @@ func (d *platform) joinHost(t *testing.T, f *fleet) *host {
 	t.Helper()
 	t.Cleanup(func() {
 		f.sweep()
+		f.sweepPrivateEngines()
 		filter := "label=" + service.DockerLabel + ".cluster=" + f.cluster
 		for _, kind := range [][2][]string{{{"ps", "-aq"}, {"rm", "-f"}}, {{"network", "ls", "-q"}, {"network", "rm"}}, {{"volume", "ls", "-q"}, {"volume", "rm"}}} {
 			if ids := strings.Fields(docker(t, append(kind[0], "--filter", filter)...)); len(ids) > 0 {
