@@ -197,6 +197,14 @@ soak: build ## pushes, builds, promotions and traffic under random faults; not p
 	@cd cmd/slipway/e2e/zones && SLIPWAY_NO_SKIP=1 SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,soak -timeout 0 -run '^TestE2ESoak$$' \
 		-soak.duration $(or $(DURATION),30m) -soak.seed $(or $(SEED),0) -soak.logs $(CURDIR)/bin/soak
 
+.PHONY: hosts
+hosts: ## install the .deb on virtual machines with systemd and cgroup v2, and use it (root; HOSTS=debian12 CHECKS=private KEEP=1)
+	@deploy/docker-engine.sh
+	@deploy/test-databases.sh
+	@.ci/actions-image
+	@cd cmd/slipway/e2e/installs && SLIPWAY_NO_SKIP=1 $(GOTEST) -v -tags e2e,hosts -timeout 0 -run '^TestE2ESystemdHosts$$' \
+		-hosts '$(HOSTS)' -hosts.checks '$(CHECKS)' $(if $(KEEP),-hosts.keep)
+
 .PHONY: cgroup2
 cgroup2: $(EMBED) ## steps as processes on a kernel with control groups of version 2 only (User Mode Linux)
 	.ci/cgroup2
