@@ -110,7 +110,10 @@ func testImagesMatch(t *testing.T, f *fleet, code *repo, seed uint64) {
 			steps += imageStepHost
 		}
 		steps = strings.NewReplacer("NAME", name, "CLIENT", *imageClient, "PRUNED", fmt.Sprint(phase.pruned)).Replace(steps)
-		r := f.wait(f.startBuild(code, "# "+phase.name, steps).ID)
+		r := f.startBuild(code, "# "+phase.name, steps)
+		// On a busy machine, five builds outlast the timeout of a single wait.
+		f.do("runs", "watch", r.ID, "--timeout", "3m")
+		r = f.wait(r.ID)
 		if r.State != "passed" {
 			t.Fatalf("seed %d, %s: the run %s\n%s", seed, phase.name, r.State, f.allLogs(r))
 		}
