@@ -31,7 +31,7 @@ eventually() {
 }
 
 # workflow KEYS writes workflow.yaml, whose step "it" has these keys and the script on standard input.
-workflow() { echo "steps: [{ id: it, timeout: 15m, checkout: false, pull: never, $1, run: $(jq -Rs .) }]" >workflow.yaml; }
+workflow() { echo "steps: [{ id: it, timeout: 15m, checkout: false, $1, run: $(jq -Rs .) }]" >workflow.yaml; }
 private='image: "slipway-test/actions:latest", docker: private'
 
 # import_box is a script that creates the image box in an empty engine.
