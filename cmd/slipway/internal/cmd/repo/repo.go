@@ -93,8 +93,7 @@ func linkCommand(env *cli.Env) *cobra.Command {
 		Long: `Link a repository, or one directory of a monorepo, to a tenant. From then on its
 pushes, tags, pull requests and schedules start the workflows in .slipway/ that
 list them under "on". With --actions, they also start the GitHub Actions workflows
-in .github/workflows and .gitea/workflows. Linking again changes only the settings
-that its flags name: clear one with --protect "", --upstream "" or --no-webhook=false.
+in .github/workflows and .gitea/workflows. Linking again replaces the other settings.
 
 A URL on a server from "slipway forge add" gets a webhook, statuses and comments.
 Any other URL is polled with plain git and the tenant's "slipway credential".
@@ -118,14 +117,6 @@ Any other URL is polled with plain git and the tenant's "slipway credential".
 			}
 			if req.ForgeToken, err = env.ReadTextFlag(cmd.Context(), "--token-file", tokenFile, "Your access token"); err != nil {
 				return err
-			}
-			old, err := existingLink(cmd.Context(), env, repos, &req)
-			if err != nil {
-				return err
-			}
-			kept := keepSettings(&req, old, cmd.Flags().Changed)
-			if len(kept) > 0 && !env.Quiet {
-				fmt.Fprintf(env.Err, "note: keeping the link's %s; pass a flag to change its setting\n", strings.Join(kept, ", "))
 			}
 			if !env.Quiet && render.IsTerminal(env.Err) {
 				fmt.Fprintln(env.Err, "reading the repository...")
