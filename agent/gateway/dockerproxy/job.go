@@ -161,6 +161,10 @@ func joinNetwork(o, host *object, network, runnerAddr string) error {
 			endpoints[i].key = network
 		}
 	}
+	err = moveLinks(host, &endpoints, network)
+	if err != nil {
+		return err
+	}
 	config.set("EndpointsConfig", endpoints.encode())
 	o.set("NetworkingConfig", config.encode())
 	hosts, err := list[string](*host, "ExtraHosts")
@@ -172,6 +176,22 @@ func joinNetwork(o, host *object, network, runnerAddr string) error {
 		return err
 	}
 	return host.setAny("NetworkMode", network)
+}
+
+// moveLinks gives a container's --link entries to its endpoint. Only the default bridge reads them from HostConfig.
+func moveLinks(host, endpoints *object, network string) error {
+	links, err := list[string](*host, "Links")
+	if err != nil || len(links) == 0 {
+		return err
+	}
+	endpoint, err := endpoints.object(network)
+	if err != nil {
+		return err
+	}
+	err = endpoint.setAny("Links", links)
+	endpoints.set(network, endpoint.encode())
+	host.set("Links", json.RawMessage("null"))
+	return err
 }
 
 // publishAtFreePorts moves a container's ports to free ones on the host's loopback address, and

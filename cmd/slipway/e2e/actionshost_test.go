@@ -49,9 +49,10 @@ const dockerOnHost = `
       - name: Ports
         run: |
           docker network create $SLIPWAY_ATTEMPT_ID
-          web=$(docker run -d --network $SLIPWAY_ATTEMPT_ID -p %[1]d:80 -v /data $IMAGE httpd -f -h /etc)
+          web=$(docker run -d --name web$SLIPWAY_ATTEMPT_ID --network $SLIPWAY_ATTEMPT_ID -p %[1]d:80 -v /data $IMAGE httpd -f -h /etc)
           until wget -qO- localhost:%[1]d/passwd; do sleep 0.1; done
           docker port $web 80 | grep ^127.0.0.1:
+          docker run --rm --link web$SLIPWAY_ATTEMPT_ID:linked $IMAGE wget -qO- linked/passwd
           docker run --rm --network host $IMAGE wget -qO- localhost:%[1]d/passwd
           docker run -d -p %[1]d:80 $IMAGE sleep 600 2>&1 | grep "cannot publish port %[1]d/tcp"
       - name: UDP
