@@ -303,7 +303,7 @@ func (w *world) clean() {
 	}
 	for _, dir := range []string{"journal", "attempts"} {
 		files, err := os.ReadDir(filepath.Join(w.dir, "agent", dir))
-		if err != nil {
+		if err != nil && !os.IsNotExist(err) { // an agent that rejects its only attempt may not have created it
 			w.t.Error(err)
 		}
 		for _, f := range files {
