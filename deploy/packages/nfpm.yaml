@@ -18,13 +18,13 @@ license: Apache-2.0
 # The agent checks out with git. Its Docker engine is up to the host: docker.io,
 # docker-ce and others are all good. Private engines also need ip and iptables.
 depends: [git]
-recommends: [docker.io | docker-ce, iproute2, iptables]
+recommends: [docker.io | docker-ce, iproute2, iptables, git-lfs]
 overrides:
   deb:
     depends: [git, ca-certificates, adduser]
   rpm:
     depends: [git, ca-certificates, shadow-utils]
-    recommends: [docker-ce, iproute, iptables]
+    recommends: [docker-ce, iproute, iptables, git-lfs]
 
 contents:
   - { src: bin/packages/slipway, dst: /usr/bin/slipway, file_info: { mode: 0755 } }
