@@ -158,7 +158,7 @@ test: $(EMBED) ## the tests, on any Linux machine; what is missing there is skip
 # the names); SLIPWAY_BIN tells them which binary to drive.
 # The longest tests of the fleet run only if RUN selects them, as e2e-long and chaos do. Those with
 # constant traffic or ticks are among them: beside all others, they would take several times as long.
-LONG := (DrillRotate|History|HTTPS|PrivateEngines|Processes$$|ResourcesForward|ServiceMetrics|Shop|SourceToProduction|Zones(AgentKilled|AgentAwayLong|DiskFails|Minority|ZoneLost))
+LONG := (DrillRotate|History|HTTPS|ImagesMatch|PrivateEngines|Processes$$|ResourcesForward|ServiceMetrics|Shop|SourceToProduction|Zones(AgentKilled|AgentAwayLong|DiskFails|Minority|ZoneLost))
 
 # These load tests, and the drills on six installed hosts, do not fit into CI's hour. chaos runs them.
 LOAD := (Bench|Drills$$|LongLine|QueueFull)
