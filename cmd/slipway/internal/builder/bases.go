@@ -117,7 +117,7 @@ func (b *builder) resolveExternal(ctx context.Context, base base) (digest string
 	tagged, _ := b.engine.inspect(ctx, base.name)
 	record, _ := b.engine.inspect(ctx, b.recordName(base))
 	onHost := tagged != nil && !b.job.PrivateEngine
-	if onHost && tagged.localOnly() {
+	if onHost && tagged.notFrom(repository) {
 		return "", nil
 	}
 	recorded := recordedDigest(base.name, record)

@@ -151,10 +151,11 @@ func (i *image) sameContent(o *image) bool {
 		reflect.DeepEqual(i.Config, o.Config)
 }
 
-// localOnly reports whether the image is known to come from no registry. The containerd store
-// derives a digest from every tag.
-func (i *image) localOnly() bool {
-	return len(i.RepoDigests) == 0 || i.Identity != nil && len(i.Identity.Pull) == 0
+// notFrom reports whether the image is known not to come from a repository with a full name. The
+// containerd store derives a digest from every tag.
+func (i *image) notFrom(repository string) bool {
+	neverPulled := i.Identity != nil && len(i.Identity.Pull) == 0
+	return neverPulled || i.digestIn(repository) == ""
 }
 
 // digestIn returns the image's digest in a repository with a full name, or "".

@@ -74,6 +74,9 @@ func (b *builder) explainBase(use baseUse, err error) error {
 	if b.job.PrivateEngine && unmappedID(cause) {
 		remedy = idRemedy
 	}
+	if b.job.PrivateEngine && loopbackName.MatchString(use.name) && outage(err, use.name) {
+		remedy = loopbackRemedy
+	}
 	return errors.New(b.headline(&use.at, withRemedy(cause, remedy)))
 }
 

@@ -20,8 +20,11 @@ var (
 	unknownFlagText = regexp.MustCompile(`(?i)unknown flag: (--)?(link|parents|exclude|checksum|keep-git-dir|unpack|network|start-interval)\b`)
 )
 
+var loopbackName = regexp.MustCompile(`^(localhost|127(\.\d+){3})[:/]`)
+
 const (
-	idRemedy = "a private engine has only the user and group IDs up to 65535. Use lower IDs, also in base images, " +
+	loopbackRemedy = "a private engine has its own loopback address; use another address of the host, or push the image to the cluster's registry"
+	idRemedy       = "a private engine has only the user and group IDs up to 65535. Use lower IDs, also in base images, " +
 		"and unpack archives with `RUN tar --no-same-owner -xf FILE`"
 	syntaxRemedy = "this engine needs `# syntax=docker/dockerfile:1` as the Dockerfile's first line for "
 )
