@@ -70,6 +70,9 @@ func run(ctx context.Context, env *cli.Env, o options) error {
 	if err != nil {
 		return err
 	}
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return context.Cause(ctx) // interrupted checks say nothing about the host
+	}
 	found = append(found, more...)
 	err = env.PrintValue(map[string]any{"findings": found}, "", func() error {
 		var rows [][]string
