@@ -103,7 +103,8 @@ wget -q -O- "$AWS_ENDPOINT_URL_S3/" 2>&1 | grep 403
 		})
 	})
 	t.Run("restart", func(t *testing.T) {
-		b.assign("02e", `for i in 1 2 3 4 5 6 7 8; do echo "line $i"; sleep 0.5; done; wget -q -O- "$AWS_ENDPOINT_URL_S3/" 2>&1 | grep 403`, image)
+		b.assign("02e", `for i in 1 2 3 4 5 6 7 8; do echo "line $i"; sleep 0.5; done
+until wget -q -O- "$AWS_ENDPOINT_URL_S3/" 2>&1 | grep 403; do sleep 0.2; done`, image)
 		b.eventually("the step is running", func() bool { return b.states["02e"] == "running" })
 		stop()
 		stop = b.agent(func(c *Config) { c.Executors = []string{ci.ExecutorDocker} })
