@@ -30,7 +30,8 @@ func (c imageCase) oneOf(choices ...string) string { return choices[c.IntN(len(c
 func (c imageCase) content() string                { return fmt.Sprintf("%08x", c.Uint32()) }
 func (c imageCase) dir() string                    { return fmt.Sprint("d", c.IntN(caseDirs)) }
 func (c imageCase) file() string                   { return fmt.Sprint(c.dir(), "/f", c.IntN(caseFiles)) }
-func (c imageCase) owner() string                  { return c.oneOf("1:2", "1000:1000", "65534:65534", "0:65535") }
+
+func (c imageCase) owner() string { return c.oneOf("1:2", "1000:1000", "65534:65534", "0:65535") }
 
 func casePaths() (paths []string) {
 	for i := range caseDirs * caseFiles {
