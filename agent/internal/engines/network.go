@@ -151,6 +151,8 @@ func (k *keeper) connect(ctx context.Context, mtu int) error {
 		{network: "udp", from: k.uplink, listen: dns, to: k.uplink, target: fixed(hostResolver), answer: answerRegistry},
 		{network: "tcp", from: k.uplink, listen: dns, to: k.uplink, target: fixed(hostResolver)},
 		{network: "tcp", from: k.uplink, listen: net.JoinHostPort(uplinkAddr, "80"), target: agent},
+		// BuildKit in Docker 26 falls back to HTTP only if HTTPS gets a plain HTTP answer, not if the port is closed.
+		{network: "tcp", from: k.uplink, listen: net.JoinHostPort(uplinkAddr, "443"), target: agent},
 		{network: "tcp", from: k.uplink, listen: uplinkAddr + ":" + jobendpoint.Port, target: agent, wait: jobendpoint.RestartWait},
 	}
 	for _, addr := range k.cfg.Settings.loopback() {

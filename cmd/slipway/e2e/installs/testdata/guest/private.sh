@@ -24,6 +24,7 @@ touch -r a b
 printf 'FROM box\nCOPY a /file\nCOPY b /file\nRUN cat /file >/copy\n' >Dockerfile
 DOCKER_BUILDKIT=1 docker build -t \$SLIPWAY_REGISTRY/private:$unique .
 docker push \$SLIPWAY_REGISTRY/private:$unique
+echo "FROM \$SLIPWAY_REGISTRY/private:$unique" | DOCKER_BUILDKIT=1 docker build --pull -
 END
 run=$(slipway run -f workflow.yaml -o name)
 eventually paused
