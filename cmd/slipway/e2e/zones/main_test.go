@@ -2,8 +2,7 @@
 
 // Package zones drives a cluster of the real binary on hosts of its own: network
 // namespaces in three zones, three coordinators, three agents and one S3 server.
-// Its scenes are tests that share the cluster one after the other; each leaves it
-// as healthy as it found it.
+// The tests of one process share the cluster, so each leaves it healthy.
 //
 //	w := visit(t)                         the cluster, healthy; checked again at the end
 //	leader, _ := w.leads(t)               whom all members take for it
@@ -39,6 +38,10 @@ const stage = "SLIPWAY_ZONES_STAGE"
 
 // programs are what a network is made with.
 var programs = []string{"ip", "iptables", "nsenter", "flock", "ss"}
+
+// No test may move the main thread into a host's network. /proc would then show this process there,
+// and the test would kill itself with that host.
+func init() { runtime.LockOSThread() }
 
 func TestMain(m *testing.M) {
 	switch os.Getenv(stage) {
