@@ -2,7 +2,7 @@ import { DeployService } from "@proto/deploy_pb";
 import { EnvironmentService } from "@proto/hosting_pb";
 import { ImageService } from "@proto/images_pb";
 import { checkAppearance } from "../support/appearance";
-import { button, chooseFromMenu, expect, submitDialog, test } from "../support/test";
+import { button, chooseFromMenu, expect, signOut, submitDialog, test } from "../support/test";
 
 test("a tenant admin deletes old releases, which frees their images", async ({ page, fleet, tenant, signIn }) => {
   const service = `web-${tenant}`;
@@ -23,7 +23,7 @@ test("a tenant admin deletes old releases, which frees their images", async ({ p
   await expect(button(page, "Actions for r1")).toBeVisible();
   await expect(button(page, "Delete old releases")).toBeHidden();
 
-  await page.context().clearCookies();
+  await signOut(page);
   await signIn("admin");
   await page.goto(`/services/${service}/releases`);
   await chooseFromMenu(page, "Actions for r2", "Delete");

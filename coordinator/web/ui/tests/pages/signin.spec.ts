@@ -5,7 +5,7 @@ import { MemberService, ProviderService } from "@proto/signin_pb";
 import { checkAppearance } from "../support/appearance";
 import { Gitea, password } from "../support/gitea";
 import { startOidcProvider } from "../support/oidc";
-import { button, chooseFromMenu, expect, logLines, runState, submitDialog, test } from "../support/test";
+import { button, chooseFromMenu, expect, logLines, runState, signOut, submitDialog, test } from "../support/test";
 
 const workflow = `
 name: ci
@@ -149,7 +149,7 @@ test("a link survives a sign-in through oidc-provider, and a group gives the rol
 test("the link of slipway dev signs in once", async ({ page, fleet }) => {
   await page.goto(fleet.signInLink);
   await expect(page.getByRole("heading", { name: "Home" })).toBeVisible();
-  await page.context().clearCookies();
+  await signOut(page);
   await page.goto(fleet.signInLink);
   await expect(page.getByRole("alert")).toContainText("already used");
 });

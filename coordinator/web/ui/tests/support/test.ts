@@ -74,6 +74,12 @@ export const button = (page: Page, name: string) => page.getByRole("button", { n
 export const runState = (page: Page) => page.getByRole("status", { name: "Run state" });
 export const logLines = (page: Page) => page.getByRole("region", { name: "Log lines" });
 
+/** Leaves the page first: without its session, it would redirect itself and abort the test's next navigation. */
+export async function signOut(page: Page): Promise<void> {
+  await page.goto("about:blank");
+  await page.context().clearCookies();
+}
+
 export async function chooseFromMenu(page: Page, menu: string, item: string): Promise<void> {
   await button(page, menu).click();
   await page.getByRole("menuitem", { name: item }).click();
