@@ -3,7 +3,7 @@
 version: "2"
 
 run:
-  build-tags: [e2e, chaos, compat, soak, hosts] # one pass sees the end-to-end tests too
+  build-tags: [e2e, chaos, compat, soak, hosts, stores, bench] # one pass sees the end-to-end tests too
 
 linters:
   default: none

@@ -11,7 +11,6 @@ MAKEFLAGS   += --no-print-directory
 # share what has been compiled. Only the race detector needs cgo.
 export CGO_ENABLED := 0
 
-# Versions are pinned; dependencies.md of the design tells why these.
 GOLANGCI_VERSION := v2.15.0
 BUF_VERSION      := v1.75.0
 NFPM_VERSION     := v2.45.2
@@ -19,8 +18,7 @@ APIDIFF_VERSION  := v0.0.0-20261014143641-f0251eb4aa3e
 
 CACHE  := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/slipway
 TOOLS  := $(CACHE)/tools-go$(shell go env GOVERSION | tr -d 'a-z')-lint$(GOLANGCI_VERSION)-buf$(BUF_VERSION)
-# GOTESTFLAGS adds to every run of tests (-short, -v, -run NAME). Vetting is make lint's:
-# go test would look through every dependency for it.
+# For benchmarks and generators. `make lint` runs vet; go test would analyze every dependency for it.
 GOTEST := go test -vet=off $(GOTESTFLAGS)
 
 # Empty without a tag, or without git: the binary then says so itself.
@@ -37,7 +35,7 @@ EMBED := agent/stepinit/embedded/bin/slipway-init
 
 .PHONY: help
 help: ## show this list
-	@awk 'BEGIN {FS = ":.*## "} /^[a-z0-9-]+:.*## / {printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk 'BEGIN {FS = ":.*## "} /^[a-z0-9-]+:.*## / {printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 ##@ Run
 
@@ -142,84 +140,111 @@ $(UI)/node_modules: $(UI)/package-lock.json
 .PHONY: ui-test
 ui-test: build $(UI)/node_modules ## the web UI in Chromium against the real binary (ARGS="-g NAME" narrows it)
 	@.ci/forges
-	cd $(UI) && npm run --silent test -- $(ARGS)
+	cd $(UI) && $(CURDIR)/.ci/test-host npm run --silent test -- $(ARGS)
 
 .PHONY: ui-bench
 ui-bench: build $(UI)/node_modules ## the web UI with large logs, runs and run lists, beside small ones
 	$(GOTEST) -run '^$$' -bench 'FilteredRunList|Search' ./coordinator/api
 	cd $(UI) && npm run --silent bench
 
+# Each test names its suite in its source; see docs/develop/testing.md. RUN=REGEX and PKG=./DIR/... narrow a suite,
+# SEED=N replaces the commit's seed, V=1 prints the tests' output, and ARGS has flags for the test binaries.
+TESTRUN = $(if $(SEED),SLIPWAY_SEED=$(SEED)) bin/testrun -run '$(value RUN)' -pkg '$(PKG)' $(if $(V),-v) $(if $(JOBS),-jobs $(JOBS))
+E2ERUN  = SLIPWAY_BIN=$(CURDIR)/bin/slipway SLIPWAY_FAILPOINT_BIN=$(CURDIR)/bin/slipway-failpoint SLIPWAY_OLD_BIN=$(CURDIR)/bin/slipway-old $(TESTRUN)
+
+.PHONY: bin/testrun
+bin/testrun: $(EMBED)
+	@go build -o $@ ./cmd/slipway/internal/testrun
+
 .PHONY: test
-test: $(EMBED) ## the tests, on any Linux machine; what is missing there is skipped loudly
-	@# Most packages wait for engines and clusters rather than for a processor.
-	$(GOTEST) -p $$(($$(nproc) + 2)) -v ./... | .ci/test-report
+test: bin/testrun ## the unit tests; they need no Docker (RUN=REGEX PKG=./DIR/... SEED=N V=1)
+	@$(TESTRUN) unit $(ARGS)
 
-# End-to-end tests are TestE2E... in files with the build tag e2e (a test sees to
-# the names); SLIPWAY_BIN tells them which binary to drive.
-# The longest tests of the fleet run only if RUN selects them, as e2e-long and chaos do. Those with
-# constant traffic or ticks are among them: beside all others, they would take several times as long.
-LONG := (DrillRotate|History|HTTPS|ImagesMatch|PrivateEngines|Processes$$|ResourcesForward|ServiceMetrics|Shop|SourceToProduction|Zones(AgentKilled|AgentAwayLong|DiskFails|Minority|ZoneLost))
+.PHONY: integration
+integration: bin/testrun test-images ## the tests of packages that need Docker or more time
+	@$(TESTRUN) integration $(ARGS)
 
-# These load tests, and the drills on six installed hosts, do not fit into CI's hour. chaos runs them.
-LOAD := (Bench|Drills$$|LongLine|QueueFull)
+.PHONY: race
+race: bin/testrun test-images ## the unit and integration tests under the race detector
+	@$(TESTRUN) -race integration $(ARGS)
 
-# nfpm is built first: inside its test, the build would compete with all others for that test's time.
 .PHONY: e2e
-e2e: build $(TOOLS)/nfpm ## real processes, Docker, namespaces, the real binary (RUN=NAME narrows it)
-	@.ci/forges
-	@.ci/providers
-	@.ci/docker-clients
-	@.ci/actions-image
-	@.ci/actions-clients
-	@.ci/registry-tools
-	@.ci/moto
-	@.ci/pebble
+e2e: e2e-setup ## the real binary with real processes, Docker and network namespaces
+	@RELEASES=latest .ci/compat binaries
+	@$(E2ERUN) e2e $(ARGS)
+
+# Without an engine, the tests that need one skip.
+.PHONY: test-images
+test-images:
+	@if deploy/docker-engine.sh; then deploy/test-images.sh; deploy/test-databases.sh; .ci/docker-clients; .ci/actions-image; fi
+
+# The tests have no network, so everything is downloaded and built here.
+.PHONY: e2e-setup
+e2e-setup: build bin/testrun test-images $(TOOLS)/nfpm
+	@for tool in forges providers actions-clients registry-tools moto pebble; do .ci/$$tool; done
 	@cd deploy/examples/shop && go mod download
-	@packages=$$(grep -rlE '^//go:build .*\be2e\b' --include='*_test.go' agent cmd coordinator shared | xargs -rn1 dirname | sort -u | sed 's#^#./#'); \
-	test -n "$$packages" || { echo "e2e: no end-to-end tests found" >&2; exit 1; }; \
-	$(GOBUILD) -tags failpoint -o bin/slipway-failpoint ./cmd/slipway; \
-	set -x; SLIPWAY_FAILPOINT_BIN=$(CURDIR)/bin/slipway-failpoint SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -v -tags $(or $(TAGS),e2e) -count=1 -parallel $(or $(PARALLEL),4) -timeout $(or $(TIMEOUT),27m) -run '^TestE2E$(RUN)' $(if $(RUN),,-skip '^TestE2E($(LONG)|$(LOAD))') $$packages | .ci/test-report figures=1
+	@$(GOBUILD) -tags failpoint -o bin/slipway-failpoint ./cmd/slipway
+	@.ci/go-build -ldflags '-s -w -X $(STAMP).Version=v0.0.1' -o bin/slipway-old ./cmd/slipway
 
-.PHONY: e2e-long
-e2e-long: RUN = $(LONG)
-e2e-long: e2e ## the key rotations, long fault tests and proofs of private engines and applications that e2e leaves out
+.PHONY: sim
+sim: bin/testrun ## a cluster in virtual time with faults (HOURS=1; RUNS=5 tries random seeds)
+	@for i in $$(seq $(or $(RUNS),1)); do \
+		$(if $(RUNS),env SLIPWAY_SEED=$$((RANDOM + 1))) $(TESTRUN) -v -pkg cmd/slipway/sim integration -hours $(or $(HOURS),1); \
+	done
 
-.PHONY: chaos
-chaos: ## faults in full: a kill at every place, many in a row, logs of a GiB (RUN='(A|B)' narrows it)
-	@SLIPWAY_CHAOS=1 $(MAKE) e2e TAGS=e2e,chaos TIMEOUT=60m RUN="$(or $(RUN),(Failpoints|KillsInARow|GatewayOutlivesKills|AgentKilledInAPut|FencedWhileStopped|StoreFaults|SlowStore|CancelChildren|CancelAtAnyMoment|KillsUnderLoad|History|HostReboot|LogFloods|Clock|Zones|Upgrade|Drill|PackagesRPM|$(LOAD)))"
+##@ Release
+
+.PHONY: release-check
+release-check: bin/testrun ## all that CI leaves out or shortens; each part is a target (root; PARTS="drills soak")
+	@.ci/release-check $(or $(PARTS),$$(bin/testrun -release-parts) cgroup2 fuzz)
+
+.PHONY: chaos drills load
+chaos: ## the full form of the fault tests: a kill at every failpoint, long outages, logs of a GiB
+drills: ## the runbooks and the RPM package on installed hosts
+load: ## a full queue, very long log lines and a short benchmark
+chaos drills load: e2e-setup
+	@$(E2ERUN) $@ $(ARGS)
+
+.PHONY: scale
+scale: e2e-setup ## the scenarios of bench-merge, bench-pipeline, bench-sandbox and bench-gossip, one at a time
+	@$(E2ERUN) -v -jobs 1 scale $(ARGS)
 
 .PHONY: soak
-soak: build ## pushes, builds, promotions and traffic under random faults; not part of CI (DURATION=30m SEED=N)
-	@deploy/docker-engine.sh
-	@deploy/test-images.sh
-	@.ci/forges
-	@echo "compiling the scenario"
-	@cd cmd/slipway/e2e/zones && SLIPWAY_NO_SKIP=1 SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,soak -timeout 0 -run '^TestE2ESoak$$' \
-		-soak.duration $(or $(DURATION),30m) -soak.seed $(or $(SEED),0) -soak.logs $(CURDIR)/bin/soak
+soak: e2e-setup ## pushes, builds, promotions and traffic under random faults (DURATION=30m SEED=N)
+	@SLIPWAY_NO_SKIP=1 $(E2ERUN) -v soak -soak.duration $(or $(DURATION),30m) -soak.logs $(CURDIR)/bin/soak $(ARGS)
 
 .PHONY: hosts
-hosts: ## install the .deb on virtual machines with systemd and cgroup v2, and use it (root; HOSTS=debian12 CHECKS=private KEEP=1)
-	@deploy/docker-engine.sh
-	@deploy/test-databases.sh
-	@.ci/actions-image
-	@cd cmd/slipway/e2e/installs && SLIPWAY_NO_SKIP=1 $(GOTEST) -v -tags e2e,hosts -timeout 0 -run '^TestE2ESystemdHosts$$' \
-		-hosts '$(HOSTS)' -hosts.checks '$(CHECKS)' $(if $(KEEP),-hosts.keep)
+hosts: bin/testrun test-images ## install the .deb on virtual machines with systemd and cgroup v2, and use it (root; HOSTS=debian12 CHECKS=private KEEP=1)
+	@SLIPWAY_NO_SKIP=1 $(TESTRUN) -v hosts -hosts '$(HOSTS)' -hosts.checks '$(CHECKS)' $(if $(KEEP),-hosts.keep)
+
+.PHONY: stores
+stores: e2e-setup ## a fleet, and all that it asks of a bucket, on MinIO, SeaweedFS and Garage
+	@.ci/stores env $(E2ERUN) stores $(ARGS)
+
+APIDIFF := $(TOOLS)/apidiff-$(APIDIFF_VERSION)
+
+.PHONY: compat-api
+compat-api: $(EMBED) $(TOOLS)/buf $(APIDIFF)/apidiff ## compare the protobuf definitions and the Go API with each release (RELEASES=latest)
+	PATH="$(TOOLS):$(APIDIFF):$$PATH" .ci/compat proto api
+
+.PHONY: compat
+compat: compat-api e2e-setup ## compat-api, and a rolling upgrade from each release
+	@.ci/compat binaries
+	@$(E2ERUN) compat $(ARGS)
+
+.PHONY: actions-proof
+actions-proof: e2e-setup ## act's test workflows and the real actions/checkout on a fleet (root; CHECKOUT=a clone of actions/checkout)
+	@SLIPWAY_CHECKOUT_ACTION=$(CHECKOUT) $(E2ERUN) -v -jobs 1 actions-proof $(ARGS)
 
 .PHONY: cgroup2
 cgroup2: $(EMBED) ## steps as processes on a kernel with control groups of version 2 only (User Mode Linux)
 	.ci/cgroup2
 
-.PHONY: race
-race: $(EMBED) ## the tests under the race detector (slow; PKG=./shared/... narrows it)
-	CGO_ENABLED=1 $(GOTEST) -race -v -timeout 20m $(or $(PKG),./...) | .ci/test-report
-
-.PHONY: sim
-sim: $(EMBED) ## a cluster in virtual time with faults (HOURS=1 RUNS=5; SEED=N repeats a schedule)
-	for i in $$(seq $(or $(RUNS),1)); do $(GOTEST) -count=1 -v -timeout 60m -run '^Test(AnHour|WhatClients)' ./cmd/slipway/sim -hours $(or $(HOURS),1) -seed $(or $(SEED),0); done
-
 .PHONY: fuzz
 fuzz: ## every fuzz target for FUZZTIME (default 20s)
 	.ci/fuzz $(or $(FUZZTIME),20s)
+
+##@ Measure
 
 .PHONY: bench
 bench: build ## the whole fleet beside its floors, in one run (ARGS="-quick -run REGEX -o json")
@@ -257,13 +282,6 @@ bench-backup: build ## the backup of a volume beside tar, zstd and a plain uploa
 	@deploy/test-images.sh
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkBackup$$' -benchtime 3x ./agent/instance -backup.mib $(or $(MIB),1024)
 
-.PHONY: actions-proof
-actions-proof: build ## act's test workflows and the real actions/checkout on a fleet (root; CHECKOUT=a clone of actions/checkout)
-	@deploy/test-images.sh
-	@.ci/forges
-	@.ci/actions-image
-	SLIPWAY_ACTIONS_PROOF=1 SLIPWAY_CHECKOUT_ACTION=$(CHECKOUT) SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -v -tags e2e -timeout 40m -run 'ActionsProof' ./cmd/slipway/e2e
-
 .PHONY: bench-actions
 bench-actions: build ## a GitHub Actions job of ten steps beside the act command (root)
 	@deploy/test-images.sh
@@ -286,7 +304,7 @@ bench-up: build ## slipway up after a one-line change, beside docker build, push
 
 .PHONY: bench-gossip
 bench-gossip: ## gossip of a thousand nodes in one process (GOSSIP_NODES=N)
-	GOGC=800 GOMEMLIMIT=3GiB $(GOTEST) -tags bench -count=1 -v -timeout 30m -run '^TestThousandNodes$$' ./shared/gossip
+	$(GOTEST) -tags bench -count=1 -v -timeout 30m -run '^TestThousandNodes$$' ./shared/gossip
 
 .PHONY: microbench
 microbench: $(EMBED) ## the benchmarks of packages, with allocations
@@ -296,19 +314,8 @@ microbench: $(EMBED) ## the benchmarks of packages, with allocations
 
 .PHONY: lint
 lint: $(TOOLS)/golangci-lint $(EMBED) ## golangci-lint with go vet, formatting; alerts and dashboard by Prometheus's and Grafana's own code
-	go vet -tags bench ./shared/gossip
 	$(TOOLS)/golangci-lint run
 	cd deploy/observability && go vet . && go test .
-
-.PHONY: stores
-stores: build ## a fleet, and all that it asks of a bucket, on MinIO, SeaweedFS and Garage
-	.ci/stores
-
-APIDIFF := $(TOOLS)/apidiff-$(APIDIFF_VERSION)
-
-.PHONY: compat
-compat: build $(TOOLS)/buf $(APIDIFF)/apidiff ## check APIs and a rolling upgrade against each release (CHECKS="proto api upgrade")
-	PATH="$(TOOLS):$(APIDIFF):$$PATH" .ci/compat $(CHECKS)
 
 .PHONY: terraform
 terraform: ## Terraform's own validation and tests of deploy/terraform

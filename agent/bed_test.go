@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"maps"
 	"net"
@@ -17,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/slipway-ci/slipway/agent/stepinit"
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/gossip"
@@ -229,22 +231,13 @@ func (b *bed) report(id ci.AttemptID, phase string) wire.Report {
 // eventually waits until the condition, called with mu held, is true.
 func (b *bed) eventually(what string, ok func() bool) {
 	b.t.Helper()
-	deadline := time.After(patience)
-	for {
+	var reports any
+	testkit.Within(b.t, patience, what, func() bool {
 		b.mu.Lock()
-		done := ok()
-		b.mu.Unlock()
-		if done {
-			return
-		}
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-deadline:
-			b.mu.Lock()
-			defer b.mu.Unlock()
-			b.t.Fatalf("never happened: %s; reports %+v", what, b.reports)
-		}
-	}
+		defer b.mu.Unlock()
+		reports = fmt.Sprintf("reports: %+v", b.reports)
+		return ok()
+	}, func() any { return reports })
 }
 
 // serve serves AgentService on a node port.

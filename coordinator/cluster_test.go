@@ -15,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/slipway-ci/slipway/coordinator/consensus"
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -150,16 +151,7 @@ func touch(t *testing.T, file string) {
 
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("never happened: %s", what)
-		}
-		select {
-		case <-t.Context().Done():
-			return
-		case <-time.After(5 * time.Millisecond):
-		}
-	}
+	testkit.Within(t, patience, what, ok)
 }
 
 // start runs the coordinator.

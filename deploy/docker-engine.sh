@@ -110,6 +110,8 @@ reap_orphans() {
 		pid=${proc#/proc/}
 		comm=$(cat "$proc/comm" 2>/dev/null || true)
 		case $comm in containerd | containerd-shim*) ;; *) continue ;; esac
+		# The engines of .ci/test-host use the same paths in other mount namespaces.
+		[[ $proc/ns/mnt -ef /proc/$$/ns/mnt ]] || continue
 		tr '\0' ' ' <"$proc/cmdline" 2>/dev/null | grep -qE '(^| )(/var)?/run/docker/containerd/' || continue
 		say "ending orphaned $comm $pid"
 		kill -9 "$pid" 2>/dev/null || true

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/gateway/stepapi"
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/needs"
@@ -194,9 +195,7 @@ func ask(t *testing.T, o Opened, token string) int {
 
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	if err := until(context.WithoutCancel(t.Context()), patience, ok); err != nil {
-		t.Fatalf("never happened: %s: %v", what, err)
-	}
+	testkit.Within(t, patience, what, ok)
 }
 
 // started starts a gateway's process, which ends with the test.

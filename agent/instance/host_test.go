@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/proxy/table"
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -198,13 +199,7 @@ func (h *host) assign(all ...service.Assignment) { h.m.Set(desire(all...)) }
 
 func (h *host) eventually(what string, ok func() bool) {
 	h.t.Helper()
-	ctx, cancel := context.WithTimeout(h.t.Context(), 2*time.Minute)
-	defer cancel()
-	for !ok() {
-		if !sleep(ctx, 10*time.Millisecond) {
-			h.t.Fatalf("timed out waiting until %s; report: %+v", what, h.m.Report())
-		}
-	}
+	testkit.Eventually(h.t, what, ok, func() any { return h.m.Report() })
 }
 
 func (h *host) status(a service.Assignment) (status service.Status, reported bool) {

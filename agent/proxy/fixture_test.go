@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/proxy/table"
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -43,11 +44,7 @@ func must[T any](v T, err error) T {
 
 func eventually(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if poll(ctx, 5*time.Millisecond, done) != nil {
-		t.Fatalf("timed out waiting until %s", what)
-	}
+	testkit.Within(t, time.Minute, what, done)
 }
 
 // loopback returns the first address of a random /24, so that tests do not share ports.

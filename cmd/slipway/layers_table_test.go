@@ -67,6 +67,8 @@ var packages = map[string]row{
 	"shared/dirlock":                     {layer: libraryLayer},
 	"shared/dirsize":                     {layer: libraryLayer},
 	"shared/rmtree":                      {layer: libraryLayer},
+	"internal/testkit":                   {layer: libraryLayer, helper: true},
+	"internal/testkit/script":            {layer: libraryLayer, helper: true},
 	"shared/needs":                       {layer: libraryLayer, helper: true},
 	"shared/expr":                        {layer: libraryLayer, pure: true, may: []string{"shared/expr/suggest"}},
 	"shared/expr/suggest":                {layer: libraryLayer, pure: true},

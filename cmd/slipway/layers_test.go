@@ -128,7 +128,6 @@ func TestLayers(t *testing.T) {
 	t.Run("sleeps", func(t *testing.T) { checkSleeps(t, tr) })
 	t.Run("docs", func(t *testing.T) { checkDocs(t, tr) })
 	t.Run("sizes", func(t *testing.T) { checkSizes(t, tr) })
-	t.Run("end to end", func(t *testing.T) { checkEndToEnd(t, tr) })
 	t.Run("table", checkTable)
 	t.Run("architecture page", func(t *testing.T) { checkArchitecturePage(t, tr) })
 	t.Run("importable", checkImportable)

@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore/otherstores"
 )
 
+//test:suite stores
 func TestMinIO(t *testing.T) {
 	i := slices.IndexFunc(otherstores.All, func(s otherstores.Store) bool { return s.Name == "MinIO" })
 	cfg := otherstores.All[i].Start(t)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/needs"
@@ -41,16 +42,7 @@ func soon(t *testing.T) context.Context {
 // await polls for what has no channel to wait on.
 func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	ctx := soon(t)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("%s: not within %s", what, deadline)
-		}
-	}
+	testkit.Within(t, deadline, what, ok)
 }
 
 // member is a node of a test, on disk, that can be killed and started again.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/internal/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
@@ -168,17 +169,7 @@ func (b *bed) attempt(run ci.RunID, id ci.AttemptID) *ci.Attempt {
 // eventually waits until the condition holds.
 func (b *bed) eventually(what string, ok func() bool) {
 	b.t.Helper()
-	deadline := time.Now().Add(patience)
-	for !ok() {
-		if time.Now().After(deadline) {
-			b.t.Fatalf("never happened: %s", what)
-		}
-		select {
-		case <-b.t.Context().Done():
-			return
-		case <-time.After(5 * time.Millisecond):
-		}
-	}
+	testkit.Within(b.t, patience, what, ok)
 }
 
 // agent is the other side.

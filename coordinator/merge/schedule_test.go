@@ -50,6 +50,7 @@ func (b *bed) openIdle(n int) (m *meter) {
 	return m
 }
 
+//test:norace // a long simulation without goroutines
 func TestIdlePullRequestsCostLittle(t *testing.T) {
 	run(t, nil, func(b *bed) {
 		m := b.openIdle(1000)

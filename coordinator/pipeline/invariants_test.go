@@ -255,6 +255,7 @@ func (s seeded) Fatalf(format string, args ...any) {
 	s.T.Fatalf("seed %d: %s", s.seed, fmt.Sprintf(format, args...))
 }
 
+//test:norace // a long simulation without goroutines
 func TestInvariants(t *testing.T) {
 	t.Parallel()
 	seen := map[promotion.State]bool{}

@@ -210,6 +210,8 @@ func (panics) Name() string    { return "panics" }
 func (panics) apply(*tx) error { panic("a bug") }
 
 // TestEventsAreBounded fills the log twice over, and tells what one event costs.
+//
+//test:norace // a long simulation without goroutines
 func TestEventsAreBounded(t *testing.T) {
 	s := New()
 	const perEntry = 1000

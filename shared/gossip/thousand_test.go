@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -26,7 +27,11 @@ import (
 // coordinator sees it and it sees a coordinator, what a node costs while nothing
 // happens, and how long the halves of a fleet that was split take to find each other.
 // `make bench-gossip` runs it; GOSSIP_NODES sets how many.
+//
+//test:suite scale
 func TestThousandNodes(t *testing.T) {
+	debug.SetGCPercent(800) // the figures are in virtual time, so this only shortens the run
+	debug.SetMemoryLimit(3 << 30)
 	n := 1000
 	if text := os.Getenv("GOSSIP_NODES"); text != "" {
 		if _, err := fmt.Sscan(text, &n); err != nil {

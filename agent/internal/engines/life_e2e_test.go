@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
@@ -136,7 +137,7 @@ docker run --rm $2 base /busybox sh -c 'while /busybox true; do /busybox sleep 6
 	if err := m.keepers[0].Kill(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the attempt has lost its engine", func() bool { return m.Lost(t.Context(), key, "first") })
+	testkit.Eventually(t, "the attempt has lost its engine", func() bool { return m.Lost(t.Context(), key, "first") })
 	second := attach("second")
 	if err := second(`docker image inspect base; test -z "$(docker ps -aq)"`); err != nil {
 		t.Errorf("after the restart: %v", err)
@@ -150,21 +151,10 @@ docker run --rm $2 base /busybox sh -c 'while /busybox true; do /busybox sleep 6
 			t.Fatal(err)
 		}
 	}
-	await(t, "the idle engine is deleted", func() bool { sweep(); return len(m.all()) == 0 })
+	testkit.Eventually(t, "the idle engine is deleted", func() bool { sweep(); return len(m.all()) == 0 })
 	for _, pattern := range []string{p.Run, "/sys/fs/cgroup/*/slipway/*" + p.ID, "/sys/fs/cgroup/slipway/*" + p.ID} {
 		if left, _ := filepath.Glob(pattern); len(left) > 0 {
 			t.Errorf("left behind: %v", left)
-		}
-	}
-}
-
-func await(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	for !ok() {
-		if !pause(ctx, 100*time.Millisecond) {
-			t.Fatalf("never happened: %s", what)
 		}
 	}
 }

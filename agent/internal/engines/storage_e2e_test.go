@@ -23,6 +23,8 @@ within() { docker run --rm --network none $1 /busybox sh -exc "$2"; }
 `
 
 // TestE2EEngineStorage uses the storage driver through Docker's client.
+//
+//test:once
 func TestE2EEngineStorage(t *testing.T) {
 	m := newManager(t, noMirror)
 	busybox := needs.Program(t, "busybox")

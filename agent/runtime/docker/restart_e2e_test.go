@@ -140,6 +140,8 @@ func (e *engine) end(sig syscall.Signal) {
 
 // An engine that is restarted takes its containers along, or, with live restore,
 // does not; either way the truth is told.
+//
+//test:once
 func TestE2EEngineRestart(t *testing.T) {
 	for _, tt := range []struct {
 		name string
@@ -216,6 +218,8 @@ func TestE2EEngineRestart(t *testing.T) {
 // An engine that has taken a step along while no agent was there does not make it one that
 // passed, though it answers SIGTERM with 0; nor one that failed, where neither the engine nor
 // the container's shim was there to see its end.
+//
+//test:once
 func TestE2EEngineRestartUnseen(t *testing.T) {
 	for _, shimToo := range []bool{false, true} {
 		e := newEngine(t)

@@ -98,6 +98,8 @@ func (h *held) Write(batch ...runtime.Record) error {
 // A reader that was held while the engine rotated gets all that the engine still
 // has: the follow of 20.10 goes on with the newest file, and says nothing of
 // those between.
+//
+//test:once
 func TestE2EHeldReaderMissesNothingThatIsThere(t *testing.T) {
 	t.Parallel()
 	cfg := fleet()

@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/runtime/docker"
 	"github.com/slipway-ci/slipway/agent/runtime/runtimetest"
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -29,13 +30,7 @@ func warm(t testing.TB, r *docker.Runtime, n int) {
 // eventually polls for something that no event announces.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for end, tick := time.After(90*time.Second), time.Tick(10*time.Millisecond); !ok(); {
-		select {
-		case <-tick:
-		case <-end:
-			t.Fatalf("%s: not in time", what)
-		}
-	}
+	testkit.Within(t, 90*time.Second, what, ok)
 }
 
 // pooled is a fleet whose agent keeps sandboxes.

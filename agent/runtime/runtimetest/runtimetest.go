@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
@@ -285,17 +286,7 @@ func mentions(t testing.TB, word string) int {
 // until polls for something that no event announces.
 func until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	end := time.NewTimer(patience)
-	defer end.Stop()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-end.C:
-			t.Fatalf("%s: not after %s", what, patience)
-		}
-	}
+	testkit.Within(t, patience, what, ok)
 }
 
 func lines(path string) int {

@@ -72,6 +72,8 @@ func (f *actionsFleet) publish(name string, files map[string]string, tags ...str
 func actionsWorkflow(jobs string) string { return "on: workflow_dispatch\njobs:" + jobs }
 
 // TestE2EActions runs the jobs of a restricted tenant, shop.
+//
+//test:long
 func TestE2EActions(t *testing.T) {
 	t.Parallel()
 	f := startActionsFleet(t)

@@ -64,10 +64,12 @@ func pushLibrary(t *testing.T, url string) string {
 }
 
 // TestE2EActionsProofCheckout serves the real actions/checkout from Gitea, and runs it on each kind of repository.
+//
+//test:suite actions-proof
 func TestE2EActionsProofCheckout(t *testing.T) {
 	source := os.Getenv("SLIPWAY_CHECKOUT_ACTION")
-	if os.Getenv("SLIPWAY_ACTIONS_PROOF") == "" || source == "" {
-		t.Skip("run it with `make actions-proof`, and SLIPWAY_CHECKOUT_ACTION set to a clone of actions/checkout")
+	if source == "" {
+		t.Fatal("run `make actions-proof` with CHECKOUT set to a clone of actions/checkout")
 	}
 	gitea, f := giteatest.Start(t, giteatest.Options{SSH: true}), startActionsFleet(t)
 	gitea.Call(t, forgetest.Owner, "POST /orgs", map[string]string{"username": "actions"}, nil)

@@ -103,10 +103,9 @@ var (
 
 // TestE2EActionsProofTestdata runs the workflows of act's test data that need no network through
 // a fleet. Each must give the result that act's tests expect, unless act does not give it here either.
+//
+//test:suite actions-proof
 func TestE2EActionsProofTestdata(t *testing.T) {
-	if os.Getenv("SLIPWAY_ACTIONS_PROOF") == "" {
-		t.Skip("run it with `make actions-proof`")
-	}
 	module, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/nektos/act").Output()
 	if err != nil {
 		t.Fatal(err)

@@ -34,6 +34,8 @@ func relay(step string) string {
 
 // TestE2EKillsOnTheWalk kills the fleet at many moments of a run, two times of
 // three without a warning: the run ends as if nothing had happened.
+//
+//test:once
 func TestE2EKillsOnTheWalk(t *testing.T) {
 	t.Parallel()
 	for executor, step := range map[string]string{

@@ -13,6 +13,9 @@ import (
 // TestE2EAgentKilledInAPut kills a host's agent, and nothing else, while a step of its
 // puts through the gateway and another prints. Coordinator and store see the gateway
 // go on; both pass at their first attempt, log and object whole. (P26, P1)
+//
+//test:suite chaos
+//test:once
 func TestE2EAgentKilledInAPut(t *testing.T) {
 	t.Parallel()
 	b := newBarriers(t)

@@ -10,6 +10,7 @@ import (
 	"testing"
 )
 
+//test:once
 func TestE2EAuditExportAndTrace(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker())

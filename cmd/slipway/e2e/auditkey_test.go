@@ -9,6 +9,7 @@ import (
 	"testing"
 )
 
+//test:once
 func TestE2EAuditKeyRotation(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker())

@@ -12,6 +12,8 @@ import (
 
 // TestE2EBench keeps the benchmark of the fleet alive: what it prints is a
 // measurement, and that it prints one is what can be tested.
+//
+//test:suite load
 func TestE2EBench(t *testing.T) {
 	needs.Image(t, busybox)
 	bin, err := binary()

@@ -30,6 +30,8 @@ steps:
 `
 
 // TestE2ECaches: caches outlive runs and restarts, and executors share them.
+//
+//test:once
 func TestE2ECaches(t *testing.T) {
 	t.Parallel()
 	needs.Image(t, busybox)

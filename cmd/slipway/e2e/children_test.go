@@ -24,6 +24,8 @@ func made(t *testing.T, attempt string) int {
 // TestE2ECancelChildren cancels a step that hears no signal and has started
 // containers through its socket: it is over on time, and nothing of them remains,
 // also where the fleet is killed in the middle of it.
+//
+//test:suite e2e chaos
 func TestE2ECancelChildren(t *testing.T) {
 	t.Parallel()
 	needs.Image(t, busybox)

@@ -13,6 +13,8 @@ import (
 // TestE2EClockSteps: the wall clock of a fleet, agent and coordinator alike, goes an
 // hour ahead, two back and one ahead while steps run, one of which must not outlive
 // its lease. No lease, timeout, order or retry looks at it.
+//
+//test:suite chaos
 func TestE2EClockSteps(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker(), withClock(t), shortTimes())
@@ -71,6 +73,8 @@ func TestE2EClockSteps(t *testing.T) {
 
 // TestE2EClockAndCertificates: whose certificate is not good by the clock says so,
 // with the reason and what to look at, and goes on once the clock is right.
+//
+//test:suite chaos
 func TestE2EClockAndCertificates(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker(), withClock(t))

@@ -13,14 +13,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// releaseBinary returns the binary of the first release, which .ci/compat builds.
-func releaseBinary(t *testing.T) string {
+// releaseBinary returns the binary of the release with the given commit.
+func releaseBinary(t *testing.T, commit string) string {
 	t.Helper()
-	bin := os.Getenv("SLIPWAY_RELEASE_BIN")
-	if bin == "" {
-		t.Fatal("SLIPWAY_RELEASE_BIN is not set: run this test with `make compat`")
-	}
-	return bin
+	return needs.Cached(t, "release-"+commit+"/slipway", "make compat")
 }
 
 // upgrade is a cluster that starts on the released binary and moves to the current one.
@@ -36,7 +32,7 @@ type upgrade struct {
 func newUpgrade(t *testing.T) *upgrade {
 	t.Helper()
 	c := newCouncil(t)
-	u := &upgrade{t: t, release: releaseBinary(t), current: c.bin, c: c, agents: map[string]*host{}}
+	u := &upgrade{t: t, release: releaseBinary(t, "bb321c4"), current: c.bin, c: c, agents: map[string]*host{}}
 	c.bin, c.more = u.release, fmt.Sprintf("retention: { max_runs: %d }\n", keptRuns)
 	secret := filepath.Join(c.home, "secret")
 	if err := os.Remove(secret); err != nil { // the current binary wrote it
@@ -153,6 +149,9 @@ func (u *upgrade) works(bin string, s *seat, agent string) {
 
 // TestE2ECompatRollingUpgrade writes data with the release, upgrades node by node while
 // steps run, and compares the data at every stage.
+//
+//test:suite compat
+//test:once
 func TestE2ECompatRollingUpgrade(t *testing.T) {
 	u := newUpgrade(t)
 	seats := u.c.seats
@@ -271,10 +270,13 @@ func (u *upgrade) restore(snapshot string, data *releaseData) {
 }
 
 // TestE2ECompatDev upgrades `slipway dev` under a running container step.
+//
+//test:suite compat
+//test:once
 func TestE2ECompatDev(t *testing.T) {
 	needs.Image(t, busybox)
 	var current string
-	f := startFleet(t, func(f *fleet) { current, f.bin = f.bin, releaseBinary(t) })
+	f := startFleet(t, func(f *fleet) { current, f.bin = f.bin, releaseBinary(t, "bb321c4") })
 	done := f.passes(head + "steps: [{ id: s, run: echo finished }]")
 	// The S3 endpoint and the step API belong to the release's gateway.
 	step := hold(f, "image: "+busybox, `test -S "${SLIPWAY_URL#unix://}"; wget -S -O- "$AWS_ENDPOINT_URL_S3" 2>&1 | grep -q HTTP/1.1`)

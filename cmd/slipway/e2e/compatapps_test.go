@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -24,11 +23,12 @@ type appsUpgrade struct {
 
 // TestE2ECompatApps upgrades a cluster of ccff5bdd node by node, under traffic and under a running
 // GitHub Actions job. It then uses everything that the release has stored.
+//
+//test:suite e2e compat
+//test:once
+//test:long
 func TestE2ECompatApps(t *testing.T) {
-	release := os.Getenv("SLIPWAY_APPS_RELEASE_BIN")
-	if release == "" {
-		t.Fatal("SLIPWAY_APPS_RELEASE_BIN is not set: run this test with `make compat`")
-	}
+	release := releaseBinary(t, "ccff5bd")
 	needs.Image(t, actionsImage)
 	needs.Image(t, stepPostgres)
 	d := startPlatform(t, release, 3)

@@ -239,6 +239,8 @@ func lostValue(path string, was, now any) string {
 }
 
 // TestE2ECompatComparison checks that the comparison notices lost data.
+//
+//test:suite e2e compat
 func TestE2ECompatComparison(t *testing.T) {
 	t.Parallel()
 	const was = `{"id": "a", "steps": [{"n": 1}, {"n": 2}]}`

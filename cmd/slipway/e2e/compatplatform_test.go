@@ -18,11 +18,11 @@ type platformUpgrade struct {
 
 // TestE2ECompatPlatform upgrades a cluster of 5f8258f node by node under traffic. It has
 // services, a volume, secrets, a link, a policy and a waiting promotion.
+//
+//test:suite compat
+//test:once
 func TestE2ECompatPlatform(t *testing.T) {
-	release := os.Getenv("SLIPWAY_PLATFORM_RELEASE_BIN")
-	if release == "" {
-		t.Fatal("SLIPWAY_PLATFORM_RELEASE_BIN is not set: run this test with `make compat`")
-	}
+	release := releaseBinary(t, "5f8258f")
 	d := startPlatform(t, release, 3)
 	u := &platformUpgrade{platform: d, nodes: &upgrade{t: t, release: release, current: d.f.bin, c: d.c, token: d.f.token}}
 	nodes, seats := u.nodes, d.c.seats

@@ -11,13 +11,15 @@ import (
 
 // TestE2ECompatAgentSTS: with store.agent_sts, an agent of the release deletes the cluster's
 // keys and waits for credentials on its host or for an upgrade. No log is lost.
+//
+//test:suite compat
 func TestE2ECompatAgentSTS(t *testing.T) {
 	c := newCouncil(t)
 	s := c.add("z1", 1)
 	s.ready()
 	f := c.fleet(s)
 	t.Cleanup(f.sweep)
-	f.bin = releaseBinary(t)
+	f.bin = releaseBinary(t, "bb321c4")
 	token := strings.TrimSpace(f.must("agent", "token", "create", "--quiet").stdout)
 	f.must("agent", "join", s.NodeAddr, "--token", token, "--data", f.path("h1"))
 	h := f.host("h1", f.path("h1"), true, noMetadata)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/launch"
 	"github.com/slipway-ci/slipway/internal/freeport"
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 	"github.com/slipway-ci/slipway/shared/objectstore/s3dev/s3devtest"
 )
@@ -123,20 +124,13 @@ func (s *seat) end(sig syscall.Signal) int { s.c.t.Helper(); return stopProcess(
 
 func (c *council) eventually(what string, ok func() bool) {
 	c.t.Helper()
-	for late := time.Now().Add(patience); !ok(); {
-		if time.Now().After(late) {
-			logs := ""
-			for _, s := range c.seats {
-				raw, _ := os.ReadFile(s.dir + ".log")
-				logs += "\n--- " + s.dir + "\n" + string(raw[max(0, len(raw)-4000):])
-			}
-			c.t.Fatalf("never happened: %s%s", what, logs)
+	testkit.Within(c.t, patience, what, ok, func() any {
+		logs := ""
+		for _, s := range c.seats {
+			logs += "\n--- " + s.dir + "\n" + launch.Tail(s.dir+".log", 4000)
 		}
-		select {
-		case <-c.t.Context().Done():
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
+		return logs
+	})
 }
 
 func (c *council) environ(server string) []string {
@@ -232,6 +226,8 @@ func without(all []*seat, gone *seat) []*seat {
 
 // TestE2ECoordinators: three processes make a cluster; it lives through kill -9 of
 // its leader, a restart, a newcomer, a removal, SIGTERM and a restored state.
+//
+//test:once
 func TestE2ECoordinators(t *testing.T) {
 	t.Parallel()
 	c := newCouncil(t)

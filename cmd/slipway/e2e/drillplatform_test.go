@@ -14,6 +14,9 @@ import (
 // TestE2EDrillsPlatform upgrades a cluster that has secrets, a linked repository, services and
 // a pipeline, then loses it and restores its snapshot into a new one. With `make chaos` the
 // cluster has three coordinators; otherwise it has one, and the upgrade and replaceNewer are left out.
+//
+//test:suite e2e drills
+//test:once
 func TestE2EDrillsPlatform(t *testing.T) {
 	t.Parallel()
 	d := newPlatform(t)

@@ -14,6 +14,9 @@ import (
 // TestE2EDrillRecover: two of three data folders are lost. The third goes on alone by
 // the commands of docs/operate/runbooks.md, two new coordinators join it, and every run that
 // was acknowledged is there.
+//
+//test:suite drills
+//test:once
 func TestE2EDrillRecover(t *testing.T) {
 	t.Parallel()
 	c := newCouncil(t)

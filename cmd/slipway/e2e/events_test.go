@@ -11,6 +11,8 @@ import (
 
 // TestE2EEvents follows the events of a fleet that is killed and started again:
 // what was printed is what there was, once and in order.
+//
+//test:once
 func TestE2EEvents(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker(), onePort(t)) // whoever follows finds the second fleet where the first was

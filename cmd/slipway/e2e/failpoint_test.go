@@ -102,6 +102,9 @@ var executors = map[string]string{
 
 // TestE2EFailpoints kills the fleet at every place round a step's life: the step
 // ends once, with its own exit code and its whole log, in one attempt.
+//
+//test:suite e2e chaos
+//test:once
 func TestE2EFailpoints(t *testing.T) {
 	t.Parallel()
 	for executor, step := range executors {
@@ -168,6 +171,8 @@ func (f *fleet) survives(t *testing.T, step, place string) time.Duration {
 }
 
 // TestE2EKillsInARow kills the fleet again and again under one step.
+//
+//test:once
 func TestE2EKillsInARow(t *testing.T) {
 	t.Parallel()
 	for executor, step := range executors {

@@ -226,6 +226,8 @@ steps:
 
 // TestE2EFollowRestart: followers live through kill -9 of the fleet and print
 // each line once.
+//
+//test:once
 func TestE2EFollowRestart(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker(), onePort(t))

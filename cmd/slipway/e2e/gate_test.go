@@ -114,6 +114,9 @@ func inFlight(t *testing.T, b *barriers, round string) string {
 // TestE2EGatewayOutlivesKills kills the whole fleet while steps build, run and put
 // through its gateway, and each second time another release goes on: all of them pass,
 // at their first attempt.
+//
+//test:suite e2e chaos
+//test:once
 func TestE2EGatewayOutlivesKills(t *testing.T) {
 	t.Parallel()
 	needs.Image(t, busybox)

@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/launch"
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
@@ -192,13 +193,18 @@ func (f *fleet) start() {
 	f.cluster = info.Cluster
 }
 
-// startProcess starts a server that logs to a file.
+// startProcess starts a server that logs to a file. A panic in that log fails the test.
 func startProcess(t testing.TB, cmd *exec.Cmd, log string) *launch.Process {
 	t.Helper()
 	p, err := launch.Start(cmd, log)
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() {
+		if err := p.Crash(); err != nil {
+			t.Error(err)
+		}
+	})
 	return p
 }
 
@@ -326,18 +332,10 @@ func (f *fleet) eventually(what string, ok func() bool) {
 	poll(f.t, what, ok)
 }
 
-// poll waits until ok is true, and fails the test if a check that began after the deadline is false.
-// A check often starts a process, so the pause grows with its cost to leave CPU for other tests.
-// The pause is capped, or one slow check would use up the deadline.
+// poll waits until ok returns true.
 func poll(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
-	for began := time.Now(); !ok(); began = time.Now() {
-		if began.After(deadline) {
-			t.Fatalf("never happened within %s: %s", patience, what)
-		}
-		<-time.After(min(max(20*time.Millisecond, 3*time.Since(began)), time.Second))
-	}
+	testkit.Within(t, patience, what, ok)
 }
 
 // store opens the fleet's bucket with the fleet's own credentials.

@@ -28,6 +28,8 @@ const historyRuns = 50_000
 
 // TestE2EHistory kills a fleet with many finished runs and a running step. The runs are kept
 // and the step continues. The restart time is only logged, because it depends on the machine.
+//
+//test:once
 func TestE2EHistory(t *testing.T) {
 	// Alone: beside floods of logs it would measure those.
 	f := startFleet(t, noDocker())

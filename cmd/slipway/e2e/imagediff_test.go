@@ -15,11 +15,11 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
 var (
-	imageSeed   = flag.Uint64("images.seed", 1, "seed of the first round of TestE2EImagesMatch")
 	imageRounds = flag.Uint64("images.rounds", 1, "rounds of TestE2EImagesMatch; each takes the next seed")
 	imageClient = flag.String("images.client", "/usr/bin/docker", "Docker client for TestE2EImagesMatch: 20.10, or one with buildx")
 )
@@ -61,6 +61,9 @@ const (
 )
 
 // A build step, and both of Docker's builders on a private engine, push the same files as the host's engine does.
+//
+//test:once
+//test:long
 func TestE2EImagesMatch(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)
@@ -79,7 +82,7 @@ func TestE2EImagesMatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	for round := range *imageRounds {
-		testImagesMatch(t, f, code, *imageSeed+round)
+		testImagesMatch(t, f, code, testkit.Seed(t)+round)
 	}
 }
 

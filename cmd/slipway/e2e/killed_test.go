@@ -123,6 +123,8 @@ func (l *load) count() int {
 
 // TestE2EKillsUnderLoad kills the fleet again and again while clients submit: each
 // acknowledged run exists once and ends in a true state.
+//
+//test:once
 func TestE2EKillsUnderLoad(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker(), onePort(t))
@@ -249,6 +251,8 @@ func (l *load) checkRun(t *testing.T, s submitted, r *runJSON) {
 }
 
 // TestE2EKeys: the same key is the same run, whoever repeats it and when.
+//
+//test:once
 func TestE2EKeys(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker())

@@ -29,6 +29,9 @@ func chaotic() bool { return os.Getenv("SLIPWAY_CHAOS") == "1" }
 const floodBytes = 61
 
 // TestE2ELogFloods: five steps that print as fast as they can, all of it kept.
+//
+//test:suite e2e chaos
+//test:once
 func TestE2ELogFloods(t *testing.T) {
 	size := 13 << 20
 	if chaotic() {
@@ -221,6 +224,8 @@ func TestE2ELogCut(t *testing.T) {
 }
 
 // TestE2EFollowLatency measures how long a printed line takes to a terminal.
+//
+//test:suite e2e chaos
 func TestE2EFollowLatency(t *testing.T) {
 	needs.Image(t, busybox)
 	f := startFleet(t)

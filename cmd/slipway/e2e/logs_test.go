@@ -18,6 +18,8 @@ import (
 const floodLines = 50_000
 
 // TestE2ELogs holds what is read of a log to what the step wrote.
+//
+//test:once
 func TestE2ELogs(t *testing.T) {
 	t.Parallel()
 	needs.Image(t, busybox)

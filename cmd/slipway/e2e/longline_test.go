@@ -23,6 +23,9 @@ const flat = 180 << 20
 
 // TestE2ELongLine: a line without an end is kept whole, read back whole, and costs no
 // process the memory that it takes.
+//
+//test:suite load
+//test:once
 func TestE2ELongLine(t *testing.T) {
 	t.Parallel()
 	// By default, half of the peak is garbage, and its size depends on when the collector gets a CPU.

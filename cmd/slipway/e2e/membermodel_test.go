@@ -17,15 +17,13 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/auth"
 	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/needs"
 
 	_ "github.com/slipway-ci/slipway/proto/slipway/v1" // registers the services
 )
 
-var (
-	modelSeed   = flag.Uint64("model.seed", 1, "the seed of TestE2EMemberModel")
-	modelRounds = flag.Int("model.rounds", 2, "how often TestE2EMemberModel makes each move")
-)
+var modelRounds = flag.Int("model.rounds", 2, "how often TestE2EMemberModel makes each move")
 
 // The member must never see these. Its commands print them with a dash after each
 // character, so that masking does not hide a leak.
@@ -53,13 +51,15 @@ type model struct {
 // TestE2EMemberModel lets one member make every call that the role allows, in random order
 // and with random arguments. After each move production is unchanged, and nothing that the
 // member can read holds a production or protected secret.
+//
+//test:once
 func TestE2EMemberModel(t *testing.T) {
 	t.Parallel()
 	// Each gate must hold by itself: together, one would hide a fault of the other.
 	for i, gate := range []string{"approvals: 1", "provenance: { ref: default-branch }"} {
 		t.Run(strings.Split(gate, ":")[0], func(t *testing.T) {
 			t.Parallel()
-			m := newModel(t, gate, rand.New(rand.NewPCG(*modelSeed, uint64(i))))
+			m := newModel(t, gate, rand.New(rand.NewPCG(testkit.Seed(t), uint64(i))))
 			names := slices.Sorted(maps.Keys(memberMoves))
 			for range *modelRounds {
 				m.rnd.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
@@ -124,7 +124,7 @@ func newModel(t *testing.T, gate string, rnd *rand.Rand) *model {
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(f.do("runs", "ls").stdout, f.do("promotion", "ls").stdout, f.do("repo", "deliveries").stdout)
-			t.Logf("seed %d; the last calls:\n%s", *modelSeed, strings.Join(m.history[max(0, len(m.history)-25):], "\n"))
+			t.Logf("the last calls:\n%s", strings.Join(m.history[max(0, len(m.history)-25):], "\n"))
 		}
 	})
 	m.image = fmt.Sprintf("slipway-test/member:%d", rand.Uint64())

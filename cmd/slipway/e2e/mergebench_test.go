@@ -13,6 +13,8 @@ import (
 )
 
 // TestE2EMergeQueueThroughput compares the time to merge ten pull requests with the time to merge one.
+//
+//test:suite scale
 func TestE2EMergeQueueThroughput(t *testing.T) {
 	const suite, slots = 25, 20
 	needs.Image(t, busybox)

@@ -40,6 +40,8 @@ func (d pipelineTimes) ratio() float64 {
 // TestE2EPipelineOverhead compares the time from a merge to its verification in production with
 // the sum of its build, rollouts and verifications. All gates are open. The build and the
 // verification do almost no work, so they hide no overhead. The first round is not counted.
+//
+//test:suite scale
 func TestE2EPipelineOverhead(t *testing.T) {
 	const rounds, goal = 9, 1.2
 	server := githubtest.Start(t, githubtest.App)

@@ -72,6 +72,8 @@ func (f *fleet) awaitPass(run string) {
 }
 
 // TestE2EPrivateEngines runs restricted tenants on one host.
+//
+//test:long
 func TestE2EPrivateEngines(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)

@@ -130,6 +130,8 @@ func (a processApp) awaitReplicas(want ...string) {
 }
 
 // TestE2EProcesses runs processes, jobs and one-off commands on three coordinators and one host.
+//
+//test:long
 func TestE2EProcesses(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)

@@ -46,6 +46,8 @@ type pullStory struct {
 }
 
 // TestE2EPullRequestStoryGitea is also `make demo-pr`.
+//
+//test:long
 func TestE2EPullRequestStoryGitea(t *testing.T) {
 	t.Parallel()
 	runPullStory(t, "Gitea", func() forgetest.Host { return giteatest.Start(t, giteatest.Options{}) })

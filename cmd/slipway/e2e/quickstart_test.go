@@ -43,6 +43,8 @@ func userShell(t *testing.T, project *repo, script string) string {
 }
 
 // TestE2EQuickStartWithoutRoot runs the README's quick start, and then GitHub Actions jobs, on an agent without private engines.
+//
+//test:long
 func TestE2EQuickStartWithoutRoot(t *testing.T) {
 	t.Parallel()
 	f := startActionsFleet(t, withoutRoot)

@@ -15,6 +15,8 @@ import (
 // TestE2EHostRebootContainers: after a restart of the host a container is there no
 // more, or there and dead, and the gateway is gone with its sockets. The attempts
 // are lost at once, new ones run, and what the old ones made is swept.
+//
+//test:suite chaos
 func TestE2EHostRebootContainers(t *testing.T) {
 	t.Parallel()
 	needs.Image(t, busybox)

@@ -114,6 +114,8 @@ func TestE2EAccess(t *testing.T) {
 }
 
 // TestE2EQueueFull fills a tenant's queue.
+//
+//test:suite load
 func TestE2EQueueFull(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker())

@@ -130,6 +130,7 @@ func randomBytes(seed uint64) io.Reader {
 	return rand.NewChaCha8([32]byte([]byte(fmt.Sprintf("%032d", seed))))
 }
 
+//test:once
 func TestE2ERegistry(t *testing.T) {
 	t.Parallel()
 	// The fleet starts on the data directory of a released version.

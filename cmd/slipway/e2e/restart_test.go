@@ -30,6 +30,8 @@ func (f *fleet) readyIn() time.Duration {
 
 // TestE2ERestartIdle kills a fleet that has nothing to do: everything it had
 // acknowledged is there again.
+//
+//test:once
 func TestE2ERestartIdle(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker())
@@ -110,6 +112,8 @@ func slowLog() string {
 // TestE2ETerminate: SIGTERM ends the fleet and not its steps; the next start
 // takes them up, with a true exit code and a whole log. So does the next start
 // after kill -9.
+//
+//test:once
 func TestE2ETerminate(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker())

@@ -12,6 +12,8 @@ import (
 
 // TestE2ERetention lets a finished run leave the state for the bucket, and finds it
 // as it was: listed, shown, its log and artifact read, and retried until it passes.
+//
+//test:once
 func TestE2ERetention(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, failpoints(t), noDocker(), withEnv("SLIPWAY_TEST_RETENTION=1s"))

@@ -13,6 +13,9 @@ import (
 
 // TestE2ESlowStore: a store that takes a log more slowly than it is printed, with
 // a quota that holds a tenth of it, costs not one byte and holds no step up.
+//
+//test:suite chaos
+//test:once
 func TestE2ESlowStore(t *testing.T) {
 	t.Parallel()
 	b := startBadStore(t)

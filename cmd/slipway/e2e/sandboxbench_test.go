@@ -17,6 +17,8 @@ import (
 // TestE2ESandboxAmongServices measures how long a sandbox takes among 2 and among 20 services,
 // from the end of its build until it is ready. The sandbox has all other services as peers.
 // Two fleets take turns, and the first round is not counted.
+//
+//test:suite scale
 func TestE2ESandboxAmongServices(t *testing.T) {
 	const rounds, goal = 9, 1.2
 	sizes := []int{2, 20}

@@ -102,6 +102,8 @@ const leaky = `
 
 // TestE2ESecretsInSteps: a container and a process get their secrets, and the values appear
 // neither in what users see nor, after the run, in any file.
+//
+//test:once
 func TestE2ESecretsInSteps(t *testing.T) {
 	t.Parallel()
 	needs.Image(t, busybox)
@@ -165,6 +167,8 @@ func buildImage(t testing.TB, name, instruction string) {
 
 // TestE2EMaskingSurvivesARestart kills the agent in the middle of a secret, and starts it while
 // the coordinator does not answer. The secret was replaced in the meantime.
+//
+//test:once
 func TestE2EMaskingSurvivesARestart(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker())
@@ -214,6 +218,8 @@ steps:
 }
 
 // TestE2EShippedLogIsProtected: a step tries to replace and delete its first log chunk.
+//
+//test:once
 func TestE2EShippedLogIsProtected(t *testing.T) {
 	t.Parallel()
 	needs.Program(t, "s3cmd")

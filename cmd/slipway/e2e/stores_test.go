@@ -11,6 +11,9 @@ import (
 
 // TestE2EOtherStores has fleets do what they do with a bucket on the stores that people run
 // themselves.
+//
+//test:suite stores
+//test:once
 func TestE2EOtherStores(t *testing.T) {
 	defer func() { storeOf = nil }()
 	for _, s := range otherstores.All {

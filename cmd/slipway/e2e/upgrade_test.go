@@ -17,6 +17,9 @@ const oldVersion = "v0.0.1"
 
 // oldBinary is slipway as an earlier release: the same code under another version.
 var oldBinary = sync.OnceValues(func() (string, error) {
+	if bin := os.Getenv("SLIPWAY_OLD_BIN"); bin != "" {
+		return bin, nil
+	}
 	dir, err := os.MkdirTemp("", "slipway-e2e-bin-")
 	if err != nil {
 		return "", err
@@ -99,6 +102,8 @@ func (f *fleet) versions() map[string]int {
 
 // TestE2EUpgradeAgents: six agents, with `make chaos` twenty, get the program of the
 // coordinator, a part of them at a time, while each runs a step, and no step notices.
+//
+//test:suite e2e chaos
 func TestE2EUpgradeAgents(t *testing.T) {
 	t.Parallel()
 	agents, part := 6, "34%"

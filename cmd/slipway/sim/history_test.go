@@ -14,6 +14,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
 )
@@ -245,7 +246,7 @@ func (h *history) judged() (ok bool, figures string) {
 func TestWhatClientsSawIsLinearizable(t *testing.T) {
 	t.Parallel()
 	h := &history{}
-	s := shape{seed: seedOf(t), times: tight(), faults: coordinatorFaults}
+	s := shape{seed: testkit.Seed(t), times: tight(), faults: coordinatorFaults}
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, s)
 		for i := range 5 {

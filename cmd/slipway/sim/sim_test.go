@@ -12,14 +12,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
 var (
-	seedFlag = flag.Uint64("seed", 0, "seed of the schedule of faults; 0 takes one from the clock. The scheduler of goroutines has a say too, so a seed repeats the schedule, not every step of it")
-	hours    = flag.Float64("hours", 0.25, "how long the faults go on, in virtual hours; `make sim`, which CI runs, uses 1")
-	logFile  = flag.String("simlog", "", "file for the log of all processes, for when something fails")
+	hours   = flag.Float64("hours", 1, "how long the faults continue, in virtual hours")
+	logFile = flag.String("simlog", "", "file for the log of all processes, for when something fails")
 )
 
 func TestMain(m *testing.M) {
@@ -41,9 +41,13 @@ func tight() times {
 }
 
 // TestAnHourOfFaults is the whole of it.
+//
+//test:suite integration
+//test:norace // the shorter simulations use the race detector
+//test:long
 func TestAnHourOfFaults(t *testing.T) {
 	t.Parallel()
-	seed := seedOf(t)
+	seed := testkit.Seed(t)
 	s := shape{seed: seed, agents: 4, times: tight(), faults: slices.Concat(coordinatorFaults, agentFaults)}
 	s.delay = []time.Duration{0, 2 * time.Millisecond, 10 * time.Millisecond}[seed%3]
 	began := time.Now()
@@ -62,16 +66,6 @@ func TestAnHourOfFaults(t *testing.T) {
 		w.judge()
 	})
 	t.Logf("%s of wall time", time.Since(began).Round(time.Millisecond))
-}
-
-// seedOf takes a seed, and says how to take it again.
-func seedOf(t *testing.T) uint64 {
-	seed := *seedFlag
-	if seed == 0 {
-		seed = uint64(time.Now().UnixNano()) % 1_000_000
-	}
-	t.Logf("repeat the schedule with: go test ./cmd/slipway/sim -run %s -seed %d", t.Name(), seed)
-	return seed
 }
 
 // report prints figures.

@@ -13,6 +13,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forge/gitea/giteatest"
 )
 
+//test:long
 func TestE2EGiteaConformance(t *testing.T) {
 	t.Parallel()
 	server := giteatest.Start(t, giteatest.Options{PageSize: 2})

@@ -5,7 +5,7 @@ export default defineConfig({
   fullyParallel: true,
   workers: 2,
   forbidOnly: !!process.env.CI,
-  reporter: [["list"], ["./tests/support/failures.ts"]],
+  reporter: [["list"], ["./tests/support/flaky.ts"]],
   // The timeouts only bound a failure. No test depends on the speed of the machine.
   timeout: 120_000,
   expect: { timeout: 30_000 },
@@ -25,7 +25,7 @@ export default defineConfig({
     { name: "unit", testDir: "tests/unit" },
     { name: "pages", testDir: "tests/pages" },
     // Chromium aborts a connection that it is opening when a container changes the host's network.
-    // These tests therefore run after the others, and may be repeated.
+    // These tests therefore run after the others, one at a time, and may be repeated once.
     { name: "services", testDir: "tests/services", dependencies: ["pages"], workers: 1, retries: 1 },
     { name: "bench", testDir: "tests/bench", workers: 1, timeout: 900_000, use: { screenshot: "off" } },
   ],

@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore/objectstoretest"
 )
 
+//test:suite stores
 func TestOtherStores(t *testing.T) {
 	for _, s := range All {
 		t.Run(s.Name, func(t *testing.T) {

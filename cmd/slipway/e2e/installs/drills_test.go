@@ -12,6 +12,9 @@ import (
 
 // TestE2EDrills follows docs/operate/runbooks.md to the letter, on hosts with systemd and the
 // packages of two versions, while steps run.
+//
+//test:suite drills
+//test:once
 func TestE2EDrills(t *testing.T) {
 	old, newer := packages(t, "deb")
 	l := newLab(t, "ci-1", "ci-2", "ci-3", "ci-4", "build-1", "build-2")

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
@@ -84,13 +85,7 @@ func newHost(t *testing.T) *host {
 
 func (h *host) until(what string, ok func() bool) {
 	h.t.Helper()
-	end, tick := time.Now().Add(patience), time.NewTicker(200*time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		if <-tick.C; time.Now().After(end) {
-			h.t.Fatalf("never happened: %s", what)
-		}
-	}
+	testkit.Within(h.t, patience, what, ok)
 }
 
 // try runs a script on the host, in /root.

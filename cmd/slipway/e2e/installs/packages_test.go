@@ -41,6 +41,8 @@ func packages(t *testing.T, kind string) (old, newer string) {
 
 // TestE2EPackages follows docs/operate/install.md on a host with nothing but Debian: a
 // coordinator, an agent, a step that runs on through an upgrade, and the end.
+//
+//test:long
 func TestE2EPackages(t *testing.T) {
 	h := newHost(t)
 	installs(t, h, "deb", func(script string) string { return script })

@@ -11,6 +11,8 @@ import (
 
 // TestE2EPackagesRPM is TestE2EPackages with the .rpm, by rpm itself: what it calls the
 // package's scripts with is not what dpkg does.
+//
+//test:suite drills
 func TestE2EPackagesRPM(t *testing.T) {
 	needs.Program(t, "rpm")
 	h := newHost(t)

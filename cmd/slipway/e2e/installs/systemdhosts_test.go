@@ -28,6 +28,9 @@ var guestChecks = []string{"doctor", "step", "private", "up", "push", "actions",
 
 // TestE2ESystemdHosts installs the .deb as docs/operate/install.md says, on Debian's own kernels
 // with systemd, cgroup v2 and AppArmor, and uses it as a restricted tenant.
+//
+//test:suite hosts
+//test:once
 func TestE2ESystemdHosts(t *testing.T) {
 	needs.Root(t)
 	needs.Docker(t)

@@ -32,6 +32,8 @@ func exists(path string) bool {
 
 // TestE2EZonesAgentCutShort cuts three agents off, each in another way, while their
 // steps end; the results come after the heal, from the only attempt.
+//
+//test:once
 func TestE2EZonesAgentCutShort(t *testing.T) {
 	w := visit(t)
 	dir := w.marks(t)
@@ -90,6 +92,9 @@ var frozen = fault{
 
 // TestE2EZonesAgentKilled kills agents' processes while their steps run, which have
 // them again; then one of them dies with all that ran on its host.
+//
+//test:suite e2e chaos
+//test:once
 func TestE2EZonesAgentKilled(t *testing.T) {
 	w := visit(t)
 	l := w.long(t)
@@ -120,6 +125,9 @@ func TestE2EZonesAgentKilled(t *testing.T) {
 // TestE2EZonesAgentAwayLong takes agents away for longer than their lease: a step that
 // must not run alone is dead before its second attempt begins elsewhere, and what
 // the first one says later counts for nothing.
+//
+//test:suite e2e chaos
+//test:once
 func TestE2EZonesAgentAwayLong(t *testing.T) {
 	w := visit(t)
 	rounds := [][2]fault{{cutting("one way out", out), cutting("one way in", in)}, {cutting("both ways", both), frozen}}

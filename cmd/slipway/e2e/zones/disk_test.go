@@ -81,6 +81,8 @@ func mountDisk(t testing.TB, dir string) (d *disk, unmount func()) {
 
 // TestE2EZonesDiskFails lets the leader's disk fail while clients submit: it stops with
 // an error, the others go on, and nothing that was acknowledged is lost.
+//
+//test:once
 func TestE2EZonesDiskFails(t *testing.T) {
 	needs.Root(t)
 	needs.Device(t, "/dev/fuse").Close()

@@ -67,6 +67,9 @@ type hostingProof struct {
 
 // TestE2EHosting runs two tenants' services and a PostgreSQL on two hosts. No request may
 // fail and no row may be lost through rollouts and the failure of each part of the fleet.
+//
+//test:once
+//test:long
 func TestE2EHosting(t *testing.T) {
 	p := &hostingProof{hostingFleet: newHostingFleet(t)}
 	p.deployAll(t)

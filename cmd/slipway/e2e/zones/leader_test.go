@@ -15,6 +15,9 @@ import (
 
 // TestE2EZonesLeaderKilled kills the leader with 50 steps on their way: all pass, with
 // one attempt each.
+//
+//test:suite e2e chaos
+//test:once
 func TestE2EZonesLeaderKilled(t *testing.T) {
 	w := visit(t)
 	var yaml strings.Builder
@@ -37,6 +40,9 @@ func TestE2EZonesLeaderKilled(t *testing.T) {
 
 // TestE2EZonesSubmitsThroughKills kills five leaders while clients submit 20 runs a
 // second: what was acknowledged is there, and no key has made two runs.
+//
+//test:suite e2e chaos
+//test:once
 func TestE2EZonesSubmitsThroughKills(t *testing.T) {
 	w := visit(t)
 	c, leave := w.gather(t)
@@ -57,6 +63,9 @@ func TestE2EZonesSubmitsThroughKills(t *testing.T) {
 
 // TestE2EZonesLeaderFrozen stops leaders in their tracks while clients submit and steps
 // run, and wakes them when another leads: nothing that they held takes effect.
+//
+//test:suite e2e chaos
+//test:once
 func TestE2EZonesLeaderFrozen(t *testing.T) {
 	w := visit(t)
 	long := w.long(t)

@@ -21,6 +21,9 @@ func pass(d time.Duration) { <-time.After(d) }
 
 // TestE2EZonesMinority cuts a follower off from the other members: it takes no writes
 // and says that what it shows may be old; after the heal the same one leads.
+//
+//test:suite e2e chaos
+//test:once
 func TestE2EZonesMinority(t *testing.T) {
 	w := visit(t)
 	long := w.long(t)
@@ -82,6 +85,9 @@ func (w *world) stale(t testing.TB, c *coordinator) bool {
 
 // TestE2EZonesAllCoordinatorsKilled kills all members, and an agent's process, while
 // steps run, and starts them again after a while: no step was killed or run again.
+//
+//test:suite e2e chaos
+//test:once
 func TestE2EZonesAllCoordinatorsKilled(t *testing.T) {
 	w := visit(t)
 	c, leave := w.gather(t)
@@ -109,6 +115,9 @@ func TestE2EZonesAllCoordinatorsKilled(t *testing.T) {
 
 // TestE2EZonesStoreAway kills the S3 server while steps run and end: their outcome is
 // there at once, and their logs when it is back.
+//
+//test:suite e2e chaos
+//test:once
 func TestE2EZonesStoreAway(t *testing.T) {
 	w := visit(t)
 	long := w.long(t)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/launch"
+	"github.com/slipway-ci/slipway/internal/testkit"
 )
 
 // patience is how long an event may take on a starved machine.
@@ -34,6 +35,11 @@ func (p *proc) start(t testing.TB) {
 		t.Fatal(err)
 	}
 	p.Process = started
+	t.Cleanup(func() {
+		if err := started.Crash(); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // ready waits for the line with which the process says that it is, and reads it.
@@ -67,14 +73,7 @@ func (p *proc) ended(t testing.TB) int {
 // until waits until ok is true, and fails the test when it never is.
 func until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	late := time.Now().Add(patience)
-	for began := time.Now(); !ok(); began = time.Now() {
-		if time.Now().After(late) {
-			t.Fatalf("never happened within %s: %s", patience, what)
-		}
-		// A check that starts programs must leave CPU time for what it awaits.
-		<-time.After(min(max(50*time.Millisecond, 2*time.Since(began)), 400*time.Millisecond))
-	}
+	testkit.Within(t, patience, what, ok)
 }
 
 // tail is the end of a file.

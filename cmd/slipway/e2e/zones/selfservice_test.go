@@ -65,6 +65,9 @@ type teamProof struct {
 
 // TestE2ESourceToProduction takes a team from its first sign-in to production on two shared hosts,
 // with a Dockerfile and a service file. The administrator only sets the cluster up.
+//
+//test:once
+//test:long
 func TestE2ESourceToProduction(t *testing.T) {
 	p := &teamProof{hostingFleet: startEngines(t, "team", teamBase)}
 	p.setUp(t)

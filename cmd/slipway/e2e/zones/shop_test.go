@@ -53,6 +53,9 @@ type shopProof struct {
 }
 
 // TestE2EShop takes the example through a rollout under load, and through the loss of its database's host.
+//
+//test:once
+//test:long
 func TestE2EShop(t *testing.T) {
 	p := startShop(t)
 	t.Run("on two hosts", func(t *testing.T) {

@@ -62,6 +62,9 @@ type soak struct {
 }
 
 // TestE2ESoak is `make soak`. docs/develop/contributing.md lists its faults and checks.
+//
+//test:suite soak
+//test:once
 func TestE2ESoak(t *testing.T) {
 	seed := *soakSeed
 	if seed == 0 {

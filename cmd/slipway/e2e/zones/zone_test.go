@@ -9,6 +9,9 @@ import (
 
 // TestE2EZonesZoneLost takes away the zone of the leader, with its agent, while clients
 // submit, and gives it back, with more or less time between the zones.
+//
+//test:suite e2e chaos
+//test:once
 func TestE2EZonesZoneLost(t *testing.T) {
 	w := visit(t)
 	for _, delay := range []time.Duration{2 * time.Millisecond, 0, 10 * time.Millisecond}[:times(1, 3)] {

@@ -17,6 +17,7 @@ type baseBed struct {
 	registry        *testRegistry
 }
 
+//test:long
 func TestE2EBuilderBases(t *testing.T) {
 	cluster := newTestRegistry()
 	other := newTestRegistry()

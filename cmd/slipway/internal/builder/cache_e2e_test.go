@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
+//test:long
 func TestE2EBuilderCaches(t *testing.T) {
 	cluster := newTestRegistry()
 	first := startHost(t, cluster, newTestRegistry())

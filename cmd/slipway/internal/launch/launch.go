@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -132,4 +133,17 @@ func Tail(log string, n int) string {
 		return err.Error()
 	}
 	return string(text[max(0, len(text)-n):])
+}
+
+// crash also matches the logged stack of a panic that the server recovered from.
+var crash = regexp.MustCompile(`(?m)^(panic: |fatal error: |.*runtime/panic\.go:)`)
+
+// Crash returns an error with the first panic in the server's log, or nil. A restart or a retry could otherwise hide it.
+func (p *Process) Crash() error {
+	text, _ := os.ReadFile(p.log) // a test may have removed the server's directory
+	at := crash.FindIndex(text)
+	if at == nil {
+		return nil
+	}
+	return fmt.Errorf("%v crashed:\n%.6000s", p.cmd.Args, text[at[0]:])
 }

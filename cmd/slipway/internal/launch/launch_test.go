@@ -51,3 +51,19 @@ func TestWaitKillsAfterTheTimeout(t *testing.T) {
 		t.Errorf("Wait: %v, exited: %t", err, p.Exited())
 	}
 }
+
+func TestCrashIsFoundAfterARestart(t *testing.T) {
+	log := filepath.Join(t.TempDir(), "server.log")
+	for _, step := range []struct {
+		line    string
+		crashed bool
+	}{{"no panic: all is well", false}, {"panic: planted", true}, {"ready", true}} {
+		p := start(t, log, "echo "+step.line+" >&2")
+		if _, err := p.Wait(time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		if err := p.Crash(); (err != nil) != step.crashed {
+			t.Errorf("after %q: got %v, want a crash: %t", step.line, err, step.crashed)
+		}
+	}
+}

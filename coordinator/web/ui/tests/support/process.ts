@@ -65,5 +65,7 @@ export class Process {
   async stop(signal: NodeJS.Signals = "SIGKILL"): Promise<void> {
     this.child.kill(signal);
     await this.exited;
+    const crash = /^(panic: |fatal error: |.*runtime\/panic\.go:)[^]{0,6000}/m.exec(this.output);
+    if (crash) throw new Error(`${this.child.spawnfile} crashed:\n${crash[0]}`);
   }
 }

@@ -1,0 +1,195 @@
+// Command testrun compiles and runs one suite of Slipway's tests, from the root of the module.
+// docs/develop/testing.md describes the suites and the marks that assign tests to them.
+//
+//	testrun [FLAGS] SUITE [FLAGS OF THE TEST BINARIES]
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// errFailed means that the summary line has reported failed tests.
+var errFailed = errors.New("tests failed")
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	err := execute(ctx, os.Args[1:], os.Stdout)
+	stop()
+	if err == nil {
+		return
+	}
+	if !errors.Is(err, errFailed) {
+		fmt.Fprintln(os.Stderr, "testrun:", err)
+	}
+	os.Exit(1)
+}
+
+// options are the parsed arguments.
+type options struct {
+	selection
+	workers     int
+	verbose     bool
+	compileOnly bool
+	listParts   bool
+	testArgs    []string
+}
+
+func parseArgs(args []string) (options, error) {
+	var o options
+	flags := flag.NewFlagSet("testrun", flag.ExitOnError)
+	names := flags.String("run", "", "run only the tests whose names match this regular expression")
+	packages := flags.String("pkg", "", "run only the tests of these packages, such as \"./agent/... ./client\"")
+	flags.BoolVar(&o.race, "race", false, "add the unit tests, and use the race detector")
+	flags.IntVar(&o.workers, "jobs", min(runtime.NumCPU()+2, 8), "number of concurrent test processes")
+	flags.BoolVar(&o.verbose, "v", false, "print the tests' output while they run")
+	flags.BoolVar(&o.compileOnly, "compile", false, "compile the tests without running them")
+	flags.BoolVar(&o.listParts, "release-parts", false, "list the suites of the release tier")
+	err := flags.Parse(args)
+	if err != nil || o.listParts {
+		return o, err
+	}
+	if o.workers < 1 {
+		return o, errors.New("-jobs must be at least 1")
+	}
+	o.suite, err = findSuite(flags.Arg(0))
+	if err != nil {
+		return o, err
+	}
+	o.testArgs = flags.Args()[1:]
+	o.packages = strings.Fields(*packages)
+	o.names, err = regexp.Compile(*names)
+	return o, err
+}
+
+func execute(ctx context.Context, args []string, out io.Writer) error {
+	started := time.Now()
+	o, err := parseArgs(args)
+	if err != nil {
+		return err
+	}
+	if o.listParts {
+		for _, s := range suites {
+			if s.tier == tierRelease {
+				fmt.Fprintln(out, s.name)
+			}
+		}
+		return nil
+	}
+	tests, err := discover(".")
+	if err != nil {
+		return err
+	}
+	jobs := plan(tests, o.selection)
+	if len(jobs) == 0 {
+		return noTests(tests, o.selection)
+	}
+	seed, err := chooseSeed(ctx)
+	if err != nil {
+		return err
+	}
+	r, err := newRunner(ctx, o, seed, out)
+	if err != nil {
+		return err
+	}
+
+	fmt.Fprintf(out, "%s: compiling the tests\n", o.suite.name)
+	err = compile(ctx, r.root, jobs, out)
+	if err != nil || o.compileOnly {
+		return err
+	}
+	compiling := time.Since(started)
+	if err := os.RemoveAll(r.logDir); err != nil {
+		return err
+	}
+	results, err := r.runAll(ctx, jobs, o.workers)
+	if err != nil {
+		return err
+	}
+
+	s := summarize(results)
+	if err := s.save(r.logDir); err != nil {
+		return err
+	}
+	fmt.Fprint(out, joinLines(s.failures), joinLines(s.flaky))
+	fmt.Fprintf(out, "%s: %d passed, %d failed, %d flaky, %d skipped in %s (%s to compile), SEED=%d\n", o.suite.name,
+		s.passed, s.failed, len(s.flaky), s.skipped, time.Since(started).Round(time.Second), compiling.Round(time.Second), seed)
+	if s.failed > 0 {
+		return errFailed
+	}
+	return nil
+}
+
+// noTests explains an empty selection.
+func noTests(tests []test, s selection) error {
+	for _, t := range tests {
+		if s.names.MatchString(t.name) && s.includesDir(t.dir) {
+			return fmt.Errorf("no test of the suite %s matches; %s is in the suite %s", s.suite.name, t.name, t.suites[0])
+		}
+	}
+	return errors.New("no test matches")
+}
+
+func newRunner(ctx context.Context, o options, seed uint64, out io.Writer) (*runner, error) {
+	root, err := os.Getwd()
+	if err != nil {
+		return nil, err
+	}
+	test2json, err := exec.CommandContext(ctx, "go", "tool", "-n", "test2json").Output()
+	if err != nil {
+		return nil, fmt.Errorf("cannot find go tool test2json: %w", err)
+	}
+	// Memory limits must hold with the garbage collector's defaults.
+	env := slices.DeleteFunc(os.Environ(), func(variable string) bool {
+		return strings.HasPrefix(variable, "GOGC=") || strings.HasPrefix(variable, "GOMEMLIMIT=")
+	})
+	// By default, a binary with the race detector sleeps for a second before it exits.
+	env = append(env, "GORACE=atexit_sleep_ms=0", fmt.Sprint("SLIPWAY_SEED=", seed), fmt.Sprint("RAPID_SEED=", seed))
+	r := &runner{
+		root:       root,
+		suite:      o.suite,
+		logDir:     filepath.Join("bin", "test-results", o.suite.name),
+		env:        append(env, o.suite.env...),
+		args:       o.testArgs,
+		allowSkips: os.Getenv("SLIPWAY_NO_SKIP") != "1",
+		test2json:  strings.TrimSpace(string(test2json)),
+		stream:     io.Discard,
+		report:     &report{out: out, progress: o.suite.tier != tierTest},
+	}
+	if o.verbose {
+		r.stream = out
+	}
+	return r, nil
+}
+
+// chooseSeed returns SLIPWAY_SEED, or a number from the tree of the current commit. Outside of a clone, it is 1.
+func chooseSeed(ctx context.Context) (uint64, error) {
+	given := os.Getenv("SLIPWAY_SEED")
+	if given != "" {
+		seed, err := strconv.ParseUint(given, 10, 64)
+		if err != nil || seed == 0 {
+			return 0, fmt.Errorf("the seed %q is not a positive integer", given)
+		}
+		return seed, nil
+	}
+	tree, err := exec.CommandContext(ctx, "git", "rev-parse", "HEAD^{tree}").Output()
+	if err != nil {
+		return 1, nil
+	}
+	seed, err := strconv.ParseUint(string(tree[:6]), 16, 64)
+	return seed + 1, err
+}

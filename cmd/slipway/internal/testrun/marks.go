@@ -1,0 +1,206 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"go/ast"
+	"go/build"
+	"go/build/constraint"
+	"go/doc"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// test is a top-level test, fuzz target or example, with the marks of its file and its doc comment.
+type test struct {
+	dir  string // relative to the module's root
+	name string
+	tags []string // the build tags that its file needs
+
+	suites []string // //test:suite NAME...
+	once   bool     // //test:once
+	long   bool     // //test:long
+	noRace bool     // //test:norace
+}
+
+func (t test) endToEnd() bool { return slices.Contains(t.tags, "e2e") }
+
+var (
+	testName = regexp.MustCompile(`^(Test|Fuzz)($|\P{Ll})`)
+	// markLine also matches a mark with a space after the slashes, which is easy to type.
+	markLine = regexp.MustCompile(`^//(?:test:|\s+test:\b)(.*)`)
+)
+
+// otherModules have tests that this program does not run. `make lint` runs those of the alerts,
+// and the examples' own workflows run theirs.
+var otherModules = []string{"deploy/observability", "deploy/examples"}
+
+// discover returns all tests of the module. It fails for an invalid mark, and for a test that no tier would run.
+func discover(root string) ([]test, error) {
+	var tests []test
+	var problems []error
+	err := fs.WalkDir(os.DirFS(root), ".", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() && ignoredDir(path) {
+			return fs.SkipDir
+		}
+		if strings.HasSuffix(path, "_test.go") && !strings.HasPrefix(entry.Name(), ".") {
+			found, err := readFile(root, path)
+			tests = append(tests, found...)
+			problems = append(problems, err)
+		}
+		return nil
+	})
+	return tests, errors.Join(append(problems, err)...)
+}
+
+func ignoredDir(path string) bool {
+	name := filepath.Base(path)
+	hidden := name != "." && strings.ContainsAny(name[:1], "._")
+	return hidden || name == "testdata" || name == "node_modules" || path == "bin" || slices.Contains(otherModules, path)
+}
+
+func readFile(root, path string) ([]test, error) {
+	positions := token.NewFileSet()
+	path, dir := filepath.Join(root, path), filepath.Dir(path)
+	file, err := parser.ParseFile(positions, path, nil, parser.ParseComments|parser.SkipObjectResolution)
+	if err != nil {
+		return nil, err
+	}
+	var problems []error
+	report := func(at ast.Node, err error) {
+		problems = append(problems, fmt.Errorf("%s: %w", positions.Position(at.Pos()), err))
+	}
+	used := map[*ast.CommentGroup]bool{}
+	applyMarks := func(t *test, group *ast.CommentGroup) {
+		used[group] = true
+		for _, comment := range marksIn(group) {
+			if err := t.mark(comment.Text); err != nil {
+				report(comment, err)
+			}
+		}
+	}
+
+	defaults := test{dir: dir, tags: buildTags(file)}
+	switch strings.Join(defaults.tags, ",") {
+	case "":
+		defaults.suites = []string{"unit"}
+	case "e2e":
+		defaults.suites = []string{"e2e"}
+	}
+	for _, group := range file.Comments {
+		if group.Pos() < file.Package {
+			applyMarks(&defaults, group)
+		}
+	}
+	platform := build.Default
+	platform.BuildTags = defaults.tags
+	compiled, err := platform.MatchFile(filepath.Split(path))
+	if err != nil {
+		return nil, err
+	}
+
+	var tests []test
+	for _, function := range testFunctions(file) {
+		t := defaults
+		t.name = function.Name.Name
+		applyMarks(&t, function.Doc)
+		if !compiled {
+			report(function, fmt.Errorf("%s belongs to no tier: its file is not compiled on this platform", t.name))
+		} else if len(t.suites) == 0 {
+			report(function, fmt.Errorf("%s belongs to no tier: mark it with //test:suite NAME", t.name))
+		}
+		tests = append(tests, t)
+	}
+	for _, group := range file.Comments {
+		if !used[group] && len(marksIn(group)) > 0 {
+			report(group, errors.New("this mark has no effect: put it directly above a test, or above the package clause"))
+		}
+	}
+	return tests, errors.Join(problems...)
+}
+
+func marksIn(group *ast.CommentGroup) []*ast.Comment {
+	if group == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(group.List), func(c *ast.Comment) bool { return !markLine.MatchString(c.Text) })
+}
+
+// mark applies one //test: line. Text after a second // is a comment.
+func (t *test) mark(line string) error {
+	text, _, _ := strings.Cut(markLine.FindStringSubmatch(line)[1], "//")
+	words := strings.Fields(strings.ReplaceAll(text, ",", " "))
+	if len(words) > 1 && words[0] == "suite" {
+		t.suites = words[1:]
+		for _, name := range t.suites {
+			if _, err := findSuite(name); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	switch strings.Join(words, " ") {
+	case "once":
+		t.once = true
+	case "long":
+		t.long = true
+	case "norace":
+		t.noRace = true
+	default:
+		return fmt.Errorf("invalid mark %q: want //test:suite NAME..., //test:once, //test:long or //test:norace", line)
+	}
+	return nil
+}
+
+// buildTags returns the tags that a file's //go:build line requires on Linux.
+func buildTags(file *ast.File) []string {
+	for _, group := range file.Comments {
+		for _, comment := range group.List {
+			expr, err := constraint.Parse(comment.Text)
+			if err == nil && comment.Pos() < file.Package {
+				return requiredTags(expr)
+			}
+		}
+	}
+	return nil
+}
+
+func requiredTags(expr constraint.Expr) []string {
+	switch e := expr.(type) {
+	case *constraint.AndExpr:
+		return append(requiredTags(e.X), requiredTags(e.Y)...)
+	case *constraint.TagExpr:
+		if e.Tag != "linux" && e.Tag != "unix" {
+			return []string{e.Tag}
+		}
+	}
+	return nil
+}
+
+// testFunctions returns the functions that go test runs.
+func testFunctions(file *ast.File) []*ast.FuncDecl {
+	runnable := map[string]bool{}
+	for _, example := range doc.Examples(file) {
+		runnable["Example"+example.Name] = example.Output != "" || example.EmptyOutput
+	}
+	var functions []*ast.FuncDecl
+	for _, declaration := range file.Decls {
+		f, ok := declaration.(*ast.FuncDecl)
+		if !ok || f.Recv != nil || f.Name.Name == "TestMain" {
+			continue
+		}
+		if testName.MatchString(f.Name.Name) || runnable[f.Name.Name] {
+			functions = append(functions, f)
+		}
+	}
+	return functions
+}

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// selection describes the tests of one run.
+type selection struct {
+	suite    suite
+	names    *regexp.Regexp
+	packages []string // directories, each with an optional "/..."; empty means all
+	// race adds the unit tests, and uses the race detector for every test without //test:norace.
+	race bool
+}
+
+func (s selection) includes(t test) bool {
+	forRace := s.race && !t.noRace && slices.Contains(t.suites, "unit")
+	inSuite := forRace || slices.Contains(t.suites, s.suite.name)
+	return inSuite && s.names.MatchString(t.name) && s.includesDir(t.dir)
+}
+
+func (s selection) includesDir(dir string) bool {
+	for _, pattern := range s.packages {
+		prefix, recursive := strings.CutSuffix(path.Clean(pattern), "...")
+		below := recursive && strings.HasPrefix(dir+"/", prefix)
+		if below || dir == prefix {
+			return true
+		}
+	}
+	return len(s.packages) == 0
+}
+
+// job is one process of a test binary: an end-to-end test, or the other tests of a package.
+type job struct {
+	name   string
+	dir    string
+	race   bool
+	tests  []test
+	binary string // set by compile
+}
+
+// plan groups the selected tests into jobs. Long jobs come first, so that no worker finishes much later than the others.
+func plan(tests []test, s selection) []*job {
+	var jobs []*job
+	byName := map[string]*job{}
+	for _, t := range tests {
+		if !s.includes(t) {
+			continue
+		}
+		name := t.dir
+		if t.endToEnd() {
+			name += "/" + t.name
+		} else if s.race && t.noRace {
+			name += "/norace"
+		}
+		j := byName[name]
+		if j == nil {
+			j = &job{name: name, dir: t.dir, race: s.race && !t.noRace}
+			byName[name] = j
+			jobs = append(jobs, j)
+		}
+		j.tests = append(j.tests, t)
+	}
+	var long, short []*job
+	for _, j := range jobs {
+		if slices.ContainsFunc(j.tests, func(t test) bool { return t.long }) {
+			long = append(long, j)
+		} else {
+			short = append(short, j)
+		}
+	}
+	return append(long, short...)
+}
+
+// pattern returns the value of -test.run that selects exactly the job's tests.
+func (j *job) pattern() string {
+	var names []string
+	for _, t := range j.tests {
+		names = append(names, t.name)
+	}
+	return "^(" + strings.Join(names, "|") + ")$"
+}
