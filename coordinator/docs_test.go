@@ -33,6 +33,7 @@ func blocks(text string) (out []string) {
 func TestAPIDocument(t *testing.T) {
 	t.Parallel()
 	needs.Program(t, "curl")
+	needs.Program(t, "jq")
 	text, err := os.ReadFile("../docs/reference/api.md")
 	if err != nil {
 		t.Fatal(err)

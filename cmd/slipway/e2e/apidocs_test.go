@@ -17,6 +17,7 @@ import (
 func TestE2EAPIDocument(t *testing.T) {
 	t.Parallel()
 	needs.Program(t, "curl")
+	needs.Program(t, "jq")
 	text, err := os.ReadFile("../../../docs/reference/api.md")
 	if err != nil {
 		t.Fatal(err)
