@@ -33,7 +33,7 @@ func newRecord(bad func(format string, args ...any)) *record {
 	return &record{began: time.Now(), bad: bad, alive: map[string][]*life{}, starts: map[ci.AttemptID]int{}}
 }
 
-// begin notes a start, and finds the one that must not be (I5, P5).
+// begin notes a start, and finds the one that must not be (I5, P1).
 func (r *record) begin(host string, s runtime.Spec) *life {
 	r.mu.Lock()
 	defer r.mu.Unlock()
