@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/slipway-ci/slipway/internal/rpc"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
 	"github.com/slipway-ci/slipway/shared/wire"
@@ -30,13 +31,6 @@ const (
 	// same: one that hangs, or that the network has swallowed, says nothing.
 	firstLimit = time.Second
 )
-
-// slow are calls that an agent answers: they take what they take, and where one
-// says that the agent is away another member knows no better.
-var slow = map[string]bool{
-	"/slipway.v1.AdminService/GetAgentDisk": true,
-	"/slipway.v1.AdminService/CollectAgent": true,
-}
 
 type patientKey struct{}
 
@@ -128,10 +122,11 @@ func (c *Client) sign(h interface{ Set(key, value string) }) {
 func (c *Client) repeat(ctx context.Context, req connect.AnyRequest, next connect.UnaryFunc) (connect.AnyResponse, error) {
 	away, patient := ctx.Value(patientKey{}).(func(error))
 	safe := repeatable(req)
+	method := rpc.Lookup(req.Spec().Procedure)
 	begun, pause := time.Now(), firstPause
 	for tried := 1; ; tried++ {
 		server, limit := c.members.pick(), callTimeout
-		if tried == 1 && safe && len(c.members.list()) > 1 {
+		if tried == 1 && safe && !method.Slow && len(c.members.list()) > 1 {
 			limit = firstLimit
 		}
 		res, err := c.once(context.WithValue(ctx, memberKey{}, server), limit, req, next)
@@ -158,7 +153,9 @@ func (c *Client) repeat(ctx context.Context, req connect.AnyRequest, next connec
 		if ci.KindOf(ours) == ci.Canceled { // not by the caller, so by the time that a member has
 			ours = ci.Errorf(ci.Unavailable, "the server at %s does not answer in time: %w", server, err)
 		}
-		if ci.KindOf(ours) != ci.Unavailable || !safe && !unreached || slow[req.Spec().Procedure] && connect.IsWireError(err) {
+		mayRepeat := safe || unreached
+		agentFailed := method.WaitsForAgent && connect.IsWireError(err)
+		if ci.KindOf(ours) != ci.Unavailable || !mayRepeat || agentFailed {
 			return nil, ours
 		}
 		c.members.fail(server)
@@ -192,7 +189,7 @@ func late(ctx context.Context, err error) bool {
 // once makes a call on the member that ctx names, which has so much time for it
 // beyond what the call asks it to wait.
 func (c *Client) once(ctx context.Context, limit time.Duration, req connect.AnyRequest, next connect.UnaryFunc) (connect.AnyResponse, error) {
-	if !slow[req.Spec().Procedure] {
+	if !rpc.Lookup(req.Spec().Procedure).WaitsForAgent {
 		if w, ok := req.Any().(interface{ GetWaitSeconds() float64 }); ok && (w.GetWaitSeconds() > 0 || limit > pollGrace) {
 			limit = time.Duration(w.GetWaitSeconds()*float64(time.Second)) + pollGrace
 		}

@@ -214,6 +214,25 @@ func TestWritesAreRepeatedUnderTheirKey(t *testing.T) {
 	}
 }
 
+// GetCluster waits for unreachable members. A client that moved on after firstLimit would ask one of those next.
+func TestSlowReadsGetTheFullTimeout(t *testing.T) {
+	t.Parallel()
+	handler := func(ctx context.Context, _ *pb.GetClusterRequest) (*pb.GetClusterResponse, error) {
+		deadline, _ := ctx.Deadline()
+		if time.Until(deadline) <= firstLimit {
+			t.Errorf("the call has %s, want about %s", time.Until(deadline), callTimeout)
+		}
+		return &pb.GetClusterResponse{}, nil
+	}
+	server := httptest.NewServer(connect.NewUnaryHandlerSimple(slipwayv1connect.ClusterServiceGetClusterProcedure, handler))
+	t.Cleanup(server.Close)
+	cluster := Service(newClient(t, server.URL, nobody(t)), slipwayv1connect.NewClusterServiceClient)
+	_, err := cluster.GetCluster(t.Context(), &pb.GetClusterRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // A member that hangs costs a second, not the caller's patience.
 func TestAMemberThatHangs(t *testing.T) {
 	t.Parallel()

@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"net/http"
 	"slices"
 	"time"
 
@@ -18,34 +17,25 @@ import (
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
-// mountHosting mounts the hosting services and returns their names for reflection.
-func (a *API) mountHosting(mux *http.ServeMux, opts []connect.HandlerOption) []string {
-	mux.Handle(slipwayv1connect.NewEnvironmentServiceHandler(environmentService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewHostingServiceHandler(hostingService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewDeployServiceHandler(deployService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewSandboxServiceHandler(sandboxService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewReleaseServiceHandler(releaseService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewSourceServiceHandler(sourceService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewProcessServiceHandler(processService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewConsoleServiceHandler(consoleService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewPromotionServiceHandler(promotionService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewImageServiceHandler(imageService{API: a}, opts...))
-	mux.Handle(slipwayv1connect.NewResourceServiceHandler(resourceService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewMetricsServiceHandler(metricsService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewForwardServiceHandler(forwardService{consoleService{a}}, opts...))
-	mux.Handle(slipwayv1connect.NewStepLogServiceHandler(stepLogService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewBackupServiceHandler(backupService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewOverviewServiceHandler(overviewService{a}, opts...))
+// mountHosting mounts the hosting services.
+func (a *API) mountHosting(mux *serviceMux, opts []connect.HandlerOption) {
+	mux.mount(slipwayv1connect.NewEnvironmentServiceHandler(environmentService{a}, opts...))
+	mux.mount(slipwayv1connect.NewHostingServiceHandler(hostingService{a}, opts...))
+	mux.mount(slipwayv1connect.NewDeployServiceHandler(deployService{a}, opts...))
+	mux.mount(slipwayv1connect.NewSandboxServiceHandler(sandboxService{a}, opts...))
+	mux.mount(slipwayv1connect.NewReleaseServiceHandler(releaseService{a}, opts...))
+	mux.mount(slipwayv1connect.NewSourceServiceHandler(sourceService{a}, opts...))
+	mux.mount(slipwayv1connect.NewProcessServiceHandler(processService{a}, opts...))
+	mux.mount(slipwayv1connect.NewConsoleServiceHandler(consoleService{a}, opts...))
+	mux.mount(slipwayv1connect.NewPromotionServiceHandler(promotionService{a}, opts...))
+	mux.mount(slipwayv1connect.NewImageServiceHandler(imageService{API: a}, opts...))
+	mux.mount(slipwayv1connect.NewResourceServiceHandler(resourceService{a}, opts...))
+	mux.mount(slipwayv1connect.NewMetricsServiceHandler(metricsService{a}, opts...))
+	mux.mount(slipwayv1connect.NewForwardServiceHandler(forwardService{consoleService{a}}, opts...))
+	mux.mount(slipwayv1connect.NewStepLogServiceHandler(stepLogService{a}, opts...))
+	mux.mount(slipwayv1connect.NewBackupServiceHandler(backupService{a}, opts...))
+	mux.mount(slipwayv1connect.NewOverviewServiceHandler(overviewService{a}, opts...))
 	mux.Handle("GET /schemas/service.v1.json", serveSchema(spec.ServiceSchema))
-	return []string{
-		slipwayv1connect.BackupServiceName,
-		slipwayv1connect.MetricsServiceName, slipwayv1connect.OverviewServiceName,
-		slipwayv1connect.ResourceServiceName, slipwayv1connect.ForwardServiceName, slipwayv1connect.StepLogServiceName,
-		slipwayv1connect.ProcessServiceName,
-		slipwayv1connect.EnvironmentServiceName, slipwayv1connect.HostingServiceName, slipwayv1connect.ConsoleServiceName,
-		slipwayv1connect.DeployServiceName, slipwayv1connect.PromotionServiceName, slipwayv1connect.SandboxServiceName,
-		slipwayv1connect.SourceServiceName, slipwayv1connect.ImageServiceName, slipwayv1connect.ReleaseServiceName,
-	}
 }
 
 // tenantScope returns a filter for the tenant that a request names, or for all that the caller knows.

@@ -4,11 +4,13 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 	"connectrpc.com/grpcreflect"
 
+	"github.com/slipway-ci/slipway/internal/rpc"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -40,8 +42,7 @@ func (a *API) Handler() http.Handler {
 // that is asked as on the one that leads.
 func unhurried(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch r.URL.Path {
-		case slipwayv1connect.AdminServiceGetAgentDiskProcedure, slipwayv1connect.AdminServiceCollectAgentProcedure:
+		if rpc.Lookup(r.URL.Path).WaitsForAgent {
 			late := time.Now().Add(measureWait + time.Minute)
 			if err := deadlines(r.Context(), late, late); err != nil {
 				http.Error(w, err.Error(), http.StatusInternalServerError)
@@ -52,6 +53,17 @@ func unhurried(next http.Handler) http.Handler {
 	})
 }
 
+// serviceMux records the names of the mounted services for reflection.
+type serviceMux struct {
+	http.ServeMux
+	services []string
+}
+
+func (m *serviceMux) mount(path string, h http.Handler) {
+	m.Handle(path, h)
+	m.services = append(m.services, strings.Trim(path, "/"))
+}
+
 // services serves the services over Connect, gRPC and gRPC-Web, reflection, and
 // /healthz and /readyz, which need no token.
 func (a *API) services() http.Handler {
@@ -59,38 +71,32 @@ func (a *API) services() http.Handler {
 		connect.WithInterceptors(staleGuard{a}, a.cfg.Auth, newShedder()),
 		connect.WithReadMaxBytes(maxBody))
 	opts = append(opts, jsonCodecs()...)
-	mux := http.NewServeMux()
+	mux := &serviceMux{}
 	a.mountViews(mux, opts)
-	mux.Handle(slipwayv1connect.NewRunServiceHandler(a, opts...))
-	mux.Handle(slipwayv1connect.NewAdminServiceHandler(a, opts...))
-	mux.Handle(slipwayv1connect.NewEventServiceHandler(a, opts...))
-	mux.Handle(slipwayv1connect.NewClusterServiceHandler(clusterService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewIdentityServiceHandler(a, opts...))
-	mux.Handle(slipwayv1connect.NewPolicyServiceHandler(policyService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewMergeServiceHandler(mergeService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewMergeQueueServiceHandler(mergeQueueService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewVariableServiceHandler(variableService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewSecretServiceHandler(secretService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewApprovalServiceHandler(approvalService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewResultServiceHandler(resultService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewNotificationServiceHandler(notificationService{a}, opts...))
-	mux.Handle(slipwayv1connect.NewGrantServiceHandler(grantService{a}, opts...))
+	mux.mount(slipwayv1connect.NewRunServiceHandler(a, opts...))
+	mux.mount(slipwayv1connect.NewAdminServiceHandler(a, opts...))
+	mux.mount(slipwayv1connect.NewEventServiceHandler(a, opts...))
+	mux.mount(slipwayv1connect.NewClusterServiceHandler(clusterService{a}, opts...))
+	mux.mount(slipwayv1connect.NewIdentityServiceHandler(a, opts...))
+	mux.mount(slipwayv1connect.NewPolicyServiceHandler(policyService{a}, opts...))
+	mux.mount(slipwayv1connect.NewMergeServiceHandler(mergeService{a}, opts...))
+	mux.mount(slipwayv1connect.NewMergeQueueServiceHandler(mergeQueueService{a}, opts...))
+	mux.mount(slipwayv1connect.NewVariableServiceHandler(variableService{a}, opts...))
+	mux.mount(slipwayv1connect.NewSecretServiceHandler(secretService{a}, opts...))
+	mux.mount(slipwayv1connect.NewApprovalServiceHandler(approvalService{a}, opts...))
+	mux.mount(slipwayv1connect.NewResultServiceHandler(resultService{a}, opts...))
+	mux.mount(slipwayv1connect.NewNotificationServiceHandler(notificationService{a}, opts...))
+	mux.mount(slipwayv1connect.NewGrantServiceHandler(grantService{a}, opts...))
 	if a.cfg.Audit != nil {
-		mux.Handle(slipwayv1connect.NewAuditServiceHandler(auditService{a}, opts...))
+		mux.mount(slipwayv1connect.NewAuditServiceHandler(auditService{a}, opts...))
 	}
 	if a.cfg.Links != nil {
-		mux.Handle(slipwayv1connect.NewForgeServiceHandler(forgeService{a}, opts...))
-		mux.Handle(slipwayv1connect.NewRepoServiceHandler(repoService{a}, opts...))
+		mux.mount(slipwayv1connect.NewForgeServiceHandler(forgeService{a}, opts...))
+		mux.mount(slipwayv1connect.NewRepoServiceHandler(repoService{a}, opts...))
 	}
-	reflector := grpcreflect.NewStaticReflector(append(append(a.mountSignIn(mux, opts), a.mountHosting(mux, opts)...), slipwayv1connect.RunServiceName, slipwayv1connect.AdminServiceName, slipwayv1connect.EventServiceName, slipwayv1connect.ClusterServiceName, slipwayv1connect.IdentityServiceName,
-		slipwayv1connect.ResultServiceName, slipwayv1connect.NotificationServiceName,
-		slipwayv1connect.SecretServiceName, slipwayv1connect.GrantServiceName, slipwayv1connect.ApprovalServiceName,
-		slipwayv1connect.PolicyServiceName, slipwayv1connect.MergeServiceName, slipwayv1connect.MergeQueueServiceName,
-		slipwayv1connect.AuditServiceName,
-		slipwayv1connect.ForgeServiceName, slipwayv1connect.RepoServiceName,
-		slipwayv1connect.LogServiceName, slipwayv1connect.WorkflowServiceName, slipwayv1connect.DashboardServiceName,
-		slipwayv1connect.SearchServiceName, slipwayv1connect.BadgeServiceName, slipwayv1connect.ActionsServiceName, slipwayv1connect.VariableServiceName,
-	)...)
+	a.mountSignIn(mux, opts)
+	a.mountHosting(mux, opts)
+	reflector := grpcreflect.NewStaticReflector(mux.services...)
 	mux.Handle(grpcreflect.NewHandlerV1(reflector, opts...))
 	mux.Handle(grpcreflect.NewHandlerV1Alpha(reflector, opts...))
 	for _, path := range a.cfg.InstallPaths {

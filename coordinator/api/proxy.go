@@ -13,110 +13,11 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/slipway-ci/slipway/internal/rpc"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
-
-// anywhere are the calls that every member answers from its own state: they look,
-// and decide nothing. Every other one is the leader's, which a member that does
-// not lead hands the very same request. Streams stay where they are opened.
-var anywhere = map[string]bool{
-	"/slipway.v1.RunService/GetRun":        true,
-	"/slipway.v1.RunService/ListRuns":      true,
-	"/slipway.v1.RunService/WatchRun":      true,
-	"/slipway.v1.RunService/ReadLog":       true,
-	"/slipway.v1.RunService/ListArtifacts": true,
-	"/slipway.v1.RunService/GetArtifact":   true,
-	"/slipway.v1.RunService/CreateUpload":  true,
-	"/slipway.v1.RunService/ExplainStep":   true, // the leader is asked for the reason alone
-
-	"/slipway.v1.AdminService/GetInfo":    true,
-	"/slipway.v1.AdminService/ListAgents": true,
-	"/slipway.v1.AdminService/GetAgent":   true,
-	"/slipway.v1.AdminService/ListAudit":  true,
-	"/slipway.v1.AdminService/GetUpgrade": true,
-
-	"/slipway.v1.SessionService/ListSignInOptions": true,
-	"/slipway.v1.SessionService/GetCurrentUser":    true,
-	"/slipway.v1.MemberService/ListRoleBindings":   true,
-	"/slipway.v1.TenantService/GetQuota":           true,
-	"/slipway.v1.SetupService/GetSetup":            true,
-	"/slipway.v1.SetupService/ListRepoProblems":    true,
-	"/slipway.v1.DomainService/ListDomains":        true,
-
-	"/slipway.v1.EnvironmentService/ListEnvironments": true,
-	"/slipway.v1.EnvironmentService/GetEnvironment":   true,
-	"/slipway.v1.EnvironmentService/DiffEnvironments": true,
-	"/slipway.v1.HostingService/ListServices":         true,
-	"/slipway.v1.HostingService/GetService":           true,
-	"/slipway.v1.HostingService/ListDeployments":      true,
-	"/slipway.v1.HostingService/GetDeployment":        true,
-	"/slipway.v1.HostingService/DiffDeployments":      true,
-	"/slipway.v1.HostingService/ListVolumes":          true,
-	"/slipway.v1.HostingService/ListReleases":         true,
-	"/slipway.v1.HostingService/GetRelease":           true,
-	"/slipway.v1.SandboxService/ListSandboxes":        true,
-	"/slipway.v1.PolicyService/ListPolicies":          true,
-	"/slipway.v1.PolicyService/GetPolicy":             true,
-	"/slipway.v1.MergeService/ListPullRequests":       true,
-	"/slipway.v1.MergeService/GetPullRequest":         true,
-
-	"/slipway.v1.SearchService/Search":              true,
-	"/slipway.v1.SearchService/ListRepositoryNames": true,
-	"/slipway.v1.BadgeService/ListBadges":           true,
-	"/slipway.v1.ActionsService/GetActionsSettings": true,
-
-	"/slipway.v1.VariableService/ListVariables": true,
-
-	"/slipway.v1.ImageService/ListImages": true,
-
-	"/slipway.v1.CertificateService/ListCertificates": true,
-
-	"/slipway.v1.ForgeService/ListForges":    true,
-	"/slipway.v1.RepoService/ListRepos":      true,
-	"/slipway.v1.RepoService/ListDeliveries": true,
-
-	"/slipway.v1.LogService/SearchLog":            true,
-	"/slipway.v1.LogService/GetLogDownload":       true,
-	"/slipway.v1.WorkflowService/GetRunWorkflow":  true,
-	"/slipway.v1.WorkflowService/InspectWorkflow": true,
-	"/slipway.v1.DashboardService/GetHome":        true,
-	"/slipway.v1.DashboardService/GetRunStats":    true,
-
-	"/slipway.v1.ResultService/ListTests":               true,
-	"/slipway.v1.ResultService/ListAnnotations":         true,
-	"/slipway.v1.NotificationService/ListNotifications": true,
-
-	"/slipway.v1.MetricsService/GetServiceMetrics": true,
-
-	"/slipway.v1.OverviewService/ListAttention":      true,
-	"/slipway.v1.OverviewService/GetServiceOverview": true,
-	"/slipway.v1.OverviewService/PlanRollback":       true,
-	"/slipway.v1.OverviewService/GetRunDelivery":     true,
-
-	"/slipway.v1.ConsoleService/ReadExec":  true,
-	"/slipway.v1.ConsoleService/WriteExec": true,
-
-	"/slipway.v1.ForwardService/CloseForward":       true,
-	"/slipway.v1.StepLogService/ReadStepServiceLog": true,
-	"/slipway.v1.ResourceService/ListResources":     true,
-	"/slipway.v1.ResourceService/ListResourceTypes": true,
-
-	"/slipway.v1.AuditService/TraceCommit": true,
-
-	"/slipway.v1.EventService/ListEvents":  true,
-	"/slipway.v1.EventService/WatchEvents": true,
-
-	"/slipway.v1.ClusterService/GetCluster": true,
-	"/slipway.v1.ClusterService/ListLog":    true, // of this member
-	// These change who leads, so a call that waits at the leader would be cut off:
-	// each member asks the leader for the step that only it can do.
-	"/slipway.v1.ClusterService/TransferLeader": true,
-	"/slipway.v1.ClusterService/RemoveMember":   true,
-}
 
 const (
 	ourServices = "/slipway.v1."
@@ -137,7 +38,7 @@ func (a *API) routed(next http.Handler) http.Handler {
 	proxy := a.proxy()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Header.Del(headerForwarded) // only members may say so
-		if !strings.HasPrefix(r.URL.Path, ourServices) || anywhere[r.URL.Path] || streams(r.URL.Path) {
+		if !strings.HasPrefix(r.URL.Path, ourServices) || rpc.Lookup(r.URL.Path).AnyCoordinator {
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -188,14 +89,6 @@ type handed struct {
 type handedKey struct{}
 
 var errUntaken = ci.Errorf(ci.Unavailable, "this coordinator does not lead; nothing was changed, try again")
-
-// streams reports whether a path is that of a method which streams.
-func streams(path string) bool {
-	name := strings.ReplaceAll(strings.TrimPrefix(path, "/"), "/", ".")
-	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(name))
-	m, ok := d.(protoreflect.MethodDescriptor)
-	return err == nil && ok && (m.IsStreamingClient() || m.IsStreamingServer())
-}
 
 // forwarded answers calls that other members have handed on. A member that does not
 // lead refuses them: two that each take the other for the leader would hand them

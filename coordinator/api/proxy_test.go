@@ -10,27 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
-
 	"github.com/slipway-ci/slipway/coordinator/state"
 )
-
-// A name that is mistyped in the table would send a look to the leader.
-func TestAnywhereNamesMethods(t *testing.T) {
-	t.Parallel()
-	for path := range anywhere {
-		name := strings.ReplaceAll(strings.TrimPrefix(path, "/"), "/", ".")
-		if d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(name)); err != nil {
-			t.Errorf("there is no method %s: %v", path, err)
-		} else if _, ok := d.(protoreflect.MethodDescriptor); !ok {
-			t.Errorf("%s is no method", path)
-		}
-	}
-	if !streams("/slipway.v1.EventService/WatchEvents") || streams("/slipway.v1.RunService/SubmitRun") || streams("/slipway.v1.RunService/Nothing") {
-		t.Error("what streams is not told from what does not")
-	}
-}
 
 func TestParseSeen(t *testing.T) {
 	t.Parallel()

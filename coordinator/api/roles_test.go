@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/rpc"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
@@ -103,7 +104,7 @@ func TestCallersWithoutARole(t *testing.T) {
 	t.Parallel()
 	b, fill := ofShop(t)
 	for _, method := range append(everyMethod(), "ClusterService/GetCluster") {
-		if streams("/slipway.v1." + method) {
+		if rpc.Lookup("/slipway.v1." + method).Streams {
 			continue // they take another content type; the interceptor treats them alike
 		}
 		body := fill.Replace(crossings[method].body)

@@ -40,24 +40,19 @@ func (a *API) withSignIn(next http.Handler) http.Handler {
 	return a.cfg.SignIn.Wrap(next)
 }
 
-// mountSignIn mounts the services for users and self-service, and returns their names.
-func (a *API) mountSignIn(mux *http.ServeMux, opts []connect.HandlerOption) (services []string) {
-	mount := func(path string, h http.Handler) {
-		mux.Handle(path, h)
-		services = append(services, strings.Trim(path, "/"))
-	}
-	mount(slipwayv1connect.NewMemberServiceHandler(memberService{a}, opts...))
-	mount(slipwayv1connect.NewTenantServiceHandler(tenantService{a}, opts...))
-	mount(slipwayv1connect.NewDomainServiceHandler(domainService{a}, opts...))
-	mount(slipwayv1connect.NewCertificateServiceHandler(certificateService{a}, opts...))
-	a.mountSetup(mount, opts)
+// mountSignIn mounts the services for users and self-service.
+func (a *API) mountSignIn(mux *serviceMux, opts []connect.HandlerOption) {
+	mux.mount(slipwayv1connect.NewMemberServiceHandler(memberService{a}, opts...))
+	mux.mount(slipwayv1connect.NewTenantServiceHandler(tenantService{a}, opts...))
+	mux.mount(slipwayv1connect.NewDomainServiceHandler(domainService{a}, opts...))
+	mux.mount(slipwayv1connect.NewCertificateServiceHandler(certificateService{a}, opts...))
+	a.mountSetup(mux, opts)
 	if a.cfg.SignIn != nil {
-		mount(slipwayv1connect.NewSessionServiceHandler(sessionService{a}, opts...))
-		mount(slipwayv1connect.NewPersonalTokenServiceHandler(personalTokenService{a}, opts...))
-		mount(slipwayv1connect.NewUserServiceHandler(userService{a}, opts...))
-		mount(slipwayv1connect.NewProviderServiceHandler(providerService{a}, opts...))
+		mux.mount(slipwayv1connect.NewSessionServiceHandler(sessionService{a}, opts...))
+		mux.mount(slipwayv1connect.NewPersonalTokenServiceHandler(personalTokenService{a}, opts...))
+		mux.mount(slipwayv1connect.NewUserServiceHandler(userService{a}, opts...))
+		mux.mount(slipwayv1connect.NewProviderServiceHandler(providerService{a}, opts...))
 	}
-	return services
 }
 
 // approvalTTL is how long the CLI has to redeem an approved login.

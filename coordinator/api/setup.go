@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -26,13 +25,13 @@ const maxRepoProblems = 50
 type setupService struct{ a *API }
 
 // mountSetup mounts the services of setup.proto.
-func (a *API) mountSetup(mount func(string, http.Handler), opts []connect.HandlerOption) {
+func (a *API) mountSetup(mux *serviceMux, opts []connect.HandlerOption) {
 	if a.cfg.SignIn != nil {
-		mount(slipwayv1connect.NewInvitationServiceHandler(invitationService{a}, opts...))
+		mux.mount(slipwayv1connect.NewInvitationServiceHandler(invitationService{a}, opts...))
 	}
 	if a.cfg.Links != nil {
-		mount(slipwayv1connect.NewSetupServiceHandler(setupService{a}, opts...))
-		mount(slipwayv1connect.NewNewServiceServiceHandler(newServiceService{a}, opts...))
+		mux.mount(slipwayv1connect.NewSetupServiceHandler(setupService{a}, opts...))
+		mux.mount(slipwayv1connect.NewNewServiceServiceHandler(newServiceService{a}, opts...))
 	}
 }
 

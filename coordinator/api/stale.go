@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/slipway-ci/slipway/internal/rpc"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
 )
@@ -43,7 +44,7 @@ func (g staleGuard) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 			return nil, unconfirmed(lag)
 		case led && c.Leads():
 			return nil, err
-		case anywhere[req.Spec().Procedure]:
+		case rpc.Lookup(req.Spec().Procedure).AnyCoordinator:
 			return next(ctx, req) // the state is now up to date
 		}
 		return nil, unconfirmed(errors.New("the leader changed during the call"))

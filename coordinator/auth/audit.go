@@ -7,17 +7,12 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/rpc"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // maxCallerRefusals is one caller's part of maxRefusals, so that it cannot crowd out the others.
 const maxCallerRefusals = 10
-
-// exports maps the methods that hand out the data of all tenants to their audit actions.
-var exports = map[string]string{
-	"/slipway.v1.AuditService/ExportAudit":    "audit.export",
-	"/slipway.v1.ClusterService/SaveSnapshot": "snapshot.save",
-}
 
 // callAudit records what authenticated callers do without changing the state: each caller
 // and method at most once a minute. Refusals and exports have separate limits, and share none
@@ -31,7 +26,7 @@ type callAudit struct {
 // allowed records an export before it starts. An export also works without a quorum and
 // during an upgrade, when only the coordinator's log has it.
 func (a *callAudit) allowed(ctx context.Context, method string, caller ci.Actor) {
-	action := exports[method]
+	action := rpc.Lookup(method).ExportAction
 	if a.proposer == nil || action == "" || !a.exports.due(caller.String()+" "+action, time.Now()) {
 		return
 	}
@@ -42,7 +37,7 @@ func (a *callAudit) allowed(ctx context.Context, method string, caller ci.Actor)
 
 // ended records a privileged call that the permission table or its handler has forbidden.
 func (a *callAudit) ended(ctx context.Context, method string, caller ci.Actor, err error) {
-	if a.proposer == nil || err == nil || ci.KindOf(err) != ci.Forbidden || methods[method] == Read || methods[method] == Public ||
+	if a.proposer == nil || err == nil || ci.KindOf(err) != ci.Forbidden || PermissionOf(method) == Read || PermissionOf(method) == Public ||
 		!a.refusals.dueFor(caller.String(), method, time.Now()) {
 		return
 	}

@@ -80,11 +80,6 @@ func TestForbiddenCallsAndExportsAreAudited(t *testing.T) {
 	if !slices.Equal(entries, want) {
 		t.Errorf("got %q, want %q", entries, want)
 	}
-	for method := range exports {
-		if methods[method] != Govern {
-			t.Errorf("%s is not a method of cluster administrators", method)
-		}
-	}
 }
 
 func TestOneCallerCannotCrowdOutOthers(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"connectrpc.com/connect"
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/descriptorpb"
 
+	"github.com/slipway-ci/slipway/internal/rpc"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/needs"
@@ -24,47 +24,33 @@ func TestMain(m *testing.M) { needs.NoLeaks(m) }
 
 // onNodePort reports whether a service is where the certificate speaks, or for
 // joining the join token.
-func onNodePort(s protoreflect.Name) bool {
-	return s == "AgentService" || s == "AgentBatchService" || s == "InstanceService" || s == "CredentialService" || s == "StoreCredentialService" || s == "KeyringService" || s == "StepUploadService" || s == "JoinService" || s == "RejoinService" || s == "ClusterPeerService" || strings.HasPrefix(string(s), "Peer")
+func onNodePort(s string) bool {
+	return s == "AgentService" || s == "AgentBatchService" || s == "InstanceService" || s == "CredentialService" || s == "StoreCredentialService" || s == "KeyringService" || s == "StepUploadService" || s == "JoinService" || s == "RejoinService" || s == "ClusterPeerService" || strings.HasPrefix(s, "Peer")
 }
 
-// apiServices are all others that there are, whatever file they stand in.
-func apiServices() []protoreflect.ServiceDescriptor {
-	var out []protoreflect.ServiceDescriptor
-	protoregistry.GlobalFiles.RangeFilesByPackage("slipway.v1", func(file protoreflect.FileDescriptor) bool {
-		for i := range file.Services().Len() {
-			if s := file.Services().Get(i); !onNodePort(s.Name()) {
-				out = append(out, s)
-			}
-		}
-		return true
-	})
-	return out
-}
-
-func TestEveryMethodHasAnEntry(t *testing.T) {
+func TestEveryMethodIsDeclared(t *testing.T) {
 	t.Parallel()
-	seen := map[string]bool{}
-	for _, s := range apiServices() {
-		for i := range s.Methods().Len() {
-			name := "/" + string(s.FullName()) + "/" + string(s.Methods().Get(i).Name())
-			seen[name] = true
-			need, ok := methods[name]
-			if !ok {
-				t.Errorf("%s has no entry in the table: say what it asks for", name)
+	for procedure, m := range rpc.All() {
+		service, name, _ := strings.Cut(strings.TrimPrefix(procedure, "/slipway.v1."), "/")
+		need := PermissionOf(procedure)
+		reads := need == Read || strings.HasPrefix(name, "Get") || strings.HasPrefix(name, "List")
+		acceptsGET := m.Idempotency == descriptorpb.MethodOptions_NO_SIDE_EFFECTS
+		switch {
+		case onNodePort(service):
+			if m.Permission != pb.Permission_PERMISSION_NODE || need != "" {
+				t.Errorf("%s declares %s and admits %q, want PERMISSION_NODE and no token", procedure, m.Permission, need)
 			}
-			if roleFor[need] == "" && need != Self && need != Public {
-				t.Errorf("%s asks for %q, which no role has", name, need)
-			}
+		case roleFor[need] == "" && need != Self && need != Public:
+			t.Errorf("%s declares %s, which no caller has: set the option (permission)", procedure, m.Permission)
+		case reads && m.Idempotency == descriptorpb.MethodOptions_IDEMPOTENCY_UNKNOWN:
+			t.Errorf("%s is a read: set the option idempotency_level", procedure)
+		case acceptsGET && !reads:
+			t.Errorf("%s is not a read, but NO_SIDE_EFFECTS lets a link on another site call it", procedure)
+		case m.Streams && !m.AnyCoordinator:
+			t.Errorf("%s is a stream, which cannot be forwarded to the leader", procedure)
+		case m.ExportAction != "" && need != Govern:
+			t.Errorf("%s exports the data of all tenants, but needs only %q", procedure, need)
 		}
-	}
-	for name := range methods {
-		if !seen[name] && !strings.HasPrefix(name, "/grpc.reflection.") {
-			t.Errorf("%s is in the table, but there is no such method", name)
-		}
-	}
-	if len(seen) < 17 {
-		t.Errorf("only %d methods found", len(seen))
 	}
 }
 

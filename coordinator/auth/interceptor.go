@@ -65,7 +65,7 @@ func Hash(secret string) string { return id.Hash(secret) }
 
 // enter lets a call in until leave.
 func (i *Interceptor) enter(ctx context.Context, method, from string, h http.Header) (in context.Context, leave func(), err error) {
-	if methods[method] == Public {
+	if PermissionOf(method) == Public {
 		return ctx, func() {}, i.ready()
 	}
 	c, err := i.known(ctx, method, from, h)
@@ -154,8 +154,8 @@ func (i *Interceptor) slowed(from string, why error) error {
 
 // allow checks the role, and adds the caller to the context.
 func allow(ctx context.Context, method string, p Principal) (context.Context, error) {
-	need, known := methods[method]
-	if !known {
+	need := PermissionOf(method)
+	if need == "" {
 		return nil, ci.Errorf(ci.Forbidden, "cannot call %s: it has no entry in the permission table", method)
 	}
 	p = p.calling(need)
@@ -224,7 +224,7 @@ func (i *Interceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		defer leave()
 		res, err := next(ctx, req)
 		i.audit.ended(ctx, req.Spec().Procedure, From(ctx).Actor, err)
-		if p := From(ctx); err == nil && p.Access != nil && methods[req.Spec().Procedure] == Read {
+		if p := From(ctx); err == nil && p.Access != nil && PermissionOf(req.Spec().Procedure) == Read {
 			// A long poll must not deliver what happened after the access ended.
 			secret, _ := bearer(req.Header())
 			if err := i.recheck(secret, p); err != nil {

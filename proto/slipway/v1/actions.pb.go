@@ -513,7 +513,7 @@ var File_slipway_v1_actions_proto protoreflect.FileDescriptor
 const file_slipway_v1_actions_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/actions.proto\x12\n" +
-	"slipway.v1\x1a\x16slipway/v1/types.proto\"\x83\x02\n" +
+	"slipway.v1\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\x83\x02\n" +
 	"\x0fActionsSettings\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x1b\n" +
 	"\tcustom_ca\x18\x02 \x01(\bR\bcustomCa\x12\x1a\n" +
@@ -552,10 +552,10 @@ const file_slipway_v1_actions_proto_rawDesc = "" +
 	"\t_usernameB\b\n" +
 	"\x06_token\"U\n" +
 	"\x1aSetActionsSettingsResponse\x127\n" +
-	"\bsettings\x18\x01 \x01(\v2\x1b.slipway.v1.ActionsSettingsR\bsettings2\xdf\x01\n" +
-	"\x0eActionsService\x12h\n" +
-	"\x12GetActionsSettings\x12%.slipway.v1.GetActionsSettingsRequest\x1a&.slipway.v1.GetActionsSettingsResponse\"\x03\x90\x02\x01\x12c\n" +
-	"\x12SetActionsSettings\x12%.slipway.v1.SetActionsSettingsRequest\x1a&.slipway.v1.SetActionsSettingsResponseB\xa1\x01\n" +
+	"\bsettings\x18\x01 \x01(\v2\x1b.slipway.v1.ActionsSettingsR\bsettings2\xe9\x01\n" +
+	"\x0eActionsService\x12l\n" +
+	"\x12GetActionsSettings\x12%.slipway.v1.GetActionsSettingsRequest\x1a&.slipway.v1.GetActionsSettingsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12i\n" +
+	"\x12SetActionsSettings\x12%.slipway.v1.SetActionsSettingsRequest\x1a&.slipway.v1.SetActionsSettingsResponse\"\x04\xa8\xf4#\x06B\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fActionsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -611,6 +611,7 @@ func file_slipway_v1_actions_proto_init() {
 	if File_slipway_v1_actions_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_types_proto_init()
 	file_slipway_v1_actions_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}

@@ -2092,7 +2092,7 @@ var File_slipway_v1_agent_proto protoreflect.FileDescriptor
 const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/agent.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15slipway/v1/join.proto\x1a\x16slipway/v1/types.proto\"\xc2\x03\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15slipway/v1/join.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\xc2\x03\n" +
 	"\x0fRegisterRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x18\n" +
@@ -2290,17 +2290,17 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\x04next\x18\x04 \x01(\x03R\x04next\x12\x10\n" +
 	"\x03end\x18\x05 \x01(\bR\x03end\x12\x18\n" +
 	"\aproblem\x18\x06 \x01(\tR\aproblem\"\x0e\n" +
-	"\fTailResponse2\xeb\x04\n" +
-	"\fAgentService\x12E\n" +
-	"\bRegister\x12\x1b.slipway.v1.RegisterRequest\x1a\x1c.slipway.v1.RegisterResponse\x12P\n" +
-	"\vAssignments\x12\x1e.slipway.v1.AssignmentsRequest\x1a\x1f.slipway.v1.AssignmentsResponse0\x01\x12H\n" +
-	"\tHeartbeat\x12\x1c.slipway.v1.HeartbeatRequest\x1a\x1d.slipway.v1.HeartbeatResponse\x12<\n" +
-	"\x05Leave\x12\x18.slipway.v1.LeaveRequest\x1a\x19.slipway.v1.LeaveResponse\x12?\n" +
-	"\x06Accept\x12\x19.slipway.v1.AcceptRequest\x1a\x1a.slipway.v1.AcceptResponse\x12?\n" +
-	"\x06Report\x12\x19.slipway.v1.ReportRequest\x1a\x1a.slipway.v1.ReportResponse\x129\n" +
-	"\x04Tail\x12\x17.slipway.v1.TailRequest\x1a\x18.slipway.v1.TailResponse\x12?\n" +
-	"\x06Answer\x12\x19.slipway.v1.AnswerRequest\x1a\x1a.slipway.v1.AnswerResponse\x12<\n" +
-	"\x05Renew\x12\x18.slipway.v1.RenewRequest\x1a\x19.slipway.v1.RenewResponseB\x9f\x01\n" +
+	"\fTailResponse2\xa1\x05\n" +
+	"\fAgentService\x12K\n" +
+	"\bRegister\x12\x1b.slipway.v1.RegisterRequest\x1a\x1c.slipway.v1.RegisterResponse\"\x04\xa8\xf4#\a\x12V\n" +
+	"\vAssignments\x12\x1e.slipway.v1.AssignmentsRequest\x1a\x1f.slipway.v1.AssignmentsResponse\"\x04\xa8\xf4#\a0\x01\x12N\n" +
+	"\tHeartbeat\x12\x1c.slipway.v1.HeartbeatRequest\x1a\x1d.slipway.v1.HeartbeatResponse\"\x04\xa8\xf4#\a\x12B\n" +
+	"\x05Leave\x12\x18.slipway.v1.LeaveRequest\x1a\x19.slipway.v1.LeaveResponse\"\x04\xa8\xf4#\a\x12E\n" +
+	"\x06Accept\x12\x19.slipway.v1.AcceptRequest\x1a\x1a.slipway.v1.AcceptResponse\"\x04\xa8\xf4#\a\x12E\n" +
+	"\x06Report\x12\x19.slipway.v1.ReportRequest\x1a\x1a.slipway.v1.ReportResponse\"\x04\xa8\xf4#\a\x12?\n" +
+	"\x04Tail\x12\x17.slipway.v1.TailRequest\x1a\x18.slipway.v1.TailResponse\"\x04\xa8\xf4#\a\x12E\n" +
+	"\x06Answer\x12\x19.slipway.v1.AnswerRequest\x1a\x1a.slipway.v1.AnswerResponse\"\x04\xa8\xf4#\a\x12B\n" +
+	"\x05Renew\x12\x18.slipway.v1.RenewRequest\x1a\x19.slipway.v1.RenewResponse\"\x04\xa8\xf4#\aB\x9f\x01\n" +
 	"\x0ecom.slipway.v1B\n" +
 	"AgentProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
@@ -2413,6 +2413,7 @@ func file_slipway_v1_agent_proto_init() {
 		return
 	}
 	file_slipway_v1_join_proto_init()
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_types_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -283,7 +283,7 @@ var File_slipway_v1_agentbatch_proto protoreflect.FileDescriptor
 const file_slipway_v1_agentbatch_proto_rawDesc = "" +
 	"\n" +
 	"\x1bslipway/v1/agentbatch.proto\x12\n" +
-	"slipway.v1\x1a\x16slipway/v1/agent.proto\"?\n" +
+	"slipway.v1\x1a\x16slipway/v1/agent.proto\x1a\x18slipway/v1/options.proto\"?\n" +
 	"\x10CallBatchRequest\x12+\n" +
 	"\x05calls\x18\x01 \x03(\v2\x15.slipway.v1.AgentCallR\x05calls\"J\n" +
 	"\x11CallBatchResponse\x125\n" +
@@ -296,9 +296,9 @@ const file_slipway_v1_agentbatch_proto_rawDesc = "" +
 	"\x06accept\x18\x01 \x01(\v2\x1a.slipway.v1.AcceptResponseH\x00R\x06accept\x124\n" +
 	"\x06report\x18\x02 \x01(\v2\x1a.slipway.v1.ReportResponseH\x00R\x06reportB\n" +
 	"\n" +
-	"\bresponse2]\n" +
-	"\x11AgentBatchService\x12H\n" +
-	"\tCallBatch\x12\x1c.slipway.v1.CallBatchRequest\x1a\x1d.slipway.v1.CallBatchResponseB\xa4\x01\n" +
+	"\bresponse2c\n" +
+	"\x11AgentBatchService\x12N\n" +
+	"\tCallBatch\x12\x1c.slipway.v1.CallBatchRequest\x1a\x1d.slipway.v1.CallBatchResponse\"\x04\xa8\xf4#\aB\xa4\x01\n" +
 	"\x0ecom.slipway.v1B\x0fAgentbatchProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -348,6 +348,7 @@ func file_slipway_v1_agentbatch_proto_init() {
 		return
 	}
 	file_slipway_v1_agent_proto_init()
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_agentbatch_proto_msgTypes[2].OneofWrappers = []any{
 		(*AgentCall_Accept)(nil),
 		(*AgentCall_Report)(nil),

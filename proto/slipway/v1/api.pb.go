@@ -3215,7 +3215,7 @@ var File_slipway_v1_api_proto protoreflect.FileDescriptor
 const file_slipway_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"\x14slipway/v1/api.proto\x12\n" +
-	"slipway.v1\x1a\x16slipway/v1/types.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xae\x06\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\xae\x06\n" +
 	"\x10SubmitRunRequest\x12#\n" +
 	"\rworkflow_yaml\x18\x01 \x01(\tR\fworkflowYaml\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12\x12\n" +
@@ -3453,39 +3453,39 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x14CancelUpgradeRequest\x12'\n" +
 	"\x0fidempotency_key\x18\x01 \x01(\tR\x0eidempotencyKey\"F\n" +
 	"\x15CancelUpgradeResponse\x12-\n" +
-	"\aupgrade\x18\x01 \x01(\v2\x13.slipway.v1.UpgradeR\aupgrade2\xfa\a\n" +
+	"\aupgrade\x18\x01 \x01(\v2\x13.slipway.v1.UpgradeR\aupgrade2\xbe\b\n" +
 	"\n" +
-	"RunService\x12H\n" +
-	"\tSubmitRun\x12\x1c.slipway.v1.SubmitRunRequest\x1a\x1d.slipway.v1.SubmitRunResponse\x12D\n" +
-	"\x06GetRun\x12\x19.slipway.v1.GetRunRequest\x1a\x1a.slipway.v1.GetRunResponse\"\x03\x90\x02\x01\x12J\n" +
-	"\bListRuns\x12\x1b.slipway.v1.ListRunsRequest\x1a\x1c.slipway.v1.ListRunsResponse\"\x03\x90\x02\x01\x12J\n" +
-	"\bWatchRun\x12\x1b.slipway.v1.WatchRunRequest\x1a\x1c.slipway.v1.WatchRunResponse\"\x03\x90\x02\x01\x12H\n" +
-	"\tCancelRun\x12\x1c.slipway.v1.CancelRunRequest\x1a\x1d.slipway.v1.CancelRunResponse\x12E\n" +
-	"\bRetryRun\x12\x1b.slipway.v1.RetryRunRequest\x1a\x1c.slipway.v1.RetryRunResponse\x12E\n" +
-	"\bSkipStep\x12\x1b.slipway.v1.SkipStepRequest\x1a\x1c.slipway.v1.SkipStepResponse\x12K\n" +
+	"RunService\x12N\n" +
+	"\tSubmitRun\x12\x1c.slipway.v1.SubmitRunRequest\x1a\x1d.slipway.v1.SubmitRunResponse\"\x04\xa8\xf4#\x04\x12H\n" +
+	"\x06GetRun\x12\x19.slipway.v1.GetRunRequest\x1a\x1a.slipway.v1.GetRunResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12N\n" +
+	"\bListRuns\x12\x1b.slipway.v1.ListRunsRequest\x1a\x1c.slipway.v1.ListRunsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12N\n" +
+	"\bWatchRun\x12\x1b.slipway.v1.WatchRunRequest\x1a\x1c.slipway.v1.WatchRunResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12N\n" +
+	"\tCancelRun\x12\x1c.slipway.v1.CancelRunRequest\x1a\x1d.slipway.v1.CancelRunResponse\"\x04\xa8\xf4#\x04\x12K\n" +
+	"\bRetryRun\x12\x1b.slipway.v1.RetryRunRequest\x1a\x1c.slipway.v1.RetryRunResponse\"\x04\xa8\xf4#\x04\x12K\n" +
+	"\bSkipStep\x12\x1b.slipway.v1.SkipStepRequest\x1a\x1c.slipway.v1.SkipStepResponse\"\x04\xa8\xf4#\x04\x12Q\n" +
 	"\n" +
-	"CancelStep\x12\x1d.slipway.v1.CancelStepRequest\x1a\x1e.slipway.v1.CancelStepResponse\x12S\n" +
-	"\vExplainStep\x12\x1e.slipway.v1.ExplainStepRequest\x1a\x1f.slipway.v1.ExplainStepResponse\"\x03\x90\x02\x01\x12G\n" +
-	"\aReadLog\x12\x1a.slipway.v1.ReadLogRequest\x1a\x1b.slipway.v1.ReadLogResponse\"\x03\x90\x02\x01\x12Y\n" +
-	"\rListArtifacts\x12 .slipway.v1.ListArtifactsRequest\x1a!.slipway.v1.ListArtifactsResponse\"\x03\x90\x02\x01\x12S\n" +
-	"\vGetArtifact\x12\x1e.slipway.v1.GetArtifactRequest\x1a\x1f.slipway.v1.GetArtifactResponse\"\x03\x90\x02\x01\x12Q\n" +
-	"\fCreateUpload\x12\x1f.slipway.v1.CreateUploadRequest\x1a .slipway.v1.CreateUploadResponse2\xd4\a\n" +
-	"\fAdminService\x12G\n" +
-	"\aGetInfo\x12\x1a.slipway.v1.GetInfoRequest\x1a\x1b.slipway.v1.GetInfoResponse\"\x03\x90\x02\x01\x12P\n" +
+	"CancelStep\x12\x1d.slipway.v1.CancelStepRequest\x1a\x1e.slipway.v1.CancelStepResponse\"\x04\xa8\xf4#\x04\x12W\n" +
+	"\vExplainStep\x12\x1e.slipway.v1.ExplainStepRequest\x1a\x1f.slipway.v1.ExplainStepResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12K\n" +
+	"\aReadLog\x12\x1a.slipway.v1.ReadLogRequest\x1a\x1b.slipway.v1.ReadLogResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12]\n" +
+	"\rListArtifacts\x12 .slipway.v1.ListArtifactsRequest\x1a!.slipway.v1.ListArtifactsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12W\n" +
+	"\vGetArtifact\x12\x1e.slipway.v1.GetArtifactRequest\x1a\x1f.slipway.v1.GetArtifactResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12[\n" +
+	"\fCreateUpload\x12\x1f.slipway.v1.CreateUploadRequest\x1a .slipway.v1.CreateUploadResponse\"\b\xa8\xf4#\x04\xb0\xf4#\x022\x9c\b\n" +
+	"\fAdminService\x12K\n" +
+	"\aGetInfo\x12\x1a.slipway.v1.GetInfoRequest\x1a\x1b.slipway.v1.GetInfoResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12T\n" +
 	"\n" +
-	"ListAgents\x12\x1d.slipway.v1.ListAgentsRequest\x1a\x1e.slipway.v1.ListAgentsResponse\"\x03\x90\x02\x01\x12J\n" +
-	"\bGetAgent\x12\x1b.slipway.v1.GetAgentRequest\x1a\x1c.slipway.v1.GetAgentResponse\"\x03\x90\x02\x01\x12M\n" +
-	"\tListAudit\x12\x1c.slipway.v1.ListAuditRequest\x1a\x1d.slipway.v1.ListAuditResponse\"\x03\x90\x02\x01\x12K\n" +
+	"ListAgents\x12\x1d.slipway.v1.ListAgentsRequest\x1a\x1e.slipway.v1.ListAgentsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12N\n" +
+	"\bGetAgent\x12\x1b.slipway.v1.GetAgentRequest\x1a\x1c.slipway.v1.GetAgentResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Q\n" +
+	"\tListAudit\x12\x1c.slipway.v1.ListAuditRequest\x1a\x1d.slipway.v1.ListAuditResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Q\n" +
 	"\n" +
-	"DrainAgent\x12\x1d.slipway.v1.DrainAgentRequest\x1a\x1e.slipway.v1.DrainAgentResponse\x12N\n" +
-	"\vResumeAgent\x12\x1e.slipway.v1.ResumeAgentRequest\x1a\x1f.slipway.v1.ResumeAgentResponse\x12H\n" +
-	"\tStopAgent\x12\x1c.slipway.v1.StopAgentRequest\x1a\x1d.slipway.v1.StopAgentResponse\x12V\n" +
-	"\fGetAgentDisk\x12\x1f.slipway.v1.GetAgentDiskRequest\x1a .slipway.v1.GetAgentDiskResponse\"\x03\x90\x02\x01\x12Q\n" +
-	"\fCollectAgent\x12\x1f.slipway.v1.CollectAgentRequest\x1a .slipway.v1.CollectAgentResponse\x12T\n" +
-	"\rUpgradeAgents\x12 .slipway.v1.UpgradeAgentsRequest\x1a!.slipway.v1.UpgradeAgentsResponse\x12P\n" +
+	"DrainAgent\x12\x1d.slipway.v1.DrainAgentRequest\x1a\x1e.slipway.v1.DrainAgentResponse\"\x04\xa8\xf4#\x05\x12T\n" +
+	"\vResumeAgent\x12\x1e.slipway.v1.ResumeAgentRequest\x1a\x1f.slipway.v1.ResumeAgentResponse\"\x04\xa8\xf4#\x05\x12N\n" +
+	"\tStopAgent\x12\x1c.slipway.v1.StopAgentRequest\x1a\x1d.slipway.v1.StopAgentResponse\"\x04\xa8\xf4#\x05\x12b\n" +
+	"\fGetAgentDisk\x12\x1f.slipway.v1.GetAgentDiskRequest\x1a .slipway.v1.GetAgentDiskResponse\"\x0f\xa8\xf4#\x05\xb0\xf4#\x01\xb8\xf4#\x01\x90\x02\x01\x12[\n" +
+	"\fCollectAgent\x12\x1f.slipway.v1.CollectAgentRequest\x1a .slipway.v1.CollectAgentResponse\"\b\xa8\xf4#\x05\xb8\xf4#\x01\x12Z\n" +
+	"\rUpgradeAgents\x12 .slipway.v1.UpgradeAgentsRequest\x1a!.slipway.v1.UpgradeAgentsResponse\"\x04\xa8\xf4#\x06\x12T\n" +
 	"\n" +
-	"GetUpgrade\x12\x1d.slipway.v1.GetUpgradeRequest\x1a\x1e.slipway.v1.GetUpgradeResponse\"\x03\x90\x02\x01\x12T\n" +
-	"\rCancelUpgrade\x12 .slipway.v1.CancelUpgradeRequest\x1a!.slipway.v1.CancelUpgradeResponseB\x9d\x01\n" +
+	"GetUpgrade\x12\x1d.slipway.v1.GetUpgradeRequest\x1a\x1e.slipway.v1.GetUpgradeResponse\"\a\xa8\xf4#\x06\x90\x02\x01\x12Z\n" +
+	"\rCancelUpgrade\x12 .slipway.v1.CancelUpgradeRequest\x1a!.slipway.v1.CancelUpgradeResponse\"\x04\xa8\xf4#\x06B\x9d\x01\n" +
 	"\x0ecom.slipway.v1B\bApiProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -3667,6 +3667,7 @@ func file_slipway_v1_api_proto_init() {
 	if File_slipway_v1_api_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_types_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

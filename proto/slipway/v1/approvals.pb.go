@@ -268,7 +268,7 @@ var File_slipway_v1_approvals_proto protoreflect.FileDescriptor
 const file_slipway_v1_approvals_proto_rawDesc = "" +
 	"\n" +
 	"\x1aslipway/v1/approvals.proto\x12\n" +
-	"slipway.v1\x1a\x16slipway/v1/types.proto\"\x96\x02\n" +
+	"slipway.v1\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\x96\x02\n" +
 	"\x12ApproveStepRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12B\n" +
@@ -289,11 +289,11 @@ const file_slipway_v1_approvals_proto_rawDesc = "" +
 	"\x04note\x18\x03 \x01(\tR\x04note\x12'\n" +
 	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\"7\n" +
 	"\x12RejectStepResponse\x12!\n" +
-	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run2\xae\x01\n" +
-	"\x0fApprovalService\x12N\n" +
-	"\vApproveStep\x12\x1e.slipway.v1.ApproveStepRequest\x1a\x1f.slipway.v1.ApproveStepResponse\x12K\n" +
+	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run2\xba\x01\n" +
+	"\x0fApprovalService\x12T\n" +
+	"\vApproveStep\x12\x1e.slipway.v1.ApproveStepRequest\x1a\x1f.slipway.v1.ApproveStepResponse\"\x04\xa8\xf4#\x04\x12Q\n" +
 	"\n" +
-	"RejectStep\x12\x1d.slipway.v1.RejectStepRequest\x1a\x1e.slipway.v1.RejectStepResponseB\xa3\x01\n" +
+	"RejectStep\x12\x1d.slipway.v1.RejectStepRequest\x1a\x1e.slipway.v1.RejectStepResponse\"\x04\xa8\xf4#\x04B\xa3\x01\n" +
 	"\x0ecom.slipway.v1B\x0eApprovalsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -339,6 +339,7 @@ func file_slipway_v1_approvals_proto_init() {
 	if File_slipway_v1_approvals_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_types_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

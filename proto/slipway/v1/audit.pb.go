@@ -492,7 +492,7 @@ var File_slipway_v1_audit_proto protoreflect.FileDescriptor
 const file_slipway_v1_audit_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/audit.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/results.proto\",\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x18slipway/v1/results.proto\",\n" +
 	"\x12ExportAuditRequest\x12\x16\n" +
 	"\x06cursor\x18\x01 \x01(\tR\x06cursor\"Y\n" +
 	"\x13ExportAuditResponse\x12\x12\n" +
@@ -528,11 +528,11 @@ const file_slipway_v1_audit_proto_rawDesc = "" +
 	"\x06reason\x18\n" +
 	" \x01(\tR\x06reason\x12\x10\n" +
 	"\x03seq\x18\v \x01(\x04R\x03seq\x12,\n" +
-	"\x05tests\x18\f \x01(\v2\x16.slipway.v1.TestTotalsR\x05tests2\xfe\x01\n" +
-	"\fAuditService\x12N\n" +
-	"\vExportAudit\x12\x1e.slipway.v1.ExportAuditRequest\x1a\x1f.slipway.v1.ExportAuditResponse\x12N\n" +
-	"\vGetAuditKey\x12\x1e.slipway.v1.GetAuditKeyRequest\x1a\x1f.slipway.v1.GetAuditKeyResponse\x12N\n" +
-	"\vTraceCommit\x12\x1e.slipway.v1.TraceCommitRequest\x1a\x1f.slipway.v1.TraceCommitResponseB\x9f\x01\n" +
+	"\x05tests\x18\f \x01(\v2\x16.slipway.v1.TestTotalsR\x05tests2\xaa\x02\n" +
+	"\fAuditService\x12d\n" +
+	"\vExportAudit\x12\x1e.slipway.v1.ExportAuditRequest\x1a\x1f.slipway.v1.ExportAuditResponse\"\x14\xa8\xf4#\x06\xc2\xf4#\faudit.export\x12W\n" +
+	"\vGetAuditKey\x12\x1e.slipway.v1.GetAuditKeyRequest\x1a\x1f.slipway.v1.GetAuditKeyResponse\"\a\xa8\xf4#\x06\x90\x02\x02\x12[\n" +
+	"\vTraceCommit\x12\x1e.slipway.v1.TraceCommitRequest\x1a\x1f.slipway.v1.TraceCommitResponse\"\v\xa8\xf4#\x03\xc8\xf4#\x01\x90\x02\x01B\x9f\x01\n" +
 	"\x0ecom.slipway.v1B\n" +
 	"AuditProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
@@ -586,6 +586,7 @@ func file_slipway_v1_audit_proto_init() {
 	if File_slipway_v1_audit_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_results_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

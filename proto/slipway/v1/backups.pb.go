@@ -1258,7 +1258,7 @@ var File_slipway_v1_backups_proto protoreflect.FileDescriptor
 const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/backups.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa0\x04\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\xa0\x04\n" +
 	"\x06Backup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
@@ -1357,15 +1357,15 @@ const file_slipway_v1_backups_proto_rawDesc = "" +
 	"quotaBytes\"9\n" +
 	"\x16SetBackupQuotaResponse\x12\x1f\n" +
 	"\vquota_bytes\x18\x01 \x01(\x03R\n" +
-	"quotaBytes2\xdd\x04\n" +
-	"\rBackupService\x12S\n" +
-	"\vListBackups\x12\x1e.slipway.v1.ListBackupsRequest\x1a\x1f.slipway.v1.ListBackupsResponse\"\x03\x90\x02\x01\x12M\n" +
-	"\tGetBackup\x12\x1c.slipway.v1.GetBackupRequest\x1a\x1d.slipway.v1.GetBackupResponse\"\x03\x90\x02\x01\x12N\n" +
-	"\vStartBackup\x12\x1e.slipway.v1.StartBackupRequest\x1a\x1f.slipway.v1.StartBackupResponse\x12Q\n" +
-	"\fStartRestore\x12\x1f.slipway.v1.StartRestoreRequest\x1a .slipway.v1.StartRestoreResponse\x12Q\n" +
-	"\fDeleteBackup\x12\x1f.slipway.v1.DeleteBackupRequest\x1a .slipway.v1.DeleteBackupResponse\x12Y\n" +
-	"\x0eDownloadBackup\x12!.slipway.v1.DownloadBackupRequest\x1a\".slipway.v1.DownloadBackupResponse0\x01\x12W\n" +
-	"\x0eSetBackupQuota\x12!.slipway.v1.SetBackupQuotaRequest\x1a\".slipway.v1.SetBackupQuotaResponseB\xa1\x01\n" +
+	"quotaBytes2\x83\x05\n" +
+	"\rBackupService\x12W\n" +
+	"\vListBackups\x12\x1e.slipway.v1.ListBackupsRequest\x1a\x1f.slipway.v1.ListBackupsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Q\n" +
+	"\tGetBackup\x12\x1c.slipway.v1.GetBackupRequest\x1a\x1d.slipway.v1.GetBackupResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12T\n" +
+	"\vStartBackup\x12\x1e.slipway.v1.StartBackupRequest\x1a\x1f.slipway.v1.StartBackupResponse\"\x04\xa8\xf4#\x04\x12W\n" +
+	"\fStartRestore\x12\x1f.slipway.v1.StartRestoreRequest\x1a .slipway.v1.StartRestoreResponse\"\x04\xa8\xf4#\x04\x12W\n" +
+	"\fDeleteBackup\x12\x1f.slipway.v1.DeleteBackupRequest\x1a .slipway.v1.DeleteBackupResponse\"\x04\xa8\xf4#\x05\x12_\n" +
+	"\x0eDownloadBackup\x12!.slipway.v1.DownloadBackupRequest\x1a\".slipway.v1.DownloadBackupResponse\"\x04\xa8\xf4#\x050\x01\x12]\n" +
+	"\x0eSetBackupQuota\x12!.slipway.v1.SetBackupQuotaRequest\x1a\".slipway.v1.SetBackupQuotaResponse\"\x04\xa8\xf4#\x06B\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fBackupsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -1441,6 +1441,7 @@ func file_slipway_v1_backups_proto_init() {
 	if File_slipway_v1_backups_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

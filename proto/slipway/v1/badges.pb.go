@@ -337,7 +337,7 @@ var File_slipway_v1_badges_proto protoreflect.FileDescriptor
 const file_slipway_v1_badges_proto_rawDesc = "" +
 	"\n" +
 	"\x17slipway/v1/badges.proto\x12\n" +
-	"slipway.v1\"\xdf\x01\n" +
+	"slipway.v1\x1a\x18slipway/v1/options.proto\"\xdf\x01\n" +
 	"\x05Badge\x12\x12\n" +
 	"\x04repo\x18\x01 \x01(\tR\x04repo\x12\x1e\n" +
 	"\n" +
@@ -360,11 +360,11 @@ const file_slipway_v1_badges_proto_rawDesc = "" +
 	"\bworkflow\x18\x03 \x01(\tR\bworkflow\x12\x18\n" +
 	"\aenabled\x18\x04 \x01(\bR\aenabled\";\n" +
 	"\x10SetBadgeResponse\x12'\n" +
-	"\x05badge\x18\x01 \x01(\v2\x11.slipway.v1.BadgeR\x05badge2\xa7\x01\n" +
-	"\fBadgeService\x12P\n" +
+	"\x05badge\x18\x01 \x01(\v2\x11.slipway.v1.BadgeR\x05badge2\xb1\x01\n" +
+	"\fBadgeService\x12T\n" +
 	"\n" +
-	"ListBadges\x12\x1d.slipway.v1.ListBadgesRequest\x1a\x1e.slipway.v1.ListBadgesResponse\"\x03\x90\x02\x01\x12E\n" +
-	"\bSetBadge\x12\x1b.slipway.v1.SetBadgeRequest\x1a\x1c.slipway.v1.SetBadgeResponseB\xa0\x01\n" +
+	"ListBadges\x12\x1d.slipway.v1.ListBadgesRequest\x1a\x1e.slipway.v1.ListBadgesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12K\n" +
+	"\bSetBadge\x12\x1b.slipway.v1.SetBadgeRequest\x1a\x1c.slipway.v1.SetBadgeResponse\"\x04\xa8\xf4#\x05B\xa0\x01\n" +
 	"\x0ecom.slipway.v1B\vBadgesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -408,6 +408,7 @@ func file_slipway_v1_badges_proto_init() {
 	if File_slipway_v1_badges_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

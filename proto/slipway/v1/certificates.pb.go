@@ -1092,7 +1092,7 @@ var File_slipway_v1_certificates_proto protoreflect.FileDescriptor
 const file_slipway_v1_certificates_proto_rawDesc = "" +
 	"\n" +
 	"\x1dslipway/v1/certificates.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8c\x03\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\x8c\x03\n" +
 	"\x0eTlsCertificate\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\venvironment\x18\x02 \x01(\tR\venvironment\x12\x16\n" +
@@ -1176,16 +1176,16 @@ const file_slipway_v1_certificates_proto_rawDesc = "" +
 	"\x0fSetAcmeResponse\x12$\n" +
 	"\x04acme\x18\x01 \x01(\v2\x10.slipway.v1.AcmeR\x04acme\"\x13\n" +
 	"\x11RemoveAcmeRequest\"\x14\n" +
-	"\x12RemoveAcmeResponse2\xf5\x04\n" +
-	"\x12CertificateService\x12b\n" +
-	"\x10ListCertificates\x12#.slipway.v1.ListCertificatesRequest\x1a$.slipway.v1.ListCertificatesResponse\"\x03\x90\x02\x01\x12`\n" +
-	"\x11UploadCertificate\x12$.slipway.v1.UploadCertificateRequest\x1a%.slipway.v1.UploadCertificateResponse\x12`\n" +
-	"\x11RemoveCertificate\x12$.slipway.v1.RemoveCertificateRequest\x1a%.slipway.v1.RemoveCertificateResponse\x12]\n" +
-	"\x10RetryCertificate\x12#.slipway.v1.RetryCertificateRequest\x1a$.slipway.v1.RetryCertificateResponse\x12G\n" +
-	"\aGetAcme\x12\x1a.slipway.v1.GetAcmeRequest\x1a\x1b.slipway.v1.GetAcmeResponse\"\x03\x90\x02\x01\x12B\n" +
-	"\aSetAcme\x12\x1a.slipway.v1.SetAcmeRequest\x1a\x1b.slipway.v1.SetAcmeResponse\x12K\n" +
+	"\x12RemoveAcmeResponse2\x9b\x05\n" +
+	"\x12CertificateService\x12f\n" +
+	"\x10ListCertificates\x12#.slipway.v1.ListCertificatesRequest\x1a$.slipway.v1.ListCertificatesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12f\n" +
+	"\x11UploadCertificate\x12$.slipway.v1.UploadCertificateRequest\x1a%.slipway.v1.UploadCertificateResponse\"\x04\xa8\xf4#\x05\x12f\n" +
+	"\x11RemoveCertificate\x12$.slipway.v1.RemoveCertificateRequest\x1a%.slipway.v1.RemoveCertificateResponse\"\x04\xa8\xf4#\x05\x12c\n" +
+	"\x10RetryCertificate\x12#.slipway.v1.RetryCertificateRequest\x1a$.slipway.v1.RetryCertificateResponse\"\x04\xa8\xf4#\x04\x12K\n" +
+	"\aGetAcme\x12\x1a.slipway.v1.GetAcmeRequest\x1a\x1b.slipway.v1.GetAcmeResponse\"\a\xa8\xf4#\x06\x90\x02\x01\x12H\n" +
+	"\aSetAcme\x12\x1a.slipway.v1.SetAcmeRequest\x1a\x1b.slipway.v1.SetAcmeResponse\"\x04\xa8\xf4#\x06\x12Q\n" +
 	"\n" +
-	"RemoveAcme\x12\x1d.slipway.v1.RemoveAcmeRequest\x1a\x1e.slipway.v1.RemoveAcmeResponseB\xa6\x01\n" +
+	"RemoveAcme\x12\x1d.slipway.v1.RemoveAcmeRequest\x1a\x1e.slipway.v1.RemoveAcmeResponse\"\x04\xa8\xf4#\x06B\xa6\x01\n" +
 	"\x0ecom.slipway.v1B\x11CertificatesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -1260,6 +1260,7 @@ func file_slipway_v1_certificates_proto_init() {
 	if File_slipway_v1_certificates_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_certificates_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

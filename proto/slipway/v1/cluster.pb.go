@@ -1135,7 +1135,7 @@ var File_slipway_v1_cluster_proto protoreflect.FileDescriptor
 const file_slipway_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/cluster.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x13\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\x13\n" +
 	"\x11GetClusterRequest\"\xb2\x02\n" +
 	"\x12GetClusterResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
@@ -1213,17 +1213,17 @@ const file_slipway_v1_cluster_proto_rawDesc = "" +
 	"\x17RestoreSnapshotResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04lost\x18\x03 \x01(\x05R\x04lost2\xcd\x04\n" +
-	"\x0eClusterService\x12K\n" +
+	"\x04lost\x18\x03 \x01(\x05R\x04lost2\x9a\x05\n" +
+	"\x0eClusterService\x12X\n" +
 	"\n" +
-	"GetCluster\x12\x1d.slipway.v1.GetClusterRequest\x1a\x1e.slipway.v1.GetClusterResponse\x12W\n" +
-	"\x0eTransferLeader\x12!.slipway.v1.TransferLeaderRequest\x1a\".slipway.v1.TransferLeaderResponse\x12Q\n" +
-	"\fRemoveMember\x12\x1f.slipway.v1.RemoveMemberRequest\x1a .slipway.v1.RemoveMemberResponse\x12K\n" +
+	"GetCluster\x12\x1d.slipway.v1.GetClusterRequest\x1a\x1e.slipway.v1.GetClusterResponse\"\v\xa8\xf4#\x03\xc8\xf4#\x01\x90\x02\x01\x12a\n" +
+	"\x0eTransferLeader\x12!.slipway.v1.TransferLeaderRequest\x1a\".slipway.v1.TransferLeaderResponse\"\b\xa8\xf4#\x06\xb0\xf4#\x02\x12[\n" +
+	"\fRemoveMember\x12\x1f.slipway.v1.RemoveMemberRequest\x1a .slipway.v1.RemoveMemberResponse\"\b\xa8\xf4#\x06\xb0\xf4#\x02\x12Q\n" +
 	"\n" +
-	"RotateKeys\x12\x1d.slipway.v1.RotateKeysRequest\x1a\x1e.slipway.v1.RotateKeysResponse\x12B\n" +
-	"\aListLog\x12\x1a.slipway.v1.ListLogRequest\x1a\x1b.slipway.v1.ListLogResponse\x12S\n" +
-	"\fSaveSnapshot\x12\x1f.slipway.v1.SaveSnapshotRequest\x1a .slipway.v1.SaveSnapshotResponse0\x01\x12\\\n" +
-	"\x0fRestoreSnapshot\x12\".slipway.v1.RestoreSnapshotRequest\x1a#.slipway.v1.RestoreSnapshotResponse(\x01B\xa1\x01\n" +
+	"RotateKeys\x12\x1d.slipway.v1.RotateKeysRequest\x1a\x1e.slipway.v1.RotateKeysResponse\"\x04\xa8\xf4#\x06\x12K\n" +
+	"\aListLog\x12\x1a.slipway.v1.ListLogRequest\x1a\x1b.slipway.v1.ListLogResponse\"\a\xa8\xf4#\x06\x90\x02\x01\x12j\n" +
+	"\fSaveSnapshot\x12\x1f.slipway.v1.SaveSnapshotRequest\x1a .slipway.v1.SaveSnapshotResponse\"\x15\xa8\xf4#\x06\xc2\xf4#\rsnapshot.save0\x01\x12b\n" +
+	"\x0fRestoreSnapshot\x12\".slipway.v1.RestoreSnapshotRequest\x1a#.slipway.v1.RestoreSnapshotResponse\"\x04\xa8\xf4#\x06(\x01B\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fClusterProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -1294,6 +1294,7 @@ func file_slipway_v1_cluster_proto_init() {
 	if File_slipway_v1_cluster_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -610,7 +610,7 @@ var File_slipway_v1_clusterpeer_proto protoreflect.FileDescriptor
 const file_slipway_v1_clusterpeer_proto_rawDesc = "" +
 	"\n" +
 	"\x1cslipway/v1/clusterpeer.proto\x12\n" +
-	"slipway.v1\"\x0e\n" +
+	"slipway.v1\x1a\x18slipway/v1/options.proto\"\x0e\n" +
 	"\fHelloRequest\"\xe1\x03\n" +
 	"\rHelloResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
@@ -655,12 +655,12 @@ const file_slipway_v1_clusterpeer_proto_rawDesc = "" +
 	"\x0fRestoreResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04lost\x18\x03 \x01(\x05R\x04lost2\xa3\x02\n" +
-	"\x12ClusterPeerService\x12<\n" +
-	"\x05Hello\x12\x18.slipway.v1.HelloRequest\x1a\x19.slipway.v1.HelloResponse\x12B\n" +
-	"\aPromise\x12\x1a.slipway.v1.PromiseRequest\x1a\x1b.slipway.v1.PromiseResponse\x12E\n" +
-	"\bTransfer\x12\x1b.slipway.v1.TransferRequest\x1a\x1c.slipway.v1.TransferResponse\x12D\n" +
-	"\aRestore\x12\x1a.slipway.v1.RestoreRequest\x1a\x1b.slipway.v1.RestoreResponse(\x01B\xa5\x01\n" +
+	"\x04lost\x18\x03 \x01(\x05R\x04lost2\xbb\x02\n" +
+	"\x12ClusterPeerService\x12B\n" +
+	"\x05Hello\x12\x18.slipway.v1.HelloRequest\x1a\x19.slipway.v1.HelloResponse\"\x04\xa8\xf4#\a\x12H\n" +
+	"\aPromise\x12\x1a.slipway.v1.PromiseRequest\x1a\x1b.slipway.v1.PromiseResponse\"\x04\xa8\xf4#\a\x12K\n" +
+	"\bTransfer\x12\x1b.slipway.v1.TransferRequest\x1a\x1c.slipway.v1.TransferResponse\"\x04\xa8\xf4#\a\x12J\n" +
+	"\aRestore\x12\x1a.slipway.v1.RestoreRequest\x1a\x1b.slipway.v1.RestoreResponse\"\x04\xa8\xf4#\a(\x01B\xa5\x01\n" +
 	"\x0ecom.slipway.v1B\x10ClusterpeerProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -711,6 +711,7 @@ func file_slipway_v1_clusterpeer_proto_init() {
 	if File_slipway_v1_clusterpeer_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

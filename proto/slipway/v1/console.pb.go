@@ -867,7 +867,7 @@ var File_slipway_v1_console_proto protoreflect.FileDescriptor
 const file_slipway_v1_console_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/console.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8c\x03\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\x8c\x03\n" +
 	"\x18StreamServiceLogsRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x18\n" +
@@ -937,12 +937,12 @@ const file_slipway_v1_console_proto_rawDesc = "" +
 	"\x05close\x18\b \x01(\bR\x05close\x124\n" +
 	"\bterminal\x18\t \x01(\v2\x18.slipway.v1.TerminalSizeR\bterminal\"+\n" +
 	"\x11WriteExecResponse\x12\x16\n" +
-	"\x06offset\x18\x01 \x01(\x04R\x06offset2\xcf\x02\n" +
-	"\x0eConsoleService\x12b\n" +
-	"\x11StreamServiceLogs\x12$.slipway.v1.StreamServiceLogsRequest\x1a%.slipway.v1.StreamServiceLogsResponse0\x01\x12H\n" +
-	"\tStartExec\x12\x1c.slipway.v1.StartExecRequest\x1a\x1d.slipway.v1.StartExecResponse\x12E\n" +
-	"\bReadExec\x12\x1b.slipway.v1.ReadExecRequest\x1a\x1c.slipway.v1.ReadExecResponse\x12H\n" +
-	"\tWriteExec\x12\x1c.slipway.v1.WriteExecRequest\x1a\x1d.slipway.v1.WriteExecResponseB\xa1\x01\n" +
+	"\x06offset\x18\x01 \x01(\x04R\x06offset2\xf2\x02\n" +
+	"\x0eConsoleService\x12k\n" +
+	"\x11StreamServiceLogs\x12$.slipway.v1.StreamServiceLogsRequest\x1a%.slipway.v1.StreamServiceLogsResponse\"\a\xa8\xf4#\x03\x90\x02\x010\x01\x12N\n" +
+	"\tStartExec\x12\x1c.slipway.v1.StartExecRequest\x1a\x1d.slipway.v1.StartExecResponse\"\x04\xa8\xf4#\x04\x12O\n" +
+	"\bReadExec\x12\x1b.slipway.v1.ReadExecRequest\x1a\x1c.slipway.v1.ReadExecResponse\"\b\xa8\xf4#\x04\xb0\xf4#\x02\x12R\n" +
+	"\tWriteExec\x12\x1c.slipway.v1.WriteExecRequest\x1a\x1d.slipway.v1.WriteExecResponse\"\b\xa8\xf4#\x04\xb0\xf4#\x02B\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fConsoleProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -1002,6 +1002,7 @@ func file_slipway_v1_console_proto_init() {
 	if File_slipway_v1_console_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_console_proto_msgTypes[0].OneofWrappers = []any{}
 	file_slipway_v1_console_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}

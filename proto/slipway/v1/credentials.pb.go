@@ -461,7 +461,7 @@ var File_slipway_v1_credentials_proto protoreflect.FileDescriptor
 const file_slipway_v1_credentials_proto_rawDesc = "" +
 	"\n" +
 	"\x1cslipway/v1/credentials.proto\x12\n" +
-	"slipway.v1\"k\n" +
+	"slipway.v1\x1a\x18slipway/v1/options.proto\"k\n" +
 	"\x17FetchCredentialsRequest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\tR\aattempt\x12\x14\n" +
@@ -496,12 +496,12 @@ const file_slipway_v1_credentials_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\fR\x03key\")\n" +
 	"\x15PutWrappingKeyRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\"\x18\n" +
-	"\x16PutWrappingKeyResponse2r\n" +
-	"\x11CredentialService\x12]\n" +
-	"\x10FetchCredentials\x12#.slipway.v1.FetchCredentialsRequest\x1a$.slipway.v1.FetchCredentialsResponse2\xc2\x01\n" +
-	"\x0eKeyringService\x12W\n" +
-	"\x0eGetWrappingKey\x12!.slipway.v1.GetWrappingKeyRequest\x1a\".slipway.v1.GetWrappingKeyResponse\x12W\n" +
-	"\x0ePutWrappingKey\x12!.slipway.v1.PutWrappingKeyRequest\x1a\".slipway.v1.PutWrappingKeyResponseB\xa5\x01\n" +
+	"\x16PutWrappingKeyResponse2x\n" +
+	"\x11CredentialService\x12c\n" +
+	"\x10FetchCredentials\x12#.slipway.v1.FetchCredentialsRequest\x1a$.slipway.v1.FetchCredentialsResponse\"\x04\xa8\xf4#\a2\xce\x01\n" +
+	"\x0eKeyringService\x12]\n" +
+	"\x0eGetWrappingKey\x12!.slipway.v1.GetWrappingKeyRequest\x1a\".slipway.v1.GetWrappingKeyResponse\"\x04\xa8\xf4#\a\x12]\n" +
+	"\x0ePutWrappingKey\x12!.slipway.v1.PutWrappingKeyRequest\x1a\".slipway.v1.PutWrappingKeyResponse\"\x04\xa8\xf4#\aB\xa5\x01\n" +
 	"\x0ecom.slipway.v1B\x10CredentialsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -554,6 +554,7 @@ func file_slipway_v1_credentials_proto_init() {
 	if File_slipway_v1_credentials_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -386,7 +386,7 @@ var File_slipway_v1_deploy_proto protoreflect.FileDescriptor
 const file_slipway_v1_deploy_proto_rawDesc = "" +
 	"\n" +
 	"\x17slipway/v1/deploy.proto\x12\n" +
-	"slipway.v1\x1a\x18slipway/v1/hosting.proto\x1a\x1bslipway/v1/promotions.proto\x1a\x16slipway/v1/types.proto\"\xd5\x03\n" +
+	"slipway.v1\x1a\x18slipway/v1/hosting.proto\x1a\x18slipway/v1/options.proto\x1a\x1bslipway/v1/promotions.proto\x1a\x16slipway/v1/types.proto\"\xd5\x03\n" +
 	"\rDeployRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12!\n" +
@@ -426,10 +426,10 @@ const file_slipway_v1_deploy_proto_rawDesc = "" +
 	"\n" +
 	"deployment\x18\x01 \x01(\v2\x16.slipway.v1.DeploymentR\n" +
 	"deployment\x123\n" +
-	"\tpromotion\x18\x02 \x01(\v2\x15.slipway.v1.PromotionR\tpromotion2\x97\x01\n" +
-	"\rDeployService\x12?\n" +
-	"\x06Deploy\x12\x19.slipway.v1.DeployRequest\x1a\x1a.slipway.v1.DeployResponse\x12E\n" +
-	"\bRollback\x12\x1b.slipway.v1.RollbackRequest\x1a\x1c.slipway.v1.RollbackResponseB\xa0\x01\n" +
+	"\tpromotion\x18\x02 \x01(\v2\x15.slipway.v1.PromotionR\tpromotion2\xa3\x01\n" +
+	"\rDeployService\x12E\n" +
+	"\x06Deploy\x12\x19.slipway.v1.DeployRequest\x1a\x1a.slipway.v1.DeployResponse\"\x04\xa8\xf4#\x04\x12K\n" +
+	"\bRollback\x12\x1b.slipway.v1.RollbackRequest\x1a\x1c.slipway.v1.RollbackResponse\"\x04\xa8\xf4#\x04B\xa0\x01\n" +
 	"\x0ecom.slipway.v1B\vDeployProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -483,6 +483,7 @@ func file_slipway_v1_deploy_proto_init() {
 		return
 	}
 	file_slipway_v1_hosting_proto_init()
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_promotions_proto_init()
 	file_slipway_v1_types_proto_init()
 	type x struct{}

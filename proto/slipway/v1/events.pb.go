@@ -465,7 +465,7 @@ var File_slipway_v1_events_proto protoreflect.FileDescriptor
 const file_slipway_v1_events_proto_rawDesc = "" +
 	"\n" +
 	"\x17slipway/v1/events.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa0\x01\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\xa0\x01\n" +
 	"\x11ListEventsRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\tR\x03run\x12\x16\n" +
@@ -503,11 +503,11 @@ const file_slipway_v1_events_proto_rawDesc = "" +
 	"\x06reason\x18\r \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x0e \x01(\tR\amessage\x12\x14\n" +
 	"\x05round\x18\x0f \x01(\x05R\x05round\x12\x14\n" +
-	"\x05actor\x18\x10 \x01(\tR\x05actor2\xb7\x01\n" +
-	"\fEventService\x12P\n" +
+	"\x05actor\x18\x10 \x01(\tR\x05actor2\xbf\x01\n" +
+	"\fEventService\x12T\n" +
 	"\n" +
-	"ListEvents\x12\x1d.slipway.v1.ListEventsRequest\x1a\x1e.slipway.v1.ListEventsResponse\"\x03\x90\x02\x01\x12U\n" +
-	"\vWatchEvents\x12\x1e.slipway.v1.WatchEventsRequest\x1a\x1f.slipway.v1.WatchEventsResponse\"\x03\x90\x02\x010\x01B\xa0\x01\n" +
+	"ListEvents\x12\x1d.slipway.v1.ListEventsRequest\x1a\x1e.slipway.v1.ListEventsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Y\n" +
+	"\vWatchEvents\x12\x1e.slipway.v1.WatchEventsRequest\x1a\x1f.slipway.v1.WatchEventsResponse\"\a\xa8\xf4#\x03\x90\x02\x010\x01B\xa0\x01\n" +
 	"\x0ecom.slipway.v1B\vEventsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -553,6 +553,7 @@ func file_slipway_v1_events_proto_init() {
 	if File_slipway_v1_events_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

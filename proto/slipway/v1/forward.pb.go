@@ -308,7 +308,7 @@ var File_slipway_v1_forward_proto protoreflect.FileDescriptor
 const file_slipway_v1_forward_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/forward.proto\x12\n" +
-	"slipway.v1\"\x8f\x02\n" +
+	"slipway.v1\x1a\x18slipway/v1/options.proto\"\x8f\x02\n" +
 	"\x13StartForwardRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x18\n" +
@@ -329,10 +329,10 @@ const file_slipway_v1_forward_proto_rawDesc = "" +
 	"\asandbox\x18\x03 \x01(\tR\asandbox\x12\x16\n" +
 	"\x06tenant\x18\x04 \x01(\tR\x06tenant\x12\x18\n" +
 	"\asession\x18\x05 \x01(\tR\asession\"\x16\n" +
-	"\x14CloseForwardResponse2\xb6\x01\n" +
-	"\x0eForwardService\x12Q\n" +
-	"\fStartForward\x12\x1f.slipway.v1.StartForwardRequest\x1a .slipway.v1.StartForwardResponse\x12Q\n" +
-	"\fCloseForward\x12\x1f.slipway.v1.CloseForwardRequest\x1a .slipway.v1.CloseForwardResponseB\xa1\x01\n" +
+	"\x14CloseForwardResponse2\xc6\x01\n" +
+	"\x0eForwardService\x12W\n" +
+	"\fStartForward\x12\x1f.slipway.v1.StartForwardRequest\x1a .slipway.v1.StartForwardResponse\"\x04\xa8\xf4#\x04\x12[\n" +
+	"\fCloseForward\x12\x1f.slipway.v1.CloseForwardRequest\x1a .slipway.v1.CloseForwardResponse\"\b\xa8\xf4#\x04\xb0\xf4#\x02B\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fForwardProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -373,6 +373,7 @@ func file_slipway_v1_forward_proto_init() {
 	if File_slipway_v1_forward_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -3914,7 +3914,7 @@ var File_slipway_v1_hosting_proto protoreflect.FileDescriptor
 const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/hosting.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/backups.proto\x1a\x18slipway/v1/metrics.proto\x1a\x16slipway/v1/types.proto\"\xc3\x03\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/backups.proto\x1a\x18slipway/v1/metrics.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\xc3\x03\n" +
 	"\vEnvironment\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04tier\x18\x02 \x01(\tR\x04tier\x12\x14\n" +
@@ -4252,30 +4252,30 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\arelease\x18\x03 \x01(\tR\arelease\"}\n" +
 	"\x12GetReleaseResponse\x12-\n" +
 	"\arelease\x18\x01 \x01(\v2\x13.slipway.v1.ReleaseR\arelease\x128\n" +
-	"\vdeployments\x18\x02 \x03(\v2\x16.slipway.v1.DeploymentR\vdeployments2\xe0\x04\n" +
-	"\x12EnvironmentService\x12`\n" +
-	"\x11CreateEnvironment\x12$.slipway.v1.CreateEnvironmentRequest\x1a%.slipway.v1.CreateEnvironmentResponse\x12`\n" +
-	"\x11UpdateEnvironment\x12$.slipway.v1.UpdateEnvironmentRequest\x1a%.slipway.v1.UpdateEnvironmentResponse\x12b\n" +
-	"\x10ListEnvironments\x12#.slipway.v1.ListEnvironmentsRequest\x1a$.slipway.v1.ListEnvironmentsResponse\"\x03\x90\x02\x01\x12\\\n" +
-	"\x0eGetEnvironment\x12!.slipway.v1.GetEnvironmentRequest\x1a\".slipway.v1.GetEnvironmentResponse\"\x03\x90\x02\x01\x12b\n" +
-	"\x10DiffEnvironments\x12#.slipway.v1.DiffEnvironmentsRequest\x1a$.slipway.v1.DiffEnvironmentsResponse\"\x03\x90\x02\x01\x12`\n" +
-	"\x11RemoveEnvironment\x12$.slipway.v1.RemoveEnvironmentRequest\x1a%.slipway.v1.RemoveEnvironmentResponse2\x8a\t\n" +
-	"\x0eHostingService\x12V\n" +
-	"\fListServices\x12\x1f.slipway.v1.ListServicesRequest\x1a .slipway.v1.ListServicesResponse\"\x03\x90\x02\x01\x12P\n" +
+	"\vdeployments\x18\x02 \x03(\v2\x16.slipway.v1.DeploymentR\vdeployments2\xfe\x04\n" +
+	"\x12EnvironmentService\x12f\n" +
+	"\x11CreateEnvironment\x12$.slipway.v1.CreateEnvironmentRequest\x1a%.slipway.v1.CreateEnvironmentResponse\"\x04\xa8\xf4#\x06\x12f\n" +
+	"\x11UpdateEnvironment\x12$.slipway.v1.UpdateEnvironmentRequest\x1a%.slipway.v1.UpdateEnvironmentResponse\"\x04\xa8\xf4#\x06\x12f\n" +
+	"\x10ListEnvironments\x12#.slipway.v1.ListEnvironmentsRequest\x1a$.slipway.v1.ListEnvironmentsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12`\n" +
+	"\x0eGetEnvironment\x12!.slipway.v1.GetEnvironmentRequest\x1a\".slipway.v1.GetEnvironmentResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12f\n" +
+	"\x10DiffEnvironments\x12#.slipway.v1.DiffEnvironmentsRequest\x1a$.slipway.v1.DiffEnvironmentsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12f\n" +
+	"\x11RemoveEnvironment\x12$.slipway.v1.RemoveEnvironmentRequest\x1a%.slipway.v1.RemoveEnvironmentResponse\"\x04\xa8\xf4#\x062\xc8\t\n" +
+	"\x0eHostingService\x12Z\n" +
+	"\fListServices\x12\x1f.slipway.v1.ListServicesRequest\x1a .slipway.v1.ListServicesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12T\n" +
 	"\n" +
-	"GetService\x12\x1d.slipway.v1.GetServiceRequest\x1a\x1e.slipway.v1.GetServiceResponse\"\x03\x90\x02\x01\x12_\n" +
-	"\x0fListDeployments\x12\".slipway.v1.ListDeploymentsRequest\x1a#.slipway.v1.ListDeploymentsResponse\"\x03\x90\x02\x01\x12Y\n" +
-	"\rGetDeployment\x12 .slipway.v1.GetDeploymentRequest\x1a!.slipway.v1.GetDeploymentResponse\"\x03\x90\x02\x01\x12_\n" +
-	"\x0fDiffDeployments\x12\".slipway.v1.DiffDeploymentsRequest\x1a#.slipway.v1.DiffDeploymentsResponse\"\x03\x90\x02\x01\x12Q\n" +
-	"\fScaleService\x12\x1f.slipway.v1.ScaleServiceRequest\x1a .slipway.v1.ScaleServiceResponse\x12W\n" +
-	"\x0eRestartService\x12!.slipway.v1.RestartServiceRequest\x1a\".slipway.v1.RestartServiceResponse\x12]\n" +
-	"\x10CancelDeployment\x12#.slipway.v1.CancelDeploymentRequest\x1a$.slipway.v1.CancelDeploymentResponse\x12T\n" +
-	"\rRemoveService\x12 .slipway.v1.RemoveServiceRequest\x1a!.slipway.v1.RemoveServiceResponse\x12S\n" +
-	"\vListVolumes\x12\x1e.slipway.v1.ListVolumesRequest\x1a\x1f.slipway.v1.ListVolumesResponse\"\x03\x90\x02\x01\x12Q\n" +
-	"\fRemoveVolume\x12\x1f.slipway.v1.RemoveVolumeRequest\x1a .slipway.v1.RemoveVolumeResponse\x12V\n" +
-	"\fListReleases\x12\x1f.slipway.v1.ListReleasesRequest\x1a .slipway.v1.ListReleasesResponse\"\x03\x90\x02\x01\x12P\n" +
+	"GetService\x12\x1d.slipway.v1.GetServiceRequest\x1a\x1e.slipway.v1.GetServiceResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12c\n" +
+	"\x0fListDeployments\x12\".slipway.v1.ListDeploymentsRequest\x1a#.slipway.v1.ListDeploymentsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12]\n" +
+	"\rGetDeployment\x12 .slipway.v1.GetDeploymentRequest\x1a!.slipway.v1.GetDeploymentResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12c\n" +
+	"\x0fDiffDeployments\x12\".slipway.v1.DiffDeploymentsRequest\x1a#.slipway.v1.DiffDeploymentsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12W\n" +
+	"\fScaleService\x12\x1f.slipway.v1.ScaleServiceRequest\x1a .slipway.v1.ScaleServiceResponse\"\x04\xa8\xf4#\x04\x12]\n" +
+	"\x0eRestartService\x12!.slipway.v1.RestartServiceRequest\x1a\".slipway.v1.RestartServiceResponse\"\x04\xa8\xf4#\x04\x12c\n" +
+	"\x10CancelDeployment\x12#.slipway.v1.CancelDeploymentRequest\x1a$.slipway.v1.CancelDeploymentResponse\"\x04\xa8\xf4#\x04\x12Z\n" +
+	"\rRemoveService\x12 .slipway.v1.RemoveServiceRequest\x1a!.slipway.v1.RemoveServiceResponse\"\x04\xa8\xf4#\x05\x12W\n" +
+	"\vListVolumes\x12\x1e.slipway.v1.ListVolumesRequest\x1a\x1f.slipway.v1.ListVolumesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12W\n" +
+	"\fRemoveVolume\x12\x1f.slipway.v1.RemoveVolumeRequest\x1a .slipway.v1.RemoveVolumeResponse\"\x04\xa8\xf4#\x05\x12Z\n" +
+	"\fListReleases\x12\x1f.slipway.v1.ListReleasesRequest\x1a .slipway.v1.ListReleasesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12T\n" +
 	"\n" +
-	"GetRelease\x12\x1d.slipway.v1.GetReleaseRequest\x1a\x1e.slipway.v1.GetReleaseResponse\"\x03\x90\x02\x01B\xa1\x01\n" +
+	"GetRelease\x12\x1d.slipway.v1.GetReleaseRequest\x1a\x1e.slipway.v1.GetReleaseResponse\"\a\xa8\xf4#\x03\x90\x02\x01B\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fHostingProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -4458,6 +4458,7 @@ func file_slipway_v1_hosting_proto_init() {
 	}
 	file_slipway_v1_backups_proto_init()
 	file_slipway_v1_metrics_proto_init()
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_types_proto_init()
 	file_slipway_v1_hosting_proto_msgTypes[3].OneofWrappers = []any{}
 	file_slipway_v1_hosting_proto_msgTypes[23].OneofWrappers = []any{}

@@ -1732,7 +1732,7 @@ var File_slipway_v1_identity_proto protoreflect.FileDescriptor
 const file_slipway_v1_identity_proto_rawDesc = "" +
 	"\n" +
 	"\x19slipway/v1/identity.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16slipway/v1/types.proto\"\x9a\x02\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\x9a\x02\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -1862,24 +1862,24 @@ const file_slipway_v1_identity_proto_rawDesc = "" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\">\n" +
 	"\x13RemoveAgentResponse\x12'\n" +
-	"\x05agent\x18\x01 \x01(\v2\x11.slipway.v1.AgentR\x05agent2\xd3\b\n" +
-	"\x0fIdentityService\x12N\n" +
-	"\vCreateToken\x12\x1e.slipway.v1.CreateTokenRequest\x1a\x1f.slipway.v1.CreateTokenResponse\x12P\n" +
+	"\x05agent\x18\x01 \x01(\v2\x11.slipway.v1.AgentR\x05agent2\x99\t\n" +
+	"\x0fIdentityService\x12T\n" +
+	"\vCreateToken\x12\x1e.slipway.v1.CreateTokenRequest\x1a\x1f.slipway.v1.CreateTokenResponse\"\x04\xa8\xf4#\x05\x12T\n" +
 	"\n" +
-	"ListTokens\x12\x1d.slipway.v1.ListTokensRequest\x1a\x1e.slipway.v1.ListTokensResponse\"\x03\x90\x02\x01\x12N\n" +
-	"\vRevokeToken\x12\x1e.slipway.v1.RevokeTokenRequest\x1a\x1f.slipway.v1.RevokeTokenResponse\x12Q\n" +
-	"\fCreateTenant\x12\x1f.slipway.v1.CreateTenantRequest\x1a .slipway.v1.CreateTenantResponse\x12S\n" +
-	"\vListTenants\x12\x1e.slipway.v1.ListTenantsRequest\x1a\x1f.slipway.v1.ListTenantsResponse\"\x03\x90\x02\x01\x12W\n" +
-	"\x0eSetTenantQuota\x12!.slipway.v1.SetTenantQuotaRequest\x1a\".slipway.v1.SetTenantQuotaResponse\x12K\n" +
+	"ListTokens\x12\x1d.slipway.v1.ListTokensRequest\x1a\x1e.slipway.v1.ListTokensResponse\"\a\xa8\xf4#\x05\x90\x02\x01\x12T\n" +
+	"\vRevokeToken\x12\x1e.slipway.v1.RevokeTokenRequest\x1a\x1f.slipway.v1.RevokeTokenResponse\"\x04\xa8\xf4#\x05\x12W\n" +
+	"\fCreateTenant\x12\x1f.slipway.v1.CreateTenantRequest\x1a .slipway.v1.CreateTenantResponse\"\x04\xa8\xf4#\x06\x12W\n" +
+	"\vListTenants\x12\x1e.slipway.v1.ListTenantsRequest\x1a\x1f.slipway.v1.ListTenantsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12]\n" +
+	"\x0eSetTenantQuota\x12!.slipway.v1.SetTenantQuotaRequest\x1a\".slipway.v1.SetTenantQuotaResponse\"\x04\xa8\xf4#\x06\x12Q\n" +
 	"\n" +
-	"CreatePool\x12\x1d.slipway.v1.CreatePoolRequest\x1a\x1e.slipway.v1.CreatePoolResponse\x12M\n" +
-	"\tListPools\x12\x1c.slipway.v1.ListPoolsRequest\x1a\x1d.slipway.v1.ListPoolsResponse\"\x03\x90\x02\x01\x12K\n" +
+	"CreatePool\x12\x1d.slipway.v1.CreatePoolRequest\x1a\x1e.slipway.v1.CreatePoolResponse\"\x04\xa8\xf4#\x06\x12Q\n" +
+	"\tListPools\x12\x1c.slipway.v1.ListPoolsRequest\x1a\x1d.slipway.v1.ListPoolsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Q\n" +
 	"\n" +
-	"RemovePool\x12\x1d.slipway.v1.RemovePoolRequest\x1a\x1e.slipway.v1.RemovePoolResponse\x12Z\n" +
-	"\x0fCreateJoinToken\x12\".slipway.v1.CreateJoinTokenRequest\x1a#.slipway.v1.CreateJoinTokenResponse\x12\\\n" +
-	"\x0eListJoinTokens\x12!.slipway.v1.ListJoinTokensRequest\x1a\".slipway.v1.ListJoinTokensResponse\"\x03\x90\x02\x01\x12Z\n" +
-	"\x0fRevokeJoinToken\x12\".slipway.v1.RevokeJoinTokenRequest\x1a#.slipway.v1.RevokeJoinTokenResponse\x12N\n" +
-	"\vRemoveAgent\x12\x1e.slipway.v1.RemoveAgentRequest\x1a\x1f.slipway.v1.RemoveAgentResponseB\xa2\x01\n" +
+	"RemovePool\x12\x1d.slipway.v1.RemovePoolRequest\x1a\x1e.slipway.v1.RemovePoolResponse\"\x04\xa8\xf4#\x06\x12`\n" +
+	"\x0fCreateJoinToken\x12\".slipway.v1.CreateJoinTokenRequest\x1a#.slipway.v1.CreateJoinTokenResponse\"\x04\xa8\xf4#\x05\x12`\n" +
+	"\x0eListJoinTokens\x12!.slipway.v1.ListJoinTokensRequest\x1a\".slipway.v1.ListJoinTokensResponse\"\a\xa8\xf4#\x05\x90\x02\x01\x12`\n" +
+	"\x0fRevokeJoinToken\x12\".slipway.v1.RevokeJoinTokenRequest\x1a#.slipway.v1.RevokeJoinTokenResponse\"\x04\xa8\xf4#\x05\x12T\n" +
+	"\vRemoveAgent\x12\x1e.slipway.v1.RemoveAgentRequest\x1a\x1f.slipway.v1.RemoveAgentResponse\"\x04\xa8\xf4#\x05B\xa2\x01\n" +
 	"\x0ecom.slipway.v1B\rIdentityProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -1992,6 +1992,7 @@ func file_slipway_v1_identity_proto_init() {
 	if File_slipway_v1_identity_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_types_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

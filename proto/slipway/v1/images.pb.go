@@ -730,7 +730,7 @@ var File_slipway_v1_images_proto protoreflect.FileDescriptor
 const file_slipway_v1_images_proto_rawDesc = "" +
 	"\n" +
 	"\x17slipway/v1/images.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbd\x02\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\xbd\x02\n" +
 	"\x05Image\x12\x1e\n" +
 	"\n" +
 	"repository\x18\x01 \x01(\tR\n" +
@@ -793,14 +793,14 @@ const file_slipway_v1_images_proto_rawDesc = "" +
 	"\benvelope\x18\x01 \x01(\tR\benvelope\x12\x1c\n" +
 	"\tstatement\x18\x02 \x01(\tR\tstatement\x12\x1d\n" +
 	"\n" +
-	"public_key\x18\x03 \x01(\tR\tpublicKey2\xb7\x03\n" +
-	"\fImageService\x12P\n" +
+	"public_key\x18\x03 \x01(\tR\tpublicKey2\xd5\x03\n" +
+	"\fImageService\x12T\n" +
 	"\n" +
-	"ListImages\x12\x1d.slipway.v1.ListImagesRequest\x1a\x1e.slipway.v1.ListImagesResponse\"\x03\x90\x02\x01\x12N\n" +
-	"\vDeleteImage\x12\x1e.slipway.v1.DeleteImageRequest\x1a\x1f.slipway.v1.DeleteImageResponse\x12T\n" +
-	"\rCollectImages\x12 .slipway.v1.CollectImagesRequest\x1a!.slipway.v1.CollectImagesResponse\x12T\n" +
-	"\rSetImageQuota\x12 .slipway.v1.SetImageQuotaRequest\x1a!.slipway.v1.SetImageQuotaResponse\x12Y\n" +
-	"\rGetProvenance\x12 .slipway.v1.GetProvenanceRequest\x1a!.slipway.v1.GetProvenanceResponse\"\x03\x90\x02\x01B\xa0\x01\n" +
+	"ListImages\x12\x1d.slipway.v1.ListImagesRequest\x1a\x1e.slipway.v1.ListImagesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12T\n" +
+	"\vDeleteImage\x12\x1e.slipway.v1.DeleteImageRequest\x1a\x1f.slipway.v1.DeleteImageResponse\"\x04\xa8\xf4#\x04\x12Z\n" +
+	"\rCollectImages\x12 .slipway.v1.CollectImagesRequest\x1a!.slipway.v1.CollectImagesResponse\"\x04\xa8\xf4#\x05\x12Z\n" +
+	"\rSetImageQuota\x12 .slipway.v1.SetImageQuotaRequest\x1a!.slipway.v1.SetImageQuotaResponse\"\x04\xa8\xf4#\x06\x12a\n" +
+	"\rGetProvenance\x12 .slipway.v1.GetProvenanceRequest\x1a!.slipway.v1.GetProvenanceResponse\"\v\xa8\xf4#\x03\xb0\xf4#\x01\x90\x02\x01B\xa0\x01\n" +
 	"\x0ecom.slipway.v1B\vImagesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -857,6 +857,7 @@ func file_slipway_v1_images_proto_init() {
 	if File_slipway_v1_images_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -428,7 +428,7 @@ var File_slipway_v1_instances_proto protoreflect.FileDescriptor
 const file_slipway_v1_instances_proto_rawDesc = "" +
 	"\n" +
 	"\x1aslipway/v1/instances.proto\x12\n" +
-	"slipway.v1\x1a\x16slipway/v1/agent.proto\x1a\x1cslipway/v1/credentials.proto\"c\n" +
+	"slipway.v1\x1a\x16slipway/v1/agent.proto\x1a\x1cslipway/v1/credentials.proto\x1a\x18slipway/v1/options.proto\"c\n" +
 	"\x15WatchInstancesRequest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12(\n" +
 	"\x04seen\x18\x02 \x01(\v2\x14.slipway.v1.SetIndexR\x04seen\"Z\n" +
@@ -450,12 +450,12 @@ const file_slipway_v1_instances_proto_rawDesc = "" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\"A\n" +
 	"\x1dFetchCloudCredentialsResponse\x12 \n" +
-	"\vcredentials\x18\x01 \x01(\fR\vcredentials2\xad\x03\n" +
-	"\x0fInstanceService\x12Y\n" +
-	"\x0eWatchInstances\x12!.slipway.v1.WatchInstancesRequest\x1a\".slipway.v1.WatchInstancesResponse0\x01\x12Z\n" +
-	"\x0fReportInstances\x12\".slipway.v1.ReportInstancesRequest\x1a#.slipway.v1.ReportInstancesResponse\x12u\n" +
-	"\x18FetchInstanceCredentials\x12+.slipway.v1.FetchInstanceCredentialsRequest\x1a,.slipway.v1.FetchInstanceCredentialsResponse\x12l\n" +
-	"\x15FetchCloudCredentials\x12(.slipway.v1.FetchCloudCredentialsRequest\x1a).slipway.v1.FetchCloudCredentialsResponseB\xa3\x01\n" +
+	"\vcredentials\x18\x01 \x01(\fR\vcredentials2\xc5\x03\n" +
+	"\x0fInstanceService\x12_\n" +
+	"\x0eWatchInstances\x12!.slipway.v1.WatchInstancesRequest\x1a\".slipway.v1.WatchInstancesResponse\"\x04\xa8\xf4#\a0\x01\x12`\n" +
+	"\x0fReportInstances\x12\".slipway.v1.ReportInstancesRequest\x1a#.slipway.v1.ReportInstancesResponse\"\x04\xa8\xf4#\a\x12{\n" +
+	"\x18FetchInstanceCredentials\x12+.slipway.v1.FetchInstanceCredentialsRequest\x1a,.slipway.v1.FetchInstanceCredentialsResponse\"\x04\xa8\xf4#\a\x12r\n" +
+	"\x15FetchCloudCredentials\x12(.slipway.v1.FetchCloudCredentialsRequest\x1a).slipway.v1.FetchCloudCredentialsResponse\"\x04\xa8\xf4#\aB\xa3\x01\n" +
 	"\x0ecom.slipway.v1B\x0eInstancesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -511,6 +511,7 @@ func file_slipway_v1_instances_proto_init() {
 	}
 	file_slipway_v1_agent_proto_init()
 	file_slipway_v1_credentials_proto_init()
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

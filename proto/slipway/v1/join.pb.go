@@ -785,7 +785,7 @@ var File_slipway_v1_join_proto protoreflect.FileDescriptor
 const file_slipway_v1_join_proto_rawDesc = "" +
 	"\n" +
 	"\x15slipway/v1/join.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"!\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"!\n" +
 	"\rRejoinRequest\x12\x10\n" +
 	"\x03csr\x18\x01 \x01(\fR\x03csr\"3\n" +
 	"\x0eRejoinResponse\x12!\n" +
@@ -845,12 +845,12 @@ const file_slipway_v1_join_proto_rawDesc = "" +
 	"\fRenewRequest\x12\x10\n" +
 	"\x03csr\x18\x01 \x01(\fR\x03csr\"2\n" +
 	"\rRenewResponse\x12!\n" +
-	"\x03kit\x18\x01 \x01(\v2\x0f.slipway.v1.KitR\x03kit2H\n" +
-	"\vJoinService\x129\n" +
-	"\x04Join\x12\x17.slipway.v1.JoinRequest\x1a\x18.slipway.v1.JoinResponse2\xb5\x01\n" +
-	"\rRejoinService\x12?\n" +
-	"\x06Rejoin\x12\x19.slipway.v1.RejoinRequest\x1a\x1a.slipway.v1.RejoinResponse\x12c\n" +
-	"\x12ConfirmCertificate\x12%.slipway.v1.ConfirmCertificateRequest\x1a&.slipway.v1.ConfirmCertificateResponseB\x9e\x01\n" +
+	"\x03kit\x18\x01 \x01(\v2\x0f.slipway.v1.KitR\x03kit2N\n" +
+	"\vJoinService\x12?\n" +
+	"\x04Join\x12\x17.slipway.v1.JoinRequest\x1a\x18.slipway.v1.JoinResponse\"\x04\xa8\xf4#\a2\xc1\x01\n" +
+	"\rRejoinService\x12E\n" +
+	"\x06Rejoin\x12\x19.slipway.v1.RejoinRequest\x1a\x1a.slipway.v1.RejoinResponse\"\x04\xa8\xf4#\a\x12i\n" +
+	"\x12ConfirmCertificate\x12%.slipway.v1.ConfirmCertificateRequest\x1a&.slipway.v1.ConfirmCertificateResponse\"\x04\xa8\xf4#\aB\x9e\x01\n" +
 	"\x0ecom.slipway.v1B\tJoinProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -911,6 +911,7 @@ func file_slipway_v1_join_proto_init() {
 	if File_slipway_v1_join_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

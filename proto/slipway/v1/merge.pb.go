@@ -1084,7 +1084,7 @@ var File_slipway_v1_merge_proto protoreflect.FileDescriptor
 const file_slipway_v1_merge_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/merge.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eslipway/v1/notifications.proto\x1a\x17slipway/v1/policy.proto\"y\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eslipway/v1/notifications.proto\x1a\x18slipway/v1/options.proto\x1a\x17slipway/v1/policy.proto\"y\n" +
 	"\x17SetMergePriorityRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04repo\x18\x02 \x01(\tR\x04repo\x12\x16\n" +
@@ -1168,15 +1168,15 @@ const file_slipway_v1_merge_proto_rawDesc = "" +
 	"\fMergeTestRun\x12\x1a\n" +
 	"\bworkflow\x18\x01 \x01(\tR\bworkflow\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\tR\x03run\x12\x14\n" +
-	"\x05state\x18\x03 \x01(\tR\x05state2\xab\x02\n" +
-	"\fMergeService\x12]\n" +
-	"\x10ListPullRequests\x12#.slipway.v1.ListPullRequestsRequest\x1a$.slipway.v1.ListPullRequestsResponse\x12W\n" +
-	"\x0eGetPullRequest\x12!.slipway.v1.GetPullRequestRequest\x1a\".slipway.v1.GetPullRequestResponse\x12c\n" +
-	"\x12DequeuePullRequest\x12%.slipway.v1.DequeuePullRequestRequest\x1a&.slipway.v1.DequeuePullRequestResponse2\xad\x02\n" +
-	"\x11MergeQueueService\x12]\n" +
-	"\x10SetMergePriority\x12#.slipway.v1.SetMergePriorityRequest\x1a$.slipway.v1.SetMergePriorityResponse\x12Z\n" +
-	"\x0fPauseMergeQueue\x12\".slipway.v1.PauseMergeQueueRequest\x1a#.slipway.v1.PauseMergeQueueResponse\x12]\n" +
-	"\x10ResumeMergeQueue\x12#.slipway.v1.ResumeMergeQueueRequest\x1a$.slipway.v1.ResumeMergeQueueResponseB\x9f\x01\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state2\xc3\x02\n" +
+	"\fMergeService\x12f\n" +
+	"\x10ListPullRequests\x12#.slipway.v1.ListPullRequestsRequest\x1a$.slipway.v1.ListPullRequestsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12`\n" +
+	"\x0eGetPullRequest\x12!.slipway.v1.GetPullRequestRequest\x1a\".slipway.v1.GetPullRequestResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12i\n" +
+	"\x12DequeuePullRequest\x12%.slipway.v1.DequeuePullRequestRequest\x1a&.slipway.v1.DequeuePullRequestResponse\"\x04\xa8\xf4#\x042\xbf\x02\n" +
+	"\x11MergeQueueService\x12c\n" +
+	"\x10SetMergePriority\x12#.slipway.v1.SetMergePriorityRequest\x1a$.slipway.v1.SetMergePriorityResponse\"\x04\xa8\xf4#\x04\x12`\n" +
+	"\x0fPauseMergeQueue\x12\".slipway.v1.PauseMergeQueueRequest\x1a#.slipway.v1.PauseMergeQueueResponse\"\x04\xa8\xf4#\x04\x12c\n" +
+	"\x10ResumeMergeQueue\x12#.slipway.v1.ResumeMergeQueueRequest\x1a$.slipway.v1.ResumeMergeQueueResponse\"\x04\xa8\xf4#\x04B\x9f\x01\n" +
 	"\x0ecom.slipway.v1B\n" +
 	"MergeProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
@@ -1255,6 +1255,7 @@ func file_slipway_v1_merge_proto_init() {
 		return
 	}
 	file_slipway_v1_notifications_proto_init()
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_policy_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -781,7 +781,7 @@ var File_slipway_v1_metrics_proto protoreflect.FileDescriptor
 const file_slipway_v1_metrics_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/metrics.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc5\x01\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\xc5\x01\n" +
 	"\x18GetServiceMetricsRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x18\n" +
@@ -856,9 +856,9 @@ const file_slipway_v1_metrics_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\tchangedAt\"?\n" +
 	"\rCanaryVerdict\x12\x16\n" +
 	"\x06result\x18\x01 \x01(\tR\x06result\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason2w\n" +
-	"\x0eMetricsService\x12e\n" +
-	"\x11GetServiceMetrics\x12$.slipway.v1.GetServiceMetricsRequest\x1a%.slipway.v1.GetServiceMetricsResponse\"\x03\x90\x02\x01B\xa1\x01\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason2{\n" +
+	"\x0eMetricsService\x12i\n" +
+	"\x11GetServiceMetrics\x12$.slipway.v1.GetServiceMetricsRequest\x1a%.slipway.v1.GetServiceMetricsResponse\"\a\xa8\xf4#\x03\x90\x02\x01B\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fMetricsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -915,6 +915,7 @@ func file_slipway_v1_metrics_proto_init() {
 	if File_slipway_v1_metrics_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_metrics_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -346,7 +346,7 @@ var File_slipway_v1_notifications_proto protoreflect.FileDescriptor
 const file_slipway_v1_notifications_proto_rawDesc = "" +
 	"\n" +
 	"\x1eslipway/v1/notifications.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\",\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\",\n" +
 	"\x18ListNotificationsRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\"[\n" +
 	"\x19ListNotificationsResponse\x12>\n" +
@@ -371,10 +371,10 @@ const file_slipway_v1_notifications_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x125\n" +
 	"\btried_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\atriedAt\x12B\n" +
-	"\x0fnext_attempt_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\rnextAttemptAt2\xd9\x01\n" +
-	"\x13NotificationService\x12`\n" +
-	"\x11ListNotifications\x12$.slipway.v1.ListNotificationsRequest\x1a%.slipway.v1.ListNotificationsResponse\x12`\n" +
-	"\x11RetryNotification\x12$.slipway.v1.RetryNotificationRequest\x1a%.slipway.v1.RetryNotificationResponseB\xa7\x01\n" +
+	"\x0fnext_attempt_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\rnextAttemptAt2\xe8\x01\n" +
+	"\x13NotificationService\x12i\n" +
+	"\x11ListNotifications\x12$.slipway.v1.ListNotificationsRequest\x1a%.slipway.v1.ListNotificationsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12f\n" +
+	"\x11RetryNotification\x12$.slipway.v1.RetryNotificationRequest\x1a%.slipway.v1.RetryNotificationResponse\"\x04\xa8\xf4#\x04B\xa7\x01\n" +
 	"\x0ecom.slipway.v1B\x12NotificationsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -422,6 +422,7 @@ func file_slipway_v1_notifications_proto_init() {
 	if File_slipway_v1_notifications_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

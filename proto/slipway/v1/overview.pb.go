@@ -1099,7 +1099,7 @@ var File_slipway_v1_overview_proto protoreflect.FileDescriptor
 const file_slipway_v1_overview_proto_rawDesc = "" +
 	"\n" +
 	"\x19slipway/v1/overview.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/hosting.proto\x1a\x17slipway/v1/policy.proto\x1a\x1bslipway/v1/promotions.proto\x1a\x16slipway/v1/types.proto\"\x85\x01\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/hosting.proto\x1a\x18slipway/v1/options.proto\x1a\x17slipway/v1/policy.proto\x1a\x1bslipway/v1/promotions.proto\x1a\x16slipway/v1/types.proto\"\x85\x01\n" +
 	"\x14ListAttentionRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x18\n" +
@@ -1184,12 +1184,12 @@ const file_slipway_v1_overview_proto_rawDesc = "" +
 	"\x16GetRunDeliveryResponse\x12/\n" +
 	"\breleases\x18\x01 \x03(\v2\x13.slipway.v1.ReleaseR\breleases\x123\n" +
 	"\tpromotion\x18\x02 \x01(\v2\x15.slipway.v1.PromotionR\tpromotion\x12#\n" +
-	"\rretry_refusal\x18\x03 \x01(\tR\fretryRefusal2\x8c\x03\n" +
-	"\x0fOverviewService\x12Y\n" +
-	"\rListAttention\x12 .slipway.v1.ListAttentionRequest\x1a!.slipway.v1.ListAttentionResponse\"\x03\x90\x02\x01\x12h\n" +
-	"\x12GetServiceOverview\x12%.slipway.v1.GetServiceOverviewRequest\x1a&.slipway.v1.GetServiceOverviewResponse\"\x03\x90\x02\x01\x12V\n" +
-	"\fPlanRollback\x12\x1f.slipway.v1.PlanRollbackRequest\x1a .slipway.v1.PlanRollbackResponse\"\x03\x90\x02\x01\x12\\\n" +
-	"\x0eGetRunDelivery\x12!.slipway.v1.GetRunDeliveryRequest\x1a\".slipway.v1.GetRunDeliveryResponse\"\x03\x90\x02\x01B\xa2\x01\n" +
+	"\rretry_refusal\x18\x03 \x01(\tR\fretryRefusal2\x9c\x03\n" +
+	"\x0fOverviewService\x12]\n" +
+	"\rListAttention\x12 .slipway.v1.ListAttentionRequest\x1a!.slipway.v1.ListAttentionResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12l\n" +
+	"\x12GetServiceOverview\x12%.slipway.v1.GetServiceOverviewRequest\x1a&.slipway.v1.GetServiceOverviewResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Z\n" +
+	"\fPlanRollback\x12\x1f.slipway.v1.PlanRollbackRequest\x1a .slipway.v1.PlanRollbackResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12`\n" +
+	"\x0eGetRunDelivery\x12!.slipway.v1.GetRunDeliveryRequest\x1a\".slipway.v1.GetRunDeliveryResponse\"\a\xa8\xf4#\x03\x90\x02\x01B\xa2\x01\n" +
 	"\x0ecom.slipway.v1B\rOverviewProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -1268,6 +1268,7 @@ func file_slipway_v1_overview_proto_init() {
 		return
 	}
 	file_slipway_v1_hosting_proto_init()
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_policy_proto_init()
 	file_slipway_v1_promotions_proto_init()
 	file_slipway_v1_types_proto_init()

@@ -726,7 +726,7 @@ var File_slipway_v1_peer_proto protoreflect.FileDescriptor
 const file_slipway_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"\x15slipway/v1/peer.proto\x12\n" +
-	"slipway.v1\x1a\x16slipway/v1/agent.proto\x1a\x16slipway/v1/types.proto\"*\n" +
+	"slipway.v1\x1a\x16slipway/v1/agent.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"*\n" +
 	"\x12PeerProposeRequest\x12\x14\n" +
 	"\x05entry\x18\x01 \x01(\fR\x05entry\"J\n" +
 	"\x13PeerProposeResponse\x123\n" +
@@ -768,16 +768,16 @@ const file_slipway_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"StepsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
-	"\x05value\x18\x02 \x01(\v2\x16.slipway.v1.WaitReasonR\x05value:\x028\x012\xa5\x01\n" +
-	"\x0ePeerLogService\x12J\n" +
-	"\aPropose\x12\x1e.slipway.v1.PeerProposeRequest\x1a\x1f.slipway.v1.PeerProposeResponse\x12G\n" +
-	"\x06Verify\x12\x1d.slipway.v1.PeerVerifyRequest\x1a\x1e.slipway.v1.PeerVerifyResponse2\xe4\x01\n" +
-	"\x13PeerDispatchService\x12D\n" +
-	"\x05Beats\x12\x1c.slipway.v1.PeerBeatsRequest\x1a\x1d.slipway.v1.PeerBeatsResponse\x12A\n" +
-	"\x04Tail\x12\x1b.slipway.v1.PeerTailRequest\x1a\x1c.slipway.v1.PeerTailResponse\x12D\n" +
-	"\x05Order\x12\x1c.slipway.v1.PeerOrderRequest\x1a\x1d.slipway.v1.PeerOrderResponse2`\n" +
-	"\x12PeerExplainService\x12J\n" +
-	"\aWaiting\x12\x1e.slipway.v1.PeerWaitingRequest\x1a\x1f.slipway.v1.PeerWaitingResponseB\x9e\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.slipway.v1.WaitReasonR\x05value:\x028\x012\xb1\x01\n" +
+	"\x0ePeerLogService\x12P\n" +
+	"\aPropose\x12\x1e.slipway.v1.PeerProposeRequest\x1a\x1f.slipway.v1.PeerProposeResponse\"\x04\xa8\xf4#\a\x12M\n" +
+	"\x06Verify\x12\x1d.slipway.v1.PeerVerifyRequest\x1a\x1e.slipway.v1.PeerVerifyResponse\"\x04\xa8\xf4#\a2\xf6\x01\n" +
+	"\x13PeerDispatchService\x12J\n" +
+	"\x05Beats\x12\x1c.slipway.v1.PeerBeatsRequest\x1a\x1d.slipway.v1.PeerBeatsResponse\"\x04\xa8\xf4#\a\x12G\n" +
+	"\x04Tail\x12\x1b.slipway.v1.PeerTailRequest\x1a\x1c.slipway.v1.PeerTailResponse\"\x04\xa8\xf4#\a\x12J\n" +
+	"\x05Order\x12\x1c.slipway.v1.PeerOrderRequest\x1a\x1d.slipway.v1.PeerOrderResponse\"\x04\xa8\xf4#\a2f\n" +
+	"\x12PeerExplainService\x12P\n" +
+	"\aWaiting\x12\x1e.slipway.v1.PeerWaitingRequest\x1a\x1f.slipway.v1.PeerWaitingResponse\"\x04\xa8\xf4#\aB\x9e\x01\n" +
 	"\x0ecom.slipway.v1B\tPeerProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -851,6 +851,7 @@ func file_slipway_v1_peer_proto_init() {
 		return
 	}
 	file_slipway_v1_agent_proto_init()
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_types_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

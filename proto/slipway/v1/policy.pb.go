@@ -740,7 +740,7 @@ var File_slipway_v1_policy_proto protoreflect.FileDescriptor
 const file_slipway_v1_policy_proto_rawDesc = "" +
 	"\n" +
 	"\x17slipway/v1/policy.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16slipway/v1/types.proto\"\x87\x01\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\x87\x01\n" +
 	"\x12ApplyPolicyRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\bR\acluster\x12\x12\n" +
@@ -796,12 +796,12 @@ const file_slipway_v1_policy_proto_rawDesc = "" +
 	"\x06source\x18\x05 \x01(\tR\x06source\x12\x16\n" +
 	"\x06remedy\x18\x06 \x01(\tR\x06remedy\x129\n" +
 	"\n" +
-	"changes_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tchangesAt2\xcf\x02\n" +
-	"\rPolicyService\x12N\n" +
-	"\vApplyPolicy\x12\x1e.slipway.v1.ApplyPolicyRequest\x1a\x1f.slipway.v1.ApplyPolicyResponse\x12Q\n" +
-	"\fListPolicies\x12\x1f.slipway.v1.ListPoliciesRequest\x1a .slipway.v1.ListPoliciesResponse\x12H\n" +
-	"\tGetPolicy\x12\x1c.slipway.v1.GetPolicyRequest\x1a\x1d.slipway.v1.GetPolicyResponse\x12Q\n" +
-	"\fRemovePolicy\x12\x1f.slipway.v1.RemovePolicyRequest\x1a .slipway.v1.RemovePolicyResponseB\xa0\x01\n" +
+	"changes_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tchangesAt2\xed\x02\n" +
+	"\rPolicyService\x12T\n" +
+	"\vApplyPolicy\x12\x1e.slipway.v1.ApplyPolicyRequest\x1a\x1f.slipway.v1.ApplyPolicyResponse\"\x04\xa8\xf4#\x05\x12Z\n" +
+	"\fListPolicies\x12\x1f.slipway.v1.ListPoliciesRequest\x1a .slipway.v1.ListPoliciesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Q\n" +
+	"\tGetPolicy\x12\x1c.slipway.v1.GetPolicyRequest\x1a\x1d.slipway.v1.GetPolicyResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12W\n" +
+	"\fRemovePolicy\x12\x1f.slipway.v1.RemovePolicyRequest\x1a .slipway.v1.RemovePolicyResponse\"\x04\xa8\xf4#\x05B\xa0\x01\n" +
 	"\x0ecom.slipway.v1B\vPolicyProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -863,6 +863,7 @@ func file_slipway_v1_policy_proto_init() {
 	if File_slipway_v1_policy_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_types_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

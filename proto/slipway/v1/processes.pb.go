@@ -1175,7 +1175,7 @@ var File_slipway_v1_processes_proto protoreflect.FileDescriptor
 const file_slipway_v1_processes_proto_rawDesc = "" +
 	"\n" +
 	"\x1aslipway/v1/processes.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/console.proto\x1a\x18slipway/v1/hosting.proto\"\xde\x01\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/console.proto\x1a\x18slipway/v1/hosting.proto\x1a\x18slipway/v1/options.proto\"\xde\x01\n" +
 	"\x03Job\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bschedule\x18\x02 \x01(\tR\bschedule\x12\x1a\n" +
@@ -1270,15 +1270,15 @@ const file_slipway_v1_processes_proto_rawDesc = "" +
 	"\bterminal\x18\x06 \x01(\v2\x18.slipway.v1.TerminalSizeR\bterminal\"V\n" +
 	"\x14AttachOneOffResponse\x12$\n" +
 	"\x03run\x18\x01 \x01(\v2\x12.slipway.v1.JobRunR\x03run\x12\x18\n" +
-	"\asession\x18\x02 \x01(\tR\asession2\xae\x04\n" +
-	"\x0eProcessService\x12Q\n" +
-	"\fScaleProcess\x12\x1f.slipway.v1.ScaleProcessRequest\x1a .slipway.v1.ScaleProcessResponse\x12E\n" +
-	"\bListJobs\x12\x1b.slipway.v1.ListJobsRequest\x1a\x1c.slipway.v1.ListJobsResponse\x12N\n" +
-	"\vListJobRuns\x12\x1e.slipway.v1.ListJobRunsRequest\x1a\x1f.slipway.v1.ListJobRunsResponse\x12E\n" +
-	"\bStartJob\x12\x1b.slipway.v1.StartJobRequest\x1a\x1c.slipway.v1.StartJobResponse\x12H\n" +
-	"\tCancelJob\x12\x1c.slipway.v1.CancelJobRequest\x1a\x1d.slipway.v1.CancelJobResponse\x12N\n" +
-	"\vStartOneOff\x12\x1e.slipway.v1.StartOneOffRequest\x1a\x1f.slipway.v1.StartOneOffResponse\x12Q\n" +
-	"\fAttachOneOff\x12\x1f.slipway.v1.AttachOneOffRequest\x1a .slipway.v1.AttachOneOffResponseB\xa3\x01\n" +
+	"\asession\x18\x02 \x01(\tR\asession2\xde\x04\n" +
+	"\x0eProcessService\x12W\n" +
+	"\fScaleProcess\x12\x1f.slipway.v1.ScaleProcessRequest\x1a .slipway.v1.ScaleProcessResponse\"\x04\xa8\xf4#\x04\x12N\n" +
+	"\bListJobs\x12\x1b.slipway.v1.ListJobsRequest\x1a\x1c.slipway.v1.ListJobsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12W\n" +
+	"\vListJobRuns\x12\x1e.slipway.v1.ListJobRunsRequest\x1a\x1f.slipway.v1.ListJobRunsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12K\n" +
+	"\bStartJob\x12\x1b.slipway.v1.StartJobRequest\x1a\x1c.slipway.v1.StartJobResponse\"\x04\xa8\xf4#\x04\x12N\n" +
+	"\tCancelJob\x12\x1c.slipway.v1.CancelJobRequest\x1a\x1d.slipway.v1.CancelJobResponse\"\x04\xa8\xf4#\x04\x12T\n" +
+	"\vStartOneOff\x12\x1e.slipway.v1.StartOneOffRequest\x1a\x1f.slipway.v1.StartOneOffResponse\"\x04\xa8\xf4#\x04\x12W\n" +
+	"\fAttachOneOff\x12\x1f.slipway.v1.AttachOneOffRequest\x1a .slipway.v1.AttachOneOffResponse\"\x04\xa8\xf4#\x04B\xa3\x01\n" +
 	"\x0ecom.slipway.v1B\x0eProcessesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -1360,6 +1360,7 @@ func file_slipway_v1_processes_proto_init() {
 	}
 	file_slipway_v1_console_proto_init()
 	file_slipway_v1_hosting_proto_init()
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_processes_proto_msgTypes[1].OneofWrappers = []any{}
 	file_slipway_v1_processes_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}

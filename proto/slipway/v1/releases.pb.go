@@ -234,7 +234,7 @@ var File_slipway_v1_releases_proto protoreflect.FileDescriptor
 const file_slipway_v1_releases_proto_rawDesc = "" +
 	"\n" +
 	"\x19slipway/v1/releases.proto\x12\n" +
-	"slipway.v1\"\xa0\x01\n" +
+	"slipway.v1\x1a\x18slipway/v1/options.proto\"\xa0\x01\n" +
 	"\x15DeleteReleasesRequest\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
@@ -251,9 +251,9 @@ const file_slipway_v1_releases_proto_rawDesc = "" +
 	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"<\n" +
 	"\x0eSkippedRelease\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason2i\n" +
-	"\x0eReleaseService\x12W\n" +
-	"\x0eDeleteReleases\x12!.slipway.v1.DeleteReleasesRequest\x1a\".slipway.v1.DeleteReleasesResponseB\xa2\x01\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason2o\n" +
+	"\x0eReleaseService\x12]\n" +
+	"\x0eDeleteReleases\x12!.slipway.v1.DeleteReleasesRequest\x1a\".slipway.v1.DeleteReleasesResponse\"\x04\xa8\xf4#\x05B\xa2\x01\n" +
 	"\x0ecom.slipway.v1B\rReleasesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -292,6 +292,7 @@ func file_slipway_v1_releases_proto_init() {
 	if File_slipway_v1_releases_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_releases_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -1431,7 +1431,7 @@ var File_slipway_v1_repos_proto protoreflect.FileDescriptor
 const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/repos.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14slipway/v1/api.proto\"\x93\x01\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14slipway/v1/api.proto\x1a\x18slipway/v1/options.proto\"\x93\x01\n" +
 	"\x05Forge\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x10\n" +
@@ -1559,19 +1559,19 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\bno_cache\x18\f \x01(\bR\anoCache\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\xf7\x01\n" +
-	"\fForgeService\x12E\n" +
-	"\bAddForge\x12\x1b.slipway.v1.AddForgeRequest\x1a\x1c.slipway.v1.AddForgeResponse\x12P\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\x87\x02\n" +
+	"\fForgeService\x12K\n" +
+	"\bAddForge\x12\x1b.slipway.v1.AddForgeRequest\x1a\x1c.slipway.v1.AddForgeResponse\"\x04\xa8\xf4#\x06\x12T\n" +
 	"\n" +
-	"ListForges\x12\x1d.slipway.v1.ListForgesRequest\x1a\x1e.slipway.v1.ListForgesResponse\"\x03\x90\x02\x01\x12N\n" +
-	"\vRemoveForge\x12\x1e.slipway.v1.RemoveForgeRequest\x1a\x1f.slipway.v1.RemoveForgeResponse2\x94\x03\n" +
-	"\vRepoService\x12E\n" +
-	"\bLinkRepo\x12\x1b.slipway.v1.LinkRepoRequest\x1a\x1c.slipway.v1.LinkRepoResponse\x12M\n" +
-	"\tListRepos\x12\x1c.slipway.v1.ListReposRequest\x1a\x1d.slipway.v1.ListReposResponse\"\x03\x90\x02\x01\x12K\n" +
+	"ListForges\x12\x1d.slipway.v1.ListForgesRequest\x1a\x1e.slipway.v1.ListForgesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12T\n" +
+	"\vRemoveForge\x12\x1e.slipway.v1.RemoveForgeRequest\x1a\x1f.slipway.v1.RemoveForgeResponse\"\x04\xa8\xf4#\x062\xae\x03\n" +
+	"\vRepoService\x12K\n" +
+	"\bLinkRepo\x12\x1b.slipway.v1.LinkRepoRequest\x1a\x1c.slipway.v1.LinkRepoResponse\"\x04\xa8\xf4#\x05\x12Q\n" +
+	"\tListRepos\x12\x1c.slipway.v1.ListReposRequest\x1a\x1d.slipway.v1.ListReposResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Q\n" +
 	"\n" +
-	"UnlinkRepo\x12\x1d.slipway.v1.UnlinkRepoRequest\x1a\x1e.slipway.v1.UnlinkRepoResponse\x12\\\n" +
-	"\x0eListDeliveries\x12!.slipway.v1.ListDeliveriesRequest\x1a\".slipway.v1.ListDeliveriesResponse\"\x03\x90\x02\x01\x12D\n" +
-	"\aRunRepo\x12\x1a.slipway.v1.RunRepoRequest\x1a\x1d.slipway.v1.SubmitRunResponseB\x9f\x01\n" +
+	"UnlinkRepo\x12\x1d.slipway.v1.UnlinkRepoRequest\x1a\x1e.slipway.v1.UnlinkRepoResponse\"\x04\xa8\xf4#\x05\x12`\n" +
+	"\x0eListDeliveries\x12!.slipway.v1.ListDeliveriesRequest\x1a\".slipway.v1.ListDeliveriesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12J\n" +
+	"\aRunRepo\x12\x1a.slipway.v1.RunRepoRequest\x1a\x1d.slipway.v1.SubmitRunResponse\"\x04\xa8\xf4#\x04B\x9f\x01\n" +
 	"\x0ecom.slipway.v1B\n" +
 	"ReposProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
@@ -1655,6 +1655,7 @@ func file_slipway_v1_repos_proto_init() {
 		return
 	}
 	file_slipway_v1_api_proto_init()
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_repos_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -866,7 +866,7 @@ var File_slipway_v1_resources_proto protoreflect.FileDescriptor
 const file_slipway_v1_resources_proto_rawDesc = "" +
 	"\n" +
 	"\x1aslipway/v1/resources.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa7\x03\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\xa7\x03\n" +
 	"\fResourceType\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vdescription\x18\x02 \x01(\tR\vdescription\x125\n" +
@@ -944,13 +944,13 @@ const file_slipway_v1_resources_proto_rawDesc = "" +
 	"\x15RemoveResourceRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\"\x18\n" +
-	"\x16RemoveResourceResponse2\xef\x03\n" +
-	"\x0fResourceService\x12f\n" +
-	"\x13PublishResourceType\x12&.slipway.v1.PublishResourceTypeRequest\x1a'.slipway.v1.PublishResourceTypeResponse\x12c\n" +
-	"\x12RemoveResourceType\x12%.slipway.v1.RemoveResourceTypeRequest\x1a&.slipway.v1.RemoveResourceTypeResponse\x12`\n" +
-	"\x11ListResourceTypes\x12$.slipway.v1.ListResourceTypesRequest\x1a%.slipway.v1.ListResourceTypesResponse\x12T\n" +
-	"\rListResources\x12 .slipway.v1.ListResourcesRequest\x1a!.slipway.v1.ListResourcesResponse\x12W\n" +
-	"\x0eRemoveResource\x12!.slipway.v1.RemoveResourceRequest\x1a\".slipway.v1.RemoveResourceResponseB\xa3\x01\n" +
+	"\x16RemoveResourceResponse2\x93\x04\n" +
+	"\x0fResourceService\x12l\n" +
+	"\x13PublishResourceType\x12&.slipway.v1.PublishResourceTypeRequest\x1a'.slipway.v1.PublishResourceTypeResponse\"\x04\xa8\xf4#\x06\x12i\n" +
+	"\x12RemoveResourceType\x12%.slipway.v1.RemoveResourceTypeRequest\x1a&.slipway.v1.RemoveResourceTypeResponse\"\x04\xa8\xf4#\x06\x12i\n" +
+	"\x11ListResourceTypes\x12$.slipway.v1.ListResourceTypesRequest\x1a%.slipway.v1.ListResourceTypesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12]\n" +
+	"\rListResources\x12 .slipway.v1.ListResourcesRequest\x1a!.slipway.v1.ListResourcesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12]\n" +
+	"\x0eRemoveResource\x12!.slipway.v1.RemoveResourceRequest\x1a\".slipway.v1.RemoveResourceResponse\"\x04\xa8\xf4#\x06B\xa3\x01\n" +
 	"\x0ecom.slipway.v1B\x0eResourcesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -1021,6 +1021,7 @@ func file_slipway_v1_resources_proto_init() {
 	if File_slipway_v1_resources_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_resources_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -872,7 +872,7 @@ var File_slipway_v1_results_proto protoreflect.FileDescriptor
 const file_slipway_v1_results_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/results.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd4\x01\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\xd4\x01\n" +
 	"\x10ListTestsRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x10\n" +
 	"\x03sha\x18\x02 \x01(\tR\x03sha\x12\x16\n" +
@@ -958,10 +958,10 @@ const file_slipway_v1_results_proto_rawDesc = "" +
 	"\x04line\x18\x06 \x01(\x05R\x04line\x12\x16\n" +
 	"\x06column\x18\a \x01(\x05R\x06column\x12\x12\n" +
 	"\x04rule\x18\b \x01(\tR\x04rule\x12\x18\n" +
-	"\amessage\x18\t \x01(\tR\amessage2\xb5\x01\n" +
-	"\rResultService\x12H\n" +
-	"\tListTests\x12\x1c.slipway.v1.ListTestsRequest\x1a\x1d.slipway.v1.ListTestsResponse\x12Z\n" +
-	"\x0fListAnnotations\x12\".slipway.v1.ListAnnotationsRequest\x1a#.slipway.v1.ListAnnotationsResponseB\xa1\x01\n" +
+	"\amessage\x18\t \x01(\tR\amessage2\xc7\x01\n" +
+	"\rResultService\x12Q\n" +
+	"\tListTests\x12\x1c.slipway.v1.ListTestsRequest\x1a\x1d.slipway.v1.ListTestsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12c\n" +
+	"\x0fListAnnotations\x12\".slipway.v1.ListAnnotationsRequest\x1a#.slipway.v1.ListAnnotationsResponse\"\a\xa8\xf4#\x03\x90\x02\x01B\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fResultsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -1019,6 +1019,7 @@ func file_slipway_v1_results_proto_init() {
 	if File_slipway_v1_results_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

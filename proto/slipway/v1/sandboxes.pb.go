@@ -426,7 +426,7 @@ var File_slipway_v1_sandboxes_proto protoreflect.FileDescriptor
 const file_slipway_v1_sandboxes_proto_rawDesc = "" +
 	"\n" +
 	"\x1aslipway/v1/sandboxes.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe1\x03\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\xe1\x03\n" +
 	"\aSandbox\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12 \n" +
@@ -464,10 +464,10 @@ const file_slipway_v1_sandboxes_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
 	"\x06tenant\x18\x03 \x01(\tR\x06tenant\"\x17\n" +
-	"\x15RemoveSandboxResponse2\xc1\x01\n" +
-	"\x0eSandboxService\x12Y\n" +
-	"\rListSandboxes\x12 .slipway.v1.ListSandboxesRequest\x1a!.slipway.v1.ListSandboxesResponse\"\x03\x90\x02\x01\x12T\n" +
-	"\rRemoveSandbox\x12 .slipway.v1.RemoveSandboxRequest\x1a!.slipway.v1.RemoveSandboxResponseB\xa3\x01\n" +
+	"\x15RemoveSandboxResponse2\xcb\x01\n" +
+	"\x0eSandboxService\x12]\n" +
+	"\rListSandboxes\x12 .slipway.v1.ListSandboxesRequest\x1a!.slipway.v1.ListSandboxesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Z\n" +
+	"\rRemoveSandbox\x12 .slipway.v1.RemoveSandboxRequest\x1a!.slipway.v1.RemoveSandboxResponse\"\x04\xa8\xf4#\x04B\xa3\x01\n" +
 	"\x0ecom.slipway.v1B\x0eSandboxesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -513,6 +513,7 @@ func file_slipway_v1_sandboxes_proto_init() {
 	if File_slipway_v1_sandboxes_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -360,7 +360,7 @@ var File_slipway_v1_search_proto protoreflect.FileDescriptor
 const file_slipway_v1_search_proto_rawDesc = "" +
 	"\n" +
 	"\x17slipway/v1/search.proto\x12\n" +
-	"slipway.v1\x1a\x16slipway/v1/types.proto\"S\n" +
+	"slipway.v1\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"S\n" +
 	"\rSearchRequest\x12\x14\n" +
 	"\x05query\x18\x01 \x01(\tR\x05query\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x14\n" +
@@ -382,10 +382,10 @@ const file_slipway_v1_search_proto_rawDesc = "" +
 	"\x1aListRepositoryNamesRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"3\n" +
 	"\x1bListRepositoryNamesResponse\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names2\xc2\x01\n" +
-	"\rSearchService\x12D\n" +
-	"\x06Search\x12\x19.slipway.v1.SearchRequest\x1a\x1a.slipway.v1.SearchResponse\"\x03\x90\x02\x01\x12k\n" +
-	"\x13ListRepositoryNames\x12&.slipway.v1.ListRepositoryNamesRequest\x1a'.slipway.v1.ListRepositoryNamesResponse\"\x03\x90\x02\x01B\xa0\x01\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names2\xca\x01\n" +
+	"\rSearchService\x12H\n" +
+	"\x06Search\x12\x19.slipway.v1.SearchRequest\x1a\x1a.slipway.v1.SearchResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12o\n" +
+	"\x13ListRepositoryNames\x12&.slipway.v1.ListRepositoryNamesRequest\x1a'.slipway.v1.ListRepositoryNamesResponse\"\a\xa8\xf4#\x03\x90\x02\x01B\xa0\x01\n" +
 	"\x0ecom.slipway.v1B\vSearchProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -432,6 +432,7 @@ func file_slipway_v1_search_proto_init() {
 	if File_slipway_v1_search_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_types_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

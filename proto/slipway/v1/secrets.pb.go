@@ -720,7 +720,7 @@ var File_slipway_v1_secrets_proto protoreflect.FileDescriptor
 const file_slipway_v1_secrets_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/secrets.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1cslipway/v1/credentials.proto\x1a\x19slipway/v1/identity.proto\"\x84\x02\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1cslipway/v1/credentials.proto\x1a\x19slipway/v1/identity.proto\x1a\x18slipway/v1/options.proto\"\x84\x02\n" +
 	"\x06Secret\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -766,14 +766,14 @@ const file_slipway_v1_secrets_proto_rawDesc = "" +
 	"\x05grant\x18\x02 \x01(\tR\x05grant\x12\x12\n" +
 	"\x04held\x18\x03 \x01(\bR\x04held\">\n" +
 	"\x10SetGrantResponse\x12*\n" +
-	"\x06tenant\x18\x01 \x01(\v2\x12.slipway.v1.TenantR\x06tenant2\xe0\x02\n" +
-	"\rSecretService\x12H\n" +
-	"\tSetSecret\x12\x1c.slipway.v1.SetSecretRequest\x1a\x1d.slipway.v1.SetSecretResponse\x12S\n" +
-	"\vListSecrets\x12\x1e.slipway.v1.ListSecretsRequest\x1a\x1f.slipway.v1.ListSecretsResponse\"\x03\x90\x02\x01\x12Q\n" +
-	"\fRemoveSecret\x12\x1f.slipway.v1.RemoveSecretRequest\x1a .slipway.v1.RemoveSecretResponse\x12]\n" +
-	"\x10RotateSecretsKey\x12#.slipway.v1.RotateSecretsKeyRequest\x1a$.slipway.v1.RotateSecretsKeyResponse2U\n" +
-	"\fGrantService\x12E\n" +
-	"\bSetGrant\x12\x1b.slipway.v1.SetGrantRequest\x1a\x1c.slipway.v1.SetGrantResponseB\xa1\x01\n" +
+	"\x06tenant\x18\x01 \x01(\v2\x12.slipway.v1.TenantR\x06tenant2\xf6\x02\n" +
+	"\rSecretService\x12N\n" +
+	"\tSetSecret\x12\x1c.slipway.v1.SetSecretRequest\x1a\x1d.slipway.v1.SetSecretResponse\"\x04\xa8\xf4#\x05\x12W\n" +
+	"\vListSecrets\x12\x1e.slipway.v1.ListSecretsRequest\x1a\x1f.slipway.v1.ListSecretsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12W\n" +
+	"\fRemoveSecret\x12\x1f.slipway.v1.RemoveSecretRequest\x1a .slipway.v1.RemoveSecretResponse\"\x04\xa8\xf4#\x05\x12c\n" +
+	"\x10RotateSecretsKey\x12#.slipway.v1.RotateSecretsKeyRequest\x1a$.slipway.v1.RotateSecretsKeyResponse\"\x04\xa8\xf4#\x062[\n" +
+	"\fGrantService\x12K\n" +
+	"\bSetGrant\x12\x1b.slipway.v1.SetGrantRequest\x1a\x1c.slipway.v1.SetGrantResponse\"\x04\xa8\xf4#\x06B\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fSecretsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -839,6 +839,7 @@ func file_slipway_v1_secrets_proto_init() {
 	}
 	file_slipway_v1_credentials_proto_init()
 	file_slipway_v1_identity_proto_init()
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_secrets_proto_msgTypes[1].OneofWrappers = []any{
 		(*SetSecretRequest_Value)(nil),
 		(*SetSecretRequest_Git)(nil),

@@ -974,7 +974,7 @@ var File_slipway_v1_selfservice_proto protoreflect.FileDescriptor
 const file_slipway_v1_selfservice_proto_rawDesc = "" +
 	"\n" +
 	"\x1cslipway/v1/selfservice.proto\x12\n" +
-	"slipway.v1\x1a\x19slipway/v1/identity.proto\"@\n" +
+	"slipway.v1\x1a\x19slipway/v1/identity.proto\x1a\x18slipway/v1/options.proto\"@\n" +
 	"\x0eReservedDomain\x12\x16\n" +
 	"\x06domain\x18\x01 \x01(\tR\x06domain\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\"F\n" +
@@ -1027,17 +1027,17 @@ const file_slipway_v1_selfservice_proto_rawDesc = "" +
 	"\x05limit\x18\x02 \x01(\v2\x11.slipway.v1.QuotaR\x05limit\"S\n" +
 	"\x10SetQuotaResponse\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12'\n" +
-	"\x05limit\x18\x02 \x01(\v2\x11.slipway.v1.QuotaR\x05limit2\xc7\x03\n" +
-	"\rTenantService\x12Z\n" +
-	"\x0fCreateOwnTenant\x12\".slipway.v1.CreateOwnTenantRequest\x1a#.slipway.v1.CreateOwnTenantResponse\x12e\n" +
-	"\x11GetTenantTemplate\x12$.slipway.v1.GetTenantTemplateRequest\x1a%.slipway.v1.GetTenantTemplateResponse\"\x03\x90\x02\x01\x12`\n" +
-	"\x11SetTenantTemplate\x12$.slipway.v1.SetTenantTemplateRequest\x1a%.slipway.v1.SetTenantTemplateResponse\x12J\n" +
-	"\bGetQuota\x12\x1b.slipway.v1.GetQuotaRequest\x1a\x1c.slipway.v1.GetQuotaResponse\"\x03\x90\x02\x01\x12E\n" +
-	"\bSetQuota\x12\x1b.slipway.v1.SetQuotaRequest\x1a\x1c.slipway.v1.SetQuotaResponse2\x90\x02\n" +
-	"\rDomainService\x12T\n" +
-	"\rReserveDomain\x12 .slipway.v1.ReserveDomainRequest\x1a!.slipway.v1.ReserveDomainResponse\x12T\n" +
-	"\rReleaseDomain\x12 .slipway.v1.ReleaseDomainRequest\x1a!.slipway.v1.ReleaseDomainResponse\x12S\n" +
-	"\vListDomains\x12\x1e.slipway.v1.ListDomainsRequest\x1a\x1f.slipway.v1.ListDomainsResponse\"\x03\x90\x02\x01B\xa5\x01\n" +
+	"\x05limit\x18\x02 \x01(\v2\x11.slipway.v1.QuotaR\x05limit2\xe1\x03\n" +
+	"\rTenantService\x12`\n" +
+	"\x0fCreateOwnTenant\x12\".slipway.v1.CreateOwnTenantRequest\x1a#.slipway.v1.CreateOwnTenantResponse\"\x04\xa8\xf4#\x02\x12i\n" +
+	"\x11GetTenantTemplate\x12$.slipway.v1.GetTenantTemplateRequest\x1a%.slipway.v1.GetTenantTemplateResponse\"\a\xa8\xf4#\x02\x90\x02\x01\x12f\n" +
+	"\x11SetTenantTemplate\x12$.slipway.v1.SetTenantTemplateRequest\x1a%.slipway.v1.SetTenantTemplateResponse\"\x04\xa8\xf4#\x06\x12N\n" +
+	"\bGetQuota\x12\x1b.slipway.v1.GetQuotaRequest\x1a\x1c.slipway.v1.GetQuotaResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12K\n" +
+	"\bSetQuota\x12\x1b.slipway.v1.SetQuotaRequest\x1a\x1c.slipway.v1.SetQuotaResponse\"\x04\xa8\xf4#\x062\xa0\x02\n" +
+	"\rDomainService\x12Z\n" +
+	"\rReserveDomain\x12 .slipway.v1.ReserveDomainRequest\x1a!.slipway.v1.ReserveDomainResponse\"\x04\xa8\xf4#\x06\x12Z\n" +
+	"\rReleaseDomain\x12 .slipway.v1.ReleaseDomainRequest\x1a!.slipway.v1.ReleaseDomainResponse\"\x04\xa8\xf4#\x06\x12W\n" +
+	"\vListDomains\x12\x1e.slipway.v1.ListDomainsRequest\x1a\x1f.slipway.v1.ListDomainsResponse\"\a\xa8\xf4#\x03\x90\x02\x01B\xa5\x01\n" +
 	"\x0ecom.slipway.v1B\x10SelfserviceProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -1119,6 +1119,7 @@ func file_slipway_v1_selfservice_proto_init() {
 		return
 	}
 	file_slipway_v1_identity_proto_init()
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

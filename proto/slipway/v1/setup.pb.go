@@ -1872,7 +1872,7 @@ var File_slipway_v1_setup_proto protoreflect.FileDescriptor
 const file_slipway_v1_setup_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/setup.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bslipway/v1/promotions.proto\x1a\x16slipway/v1/repos.proto\x1a\x17slipway/v1/signin.proto\x1a\x16slipway/v1/types.proto\"\x11\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x1bslipway/v1/promotions.proto\x1a\x16slipway/v1/repos.proto\x1a\x17slipway/v1/signin.proto\x1a\x16slipway/v1/types.proto\"\x11\n" +
 	"\x0fGetSetupRequest\"[\n" +
 	"\x10GetSetupResponse\x12+\n" +
 	"\x05steps\x18\x01 \x03(\v2\x15.slipway.v1.SetupStepR\x05steps\x12\x1a\n" +
@@ -2000,24 +2000,24 @@ const file_slipway_v1_setup_proto_rawDesc = "" +
 	"\achoices\x18\x01 \x01(\v2\x1d.slipway.v1.NewServiceChoicesR\achoices\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\tR\x03run\"O\n" +
 	"\x18DeployNewServiceResponse\x123\n" +
-	"\tpromotion\x18\x01 \x01(\v2\x15.slipway.v1.PromotionR\tpromotion2\xf3\x02\n" +
-	"\fSetupService\x12J\n" +
-	"\bGetSetup\x12\x1b.slipway.v1.GetSetupRequest\x1a\x1c.slipway.v1.GetSetupResponse\"\x03\x90\x02\x01\x12b\n" +
-	"\x10ListRepoProblems\x12#.slipway.v1.ListRepoProblemsRequest\x1a$.slipway.v1.ListRepoProblemsResponse\"\x03\x90\x02\x01\x12W\n" +
-	"\x0eStartGitHubApp\x12!.slipway.v1.StartGitHubAppRequest\x1a\".slipway.v1.StartGitHubAppResponse\x12Z\n" +
-	"\x0fFinishGitHubApp\x12\".slipway.v1.FinishGitHubAppRequest\x1a#.slipway.v1.FinishGitHubAppResponse2\x8a\x05\n" +
-	"\x11InvitationService\x12]\n" +
-	"\x10CreateInvitation\x12#.slipway.v1.CreateInvitationRequest\x1a$.slipway.v1.CreateInvitationResponse\x12_\n" +
-	"\x0fListInvitations\x12\".slipway.v1.ListInvitationsRequest\x1a#.slipway.v1.ListInvitationsResponse\"\x03\x90\x02\x01\x12]\n" +
-	"\x10RevokeInvitation\x12#.slipway.v1.RevokeInvitationRequest\x1a$.slipway.v1.RevokeInvitationResponse\x12T\n" +
-	"\rGetInvitation\x12 .slipway.v1.GetInvitationRequest\x1a!.slipway.v1.GetInvitationResponse\x12]\n" +
-	"\x10AcceptInvitation\x12#.slipway.v1.AcceptInvitationRequest\x1a$.slipway.v1.AcceptInvitationResponse\x12N\n" +
-	"\vJoinAsGuest\x12\x1e.slipway.v1.JoinAsGuestRequest\x1a\x1f.slipway.v1.JoinAsGuestResponse\x12Q\n" +
-	"\fConfirmGuest\x12\x1f.slipway.v1.ConfirmGuestRequest\x1a .slipway.v1.ConfirmGuestResponse2\xa7\x02\n" +
-	"\x11NewServiceService\x12W\n" +
-	"\x0ePlanNewService\x12!.slipway.v1.PlanNewServiceRequest\x1a\".slipway.v1.PlanNewServiceResponse\x12Z\n" +
-	"\x0fBuildNewService\x12\".slipway.v1.BuildNewServiceRequest\x1a#.slipway.v1.BuildNewServiceResponse\x12]\n" +
-	"\x10DeployNewService\x12#.slipway.v1.DeployNewServiceRequest\x1a$.slipway.v1.DeployNewServiceResponseB\x9f\x01\n" +
+	"\tpromotion\x18\x01 \x01(\v2\x15.slipway.v1.PromotionR\tpromotion2\x87\x03\n" +
+	"\fSetupService\x12N\n" +
+	"\bGetSetup\x12\x1b.slipway.v1.GetSetupRequest\x1a\x1c.slipway.v1.GetSetupResponse\"\a\xa8\xf4#\x06\x90\x02\x01\x12f\n" +
+	"\x10ListRepoProblems\x12#.slipway.v1.ListRepoProblemsRequest\x1a$.slipway.v1.ListRepoProblemsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12]\n" +
+	"\x0eStartGitHubApp\x12!.slipway.v1.StartGitHubAppRequest\x1a\".slipway.v1.StartGitHubAppResponse\"\x04\xa8\xf4#\x06\x12`\n" +
+	"\x0fFinishGitHubApp\x12\".slipway.v1.FinishGitHubAppRequest\x1a#.slipway.v1.FinishGitHubAppResponse\"\x04\xa8\xf4#\x062\xb5\x05\n" +
+	"\x11InvitationService\x12c\n" +
+	"\x10CreateInvitation\x12#.slipway.v1.CreateInvitationRequest\x1a$.slipway.v1.CreateInvitationResponse\"\x04\xa8\xf4#\x05\x12c\n" +
+	"\x0fListInvitations\x12\".slipway.v1.ListInvitationsRequest\x1a#.slipway.v1.ListInvitationsResponse\"\a\xa8\xf4#\x05\x90\x02\x01\x12c\n" +
+	"\x10RevokeInvitation\x12#.slipway.v1.RevokeInvitationRequest\x1a$.slipway.v1.RevokeInvitationResponse\"\x04\xa8\xf4#\x05\x12]\n" +
+	"\rGetInvitation\x12 .slipway.v1.GetInvitationRequest\x1a!.slipway.v1.GetInvitationResponse\"\a\xa8\xf4#\x01\x90\x02\x02\x12c\n" +
+	"\x10AcceptInvitation\x12#.slipway.v1.AcceptInvitationRequest\x1a$.slipway.v1.AcceptInvitationResponse\"\x04\xa8\xf4#\x02\x12T\n" +
+	"\vJoinAsGuest\x12\x1e.slipway.v1.JoinAsGuestRequest\x1a\x1f.slipway.v1.JoinAsGuestResponse\"\x04\xa8\xf4#\x01\x12W\n" +
+	"\fConfirmGuest\x12\x1f.slipway.v1.ConfirmGuestRequest\x1a .slipway.v1.ConfirmGuestResponse\"\x04\xa8\xf4#\x062\xc0\x02\n" +
+	"\x11NewServiceService\x12d\n" +
+	"\x0ePlanNewService\x12!.slipway.v1.PlanNewServiceRequest\x1a\".slipway.v1.PlanNewServiceResponse\"\v\xa8\xf4#\x04\xc8\xf4#\x01\x90\x02\x02\x12`\n" +
+	"\x0fBuildNewService\x12\".slipway.v1.BuildNewServiceRequest\x1a#.slipway.v1.BuildNewServiceResponse\"\x04\xa8\xf4#\x04\x12c\n" +
+	"\x10DeployNewService\x12#.slipway.v1.DeployNewServiceRequest\x1a$.slipway.v1.DeployNewServiceResponse\"\x04\xa8\xf4#\x04B\x9f\x01\n" +
 	"\x0ecom.slipway.v1B\n" +
 	"SetupProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
@@ -2134,6 +2134,7 @@ func file_slipway_v1_setup_proto_init() {
 	if File_slipway_v1_setup_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_promotions_proto_init()
 	file_slipway_v1_repos_proto_init()
 	file_slipway_v1_signin_proto_init()

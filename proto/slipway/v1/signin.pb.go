@@ -2405,7 +2405,7 @@ var File_slipway_v1_signin_proto protoreflect.FileDescriptor
 const file_slipway_v1_signin_proto_rawDesc = "" +
 	"\n" +
 	"\x17slipway/v1/signin.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9b\x01\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\x9b\x01\n" +
 	"\fSignInOption\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12!\n" +
 	"\fdisplay_name\x18\x02 \x01(\tR\vdisplayName\x12\x12\n" +
@@ -2567,31 +2567,31 @@ const file_slipway_v1_signin_proto_rawDesc = "" +
 	"\tproviders\x18\x01 \x03(\v2\x14.slipway.v1.ProviderR\tproviders\"+\n" +
 	"\x15RemoveProviderRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x18\n" +
-	"\x16RemoveProviderResponse2\xbc\x03\n" +
-	"\x0eSessionService\x12e\n" +
-	"\x11ListSignInOptions\x12$.slipway.v1.ListSignInOptionsRequest\x1a%.slipway.v1.ListSignInOptionsResponse\"\x03\x90\x02\x01\x12\\\n" +
-	"\x0eGetCurrentUser\x12!.slipway.v1.GetCurrentUserRequest\x1a\".slipway.v1.GetCurrentUserResponse\"\x03\x90\x02\x01\x12B\n" +
-	"\aSignOut\x12\x1a.slipway.v1.SignOutRequest\x1a\x1b.slipway.v1.SignOutResponse\x12Q\n" +
-	"\fApproveLogin\x12\x1f.slipway.v1.ApproveLoginRequest\x1a .slipway.v1.ApproveLoginResponse\x12N\n" +
-	"\vRedeemLogin\x12\x1e.slipway.v1.RedeemLoginRequest\x1a\x1f.slipway.v1.RedeemLoginResponse2\xd0\x02\n" +
-	"\x14PersonalTokenService\x12f\n" +
-	"\x13CreatePersonalToken\x12&.slipway.v1.CreatePersonalTokenRequest\x1a'.slipway.v1.CreatePersonalTokenResponse\x12h\n" +
-	"\x12ListPersonalTokens\x12%.slipway.v1.ListPersonalTokensRequest\x1a&.slipway.v1.ListPersonalTokensResponse\"\x03\x90\x02\x01\x12f\n" +
-	"\x13RevokePersonalToken\x12&.slipway.v1.RevokePersonalTokenRequest\x1a'.slipway.v1.RevokePersonalTokenResponse2\xae\x02\n" +
-	"\rMemberService\x12b\n" +
-	"\x10ListRoleBindings\x12#.slipway.v1.ListRoleBindingsRequest\x1a$.slipway.v1.ListRoleBindingsResponse\"\x03\x90\x02\x01\x12W\n" +
-	"\x0eSetRoleBinding\x12!.slipway.v1.SetRoleBindingRequest\x1a\".slipway.v1.SetRoleBindingResponse\x12`\n" +
-	"\x11RemoveRoleBinding\x12$.slipway.v1.RemoveRoleBindingRequest\x1a%.slipway.v1.RemoveRoleBindingResponse2\xde\x02\n" +
-	"\vUserService\x12M\n" +
-	"\tListUsers\x12\x1c.slipway.v1.ListUsersRequest\x1a\x1d.slipway.v1.ListUsersResponse\"\x03\x90\x02\x01\x12K\n" +
+	"\x16RemoveProviderResponse2\xd6\x03\n" +
+	"\x0eSessionService\x12i\n" +
+	"\x11ListSignInOptions\x12$.slipway.v1.ListSignInOptionsRequest\x1a%.slipway.v1.ListSignInOptionsResponse\"\a\xa8\xf4#\x01\x90\x02\x01\x12`\n" +
+	"\x0eGetCurrentUser\x12!.slipway.v1.GetCurrentUserRequest\x1a\".slipway.v1.GetCurrentUserResponse\"\a\xa8\xf4#\x02\x90\x02\x01\x12H\n" +
+	"\aSignOut\x12\x1a.slipway.v1.SignOutRequest\x1a\x1b.slipway.v1.SignOutResponse\"\x04\xa8\xf4#\x02\x12W\n" +
+	"\fApproveLogin\x12\x1f.slipway.v1.ApproveLoginRequest\x1a .slipway.v1.ApproveLoginResponse\"\x04\xa8\xf4#\x02\x12T\n" +
+	"\vRedeemLogin\x12\x1e.slipway.v1.RedeemLoginRequest\x1a\x1f.slipway.v1.RedeemLoginResponse\"\x04\xa8\xf4#\x012\xe0\x02\n" +
+	"\x14PersonalTokenService\x12l\n" +
+	"\x13CreatePersonalToken\x12&.slipway.v1.CreatePersonalTokenRequest\x1a'.slipway.v1.CreatePersonalTokenResponse\"\x04\xa8\xf4#\x02\x12l\n" +
+	"\x12ListPersonalTokens\x12%.slipway.v1.ListPersonalTokensRequest\x1a&.slipway.v1.ListPersonalTokensResponse\"\a\xa8\xf4#\x02\x90\x02\x01\x12l\n" +
+	"\x13RevokePersonalToken\x12&.slipway.v1.RevokePersonalTokenRequest\x1a'.slipway.v1.RevokePersonalTokenResponse\"\x04\xa8\xf4#\x022\xbe\x02\n" +
+	"\rMemberService\x12f\n" +
+	"\x10ListRoleBindings\x12#.slipway.v1.ListRoleBindingsRequest\x1a$.slipway.v1.ListRoleBindingsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12]\n" +
+	"\x0eSetRoleBinding\x12!.slipway.v1.SetRoleBindingRequest\x1a\".slipway.v1.SetRoleBindingResponse\"\x04\xa8\xf4#\x05\x12f\n" +
+	"\x11RemoveRoleBinding\x12$.slipway.v1.RemoveRoleBindingRequest\x1a%.slipway.v1.RemoveRoleBindingResponse\"\x04\xa8\xf4#\x052\xf4\x02\n" +
+	"\vUserService\x12Q\n" +
+	"\tListUsers\x12\x1c.slipway.v1.ListUsersRequest\x1a\x1d.slipway.v1.ListUsersResponse\"\a\xa8\xf4#\x06\x90\x02\x01\x12Q\n" +
 	"\n" +
-	"RemoveUser\x12\x1d.slipway.v1.RemoveUserRequest\x1a\x1e.slipway.v1.RemoveUserResponse\x12T\n" +
-	"\rReinstateUser\x12 .slipway.v1.ReinstateUserRequest\x1a!.slipway.v1.ReinstateUserResponse\x12]\n" +
-	"\x10CreateSignInLink\x12#.slipway.v1.CreateSignInLinkRequest\x1a$.slipway.v1.CreateSignInLinkResponse2\x95\x02\n" +
-	"\x0fProviderService\x12N\n" +
-	"\vSetProvider\x12\x1e.slipway.v1.SetProviderRequest\x1a\x1f.slipway.v1.SetProviderResponse\x12Y\n" +
-	"\rListProviders\x12 .slipway.v1.ListProvidersRequest\x1a!.slipway.v1.ListProvidersResponse\"\x03\x90\x02\x01\x12W\n" +
-	"\x0eRemoveProvider\x12!.slipway.v1.RemoveProviderRequest\x1a\".slipway.v1.RemoveProviderResponseB\xa0\x01\n" +
+	"RemoveUser\x12\x1d.slipway.v1.RemoveUserRequest\x1a\x1e.slipway.v1.RemoveUserResponse\"\x04\xa8\xf4#\x06\x12Z\n" +
+	"\rReinstateUser\x12 .slipway.v1.ReinstateUserRequest\x1a!.slipway.v1.ReinstateUserResponse\"\x04\xa8\xf4#\x06\x12c\n" +
+	"\x10CreateSignInLink\x12#.slipway.v1.CreateSignInLinkRequest\x1a$.slipway.v1.CreateSignInLinkResponse\"\x04\xa8\xf4#\x062\xa5\x02\n" +
+	"\x0fProviderService\x12T\n" +
+	"\vSetProvider\x12\x1e.slipway.v1.SetProviderRequest\x1a\x1f.slipway.v1.SetProviderResponse\"\x04\xa8\xf4#\x06\x12]\n" +
+	"\rListProviders\x12 .slipway.v1.ListProvidersRequest\x1a!.slipway.v1.ListProvidersResponse\"\a\xa8\xf4#\x06\x90\x02\x01\x12]\n" +
+	"\x0eRemoveProvider\x12!.slipway.v1.RemoveProviderRequest\x1a\".slipway.v1.RemoveProviderResponse\"\x04\xa8\xf4#\x06B\xa0\x01\n" +
 	"\x0ecom.slipway.v1B\vSigninProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -2726,6 +2726,7 @@ func file_slipway_v1_signin_proto_init() {
 	if File_slipway_v1_signin_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -156,7 +156,7 @@ var File_slipway_v1_sources_proto protoreflect.FileDescriptor
 const file_slipway_v1_sources_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/sources.proto\x12\n" +
-	"slipway.v1\"n\n" +
+	"slipway.v1\x1a\x18slipway/v1/options.proto\"n\n" +
 	"\x12BindServiceRequest\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -165,9 +165,9 @@ const file_slipway_v1_sources_proto_rawDesc = "" +
 	"\x13BindServiceResponse\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x1a\n" +
-	"\bprevious\x18\x03 \x01(\tR\bprevious2_\n" +
-	"\rSourceService\x12N\n" +
-	"\vBindService\x12\x1e.slipway.v1.BindServiceRequest\x1a\x1f.slipway.v1.BindServiceResponseB\xa1\x01\n" +
+	"\bprevious\x18\x03 \x01(\tR\bprevious2e\n" +
+	"\rSourceService\x12T\n" +
+	"\vBindService\x12\x1e.slipway.v1.BindServiceRequest\x1a\x1f.slipway.v1.BindServiceResponse\"\x04\xa8\xf4#\x05B\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fSourcesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -204,6 +204,7 @@ func file_slipway_v1_sources_proto_init() {
 	if File_slipway_v1_sources_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

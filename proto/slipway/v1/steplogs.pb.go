@@ -180,7 +180,7 @@ var File_slipway_v1_steplogs_proto protoreflect.FileDescriptor
 const file_slipway_v1_steplogs_proto_rawDesc = "" +
 	"\n" +
 	"\x19slipway/v1/steplogs.proto\x12\n" +
-	"slipway.v1\"\x89\x01\n" +
+	"slipway.v1\x1a\x18slipway/v1/options.proto\"\x89\x01\n" +
 	"\x19ReadStepServiceLogRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x18\n" +
@@ -192,9 +192,9 @@ const file_slipway_v1_steplogs_proto_rawDesc = "" +
 	"\x04next\x18\x02 \x01(\x05R\x04next\x12\x18\n" +
 	"\askipped\x18\x03 \x01(\x05R\askipped\x12\x12\n" +
 	"\x04done\x18\x04 \x01(\bR\x04done\x12\x18\n" +
-	"\aattempt\x18\x05 \x01(\x05R\aattempt2u\n" +
-	"\x0eStepLogService\x12c\n" +
-	"\x12ReadStepServiceLog\x12%.slipway.v1.ReadStepServiceLogRequest\x1a&.slipway.v1.ReadStepServiceLogResponseB\xa2\x01\n" +
+	"\aattempt\x18\x05 \x01(\x05R\aattempt2~\n" +
+	"\x0eStepLogService\x12l\n" +
+	"\x12ReadStepServiceLog\x12%.slipway.v1.ReadStepServiceLogRequest\x1a&.slipway.v1.ReadStepServiceLogResponse\"\a\xa8\xf4#\x03\x90\x02\x01B\xa2\x01\n" +
 	"\x0ecom.slipway.v1B\rSteplogsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -231,6 +231,7 @@ func file_slipway_v1_steplogs_proto_init() {
 	if File_slipway_v1_steplogs_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

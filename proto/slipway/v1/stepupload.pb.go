@@ -140,16 +140,16 @@ var File_slipway_v1_stepupload_proto protoreflect.FileDescriptor
 const file_slipway_v1_stepupload_proto_rawDesc = "" +
 	"\n" +
 	"\x1bslipway/v1/stepupload.proto\x12\n" +
-	"slipway.v1\"z\n" +
+	"slipway.v1\x1a\x18slipway/v1/options.proto\"z\n" +
 	"\x12UploadStepsRequest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\tR\aattempt\x12\x14\n" +
 	"\x05fence\x18\x03 \x01(\x04R\x05fence\x12\x12\n" +
 	"\x04yaml\x18\x04 \x01(\fR\x04yaml\"+\n" +
 	"\x13UploadStepsResponse\x12\x14\n" +
-	"\x05steps\x18\x01 \x03(\tR\x05steps2c\n" +
-	"\x11StepUploadService\x12N\n" +
-	"\vUploadSteps\x12\x1e.slipway.v1.UploadStepsRequest\x1a\x1f.slipway.v1.UploadStepsResponseB\xa4\x01\n" +
+	"\x05steps\x18\x01 \x03(\tR\x05steps2i\n" +
+	"\x11StepUploadService\x12T\n" +
+	"\vUploadSteps\x12\x1e.slipway.v1.UploadStepsRequest\x1a\x1f.slipway.v1.UploadStepsResponse\"\x04\xa8\xf4#\aB\xa4\x01\n" +
 	"\x0ecom.slipway.v1B\x0fStepuploadProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -186,6 +186,7 @@ func file_slipway_v1_stepupload_proto_init() {
 	if File_slipway_v1_stepupload_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

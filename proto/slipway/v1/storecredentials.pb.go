@@ -139,7 +139,7 @@ var File_slipway_v1_storecredentials_proto protoreflect.FileDescriptor
 const file_slipway_v1_storecredentials_proto_rawDesc = "" +
 	"\n" +
 	"!slipway/v1/storecredentials.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"@\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"@\n" +
 	"\x1cFetchStoreCredentialsRequest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\"\xd0\x01\n" +
 	"\x1dFetchStoreCredentialsResponse\x12\"\n" +
@@ -148,9 +148,9 @@ const file_slipway_v1_storecredentials_proto_rawDesc = "" +
 	"\rsession_token\x18\x03 \x01(\tR\fsessionToken\x12:\n" +
 	"\n" +
 	"expiration\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"expiration2\x86\x01\n" +
-	"\x16StoreCredentialService\x12l\n" +
-	"\x15FetchStoreCredentials\x12(.slipway.v1.FetchStoreCredentialsRequest\x1a).slipway.v1.FetchStoreCredentialsResponseB\xaa\x01\n" +
+	"expiration2\x8c\x01\n" +
+	"\x16StoreCredentialService\x12r\n" +
+	"\x15FetchStoreCredentials\x12(.slipway.v1.FetchStoreCredentialsRequest\x1a).slipway.v1.FetchStoreCredentialsResponse\"\x04\xa8\xf4#\aB\xaa\x01\n" +
 	"\x0ecom.slipway.v1B\x15StorecredentialsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -189,6 +189,7 @@ func file_slipway_v1_storecredentials_proto_init() {
 	if File_slipway_v1_storecredentials_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -386,7 +386,7 @@ var File_slipway_v1_variables_proto protoreflect.FileDescriptor
 const file_slipway_v1_variables_proto_rawDesc = "" +
 	"\n" +
 	"\x1aslipway/v1/variables.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x96\x01\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\x96\x01\n" +
 	"\bVariable\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -406,11 +406,11 @@ const file_slipway_v1_variables_proto_rawDesc = "" +
 	"\x15RemoveVariableRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\x18\n" +
-	"\x16RemoveVariableResponse2\x95\x02\n" +
-	"\x0fVariableService\x12N\n" +
-	"\vSetVariable\x12\x1e.slipway.v1.SetVariableRequest\x1a\x1f.slipway.v1.SetVariableResponse\x12Y\n" +
-	"\rListVariables\x12 .slipway.v1.ListVariablesRequest\x1a!.slipway.v1.ListVariablesResponse\"\x03\x90\x02\x01\x12W\n" +
-	"\x0eRemoveVariable\x12!.slipway.v1.RemoveVariableRequest\x1a\".slipway.v1.RemoveVariableResponseB\xa3\x01\n" +
+	"\x16RemoveVariableResponse2\xa5\x02\n" +
+	"\x0fVariableService\x12T\n" +
+	"\vSetVariable\x12\x1e.slipway.v1.SetVariableRequest\x1a\x1f.slipway.v1.SetVariableResponse\"\x04\xa8\xf4#\x05\x12]\n" +
+	"\rListVariables\x12 .slipway.v1.ListVariablesRequest\x1a!.slipway.v1.ListVariablesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12]\n" +
+	"\x0eRemoveVariable\x12!.slipway.v1.RemoveVariableRequest\x1a\".slipway.v1.RemoveVariableResponse\"\x04\xa8\xf4#\x05B\xa3\x01\n" +
 	"\x0ecom.slipway.v1B\x0eVariablesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -460,6 +460,7 @@ func file_slipway_v1_variables_proto_init() {
 	if File_slipway_v1_variables_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -1694,7 +1694,7 @@ var File_slipway_v1_views_proto protoreflect.FileDescriptor
 const file_slipway_v1_views_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/views.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16slipway/v1/types.proto\"\xd3\x01\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\xd3\x01\n" +
 	"\x10SearchLogRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x18\n" +
@@ -1839,20 +1839,20 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\bworkflow\x18\x03 \x01(\tR\bworkflow\x12\x12\n" +
 	"\x04step\x18\x04 \x01(\tR\x04step\x127\n" +
 	"\tqueued_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\bqueuedAt\x12.\n" +
-	"\x06reason\x18\x06 \x01(\v2\x16.slipway.v1.WaitReasonR\x06reason2\xb9\x01\n" +
+	"\x06reason\x18\x06 \x01(\v2\x16.slipway.v1.WaitReasonR\x06reason2\xc1\x01\n" +
 	"\n" +
-	"LogService\x12M\n" +
-	"\tSearchLog\x12\x1c.slipway.v1.SearchLogRequest\x1a\x1d.slipway.v1.SearchLogResponse\"\x03\x90\x02\x01\x12\\\n" +
-	"\x0eGetLogDownload\x12!.slipway.v1.GetLogDownloadRequest\x1a\".slipway.v1.GetLogDownloadResponse\"\x03\x90\x02\x012\xf7\x02\n" +
-	"\x0fWorkflowService\x12\\\n" +
-	"\x0eGetRunWorkflow\x12!.slipway.v1.GetRunWorkflowRequest\x1a\".slipway.v1.GetRunWorkflowResponse\"\x03\x90\x02\x01\x12Z\n" +
-	"\x0fInspectWorkflow\x12\".slipway.v1.InspectWorkflowRequest\x1a#.slipway.v1.InspectWorkflowResponse\x12`\n" +
-	"\x11ListRepoWorkflows\x12$.slipway.v1.ListRepoWorkflowsRequest\x1a%.slipway.v1.ListRepoWorkflowsResponse\x12H\n" +
-	"\tRepeatRun\x12\x1c.slipway.v1.RepeatRunRequest\x1a\x1d.slipway.v1.RepeatRunResponse2\xff\x01\n" +
-	"\x10DashboardService\x12G\n" +
-	"\aGetHome\x12\x1a.slipway.v1.GetHomeRequest\x1a\x1b.slipway.v1.GetHomeResponse\"\x03\x90\x02\x01\x12S\n" +
-	"\vGetRunStats\x12\x1e.slipway.v1.GetRunStatsRequest\x1a\x1f.slipway.v1.GetRunStatsResponse\"\x03\x90\x02\x01\x12M\n" +
-	"\tListQueue\x12\x1c.slipway.v1.ListQueueRequest\x1a\x1d.slipway.v1.ListQueueResponse\"\x03\x90\x02\x01B\x9f\x01\n" +
+	"LogService\x12Q\n" +
+	"\tSearchLog\x12\x1c.slipway.v1.SearchLogRequest\x1a\x1d.slipway.v1.SearchLogResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12`\n" +
+	"\x0eGetLogDownload\x12!.slipway.v1.GetLogDownloadRequest\x1a\".slipway.v1.GetLogDownloadResponse\"\a\xa8\xf4#\x03\x90\x02\x012\x9f\x03\n" +
+	"\x0fWorkflowService\x12`\n" +
+	"\x0eGetRunWorkflow\x12!.slipway.v1.GetRunWorkflowRequest\x1a\".slipway.v1.GetRunWorkflowResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12k\n" +
+	"\x0fInspectWorkflow\x12\".slipway.v1.InspectWorkflowRequest\x1a#.slipway.v1.InspectWorkflowResponse\"\x0f\xa8\xf4#\x04\xb0\xf4#\x02\xc8\xf4#\x01\x90\x02\x02\x12m\n" +
+	"\x11ListRepoWorkflows\x12$.slipway.v1.ListRepoWorkflowsRequest\x1a%.slipway.v1.ListRepoWorkflowsResponse\"\v\xa8\xf4#\x04\xc8\xf4#\x01\x90\x02\x02\x12N\n" +
+	"\tRepeatRun\x12\x1c.slipway.v1.RepeatRunRequest\x1a\x1d.slipway.v1.RepeatRunResponse\"\x04\xa8\xf4#\x042\x8f\x02\n" +
+	"\x10DashboardService\x12K\n" +
+	"\aGetHome\x12\x1a.slipway.v1.GetHomeRequest\x1a\x1b.slipway.v1.GetHomeResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12W\n" +
+	"\vGetRunStats\x12\x1e.slipway.v1.GetRunStatsRequest\x1a\x1f.slipway.v1.GetRunStatsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12U\n" +
+	"\tListQueue\x12\x1c.slipway.v1.ListQueueRequest\x1a\x1d.slipway.v1.ListQueueResponse\"\v\xa8\xf4#\x03\xb0\xf4#\x01\x90\x02\x01B\x9f\x01\n" +
 	"\x0ecom.slipway.v1B\n" +
 	"ViewsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
@@ -1961,6 +1961,7 @@ func file_slipway_v1_views_proto_init() {
 	if File_slipway_v1_views_proto != nil {
 		return
 	}
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_types_proto_init()
 	file_slipway_v1_views_proto_msgTypes[5].OneofWrappers = []any{}
 	file_slipway_v1_views_proto_msgTypes[14].OneofWrappers = []any{}

@@ -76,12 +76,14 @@ func NewAuditServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 			httpClient,
 			baseURL+AuditServiceGetAuditKeyProcedure,
 			connect.WithSchema(auditServiceMethods.ByName("GetAuditKey")),
+			connect.WithIdempotency(connect.IdempotencyIdempotent),
 			connect.WithClientOptions(opts...),
 		),
 		traceCommit: connect.NewClient[v1.TraceCommitRequest, v1.TraceCommitResponse](
 			httpClient,
 			baseURL+AuditServiceTraceCommitProcedure,
 			connect.WithSchema(auditServiceMethods.ByName("TraceCommit")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
 	}
@@ -148,12 +150,14 @@ func NewAuditServiceHandler(svc AuditServiceHandler, opts ...connect.HandlerOpti
 		AuditServiceGetAuditKeyProcedure,
 		svc.GetAuditKey,
 		connect.WithSchema(auditServiceMethods.ByName("GetAuditKey")),
+		connect.WithIdempotency(connect.IdempotencyIdempotent),
 		connect.WithHandlerOptions(opts...),
 	)
 	auditServiceTraceCommitHandler := connect.NewUnaryHandlerSimple(
 		AuditServiceTraceCommitProcedure,
 		svc.TraceCommit,
 		connect.WithSchema(auditServiceMethods.ByName("TraceCommit")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
 	return "/slipway.v1.AuditService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -78,6 +78,7 @@ func NewConsoleServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			httpClient,
 			baseURL+ConsoleServiceStreamServiceLogsProcedure,
 			connect.WithSchema(consoleServiceMethods.ByName("StreamServiceLogs")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
 		startExec: connect.NewClient[v1.StartExecRequest, v1.StartExecResponse](
@@ -168,6 +169,7 @@ func NewConsoleServiceHandler(svc ConsoleServiceHandler, opts ...connect.Handler
 		ConsoleServiceStreamServiceLogsProcedure,
 		svc.StreamServiceLogs,
 		connect.WithSchema(consoleServiceMethods.ByName("StreamServiceLogs")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
 	consoleServiceStartExecHandler := connect.NewUnaryHandlerSimple(

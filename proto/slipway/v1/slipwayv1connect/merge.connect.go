@@ -81,12 +81,14 @@ func NewMergeServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 			httpClient,
 			baseURL+MergeServiceListPullRequestsProcedure,
 			connect.WithSchema(mergeServiceMethods.ByName("ListPullRequests")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
 		getPullRequest: connect.NewClient[v1.GetPullRequestRequest, v1.GetPullRequestResponse](
 			httpClient,
 			baseURL+MergeServiceGetPullRequestProcedure,
 			connect.WithSchema(mergeServiceMethods.ByName("GetPullRequest")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
 		dequeuePullRequest: connect.NewClient[v1.DequeuePullRequestRequest, v1.DequeuePullRequestResponse](
@@ -153,12 +155,14 @@ func NewMergeServiceHandler(svc MergeServiceHandler, opts ...connect.HandlerOpti
 		MergeServiceListPullRequestsProcedure,
 		svc.ListPullRequests,
 		connect.WithSchema(mergeServiceMethods.ByName("ListPullRequests")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
 	mergeServiceGetPullRequestHandler := connect.NewUnaryHandlerSimple(
 		MergeServiceGetPullRequestProcedure,
 		svc.GetPullRequest,
 		connect.WithSchema(mergeServiceMethods.ByName("GetPullRequest")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
 	mergeServiceDequeuePullRequestHandler := connect.NewUnaryHandlerSimple(

@@ -65,6 +65,7 @@ func NewNotificationServiceClient(httpClient connect.HTTPClient, baseURL string,
 			httpClient,
 			baseURL+NotificationServiceListNotificationsProcedure,
 			connect.WithSchema(notificationServiceMethods.ByName("ListNotifications")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
 		retryNotification: connect.NewClient[v1.RetryNotificationRequest, v1.RetryNotificationResponse](
@@ -119,6 +120,7 @@ func NewNotificationServiceHandler(svc NotificationServiceHandler, opts ...conne
 		NotificationServiceListNotificationsProcedure,
 		svc.ListNotifications,
 		connect.WithSchema(notificationServiceMethods.ByName("ListNotifications")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
 	notificationServiceRetryNotificationHandler := connect.NewUnaryHandlerSimple(

@@ -82,12 +82,14 @@ func NewPolicyServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			httpClient,
 			baseURL+PolicyServiceListPoliciesProcedure,
 			connect.WithSchema(policyServiceMethods.ByName("ListPolicies")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
 		getPolicy: connect.NewClient[v1.GetPolicyRequest, v1.GetPolicyResponse](
 			httpClient,
 			baseURL+PolicyServiceGetPolicyProcedure,
 			connect.WithSchema(policyServiceMethods.ByName("GetPolicy")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
 		removePolicy: connect.NewClient[v1.RemovePolicyRequest, v1.RemovePolicyResponse](
@@ -174,12 +176,14 @@ func NewPolicyServiceHandler(svc PolicyServiceHandler, opts ...connect.HandlerOp
 		PolicyServiceListPoliciesProcedure,
 		svc.ListPolicies,
 		connect.WithSchema(policyServiceMethods.ByName("ListPolicies")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
 	policyServiceGetPolicyHandler := connect.NewUnaryHandlerSimple(
 		PolicyServiceGetPolicyProcedure,
 		svc.GetPolicy,
 		connect.WithSchema(policyServiceMethods.ByName("GetPolicy")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
 	policyServiceRemovePolicyHandler := connect.NewUnaryHandlerSimple(

@@ -98,12 +98,14 @@ func NewProcessServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			httpClient,
 			baseURL+ProcessServiceListJobsProcedure,
 			connect.WithSchema(processServiceMethods.ByName("ListJobs")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
 		listJobRuns: connect.NewClient[v1.ListJobRunsRequest, v1.ListJobRunsResponse](
 			httpClient,
 			baseURL+ProcessServiceListJobRunsProcedure,
 			connect.WithSchema(processServiceMethods.ByName("ListJobRuns")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
 		startJob: connect.NewClient[v1.StartJobRequest, v1.StartJobResponse](
@@ -246,12 +248,14 @@ func NewProcessServiceHandler(svc ProcessServiceHandler, opts ...connect.Handler
 		ProcessServiceListJobsProcedure,
 		svc.ListJobs,
 		connect.WithSchema(processServiceMethods.ByName("ListJobs")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
 	processServiceListJobRunsHandler := connect.NewUnaryHandlerSimple(
 		ProcessServiceListJobRunsProcedure,
 		svc.ListJobRuns,
 		connect.WithSchema(processServiceMethods.ByName("ListJobRuns")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
 	processServiceStartJobHandler := connect.NewUnaryHandlerSimple(

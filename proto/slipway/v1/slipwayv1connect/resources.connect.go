@@ -92,12 +92,14 @@ func NewResourceServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			httpClient,
 			baseURL+ResourceServiceListResourceTypesProcedure,
 			connect.WithSchema(resourceServiceMethods.ByName("ListResourceTypes")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
 		listResources: connect.NewClient[v1.ListResourcesRequest, v1.ListResourcesResponse](
 			httpClient,
 			baseURL+ResourceServiceListResourcesProcedure,
 			connect.WithSchema(resourceServiceMethods.ByName("ListResources")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
 		removeResource: connect.NewClient[v1.RemoveResourceRequest, v1.RemoveResourceResponse](
@@ -200,12 +202,14 @@ func NewResourceServiceHandler(svc ResourceServiceHandler, opts ...connect.Handl
 		ResourceServiceListResourceTypesProcedure,
 		svc.ListResourceTypes,
 		connect.WithSchema(resourceServiceMethods.ByName("ListResourceTypes")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
 	resourceServiceListResourcesHandler := connect.NewUnaryHandlerSimple(
 		ResourceServiceListResourcesProcedure,
 		svc.ListResources,
 		connect.WithSchema(resourceServiceMethods.ByName("ListResources")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
 	resourceServiceRemoveResourceHandler := connect.NewUnaryHandlerSimple(

@@ -64,12 +64,14 @@ func NewResultServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			httpClient,
 			baseURL+ResultServiceListTestsProcedure,
 			connect.WithSchema(resultServiceMethods.ByName("ListTests")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
 		listAnnotations: connect.NewClient[v1.ListAnnotationsRequest, v1.ListAnnotationsResponse](
 			httpClient,
 			baseURL+ResultServiceListAnnotationsProcedure,
 			connect.WithSchema(resultServiceMethods.ByName("ListAnnotations")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
 	}
@@ -118,12 +120,14 @@ func NewResultServiceHandler(svc ResultServiceHandler, opts ...connect.HandlerOp
 		ResultServiceListTestsProcedure,
 		svc.ListTests,
 		connect.WithSchema(resultServiceMethods.ByName("ListTests")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
 	resultServiceListAnnotationsHandler := connect.NewUnaryHandlerSimple(
 		ResultServiceListAnnotationsProcedure,
 		svc.ListAnnotations,
 		connect.WithSchema(resultServiceMethods.ByName("ListAnnotations")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
 	return "/slipway.v1.ResultService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

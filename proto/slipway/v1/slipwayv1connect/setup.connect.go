@@ -312,6 +312,7 @@ func NewInvitationServiceClient(httpClient connect.HTTPClient, baseURL string, o
 			httpClient,
 			baseURL+InvitationServiceGetInvitationProcedure,
 			connect.WithSchema(invitationServiceMethods.ByName("GetInvitation")),
+			connect.WithIdempotency(connect.IdempotencyIdempotent),
 			connect.WithClientOptions(opts...),
 		),
 		acceptInvitation: connect.NewClient[v1.AcceptInvitationRequest, v1.AcceptInvitationResponse](
@@ -458,6 +459,7 @@ func NewInvitationServiceHandler(svc InvitationServiceHandler, opts ...connect.H
 		InvitationServiceGetInvitationProcedure,
 		svc.GetInvitation,
 		connect.WithSchema(invitationServiceMethods.ByName("GetInvitation")),
+		connect.WithIdempotency(connect.IdempotencyIdempotent),
 		connect.WithHandlerOptions(opts...),
 	)
 	invitationServiceAcceptInvitationHandler := connect.NewUnaryHandlerSimple(
@@ -557,6 +559,7 @@ func NewNewServiceServiceClient(httpClient connect.HTTPClient, baseURL string, o
 			httpClient,
 			baseURL+NewServiceServicePlanNewServiceProcedure,
 			connect.WithSchema(newServiceServiceMethods.ByName("PlanNewService")),
+			connect.WithIdempotency(connect.IdempotencyIdempotent),
 			connect.WithClientOptions(opts...),
 		),
 		buildNewService: connect.NewClient[v1.BuildNewServiceRequest, v1.BuildNewServiceResponse](
@@ -630,6 +633,7 @@ func NewNewServiceServiceHandler(svc NewServiceServiceHandler, opts ...connect.H
 		NewServiceServicePlanNewServiceProcedure,
 		svc.PlanNewService,
 		connect.WithSchema(newServiceServiceMethods.ByName("PlanNewService")),
+		connect.WithIdempotency(connect.IdempotencyIdempotent),
 		connect.WithHandlerOptions(opts...),
 	)
 	newServiceServiceBuildNewServiceHandler := connect.NewUnaryHandlerSimple(

@@ -60,6 +60,7 @@ func NewStepLogServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			httpClient,
 			baseURL+StepLogServiceReadStepServiceLogProcedure,
 			connect.WithSchema(stepLogServiceMethods.ByName("ReadStepServiceLog")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
 	}
@@ -96,6 +97,7 @@ func NewStepLogServiceHandler(svc StepLogServiceHandler, opts ...connect.Handler
 		StepLogServiceReadStepServiceLogProcedure,
 		svc.ReadStepServiceLog,
 		connect.WithSchema(stepLogServiceMethods.ByName("ReadStepServiceLog")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
 	return "/slipway.v1.StepLogService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -212,12 +212,14 @@ func NewWorkflowServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			httpClient,
 			baseURL+WorkflowServiceInspectWorkflowProcedure,
 			connect.WithSchema(workflowServiceMethods.ByName("InspectWorkflow")),
+			connect.WithIdempotency(connect.IdempotencyIdempotent),
 			connect.WithClientOptions(opts...),
 		),
 		listRepoWorkflows: connect.NewClient[v1.ListRepoWorkflowsRequest, v1.ListRepoWorkflowsResponse](
 			httpClient,
 			baseURL+WorkflowServiceListRepoWorkflowsProcedure,
 			connect.WithSchema(workflowServiceMethods.ByName("ListRepoWorkflows")),
+			connect.WithIdempotency(connect.IdempotencyIdempotent),
 			connect.WithClientOptions(opts...),
 		),
 		repeatRun: connect.NewClient[v1.RepeatRunRequest, v1.RepeatRunResponse](
@@ -303,12 +305,14 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 		WorkflowServiceInspectWorkflowProcedure,
 		svc.InspectWorkflow,
 		connect.WithSchema(workflowServiceMethods.ByName("InspectWorkflow")),
+		connect.WithIdempotency(connect.IdempotencyIdempotent),
 		connect.WithHandlerOptions(opts...),
 	)
 	workflowServiceListRepoWorkflowsHandler := connect.NewUnaryHandlerSimple(
 		WorkflowServiceListRepoWorkflowsProcedure,
 		svc.ListRepoWorkflows,
 		connect.WithSchema(workflowServiceMethods.ByName("ListRepoWorkflows")),
+		connect.WithIdempotency(connect.IdempotencyIdempotent),
 		connect.WithHandlerOptions(opts...),
 	)
 	workflowServiceRepeatRunHandler := connect.NewUnaryHandlerSimple(

@@ -1,1 +1,0 @@
-import{K as e}from"./index-COpR8lGg.js";import{t}from"./RunsTab-HNzj1G2j.js";import{yn as n}from"./vendor-BijM30u2.js";var r=n();function i(){return r.jsx(e,{title:`Runs`,lead:`The runs of all your tenants, newest first.`,children:r.jsx(t,{})})}export{i as default};
