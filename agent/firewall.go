@@ -6,6 +6,8 @@ import (
 	"os"
 	"sync/atomic"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 const (
@@ -39,10 +41,8 @@ func (f *firewall) shut() bool { return f != nil && f.closed.Load() }
 
 func (f *firewall) run(ctx context.Context) error {
 	for wait := wallFirst; ; {
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, wait) {
 			return nil
-		case <-time.After(wait):
 		}
 		if wait = wallShut; f.look(ctx) {
 			wait = wallOpen

@@ -13,6 +13,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/instance"
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/session"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -95,9 +96,6 @@ func (a *agent) awaitMoves(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, moveWait)
 	defer cancel()
 	for a.instances.Movable() && ctx.Err() == nil {
-		select {
-		case <-ctx.Done():
-		case <-time.After(lifeLook):
-		}
+		retry.Pause(ctx, lifeLook)
 	}
 }

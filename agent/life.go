@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/notice"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -155,10 +156,8 @@ func (a *agent) watchNotices(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	select {
-	case <-time.After(time.Until(n.At.Add(-lastMoment))):
+	if retry.Pause(ctx, time.Until(n.At.Add(-lastMoment))) {
 		a.gone()
-	case <-ctx.Done():
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/session"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/join"
 )
@@ -30,7 +31,7 @@ func (a *agent) expired() bool { return wall().After(a.cfg.Identity.NotAfter()) 
 func (a *agent) rejoin(ctx context.Context) error {
 	for tries := 0; a.expired(); tries++ {
 		err := a.rejoinOnce(ctx)
-		pause := min(time.Second<<min(tries, 16), maxRejoinPause)
+		pause := retry.Backoff{Initial: time.Second, Max: maxRejoinPause}.Delay(tries)
 		switch {
 		case ctx.Err() != nil:
 			return nil

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/join"
 	"github.com/slipway-ci/slipway/shared/pki"
@@ -33,7 +34,7 @@ func due(began, end, now time.Time, tries int) time.Duration {
 	if tries > 0 {
 		// Soon at first, so that a leader that changes costs nothing; a coordinator
 		// that has a day to come back is not asked by everyone every second.
-		return min(time.Second<<min(tries-1, 16), life/100+time.Second)
+		return retry.Backoff{Initial: time.Second, Max: min(life/100+time.Second, time.Second<<16)}.Delay(tries - 1)
 	}
 	half := began.Add(life/2 + time.Duration(rand.Int64N(int64(life/20)+1)))
 	return max(half.Sub(now), 0)
@@ -92,10 +93,8 @@ func awake(ctx context.Context, until time.Time) bool {
 	began, whole := time.Now(), until.Sub(wall())
 	for {
 		left := min(until.Sub(wall()), whole-time.Since(began))
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, min(left, wakeLook)) {
 			return false
-		case <-time.After(min(left, wakeLook)):
 		}
 		if left <= wakeLook {
 			return true

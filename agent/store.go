@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/join"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
@@ -30,7 +31,7 @@ const (
 
 // rest is when another store may be taken.
 func (p past) rest() time.Time {
-	return p.moved.Add(min(storeRest<<min(max(p.stores-1, 0), 20), storeRestMost))
+	return p.moved.Add(retry.Backoff{Initial: storeRest, Max: storeRestMost}.Delay(p.stores - 1))
 }
 
 // storeIs takes the mark of the store that new kits have.

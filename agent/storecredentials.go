@@ -11,8 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
-
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/join"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
@@ -77,8 +76,7 @@ func (r *refresher) run(ctx context.Context) error {
 		}
 		return nil
 	}
-	retry := backoff.NewExponentialBackOff()
-	retry.InitialInterval, retry.MaxInterval = 500*time.Millisecond, 20*time.Second
+	delays := retry.Spread(500*time.Millisecond, 20*time.Second)
 	for failing := false; ; {
 		left, err := r.refresh(ctx)
 		pause := refreshIn(left)
@@ -89,10 +87,10 @@ func (r *refresher) run(ctx context.Context) error {
 			if !failing {
 				r.log.Warn("cannot refresh the temporary S3 credentials; retrying, and uploads wait if they expire", "error", err)
 			}
-			pause = retry.NextBackOff()
+			pause = delays.Next()
 		case failing:
 			r.log.Info("refreshed the temporary S3 credentials", "valid_for", left.Round(time.Second))
-			retry.Reset()
+			delays.Reset()
 		}
 		failing = err != nil
 		r.sleep(ctx, pause)

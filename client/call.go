@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"math/rand/v2"
 	"net"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/internal/rpc"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
@@ -23,6 +23,8 @@ import (
 
 const (
 	firstPause, lastPause = 100 * time.Millisecond, 2 * time.Second
+	// jitter keeps clients from retrying at the same time.
+	jitter = 0.5
 	// callTimeout is how long one member may take for a call, beyond what the call
 	// itself asks it to wait.
 	callTimeout = 30 * time.Second
@@ -123,7 +125,8 @@ func (c *Client) repeat(ctx context.Context, req connect.AnyRequest, next connec
 	away, patient := ctx.Value(patientKey{}).(func(error))
 	safe := repeatable(req)
 	method := rpc.Lookup(req.Spec().Procedure)
-	begun, pause := time.Now(), firstPause
+	begun := time.Now()
+	delays := retry.Backoff{Initial: firstPause, Max: lastPause, Jitter: jitter}
 	for tried := 1; ; tried++ {
 		server, limit := c.members.pick(), callTimeout
 		if tried == 1 && safe && !method.Slow && len(c.members.list()) > 1 {
@@ -144,8 +147,8 @@ func (c *Client) repeat(ctx context.Context, req connect.AnyRequest, next connec
 		}
 		// It was refused for its caller's haste alone, with nothing done.
 		if wait := wire.RetryAfter(err); wait > 0 && (patient || time.Since(begun)+wait <= c.cfg.Patience) {
-			if err := rest(ctx, wait); err != nil {
-				return nil, err
+			if !retry.Pause(ctx, retry.Jitter(wait, jitter)) {
+				return nil, ctx.Err()
 			}
 			tried--
 			continue
@@ -169,10 +172,9 @@ func (c *Client) repeat(ctx context.Context, req connect.AnyRequest, next connec
 		if patient && tried == known {
 			away(ours)
 		}
-		if err := rest(ctx, pause); err != nil {
-			return nil, err
+		if !retry.Pause(ctx, delays.Next()) {
+			return nil, ctx.Err()
 		}
-		pause = min(2*pause, lastPause)
 	}
 }
 
@@ -204,18 +206,6 @@ func (c *Client) once(ctx context.Context, limit time.Duration, req connect.AnyR
 	}
 	c.seen.saw(res.Header().Get(headerIndex))
 	return res, nil
-}
-
-// rest waits between two rounds, not all clients for the same time.
-func rest(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d/2 + rand.N(d))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 const keyField protoreflect.Name = "idempotency_key"

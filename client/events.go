@@ -7,6 +7,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/slipway-ci/slipway/internal/retry"
+
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/wire"
@@ -52,7 +54,8 @@ func (e *GoneError) Unwrap() error { return e.err }
 // behind the last event when its member is lost, for as long as ctx lasts.
 func (c *Client) Events(ctx context.Context, opt EventsOptions, emit func(*Event) error) error {
 	c.learn(ctx)
-	pause, tried, told := streamFirstPause, 0, false
+	delays := retry.Backoff{Initial: streamFirstPause, Max: lastPause, Jitter: jitter}
+	tried, told := 0, false
 	for {
 		server := c.members.pick()
 		heard, err := c.stream(context.WithValue(ctx, memberKey{}, server), &opt, emit)
@@ -66,8 +69,8 @@ func (c *Client) Events(ctx context.Context, opt EventsOptions, emit func(*Event
 			return &GoneError{Cursor: opt.From, err: fromServer(c.cfg.Origin, server, err)}
 		}
 		if wait := wire.RetryAfter(err); wait > 0 {
-			if err := rest(ctx, wait); err != nil {
-				return err
+			if !retry.Pause(ctx, retry.Jitter(wait, jitter)) {
+				return ctx.Err()
 			}
 			continue
 		}
@@ -77,7 +80,8 @@ func (c *Client) Events(ctx context.Context, opt EventsOptions, emit func(*Event
 		}
 		c.members.fail(server)
 		if heard {
-			pause, tried, told = streamFirstPause, 0, false
+			delays.Reset()
+			tried, told = 0, false
 		}
 		if tried++; tried%len(c.members.list()) != 0 {
 			continue
@@ -86,10 +90,9 @@ func (c *Client) Events(ctx context.Context, opt EventsOptions, emit func(*Event
 			opt.Away(ours)
 			told = true
 		}
-		if err := rest(ctx, pause); err != nil {
-			return err
+		if !retry.Pause(ctx, delays.Next()) {
+			return ctx.Err()
 		}
-		pause = min(2*pause, lastPause)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/cloud"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
@@ -50,10 +51,8 @@ func (c *coordinator) recordCapabilities(ctx context.Context) error {
 				c.cfg.Log.DebugContext(ctx, "cannot record the capabilities of agents yet", "error", err)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, time.Second) {
 			return nil
-		case <-time.After(time.Second):
 		}
 	}
 	return nil

@@ -14,9 +14,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -67,8 +67,7 @@ func (m *Manager) unpack(ctx context.Context, req Request, target string, tell f
 // but not for long, since it may be this host's own way to the store that is broken.
 func (m *Manager) keep(ctx context.Context, req Request, tell func(string)) (string, error) {
 	kept := filepath.Join(m.cfg.Dir, "mirrors", string(req.Tenant), safe(req.Source.Archive)+archived)
-	pause := backoff.NewExponentialBackOff()
-	pause.MaxInterval = storePause
+	pause := retry.Spread(500*time.Millisecond, storePause)
 	for n, begun := 1, time.Now(); ; n++ {
 		err := m.download(ctx, req, kept)
 		if ci.KindOf(err) != ci.Unavailable || time.Since(begun) > storeWait {
@@ -77,9 +76,7 @@ func (m *Manager) keep(ctx context.Context, req Request, tell func(string)) (str
 		if n == 1 {
 			tell(fmt.Sprintf("the work tree cannot be fetched yet; trying until the store answers: %v", err))
 		}
-		select {
-		case <-time.After(pause.NextBackOff()):
-		case <-ctx.Done():
+		if !retry.Pause(ctx, pause.Next()) {
 			return "", ctx.Err()
 		}
 	}

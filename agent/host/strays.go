@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -36,9 +37,7 @@ func EndStrays(ctx context.Context, agent ci.AgentID) error {
 		for _, pid := range left {
 			_ = syscall.Kill(pid, signal) // it may have ended meanwhile
 		}
-		select {
-		case <-time.After(pace):
-		case <-ctx.Done():
+		if !retry.Pause(ctx, pace) {
 			return fmt.Errorf("processes %v do not end: %w", left, context.Cause(ctx))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/internal/metricstore"
 	"github.com/slipway-ci/slipway/agent/mask"
 	"github.com/slipway-ci/slipway/agent/proxy/table"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -35,7 +36,7 @@ func (c *console) accessLog(req *service.ConsoleRequest) (*service.ConsoleRespon
 
 func followAccess(ctx context.Context, s *session, reader *metricstore.AccessReader) error {
 	defer reader.Close()
-	for sleep(ctx, followInterval) {
+	for retry.Pause(ctx, followInterval) {
 		lines, err := reader.Next()
 		if err != nil {
 			return err

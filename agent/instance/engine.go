@@ -22,6 +22,7 @@ import (
 	"github.com/docker/docker/client"
 	"golang.org/x/sys/unix"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -317,7 +318,7 @@ func (e *engine) wait(ctx context.Context, a *service.Assignment) (containerStat
 				return s, nil
 			}
 		}
-		if !sleep(ctx, retryInterval) {
+		if !retry.Pause(ctx, retryInterval) {
 			return containerState{}, context.Cause(ctx)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/pkg/stdcopy"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -46,12 +47,13 @@ func (e *engine) exec(ctx context.Context, id service.InstanceID, opts container
 
 // exitCode waits for a process whose output has ended.
 func (e *engine) exitCode(ctx context.Context, id string) (int, error) {
-	for pause := 5 * time.Millisecond; ; pause = min(2*pause, retryInterval) {
+	delays := retry.Backoff{Initial: 5 * time.Millisecond, Max: retryInterval}
+	for {
 		p, err := e.api.ContainerExecInspect(ctx, id)
 		if err != nil || !p.Running {
 			return p.ExitCode, err
 		}
-		if !sleep(ctx, pause) {
+		if !retry.Pause(ctx, delays.Next()) {
 			return 0, context.Cause(ctx)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/pkg/stdcopy"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -133,7 +134,7 @@ func (w *worker) checkHealth(ctx context.Context, a *service.Assignment, c conta
 		if h.state != before {
 			signal(w.m.router.dirty)
 		}
-		if !sleep(ctx, next) {
+		if !retry.Pause(ctx, next) {
 			return nil
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -191,7 +192,7 @@ func (w *worker) serve(ctx scope, a *service.Assignment) error {
 		if time.Since(began) >= stableAfter {
 			restarts.Reset()
 		}
-		if !sleep(ctx, restarts.NextBackOff()) {
+		if !retry.Pause(ctx, restarts.Next()) {
 			return context.Cause(ctx)
 		}
 	}
@@ -218,7 +219,7 @@ func (w *worker) watch(ctx context.Context, a *service.Assignment, c containerSt
 	wg.Go(func() {
 		unhealthy = w.checkHealth(checking, a, c, limit)
 		for unhealthy != nil && w.halt(checking, a.Config.Stop.Grace) != nil {
-			if !sleep(checking, retryInterval) {
+			if !retry.Pause(checking, retryInterval) {
 				return
 			}
 		}
@@ -346,7 +347,7 @@ func (w *worker) drain(ctx context.Context, a *service.Assignment) {
 		if err == nil {
 			err = w.m.cfg.Proxy.Drain(limited, a.ID)
 		}
-		if err == nil || !sleep(limited, retryInterval) {
+		if err == nil || !retry.Pause(limited, retryInterval) {
 			return
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/pkg/stdcopy"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -172,7 +173,7 @@ func (c *console) follow(ctx context.Context, s *session, req *service.ConsoleRe
 				wg.Go(func() { w.follow(ctx, s, req, after) })
 			}
 		}
-		if followed = current; !sleep(ctx, followInterval) {
+		if followed = current; !retry.Pause(ctx, followInterval) {
 			return
 		}
 	}
@@ -207,7 +208,7 @@ func (w *worker) follow(ctx context.Context, s *session, req *service.ConsoleReq
 				read = status
 			}
 		}
-		if !sleep(ctx, followInterval) {
+		if !retry.Pause(ctx, followInterval) {
 			return
 		}
 	}

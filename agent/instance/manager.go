@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -133,7 +134,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	var problem lastError
 	for err := m.open(ctx); err != nil; err = m.open(ctx) {
 		problem.log(ctx, m.cfg.Log, "cannot start hosting; retrying", err)
-		if !sleep(ctx, retryInterval) {
+		if !retry.Pause(ctx, retryInterval) {
 			return nil
 		}
 	}
@@ -356,18 +357,6 @@ func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
-	}
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/pkg/stdcopy"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -134,7 +135,8 @@ func (w *worker) relay(ctx context.Context, s *session, p *process, terminal boo
 	} else {
 		_, _ = stdcopy.StdCopy(output(false), output(true), p.Reader)
 	}
-	for pause := 5 * time.Millisecond; ; pause = min(2*pause, retryInterval) {
+	delays := retry.Backoff{Initial: 5 * time.Millisecond, Max: retryInterval}
+	for {
 		rec := w.snapshot()
 		switch status := rec.Status; {
 		case rec.Exited:
@@ -144,7 +146,7 @@ func (w *worker) relay(ctx context.Context, s *session, p *process, terminal boo
 			return errors.New(status.Message)
 		case status.State == service.StateStopped:
 			return errors.New("the command was canceled")
-		case !sleep(ctx, pause):
+		case !retry.Pause(ctx, delays.Next()):
 			return context.Cause(ctx)
 		}
 	}

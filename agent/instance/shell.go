@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 // A shell that runs a command line or a script does not pass the stop signal on. It dies, and the container
@@ -193,7 +195,7 @@ func (w *worker) stopShell(ctx context.Context, c containerState, grace time.Dur
 	ctx, cancel = context.WithTimeout(ctx, grace)
 	defer cancel()
 	resumed := false
-	for pause := time.Duration(0); sleep(ctx, pause); pause = min(pause+shellPoll, retryInterval) {
+	for pause := time.Duration(0); retry.Pause(ctx, pause); pause = min(pause+shellPoll, retryInterval) {
 		if out, err = run(ctx, listProcesses); err != nil {
 			if now, err := w.m.engine.inspectID(ctx, w.key, w.id); err == nil && !now.running {
 				return true, true

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/internal/backup"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -113,7 +114,7 @@ func (ts *transfers) find(order *service.TransferOrder) (*transfer, error) {
 		wg.Wait()
 		close(t.done)
 		signal(ts.m.tidy) // the volume may be waiting for its deletion
-		sleep(ctx, transferLease)
+		retry.Pause(ctx, transferLease)
 		ts.mu.Lock()
 		defer ts.mu.Unlock()
 		delete(ts.all, order.ID)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/internal/metricstore"
 	"github.com/slipway-ci/slipway/agent/proxy/table"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/internal/telemetry"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -76,7 +77,7 @@ func (m *Manager) measure(ctx context.Context) error {
 	}
 	var problem lastError
 	var compacted time.Time
-	for sleep(ctx, time.Until(time.Now().Truncate(telemetry.Interval).Add(telemetry.Interval))) {
+	for retry.Pause(ctx, time.Until(time.Now().Truncate(telemetry.Interval).Add(telemetry.Interval))) {
 		workers := m.all()
 		readings, err := m.readUsage(ctx, workers)
 		now, current := time.Now(), map[*worker]*usage{}

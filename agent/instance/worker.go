@@ -11,11 +11,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/docker/docker/client"
 
 	"github.com/slipway-ci/slipway/agent/mask"
 	"github.com/slipway-ci/slipway/agent/proxy/table"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -28,10 +28,8 @@ func isTemporary(err error) bool {
 	return errors.As(err, new(temporary)) || client.IsErrConnectionFailed(err)
 }
 
-func newBackoff(limit time.Duration) *backoff.ExponentialBackOff {
-	b := backoff.NewExponentialBackOff()
-	b.InitialInterval, b.Multiplier, b.MaxInterval, b.RandomizationFactor = 250*time.Millisecond, 2, limit, 0.2
-	return b
+func newBackoff(limit time.Duration) *retry.Backoff {
+	return &retry.Backoff{Initial: 250 * time.Millisecond, Max: limit, Jitter: 0.2}
 }
 
 // worker drives one instance. Only its goroutine acts on the container.
@@ -284,7 +282,7 @@ func (w *worker) pursue(ctx scope, want service.Want) bool {
 			pause = failures
 			w.setState(service.StateFailed, err.Error())
 		}
-		if !sleep(ctx, pause.NextBackOff()) {
+		if !retry.Pause(ctx, pause.Next()) {
 			return false
 		}
 	}

@@ -9,8 +9,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
-
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -33,8 +32,7 @@ func (s *Shipper) putForever(ctx context.Context, key string, data []byte, opt o
 
 // forever calls try until it succeeds, conflicts or is final, or ctx ends.
 func (s *Shipper) forever(ctx context.Context, what string, try func() error) error {
-	pause := backoff.NewExponentialBackOff()
-	pause.InitialInterval, pause.MaxInterval = 200*time.Millisecond, maxPause
+	pause := retry.Spread(200*time.Millisecond, maxPause)
 	w := s.trouble.begin(what)
 	defer w.done()
 	for n := 1; ; n++ {
@@ -58,11 +56,7 @@ func (s *Shipper) forever(ctx context.Context, what string, try func() error) er
 			s.log.Warn("cannot upload an object to the store; retrying", "what", what, "error", err)
 		}
 		w.refuse(err)
-		timer := time.NewTimer(pause.NextBackOff())
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if !retry.Pause(ctx, pause.Next()) {
 			return fmt.Errorf("cannot %s: %w", what, errors.Join(context.Cause(ctx), err))
 		}
 	}

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 const (
@@ -81,10 +83,7 @@ func (s *server) accept(ctx context.Context, l net.Listener, handle connHandler)
 		}
 		if err != nil { // such as too many open files
 			s.logFailure(&failure{message: "cannot accept a connection", cause: err})
-			select {
-			case <-time.After(acceptPause):
-			case <-ctx.Done():
-			}
+			retry.Pause(ctx, acceptPause)
 			continue
 		}
 		s.open.Add(1)

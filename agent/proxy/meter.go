@@ -11,6 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/slipway-ci/slipway/agent/internal/metricstore"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/internal/telemetry"
 )
 
@@ -108,10 +109,8 @@ func (m *meters) take(table *atomic.Pointer[routes]) []telemetry.Sample {
 // storeMetrics writes the access log each second, and the counts at the end of each interval.
 func (s *server) storeMetrics(ctx context.Context) {
 	for interval := time.Now().Truncate(telemetry.Interval); ; {
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, time.Until(time.Now().Truncate(time.Second).Add(time.Second))) {
 			return // close writes the rest
-		case <-time.After(time.Until(time.Now().Truncate(time.Second).Add(time.Second))):
 		}
 		if now := time.Now().Truncate(telemetry.Interval); !now.Equal(interval) {
 			interval = now

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/dirlock"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
@@ -157,10 +158,7 @@ func (p *process) serveControl(ctx context.Context) {
 			return
 		}
 		if err != nil {
-			select {
-			case <-time.After(acceptPause):
-			case <-ctx.Done():
-			}
+			retry.Pause(ctx, acceptPause)
 		} else if !p.tasks.Go("request", func(ctx context.Context) { p.answer(ctx, newControlConn(ctx, conn)) }) {
 			_ = conn.Close()
 		}

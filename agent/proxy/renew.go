@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/proxy/table"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -91,7 +92,8 @@ func (r *renewer) run(ctx context.Context) error {
 }
 
 func (r *renewer) renew(ctx context.Context, key service.Key, access string) {
-	for retry := minRenewPause; ; {
+	delays := retry.Backoff{Initial: minRenewPause, Max: maxRetryPause}
+	for {
 		c, err := r.cfg.CloudCredentials(ctx, key)
 		if err == nil && c.Access != access {
 			err = errors.New("the service's access has just changed")
@@ -106,14 +108,13 @@ func (r *renewer) renew(ctx context.Context, key service.Key, access string) {
 			}
 			entries[key.String()] = entry
 		})
-		pause := retry
-		if retry = min(2*retry, maxRetryPause); err == nil && time.Until(c.Expiration) > 0 {
-			pause, retry = max(time.Until(c.Expiration)/renewFraction, minRenewPause), minRenewPause
+		pause := delays.Next()
+		if err == nil && time.Until(c.Expiration) > 0 {
+			pause = max(time.Until(c.Expiration)/renewFraction, minRenewPause)
+			delays.Reset()
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, pause) {
 			return
-		case <-time.After(pause):
 		}
 	}
 }

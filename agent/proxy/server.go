@@ -18,6 +18,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/slipway-ci/slipway/agent/proxy/table"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/connlimit"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
@@ -199,10 +200,7 @@ func (s *server) stopAccepting() {
 // would fail a request that is just being sent on it.
 func (s *server) finish(ctx context.Context, linger time.Duration) {
 	s.stopAccepting()
-	select {
-	case <-time.After(linger):
-	case <-ctx.Done():
-	}
+	retry.Pause(ctx, linger)
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = s.front.Shutdown(ctx) })
 	wg.Go(func() { _ = s.mesh.Shutdown(ctx) })
@@ -224,9 +222,7 @@ func (s *server) close() error {
 // poll calls done until it returns true or ctx ends.
 func poll(ctx context.Context, pause time.Duration, done func() bool) error {
 	for !done() {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !retry.Pause(ctx, pause) {
 			return ctx.Err()
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 	"github.com/slipway-ci/slipway/shared/wire"
@@ -43,15 +44,13 @@ func (s *Session) watchInstances(ctx context.Context, l *line) error {
 		if received {
 			pauses.Reset()
 		}
-		pause := pauses.NextBackOff()
+		pause := pauses.Next()
 		if kind := ci.KindOf(err); !received && (kind == ci.Unsupported || kind == ci.Forbidden || kind == ci.NotFound) {
 			pause = unsupportedPause
 		}
 		s.cfg.Log.Debug("no stream of service instances", "coordinator", l.addr, "error", l.checked(err))
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, pause) {
 			return nil
-		case <-time.After(pause):
 		}
 	}
 }
@@ -89,7 +88,7 @@ func (s *Session) reportInstances(ctx context.Context, l *line) error {
 		if r := s.cfg.Instances.Report(); r != nil {
 			if err := s.sendInstances(ctx, l, r); err != nil {
 				s.cfg.Log.Debug("cannot report service instances", "coordinator", l.addr, "error", l.checked(err))
-				again, changed = time.After(pauses.NextBackOff()), nil
+				again, changed = time.After(pauses.Next()), nil
 			} else if pauses.Reset(); r.Host != nil || len(r.Instances)+len(r.Volumes) > 0 {
 				again = time.After(reportInterval)
 			}

@@ -12,8 +12,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/cenkalti/backoff/v5"
-
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -286,8 +285,4 @@ func (s *Session) Report(ctx context.Context, r wire.Report) (accepted bool, err
 	return res.GetReport().GetAccepted(), nil
 }
 
-func newPauses() *backoff.ExponentialBackOff {
-	b := backoff.NewExponentialBackOff()
-	b.InitialInterval, b.MaxInterval = 50*time.Millisecond, maxPause
-	return b
-}
+func newPauses() retry.Backoff { return retry.Spread(50*time.Millisecond, maxPause) }

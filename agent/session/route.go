@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 // Coordinator is where one may be called, and how far it is.
@@ -48,7 +50,7 @@ func (f failure) rests(now time.Time) bool {
 	if f.times == 0 {
 		return false
 	}
-	return now.Sub(f.at) < min(firstRest<<min(f.times-1, 10), longRest)
+	return now.Sub(f.at) < retry.Backoff{Initial: firstRest, Max: longRest}.Delay(f.times-1)
 }
 
 // pick returns the coordinator to try, or none when there is none at all.

@@ -219,7 +219,7 @@ func (s *Session) Run(ctx context.Context) error {
 			wait.Reset()
 		}
 		s.cfg.Log.Warn("no connection to a coordinator; reconnecting", "coordinator", to.Addr, "error", err)
-		s.pause(ctx, wait.NextBackOff())
+		s.pause(ctx, wait.Next())
 	}
 	return nil
 }

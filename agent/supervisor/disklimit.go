@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/dirsize"
 )
@@ -27,7 +28,7 @@ func (s *stretch) limitDisk() {
 	}
 	assignment := w.entry.Assignment
 	s.tasks.Go("disk", func(ctx context.Context) {
-		for wait := diskPoll; pause(ctx, wait); {
+		for wait := diskPoll; retry.Pause(ctx, wait); {
 			began := time.Now()
 			if used := s.diskUsed(ctx, &assignment, handle, dirs); used > limit {
 				s.overDisk <- ofDisk(used, limit, w.enginePressure(ctx, &assignment).Shared)

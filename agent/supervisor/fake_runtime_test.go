@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -105,7 +106,7 @@ func (p *proc) report(name, text string) {
 func (f *fakeRuntime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, error) {
 	h := runtime.Handle{Attempt: s.Attempt, Runtime: "fake", ID: "c-" + string(s.Attempt), ImageDigest: "img@sha256:1", Record: f.record}
 	return h, f.w.call(ctx, "Prepare", func() error {
-		if !pause(ctx, f.slow) {
+		if !retry.Pause(ctx, f.slow) {
 			return ctx.Err()
 		}
 		f.mu.Lock()
@@ -180,7 +181,7 @@ func (f *fakeRuntime) Wait(ctx context.Context, h runtime.Handle) (runtime.Exit,
 		}
 		select {
 		case <-p.over:
-			if !pause(ctx, f.busy) {
+			if !retry.Pause(ctx, f.busy) {
 				return ctx.Err()
 			}
 			exit = *p.exit
@@ -224,7 +225,7 @@ func (f *fakeRuntime) Logs(ctx context.Context, h runtime.Handle, since runtime.
 			lines, more, over := p.log[at:], p.more, p.exit != nil
 			p.mu.Unlock()
 			for _, r := range lines {
-				if !pause(ctx, f.lag) {
+				if !retry.Pause(ctx, f.lag) {
 					return ctx.Err()
 				}
 				if err := sink.Write(r); err != nil {

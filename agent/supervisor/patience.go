@@ -5,18 +5,13 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
-
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // patience is the pause between two tries of something that will work again: a
 // coordinator, an engine, a disk. It stays short, since a step waits.
-func patience() *backoff.ExponentialBackOff {
-	b := backoff.NewExponentialBackOff()
-	b.InitialInterval, b.MaxInterval = 100*time.Millisecond, 2*time.Second
-	return b
-}
+func patience() retry.Backoff { return retry.Spread(100*time.Millisecond, 2*time.Second) }
 
 // forever calls try until it succeeds. It fails only when ctx ends.
 func (s *Supervisor) forever(ctx context.Context, what string, try func() error) error {
@@ -32,21 +27,9 @@ func (s *Supervisor) forever(ctx context.Context, what string, try func() error)
 		if n == 1 {
 			s.deps.Log.Warn("cannot "+what+"; retrying", "error", err)
 		}
-		if !pause(ctx, b.NextBackOff()) {
+		if !retry.Pause(ctx, b.Next()) {
 			return fmt.Errorf("cannot %s: %w", what, context.Cause(ctx))
 		}
-	}
-}
-
-// pause waits for d, or returns false when ctx ends.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

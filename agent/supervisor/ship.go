@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/failpoint"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -154,7 +155,7 @@ func (w *worker) remove(ctx context.Context, left *Entry, o Outcome) error {
 	defer cancel()
 	again := func() error { return w.removeOnce(within, left) }
 	err := w.sup.forever(within, "remove attempt "+string(w.id), again)
-	if err == nil && late && pause(within, lateLook) {
+	if err == nil && late && retry.Pause(within, lateLook) {
 		err = w.sup.forever(within, "remove what attempt "+string(w.id)+" made last", again)
 	}
 	w.removedOnce.Do(func() { close(w.removed) })
@@ -334,7 +335,7 @@ func (w *worker) conclude(ctx context.Context) error {
 			w.rlog.Warn("cannot delete what an attempt left", "error", err)
 			break
 		}
-		if !pause(ctx, b.NextBackOff()) {
+		if !retry.Pause(ctx, b.Next()) {
 			return fmt.Errorf("cannot clean up attempt %s: %w", w.id, context.Cause(ctx))
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -44,15 +45,17 @@ func (s *Supervisor) sweeps() {
 // sweepOn sweeps one place until ctx ends; after a failure sooner, but less and
 // less so, since some do not go away.
 func (s *Supervisor) sweepOn(ctx context.Context, name string, sweep func(ctx context.Context) error) {
-	said, wait := "", time.Second
+	said := ""
+	delays := retry.Backoff{Initial: time.Second, Max: sweepEvery}
 	for {
 		err := sweep(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err == nil:
-			said, wait = "", time.Second
-			if !pause(ctx, sweepEvery) {
+			said = ""
+			delays.Reset()
+			if !retry.Pause(ctx, sweepEvery) {
 				return
 			}
 			continue
@@ -60,10 +63,9 @@ func (s *Supervisor) sweepOn(ctx context.Context, name string, sweep func(ctx co
 			said = err.Error()
 			s.deps.Log.Warn("cannot sweep "+name+"; retrying", "error", err)
 		}
-		if !pause(ctx, wait) {
+		if !retry.Pause(ctx, delays.Next()) {
 			return
 		}
-		wait = min(2*wait, sweepEvery)
 	}
 }
 

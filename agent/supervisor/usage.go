@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -37,7 +38,8 @@ func newMeter(w *worker, rt runtime.Runtime) *meter {
 // run measures until ctx ends, or there is nothing to measure.
 func (m *meter) run(ctx context.Context) {
 	told := time.Now()
-	for wait := sampleFirst; pause(ctx, wait); wait = min(2*wait, sampleMost) {
+	delays := retry.Backoff{Initial: sampleFirst, Max: sampleMost}
+	for retry.Pause(ctx, delays.Next()) {
 		if !m.sample(ctx) {
 			return
 		}

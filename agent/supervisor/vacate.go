@@ -3,6 +3,8 @@ package supervisor
 import (
 	"context"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 // slowBucket is how long a workspace waits for the bucket: most uploads are over by then,
@@ -14,7 +16,7 @@ const slowBucket = 10 * time.Second
 // journal has it first, since whoever finds the workspace there takes what lies in it for
 // the attempt's. It returns the entry as it is in the journal then, or nil.
 func (w *worker) vacate(uploading context.Context, kept <-chan Entry) *Entry {
-	if w.entry.Workspace.Dir == "" || !pause(uploading, slowBucket) {
+	if w.entry.Workspace.Dir == "" || !retry.Pause(uploading, slowBucket) {
 		return nil
 	}
 	var left Entry

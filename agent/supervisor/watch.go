@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -389,7 +390,7 @@ func (s *stretch) fetchAll(ctx context.Context) {
 			s.w.log.Say("$LOG_PATH/%s is not used: the store did not give it for %s", names, reportWait)
 			return
 		}
-		if !pause(ctx, b.NextBackOff()) {
+		if !retry.Pause(ctx, b.Next()) {
 			return
 		}
 	}
@@ -420,7 +421,7 @@ func (w *worker) recall(ctx context.Context, heard map[string][]byte) map[string
 // later asks for reports again, after a pause.
 func (w *worker) later(missing map[string][]byte) {
 	w.tasks.Go("report", func(ctx context.Context) {
-		if pause(ctx, time.Second) {
+		if retry.Pause(ctx, time.Second) {
 			w.remind(missing)
 		}
 	})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/failpoint"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -206,7 +207,7 @@ func (w *worker) run(ctx context.Context) bool {
 			continue
 		}
 		w.rlog.Warn("an attempt is not making progress; retrying", "stage", w.entry.Stage, "error", err)
-		if !pause(ctx, b.NextBackOff()) {
+		if !retry.Pause(ctx, b.Next()) {
 			return false
 		}
 	}

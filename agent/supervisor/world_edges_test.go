@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -182,7 +183,7 @@ func (s *worldDoors) Open(ctx context.Context, a *Assignment, e Entrance) (Opene
 	w.mu.Lock()
 	shut := w.shut
 	w.mu.Unlock()
-	if time.Until(shut) > 0 && !pause(ctx, time.Until(shut)) {
+	if time.Until(shut) > 0 && !retry.Pause(ctx, time.Until(shut)) {
 		return Opened{}, ctx.Err()
 	}
 	w.mu.Lock()

@@ -49,7 +49,7 @@ type row struct {
 // everyone may be imported by every package above stdOnlyLayer that is not pure;
 // pure ones have purest.
 var (
-	everyone = []string{"internal/batch", "internal/freeport", "internal/glob", "internal/jobendpoint", "internal/reporttext", "internal/telemetry", "shared/ci", "shared/policy", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/promotion", "shared/service"}
+	everyone = []string{"internal/batch", "internal/freeport", "internal/glob", "internal/jobendpoint", "internal/reporttext", "internal/retry", "internal/telemetry", "shared/ci", "shared/policy", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/promotion", "shared/service"}
 	purest   = []string{"internal/glob", "internal/telemetry", "shared/ci", "shared/expr", "shared/service", "shared/policy", "shared/promotion"}
 )
 
@@ -101,6 +101,7 @@ var packages = map[string]row{
 	"internal/jobartifact":               {layer: libraryLayer, may: []string{"shared/logpath", "shared/objectstore"}},
 	"internal/jobendpoint":               {layer: libraryLayer},
 	"internal/rpc":                       {layer: libraryLayer, may: []string{"proto/*"}},
+	"internal/retry":                     {layer: stdOnlyLayer},
 	"internal/lfs":                       {layer: libraryLayer},
 	"internal/project":                   {layer: libraryLayer, may: []string{"internal/lfs", "shared/spec"}},
 	"internal/reporttext":                {layer: libraryLayer, pure: true},
@@ -271,7 +272,7 @@ var libs = []lib{
 	{"github.com/aws/smithy-go", []string{"shared/objectstore", "coordinator/internal/stacks"}, "part of the AWS clients"},
 	{"github.com/bmatcuk/doublestar", []string{"internal/glob", "agent/fileset"}, "a pattern has one meaning everywhere (fileset only walks directories with it)"},
 	{"github.com/bradleyfalzon/ghinstallation", []string{"coordinator/forge/github"}, "signs the requests of a GitHub App"},
-	{"github.com/cenkalti/backoff", []string{"*"}, "one way to wait between tries"},
+	{"github.com/cenkalti/backoff", []string{"agent/internal/backup", "agent/logship", "cmd/slipway/bench/fleet"}, "its loop with permanent errors; sleeps and delays come from internal/retry"},
 	{"github.com/containerd/errdefs", []string{"agent/instance", "agent/internal/passwd", "agent/runtime/bridge", "agent/runtime/docker"}, "the errors of the Docker client"},
 	{"github.com/distribution/reference", []string{"agent/runtime/docker", "cmd/slipway/internal/builder", "shared/spec"}, "image names are resolved where images are pulled, and checked where they are written"},
 	{"github.com/docker/docker", []string{"agent/instance", "agent/internal/passwd", "agent/runtime/bridge", "agent/runtime/docker", "agent/gateway/dockerproxy"}, "the engine is behind agent/runtime, so that steps run without it too (dockerproxy dials, and ends what a step has started)"},

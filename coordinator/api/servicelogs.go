@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -257,10 +258,7 @@ func (l *serviceLogs) followHost(ctx context.Context, h *logHost, news chan<- *s
 			}
 		}
 		if !ok {
-			select {
-			case <-time.After(logRetry):
-			case <-ctx.Done():
-			}
+			retry.Pause(ctx, logRetry)
 		}
 	}
 }

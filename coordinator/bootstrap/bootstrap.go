@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
@@ -58,9 +59,7 @@ func (c Starter) Start(ctx context.Context) error {
 			break
 		}
 		c.Log.InfoContext(ctx, "cannot serve the cluster yet", "error", err)
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryPause):
+		if retry.Pause(ctx, retryPause) {
 			err = c.Node.WaitLeader(ctx)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
@@ -111,10 +112,8 @@ func (c Marker) Check(ctx context.Context, nodes func() []string) error {
 			return nil
 		}
 		c.Log.WarnContext(ctx, "cannot check which cluster owns the bucket; trying again", "bucket", c.Root, "error", err)
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, storeRetry) {
 			return nil
-		case <-time.After(storeRetry):
 		}
 	}
 }

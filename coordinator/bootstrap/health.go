@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -39,10 +40,8 @@ func (h *BucketHealth) Watch(ctx context.Context, m Marker) error {
 		if !h.probe(ctx, m) {
 			interval = failingInterval
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, interval) {
 			return nil
-		case <-time.After(interval):
 		}
 	}
 }

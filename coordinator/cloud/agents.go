@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -198,10 +199,8 @@ func (a *Agents) Problem() error {
 func (a *Agents) Watch(ctx context.Context) error {
 	for {
 		a.probe(ctx)
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, min(a.cfg.Life/12, 30*time.Second)) {
 			return nil
-		case <-time.After(min(a.cfg.Life/12, 30*time.Second)):
 		}
 	}
 }

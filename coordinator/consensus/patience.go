@@ -3,8 +3,9 @@ package consensus
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 const (
@@ -34,12 +35,13 @@ func Unsent(err error) bool {
 func (n *Node) Patiently(ctx context.Context, call func() (taken bool)) {
 	patience := time.NewTimer(n.cfg.patience)
 	defer patience.Stop()
-	for pause := firstAgain; ; pause = min(2*pause, lastAgain) {
+	delays := retry.Backoff{Initial: firstAgain, Max: lastAgain, Jitter: 0.5}
+	for {
 		_, changed := n.terms.get() // before the call, or the change in between is missed
 		if call() {
 			return
 		}
-		again := time.NewTimer(pause/2 + rand.N(pause)) // callers must not retry in step
+		again := time.NewTimer(delays.Next()) // callers must not retry in step
 		select {
 		case <-changed:
 		case <-again.C:

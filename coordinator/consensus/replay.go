@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 const (
@@ -90,10 +92,8 @@ func (n *Node) boundReplay(ctx context.Context) {
 				wait = snapshotRetry
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, wait) {
 			return
-		case <-time.After(wait):
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/wire"
 
@@ -133,11 +134,9 @@ func (s *Service) answerBeats(ctx context.Context) error {
 		case b := <-s.beats:
 			batch = append(batch, b)
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, time.Until(next)) {
 			answer(batch, nil, ci.Errorf(ci.Unavailable, "this coordinator is stopping"))
 			return nil
-		case <-time.After(time.Until(next)):
 		}
 		for more := true; more; {
 			select {

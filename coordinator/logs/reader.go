@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -107,10 +108,8 @@ func (r *Reader) Read(ctx context.Context, l Log, q Query) (Page, error) {
 		if err == nil && (len(page.Records) > 0 || page.End) || gone || ctx.Err() != nil || left <= 0 {
 			return page, err
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, min(left, pollStored)) {
 			return Page{}, ci.Errorf(ci.Canceled, "stopped waiting for the log of attempt %s: %w", l.Attempt, ctx.Err())
-		case <-time.After(min(left, pollStored)):
 		}
 	}
 }
@@ -155,10 +154,8 @@ func (r *Reader) givenBack(ctx context.Context, l Log, q Query, kept int64, wait
 		if ci.KindOf(err) != ci.Unavailable && within.Err() == nil {
 			return Page{}, err
 		}
-		select {
-		case <-time.After(pollStored):
+		if retry.Pause(within, pollStored) {
 			continue
-		case <-within.Done():
 		}
 		if ctx.Err() != nil {
 			return Page{}, ci.Errorf(ci.Canceled, "stopped reading the log of attempt %s: %w", l.Attempt, ctx.Err())

@@ -17,6 +17,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
 	"github.com/slipway-ci/slipway/shared/version"
@@ -41,7 +42,9 @@ func (s *Sender) attempt(ctx context.Context, n *ci.Notification) *state.RecordN
 	}
 	op.State, op.Error = ci.NotificationFailed, err.Error()
 	if reconcile.Temporary(err) && s.cfg.Now().Sub(n.Queued) < retryFor {
-		op.State, op.Wait = ci.NotificationPending, min(max(firstBackoff<<min(n.Attempts, 16), op.Wait), maxBackoff)
+		delay := retry.Backoff{Initial: firstBackoff, Max: maxBackoff}.Delay(n.Attempts)
+		op.State = ci.NotificationPending
+		op.Wait = min(max(delay, op.Wait), maxBackoff)
 	}
 	return op
 }

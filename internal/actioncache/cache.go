@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/internal/jobendpoint"
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 // attempts and retryDelay cover a change of leader or a short outage of the host: the delay doubles.
@@ -136,12 +137,10 @@ func (c *Cache) get(ctx context.Context, path string, read func(*http.Response) 
 		if isRefusal(err) || err == nil || attempt == attempts || ctx.Err() != nil {
 			return err
 		}
-		delay := retryDelay << (attempt - 1)
+		delay := retry.Backoff{Initial: retryDelay, Max: time.Minute}.Delay(attempt - 1)
 		c.cfg.Log(fmt.Sprintf("%v; trying again in %s", err, delay))
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, delay) {
 			return err
-		case <-time.After(delay):
 		}
 	}
 }

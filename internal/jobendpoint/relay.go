@@ -8,6 +8,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
@@ -20,10 +21,8 @@ func dial(ctx context.Context, socket string) (net.Conn, error) {
 		if err == nil {
 			return conn, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, 200*time.Millisecond) {
 			return nil, err
-		case <-time.After(200 * time.Millisecond):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -26,7 +27,8 @@ const (
 // send asks the store, again and again while it does not answer: it may be
 // about to come back, and few clients wait as long.
 func (g *Gate) send(ctx context.Context, req *http.Request, data *body, c *call) (*http.Response, error) {
-	pause, until := firstPause, time.Time{}
+	delays := retry.Backoff{Initial: firstPause, Max: longestPause}
+	var until time.Time
 	for {
 		resp, err := g.cfg.Upstream.Do(ctx, req)
 		if err == nil || ctx.Err() != nil || data.failure() != nil || ci.KindOf(err) != ci.Unavailable {
@@ -35,6 +37,7 @@ func (g *Gate) send(ctx context.Context, req *http.Request, data *body, c *call)
 		if until.IsZero() {
 			until = time.Now().Add(g.cfg.Patience)
 		}
+		pause := delays.Next()
 		if time.Now().Add(pause).After(until) {
 			return nil, err
 		}
@@ -43,14 +46,9 @@ func (g *Gate) send(ctx context.Context, req *http.Request, data *body, c *call)
 				"The object store became unavailable during this upload. Only %d MiB of a step's concurrent uploads are buffered for a retry, and this upload exceeded that: send it again. A multipart upload repeats only the failed part.", g.cfg.SpoolLimit>>20), lost, err)
 		}
 		g.cfg.Log.Debug("a step's S3 request waits for the store", "operation", c.name, "key", c.key, "error", err)
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if !retry.Pause(ctx, pause) {
 			return nil, err
 		}
-		pause = min(2*pause, longestPause)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 // cleanupWait bounds the removal of what a step has left in an engine.
@@ -30,7 +32,7 @@ func removeObjects(ctx context.Context, socket, label string) error {
 		if label != "" && len(containers) == 0 && try > 1 {
 			return nil
 		}
-		if err != nil && !pause(ctx, 100*time.Millisecond) || ctx.Err() != nil {
+		if err != nil && !retry.Pause(ctx, 100*time.Millisecond) || ctx.Err() != nil {
 			return fmt.Errorf("cannot remove Docker objects: %w", errors.Join(err, ctx.Err()))
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 const (
@@ -67,12 +69,12 @@ func (h *Health) Run(ctx context.Context, probe func(context.Context) error) {
 		case <-h.suspect:
 		}
 		h.probeUntilHealthy(ctx, probe)
-		pause(ctx, minProbeInterval)
+		retry.Pause(ctx, minProbeInterval)
 	}
 }
 
 func (h *Health) probeUntilHealthy(ctx context.Context, probe func(context.Context) error) {
-	wait := firstRetry
+	delays := retry.Backoff{Initial: firstRetry, Max: lastRetry}
 	for try := 1; ctx.Err() == nil; try++ {
 		err := probe(ctx)
 		if err == nil {
@@ -82,7 +84,6 @@ func (h *Health) probeUntilHealthy(ctx context.Context, probe func(context.Conte
 		if try >= withdrawAfter && ctx.Err() == nil {
 			h.cause.Store(&err)
 		}
-		pause(ctx, wait)
-		wait = min(2*wait, lastRetry)
+		retry.Pause(ctx, delays.Next())
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/slipway-ci/slipway/agent/runtime/cgroup"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/dirlock"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -232,7 +233,7 @@ func (k *keeper) removeSockets() (err error) {
 // watch returns when the engine should stop.
 func (k *keeper) watch(ctx context.Context) {
 	k.tasks.Go("ports", func(context.Context) {
-		for pause(ctx, checkEvery) {
+		for retry.Pause(ctx, checkEvery) {
 			k.syncPorts(ctx)
 		}
 	})

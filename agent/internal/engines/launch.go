@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/dirlock"
 )
@@ -72,7 +73,7 @@ func awaitKeeper(ctx context.Context, p paths) (serves bool, err error) {
 		if _, err := statusOf(ctx, p); err == nil {
 			return true, nil
 		}
-		if !pause(ctx, 20*time.Millisecond) {
+		if !retry.Pause(ctx, 20*time.Millisecond) {
 			return false, fmt.Errorf("the engine is still starting or stopping: %w", context.Cause(ctx))
 		}
 	}

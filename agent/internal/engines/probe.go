@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -80,7 +81,7 @@ func (m *Manager) removeProbe(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for len(m.keepers) > 0 && pause(ctx, 10*time.Millisecond) {
+	for len(m.keepers) > 0 && retry.Pause(ctx, 10*time.Millisecond) {
 		m.reap()
 	}
 	return os.RemoveAll(filepath.Dir(m.cfg.Dir))

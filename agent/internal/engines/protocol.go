@@ -188,15 +188,3 @@ func call(ctx context.Context, socket, method, path string, in, out any) error {
 	}
 	return json.NewDecoder(io.LimitReader(res.Body, maxAnswer)).Decode(out)
 }
-
-// pause waits for d, and reports false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
@@ -41,7 +42,7 @@ func fixed(addr string) func() string { return func() string { return addr } }
 func (r route) dial(ctx context.Context) (net.Conn, error) {
 	for deadline := time.Now().Add(r.wait); ; {
 		conn, err := r.dialOnce(ctx)
-		if !errors.Is(err, syscall.ECONNREFUSED) || !time.Now().Before(deadline) || !pause(ctx, 200*time.Millisecond) {
+		if !errors.Is(err, syscall.ECONNREFUSED) || !time.Now().Before(deadline) || !retry.Pause(ctx, 200*time.Millisecond) {
 			return conn, err
 		}
 	}
@@ -98,7 +99,7 @@ func (s *relays) serveTCP(ctx context.Context, r route, l net.Listener) {
 	for {
 		client, err := l.Accept()
 		if err != nil {
-			if errors.Is(err, net.ErrClosed) || !pause(ctx, 100*time.Millisecond) {
+			if errors.Is(err, net.ErrClosed) || !retry.Pause(ctx, 100*time.Millisecond) {
 				return
 			}
 			continue

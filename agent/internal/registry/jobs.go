@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/internal/jobendpoint"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -111,10 +112,8 @@ func cause(err error) error {
 // awaitCoordinators holds a request until a restarted agent has found the cluster again.
 func (e *Endpoint) awaitCoordinators(r *http.Request) {
 	for deadline := time.Now().Add(jobendpoint.RestartWait); len(e.upstream.coordinators()) == 0 && time.Now().Before(deadline); {
-		select {
-		case <-r.Context().Done():
+		if !retry.Pause(r.Context(), 100*time.Millisecond) {
 			return
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 const mountsOf = "/proc/self/mounts"
@@ -57,10 +59,8 @@ func Remove(ctx context.Context, dir string) error {
 		if !errors.Is(err, unix.EBUSY) || try == 200 {
 			return fmt.Errorf("cannot remove the control group %s: %w", dir, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, 10*time.Millisecond) {
 			return fmt.Errorf("cannot remove the control group %s: %w", dir, context.Cause(ctx))
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }

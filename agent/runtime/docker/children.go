@@ -55,7 +55,7 @@ func (r *Runtime) listChildren(ctx context.Context, label string) (children, err
 // is found: what the step asked for just before its socket was closed may appear
 // later. What others use stays, for Sweep.
 func (r *Runtime) removeChildren(ctx context.Context, id ci.AttemptID) error {
-	var pause backoff
+	pause := engineBackoff()
 	for try := 1; ; try++ {
 		found, err := r.listChildren(ctx, LabelAttempt+"="+string(id))
 		if err == nil && found.count() == 0 {
@@ -73,7 +73,7 @@ func (r *Runtime) removeChildren(ctx context.Context, id ci.AttemptID) error {
 		case !away(ctx, err) && !inUse(err):
 			return err
 		}
-		if werr := pause.wait(ctx); werr != nil {
+		if werr := pause.Sleep(ctx); werr != nil {
 			return fmt.Errorf("cannot remove the Docker objects that attempt %s created: %w", id, err)
 		}
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/runtime/cgroup"
 	"github.com/slipway-ci/slipway/agent/stepinit"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
@@ -302,19 +303,9 @@ func away(ctx context.Context, err error) bool {
 		!errdefs.IsInvalidArgument(err) && !errdefs.IsPermissionDenied(err) && !errdefs.IsUnauthorized(err)
 }
 
-// backoff waits longer from try to try, at most 2 s.
-type backoff struct{ d time.Duration }
-
-func (b *backoff) wait(ctx context.Context) error {
-	b.d = min(max(2*b.d, 10*time.Millisecond), 2*time.Second)
-	t := time.NewTimer(b.d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-t.C:
-		return nil
-	}
+// engineBackoff returns the delays between repeated requests to the engine.
+func engineBackoff() retry.Backoff {
+	return retry.Backoff{Initial: 10 * time.Millisecond, Max: 2 * time.Second}
 }
 
 // infra wraps an error that is neither the user's nor the image's.

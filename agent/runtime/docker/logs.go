@@ -46,7 +46,7 @@ func (r *Runtime) engineLog(ctx context.Context, h runtime.Handle, id string, si
 		return fmt.Errorf("cannot read the log of attempt %s: %w", h.Attempt, err)
 	}
 	at.resume(time.Now())
-	var pause backoff
+	pause := engineBackoff()
 	for final, held := false, false; ; {
 		before := at.total
 		stalled, err := r.readSome(ctx, h, id, &at, !final && !held, sink)
@@ -76,9 +76,9 @@ func (r *Runtime) engineLog(ctx context.Context, h runtime.Handle, id string, si
 			continue
 		}
 		if at.total > before {
-			pause = backoff{}
+			pause.Reset()
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := pause.Sleep(ctx); err != nil {
 			return err
 		}
 	}

@@ -41,9 +41,9 @@ func (r *Runtime) Gateway(ctx context.Context) (string, error) {
 		n, err = r.findNetwork(ctx)
 	}
 	// Engines list a network that somebody else makes before it has its addresses.
-	pause := backoff{}
+	pause := engineBackoff()
 	for try := 0; try < 8 && err == nil && n.ID != "" && gatewayOf(n) == ""; try++ {
-		if err = pause.wait(ctx); err == nil {
+		if err = pause.Sleep(ctx); err == nil {
 			n, err = r.findNetwork(ctx)
 		}
 	}

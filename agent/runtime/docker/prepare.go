@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -211,10 +212,7 @@ func (r *Runtime) adopt(ctx context.Context, s runtime.Spec, env []string, confl
 	id := s.Attempt
 	c, err := r.api().ContainerInspect(ctx, name(id))
 	if errdefs.IsNotFound(err) { // so far only its name is taken
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
-		}
+		retry.Pause(ctx, 100*time.Millisecond)
 		return runtime.Handle{}, errOutdated
 	}
 	if err != nil {

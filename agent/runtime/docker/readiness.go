@@ -85,12 +85,12 @@ func (r *Runtime) exec(ctx context.Context, id string, argv []string) (code int,
 		text := strings.TrimSpace(out.String())
 		lastLine = text[strings.LastIndexByte(text, '\n')+1:]
 	}
-	for pause := (backoff{}); ; {
+	for pause := engineBackoff(); ; {
 		state, err := r.api().ContainerExecInspect(ctx, made.ID)
 		if err != nil || !state.Running {
 			return state.ExitCode, lastLine, err
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := pause.Sleep(ctx); err != nil {
 			return 0, "", err
 		}
 	}

@@ -25,7 +25,7 @@ func (r *Runtime) Wait(ctx context.Context, h runtime.Handle) (runtime.Exit, err
 	if err != nil {
 		return runtime.Exit{}, err
 	}
-	var pause backoff
+	pause := engineBackoff()
 	// Waiting for a container that was never started would take for ever.
 	look := !r.memo(h.Attempt).started.Load()
 	for wasAway := false; ; {
@@ -61,7 +61,7 @@ func (r *Runtime) Wait(ctx context.Context, h runtime.Handle) (runtime.Exit, err
 		default:
 			continue // it runs
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := pause.Sleep(ctx); err != nil {
 			return runtime.Exit{}, err
 		}
 	}
@@ -284,7 +284,7 @@ func (r *Runtime) Stop(ctx context.Context, h runtime.Handle, signal string, gra
 
 // kill sends a signal and tells whether there was anything to send it to.
 func (r *Runtime) kill(ctx context.Context, id, signal string) (running bool, err error) {
-	for pause := (backoff{}); ; {
+	for pause := engineBackoff(); ; {
 		err := r.api().ContainerKill(ctx, id, signal)
 		switch {
 		case err == nil:
@@ -294,14 +294,14 @@ func (r *Runtime) kill(ctx context.Context, id, signal string) (running bool, er
 		case !away(ctx, err):
 			return false, fmt.Errorf("cannot send signal %s to container %s: %w", signal, id, err)
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := pause.Sleep(ctx); err != nil {
 			return false, err
 		}
 	}
 }
 
 func (r *Runtime) untilGone(ctx context.Context, id string) error {
-	for pause := (backoff{}); ; {
+	for pause := engineBackoff(); ; {
 		_, err := r.gone(ctx, id)
 		if err == nil || errdefs.IsNotFound(err) {
 			return nil
@@ -309,7 +309,7 @@ func (r *Runtime) untilGone(ctx context.Context, id string) error {
 		if !away(ctx, err) {
 			return err
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := pause.Sleep(ctx); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -191,7 +192,7 @@ func (r *Runtime) made(ctx context.Context, name string, s *sandbox, err error) 
 		if p.failed == 0 && ctx.Err() == nil {
 			r.cfg.Log.Warn("cannot create a network sandbox; steps start more slowly without one", "error", err)
 		}
-		p.rest = time.Now().Add(min(time.Second<<min(p.failed, 6), time.Minute))
+		p.rest = time.Now().Add(retry.Backoff{Initial: time.Second, Max: time.Minute}.Delay(p.failed))
 		p.failed++
 	case p.closed:
 		s.close()

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -78,7 +79,7 @@ func (r *Runtime) createService(ctx context.Context, s runtime.Spec, svc runtime
 	defer cancel()
 	long, stop := linger(ctx) // so that Remove finds what the engine has created
 	defer stop()
-	for pause := (backoff{}); ; {
+	for pause := engineBackoff(); ; {
 		_, err = r.api().ContainerCreate(long, cfg, host, endpoints, nil, serviceName(s.Attempt, svc.ID))
 		switch {
 		case err == nil:
@@ -87,7 +88,7 @@ func (r *Runtime) createService(ctx context.Context, s runtime.Spec, svc runtime
 			host.Mounts, err = nil, nil
 		case errdefs.IsConflict(err): // of an earlier try
 			if err = r.removeContainer(ctx, serviceName(s.Attempt, svc.ID)); err == nil {
-				err = pause.wait(ctx)
+				err = pause.Sleep(ctx)
 			}
 		case errdefs.IsInvalidArgument(err):
 			return unready("cannot create the container: %w", err)
@@ -117,7 +118,8 @@ func (r *Runtime) StartService(ctx context.Context, attempt ci.AttemptID, svc ru
 	waiting, cancel := context.WithTimeout(ctx, svc.Ready.Timeout)
 	defer cancel()
 	last := "its check did not finish"
-	for pause := (backoff{d: 25 * time.Millisecond}); ; {
+	pause := retry.Backoff{Initial: 50 * time.Millisecond, Max: maxCheckPause}
+	for {
 		c, err := r.api().ContainerInspect(waiting, id)
 		switch {
 		case err != nil && waiting.Err() == nil:
@@ -134,8 +136,7 @@ func (r *Runtime) StartService(ctx context.Context, attempt ci.AttemptID, svc ru
 				last = why
 			}
 		}
-		pause.d = min(pause.d, maxCheckPause/2)
-		if pause.wait(waiting) == nil {
+		if pause.Sleep(waiting) == nil {
 			continue
 		}
 		if ctx.Err() != nil {

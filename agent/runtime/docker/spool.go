@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/runtime/spool"
 	"github.com/slipway-ci/slipway/agent/stepinit"
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 const (
@@ -112,7 +113,7 @@ func (r *Runtime) spooled(ctx context.Context, h runtime.Handle, id string, sinc
 		return sink.Write(spool.Gap(off, "the log of this step is gone, and what it prints from here on: something in its container has deleted or replaced it"))
 	}
 	defer f.Close()
-	end := &ending{r: r, dir: h.Record, id: id, memo: m, over: over, ask: askMin, asked: time.Now()}
+	end := &ending{r: r, dir: h.Record, id: id, memo: m, over: over, asked: time.Now()}
 	if end.changes, err = r.watches.Changes(nil, h.Record); err != nil {
 		r.cfg.Log.Debug("a log is looked at now and then", "attempt", h.Attempt, "err", err)
 	} else {
@@ -133,7 +134,7 @@ type ending struct {
 	changes *stepinit.Changes // nil where the kernel does not tell
 	memo    *memo
 	over    bool // it was so before the log was opened
-	ask     time.Duration
+	asks    int
 	asked   time.Time
 }
 
@@ -151,11 +152,13 @@ func (e *ending) wait(ctx context.Context, most time.Duration) (bool, error) {
 	if err := e.sleep(ctx, most); err != nil {
 		return false, err
 	}
-	if time.Since(e.asked) < e.ask {
+	interval := retry.Backoff{Initial: askMin, Max: askMax}.Delay(e.asks)
+	if time.Since(e.asked) < interval {
 		return false, nil
 	}
 	c, err := e.r.api().ContainerInspect(ctx, e.id)
-	e.asked, e.ask = time.Now(), min(2*e.ask, askMax)
+	e.asked = time.Now()
+	e.asks++
 	// An engine that is away is asked again.
 	return errdefs.IsNotFound(err) || err == nil && ended(c), nil
 }

@@ -77,12 +77,12 @@ func (r *Runtime) Start(ctx context.Context, h runtime.Handle) error {
 // look inspects a container, once the engine answers: who does not know whether a step
 // runs must not say that it does not.
 func (r *Runtime) look(ctx context.Context, id string) (container.InspectResponse, error) {
-	for pause := (backoff{}); ; {
+	for pause := engineBackoff(); ; {
 		c, err := r.api().ContainerInspect(ctx, id)
 		if !away(ctx, err) {
 			return c, err
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := pause.Sleep(ctx); err != nil {
 			return c, err
 		}
 	}

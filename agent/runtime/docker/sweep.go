@@ -94,7 +94,7 @@ const removal = time.Minute
 func (r *Runtime) removeContainer(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, removal)
 	defer cancel()
-	for pause := (backoff{}); ; {
+	for pause := engineBackoff(); ; {
 		err := r.api().ContainerRemove(ctx, id, container.RemoveOptions{Force: true, RemoveVolumes: true})
 		if err == nil || errdefs.IsNotFound(err) {
 			return nil
@@ -103,7 +103,7 @@ func (r *Runtime) removeContainer(ctx context.Context, id string) error {
 		if !away(ctx, err) && !errdefs.IsConflict(err) {
 			return fmt.Errorf("cannot remove container %s: %w", id, err)
 		}
-		if werr := pause.wait(ctx); werr != nil {
+		if werr := pause.Sleep(ctx); werr != nil {
 			return fmt.Errorf("cannot remove container %s: %w", id, errors.Join(err, werr))
 		}
 	}

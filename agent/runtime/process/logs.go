@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/runtime/spool"
 	"github.com/slipway-ci/slipway/agent/stepinit"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -75,19 +76,8 @@ func open(ctx context.Context, dir string, off int64, w *stepinit.Watch) (*stepi
 		if claimed && gone || !exists(dir) {
 			return nil, nil, nil
 		}
-		if err := sleep(ctx, pollMin); err != nil {
+		if err := retry.Sleep(ctx, pollMin); err != nil {
 			return nil, nil, err
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-t.C:
-		return nil
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/stepinit"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/rmtree"
 )
@@ -135,7 +136,7 @@ func (r *Runtime) sweep(ctx context.Context, dir string, id stepinit.Identity) e
 		if err != nil || n == 0 {
 			return err
 		}
-		if err := sleep(ctx, pollMin); err != nil {
+		if err := retry.Sleep(ctx, pollMin); err != nil {
 			return err
 		}
 	}

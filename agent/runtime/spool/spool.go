@@ -12,6 +12,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/stepinit"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -46,7 +47,8 @@ func cursor(off int64) runtime.Cursor { return runtime.Cursor(strconv.FormatInt(
 // the middle of a record.
 func Follow(ctx context.Context, dir string, log *stepinit.Reader, sink runtime.Sink, wait func(ctx context.Context, most time.Duration) (over bool, err error)) (torn bool, err error) {
 	f := follower{log: log, sink: sink, kept: log.At(), mark: log.At()}
-	for over, pause := false, pollMin; ; {
+	delays := retry.Backoff{Initial: 2 * pollMin, Max: pollMax}
+	for over := false; ; {
 		n, err := f.drain(ctx)
 		if err != nil {
 			return false, err
@@ -54,7 +56,9 @@ func Follow(ctx context.Context, dir string, log *stepinit.Reader, sink runtime.
 		if over {
 			return log.Torn(), f.end(dir)
 		}
-		if pause = min(2*pause, pollMax); n > 0 {
+		pause := delays.Next()
+		if n > 0 {
+			delays.Reset()
 			pause = pollMin
 		}
 		// What was written before the end is read by the next round.

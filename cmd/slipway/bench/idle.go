@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 // idle is what a fleet costs that does nothing: how soon it is there, its
@@ -40,14 +42,14 @@ func (b *bed) idleness(ctx context.Context, name string, pid int) ([]row, error)
 		span = 5 * time.Second
 	}
 	// What the start set going is not idleness.
-	if err := errors.Join(sleep(ctx, 2*time.Second), settle(ctx)); err != nil {
+	if err := errors.Join(retry.Sleep(ctx, 2*time.Second), settle(ctx)); err != nil {
 		return nil, err
 	}
 	before, err := procOf(pid)
 	if err != nil {
 		return nil, err
 	}
-	if err := sleep(ctx, span); err != nil {
+	if err := retry.Sleep(ctx, span); err != nil {
 		return nil, err
 	}
 	after, err := procOf(pid)
@@ -59,15 +61,4 @@ func (b *bed) idleness(ctx context.Context, name string, pid int) ([]row, error)
 		{Name: name + " idle: memory", Unit: "MB", Ours: float64(after.rss) / 1e6, N: 1},
 		{Name: name + " idle: processor", Unit: "%", Ours: percent, N: 1, Note: "of one core, over " + span.String()},
 	}, nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 const (
@@ -22,7 +24,7 @@ func settle(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := sleep(ctx, 300*time.Millisecond); err != nil {
+		if err := retry.Sleep(ctx, 300*time.Millisecond); err != nil {
 			return err
 		}
 		busyNow, allNow, err := ticks()

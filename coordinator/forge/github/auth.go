@@ -14,6 +14,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/forge/internal/hosted"
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 // endpoint creates API clients for one GitHub server.
@@ -145,7 +146,8 @@ func (a *app) createToken(
 	if err != nil {
 		return nil, err
 	}
-	for wait, deadline := 250*time.Millisecond, time.Now().Add(tokenDelay); time.Now().Before(deadline); wait = min(2*wait, 2*time.Second) {
+	delays := retry.Backoff{Initial: 250 * time.Millisecond, Max: 2 * time.Second}
+	for deadline := time.Now().Add(tokenDelay); time.Now().Before(deadline); {
 		_, _, refusal := probe.Repositories.Get(ctx, owner, name)
 		code := hosted.StatusCode(refusal)
 		if code != http.StatusUnauthorized && code != http.StatusNotFound {
@@ -156,20 +158,11 @@ func (a *app) createToken(
 		} else if found.GetID() != inst.id {
 			return nil, refusal
 		}
-		if err := pause(ctx, wait); err != nil {
-			return nil, err
+		if !retry.Pause(ctx, delays.Next()) {
+			return nil, fmt.Errorf("%w: %w", forge.ErrUnavailable, ctx.Err())
 		}
 	}
 	return nil, fmt.Errorf("%w: GitHub does not accept a new token for %s/%s yet", forge.ErrUnavailable, owner, name)
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return fmt.Errorf("%w: %w", forge.ErrUnavailable, ctx.Err())
-	case <-time.After(d):
-		return nil
-	}
 }
 
 // as calls do with the repository's installation. GitHub answers 401 or 404 when

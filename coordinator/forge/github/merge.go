@@ -13,6 +13,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/forge/internal/check"
 	"github.com/slipway-ci/slipway/coordinator/forge/internal/hosted"
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 var _ interface {
@@ -147,8 +148,8 @@ func (c *client) Outdated(ctx context.Context, repo string, p forge.PullRequest)
 		if err != nil || found.GetMergeableState() != "unknown" || attempt == 4 {
 			return found.GetMergeableState() == "behind", err
 		}
-		if err := pause(ctx, time.Second); err != nil {
-			return false, err
+		if !retry.Pause(ctx, time.Second) {
+			return false, fmt.Errorf("%w: %w", forge.ErrUnavailable, ctx.Err())
 		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 const jitter = 0.2
@@ -44,7 +44,7 @@ type item struct {
 	phase   phase
 	pending request // while running
 	timer   *time.Timer
-	backoff *backoff.ExponentialBackOff // nil after a success
+	backoff *retry.Backoff // nil after a success
 }
 
 // New returns an empty queue. It accepts keys before Run is called.
@@ -160,11 +160,9 @@ func (q *Queue[K]) release(key K, result Result, failed bool) {
 
 func (q *Queue[K]) retryDelay(it *item, result Result) time.Duration {
 	if it.backoff == nil {
-		it.backoff = &backoff.ExponentialBackOff{
-			InitialInterval: q.cfg.MinBackoff, MaxInterval: q.cfg.MaxBackoff, Multiplier: 2, RandomizationFactor: jitter,
-		}
+		it.backoff = &retry.Backoff{Initial: q.cfg.MinBackoff, Max: q.cfg.MaxBackoff, Jitter: jitter}
 	}
-	delay := it.backoff.NextBackOff()
+	delay := it.backoff.Next()
 	switch {
 	case it.pending == addedNow:
 		return 0

@@ -10,6 +10,7 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
 )
@@ -146,7 +147,8 @@ func (s space) awaitSweeps(ctx context.Context, digests ...digest.Digest) error 
 	}
 	needed := setOf(digests)
 	for _, o := range objects {
-		for pause := sweepPoll; ; pause = min(2*pause, 20*sweepPoll) {
+		delays := retry.Backoff{Initial: sweepPoll, Max: 20 * sweepPoll}
+		for {
 			var a announcement
 			if err := s.readJSON(ctx, o.Key, &a); err != nil && !notFound(err) {
 				return err
@@ -154,9 +156,7 @@ func (s space) awaitSweeps(ctx context.Context, digests ...digest.Digest) error 
 			if time.Since(a.At) > sweepExpiry || !slices.ContainsFunc(a.Digests, func(d digest.Digest) bool { return needed[d] }) {
 				break
 			}
-			select {
-			case <-time.After(pause):
-			case <-ctx.Done():
+			if !retry.Pause(ctx, delays.Next()) {
 				return ci.Errorf(ci.Unavailable, "the push was waiting for garbage collection; try again: %w", ctx.Err())
 			}
 		}

@@ -159,7 +159,7 @@ func (f *fleet) finishOldest(ctx context.Context) error {
 		StartedAt: p.StartedAt, FinishedAt: time.Now(), Log: ci.LogManifest{Lines: 100, Bytes: 8000, Chunks: 1},
 	}
 	for _, report.Phase = range []string{wire.PhaseExited, wire.PhaseFinal} {
-		if err := retry(ctx, func() error { _, err := a.session.Report(ctx, report); return err }); err != nil {
+		if err := whileUnavailable(ctx, func() error { _, err := a.session.Report(ctx, report); return err }); err != nil {
 			return err
 		}
 	}
@@ -184,7 +184,7 @@ func (a *agent) Set(at session.Index, _ bool, assigned []wire.Assignment, remove
 
 func (a *agent) accept(ctx context.Context, as wire.Assignment) {
 	var run bool
-	err := retry(ctx, func() (err error) {
+	err := whileUnavailable(ctx, func() (err error) {
 		run, _, err = a.session.Accept(ctx, as.Attempt, as.Fence)
 		return err
 	})

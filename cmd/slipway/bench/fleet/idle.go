@@ -6,12 +6,14 @@ import (
 	"context"
 	"path/filepath"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 // idle measures an idle fleet's CPU, and its time from submit to start beside that of a
 // second cluster, which has one coordinator and as many agents.
 func (r *round) idle(ctx context.Context) error {
-	used, err := r.usage(ctx, "idle", func(ctx context.Context) error { return pause(ctx, r.window/4) })
+	used, err := r.usage(ctx, "idle", func(ctx context.Context) error { return retry.Sleep(ctx, r.window/4) })
 	if err != nil {
 		return err
 	}

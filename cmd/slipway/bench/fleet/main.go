@@ -21,6 +21,7 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -133,14 +134,14 @@ func await(ctx context.Context, ready func() error) error {
 		if err == nil {
 			return nil
 		}
-		if pause(ctx, 20*time.Millisecond) != nil {
+		if retry.Sleep(ctx, 20*time.Millisecond) != nil {
 			return err
 		}
 	}
 }
 
-// retry repeats a call with backoff while the cluster is unavailable, as agents and clients do.
-func retry(ctx context.Context, call func() error) error {
+// whileUnavailable repeats a call with backoff while the cluster is unavailable, as agents and clients do.
+func whileUnavailable(ctx context.Context, call func() error) error {
 	_, err := backoff.Retry(ctx, func() (struct{}, error) {
 		err := call()
 		if err != nil && ci.KindOf(err) != ci.Unavailable {
@@ -151,13 +152,4 @@ func retry(ctx context.Context, call func() error) error {
 		InitialInterval: 100 * time.Millisecond, MaxInterval: 3 * time.Second, Multiplier: 2, RandomizationFactor: 0.5,
 	}))
 	return err
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
-	}
 }

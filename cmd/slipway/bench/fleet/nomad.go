@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/internal/freeport"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/id"
 )
 
@@ -90,7 +91,7 @@ func settle(ctx context.Context, servers []*process) error {
 	const interval = 500 * time.Millisecond
 	var before time.Duration
 	return await(ctx, func() error {
-		if err := pause(ctx, interval); err != nil {
+		if err := retry.Sleep(ctx, interval); err != nil {
 			return err
 		}
 		var total time.Duration

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -188,7 +189,7 @@ func (r *round) saturate(ctx context.Context) error {
 					if r.fleet.slots-len(r.fleet.running) < unfilled {
 						err = r.fleet.finishOldest(ctx)
 					} else {
-						err = pause(ctx, 20*time.Millisecond)
+						err = retry.Sleep(ctx, 20*time.Millisecond)
 					}
 				}
 				return err

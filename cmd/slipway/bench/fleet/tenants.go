@@ -69,7 +69,7 @@ func (t *tenant) submit(ctx context.Context) error {
 		WorkflowYaml: fmt.Sprintf(workflow, t.id), File: "ci.yaml", IdempotencyKey: id.New(),
 		Repo: "https://git.example.com/company/" + string(t.id) + ".git", Sha: hex.EncodeToString(sha[:]), Ref: "refs/heads/main", Branch: "main",
 	}
-	return retry(ctx, func() error {
+	return whileUnavailable(ctx, func() error {
 		_, err := t.members[t.turn.Add(1)%uint64(len(t.members))].SubmitRun(ctx, req)
 		return err
 	})

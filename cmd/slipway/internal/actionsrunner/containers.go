@@ -17,6 +17,8 @@ import (
 	"github.com/kballard/go-shellquote"
 	"github.com/nektos/act/pkg/container"
 	"gopkg.in/yaml.v3"
+
+	"github.com/slipway-ci/slipway/internal/retry"
 )
 
 // The directories that GitHub gives containers.
@@ -191,10 +193,8 @@ func (j *job) awaitHealth(ctx context.Context, service string) (containerState, 
 			}
 			return state, fmt.Errorf("its health check failed with %s", cmp.Or(output, "no output"))
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, healthInterval) {
 			return state, ctx.Err()
-		case <-time.After(healthInterval):
 		}
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/distribution/reference"
 
 	"github.com/slipway-ci/slipway/internal/buildjob"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -39,17 +39,15 @@ func temporary(err error) bool {
 
 // retry repeats try while its error is one for which again reports true.
 func (b *builder) retry(ctx context.Context, try func() error, again func(error) bool) error {
-	delays := &backoff.ExponentialBackOff{InitialInterval: time.Second / 2, Multiplier: 2, MaxInterval: 15 * time.Second}
+	delays := retry.Backoff{Initial: time.Second / 2, Max: 15 * time.Second}
 	for tries := 1; ; tries++ {
 		err := try()
 		if err == nil || tries == maxTries || ctx.Err() != nil || !again(err) {
 			return err
 		}
-		delay := delays.NextBackOff()
+		delay := delays.Next()
 		b.say("retrying in %s: %s", delay, b.canonical(err.Error()))
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
+		if !retry.Pause(ctx, delay) {
 			return err
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/internal/retry"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 )
@@ -146,10 +147,7 @@ func (d *demo) promotionOf(ctx context.Context, environment string) (*pb.Promoti
 		if list := res.GetPromotions(); len(list) > 0 && list[0].GetBuildRun() == d.pushedRunID {
 			return list[0], nil
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(100 * time.Millisecond):
-		}
+		retry.Pause(ctx, 100*time.Millisecond)
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/slipway-ci/slipway/internal/retry"
+
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
@@ -111,9 +113,6 @@ func (d *demo) pushedRun(ctx context.Context) (string, error) {
 			}
 			return all[0].GetRuns()[0], d.slipway(ctx, "repo", "deliveries", "--limit", "1")
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(250 * time.Millisecond):
-		}
+		retry.Pause(ctx, 250*time.Millisecond)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	"github.com/slipway-ci/slipway/internal/retry"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
@@ -87,10 +88,8 @@ func rotate(ctx context.Context, env *cli.Env, req *pb.RotateKeysRequest) error 
 			said = text
 			fmt.Fprintln(env.Err, text)
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, rotationLook) {
 			return ctx.Err()
-		case <-time.After(rotationLook):
 		}
 	}
 }

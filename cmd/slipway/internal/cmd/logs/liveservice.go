@@ -7,6 +7,7 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runview"
+	"github.com/slipway-ci/slipway/internal/retry"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -43,10 +44,8 @@ func readLiveService(ctx context.Context, env *cli.Env, ref runview.Ref, o optio
 		case kind != ci.Unavailable || !o.log.Follow:
 			return liveService{}, err
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, livePoll) {
 			return liveService{}, ctx.Err()
-		case <-time.After(livePoll):
 		}
 	}
 }

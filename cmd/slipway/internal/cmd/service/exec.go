@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/internal/retry"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -153,10 +154,8 @@ func retrying[Req, Res any](ctx context.Context, call func(context.Context, *Req
 		if err == nil || ci.KindOf(err) != ci.Unavailable || time.Now().After(deadline) {
 			return res, err
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, time.Second) {
 			return nil, ctx.Err()
-		case <-time.After(time.Second):
 		}
 	}
 }
@@ -213,10 +212,8 @@ func (s *execSession) sendInput(ctx context.Context) error {
 func (s *execSession) sendSizes(ctx context.Context) {
 	req := s.writeRequest()
 	for last := s.size(); ; {
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, resizeInterval) {
 			return
-		case <-time.After(resizeInterval):
 		}
 		if req.Terminal = s.size(); req.GetTerminal().GetRows() != last.GetRows() || req.GetTerminal().GetColumns() != last.GetColumns() {
 			if _, err := s.console.WriteExec(ctx, req); err == nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/promotionview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	"github.com/slipway-ci/slipway/internal/retry"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -79,8 +80,8 @@ func (t *jobTarget) watch(ctx context.Context, see func(*pb.JobRun) (bool, error
 				return err
 			}
 		}
-		if err := pauseFor(ctx, jobPoll); err != nil {
-			return err
+		if !retry.Pause(ctx, jobPoll) {
+			return ctx.Err()
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	"github.com/slipway-ci/slipway/internal/retry"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -112,10 +113,8 @@ func (o *logsOptions) run(ctx context.Context, env *cli.Env, req *pb.StreamServi
 		if req.Tail = nil; req.GetSince() == nil {
 			req.Since = began
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, time.Second) {
 			return ctx.Err()
-		case <-time.After(time.Second):
 		}
 	}
 }

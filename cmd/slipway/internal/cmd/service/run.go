@@ -10,6 +10,7 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	"github.com/slipway-ci/slipway/internal/retry"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -104,17 +105,8 @@ func (s *execSession) attach(ctx context.Context, api slipwayv1connect.ProcessSe
 			shown = run.GetMessage()
 			fmt.Fprintln(s.env.Err, "waiting:", render.OneLine(shown))
 		}
-		if err := pauseFor(ctx, pause); err != nil {
-			return err
+		if !retry.Pause(ctx, pause) {
+			return ctx.Err()
 		}
-	}
-}
-
-func pauseFor(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -100,10 +101,8 @@ func watch(ctx context.Context, env *cli.Env, r *Report, read func() (*Report, e
 			}
 			shown = string(state)
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, watchEvery) {
 			return ctx.Err()
-		case <-time.After(watchEvery):
 		}
 		next, err := read()
 		switch {

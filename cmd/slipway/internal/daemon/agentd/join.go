@@ -22,6 +22,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/localfile"
 	"github.com/slipway-ci/slipway/cmd/slipway/settings"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/dirlock"
 	"github.com/slipway-ci/slipway/shared/join"
@@ -240,10 +241,8 @@ func retryJoin(ctx context.Context, env *cli.Env, ask func() (*join.Kit, error))
 		if !env.Quiet {
 			fmt.Fprintf(env.Err, "trying again: %v\n", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, time.Duration(try)*time.Second) {
 			return nil, ctx.Err()
-		case <-time.After(time.Duration(try) * time.Second):
 		}
 	}
 }
