@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/dockerfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -56,26 +57,26 @@ func readableCaches(trust ci.Trust) []ci.Trust {
 
 // stageCaches returns the caches of the stages before the target. It stops at the first instruction
 // that mounts a secret: authors rely on the files of an earlier stage staying out of the registry.
-func (d *dockerfile) stageCaches(target string, isDir func(string) bool) (caches []stageCache) {
-	for i, s := range d.stages {
-		if i == len(d.stages)-1 || target != "" && strings.EqualFold(s.name, target) || len(caches) == maxStageCaches {
+func (d *outline) stageCaches(target string, isDir func(string) bool) (caches []stageCache) {
+	for i, s := range d.Stages {
+		if i == len(d.Stages)-1 || target != "" && strings.EqualFold(s.Name, target) || len(caches) == maxStageCaches {
 			break
 		}
-		stable := s.instructions[:s.sourceIndex(isDir)]
-		secret := slices.IndexFunc(s.instructions, func(in instruction) bool { return mountsASecret.MatchString(flagsOf(in.text)) })
+		stable := s.Instructions[:sourceIndex(s, isDir)]
+		secret := slices.IndexFunc(s.Instructions, func(in instruction) bool { return mountsASecret.MatchString(flagsOf(in.Text)) })
 		if secret >= 0 {
 			stable = stable[:min(secret, len(stable))]
 		}
-		c := stageCache{name: s.name}
+		c := stageCache{name: s.Name}
 		if !taggableStage.MatchString(c.name) {
 			c.name = strconv.Itoa(i)
 		}
 		for _, in := range stable {
-			if in.keyword == "RUN" {
+			if in.Keyword == "RUN" {
 				c.last = in
 			}
 		}
-		if c.last.keyword != "" {
+		if c.last.Keyword != "" {
 			caches = append(caches, c)
 		}
 		if secret >= 0 {
@@ -87,12 +88,12 @@ func (d *dockerfile) stageCaches(target string, isDir func(string) bool) (caches
 
 // sourceIndex returns the index of the instruction that copies the source code, after which layers change with
 // every commit. That is the first to copy the whole context, or else the last to copy one of its directories.
-func (s *stage) sourceIndex(isDir func(string) bool) int {
-	index := len(s.instructions)
-	for i, in := range s.instructions {
-		flags := flagsOf(in.text)
-		paths := strings.FieldsFunc(strings.TrimPrefix(in.text, flags), func(r rune) bool { return strings.ContainsRune(` [],"`, r) })
-		if in.keyword != "COPY" && in.keyword != "ADD" || strings.Contains(flags, "--from=") || len(paths) < 2 {
+func sourceIndex(s dockerfile.Stage, isDir func(string) bool) int {
+	index := len(s.Instructions)
+	for i, in := range s.Instructions {
+		flags := flagsOf(in.Text)
+		paths := strings.FieldsFunc(strings.TrimPrefix(in.Text, flags), func(r rune) bool { return strings.ContainsRune(` [],"`, r) })
+		if in.Keyword != "COPY" && in.Keyword != "ADD" || strings.Contains(flags, "--from=") || len(paths) < 2 {
 			continue
 		}
 		paths = paths[:len(paths)-1]
@@ -107,7 +108,7 @@ func (s *stage) sourceIndex(isDir func(string) bool) int {
 }
 
 // vertexOf returns the finished vertex of an instruction, or nil if the build did not need it.
-func (p *progress) vertexOf(d *dockerfile, want instruction) *vertex {
+func (p *progress) vertexOf(d *outline, want instruction) *vertex {
 	for _, v := range p.vertices {
 		s, ok := v.step()
 		if !ok || !v.finished {
@@ -138,7 +139,7 @@ func (b *builder) exportStages(ctx context.Context, built *progress) {
 			continue
 		}
 		began, name := time.Now(), b.uniqueName(cacheTag(b.job.Trust, c.name))
-		b.say("saving stage %s up to line %d for other hosts", c.name, c.last.last)
+		b.say("saving stage %s up to line %d for other hosts", c.name, c.last.Last)
 		_, err := b.solve(ctx, c.file(), "", io.Discard, name)
 		if err == nil {
 			_, err = b.pushOnce(ctx, name)

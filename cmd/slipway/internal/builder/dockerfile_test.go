@@ -44,7 +44,7 @@ func TestLocate(t *testing.T) {
 			s, ok := (&vertex{name: name}).step()
 			got := 0
 			if in := d.locate(s); in != nil {
-				got = in.first
+				got = in.First
 			}
 			if !ok || got != want {
 				t.Errorf("%s: line %d, want %d", name, got, want)
@@ -80,15 +80,15 @@ func FuzzDockerfile(f *testing.F) {
 		}
 		uses, _ := d.baseUses("", nil)
 		for _, use := range uses {
-			use.replaceIn(d.lines, nil, "image")
+			use.replaceIn(d.Lines, nil, "image")
 		}
 		for _, c := range d.stageCaches("", func(name string) bool { return name == "src" }) {
-			if c.last.last > len(d.lines) {
+			if c.last.Last > len(d.Lines) {
 				t.Errorf("%+v is outside the file", c)
 			}
 		}
 		if s, ok := (&vertex{name: name}).step(); ok {
-			if in := d.locate(s); in != nil && (in.first < 1 || in.last > len(d.lines)) {
+			if in := d.locate(s); in != nil && (in.First < 1 || in.Last > len(d.Lines)) {
 				t.Errorf("%+v is outside the file", in)
 			}
 		}

@@ -59,8 +59,8 @@ func (b *builder) pullEarlier(ctx context.Context) (*image, error) {
 func (b *builder) fromCache(p *progress) bool {
 	d := b.source.dockerfile
 	own := d.stageNamed(strings.ToLower(b.job.Build.Target))
-	if b.job.Build.Target == "" && len(d.stages) > 0 {
-		own = &d.stages[len(d.stages)-1]
+	if b.job.Build.Target == "" && len(d.Stages) > 0 {
+		own = &d.Stages[len(d.Stages)-1]
 	}
 	return !slices.ContainsFunc(p.vertices, func(v *vertex) bool {
 		s, ok := v.step()

@@ -49,7 +49,7 @@ func (b *builder) explain(err error, p *progress) error {
 		if cause = "exit code " + m[1]; m[1] == "137" {
 			cause += " (killed, possibly for lack of memory)"
 		}
-	} else if strings.HasSuffix(cause, "not found") && in != nil && (in.keyword == "COPY" || in.keyword == "ADD") {
+	} else if strings.HasSuffix(cause, "not found") && in != nil && (in.Keyword == "COPY" || in.Keyword == "ADD") {
 		cause += "; check the path, the build context and .dockerignore"
 	}
 	lines := append([]string{b.headline(in, withRemedy(cause, remedy))}, b.notes()...)
@@ -82,14 +82,14 @@ func (b *builder) explainBase(use baseUse, err error) error {
 
 // headline returns the first line of the step's message. in may be nil.
 func (b *builder) headline(in *instruction, cause string) string {
-	if in == nil || in.first == 0 {
+	if in == nil || in.First == 0 {
 		return b.source.path + ": " + cause
 	}
-	text := []rune(strings.TrimSpace(in.keyword + " " + in.text))
+	text := []rune(strings.TrimSpace(in.Keyword + " " + in.Text))
 	if len(text) > maxShownText {
 		text = append(text[:maxShownText], '…')
 	}
-	return fmt.Sprintf("%s:%d: %s: %s", b.source.path, in.first, string(text), cause)
+	return fmt.Sprintf("%s:%d: %s: %s", b.source.path, in.First, string(text), cause)
 }
 
 // remedy returns what a user can do about a failed build, or "". v and in may be nil.
@@ -129,7 +129,7 @@ func (b *builder) culprit(v *vertex, cause string) *instruction {
 	}
 	line, _ := strconv.Atoi(m[1])
 	all := d.instructions()
-	if i := slices.IndexFunc(all, func(in instruction) bool { return in.first <= line && line <= in.last }); i >= 0 {
+	if i := slices.IndexFunc(all, func(in instruction) bool { return in.First <= line && line <= in.Last }); i >= 0 {
 		return &all[i]
 	}
 	return nil

@@ -1,12 +1,13 @@
 package builder
 
 import (
-	"os"
 	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/slipway-ci/slipway/internal/dockerfile"
 )
 
 const (
@@ -24,7 +25,6 @@ const (
 var (
 	fromFlag     = regexp.MustCompile(`(?i)((?:--|[=,]["']?)from=["']?)([^\s,"'\\` + "`" + `]+)`)
 	platformFlag = regexp.MustCompile(`--platform=(\S+)`)
-	expansion    = regexp.MustCompile(`^(\w+)(?:(:[-+])([^$]*))?$`)
 	keywords     = strings.Fields("ADD ARG CMD COPY ENTRYPOINT ENV EXPOSE FROM HEALTHCHECK LABEL MAINTAINER ONBUILD RUN SHELL " +
 		"STOPSIGNAL USER VOLUME WORKDIR")
 )
@@ -47,30 +47,19 @@ type variables map[string]string
 
 // expand returns a word with its variables replaced. The result contains unknownValue if it is uncertain.
 func (v variables) expand(word string) string {
-	if strings.ContainsAny(word, "\\`") {
-		return unknownValue
-	}
-	word = os.Expand(word, func(ref string) string {
-		m := expansion.FindStringSubmatch(ref)
-		if m == nil || strings.Contains(v[m[1]], unknownValue) {
-			return unknownValue
-		}
-		value := v[m[1]]
-		useDefault := m[2] == ":-" && value == ""
-		useAlternative := m[2] == ":+" && value != ""
-		if useDefault || useAlternative {
-			return m[3]
-		}
-		return value
+	known := true
+	word, exact := dockerfile.Expand(word, func(name string) string {
+		known = known && !strings.Contains(v[name], unknownValue)
+		return v[name]
 	})
-	if len(word) > maxImageName {
+	if !exact || !known || len(word) > maxImageName {
 		return unknownValue
 	}
 	return unquote.Replace(word)
 }
 
 // variables evaluates the predefined arguments and those before the first FROM.
-func (d *dockerfile) variables(args map[string]string) variables {
+func (d *outline) variables(args map[string]string) variables {
 	values := variables{"TARGETSTAGE": unknownValue}
 	for _, prefix := range []string{"BUILD", "TARGET"} {
 		values[prefix+"PLATFORM"] = nativePlatform
@@ -84,7 +73,7 @@ func (d *dockerfile) variables(args map[string]string) variables {
 			values[name] = value
 		}
 	}
-	for _, in := range d.globals {
+	for _, in := range d.Globals {
 		for _, declared := range declarations(in) {
 			name := declared[0]
 			value, given := args[name]
@@ -102,14 +91,11 @@ func (d *dockerfile) variables(args map[string]string) variables {
 }
 
 // syntax returns the directive that names the frontend image. Its text is empty if there is none.
-func (d *dockerfile) syntax() instruction {
-	for i, line := range d.lines {
-		m := directive.FindStringSubmatch(line)
-		if m == nil {
-			break
-		}
-		if strings.EqualFold(m[1], "syntax") {
-			return instruction{keyword: syntaxKeyword, text: m[2], first: i + 1, last: i + 1}
+func (d *outline) syntax() instruction {
+	for _, in := range d.Directives {
+		if in.Keyword == "SYNTAX" {
+			in.Keyword = syntaxKeyword
+			return in
 		}
 	}
 	return instruction{}
@@ -117,21 +103,21 @@ func (d *dockerfile) syntax() instruction {
 
 // baseUses returns the bases of the stages that target needs, and the frontend. complete is false if the
 // build may read other images, whose names only BuildKit can determine.
-func (d *dockerfile) baseUses(target string, args map[string]string) (uses []baseUse, complete bool) {
+func (d *outline) baseUses(target string, args map[string]string) (uses []baseUse, complete bool) {
 	w := baseWalk{d: d, values: d.variables(args), visited: map[int]bool{}, complete: true}
 	frontend := d.syntax()
 	if args[syntaxArg] != "" {
-		frontend = instruction{keyword: syntaxArg, text: args[syntaxArg]}
+		frontend = instruction{Keyword: syntaxArg, Text: args[syntaxArg]}
 	}
-	if frontend.text != "" {
-		w.add(baseUse{at: frontend, written: frontend.text}, frontend.text)
+	if frontend.Text != "" {
+		w.add(baseUse{at: frontend, written: frontend.Text}, frontend.Text)
 	}
-	last := len(d.stages) - 1
+	last := len(d.Stages) - 1
 	if target != "" {
-		last = stageIndex(d.stages, target)
+		last = stageIndex(d.Stages, target)
 	}
 	// Another frontend's instructions can define stages, which would look like images here.
-	extended := slices.ContainsFunc(d.instructions(), func(in instruction) bool { return !slices.Contains(keywords, in.keyword) })
+	extended := slices.ContainsFunc(d.instructions(), func(in instruction) bool { return !slices.Contains(keywords, in.Keyword) })
 	if last < 0 || extended {
 		return w.uses, false
 	}
@@ -140,9 +126,9 @@ func (d *dockerfile) baseUses(target string, args map[string]string) (uses []bas
 }
 
 // stageIndex returns the index of the last stage with a name, or -1.
-func stageIndex(stages []stage, name string) int {
+func stageIndex(stages []dockerfile.Stage, name string) int {
 	for i, s := range slices.Backward(stages) {
-		if s.name != "" && strings.EqualFold(s.name, name) {
+		if s.Name != "" && strings.EqualFold(s.Name, name) {
 			return i
 		}
 	}
@@ -151,7 +137,7 @@ func stageIndex(stages []stage, name string) int {
 
 // baseWalk collects the bases of a stage and of the stages that it depends on.
 type baseWalk struct {
-	d        *dockerfile
+	d        *outline
 	values   variables
 	visited  map[int]bool
 	uses     []baseUse
@@ -159,37 +145,37 @@ type baseWalk struct {
 }
 
 func (w *baseWalk) visit(index int) {
-	if index >= len(w.d.stages) || w.visited[index] {
+	if index >= len(w.d.Stages) || w.visited[index] {
 		return
 	}
 	w.visited[index] = true
-	s := w.d.stages[index]
-	from := baseUse{at: s.instructions[0], written: s.base}
-	platform := platformFlag.FindStringSubmatch(from.at.text)
+	s := w.d.Stages[index]
+	from := baseUse{at: s.Instructions[0], written: s.Base}
+	platform := platformFlag.FindStringSubmatch(from.at.Text)
 	if platform != nil {
 		from.foreign = !slices.Contains([]string{"", "linux", runtime.GOARCH, nativePlatform}, w.values.expand(platform[1]))
 	}
-	w.follow(from, w.values.expand(s.base), w.d.stages[:index])
-	for _, in := range s.instructions[1:] {
-		if in.keyword == "ONBUILD" && fromFlag.MatchString(in.text) {
+	w.follow(from, w.values.expand(s.Base), w.d.Stages[:index])
+	for _, in := range s.Instructions[1:] {
+		if in.Keyword == "ONBUILD" && fromFlag.MatchString(in.Text) {
 			w.complete = false
 		}
-		if in.keyword != "COPY" && in.keyword != "RUN" {
+		if in.Keyword != "COPY" && in.Keyword != "RUN" {
 			continue
 		}
-		for _, m := range fromFlag.FindAllStringSubmatch(flagsOf(in.text), -1) {
+		for _, m := range fromFlag.FindAllStringSubmatch(flagsOf(in.Text), -1) {
 			number, err := strconv.ParseUint(m[2], 10, 16)
 			if err == nil {
 				w.visit(int(number))
 			} else {
-				w.follow(baseUse{at: in, written: m[2]}, m[2], w.d.stages)
+				w.follow(baseUse{at: in, written: m[2]}, m[2], w.d.Stages)
 			}
 		}
 	}
 }
 
 // follow handles a name that is one of the stages, scratch or an image.
-func (w *baseWalk) follow(use baseUse, name string, stages []stage) {
+func (w *baseWalk) follow(use baseUse, name string, stages []dockerfile.Stage) {
 	index := stageIndex(stages, name)
 	if index >= 0 {
 		w.visit(index)
@@ -209,16 +195,16 @@ func (w *baseWalk) add(use baseUse, name string) {
 
 // replaceIn makes the use name another image, in the Dockerfile's lines or the build's arguments. Line numbers stay.
 func (u baseUse) replaceIn(lines []string, args map[string]string, image string) {
-	if u.at.keyword == syntaxArg {
+	if u.at.Keyword == syntaxArg {
 		args[syntaxArg] = image
 		return
 	}
-	own := lines[u.at.first-1 : u.at.last]
-	switch u.at.keyword {
+	own := lines[u.at.First-1 : u.at.Last]
+	switch u.at.Keyword {
 	case syntaxKeyword:
 		own[0] = syntaxKeyword + "=" + image
 	case "FROM":
-		words := strings.Fields(u.at.text)
+		words := strings.Fields(u.at.Text)
 		words[slices.Index(words, u.written)] = image
 		clear(own)
 		own[0] = "FROM " + strings.Join(words, " ")

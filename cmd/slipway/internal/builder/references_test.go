@@ -47,9 +47,9 @@ func TestBaseUses(t *testing.T) {
 				if use.foreign {
 					name += "!"
 				}
-				use.replaceIn(d.lines, nil, "["+name+"]")
+				use.replaceIn(d.Lines, nil, "["+name+"]")
 			}
-			got := strings.Join(d.lines, ";")
+			got := strings.Join(d.Lines, ";")
 			if got != c.want || complete == c.incomplete {
 				t.Errorf("got %s, complete %t\nwant %s", got, complete, c.want)
 			}

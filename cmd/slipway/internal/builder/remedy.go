@@ -84,7 +84,7 @@ func syntaxRemedyFor(in *instruction, cause string) string {
 	switch {
 	case flag != nil:
 		return syntaxRemedy + "--" + flag[2]
-	case in != nil && heredoc.MatchString(in.text) && errorLine.MatchString(cause) && !strings.Contains(cause, "heredoc"):
+	case in != nil && in.HasHeredoc() && errorLine.MatchString(cause) && !strings.Contains(cause, "heredoc"):
 		return syntaxRemedy + "heredocs"
 	default:
 		return ""

@@ -37,7 +37,7 @@ const (
 type source struct {
 	context    fsutil.FS
 	pointers   *pointerCheck
-	dockerfile *dockerfile
+	dockerfile *outline
 	lines      []string // of the Dockerfile, as the engine receives them
 	ignore     []byte   // the Dockerfile's own ignore file, or nil
 	caches     []stageCache
@@ -98,7 +98,7 @@ func openSource(job *buildjob.Job) (*source, error) {
 func (s *source) definition() memoryFS {
 	files := memoryFS{definitionName: []byte(strings.Join(s.lines, "\n"))}
 	for _, c := range s.caches {
-		files[c.file()] = []byte(strings.Join(s.lines[:c.last.last], "\n") + "\n")
+		files[c.file()] = []byte(strings.Join(s.lines[:c.last.Last], "\n") + "\n")
 	}
 	if s.ignore != nil {
 		for _, name := range slices.Collect(maps.Keys(files)) {
@@ -156,7 +156,7 @@ func readFile(workspace, name string) ([]byte, error) {
 }
 
 // buildArgs returns the job's arguments, over the proxy variables and below those of the builder itself.
-func buildArgs(job *buildjob.Job, d *dockerfile) map[string]string {
+func buildArgs(job *buildjob.Job, d *outline) map[string]string {
 	args := map[string]string{}
 	maps.Copy(args, job.Proxies)
 	for name, value := range job.Build.Args {

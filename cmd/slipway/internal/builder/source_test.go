@@ -91,7 +91,7 @@ func TestStageCaches(t *testing.T) {
 		var got []string
 		d := parseDockerfile(strings.ReplaceAll(text+"; FROM a; RUN last", "; ", "\n"))
 		for _, c := range d.stageCaches("target", func(name string) bool { return name == "src" || name == ".mvn" }) {
-			got = append(got, fmt.Sprint(c.name, ":", c.last.last))
+			got = append(got, fmt.Sprint(c.name, ":", c.last.Last))
 		}
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: got %v, want %s", text, got, want)
