@@ -113,8 +113,9 @@ docs: ## generate the command and configuration references, and the example sett
 	$(GOTEST) -count=1 -run '^Test(Config)?ReferenceIsCurrent$$' ./cmd/slipway -update-reference
 
 .PHONY: proto
-proto: $(TOOLS)/buf $(TOOLS)/protoc-gens ## generate Go from proto/slipway/v1
+proto: $(TOOLS)/buf $(TOOLS)/protoc-gens ## generate Go from proto and internal/proto
 	cd proto && PATH="$(TOOLS):$$PATH" buf lint && PATH="$(TOOLS):$$PATH" buf generate
+	cd internal/proto && PATH="$(TOOLS):$$PATH" buf lint && PATH="$(TOOLS):$$PATH" buf generate
 
 .PHONY: proto-check
 proto-check: $(TOOLS)/buf $(TOOLS)/protoc-gens ## fail when generated code is not fresh

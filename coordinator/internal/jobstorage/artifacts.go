@@ -15,8 +15,12 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
 	"github.com/slipway-ci/slipway/coordinator/internal/jobs"
 	"github.com/slipway-ci/slipway/internal/jobartifact"
+	"github.com/slipway-ci/slipway/internal/proto/actionspb"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -129,25 +133,22 @@ func (s session) checkNew(ctx context.Context, all []artifact, r *jobartifact.Re
 	return err
 }
 
-type createArtifactRequest struct {
-	Name      string
-	ExpiresAt time.Time
-	MimeType  string
-}
-
-func (s session) createArtifact(ctx context.Context, in createArtifactRequest) (map[string]any, error) {
+func (s session) createArtifact(ctx context.Context, in *actionspb.CreateArtifactRequest) (*actionspb.CreateResponse, error) {
 	if err := jobartifact.CheckName(in.Name); err != nil {
 		return nil, err
 	}
 	r := &jobartifact.Record{
 		Name: in.Name, ContentType: "application/octet-stream",
-		File: logpath.ManifestFile{Path: in.Name, Mode: 0o644, Expires: in.ExpiresAt.UTC().Truncate(time.Second)},
+		File: logpath.ManifestFile{Path: in.Name, Mode: 0o644},
+	}
+	if in.ExpiresAt != nil {
+		r.File.Expires = in.ExpiresAt.AsTime().Truncate(time.Second)
 	}
 	if r.File.Expired(time.Now()) {
 		return nil, ci.Errorf(ci.Invalid, "artifact %q would expire in the past; check retention-days", in.Name)
 	}
 	// Older clients send no type, and always an archive.
-	if kind, _, err := mime.ParseMediaType(cmp.Or(in.MimeType, zipType)); err == nil && len(kind) <= 255 {
+	if kind, _, err := mime.ParseMediaType(cmp.Or(in.MimeType.GetValue(), zipType)); err == nil && len(kind) <= 255 {
 		r.ContentType = kind
 	}
 	if r.ContentType == zipType && !strings.HasSuffix(in.Name, ".zip") {
@@ -162,7 +163,7 @@ func (s session) createArtifact(ctx context.Context, in createArtifactRequest) (
 	}
 	// Uploads for the same file share an ID, so neither can replace the other's completed file.
 	u := &upload{ID: artifactUploadID(in.Name), Artifact: r}
-	return map[string]any{"ok": true, "signed_upload_url": s.uploadURL(u.ID)}, s.begin(ctx, u)
+	return &actionspb.CreateResponse{Ok: true, SignedUploadUrl: s.uploadURL(u.ID)}, s.begin(ctx, u)
 }
 
 func artifactUploadID(name string) int64 {
@@ -176,16 +177,11 @@ func (s session) writeArtifact(ctx context.Context, u *upload, content io.Reader
 	return err
 }
 
-type finalizeArtifactRequest struct {
-	Name, Hash string
-	Size       number
+func withID(id int64) *actionspb.ArtifactResponse {
+	return &actionspb.ArtifactResponse{Ok: true, ArtifactId: id}
 }
 
-func withID(id int64) map[string]any {
-	return map[string]any{"ok": true, "artifact_id": strconv.FormatInt(id, 10)}
-}
-
-func (s session) finalizeArtifact(ctx context.Context, in finalizeArtifactRequest) (map[string]any, error) {
+func (s session) finalizeArtifact(ctx context.Context, in *actionspb.FinalizeArtifactRequest) (*actionspb.ArtifactResponse, error) {
 	all, err := s.index(ctx)
 	if err != nil {
 		return nil, err
@@ -197,8 +193,8 @@ func (s session) finalizeArtifact(ctx context.Context, in finalizeArtifactReques
 	if err != nil {
 		return nil, err
 	}
-	r, size := u.Artifact, int64(in.Size)
-	if in.Hash != "" {
+	r, size := u.Artifact, in.Size
+	if in.Hash.GetValue() != "" {
 		size = u.Size // the client takes its size from progress events, which repeat when it retries a block
 	}
 	switch err := cmp.Or(u.checkStored(size), s.mayWrite(0)); {
@@ -206,7 +202,7 @@ func (s session) finalizeArtifact(ctx context.Context, in finalizeArtifactReques
 		return nil, err
 	case r.Name != in.Name:
 		return nil, ci.Errorf(ci.Conflict, "artifacts %q and %q cannot be uploaded at the same time", in.Name, r.Name)
-	case in.Hash != "" && in.Hash != "sha256:"+r.File.SHA256:
+	case in.Hash.GetValue() != "" && in.Hash.GetValue() != "sha256:"+r.File.SHA256:
 		damaged := ci.Errorf(ci.Invalid, "the upload of artifact %q is damaged: its hash is sha256:%s", in.Name, r.File.SHA256)
 		return nil, s.abandon(ctx, u, damaged)
 	}
@@ -256,41 +252,34 @@ func (s session) abandon(ctx context.Context, u *upload, why error) error {
 	return why
 }
 
-type listArtifactsRequest struct {
-	NameFilter *string
-	IDFilter   *number
-}
-
-func (s session) listArtifacts(ctx context.Context, in listArtifactsRequest) (map[string]any, error) {
+func (s session) listArtifacts(ctx context.Context, in *actionspb.ListArtifactsRequest) (*actionspb.ListArtifactsResponse, error) {
 	matches, err := s.visible(ctx, func(a artifact) bool {
-		return (in.NameFilter == nil || a.Named(*in.NameFilter)) && (in.IDFilter == nil || a.ID == int64(*in.IDFilter))
+		return (in.NameFilter == nil || a.Named(in.NameFilter.Value)) && (in.IdFilter == nil || a.ID == in.IdFilter.Value)
 	})
-	list := []map[string]any{}
+	list := &actionspb.ListArtifactsResponse{}
 	for _, a := range matches {
-		list = append(list, map[string]any{
-			"workflow_run_backend_id": s.Run.ID, "workflow_job_run_backend_id": a.Attempt, "database_id": strconv.FormatInt(a.ID, 10),
-			"name": a.Name, "size": strconv.FormatInt(a.File.Size, 10), "created_at": a.Created, "digest": "sha256:" + a.File.SHA256,
+		list.Artifacts = append(list.Artifacts, &actionspb.Artifact{
+			WorkflowRunBackendId: string(s.Run.ID), WorkflowJobRunBackendId: a.Attempt, DatabaseId: a.ID,
+			Name: a.Name, Size: a.File.Size, CreatedAt: timestamppb.New(a.Created), Digest: wrapperspb.String("sha256:" + a.File.SHA256),
 		})
 	}
-	return map[string]any{"artifacts": list}, err
+	return list, err
 }
-
-type artifactRequest struct{ Name string }
 
 func noArtifact(name string) error {
 	return ci.Errorf(ci.NotFound, "this run has no artifact named %q", ci.Cut(name, jobartifact.MaxName))
 }
 
-func (s session) locateArtifact(ctx context.Context, in artifactRequest) (map[string]string, error) {
+func (s session) locateArtifact(ctx context.Context, in *actionspb.ArtifactRequest) (*actionspb.LocateArtifactResponse, error) {
 	matches, err := s.visible(ctx, func(a artifact) bool { return a.Named(in.Name) })
 	if err != nil || len(matches) == 0 {
 		return nil, cmp.Or(err, noArtifact(in.Name))
 	}
-	return map[string]string{"signed_url": s.blobURL("artifacts/" + strconv.FormatInt(matches[0].ID, 10))}, nil
+	return &actionspb.LocateArtifactResponse{SignedUrl: s.blobURL("artifacts/" + strconv.FormatInt(matches[0].ID, 10))}, nil
 }
 
 // deleteArtifact deletes all artifacts of a name, or an older one would reappear. A release keeps its files.
-func (s session) deleteArtifact(ctx context.Context, in artifactRequest) (map[string]any, error) {
+func (s session) deleteArtifact(ctx context.Context, in *actionspb.ArtifactRequest) (*actionspb.ArtifactResponse, error) {
 	if err := s.mayWrite(0); err != nil {
 		return nil, err
 	}

@@ -8,75 +8,42 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/jobs"
+	"github.com/slipway-ci/slipway/internal/proto/actionspb"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // GitHub's cache client uses version 2 of the protocol if GITHUB_SERVER_URL names github.com,
 // *.ghe.com or *.localhost. Otherwise, and in releases before 4.0, it uses version 1.
 
-type createCacheRequest struct {
-	Key     string `pb:"2"`
-	Version string `pb:"3"`
-}
-
-type createCacheResponse struct {
-	OK      bool   `json:"ok" pb:"1"`
-	URL     string `json:"signed_upload_url" pb:"2"`
-	Message string `json:"message,omitempty" pb:"3"`
-}
-
-func (s session) createCache(ctx context.Context, in createCacheRequest) (createCacheResponse, error) {
-	u, err := s.reserveCache(ctx, cacheKey(in), 0)
+func (s session) createCache(ctx context.Context, in *actionspb.CreateCacheRequest) (*actionspb.CreateResponse, error) {
+	u, err := s.reserveCache(ctx, cacheKey{in.Key, in.Version}, 0)
 	switch {
 	case ci.KindOf(err) == ci.Exhausted: // the client shows only this message
-		return createCacheResponse{Message: err.Error()}, nil
+		return &actionspb.CreateResponse{Message: new(err.Error())}, nil
 	case err != nil:
-		return createCacheResponse{}, err
+		return nil, err
 	}
-	return createCacheResponse{OK: true, URL: s.uploadURL(u.ID)}, nil
+	return &actionspb.CreateResponse{Ok: true, SignedUploadUrl: s.uploadURL(u.ID)}, nil
 }
 
-type finalizeCacheRequest struct {
-	Key       string `pb:"2"`
-	SizeBytes number `pb:"3"`
-	Version   string `pb:"4"`
-}
-
-type finalizeCacheResponse struct {
-	OK bool  `json:"ok" pb:"1"`
-	ID int64 `json:"entry_id,string" pb:"2"`
-}
-
-func (s session) finalizeCache(ctx context.Context, in finalizeCacheRequest) (finalizeCacheResponse, error) {
+func (s session) finalizeCache(ctx context.Context, in *actionspb.FinalizeCacheRequest) (*actionspb.FinalizeCacheResponse, error) {
 	k := cacheKey{in.Key, in.Version}
-	done := finalizeCacheResponse{OK: true, ID: k.uploadID()}
-	u, err := s.load(ctx, done.ID)
+	done := &actionspb.FinalizeCacheResponse{Ok: true, EntryId: k.uploadID()}
+	u, err := s.load(ctx, done.EntryId)
 	if err != nil {
 		if exists, _ := s.cacheExists(ctx, k); exists { // the client repeats its request
 			return done, nil
 		}
 		return done, err
 	}
-	if err := u.checkStored(int64(in.SizeBytes)); err != nil {
+	if err := u.checkStored(in.SizeBytes); err != nil {
 		return done, err
 	}
 	s.end(ctx, u)
 	return done, nil
 }
 
-type locateCacheRequest struct {
-	Key         string   `pb:"2"`
-	RestoreKeys []string `pb:"3"`
-	Version     string   `pb:"4"`
-}
-
-type locateCacheResponse struct {
-	OK  bool   `json:"ok" pb:"1"`
-	URL string `json:"signed_download_url" pb:"2"`
-	Key string `json:"matched_key" pb:"3"`
-}
-
-func (s session) locateCache(ctx context.Context, in locateCacheRequest) (locateCacheResponse, error) {
+func (s session) locateCache(ctx context.Context, in *actionspb.LocateCacheRequest) (*actionspb.LocateCacheResponse, error) {
 	keys := []string{in.Key}
 	for _, key := range in.RestoreKeys {
 		if key != in.Key && key != "" {
@@ -85,9 +52,9 @@ func (s session) locateCache(ctx context.Context, in locateCacheRequest) (locate
 	}
 	hit, err := s.findCache(ctx, keys, in.Version)
 	if hit == nil {
-		return locateCacheResponse{}, err
+		return &actionspb.LocateCacheResponse{}, err
 	}
-	return locateCacheResponse{OK: true, URL: s.cacheURL(hit), Key: hit.key}, nil
+	return &actionspb.LocateCacheResponse{Ok: true, SignedDownloadUrl: s.cacheURL(hit), MatchedKey: hit.key}, nil
 }
 
 type cacheEntryV1 struct {
@@ -112,14 +79,11 @@ func (s session) findCacheV1(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s session) reserveCacheV1(w http.ResponseWriter, r *http.Request) error {
-	var in struct {
-		Key, Version string
-		CacheSize    number
-	}
+	var in actionspb.ReserveCacheRequest
 	if err := decode(r, &in); err != nil {
 		return err
 	}
-	u, err := s.reserveCache(r.Context(), cacheKey{in.Key, in.Version}, int64(in.CacheSize))
+	u, err := s.reserveCache(r.Context(), cacheKey{in.Key, in.Version}, in.CacheSize)
 	if err != nil {
 		return err
 	}
@@ -159,7 +123,7 @@ func (s session) uploadRangeV1(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s session) commitCacheV1(w http.ResponseWriter, r *http.Request) error {
-	var in struct{ Size number }
+	var in actionspb.CommitCacheRequest
 	if err := decode(r, &in); err != nil {
 		return err
 	}
@@ -178,7 +142,7 @@ func (s session) commitCacheV1(w http.ResponseWriter, r *http.Request) error {
 		}
 		size += b.Size - sealSize
 	}
-	if size != int64(in.Size) {
+	if size != in.Size {
 		return ci.Errorf(ci.Invalid, "the upload has %d bytes, not %d", size, in.Size)
 	}
 	if err := s.join(r.Context(), u, blocks); err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"reflect"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -237,15 +236,9 @@ func TestBudget(t *testing.T) {
 	b.job(ci.Run{}).saveCache("k", "x")
 }
 
-func FuzzRequests(f *testing.F) {
-	f.Add("\x12\x04none\x1a\x01k\x18\x05", int64(10))
-	f.Add(`{"size_bytes":"12","restore_keys":["a"]}`, int64(0))
+func FuzzRange(f *testing.F) {
 	f.Add("3-4", int64(4))
 	f.Fuzz(func(t *testing.T, text string, size int64) {
-		for _, message := range []any{&locateCacheRequest{}, &finalizeCacheRequest{}} {
-			_ = decodeProtobuf([]byte(text), reflect.ValueOf(message).Elem())
-			_ = decodeJSON([]byte(text), message)
-		}
 		if start, length, ok := parseRange(text, max(size, 0)); ok && (start < 0 || length < 1 || start+length > size) {
 			t.Errorf("%q of %d bytes: %d, %d", text, size, start, length)
 		}

@@ -110,7 +110,7 @@ func run(ctx context.Context, job *buildjob.Job, out io.Writer) (map[string]stri
 	if err != nil {
 		return nil, err
 	}
-	b.engine, err = connect(ctx, job.Socket)
+	b.engine, err = connectEngine(ctx, job.Socket)
 	if err != nil {
 		return nil, err
 	}

@@ -37,8 +37,8 @@ type engine struct {
 	newest int // the engine's minor API version
 }
 
-// connect returns a client of the engine at a socket.
-func connect(ctx context.Context, socket string) (e *engine, err error) {
+// connectEngine returns a client of the engine at a socket.
+func connectEngine(ctx context.Context, socket string) (e *engine, err error) {
 	e = &engine{socket: socket}
 	e.client = &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return e.dial(ctx)

@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/docker/go-units"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/slipway-ci/slipway/internal/proto/buildkitpb"
 )
 
 const (
@@ -83,24 +86,24 @@ func (p *progress) message(m message) {
 
 // trace reads a moby.buildkit.v1.StatusResponse. A vertex's output is printed before its end.
 func (p *progress) trace(data []byte) {
-	response := decode(data)
-	for _, raw := range response.bytes[1] {
-		p.start(decode(raw))
+	var response buildkitpb.StatusResponse
+	_ = proto.Unmarshal(data, &response) // a malformed trace is shown as far as it was read
+	for _, update := range response.Vertexes {
+		p.start(update)
 	}
-	for _, raw := range response.bytes[2] {
-		p.status(decode(raw))
+	for _, update := range response.Statuses {
+		p.status(update)
 	}
-	for _, raw := range response.bytes[3] {
-		log := decode(raw)
-		p.output(p.vertex(log.text(1)), log.text(4))
+	for _, log := range response.Logs {
+		p.output(p.vertex(log.Vertex), log.Msg)
 	}
-	for _, raw := range response.bytes[4] {
-		fmt.Fprintf(p.out, "warning: %s\n", decode(raw).text(3))
+	for _, warning := range response.Warnings {
+		fmt.Fprintf(p.out, "warning: %s\n", warning.Short)
 	}
-	for _, cached := range []uint64{1, 0} {
-		for _, raw := range response.bytes[1] {
-			if f := decode(raw); f.numbers[4] == cached {
-				p.finish(f)
+	for _, cached := range []bool{true, false} {
+		for _, update := range response.Vertexes {
+			if update.Cached == cached {
+				p.finish(update)
 			}
 		}
 	}
@@ -126,23 +129,23 @@ func (p *progress) print(v *vertex, format string, args ...any) {
 	fmt.Fprintf(p.out, "#%d %s\n", v.number, fmt.Sprintf(format, args...))
 }
 
-func (p *progress) start(f fields) {
-	v := p.vertex(f.text(1))
-	v.name, v.cached = p.rename(f.text(3)), v.cached || f.numbers[4] != 0
+func (p *progress) start(update *buildkitpb.Vertex) {
+	v := p.vertex(update.Digest)
+	v.name, v.cached = p.rename(update.Name), v.cached || update.Cached
 	// The export starts before BuildKit has reported the cached instructions.
-	if v.number == 0 && !v.cached && !f.time(5).IsZero() && v.name != "exporting to image" {
+	if v.number == 0 && !v.cached && update.Started != nil && v.name != "exporting to image" {
 		p.print(v, "%s", v.name)
 	}
 }
 
-func (p *progress) finish(f fields) {
-	v, completed := p.vertex(f.text(1)), f.time(6)
-	if completed.IsZero() {
+func (p *progress) finish(update *buildkitpb.Vertex) {
+	v := p.vertex(update.Digest)
+	if update.Completed == nil {
 		return
 	}
 	p.flush(v)
-	took := completed.Sub(f.time(5))
-	switch err := p.rename(f.text(7)); {
+	took := update.Completed.AsTime().Sub(update.Started.AsTime())
+	switch err := p.rename(update.Error); {
 	case err != "" && v.err != "":
 	case strings.HasSuffix(err, "context canceled"):
 		if v.number != 0 && !v.finished {
@@ -168,14 +171,15 @@ func (p *progress) finish(f fields) {
 	v.finished = true
 }
 
-func (p *progress) status(f fields) {
-	id, v, current, total := f.text(1), p.vertex(f.text(2)), f.numbers[4], f.numbers[5]
+func (p *progress) status(update *buildkitpb.VertexStatus) {
+	id := update.Id
+	v := p.vertex(update.Vertex)
 	switch {
 	case strings.HasPrefix(id, "transferring "):
-		v.sent = int64(current)
-	case strings.HasPrefix(id, "sha256:") && total >= 1<<20 && !f.time(8).IsZero() && !p.layers[id] && v.number != 0:
+		v.sent = update.Current
+	case strings.HasPrefix(id, "sha256:") && update.Total >= 1<<20 && update.Completed != nil && !p.layers[id] && v.number != 0:
 		p.layers[id] = true
-		p.print(v, "downloaded layer %.12s, %s", id[len("sha256:"):], units.HumanSize(float64(total)))
+		p.print(v, "downloaded layer %.12s, %s", id[len("sha256:"):], units.HumanSize(float64(update.Total)))
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
-	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -20,22 +19,25 @@ import (
 	"strings"
 	"sync"
 
+	"connectrpc.com/connect"
 	"github.com/tonistiigi/fsutil"
 	"github.com/tonistiigi/fsutil/types"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/slipway-ci/slipway/internal/buildjob"
+	"github.com/slipway-ci/slipway/internal/proto/buildkitpb"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// The gRPC status codes that BuildKit distinguishes.
 const (
-	codeOK            = 0
-	codeUnknown       = 2
-	codeNotFound      = 5
-	codeUnimplemented = 12
-
-	maxCallMessage = 4 << 20
+	checkHealthMethod = "/grpc.health.v1.Health/Check"
+	sendFilesMethod   = "/moby.filesync.v1.FileSync/DiffCopy"
+	loginMethod       = "/moby.filesync.v1.Auth/Credentials"
+	secretMethod      = "/moby.buildkit.secrets.v1.Secrets/GetSecret"
 )
+
+// callOptions turn off compression, because the engine is on the same host.
+var callOptions = connect.WithHandlerOptions(connect.WithReadMaxBytes(4<<20), connect.WithCompression("gzip", nil, nil))
 
 var errNotFound = errors.New("not found")
 
@@ -44,7 +46,7 @@ type session struct {
 	id      string
 	job     *buildjob.Job
 	source  *source
-	methods map[string]func(*call) error
+	methods map[string]http.Handler
 	conn    net.Conn
 
 	mu      sync.Mutex
@@ -53,11 +55,11 @@ type session struct {
 
 func openSession(ctx context.Context, e *engine, job *buildjob.Job, src *source) (*session, error) {
 	s := &session{id: strings.ToLower(rand.Text()), job: job, source: src, missing: map[string]bool{}}
-	s.methods = map[string]func(*call) error{
-		"/grpc.health.v1.Health/Check":                func(c *call) error { return c.send([]byte{1 << 3, 1}) }, // status: SERVING
-		"/moby.filesync.v1.FileSync/DiffCopy":         s.sendFiles,
-		"/moby.filesync.v1.Auth/Credentials":          s.sendLogin,
-		"/moby.buildkit.secrets.v1.Secrets/GetSecret": s.sendSecret,
+	s.methods = map[string]http.Handler{
+		checkHealthMethod: connect.NewUnaryHandlerSimple(checkHealthMethod, checkHealth, callOptions),
+		sendFilesMethod:   http.HandlerFunc(s.serveFiles),
+		loginMethod:       connect.NewUnaryHandlerSimple(loginMethod, s.login, callOptions),
+		secretMethod:      connect.NewUnaryHandlerSimple(secretMethod, s.secret, callOptions),
 	}
 	// BuildKit keeps the last context of each key, and asks only for files whose size or time differs.
 	key := sha256.Sum256(fmt.Appendf(nil, "%q", []string{string(job.Tenant), string(job.Trust), job.Workspace, job.Build.Context}))
@@ -101,23 +103,25 @@ func (l *singleListener) Addr() net.Addr { return l.conn.LocalAddr() }
 func (l *singleListener) Close() error { return nil }
 
 func (s *session) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Content-Type", "application/grpc")
-	w.WriteHeader(http.StatusOK)
-	code, err := codeUnimplemented, errors.New("unknown method")
-	if method := s.methods[r.URL.Path]; method != nil {
-		switch err = method(&call{w, r}); {
-		case err == nil:
-			code = codeOK
-		case errors.Is(err, errNotFound):
-			code = codeNotFound
-		default:
-			code = codeUnknown
-		}
+	method := s.methods[r.URL.Path]
+	if method == nil { // BuildKit falls back to older methods on this code
+		_ = connect.NewErrorWriter().Write(w, r, connect.NewError(connect.CodeUnimplemented, errors.New("unknown method")))
+		return
 	}
-	w.Header().Set(http.TrailerPrefix+"Grpc-Status", strconv.Itoa(code))
-	if err != nil {
-		w.Header().Set(http.TrailerPrefix+"Grpc-Message", url.PathEscape(err.Error()))
+	method.ServeHTTP(w, r)
+}
+
+func checkHealth(context.Context, *buildkitpb.HealthCheckRequest) (*buildkitpb.HealthCheckResponse, error) {
+	return &buildkitpb.HealthCheckResponse{Status: 1}, nil // SERVING
+}
+
+func (s *session) serveFiles(w http.ResponseWriter, r *http.Request) {
+	c := &call{ResponseWriter: w, r: r}
+	serve := func(_ context.Context, stream *connect.BidiStream[types.Packet, types.Packet]) error {
+		c.conn = stream.Conn()
+		return s.sendFiles(c)
 	}
+	connect.NewBidiStreamHandler(sendFilesMethod, serve, callOptions, connect.WithCodec(packetCodec{})).ServeHTTP(c, r)
 }
 
 func (s *session) sendFiles(c *call) error {
@@ -129,7 +133,7 @@ func (s *session) sendFiles(c *call) error {
 	case "dockerfile":
 		dir = s.source.definition()
 	default:
-		return fmt.Errorf("directory %s: %w", name, errNotFound)
+		return connect.NewError(connect.CodeNotFound, fmt.Errorf("directory %s: %w", name, errNotFound))
 	}
 	dir, err := fsutil.NewFilterFS(dir, &fsutil.FilterOpt{
 		IncludePatterns: c.metadata("include-patterns"), ExcludePatterns: c.metadata("exclude-patterns"), FollowPaths: c.metadata("followpaths"),
@@ -143,13 +147,9 @@ func (s *session) sendFiles(c *call) error {
 	return fsutil.Send(c.Context(), c, dir, nil)
 }
 
-func (s *session) sendLogin(c *call) error {
-	request, err := c.receive()
-	if err != nil {
-		return err
-	}
-	login := loginFor(s.job, decode(request).text(1))
-	return c.send(encode(login.Username, login.Password))
+func (s *session) login(_ context.Context, req *buildkitpb.CredentialsRequest) (*buildkitpb.CredentialsResponse, error) {
+	login := loginFor(s.job, req.Host)
+	return &buildkitpb.CredentialsResponse{Username: login.Username, Secret: login.Password}, nil
 }
 
 // loginFor returns the job's login for a registry, which is empty if there is none.
@@ -163,24 +163,16 @@ func loginFor(job *buildjob.Job, host string) ci.RegistryLogin {
 	return ci.RegistryLogin{Registry: host}
 }
 
-func (s *session) sendSecret(c *call) error {
-	request, err := c.receive()
-	if err != nil {
-		return err
-	}
-	name := decode(request).text(1)
-	file, ok := s.job.Secrets[name]
+func (s *session) secret(_ context.Context, req *buildkitpb.GetSecretRequest) (*buildkitpb.GetSecretResponse, error) {
+	file, ok := s.job.Secrets[req.Id]
 	if !ok {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.missing[name] = true
-		return fmt.Errorf("secret %s: %w", name, errNotFound)
+		s.missing[req.Id] = true
+		return nil, connect.NewError(connect.CodeNotFound, fmt.Errorf("secret %s: %w", req.Id, errNotFound))
 	}
 	value, err := os.ReadFile(file)
-	if err != nil {
-		return err
-	}
-	return c.send(encode(string(value)))
+	return &buildkitpb.GetSecretResponse{Data: value}, err
 }
 
 // missingSecrets returns a note for each secret that the build asked for in vain.
@@ -193,10 +185,12 @@ func (s *session) missingSecrets() (notes []string) {
 	return notes
 }
 
-// call is one gRPC call. It is an fsutil.Stream.
+// call is one file transfer. It is an fsutil.Stream, and Connect's response writer.
 type call struct {
-	w http.ResponseWriter
-	r *http.Request
+	http.ResponseWriter
+	r    *http.Request
+	conn connect.StreamingHandlerConn
+	more bool // another packet follows the current one
 }
 
 // metadata returns a list from the call's headers. Newer versions of BuildKit escape lists with non-ASCII characters.
@@ -210,55 +204,39 @@ func (c *call) metadata(key string) []string {
 	return values
 }
 
-func (c *call) receive() ([]byte, error) {
-	var head [5]byte
-	if _, err := io.ReadFull(c.r.Body, head[:]); err != nil {
-		return nil, err
-	}
-	size := binary.BigEndian.Uint32(head[1:])
-	if head[0] != 0 || size > maxCallMessage {
-		return nil, errors.New("the gRPC message is compressed or too large")
-	}
-	data := make([]byte, size)
-	_, err := io.ReadFull(c.r.Body, data)
-	return data, err
-}
-
-func (c *call) write(data []byte) error {
-	head := binary.BigEndian.AppendUint32(make([]byte, 1, 5+len(data)), uint32(len(data)))
-	_, err := c.w.Write(append(head, data...))
-	return err
-}
-
-func (c *call) send(data []byte) error {
-	if err := c.write(data); err != nil {
-		return err
-	}
-	return http.NewResponseController(c.w).Flush()
-}
-
 // Context implements fsutil.Stream.
 func (c *call) Context() context.Context { return c.r.Context() }
 
 // RecvMsg implements fsutil.Stream.
-func (c *call) RecvMsg(m any) error {
-	data, err := c.receive()
-	if err != nil {
-		return err
-	}
-	return m.(*types.Packet).Unmarshal(data)
-}
+func (c *call) RecvMsg(m any) error { return c.conn.Receive(m) }
 
-// SendMsg implements fsutil.Stream. It flushes only at the end of a listing or of a file, which the engine may be waiting for.
+// SendMsg implements fsutil.Stream. fsutil never calls it concurrently.
 func (c *call) SendMsg(m any) error {
 	packet := m.(*types.Packet)
-	data, err := packet.Marshal()
-	switch {
-	case err != nil:
-		return err
-	case packet.Stat != nil || packet.Type == types.PACKET_DATA && len(packet.Data) > 0:
-		return c.write(data)
-	default:
-		return c.send(data)
+	c.more = packet.Stat != nil || (packet.Type == types.PACKET_DATA && len(packet.Data) > 0)
+	return c.conn.Send(packet)
+}
+
+// Flush flushes only at the end of a listing or of a file, which the engine may be waiting for. Connect calls it for each packet.
+func (c *call) Flush() {
+	if !c.more {
+		_ = http.NewResponseController(c.ResponseWriter).Flush() // the next write or read reports the failure
 	}
 }
+
+// packetCodec uses fsutil's generated code, because the standard codec rejects file names that are not UTF-8.
+type packetCodec struct{}
+
+// Name implements connect.Codec.
+func (packetCodec) Name() string { return "proto" }
+
+// Marshal implements connect.Codec. Connect also calls it for the status of an error.
+func (packetCodec) Marshal(m any) ([]byte, error) {
+	if packet, ok := m.(*types.Packet); ok {
+		return packet.Marshal()
+	}
+	return proto.Marshal(m.(proto.Message))
+}
+
+// Unmarshal implements connect.Codec.
+func (packetCodec) Unmarshal(data []byte, m any) error { return m.(*types.Packet).Unmarshal(data) }
