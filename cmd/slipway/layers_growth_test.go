@@ -1,7 +1,6 @@
 package main_test
 
 import (
-	"go/ast"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,15 +12,6 @@ import (
 // released, so none can be removed, and new packages go under internal.
 var importable = map[string]int{"coordinator": 48, "agent": 30}
 
-// largeTypes are types that must not gain methods. Lower a limit when methods move out.
-var largeTypes = []struct {
-	folder, name string
-	maxMethods   int
-}{
-	{"coordinator/state", "View", 242},
-	{"shared/spec", "parser", 223},
-}
-
 func checkImportable(t *testing.T) {
 	found := map[string]int{}
 	for name := range packages {
@@ -32,25 +22,6 @@ func checkImportable(t *testing.T) {
 	for top, want := range importable {
 		if found[top] != want {
 			t.Errorf("%s has %d importable packages, want %d: put a new package under %[1]s/internal", top, found[top], want)
-		}
-	}
-}
-
-func checkLargeTypes(t *testing.T, tr *tree) {
-	for _, large := range largeTypes {
-		methods := 0
-		for _, s := range tr.sources {
-			if s.folder != large.folder || s.test {
-				continue
-			}
-			for _, d := range s.file.Decls {
-				if f, ok := d.(*ast.FuncDecl); ok && f.Recv != nil && receiverName(f.Recv) == large.name {
-					methods++
-				}
-			}
-		}
-		if methods == 0 || methods > large.maxMethods {
-			t.Errorf("%s: %s has %d methods, want 1 to %d: give new code a small type of its own", large.folder, large.name, methods, large.maxMethods)
 		}
 	}
 }

@@ -53,6 +53,9 @@ var (
 	purest   = []string{"internal/glob", "internal/telemetry", "shared/ci", "shared/expr", "shared/service", "shared/policy", "shared/promotion"}
 )
 
+// foundation are the packages of the top-level internal that are below shared. The others are above it.
+var foundation = []string{"internal/freeport", "internal/glob", "internal/retry"}
+
 var packages = map[string]row{
 	"shared/ci":                          {layer: stdOnlyLayer, pure: true},
 	"shared/service":                     {layer: libraryLayer, pure: true},
@@ -248,6 +251,9 @@ var never = []struct{ from, to, why string }{
 	{"shared", "coordinator", "shared is below both roots"},
 	{"shared", "agent", "shared is below both roots"},
 	{"shared", "cmd", "nothing imports a program"},
+	{"internal", "coordinator", "internal is below both roots"},
+	{"internal", "agent", "internal is below both roots"},
+	{"internal", "cmd", "nothing imports a program"},
 	{"coordinator", "cmd", "nothing imports a program"},
 	{"agent", "cmd", "nothing imports a program"},
 }

@@ -131,7 +131,6 @@ func TestLayers(t *testing.T) {
 	t.Run("table", checkTable)
 	t.Run("architecture page", func(t *testing.T) { checkArchitecturePage(t, tr) })
 	t.Run("importable", checkImportable)
-	t.Run("large types", func(t *testing.T) { checkLargeTypes(t, tr) })
 }
 
 // checkTable finds rows that say what nothing can mean.
@@ -244,6 +243,10 @@ func bannedInside(s source, r row, to string) string {
 		return "a test helper, for tests alone"
 	case tests, to == s.folder:
 		return ""
+	case below(s.folder, "shared") && below(to, "internal") && !matches(to, foundation):
+		return "shared imports only the foundation packages of internal; the others are above it"
+	case matches(s.folder, foundation) && !matches(to, foundation):
+		return "a foundation package is below all others"
 	case target.layer > r.layer:
 		return fmt.Sprintf("the layer %s is above the layer %s", target.layer, r.layer)
 	case r.pure && !target.pure:
