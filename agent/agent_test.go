@@ -21,6 +21,8 @@ import (
 
 // A whole agent over a real store, real gossip, mutual TLS and real processes.
 // One test, since a program can only have one embedded store.
+//
+//test:suite integration
 func TestAgent(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)

@@ -96,6 +96,8 @@ func asNobody(t *testing.T, do func(a *agent, dir string) error) {
 }
 
 // What a step in a container has left as root goes also where the agent is somebody else.
+//
+//test:suite integration
 func TestRemoveAllOfRoot(t *testing.T) {
 	asNobody(t, func(a *agent, dir string) error {
 		left := filepath.Join(dir, "left")
@@ -114,6 +116,8 @@ func TestRemoveAllOfRoot(t *testing.T) {
 }
 
 // What a step in a container has kept to root is read also where the agent is somebody else.
+//
+//test:suite integration
 func TestTakeOverOfRoot(t *testing.T) {
 	asNobody(t, func(a *agent, dir string) error {
 		report, work := filepath.Join(dir, "report"), filepath.Join(dir, "work")

@@ -262,6 +262,8 @@ steps:
 `
 
 // Any member takes a write, and shows what it has acknowledged.
+//
+//test:suite integration
 func TestClusterAnswersAnywhere(t *testing.T) {
 	t.Parallel()
 	f := newTrio(t, nil)

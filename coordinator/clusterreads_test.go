@@ -21,6 +21,8 @@ import (
 )
 
 // After the quorum is lost, each unary read gets the status that the leader returned, unless the manual lists it as an exception.
+//
+//test:suite integration
 func TestReadsWithoutAQuorum(t *testing.T) {
 	t.Parallel()
 	manual, err := os.ReadFile("../docs/reference/api.md")

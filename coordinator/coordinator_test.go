@@ -199,6 +199,8 @@ steps:
 `
 
 // From a workflow file to the bucket and back, over a restart.
+//
+//test:suite integration
 func TestWalk(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, s3devtest.Start(t))
@@ -320,6 +322,8 @@ func TestConfigRefusals(t *testing.T) {
 
 // TestFirstTokenStaysRevoked: a lost file comes back with the same token while that is
 // good, and with another one once it was revoked.
+//
+//test:suite integration
 func TestFirstTokenStaysRevoked(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, s3devtest.Start(t))

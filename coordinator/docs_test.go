@@ -30,6 +30,8 @@ func blocks(text string) (out []string) {
 }
 
 // docs/reference/api.md is true: its examples run as they stand, in their order.
+//
+//test:suite integration
 func TestAPIDocument(t *testing.T) {
 	t.Parallel()
 	needs.Program(t, "curl")

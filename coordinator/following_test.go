@@ -29,6 +29,8 @@ const talkLines = 250
 // TestFollowThroughTheLossOfTheLeader follows a run and its log, as `slipway run
 // --follow` does, while the leader, which serves both the follower and the agent,
 // is lost: no line is missed or repeated.
+//
+//test:suite integration
 func TestFollowThroughTheLossOfTheLeader(t *testing.T) {
 	t.Parallel()
 	f := newTrio(t, nil)

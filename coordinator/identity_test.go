@@ -228,6 +228,8 @@ func TestJoinRefusals(t *testing.T) {
 
 // A coordinator's certificate is of no use from the moment it is removed, on new
 // connections as on those that stand.
+//
+//test:suite integration
 func TestRemovedCoordinator(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, s3devtest.Start(t))

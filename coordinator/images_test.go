@@ -35,6 +35,7 @@ func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return res, err
 }
 
+//test:suite integration
 func TestRestoredClusterServesACopyOfTheImages(t *testing.T) {
 	t.Parallel()
 	f := newTrio(t, nil)

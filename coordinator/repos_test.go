@@ -18,6 +18,8 @@ import (
 
 // A pull request goes from its webhook through a failed run to /retry, on three
 // coordinators whose leader is lost while the forge is unavailable.
+//
+//test:suite integration
 func TestPullRequestThroughTheLossOfTheLeader(t *testing.T) {
 	t.Parallel()
 	const repo, check, secret = "acme/api", "slipway/default/ci (pull_request)", "the-webhook-secret"

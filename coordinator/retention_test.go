@@ -15,6 +15,8 @@ import (
 
 // Finished runs leave the state while leaders come and go. Each is listed once by
 // every member, and a retry through any of them brings it back.
+//
+//test:suite integration
 func TestClusterArchivesRuns(t *testing.T) {
 	t.Parallel()
 	f := newTrio(t, func(c *Config) { c.Retention = archive.Policy{Runs: time.Second} })

@@ -9,6 +9,8 @@ import (
 
 // A coordinator that was down when the wrapping key was created gets it from its
 // peers, and a value outlives the leader that encrypted it.
+//
+//test:suite integration
 func TestWrappingKeyReachesEveryCoordinator(t *testing.T) {
 	t.Parallel()
 	f := newTrio(t, func(*Config) {})

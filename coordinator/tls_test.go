@@ -28,6 +28,8 @@ func aSecret(t *testing.T) *pki.Secret {
 }
 
 // Where the API leaves the host it speaks TLS, with a certificate of the cluster.
+//
+//test:suite integration
 func TestAPIOnAllAddressesSpeaksTLS(t *testing.T) {
 	t.Parallel()
 	secret := aSecret(t)

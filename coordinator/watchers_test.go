@@ -77,6 +77,8 @@ func memory() uint64 {
 
 // TestThousandWatchersThroughTheLossOfTheLeader: nobody misses an event, nobody
 // hears one twice.
+//
+//test:suite integration
 func TestThousandWatchersThroughTheLossOfTheLeader(t *testing.T) {
 	f := newTrio(t, nil)
 	from := f.leader().wired().store.View().EventsEnd().String()

@@ -100,6 +100,7 @@ func absent(t *testing.T, dir, text string) {
 	})
 }
 
+//test:suite integration
 func TestPasswordsReachSubmodulesAndLFS(t *testing.T) {
 	t.Parallel()
 	needs.Program(t, "git-lfs")
@@ -145,6 +146,8 @@ func TestErrorsDoNotEchoPasswords(t *testing.T) {
 }
 
 // Each login works for an assignment with host access, which also fills the tenant's mirror.
+//
+//test:suite integration
 func TestRestrictedCheckoutHasNoLoginOfTheHost(t *testing.T) {
 	t.Parallel()
 	p := servePrivate(t)
@@ -181,6 +184,8 @@ func TestRestrictedCheckoutHasNoLoginOfTheHost(t *testing.T) {
 }
 
 // A repository names local paths in .gitmodules and in .lfsconfig.
+//
+//test:suite integration
 func TestRestrictedCheckoutFollowsNoLocalPath(t *testing.T) {
 	t.Parallel()
 	needs.Program(t, "git-lfs")

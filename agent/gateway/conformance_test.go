@@ -17,6 +17,8 @@ import (
 )
 
 // Control has two implementations, which must not differ.
+//
+//test:suite integration
 func TestControl(t *testing.T) {
 	t.Parallel()
 	for name, open := range map[string]func(t *testing.T, p *place) Control{

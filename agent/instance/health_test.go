@@ -88,6 +88,7 @@ func TestHTTPCheck(t *testing.T) {
 	}
 }
 
+//test:suite integration
 func TestHealthOptionsAndHints(t *testing.T) {
 	t.Parallel()
 	checked := derive(t, "true", "HEALTHCHECK CMD test -e /tmp/ready")
@@ -123,6 +124,7 @@ func TestHealthOptionsAndHints(t *testing.T) {
 	}
 }
 
+//test:suite integration
 func TestRestartReasonsAreKept(t *testing.T) {
 	t.Parallel()
 	h := newHost(t)

@@ -35,6 +35,7 @@ func (h *host) replace(old, next service.Assignment) string {
 	return h.await(next, service.StateHealthy, "").Warnings
 }
 
+//test:suite integration
 func TestImageVolumesAreOnTheVolume(t *testing.T) {
 	t.Parallel()
 	const fill = "mkdir -p /data/db; echo seed >/data/db/seed; chown -R 7:8 /data/db; chmod 750 /data/db"
@@ -65,6 +66,8 @@ func TestImageVolumesAreOnTheVolume(t *testing.T) {
 }
 
 // The engine would follow a link on the host, so a path with one is not bound.
+//
+//test:suite integration
 func TestImageVolumeBehindALink(t *testing.T) {
 	t.Parallel()
 	image := derive(t, "true", "VOLUME /data/a/b")
@@ -83,6 +86,7 @@ func TestImageVolumeBehindALink(t *testing.T) {
 	}
 }
 
+//test:suite integration
 func TestNewVolumesBelongToTheUser(t *testing.T) {
 	t.Parallel()
 	named := derive(t, "mkdir /data", "USER user")
@@ -107,6 +111,7 @@ func TestNewVolumesBelongToTheUser(t *testing.T) {
 	}
 }
 
+//test:suite integration
 func TestExistingDataKeepsItsOwner(t *testing.T) {
 	t.Parallel()
 	h, volume := newHost(t), id.New()
@@ -147,6 +152,7 @@ func (h *host) olderInstance(a service.Assignment) {
 	h.start()
 }
 
+//test:suite integration
 func TestUpgradeKeepsStrandedData(t *testing.T) {
 	t.Parallel()
 	image := derive(t, "mkdir -p /data/db; echo hidden >/data/db/deleted", "VOLUME /data/db")
@@ -190,6 +196,7 @@ func TestUpgradeKeepsStrandedData(t *testing.T) {
 	}
 }
 
+//test:suite integration
 func TestLeftoverHelpersAreRemoved(t *testing.T) {
 	t.Parallel()
 	h := newHost(t)

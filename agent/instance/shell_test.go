@@ -19,6 +19,7 @@ import (
 // slowWorker needs a moment to finish after its signal.
 const slowWorker = `trap 'sleep 0.3; echo finished; exit' $SIGNAL; echo working; while :; do sleep 0.1; done`
 
+//test:suite integration
 func TestCommandLinesGetTheStopSignal(t *testing.T) {
 	t.Parallel()
 	const addScript = `printf '#!/bin/sh\nsh -c "$WORKER"\necho next\n' >/start; chmod +x /start`
@@ -53,6 +54,7 @@ func TestCommandLinesGetTheStopSignal(t *testing.T) {
 	}
 }
 
+//test:suite integration
 func TestStopEndsInSIGKILL(t *testing.T) {
 	t.Parallel()
 	h := newHost(t)

@@ -55,6 +55,8 @@ func pour(t *testing.T, l *Log, from, to int) {
 
 // A store that is slow but there costs a log nothing but time: the reader waits,
 // the quota holds, and not one byte is left out.
+//
+//test:suite integration
 func TestSlowStoreHoldsTheReader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

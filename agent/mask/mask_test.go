@@ -175,6 +175,7 @@ func TestLinesKeepOtherText(t *testing.T) {
 	}
 }
 
+//test:suite integration
 func TestLargeSecretsAreBounded(t *testing.T) {
 	t.Parallel()
 	const size = 64 << 10

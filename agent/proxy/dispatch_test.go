@@ -16,6 +16,8 @@ import (
 )
 
 // The first host keeps the table it had before the rollouts. The others get each change at different times.
+//
+//test:suite integration
 func TestRolloutsFailNoRequest(t *testing.T) {
 	c := newCluster(t, 4)
 	r := c.service("api", service.ProtocolHTTP, 8080)

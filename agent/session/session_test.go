@@ -136,6 +136,8 @@ func TestMovesOn(t *testing.T) {
 }
 
 // A line that is cut swallows a dial for minutes; the next coordinator is tried long before.
+//
+//test:suite integration
 func TestACutLineIsLeft(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)

@@ -266,6 +266,8 @@ func TestWatchEventsEnds(t *testing.T) {
 }
 
 // A cursor whose events are gone has a clear error of its own code.
+//
+//test:suite integration
 func TestEventsThatAreGone(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
@@ -289,6 +291,8 @@ func TestEventsThatAreGone(t *testing.T) {
 
 // Events that the state has let go of come out of the bucket, in order and once,
 // and go over into those that it has.
+//
+//test:suite integration
 func TestEventsFromTheBucket(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
@@ -386,6 +390,8 @@ func readAfterCutOff(t *testing.T, b *bed) []byte {
 
 // A reader that does not read is cut off; one that asks again goes on from the
 // last cursor that it had.
+//
+//test:suite integration
 func TestSlowReaderOfEvents(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
@@ -424,6 +430,8 @@ func (endless) Behind(_ context.Context, _ uint64, c state.EventCursor) ([]state
 
 // A search among old events ends before its caller gives up, and says how far it is: the
 // next one goes on from there.
+//
+//test:suite integration
 func TestLongSearchSaysHowFarItIs(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)

@@ -66,6 +66,7 @@ func chainedBed(t *testing.T) *bed {
 	return b
 }
 
+//test:suite integration
 func TestExportCoversOldAndArchivedEntries(t *testing.T) {
 	t.Parallel()
 	b, pages := chainedBed(t), 1
@@ -94,6 +95,7 @@ func TestExportCoversOldAndArchivedEntries(t *testing.T) {
 	}
 }
 
+//test:suite integration
 func TestExportShowsChangesInTheBucket(t *testing.T) {
 	t.Parallel()
 	b := chainedBed(t)

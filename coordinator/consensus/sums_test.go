@@ -48,6 +48,8 @@ func (g group) fill(t *testing.T) {
 
 // TestAstrayMemberLeaves: of four members one gets another state than the others. It
 // ends with a word, may not come back, and the others say that they saw it.
+//
+//test:suite integration
 func TestAstrayMemberLeaves(t *testing.T) {
 	t.Parallel()
 	h := founded(t)
@@ -86,6 +88,8 @@ func TestAstrayMemberLeaves(t *testing.T) {
 
 // TestUpgradeMakesNobodyAstray: members of another build are not compared, nor does one
 // condemn itself that has another state since its start.
+//
+//test:suite integration
 func TestUpgradeMakesNobodyAstray(t *testing.T) {
 	t.Parallel()
 	h := founded(t)

@@ -136,6 +136,8 @@ func (w *world) step(id string, draw func(int) int) {
 // TestOneClusterWhateverIsSeen: nodes see different others, in any order, and
 // restart; as long as any two sets share a node there is one cluster at most, and
 // in the end, when all see all, there is one.
+//
+//test:suite integration
 func TestOneClusterWhateverIsSeen(t *testing.T) {
 	t.Parallel()
 	made := 0

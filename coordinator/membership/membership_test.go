@@ -124,6 +124,8 @@ func TestNext(t *testing.T) {
 // TestNextComesToRest: wherever it begins, the changes end, at no zone that is
 // indispensable if that can be, and never with less than three live voters where
 // there were three.
+//
+//test:suite integration
 func TestNextComesToRest(t *testing.T) {
 	t.Parallel()
 	for seed := range 20000 {

@@ -72,6 +72,8 @@ func TestParallelTestsWaitForTheirGroup(t *testing.T) {
 	})
 }
 
+//test:suite integration
+//test:norace // seven hours of virtual time; the other tests cover the same loop
 func TestPriorityAndPause(t *testing.T) {
 	run(t, files{ciFile: onPull}, func(b *bed) {
 		b.start("parallel: 2")

@@ -51,6 +51,7 @@ func (b *bed) openIdle(n int) (m *meter) {
 }
 
 //test:norace // a long simulation without goroutines
+//test:suite integration
 func TestIdlePullRequestsCostLittle(t *testing.T) {
 	run(t, nil, func(b *bed) {
 		m := b.openIdle(1000)

@@ -107,6 +107,8 @@ func TestDeletionKeepsRejectionsAndContributors(t *testing.T) {
 }
 
 // The model's invariants hold while every release is deleted as soon as that is allowed.
+//
+//test:suite integration
 func TestInvariantsWithDeletions(t *testing.T) {
 	t.Parallel()
 	deleted := 0

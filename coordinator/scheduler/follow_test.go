@@ -28,6 +28,8 @@ func (t *term) index() map[ci.AttemptID]string {
 
 // A member that follows, leads, loses proposals and installs snapshots in any order must
 // have the index that a member builds from the same state.
+//
+//test:suite integration
 func TestFollowedIndexMatchesRebuiltOne(t *testing.T) {
 	t.Parallel()
 	var compared, placements int

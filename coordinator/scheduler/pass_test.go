@@ -16,6 +16,8 @@ import (
 
 // A term that skips passes and searches only improved hosts must place exactly what a
 // term does that reads the whole fleet for every pass.
+//
+//test:suite integration
 func TestIncrementalPassesMatchFullOnes(t *testing.T) {
 	t.Parallel()
 	var placements, keeps int

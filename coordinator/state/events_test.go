@@ -73,6 +73,8 @@ func TestGoldenEvents(t *testing.T) {
 
 // TestEventsAreTheSameOnEveryMember applies the golden log to two stores, of
 // which one is replaced by its own snapshot in the middle.
+//
+//test:suite integration
 func TestEventsAreTheSameOnEveryMember(t *testing.T) {
 	t.Parallel()
 	lines := goldenLines(t)
@@ -212,6 +214,7 @@ func (panics) apply(*tx) error { panic("a bug") }
 // TestEventsAreBounded fills the log twice over, and tells what one event costs.
 //
 //test:norace // a long simulation without goroutines
+//test:suite integration
 func TestEventsAreBounded(t *testing.T) {
 	s := New()
 	const perEntry = 1000

@@ -22,6 +22,7 @@ func open(t *testing.T, cfg objectstore.Config) *objectstore.S3 {
 	return s
 }
 
+//test:suite integration
 func TestEmbeddedServer(t *testing.T) {
 	cfg := s3devtest.Start(t)
 	objectstoretest.Run(t, func(t *testing.T) objectstore.Bucket { return open(t, cfg) })

@@ -28,6 +28,8 @@ volumes: { data: {} }
 `
 
 // TestCompose: the Python client, which has an HTTP stack of its own.
+//
+//test:suite integration
 func TestCompose(t *testing.T) {
 	t.Parallel()
 	compose := needs.Program(t, "docker-compose")

@@ -9,6 +9,8 @@ import (
 
 // Containers that a step has started end when that is asked for: those that do not hear
 // SIGTERM, that would start again, and that have never started; no others.
+//
+//test:suite integration
 func TestEnd(t *testing.T) {
 	t.Parallel()
 	b, other := live(t), live(t)

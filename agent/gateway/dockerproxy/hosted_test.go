@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
+//test:suite integration
 func TestHostedObjectsAreHidden(t *testing.T) {
 	t.Parallel()
 	b := live(t)

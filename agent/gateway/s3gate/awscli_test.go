@@ -18,6 +18,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
+//test:suite integration
 func TestAWSCLI(t *testing.T) {
 	t.Parallel()
 	needs.Program(t, "aws")

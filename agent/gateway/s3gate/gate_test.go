@@ -139,6 +139,7 @@ type below struct {
 	at string
 }
 
+//test:suite integration
 func TestSuiteThroughTheGate(t *testing.T) {
 	s := newStage(t)
 	objectstoretest.Run(t, func(t *testing.T) objectstore.Bucket {

@@ -13,6 +13,8 @@ import (
 )
 
 // Debian's s3cmd, unmodified, as a step would run it.
+//
+//test:suite integration
 func TestS3cmd(t *testing.T) {
 	needs.Program(t, "s3cmd")
 	s := newStage(t)

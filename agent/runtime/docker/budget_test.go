@@ -13,6 +13,8 @@ import (
 )
 
 // A step cannot get around its limits by starting a container beside it.
+//
+//test:suite integration
 func TestChildrenShareTheStepsBudget(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)

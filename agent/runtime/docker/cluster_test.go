@@ -31,6 +31,7 @@ func (a fakeAccess) Resolve(context.Context, string, string) (string, error) {
 	return a.digest, nil
 }
 
+//test:suite integration
 func TestClusterImages(t *testing.T) {
 	t.Parallel()
 	srv := httptest.NewServer(registry.New(registry.Logger(quiet)))

@@ -7,6 +7,8 @@ import (
 )
 
 // What nobody but root can delete, a container does, and leaves what is beside it.
+//
+//test:suite integration
 func TestDelete(t *testing.T) {
 	t.Parallel()
 	r := open(t, fleet())

@@ -71,6 +71,7 @@ func open(t testing.TB, cfg docker.Config) *docker.Runtime {
 	return r
 }
 
+//test:suite integration
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	cfg := fleet()

@@ -217,6 +217,8 @@ func (a *away) leave() {
 
 // The engine goes away in the middle: nothing is lost, nothing comes twice, and
 // the exit code is the true one.
+//
+//test:suite integration
 func TestEngineAway(t *testing.T) {
 	t.Parallel()
 	runtimetest.NeedImage(t)
@@ -272,6 +274,8 @@ func TestEngineAway(t *testing.T) {
 
 // A container that the engine took along when it went is not the step's failure;
 // nor is one that somebody killed.
+//
+//test:suite integration
 func TestKilledFromOutside(t *testing.T) {
 	t.Parallel()
 	runtimetest.NeedImage(t)
@@ -307,6 +311,8 @@ func TestKilledFromOutside(t *testing.T) {
 
 // A step that was told to end by somebody else has not ended by itself, whatever it
 // answered; one that tells itself has.
+//
+//test:suite integration
 func TestToldFromOutside(t *testing.T) {
 	t.Parallel()
 	runtimetest.NeedImage(t)
@@ -354,6 +360,8 @@ func TestToldFromOutside(t *testing.T) {
 
 // An engine that starts a step and is gone before it says so has started it: who takes
 // that for a failure has the step run elsewhere, too.
+//
+//test:suite integration
 func TestStartUnanswered(t *testing.T) {
 	t.Parallel()
 	runtimetest.NeedImage(t)
@@ -434,6 +442,7 @@ func TestEngineUpgraded(t *testing.T) {
 	}
 }
 
+//test:suite integration
 func TestOwnObjectsOnly(t *testing.T) {
 	t.Parallel()
 	runtimetest.NeedImage(t)

@@ -12,6 +12,8 @@ import (
 
 // A container that an agent had asked for when it was killed has the keys of that agent: the
 // next one's has its own, unless user code has run in the first.
+//
+//test:suite integration
 func TestPrepareAfterAKill(t *testing.T) {
 	t.Parallel()
 	r := open(t, fleet())

@@ -1,3 +1,5 @@
+//test:suite integration
+
 package docker_test
 
 import (

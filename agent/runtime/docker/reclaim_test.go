@@ -56,6 +56,8 @@ func kept(t *testing.T, r *docker.Runtime, id string) (runtime.Kept, bool) {
 
 // An image that somebody else brought is theirs until a step uses it; it stays
 // while a container uses it, and then goes with all its names.
+//
+//test:suite integration
 func TestReclaimImage(t *testing.T) {
 	t.Parallel()
 	needs.Docker(t)

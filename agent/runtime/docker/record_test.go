@@ -49,6 +49,8 @@ func awaitRecord(t *testing.T, h runtime.Handle) stepinit.Exit {
 }
 
 // Any user, no shell, nothing in the image: the record is there.
+//
+//test:suite integration
 func TestExitRecord(t *testing.T) {
 	t.Parallel()
 	r := open(t, fleet())
@@ -71,6 +73,8 @@ func TestExitRecord(t *testing.T) {
 
 // A plain 0 is believed before the engine has seen the end; here it never does, since the
 // step has forged its record. Its container goes all the same.
+//
+//test:suite integration
 func TestPassedBeforeTheEngineSays(t *testing.T) {
 	t.Parallel()
 	r := open(t, fleet())
@@ -96,6 +100,8 @@ func TestPassedBeforeTheEngineSays(t *testing.T) {
 }
 
 // What the engine has lost the record still knows, but not what never was.
+//
+//test:suite integration
 func TestContainerRemoved(t *testing.T) {
 	t.Parallel()
 	r := open(t, fleet())
@@ -128,6 +134,8 @@ func TestContainerRemoved(t *testing.T) {
 }
 
 // An init that ends before the command begins is no end of the command's.
+//
+//test:suite integration
 func TestInitEndedEarly(t *testing.T) {
 	t.Parallel()
 	cfg := fleet()
@@ -159,6 +167,8 @@ func program(t *testing.T, text string, mode os.FileMode) string {
 }
 
 // Where the engine cannot use the init, the step runs without, and is told.
+//
+//test:suite integration
 func TestWithoutInit(t *testing.T) {
 	t.Parallel()
 	for name, cfg := range map[string]docker.Config{
@@ -219,6 +229,8 @@ func TestInitOutOfReach(t *testing.T) {
 
 // TestLease: the init ends a container whose lease is over, and nobody asked the
 // engine to.
+//
+//test:suite integration
 func TestLease(t *testing.T) {
 	t.Parallel()
 	r := open(t, fleet())

@@ -12,6 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
+//test:suite integration
 func TestResolveImage(t *testing.T) {
 	t.Parallel()
 	older, newer, local, private := derive(t, "LABEL v=1"), derive(t, "LABEL v=2"), derive(t, "LABEL v=3"), derive(t, "LABEL v=4")

@@ -15,6 +15,8 @@ import (
 
 // What a classic build ran in is still there when the engine died meanwhile, and carries no
 // label: it goes all the same, with its volumes; what is not this agent's stays, and what runs.
+//
+//test:suite integration
 func TestLostBuild(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)

@@ -217,6 +217,7 @@ func TestManifestPath(t *testing.T) {
 	}
 }
 
+//test:suite integration
 func TestDocker(t *testing.T) {
 	needs.Docker(t)
 	needs.Program(t, "docker")

@@ -11,6 +11,8 @@ import (
 
 // A check that cannot fail proves nothing: two ways to break the fence of steps
 // with on_disconnect: stop must be found, by the same script that passes without.
+//
+//test:suite integration
 func TestABrokenFenceIsFound(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

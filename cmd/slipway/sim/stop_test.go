@@ -8,6 +8,8 @@ import (
 
 // TestAStopWaitsForNoSilentMember: a leader that is told to stop does so at once,
 // though it has asked something of a member that answers nothing.
+//
+//test:suite integration
 func TestAStopWaitsForNoSilentMember(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -65,6 +65,7 @@ func TestConformanceLocal(t *testing.T) {
 	forgetest.Conformance(t, open(t, forge.Config{AllowLocal: true}), repo, repo, filepath.Join(root, "missing"))
 }
 
+//test:suite integration
 func TestConformanceHTTP(t *testing.T) {
 	t.Parallel()
 	root, repo, _ := bare(t)

@@ -283,6 +283,7 @@ func (w *world) advance(n int) policy.Pull {
 	return w.rows[n]
 }
 
+//test:suite integration
 func TestQueueProperties(t *testing.T) {
 	t.Parallel()
 	mergedInChaos, stacked := 0, 0
