@@ -190,7 +190,7 @@ e2e-setup: build bin/testrun test-images $(TOOLS)/nfpm
 .PHONY: sim
 sim: bin/testrun ## a cluster in virtual time with faults (HOURS=1; RUNS=5 tries random seeds)
 	@for i in $$(seq $(or $(RUNS),1)); do \
-		$(if $(RUNS),env SLIPWAY_SEED=$$((RANDOM + 1))) $(TESTRUN) -v -pkg cmd/slipway/sim integration -hours $(or $(HOURS),1); \
+		$(if $(RUNS),env SLIPWAY_SEED=$$((RANDOM + 1))) $(TESTRUN) -v -pkg cmd/slipway/sim integration -hours $(or $(HOURS),1) $(ARGS); \
 	done
 
 ##@ Release

@@ -65,7 +65,7 @@ func newTrio(t *testing.T, edit func(*Config)) *trio {
 			Dir: filepath.Join(dir, fmt.Sprint("c", i)), Listen: "127.0.0.1:0", NodeListen: "127.0.0.1:0",
 			Authority: ca, Bucket: f.store, Prefix: "ci",
 			GossipBind: "127.0.0.1:0", GossipKey: []byte("0123456789abcdef0123456789abcdef"),
-			Seeds: f.gossip, Profile: consensus.Region(),
+			Seeds: f.gossip, Profile: consensus.Region().Times(2), // the default of raft_multiplier
 			Heartbeat: 300 * time.Millisecond,
 			Log:       slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})).With("node", i),
 		}}

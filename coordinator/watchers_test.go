@@ -16,8 +16,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
-const watchers = 1000
-
 var errEnough = errors.New("enough")
 
 // watcher is a watching client and all that it heard.
@@ -79,8 +77,15 @@ func memory() uint64 {
 // hears one twice.
 //
 //test:suite integration
-func TestThousandWatchersThroughTheLossOfTheLeader(t *testing.T) {
-	f := newTrio(t, nil)
+//test:norace // the next test is its small form
+func TestThousandWatchersThroughTheLossOfTheLeader(t *testing.T) { watchThroughLeaderLoss(t, 1000) }
+
+//test:suite integration
+func TestWatchersThroughTheLossOfTheLeader(t *testing.T) { watchThroughLeaderLoss(t, 30) }
+
+func watchThroughLeaderLoss(t *testing.T, watchers uint64) {
+	// Raft's goroutines wait in the same run queue as all the clients.
+	f := newTrio(t, func(c *Config) { c.Profile = c.Profile.Times(3) })
 	from := f.leader().wired().store.View().EventsEnd().String()
 	submitter := f.to(0)
 	defer submitter.Close()

@@ -176,6 +176,7 @@ func TestLinesKeepOtherText(t *testing.T) {
 }
 
 //test:suite integration
+//test:norace // slow, and without goroutines
 func TestLargeSecretsAreBounded(t *testing.T) {
 	t.Parallel()
 	const size = 64 << 10

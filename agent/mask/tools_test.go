@@ -86,6 +86,7 @@ func TestRealTools(t *testing.T) {
 }
 
 //test:suite integration
+//test:norace // slow, and without goroutines
 func TestRealToolsSplitAndQuoteTwice(t *testing.T) {
 	t.Parallel()
 	const script = `set -fx; true $S; eval "$(jq -rn '@sh "X=\(env.S)"')"; jq -n 'env.S | @sh'`

@@ -118,6 +118,7 @@ func server(path string) string {
 	return ""
 }
 
+//test:norace // slow, and without goroutines
 func TestLayers(t *testing.T) {
 	t.Parallel()
 	tr := parseTree(t)

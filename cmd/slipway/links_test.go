@@ -121,13 +121,9 @@ func TestManualLinks(t *testing.T) {
 }
 
 // The packages install only the docs directory, so a link that leaves it is broken there.
-// The pages for contributors are exempt, because they are read in a clone.
 func TestManualLinksStayInManual(t *testing.T) {
 	t.Parallel()
 	for _, page := range markdownFiles(t, "docs") {
-		if path.Dir(page) == "docs/develop" {
-			continue
-		}
 		for _, target := range linkTargets(t, page) {
 			if !strings.HasPrefix(target, "docs/") {
 				t.Errorf("%s links to %s, which the packages do not install; name the path without a link", page, target)

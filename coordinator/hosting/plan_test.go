@@ -177,6 +177,7 @@ func TestFailedInstanceIsKept(t *testing.T) {
 // TestRandomHistories interleaves requests, faults, leader changes and agents' work.
 //
 //test:suite integration
+//test:norace // slow, and without goroutines
 func TestRandomHistories(t *testing.T) {
 	for seed := range uint64(300) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { randomHistory(t, rand.New(rand.NewPCG(seed, 1))) })

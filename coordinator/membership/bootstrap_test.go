@@ -138,6 +138,7 @@ func (w *world) step(id string, draw func(int) int) {
 // in the end, when all see all, there is one.
 //
 //test:suite integration
+//test:norace // slow, and without goroutines
 func TestOneClusterWhateverIsSeen(t *testing.T) {
 	t.Parallel()
 	made := 0

@@ -126,6 +126,7 @@ func TestNext(t *testing.T) {
 // there were three.
 //
 //test:suite integration
+//test:norace // slow, and without goroutines
 func TestNextComesToRest(t *testing.T) {
 	t.Parallel()
 	for seed := range 20000 {

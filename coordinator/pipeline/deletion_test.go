@@ -109,6 +109,7 @@ func TestDeletionKeepsRejectionsAndContributors(t *testing.T) {
 // The model's invariants hold while every release is deleted as soon as that is allowed.
 //
 //test:suite integration
+//test:norace // slow, and without goroutines
 func TestInvariantsWithDeletions(t *testing.T) {
 	t.Parallel()
 	deleted := 0

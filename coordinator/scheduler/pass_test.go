@@ -18,6 +18,7 @@ import (
 // term does that reads the whole fleet for every pass.
 //
 //test:suite integration
+//test:norace // slow, and without goroutines
 func TestIncrementalPassesMatchFullOnes(t *testing.T) {
 	t.Parallel()
 	var placements, keeps int

@@ -75,6 +75,7 @@ func TestGoldenEvents(t *testing.T) {
 // which one is replaced by its own snapshot in the middle.
 //
 //test:suite integration
+//test:norace // slow, and without goroutines
 func TestEventsAreTheSameOnEveryMember(t *testing.T) {
 	t.Parallel()
 	lines := goldenLines(t)

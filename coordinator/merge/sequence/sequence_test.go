@@ -284,6 +284,7 @@ func (w *world) advance(n int) policy.Pull {
 }
 
 //test:suite integration
+//test:norace // slow, and without goroutines
 func TestQueueProperties(t *testing.T) {
 	t.Parallel()
 	mergedInChaos, stacked := 0, 0
