@@ -332,6 +332,23 @@ func (f *fleet) eventually(what string, ok func() bool) {
 	poll(f.t, what, ok)
 }
 
+// changes returns a cheap filter for a poll that checks the CLI's output. It is true when an API response
+// differs from the previous one or fails, and every few seconds in case the CLI's own call failed.
+func (f *fleet) changes(method string, request any) func() bool {
+	var previous json.RawMessage
+	var passed time.Time
+	return func() bool {
+		var response json.RawMessage
+		err := f.api().call(method, request, &response)
+		if err == nil && bytes.Equal(response, previous) && time.Since(passed) < 3*time.Second {
+			return false
+		}
+		previous = response
+		passed = time.Now()
+		return true
+	}
+}
+
 // poll waits until ok returns true.
 func poll(t testing.TB, what string, ok func() bool) {
 	t.Helper()

@@ -31,7 +31,8 @@ type apiClient struct {
 var apiLines = &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: 16, IdleConnTimeout: 5 * time.Second}}
 
 func (f *fleet) api() *apiClient {
-	return &apiClient{f.URL, f.token, apiLines}
+	first, _, _ := strings.Cut(f.URL, ",")
+	return &apiClient{first, f.token, apiLines}
 }
 
 // errAway is what a repeat may mend.

@@ -125,7 +125,11 @@ type mergeState struct {
 func (p *queueProject) await(pr proposal, texts ...string) (state mergeState) {
 	p.t.Helper()
 	name := fmt.Sprint(p.repo, "#", pr.number)
+	changed := p.f.changes("MergeService/GetPullRequest", map[string]any{"repo": p.repo, "number": pr.number})
 	poll(p.t, fmt.Sprintf("%s shows %q", name, texts), func() bool {
+		if !changed() {
+			return false
+		}
 		shown := p.f.do("pr", "show", name).stdout
 		return strings.Contains(shown, pr.head[:12]) && !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(shown, text) })
 	})

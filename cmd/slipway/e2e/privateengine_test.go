@@ -60,7 +60,7 @@ func (f *fleet) awaitSignalPoint(run, step string) {
 		if r := f.show(run); r.Final {
 			f.t.Fatalf("the run has ended:\n%s", f.allLogs(r))
 		}
-		return strings.Contains(f.do("logs", run+"/"+step, "--raw").stdout, "\nwaiting in /")
+		return strings.Contains(f.currentLog(run, step), "\nwaiting in /")
 	})
 }
 

@@ -105,15 +105,20 @@ func (a processApp) history(job string) []jobRunJSON {
 
 func (a processApp) awaitRun(job string, number int, state string) {
 	a.Helper()
+	changed := a.fleet.changes("ProcessService/ListJobRuns", map[string]any{"environment": "beta", "service": a.name, "job": job})
 	poll(a, fmt.Sprintf("run %d of %s is %s", number, job, state), func() bool {
-		return slices.ContainsFunc(a.history(job), func(r jobRunJSON) bool { return r.Number == number && r.State == state })
+		return changed() && slices.ContainsFunc(a.history(job), func(r jobRunJSON) bool { return r.Number == number && r.State == state })
 	})
 }
 
 // awaitReplicas waits until the service has exactly these instances, each given as PROCESS:RELEASE.
 func (a processApp) awaitReplicas(want ...string) {
 	a.Helper()
+	changed := a.fleet.changes("HostingService/GetService", map[string]any{"environment": "beta", "service": a.name})
 	poll(a, fmt.Sprint("the instances are ", want), func() bool {
+		if !changed() {
+			return false
+		}
 		var s struct {
 			Instances []struct{ Process, Release, State, Role string }
 		}

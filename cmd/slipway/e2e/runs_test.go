@@ -219,9 +219,34 @@ func (f *fleet) allLogs(r *runJSON) string {
 // awaitLog waits until the step's log holds a text.
 func (f *fleet) awaitLog(ref, text string) {
 	f.t.Helper()
-	f.eventually("the log of "+ref+" says "+text, func() bool {
-		return strings.Contains(f.do("logs", ref).stdout, text)
-	})
+	run, step, _ := strings.Cut(ref, "/")
+	f.eventually("the log of "+ref+" says "+text, func() bool { return strings.Contains(f.currentLog(run, step), text) })
+}
+
+// currentLog returns what a step has printed so far, or less if the API fails.
+func (f *fleet) currentLog(run, step string) string {
+	var text strings.Builder
+	request := map[string]any{"run": run, "step": step}
+	for {
+		var page struct {
+			Cursor  string
+			Records []struct {
+				Data    []byte
+				Partial bool
+			}
+		}
+		err := f.api().call("RunService/ReadLog", request, &page)
+		if err != nil || len(page.Records) == 0 {
+			return text.String()
+		}
+		for _, record := range page.Records {
+			text.Write(record.Data)
+			if !record.Partial {
+				text.WriteByte('\n')
+			}
+		}
+		request["cursor"] = page.Cursor
+	}
 }
 
 // object reads an object of the fleet's bucket; false when there is none.

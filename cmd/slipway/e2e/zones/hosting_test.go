@@ -70,6 +70,7 @@ type hostingProof struct {
 //
 //test:once
 //test:long
+//test:suite e2e chaos
 func TestE2EHosting(t *testing.T) {
 	p := &hostingProof{hostingFleet: newHostingFleet(t)}
 	p.deployAll(t)

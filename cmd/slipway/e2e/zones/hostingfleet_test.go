@@ -315,6 +315,8 @@ func (f *hostingFleet) startTraffic(t *testing.T) *traffic {
 					tr.failures = append(tr.failures, fmt.Sprintf("%s through %s: %q, %v", time.Now().Format(time.StampMilli), h.host.name, body, err))
 					tr.mu.Unlock()
 				}
+				// Without a pause, these clients take all the CPU time that they can get from other tests.
+				pass(time.Duration(times(25, 0)) * time.Millisecond)
 			}
 		})
 	}

@@ -107,7 +107,9 @@ func (r *runner) run(ctx context.Context, j *job, enter []string, logPath string
 	cmd.Env = r.env
 	cmd.Stdout = io.MultiWriter(&output, plainText{log}, plainText{r.stream})
 	cmd.Stderr = cmd.Stdout
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) }
+	// A signal must reach the test's servers too. Linux also shares the CPU fairly between sessions.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }
 	cmd.WaitDelay = 10 * time.Second // a process that the test left behind may hold the pipe
 
 	started := time.Now()
