@@ -19,7 +19,7 @@ import (
 const (
 	// maxPageBytes bounds the data of one page, whatever its records weigh. A
 	// page has at least one record, so that every reader gets on.
-	maxPageBytes = 2 << 20
+	maxPageBytes = 1 << 20
 	// pollStored is how often the bucket is asked for news of an attempt whose
 	// agent does not answer. The agent writes a chunk every 2 s at most.
 	pollStored = time.Second

@@ -315,6 +315,31 @@ func TestPageHasABound(t *testing.T) {
 	}
 }
 
+func TestReaderOfALongLogCachesOneChunk(t *testing.T) {
+	t.Parallel()
+	const chunks, recordsPerChunk = 3, 8
+	b := newBed(t, 0)
+	record := logpath.Record{Time: time.Unix(1, 0), Stream: logpath.Stdout, Data: bytes.Repeat([]byte("x"), maxPassedChunk/recordsPerChunk)}
+	for range chunks {
+		for range recordsPerChunk {
+			b.all = append(b.all, record)
+		}
+		b.ship(recordsPerChunk, true)
+	}
+	b.over.Store(true)
+	var page Page
+	for !page.End {
+		page = b.read(Query{From: page.Next, Limit: 2})
+		cached := b.reader.chunks.order
+		if len(cached) > 1 {
+			t.Fatalf("after record %d the cache has %v, want at most one chunk", page.Next, cached)
+		}
+	}
+	if page.Next != chunks*recordsPerChunk {
+		t.Errorf("read %d records, want %d", page.Next, chunks*recordsPerChunk)
+	}
+}
+
 func TestOddObjects(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, 0)

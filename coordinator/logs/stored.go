@@ -78,6 +78,9 @@ func (r *Reader) stored(ctx context.Context, p logpath.Path, whole ci.LogManifes
 		if full, err := take(c, index.Chunks[i].Line); full || err != nil {
 			return out, err
 		}
+		if c.size() > maxPassedChunk && i+1 < len(index.Chunks) {
+			r.chunks.forget(p.Chunk(index.Chunks[i].N))
+		}
 	}
 	n, line := 1, int64(0)
 	if k := len(index.Chunks); k > 0 {

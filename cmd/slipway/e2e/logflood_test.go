@@ -18,7 +18,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klauspost/compress/zstd"
+	"google.golang.org/protobuf/encoding/protojson"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
@@ -37,7 +42,7 @@ func TestE2ELogFloods(t *testing.T) {
 	if chaotic() {
 		size = 1000 << 20
 	}
-	f := startFleet(t, withEnv("GOGC=25")) // see TestE2ELongLine
+	f := startFleet(t)
 	yaml := "timeout: 10m\nsteps:\n"
 	for i := range 5 {
 		yaml += strings.TrimSuffix(inside(t, "process", fmt.Sprint("flood", i), "flood", fmt.Sprint(size/floodBytes)), " }\n") + ", outputs: [sha256], resources: { cpu: 0.1 } }\n"
@@ -77,19 +82,54 @@ func TestE2ELogFloods(t *testing.T) {
 	t.Logf("5 x %.0f MB printed, kept and final in %s: %.0f MB/s; floor, a pipe and sha256: %.0f MB/s; the fleet takes a CPU second for %.0f MB, its peak RSS is %d MiB",
 		float64(text)/5e6, took.Round(time.Millisecond), mb(text, took), pipeFloor(t), mb(text, cpu), peak>>20)
 	t.Logf("read back %.0f MB at %.0f MB/s; fleet's peak RSS now %d MiB", float64(n)/1e6, mb(n, read), f.peakRSS()>>20)
-	// Agent messages count as lines, and so do the fragments of a line whose writer had to wait for a CPU.
-	extra := int(r.step(t, "flood0").last(t).Log.Lines) - size/floodBytes
 	for _, line := range []int{1, size / floodBytes / 2, size/floodBytes - 10} {
+		want := f.storedRecord(r.step(t, "flood0").last(t), line)
 		begin := time.Now()
-		first := f.firstLine("logs", r.ID+"/flood0", "--from", fmt.Sprint(line))
-		got, err := strconv.Atoi(strings.TrimRight(strings.TrimPrefix(first, "line "), " x\n"))
-		if err != nil || got > line-1 || got < line-1-extra {
-			t.Errorf("--from %d begins with %q, in a log with %d additional lines", line, first, extra)
+		first := f.firstLine("logs", r.ID+"/flood0", "--from", fmt.Sprint(line), "-o", "jsonl")
+		var got pb.LogRecord
+		if err := protojson.Unmarshal([]byte(first), &got); err != nil {
+			t.Fatalf("--from %d begins with %q: %v", line, first, err)
+		}
+		if !bytes.Equal(got.GetData(), want.Data) || got.GetPartial() != want.Partial {
+			t.Errorf("--from %d begins with %q (partial: %t), want %q (%t)", line, got.GetData(), got.GetPartial(), want.Data, want.Partial)
 		}
 		t.Logf("opened at line %d in %s", line, time.Since(begin).Round(time.Millisecond))
 	}
 	judge(t)
 	f.nothingLeft()
+}
+
+// storedRecord returns the record with a number, from 1, by counting through the log's chunks without their index.
+// The step's own line numbers can differ, because agent messages and fragments of lines are records too.
+func (f *fleet) storedRecord(a *attemptJSON, number int) logpath.Record {
+	f.t.Helper()
+	decoder, err := zstd.NewReader(nil)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	defer decoder.Close()
+	var text []byte
+	count := 0
+	for chunk := 1; chunk <= a.Log.Chunks; chunk++ {
+		compressed, found := f.object(logPath(f.t, a).Chunk(chunk))
+		text, err = decoder.DecodeAll(compressed, text[:0])
+		if !found || err != nil {
+			f.t.Fatalf("cannot read chunk %d (found: %t): %v", chunk, found, err)
+		}
+		for line := range bytes.Lines(text) {
+			count++
+			if count < number {
+				continue
+			}
+			record, err := logpath.ParseRecord(line)
+			if err != nil {
+				f.t.Fatal(err)
+			}
+			return record
+		}
+	}
+	f.t.Fatalf("the log has %d records, want at least %d", count, number)
+	return logpath.Record{}
 }
 
 // pipeFloor is what a pipe and a hash alone take.

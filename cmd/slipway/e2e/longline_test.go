@@ -28,8 +28,7 @@ const flat = 180 << 20
 //test:once
 func TestE2ELongLine(t *testing.T) {
 	t.Parallel()
-	// By default, half of the peak is garbage, and its size depends on when the collector gets a CPU.
-	f := startFleet(t, withEnv("GOGC=25"))
+	f := startFleet(t)
 	yaml := "timeout: 10m\nsteps:\n"
 	sizes := map[string]int64{"process": 200e6, "docker": 20e6}
 	for executor, size := range sizes {
