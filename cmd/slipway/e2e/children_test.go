@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -42,7 +43,7 @@ func TestE2ECancelChildren(t *testing.T) {
 			where, itself = "executor: process", 0
 		}
 		r := f.submit(fmt.Sprintf(`
-timeout: 3m
+timeout: 1h # only the cancellation can end the step
 defaults: { %s }
 steps:
   - id: brood
@@ -79,6 +80,11 @@ steps:
 			over.Round(time.Millisecond), gone.Round(time.Millisecond))
 		if s := r.step(t, "brood"); r.State != "canceled" || s.last(t).State != "canceled" {
 			t.Errorf("run %s, step %s, attempt %+v", r.State, s.State, s.last(t))
+		}
+		// The periodic sweep would remove the containers too, but up to a minute later.
+		swept := regexp.MustCompile("removing what an unknown attempt left.*" + attempt)
+		if !killed && swept.MatchString(f.devLog()) {
+			t.Errorf("a sweep removed the containers of attempt %s, want the cancellation to remove them", attempt)
 		}
 	}
 	f.nothingLeft()

@@ -43,7 +43,8 @@ func TestE2EHabit(t *testing.T) {
 	begin := time.Now()
 	const n = 5
 	// Nothing but an image: its own entry point runs.
-	yaml := "timeout: 3m\nsteps:\n"
+	// The probe ignores SIGUSR1, so the run would not finish if the agent waited for the grace period after a report.
+	yaml := "timeout: 3m\ndefaults: { cancel: { signal: SIGUSR1, grace: 1h } }\nsteps:\n"
 	for i := range n {
 		yaml += fmt.Sprintf("  - { id: habit%d, image: %q, pull: never }\n", i, image(t))
 	}

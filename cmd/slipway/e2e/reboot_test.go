@@ -59,6 +59,7 @@ func TestE2EHostRebootContainers(t *testing.T) {
 	r.ends(t, 0, "removed=passed dead=passed parent=passed")
 	for _, id := range ids {
 		a := r.step(t, id).Attempts
+		// The message shows that the new boot ID ended the attempt, and not the expiry of lost_after.
 		if len(a) != 2 || a[0].State != "lost" || a[0].Reason != "agent_lost" || !strings.Contains(a[0].Message, "restarted") {
 			t.Errorf("attempts of %s: %+v", id, a)
 		}
