@@ -50,7 +50,7 @@ type row struct {
 // pure ones have purest.
 var (
 	everyone = []string{"internal/batch", "internal/freeport", "internal/glob", "internal/jobendpoint", "internal/reporttext", "internal/retry", "internal/telemetry", "shared/ci", "shared/policy", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/promotion", "shared/service"}
-	purest   = []string{"internal/glob", "internal/telemetry", "shared/ci", "shared/expr", "shared/service", "shared/policy", "shared/promotion"}
+	purest   = []string{"internal/glob", "internal/history", "internal/telemetry", "shared/ci", "shared/expr", "shared/service", "shared/policy", "shared/promotion"}
 )
 
 // foundation are the packages of the top-level internal that are below shared. The others are above it.
@@ -94,6 +94,7 @@ var packages = map[string]row{
 	"shared/join":                        {layer: libraryLayer, may: []string{"proto/*", "shared/pki", "shared/wire"}},
 	"proto/slipway/v1":                   {layer: libraryLayer, generated: true},
 	"proto/slipway/v1/slipwayv1connect":  {layer: libraryLayer, generated: true, may: []string{"proto/slipway/v1"}},
+	"internal/history":                   {layer: stdOnlyLayer, pure: true},
 	"internal/batch":                     {layer: libraryLayer},
 	"internal/freeport":                  {layer: libraryLayer},
 	"internal/actionsjob":                {layer: libraryLayer, pure: true},

@@ -48,7 +48,7 @@ func TestAuditSigningKey(t *testing.T) {
 	check("restored to the derived key's time", restore(w.s.View(), beforeKeys), "k2", false, "k1")
 	check("restored to the first key's time", restore(w.s.View(), withFirst), "k2", false, "k1")
 
-	fresh := &world{t: t, s: New(), actor: user, past: newHistory()}
+	fresh := &world{t: t, s: New(), actor: user, past: newPastViews()}
 	fresh.must(&InitCluster{ID: "c1", Seed: make([]byte, SeedSize)})
 	if key, derived := AuditSigningKeyOf(fresh.s.View()); key != nil || derived {
 		t.Error("a new cluster has a key")

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/backpressure"
+	"github.com/slipway-ci/slipway/internal/history"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -110,7 +111,7 @@ func (x *tx) finishDelivery(id ci.RepoID, d ci.Delivery) {
 	}
 	t := x.t.deliveries
 	t.put(deliveryKey(&d), &d)
-	if done := keysUnder(t.indexes[deliveriesDone], string(id)+sep); len(done) > MaxKeptDeliveries {
+	if done := keysUnder(t.indexes[deliveriesDone], string(id)+sep); len(done) > history.Rows(MaxKeptDeliveries) {
 		t.delete(done[0])
 	}
 	if byAge := t.indexes[deliveriesByAge]; byAge.set.Len() > maxKeptInCluster {

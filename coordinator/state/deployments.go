@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/history"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -101,7 +102,7 @@ func (x *tx) deploymentEntry(d *service.Deployment, outcome string) ci.AuditEntr
 func (x *tx) pruneDeployments(s *service.Service) {
 	for i, d := range x.view().Deployments(s.Key) {
 		used := slices.ContainsFunc(s.Instances, func(in service.Instance) bool { return in.Deployment == d.Number })
-		if i >= keptDeployments && !used && d.Number != s.Current && d.Number != s.Verified {
+		if i >= history.Rows(keptDeployments) && !used && d.Number != s.Current && d.Number != s.Verified {
 			x.t.deployments.delete(deploymentKey{d.Key, d.Number})
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// history remembers what may never change again.
-type history struct {
+// pastViews remembers what may never change again.
+type pastViews struct {
 	views    []*View
 	hashes   [][32]byte
 	terminal map[ci.AttemptID]ci.Attempt
@@ -22,8 +22,8 @@ type history struct {
 	step     int
 }
 
-func newHistory() *history {
-	return &history{
+func newPastViews() *pastViews {
+	return &pastViews{
 		terminal: make(map[ci.AttemptID]ci.Attempt),
 		rank:     make(map[ci.AttemptID]ci.AttemptState),
 		results:  make(map[string]ci.AttemptID),
@@ -33,7 +33,7 @@ func newHistory() *history {
 
 // check checks every invariant of a view, and that some earlier views are what
 // they were.
-func (h *history) check(v *View) error {
+func (h *pastViews) check(v *View) error {
 	h.step++
 	if h.step%16 == 0 || len(h.views) < 4 {
 		h.views, h.hashes = append(h.views, v), append(h.hashes, v.Hash())
@@ -64,7 +64,7 @@ func (h *history) check(v *View) error {
 
 // checkNodes: a removal is final, no token admits more than it may, and an agent
 // is where its node is.
-func (h *history) checkNodes(v *View) error {
+func (h *pastViews) checkNodes(v *View) error {
 	admitted := make(map[ci.TokenID]int)
 	for _, n := range v.Nodes() {
 		admitted[n.Token]++
@@ -102,7 +102,7 @@ func (h *history) checkNodes(v *View) error {
 }
 
 // unchanged reports a row that was edited instead of replaced.
-func (h *history) unchanged() error {
+func (h *pastViews) unchanged() error {
 	for i, v := range h.views {
 		if v.Hash() != h.hashes[i] {
 			return fmt.Errorf("the view of entry %d has changed since", v.Index())
@@ -111,7 +111,7 @@ func (h *history) unchanged() error {
 	return nil
 }
 
-func (h *history) checkRun(r *ci.Run) error {
+func (h *pastViews) checkRun(r *ci.Run) error {
 	if len(r.Steps) != len(r.Workflow.Steps) {
 		return fmt.Errorf("run %s has %d steps of %d", r.ID, len(r.Steps), len(r.Workflow.Steps))
 	}
@@ -129,7 +129,7 @@ func (h *history) checkRun(r *ci.Run) error {
 	return nil
 }
 
-func (h *history) checkStep(r *ci.Run, s *ci.StepRun) error {
+func (h *pastViews) checkStep(r *ci.Run, s *ci.StepRun) error {
 	live, gen := 0, 0
 	for j, a := range s.Attempts {
 		if a.Number != j+1 || a.Generation < gen || a.Generation > s.Generation {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/history"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -124,7 +125,7 @@ func (x *tx) putJob(job service.Job, runs ...service.JobRun) {
 		if run.State.Terminal() {
 			finished++
 		}
-		return run.State.Terminal() && finished > service.KeptJobRuns
+		return run.State.Terminal() && finished > history.Rows(service.KeptJobRuns)
 	})
 	x.t.jobs.put(jobKey(job.Key, job.Name), &job)
 }

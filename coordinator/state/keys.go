@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/history"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -82,21 +83,21 @@ const endedLife = 24 * time.Hour
 // ended long ago; and agents that were removed once they hold nothing more.
 func (t *tables) sweep(now ci.ClusterTime, commands int) {
 	most := maxSweep + 2*commands
-	old := firstOf(t.keys.indexes[keysByAge], now, keyLife, most)
+	old := firstOf(t.keys.indexes[keysByAge], now, history.Age(keyLife), most)
 	for _, s := range old {
 		p := split(s)
 		t.keys.delete(keyID{ci.TenantID(p[1]), p[2]})
 	}
-	for _, s := range firstOf(t.away.indexes[awayByAge], now, awayLife, most) {
+	for _, s := range firstOf(t.away.indexes[awayByAge], now, history.Age(awayLife), most) {
 		t.away.delete(ci.RunID(split(s)[1]))
 	}
-	for _, s := range firstOf(t.workflows.indexes[idleByAge], now, idleLife, most) {
+	for _, s := range firstOf(t.workflows.indexes[idleByAge], now, history.Age(idleLife), most) {
 		t.workflows.delete(split(s)[1])
 	}
-	for _, s := range firstOf(t.tokens.indexes[tokensByEnd], now, endedLife, most) {
+	for _, s := range firstOf(t.tokens.indexes[tokensByEnd], now, history.Age(endedLife), most) {
 		t.tokens.delete(ci.TokenID(split(s)[1]))
 	}
-	for _, s := range firstOf(t.joins.indexes[joinsByEnd], now, endedLife, most) {
+	for _, s := range firstOf(t.joins.indexes[joinsByEnd], now, history.Age(endedLife), most) {
 		t.joins.delete(ci.TokenID(split(s)[1]))
 	}
 	for _, s := range firstOf(t.nodes.indexes[nodesByLeft], now, leftLife, most) {

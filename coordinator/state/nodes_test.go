@@ -238,7 +238,7 @@ func TestOldSnapshot(t *testing.T) {
 	if a := v.Agent("agent"); a == nil || !v.Pool(a.Pool).Serves("default") || v.Removed("agent") != nil {
 		t.Errorf("agent %+v", a)
 	}
-	if err := newHistory().check(v); err != nil {
+	if err := newPastViews().check(v); err != nil {
 		t.Error(err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/history"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/promotion"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -215,7 +216,7 @@ func (o *RecordBuild) apply(x *tx) error {
 		}
 		// The run of an older commit may finish last. Its release must not replace the newer one.
 		if last == nil || r.Run >= last.Run && r.Number > last.Number {
-			x.editPipeline(r.Service, func(p *promotion.Pipeline) { p.Built = latest(keptReleases, p.Built, r.ID) })
+			x.editPipeline(r.Service, func(p *promotion.Pipeline) { p.Built = latest(history.Rows(keptReleases), p.Built, r.ID) })
 		}
 	}
 	b, ok := x.t.builds.get(o.Run)

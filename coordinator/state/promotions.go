@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/internal/history"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/promotion"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -195,7 +196,7 @@ func (x *tx) finishPromotion(p *promotion.Promotion, state promotion.State, mess
 	finished := 0
 	for _, old := range slices.Backward(x.view().Promotions(p.Key)) {
 		if old.State.Final() && !old.NeedsReview() && old.ID != p.ID {
-			if finished++; finished >= keptPromotions {
+			if finished++; finished >= history.Rows(keptPromotions) {
 				x.t.promotions.delete(old.ID)
 			}
 		}

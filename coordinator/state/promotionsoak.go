@@ -3,6 +3,7 @@ package state
 import (
 	"slices"
 
+	"github.com/slipway-ci/slipway/internal/history"
 	"github.com/slipway-ci/slipway/shared/promotion"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -32,7 +33,7 @@ func (v *View) Idle(k service.Key) bool {
 // addVerified records the verification of the release that a key runs.
 func (x *tx) addVerified(k service.Key, s *promotion.Stage, release string) {
 	idle := x.t.level.Level >= GatesLevel && x.view().Idle(k)
-	s.Verified = latest(keptReleases, s.Verified, promotion.Verified{Release: release, At: x.stamp.Wall, Idle: idle})
+	s.Verified = latest(history.Rows(keptReleases), s.Verified, promotion.Verified{Release: release, At: x.stamp.Wall, Idle: idle})
 }
 
 // trackSoak pauses the soak time of a service's current release while it has no healthy

@@ -124,7 +124,7 @@ func TestRebaseKeepsPools(t *testing.T) {
 		if err := snap.Persist(&b); err != nil {
 			t.Fatal(err)
 		}
-		after := &world{t: t, s: New(), actor: user, past: newHistory(), index: snap.Index() + 1, now: w.now}
+		after := &world{t: t, s: New(), actor: user, past: newPastViews(), index: snap.Index() + 1, now: w.now}
 		if err := after.s.Restore(&b); err != nil {
 			t.Fatal(err)
 		}

@@ -98,12 +98,12 @@ func TestRejoinAfterRestore(t *testing.T) {
 		if err != nil || snap.Persist(&b) != nil || into.s.Restore(&b) != nil {
 			t.Fatalf("cannot restore: %v", err)
 		}
-		into.index, into.past = into.s.View().Index(), newHistory()
+		into.index, into.past = into.s.View().Index(), newPastViews()
 	}
 	restore(w)
 	w.must(&op)
 
-	fresh := &world{t: t, s: New(), actor: user, past: newHistory()}
+	fresh := &world{t: t, s: New(), actor: user, past: newPastViews()}
 	fresh.must(&InitCluster{ID: "c1", Seed: []byte("another seed")})
 	for range 2 { // the second restore finds the snapshot's seed
 		restore(fresh)

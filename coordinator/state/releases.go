@@ -3,6 +3,7 @@ package state
 import (
 	"strings"
 
+	"github.com/slipway-ci/slipway/internal/history"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -69,7 +70,7 @@ func (o *CreateRelease) apply(x *tx) error {
 	}
 	for i, old := range v.Releases(r.Service) {
 		r.Number = max(r.Number, old.Number+1)
-		if i+1 >= keptReleases && !x.t.deployments.indexes[deploymentsByRelease].has(old.ID) && !x.t.releaseInUse(old) {
+		if i+1 >= history.Rows(keptReleases) && !x.t.deployments.indexes[deploymentsByRelease].has(old.ID) && !x.t.releaseInUse(old) {
 			x.t.releases.delete(old.ID)
 		}
 	}

@@ -49,7 +49,7 @@ func TestRunNumbersAreNeverReused(t *testing.T) {
 	if backup.Reset(); snapshot.Persist(backup) != nil || w.s.Restore(backup) != nil {
 		t.Fatal("cannot restore the snapshot")
 	}
-	w.index, w.past = w.s.View().Index(), newHistory()
+	w.index, w.past = w.s.View().Index(), newPastViews()
 	w.numbered("", "default", "r4")
 	want("r4", 4)
 }

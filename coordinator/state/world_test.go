@@ -17,7 +17,7 @@ type world struct {
 	index uint64
 	now   time.Duration
 	actor ci.Actor
-	past  *history
+	past  *pastViews
 	n     int
 }
 
@@ -25,7 +25,7 @@ var user = ci.Actor{Kind: ci.ActorUser, Name: "ann"}
 
 func newWorld(t testing.TB) *world {
 	t.Helper()
-	w := &world{t: t, s: New(), actor: user, past: newHistory()}
+	w := &world{t: t, s: New(), actor: user, past: newPastViews()}
 	w.must(&InitCluster{ID: "c1", Seed: []byte("seed")})
 	w.must(&CreateTenant{Tenant: ci.Tenant{ID: "default"}})
 	w.must(&RegisterAgent{Agent: agentOf("a1", 4)})
