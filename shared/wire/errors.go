@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"strings"
 	"syscall"
 
 	"connectrpc.com/connect"
@@ -140,7 +141,10 @@ func FromConnect(err error) error {
 		return err
 	}
 	out := &ci.Error{Kind: kindOfCode[ce.Code()], Msg: ce.Message()}
-	if !connect.IsWireError(ce) && broken(err) {
+	// net/http has no error type for an HTTP/2 connection that is lost while a response body is read.
+	cutOff := ce.Code() == connect.CodeUnknown && strings.HasPrefix(ce.Message(), "read message: http2: ")
+	disconnected := cutOff || broken(err)
+	if !connect.IsWireError(ce) && disconnected {
 		out.Kind = ci.Unavailable
 	}
 	if out.Msg == "" {
