@@ -18,10 +18,10 @@ import (
 const (
 	// A chunk closes at minChunk bytes of NDJSON or chunkAge (see ages); while chunks
 	// fill before their age the next may be twice as large, up to maxChunk. With the
-	// batch that exceeds it, it goes to the store in one request of 8 MiB, however
-	// little it can be compressed.
+	// batch that exceeds it, it goes to the store in one request of 4 MiB, however
+	// little it can be compressed. Each upload and each reader holds a chunk in memory.
 	minChunk = 256 << 10
-	maxChunk = 8<<20 - 256<<10
+	maxChunk = 4<<20 - 256<<10
 	chunkAge = 2 * time.Second
 	indexAge = 10 * time.Second
 	// keepShipped is how much of the spool stays when the bucket has it.

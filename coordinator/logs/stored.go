@@ -18,7 +18,7 @@ import (
 const (
 	maxObject = 16 << 20 // of an index or a status, in bytes
 	maxValues = 1 << 19  // in one of these: each may take many times its text
-	maxChunk  = 16 << 20 // of a chunk's text: twice what an agent writes
+	maxChunk  = 16 << 20 // of a chunk's text: twice what older agents write
 	// maxReads is how many logs are read from the bucket at once, each of which may take
 	// about 100 MiB.
 	maxReads = 8
