@@ -31,6 +31,8 @@ type council struct {
 	seats []*seat
 	seeds []string
 	more  string // settings of each
+
+	raftMultiplier int // 0 means 1, the fastest failover
 }
 
 // seat is one coordinator.
@@ -107,7 +109,8 @@ store: { endpoint: %q, region: us-east-1, bucket: %s, path_style: true, access_k
 
 func (s *seat) start() {
 	s.c.t.Helper()
-	cmd := exec.Command(s.c.bin, "coordinator", "--config", s.config, "--set", "raft_multiplier=1", "-o", "json")
+	timing := fmt.Sprint("raft_multiplier=", max(1, s.c.raftMultiplier))
+	cmd := exec.Command(s.c.bin, "coordinator", "--config", s.config, "--set", timing, "-o", "json")
 	cmd.Env, cmd.Dir = s.c.environ(""), s.c.home
 	s.proc = startProcess(s.c.t, cmd, s.dir+".log")
 }

@@ -71,6 +71,7 @@ func startPlatform(t *testing.T, bin string, members int) *platform {
 	needs.Root(t)
 	needs.Image(t, busybox)
 	d := &platform{c: newCouncil(t)}
+	d.c.raftMultiplier = 3 // as documented for hosts with shared CPUs: a restore is refused during an election
 	current := d.c.bin
 	d.c.bin = cmp.Or(bin, current)
 	for i := range members {
