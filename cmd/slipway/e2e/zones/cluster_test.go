@@ -34,6 +34,8 @@ type world struct {
 	client       *client.Client // knows all members
 	identity     slipwayv1connect.IdentityServiceClient
 	token        string
+
+	raftMultiplier int // 0 means 1, the fastest failover
 }
 
 // coordinator is one member.
@@ -112,11 +114,12 @@ func (w *world) foundCoordinators(t *testing.T, prefix, settings string) {
 	w.store.ready(t, &store)
 
 	w.must(t, "cluster", "init", "--secret", w.home+"/secret")
+	timing := fmt.Sprint("raft_multiplier=", max(1, w.raftMultiplier))
 	var seeds []string
 	for _, zone := range []string{"a", "b", "c"} {
 		h := w.net.add(t, prefix+"c"+zone, zone)
 		seeds = append(seeds, h.addr+":7072")
-		w.coordinators = append(w.coordinators, &coordinator{proc: w.proc(h, "coordinator", "--set", "raft_multiplier=1", "--config", w.home+"/"+h.name+".yaml")})
+		w.coordinators = append(w.coordinators, &coordinator{proc: w.proc(h, "coordinator", "--set", timing, "--config", w.home+"/"+h.name+".yaml")})
 	}
 	for _, c := range w.coordinators {
 		text := fmt.Sprintf("data_dir: %[1]s/%[2]s\nzone: %[3]s\nlisten: %[4]s:7070\nnode_listen: %[4]s:7071\ngossip_listen: %[4]s:7072\nseeds: [%[5]s]\nbootstrap_expect: 3\nsecret_file: %[1]s/secret\n"+

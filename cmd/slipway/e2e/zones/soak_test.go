@@ -4,6 +4,7 @@ package zones
 
 import (
 	"context"
+	"debug/buildinfo"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -93,9 +94,12 @@ func TestE2ESoak(t *testing.T) {
 
 func (s *soak) setUp(seed uint64) {
 	t := s.t
+	requireShortHistories(t)
 	s.hostingFleet = startEngines(t, "host", busyboxImage)
 	t.Cleanup(s.saveLogs)
-	s.env = []string{"GODEBUG=memprofilerate=8192"} // the heap profile must have every connection buffer
+	// The heap profile must have every connection buffer. With complete stacks, its text would grow to 100 MB.
+	s.env = []string{"GODEBUG=memprofilerate=32768,profstackdepth=6"}
+	s.raftMultiplier = 3 // as documented for hosts with shared CPUs: image builds must not cause elections
 	s.foundCoordinators(t, "h", soakSettings)
 	s.hosting = client.Service(s.client, slipwayv1connect.NewHostingServiceClient)
 	s.promotions = client.Service(s.client, slipwayv1connect.NewPromotionServiceClient)
@@ -109,6 +113,20 @@ func (s *soak) setUp(seed uint64) {
 	s.project = s.newProject(rand.New(rand.NewPCG(seed, 2)))
 	s.project.pushMain(false)
 	s.await("the first release", s.unfinishedWork)
+}
+
+// requireShortHistories refuses a binary whose histories would still be filling after the warm-up.
+func requireShortHistories(t *testing.T) {
+	info, err := buildinfo.ReadFile(os.Getenv("SLIPWAY_BIN"))
+	if err != nil {
+		t.Fatalf("cannot read SLIPWAY_BIN: %v", err)
+	}
+	for _, setting := range info.Settings {
+		if setting.Key == "-tags" && strings.Contains(setting.Value, "shorthistory") {
+			return
+		}
+	}
+	t.Fatal("SLIPWAY_BIN must be built with -tags shorthistory; run make soak")
 }
 
 func (s *soak) say(format string, args ...any) {
@@ -132,6 +150,7 @@ func (s *soak) pause(d time.Duration) {
 // settle waits until check finds no problem, and returns those that remain at recoveryLimit.
 func (s *soak) settle(check func() []string) []string {
 	for deadline := time.Now().Add(recoveryLimit); ; s.pause(time.Second) {
+		_ = s.collectHistory() // before it is pruned; the next call catches up
 		if problems := check(); len(problems) == 0 || time.Now().After(deadline) {
 			return problems
 		}
@@ -148,7 +167,7 @@ func (s *soak) await(what string, check func() []string) {
 func (s *soak) summarize(seed uint64, length time.Duration, unfinished, leftovers []string) {
 	s.completeRecord()
 	r := &s.record
-	levels, growth := soakcheck.CheckLevels(s.samples, length)
+	levels, growth := soakcheck.CheckLevels(s.samples, length, "coordinator "+s.coordinators[0].host.zone)
 	superseded, attempts, faults := 0, 0, map[string]int{}
 	for i := range r.Pushes {
 		if r.Superseded(i) {
@@ -175,9 +194,10 @@ func (s *soak) summarize(seed uint64, length time.Duration, unfinished, leftover
 		if i == 0 || l.Name() != levels[i-1].Name() {
 			fmt.Fprintf(w, "\n  %s", l.Name())
 		}
-		fmt.Fprintf(w, "\t%s %d -> %d", l.Resource.Name, l.Middle, l.Last)
 		if l.Trend.Known {
-			fmt.Fprintf(w, " (%+.0f)", l.Trend.Rate)
+			fmt.Fprintf(w, "\t%s %d -> %d (%+.0f)", l.Resource.Name, l.Middle, l.Last, l.Trend.Rate)
+		} else {
+			fmt.Fprintf(w, "\t%s: too few samples", l.Resource.Name)
 		}
 	}
 	fmt.Fprint(w, "\n\n")

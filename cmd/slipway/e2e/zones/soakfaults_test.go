@@ -62,10 +62,7 @@ func (s *soak) injectFaults(r *rand.Rand) {
 	}
 	for {
 		for _, i := range r.Perm(len(soakFaults)) {
-			for range 4 {
-				s.pause(between(time.Second, 5*time.Second))
-				s.sample()
-			}
+			s.sampleRound(len(s.record.Faults))
 			if time.Since(s.begun) >= *soakDuration {
 				return
 			}

@@ -220,47 +220,94 @@ func processesWith(text string) (pids []int) {
 	return pids
 }
 
-// sample measures each daemon between two faults.
+// sampleRound takes the samples between two faults. The first coordinator is the only one that is never
+// restarted, so it is measured in both roles, and more often: requests in progress inflate many readings.
+func (s *soak) sampleRound(round int) {
+	for half := range 2 {
+		s.setFirstLeads((round+half)%2 == 0)
+		for range 2 {
+			for range 3 {
+				s.pause(time.Second)
+				s.sampleCoordinator(s.coordinators[0])
+			}
+			s.sample()
+		}
+	}
+}
+
+// sample measures each daemon.
 func (s *soak) sample() {
 	_ = s.collectHistory() // the next sample catches up
 	_ = s.collectBackups()
 	if time.Since(s.begun) > *soakDuration/2 {
 		s.halfway.Do(func() { s.saveProfiles("middle") })
 	}
-	type readings map[soakcheck.Resource]int64
-	add := func(daemon, role string, values readings) {
-		for resource, value := range values {
-			series := soakcheck.Series{Daemon: daemon, Role: role, Resource: resource}
-			s.samples[series] = append(s.samples[series], soakcheck.Sample{At: time.Since(s.begun), Value: value})
-		}
-	}
-	leader, _ := s.leads(s.t)
 	for _, c := range s.coordinators {
-		role := "follower"
-		if led := s.hasLed(c); c == leader {
-			role = "leader"
-		} else if led {
-			role = "former leader"
-		}
-		u := s.measure(c.host.name, []int{c.PID()}, c.log)
-		if profile, err := c.profile("heap?debug=1"); err == nil {
-			add("coordinator "+c.host.zone, role, readings{
-				soakcheck.CoordinatorHeap:       (u.heap - soakcheck.RaftBuffers(string(profile))) >> 10,
-				soakcheck.CoordinatorDisk:       sizeOf(s.home+"/"+c.host.name) >> 10,
-				soakcheck.CoordinatorGoroutines: u.goroutines, soakcheck.CoordinatorDescriptors: u.descriptors,
-			})
-		}
+		s.sampleCoordinator(c)
+		s.addSamples("coordinator "+c.host.zone, "", readings{soakcheck.Disk: sizeOf(s.home+"/"+c.host.name) >> 10})
 	}
 	for _, h := range s.hosts {
 		process := func(name string, pids []int, log string) {
 			u := s.measure(name, pids, log)
-			add(name, "", readings{soakcheck.Heap: u.heap >> 10, soakcheck.Goroutines: u.goroutines, soakcheck.Descriptors: u.descriptors})
+			s.addSamples(name, "", readings{soakcheck.Heap: u.heap >> 10, soakcheck.Goroutines: u.goroutines, soakcheck.Descriptors: u.descriptors})
 		}
 		process("agent "+h.host.zone, []int{h.PID()}, h.log)
 		process("gateway "+h.host.zone, h.gatewayPIDs(), h.dir+"/gate.log")
 		process("proxy "+h.host.zone, h.proxyPIDs(), h.dir+"/proxy/proxy.log")
-		add("agent "+h.host.zone, "", readings{soakcheck.Disk: sizeOf(h.dir) >> 10})
+		s.addSamples("agent "+h.host.zone, "", readings{
+			// The private engines' data is a cache that grows until the agent needs the disk space.
+			soakcheck.Disk:    sizeOf(h.dir, "/engines", "/mirrors", "/proxy/metrics") >> 10,
+			soakcheck.Mirrors: sizeOf(h.dir+"/mirrors") >> 10,
+			soakcheck.Metrics: sizeOf(h.dir+"/proxy/metrics") >> 10,
+		})
 	}
+}
+
+type readings map[soakcheck.Resource]int64
+
+func (s *soak) addSamples(daemon, role string, values readings) {
+	for resource, value := range values {
+		series := soakcheck.Series{Daemon: daemon, Role: role, Resource: resource}
+		s.samples[series] = append(s.samples[series], soakcheck.Sample{At: time.Since(s.begun), Value: value})
+	}
+}
+
+func (s *soak) sampleCoordinator(c *coordinator) {
+	role := "follower"
+	if s.hasLed(c) {
+		role = "former leader"
+	}
+	if c.seen().GetLeader() == c.Node {
+		role = "leader"
+	}
+	u := s.measure(c.host.name, []int{c.PID()}, c.log)
+	profile, err := c.profile("heap?debug=1")
+	if err != nil {
+		s.say("  no sample of %s: %v", c.host.name, err)
+		return
+	}
+	s.addSamples("coordinator "+c.host.zone, role, readings{
+		soakcheck.Heap:                   (u.heap - soakcheck.RaftBuffers(string(profile))) >> 10,
+		soakcheck.CoordinatorGoroutines:  u.goroutines,
+		soakcheck.CoordinatorDescriptors: u.descriptors,
+	})
+}
+
+// setFirstLeads transfers the leadership to the first coordinator, or away from it.
+func (s *soak) setFirstLeads(mustLead bool) {
+	spared := s.coordinators[0]
+	successor := s.coordinators[1]
+	if mustLead {
+		successor = spared
+	}
+	s.await("the transfer of the leadership", func() []string {
+		leader, _ := s.leads(s.t)
+		if (leader == spared) == mustLead {
+			return nil
+		}
+		_, err := leader.status.TransferLeader(s.call(), &pb.TransferLeaderRequest{Node: successor.Node})
+		return []string{fmt.Sprintf("from %s to %s: %v", leader.host.name, successor.host.name, err)}
+	})
 }
 
 // hasLed reports whether a coordinator's present process has been the leader, also between two samples.
@@ -313,14 +360,10 @@ func (s *soak) measure(daemon string, pids []int, log string) usage {
 	return usage{heap, goroutines, int64(len(descriptors))}
 }
 
-// unmeasured lists what grows by design for longer than a soak. The private engines' data and the git mirrors
-// are caches that grow until the agent needs the disk space, and the service metrics hold the last 24 hours.
-var unmeasured = []string{"/engines", "/mirrors", "/proxy/metrics"}
-
-// sizeOf skips the files that disappear while it walks, and the unmeasured directories.
-func sizeOf(dir string) (size int64) {
+// sizeOf skips the files that disappear while it walks, and the excluded subdirectories.
+func sizeOf(dir string, excluded ...string) (size int64) {
 	_ = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if slices.Contains(unmeasured, strings.TrimPrefix(path, dir)) {
+		if slices.Contains(excluded, strings.TrimPrefix(path, dir)) {
 			return fs.SkipDir
 		}
 		if err == nil {

@@ -17,28 +17,26 @@ type Resource struct {
 	Slack int64
 	// Drift is the steady growth per hour that is no leak.
 	Drift float64
-	// Fills is how long the resource grows by design. Earlier samples are not part of its trend.
-	Fills time.Duration
+	// Budget is the growth per hour that the soak's load causes by design. Slack and Drift are added to it.
+	Budget float64
 }
 
 // The resources that are measured.
 var (
-	Heap        = Resource{"live heap (KiB)", 768, 128, 0}
-	Goroutines  = Resource{"goroutines", 10, 0, 0}
-	Descriptors = Resource{"file descriptors", 8, 0, 0}
-	Disk        = Resource{"data directory (KiB)", 768, 128, 0}
+	Heap        = Resource{Name: "live heap (KiB)", Slack: 768, Drift: 128}
+	Goroutines  = Resource{Name: "goroutines", Slack: 10}
+	Descriptors = Resource{Name: "file descriptors", Slack: 8}
+	Disk        = Resource{Name: "data directory (KiB)", Slack: 768, Drift: 128}
 
 	// A coordinator keeps pools of Raft and S3 connections, which fill in bursts and empty when a peer restarts.
-	CoordinatorGoroutines  = Resource{Goroutines.Name, 24, 0, 0}
-	CoordinatorDescriptors = Resource{Descriptors.Name, 16, 0, 0}
+	CoordinatorGoroutines  = Resource{Name: Goroutines.Name, Slack: 24}
+	CoordinatorDescriptors = Resource{Name: Descriptors.Name, Slack: 16}
 
-	// A coordinator retains 50 releases of a service, and 50 deployments in each environment.
-	CoordinatorHeap = Resource{Heap.Name, Heap.Slack, Heap.Drift, historyFills}
-	CoordinatorDisk = Resource{Disk.Name, Disk.Slack, Disk.Drift, historyFills}
+	// A mirror keeps every commit. The soak pushes up to 300 an hour, and each takes under 1 KiB once it is repacked.
+	Mirrors = Resource{Name: "git mirrors (KiB)", Slack: 64, Budget: 300}
+	// Service metrics are kept for a day. A host appends 720 samples an hour for each of up to 8 instances, of 0.5 KiB each.
+	Metrics = Resource{Name: "service metrics (KiB)", Slack: 64, Budget: 720 * 8 * 0.5}
 )
-
-// historyFills is how long the soak takes to deploy 50 times to prod.
-const historyFills = 30 * time.Minute
 
 // RaftBuffers returns the bytes that Raft's connections hold, by a heap profile in text form.
 // Each connection has 512 KiB, so a few more in the pool would look like a leak or hide one.
@@ -74,13 +72,16 @@ type Sample struct {
 type Level struct {
 	Series
 	Middle, Last int64
-	Trend        Trend
+	// Trend is unknown if the series has too few samples to be judged.
+	Trend Trend
 }
 
 // CheckLevels wants each series to be level. A leak raises the lower quartile, and
 // builds, snapshots and idle connections do not. A leak that is too slow to exceed the slack
 // shows as a trend. The first third is the warm-up.
-func CheckLevels(samples map[Series][]Sample, length time.Duration) (levels []Level, v Violations) {
+//
+// Each daemon needs enough samples for a trend in one of its roles, and those named by inEveryRole in all.
+func CheckLevels(samples map[Series][]Sample, length time.Duration, inEveryRole ...string) (levels []Level, v Violations) {
 	all := slices.SortedFunc(maps.Keys(samples), func(a, b Series) int {
 		return cmp.Or(cmp.Compare(a.Daemon, b.Daemon), cmp.Compare(a.Role, b.Role), cmp.Compare(a.Resource.Name, b.Resource.Name))
 	})
@@ -91,20 +92,25 @@ func CheckLevels(samples map[Series][]Sample, length time.Duration) (levels []Le
 			thirds[third] = append(thirds[third], sample)
 		}
 		if len(thirds[1]) < minSamples || len(thirds[2]) < minSamples {
+			levels = append(levels, Level{Series: s})
 			continue
 		}
-		filled := slices.DeleteFunc(slices.Concat(thirds[1], thirds[2]), func(x Sample) bool { return x.At < s.Resource.Fills })
-		l := Level{s, lowerQuartile(thirds[1]), lowerQuartile(thirds[2]), trendOf(filled)}
+		l := Level{s, lowerQuartile(thirds[1]), lowerQuartile(thirds[2]), trendOf(slices.Concat(thirds[1], thirds[2]))}
 		levels = append(levels, l)
+		budget := int64(s.Resource.Budget * length.Hours() / 3)
 		switch {
-		case l.Last-l.Middle > s.Resource.Slack:
+		case l.Last-l.Middle > budget+s.Resource.Slack:
 			v.add("%s: %s grew from %d to %d", s.Name(), s.Resource.Name, l.Middle, l.Last)
-		case l.Trend.AtLeast > s.Resource.Drift:
+		case l.Trend.AtLeast > s.Resource.Budget+s.Resource.Drift:
 			v.add("%s: %s grows steadily, by %.0f an hour (at least %.0f)", s.Name(), s.Resource.Name, l.Trend.Rate, l.Trend.AtLeast)
 		}
 	}
 	for _, s := range all {
-		if !slices.ContainsFunc(levels, func(l Level) bool { return l.Daemon == s.Daemon && l.Resource == s.Resource }) {
+		judged := slices.ContainsFunc(levels, func(l Level) bool {
+			roleCounts := l.Role == s.Role || !slices.Contains(inEveryRole, s.Daemon)
+			return l.Daemon == s.Daemon && l.Resource == s.Resource && roleCounts && l.Trend.Known
+		})
+		if !judged {
 			v.add("%s: too few samples of %s; run for longer", s.Name(), s.Resource.Name)
 		}
 	}

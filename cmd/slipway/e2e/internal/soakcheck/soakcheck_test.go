@@ -92,11 +92,12 @@ func TestLevels(t *testing.T) {
 		"warm-up":  {[]int64{0, 20, 40, 50, 50, 50, 52, 50, 51}, ""},
 		"one peak": {[]int64{50, 50, 50, 50, 50, 50, 50, 500, 50}, ""},
 		"leak":     {[]int64{50, 54, 58, 62, 66, 70, 74, 78, 82}, "agent: goroutines grew from 62 to 74"},
-		"no data":  {[]int64{50, 50, 50, 50, 50, 50, 50}, "agent: too few samples of goroutines; run for longer"},
+		"no data":  {[]int64{50, 50, 50, 50, 50, 50}, "agent: too few samples of goroutines; run for longer"},
 	} {
 		var samples []Sample
 		for i, value := range c.values {
-			samples = append(samples, Sample{time.Duration(i) * time.Minute, value})
+			sample := Sample{time.Duration(i) * time.Minute, value}
+			samples = append(samples, sample, sample, sample) // enough for a trend
 		}
 		if _, got := CheckLevels(map[Series][]Sample{{"agent", "", Goroutines}: samples}, 9*time.Minute); strings.Join(got, "\n") != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)

@@ -45,16 +45,52 @@ func TestSlowLeakIsToldFromNoise(t *testing.T) {
 	}
 }
 
-func TestRetainedHistoryIsNoLeak(t *testing.T) {
-	t.Parallel()
-	for growsFor, leaks := range map[time.Duration]bool{historyFills: false, time.Hour: true} {
-		var samples []Sample
-		for at := time.Duration(0); at < time.Hour; at += 20 * time.Second {
-			samples = append(samples, Sample{At: at, Value: int64(1024 * min(at, growsFor).Hours())})
-		}
-		_, v := CheckLevels(map[Series][]Sample{{Daemon: "coordinator", Resource: CoordinatorHeap}: samples}, time.Hour)
-		if found := len(v) > 0; found != leaks {
-			t.Errorf("growth for %s: %v", growsFor, v)
-		}
+// linear returns a sample for every 20 seconds of a series with a constant growth per hour.
+func linear(length time.Duration, rate float64) (samples []Sample) {
+	for at := time.Duration(0); at < length; at += 20 * time.Second {
+		samples = append(samples, Sample{At: at, Value: int64(rate * at.Hours())})
+	}
+	return samples
+}
+
+func TestGrowthLimits(t *testing.T) {
+	for name, c := range map[string]struct {
+		resource Resource
+		length   time.Duration
+		rate     float64
+		want     string
+	}{
+		"slow heap leak":             {Heap, 30 * time.Minute, 512, "grows steadily"},
+		"slow disk leak":             {Disk, 30 * time.Minute, 512, "grows steadily"},
+		"mirror within its budget":   {Mirrors, 30 * time.Minute, 0.9 * Mirrors.Budget, ""},
+		"mirror above its budget":    {Mirrors, 30 * time.Minute, 1.2 * Mirrors.Budget, "grows steadily"},
+		"metrics in a long run":      {Metrics, 6 * time.Hour, 0.9 * Metrics.Budget, ""},
+		"metrics above their budget": {Metrics, 30 * time.Minute, 2 * Metrics.Budget, "grew from"},
+		"run too short for a trend":  {Heap, 5 * time.Minute, 0, "too few samples"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			series := Series{Daemon: "daemon", Resource: c.resource}
+			_, violations := CheckLevels(map[Series][]Sample{series: linear(c.length, c.rate)}, c.length)
+			got := strings.Join(violations, "\n")
+			if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestRoleWithTooFewSamples(t *testing.T) {
+	const length = 30 * time.Minute
+	samples := map[Series][]Sample{
+		{"coordinator", "follower", Heap}: linear(length, 0),
+		{"coordinator", "leader", Heap}:   linear(length/2, 0),
+	}
+	levels, violations := CheckLevels(samples, length)
+	if len(violations) > 0 || len(levels) != 2 || levels[1].Trend.Known {
+		t.Errorf("got %v and %v, want no violation, and the leader listed without a trend", violations, levels)
+	}
+	_, violations = CheckLevels(samples, length, "coordinator")
+	if len(violations) != 1 || !strings.HasPrefix(violations[0], "coordinator as leader: too few samples") {
+		t.Errorf("with every role required: got %v, want too few samples of the leader", violations)
 	}
 }
