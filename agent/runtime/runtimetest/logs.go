@@ -38,10 +38,10 @@ func testLogBytes(t *testing.T, b *bench) {
 		"long, no newline":  bytes.Repeat([]byte("x"), 3*runtime.MaxRecord+7),
 		"random":            random,
 	} {
+		if name == "random" && b.LossyUTF8 {
+			continue // this runtime does not promise to keep bytes that are not UTF-8
+		}
 		t.Run(name, func(t *testing.T) {
-			if name == "random" && b.LossyUTF8 {
-				t.Skip("bytes that are not UTF-8 are lost here")
-			}
 			s := b.spec("cat data; cat data >&2")
 			write(t, s.WorkDir+"/data", data)
 			e, out := b.run(s)

@@ -71,6 +71,9 @@ func parseArgs(args []string) (options, error) {
 		return o, err
 	}
 	o.testArgs = flags.Args()[1:]
+	if len(o.testArgs) > 0 && !strings.HasPrefix(o.testArgs[0], "-") {
+		return o, fmt.Errorf("unexpected argument %q: name one suite, and then only flags", o.testArgs[0])
+	}
 	o.packages = strings.Fields(*packages)
 	o.names, err = regexp.Compile(*names)
 	return o, err
@@ -93,6 +96,11 @@ func execute(ctx context.Context, args []string, out io.Writer) error {
 	tests, err := discover(".")
 	if err != nil {
 		return err
+	}
+	for _, pattern := range o.packages {
+		if !slices.ContainsFunc(tests, func(t test) bool { return matchesDir(pattern, t.dir) }) {
+			return fmt.Errorf("%s has no tests", pattern)
+		}
 	}
 	jobs := plan(tests, o.selection)
 	if len(jobs) == 0 {

@@ -93,10 +93,10 @@ func TestVerdicts(t *testing.T) {
 	t.Setenv("SLIPWAY_SEED", "7")
 	t.Setenv("GOGC", "400")
 	for _, c := range []struct {
-		name, suite, run string
-		passes           bool
-		repeated         int
-		output           string
+		name, args, run string
+		passes          bool
+		repeated        int
+		output          string
 	}{
 		{"pass", "unit", "Environment", true, 0, `unit: 1 passed, 0 failed, 0 flaky, 0 skipped in .*SEED=7\n$`},
 		{"two flaky tests", "e2e", "Flaky[12]", true, 2, `FLAKY .*/TestFlaky1.log.*/TestFlaky1.repeat.log`},
@@ -111,12 +111,16 @@ func TestVerdicts(t *testing.T) {
 		{"early exit with 0", "unit", "Exits|Environment", false, 0, "TestEnvironment did not finish"},
 		{"failure in TestMain", "e2e", "Leaks", false, 0, "exited with 1"},
 		{"skip", "e2e", "Skips", false, 0, "SLIPWAY_NO_SKIP=1 forbids"},
+		{"skip at the second attempt", "e2e", "Subtest", false, 1, "1 failed, 0 flaky"},
+		{"search for flaky tests", "e2e -test.count=2", "Flaky1", false, 0, "1 failed"},
+		{"two suites", "unit e2e", "Environment", false, 0, "unexpected argument"},
+		{"unknown package", "-pkg ./three unit", "Environment", false, 0, "three has no tests"},
 		{"empty selection", "load", "Skips", false, 0, "TestSkips is in the suite e2e"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Setenv("ATTEMPTS", t.TempDir())
 			var out strings.Builder
-			err := execute(t.Context(), []string{"-run", c.run, c.suite}, &out)
+			err := execute(t.Context(), strings.Fields("-run "+c.run+" "+c.args), &out)
 			if err != nil {
 				fmt.Fprintln(&out, err)
 			}

@@ -33,8 +33,8 @@ func (t test) endToEnd() bool { return slices.Contains(t.tags, "e2e") }
 
 var (
 	testName = regexp.MustCompile(`^(Test|Fuzz)($|\P{Ll})`)
-	// markLine also matches a mark with a space after the slashes, which is easy to type.
-	markLine = regexp.MustCompile(`^//(?:test:|\s+test:\b)(.*)`)
+	// markLine also matches common misspellings, which would otherwise have no effect.
+	markLine = regexp.MustCompile(`(?i)^//(?:tests?:|\s+tests?:\b)(.*)`)
 )
 
 // otherModules have tests that this program does not run. `make lint` runs those of the alerts,

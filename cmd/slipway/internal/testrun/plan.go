@@ -23,14 +23,15 @@ func (s selection) includes(t test) bool {
 }
 
 func (s selection) includesDir(dir string) bool {
-	for _, pattern := range s.packages {
-		prefix, recursive := strings.CutSuffix(path.Clean(pattern), "...")
-		below := recursive && strings.HasPrefix(dir+"/", prefix)
-		if below || dir == prefix {
-			return true
-		}
+	return len(s.packages) == 0 || slices.ContainsFunc(s.packages, func(pattern string) bool { return matchesDir(pattern, dir) })
+}
+
+func matchesDir(pattern, dir string) bool {
+	prefix, recursive := strings.CutSuffix(path.Clean(pattern), "...")
+	if recursive {
+		return strings.HasPrefix(dir+"/", prefix)
 	}
-	return len(s.packages) == 0
+	return dir == prefix
 }
 
 // job is one process of a test binary: an end-to-end test, or the other tests of a package.

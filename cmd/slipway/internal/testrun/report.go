@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -30,17 +29,9 @@ func (p *report) printf(format string, args ...any) {
 }
 
 func (p *report) finished(r *result) {
-	outcomes := r.outcomes()
-	for _, name := range slices.Sorted(maps.Keys(outcomes)) {
-		if outcomes[name].Action != "skip" {
-			continue
-		}
-		// A subtest may skip because it does not apply. Package needs reports a missing prerequisite.
-		reason := r.output(func(test string) bool { return test == name })
-		if !strings.Contains(name, "/") || strings.Contains(reason, "SKIPPED: ") {
-			reason, _, _ = strings.Cut(reason, "--- SKIP")
-			p.printf("SKIP  %s %s: %s\n", r.job.dir, name, strings.TrimSpace(reason))
-		}
+	for _, name := range r.skipped() {
+		reason, _, _ := strings.Cut(r.output(func(test string) bool { return test == name }), "--- SKIP")
+		p.printf("SKIP  %s %s: %s\n", r.job.dir, name, strings.TrimSpace(reason))
 	}
 	if len(r.problems) > 0 {
 		p.printf("%s%s\n", failureOutput(r), headline(r))
@@ -86,13 +77,15 @@ func summarize(results []*result) summary {
 	var timed []event
 	for _, r := range results {
 		outcomes := r.outcomes()
+		failed := 0
+		s.skipped += len(r.skipped())
 		for _, t := range r.job.tests {
 			outcome := outcomes[t.name]
 			switch outcome.Action {
 			case "pass":
 				s.passed++
-			case "skip":
-				s.skipped++
+			case "fail", "":
+				failed++
 			}
 			if t.endToEnd() {
 				outcome.Elapsed = r.elapsed.Seconds() // a test's own time excludes its parallel subtests
@@ -103,7 +96,7 @@ func summarize(results []*result) summary {
 		if r.flaky() {
 			s.flaky = append(s.flaky, fmt.Sprintf("FLAKY %s: failed (%s), then passed alone (%s)", r.job.name, r.log, r.repetition.log))
 		} else if len(r.problems) > 0 {
-			s.failed += len(r.problems)
+			s.failed += max(failed, 1)
 			messages := message.FindAllString(failureOutput(r), -1)
 			s.failures = append(s.failures, messages[max(0, len(messages)-8):]...)
 			s.failures = append(s.failures, headline(r))

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -42,15 +43,16 @@ func judge(r *result, allowSkips bool) []string {
 	outcomes := r.outcomes()
 	for _, t := range r.job.tests {
 		switch outcomes[t.name].Action {
-		case "pass":
+		case "pass", "skip":
 		case "fail":
 			problems = append(problems, t.name+" failed")
-		case "skip":
-			if !allowSkips {
-				problems = append(problems, t.name+" was skipped, which SLIPWAY_NO_SKIP=1 forbids")
-			}
 		default:
 			problems = append(problems, t.name+" did not finish")
+		}
+	}
+	for _, name := range r.skipped() {
+		if !allowSkips {
+			problems = append(problems, name+" was skipped, which SLIPWAY_NO_SKIP=1 forbids")
 		}
 	}
 	if len(problems) == 0 && r.exitCode != 0 {
@@ -80,13 +82,31 @@ func toRepeat(results []*result) []*result {
 func (r *result) repeatable() bool {
 	t := r.job.tests[0]
 	ordinaryFailure := r.exitCode == 1 && r.outcomes()[t.name].Action == "fail"
-	return t.endToEnd() && !t.once && ordinaryFailure && !crash.MatchString(r.output(everyTest))
+	runs := 0 // -test.count looks for flaky tests, so it must not forgive them
+	for _, e := range r.events {
+		if e.Action == "run" && e.Test == t.name {
+			runs++
+		}
+	}
+	return t.endToEnd() && !t.once && ordinaryFailure && runs == 1 && !crash.MatchString(r.output(everyTest))
 }
 
 // flaky reports whether the job failed and then passed.
 func (r *result) flaky() bool {
 	again := r.repetition
-	return again != nil && len(again.problems) == 0 && again.outcomes()[r.job.tests[0].name].Action == "pass"
+	return again != nil && len(again.problems) == 0 && slices.Equal(again.skipped(), r.skipped())
+}
+
+// skipped returns the names of the tests and subtests that were skipped.
+func (r *result) skipped() []string {
+	var names []string
+	for name, outcome := range r.outcomes() {
+		if outcome.Action == "skip" {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // outcomes returns the last event of each test and subtest that finished. With -test.count, a failure is final.

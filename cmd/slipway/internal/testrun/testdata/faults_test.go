@@ -15,7 +15,7 @@ func TestMain(m *testing.M) {
 }
 
 func atFirstAttempt(t *testing.T, fault func()) {
-	err := os.Mkdir(filepath.Join(os.Getenv("ATTEMPTS"), t.Name()), 0o700)
+	err := os.Mkdir(filepath.Join(os.Getenv("ATTEMPTS"), filepath.Base(t.Name())), 0o700)
 	if err == nil {
 		fault()
 	}
@@ -29,9 +29,18 @@ func TestSkips(t *testing.T)       { atFirstAttempt(t, t.SkipNow) }
 func TestPanic(t *testing.T)       { atFirstAttempt(t, func() { panic("planted") }) }
 func TestServerPanic(t *testing.T) { atFirstAttempt(t, func() { t.Error("log:\npanic: planted") }) }
 func TestChildRace(t *testing.T)   { atFirstAttempt(t, func() { t.Log("WARNING: DATA RACE") }) }
-func TestKilled(t *testing.T)      { atFirstAttempt(t, func() { syscall.Kill(os.Getpid(), syscall.SIGKILL) }) }
-func TestExits(t *testing.T)       { atFirstAttempt(t, func() { syscall.Exit(0) }) }
-func TestLeaks(t *testing.T)       { atFirstAttempt(t, func() { leaks++ }) }
+func TestKilled(t *testing.T) {
+	atFirstAttempt(t, func() { syscall.Kill(os.Getpid(), syscall.SIGKILL) })
+}
+func TestExits(t *testing.T) { atFirstAttempt(t, func() { syscall.Exit(0) }) }
+func TestLeaks(t *testing.T) { atFirstAttempt(t, func() { leaks++ }) }
+
+func TestSubtest(t *testing.T) {
+	t.Run("fails and then skips", func(t *testing.T) {
+		atFirstAttempt(t, t.FailNow)
+		t.SkipNow()
+	})
+}
 
 //test:once
 func TestDurable(t *testing.T) { atFirstAttempt(t, t.Fail) }
