@@ -15,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/slipway-ci/slipway/coordinator/consensus"
+	"github.com/slipway-ci/slipway/internal/freeport"
 	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -59,10 +60,15 @@ func newTrio(t *testing.T, edit func(*Config)) *trio {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// A member restarts at the same address; see TestClusterLosesNoWritesWhenMembersMove.
+	addresses, err := freeport.Reserve(3)
+	if err != nil {
+		t.Fatal(err)
+	}
 	f := &trio{t: t, ca: ca, store: s3devtest.Start(t)}
 	for i := range 3 {
 		s := &seat{t: t, cfg: Config{
-			Dir: filepath.Join(dir, fmt.Sprint("c", i)), Listen: "127.0.0.1:0", NodeListen: "127.0.0.1:0",
+			Dir: filepath.Join(dir, fmt.Sprint("c", i)), Listen: "127.0.0.1:0", NodeListen: addresses[i],
 			Authority: ca, Bucket: f.store, Prefix: "ci",
 			GossipBind: "127.0.0.1:0", GossipKey: []byte("0123456789abcdef0123456789abcdef"),
 			Seeds: f.gossip, Profile: consensus.Region().Times(2), // the default of raft_multiplier

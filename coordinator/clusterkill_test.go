@@ -82,9 +82,23 @@ func (w *writes) count() int {
 
 // Leaders are killed while clients write through all members: what was
 // acknowledged is there, once.
+//
+//test:long
 func TestClusterLosesNoWrites(t *testing.T) {
 	t.Parallel()
-	f := newTrio(t, nil)
+	killLeadersUnderWrites(t, newTrio(t, nil))
+}
+
+// When a peer's address changes, hashicorp/raft 1.7.3 rewrites the peer while updateLastAppended reads
+// its ID without the lock. The ID stays the same, but the race detector reports it.
+//
+//test:norace
+func TestClusterLosesNoWritesWhenMembersMove(t *testing.T) {
+	t.Parallel()
+	killLeadersUnderWrites(t, newTrio(t, func(c *Config) { c.NodeListen = "127.0.0.1:0" }))
+}
+
+func killLeadersUnderWrites(t *testing.T, f *trio) {
 	w := &writes{f: f, acked: map[string]string{}}
 	writers := lifecycle.NewTasks(context.Background())
 	for i := range 3 {
