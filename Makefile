@@ -211,8 +211,10 @@ scale: e2e-setup ## the scenarios of bench-merge, bench-pipeline, bench-sandbox 
 	@$(E2ERUN) -v -jobs 1 scale $(ARGS)
 
 .PHONY: soak
-soak: e2e-setup ## pushes, builds, promotions and traffic under random faults (DURATION=30m SEED=N)
-	@SLIPWAY_NO_SKIP=1 $(E2ERUN) -v soak -soak.duration $(or $(DURATION),30m) -soak.logs $(CURDIR)/bin/soak $(ARGS)
+soak: bin/testrun test-images ## pushes, builds, promotions and traffic under random faults (DURATION=30m SEED=N)
+	@$(GOBUILD) -tags shorthistory -o bin/shorthistory/slipway ./cmd/slipway
+	@.ci/forges
+	@SLIPWAY_NO_SKIP=1 SLIPWAY_BIN=$(CURDIR)/bin/shorthistory/slipway $(TESTRUN) -v soak -soak.duration $(or $(DURATION),30m) -soak.logs $(CURDIR)/bin/soak $(ARGS)
 
 .PHONY: hosts
 hosts: bin/testrun test-images ## install the .deb on virtual machines with systemd and cgroup v2, and use it (root; HOSTS=debian12 CHECKS=private KEEP=1)

@@ -23,6 +23,7 @@ import (
 // One test, since a program can only have one embedded store.
 //
 //test:suite integration
+//test:long
 func TestAgent(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)

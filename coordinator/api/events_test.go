@@ -293,6 +293,7 @@ func TestEventsThatAreGone(t *testing.T) {
 // and go over into those that it has.
 //
 //test:suite integration
+//test:long
 func TestEventsFromTheBucket(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)

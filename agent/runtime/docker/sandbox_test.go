@@ -59,6 +59,8 @@ func sandboxes(t testing.TB, cfg docker.Config) []string {
 
 // A step in a sandbox reaches the host and no neighbour; and where it has sent a
 // packet, nobody else ever gets that sandbox.
+//
+//test:long
 func TestSandboxNetwork(t *testing.T) {
 	t.Parallel()
 	cfg := pooled(2)

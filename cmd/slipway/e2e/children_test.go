@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
@@ -33,7 +34,7 @@ func TestE2ECancelChildren(t *testing.T) {
 	needTools(t)
 	f := startFleet(t)
 	children := 4
-	if chaotic() {
+	if testkit.Full() {
 		children = 10
 	}
 	container := fmt.Sprintf("image: %q, pull: never", toolsImage)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/slipway-ci/slipway/internal/testkit"
 )
 
 // TestE2EDrillsPlatform upgrades a cluster that has secrets, a linked repository, services and
@@ -26,7 +28,7 @@ func TestE2EDrillsPlatform(t *testing.T) {
 	waiting := d.pushToBeta("first")
 	stopTraffic := d.startTraffic("unchanged")
 
-	if chaotic() {
+	if testkit.Full() {
 		before := d.containers("")
 		d.upgrade()
 		d.wantContainers("", before)
@@ -77,7 +79,7 @@ func TestE2EDrillsPlatform(t *testing.T) {
 	stopTraffic()
 
 	stopTraffic = d.startTraffic("unchanged")
-	if chaotic() {
+	if testkit.Full() {
 		d.replaceNewer()
 	}
 	d.approve(waiting, page)

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forge/github/githubtest"
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/needs"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -55,7 +56,7 @@ type platform struct {
 
 func newPlatform(t *testing.T) *platform {
 	t.Helper()
-	if !chaotic() {
+	if !testkit.Full() {
 		return startPlatform(t, "", 1)
 	}
 	old, err := oldBinary()

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
@@ -117,7 +118,7 @@ func TestE2EFailpoints(t *testing.T) {
 			}
 			f := startFleet(t, opts...)
 			chosen := places
-			if os.Getenv("SLIPWAY_CHAOS") != "1" {
+			if !testkit.Full() {
 				chosen = slices.Clone(places)
 				rand.Shuffle(len(chosen), func(i, j int) { chosen[i], chosen[j] = chosen[j], chosen[i] })
 				chosen = chosen[:4]

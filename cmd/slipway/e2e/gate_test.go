@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
@@ -65,7 +66,7 @@ func (b *barriers) reached(name string) bool {
 
 // rounds is how often a test repeats what may go wrong only now and then.
 func rounds(few int) int {
-	if os.Getenv("SLIPWAY_CHAOS") == "1" {
+	if testkit.Full() {
 		return 20
 	}
 	return few

@@ -21,14 +21,12 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/slipway-ci/slipway/internal/testkit"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
-
-// chaotic tells whether long versions of tests are wanted.
-func chaotic() bool { return os.Getenv("SLIPWAY_CHAOS") == "1" }
 
 // floodBytes is about how much text N lines of the probe's flood are: 61 bytes each.
 const floodBytes = 61
@@ -39,7 +37,7 @@ const floodBytes = 61
 //test:once
 func TestE2ELogFloods(t *testing.T) {
 	size := 13 << 20
-	if chaotic() {
+	if testkit.Full() {
 		size = 1000 << 20
 	}
 	f := startFleet(t)
@@ -271,7 +269,7 @@ func TestE2EFollowLatency(t *testing.T) {
 	f := startFleet(t)
 	for _, executor := range []string{"process", "docker"} {
 		lines := "40"
-		if chaotic() {
+		if testkit.Full() {
 			lines = "200"
 		}
 		r := f.submit("timeout: 3m\nsteps:\n" + inside(t, executor, "tick", "tick", lines))

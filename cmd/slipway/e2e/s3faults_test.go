@@ -23,6 +23,7 @@ import (
 	"github.com/Shopify/toxiproxy/v2"
 	"github.com/rs/zerolog"
 
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 	"github.com/slipway-ci/slipway/shared/objectstore/s3dev/s3devtest"
@@ -116,7 +117,7 @@ func TestE2EStoreFaults(t *testing.T) {
 
 	up := f.outage(store, storeUp, func() func() { return func() {} })
 	f.outage(store, "away", func() func() { b.net.Stop(); return b.up })
-	if !chaotic() {
+	if !testkit.Full() {
 		f.outage(store, "nothing comes back", func() func() { return b.toxic("timeout", `{"timeout": 0}`) })
 		return
 	}

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/testkit"
 )
 
 const oldVersion = "v0.0.1"
@@ -107,7 +109,7 @@ func (f *fleet) versions() map[string]int {
 func TestE2EUpgradeAgents(t *testing.T) {
 	t.Parallel()
 	agents, part := 6, "34%"
-	if chaotic() {
+	if testkit.Full() {
 		agents, part = 20, "10%"
 	}
 	f := startFleet(t, noDocker())

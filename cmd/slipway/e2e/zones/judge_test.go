@@ -3,10 +3,10 @@
 package zones
 
 import (
-	"os"
 	"testing"
 
 	"github.com/slipway-ci/slipway/client"
+	"github.com/slipway-ci/slipway/internal/testkit"
 )
 
 // running is true of a step whose process has begun, or is over.
@@ -32,7 +32,7 @@ func onePass(t testing.TB, r *client.Run) {
 // times is how often something is done: with SLIPWAY_CHAOS=1, as `make chaos` has it,
 // in full.
 func times(usually, inFull int) int {
-	if os.Getenv("SLIPWAY_CHAOS") == "1" {
+	if testkit.Full() {
 		return inFull
 	}
 	return usually

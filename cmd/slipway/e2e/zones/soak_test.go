@@ -19,12 +19,12 @@ import (
 
 	"github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/e2e/internal/soakcheck"
+	"github.com/slipway-ci/slipway/internal/testkit"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 )
 
 var (
 	soakDuration = flag.Duration("soak.duration", 30*time.Minute, "how long to push and inject faults")
-	soakSeed     = flag.Uint64("soak.seed", 0, "seed of the faults and pushes; 0 picks one")
 	soakLogs     = flag.String("soak.logs", "", "directory that receives the daemons' logs")
 )
 
@@ -62,15 +62,12 @@ type soak struct {
 	repos      slipwayv1connect.RepoServiceClient
 }
 
-// TestE2ESoak is `make soak`. docs/develop/contributing.md lists its faults and checks.
+// TestE2ESoak is `make soak`. docs/develop/testing.md lists its faults and checks.
 //
 //test:suite soak
 //test:once
 func TestE2ESoak(t *testing.T) {
-	seed := *soakSeed
-	if seed == 0 {
-		seed = 1 + rand.Uint64N(1e6)
-	}
+	seed := testkit.Seed(t)
 	s := &soak{t: t, begun: time.Now(), samples: map[soakcheck.Series][]soakcheck.Sample{}, backups: map[string]soakcheck.Backup{}}
 	s.say("make soak DURATION=%s SEED=%d: starting three coordinators, two agents, S3 and Gitea", *soakDuration, seed)
 	s.setUp(seed)
