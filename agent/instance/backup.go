@@ -84,7 +84,7 @@ func (t *transfer) image(ctx context.Context) (id string, release func(), err er
 			return rec.ImageID, func() {}, nil
 		}
 	}
-	image, err := t.m.cfg.Pull(ctx, a, t.job.Credentials.Registries)
+	image, err := t.m.pull(ctx, a, t.job.Credentials.Registries)
 	return image.ID, image.Release, err
 }
 

@@ -61,7 +61,7 @@ func (w *worker) prepare(ctx scope, a *service.Assignment) (Attachment, error) {
 		if err != nil {
 			return Attachment{}, err
 		}
-		image, err := w.m.cfg.Pull(ctx, a, logins)
+		image, err := w.m.pull(ctx, a, logins)
 		if err != nil {
 			return Attachment{}, err
 		}
