@@ -50,14 +50,16 @@ func logName(key service.Key, tenant ci.TenantID) string {
 
 // save stores the lines that read emits, if there are any.
 func (a logArchive) save(of *service.Assignment, read func(emit func(service.LogLine) error) error) error {
-	name := logName(of.Key, of.Tenant)
-	if err := os.MkdirAll(filepath.Join(a.dir, name), 0o700); err != nil {
+	if err := os.MkdirAll(a.dir, 0o700); err != nil {
 		return err
 	}
+	// The service gets its directory only with its first line, because each sandbox would leave an empty one.
+	name := logName(of.Key, of.Tenant)
+	staged := filepath.Join(a.dir, url.PathEscape(string(of.ID))+logSuffix)
+	path := filepath.Join(a.dir, name, filepath.Base(staged))
 	var last time.Time
 	empty := errors.New("no output")
-	path := filepath.Join(a.dir, name, url.PathEscape(string(of.ID))+logSuffix)
-	err := atomicfile.WriteFunc(path, 0o600, func(file io.Writer) error {
+	err := atomicfile.WriteFunc(staged, 0o600, func(file io.Writer) error {
 		packed := gzip.NewWriter(file)
 		lines := json.NewEncoder(packed)
 		err := read(func(l service.LogLine) error {
@@ -72,6 +74,12 @@ func (a logArchive) save(of *service.Assignment, read func(emit func(service.Log
 	if errors.Is(err, empty) {
 		return nil
 	} else if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	if err := os.Rename(staged, path); err != nil {
 		return err
 	}
 	trim(a.list(name), serviceLogBytes)
@@ -131,6 +139,7 @@ func (a logArchive) expire(now time.Time, limit int64) {
 		return slices.DeleteFunc(logs, func(l savedLog) bool { return now.Sub(l.ended) > logLife && os.Remove(l.path) == nil })
 	}
 	fresh(filesIn(a.dir, "", ".json"))
+	fresh(filesIn(a.dir, "", logSuffix)) // left by an interrupted save
 	type held struct {
 		logs []savedLog
 		size int64
