@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/history"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -43,7 +44,7 @@ func (o *ArchiveRuns) apply(x *tx) error {
 			continue
 		}
 		x.t.runs.delete(r.ID)
-		x.t.keepSummary(r, MaxSummaries)
+		x.t.keepSummary(r, history.Rows(MaxSummaries))
 		x.t.give(r.Tenant, share{bytes: -x.t.weight(r)})
 		x.t.useWorkflow(r.WorkflowHash, -1, x.stamp.Cluster)
 		x.t.away.put(r.ID, &awayRow{Run: r.ID, Index: r.Index, At: x.stamp.Cluster})
@@ -214,13 +215,14 @@ type AuditRow struct {
 // they are too few. Entries are only ever added behind the others, so every member
 // has the same piece for as long as it is there.
 func (v *View) AuditPiece() []AuditRow {
-	if v.t.audit.len() < auditPiece {
+	size := history.Rows(auditPiece)
+	if v.t.audit.len() < size {
 		return nil
 	}
-	piece := make([]AuditRow, 0, auditPiece)
+	piece := make([]AuditRow, 0, size)
 	v.t.audit.scan(func(k AuditKey, e *ci.AuditEntry) bool {
 		piece = append(piece, AuditRow{k, e})
-		return len(piece) < auditPiece
+		return len(piece) < size
 	})
 	return piece
 }

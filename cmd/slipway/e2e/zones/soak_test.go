@@ -224,7 +224,12 @@ func (s *soak) summarize(seed uint64, length time.Duration, unfinished, leftover
 }
 
 // saveProfiles lets `go tool pprof -base` show what a coordinator's growth consists of.
+// The lists of files do the same for the data directories.
 func (s *soak) saveProfiles(suffix string) {
+	list := exec.Command("find", ".", "(", "-name", "engines", "-o", "-name", "overlay2", ")", "-prune", "-o", "-printf", "%p %s\n")
+	list.Dir = s.home
+	files, _ := list.Output() // files disappear meanwhile
+	_ = os.WriteFile(filepath.Join(s.home, "files-"+suffix+".log"), files, 0o600)
 	for _, c := range s.coordinators {
 		for _, profile := range []string{"heap", "goroutine"} {
 			if data, err := c.profile(profile + "?gc=1"); err == nil {
