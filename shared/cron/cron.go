@@ -101,14 +101,17 @@ func spread(field, seed string, low, size uint32) string {
 
 // Next returns the first time after t that matches, or the zero time. It searches in
 // local clock readings, so a time that daylight saving repeats matches once, and one
-// that it skips matches an hour off.
+// that it skips matches later by the length of the gap.
 func (s Schedule) Next(t time.Time) time.Time {
 	for clock := reread(t.In(s.zone), time.UTC); ; {
 		var err error
 		if clock, err = gronx.NextTickAfter(s.expr, clock.Add(time.Minute), true); err != nil {
 			return time.Time{}
 		}
-		if next := reread(clock, s.zone); next.After(t) {
+		next := reread(clock, s.zone)
+		early := clock.Sub(reread(next, time.UTC)) // time.Date resolves a skipped time to either side of the gap
+		next = next.Add(max(early, 0))
+		if next.After(t) {
 			return next
 		}
 	}
