@@ -199,15 +199,20 @@ sim: bin/testrun ## a cluster in virtual time with faults (HOURS=1; RUNS=5 tries
 release-check: bin/testrun ## all that CI leaves out or shortens; each part is a target (root; PARTS="drills soak")
 	@.ci/release-check $(or $(PARTS),$$(bin/testrun -release-parts) cgroup2 fuzz)
 
+.PHONY: bin/slipway-clock
+bin/slipway-clock: $(EMBED)
+	@.ci/clock-binary $@
+
 .PHONY: chaos drills load
-chaos: ## the full form of the fault tests: a kill at every failpoint, long outages, logs of a GiB
+chaos: export SLIPWAY_CLOCK_BIN := $(CURDIR)/bin/slipway-clock
+chaos: bin/slipway-clock ## the full form of the fault tests: a kill at every failpoint, long outages, logs of a GiB
 drills: ## the runbooks and the RPM package on installed hosts
 load: ## a full queue, very long log lines and a short benchmark
 chaos drills load: e2e-setup
 	@$(E2ERUN) $@ $(ARGS)
 
 .PHONY: scale
-scale: e2e-setup ## the scenarios of bench-merge, bench-pipeline, bench-sandbox and bench-gossip, one at a time
+scale: e2e-setup ## the scenarios of bench-data, bench-merge, bench-pipeline, bench-sandbox and bench-gossip, one at a time
 	@$(E2ERUN) -v -jobs 1 scale $(ARGS)
 
 .PHONY: soak
@@ -284,6 +289,10 @@ bench-merge: build ## the time to merge ten pull requests on Gitea, also when th
 bench-backup: build ## the backup of a volume beside tar, zstd and a plain upload (root; MIB=1024)
 	@deploy/test-images.sh
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkBackup$$' -benchtime 3x ./agent/instance -backup.mib $(or $(MIB),1024)
+
+.PHONY: bench-data
+bench-data: build test-images ## continuous backup, a move and the loss of a host under pgbench (root; MIB=100)
+	cd cmd/slipway/e2e/zones && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,bench -timeout 1h -run '^TestE2EDataUnderPgbench$$' -data.mib $(or $(MIB),100)
 
 .PHONY: bench-actions
 bench-actions: build ## a GitHub Actions job of ten steps beside the act command (root)
