@@ -9,6 +9,7 @@ import "time"
 
 // The limits under the build tag shorthistory.
 const (
-	ShortRows = 8
-	ShortAge  = 5 * time.Minute
+	ShortRows  = 8
+	ShortBytes = 32 << 10
+	ShortAge   = 5 * time.Minute
 )

@@ -9,3 +9,6 @@ func Rows(limit int) int { return min(limit, ShortRows) }
 
 // Age returns how long a history with this limit retains a row.
 func Age(limit time.Duration) time.Duration { return min(limit, ShortAge) }
+
+// Bytes returns the size of a cache with this limit.
+func Bytes(limit int) int { return min(limit, ShortBytes) }

@@ -244,17 +244,17 @@ func (s *soak) sample() {
 	}
 	for _, c := range s.coordinators {
 		s.sampleCoordinator(c)
-		s.addSamples("coordinator "+c.host.zone, "", readings{soakcheck.Disk: sizeOf(s.home+"/"+c.host.name) >> 10})
+		s.addSamples("coordinator "+c.host.zone, "", 0, readings{soakcheck.Disk: sizeOf(s.home+"/"+c.host.name) >> 10})
 	}
 	for _, h := range s.hosts {
 		process := func(name string, pids []int, log string) {
 			u := s.measure(name, pids, log)
-			s.addSamples(name, "", readings{soakcheck.Heap: u.heap >> 10, soakcheck.Goroutines: u.goroutines, soakcheck.Descriptors: u.descriptors})
+			s.addSamples(name, "", pids[0], readings{soakcheck.Heap: u.heap >> 10, soakcheck.Goroutines: u.goroutines, soakcheck.Descriptors: u.descriptors})
 		}
 		process("agent "+h.host.zone, []int{h.PID()}, h.log)
 		process("gateway "+h.host.zone, h.gatewayPIDs(), h.dir+"/gate.log")
 		process("proxy "+h.host.zone, h.proxyPIDs(), h.dir+"/proxy/proxy.log")
-		s.addSamples("agent "+h.host.zone, "", readings{
+		s.addSamples("agent "+h.host.zone, "", 0, readings{
 			// The private engines' data is a cache that grows until the agent needs the disk space.
 			soakcheck.Disk:    sizeOf(h.dir, "/engines", "/mirrors", "/proxy/metrics") >> 10,
 			soakcheck.Mirrors: sizeOf(h.dir+"/mirrors") >> 10,
@@ -265,10 +265,10 @@ func (s *soak) sample() {
 
 type readings map[soakcheck.Resource]int64
 
-func (s *soak) addSamples(daemon, role string, values readings) {
+func (s *soak) addSamples(daemon, role string, pid int, values readings) {
 	for resource, value := range values {
 		series := soakcheck.Series{Daemon: daemon, Role: role, Resource: resource}
-		s.samples[series] = append(s.samples[series], soakcheck.Sample{At: time.Since(s.begun), Value: value})
+		s.samples[series] = append(s.samples[series], soakcheck.Sample{At: time.Since(s.begun), Value: value, Process: pid})
 	}
 }
 
@@ -286,7 +286,7 @@ func (s *soak) sampleCoordinator(c *coordinator) {
 		s.say("  no sample of %s: %v", c.host.name, err)
 		return
 	}
-	s.addSamples("coordinator "+c.host.zone, role, readings{
+	s.addSamples("coordinator "+c.host.zone, role, c.PID(), readings{
 		soakcheck.Heap:                   (u.heap - soakcheck.RaftBuffers(string(profile))) >> 10,
 		soakcheck.CoordinatorGoroutines:  u.goroutines,
 		soakcheck.CoordinatorDescriptors: u.descriptors,

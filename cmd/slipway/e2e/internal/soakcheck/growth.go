@@ -66,6 +66,8 @@ type Series struct {
 type Sample struct {
 	At    time.Duration
 	Value int64
+	// Process identifies the process that was measured. It is 0 for files.
+	Process int
 }
 
 // Level holds the lower quartiles of a series in the middle and the last third of the test, and its trend over both.
@@ -74,6 +76,16 @@ type Level struct {
 	Middle, Last int64
 	// Trend is unknown if the series has too few samples to be judged.
 	Trend Trend
+	// Restarted says that the samples are of several processes.
+	Restarted bool
+}
+
+// warmsUp reports whether a restarted coordinator still uses no more than one that was not restarted did in the
+// middle third, in the same role. Its growth is then the filling of caches and pools, which the first third is for.
+func (l Level) warmsUp(levels []Level) bool {
+	return l.Restarted && l.Role != "" && slices.ContainsFunc(levels, func(warm Level) bool {
+		return !warm.Restarted && warm.Trend.Known && warm.Role == l.Role && warm.Resource == l.Resource && l.Last <= warm.Middle
+	})
 }
 
 // CheckLevels wants each series to be level. A leak raises the lower quartile, and
@@ -95,10 +107,15 @@ func CheckLevels(samples map[Series][]Sample, length time.Duration, inEveryRole 
 			levels = append(levels, Level{Series: s})
 			continue
 		}
-		l := Level{s, lowerQuartile(thirds[1]), lowerQuartile(thirds[2]), trendOf(slices.Concat(thirds[1], thirds[2]))}
-		levels = append(levels, l)
+		judged := slices.Concat(thirds[1], thirds[2])
+		restarted := judged[0].Process != judged[len(judged)-1].Process
+		levels = append(levels, Level{s, lowerQuartile(thirds[1]), lowerQuartile(thirds[2]), trendOf(judged), restarted})
+	}
+	for _, l := range levels {
+		s := l.Series
 		budget := int64(s.Resource.Budget * length.Hours() / 3)
 		switch {
+		case l.warmsUp(levels):
 		case l.Last-l.Middle > budget+s.Resource.Slack:
 			v.add("%s: %s grew from %d to %d", s.Name(), s.Resource.Name, l.Middle, l.Last)
 		case l.Trend.AtLeast > s.Resource.Budget+s.Resource.Drift:

@@ -96,7 +96,7 @@ func TestLevels(t *testing.T) {
 	} {
 		var samples []Sample
 		for i, value := range c.values {
-			sample := Sample{time.Duration(i) * time.Minute, value}
+			sample := Sample{At: time.Duration(i) * time.Minute, Value: value}
 			samples = append(samples, sample, sample, sample) // enough for a trend
 		}
 		if _, got := CheckLevels(map[Series][]Sample{{"agent", "", Goroutines}: samples}, 9*time.Minute); strings.Join(got, "\n") != c.want {

@@ -30,7 +30,7 @@ func TestSlowLeakIsToldFromNoise(t *testing.T) {
 				if r.IntN(4) == 0 { // a build is running
 					value += 2000 * r.Float64()
 				}
-				samples = append(samples, Sample{at, int64(value)})
+				samples = append(samples, Sample{At: at, Value: int64(value)})
 			}
 			if _, v := CheckLevels(map[Series][]Sample{{"agent", "", Heap}: samples}, length); len(v) > 0 {
 				found++
@@ -92,5 +92,32 @@ func TestRoleWithTooFewSamples(t *testing.T) {
 	_, violations = CheckLevels(samples, length, "coordinator")
 	if len(violations) != 1 || !strings.HasPrefix(violations[0], "coordinator as leader: too few samples") {
 		t.Errorf("with every role required: got %v, want too few samples of the leader", violations)
+	}
+}
+
+func TestRestartedCoordinatorMayWarmUp(t *testing.T) {
+	const length = 30 * time.Minute
+	for name, c := range map[string]struct {
+		warm      int64
+		restarted bool
+		want      int
+	}{
+		"below the warm level": {warm: 5000, restarted: true},
+		"above the warm level": {warm: 1000, restarted: true, want: 1},
+		"without a restart":    {warm: 5000, want: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			level, growing := linear(length, 0), linear(length, 6000)
+			for i := range level {
+				level[i].Value = c.warm
+				if c.restarted && growing[i].At > length/2 {
+					growing[i].Process = 2
+				}
+			}
+			_, violations := CheckLevels(map[Series][]Sample{{"a", "leader", Heap}: level, {"b", "leader", Heap}: growing}, length)
+			if len(violations) != c.want {
+				t.Errorf("got %v", violations)
+			}
+		})
 	}
 }
