@@ -47,6 +47,8 @@ type Drain struct {
 	Deadline ClusterTime // what still runs then is canceled; 0: never
 	Until    time.Time   // the deadline by the wall clock, for people
 	Stop     bool        // the agent ends once nothing runs; its next start ends the drain
+	// MoveData moves the volumes of the host to other hosts.
+	MoveData bool `json:",omitempty" level:"5"`
 }
 
 // Awake is the state of an agent that answers.

@@ -58,6 +58,8 @@ type Desired struct {
 	Routing       Routing
 	Assignments   []Assignment `json:",omitempty"`
 	DeleteVolumes []string     `json:",omitempty"` // IDs
+	// Marks has the host's current and retained volumes, by ID.
+	Marks map[string]VolumeMark `json:",omitempty"`
 }
 
 // Delta is one message of the stream from which an agent derives Desired.
@@ -75,6 +77,8 @@ type Entry struct {
 	Route         *Route       `json:",omitempty"`
 	Assignments   []Assignment `json:",omitempty"`
 	DeleteVolumes []string     `json:",omitempty"`
+
+	Marks map[string]VolumeMark `json:",omitempty"`
 }
 
 // Mirror accumulates deltas. The zero value is ready for use.
@@ -90,7 +94,7 @@ func (m *Mirror) Apply(u *Delta) {
 		m.environments, m.proxies, m.services = u.Environments, u.Proxies, map[Key]Entry{}
 	}
 	for _, s := range u.Services {
-		if s.Route == nil && len(s.Assignments)+len(s.DeleteVolumes) == 0 {
+		if s.Route == nil && len(s.Assignments)+len(s.DeleteVolumes)+len(s.Marks) == 0 {
 			delete(m.services, s.Key)
 		} else {
 			m.services[s.Key] = s
@@ -108,6 +112,10 @@ func (m *Mirror) Desired() *Desired {
 		}
 		d.Assignments = append(d.Assignments, s.Assignments...)
 		d.DeleteVolumes = append(d.DeleteVolumes, s.DeleteVolumes...)
+		if d.Marks == nil {
+			d.Marks = maps.Clone(s.Marks)
+		}
+		maps.Copy(d.Marks, s.Marks)
 	}
 	return d
 }
@@ -140,4 +148,8 @@ type VolumeReport struct {
 	Key    Key
 	Name   string
 	Tenant ci.TenantID
+
+	Mark VolumeMark `json:",omitzero" level:"5" optional:"true"`
+	// Copied says that a transfer created the volume. Without a Mark, it may be incomplete.
+	Copied bool `json:",omitempty" level:"5" optional:"true"`
 }

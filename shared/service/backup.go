@@ -26,6 +26,16 @@ type BackupPolicy struct {
 	// from standard input, in a container with an empty volume. Without them, the files are copied.
 	Dump    []string `json:",omitempty"`
 	Restore []string `json:",omitempty"`
+	// Continuous takes base backups of PostgreSQL on the schedule, and archives the WAL between them.
+	Continuous bool `json:",omitempty" level:"5"`
+}
+
+// Frequency returns the schedule as the service file states it.
+func (p *BackupPolicy) Frequency() string {
+	if p.Continuous {
+		return "continuous"
+	}
+	return p.Schedule
 }
 
 // Cron returns the schedule as a cron expression. H spreads the volumes over the period.
@@ -53,6 +63,8 @@ func (c *Config) Backup(name string, database bool) *BackupPolicy {
 const (
 	FormatFiles = "files" // a tar archive of the volume
 	FormatDump  = "dump"  // the output of BackupPolicy.Dump
+	// FormatPostgresBase is a tar archive from pg_basebackup, which a WALArchive continues.
+	FormatPostgresBase = "postgres-base"
 )
 
 // BackupMethod says how a volume is read and written.
@@ -89,8 +101,20 @@ const (
 // Active reports whether the transfer has yet to end.
 func (s TransferState) Active() bool { return s == TransferPending || s == TransferRunning }
 
-// Transfer is a backup of a volume, or a restore. A restore fills a new volume,
-// which takes the place of the old one only after it is complete.
+// TransferKind names a transfer that is neither a backup nor a restore.
+type TransferKind string
+
+// The kinds.
+const (
+	TransferVerify  TransferKind = "verify"  // a trial restore
+	TransferMove    TransferKind = "move"    // a copy of all volumes of a key to another host
+	TransferUpgrade TransferKind = "upgrade" // a conversion of PostgreSQL's data for a new image
+	// TransferWAL uploads the WAL of a continuous backup. Only a TransferJob has this kind.
+	TransferWAL TransferKind = "wal"
+)
+
+// Transfer is a backup of a volume, a restore, or what Kind says. Restores, moves and upgrades fill
+// new volumes, which take the place of the old ones only after they are complete.
 type Transfer struct {
 	ID     string
 	Volume VolumeRef
@@ -122,10 +146,95 @@ type Transfer struct {
 	StartedAt  time.Time
 	UpdatedAt  time.Time
 	FinishedAt time.Time `json:",omitzero"`
+
+	Kind TransferKind `json:",omitempty" level:"5"`
+	// Revision is 1 if the transfer uses the methods of ci.CapDataCare. The restore of such a backup needs them too.
+	Revision int    `json:",omitempty" level:"5"`
+	Warning  string `json:",omitempty" level:"5"`
+
+	// Origin is that of the volume, and Image the digest that served, when the backup was taken.
+	Origin string `json:",omitempty" level:"5"`
+	Image  string `json:",omitempty" level:"5"`
+	// Amended says that later entries of a backup's archive replace earlier ones.
+	Amended bool `json:",omitempty" level:"5"`
+	// BeforeShrink says that the next backup was much smaller.
+	BeforeShrink bool        `json:",omitempty" level:"5"`
+	Trial        *Trial      `json:",omitempty" level:"5"`
+	WAL          *WALArchive `json:",omitempty" level:"5"`
+	// Cataloged is the ID of the wrapping key that opens the backup's record in the bucket.
+	Cataloged string `json:",omitempty" level:"5"`
+
+	// Replay says that a restore applies the backup's WAL, up to At if that is set.
+	Replay bool      `json:",omitempty" level:"5"`
+	At     time.Time `json:",omitzero" level:"5"`
+	// Pinned says that a user chose Agent.
+	Pinned bool `json:",omitempty" level:"5"`
+
+	// Move and Pass describe a move. An upgrade has only Pass.
+	Move *Move        `json:",omitempty" level:"5"`
+	Pass TransferPass `json:",omitzero" level:"5"`
 }
 
-// IsBackup reports whether the transfer is a backup rather than a restore.
-func (t *Transfer) IsBackup() bool { return t.Source == "" }
+// Trial is the result of a backup's last trial restore.
+type Trial struct {
+	At    time.Time
+	Error string `json:",omitempty"`
+	// PassedAt is the time of the last one that passed. A later failure may have had another cause than the backup.
+	PassedAt time.Time `json:",omitzero"`
+}
+
+// WALArchive is the WAL that continues a base backup.
+type WALArchive struct {
+	Timeline    uint32
+	SegmentSize uint64
+	// The bucket has at least the WAL from Start to End, which restores any time from From to Until.
+	Start, End  uint64
+	From, Until time.Time
+	Stored      int64 `json:",omitempty"`
+	// VolumeID is the volume whose WAL is being archived. It is empty once the archive is closed.
+	VolumeID string `json:",omitempty"`
+	// Error says why the archive does not advance, or why it was closed early.
+	Error string `json:",omitempty"`
+}
+
+// Move names the source of a move.
+type Move struct {
+	From     ci.AgentID
+	FromName string
+	Volumes  []MovedVolume
+}
+
+// MovedVolume has the name of a mount, and the IDs of its old and its new volume.
+type MovedVolume struct{ Name, From, To string }
+
+// TransferPass is a stage of a move or an upgrade. No instance may use the volumes during the final one.
+type TransferPass struct {
+	Number int
+	Final  bool `json:",omitempty"`
+	Since  time.Time
+	// Previous is how long the pass before it took.
+	Previous time.Duration `json:",omitempty"`
+}
+
+// IsBackup reports whether the transfer is a backup.
+func (t *Transfer) IsBackup() bool { return t.Source == "" && t.Kind == "" }
+
+// Replaces reports whether the transfer is a restore, a move or an upgrade.
+func (t *Transfer) Replaces() bool { return !t.IsBackup() && t.Kind != TransferVerify }
+
+// Verified reports whether the last trial restore of a backup has passed.
+func (t *Transfer) Verified() bool { return t.Good() && t.Trial != nil && t.Trial.Error == "" }
+
+// Archiving reports whether the transfer is a base backup whose WAL is still being archived. It accepts nil.
+func (t *Transfer) Archiving() bool { return t.Good() && t.WAL != nil && t.WAL.VolumeID != "" }
+
+// RecoveryPoint returns the latest time that a backup is known to restore.
+func (t *Transfer) RecoveryPoint() time.Time {
+	if t.WAL != nil {
+		return t.WAL.Until
+	}
+	return t.StartedAt
+}
 
 // Good reports whether the transfer is a complete backup. It accepts nil.
 func (t *Transfer) Good() bool { return t != nil && t.IsBackup() && t.State == TransferSucceeded }
@@ -156,6 +265,14 @@ type TransferOrder struct {
 	Limit int64 `json:",omitempty"`
 	// Wait is how long the agent may hold its answer.
 	Wait time.Duration `json:",omitempty"`
+
+	// Pass is the pass that the agent may run. Sent is the stored size of all passes of a move up to that one.
+	Pass TransferPass `json:",omitzero"`
+	Sent int64        `json:",omitempty"`
+	// Recorded is the WALArchive.End in the cluster's state. The database may delete the WAL before it.
+	Recorded uint64 `json:",omitempty"`
+	// Close asks to upload the remaining WAL, and to release it.
+	Close bool `json:",omitempty"`
 }
 
 // TransferJob is everything that an agent needs for a transfer.
@@ -169,6 +286,20 @@ type TransferJob struct {
 	Recipient string `json:",omitempty"`
 	Identity  string `json:",omitempty"`
 	Stored    int64  `json:",omitempty"`
+
+	Kind     TransferKind `json:",omitempty"`
+	Revision int          `json:",omitempty"`
+	// Bytes is the size of the data that is restored.
+	Bytes int64 `json:",omitempty"`
+	// Backup is the ID of the backup that is taken or continued. Archiving has those whose WAL is still needed.
+	Backup    string   `json:",omitempty"`
+	Archiving []string `json:",omitempty"`
+	// WAL is the archive to continue or to replay. Its Chunks follow the parts of the base backup.
+	WAL    *WALArchive `json:",omitempty"`
+	Chunks int         `json:",omitempty"`
+	At     time.Time   `json:",omitzero"`
+	// Previous describes the database that an upgrade reads.
+	Previous *Assignment `json:",omitempty"`
 }
 
 // TransferStatus answers a TransferOrder.
@@ -178,4 +309,13 @@ type TransferStatus struct {
 	NextPart int    `json:",omitempty"`
 	Done     bool   `json:",omitempty"`
 	Error    string `json:",omitempty"`
+
+	Warning string `json:",omitempty"`
+	Amended bool   `json:",omitempty"`
+	// Interrupted says that the end of the agent's process caused Error.
+	Interrupted bool `json:",omitempty"`
+	// Passes counts the completed passes.
+	Passes int `json:",omitempty"`
+	// WAL is the archive as far as the bucket has it.
+	WAL *WALArchive `json:",omitempty"`
 }

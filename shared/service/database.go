@@ -21,6 +21,9 @@ const (
 // DatabaseVolume is the name of a database's only volume.
 const DatabaseVolume = "data"
 
+// DatabaseWarning starts a line of Status.Warnings that keeps the owner of a database from using it properly.
+const DatabaseWarning = "database: "
+
 // companionSeparator cannot occur in a name that CheckName accepts.
 const companionSeparator = "--"
 
@@ -200,6 +203,7 @@ chown "$(stat -c %u:%g /data)" /data/appendonly.aof
 redis-check-rdb /data/appendonly.aof >&2`
 
 // Method returns how the database is dumped and restored. It covers all of a server's databases.
+// An agent with ci.CapDataCare uses its own scripts for these formats.
 func (t DatabaseType) Method() BackupMethod {
 	shell := func(script string) []string { return []string{"/bin/sh", "-ec", script, "sh"} }
 	if t == Redis {

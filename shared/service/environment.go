@@ -81,4 +81,6 @@ type Host struct {
 	// AwaitedUntil is set from a restore until the host's next report. Hosting waits for
 	// that report until this time.
 	AwaitedUntil ci.ClusterTime `json:",omitempty"`
+	// Leaving says that the host is about to be terminated, so its volumes must move.
+	Leaving bool `json:",omitempty" level:"5" optional:"true"`
 }

@@ -171,6 +171,9 @@ func (c *Config) Requires() []ci.Capability {
 	if c.usesData() {
 		need = append(need, ci.CapServiceData)
 	}
+	if slices.ContainsFunc(c.Backups, func(p BackupPolicy) bool { return p.Continuous }) {
+		need = append(need, ci.CapDataCare)
+	}
 	if c.usesProcessKeys() {
 		need = append(need, ci.CapProcesses)
 	}

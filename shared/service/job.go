@@ -89,6 +89,8 @@ type JobRun struct {
 	// Command and Terminal describe a one-off command, until it has finished.
 	Command  []string `json:",omitempty"`
 	Terminal bool     `json:",omitempty"`
+	// Volumes gives a one-off command the service's volumes. The instance that has them stops meanwhile.
+	Volumes bool `json:",omitempty" level:"5"`
 
 	// These are set when the run gets a host. A one-off command has its Deployment from the start.
 	Deployment int        `json:",omitempty"`

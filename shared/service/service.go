@@ -115,19 +115,3 @@ func (s *Service) Instance(id InstanceID) *Instance {
 	}
 	return nil
 }
-
-// Volume is a Docker volume that is pinned to one host. Only an explicit,
-// audited request deletes it; it outlives its service.
-type Volume struct {
-	ID        string // random; also a label of the Docker volume
-	Key       Key
-	Name      string
-	Tenant    ci.TenantID
-	Agent     ci.AgentID
-	AgentName string
-	// Created is set once the agent has reported the volume. From then on a
-	// missing volume is an error and is never replaced by an empty one.
-	Created   bool
-	Deleting  bool `json:",omitempty"`
-	CreatedAt time.Time
-}

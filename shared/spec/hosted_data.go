@@ -85,7 +85,7 @@ func (r dataReader) settings(m *mapping, db *service.Database, d *draft) {
 	}
 	r.limits(m, &db.Resources)
 	if v := m.at("backup"); v != nil {
-		r.backup(v, db.Name, true, d)
+		r.backup(v, db.Name, db.Type, d)
 	}
 }
 
@@ -97,7 +97,7 @@ func (r dataReader) volumeBackups(n *yaml.Node, d *draft) {
 			continue
 		}
 		if m := r.pairs(item, "volumes"); m.has("name") && m.has("backup") {
-			r.backup(m.at("backup"), m.at("name").Value, false, d)
+			r.backup(m.at("backup"), m.at("name").Value, "", d)
 		}
 	}
 }
@@ -111,8 +111,9 @@ func setBackup(c *service.Config, name string, database bool, p *service.BackupP
 	}
 }
 
-// backup reads none, a schedule, or a mapping that is merged over the inherited policy.
-func (r dataReader) backup(n *yaml.Node, name string, database bool, d *draft) {
+// backup reads none, a schedule, or a mapping that is merged over the inherited policy. kind is empty for a volume.
+func (r dataReader) backup(n *yaml.Node, name string, kind service.DatabaseType, d *draft) {
+	database := kind != ""
 	if isNone(n) {
 		setBackup(&d.Config, name, database, nil)
 		return
@@ -125,6 +126,9 @@ func (r dataReader) backup(n *yaml.Node, name string, database bool, d *draft) {
 	}
 	if schedule != nil {
 		r.backupSchedule(schedule, &p)
+		if p.Continuous && kind != service.Postgres {
+			r.errorf(schedule, codeValue, "use hourly or a cron expression", "only a postgres resource has continuous backups")
+		}
 	}
 	if v := m.at("tz"); v != nil {
 		p.TZ, _ = r.brief(v, "tz", MaxName)
@@ -162,7 +166,11 @@ func (r dataReader) backupSchedule(n *yaml.Node, p *service.BackupPolicy) {
 		return
 	}
 	p.Schedule = cron.Normalize(text)
-	const hint = `use hourly, daily, weekly, none, or a cron expression such as "30 2 * * *"`
+	p.Continuous = strings.EqualFold(p.Schedule, "continuous")
+	if p.Continuous {
+		p.Schedule = "daily"
+	}
+	const hint = `use continuous, hourly, daily, weekly, none, or a cron expression such as "30 2 * * *"`
 	if schedule, err := cron.Parse(p.Cron(), time.UTC, ""); err != nil {
 		r.errorf(n, codeValue, hint, "backup: %q is not a schedule: %s", short(text), err)
 	} else if schedule.Next(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)).IsZero() {

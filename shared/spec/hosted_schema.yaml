@@ -149,7 +149,7 @@ definitions:
         image: { description: "The image; the default is postgres:17 or redis:7", <<: *text }
         cpu: { description: "Cores, as 2, 0.5 or 500m", type: [string, number] }
         memory: { description: "Memory, as 256Mi or 2GB", type: [string, number] }
-        backup: &backup { description: "hourly, daily, weekly, a cron expression, none or a mapping", anyOf: [*text, { $ref: "#/definitions/backup" }] }
+        backup: &backup { description: "continuous, hourly, daily, weekly, a cron expression, none or a mapping", anyOf: [*text, { $ref: "#/definitions/backup" }] }
       environments:
         description: Settings by environment; none leaves the database out
         type: object

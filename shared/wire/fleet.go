@@ -25,6 +25,7 @@ func Agent(a *ci.Agent, used ci.Resources, attempts []string) *pb.Agent {
 	}
 	if d := a.Drain; d != nil {
 		m.Drain = &pb.AgentDrain{By: d.By.String(), Reason: d.Note, Since: stamp(d.Since), Deadline: stamp(d.Until), Stop: d.Stop}
+		m.Drain.MoveData = d.MoveData
 	}
 	return m
 }

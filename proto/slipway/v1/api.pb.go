@@ -2376,6 +2376,7 @@ type DrainAgentRequest struct {
 	Reason          string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	DeadlineSeconds float64                `protobuf:"fixed64,3,opt,name=deadline_seconds,json=deadlineSeconds,proto3" json:"deadline_seconds,omitempty"` // cancel what still runs then, with reason agent_shutdown; 0: never
 	IdempotencyKey  string                 `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	MoveData        bool                   `protobuf:"varint,5,opt,name=move_data,json=moveData,proto3" json:"move_data,omitempty"` // move the host's volumes to other hosts
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2436,6 +2437,13 @@ func (x *DrainAgentRequest) GetIdempotencyKey() string {
 		return x.IdempotencyKey
 	}
 	return ""
+}
+
+func (x *DrainAgentRequest) GetMoveData() bool {
+	if x != nil {
+		return x.MoveData
+	}
+	return false
 }
 
 type DrainAgentResponse struct {
@@ -3404,12 +3412,13 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x05until\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"Y\n" +
 	"\x11ListAuditResponse\x120\n" +
 	"\aentries\x18\x01 \x03(\v2\x16.slipway.v1.AuditEntryR\aentries\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\tR\x04next\"\x95\x01\n" +
+	"\x04next\x18\x02 \x01(\tR\x04next\"\xb2\x01\n" +
 	"\x11DrainAgentRequest\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12)\n" +
 	"\x10deadline_seconds\x18\x03 \x01(\x01R\x0fdeadlineSeconds\x12'\n" +
-	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\"=\n" +
+	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\x12\x1b\n" +
+	"\tmove_data\x18\x05 \x01(\bR\bmoveData\"=\n" +
 	"\x12DrainAgentResponse\x12'\n" +
 	"\x05agent\x18\x01 \x01(\v2\x11.slipway.v1.AgentR\x05agent\"S\n" +
 	"\x12ResumeAgentRequest\x12\x14\n" +

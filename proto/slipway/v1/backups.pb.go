@@ -24,28 +24,37 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Backup is a backup or a restore.
+// Backup is a backup, or another operation on the data of a volume.
 type Backup struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"` // scheduled, manual or restore
-	Volume        string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
-	Tenant        string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	State         string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"` // pending, running, succeeded or failed
-	Done          bool                   `protobuf:"varint,6,opt,name=done,proto3" json:"done,omitempty"`
-	Error         string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
-	Format        string                 `protobuf:"bytes,8,opt,name=format,proto3" json:"format,omitempty"`                                // files, dump, postgres or redis
-	Release       string                 `protobuf:"bytes,9,opt,name=release,proto3" json:"release,omitempty"`                              // that served when the backup was taken
-	Agent         string                 `protobuf:"bytes,10,opt,name=agent,proto3" json:"agent,omitempty"`                                 // name
-	DataBytes     int64                  `protobuf:"varint,11,opt,name=data_bytes,json=dataBytes,proto3" json:"data_bytes,omitempty"`       // so far
-	StoredBytes   int64                  `protobuf:"varint,12,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"` // so far, after compression
-	TotalBytes    int64                  `protobuf:"varint,13,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`    // the data_bytes at which a restore is complete
-	Source        string                 `protobuf:"bytes,14,opt,name=source,proto3" json:"source,omitempty"`                               // the backup that a restore reads
-	By            string                 `protobuf:"bytes,15,opt,name=by,proto3" json:"by,omitempty"`
-	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	FinishedAt    *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
-	VolumeId      string                 `protobuf:"bytes,18,opt,name=volume_id,json=volumeId,proto3" json:"volume_id,omitempty"` // changes when a volume is replaced, or deleted and created again
-	Starting      bool                   `protobuf:"varint,19,opt,name=starting,proto3" json:"starting,omitempty"`                // the restore has succeeded, and no instance serves its volume yet
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Kind        string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"` // scheduled, manual or restore; with all_kinds also verify, move or upgrade
+	Volume      string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
+	Tenant      string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	State       string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"` // pending, running, succeeded or failed
+	Done        bool                   `protobuf:"varint,6,opt,name=done,proto3" json:"done,omitempty"`
+	Error       string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	Format      string                 `protobuf:"bytes,8,opt,name=format,proto3" json:"format,omitempty"`                                // files, dump, postgres, postgres-base or redis
+	Release     string                 `protobuf:"bytes,9,opt,name=release,proto3" json:"release,omitempty"`                              // that served when the backup was taken
+	Agent       string                 `protobuf:"bytes,10,opt,name=agent,proto3" json:"agent,omitempty"`                                 // name
+	DataBytes   int64                  `protobuf:"varint,11,opt,name=data_bytes,json=dataBytes,proto3" json:"data_bytes,omitempty"`       // so far
+	StoredBytes int64                  `protobuf:"varint,12,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"` // so far, after compression
+	TotalBytes  int64                  `protobuf:"varint,13,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`    // the data_bytes at which a restore is complete
+	Source      string                 `protobuf:"bytes,14,opt,name=source,proto3" json:"source,omitempty"`                               // the backup that a restore reads
+	By          string                 `protobuf:"bytes,15,opt,name=by,proto3" json:"by,omitempty"`
+	StartedAt   *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	FinishedAt  *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	VolumeId    string                 `protobuf:"bytes,18,opt,name=volume_id,json=volumeId,proto3" json:"volume_id,omitempty"` // changes when a volume is replaced, or deleted and created again
+	Starting    bool                   `protobuf:"varint,19,opt,name=starting,proto3" json:"starting,omitempty"`                // the restore has succeeded, and no instance serves its volume yet
+	Warning     string                 `protobuf:"bytes,20,opt,name=warning,proto3" json:"warning,omitempty"`
+	VerifiedAt  *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=verified_at,json=verifiedAt,proto3" json:"verified_at,omitempty"`    // when a trial restore of this backup last passed
+	VerifyError string                 `protobuf:"bytes,22,opt,name=verify_error,json=verifyError,proto3" json:"verify_error,omitempty"` // why its last trial restore failed
+	// A backup restores to any time from covers_from to covers_until. They differ only for a continuous backup.
+	CoversFrom    *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=covers_from,json=coversFrom,proto3" json:"covers_from,omitempty"`
+	CoversUntil   *timestamppb.Timestamp `protobuf:"bytes,24,opt,name=covers_until,json=coversUntil,proto3" json:"covers_until,omitempty"`
+	WalBytes      int64                  `protobuf:"varint,25,opt,name=wal_bytes,json=walBytes,proto3" json:"wal_bytes,omitempty"` // the stored size of a continuous backup's WAL
+	Origin        string                 `protobuf:"bytes,26,opt,name=origin,proto3" json:"origin,omitempty"`                      // changes only when the volume starts empty again
+	Stage         string                 `protobuf:"bytes,27,opt,name=stage,proto3" json:"stage,omitempty"`                        // what a move or an upgrade is doing
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -213,6 +222,62 @@ func (x *Backup) GetStarting() bool {
 	return false
 }
 
+func (x *Backup) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
+func (x *Backup) GetVerifiedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.VerifiedAt
+	}
+	return nil
+}
+
+func (x *Backup) GetVerifyError() string {
+	if x != nil {
+		return x.VerifyError
+	}
+	return ""
+}
+
+func (x *Backup) GetCoversFrom() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CoversFrom
+	}
+	return nil
+}
+
+func (x *Backup) GetCoversUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CoversUntil
+	}
+	return nil
+}
+
+func (x *Backup) GetWalBytes() int64 {
+	if x != nil {
+		return x.WalBytes
+	}
+	return 0
+}
+
+func (x *Backup) GetOrigin() string {
+	if x != nil {
+		return x.Origin
+	}
+	return ""
+}
+
+func (x *Backup) GetStage() string {
+	if x != nil {
+		return x.Stage
+	}
+	return ""
+}
+
 // BackupSchedule is the health of a volume's scheduled backups.
 type BackupSchedule struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -223,6 +288,8 @@ type BackupSchedule struct {
 	LastGood      *Backup                `protobuf:"bytes,5,opt,name=last_good,json=lastGood,proto3" json:"last_good,omitempty"`
 	DueAt         *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
 	Error         string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	LastVerified  *Backup                `protobuf:"bytes,8,opt,name=last_verified,json=lastVerified,proto3" json:"last_verified,omitempty"`
+	RecoveryPoint *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=recovery_point,json=recoveryPoint,proto3" json:"recovery_point,omitempty"` // the loss of the host would lose the writes since this time
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -304,6 +371,20 @@ func (x *BackupSchedule) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *BackupSchedule) GetLastVerified() *Backup {
+	if x != nil {
+		return x.LastVerified
+	}
+	return nil
+}
+
+func (x *BackupSchedule) GetRecoveryPoint() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RecoveryPoint
+	}
+	return nil
 }
 
 // ServiceDatabase is a postgres or redis resource.
@@ -472,9 +553,10 @@ type ListBackupsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"` // default: all that the caller can see
 	Environment   string                 `protobuf:"bytes,2,opt,name=environment,proto3" json:"environment,omitempty"`
-	Service       string                 `protobuf:"bytes,3,opt,name=service,proto3" json:"service,omitempty"` // includes its databases
-	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`       // of a volume
-	Limit         int32                  `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`    // default and maximum: 1000
+	Service       string                 `protobuf:"bytes,3,opt,name=service,proto3" json:"service,omitempty"`                    // includes its databases
+	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`                          // of a volume
+	Limit         int32                  `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`                       // default and maximum: 1000
+	AllKinds      bool                   `protobuf:"varint,6,opt,name=all_kinds,json=allKinds,proto3" json:"all_kinds,omitempty"` // also list trial restores, moves and upgrades
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -542,6 +624,13 @@ func (x *ListBackupsRequest) GetLimit() int32 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *ListBackupsRequest) GetAllKinds() bool {
+	if x != nil {
+		return x.AllKinds
+	}
+	return false
 }
 
 type ListBackupsResponse struct {
@@ -845,6 +934,8 @@ type StartRestoreRequest struct {
 	Agent          string                 `protobuf:"bytes,4,opt,name=agent,proto3" json:"agent,omitempty"`     // the name of the host; default: the volume's, or another if that is unavailable
 	Confirm        string                 `protobuf:"bytes,5,opt,name=confirm,proto3" json:"confirm,omitempty"` // must repeat volume
 	IdempotencyKey string                 `protobuf:"bytes,6,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	At             *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=at,proto3" json:"at,omitempty"`          // restore a continuous backup to this time
+	Latest         bool                   `protobuf:"varint,8,opt,name=latest,proto3" json:"latest,omitempty"` // replay all WAL of a continuous backup; implied if neither backup nor at is set
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -921,6 +1012,20 @@ func (x *StartRestoreRequest) GetIdempotencyKey() string {
 	return ""
 }
 
+func (x *StartRestoreRequest) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *StartRestoreRequest) GetLatest() bool {
+	if x != nil {
+		return x.Latest
+	}
+	return false
+}
+
 type StartRestoreResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Restore       *Backup                `protobuf:"bytes,1,opt,name=restore,proto3" json:"restore,omitempty"`
@@ -965,6 +1070,478 @@ func (x *StartRestoreResponse) GetRestore() *Backup {
 	return nil
 }
 
+type VerifyBackupRequest struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Tenant         string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Volume         string                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
+	Backup         string                 `protobuf:"bytes,3,opt,name=backup,proto3" json:"backup,omitempty"` // as in StartRestoreRequest
+	IdempotencyKey string                 `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *VerifyBackupRequest) Reset() {
+	*x = VerifyBackupRequest{}
+	mi := &file_slipway_v1_backups_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VerifyBackupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VerifyBackupRequest) ProtoMessage() {}
+
+func (x *VerifyBackupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_backups_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VerifyBackupRequest.ProtoReflect.Descriptor instead.
+func (*VerifyBackupRequest) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *VerifyBackupRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *VerifyBackupRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *VerifyBackupRequest) GetBackup() string {
+	if x != nil {
+		return x.Backup
+	}
+	return ""
+}
+
+func (x *VerifyBackupRequest) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
+}
+
+type VerifyBackupResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Trial         *Backup                `protobuf:"bytes,1,opt,name=trial,proto3" json:"trial,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VerifyBackupResponse) Reset() {
+	*x = VerifyBackupResponse{}
+	mi := &file_slipway_v1_backups_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VerifyBackupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VerifyBackupResponse) ProtoMessage() {}
+
+func (x *VerifyBackupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_backups_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VerifyBackupResponse.ProtoReflect.Descriptor instead.
+func (*VerifyBackupResponse) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *VerifyBackupResponse) GetTrial() *Backup {
+	if x != nil {
+		return x.Trial
+	}
+	return nil
+}
+
+type UndoVolumeRequest struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Tenant         string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Volume         string                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`   // a volume, for its newest retained copy, or a retained copy
+	Confirm        string                 `protobuf:"bytes,3,opt,name=confirm,proto3" json:"confirm,omitempty"` // must repeat volume
+	IdempotencyKey string                 `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *UndoVolumeRequest) Reset() {
+	*x = UndoVolumeRequest{}
+	mi := &file_slipway_v1_backups_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UndoVolumeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UndoVolumeRequest) ProtoMessage() {}
+
+func (x *UndoVolumeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_backups_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UndoVolumeRequest.ProtoReflect.Descriptor instead.
+func (*UndoVolumeRequest) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *UndoVolumeRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *UndoVolumeRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *UndoVolumeRequest) GetConfirm() string {
+	if x != nil {
+		return x.Confirm
+	}
+	return ""
+}
+
+func (x *UndoVolumeRequest) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
+}
+
+type UndoVolumeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Volume        string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	Agent         string                 `protobuf:"bytes,2,opt,name=agent,proto3" json:"agent,omitempty"` // name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UndoVolumeResponse) Reset() {
+	*x = UndoVolumeResponse{}
+	mi := &file_slipway_v1_backups_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UndoVolumeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UndoVolumeResponse) ProtoMessage() {}
+
+func (x *UndoVolumeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_backups_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UndoVolumeResponse.ProtoReflect.Descriptor instead.
+func (*UndoVolumeResponse) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *UndoVolumeResponse) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *UndoVolumeResponse) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+type MoveServiceRequest struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Environment    string                 `protobuf:"bytes,1,opt,name=environment,proto3" json:"environment,omitempty"`
+	Service        string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"` // SERVICE--RESOURCE moves only that database
+	Tenant         string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Agent          string                 `protobuf:"bytes,4,opt,name=agent,proto3" json:"agent,omitempty"` // name; default: the other host with the most free memory
+	IdempotencyKey string                 `protobuf:"bytes,5,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *MoveServiceRequest) Reset() {
+	*x = MoveServiceRequest{}
+	mi := &file_slipway_v1_backups_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveServiceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveServiceRequest) ProtoMessage() {}
+
+func (x *MoveServiceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_backups_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveServiceRequest.ProtoReflect.Descriptor instead.
+func (*MoveServiceRequest) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *MoveServiceRequest) GetEnvironment() string {
+	if x != nil {
+		return x.Environment
+	}
+	return ""
+}
+
+func (x *MoveServiceRequest) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *MoveServiceRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *MoveServiceRequest) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *MoveServiceRequest) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
+}
+
+type MoveServiceResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Moves         []*Backup              `protobuf:"bytes,1,rep,name=moves,proto3" json:"moves,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MoveServiceResponse) Reset() {
+	*x = MoveServiceResponse{}
+	mi := &file_slipway_v1_backups_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveServiceResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveServiceResponse) ProtoMessage() {}
+
+func (x *MoveServiceResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_backups_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveServiceResponse.ProtoReflect.Descriptor instead.
+func (*MoveServiceResponse) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *MoveServiceResponse) GetMoves() []*Backup {
+	if x != nil {
+		return x.Moves
+	}
+	return nil
+}
+
+type RotateDatabasePasswordRequest struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Environment    string                 `protobuf:"bytes,1,opt,name=environment,proto3" json:"environment,omitempty"`
+	Service        string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"`
+	Tenant         string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Resource       string                 `protobuf:"bytes,4,opt,name=resource,proto3" json:"resource,omitempty"`
+	IdempotencyKey string                 `protobuf:"bytes,5,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *RotateDatabasePasswordRequest) Reset() {
+	*x = RotateDatabasePasswordRequest{}
+	mi := &file_slipway_v1_backups_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RotateDatabasePasswordRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RotateDatabasePasswordRequest) ProtoMessage() {}
+
+func (x *RotateDatabasePasswordRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_backups_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RotateDatabasePasswordRequest.ProtoReflect.Descriptor instead.
+func (*RotateDatabasePasswordRequest) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *RotateDatabasePasswordRequest) GetEnvironment() string {
+	if x != nil {
+		return x.Environment
+	}
+	return ""
+}
+
+func (x *RotateDatabasePasswordRequest) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *RotateDatabasePasswordRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *RotateDatabasePasswordRequest) GetResource() string {
+	if x != nil {
+		return x.Resource
+	}
+	return ""
+}
+
+func (x *RotateDatabasePasswordRequest) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
+}
+
+type RotateDatabasePasswordResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Deployment    int32                  `protobuf:"varint,1,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RotateDatabasePasswordResponse) Reset() {
+	*x = RotateDatabasePasswordResponse{}
+	mi := &file_slipway_v1_backups_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RotateDatabasePasswordResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RotateDatabasePasswordResponse) ProtoMessage() {}
+
+func (x *RotateDatabasePasswordResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_backups_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RotateDatabasePasswordResponse.ProtoReflect.Descriptor instead.
+func (*RotateDatabasePasswordResponse) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *RotateDatabasePasswordResponse) GetDeployment() int32 {
+	if x != nil {
+		return x.Deployment
+	}
+	return 0
+}
+
 type DeleteBackupRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -976,7 +1553,7 @@ type DeleteBackupRequest struct {
 
 func (x *DeleteBackupRequest) Reset() {
 	*x = DeleteBackupRequest{}
-	mi := &file_slipway_v1_backups_proto_msgTypes[12]
+	mi := &file_slipway_v1_backups_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -988,7 +1565,7 @@ func (x *DeleteBackupRequest) String() string {
 func (*DeleteBackupRequest) ProtoMessage() {}
 
 func (x *DeleteBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_backups_proto_msgTypes[12]
+	mi := &file_slipway_v1_backups_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1001,7 +1578,7 @@ func (x *DeleteBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBackupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteBackupRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{12}
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DeleteBackupRequest) GetTenant() string {
@@ -1033,7 +1610,7 @@ type DeleteBackupResponse struct {
 
 func (x *DeleteBackupResponse) Reset() {
 	*x = DeleteBackupResponse{}
-	mi := &file_slipway_v1_backups_proto_msgTypes[13]
+	mi := &file_slipway_v1_backups_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1045,7 +1622,7 @@ func (x *DeleteBackupResponse) String() string {
 func (*DeleteBackupResponse) ProtoMessage() {}
 
 func (x *DeleteBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_backups_proto_msgTypes[13]
+	mi := &file_slipway_v1_backups_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1058,7 +1635,7 @@ func (x *DeleteBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBackupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteBackupResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{21}
 }
 
 type DownloadBackupRequest struct {
@@ -1071,7 +1648,7 @@ type DownloadBackupRequest struct {
 
 func (x *DownloadBackupRequest) Reset() {
 	*x = DownloadBackupRequest{}
-	mi := &file_slipway_v1_backups_proto_msgTypes[14]
+	mi := &file_slipway_v1_backups_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1660,7 @@ func (x *DownloadBackupRequest) String() string {
 func (*DownloadBackupRequest) ProtoMessage() {}
 
 func (x *DownloadBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_backups_proto_msgTypes[14]
+	mi := &file_slipway_v1_backups_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1673,7 @@ func (x *DownloadBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadBackupRequest.ProtoReflect.Descriptor instead.
 func (*DownloadBackupRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DownloadBackupRequest) GetTenant() string {
@@ -1122,7 +1699,7 @@ type DownloadBackupResponse struct {
 
 func (x *DownloadBackupResponse) Reset() {
 	*x = DownloadBackupResponse{}
-	mi := &file_slipway_v1_backups_proto_msgTypes[15]
+	mi := &file_slipway_v1_backups_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1134,7 +1711,7 @@ func (x *DownloadBackupResponse) String() string {
 func (*DownloadBackupResponse) ProtoMessage() {}
 
 func (x *DownloadBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_backups_proto_msgTypes[15]
+	mi := &file_slipway_v1_backups_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1147,7 +1724,7 @@ func (x *DownloadBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadBackupResponse.ProtoReflect.Descriptor instead.
 func (*DownloadBackupResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DownloadBackupResponse) GetData() []byte {
@@ -1167,7 +1744,7 @@ type SetBackupQuotaRequest struct {
 
 func (x *SetBackupQuotaRequest) Reset() {
 	*x = SetBackupQuotaRequest{}
-	mi := &file_slipway_v1_backups_proto_msgTypes[16]
+	mi := &file_slipway_v1_backups_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1179,7 +1756,7 @@ func (x *SetBackupQuotaRequest) String() string {
 func (*SetBackupQuotaRequest) ProtoMessage() {}
 
 func (x *SetBackupQuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_backups_proto_msgTypes[16]
+	mi := &file_slipway_v1_backups_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1192,7 +1769,7 @@ func (x *SetBackupQuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBackupQuotaRequest.ProtoReflect.Descriptor instead.
 func (*SetBackupQuotaRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SetBackupQuotaRequest) GetTenant() string {
@@ -1218,7 +1795,7 @@ type SetBackupQuotaResponse struct {
 
 func (x *SetBackupQuotaResponse) Reset() {
 	*x = SetBackupQuotaResponse{}
-	mi := &file_slipway_v1_backups_proto_msgTypes[17]
+	mi := &file_slipway_v1_backups_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1230,7 +1807,7 @@ func (x *SetBackupQuotaResponse) String() string {
 func (*SetBackupQuotaResponse) ProtoMessage() {}
 
 func (x *SetBackupQuotaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_backups_proto_msgTypes[17]
+	mi := &file_slipway_v1_backups_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1243,7 +1820,7 @@ func (x *SetBackupQuotaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBackupQuotaResponse.ProtoReflect.Descriptor instead.
 func (*SetBackupQuotaResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_backups_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SetBackupQuotaResponse) GetQuotaBytes() int64 {
@@ -1258,7 +1835,7 @@ var File_slipway_v1_backups_proto protoreflect.FileDescriptor
 const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/backups.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\xa0\x04\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\xe1\x06\n" +
 	"\x06Backup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
@@ -1283,7 +1860,17 @@ const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\vfinished_at\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"finishedAt\x12\x1b\n" +
 	"\tvolume_id\x18\x12 \x01(\tR\bvolumeId\x12\x1a\n" +
-	"\bstarting\x18\x13 \x01(\bR\bstarting\"\xe8\x01\n" +
+	"\bstarting\x18\x13 \x01(\bR\bstarting\x12\x18\n" +
+	"\awarning\x18\x14 \x01(\tR\awarning\x12;\n" +
+	"\vverified_at\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"verifiedAt\x12!\n" +
+	"\fverify_error\x18\x16 \x01(\tR\vverifyError\x12;\n" +
+	"\vcovers_from\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"coversFrom\x12=\n" +
+	"\fcovers_until\x18\x18 \x01(\v2\x1a.google.protobuf.TimestampR\vcoversUntil\x12\x1b\n" +
+	"\twal_bytes\x18\x19 \x01(\x03R\bwalBytes\x12\x16\n" +
+	"\x06origin\x18\x1a \x01(\tR\x06origin\x12\x14\n" +
+	"\x05stage\x18\x1b \x01(\tR\x05stage\"\xe4\x02\n" +
 	"\x0eBackupSchedule\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\x12\x1a\n" +
 	"\bschedule\x18\x02 \x01(\tR\bschedule\x12\x12\n" +
@@ -1291,7 +1878,9 @@ const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12/\n" +
 	"\tlast_good\x18\x05 \x01(\v2\x12.slipway.v1.BackupR\blastGood\x121\n" +
 	"\x06due_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05dueAt\x12\x14\n" +
-	"\x05error\x18\a \x01(\tR\x05error\"\xe3\x01\n" +
+	"\x05error\x18\a \x01(\tR\x05error\x127\n" +
+	"\rlast_verified\x18\b \x01(\v2\x12.slipway.v1.BackupR\flastVerified\x12A\n" +
+	"\x0erecovery_point\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\rrecoveryPoint\"\xe3\x01\n" +
 	"\x0fServiceDatabase\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x18\n" +
@@ -1304,13 +1893,14 @@ const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\x05agent\x18\t \x01(\tR\x05agent\"~\n" +
 	"\vServiceData\x129\n" +
 	"\tdatabases\x18\x01 \x03(\v2\x1b.slipway.v1.ServiceDatabaseR\tdatabases\x124\n" +
-	"\abackups\x18\x02 \x03(\v2\x1a.slipway.v1.BackupScheduleR\abackups\"\x92\x01\n" +
+	"\abackups\x18\x02 \x03(\v2\x1a.slipway.v1.BackupScheduleR\abackups\"\xaf\x01\n" +
 	"\x12ListBackupsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12 \n" +
 	"\venvironment\x18\x02 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x03 \x01(\tR\aservice\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x14\n" +
-	"\x05limit\x18\x05 \x01(\x05R\x05limit\"\xa1\x01\n" +
+	"\x05limit\x18\x05 \x01(\x05R\x05limit\x12\x1b\n" +
+	"\tall_kinds\x18\x06 \x01(\bR\ballKinds\"\xa1\x01\n" +
 	"\x13ListBackupsResponse\x12,\n" +
 	"\abackups\x18\x01 \x03(\v2\x12.slipway.v1.BackupR\abackups\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x12\x1d\n" +
@@ -1331,16 +1921,51 @@ const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12'\n" +
 	"\x0fidempotency_key\x18\x03 \x01(\tR\x0eidempotencyKey\"A\n" +
 	"\x13StartBackupResponse\x12*\n" +
-	"\x06backup\x18\x01 \x01(\v2\x12.slipway.v1.BackupR\x06backup\"\xb6\x01\n" +
+	"\x06backup\x18\x01 \x01(\v2\x12.slipway.v1.BackupR\x06backup\"\xfa\x01\n" +
 	"\x13StartRestoreRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x16\n" +
 	"\x06backup\x18\x03 \x01(\tR\x06backup\x12\x14\n" +
 	"\x05agent\x18\x04 \x01(\tR\x05agent\x12\x18\n" +
 	"\aconfirm\x18\x05 \x01(\tR\aconfirm\x12'\n" +
-	"\x0fidempotency_key\x18\x06 \x01(\tR\x0eidempotencyKey\"D\n" +
+	"\x0fidempotency_key\x18\x06 \x01(\tR\x0eidempotencyKey\x12*\n" +
+	"\x02at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x16\n" +
+	"\x06latest\x18\b \x01(\bR\x06latest\"D\n" +
 	"\x14StartRestoreResponse\x12,\n" +
-	"\arestore\x18\x01 \x01(\v2\x12.slipway.v1.BackupR\arestore\"U\n" +
+	"\arestore\x18\x01 \x01(\v2\x12.slipway.v1.BackupR\arestore\"\x86\x01\n" +
+	"\x13VerifyBackupRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x16\n" +
+	"\x06backup\x18\x03 \x01(\tR\x06backup\x12'\n" +
+	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\"@\n" +
+	"\x14VerifyBackupResponse\x12(\n" +
+	"\x05trial\x18\x01 \x01(\v2\x12.slipway.v1.BackupR\x05trial\"\x86\x01\n" +
+	"\x11UndoVolumeRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x18\n" +
+	"\aconfirm\x18\x03 \x01(\tR\aconfirm\x12'\n" +
+	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\"B\n" +
+	"\x12UndoVolumeResponse\x12\x16\n" +
+	"\x06volume\x18\x01 \x01(\tR\x06volume\x12\x14\n" +
+	"\x05agent\x18\x02 \x01(\tR\x05agent\"\xa7\x01\n" +
+	"\x12MoveServiceRequest\x12 \n" +
+	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
+	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x14\n" +
+	"\x05agent\x18\x04 \x01(\tR\x05agent\x12'\n" +
+	"\x0fidempotency_key\x18\x05 \x01(\tR\x0eidempotencyKey\"?\n" +
+	"\x13MoveServiceResponse\x12(\n" +
+	"\x05moves\x18\x01 \x03(\v2\x12.slipway.v1.BackupR\x05moves\"\xb8\x01\n" +
+	"\x1dRotateDatabasePasswordRequest\x12 \n" +
+	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
+	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x1a\n" +
+	"\bresource\x18\x04 \x01(\tR\bresource\x12'\n" +
+	"\x0fidempotency_key\x18\x05 \x01(\tR\x0eidempotencyKey\"@\n" +
+	"\x1eRotateDatabasePasswordResponse\x12\x1e\n" +
+	"\n" +
+	"deployment\x18\x01 \x01(\x05R\n" +
+	"deployment\"U\n" +
 	"\x13DeleteBackupRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
@@ -1365,7 +1990,13 @@ const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\fStartRestore\x12\x1f.slipway.v1.StartRestoreRequest\x1a .slipway.v1.StartRestoreResponse\"\x04\xa8\xf4#\x04\x12W\n" +
 	"\fDeleteBackup\x12\x1f.slipway.v1.DeleteBackupRequest\x1a .slipway.v1.DeleteBackupResponse\"\x04\xa8\xf4#\x05\x12_\n" +
 	"\x0eDownloadBackup\x12!.slipway.v1.DownloadBackupRequest\x1a\".slipway.v1.DownloadBackupResponse\"\x04\xa8\xf4#\x050\x01\x12]\n" +
-	"\x0eSetBackupQuota\x12!.slipway.v1.SetBackupQuotaRequest\x1a\".slipway.v1.SetBackupQuotaResponse\"\x04\xa8\xf4#\x06B\xa1\x01\n" +
+	"\x0eSetBackupQuota\x12!.slipway.v1.SetBackupQuotaRequest\x1a\".slipway.v1.SetBackupQuotaResponse\"\x04\xa8\xf4#\x062\x88\x03\n" +
+	"\rVolumeService\x12W\n" +
+	"\fVerifyBackup\x12\x1f.slipway.v1.VerifyBackupRequest\x1a .slipway.v1.VerifyBackupResponse\"\x04\xa8\xf4#\x04\x12Q\n" +
+	"\n" +
+	"UndoVolume\x12\x1d.slipway.v1.UndoVolumeRequest\x1a\x1e.slipway.v1.UndoVolumeResponse\"\x04\xa8\xf4#\x04\x12T\n" +
+	"\vMoveService\x12\x1e.slipway.v1.MoveServiceRequest\x1a\x1f.slipway.v1.MoveServiceResponse\"\x04\xa8\xf4#\x04\x12u\n" +
+	"\x16RotateDatabasePassword\x12).slipway.v1.RotateDatabasePasswordRequest\x1a*.slipway.v1.RotateDatabasePasswordResponse\"\x04\xa8\xf4#\x04B\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fBackupsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -1382,58 +2013,82 @@ func file_slipway_v1_backups_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_backups_proto_rawDescData
 }
 
-var file_slipway_v1_backups_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_slipway_v1_backups_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_slipway_v1_backups_proto_goTypes = []any{
-	(*Backup)(nil),                 // 0: slipway.v1.Backup
-	(*BackupSchedule)(nil),         // 1: slipway.v1.BackupSchedule
-	(*ServiceDatabase)(nil),        // 2: slipway.v1.ServiceDatabase
-	(*ServiceData)(nil),            // 3: slipway.v1.ServiceData
-	(*ListBackupsRequest)(nil),     // 4: slipway.v1.ListBackupsRequest
-	(*ListBackupsResponse)(nil),    // 5: slipway.v1.ListBackupsResponse
-	(*GetBackupRequest)(nil),       // 6: slipway.v1.GetBackupRequest
-	(*GetBackupResponse)(nil),      // 7: slipway.v1.GetBackupResponse
-	(*StartBackupRequest)(nil),     // 8: slipway.v1.StartBackupRequest
-	(*StartBackupResponse)(nil),    // 9: slipway.v1.StartBackupResponse
-	(*StartRestoreRequest)(nil),    // 10: slipway.v1.StartRestoreRequest
-	(*StartRestoreResponse)(nil),   // 11: slipway.v1.StartRestoreResponse
-	(*DeleteBackupRequest)(nil),    // 12: slipway.v1.DeleteBackupRequest
-	(*DeleteBackupResponse)(nil),   // 13: slipway.v1.DeleteBackupResponse
-	(*DownloadBackupRequest)(nil),  // 14: slipway.v1.DownloadBackupRequest
-	(*DownloadBackupResponse)(nil), // 15: slipway.v1.DownloadBackupResponse
-	(*SetBackupQuotaRequest)(nil),  // 16: slipway.v1.SetBackupQuotaRequest
-	(*SetBackupQuotaResponse)(nil), // 17: slipway.v1.SetBackupQuotaResponse
-	(*timestamppb.Timestamp)(nil),  // 18: google.protobuf.Timestamp
+	(*Backup)(nil),                         // 0: slipway.v1.Backup
+	(*BackupSchedule)(nil),                 // 1: slipway.v1.BackupSchedule
+	(*ServiceDatabase)(nil),                // 2: slipway.v1.ServiceDatabase
+	(*ServiceData)(nil),                    // 3: slipway.v1.ServiceData
+	(*ListBackupsRequest)(nil),             // 4: slipway.v1.ListBackupsRequest
+	(*ListBackupsResponse)(nil),            // 5: slipway.v1.ListBackupsResponse
+	(*GetBackupRequest)(nil),               // 6: slipway.v1.GetBackupRequest
+	(*GetBackupResponse)(nil),              // 7: slipway.v1.GetBackupResponse
+	(*StartBackupRequest)(nil),             // 8: slipway.v1.StartBackupRequest
+	(*StartBackupResponse)(nil),            // 9: slipway.v1.StartBackupResponse
+	(*StartRestoreRequest)(nil),            // 10: slipway.v1.StartRestoreRequest
+	(*StartRestoreResponse)(nil),           // 11: slipway.v1.StartRestoreResponse
+	(*VerifyBackupRequest)(nil),            // 12: slipway.v1.VerifyBackupRequest
+	(*VerifyBackupResponse)(nil),           // 13: slipway.v1.VerifyBackupResponse
+	(*UndoVolumeRequest)(nil),              // 14: slipway.v1.UndoVolumeRequest
+	(*UndoVolumeResponse)(nil),             // 15: slipway.v1.UndoVolumeResponse
+	(*MoveServiceRequest)(nil),             // 16: slipway.v1.MoveServiceRequest
+	(*MoveServiceResponse)(nil),            // 17: slipway.v1.MoveServiceResponse
+	(*RotateDatabasePasswordRequest)(nil),  // 18: slipway.v1.RotateDatabasePasswordRequest
+	(*RotateDatabasePasswordResponse)(nil), // 19: slipway.v1.RotateDatabasePasswordResponse
+	(*DeleteBackupRequest)(nil),            // 20: slipway.v1.DeleteBackupRequest
+	(*DeleteBackupResponse)(nil),           // 21: slipway.v1.DeleteBackupResponse
+	(*DownloadBackupRequest)(nil),          // 22: slipway.v1.DownloadBackupRequest
+	(*DownloadBackupResponse)(nil),         // 23: slipway.v1.DownloadBackupResponse
+	(*SetBackupQuotaRequest)(nil),          // 24: slipway.v1.SetBackupQuotaRequest
+	(*SetBackupQuotaResponse)(nil),         // 25: slipway.v1.SetBackupQuotaResponse
+	(*timestamppb.Timestamp)(nil),          // 26: google.protobuf.Timestamp
 }
 var file_slipway_v1_backups_proto_depIdxs = []int32{
-	18, // 0: slipway.v1.Backup.started_at:type_name -> google.protobuf.Timestamp
-	18, // 1: slipway.v1.Backup.finished_at:type_name -> google.protobuf.Timestamp
-	0,  // 2: slipway.v1.BackupSchedule.last_good:type_name -> slipway.v1.Backup
-	18, // 3: slipway.v1.BackupSchedule.due_at:type_name -> google.protobuf.Timestamp
-	2,  // 4: slipway.v1.ServiceData.databases:type_name -> slipway.v1.ServiceDatabase
-	1,  // 5: slipway.v1.ServiceData.backups:type_name -> slipway.v1.BackupSchedule
-	0,  // 6: slipway.v1.ListBackupsResponse.backups:type_name -> slipway.v1.Backup
-	0,  // 7: slipway.v1.GetBackupResponse.backup:type_name -> slipway.v1.Backup
-	0,  // 8: slipway.v1.StartBackupResponse.backup:type_name -> slipway.v1.Backup
-	0,  // 9: slipway.v1.StartRestoreResponse.restore:type_name -> slipway.v1.Backup
-	4,  // 10: slipway.v1.BackupService.ListBackups:input_type -> slipway.v1.ListBackupsRequest
-	6,  // 11: slipway.v1.BackupService.GetBackup:input_type -> slipway.v1.GetBackupRequest
-	8,  // 12: slipway.v1.BackupService.StartBackup:input_type -> slipway.v1.StartBackupRequest
-	10, // 13: slipway.v1.BackupService.StartRestore:input_type -> slipway.v1.StartRestoreRequest
-	12, // 14: slipway.v1.BackupService.DeleteBackup:input_type -> slipway.v1.DeleteBackupRequest
-	14, // 15: slipway.v1.BackupService.DownloadBackup:input_type -> slipway.v1.DownloadBackupRequest
-	16, // 16: slipway.v1.BackupService.SetBackupQuota:input_type -> slipway.v1.SetBackupQuotaRequest
-	5,  // 17: slipway.v1.BackupService.ListBackups:output_type -> slipway.v1.ListBackupsResponse
-	7,  // 18: slipway.v1.BackupService.GetBackup:output_type -> slipway.v1.GetBackupResponse
-	9,  // 19: slipway.v1.BackupService.StartBackup:output_type -> slipway.v1.StartBackupResponse
-	11, // 20: slipway.v1.BackupService.StartRestore:output_type -> slipway.v1.StartRestoreResponse
-	13, // 21: slipway.v1.BackupService.DeleteBackup:output_type -> slipway.v1.DeleteBackupResponse
-	15, // 22: slipway.v1.BackupService.DownloadBackup:output_type -> slipway.v1.DownloadBackupResponse
-	17, // 23: slipway.v1.BackupService.SetBackupQuota:output_type -> slipway.v1.SetBackupQuotaResponse
-	17, // [17:24] is the sub-list for method output_type
-	10, // [10:17] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	26, // 0: slipway.v1.Backup.started_at:type_name -> google.protobuf.Timestamp
+	26, // 1: slipway.v1.Backup.finished_at:type_name -> google.protobuf.Timestamp
+	26, // 2: slipway.v1.Backup.verified_at:type_name -> google.protobuf.Timestamp
+	26, // 3: slipway.v1.Backup.covers_from:type_name -> google.protobuf.Timestamp
+	26, // 4: slipway.v1.Backup.covers_until:type_name -> google.protobuf.Timestamp
+	0,  // 5: slipway.v1.BackupSchedule.last_good:type_name -> slipway.v1.Backup
+	26, // 6: slipway.v1.BackupSchedule.due_at:type_name -> google.protobuf.Timestamp
+	0,  // 7: slipway.v1.BackupSchedule.last_verified:type_name -> slipway.v1.Backup
+	26, // 8: slipway.v1.BackupSchedule.recovery_point:type_name -> google.protobuf.Timestamp
+	2,  // 9: slipway.v1.ServiceData.databases:type_name -> slipway.v1.ServiceDatabase
+	1,  // 10: slipway.v1.ServiceData.backups:type_name -> slipway.v1.BackupSchedule
+	0,  // 11: slipway.v1.ListBackupsResponse.backups:type_name -> slipway.v1.Backup
+	0,  // 12: slipway.v1.GetBackupResponse.backup:type_name -> slipway.v1.Backup
+	0,  // 13: slipway.v1.StartBackupResponse.backup:type_name -> slipway.v1.Backup
+	26, // 14: slipway.v1.StartRestoreRequest.at:type_name -> google.protobuf.Timestamp
+	0,  // 15: slipway.v1.StartRestoreResponse.restore:type_name -> slipway.v1.Backup
+	0,  // 16: slipway.v1.VerifyBackupResponse.trial:type_name -> slipway.v1.Backup
+	0,  // 17: slipway.v1.MoveServiceResponse.moves:type_name -> slipway.v1.Backup
+	4,  // 18: slipway.v1.BackupService.ListBackups:input_type -> slipway.v1.ListBackupsRequest
+	6,  // 19: slipway.v1.BackupService.GetBackup:input_type -> slipway.v1.GetBackupRequest
+	8,  // 20: slipway.v1.BackupService.StartBackup:input_type -> slipway.v1.StartBackupRequest
+	10, // 21: slipway.v1.BackupService.StartRestore:input_type -> slipway.v1.StartRestoreRequest
+	20, // 22: slipway.v1.BackupService.DeleteBackup:input_type -> slipway.v1.DeleteBackupRequest
+	22, // 23: slipway.v1.BackupService.DownloadBackup:input_type -> slipway.v1.DownloadBackupRequest
+	24, // 24: slipway.v1.BackupService.SetBackupQuota:input_type -> slipway.v1.SetBackupQuotaRequest
+	12, // 25: slipway.v1.VolumeService.VerifyBackup:input_type -> slipway.v1.VerifyBackupRequest
+	14, // 26: slipway.v1.VolumeService.UndoVolume:input_type -> slipway.v1.UndoVolumeRequest
+	16, // 27: slipway.v1.VolumeService.MoveService:input_type -> slipway.v1.MoveServiceRequest
+	18, // 28: slipway.v1.VolumeService.RotateDatabasePassword:input_type -> slipway.v1.RotateDatabasePasswordRequest
+	5,  // 29: slipway.v1.BackupService.ListBackups:output_type -> slipway.v1.ListBackupsResponse
+	7,  // 30: slipway.v1.BackupService.GetBackup:output_type -> slipway.v1.GetBackupResponse
+	9,  // 31: slipway.v1.BackupService.StartBackup:output_type -> slipway.v1.StartBackupResponse
+	11, // 32: slipway.v1.BackupService.StartRestore:output_type -> slipway.v1.StartRestoreResponse
+	21, // 33: slipway.v1.BackupService.DeleteBackup:output_type -> slipway.v1.DeleteBackupResponse
+	23, // 34: slipway.v1.BackupService.DownloadBackup:output_type -> slipway.v1.DownloadBackupResponse
+	25, // 35: slipway.v1.BackupService.SetBackupQuota:output_type -> slipway.v1.SetBackupQuotaResponse
+	13, // 36: slipway.v1.VolumeService.VerifyBackup:output_type -> slipway.v1.VerifyBackupResponse
+	15, // 37: slipway.v1.VolumeService.UndoVolume:output_type -> slipway.v1.UndoVolumeResponse
+	17, // 38: slipway.v1.VolumeService.MoveService:output_type -> slipway.v1.MoveServiceResponse
+	19, // 39: slipway.v1.VolumeService.RotateDatabasePassword:output_type -> slipway.v1.RotateDatabasePasswordResponse
+	29, // [29:40] is the sub-list for method output_type
+	18, // [18:29] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_backups_proto_init() }
@@ -1448,9 +2103,9 @@ func file_slipway_v1_backups_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_backups_proto_rawDesc), len(file_slipway_v1_backups_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   26,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_slipway_v1_backups_proto_goTypes,
 		DependencyIndexes: file_slipway_v1_backups_proto_depIdxs,

@@ -2170,9 +2170,14 @@ type Volume struct {
 	Sandbox       string                 `protobuf:"bytes,5,opt,name=sandbox,proto3" json:"sandbox,omitempty"`
 	Tenant        string                 `protobuf:"bytes,6,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Agent         string                 `protobuf:"bytes,7,opt,name=agent,proto3" json:"agent,omitempty"` // name
-	State         string                 `protobuf:"bytes,8,opt,name=state,proto3" json:"state,omitempty"` // pending, in_use, unused or deleting
+	State         string                 `protobuf:"bytes,8,opt,name=state,proto3" json:"state,omitempty"` // pending, in_use, unused, retained, fallback (retained, and its successor has yet to serve) or deleting
 	Path          string                 `protobuf:"bytes,9,opt,name=path,proto3" json:"path,omitempty"`   // where the current deployment mounts it
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	Message       string                 `protobuf:"bytes,11,opt,name=message,proto3" json:"message,omitempty"`                                  // why it is retained, or the progress of its move
+	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`             // of a retained volume whose host is reachable
+	RecoveryPoint *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=recovery_point,json=recoveryPoint,proto3" json:"recovery_point,omitempty"` // the latest time that its backups restore
+	AgentId       string                 `protobuf:"bytes,14,opt,name=agent_id,json=agentId,proto3" json:"agent_id,omitempty"`
+	MoveBlocked   bool                   `protobuf:"varint,15,opt,name=move_blocked,json=moveBlocked,proto3" json:"move_blocked,omitempty"` // its host is drained with move_data, and message says why it cannot leave
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2275,6 +2280,41 @@ func (x *Volume) GetCreatedAt() *timestamppb.Timestamp {
 		return x.CreatedAt
 	}
 	return nil
+}
+
+func (x *Volume) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *Volume) GetExpiresAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ExpiresAt
+	}
+	return nil
+}
+
+func (x *Volume) GetRecoveryPoint() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RecoveryPoint
+	}
+	return nil
+}
+
+func (x *Volume) GetAgentId() string {
+	if x != nil {
+		return x.AgentId
+	}
+	return ""
+}
+
+func (x *Volume) GetMoveBlocked() bool {
+	if x != nil {
+		return x.MoveBlocked
+	}
+	return false
 }
 
 type ListServicesRequest struct {
@@ -4119,7 +4159,7 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1c\n" +
-	"\tpromotion\x18\x04 \x01(\tR\tpromotion\"\x95\x02\n" +
+	"\tpromotion\x18\x04 \x01(\tR\tpromotion\"\xeb\x03\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -4132,7 +4172,13 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\x04path\x18\t \x01(\tR\x04path\x129\n" +
 	"\n" +
 	"created_at\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"\xc4\x01\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x18\n" +
+	"\amessage\x18\v \x01(\tR\amessage\x129\n" +
+	"\n" +
+	"expires_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12A\n" +
+	"\x0erecovery_point\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\rrecoveryPoint\x12\x19\n" +
+	"\bagent_id\x18\x0e \x01(\tR\aagentId\x12!\n" +
+	"\fmove_blocked\x18\x0f \x01(\bR\vmoveBlocked\"\xc4\x01\n" +
 	"\x13ListServicesRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12 \n" +
 	"\venvironment\x18\x02 \x01(\tR\venvironment\x12\x18\n" +
@@ -4392,63 +4438,65 @@ var file_slipway_v1_hosting_proto_depIdxs = []int32{
 	25, // 33: slipway.v1.Release.results:type_name -> slipway.v1.ReleaseResult
 	55, // 34: slipway.v1.Release.deleted_at:type_name -> google.protobuf.Timestamp
 	55, // 35: slipway.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	17, // 36: slipway.v1.ListServicesResponse.services:type_name -> slipway.v1.Service
-	17, // 37: slipway.v1.GetServiceResponse.service:type_name -> slipway.v1.Service
-	21, // 38: slipway.v1.ListDeploymentsResponse.deployments:type_name -> slipway.v1.Deployment
-	21, // 39: slipway.v1.GetDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
-	19, // 40: slipway.v1.GetDeploymentResponse.instances:type_name -> slipway.v1.ServiceInstance
-	23, // 41: slipway.v1.DiffDeploymentsResponse.changes:type_name -> slipway.v1.ConfigChange
-	17, // 42: slipway.v1.ScaleServiceResponse.service:type_name -> slipway.v1.Service
-	21, // 43: slipway.v1.RestartServiceResponse.deployment:type_name -> slipway.v1.Deployment
-	21, // 44: slipway.v1.CancelDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
-	26, // 45: slipway.v1.RemoveServiceResponse.volumes:type_name -> slipway.v1.Volume
-	26, // 46: slipway.v1.ListVolumesResponse.volumes:type_name -> slipway.v1.Volume
-	24, // 47: slipway.v1.ListReleasesResponse.releases:type_name -> slipway.v1.Release
-	24, // 48: slipway.v1.GetReleaseResponse.release:type_name -> slipway.v1.Release
-	21, // 49: slipway.v1.GetReleaseResponse.deployments:type_name -> slipway.v1.Deployment
-	4,  // 50: slipway.v1.EnvironmentService.CreateEnvironment:input_type -> slipway.v1.CreateEnvironmentRequest
-	6,  // 51: slipway.v1.EnvironmentService.UpdateEnvironment:input_type -> slipway.v1.UpdateEnvironmentRequest
-	8,  // 52: slipway.v1.EnvironmentService.ListEnvironments:input_type -> slipway.v1.ListEnvironmentsRequest
-	10, // 53: slipway.v1.EnvironmentService.GetEnvironment:input_type -> slipway.v1.GetEnvironmentRequest
-	12, // 54: slipway.v1.EnvironmentService.DiffEnvironments:input_type -> slipway.v1.DiffEnvironmentsRequest
-	15, // 55: slipway.v1.EnvironmentService.RemoveEnvironment:input_type -> slipway.v1.RemoveEnvironmentRequest
-	27, // 56: slipway.v1.HostingService.ListServices:input_type -> slipway.v1.ListServicesRequest
-	29, // 57: slipway.v1.HostingService.GetService:input_type -> slipway.v1.GetServiceRequest
-	31, // 58: slipway.v1.HostingService.ListDeployments:input_type -> slipway.v1.ListDeploymentsRequest
-	33, // 59: slipway.v1.HostingService.GetDeployment:input_type -> slipway.v1.GetDeploymentRequest
-	35, // 60: slipway.v1.HostingService.DiffDeployments:input_type -> slipway.v1.DiffDeploymentsRequest
-	37, // 61: slipway.v1.HostingService.ScaleService:input_type -> slipway.v1.ScaleServiceRequest
-	39, // 62: slipway.v1.HostingService.RestartService:input_type -> slipway.v1.RestartServiceRequest
-	41, // 63: slipway.v1.HostingService.CancelDeployment:input_type -> slipway.v1.CancelDeploymentRequest
-	43, // 64: slipway.v1.HostingService.RemoveService:input_type -> slipway.v1.RemoveServiceRequest
-	45, // 65: slipway.v1.HostingService.ListVolumes:input_type -> slipway.v1.ListVolumesRequest
-	47, // 66: slipway.v1.HostingService.RemoveVolume:input_type -> slipway.v1.RemoveVolumeRequest
-	49, // 67: slipway.v1.HostingService.ListReleases:input_type -> slipway.v1.ListReleasesRequest
-	51, // 68: slipway.v1.HostingService.GetRelease:input_type -> slipway.v1.GetReleaseRequest
-	5,  // 69: slipway.v1.EnvironmentService.CreateEnvironment:output_type -> slipway.v1.CreateEnvironmentResponse
-	7,  // 70: slipway.v1.EnvironmentService.UpdateEnvironment:output_type -> slipway.v1.UpdateEnvironmentResponse
-	9,  // 71: slipway.v1.EnvironmentService.ListEnvironments:output_type -> slipway.v1.ListEnvironmentsResponse
-	11, // 72: slipway.v1.EnvironmentService.GetEnvironment:output_type -> slipway.v1.GetEnvironmentResponse
-	13, // 73: slipway.v1.EnvironmentService.DiffEnvironments:output_type -> slipway.v1.DiffEnvironmentsResponse
-	16, // 74: slipway.v1.EnvironmentService.RemoveEnvironment:output_type -> slipway.v1.RemoveEnvironmentResponse
-	28, // 75: slipway.v1.HostingService.ListServices:output_type -> slipway.v1.ListServicesResponse
-	30, // 76: slipway.v1.HostingService.GetService:output_type -> slipway.v1.GetServiceResponse
-	32, // 77: slipway.v1.HostingService.ListDeployments:output_type -> slipway.v1.ListDeploymentsResponse
-	34, // 78: slipway.v1.HostingService.GetDeployment:output_type -> slipway.v1.GetDeploymentResponse
-	36, // 79: slipway.v1.HostingService.DiffDeployments:output_type -> slipway.v1.DiffDeploymentsResponse
-	38, // 80: slipway.v1.HostingService.ScaleService:output_type -> slipway.v1.ScaleServiceResponse
-	40, // 81: slipway.v1.HostingService.RestartService:output_type -> slipway.v1.RestartServiceResponse
-	42, // 82: slipway.v1.HostingService.CancelDeployment:output_type -> slipway.v1.CancelDeploymentResponse
-	44, // 83: slipway.v1.HostingService.RemoveService:output_type -> slipway.v1.RemoveServiceResponse
-	46, // 84: slipway.v1.HostingService.ListVolumes:output_type -> slipway.v1.ListVolumesResponse
-	48, // 85: slipway.v1.HostingService.RemoveVolume:output_type -> slipway.v1.RemoveVolumeResponse
-	50, // 86: slipway.v1.HostingService.ListReleases:output_type -> slipway.v1.ListReleasesResponse
-	52, // 87: slipway.v1.HostingService.GetRelease:output_type -> slipway.v1.GetReleaseResponse
-	69, // [69:88] is the sub-list for method output_type
-	50, // [50:69] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	55, // 36: slipway.v1.Volume.expires_at:type_name -> google.protobuf.Timestamp
+	55, // 37: slipway.v1.Volume.recovery_point:type_name -> google.protobuf.Timestamp
+	17, // 38: slipway.v1.ListServicesResponse.services:type_name -> slipway.v1.Service
+	17, // 39: slipway.v1.GetServiceResponse.service:type_name -> slipway.v1.Service
+	21, // 40: slipway.v1.ListDeploymentsResponse.deployments:type_name -> slipway.v1.Deployment
+	21, // 41: slipway.v1.GetDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
+	19, // 42: slipway.v1.GetDeploymentResponse.instances:type_name -> slipway.v1.ServiceInstance
+	23, // 43: slipway.v1.DiffDeploymentsResponse.changes:type_name -> slipway.v1.ConfigChange
+	17, // 44: slipway.v1.ScaleServiceResponse.service:type_name -> slipway.v1.Service
+	21, // 45: slipway.v1.RestartServiceResponse.deployment:type_name -> slipway.v1.Deployment
+	21, // 46: slipway.v1.CancelDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
+	26, // 47: slipway.v1.RemoveServiceResponse.volumes:type_name -> slipway.v1.Volume
+	26, // 48: slipway.v1.ListVolumesResponse.volumes:type_name -> slipway.v1.Volume
+	24, // 49: slipway.v1.ListReleasesResponse.releases:type_name -> slipway.v1.Release
+	24, // 50: slipway.v1.GetReleaseResponse.release:type_name -> slipway.v1.Release
+	21, // 51: slipway.v1.GetReleaseResponse.deployments:type_name -> slipway.v1.Deployment
+	4,  // 52: slipway.v1.EnvironmentService.CreateEnvironment:input_type -> slipway.v1.CreateEnvironmentRequest
+	6,  // 53: slipway.v1.EnvironmentService.UpdateEnvironment:input_type -> slipway.v1.UpdateEnvironmentRequest
+	8,  // 54: slipway.v1.EnvironmentService.ListEnvironments:input_type -> slipway.v1.ListEnvironmentsRequest
+	10, // 55: slipway.v1.EnvironmentService.GetEnvironment:input_type -> slipway.v1.GetEnvironmentRequest
+	12, // 56: slipway.v1.EnvironmentService.DiffEnvironments:input_type -> slipway.v1.DiffEnvironmentsRequest
+	15, // 57: slipway.v1.EnvironmentService.RemoveEnvironment:input_type -> slipway.v1.RemoveEnvironmentRequest
+	27, // 58: slipway.v1.HostingService.ListServices:input_type -> slipway.v1.ListServicesRequest
+	29, // 59: slipway.v1.HostingService.GetService:input_type -> slipway.v1.GetServiceRequest
+	31, // 60: slipway.v1.HostingService.ListDeployments:input_type -> slipway.v1.ListDeploymentsRequest
+	33, // 61: slipway.v1.HostingService.GetDeployment:input_type -> slipway.v1.GetDeploymentRequest
+	35, // 62: slipway.v1.HostingService.DiffDeployments:input_type -> slipway.v1.DiffDeploymentsRequest
+	37, // 63: slipway.v1.HostingService.ScaleService:input_type -> slipway.v1.ScaleServiceRequest
+	39, // 64: slipway.v1.HostingService.RestartService:input_type -> slipway.v1.RestartServiceRequest
+	41, // 65: slipway.v1.HostingService.CancelDeployment:input_type -> slipway.v1.CancelDeploymentRequest
+	43, // 66: slipway.v1.HostingService.RemoveService:input_type -> slipway.v1.RemoveServiceRequest
+	45, // 67: slipway.v1.HostingService.ListVolumes:input_type -> slipway.v1.ListVolumesRequest
+	47, // 68: slipway.v1.HostingService.RemoveVolume:input_type -> slipway.v1.RemoveVolumeRequest
+	49, // 69: slipway.v1.HostingService.ListReleases:input_type -> slipway.v1.ListReleasesRequest
+	51, // 70: slipway.v1.HostingService.GetRelease:input_type -> slipway.v1.GetReleaseRequest
+	5,  // 71: slipway.v1.EnvironmentService.CreateEnvironment:output_type -> slipway.v1.CreateEnvironmentResponse
+	7,  // 72: slipway.v1.EnvironmentService.UpdateEnvironment:output_type -> slipway.v1.UpdateEnvironmentResponse
+	9,  // 73: slipway.v1.EnvironmentService.ListEnvironments:output_type -> slipway.v1.ListEnvironmentsResponse
+	11, // 74: slipway.v1.EnvironmentService.GetEnvironment:output_type -> slipway.v1.GetEnvironmentResponse
+	13, // 75: slipway.v1.EnvironmentService.DiffEnvironments:output_type -> slipway.v1.DiffEnvironmentsResponse
+	16, // 76: slipway.v1.EnvironmentService.RemoveEnvironment:output_type -> slipway.v1.RemoveEnvironmentResponse
+	28, // 77: slipway.v1.HostingService.ListServices:output_type -> slipway.v1.ListServicesResponse
+	30, // 78: slipway.v1.HostingService.GetService:output_type -> slipway.v1.GetServiceResponse
+	32, // 79: slipway.v1.HostingService.ListDeployments:output_type -> slipway.v1.ListDeploymentsResponse
+	34, // 80: slipway.v1.HostingService.GetDeployment:output_type -> slipway.v1.GetDeploymentResponse
+	36, // 81: slipway.v1.HostingService.DiffDeployments:output_type -> slipway.v1.DiffDeploymentsResponse
+	38, // 82: slipway.v1.HostingService.ScaleService:output_type -> slipway.v1.ScaleServiceResponse
+	40, // 83: slipway.v1.HostingService.RestartService:output_type -> slipway.v1.RestartServiceResponse
+	42, // 84: slipway.v1.HostingService.CancelDeployment:output_type -> slipway.v1.CancelDeploymentResponse
+	44, // 85: slipway.v1.HostingService.RemoveService:output_type -> slipway.v1.RemoveServiceResponse
+	46, // 86: slipway.v1.HostingService.ListVolumes:output_type -> slipway.v1.ListVolumesResponse
+	48, // 87: slipway.v1.HostingService.RemoveVolume:output_type -> slipway.v1.RemoveVolumeResponse
+	50, // 88: slipway.v1.HostingService.ListReleases:output_type -> slipway.v1.ListReleasesResponse
+	52, // 89: slipway.v1.HostingService.GetRelease:output_type -> slipway.v1.GetReleaseResponse
+	71, // [71:90] is the sub-list for method output_type
+	52, // [52:71] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_hosting_proto_init() }

@@ -907,6 +907,7 @@ type StartOneOffRequest struct {
 	Command        []string               `protobuf:"bytes,5,rep,name=command,proto3" json:"command,omitempty"` // replaces the image's entrypoint
 	Terminal       bool                   `protobuf:"varint,6,opt,name=terminal,proto3" json:"terminal,omitempty"`
 	IdempotencyKey string                 `protobuf:"bytes,7,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	Volumes        bool                   `protobuf:"varint,8,opt,name=volumes,proto3" json:"volumes,omitempty"` // stop the instance and mount its volumes; implied for a database that is down
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -990,9 +991,17 @@ func (x *StartOneOffRequest) GetIdempotencyKey() string {
 	return ""
 }
 
+func (x *StartOneOffRequest) GetVolumes() bool {
+	if x != nil {
+		return x.Volumes
+	}
+	return false
+}
+
 type StartOneOffResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           *JobRun                `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	Volumes       bool                   `protobuf:"varint,2,opt,name=volumes,proto3" json:"volumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1032,6 +1041,13 @@ func (x *StartOneOffResponse) GetRun() *JobRun {
 		return x.Run
 	}
 	return nil
+}
+
+func (x *StartOneOffResponse) GetVolumes() bool {
+	if x != nil {
+		return x.Volumes
+	}
+	return false
 }
 
 type AttachOneOffRequest struct {
@@ -1250,7 +1266,7 @@ const file_slipway_v1_processes_proto_rawDesc = "" +
 	"\x03job\x18\x05 \x01(\tR\x03job\x12\x16\n" +
 	"\x06number\x18\x06 \x01(\x05R\x06number\"9\n" +
 	"\x11CancelJobResponse\x12$\n" +
-	"\x03run\x18\x01 \x01(\v2\x12.slipway.v1.JobRunR\x03run\"\xe1\x01\n" +
+	"\x03run\x18\x01 \x01(\v2\x12.slipway.v1.JobRunR\x03run\"\xfb\x01\n" +
 	"\x12StartOneOffRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x18\n" +
@@ -1258,9 +1274,11 @@ const file_slipway_v1_processes_proto_rawDesc = "" +
 	"\x06tenant\x18\x04 \x01(\tR\x06tenant\x12\x18\n" +
 	"\acommand\x18\x05 \x03(\tR\acommand\x12\x1a\n" +
 	"\bterminal\x18\x06 \x01(\bR\bterminal\x12'\n" +
-	"\x0fidempotency_key\x18\a \x01(\tR\x0eidempotencyKey\";\n" +
+	"\x0fidempotency_key\x18\a \x01(\tR\x0eidempotencyKey\x12\x18\n" +
+	"\avolumes\x18\b \x01(\bR\avolumes\"U\n" +
 	"\x13StartOneOffResponse\x12$\n" +
-	"\x03run\x18\x01 \x01(\v2\x12.slipway.v1.JobRunR\x03run\"\xd1\x01\n" +
+	"\x03run\x18\x01 \x01(\v2\x12.slipway.v1.JobRunR\x03run\x12\x18\n" +
+	"\avolumes\x18\x02 \x01(\bR\avolumes\"\xd1\x01\n" +
 	"\x13AttachOneOffRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x18\n" +

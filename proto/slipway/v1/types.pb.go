@@ -1921,6 +1921,7 @@ type AgentDrain struct {
 	Since         *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
 	Deadline      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=deadline,proto3" json:"deadline,omitempty"` // what still runs then is canceled; unset: never
 	Stop          bool                   `protobuf:"varint,5,opt,name=stop,proto3" json:"stop,omitempty"`        // the agent ends once nothing runs
+	MoveData      bool                   `protobuf:"varint,6,opt,name=move_data,json=moveData,proto3" json:"move_data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1986,6 +1987,13 @@ func (x *AgentDrain) GetDeadline() *timestamppb.Timestamp {
 func (x *AgentDrain) GetStop() bool {
 	if x != nil {
 		return x.Stop
+	}
+	return false
+}
+
+func (x *AgentDrain) GetMoveData() bool {
+	if x != nil {
+		return x.MoveData
 	}
 	return false
 }
@@ -3188,14 +3196,15 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\fcapabilities\x18\x13 \x03(\tR\fcapabilities\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb2\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcf\x01\n" +
 	"\n" +
 	"AgentDrain\x12\x0e\n" +
 	"\x02by\x18\x01 \x01(\tR\x02by\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x120\n" +
 	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x126\n" +
 	"\bdeadline\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12\x12\n" +
-	"\x04stop\x18\x05 \x01(\bR\x04stop\"\xcb\x02\n" +
+	"\x04stop\x18\x05 \x01(\bR\x04stop\x12\x1b\n" +
+	"\tmove_data\x18\x06 \x01(\bR\bmoveData\"\xcb\x02\n" +
 	"\aUpgrade\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x16\n" +

@@ -24,6 +24,8 @@ const _ = connect.IsAtLeastVersion1_13_0
 const (
 	// BackupServiceName is the fully-qualified name of the BackupService service.
 	BackupServiceName = "slipway.v1.BackupService"
+	// VolumeServiceName is the fully-qualified name of the VolumeService service.
+	VolumeServiceName = "slipway.v1.VolumeService"
 )
 
 // These constants are the fully-qualified names of the RPCs defined in this package. They're
@@ -54,6 +56,18 @@ const (
 	// BackupServiceSetBackupQuotaProcedure is the fully-qualified name of the BackupService's
 	// SetBackupQuota RPC.
 	BackupServiceSetBackupQuotaProcedure = "/slipway.v1.BackupService/SetBackupQuota"
+	// VolumeServiceVerifyBackupProcedure is the fully-qualified name of the VolumeService's
+	// VerifyBackup RPC.
+	VolumeServiceVerifyBackupProcedure = "/slipway.v1.VolumeService/VerifyBackup"
+	// VolumeServiceUndoVolumeProcedure is the fully-qualified name of the VolumeService's UndoVolume
+	// RPC.
+	VolumeServiceUndoVolumeProcedure = "/slipway.v1.VolumeService/UndoVolume"
+	// VolumeServiceMoveServiceProcedure is the fully-qualified name of the VolumeService's MoveService
+	// RPC.
+	VolumeServiceMoveServiceProcedure = "/slipway.v1.VolumeService/MoveService"
+	// VolumeServiceRotateDatabasePasswordProcedure is the fully-qualified name of the VolumeService's
+	// RotateDatabasePassword RPC.
+	VolumeServiceRotateDatabasePasswordProcedure = "/slipway.v1.VolumeService/RotateDatabasePassword"
 )
 
 // BackupServiceClient is a client for the slipway.v1.BackupService service.
@@ -66,7 +80,7 @@ type BackupServiceClient interface {
 	StartBackup(context.Context, *v1.StartBackupRequest) (*v1.StartBackupResponse, error)
 	// StartRestore fills a new volume from a backup, and then replaces the volume by it. It needs the same role as StartBackup.
 	StartRestore(context.Context, *v1.StartRestoreRequest) (*v1.StartRestoreResponse, error)
-	// DeleteBackup deletes a backup, or cancels a backup or restore in progress. It is for the tenant's admins.
+	// DeleteBackup deletes a backup, or cancels an operation in progress. It is for the tenant's admins.
 	DeleteBackup(context.Context, *v1.DeleteBackupRequest) (*v1.DeleteBackupResponse, error)
 	// DownloadBackup streams a backup's decrypted data, which is complete only if the stream ends without an error.
 	// It is for the tenant's admins.
@@ -213,7 +227,7 @@ type BackupServiceHandler interface {
 	StartBackup(context.Context, *v1.StartBackupRequest) (*v1.StartBackupResponse, error)
 	// StartRestore fills a new volume from a backup, and then replaces the volume by it. It needs the same role as StartBackup.
 	StartRestore(context.Context, *v1.StartRestoreRequest) (*v1.StartRestoreResponse, error)
-	// DeleteBackup deletes a backup, or cancels a backup or restore in progress. It is for the tenant's admins.
+	// DeleteBackup deletes a backup, or cancels an operation in progress. It is for the tenant's admins.
 	DeleteBackup(context.Context, *v1.DeleteBackupRequest) (*v1.DeleteBackupResponse, error)
 	// DownloadBackup streams a backup's decrypted data, which is complete only if the stream ends without an error.
 	// It is for the tenant's admins.
@@ -324,4 +338,176 @@ func (UnimplementedBackupServiceHandler) DownloadBackup(context.Context, *v1.Dow
 
 func (UnimplementedBackupServiceHandler) SetBackupQuota(context.Context, *v1.SetBackupQuotaRequest) (*v1.SetBackupQuotaResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.BackupService.SetBackupQuota is not implemented"))
+}
+
+// VolumeServiceClient is a client for the slipway.v1.VolumeService service.
+type VolumeServiceClient interface {
+	// VerifyBackup starts a trial restore into a scratch volume.
+	VerifyBackup(context.Context, *v1.VerifyBackupRequest) (*v1.VerifyBackupResponse, error)
+	// UndoVolume swaps a volume with a retained copy of it.
+	UndoVolume(context.Context, *v1.UndoVolumeRequest) (*v1.UndoVolumeResponse, error)
+	// MoveService starts to move the volumes of a service and its databases to another host.
+	MoveService(context.Context, *v1.MoveServiceRequest) (*v1.MoveServiceResponse, error)
+	// RotateDatabasePassword replaces a database's password, and restarts it and its service.
+	RotateDatabasePassword(context.Context, *v1.RotateDatabasePasswordRequest) (*v1.RotateDatabasePasswordResponse, error)
+}
+
+// NewVolumeServiceClient constructs a client for the slipway.v1.VolumeService service. By default,
+// it uses the Connect protocol with the binary Protobuf Codec, asks for gzipped responses, and
+// sends uncompressed requests. To use the gRPC or gRPC-Web protocols, supply the connect.WithGRPC()
+// or connect.WithGRPCWeb() options.
+//
+// The URL supplied here should be the base URL for the Connect or gRPC server (for example,
+// http://api.acme.com or https://acme.com/grpc).
+func NewVolumeServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...connect.ClientOption) VolumeServiceClient {
+	baseURL = strings.TrimRight(baseURL, "/")
+	volumeServiceMethods := v1.File_slipway_v1_backups_proto.Services().ByName("VolumeService").Methods()
+	return &volumeServiceClient{
+		verifyBackup: connect.NewClient[v1.VerifyBackupRequest, v1.VerifyBackupResponse](
+			httpClient,
+			baseURL+VolumeServiceVerifyBackupProcedure,
+			connect.WithSchema(volumeServiceMethods.ByName("VerifyBackup")),
+			connect.WithClientOptions(opts...),
+		),
+		undoVolume: connect.NewClient[v1.UndoVolumeRequest, v1.UndoVolumeResponse](
+			httpClient,
+			baseURL+VolumeServiceUndoVolumeProcedure,
+			connect.WithSchema(volumeServiceMethods.ByName("UndoVolume")),
+			connect.WithClientOptions(opts...),
+		),
+		moveService: connect.NewClient[v1.MoveServiceRequest, v1.MoveServiceResponse](
+			httpClient,
+			baseURL+VolumeServiceMoveServiceProcedure,
+			connect.WithSchema(volumeServiceMethods.ByName("MoveService")),
+			connect.WithClientOptions(opts...),
+		),
+		rotateDatabasePassword: connect.NewClient[v1.RotateDatabasePasswordRequest, v1.RotateDatabasePasswordResponse](
+			httpClient,
+			baseURL+VolumeServiceRotateDatabasePasswordProcedure,
+			connect.WithSchema(volumeServiceMethods.ByName("RotateDatabasePassword")),
+			connect.WithClientOptions(opts...),
+		),
+	}
+}
+
+// volumeServiceClient implements VolumeServiceClient.
+type volumeServiceClient struct {
+	verifyBackup           *connect.Client[v1.VerifyBackupRequest, v1.VerifyBackupResponse]
+	undoVolume             *connect.Client[v1.UndoVolumeRequest, v1.UndoVolumeResponse]
+	moveService            *connect.Client[v1.MoveServiceRequest, v1.MoveServiceResponse]
+	rotateDatabasePassword *connect.Client[v1.RotateDatabasePasswordRequest, v1.RotateDatabasePasswordResponse]
+}
+
+// VerifyBackup calls slipway.v1.VolumeService.VerifyBackup.
+func (c *volumeServiceClient) VerifyBackup(ctx context.Context, req *v1.VerifyBackupRequest) (*v1.VerifyBackupResponse, error) {
+	response, err := c.verifyBackup.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// UndoVolume calls slipway.v1.VolumeService.UndoVolume.
+func (c *volumeServiceClient) UndoVolume(ctx context.Context, req *v1.UndoVolumeRequest) (*v1.UndoVolumeResponse, error) {
+	response, err := c.undoVolume.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// MoveService calls slipway.v1.VolumeService.MoveService.
+func (c *volumeServiceClient) MoveService(ctx context.Context, req *v1.MoveServiceRequest) (*v1.MoveServiceResponse, error) {
+	response, err := c.moveService.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// RotateDatabasePassword calls slipway.v1.VolumeService.RotateDatabasePassword.
+func (c *volumeServiceClient) RotateDatabasePassword(ctx context.Context, req *v1.RotateDatabasePasswordRequest) (*v1.RotateDatabasePasswordResponse, error) {
+	response, err := c.rotateDatabasePassword.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// VolumeServiceHandler is an implementation of the slipway.v1.VolumeService service.
+type VolumeServiceHandler interface {
+	// VerifyBackup starts a trial restore into a scratch volume.
+	VerifyBackup(context.Context, *v1.VerifyBackupRequest) (*v1.VerifyBackupResponse, error)
+	// UndoVolume swaps a volume with a retained copy of it.
+	UndoVolume(context.Context, *v1.UndoVolumeRequest) (*v1.UndoVolumeResponse, error)
+	// MoveService starts to move the volumes of a service and its databases to another host.
+	MoveService(context.Context, *v1.MoveServiceRequest) (*v1.MoveServiceResponse, error)
+	// RotateDatabasePassword replaces a database's password, and restarts it and its service.
+	RotateDatabasePassword(context.Context, *v1.RotateDatabasePasswordRequest) (*v1.RotateDatabasePasswordResponse, error)
+}
+
+// NewVolumeServiceHandler builds an HTTP handler from the service implementation. It returns the
+// path on which to mount the handler and the handler itself.
+//
+// By default, handlers support the Connect, gRPC, and gRPC-Web protocols with the binary Protobuf
+// and JSON codecs. They also support gzip compression.
+func NewVolumeServiceHandler(svc VolumeServiceHandler, opts ...connect.HandlerOption) (string, http.Handler) {
+	volumeServiceMethods := v1.File_slipway_v1_backups_proto.Services().ByName("VolumeService").Methods()
+	volumeServiceVerifyBackupHandler := connect.NewUnaryHandlerSimple(
+		VolumeServiceVerifyBackupProcedure,
+		svc.VerifyBackup,
+		connect.WithSchema(volumeServiceMethods.ByName("VerifyBackup")),
+		connect.WithHandlerOptions(opts...),
+	)
+	volumeServiceUndoVolumeHandler := connect.NewUnaryHandlerSimple(
+		VolumeServiceUndoVolumeProcedure,
+		svc.UndoVolume,
+		connect.WithSchema(volumeServiceMethods.ByName("UndoVolume")),
+		connect.WithHandlerOptions(opts...),
+	)
+	volumeServiceMoveServiceHandler := connect.NewUnaryHandlerSimple(
+		VolumeServiceMoveServiceProcedure,
+		svc.MoveService,
+		connect.WithSchema(volumeServiceMethods.ByName("MoveService")),
+		connect.WithHandlerOptions(opts...),
+	)
+	volumeServiceRotateDatabasePasswordHandler := connect.NewUnaryHandlerSimple(
+		VolumeServiceRotateDatabasePasswordProcedure,
+		svc.RotateDatabasePassword,
+		connect.WithSchema(volumeServiceMethods.ByName("RotateDatabasePassword")),
+		connect.WithHandlerOptions(opts...),
+	)
+	return "/slipway.v1.VolumeService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case VolumeServiceVerifyBackupProcedure:
+			volumeServiceVerifyBackupHandler.ServeHTTP(w, r)
+		case VolumeServiceUndoVolumeProcedure:
+			volumeServiceUndoVolumeHandler.ServeHTTP(w, r)
+		case VolumeServiceMoveServiceProcedure:
+			volumeServiceMoveServiceHandler.ServeHTTP(w, r)
+		case VolumeServiceRotateDatabasePasswordProcedure:
+			volumeServiceRotateDatabasePasswordHandler.ServeHTTP(w, r)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+}
+
+// UnimplementedVolumeServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedVolumeServiceHandler struct{}
+
+func (UnimplementedVolumeServiceHandler) VerifyBackup(context.Context, *v1.VerifyBackupRequest) (*v1.VerifyBackupResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.VolumeService.VerifyBackup is not implemented"))
+}
+
+func (UnimplementedVolumeServiceHandler) UndoVolume(context.Context, *v1.UndoVolumeRequest) (*v1.UndoVolumeResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.VolumeService.UndoVolume is not implemented"))
+}
+
+func (UnimplementedVolumeServiceHandler) MoveService(context.Context, *v1.MoveServiceRequest) (*v1.MoveServiceResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.VolumeService.MoveService is not implemented"))
+}
+
+func (UnimplementedVolumeServiceHandler) RotateDatabasePassword(context.Context, *v1.RotateDatabasePasswordRequest) (*v1.RotateDatabasePasswordResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.VolumeService.RotateDatabasePassword is not implemented"))
 }
