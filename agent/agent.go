@@ -166,6 +166,7 @@ type agent struct {
 
 	proxy     *proxy.Client
 	instances *instance.Manager
+	binary    *builderFiles
 	refresher *refresher
 
 	gossip  *gossip.Gossip
@@ -310,6 +311,9 @@ func (a *agent) describe() ci.Agent {
 			ci.CapProcesses,
 			ci.CapServiceMetrics, ci.CapSites, ci.CapWorkdir,
 		}, a.registryCapabilities()...),
+	}
+	if a.cfg.Builds {
+		described.Capabilities = append(described.Capabilities, ci.CapDataCare)
 	}
 	a.engines.declare(&described)
 	return described

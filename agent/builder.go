@@ -20,7 +20,7 @@ const (
 	runningBinary = "/proc/self/exe"
 )
 
-// builderFiles keeps a copy of the running binary for build steps. The original may be replaced by
+// builderFiles keeps a copy of the running binary for build steps and the volume tool. The original may be replaced by
 // an upgrade, or lie where the engine does not see it.
 type builderFiles struct {
 	dir string

@@ -39,6 +39,12 @@ func (a *agent) wireHosting(ctx context.Context) (err error) {
 	if a.runtimes.engine != nil {
 		cfg.Limits = a.runtimes.engine
 	}
+	if install := a.builder(); install != nil {
+		cfg.Tool = func() (instance.Tool, error) {
+			binary, err := install()
+			return instance.Tool{Dir: binary.Mount.Source, Target: binary.Mount.Target, Command: binary.Command}, err
+		}
+	}
 	if a.cfg.ContainServices {
 		cfg.VolumeDir, cfg.RemoveAll = filepath.Join(cfg.Dir, "volumes"), a.removeAll(ctx)
 		cfg.RemoveOnExit = func() bool { return !a.anew.Load() }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/notice"
@@ -117,6 +118,13 @@ func (a *agent) refuse(ctx context.Context, why string) {
 // leave drains the agent of a host that goes.
 func (a *agent) leave(ctx context.Context, n notice.Notice) {
 	a.cfg.Log.Warn("this host will be terminated: the agent accepts no more steps and then exits", "reason", n.Why, "at", n.At)
+	var evacuation sync.WaitGroup
+	defer evacuation.Wait()
+	evacuation.Go(func() {
+		if remaining := a.instances.Evacuate(ctx); remaining > 0 {
+			a.cfg.Log.Error("volumes could not be moved off this host; see `slipway volume ls`", "volumes", remaining)
+		}
+	})
 	a.refuse(ctx, n.Why)
 	a.sup.CloseDoor()
 	a.settle(ctx)

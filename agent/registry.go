@@ -104,7 +104,10 @@ func (a *agent) builder() func() (supervisor.Builder, error) {
 	if !a.cfg.Builds {
 		return nil
 	}
-	return (&builderFiles{dir: filepath.Join(a.cfg.Dir, "builder")}).install
+	if a.binary == nil {
+		a.binary = &builderFiles{dir: filepath.Join(a.cfg.Dir, "builder")}
+	}
+	return a.binary.install
 }
 
 // registryCapabilities returns the capabilities that depend on the registry endpoint.

@@ -1,33 +1,72 @@
 package instance
 
 import (
-	"archive/tar"
-	"bufio"
 	"context"
-	"errors"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/pkg/stdcopy"
+
+	"github.com/slipway-ci/slipway/agent/internal/dbscript"
+	"github.com/slipway-ci/slipway/internal/volumesync"
+	"github.com/slipway-ci/slipway/shared/service"
 )
 
-// archiveTop is the name of a volume's top directory in a backup of its files.
-const archiveTop = "."
-
 func (t *transfer) backUp(ctx context.Context) error {
-	read := t.dump
-	if len(t.job.Method.Dump) == 0 {
-		read = t.archive
+	// The engine would create a missing volume, and the backup would be empty.
+	if err := t.m.volumes.ensure(ctx, t.withOnlyVolume(), true); err != nil {
+		return err
 	}
-	return t.stream.Upload(ctx, t.job.Recipient, func(w io.Writer) error { return read(ctx, w) })
+	method := t.job.Method
+	if method.Format == service.FormatPostgresBase {
+		return t.baseBackup(ctx)
+	}
+	revised := t.job.Revision > 0
+	return t.stream.Upload(ctx, t.job.Recipient, func(w io.Writer) error {
+		switch {
+		case revised && method.Format == string(service.Postgres):
+			return t.dumpDatabase(ctx, dbscript.PostgresDump, w)
+		case revised && method.Format == string(service.Redis):
+			return t.dumpDatabase(ctx, dbscript.RedisDump, w)
+		case len(method.Dump) > 0:
+			return t.dump(ctx, w)
+		case revised:
+			return t.readFiles(ctx, w)
+		}
+		t.warn("the files were read while the service ran, so they may not be of one moment")
+		return t.archive(ctx, w)
+	})
+}
+
+// killDump ends a dump command that has been abandoned, because it may hold locks.
+func (t *transfer) killDump(ctx context.Context, variable string) {
+	if t.m.cfg.Tool == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), exitTimeout)
+	defer cancel()
+	a := &t.job.Assignment
+	beside := func(s *sidecar) {
+		s.cfg.User = a.Config.User
+		s.host.PidMode = container.PidMode("container:" + containerName(a.ID))
+	}
+	err := t.withTool(ctx, nil, beside, func(tool *volumesync.Client) error {
+		_, err := tool.Call(volumesync.Request{Op: volumesync.Kill, Variable: variable}, nil, nil)
+		return err
+	})
+	if err != nil {
+		t.m.cfg.Log.Warn("cannot end an abandoned dump command", "service", a.Key, "error", err)
+	}
 }
 
 // dump runs the dump command in the instance.
 func (t *transfer) dump(ctx context.Context, w io.Writer) error {
 	e := t.m.engine
-	p, err := e.exec(ctx, t.job.Assignment.ID, container.ExecOptions{Cmd: t.job.Method.Dump})
+	variable := "SLIPWAY_DUMP=" + rand.Text()
+	p, err := e.exec(ctx, t.job.Assignment.ID, container.ExecOptions{Cmd: t.job.Method.Dump, Env: []string{variable}})
 	if err != nil {
 		return fmt.Errorf("cannot start the dump command: %w", err)
 	}
@@ -36,6 +75,8 @@ func (t *transfer) dump(ctx context.Context, w io.Writer) error {
 	// The engine reports a missing program on standard output.
 	stdout, stderr := &lastBytes{}, &lastBytes{}
 	if _, err := stdcopy.StdCopy(io.MultiWriter(w, stdout), stderr, p.Reader); err != nil {
+		p.Close()
+		t.killDump(ctx, variable)
 		return fmt.Errorf("cannot read the dump: %w", err)
 	}
 	code, err := e.exitCode(ctx, p.id)
@@ -74,74 +115,4 @@ func (l *lastBytes) String() string {
 		return ""
 	}
 	return ": " + text
-}
-
-// image returns the service's image. It stays on the host until release is called.
-func (t *transfer) image(ctx context.Context) (id string, release func(), err error) {
-	a := &t.job.Assignment
-	for _, w := range t.m.all() {
-		if rec := w.snapshot(); w.key == a.Key && rec.ImageID != "" && rec.Status.Digest == a.Image && running(rec.Status.State) {
-			return rec.ImageID, func() {}, nil
-		}
-	}
-	image, err := t.m.pull(ctx, a, t.job.Credentials.Registries)
-	return image.ID, image.Release, err
-}
-
-// archive writes the volume's files as a tar archive.
-func (t *transfer) archive(ctx context.Context, w io.Writer) error {
-	imageID, release, err := t.image(ctx)
-	if err != nil {
-		return err
-	}
-	defer release()
-	// The engine would create a missing volume, and the backup would be empty.
-	a := t.job.Assignment
-	a.Volumes = append(a.Volumes[:0:0], t.job.Volume)
-	if err := t.m.volumes.ensure(ctx, &a, true); err != nil {
-		return err
-	}
-	name := volumeName(t.job.Volume.ID)
-	return t.m.engine.withHelper(ctx, imageID, []string{name}, func(h *helper) error {
-		body, _, err := h.engine.api.CopyFromContainer(ctx, h.name, helperPath(name))
-		if err != nil {
-			return err
-		}
-		defer body.Close()
-		err = copyArchive(w, bufio.NewReaderSize(body, 256<<10), archiveTop, h.toContainerIDs)
-		if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, tar.ErrHeader) {
-			// The engine only logs that a file has shrunk, and ends the archive there.
-			return fmt.Errorf("%w; if the service changes its files while they are read, give the backup a dump command", err)
-		}
-		return err
-	})
-}
-
-// copyArchive copies the archive of one directory, and names that directory top.
-func copyArchive(w io.Writer, r io.Reader, top string, adjust func(*tar.Header)) error {
-	in, out, buffer := tar.NewReader(r), tar.NewWriter(w), make([]byte, 256<<10)
-	rebase := func(file string) string {
-		_, rest, _ := strings.Cut(file, "/")
-		return top + "/" + rest
-	}
-	for {
-		header, err := in.Next()
-		if errors.Is(err, io.EOF) {
-			return out.Close()
-		}
-		if err != nil {
-			return fmt.Errorf("cannot read the volume's files: %w", err)
-		}
-		adjust(header)
-		header.Name, header.Format = rebase(header.Name), tar.FormatPAX
-		if header.Typeflag == tar.TypeLink {
-			header.Linkname = rebase(header.Linkname)
-		}
-		if err := out.WriteHeader(header); err != nil {
-			return err
-		}
-		if _, err := io.CopyBuffer(out, in, buffer); err != nil {
-			return fmt.Errorf("cannot copy a file of the volume: %w", err) // viewers read the error, so it has no name
-		}
-	}
 }

@@ -32,7 +32,7 @@ import (
 
 var backupMiB = flag.Int("backup.mib", 1024, "the size of the volume in BenchmarkBackup")
 
-// BenchmarkBackup backs a volume up through the engine to an S3 server in another process. Its baseline
+// BenchmarkBackup backs a volume up through the volume tool to an S3 server in another process. Its baseline
 // is `tar | zstd` into a file, followed by an upload of that file. The goal is a ratio of at most 1.5.
 // Peak memory is that of this process, which is the agent's part, and must not grow with -backup.mib.
 func BenchmarkBackup(b *testing.B) {
@@ -43,6 +43,9 @@ func BenchmarkBackup(b *testing.B) {
 	m, err := New(Config{
 		Dir: dir + "/hosting", Cluster: "bench", Proxy: &fakeProxy{}, Store: bucket.LinkClient(), Log: slog.New(slog.DiscardHandler),
 		VolumeDir: dir, RemoveAll: os.RemoveAll, RemoveOnExit: func() bool { return true },
+		Tool: func() (Tool, error) {
+			return Tool{Dir: os.Getenv("SLIPWAY_BIN"), Target: "/slipway", Command: []string{"/slipway"}}, nil
+		},
 		Pull: func(context.Context, *service.Assignment, []ci.RegistryLogin) (Image, error) {
 			return Image{ID: busybox, Release: func() {}}, nil
 		},
@@ -160,7 +163,7 @@ func backUp(b *testing.B, m *Manager, bucket *objectstore.S3, volume service.Vol
 		b.Fatal(err)
 	}
 	order := &service.TransferOrder{ID: id.New(), Limit: 1 << 50, Wait: 2 * time.Second, Start: &service.TransferJob{
-		Assignment: service.Assignment{Key: apiKey}, Volume: volume, Recipient: key.Recipient().String(),
+		Assignment: service.Assignment{Key: apiKey, Image: busybox}, Revision: 1, Volume: volume, Recipient: key.Recipient().String(),
 	}}
 	for {
 		order.Links = nil

@@ -22,6 +22,7 @@ import (
 	"github.com/docker/docker/client"
 	"golang.org/x/sys/unix"
 
+	"github.com/slipway-ci/slipway/agent/internal/dbscript"
 	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -41,6 +42,7 @@ const (
 	labelProcess  = service.DockerLabel + ".process"
 	labelVolume   = service.DockerLabel + ".volume"
 	labelName     = service.DockerLabel + ".name"
+	labelCopied   = service.DockerLabel + ".copied"
 	// labelRevision is absent from the containers of older agents, which left the image's
 	// VOLUMEs to the engine and sent only the plain health request.
 	labelRevision = service.DockerLabel + ".revision"
@@ -100,6 +102,7 @@ func containerName(id service.InstanceID) string { return service.DockerPrefix +
 type listed struct {
 	assignment service.Assignment
 	started    bool
+	paused     bool
 	ip         netip.Addr // valid while it runs
 }
 
@@ -126,6 +129,7 @@ func (e *engine) list(ctx context.Context) ([]listed, error) {
 		if c.NetworkSettings != nil && (c.State == container.StateRunning || c.State == container.StatePaused) {
 			l.ip = e.address(l.assignment.Key, c.NetworkSettings.Networks)
 		}
+		l.paused = c.State == container.StatePaused
 		found = append(found, l)
 	}
 	return found, nil
@@ -274,6 +278,9 @@ func setCommand(cfg *container.Config, a *service.Assignment, img *image.Inspect
 	command, args := a.Config.Command, a.Config.Args
 	if a.Task && a.Process == "" {
 		command, args = a.Config.Before, nil
+	}
+	if isDatabase(a, service.Redis) {
+		command = dbscript.RedisStart.Command(strconv.FormatInt(a.Config.Resources.Memory, 10))
 	}
 	if len(command) > 0 {
 		cfg.Entrypoint, cfg.Cmd = command[:1], slices.Concat(command[1:], args)

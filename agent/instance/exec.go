@@ -87,7 +87,9 @@ func (c *console) exec(ctx context.Context, req *service.ConsoleRequest) error {
 	// The command may start although the coordinator goes away, and the request is then repeated.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
+	found[0].pausing.RLock()
 	p, err := e.exec(ctx, cmd.Instance, opts)
+	found[0].pausing.RUnlock()
 	if err != nil {
 		s.close()
 		if errdefs.IsNotFound(err) || errdefs.IsConflict(err) {

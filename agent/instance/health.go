@@ -104,7 +104,9 @@ func (w *worker) checkHealth(ctx context.Context, a *service.Assignment, c conta
 		h.healthyAfter = 0 // a restarted instance has proved itself before
 	}
 	for checker := w.newChecker(a, c); ; {
+		w.pausing.RLock()
 		err := checker.check(ctx)
+		w.pausing.RUnlock()
 		// An instance that was never healthy is left to its rollout, which fails and keeps it for investigation.
 		if ctx.Err() == nil && !isTemporary(err) && w.snapshot().WasHealthy {
 			if after, over := limit.exceeded(time.Now(), err == nil || h.state == service.StateHealthy); over {
@@ -152,6 +154,9 @@ type checker struct {
 	nextHint time.Time
 	// loopback is the warning about a port that the check does not use. It is nil until a check passes.
 	loopback *string
+
+	database  []string // the warnings of checkLogin
+	nextLogin time.Time
 }
 
 func (w *worker) newChecker(a *service.Assignment, c containerState) *checker {
@@ -185,7 +190,7 @@ func (k *checker) check(ctx context.Context) (err error) {
 		})
 	}
 	if err == nil {
-		return nil
+		return k.checkLogin(ctx)
 	}
 	if failed, ok := errors.AsType[*net.OpError](err); ok && !isTemporary(err) {
 		err = failed.Err // without the ephemeral port, which would make each message new
@@ -206,7 +211,7 @@ func (k *checker) explainRefusal(ctx context.Context) string {
 // warnings returns the problems of a container that do not fail its check.
 func (k *checker) warnings(ctx context.Context, healthy bool) []string {
 	cfg := &k.a.Config
-	all := slices.Concat(k.c.warnings(), k.w.snapshot().VolumeWarnings, []string{k.http.warning()})
+	all := slices.Concat(k.database, k.c.warnings(), k.w.snapshot().VolumeWarnings, []string{k.http.warning()})
 	if h := &cfg.Health; len(k.c.healthcheck) > 0 && h.HTTP == "" && len(h.Command) == 0 && !h.Image {
 		all = append(all, "the image has a HEALTHCHECK, which this service does not use; set `health: image` to use it")
 	}

@@ -24,6 +24,8 @@ import (
 
 const (
 	labelHelper = service.DockerLabel + ".helper"
+	// labelWriter marks a helper that writes a service's volume, so that no instance starts beside it.
+	labelWriter = service.DockerLabel + ".writer"
 	// helperRoot is where a helper has its volumes. A service cannot mount anything there.
 	helperRoot = "/.slipway"
 )
@@ -72,7 +74,7 @@ func (e *engine) withScratch(ctx context.Context, cfg *container.Config, host *c
 	name := service.DockerPrefix + "helper-" + strings.ToLower(rand.Text())
 	e.helpers.Store(name, true)
 	defer e.helpers.Delete(name)
-	cfg.Labels = map[string]string{labelOwner: e.owner, labelHelper: name}
+	cfg.Labels = map[string]string{labelOwner: e.owner, labelHelper: name, labelWriter: cfg.Labels[labelWriter]}
 	// The engine would complete a canceled request after the removal below.
 	creating, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()

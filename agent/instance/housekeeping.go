@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -42,7 +43,13 @@ func (m *Manager) inventory(ctx context.Context) error {
 			w.ip = c.ip
 		}
 	}
+	first := m.tasks == nil
 	m.mu.Unlock()
+	for _, c := range found {
+		if first && c.paused { // the previous agent process was killed during a backup
+			m.engine.unpause(ctx, c.assignment.ID)
+		}
+	}
 	if err := m.engine.sweepHelpers(ctx); err != nil {
 		m.cfg.Log.Warn("cannot remove leftover helper containers", "error", err)
 	}
@@ -65,13 +72,7 @@ func (m *Manager) housekeep(ctx context.Context) error {
 				err = m.inventory(ctx)
 			}
 		}
-		m.mu.Lock()
-		var doomed []string
-		if m.desired != nil {
-			doomed = m.desired.DeleteVolumes
-		}
-		m.mu.Unlock()
-		err = errors.Join(err, m.volumes.delete(ctx, doomed), m.networks.prune(ctx, m.uses))
+		err = errors.Join(err, m.volumes.marks.save(), m.volumes.delete(ctx, m.doomedVolumes()), m.networks.prune(ctx, m.uses))
 		problem.log(ctx, m.cfg.Log, "hosting clean-up failed; retrying", err)
 		signal(m.router.dirty)
 		signal(m.changed)
@@ -86,6 +87,27 @@ func (m *Manager) housekeep(ctx context.Context) error {
 		case <-time.After(wait):
 		}
 	}
+}
+
+// doomedVolumes returns the volumes to delete. One that a transfer may still create or fill waits for its end.
+func (m *Manager) doomedVolumes() (ids []string) {
+	m.mu.Lock()
+	if m.desired != nil {
+		ids = slices.Clone(m.desired.DeleteVolumes)
+	}
+	m.mu.Unlock()
+	for _, v := range m.volumes.list() {
+		if strings.HasPrefix(v.ID, scratchPrefix) {
+			ids = append(ids, v.ID)
+		}
+	}
+	return slices.DeleteFunc(ids, func(id string) bool {
+		return m.transfers.any(func(t *transfer) bool {
+			named := func(v service.VolumeMount) bool { return v.ID == id }
+			moves := t.job.Kind == service.TransferMove && slices.ContainsFunc(t.job.Assignment.Volumes, named)
+			return moves || named(t.job.Volume)
+		})
+	})
 }
 
 // uses reports whether the host has an instance of a service.

@@ -384,6 +384,8 @@ func (w *worker) remove(ctx context.Context, grace time.Duration) error {
 
 // halt gives a running container its stop signal, and kills it after the grace period.
 func (w *worker) halt(ctx context.Context, grace time.Duration) error {
+	w.pausing.RLock()
+	defer w.pausing.RUnlock()
 	e := w.m.engine
 	c, err := e.inspectID(ctx, w.key, w.id)
 	if err != nil || !c.running {

@@ -11,8 +11,10 @@ import (
 	"maps"
 	"net/http"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/slipway-ci/slipway/internal/retry"
@@ -55,6 +57,8 @@ type Config struct {
 	Credentials func(context.Context, service.Key, service.InstanceID) (*ci.Credentials, error)
 	// Store follows the presigned links of backups. Optional.
 	Store *http.Client
+	// Tool installs the program that copies volumes. Without it, the host lacks ci.CapDataCare. Optional.
+	Tool func() (Tool, error)
 	// Limits sets the process limits of new containers. Optional.
 	Limits Limits
 
@@ -79,6 +83,7 @@ type Manager struct {
 	console  *console
 
 	transfers *transfers
+	leaving   atomic.Bool // see Evacuate
 
 	needed  chan struct{} // signals that the host may have become part of an environment
 	ready   chan struct{} // closed after the first inventory
@@ -105,6 +110,8 @@ func New(cfg Config) (*Manager, error) {
 	m.engine = &engine{cluster: cfg.Cluster, limits: cfg.Limits}
 	m.networks = &networks{engine: m.engine, pool: cfg.Subnets, holds: map[service.Key]int{}}
 	m.volumes = &volumes{engine: m.engine, dir: cfg.VolumeDir, removeAll: cfg.RemoveAll}
+	m.volumes.marks = marks{path: filepath.Join(cfg.Dir, "volumes.json"), byID: map[string]service.VolumeMark{}}
+	m.store.load(m.volumes.marks.path, &m.volumes.marks.byID)
 	m.router = &router{m: m, dirty: make(chan struct{}, 1)}
 	m.console = &console{m: m, sessions: map[string]*session{}}
 	m.transfers = newTransfers(m)
@@ -188,6 +195,9 @@ func (m *Manager) Set(d *service.Desired) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.desired, m.routing = d, d.Routing
+	if m.volumes.marks.merge(d.Marks) {
+		signal(m.tidy)
+	}
 	if len(d.Routing.Environments)+len(d.Assignments)+len(d.DeleteVolumes) > 0 {
 		signal(m.needed)
 	}
@@ -271,6 +281,10 @@ func (m *Manager) Report() *service.Report {
 		return nil
 	}
 	r := &service.Report{Host: host}
+	if host != nil && m.leaving.Load() {
+		r.Host = new(*host)
+		r.Host.Leaving = true
+	}
 	for _, w := range m.all() {
 		rec := w.snapshot()
 		rec.Status.Routed = rec.Status.State == service.StateHealthy && m.router.routes(w.id)

@@ -1,163 +1,153 @@
 package instance
 
 import (
-	"archive/tar"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"slices"
-	"sync"
+	"strings"
 
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/network"
-	"github.com/docker/docker/pkg/stdcopy"
-
+	"github.com/slipway-ci/slipway/agent/internal/dbscript"
+	"github.com/slipway-ci/slipway/internal/volumesync"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
-// restore fills a new volume from a backup. It never touches a volume that exists.
-func (t *transfer) restore(ctx context.Context) error {
-	imageID, release, err := t.image(ctx)
-	if err != nil {
-		return err
-	}
-	defer release()
+// withOnlyVolume returns the job's assignment with no other volume than the job's.
+func (t *transfer) withOnlyVolume() *service.Assignment {
 	a := t.job.Assignment
 	a.Volumes = []service.VolumeMount{t.job.Volume}
-	if err := t.m.volumes.createNew(ctx, &a); err != nil {
-		return err
-	}
-	signal(t.m.changed)
-	return t.stream.Download(ctx, t.job.Identity, t.job.Stored, func(r io.Reader) error {
-		if len(t.job.Method.Restore) == 0 {
-			return t.extract(ctx, imageID, r)
-		}
-		return t.load(ctx, &a, imageID, r)
-	})
+	return &a
 }
 
-// createNew creates the only volume of an assignment, which must not exist.
-func (v *volumes) createNew(ctx context.Context, a *service.Assignment) error {
-	if err := v.refresh(ctx); err != nil {
-		return err
-	}
-	if present, _ := v.report(); slices.ContainsFunc(present, func(r service.VolumeReport) bool { return r.ID == a.Volumes[0].ID }) {
-		return errors.New("it was interrupted by a restart of the agent")
-	}
-	return v.ensure(context.WithoutCancel(ctx), a, false) // the engine would complete a canceled request later
+func (t *transfer) createVolume(ctx context.Context) error {
+	defer signal(t.m.changed)
+	return t.m.volumes.createCopies(ctx, t.withOnlyVolume())
 }
 
-// extract writes a backup of files to the volume, with their owners and modes, also those of its top directory.
-func (t *transfer) extract(ctx context.Context, imageID string, r io.Reader) error {
-	name := volumeName(t.job.Volume.ID)
-	return t.m.engine.withHelper(ctx, imageID, []string{name}, func(h *helper) error {
-		reader, writer := io.Pipe()
-		var wg sync.WaitGroup
-		var readErr error
-		wg.Go(func() {
-			readErr = copyArchive(writer, r, name, func(*tar.Header) {})
-			_ = writer.CloseWithError(readErr) // it never fails
-		})
-		err := h.engine.api.CopyToContainer(ctx, h.name, helperRoot, reader, container.CopyToContainerOptions{})
-		if err == nil {
-			_, _ = io.Copy(io.Discard, reader) // the engine may answer before the archive's padding; readErr has any error
-		}
-		_ = reader.Close() // ends the goroutine after a failure
-		wg.Wait()
-		if err != nil {
-			return fmt.Errorf("cannot write the volume's files: %w", err)
-		}
-		return readErr
-	})
-}
-
-// load runs the restore command with the dump as its input. The container has the image, user,
-// variables and limits of an instance, but only the new volume and no network.
-func (t *transfer) load(ctx context.Context, a *service.Assignment, imageID string, dump io.Reader) error {
-	e := t.m.engine
-	img, err := e.inspectImage(ctx, imageID)
-	if err != nil {
+// restore fills a new volume from a backup. It never touches a volume that exists.
+func (t *transfer) restore(ctx context.Context) error {
+	if err := t.createVolume(ctx); err != nil {
 		return err
 	}
-	// This worker never runs. If the agent crashes, the next one finds its record with WantStop and deletes it.
-	w := newWorker(t.m, record{Assignment: *a}, false)
-	mounts, err := w.arrangeVolumes(ctx, a, img)
-	t.m.store.remove(a.ID)
-	if err != nil {
-		return err
-	}
-	argv := t.job.Method.Restore
-	if t.job.Method.AppendImageCommand && img.Config != nil {
-		argv = slices.Concat(argv, img.Config.Entrypoint, img.Config.Cmd)
-	}
-	cfg := &container.Config{
-		Image: imageID, Entrypoint: argv[:1], Cmd: argv[1:], Env: environment(a, t.job.Credentials.Secrets), User: a.Config.User,
-		WorkingDir: a.Config.Workdir, AttachStdin: true, OpenStdin: true, StdinOnce: true,
-	}
-	limits := a.Config.Resources
-	host := &container.HostConfig{
-		NetworkMode: network.NetworkNone, CapDrop: []string{"NET_RAW"}, LogConfig: container.LogConfig{Type: "none"},
-		Resources: container.Resources{NanoCPUs: limits.MilliCPU * 1e6, Memory: limits.Memory, MemorySwap: limits.Memory},
-		Mounts:    mounts, ShmSize: a.Config.Shm,
-	}
-	if limits.Pids > 0 {
-		host.PidsLimit = &limits.Pids
-	}
-	return e.withScratch(ctx, cfg, host, func(name string) error { return e.feed(ctx, name, dump) })
-}
-
-// feed starts a container, passes it all of its input and waits for it to exit with 0.
-func (e *engine) feed(ctx context.Context, name string, input io.Reader) error {
-	conn, err := e.api.ContainerAttach(ctx, name, container.AttachOptions{Stream: true, Stdin: true, Stdout: true, Stderr: true})
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, conn.Close)()
-	if err := e.api.ContainerStart(ctx, name, container.StartOptions{}); err != nil {
-		return fmt.Errorf("cannot start the restore command: %w", err)
-	}
-	var wg sync.WaitGroup
-	var stderr lastBytes
-	wg.Go(func() {
-		_, _ = stdcopy.StdCopy(io.Discard, &stderr, conn.Reader) // the exit code decides
-		conn.Close()                                             // a command that has exited reads no more
-	})
-	source := &firstError{r: input}
-	_, inputErr := io.Copy(conn.Conn, source)
-	if source.err != nil {
-		conn.Close()
-		wg.Wait()
-		return source.err
-	}
-	_ = conn.CloseWrite() // the command may have exited
-	wg.Wait()
-	exited, failed := e.api.ContainerWait(ctx, name, container.WaitConditionNotRunning)
-	select {
-	case err := <-failed:
-		return fmt.Errorf("the exit code of the restore command is unknown: %w", err)
-	case exit := <-exited:
-		if exit.StatusCode != 0 {
-			return fmt.Errorf("the restore command exited with code %d%s", exit.StatusCode, &stderr)
+	trial := t.job.Kind == service.TransferVerify
+	if trial {
+		if err := t.checkSpace(ctx); err != nil {
+			return err
 		}
 	}
-	if inputErr != nil {
-		return fmt.Errorf("the restore command exited before it had read the backup%s", &stderr)
+	if err := t.fill(ctx); err != nil {
+		return err
+	}
+	if t.job.Revision == 0 {
+		return nil
+	}
+	format := t.job.Method.Format
+	if format == service.FormatDump || (trial && format == service.FormatFiles) {
+		return t.checkFiles(ctx, trial)
 	}
 	return nil
 }
 
-// firstError distinguishes a failure of a copy's source from one of its destination.
-type firstError struct {
-	r   io.Reader
-	err error
+func (t *transfer) fill(ctx context.Context) error {
+	method := t.job.Method
+	var command *sidecar
+	var err error
+	switch {
+	case method.Format == service.FormatPostgresBase:
+		return t.recoverBase(ctx)
+	case method.Format == string(service.Postgres):
+		command, err = t.serverSidecar(ctx, dbscript.PostgresLoad)
+	case method.Format == string(service.Redis):
+		command, err = t.serverSidecar(ctx, dbscript.RedisLoad)
+	case len(method.Restore) > 0:
+		command, err = t.restoreSidecar(ctx, method.Restore, method.AppendImageCommand)
+	case t.job.Revision > 0:
+		return t.withVolumeTool(ctx, func(tool *volumesync.Client) error { return t.download(ctx, tool, t.job.Stored) })
+	}
+	if err != nil {
+		return err
+	}
+	return t.stream.Download(ctx, t.job.Identity, t.job.Stored, func(r io.Reader) error {
+		switch {
+		case command == nil:
+			return t.extract(ctx, r)
+		case method.Format == service.FormatDump: // its output can be data
+			return t.m.engine.runSidecar(ctx, command, r, io.Discard)
+		}
+		return t.runScript(ctx, command, r)
+	})
 }
 
-func (f *firstError) Read(p []byte) (int, error) {
-	n, err := f.r.Read(p)
-	if err != nil && !errors.Is(err, io.EOF) {
-		f.err = err
+// restoreSidecar has the image, user, variables and limits of an instance, but only the new volume and no network.
+func (t *transfer) restoreSidecar(ctx context.Context, argv []string, appendImageCommand bool) (*sidecar, error) {
+	img, err := t.m.engine.inspectImage(ctx, t.imageID)
+	if err != nil {
+		return nil, err
 	}
-	return n, err
+	// This worker never runs. If the agent crashes, the next one finds its record with WantStop and deletes it.
+	a := t.withOnlyVolume()
+	w := newWorker(t.m, record{Assignment: *a}, false)
+	mounts, err := w.arrangeVolumes(ctx, a, img)
+	t.m.store.remove(a.ID)
+	if err != nil {
+		return nil, err
+	}
+	if appendImageCommand {
+		argv = slices.Concat(argv, imageCommand(img))
+	}
+	return newSidecar("the restore command", t.imageID, argv, mounts).like(a, t.job.Credentials.Secrets), nil
+}
+
+func (t *transfer) inspect(ctx context.Context) (reply volumesync.Reply, err error) {
+	err = t.withVolumeTool(ctx, func(tool *volumesync.Client) error {
+		reply, err = tool.Call(volumesync.Request{Op: volumesync.Inspect}, nil, nil)
+		return err
+	})
+	return reply, err
+}
+
+// checkSpace keeps a trial restore from filling the disk of the service. Indexes and WAL are not in a dump.
+func (t *transfer) checkSpace(ctx context.Context) error {
+	const reserve = 256 << 20
+	need := t.job.Bytes + reserve
+	switch {
+	case t.job.WAL != nil:
+		need += int64(t.job.WAL.End - t.job.WAL.Start)
+	case t.job.Method.Format != service.FormatFiles:
+		need += 2 * t.job.Bytes
+	}
+	found, err := t.inspect(ctx)
+	if err == nil && found.Free < need {
+		return fmt.Errorf("a trial restore needs %d MiB of disk space, and the host has %d MiB", need>>20, found.Free>>20)
+	}
+	return err
+}
+
+// checkFiles examines a restored volume. Only a trial opens SQLite databases, because that changes their files.
+func (t *transfer) checkFiles(ctx context.Context, trial bool) error {
+	found, err := t.inspect(ctx)
+	if err != nil {
+		return err
+	}
+	if found.Bytes == 0 && t.job.Method.Format == service.FormatDump {
+		t.warn("the restore command left no data in the volume; check the dump and restore commands")
+	}
+	if !trial || len(found.SQLite) == 0 {
+		return nil
+	}
+	for i, name := range found.SQLite {
+		found.SQLite[i] = path.Join(t.job.Volume.Path, name)
+	}
+	check, err := t.restoreSidecar(ctx, dbscript.SQLiteCheck.Command(found.SQLite...), false)
+	if err != nil {
+		return err
+	}
+	check.what = "the check"
+	err = t.runScript(ctx, check, nil)
+	if errors.Is(err, errNotStarted) && strings.Contains(err.Error(), "/bin/sh") { // such an image has no sqlite3 either
+		return nil
+	}
+	return err
 }

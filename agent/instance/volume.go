@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -30,6 +31,7 @@ type volumes struct {
 	engine    *engine
 	dir       string
 	removeAll func(string) error
+	marks     marks
 
 	starting sync.Mutex // held from the check that a volume is unused until its container runs
 
@@ -40,9 +42,22 @@ type volumes struct {
 
 func volumeName(id string) string { return service.DockerPrefix + "volume-" + id }
 
-func (v *volumes) report() (present []service.VolumeReport, deleted []string) {
+// scratchPrefix starts the ID of a trial restore's volume. The coordinators never learn of one.
+const scratchPrefix = "scratch-"
+
+func (v *volumes) list() []service.VolumeReport {
 	if p := v.present.Load(); p != nil {
-		present = *p
+		return *p
+	}
+	return nil
+}
+
+func (v *volumes) report() (present []service.VolumeReport, deleted []string) {
+	for _, r := range v.list() {
+		if !strings.HasPrefix(r.ID, scratchPrefix) {
+			r.Mark = v.marks.get(r.ID)
+			present = append(present, r)
+		}
 	}
 	if d := v.deleted.Load(); d != nil {
 		deleted = *d
@@ -80,6 +95,7 @@ func (v *volumes) scan(ctx context.Context) error {
 	for _, f := range found.Volumes {
 		all = append(all, service.VolumeReport{
 			ID: f.Labels[labelVolume], Key: service.ParseKey(f.Labels[labelService]), Name: f.Labels[labelName], Tenant: ci.TenantID(f.Labels[labelTenant]),
+			Copied: f.Labels[labelCopied] == "true",
 		})
 	}
 	slices.SortFunc(all, func(a, b service.VolumeReport) int { return cmp.Compare(a.ID, b.ID) })
@@ -109,9 +125,34 @@ func (v *volumes) ensure(ctx context.Context, a *service.Assignment, hasRun bool
 	return v.scan(ctx)
 }
 
+// createCopies creates the volumes that a transfer fills. None may exist.
+func (v *volumes) createCopies(ctx context.Context, a *service.Assignment) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout) // the engine would complete a canceled request later
+	defer cancel()
+	if err := v.scan(ctx); err != nil {
+		return err
+	}
+	for _, m := range a.Volumes {
+		if slices.ContainsFunc(v.list(), func(r service.VolumeReport) bool { return r.ID == m.ID }) {
+			return errors.New("it was interrupted by a restart of the agent")
+		}
+		err := v.create(ctx, service.VolumeReport{ID: m.ID, Key: a.Key, Name: m.Name, Tenant: a.Tenant, Copied: true}, false)
+		if err != nil {
+			return fmt.Errorf("volume %s: %w", m.Name, err)
+		}
+	}
+	return v.scan(ctx)
+}
+
 func (v *volumes) create(ctx context.Context, r service.VolumeReport, mustExist bool) error {
 	opts := volume.CreateOptions{Name: volumeName(r.ID), Labels: v.engine.labels(r.Key)}
 	opts.Labels[labelVolume], opts.Labels[labelName], opts.Labels[labelTenant] = r.ID, r.Name, string(r.Tenant)
+	opts.Labels[labelCopied] = strconv.FormatBool(r.Copied)
 	const advice = "is missing on this host and will not be replaced by an empty one; restore it, or delete the service's volume to start without its data"
 	if v.dir == "" && mustExist {
 		return fmt.Errorf("the Docker volume %s %s", opts.Name, advice)
@@ -147,6 +188,9 @@ func (v *volumes) exclusively(ctx context.Context, a *service.Assignment, start 
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for _, m := range a.Volumes {
+		if v.marks.get(m.ID).Retired { // the assignment comes from an outdated state
+			return temporary{fmt.Errorf("volume %s on this host has been replaced by a newer one", m.Name)}
+		}
 		mounting := filters.NewArgs(filters.Arg("volume", volumeName(m.ID)))
 		users, err := v.engine.api.ContainerList(ctx, container.ListOptions{All: true, Filters: mounting})
 		if err != nil {
@@ -162,6 +206,9 @@ func (v *volumes) exclusively(ctx context.Context, a *service.Assignment, start 
 }
 
 func holdsVolumes(c *container.Summary) bool {
+	if slices.Contains(c.Names, "/"+c.Labels[labelHelper]) && c.Labels[labelWriter] == "" {
+		return false
+	}
 	switch c.State {
 	case container.StateCreated:
 		return false
@@ -184,6 +231,7 @@ func (v *volumes) delete(ctx context.Context, ids []string) (problems error) {
 		}
 		if err == nil {
 			deleted = append(deleted, id)
+			v.marks.forget(id)
 		}
 		problems = errors.Join(problems, err)
 	}
@@ -211,8 +259,7 @@ func (v *volumes) unregister(ctx context.Context) (err error) {
 		return nil
 	}
 	err = v.refresh(ctx)
-	present, _ := v.report()
-	for _, r := range present {
+	for _, r := range v.list() {
 		err = errors.Join(err, v.remove(ctx, r.ID))
 	}
 	return err

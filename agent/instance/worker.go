@@ -43,6 +43,8 @@ type worker struct {
 	client clientLink // of a one-off command
 
 	saving sync.Mutex // orders writes of the record
+	// pausing is locked while a backup pauses the container. Health checks, commands and a stop wait for it.
+	pausing sync.RWMutex
 
 	mu        sync.Mutex
 	rec       record

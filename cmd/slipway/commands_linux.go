@@ -12,12 +12,14 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/dev"
 )
 
-// maybeStepInit takes over when the agent has started this binary as the init of a step, a builder, a runner or an engine's keeper.
+// maybeStepInit takes over when the agent has started this binary as the init of a step, a builder, a runner,
+// an engine's keeper or the volume tool.
 func maybeStepInit() {
 	stepinit.MaybeMain()
 	builder.MaybeMain()
 	actionsrunner.MaybeMain()
 	agentd.MaybeKeepEngine()
+	agentd.MaybeServeVolume()
 }
 
 func newServerCommands(env *cli.Env) serverCommands {

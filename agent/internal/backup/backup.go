@@ -106,7 +106,7 @@ func (s *Stream) Upload(ctx context.Context, recipient string, write func(io.Wri
 	if err != nil {
 		return err
 	}
-	if err = write(countingWriter{compressed, &s.bytes}); err == nil && s.bytes.Load() == 0 {
+	if err = write(s.Count(compressed)); err == nil && s.bytes.Load() == 0 {
 		err = errors.New("the dump is empty")
 	}
 	// A failed upload also makes write fail, with an error that says less.
@@ -153,6 +153,9 @@ func (s *Stream) Download(ctx context.Context, identity string, stored int64, re
 	}
 	return err
 }
+
+// Count adds what is written to w to the stream's progress.
+func (s *Stream) Count(w io.Writer) io.Writer { return countingWriter{w, &s.bytes} }
 
 type countingWriter struct {
 	w     io.Writer

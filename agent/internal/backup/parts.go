@@ -71,11 +71,10 @@ func (w *partWriter) send() error {
 	}
 	data := w.buffer
 	if w.total += int64(len(data)); w.total > w.stream.limit.Load() {
-		return errors.New("the backup does not fit into the tenant's backup quota; delete older ones with `slipway volume rm-backup`, " +
-			"lower `keep`, or ask an administrator to run `slipway tenant quota --backups`")
+		return errQuota
 	}
 	w.wg.Go(func() {
-		if err := w.stream.request(w.ctx, http.MethodPut, link, data); err != nil {
+		if err := w.stream.request(w.ctx, http.MethodPut, link, &data); err != nil {
 			w.cancel(fmt.Errorf("cannot upload part %d: %w", part, err))
 			return
 		}
@@ -124,7 +123,7 @@ func (s *Stream) fetcher(ctx context.Context) func([]byte) error {
 		if err != nil {
 			return err
 		}
-		if err = s.request(ctx, http.MethodGet, link, into); errors.Is(err, errMissing) || errors.Is(err, errSize) {
+		if err = s.request(ctx, http.MethodGet, link, &into); errors.Is(err, errMissing) || errors.Is(err, errSize) {
 			return fmt.Errorf("the backup is damaged: part %d %w", part, err)
 		} else if err != nil {
 			return fmt.Errorf("cannot download part %d: %w", part, err)
@@ -155,11 +154,13 @@ func (r *partReader) Read(p []byte) (int, error) {
 var (
 	errMissing = errors.New("is missing from the bucket")
 	errSize    = errors.New("has the wrong size")
-	errorCode  = regexp.MustCompile(`<Code>(\w{1,100})</Code>`)
+	errQuota   = errors.New("the backup does not fit into the tenant's backup quota; delete older ones with `slipway volume rm-backup`, " +
+		"lower `keep`, or ask an administrator to run `slipway tenant quota --backups`")
+	errorCode = regexp.MustCompile(`<Code>(\w{1,100})</Code>`)
 )
 
-// request sends data with PUT, or fills it with GET. It outlasts a short outage of the store.
-func (s *Stream) request(ctx context.Context, method, link string, data []byte) error {
+// request sends data with PUT, or fills it with GET; nil data takes a part of any size. It outlasts a short outage of the store.
+func (s *Stream) request(ctx context.Context, method, link string, data *[]byte) error {
 	pauses := backoff.NewExponentialBackOff()
 	pauses.InitialInterval, pauses.MaxInterval = 100*time.Millisecond, 15*time.Second
 	try := func() (struct{}, error) { return struct{}{}, s.requestOnce(ctx, method, link, data) }
@@ -170,7 +171,8 @@ func (s *Stream) request(ctx context.Context, method, link string, data []byte) 
 	return err
 }
 
-func (s *Stream) requestOnce(ctx context.Context, method, link string, data []byte) error {
+func (s *Stream) requestOnce(ctx context.Context, method, link string, buffer *[]byte) error {
+	data := *buffer
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	var body io.Reader
@@ -193,6 +195,12 @@ func (s *Stream) requestOnce(ctx context.Context, method, link string, data []by
 	switch status := res.StatusCode; {
 	case status == http.StatusOK && method == http.MethodPut:
 		return nil
+	case status == http.StatusOK && data == nil:
+		data, err = io.ReadAll(io.LimitReader(res.Body, service.BackupPartSize))
+		if err == nil {
+			*buffer = data
+		}
+		return err
 	case status == http.StatusOK && res.ContentLength >= 0 && res.ContentLength != int64(len(data)):
 		return backoff.Permanent(errSize)
 	case status == http.StatusOK:

@@ -1,0 +1,56 @@
+// Package dbscript has the shell scripts that run in the images of databases. They need only a POSIX shell,
+// the usual text tools and the database's own programs. A script reports a problem that does not fail it
+// as a line on standard output that starts with "warning: ".
+package dbscript
+
+import (
+	"embed"
+	"strings"
+)
+
+//go:embed *.sh
+var files embed.FS
+
+// The scripts. Each file describes its arguments and variables.
+var (
+	PostgresDump        = load("postgres-dump.sh")
+	PostgresBaseBackup  = load("postgres-basebackup.sh")
+	PostgresCheck       = load("postgres-check.sh")
+	PostgresLoad        = load("postgres-server.sh", "postgres-load.sh")
+	PostgresRecover     = load("postgres-server.sh", "postgres-recover.sh")
+	PostgresFingerprint = load("postgres-server.sh", "postgres-fingerprint.sh")
+	PostgresServe       = load("postgres-server.sh", "postgres-serve.sh")
+	RedisStart          = load("redis-start.sh")
+	RedisDump           = load("redis-dump.sh")
+	RedisLoad           = load("redis-load.sh")
+	SQLiteCheck         = load("sqlite-check.sh")
+)
+
+// Script is the text of a script.
+type Script string
+
+func load(names ...string) (s Script) {
+	for _, name := range names {
+		text, err := files.ReadFile(name)
+		if err != nil {
+			panic(err) // the file is embedded
+		}
+		s += Script(text)
+	}
+	return s
+}
+
+// Command returns the command line that runs the script.
+func (s Script) Command(args ...string) []string {
+	return append([]string{"/bin/sh", "-ec", string(s), "sh"}, args...)
+}
+
+// Warnings returns the warnings in a script's output.
+func Warnings(output string) (warnings []string) {
+	for line := range strings.Lines(output) {
+		if text, ok := strings.CutPrefix(line, "warning: "); ok {
+			warnings = append(warnings, strings.TrimSpace(text))
+		}
+	}
+	return warnings
+}

@@ -1,0 +1,6 @@
+# Runs the server on an existing data directory until standard input ends.
+[ -s "$PGDATA/PG_VERSION" ]
+start "$@"
+echo ready
+cat >/dev/null
+stop
