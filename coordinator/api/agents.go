@@ -101,7 +101,7 @@ func (a *API) DrainAgent(ctx context.Context, req *pb.DrainAgentRequest) (*pb.Dr
 		return nil, ci.FieldErrorf(ci.Invalid, "deadline_seconds", "cannot drain agent %s within %v seconds: the deadline must be 0 (none) to %.0f", ag.Name, seconds, maxDrain.Seconds())
 	}
 	m, err := a.changeAgent(ctx, req.GetIdempotencyKey(), ag.ID, &state.DrainAgent{
-		ID: ag.ID, Note: note, Deadline: time.Duration(seconds * float64(time.Second)),
+		ID: ag.ID, Note: note, Deadline: time.Duration(seconds * float64(time.Second)), MoveData: req.GetMoveData(),
 	})
 	return &pb.DrainAgentResponse{Agent: m}, err
 }

@@ -3,8 +3,10 @@ package api
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/backups"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -18,7 +20,7 @@ import (
 // maxListedBackups bounds one response of ListBackups.
 const maxListedBackups = 1000
 
-// backupService serves BackupService.
+// backupService serves BackupService and VolumeService.
 type backupService struct{ a *API }
 
 // ListBackups lists backups and restores, including those of removed services.
@@ -30,7 +32,8 @@ func (b backupService) ListBackups(ctx context.Context, req *pb.ListBackupsReque
 	}
 	data := state.DataOf(v)
 	found := slices.DeleteFunc(data.AllTransfers(), func(t *service.Transfer) bool {
-		return t.State == service.TransferDeleting || cmp.Or(req.GetName(), t.Volume.Name) != t.Volume.Name ||
+		hidden := t.State == service.TransferDeleting || (t.Kind != "" && !req.GetAllKinds())
+		return hidden || cmp.Or(req.GetName(), t.Volume.Name) != t.Volume.Name ||
 			!listed(t.Volume.Key, t.Tenant) && (req.GetName() != "" || !listed(t.Volume.Key.Owner(), t.Tenant))
 	})
 	slices.SortStableFunc(found, func(a, b *service.Transfer) int { return b.StartedAt.Compare(a.StartedAt) })
@@ -93,12 +96,12 @@ func (b backupService) findVolume(ctx context.Context, v *state.View, tenant, pa
 }
 
 // needAdmin refuses a member if there is a reason to.
-func (b backupService) needAdmin(ctx context.Context, tenant ci.TenantID, ref service.VolumeRef, reason string) error {
+func (b backupService) needAdmin(ctx context.Context, tenant ci.TenantID, ref fmt.Stringer, reason string) error {
 	caller := b.a.cfg.Caller(ctx)
 	if reason == "" || caller.roleIn(tenant) == ci.RoleAdmin {
 		return nil
 	}
-	return ci.Errorf(ci.Forbidden, "backups and restores of %s need the role admin in tenant %s, because %s; %s has the role %s",
+	return ci.Errorf(ci.Forbidden, "operations on the data of %s need the role admin in tenant %s, because %s; %s has the role %s",
 		ref, tenant, reason, caller.Actor.Name, caller.roleIn(tenant))
 }
 
@@ -116,9 +119,9 @@ func (b backupService) StartBackup(ctx context.Context, req *pb.StartBackupReque
 	if err != nil {
 		return nil, err
 	}
-	vault, ok := b.a.cfg.Vault.(backups.Sealer)
-	if !ok {
-		return nil, ci.Errorf(ci.Unsupported, "this coordinator cannot encrypt backups")
+	vault, err := b.sealer()
+	if err != nil {
+		return nil, err
 	}
 	op := &state.StartBackup{ID: transferID("backup", ref, tenant, req.GetIdempotencyKey()), Volume: ref}
 	if op.Identity, err = backups.NewKey(ctx, vault, tenant, op.ID); err != nil {
@@ -126,6 +129,14 @@ func (b backupService) StartBackup(ctx context.Context, req *pb.StartBackupReque
 	}
 	started, err := b.start(ctx, op, op.ID)
 	return &pb.StartBackupResponse{Backup: started}, err
+}
+
+func (b backupService) sealer() (backups.Sealer, error) {
+	vault, ok := b.a.cfg.Vault.(backups.Sealer)
+	if !ok {
+		return nil, ci.Errorf(ci.Unsupported, "this coordinator cannot encrypt backups")
+	}
+	return vault, nil
 }
 
 func (b backupService) start(ctx context.Context, op state.Op, transfer string) (*pb.Backup, error) {
@@ -147,25 +158,23 @@ func (b backupService) StartRestore(ctx context.Context, req *pb.StartRestoreReq
 	if err != nil {
 		return nil, err
 	}
-	suffix := strings.ToLower(req.GetBackup())
-	found := slices.DeleteFunc(state.DataOf(v).Transfers(ref), func(t *service.Transfer) bool {
-		return !t.Good() || t.Tenant != tenant || !strings.HasSuffix(t.ID, suffix)
-	})
-	switch {
-	case len(found) == 0:
-		return nil, ci.FieldErrorf(ci.NotFound, "backup", "volume %s has no complete %s; see `slipway volume backups`",
-			ref, strings.TrimSpace("backup "+ci.Cut(suffix, maxName)))
-	case len(found) > 1 && suffix != "":
-		return nil, ci.FieldErrorf(ci.Invalid, "backup", "%q matches several backups; give more of the ID", suffix)
-	case found[0].Guarded:
-		if err := b.needAdmin(ctx, tenant, ref, "the service was guarded when the backup was taken"); err != nil {
-			return nil, err
+	var at time.Time
+	if req.GetAt() != nil {
+		at = req.GetAt().AsTime()
+		if at.Unix() <= 0 || at.After(time.Now()) {
+			return nil, ci.FieldErrorf(ci.Invalid, "at", "cannot restore to %s: the time now is %s", at.Format(time.RFC3339),
+				time.Now().UTC().Format(time.RFC3339))
 		}
+	}
+	backup, err := b.findBackup(ctx, v, tenant, ref, req.GetBackup(), at)
+	if err != nil {
+		return nil, err
 	}
 	if req.GetConfirm() != ref.String() {
 		return nil, ci.FieldErrorf(ci.Invalid, "confirm", "a restore replaces the volume's data; confirm it with %s", ref)
 	}
-	op := &state.StartRestore{ID: transferID("restore", ref, tenant, req.GetIdempotencyKey()), Volume: ref, Backup: found[0].ID}
+	op := &state.StartRestore{ID: transferID("restore", ref, tenant, req.GetIdempotencyKey()), Volume: ref, Backup: backup.ID, At: at, Retain: true}
+	op.Replay = backup.WAL != nil && (req.GetLatest() || req.GetBackup() == "" || !at.IsZero())
 	if req.GetAgent() != "" {
 		a, err := findAgent(v, b.a.cfg.Caller(ctx), req.GetAgent())
 		if err != nil {
@@ -175,6 +184,75 @@ func (b backupService) StartRestore(ctx context.Context, req *pb.StartRestoreReq
 	}
 	started, err := b.start(ctx, op, op.ID)
 	return &pb.StartRestoreResponse{Restore: started}, err
+}
+
+// findBackup returns the backup with an ID's suffix, else the one that covers a time, else the most recent.
+func (b backupService) findBackup(
+	ctx context.Context, v *state.View, tenant ci.TenantID, ref service.VolumeRef, suffix string, at time.Time,
+) (backup *service.Transfer, err error) {
+	suffix = strings.ToLower(suffix)
+	found := slices.DeleteFunc(state.DataOf(v).Transfers(ref), func(t *service.Transfer) bool {
+		return !t.Good() || t.Tenant != tenant || !strings.HasSuffix(t.ID, suffix)
+	})
+	switch {
+	case len(found) == 0:
+		err = ci.FieldErrorf(ci.NotFound, "backup", "volume %s has no complete %s; see `slipway volume backups`",
+			ref, strings.TrimSpace("backup "+ci.Cut(suffix, maxName)))
+	case len(found) > 1 && suffix != "":
+		err = ci.FieldErrorf(ci.Invalid, "backup", "%q matches several backups; give more of the ID", suffix)
+	case !at.IsZero():
+		backup, err = coveringBackup(found, at)
+	case suffix != "":
+		backup = found[0]
+	default:
+		backup = state.DataOf(v).MostRecent(tenant, ref)
+	}
+	if err == nil && backup.Guarded {
+		err = b.needAdmin(ctx, tenant, ref, "the service was guarded when the backup was taken")
+	}
+	return backup, err
+}
+
+// coveringBackup chooses among backups, newest first. The bucket can have more WAL
+// than is recorded, so the restore decides about a time after the end of the last one.
+func coveringBackup(found []*service.Transfer, at time.Time) (best *service.Transfer, err error) {
+	err = ci.FieldErrorf(ci.Invalid, "at", "a restore to a time needs `backup: continuous`; choose a backup with --backup")
+	for _, t := range found {
+		switch {
+		case t.WAL == nil:
+		case at.Before(t.WAL.From):
+			earliest := t.WAL.From.Add(time.Second).UTC().Format(time.RFC3339)
+			err = ci.FieldErrorf(ci.Invalid, "at", "the earliest time that can be restored is %s", earliest)
+		case !at.After(t.WAL.Until):
+			return t, nil
+		case best == nil:
+			best = t
+		}
+	}
+	if best == nil {
+		return nil, err
+	}
+	return best, nil
+}
+
+// VerifyBackup starts a trial restore, or returns the one of that backup that is running.
+func (b backupService) VerifyBackup(ctx context.Context, req *pb.VerifyBackupRequest) (*pb.VerifyBackupResponse, error) {
+	v := b.a.cfg.Store.View()
+	ref, tenant, err := b.findVolume(ctx, v, req.GetTenant(), req.GetVolume())
+	if err != nil {
+		return nil, err
+	}
+	backup, err := b.findBackup(ctx, v, tenant, ref, req.GetBackup(), time.Time{})
+	if err != nil {
+		return nil, err
+	}
+	op := &state.StartTrial{ID: transferID("trial", ref, tenant, req.GetIdempotencyKey()), Backup: backup.ID}
+	started, err := b.start(ctx, op, op.ID)
+	v = b.a.cfg.Store.View()
+	if running := state.DataOf(v).Trial(backup); err != nil && running != nil {
+		return &pb.VerifyBackupResponse{Trial: renderTransfer(v, running)}, nil
+	}
+	return &pb.VerifyBackupResponse{Trial: started}, err
 }
 
 // DeleteBackup deletes a backup, or cancels a backup or restore.

@@ -44,8 +44,15 @@ func (p processService) StartOneOff(ctx context.Context, req *pb.StartOneOffRequ
 		return nil, err
 	}
 	op := &state.StartJob{Key: s.Key, Job: service.OneOff, Deployment: s.Current, Command: req.GetCommand(), Terminal: req.GetTerminal()}
+	down := p.a.cfg.Store.View().HealthyInstances(s) == 0
+	op.Volumes = req.GetVolumes() || (down && s.Key.Resource() != "")
+	if op.Volumes && !down {
+		if err := p.a.checkRestart(ctx, s); err != nil {
+			return nil, err
+		}
+	}
 	run, err := p.start(ctx, op, req.GetIdempotencyKey())
-	return &pb.StartOneOffResponse{Run: run}, err
+	return &pb.StartOneOffResponse{Run: run, Volumes: op.Volumes}, err
 }
 
 // AttachOneOff connects the caller to their command, which starts it.

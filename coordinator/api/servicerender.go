@@ -57,6 +57,7 @@ func renderService(v *state.View, s *service.Service) *pb.Service {
 		out.State, out.Message = "degraded", obstacle(v, s, s.Current)
 	}
 	addProcesses(v, s, out)
+	addDatabaseHealth(v, current, out)
 	return out
 }
 
@@ -250,6 +251,7 @@ func renderVolumes(v *state.View, volumes []*service.Volume) (list []*pb.Volume)
 		} else if !volume.Created {
 			out.State = "pending"
 		}
+		addVolumeCare(v, volume, out)
 		list = append(list, out)
 	}
 	return list

@@ -104,7 +104,7 @@ func (w *serviceWarnings) volumes(v *state.View, d *service.Deployment) {
 	mounts := d.Config.Volumes
 	for _, volume := range v.VolumesOf(d.Key) {
 		mounted := slices.ContainsFunc(mounts, func(m service.Mount) bool { return m.Name == volume.Name })
-		if mounted || volume.Deleting || !volume.Created || volume.Tenant != d.Tenant {
+		if mounted || !volume.Current() || !volume.Created || volume.Tenant != d.Tenant {
 			continue
 		}
 		remedy := fmt.Sprintf("mount %s again, or delete it with `slipway volume rm %s/%[1]s`", volume.Name, d.Key)

@@ -189,13 +189,17 @@ var crossings = map[string]crossing{
 	"PromotionService/ListPipelines":      {`{"tenant":"shop"}`, notFound},
 	"PromotionService/GetDeliveryMetrics": {`{"tenant":"shop"}`, notFound},
 
-	"BackupService/ListBackups":    {`{"tenant":"shop"}`, notFound},
-	"BackupService/GetBackup":      {`{"tenant":"shop","id":"b"}`, notFound},
-	"BackupService/StartBackup":    {`{"volume":"beta/shop-api--db/data"}`, notFound},
-	"BackupService/StartRestore":   {`{"volume":"beta/shop-api/data","confirm":"beta/shop-api/data"}`, notFound},
-	"BackupService/DeleteBackup":   {`{"tenant":"shop","id":"b"}`, notFound},
-	"BackupService/DownloadBackup": {`{}`, noObject}, // a stream; it finds its backup as GetBackup does
-	"BackupService/SetBackupQuota": {`{"tenant":"shop"}`, governs},
+	"BackupService/ListBackups":            {`{"tenant":"shop"}`, notFound},
+	"BackupService/GetBackup":              {`{"tenant":"shop","id":"b"}`, notFound},
+	"BackupService/StartBackup":            {`{"volume":"beta/shop-api--db/data"}`, notFound},
+	"BackupService/StartRestore":           {`{"volume":"beta/shop-api/data","confirm":"beta/shop-api/data"}`, notFound},
+	"VolumeService/VerifyBackup":           {`{"volume":"beta/shop-api/data"}`, notFound},
+	"VolumeService/UndoVolume":             {`{"volume":"beta/shop-api/data","confirm":"beta/shop-api/data"}`, notFound},
+	"VolumeService/MoveService":            {`{"environment":"beta","service":"shop-api"}`, notFound},
+	"VolumeService/RotateDatabasePassword": {`{"environment":"beta","service":"shop-api","resource":"db"}`, notFound},
+	"BackupService/DeleteBackup":           {`{"tenant":"shop","id":"b"}`, notFound},
+	"BackupService/DownloadBackup":         {`{}`, noObject}, // a stream; it finds its backup as GetBackup does
+	"BackupService/SetBackupQuota":         {`{"tenant":"shop"}`, governs},
 
 	"ImageService/ListImages":    {`{"tenant":"shop"}`, notFound},
 	"ImageService/DeleteImage":   {`{"tenant":"shop","image":"web:v1"}`, notFound},

@@ -127,7 +127,7 @@ func (i instanceService) delta(ctx context.Context, v *state.View, agent *ci.Age
 			i.dispatch.addCloudEnv(a.Env)
 		}
 		// A host that is not routed is sent only its own instances, and their removal.
-		if e.Route != nil || len(e.Assignments)+len(e.DeleteVolumes) > 0 || !full && v.Host(agent.ID) != nil {
+		if e.Route != nil || len(e.Assignments)+len(e.DeleteVolumes)+len(e.Marks) > 0 || !full && v.Host(agent.ID) != nil {
 			d.Services = append(d.Services, e)
 		}
 	}

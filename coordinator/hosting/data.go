@@ -1,6 +1,12 @@
 package hosting
 
-import "github.com/slipway-ci/slipway/coordinator/state"
+import (
+	"slices"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+)
 
 // dataReady holds a rollout back until its databases are healthy and a sandbox's volumes are restored.
 func (r *rollout) dataReady() bool {
@@ -9,4 +15,28 @@ func (r *rollout) dataReady() bool {
 		r.op.Waiting, r.awaitsData = why, progressing
 	}
 	return why == ""
+}
+
+// releaseVolumes stops the replicas while something else needs their volumes. A rollout waits meanwhile.
+func (p *planner) releaseVolumes(reason string) {
+	p.op.Waiting = reason
+	p.stop(p.selectInstances(func(in *service.Instance) bool {
+		return !in.Task && len(p.deployment(in.Deployment).Config.Volumes) > 0
+	})...)
+}
+
+// volumesLeft reports whether a deployment has volumes, and all of them are on other hosts than the given one.
+func (p *planner) volumesLeft(agent ci.AgentID, d *service.Deployment) bool {
+	return len(d.Config.Volumes) > 0 && !slices.Contains(state.DataOf(p.View).HostsOf(d.Key), agent)
+}
+
+// placeRepair adds the instance of a one-off command beside the service's volumes.
+func (j *jobPlan) placeRepair() *service.Instance {
+	d := j.View.Deployment(j.service.Key, j.service.Current)
+	hosts, _ := j.hosts(j.current, d.Config.Volumes)
+	if len(hosts) > 0 && !slices.Contains(hosts[0].Capabilities, ci.CapDataCare) {
+		j.op.Waiting = "agent " + hosts[0].Name + " cannot give a command the volumes; upgrade it"
+		return nil
+	}
+	return j.placeWith(j.current, service.WantRun, true, d.Config.Volumes)
 }

@@ -156,7 +156,7 @@ func (j *jobPlan) launch(run *service.JobRun) {
 		j.finish(run, service.JobFailed, "the service was deployed before the command started; try again")
 		return
 	}
-	in, why := j.placeRun()
+	in, why := j.placeRun(run)
 	if in != nil {
 		run.Instance, run.Deployment, run.Release = in.ID, in.Deployment, j.View.Release(j.current.Release).Name()
 		run.Since, run.Message = j.Now, ""
@@ -173,7 +173,7 @@ func (j *jobPlan) launch(run *service.JobRun) {
 }
 
 // placeRun adds the instance of a run, or returns why it must wait.
-func (j *jobPlan) placeRun() (_ *service.Instance, why string) {
+func (j *jobPlan) placeRun(run *service.JobRun) (_ *service.Instance, why string) {
 	if j.process != service.OneOff && slices.ContainsFunc(j.instances, func(in *service.Instance) bool { return !j.lost(in) }) {
 		return nil, "the container of the previous run is still stopping"
 	}
@@ -188,7 +188,12 @@ func (j *jobPlan) placeRun() (_ *service.Instance, why string) {
 	}
 	// A job that waits says so in its run. The service's own message is about its replicas.
 	waiting := j.op.Waiting
-	in := j.place(j.current, service.WantRun, true)
+	var in *service.Instance
+	if run.Volumes {
+		in = j.placeRepair()
+	} else {
+		in = j.place(j.current, service.WantRun, true)
+	}
 	why, j.op.Waiting = j.op.Waiting, waiting
 	return in, why
 }

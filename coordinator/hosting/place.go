@@ -57,12 +57,15 @@ func (p *planner) volumesExist(d *service.Deployment) bool {
 // place adds an instance or task of d on the best host. It returns nil and sets
 // the reason to wait if there is none.
 func (p *planner) place(d *service.Deployment, want service.Want, task bool) *service.Instance {
+	if task {
+		return p.placeWith(d, want, task, nil)
+	}
+	return p.placeWith(d, want, task, d.Config.Volumes)
+}
+
+func (p *planner) placeWith(d *service.Deployment, want service.Want, task bool, mounts []service.Mount) *service.Instance {
 	if want == service.WantRun && !p.withinQuota(d, task) {
 		return nil
-	}
-	mounts := d.Config.Volumes
-	if task {
-		mounts = nil
 	}
 	hosts, reason := p.hosts(d, mounts)
 	var best *candidate
@@ -106,6 +109,9 @@ func (p *planner) hosts(d *service.Deployment, mounts []service.Mount) (hosts []
 		switch a := p.View.Agent(v.Agent); {
 		case v.Deleting:
 			return nil, fmt.Sprintf("volume %s is being deleted on agent %s", v.Name, v.AgentName)
+		case v.Superseded:
+			return nil, fmt.Sprintf("volume %s on agent %s was replaced after the restored snapshot, and no host has reported the newer one; "+
+				"bring that host back, restore a backup, or accept the older data with `slipway volume undo`", v.Name, v.AgentName)
 		case a == nil || a.State == ci.AgentGone:
 			return nil, fmt.Sprintf("volume %s is on agent %s, which has left the cluster; bring that host back, "+
 				"restore a backup with `slipway volume restore`, or give up the data with `slipway volume rm`", v.Name, v.AgentName)

@@ -66,6 +66,7 @@ func Plan(in Input, key service.Key) Decision {
 	}
 	p.expireKept()
 	current, target := in.View.Deployment(key, s.Current), in.View.Deployment(key, s.Target)
+	hold := state.DataOf(in.View).Hold(key)
 	switch {
 	case s.Removing:
 		p.stop(p.all()...)
@@ -75,6 +76,8 @@ func Plan(in Input, key service.Key) Decision {
 	case len(p.newer()) > 0 && s.Target <= s.Restore.Last:
 		p.keepNewer(target)
 		p.eachProcess(func() { p.keepNewer(target) })
+	case hold != "":
+		p.releaseVolumes(hold)
 	case target != nil:
 		p.rollOut(current, target)
 	default:
@@ -281,6 +284,9 @@ func (p *planner) lingers(in *service.Instance, d *service.Deployment) bool {
 		p.stop(in)
 	}
 	if in.Want != service.WantStop || in.Task {
+		return false
+	}
+	if p.View.Agent(in.Agent).Away() && p.volumesLeft(in.Agent, d) {
 		return false
 	}
 	return len(d.Config.Volumes) > 0 && !p.displaced(in) || !p.lost(in)

@@ -10,9 +10,9 @@ import (
 
 var (
 	backupLabels = []string{"tenant", "environment", "service", "volume"}
-	backupFailed = metric.NewGauge("slipway_backup_failed", "1 if a volume's last scheduled backup failed and no good one followed.",
+	backupFailed = metric.NewGauge("slipway_backup_failed", "1 if a volume's last scheduled backup or trial restore failed and no good one followed.",
 		backupLabels...)
-	backupOverdue = metric.NewGauge("slipway_backup_overdue", "1 if a volume's scheduled backup is more than an hour late.",
+	backupOverdue = metric.NewGauge("slipway_backup_overdue", "1 if a volume's scheduled backup is more than an hour late, or its WAL two minutes.",
 		backupLabels...)
 	backupAge = metric.NewGauge("slipway_backup_age_seconds", "Age of the last good backup of a volume with a schedule.",
 		backupLabels...)
@@ -24,10 +24,10 @@ func backups(v *state.View, t totals) {
 	for _, s := range v.Services() {
 		for _, status := range backupstatus.Of(v, s.Key) {
 			labels := []string{string(s.Tenant), s.Key.Environment, status.Volume.Key.Service, status.Volume.Name}
-			t.add(backupFailed, one(status.Failed != nil), labels...)
+			t.add(backupFailed, one(status.Failed != nil || status.Refuted != nil), labels...)
 			t.add(backupOverdue, one(status.Overdue(now)), labels...)
 			if status.Good != nil {
-				t.oldest(backupAge, now.Sub(status.Good.StartedAt), labels...)
+				t.oldest(backupAge, now.Sub(status.Good.RecoveryPoint()), labels...)
 			}
 		}
 	}

@@ -78,6 +78,11 @@ func (v *Vault) Open(ctx context.Context, tenant ci.TenantID, purpose string, s 
 	if row == nil {
 		return nil, ci.Errorf(ci.NotFound, "cannot decrypt %s: its data key %s is not in this cluster's state", purpose, s.Key)
 	}
+	return v.OpenWith(ctx, row, tenant, purpose, s)
+}
+
+// OpenWith is Open with a data key that need not be in the state.
+func (v *Vault) OpenWith(ctx context.Context, row *ci.DataKey, tenant ci.TenantID, purpose string, s ci.Sealed) ([]byte, error) {
 	key, err := v.unwrap(ctx, row)
 	if err != nil {
 		return nil, ci.Errorf(ci.KindOf(err), "cannot decrypt %s: %w", purpose, err)

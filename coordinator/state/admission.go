@@ -86,6 +86,9 @@ func (v *View) describeDeployment(o *StartDeployment, s *service.Service) (*serv
 	if from != nil {
 		d.Release, d.Config, d.Secrets, d.Verification = from.Release, from.Config, from.Secrets, from.Verification
 	}
+	if current := v.Deployment(s.Key, s.Current); current != nil && o.Kind == service.KindRollback && v.Level() >= dataLevel {
+		d.Config.Backups = keptBackups(&d.Config, &current.Config)
+	}
 	r := v.Release(d.Release)
 	if r == nil || r.Service != o.Key.Service {
 		return nil, ci.FieldErrorf(ci.NotFound, "release", "service %s has no release %s", o.Key.Service, d.Release)

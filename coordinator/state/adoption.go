@@ -28,12 +28,26 @@ func (x *tx) doubtHosting() {
 		s := editService(old)
 		s.Restore = &service.Restore{Last: s.Last}
 		x.putService(s)
+		x.endProbation(s.Key)
 	}
 	x.doubtJobs()
 	for _, old := range rowsOf(x.t.hosts) {
 		h := *old
 		h.AwaitedUntil = x.stamp.Cluster.Add(awaitHosts)
 		x.t.hosts.put(h.Agent, &h)
+	}
+	for _, t := range rowsOf(x.t.transfers) {
+		if x.view().Level() >= dataLevel && t.State.Active() && t.Replaces() {
+			x.failTransfer(t, "the cluster was restored from a snapshot")
+		}
+	}
+	for _, old := range rowsOf(x.t.volumes) { // an undo may have put it back into service
+		if old.Retained != nil {
+			volume := *old
+			volume.Retained = new(*old.Retained)
+			volume.Retained.Until = time.Time{}
+			x.t.volumes.put(volume.ID, &volume)
+		}
 	}
 }
 

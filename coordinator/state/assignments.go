@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -20,6 +21,12 @@ func (v *View) Entry(a *ci.Agent, k service.Key, routed bool) service.Entry {
 		if volume.Deleting && volume.Agent == a.ID {
 			e.DeleteVolumes = append(e.DeleteVolumes, volume.ID)
 		}
+		if mark, ok := markOf(volume); ok && volume.Agent == a.ID {
+			if e.Marks == nil {
+				e.Marks = map[string]service.VolumeMark{}
+			}
+			e.Marks[volume.ID] = mark
+		}
 	}
 	if s := v.Service(k); s != nil {
 		for i := range s.Instances {
@@ -33,6 +40,7 @@ func (v *View) Entry(a *ci.Agent, k service.Key, routed bool) service.Entry {
 }
 
 func (v *View) assignment(agent *ci.Agent, d *service.Deployment, in *service.Instance) service.Assignment {
+	mounts := DataOf(v).mountsOf(d, in)
 	r, d := v.Release(d.Release), d.For(in.Process)
 	a := service.Assignment{
 		ID: in.ID, Key: d.Key, Tenant: d.Tenant, Deployment: d.Number, Release: r.Name(), Commit: r.Source.SHA,
@@ -53,10 +61,7 @@ func (v *View) assignment(agent *ci.Agent, d *service.Deployment, in *service.In
 	if a.Restricted {
 		a.Config.Resources.Pids = cmp.Or(a.Config.Resources.Pids, DefaultPids)
 	}
-	if in.Task {
-		return a
-	}
-	for _, m := range d.Config.Volumes {
+	for _, m := range mounts {
 		mount := service.VolumeMount{Mount: m, MustExist: true}
 		if volume := v.Volume(d.Key, m.Name); volume != nil {
 			mount.ID, mount.MustExist = volume.ID, volume.Created
@@ -64,6 +69,17 @@ func (v *View) assignment(agent *ci.Agent, d *service.Deployment, in *service.In
 		a.Volumes = append(a.Volumes, mount)
 	}
 	return a
+}
+
+// mountsOf returns the volumes of a replica, or of a one-off command that has asked for them.
+func (d Data) mountsOf(dep *service.Deployment, in *service.Instance) []service.Mount {
+	replica := !in.Task && in.Process == ""
+	repairs := in.Process == service.OneOff && slices.ContainsFunc(JobsOf(d.v).Get(dep.Key, service.OneOff).Runs,
+		func(run service.JobRun) bool { return run.Instance == in.ID && run.Volumes })
+	if replica || repairs {
+		return dep.Config.Volumes
+	}
+	return nil
 }
 
 // DeploymentEnv returns the variables of a deployment's instances, without secrets.

@@ -28,7 +28,8 @@ var transferTable = register(tableSpec[string, *service.Transfer]{
 	),
 	watched: true,
 	events: func(r *recorder, old, now *service.Transfer) {
-		if old == nil || now == nil || old.State != now.State { // progress concerns no loop
+		// Progress concerns no loop.
+		if old == nil || now == nil || old.State != now.State || old.Cataloged != now.Cataloged || old.Archiving() != now.Archiving() {
 			r.x.changes.touchService(cmp.Or(now, old).Volume.Key)
 		}
 	},
@@ -80,10 +81,20 @@ func (d Data) LastGood(tenant ci.TenantID, ref service.VolumeRef) *service.Trans
 	return firstTransfer(d.Transfers(ref), func(t *service.Transfer) bool { return t.Good() && t.Tenant == tenant })
 }
 
+// MostRecent returns the complete backup of a tenant's volume with the latest recovery point, or nil.
+func (d Data) MostRecent(tenant ci.TenantID, ref service.VolumeRef) (best *service.Transfer) {
+	for _, t := range d.Transfers(ref) {
+		if t.Good() && t.Tenant == tenant && (best == nil || t.RecoveryPoint().After(best.RecoveryPoint())) {
+			best = t
+		}
+	}
+	return best
+}
+
 // Reader returns a restore that is reading a backup, or nil.
 func (d Data) Reader(backup *service.Transfer) *service.Transfer {
 	return firstTransfer(d.TenantTransfers(backup.Tenant), func(t *service.Transfer) bool {
-		return t.Source == backup.ID && t.State.Active()
+		return t.Source == backup.ID && t.State.Active() && t.Replaces()
 	})
 }
 
@@ -92,6 +103,9 @@ func (d Data) Usage(tenant ci.TenantID) (used, quota int64) {
 	for _, t := range d.TenantTransfers(tenant) {
 		if t.Good() || t.IsBackup() && t.State.Active() {
 			used += t.Progress.Stored
+		}
+		if t.Good() && t.WAL != nil {
+			used += t.WAL.Stored
 		}
 	}
 	if t := d.v.Tenant(tenant); t != nil {

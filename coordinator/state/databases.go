@@ -126,12 +126,23 @@ func (d Data) Wait(target *service.Deployment) (why string, progressing bool) {
 	if seeds := d.Unseeded(target); len(seeds) > 0 {
 		return fmt.Sprintf("volume %s is being restored from a backup of %s", seeds[0].Name, target.Config.DataFrom), true
 	}
+	if a := d.unreportedHost(target); a != nil {
+		return fmt.Sprintf("agent %s has not reported its volumes since the cluster was restored, and may have this service's data; "+
+			"start that agent, or remove it", a.Name), false
+	}
+	if d.AwaitsUpgrade(target.Key) {
+		return "the new image is being compared with the previous one", true
+	}
 	for _, db := range target.Config.Databases {
+		volume := d.v.Volume(target.Key.Companion(db.Name), service.DatabaseVolume)
+		probation := volume != nil && volume.Probation != nil && d.Reachable(volume.Agent)
 		switch s := d.v.Service(target.Key.Companion(db.Name)); {
 		case d.Outdated(target, &db):
 			return "resource " + db.Name + " is being created", true
 		case s.Target != 0:
 			return "resource " + db.Name + " is starting" + prefixed(": ", s.Waiting), true
+		case probation && d.canUndo(volume), d.Hold(s.Key) != "" && d.Replacing(s.Key) != nil:
+			return "resource " + db.Name + " is starting on a new volume", true
 		case d.v.HealthyInstances(s) == 0 && target.Kind != service.KindRollback:
 			return fmt.Sprintf("resource %s is not healthy; see `slipway service show %s --service %s`",
 				db.Name, s.Key.Environment, s.Key.Service), false
@@ -195,6 +206,9 @@ func (d Data) admit(dep *service.Deployment) error {
 			return ci.FieldErrorf(ci.Conflict, "resources",
 				"resource %s holds %s data, so it cannot become %s; give the new resource another name",
 				db.Name, row.Type, db.Type)
+		}
+		if volume := d.v.Volume(key, service.DatabaseVolume); volume != nil && volume.Tenant != dep.Tenant {
+			return ci.FieldErrorf(ci.Conflict, "resources", "resource %s has a volume of another tenant; give it another name", db.Name)
 		}
 		// The tag is resolved after the gates. No member controls the official images of Docker Hub.
 		mutable := strings.Contains(db.Image, "/") && !strings.Contains(db.Image, "@sha256:")

@@ -102,6 +102,9 @@ func (x *tx) deploymentEntry(d *service.Deployment, outcome string) ci.AuditEntr
 func (x *tx) pruneDeployments(s *service.Service) {
 	for i, d := range x.view().Deployments(s.Key) {
 		used := slices.ContainsFunc(s.Instances, func(in service.Instance) bool { return in.Deployment == d.Number })
+		for _, volume := range x.view().VolumesOf(s.Key) {
+			used = used || (volume.Retained != nil && volume.Retained.Deployment == d.Number)
+		}
 		if i >= history.Rows(keptDeployments) && !used && d.Number != s.Current && d.Number != s.Verified {
 			x.t.deployments.delete(deploymentKey{d.Key, d.Number})
 		}

@@ -20,8 +20,8 @@ func (o *DrainAgent) apply(x *tx) error {
 		return ci.FieldErrorf(ci.Invalid, "deadline_seconds", "cannot drain agent %s within %s: the deadline must be 0 or more", old.Name, o.Deadline)
 	}
 	a := *old
-	d := ci.Drain{By: x.actor, Note: o.Note, Since: x.stamp.Wall, Stop: o.Stop}
-	if old.Drain != nil { // its reason may change, its beginning not
+	d := ci.Drain{By: x.actor, Note: o.Note, Since: x.stamp.Wall, Stop: o.Stop, MoveData: o.MoveData}
+	if old.Drain != nil && !o.MoveData { // only a new request for moves begins it again, which retries those that failed
 		d.Since = old.Drain.Since
 	}
 	if o.Deadline > 0 {
@@ -63,6 +63,8 @@ func drainText(a *ci.Agent) string {
 		return a.Name + " takes steps"
 	case a.Drain.Stop:
 		return a.Name + " is to stop"
+	case a.Drain.MoveData:
+		return a.Name + " is drained, and its volumes move"
 	default:
 		return a.Name + " is drained"
 	}

@@ -266,6 +266,7 @@ func goldenEntries(t *testing.T) [][]Op {
 			&CreateRelease{Release: service.Release{ID: "old1", Tenant: "shop", Image: "old:1", File: service.File{Service: "old"}}},
 			&DeleteReleases{Releases: []string{"old1"}},
 		},
+		dataCareOps(),
 	}
 }
 

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -86,27 +85,6 @@ func (v *View) hostNews(a *ci.Agent, reported *service.Host) *service.Host {
 	return &host
 }
 
-// volumeIsNews is true for a volume that was just created, that a restore has
-// forgotten, or whose host has rejoined under a new identity.
-func (v *View) volumeIsNews(a *ci.Agent, r service.VolumeReport) bool {
-	env := v.Environment(r.Key.Environment)
-	if env == nil || !env.HasPool(a.Pool) || !v.Pool(a.Pool).Serves(r.Tenant) {
-		return false
-	}
-	known, ok := v.t.volumes.get(r.ID)
-	switch {
-	case !ok:
-		owner := v.ServiceOwner(r.Key.Service)
-		valid := checkID("volume", r.ID) == nil && service.CheckName("volume", r.Name) == nil && service.CheckName("service", r.Key.Service) == nil
-		return valid && r.Key.Sandbox == "" && v.Volume(r.Key, r.Name) == nil && v.Tenant(r.Tenant) != nil && (owner == "" || owner == r.Tenant)
-	case known.Agent == a.ID:
-		return !known.Created
-	default:
-		holder := v.Agent(known.Agent)
-		return known.Tenant == r.Tenant && (holder == nil || holder.State == ci.AgentGone)
-	}
-}
-
 func (o *ReportHost) apply(x *tx) error {
 	a, ok := x.t.agents.get(o.Agent)
 	if !ok || a.Incarnation != o.Incarnation {
@@ -120,17 +98,7 @@ func (o *ReportHost) apply(x *tx) error {
 		x.reportInstance(a, report)
 	}
 	for _, report := range news.Volumes {
-		volume := service.Volume{ID: report.ID, Key: report.Key, Name: report.Name, Tenant: report.Tenant, CreatedAt: x.stamp.Wall}
-		if known, ok := x.t.volumes.get(report.ID); ok {
-			volume = *known
-		}
-		if volume.Agent != a.ID {
-			x.record(ci.AuditEntry{
-				Action: "volume.adopt", Tenant: volume.Tenant, After: fmt.Sprintf("volume %s of %s on agent %s", volume.Name, volume.Key, a.Name),
-			}, true)
-		}
-		volume.Agent, volume.AgentName, volume.Created = a.ID, a.Name, true
-		x.t.volumes.put(volume.ID, &volume)
+		x.reportVolume(a, report)
 	}
 	for _, id := range news.DeletedVolumes {
 		x.t.volumes.delete(id)
@@ -175,6 +143,9 @@ func (x *tx) reportInstance(a *ci.Agent, report service.InstanceReport) {
 	}
 	if in.Status.State == service.StateHealthy && in.HealthySince == 0 {
 		in.HealthySince = max(x.stamp.Cluster, 1)
+	}
+	if in.Serves() {
+		x.endProbation(s.Key)
 	}
 	v := x.view()
 	if r := v.Release(v.Deployment(s.Key, in.Deployment).Release); r.Digest == "" && imageDigest.MatchString(in.Status.Digest) {

@@ -164,6 +164,7 @@ type StartJob struct {
 	Deployment int      `json:",omitempty"`
 	Command    []string `json:",omitempty"`
 	Terminal   bool     `json:",omitempty"`
+	Volumes    bool     `json:",omitempty" level:"5"` // see service.JobRun
 }
 
 // Name returns "job.start".
@@ -191,6 +192,11 @@ func (o *StartJob) apply(x *tx) error {
 		entry.Action, entry.After = "service.run", quoteCommand(o.Command)
 		if entry.Before = fmt.Sprintf("%s, one-off command %d", o.Key, run.Number); o.Terminal {
 			entry.Before += ", with a terminal"
+		}
+		if o.Volumes {
+			run.Volumes = true
+			entry.Before += ", with the volumes"
+			x.endProbation(o.Key)
 		}
 	}
 	x.putJob(*job, run)
@@ -220,6 +226,12 @@ func (o *StartJob) check(v *View, s *service.Service, job *service.Job) error {
 		return ci.Errorf(ci.Conflict, "%s has just been deployed; try again", o.Key)
 	case len(active) >= service.MaxOneOffs:
 		return ci.Errorf(ci.Exhausted, "%s runs %d one-off commands, which is the limit", o.Key, len(active))
+	case o.Volumes && len(current.Config.Volumes) == 0:
+		return ci.FieldErrorf(ci.Invalid, "volumes", "%s has no volumes", o.Key)
+	case o.Volumes:
+		if err := DataOf(v).checkIdle(o.Key); err != nil {
+			return err
+		}
 	}
 	return v.checkCounted(current.For(o.Job))
 }

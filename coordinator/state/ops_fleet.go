@@ -68,6 +68,7 @@ type DrainAgent struct {
 	Note     string
 	Deadline time.Duration // from now on, until what runs is canceled; 0: never
 	Stop     bool          // the agent ends once nothing runs
+	MoveData bool          `json:",omitempty" level:"5"`
 }
 
 // ResumeAgent gives a drained agent steps again; one that is not drained stays

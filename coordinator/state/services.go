@@ -91,6 +91,15 @@ func (x *tx) deleteService(s *service.Service) {
 	for _, d := range v.Deployments(s.Key) {
 		x.t.deployments.delete(deploymentKey{d.Key, d.Number})
 	}
+	x.endProbation(s.Key)
+	for _, old := range v.VolumesOf(s.Key) { // a new service of the name counts its deployments from 1
+		if old.Retained != nil {
+			volume := *old
+			volume.Retained = new(*old.Retained)
+			volume.Retained.Deployment = 0
+			x.t.volumes.put(volume.ID, &volume)
+		}
+	}
 	if s.Key.Sandbox != "" {
 		for _, volume := range v.VolumesOf(s.Key) {
 			x.deleteVolume(volume)
@@ -103,7 +112,8 @@ func (x *tx) deleteService(s *service.Service) {
 }
 
 // DeleteVolume permanently deletes a volume's data. If its host has left the
-// cluster, the volume is only forgotten, so that the service can start elsewhere.
+// cluster, the volume is only forgotten, so that the service can start elsewhere. If its host is
+// unreachable, it is retained. The retained copies of a removed service's volume are deleted with it.
 type DeleteVolume struct {
 	Key    service.Key
 	Volume string // name
@@ -117,6 +127,17 @@ func (o *DeleteVolume) apply(x *tx) error {
 	volume := v.Volume(o.Key, o.Volume)
 	if volume == nil {
 		return ci.FieldErrorf(ci.NotFound, "volume", "service %s has no volume %q", o.Key, o.Volume)
+	}
+	ref := service.VolumeRef{Key: o.Key, Name: o.Volume}
+	host := v.Agent(volume.Agent)
+	if volume.Retained != nil {
+		x.deleteVolume(volume)
+		return nil
+	}
+	if v.Level() >= dataLevel && volume.Current() && host != nil && host.State == ci.AgentSilent && v.Service(o.Key) != nil {
+		x.retireVolume(volume, "given up while its host was unreachable", max(x.stamp.Wall.UnixNano(), generationOf(volume)+1))
+		x.stopUsers(ref)
+		return nil
 	}
 	if s := v.Service(o.Key); s != nil && o.Key.Resource() != "" { // a database cannot be scaled to 0
 		if a := v.Agent(volume.Agent); a != nil && a.State != ci.AgentGone && !volume.Deleting {
@@ -134,6 +155,11 @@ func (o *DeleteVolume) apply(x *tx) error {
 			return ci.Errorf(ci.Conflict, "volume %s is in use by %s; scale the service to 0 or remove it, and wait for it to stop", o.Volume, o.Key)
 		}
 	}
+	if v.Service(o.Key) == nil && DataOf(v).Reachable(volume.Agent) {
+		for _, retained := range DataOf(v).Retained(ref) {
+			x.deleteVolume(retained)
+		}
+	}
 	x.deleteVolume(volume)
 	return nil
 }
@@ -147,9 +173,7 @@ func (x *tx) deleteVolume(old *service.Volume) {
 		x.t.volumes.put(volume.ID, &volume)
 	}
 	if !old.Deleting {
-		x.record(ci.AuditEntry{
-			Action: "volume.delete", Tenant: old.Tenant, Before: fmt.Sprintf("volume %s of %s on agent %s", old.Name, old.Key, old.AgentName),
-		}, true)
+		x.record(ci.AuditEntry{Action: "volume.delete", Tenant: old.Tenant, Before: describeVolume(old)}, true)
 	}
 }
 

@@ -25,11 +25,12 @@ func TestScheduleAndRetention(t *testing.T) {
 		}
 		w.settle()
 		good := w.backups(db, service.TransferSucceeded)
-		if len(w.jobs) != 5 || len(good) != 3 || good[2].ID != "manual" || len(w.bucket.Keys()) != 3 {
-			w.t.Errorf("after three hours: %d backups were taken, %d kept, objects %v", len(w.jobs), len(good), w.bucket.Keys())
+		// The two newest stay, with the manual and the verified one. Each has a part and a record.
+		if w.count("") != 5 || len(good) != 4 || good[2].ID != "manual" || !good[3].Verified() || len(w.bucket.Keys()) != 8 {
+			w.t.Errorf("after three hours: %d backups were taken, %d kept, objects %v", w.count(""), len(good), w.bucket.Keys())
 		}
 		for _, job := range w.jobs {
-			if job.Identity != "" || job.Recipient == "" {
+			if job.Kind == "" && (job.Identity != "" || job.Recipient == "") {
 				w.t.Error("the agent of a backup must get only the public key")
 			}
 		}
@@ -41,8 +42,8 @@ func TestScheduleAndRetention(t *testing.T) {
 		}
 		w.elect()
 		w.pass(time.Minute)
-		if len(w.jobs) != 6 {
-			w.t.Errorf("five missed ticks caused %d backups, want one", len(w.jobs)-5)
+		if w.count("") != 6 {
+			w.t.Errorf("five missed ticks caused %d backups, want one", w.count("")-5)
 		}
 	})
 }
@@ -53,8 +54,8 @@ func TestRollbackDeletesNoBackup(t *testing.T) {
 		w.deploy(shop, strings.Replace(hourly, "keep: 2", "keep: 4", 1))
 		w.pass(5 * time.Hour)
 		w.run(&state.StartDeployment{ID: "back", Key: shop, Kind: service.KindRollback})
-		if n := len(w.backups(db, service.TransferSucceeded)); n != 4 || w.data().Policy(db).Keep != 2 {
-			w.t.Errorf("after a rollback to keep: 2, %d of 4 backups remain", n)
+		if n := len(w.backups(db, service.TransferSucceeded)); n != 5 || w.data().Policy(db).Keep != 4 {
+			w.t.Errorf("after a rollback to keep: 2, %d backups remain, want 4 and the verified one", n)
 		}
 	})
 }
@@ -67,7 +68,7 @@ func TestFailuresNeverDisplaceAGoodBackup(t *testing.T) {
 			w.agentsReport(outcome)
 			w.pass(4 * time.Hour)
 			status := backupstatus.Of(w.view(), shop)[0]
-			if status.Good != first || status.Failed == nil || !status.Overdue(time.Now()) || len(w.bucket.Keys()) != 1 {
+			if status.Good != first || status.Failed == nil || !status.Overdue(time.Now()) || len(w.bucket.Keys()) != 2 {
 				w.t.Errorf("%s: the status is %+v, with the objects %v", outcome, status, w.bucket.Keys())
 			}
 			if failed := w.backups(db, service.TransferFailed); len(failed) != keptRecords {
@@ -131,7 +132,7 @@ func TestRestoreReplacesTheVolumeOnlyWhenComplete(t *testing.T) {
 		w.elect()
 		w.pass(time.Second)
 		volumes, s := w.view().VolumesOf(db.Key), w.view().Service(db.Key)
-		if len(volumes) != 1 || volumes[0].ID != "moved" || volumes[0].Name != db.Name || !s.Instances[0].Serves() ||
+		if len(volumes) != 2 || volumes[1].Retained == nil || volumes[0].ID != "moved" || volumes[0].Name != db.Name || !s.Instances[0].Serves() ||
 			s.Instances[0].Agent != other {
 			w.t.Errorf("after the restore, the volumes are %v and the instances %+v", volumes, s.Instances)
 		}

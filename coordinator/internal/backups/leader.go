@@ -1,11 +1,14 @@
-// Package backups schedules backups, drives backups and restores on agents, and deletes expired ones.
+// Package backups schedules and drives the transfers of volumes: backups, restores, trial restores, moves and upgrades.
+// It also deletes expired backups and retained volumes.
 // The state has every transfer, and orders to agents can be repeated, so a new leader continues them.
 package backups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -35,6 +38,7 @@ type Sealer interface {
 type Vault interface {
 	Sealer
 	Open(ctx context.Context, tenant ci.TenantID, purpose string, s ci.Sealed) ([]byte, error)
+	OpenWith(ctx context.Context, key *ci.DataKey, tenant ci.TenantID, purpose string, s ci.Sealed) ([]byte, error)
 	DeploymentCredentials(ctx context.Context, v *state.View, d *service.Deployment) (*ci.Credentials, error)
 }
 
@@ -61,7 +65,7 @@ type Leader struct {
 	Log   *slog.Logger
 }
 
-// job is a key of the loop: one transfer, or else the volumes of a service.
+// job is a key of the loop: one transfer, the volumes of a service, or else the catalog.
 type job struct {
 	transfer string
 	service  service.Key
@@ -71,8 +75,10 @@ type job struct {
 type term struct {
 	*Leader
 	queue *reconcile.Queue[job]
-	// nextPart maps the ID of an active transfer to the first link that its agent needs.
-	nextPart sync.Map
+	// memories maps the ID of a transfer to its memory.
+	memories sync.Map
+	// unreadable has the records of the catalog whose error has been logged.
+	unreadable map[string]bool
 	// reminded maps an overdue volume to the time of its last notification.
 	reminded sync.Map
 }
@@ -84,12 +90,15 @@ const remindEvery = 24 * time.Hour
 func (l *Leader) Run(ctx context.Context) error {
 	w := l.Store.Watch()
 	defer w.Close()
-	t := &term{Leader: l}
+	t := &term{Leader: l, unreadable: map[string]bool{}}
 	t.queue = reconcile.New(reconcile.Config[job]{
 		Name: "backups", Warning: "cannot advance a backup or restore; retrying", Log: l.Log,
 		Workers: reconcile.ManyWorkers, MinBackoff: 250 * time.Millisecond, MaxBackoff: 10 * time.Second,
 		Changed: w.C(), Enqueue: func() { t.enqueue(w.Changed()) },
 		Reconcile: func(ctx context.Context, j job) (reconcile.Result, error) {
+			if j == (job{}) {
+				return t.importAll(ctx)
+			}
 			if j.transfer != "" {
 				return t.advance(ctx, j.transfer)
 			}
@@ -101,7 +110,15 @@ func (l *Leader) Run(ctx context.Context) error {
 
 func (t *term) enqueue(c state.Changes) {
 	v := t.Store.View()
-	if c.All {
+	if c.All || slices.Contains(c.Tables, state.EnvironmentsTable) {
+		t.queue.Add(job{})
+	}
+	if c.All || slices.Contains(c.Tables, state.HostsTable) || slices.ContainsFunc(c.Agents, state.DataOf(v).Evacuates) {
+		for _, volume := range v.Volumes() {
+			t.queue.Add(job{service: volume.Key})
+		}
+	}
+	if c.All || slices.Contains(c.Tables, state.DataKeysTable) {
 		for _, s := range v.Services() {
 			t.queue.Add(job{service: s.Key})
 		}
@@ -120,7 +137,7 @@ func (t *term) enqueue(c state.Changes) {
 func (t *term) reconcile(ctx context.Context, key service.Key) (reconcile.Result, error) {
 	v, now := t.Store.View(), time.Now()
 	for _, transfer := range state.DataOf(v).TransfersOf(key) {
-		if !settled(transfer) {
+		if !settled(v, transfer) {
 			t.queue.Add(job{transfer: transfer.ID})
 		}
 	}
@@ -144,9 +161,19 @@ func (t *term) apply(ctx context.Context, v *state.View, key service.Key, op sta
 	switch op := op.(type) {
 	case *state.StartBackup:
 		op.ID = id.New()
-		if op.Identity, err = NewKey(ctx, t.Vault, v.Service(key.Owner()).Tenant, op.ID); err != nil {
+		if op.Identity, err = NewKey(ctx, t.Vault, cmp.Or(v.Service(key), v.Service(key.Owner())).Tenant, op.ID); err != nil {
 			return err
 		}
+	case *state.StartMove:
+		op.ID = id.New()
+		op.Identity, err = NewKey(ctx, t.Vault, v.VolumesOf(key)[0].Tenant, op.ID)
+		if err != nil {
+			return err
+		}
+	case *state.StartTrial:
+		op.ID = id.New()
+	case *state.UpgradeDatabase:
+		op.ID = id.New()
 	case *state.StartRestore:
 		op.ID = id.New()
 		if err = t.propose(ctx, op); err == nil || reconcile.Temporary(err) || ci.KindOf(err) == ci.Conflict {
@@ -158,7 +185,7 @@ func (t *term) apply(ctx context.Context, v *state.View, key service.Key, op sta
 }
 
 func (t *term) remind(ctx context.Context, status *backupstatus.Status, now time.Time) error {
-	if last, ok := t.reminded.Load(status.Volume); ok && last.(time.Time).After(status.Due) && now.Sub(last.(time.Time)) < remindEvery {
+	if last, ok := t.reminded.Load(status.Volume); ok && last.(time.Time).After(status.Since()) && now.Sub(last.(time.Time)) < remindEvery {
 		return nil
 	}
 	err := t.propose(ctx, &state.NotifyService{

@@ -1,18 +1,23 @@
 package backups
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/backupstatus"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
 const (
 	// retryAfter is the pause after a scheduled backup has failed.
 	retryAfter = 15 * time.Minute
+	// retryBaseAfter replaces it while a continuous backup archives no WAL.
+	retryBaseAfter = time.Minute
+	// trialInterval is how often a backup is restored on trial. After a failure, it is trialRetry.
+	trialInterval, trialRetry = 7 * day, time.Hour
+	day                       = 24 * time.Hour
 	// startWithin is how long a scheduled backup waits for a rollout or a host before it counts as failed.
 	startWithin = 5 * time.Minute
 	// blockedPoll is how often it checks meanwhile.
@@ -38,7 +43,7 @@ func (s *step) wakeAt(at time.Time) {
 	}
 }
 
-// plan decides the scheduled backups, the seeds and the retention of one key's volumes.
+// plan decides what one key's volumes need next.
 func plan(v *state.View, key service.Key, now time.Time) (s step) {
 	for _, status := range backupstatus.Of(v, key.Owner()) {
 		if status.Volume.Key == key {
@@ -53,15 +58,9 @@ func plan(v *state.View, key service.Key, now time.Time) (s step) {
 	}
 	for _, name := range slices.Compact(names) {
 		s.expire(v, service.VolumeRef{Key: key, Name: name}, now)
+		s.trial(v, service.VolumeRef{Key: key, Name: name}, now)
 	}
-	for _, volume := range v.VolumesOf(key) {
-		if a := v.Agent(volume.Agent); state.Discarded(volume) && (a == nil || a.State == ci.AgentGone) &&
-			v.Volume(key, volume.Name) == volume {
-			s.ops = append(s.ops, &state.DeleteVolume{Key: key, Volume: volume.Name})
-		} else if state.Discarded(volume) {
-			s.wakeAt(now.Add(time.Minute)) // its host may be removed
-		}
-	}
+	s.volumes(v, key, now)
 	return s
 }
 
@@ -74,21 +73,66 @@ func (s *step) schedule(v *state.View, status *backupstatus.Status, now time.Tim
 		s.overdue = append(s.overdue, *status)
 	}
 	at := status.Due
+	pause := retryAfter
+	if status.Policy.Continuous {
+		s.wakeAt(now.Add(time.Minute)) // the WAL may stall or grow
+		if !status.Good.Archiving() {
+			pause = retryBaseAfter
+		}
+	}
 	if status.Failed != nil {
-		at = slices.MaxFunc([]time.Time{at, status.Failed.FinishedAt.Add(retryAfter)}, time.Time.Compare)
+		at = slices.MaxFunc([]time.Time{at, status.Failed.FinishedAt.Add(pause)}, time.Time.Compare)
 	}
 	_, obstacle := state.DataOf(v).PlanBackup(status.Volume)
-	restoring := slices.ContainsFunc(state.DataOf(v).Transfers(status.Volume), func(t *service.Transfer) bool {
-		return !t.IsBackup() && t.State.Active()
-	})
+	replacing := state.DataOf(v).Replacing(status.Volume.Key) != nil
 	switch holder := v.Service(status.Volume.Key); {
 	case status.Running != nil:
 	case now.Before(at):
 		s.wakeAt(at)
-	case restoring, now.Sub(at) < startWithin && (obstacle != nil || holder.Target != 0):
+	case replacing, now.Sub(at) < startWithin && (obstacle != nil || holder.Target != 0):
 		s.wakeAt(now.Add(blockedPoll))
 	default:
 		s.ops = append(s.ops, &state.StartBackup{Volume: status.Volume, Scheduled: true})
+	}
+}
+
+// trial restores the newest backup of a volume on trial: the first one, one each week, and
+// the first of another kind of data. One that has failed is tried again after a day.
+func (s *step) trial(v *state.View, ref service.VolumeRef, now time.Time) {
+	data := state.DataOf(v)
+	newest := data.LastGood(v.ServiceOwner(ref.Key.Service), ref)
+	if newest == nil || newest.Verified() || data.Replacing(ref.Key) != nil {
+		return
+	}
+	var due time.Time
+	notBefore := func(at time.Time) {
+		if at.After(due) {
+			due = at
+		}
+	}
+	failed := false // a newer backup's trial
+	for _, t := range data.Transfers(ref) {
+		alike := t.Format == newest.Format && t.Origin == newest.Origin
+		switch {
+		case t.Kind == service.TransferVerify && t.State.Active():
+			return
+		case t.Kind == service.TransferVerify && t.State == service.TransferFailed:
+			failed = true
+			notBefore(t.FinishedAt.Add(trialRetry))
+		case t == newest && t.Trial != nil:
+			notBefore(t.Trial.At.Add(day))
+		case t.Verified() && alike && !failed:
+			notBefore(t.Trial.At.Add(trialInterval))
+		}
+	}
+	_, obstacle := data.PlanTrial(newest)
+	switch {
+	case now.Before(due):
+		s.wakeAt(due)
+	case obstacle != nil:
+		s.wakeAt(now.Add(startWithin))
+	default:
+		s.ops = append(s.ops, &state.StartTrial{Backup: newest.ID})
 	}
 }
 
@@ -142,6 +186,9 @@ func keptScheduled(v *state.View, ref service.VolumeRef) int {
 func (s *step) expire(v *state.View, ref service.VolumeRef, now time.Time) {
 	data := state.DataOf(v)
 	scheduled, manual, failures, restores := keptScheduled(v, ref), keptManual, keptRecords, keptRecords
+	others := map[service.TransferKind]*int{}
+	protected := data.Protected(ref, now)
+	window := time.Duration(scheduled) * day // of a continuous backup, which can take several base backups in a day
 	for _, t := range data.Transfers(ref) {
 		left := &failures
 		switch {
@@ -151,12 +198,16 @@ func (s *step) expire(v *state.View, ref service.VolumeRef, now time.Time) {
 			left = &scheduled
 		case t.Good():
 			left = &manual
+		case t.Kind != "":
+			others[t.Kind] = cmp.Or(others[t.Kind], new(keptRecords))
+			left = others[t.Kind]
 		case !t.IsBackup():
 			left = &restores
 		}
 		*left--
 		stale := !t.Good() && (now.Sub(t.FinishedAt) > recordLife || ref.Key.Sandbox != "" && v.Service(ref.Key) == nil)
-		if (*left < 0 || stale) && data.Reader(t) == nil {
+		needed := protected[t.ID] != "" || (t.WAL != nil && now.Sub(t.WAL.Until) < window)
+		if (*left < 0 || stale) && !needed && data.Reader(t) == nil && data.Trial(t) == nil {
 			s.ops = append(s.ops, &state.DeleteTransfer{ID: t.ID, Expired: true})
 		} else if !t.Good() {
 			s.wakeAt(t.FinishedAt.Add(recordLife + time.Second))

@@ -9,6 +9,7 @@ import (
 	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/slipway-ci/slipway/internal/volumesync"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -39,6 +40,17 @@ func openKey(ctx context.Context, vault Vault, backup *service.Transfer) (*age.X
 
 // Read writes the data of a complete backup to w. Only a nil result says that it was complete and authentic.
 func Read(ctx context.Context, vault Vault, bucket objectstore.Bucket, prefix string, backup *service.Transfer, w io.Writer) error {
+	read := func(use func(io.Reader) error) error { return decrypt(ctx, vault, bucket, prefix, backup, use) }
+	if backup.Amended {
+		return volumesync.Flatten(w, read)
+	}
+	return read(func(r io.Reader) error {
+		_, err := io.Copy(w, r)
+		return err
+	})
+}
+
+func decrypt(ctx context.Context, vault Vault, bucket objectstore.Bucket, prefix string, backup *service.Transfer, use func(io.Reader) error) error {
 	identity, err := openKey(ctx, vault, backup)
 	if err != nil {
 		return err
@@ -62,7 +74,10 @@ func Read(ctx context.Context, vault Vault, bucket objectstore.Bucket, prefix st
 		return describe(err)
 	}
 	defer plain.Close()
-	_, err = io.Copy(w, plain)
+	if err := use(plain); err != nil {
+		return describe(err)
+	}
+	_, err = io.Copy(io.Discard, plain) // authenticates the end
 	return describe(err)
 }
 

@@ -1,14 +1,16 @@
 package backups
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/id"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -16,6 +18,8 @@ import (
 const (
 	// orderWait is how long an agent holds an order, and so how often progress is recorded.
 	orderWait = 2 * time.Second
+	// pollPause separates two orders.
+	pollPause = 10 * time.Millisecond
 	// linksPerOrder covers 512 MiB. An agent that needs more answers early.
 	linksPerOrder = 64
 	linkLife      = 20 * time.Minute
@@ -23,47 +27,95 @@ const (
 	silenceLimit, timeLimit = time.Minute, 24 * time.Hour
 )
 
-// settled reports whether a transfer needs no more work.
-func settled(t *service.Transfer) bool {
-	return t.State == service.TransferSucceeded || t.State == service.TransferFailed && t.Cleaned
+// memory is what a term knows about a transfer beyond the state. Only the transfer's own job uses it.
+type memory struct {
+	// nextPart is the first link that each agent needs.
+	nextPart map[ci.AgentID]int
+	// chunks are the objects of WAL that a restore reads. They have at least what archive says.
+	chunks  []string
+	archive *service.WALArchive
+	session *walSession
 }
 
-// advance sends one order about an active transfer, or cleans up after one that has ended.
+func (t *term) memoryOf(id string) *memory {
+	m, _ := t.memories.LoadOrStore(id, &memory{})
+	return m.(*memory)
+}
+
+// needsCleaning reports whether a transfer that has ended may have left objects or a job behind.
+func needsCleaning(t *service.Transfer) bool {
+	leavesNothing := t.State == service.TransferFailed || t.Move != nil
+	return t.State == service.TransferDeleting || (leavesNothing && !t.Cleaned)
+}
+
+// settled reports whether a transfer needs no more work.
+func settled(v *state.View, t *service.Transfer) bool {
+	return !t.State.Active() && !t.Archiving() && !needsCleaning(t) && !state.DataOf(v).Uncataloged(t)
+}
+
+// advance takes the next step of a transfer.
 func (t *term) advance(ctx context.Context, id string) (reconcile.Result, error) {
 	v := t.Store.View()
 	transfer := state.DataOf(v).Transfer(id)
-	if transfer == nil || !transfer.State.Active() {
-		t.nextPart.Delete(id)
+	if transfer != nil && transfer.State.Active() {
+		return reconcile.After(pollPause), t.drive(ctx, v, transfer)
+	}
+	var catalogErr error
+	if transfer != nil && state.DataOf(v).Uncataloged(transfer) {
+		limited, cancel := context.WithTimeout(ctx, 10*time.Second)
+		catalogErr = t.writeRecord(limited, v, transfer)
+		cancel()
+	}
+	if transfer.Archiving() {
+		result, err := t.advanceWAL(ctx, v, transfer)
+		return result, errors.Join(catalogErr, err)
+	}
+	if session := t.memoryOf(id).session; session != nil {
+		t.cancel(ctx, session.agent, session.id)
+	}
+	t.memories.Delete(id)
+	if transfer != nil && needsCleaning(transfer) {
 		return reconcile.Done, t.clean(ctx, transfer)
 	}
-	update := &state.UpdateTransfer{ID: id, State: service.TransferFailed, Progress: transfer.Progress}
-	if update.Error = t.hopeless(v, transfer); update.Error != "" {
-		return reconcile.Done, t.update(ctx, update)
-	}
-	status, err := t.ask(ctx, v, transfer)
-	if err == nil && status.Done && status.Error == "" && transfer.IsBackup() {
-		err = t.verify(ctx, transfer, status.Progress.Stored)
-	}
-	switch {
-	case ctx.Err() != nil || reconcile.Temporary(err):
-		return reconcile.Done, err
-	case err != nil:
-		update.Error = err.Error()
-	case status.Error != "":
-		update.Error = status.Error
-	case status.Done:
-		update.State, update.Progress = service.TransferSucceeded, status.Progress
-	default:
-		t.nextPart.Store(id, status.NextPart)
-		update.State, update.Progress = service.TransferRunning, status.Progress
-		if transfer.State == update.State && (transfer.Progress == update.Progress || time.Since(transfer.UpdatedAt) < orderWait/2) {
-			return reconcile.After(10 * time.Millisecond), nil
-		}
-	}
-	return reconcile.After(10 * time.Millisecond), t.update(ctx, update)
+	return reconcile.Done, catalogErr
 }
 
-func (t *term) update(ctx context.Context, op *state.UpdateTransfer) error {
+// drive sends one round of orders about an active transfer, and records the result.
+func (t *term) drive(ctx context.Context, v *state.View, transfer *service.Transfer) error {
+	if state.DataOf(v).Stranded(transfer) && t.propose(ctx, &state.RelocateRestore{ID: transfer.ID, VolumeID: id.New()}) == nil {
+		return nil
+	}
+	update := &state.UpdateTransfer{ID: transfer.ID, State: service.TransferRunning, Progress: transfer.Progress, Error: t.hopeless(v, transfer)}
+	var err error
+	switch {
+	case update.Error != "":
+		update.Inconclusive = transfer.Kind == service.TransferVerify
+	case transfer.Kind == service.TransferMove:
+		err = t.advanceMove(ctx, v, transfer, update)
+	case transfer.Kind == service.TransferUpgrade:
+		err = t.advanceUpgrade(ctx, v, transfer, update)
+	case transfer.State == service.TransferPending && awaitsWAL(v, transfer, state.DataOf(v).Transfer(transfer.Source), time.Now()):
+		return nil
+	default:
+		err = t.advanceStream(ctx, v, transfer, update)
+	}
+	if ctx.Err() != nil || reconcile.Temporary(err) {
+		return err
+	}
+	if err != nil {
+		update.Error = err.Error()
+	}
+	if update.Error != "" {
+		update.State = service.TransferFailed
+	}
+	progressed := transfer.Progress != update.Progress && time.Since(transfer.UpdatedAt) >= orderWait/2
+	if transfer.State == update.State && update.Pass == 0 && !progressed {
+		return nil
+	}
+	return t.update(ctx, update)
+}
+
+func (t *term) update(ctx context.Context, op state.Op) error {
 	if err := t.propose(ctx, op); ci.KindOf(err) != ci.Conflict {
 		return err
 	}
@@ -72,87 +124,128 @@ func (t *term) update(ctx context.Context, op *state.UpdateTransfer) error {
 
 // hopeless returns why an active transfer fails without its agent's report, or "".
 func (t *term) hopeless(v *state.View, transfer *service.Transfer) string {
-	switch a, s := v.Agent(transfer.Agent), v.Service(transfer.Volume.Key); {
-	case a == nil || a.State == ci.AgentGone:
-		return "agent " + transfer.AgentName + " has left the cluster"
-	case a.Away() && t.Now().Sub(a.Seen) > silenceLimit:
-		return "agent " + transfer.AgentName + " is unreachable"
-	case s == nil || s.Removing:
-		return "the service was removed"
+	lost := func(id ci.AgentID, name string) string {
+		switch a := v.Agent(id); {
+		case a == nil || a.State == ci.AgentGone:
+			return "agent " + name + " has left the cluster"
+		case a.Away() && t.Now().Sub(a.Seen) > silenceLimit:
+			return "agent " + name + " is unreachable"
+		}
+		return ""
+	}
+	switch s, move := v.Service(transfer.Volume.Key), transfer.Move; {
 	case time.Since(transfer.StartedAt) > timeLimit:
 		return fmt.Sprintf("it did not finish within %s", timeLimit)
+	case move != nil && transfer.Pass.Final && time.Since(transfer.Pass.Since) > finalPassLimit(v, transfer):
+		return fmt.Sprintf("the last changes were not copied within %s", finalPassLimit(v, transfer).Round(time.Second))
+	case move != nil:
+		return cmp.Or(lost(move.From, move.FromName), lost(transfer.Agent, transfer.AgentName))
+	case s == nil || s.Removing:
+		return "the service was removed"
+	case transfer.Kind == service.TransferUpgrade && s.Target != transfer.Deployment:
+		return "its deployment was canceled"
 	}
-	return ""
+	return lost(transfer.Agent, transfer.AgentName)
 }
 
-func (t *term) ask(ctx context.Context, v *state.View, transfer *service.Transfer) (_ *service.TransferStatus, err error) {
-	data := state.DataOf(v)
-	order := &service.TransferOrder{ID: transfer.ID, Wait: orderWait}
-	if next, ok := t.nextPart.Load(transfer.ID); ok {
-		order.FirstPart = next.(int)
+// links are the numbered objects that an agent may upload or download.
+type links struct {
+	key    func(n int) string
+	count  int
+	upload bool
+}
+
+// send adds the next links to an order, and sends it.
+func (t *term) send(ctx context.Context, m *memory, agent ci.AgentID, order *service.TransferOrder, l links) (*service.TransferStatus, error) {
+	if m.nextPart == nil {
+		m.nextPart = map[ci.AgentID]int{}
 	}
-	backup, sign, end := transfer, t.Bucket.PutURL, order.FirstPart+linksPerOrder
-	if transfer.IsBackup() {
-		used, quota := data.Usage(transfer.Tenant)
-		order.Limit = quota - used + transfer.Progress.Stored
-		end = min(end, service.BackupParts(order.Limit)+1) // the agent takes a link before it finds that the part does not fit
-		end = max(end, order.FirstPart+1)
-	} else {
-		backup, sign = data.Transfer(transfer.Source), t.Bucket.URL // it cannot be deleted during the restore
-		end = min(end, service.BackupParts(backup.Progress.Stored))
+	order.FirstPart = m.nextPart[agent]
+	sign := t.Bucket.URL
+	end := min(order.FirstPart+linksPerOrder, l.count)
+	if l.upload {
+		sign = t.Bucket.PutURL
+		end = max(end, order.FirstPart+1) // the agent takes a link before it finds that the part does not fit
 	}
 	for n := order.FirstPart; n < end; n++ {
-		link, err := sign(ctx, part(t.Prefix, backup, n), linkLife)
+		link, err := sign(ctx, l.key(n), linkLife)
 		if err != nil {
 			return nil, err
 		}
 		order.Links = append(order.Links, link)
 	}
-	if transfer.State == service.TransferPending {
+	if order.Start != nil {
 		order.Wait /= 10
-		if order.Start, err = t.job(ctx, v, transfer, backup); err != nil {
-			return nil, err
+	}
+	status, err := t.Order(ctx, agent, order)
+	if err == nil {
+		m.nextPart[agent] = status.NextPart
+	}
+	return status, err
+}
+
+// advanceStream sends one order about a backup, a restore or a trial restore.
+func (t *term) advanceStream(ctx context.Context, v *state.View, transfer *service.Transfer, update *state.UpdateTransfer) (err error) {
+	data := state.DataOf(v)
+	m := t.memoryOf(transfer.ID)
+	order := &service.TransferOrder{ID: transfer.ID, Wait: orderWait}
+	backup := cmp.Or(data.Transfer(transfer.Source), transfer) // it cannot be deleted while it is read
+	if transfer.Replay {
+		if err := t.listChunks(ctx, m, backup); err != nil {
+			return err
 		}
 	}
-	return t.Order(ctx, transfer.Agent, order)
+	parts := service.BackupParts(backup.Progress.Stored)
+	l := links{count: parts + len(m.chunks), upload: transfer.IsBackup()}
+	l.key = func(n int) string {
+		if l.upload || n < parts {
+			return part(t.Prefix, backup, n)
+		}
+		return m.chunks[n-parts]
+	}
+	if l.upload {
+		used, quota := data.Usage(transfer.Tenant)
+		order.Limit = quota - used + transfer.Progress.Stored
+		l.count = service.BackupParts(order.Limit) + 1
+	}
+	if transfer.State == service.TransferPending {
+		order.Start, err = t.backupJob(ctx, v, transfer, backup)
+		if err != nil {
+			return err
+		}
+		order.Start.WAL = m.archive
+		order.Start.Chunks = len(m.chunks)
+	}
+	status, err := t.send(ctx, m, transfer.Agent, order, l)
+	if err != nil {
+		return err
+	}
+	copyStatus(update, status)
+	update.Inconclusive = status.Interrupted && transfer.Kind == service.TransferVerify
+	if update.State == service.TransferSucceeded && l.upload {
+		return t.verify(ctx, transfer, status.Progress.Stored)
+	}
+	return nil
 }
 
-// job describes a transfer to its agent. The agent of a backup gets only the public half of the key.
-func (t *term) job(ctx context.Context, v *state.View, transfer, backup *service.Transfer) (*service.TransferJob, error) {
-	data := state.DataOf(v)
-	assignment, err := data.Assignment(transfer)
-	if err != nil {
-		return nil, err
+func copyStatus(update *state.UpdateTransfer, status *service.TransferStatus) {
+	update.Error = status.Error
+	if status.Error != "" {
+		return
 	}
-	d := v.Deployment(transfer.Volume.Key, transfer.Deployment)
-	credentials, err := t.Vault.DeploymentCredentials(ctx, v, d)
-	if err != nil {
-		return nil, err
+	update.Progress = status.Progress
+	if status.Done {
+		update.State = service.TransferSucceeded
+		update.Warning = status.Warning
+		update.Amended = status.Amended
+		update.WAL = status.WAL
 	}
-	identity, err := openKey(ctx, t.Vault, backup)
-	if err != nil {
-		return nil, err
-	}
-	i := slices.IndexFunc(d.Config.Volumes, func(m service.Mount) bool { return m.Name == transfer.Volume.Name })
-	job := &service.TransferJob{
-		Assignment: assignment, Credentials: *credentials, Method: service.BackupMethod{Format: service.FormatFiles},
-		Volume: service.VolumeMount{Mount: d.Config.Volumes[i], ID: transfer.VolumeID, MustExist: transfer.IsBackup()},
-	}
-	if backup.Format != service.FormatFiles {
-		job.Method = data.Method(d, transfer.Volume.Name)
-	}
-	if transfer.IsBackup() {
-		job.Recipient = identity.Recipient().String()
-	} else {
-		job.Identity, job.Stored = identity.String(), backup.Progress.Stored
-	}
-	return job, nil
 }
 
-// list calls visit with each page of a backup's objects.
-func (t *term) list(ctx context.Context, backup *service.Transfer, visit func([]objectstore.Object) error) error {
+// list calls visit with each page of the objects below a prefix.
+func (t *term) list(ctx context.Context, prefix string, visit func([]objectstore.Object) error) error {
 	for after := ""; ; {
-		page, err := t.Bucket.List(ctx, objects(t.Prefix, backup), after)
+		page, err := t.Bucket.List(ctx, prefix, after)
 		if err != nil || len(page) == 0 {
 			return err
 		}
@@ -166,7 +259,7 @@ func (t *term) list(ctx context.Context, backup *service.Transfer, visit func([]
 // verify checks that the bucket has exactly the parts that an agent reports.
 func (t *term) verify(ctx context.Context, backup *service.Transfer, stored int64) error {
 	n, left, intact := 0, stored, true
-	err := t.list(ctx, backup, func(page []objectstore.Object) error {
+	err := t.list(ctx, objects(t.Prefix, backup), func(page []objectstore.Object) error {
 		for _, o := range page {
 			intact = intact && o.Key == part(t.Prefix, backup, n) && o.Size == min(left, service.BackupPartSize)
 			n, left = n+1, left-o.Size
@@ -179,17 +272,31 @@ func (t *term) verify(ctx context.Context, backup *service.Transfer, stored int6
 	return err
 }
 
-// clean stops a failed transfer on its agent, and deletes the objects of a failed or deleted backup.
+// cancel is best effort. An agent that does not answer abandons the job by itself. What it uploads until then goes with the record.
+func (t *term) cancel(ctx context.Context, agent ci.AgentID, job string) {
+	_, _ = t.Order(ctx, agent, &service.TransferOrder{ID: job, Cancel: true, Wait: orderWait})
+}
+
+// clean stops a failed transfer on its agents, and deletes the objects of a move or of a failed or deleted backup.
 func (t *term) clean(ctx context.Context, transfer *service.Transfer) error {
-	if transfer == nil || settled(transfer) {
-		return nil
+	failed := transfer.State == service.TransferFailed
+	if failed {
+		t.cancel(ctx, transfer.Agent, transfer.ID)
 	}
-	if transfer.State == service.TransferFailed {
-		// An agent that does not answer abandons the transfer by itself. What it uploads until then goes with the record.
-		_, _ = t.Order(ctx, transfer.Agent, &service.TransferOrder{ID: transfer.ID, Cancel: true, Wait: orderWait})
+	if failed && transfer.Move != nil {
+		t.cancel(ctx, transfer.Move.From, transfer.ID)
 	}
-	if transfer.IsBackup() {
-		err := t.list(ctx, transfer, func(page []objectstore.Object) error {
+	if failed && transfer.IsBackup() { // it may have succeeded after the snapshot from which the cluster was restored
+		if found, err := t.importRecord(ctx, transfer.ID); found || err != nil {
+			return err
+		}
+	} else if transfer.IsBackup() {
+		if err := t.Bucket.Delete(ctx, t.recordKey(transfer.ID)); err != nil {
+			return err
+		}
+	}
+	if transfer.IsBackup() || transfer.Move != nil {
+		err := t.list(ctx, objects(t.Prefix, transfer), func(page []objectstore.Object) error {
 			keys := make([]string, len(page))
 			for i, o := range page {
 				keys[i] = o.Key

@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/databases"
 	"github.com/slipway-ci/slipway/coordinator/internal/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -44,13 +45,21 @@ type world struct {
 	// outcome is the error that agents report for a transfer. With "hang" it continues, and with "lie" the upload is incomplete.
 	outcome string
 	jobs    map[string]*service.TransferJob
+	// size is that of the next backups, and crashes says on which volumes an instance keeps exiting.
+	size    int64
+	crashes map[string]bool
+	// writes counts what each volume holds. A move copies it in each pass.
+	writes map[string]int
 }
 
 func inWorld(t *testing.T, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t, store: state.New(), bucket: objectstoretest.Memory(), began: time.Now(), jobs: map[string]*service.TransferJob{}}
+		w.crashes = map[string]bool{}
+		w.writes = map[string]int{}
 		w.proposer = &statetest.Proposer{Store: w.store, Stamp: statetest.Clock(w.now), Separate: true}
 		w.must(&state.InitCluster{ID: "c"}, &state.RaiseLevel{Level: state.Level}, &state.CreateTenant{Tenant: ci.Tenant{ID: "shop"}})
+		w.must(&state.PutDataKeys{Keys: []ci.DataKey{{ID: "key", Tenant: "shop", WrappedBy: "first"}}})
 		for name, tier := range map[string]service.Tier{"beta": service.TierStaging, "sandbox": "", "prod": service.TierProduction} {
 			w.must(&state.PutEnvironment{Environment: service.Environment{Name: name, Tier: tier}, Create: true})
 		}
@@ -91,14 +100,19 @@ func (w *world) elect() {
 }
 
 func (*world) Seal(_ context.Context, _ ci.TenantID, purpose string, plaintext []byte) (ci.Sealed, error) {
-	return ci.Sealed{Key: purpose, Data: plaintext}, nil
+	return ci.Sealed{Key: "key", Data: append([]byte(purpose), plaintext...)}, nil
 }
 
 func (*world) Open(_ context.Context, _ ci.TenantID, purpose string, s ci.Sealed) ([]byte, error) {
-	if s.Key != purpose {
-		return nil, ci.Errorf(ci.Invalid, "cannot open %s as %s", s.Key, purpose)
+	plaintext, ok := bytes.CutPrefix(s.Data, []byte(purpose))
+	if !ok {
+		return nil, ci.Errorf(ci.Invalid, "cannot open %s", purpose)
 	}
-	return s.Data, nil
+	return plaintext, nil
+}
+
+func (w *world) OpenWith(ctx context.Context, _ *ci.DataKey, tenant ci.TenantID, purpose string, s ci.Sealed) ([]byte, error) {
+	return w.Open(ctx, tenant, purpose, s)
 }
 
 func (*world) DeploymentCredentials(context.Context, *state.View, *service.Deployment) (*ci.Credentials, error) {
@@ -133,16 +147,22 @@ func (w *world) agentsReport(outcome string) {
 }
 
 // order is an agent's part in a transfer.
-func (w *world) order(ctx context.Context, _ ci.AgentID, order *service.TransferOrder) (*service.TransferStatus, error) {
+func (w *world) order(ctx context.Context, agent ci.AgentID, order *service.TransferOrder) (*service.TransferStatus, error) {
+	if !w.data().Reachable(agent) {
+		return nil, ci.Errorf(ci.Unavailable, "agent %s does not answer", agent)
+	}
 	w.mu.Lock()
 	if order.Start != nil {
-		w.jobs[order.ID] = order.Start
+		w.jobs[order.ID+string(agent)] = order.Start
 	}
-	job, outcome := w.jobs[order.ID], w.outcome
+	job, outcome := w.jobs[order.ID+string(agent)], w.outcome
+	status := &service.TransferStatus{Done: true, Progress: service.TransferProgress{Bytes: max(w.size, 1), Stored: 100}}
 	w.mu.Unlock()
-	status := &service.TransferStatus{Done: true, Progress: service.TransferProgress{Bytes: 1, Stored: 100}}
 	if order.Cancel {
 		return status, nil
+	}
+	if outcome == "" {
+		w.advance(ctx, job, order, status)
 	}
 	if job.Recipient != "" {
 		link, _ := url.Parse(order.Links[0])
@@ -163,6 +183,50 @@ func (w *world) order(ctx context.Context, _ ci.AgentID, order *service.Transfer
 		status.Error = outcome
 	}
 	return status, nil
+}
+
+// advance does what is specific to a kind of job. An image named next cannot use another's data.
+func (w *world) advance(ctx context.Context, job *service.TransferJob, order *service.TransferOrder, status *service.TransferStatus) {
+	switch {
+	case job.Kind == service.TransferWAL:
+		retry.Pause(ctx, time.Minute)
+		status.Done = order.Close
+		status.WAL = new(*job.WAL)
+		status.WAL.Until = time.Now()
+		if order.Close {
+			status.WAL.VolumeID = ""
+		}
+	case job.Method.Format == service.FormatPostgresBase && job.Recipient != "":
+		status.WAL = &service.WALArchive{SegmentSize: 1 << 24, From: time.Now(), Until: time.Now(), VolumeID: job.Volume.ID}
+	case job.Kind == service.TransferUpgrade && job.Assignment.Image == digestOf("next"):
+		status.Done = order.Pass.Final
+		status.Passes = 1
+	case job.Kind == service.TransferMove:
+		retry.Pause(ctx, 300*time.Millisecond)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		status.Done = order.Pass.Final
+		status.Passes = order.Pass.Number
+		if volume := job.Assignment.Volumes[0].ID; job.Recipient != "" {
+			w.writes[order.ID] = w.writes[volume]
+		} else {
+			w.writes[volume] = w.writes[order.ID]
+		}
+	}
+}
+
+func digestOf(image string) string { return "sha256:" + id.Hash(image) }
+
+// count returns how many jobs of a kind agents have started.
+func (w *world) count(kind service.TransferKind) (n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, job := range w.jobs {
+		if job.Kind == kind {
+			n++
+		}
+	}
+	return n
 }
 
 // settle lets the leader and the agents work until neither has anything to do.
@@ -188,7 +252,7 @@ func (w *world) pass(d time.Duration) {
 func (w *world) work(name ci.AgentID) bool {
 	v := w.view()
 	a := v.Agent(name)
-	if a == nil || a.State == ci.AgentGone {
+	if a == nil || a.Away() {
 		return false
 	}
 	var report service.Report
@@ -200,7 +264,7 @@ func (w *world) work(name ci.AgentID) bool {
 	for _, s := range v.ServicesOn(name) {
 		for _, as := range v.Entry(a, s.Key, false).Assignments {
 			image := v.Release(v.Deployment(s.Key, as.Deployment).Release).Image
-			status := service.Status{State: service.StateHealthy, Routed: true, Digest: "sha256:" + strings.Repeat("a", 64)}
+			status := service.Status{State: service.StateHealthy, Routed: true, Digest: digestOf(image)}
 			switch {
 			case as.Want == service.WantStop:
 				status.State = service.StateStopped
@@ -211,6 +275,8 @@ func (w *world) work(name ci.AgentID) bool {
 				for _, m := range as.Volumes {
 					report.Volumes = append(report.Volumes, service.VolumeReport{ID: m.ID, Key: s.Key, Name: m.Name, Tenant: s.Tenant})
 				}
+			case len(as.Volumes) > 0 && w.crashes[as.Volumes[0].ID]:
+				status = service.Status{State: service.StateRestarting, Restarts: probationRestarts, Message: "unknown format"}
 			case image == "slow":
 				status.State = service.StateStarting
 			case as.Task:

@@ -22,7 +22,7 @@ func (s *settings) data(c *service.Config) {
 		if p.Database {
 			key = "resources." + p.Name + ".backup"
 		}
-		s.text(key+".schedule", p.Schedule)
+		s.text(key+".schedule", p.Frequency())
 		s.text(key+".tz", p.TZ)
 		s.number(key+".keep", p.Keep)
 		s.command(key+".dump", p.Dump)
