@@ -73,6 +73,8 @@ var below = map[string]source{
 	"secret NAME":          secrets,
 	"service diff --from":  deployments,
 	"service diff --to":    deployments,
+	"service move --to":    agents,
+	"service RESOURCE":     free,
 	"tenant create TENANT": free,
 	"tenant domain DOMAIN": domains,
 	"tests --result":       words("passed", "failed", "skipped", "flaky"),

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -28,7 +30,13 @@ func Data(env *cli.Env, data *pb.ServiceData) error {
 		if b.GetDueAt() != nil {
 			due = b.GetDueAt().AsTime().UTC().Format("2006-01-02 15:04 UTC")
 		}
-		backups = append(backups, []string{b.GetVolume(), b.GetSchedule(), strconv.Itoa(int(b.GetKeep())), b.GetState(), last, due})
+		verified := "none"
+		if b.GetLastVerified() != nil {
+			verified = render.Ago(b.GetLastVerified().GetVerifiedAt(), time.Now())
+		}
+		backups = append(backups, []string{
+			b.GetVolume(), b.GetSchedule(), strconv.Itoa(int(b.GetKeep())), b.GetState(), last, verified, unprotected(b.GetRecoveryPoint()), due,
+		})
 	}
 	table := func(rows [][]string, header ...string) error {
 		if len(rows) == 0 {
@@ -40,5 +48,16 @@ func Data(env *cli.Env, data *pb.ServiceData) error {
 	if err := table(databases, "DATABASE", "TYPE", "STATE", "IMAGE", "VARIABLE", "VOLUME", "AGENT"); err != nil {
 		return err
 	}
-	return table(backups, "BACKUP OF", "SCHEDULE", "KEEP", "STATE", "LAST GOOD", "DUE")
+	return table(backups, "BACKUP OF", "SCHEDULE", "KEEP", "STATE", "LAST GOOD", "VERIFIED", "AT RISK", "DUE")
+}
+
+// HoldsData reports whether a volume has the current data of a service, as opposed to a copy.
+func HoldsData(v *pb.Volume) bool { return v.GetState() == "in_use" || v.GetState() == "unused" }
+
+// unprotected says which writes the loss of a host would lose now.
+func unprotected(recoveryPoint *timestamppb.Timestamp) string {
+	if recoveryPoint == nil {
+		return "everything"
+	}
+	return "last " + max(time.Since(recoveryPoint.AsTime()), time.Second).Round(time.Second).String()
 }

@@ -108,9 +108,19 @@ func VolumePath(v *pb.Volume) string {
 func Volumes(env *cli.Env, volumes []*pb.Volume) error {
 	var rows [][]string
 	for _, v := range volumes {
-		rows = append(rows, []string{VolumePath(v), v.GetTenant(), v.GetAgent(), v.GetState(), v.GetPath(), render.Ago(v.GetCreatedAt(), time.Now())})
+		note := v.GetMessage()
+		atRisk := "-"
+		if v.GetExpiresAt() != nil {
+			note += "; kept until " + v.GetExpiresAt().AsTime().Format("2006-01-02 15:04 UTC")
+		}
+		if HoldsData(v) {
+			atRisk = unprotected(v.GetRecoveryPoint())
+		}
+		rows = append(rows, []string{
+			VolumePath(v), v.GetTenant(), v.GetAgent(), v.GetState(), v.GetPath(), render.Ago(v.GetCreatedAt(), time.Now()), atRisk, render.OneLine(note),
+		})
 	}
-	return render.Table(env.Out, []string{"VOLUME", "TENANT", "AGENT", "STATE", "PATH", "CREATED"}, rows)
+	return render.Table(env.Out, []string{"VOLUME", "TENANT", "AGENT", "STATE", "PATH", "CREATED", "AT RISK", "NOTE"}, rows)
 }
 
 // Lines makes a message from a container safe for a terminal, and keeps its line breaks.

@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/jointoken"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pool"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
@@ -94,7 +95,12 @@ func showCommand(env *cli.Env) *cobra.Command {
 				for _, ref := range a.GetAttempts() {
 					fmt.Fprintf(env.Out, "runs      %s\n", ref)
 				}
-				return nil
+				volumes, err := volumesOn(cmd.Context(), env, a)
+				if err != nil || len(volumes) == 0 {
+					return err
+				}
+				fmt.Fprintln(env.Out)
+				return serviceview.Volumes(env, volumes)
 			})
 		},
 	}

@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -18,6 +19,7 @@ type drainOptions struct {
 	reason   string
 	deadline time.Duration
 	wait     bool
+	moveData bool
 }
 
 func drainCommand(env *cli.Env) *cobra.Command {
@@ -29,15 +31,20 @@ func drainCommand(env *cli.Env) *cobra.Command {
 "slipway agent resume".
 
 Steps canceled at the --deadline get reason agent_shutdown and, by default, are retried
-on another agent.`,
-		Example: `  slipway agent drain build-1 -m "kernel upgrade" --deadline 30m --wait`,
-		Args:    cli.Exactly(1, "an agent"),
-		RunE:    func(cmd *cobra.Command, args []string) error { return runDrain(cmd.Context(), env, &o, args[0]) },
+on another agent.
+
+Services without volumes move to other hosts. Databases and other services with volumes stay,
+unless you pass --move-data.`,
+		Example: `  slipway agent drain build-1 -m "kernel upgrade" --deadline 30m --wait
+  slipway agent drain host-1 --move-data --wait`,
+		Args: cli.Exactly(1, "an agent"),
+		RunE: func(cmd *cobra.Command, args []string) error { return runDrain(cmd.Context(), env, &o, args[0]) },
 	}
 	f := cmd.Flags()
 	f.StringVarP(&o.reason, "message", "m", "", "`REASON` to show with the agent and with the steps that wait for it")
 	f.DurationVar(&o.deadline, "deadline", 0, "cancel steps that are still running after `DURATION` (default never)")
-	f.BoolVar(&o.wait, "wait", false, "wait until the agent has no running steps")
+	f.BoolVar(&o.wait, "wait", false, "wait until the agent has no running steps, and with --move-data no volumes")
+	f.BoolVar(&o.moveData, "move-data", false, "move the host's volumes and databases to other hosts")
 	return cmd
 }
 
@@ -50,21 +57,39 @@ func runDrain(ctx context.Context, env *cli.Env, o *drainOptions, name string) e
 		return err
 	}
 	res, err := cl.Admin().DrainAgent(ctx, &pb.DrainAgentRequest{
-		Agent: name, Reason: o.reason, DeadlineSeconds: o.deadline.Seconds(), IdempotencyKey: id.New(),
+		Agent: name, Reason: o.reason, DeadlineSeconds: o.deadline.Seconds(), MoveData: o.moveData, IdempotencyKey: id.New(),
 	})
 	if err != nil {
 		return err
 	}
 	a := res.GetAgent()
+	if o.moveData && !a.GetDrain().GetMoveData() {
+		return errors.New("the agent is drained, but the server is too old for --move-data")
+	}
+	if o.wait && o.moveData {
+		if err := awaitMoves(ctx, env, a); err != nil {
+			return err
+		}
+	}
 	if o.wait {
 		if a, err = drained(ctx, env, cl, a); err != nil {
 			return err
 		}
 	}
+	volumes, err := volumesOn(ctx, env, a)
+	if err != nil {
+		return err
+	}
+	data := withData(volumes)
+	if data != "" && !o.moveData {
+		fmt.Fprintf(env.Err, "warning: these volumes and their services stay on the host; move them with --move-data: %s\n", data)
+	}
 	return env.Print(a, a.GetName(), func() error {
 		text := fmt.Sprintf("agent %s gets no new steps", a.GetName())
 		if n := a.GetRunning(); n > 0 {
 			text += fmt.Sprintf("; %d still on it, see: slipway agent show %s", n, a.GetName())
+		} else if data != "" {
+			text += "; it still has volumes, see: slipway agent show " + a.GetName()
 		} else {
 			text += ", and nothing runs there"
 		}
@@ -185,11 +210,15 @@ The host can join again with a new key and a new token.
 
 The coordinators can no longer ask the agent about its running steps, so they mark each
 as lost after its lost_after period and retry it on another agent. To let the steps
-finish, drain the agent first.`,
+finish, drain the agent first. If the host has volumes, the command lists them, and on a
+terminal it asks for confirmation.`,
 		Args: cli.Exactly(1, "an agent"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ids, err := env.Identities()
 			if err != nil {
+				return err
+			}
+			if err := confirmRemoval(cmd.Context(), env, args[0]); err != nil {
 				return err
 			}
 			res, err := ids.RemoveAgent(cmd.Context(), &pb.RemoveAgentRequest{Agent: args[0], Reason: reason})

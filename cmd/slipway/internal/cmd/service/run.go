@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,12 +22,16 @@ const cancelWait = 5 * time.Second
 
 func runCommand(env *cli.Env) *cobra.Command {
 	var o execOptions
+	var volumes bool
 	cmd := &cobra.Command{
 		Use:   "run ENV -- COMMAND [ARG...]",
 		Short: "Run a command in a new container of a service",
 		Long: `Run a command in a new container of the deployed release, with the variables, secrets,
 files and peers of the service, but without its volumes. Standard input is passed to the
 command, and slipway exits with the command's exit code. The output is neither masked nor kept.
+
+With --volumes, the instance is stopped while the command runs, and the command has its volumes.
+That is the default for a database that is down.
 
 The container stops when slipway is interrupted, or a minute after it has lost its connection.
 The command needs the same role as "slipway service exec", and is written to the audit log.`,
@@ -50,10 +55,11 @@ The command needs the same role as "slipway service exec", and is written to the
 				return err
 			}
 			s := &execSession{execOptions: o, env: env, console: console, in: in, out: out}
-			return s.runOneOff(cmd.Context(), processes, args[1:], inOK)
+			return s.runOneOff(cmd.Context(), processes, args[1:], inOK, volumes)
 		},
 	}
 	o.bind(cmd)
+	cmd.Flags().BoolVar(&volumes, "volumes", false, "stop the instance, and give the command its volumes")
 	cmd.Flags().BoolVar(&o.tty, "tty", false, "allocate a terminal (default true if standard input and output are terminals)")
 	return cmd
 }
@@ -66,12 +72,19 @@ func (t *target) processes(ctx context.Context, env *cli.Env, environment string
 	return cli.Service(env, slipwayv1connect.NewProcessServiceClient)
 }
 
-func (s *execSession) runOneOff(ctx context.Context, api slipwayv1connect.ProcessServiceClient, command []string, interactive bool) error {
+func (s *execSession) runOneOff(ctx context.Context, api slipwayv1connect.ProcessServiceClient, command []string, interactive, volumes bool) error {
 	started, err := api.StartOneOff(ctx, &pb.StartOneOffRequest{
 		Environment: s.environment, Service: s.service, Sandbox: s.sandbox, Tenant: s.tenant, Command: command, Terminal: s.tty,
+		Volumes: volumes,
 	})
 	if err != nil {
 		return err
+	}
+	if volumes && !started.GetVolumes() {
+		return errors.New("the server is too old for --volumes")
+	}
+	if started.GetVolumes() && !s.env.Quiet {
+		fmt.Fprintln(s.env.Err, "the command has the volumes, and the instance is stopped until it ends")
 	}
 	number := started.GetRun().GetNumber()
 	if err = s.attach(ctx, api, number); err == nil {
@@ -103,7 +116,7 @@ func (s *execSession) attach(ctx context.Context, api slipwayv1connect.ProcessSe
 			return fmt.Errorf("cannot run the command: %s", render.OneLine(outcome(run)))
 		case run.GetMessage() != shown && run.GetMessage() != "" && !s.env.Quiet:
 			shown = run.GetMessage()
-			fmt.Fprintln(s.env.Err, "waiting:", render.OneLine(shown))
+			fmt.Fprintln(s.env.Err, "waiting:", strings.TrimPrefix(render.OneLine(shown), "waiting for "))
 		}
 		if !retry.Pause(ctx, pause) {
 			return ctx.Err()

@@ -25,6 +25,8 @@ func Command(env *cli.Env) *cobra.Command {
 		diffCommand(env),
 		scaleCommand(env),
 		restartCommand(env),
+		moveCommand(env),
+		rotatePasswordCommand(env),
 		cancelCommand(env),
 		bindCommand(env),
 		removeCommand(env),

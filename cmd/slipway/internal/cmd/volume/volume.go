@@ -14,7 +14,7 @@ import (
 // Command returns `slipway volume`.
 func Command(env *cli.Env) *cobra.Command {
 	return cli.Noun("volume", "List, back up, restore and delete the volumes of services", listCommand(env), removeCommand(env),
-		backupCommand(env), backupsCommand(env), restoreCommand(env), downloadCommand(env),
+		backupCommand(env), backupsCommand(env), restoreCommand(env), verifyCommand(env), undoCommand(env), downloadCommand(env),
 		cancelCommand(env), removeBackupCommand(env))
 }
 
@@ -23,7 +23,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "ls [ENV]",
 		Aliases: []string{"list"},
-		Short:   "List volumes, including those of removed services",
+		Short:   "List volumes, including retained copies and those of removed services",
 		Args:    cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			hosting, err := serviceview.Hosting(env)
@@ -48,7 +48,9 @@ func removeCommand(env *cli.Env) *cobra.Command {
 		Aliases: []string{"remove"},
 		Short:   "Permanently delete a volume and its data",
 		Long: `Permanently delete a volume and its data. No instance may be using it: remove the service
-or scale it to 0 first. The command asks for confirmation unless you pass --yes.`,
+or scale it to 0 first. If the service is removed, the volume's retained copies are deleted too.
+A volume on an unreachable host is retained instead, and its service starts with an empty one.
+The command asks for confirmation unless you pass --yes.`,
 		Example: `  slipway volume rm beta/postgres/data`,
 		Args:    cli.Exactly(1, "a volume as ENV/SERVICE/NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {

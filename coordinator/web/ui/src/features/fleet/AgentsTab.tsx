@@ -156,10 +156,23 @@ function DrainButton({ agent }: { agent: Agent }) {
         onClose={close}
         command={`slipway agent drain ${shellWord(agent.name)}`}
         onSubmit={(values) =>
-          act(AdminService.method.drainAgent, { agent: agent.id, reason: values("reason"), deadlineSeconds: Number(values("deadline")) })
+          act(AdminService.method.drainAgent, {
+            agent: agent.id,
+            reason: values("reason"),
+            deadlineSeconds: Number(values("deadline")),
+            moveData: values("data") === "move",
+          })
         }
       >
         <Input name="reason" label="Reason" hint="Optional. It is shown next to the agent." />
+        <Select
+          name="data"
+          label="Volumes and databases"
+          options={[
+            ["stay", "Leave them on the host"],
+            ["move", "Move them to other hosts"],
+          ]}
+        />
         <Select
           name="deadline"
           label="Running steps"

@@ -15,10 +15,10 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/backups.proto.
  */
 export const file_slipway_v1_backups: GenFile = /*@__PURE__*/
-  fileDesc("ChhzbGlwd2F5L3YxL2JhY2t1cHMucHJvdG8SCnNsaXB3YXkudjEi/wIKBkJhY2t1cBIKCgJpZBgBIAEoCRIMCgRraW5kGAIgASgJEg4KBnZvbHVtZRgDIAEoCRIOCgZ0ZW5hbnQYBCABKAkSDQoFc3RhdGUYBSABKAkSDAoEZG9uZRgGIAEoCBINCgVlcnJvchgHIAEoCRIOCgZmb3JtYXQYCCABKAkSDwoHcmVsZWFzZRgJIAEoCRINCgVhZ2VudBgKIAEoCRISCgpkYXRhX2J5dGVzGAsgASgDEhQKDHN0b3JlZF9ieXRlcxgMIAEoAxITCgt0b3RhbF9ieXRlcxgNIAEoAxIOCgZzb3VyY2UYDiABKAkSCgoCYnkYDyABKAkSLgoKc3RhcnRlZF9hdBgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXZvbHVtZV9pZBgSIAEoCRIQCghzdGFydGluZxgTIAEoCCKxAQoOQmFja3VwU2NoZWR1bGUSDgoGdm9sdW1lGAEgASgJEhAKCHNjaGVkdWxlGAIgASgJEgwKBGtlZXAYAyABKAUSDQoFc3RhdGUYBCABKAkSJQoJbGFzdF9nb29kGAUgASgLMhIuc2xpcHdheS52MS5CYWNrdXASKgoGZHVlX2F0GAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVlcnJvchgHIAEoCSKeAQoPU2VydmljZURhdGFiYXNlEgwKBG5hbWUYASABKAkSDAoEdHlwZRgCIAEoCRIPCgdzZXJ2aWNlGAMgASgJEg0KBXN0YXRlGAQgASgJEg8KB21lc3NhZ2UYBSABKAkSDQoFaW1hZ2UYBiABKAkSEAoIdmFyaWFibGUYByABKAkSDgoGdm9sdW1lGAggASgJEg0KBWFnZW50GAkgASgJImoKC1NlcnZpY2VEYXRhEi4KCWRhdGFiYXNlcxgBIAMoCzIbLnNsaXB3YXkudjEuU2VydmljZURhdGFiYXNlEisKB2JhY2t1cHMYAiADKAsyGi5zbGlwd2F5LnYxLkJhY2t1cFNjaGVkdWxlImcKEkxpc3RCYWNrdXBzUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSEwoLZW52aXJvbm1lbnQYAiABKAkSDwoHc2VydmljZRgDIAEoCRIMCgRuYW1lGAQgASgJEg0KBWxpbWl0GAUgASgFInYKE0xpc3RCYWNrdXBzUmVzcG9uc2USIwoHYmFja3VwcxgBIAMoCzISLnNsaXB3YXkudjEuQmFja3VwEhEKCXRydW5jYXRlZBgCIAEoCBISCgp1c2VkX2J5dGVzGAMgASgDEhMKC3F1b3RhX2J5dGVzGAQgASgDIlUKEEdldEJhY2t1cFJlcXVlc3QSDgoGdGVuYW50GAEgASgJEgoKAmlkGAIgASgJEg8KB3ZlcnNpb24YAyABKAkSFAoMd2FpdF9zZWNvbmRzGAQgASgBIkgKEUdldEJhY2t1cFJlc3BvbnNlEiIKBmJhY2t1cBgBIAEoCzISLnNsaXB3YXkudjEuQmFja3VwEg8KB3ZlcnNpb24YAiABKAkiTQoSU3RhcnRCYWNrdXBSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIOCgZ2b2x1bWUYAiABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAMgASgJIjkKE1N0YXJ0QmFja3VwUmVzcG9uc2USIgoGYmFja3VwGAEgASgLMhIuc2xpcHdheS52MS5CYWNrdXAifgoTU3RhcnRSZXN0b3JlUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDgoGdm9sdW1lGAIgASgJEg4KBmJhY2t1cBgDIAEoCRINCgVhZ2VudBgEIAEoCRIPCgdjb25maXJtGAUgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgGIAEoCSI7ChRTdGFydFJlc3RvcmVSZXNwb25zZRIjCgdyZXN0b3JlGAEgASgLMhIuc2xpcHdheS52MS5CYWNrdXAiQQoTRGVsZXRlQmFja3VwUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSCgoCaWQYAiABKAkSDgoGY2FuY2VsGAMgASgIIhYKFERlbGV0ZUJhY2t1cFJlc3BvbnNlIjMKFURvd25sb2FkQmFja3VwUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSCgoCaWQYAiABKAkiJgoWRG93bmxvYWRCYWNrdXBSZXNwb25zZRIMCgRkYXRhGAEgASgMIjwKFVNldEJhY2t1cFF1b3RhUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSEwoLcXVvdGFfYnl0ZXMYAiABKAMiLQoWU2V0QmFja3VwUXVvdGFSZXNwb25zZRITCgtxdW90YV9ieXRlcxgBIAEoAzKDBQoNQmFja3VwU2VydmljZRJXCgtMaXN0QmFja3VwcxIeLnNsaXB3YXkudjEuTGlzdEJhY2t1cHNSZXF1ZXN0Gh8uc2xpcHdheS52MS5MaXN0QmFja3Vwc1Jlc3BvbnNlIgeQAgGo9CMDElEKCUdldEJhY2t1cBIcLnNsaXB3YXkudjEuR2V0QmFja3VwUmVxdWVzdBodLnNsaXB3YXkudjEuR2V0QmFja3VwUmVzcG9uc2UiB5ACAaj0IwMSVAoLU3RhcnRCYWNrdXASHi5zbGlwd2F5LnYxLlN0YXJ0QmFja3VwUmVxdWVzdBofLnNsaXB3YXkudjEuU3RhcnRCYWNrdXBSZXNwb25zZSIEqPQjBBJXCgxTdGFydFJlc3RvcmUSHy5zbGlwd2F5LnYxLlN0YXJ0UmVzdG9yZVJlcXVlc3QaIC5zbGlwd2F5LnYxLlN0YXJ0UmVzdG9yZVJlc3BvbnNlIgSo9CMEElcKDERlbGV0ZUJhY2t1cBIfLnNsaXB3YXkudjEuRGVsZXRlQmFja3VwUmVxdWVzdBogLnNsaXB3YXkudjEuRGVsZXRlQmFja3VwUmVzcG9uc2UiBKj0IwUSXwoORG93bmxvYWRCYWNrdXASIS5zbGlwd2F5LnYxLkRvd25sb2FkQmFja3VwUmVxdWVzdBoiLnNsaXB3YXkudjEuRG93bmxvYWRCYWNrdXBSZXNwb25zZSIEqPQjBTABEl0KDlNldEJhY2t1cFF1b3RhEiEuc2xpcHdheS52MS5TZXRCYWNrdXBRdW90YVJlcXVlc3QaIi5zbGlwd2F5LnYxLlNldEJhY2t1cFF1b3RhUmVzcG9uc2UiBKj0IwZCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp, file_slipway_v1_options]);
+  fileDesc("ChhzbGlwd2F5L3YxL2JhY2t1cHMucHJvdG8SCnNsaXB3YXkudjEi7AQKBkJhY2t1cBIKCgJpZBgBIAEoCRIMCgRraW5kGAIgASgJEg4KBnZvbHVtZRgDIAEoCRIOCgZ0ZW5hbnQYBCABKAkSDQoFc3RhdGUYBSABKAkSDAoEZG9uZRgGIAEoCBINCgVlcnJvchgHIAEoCRIOCgZmb3JtYXQYCCABKAkSDwoHcmVsZWFzZRgJIAEoCRINCgVhZ2VudBgKIAEoCRISCgpkYXRhX2J5dGVzGAsgASgDEhQKDHN0b3JlZF9ieXRlcxgMIAEoAxITCgt0b3RhbF9ieXRlcxgNIAEoAxIOCgZzb3VyY2UYDiABKAkSCgoCYnkYDyABKAkSLgoKc3RhcnRlZF9hdBgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXZvbHVtZV9pZBgSIAEoCRIQCghzdGFydGluZxgTIAEoCBIPCgd3YXJuaW5nGBQgASgJEi8KC3ZlcmlmaWVkX2F0GBUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIUCgx2ZXJpZnlfZXJyb3IYFiABKAkSLwoLY292ZXJzX2Zyb20YFyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjAKDGNvdmVyc191bnRpbBgYIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJd2FsX2J5dGVzGBkgASgDEg4KBm9yaWdpbhgaIAEoCRINCgVzdGFnZRgbIAEoCSKQAgoOQmFja3VwU2NoZWR1bGUSDgoGdm9sdW1lGAEgASgJEhAKCHNjaGVkdWxlGAIgASgJEgwKBGtlZXAYAyABKAUSDQoFc3RhdGUYBCABKAkSJQoJbGFzdF9nb29kGAUgASgLMhIuc2xpcHdheS52MS5CYWNrdXASKgoGZHVlX2F0GAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVlcnJvchgHIAEoCRIpCg1sYXN0X3ZlcmlmaWVkGAggASgLMhIuc2xpcHdheS52MS5CYWNrdXASMgoOcmVjb3ZlcnlfcG9pbnQYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIp4BCg9TZXJ2aWNlRGF0YWJhc2USDAoEbmFtZRgBIAEoCRIMCgR0eXBlGAIgASgJEg8KB3NlcnZpY2UYAyABKAkSDQoFc3RhdGUYBCABKAkSDwoHbWVzc2FnZRgFIAEoCRINCgVpbWFnZRgGIAEoCRIQCgh2YXJpYWJsZRgHIAEoCRIOCgZ2b2x1bWUYCCABKAkSDQoFYWdlbnQYCSABKAkiagoLU2VydmljZURhdGESLgoJZGF0YWJhc2VzGAEgAygLMhsuc2xpcHdheS52MS5TZXJ2aWNlRGF0YWJhc2USKwoHYmFja3VwcxgCIAMoCzIaLnNsaXB3YXkudjEuQmFja3VwU2NoZWR1bGUiegoSTGlzdEJhY2t1cHNSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRITCgtlbnZpcm9ubWVudBgCIAEoCRIPCgdzZXJ2aWNlGAMgASgJEgwKBG5hbWUYBCABKAkSDQoFbGltaXQYBSABKAUSEQoJYWxsX2tpbmRzGAYgASgIInYKE0xpc3RCYWNrdXBzUmVzcG9uc2USIwoHYmFja3VwcxgBIAMoCzISLnNsaXB3YXkudjEuQmFja3VwEhEKCXRydW5jYXRlZBgCIAEoCBISCgp1c2VkX2J5dGVzGAMgASgDEhMKC3F1b3RhX2J5dGVzGAQgASgDIlUKEEdldEJhY2t1cFJlcXVlc3QSDgoGdGVuYW50GAEgASgJEgoKAmlkGAIgASgJEg8KB3ZlcnNpb24YAyABKAkSFAoMd2FpdF9zZWNvbmRzGAQgASgBIkgKEUdldEJhY2t1cFJlc3BvbnNlEiIKBmJhY2t1cBgBIAEoCzISLnNsaXB3YXkudjEuQmFja3VwEg8KB3ZlcnNpb24YAiABKAkiTQoSU3RhcnRCYWNrdXBSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIOCgZ2b2x1bWUYAiABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAMgASgJIjkKE1N0YXJ0QmFja3VwUmVzcG9uc2USIgoGYmFja3VwGAEgASgLMhIuc2xpcHdheS52MS5CYWNrdXAitgEKE1N0YXJ0UmVzdG9yZVJlcXVlc3QSDgoGdGVuYW50GAEgASgJEg4KBnZvbHVtZRgCIAEoCRIOCgZiYWNrdXAYAyABKAkSDQoFYWdlbnQYBCABKAkSDwoHY29uZmlybRgFIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYBiABKAkSJgoCYXQYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmxhdGVzdBgIIAEoCCI7ChRTdGFydFJlc3RvcmVSZXNwb25zZRIjCgdyZXN0b3JlGAEgASgLMhIuc2xpcHdheS52MS5CYWNrdXAiXgoTVmVyaWZ5QmFja3VwUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDgoGdm9sdW1lGAIgASgJEg4KBmJhY2t1cBgDIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYBCABKAkiOQoUVmVyaWZ5QmFja3VwUmVzcG9uc2USIQoFdHJpYWwYASABKAsyEi5zbGlwd2F5LnYxLkJhY2t1cCJdChFVbmRvVm9sdW1lUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDgoGdm9sdW1lGAIgASgJEg8KB2NvbmZpcm0YAyABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJIjMKElVuZG9Wb2x1bWVSZXNwb25zZRIOCgZ2b2x1bWUYASABKAkSDQoFYWdlbnQYAiABKAkicgoSTW92ZVNlcnZpY2VSZXF1ZXN0EhMKC2Vudmlyb25tZW50GAEgASgJEg8KB3NlcnZpY2UYAiABKAkSDgoGdGVuYW50GAMgASgJEg0KBWFnZW50GAQgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgFIAEoCSI4ChNNb3ZlU2VydmljZVJlc3BvbnNlEiEKBW1vdmVzGAEgAygLMhIuc2xpcHdheS52MS5CYWNrdXAigAEKHVJvdGF0ZURhdGFiYXNlUGFzc3dvcmRSZXF1ZXN0EhMKC2Vudmlyb25tZW50GAEgASgJEg8KB3NlcnZpY2UYAiABKAkSDgoGdGVuYW50GAMgASgJEhAKCHJlc291cmNlGAQgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgFIAEoCSI0Ch5Sb3RhdGVEYXRhYmFzZVBhc3N3b3JkUmVzcG9uc2USEgoKZGVwbG95bWVudBgBIAEoBSJBChNEZWxldGVCYWNrdXBSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIKCgJpZBgCIAEoCRIOCgZjYW5jZWwYAyABKAgiFgoURGVsZXRlQmFja3VwUmVzcG9uc2UiMwoVRG93bmxvYWRCYWNrdXBSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIKCgJpZBgCIAEoCSImChZEb3dubG9hZEJhY2t1cFJlc3BvbnNlEgwKBGRhdGEYASABKAwiPAoVU2V0QmFja3VwUXVvdGFSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRITCgtxdW90YV9ieXRlcxgCIAEoAyItChZTZXRCYWNrdXBRdW90YVJlc3BvbnNlEhMKC3F1b3RhX2J5dGVzGAEgASgDMoMFCg1CYWNrdXBTZXJ2aWNlElcKC0xpc3RCYWNrdXBzEh4uc2xpcHdheS52MS5MaXN0QmFja3Vwc1JlcXVlc3QaHy5zbGlwd2F5LnYxLkxpc3RCYWNrdXBzUmVzcG9uc2UiB5ACAaj0IwMSUQoJR2V0QmFja3VwEhwuc2xpcHdheS52MS5HZXRCYWNrdXBSZXF1ZXN0Gh0uc2xpcHdheS52MS5HZXRCYWNrdXBSZXNwb25zZSIHkAIBqPQjAxJUCgtTdGFydEJhY2t1cBIeLnNsaXB3YXkudjEuU3RhcnRCYWNrdXBSZXF1ZXN0Gh8uc2xpcHdheS52MS5TdGFydEJhY2t1cFJlc3BvbnNlIgSo9CMEElcKDFN0YXJ0UmVzdG9yZRIfLnNsaXB3YXkudjEuU3RhcnRSZXN0b3JlUmVxdWVzdBogLnNsaXB3YXkudjEuU3RhcnRSZXN0b3JlUmVzcG9uc2UiBKj0IwQSVwoMRGVsZXRlQmFja3VwEh8uc2xpcHdheS52MS5EZWxldGVCYWNrdXBSZXF1ZXN0GiAuc2xpcHdheS52MS5EZWxldGVCYWNrdXBSZXNwb25zZSIEqPQjBRJfCg5Eb3dubG9hZEJhY2t1cBIhLnNsaXB3YXkudjEuRG93bmxvYWRCYWNrdXBSZXF1ZXN0GiIuc2xpcHdheS52MS5Eb3dubG9hZEJhY2t1cFJlc3BvbnNlIgSo9CMFMAESXQoOU2V0QmFja3VwUXVvdGESIS5zbGlwd2F5LnYxLlNldEJhY2t1cFF1b3RhUmVxdWVzdBoiLnNsaXB3YXkudjEuU2V0QmFja3VwUXVvdGFSZXNwb25zZSIEqPQjBjKIAwoNVm9sdW1lU2VydmljZRJXCgxWZXJpZnlCYWNrdXASHy5zbGlwd2F5LnYxLlZlcmlmeUJhY2t1cFJlcXVlc3QaIC5zbGlwd2F5LnYxLlZlcmlmeUJhY2t1cFJlc3BvbnNlIgSo9CMEElEKClVuZG9Wb2x1bWUSHS5zbGlwd2F5LnYxLlVuZG9Wb2x1bWVSZXF1ZXN0Gh4uc2xpcHdheS52MS5VbmRvVm9sdW1lUmVzcG9uc2UiBKj0IwQSVAoLTW92ZVNlcnZpY2USHi5zbGlwd2F5LnYxLk1vdmVTZXJ2aWNlUmVxdWVzdBofLnNsaXB3YXkudjEuTW92ZVNlcnZpY2VSZXNwb25zZSIEqPQjBBJ1ChZSb3RhdGVEYXRhYmFzZVBhc3N3b3JkEikuc2xpcHdheS52MS5Sb3RhdGVEYXRhYmFzZVBhc3N3b3JkUmVxdWVzdBoqLnNsaXB3YXkudjEuUm90YXRlRGF0YWJhc2VQYXNzd29yZFJlc3BvbnNlIgSo9CMEQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_slipway_v1_options]);
 
 /**
- * Backup is a backup or a restore.
+ * Backup is a backup, or another operation on the data of a volume.
  *
  * @generated from message slipway.v1.Backup
  */
@@ -29,7 +29,7 @@ export type Backup = Message<"slipway.v1.Backup"> & {
   id: string;
 
   /**
-   * scheduled, manual or restore
+   * scheduled, manual or restore; with all_kinds also verify, move or upgrade
    *
    * @generated from field: string kind = 2;
    */
@@ -63,7 +63,7 @@ export type Backup = Message<"slipway.v1.Backup"> & {
   error: string;
 
   /**
-   * files, dump, postgres or redis
+   * files, dump, postgres, postgres-base or redis
    *
    * @generated from field: string format = 8;
    */
@@ -139,6 +139,58 @@ export type Backup = Message<"slipway.v1.Backup"> & {
    * @generated from field: bool starting = 19;
    */
   starting: boolean;
+
+  /**
+   * @generated from field: string warning = 20;
+   */
+  warning: string;
+
+  /**
+   * when a trial restore of this backup last passed
+   *
+   * @generated from field: google.protobuf.Timestamp verified_at = 21;
+   */
+  verifiedAt?: Timestamp | undefined;
+
+  /**
+   * why its last trial restore failed
+   *
+   * @generated from field: string verify_error = 22;
+   */
+  verifyError: string;
+
+  /**
+   * A backup restores to any time from covers_from to covers_until. They differ only for a continuous backup.
+   *
+   * @generated from field: google.protobuf.Timestamp covers_from = 23;
+   */
+  coversFrom?: Timestamp | undefined;
+
+  /**
+   * @generated from field: google.protobuf.Timestamp covers_until = 24;
+   */
+  coversUntil?: Timestamp | undefined;
+
+  /**
+   * the stored size of a continuous backup's WAL
+   *
+   * @generated from field: int64 wal_bytes = 25;
+   */
+  walBytes: bigint;
+
+  /**
+   * changes only when the volume starts empty again
+   *
+   * @generated from field: string origin = 26;
+   */
+  origin: string;
+
+  /**
+   * what a move or an upgrade is doing
+   *
+   * @generated from field: string stage = 27;
+   */
+  stage: string;
 };
 
 /**
@@ -190,6 +242,18 @@ export type BackupSchedule = Message<"slipway.v1.BackupSchedule"> & {
    * @generated from field: string error = 7;
    */
   error: string;
+
+  /**
+   * @generated from field: slipway.v1.Backup last_verified = 8;
+   */
+  lastVerified?: Backup | undefined;
+
+  /**
+   * the loss of the host would lose the writes since this time
+   *
+   * @generated from field: google.protobuf.Timestamp recovery_point = 9;
+   */
+  recoveryPoint?: Timestamp | undefined;
 };
 
 /**
@@ -326,6 +390,13 @@ export type ListBackupsRequest = Message<"slipway.v1.ListBackupsRequest"> & {
    * @generated from field: int32 limit = 5;
    */
   limit: number;
+
+  /**
+   * also list trial restores, moves and upgrades
+   *
+   * @generated from field: bool all_kinds = 6;
+   */
+  allKinds: boolean;
 };
 
 /**
@@ -506,6 +577,20 @@ export type StartRestoreRequest = Message<"slipway.v1.StartRestoreRequest"> & {
    * @generated from field: string idempotency_key = 6;
    */
   idempotencyKey: string;
+
+  /**
+   * restore a continuous backup to this time
+   *
+   * @generated from field: google.protobuf.Timestamp at = 7;
+   */
+  at?: Timestamp | undefined;
+
+  /**
+   * replay all WAL of a continuous backup; implied if neither backup nor at is set
+   *
+   * @generated from field: bool latest = 8;
+   */
+  latest: boolean;
 };
 
 /**
@@ -531,6 +616,229 @@ export type StartRestoreResponse = Message<"slipway.v1.StartRestoreResponse"> & 
  */
 export const StartRestoreResponseSchema: GenMessage<StartRestoreResponse> = /*@__PURE__*/
   messageDesc(file_slipway_v1_backups, 11);
+
+/**
+ * @generated from message slipway.v1.VerifyBackupRequest
+ */
+export type VerifyBackupRequest = Message<"slipway.v1.VerifyBackupRequest"> & {
+  /**
+   * @generated from field: string tenant = 1;
+   */
+  tenant: string;
+
+  /**
+   * @generated from field: string volume = 2;
+   */
+  volume: string;
+
+  /**
+   * as in StartRestoreRequest
+   *
+   * @generated from field: string backup = 3;
+   */
+  backup: string;
+
+  /**
+   * @generated from field: string idempotency_key = 4;
+   */
+  idempotencyKey: string;
+};
+
+/**
+ * Describes the message slipway.v1.VerifyBackupRequest.
+ * Use `create(VerifyBackupRequestSchema)` to create a new message.
+ */
+export const VerifyBackupRequestSchema: GenMessage<VerifyBackupRequest> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_backups, 12);
+
+/**
+ * @generated from message slipway.v1.VerifyBackupResponse
+ */
+export type VerifyBackupResponse = Message<"slipway.v1.VerifyBackupResponse"> & {
+  /**
+   * @generated from field: slipway.v1.Backup trial = 1;
+   */
+  trial?: Backup | undefined;
+};
+
+/**
+ * Describes the message slipway.v1.VerifyBackupResponse.
+ * Use `create(VerifyBackupResponseSchema)` to create a new message.
+ */
+export const VerifyBackupResponseSchema: GenMessage<VerifyBackupResponse> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_backups, 13);
+
+/**
+ * @generated from message slipway.v1.UndoVolumeRequest
+ */
+export type UndoVolumeRequest = Message<"slipway.v1.UndoVolumeRequest"> & {
+  /**
+   * @generated from field: string tenant = 1;
+   */
+  tenant: string;
+
+  /**
+   * a volume, for its newest retained copy, or a retained copy
+   *
+   * @generated from field: string volume = 2;
+   */
+  volume: string;
+
+  /**
+   * must repeat volume
+   *
+   * @generated from field: string confirm = 3;
+   */
+  confirm: string;
+
+  /**
+   * @generated from field: string idempotency_key = 4;
+   */
+  idempotencyKey: string;
+};
+
+/**
+ * Describes the message slipway.v1.UndoVolumeRequest.
+ * Use `create(UndoVolumeRequestSchema)` to create a new message.
+ */
+export const UndoVolumeRequestSchema: GenMessage<UndoVolumeRequest> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_backups, 14);
+
+/**
+ * @generated from message slipway.v1.UndoVolumeResponse
+ */
+export type UndoVolumeResponse = Message<"slipway.v1.UndoVolumeResponse"> & {
+  /**
+   * @generated from field: string volume = 1;
+   */
+  volume: string;
+
+  /**
+   * name
+   *
+   * @generated from field: string agent = 2;
+   */
+  agent: string;
+};
+
+/**
+ * Describes the message slipway.v1.UndoVolumeResponse.
+ * Use `create(UndoVolumeResponseSchema)` to create a new message.
+ */
+export const UndoVolumeResponseSchema: GenMessage<UndoVolumeResponse> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_backups, 15);
+
+/**
+ * @generated from message slipway.v1.MoveServiceRequest
+ */
+export type MoveServiceRequest = Message<"slipway.v1.MoveServiceRequest"> & {
+  /**
+   * @generated from field: string environment = 1;
+   */
+  environment: string;
+
+  /**
+   * SERVICE--RESOURCE moves only that database
+   *
+   * @generated from field: string service = 2;
+   */
+  service: string;
+
+  /**
+   * @generated from field: string tenant = 3;
+   */
+  tenant: string;
+
+  /**
+   * name; default: the other host with the most free memory
+   *
+   * @generated from field: string agent = 4;
+   */
+  agent: string;
+
+  /**
+   * @generated from field: string idempotency_key = 5;
+   */
+  idempotencyKey: string;
+};
+
+/**
+ * Describes the message slipway.v1.MoveServiceRequest.
+ * Use `create(MoveServiceRequestSchema)` to create a new message.
+ */
+export const MoveServiceRequestSchema: GenMessage<MoveServiceRequest> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_backups, 16);
+
+/**
+ * @generated from message slipway.v1.MoveServiceResponse
+ */
+export type MoveServiceResponse = Message<"slipway.v1.MoveServiceResponse"> & {
+  /**
+   * @generated from field: repeated slipway.v1.Backup moves = 1;
+   */
+  moves: Backup[];
+};
+
+/**
+ * Describes the message slipway.v1.MoveServiceResponse.
+ * Use `create(MoveServiceResponseSchema)` to create a new message.
+ */
+export const MoveServiceResponseSchema: GenMessage<MoveServiceResponse> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_backups, 17);
+
+/**
+ * @generated from message slipway.v1.RotateDatabasePasswordRequest
+ */
+export type RotateDatabasePasswordRequest = Message<"slipway.v1.RotateDatabasePasswordRequest"> & {
+  /**
+   * @generated from field: string environment = 1;
+   */
+  environment: string;
+
+  /**
+   * @generated from field: string service = 2;
+   */
+  service: string;
+
+  /**
+   * @generated from field: string tenant = 3;
+   */
+  tenant: string;
+
+  /**
+   * @generated from field: string resource = 4;
+   */
+  resource: string;
+
+  /**
+   * @generated from field: string idempotency_key = 5;
+   */
+  idempotencyKey: string;
+};
+
+/**
+ * Describes the message slipway.v1.RotateDatabasePasswordRequest.
+ * Use `create(RotateDatabasePasswordRequestSchema)` to create a new message.
+ */
+export const RotateDatabasePasswordRequestSchema: GenMessage<RotateDatabasePasswordRequest> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_backups, 18);
+
+/**
+ * @generated from message slipway.v1.RotateDatabasePasswordResponse
+ */
+export type RotateDatabasePasswordResponse = Message<"slipway.v1.RotateDatabasePasswordResponse"> & {
+  /**
+   * @generated from field: int32 deployment = 1;
+   */
+  deployment: number;
+};
+
+/**
+ * Describes the message slipway.v1.RotateDatabasePasswordResponse.
+ * Use `create(RotateDatabasePasswordResponseSchema)` to create a new message.
+ */
+export const RotateDatabasePasswordResponseSchema: GenMessage<RotateDatabasePasswordResponse> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_backups, 19);
 
 /**
  * @generated from message slipway.v1.DeleteBackupRequest
@@ -559,7 +867,7 @@ export type DeleteBackupRequest = Message<"slipway.v1.DeleteBackupRequest"> & {
  * Use `create(DeleteBackupRequestSchema)` to create a new message.
  */
 export const DeleteBackupRequestSchema: GenMessage<DeleteBackupRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_backups, 12);
+  messageDesc(file_slipway_v1_backups, 20);
 
 /**
  * @generated from message slipway.v1.DeleteBackupResponse
@@ -572,7 +880,7 @@ export type DeleteBackupResponse = Message<"slipway.v1.DeleteBackupResponse"> & 
  * Use `create(DeleteBackupResponseSchema)` to create a new message.
  */
 export const DeleteBackupResponseSchema: GenMessage<DeleteBackupResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_backups, 13);
+  messageDesc(file_slipway_v1_backups, 21);
 
 /**
  * @generated from message slipway.v1.DownloadBackupRequest
@@ -594,7 +902,7 @@ export type DownloadBackupRequest = Message<"slipway.v1.DownloadBackupRequest"> 
  * Use `create(DownloadBackupRequestSchema)` to create a new message.
  */
 export const DownloadBackupRequestSchema: GenMessage<DownloadBackupRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_backups, 14);
+  messageDesc(file_slipway_v1_backups, 22);
 
 /**
  * @generated from message slipway.v1.DownloadBackupResponse
@@ -611,7 +919,7 @@ export type DownloadBackupResponse = Message<"slipway.v1.DownloadBackupResponse"
  * Use `create(DownloadBackupResponseSchema)` to create a new message.
  */
 export const DownloadBackupResponseSchema: GenMessage<DownloadBackupResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_backups, 15);
+  messageDesc(file_slipway_v1_backups, 23);
 
 /**
  * @generated from message slipway.v1.SetBackupQuotaRequest
@@ -635,7 +943,7 @@ export type SetBackupQuotaRequest = Message<"slipway.v1.SetBackupQuotaRequest"> 
  * Use `create(SetBackupQuotaRequestSchema)` to create a new message.
  */
 export const SetBackupQuotaRequestSchema: GenMessage<SetBackupQuotaRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_backups, 16);
+  messageDesc(file_slipway_v1_backups, 24);
 
 /**
  * @generated from message slipway.v1.SetBackupQuotaResponse
@@ -652,7 +960,7 @@ export type SetBackupQuotaResponse = Message<"slipway.v1.SetBackupQuotaResponse"
  * Use `create(SetBackupQuotaResponseSchema)` to create a new message.
  */
 export const SetBackupQuotaResponseSchema: GenMessage<SetBackupQuotaResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_backups, 17);
+  messageDesc(file_slipway_v1_backups, 25);
 
 /**
  * BackupService backs up and restores volumes. A volume is named ENV/SERVICE/NAME, and that of a
@@ -702,7 +1010,7 @@ export const BackupService: GenService<{
     output: typeof StartRestoreResponseSchema;
   },
   /**
-   * DeleteBackup deletes a backup, or cancels a backup or restore in progress. It is for the tenant's admins.
+   * DeleteBackup deletes a backup, or cancels an operation in progress. It is for the tenant's admins.
    *
    * @generated from rpc slipway.v1.BackupService.DeleteBackup
    */
@@ -734,4 +1042,54 @@ export const BackupService: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_slipway_v1_backups, 0);
+
+/**
+ * VolumeService verifies, swaps and moves volumes. Each call needs the same role as BackupService.StartBackup,
+ * and BackupService.GetBackup follows what it starts.
+ *
+ * @generated from service slipway.v1.VolumeService
+ */
+export const VolumeService: GenService<{
+  /**
+   * VerifyBackup starts a trial restore into a scratch volume.
+   *
+   * @generated from rpc slipway.v1.VolumeService.VerifyBackup
+   */
+  verifyBackup: {
+    methodKind: "unary";
+    input: typeof VerifyBackupRequestSchema;
+    output: typeof VerifyBackupResponseSchema;
+  },
+  /**
+   * UndoVolume swaps a volume with a retained copy of it.
+   *
+   * @generated from rpc slipway.v1.VolumeService.UndoVolume
+   */
+  undoVolume: {
+    methodKind: "unary";
+    input: typeof UndoVolumeRequestSchema;
+    output: typeof UndoVolumeResponseSchema;
+  },
+  /**
+   * MoveService starts to move the volumes of a service and its databases to another host.
+   *
+   * @generated from rpc slipway.v1.VolumeService.MoveService
+   */
+  moveService: {
+    methodKind: "unary";
+    input: typeof MoveServiceRequestSchema;
+    output: typeof MoveServiceResponseSchema;
+  },
+  /**
+   * RotateDatabasePassword replaces a database's password, and restarts it and its service.
+   *
+   * @generated from rpc slipway.v1.VolumeService.RotateDatabasePassword
+   */
+  rotateDatabasePassword: {
+    methodKind: "unary";
+    input: typeof RotateDatabasePasswordRequestSchema;
+    output: typeof RotateDatabasePasswordResponseSchema;
+  },
+}> = /*@__PURE__*/
+  serviceDesc(file_slipway_v1_backups, 1);
 
