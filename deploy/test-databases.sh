@@ -2,10 +2,11 @@
 # Builds the database images for the end-to-end tests from Debian's packages. The packages
 # are downloaded and unpacked, not installed, so no service starts on this host.
 #
-#   slipway-test/postgres:latest   PostgreSQL on port 5432, with psql and pg_isready
-#   slipway-test/redis:latest      Redis on port 6379, with redis-cli
+#   slipway-test/postgres:latest     PostgreSQL on port 5432, with its client programs and sqlite3
+#   slipway-test/postgres18:latest   The same with PostgreSQL 18 from conda-forge, if micromamba is installed
+#   slipway-test/redis:latest        Redis on port 6379, with redis-cli
 #
-# Both include BusyBox. Like the official image, PostgreSQL reads POSTGRES_PASSWORD (without
+# All include BusyBox. Like the official image, PostgreSQL reads POSTGRES_PASSWORD (without
 # it, every connection is trusted) and initializes /var/lib/postgresql/data if it is empty.
 # An image that was built by the same version of this script is kept.
 set -euo pipefail
@@ -68,7 +69,7 @@ postgres() {
 	local root=$work/postgres server version
 	server=$(depends postgresql | grep -E '^postgresql-[0-9]+$')
 	version=${server#postgresql-}
-	unpack "$root" "$server" "postgresql-client-$version" tzdata
+	unpack "$root" "$server" "postgresql-client-$version" tzdata sqlite3
 	mkdir -p "$root/usr/local/bin"
 	(cd "$root" && for program in "usr/lib/postgresql/$version/bin"/*; do ln -s "/$program" usr/local/bin/; done)
 	echo 'postgres:x:999:999::/var/lib/postgresql:/bin/sh' >>"$root/etc/passwd"
@@ -98,6 +99,26 @@ postgres() {
 		--change 'EXPOSE 5432' --change 'CMD ["start-postgres"]'
 }
 
+# Only the programs and their libraries are added, because each test host gets a copy of the image.
+postgres18() {
+	local prefix=$work/conda root=$work/postgres18 program container
+	micromamba create -y -q -p "$prefix" --relocate-prefix /opt/postgres -c conda-forge postgresql=18 >&2
+	mkdir -p "$root"/usr/local/bin "$root"/opt/postgres/{bin,lib,share}
+	for program in postgres initdb psql pgbench vacuumdb pg_{ctl,dump,dumpall,isready,basebackup,verifybackup,waldump,amcheck}; do
+		cp "$prefix/bin/$program" "$root/opt/postgres/bin"
+		ln -s "/opt/postgres/bin/$program" "$root/usr/local/bin"
+		ldd "$prefix/bin/$program"
+	done | grep -o "$prefix/[^ ]*" | sort -u | xargs -n 1 cp -Lt "$root/opt/postgres/lib"
+	cp "$prefix"/lib/{plpgsql,dict_snowball,amcheck,unaccent,pg_stat_statements,*_and_*}.so "$root/opt/postgres/lib"
+	cp -r "$prefix"/share/{*.*,extension,timezonesets,tsearch_data} "$root/opt/postgres/share"
+	ln -s /usr/share/zoneinfo "$root/opt/postgres/share"
+	container=$(docker create slipway-test/postgres:latest)
+	docker cp "$root/." "$container:/" >/dev/null
+	docker commit "$container" slipway-test/postgres18:latest >/dev/null
+	docker rm "$container" >/dev/null
+	say "built slipway-test/postgres18:latest"
+}
+
 redis() {
 	local root=$work/redis
 	unpack "$root" redis-server redis-tools
@@ -105,8 +126,10 @@ redis() {
 		--change 'CMD ["redis-server", "--protected-mode", "no", "--save", ""]'
 }
 
+names=(postgres redis)
+if command -v micromamba >/dev/null; then names+=(postgres18); fi
 missing=()
-for name in postgres redis; do
+for name in "${names[@]}"; do
 	if current "slipway-test/$name:latest"; then say "slipway-test/$name:latest is up to date"; else missing+=("$name"); fi
 done
 ((${#missing[@]} > 0)) || exit 0

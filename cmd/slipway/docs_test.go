@@ -46,6 +46,9 @@ func untypable(root *cobra.Command, args []string) string {
 		return "no verb " + rest[0]
 	}
 	for _, arg := range rest {
+		if arg == "--" { // the rest belongs to another program
+			break
+		}
 		name, long := strings.CutPrefix(arg, "--")
 		name, _, _ = strings.Cut(name, "=")
 		if long && name != "" && name != "help" && cmd.Flag(name) == nil {

@@ -7,15 +7,25 @@ import "strings"
 // The member's moves on databases and backups.
 func init() {
 	memberReads = append(memberReads, "BackupService/ListBackups", "BackupService/GetBackup")
-	for _, method := range []string{"BackupService/StartBackup", "BackupService/StartRestore"} {
+	for _, method := range []string{"BackupService/StartBackup", "BackupService/StartRestore", "VolumeService/VerifyBackup", "VolumeService/UndoVolume"} {
 		memberMoves[method] = func(m *model) {
 			volume := pick(m, "prod/api/data", "prod/api--db/data")
 			request := args{"volume": volume}
-			if method == "BackupService/StartRestore" {
+			if method == "BackupService/StartRestore" || method == "VolumeService/UndoVolume" {
 				request["confirm"] = volume
 			}
 			if body := m.call(method, request); !strings.Contains(body, "permission_denied") {
 				m.t.Fatalf("%s of %s: %s", method, volume, body)
+			}
+		}
+	}
+	for method, request := range map[string]args{
+		"VolumeService/MoveService":            {"environment": "prod", "service": "api"},
+		"VolumeService/RotateDatabasePassword": {"environment": "prod", "service": "api", "resource": "db"},
+	} {
+		memberMoves[method] = func(m *model) {
+			if body := m.call(method, request); !strings.Contains(body, "permission_denied") {
+				m.t.Fatalf("%s: %s", method, body)
 			}
 		}
 	}

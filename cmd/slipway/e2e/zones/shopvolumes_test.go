@@ -91,8 +91,9 @@ func (p *shopProof) otherVolumes(t *testing.T) {
 		got, _ = shell(contents) // its instances are restarting
 		return got == want
 	})
-	until(t, "the replaced volumes are deleted", func() bool {
-		return len(strings.Fields(p.member.do(t, "", "volume", "ls", "beta", "-o", "name"))) == len(volumes)
+	until(t, "the replaced volumes are retained, and the incomplete one is deleted", func() bool {
+		listed := p.member.do(t, "", "volume", "ls", "beta", "-o", "name")
+		return strings.Count(listed, "--retained-") == len(volumes) && len(strings.Fields(listed)) == 2*len(volumes)
 	})
 }
 

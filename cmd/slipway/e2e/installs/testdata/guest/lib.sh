@@ -74,7 +74,7 @@ web_project() {
 page() { curl -fsS --max-time 60 -H "Host: $1.dev.localhost" "http://127.0.0.1:7080/${2:-}"; }
 
 # sql STATEMENT queries the database of the service store with PostgreSQL's own client.
-sql() { docker exec "$(docker ps -q --filter ancestor=slipway-test/postgres:latest)" sh -c 'PGPASSWORD=$POSTGRES_PASSWORD psql -U postgres -Atc "$0"' "$1"; }
+sql() { docker exec "$(docker ps -q --filter label=io.slipway.hosted.service=dev/store--db)" sh -c 'PGPASSWORD=$POSTGRES_PASSWORD psql -U postgres -Atc "$0"' "$1"; }
 
 # store_works checks the service that up.sh has deployed, its volume and its database.
 store_works() {
