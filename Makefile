@@ -327,6 +327,11 @@ bench-up: build ## slipway up after a one-line change, beside docker build, push
 	@deploy/test-images.sh
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkUp$$' -benchtime 9x ./cmd/slipway/e2e
 
+.PHONY: bench-reuse
+bench-reuse: build ## runs of 20 services that reuse results, beside the first run and a repository with one service
+	@deploy/test-images.sh
+	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkReuse$$' -benchtime 3x ./cmd/slipway/e2e
+
 .PHONY: bench-gossip
 bench-gossip: ## gossip of a thousand nodes in one process (GOSSIP_NODES=N)
 	$(GOTEST) -tags bench -count=1 -v -timeout 30m -run '^TestThousandNodes$$' ./shared/gossip

@@ -36,18 +36,19 @@ steps:
       . .slipway/env.sh
       slipway_build out
       out/slipway version
-      echo "sha256=$(sha256sum out/slipway | cut -d' ' -f1)" >> "$SLIPWAY_REPORT_DIR/outputs"
       (cd out && sha256sum slipway slipway-init > SHA256SUMS)
     # Both caches check what they hold, so one key serves every commit.
     cache: &go
       - { path: .cache/mod, key: go-mod, scope: tenant, mode: shared }
       - { path: .cache/build, key: go-build, scope: tenant, mode: shared }
-    outputs: { sha256: sha256 }
+    # The checksum differs for every commit. As an output, it would be an input of vet and test.
     artifacts:
       - { name: slipway, paths: [out/slipway, out/SHA256SUMS] }
 
   - id: vet
     needs: [build]
+    sources: ["!docs", "!**/*.md"]
+    skip_if_passed: true
     run: |
       . .slipway/env.sh
       go vet $PARAM_PACKAGES
@@ -56,6 +57,7 @@ steps:
   - id: test
     name: go test -short
     needs: [build]
+    skip_if_passed: true # without sources: tests check the docs too
     run: |
       . .slipway/env.sh
       go test -short -vet=off $PARAM_PACKAGES
@@ -66,15 +68,16 @@ steps:
   - id: image
     name: docker build and push
     needs: [build]
+    inputs: [build]
     if: params.executor == "docker" && params.registry != ""
     docker: raw
     run: |
       . .slipway/env.sh
+      rm out/slipway
       slipway_build out
       # Built again elsewhere, it must be the same to the byte.
-      got=$(sha256sum out/slipway | cut -d' ' -f1)
-      if [ "$got" != "$STEP_BUILD_SHA256" ]; then
-        echo "the build is not reproducible: $got here, $STEP_BUILD_SHA256 in step build" >&2
+      if ! (cd out && sha256sum -c SHA256SUMS); then
+        echo "the build is not reproducible: its checksums differ from those of step build" >&2
         exit 1
       fi
       printf 'FROM scratch\nCOPY slipway /slipway\nENTRYPOINT ["/slipway"]\nCMD ["version"]\n' > out/Dockerfile
@@ -128,11 +131,11 @@ steps:
   - id: release
     name: release note
     needs: [build, image, signoff]
+    inputs: [build]
     run: |
-      mkdir -p out
       {
         echo "commit $SLIPWAY_SHA"
-        echo "binary sha256:$STEP_BUILD_SHA256"
+        echo "binary sha256:$(sha256sum out/slipway | cut -d' ' -f1)"
         echo "image ${STEP_IMAGE_REF:-none}"
       } | tee out/release.txt
     checkout: false

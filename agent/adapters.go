@@ -72,10 +72,14 @@ func (w workspaces) Prepare(ctx context.Context, a *supervisor.Assignment, tell 
 }
 
 func (w workspaces) PrepareWith(ctx context.Context, a *supervisor.Assignment, git []ci.GitCredential, keyDir string, tell func(string)) (supervisor.Workspace, error) {
+	var limit *checkout.Limit
+	if len(a.Step.Sources) > 0 || a.Step.SkipIfPassed {
+		limit = &checkout.Limit{Sources: a.Step.Sources}
+	}
 	ws, err := w.m.Prepare(ctx, checkout.Request{
 		Attempt: a.Attempt, Tenant: a.Tenant, Run: a.Run, Workflow: a.Workflow, Step: a.Step.ID,
 		Source: a.Source, Checkout: a.Step.Checkout, Shown: a.Step.Docker.Reaches() || a.Step.Docker == ci.DockerPrivate,
-		Access: &checkout.Access{Restricted: a.Restricted, Credentials: git, KeyDir: keyDir},
+		Access: &checkout.Access{Restricted: a.Restricted, Credentials: git, KeyDir: keyDir}, Limit: limit,
 	}, tell)
 	return supervisor.Workspace(ws), err
 }

@@ -309,7 +309,7 @@ func (a *agent) describe() ci.Agent {
 			ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs,
 			ci.CapEnvironment, ci.CapStepServices, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions, ci.CapServiceData,
 			ci.CapProcesses,
-			ci.CapServiceMetrics, ci.CapSites, ci.CapWorkdir, ci.CapEgress, ci.CapChanges,
+			ci.CapServiceMetrics, ci.CapSites, ci.CapWorkdir, ci.CapEgress, ci.CapChanges, ci.CapSources,
 		}, a.registryCapabilities()...),
 	}
 	if a.cfg.Builds {

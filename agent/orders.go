@@ -5,6 +5,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/disk"
 	"github.com/slipway-ci/slipway/agent/session"
+	"github.com/slipway-ci/slipway/internal/imagequery"
 	"github.com/slipway-ci/slipway/internal/telemetry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -33,6 +34,8 @@ func (o orders) Do(ctx context.Context, order session.Order) (session.Answer, er
 		return o.serviceMetrics(order)
 	case logpath.ServiceLogOrder:
 		return o.stepServiceLog(ctx, order)
+	case imagequery.Order:
+		return o.resolveImage(ctx, order)
 	case "transfer":
 		return o.transfer(ctx, order)
 	case "stop":

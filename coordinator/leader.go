@@ -20,6 +20,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("members", c.node.KeepMembers)
 	g.Add("engine", c.engine.Run)
 	g.Add("scheduler", c.sched.Run)
+	g.Add("reused results", c.reuseResults)
 	g.Add("hosting", (&hosting.Leader{Store: c.store, Proposer: c.node, Now: c.node.Now, LostAfter: c.cfg.LostAfter, Log: c.cfg.Log}).Run)
 	g.Add("service metrics", c.serviceMetrics.Run)
 	g.Add("autoscaling", (&servicemetrics.Controller{

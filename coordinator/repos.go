@@ -83,7 +83,7 @@ type logTail struct {
 
 func (t logTail) read(ctx context.Context, r *ci.Run, step string, a *ci.Attempt, n int) ([]logpath.Record, error) {
 	log := logs.Log{
-		Path: logpath.New(t.root, r.Tenant, r.ID, step, a.Number, a.Fence), Attempt: a.ID,
+		Path: logpath.Of(t.root, r, step, a), Attempt: a.ID,
 		Over: func() (ci.LogManifest, bool) { return a.WholeLog(), !a.Live() },
 	}
 	return logpath.TailWithoutServices(n, func(n int) ([]logpath.Record, error) {

@@ -81,7 +81,12 @@ type Request struct {
 	Access   *Access // nil is the zero value
 	// Run lets the steps of a run share one update of the mirror's branches and tags.
 	Run ci.RunID
+	// Limit, if set, leaves only its sources in the workspace, and no .git.
+	Limit *Limit
 }
+
+// Limit selects the files of a workspace. Empty Sources select all.
+type Limit struct{ Sources ci.Filter }
 
 // Workspace is a fresh folder with the code in it. Mirror, when not empty, has
 // to be visible at its own path, read-only, where the step uses git.
@@ -155,6 +160,13 @@ func (m *Manager) Prepare(ctx context.Context, req Request, tell func(string)) (
 		err = m.unpack(ctx, req, target, tell)
 	case req.Source.Repo != "" && req.Source.SHA != "":
 		ws.Mirror, err = m.checkout(ctx, req, target, tell)
+	}
+	if err == nil && req.Limit != nil {
+		ws.Mirror = "" // it has every file
+		m.mu.Lock()
+		delete(m.trees, req.Attempt)
+		m.mu.Unlock()
+		err = keepSources(target, req.Limit.Sources, tell)
 	}
 	if err == nil && req.Shown {
 		warnOfPointers(req, target, tell)

@@ -160,6 +160,8 @@ type Handle struct {
 	DockerSocket bool `json:",omitempty"`
 	// Services says that the attempt may have services and a network of its own.
 	Services bool `json:",omitempty"`
+	// ServiceDigests has the ImageDigest of each service, in order and separated by spaces.
+	ServiceDigests string `json:",omitempty"`
 }
 
 // Exit is how user code ended. Reason is set where the runtime knows better

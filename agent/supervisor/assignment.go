@@ -72,6 +72,8 @@ type Report struct {
 	FinishedAt  time.Time
 	ImageDigest string
 	Usage       ci.Usage
+	// ServiceDigests is ci.Attempt.ServiceDigests.
+	ServiceDigests []string
 }
 
 // Progress is news that may be lost: the next heartbeat says it again. It has

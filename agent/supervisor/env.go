@@ -55,6 +55,9 @@ func environment(in envInput) (env, refused []string) {
 		}
 	}
 	put(fixed)
+	for _, name := range in.Step.Withheld {
+		delete(all, name)
+	}
 	noProxy(all, in.S3.Endpoint, peerNames(&in.Step)...)
 	for k, v := range all {
 		env = append(env, k+"="+v)

@@ -175,6 +175,9 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 	if len(refused) > 0 {
 		w.log.Say("env: %s cannot be set by a workflow; the values of the fleet are used", names(refused))
 	}
+	if len(a.Step.Withheld) > 0 {
+		w.log.Say("env: with skip_if_passed, variables such as SLIPWAY_SHA and SLIPWAY_BRANCH are set only if the step names them")
+	}
 	spec := specOf(e, w.dir(), w.reportDir(), doors, env)
 	spec.Say, spec.Registries, spec.Registry = say, creds.Registries, w.registryAccess()
 	secrets.apply(&spec)

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -423,6 +424,9 @@ func (w *worker) reportOf(phase string, o Outcome) Report {
 		Reason: o.Reason, Message: o.Message, Exited: o.Exited, ExitCode: o.ExitCode, Outputs: o.Outputs,
 		Log: e.Manifest, Artifacts: e.Artifacts,
 		StartedAt: e.StartedAt, FinishedAt: o.FinishedAt, ImageDigest: e.Handle.ImageDigest, Usage: e.Usage,
+	}
+	if e.Assignment.Step.SkipIfPassed {
+		r.ServiceDigests = strings.Fields(e.Handle.ServiceDigests)
 	}
 	switch {
 	case phase == PhaseRejected:

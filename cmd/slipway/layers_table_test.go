@@ -49,7 +49,7 @@ type row struct {
 // everyone may be imported by every package above stdOnlyLayer that is not pure;
 // pure ones have purest.
 var (
-	everyone = []string{"internal/batch", "internal/evidence", "internal/fairshare", "internal/freeport", "internal/glob", "internal/jobendpoint", "internal/lazyregexp", "internal/otlp", "internal/reporttext", "internal/retry", "internal/telemetry", "shared/ci", "shared/policy", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/promotion", "shared/service"}
+	everyone = []string{"internal/batch", "internal/evidence", "internal/fairshare", "internal/freeport", "internal/glob", "internal/imagequery", "internal/jobendpoint", "internal/lazyregexp", "internal/otlp", "internal/reporttext", "internal/retry", "internal/telemetry", "shared/ci", "shared/policy", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/promotion", "shared/service"}
 	purest   = []string{"internal/evidence", "internal/fairshare", "internal/glob", "internal/history", "internal/lazyregexp", "internal/telemetry", "shared/ci", "shared/expr", "shared/service", "shared/policy", "shared/promotion"}
 )
 
@@ -110,6 +110,7 @@ var packages = map[string]row{
 	"internal/fairshare":                 {layer: libraryLayer, pure: true},
 	"internal/sources":                   {layer: libraryLayer},
 	"internal/jobendpoint":               {layer: libraryLayer},
+	"internal/imagequery":                {layer: libraryLayer},
 	"internal/rpc":                       {layer: libraryLayer, may: []string{"proto/*"}},
 	"internal/paging":                    {layer: libraryLayer, may: []string{"proto/*"}},
 	"internal/retry":                     {layer: stdOnlyLayer},
@@ -192,6 +193,8 @@ var packages = map[string]row{
 	"coordinator/results":   {layer: runsLayer, visible: "coordinator", may: []string{"shared/*"}},
 	"coordinator/archive":   {layer: runsLayer, may: []string{"shared/*"}},
 	"coordinator/notify":    {layer: runsLayer, may: []string{"shared/*"}},
+
+	"coordinator/internal/reuse": {layer: runsLayer, visible: "coordinator", may: []string{"shared/*", "proto/*"}},
 
 	"coordinator/consensus":             {layer: clusterLayer, may: []string{"shared/*", "proto/*"}},
 	"coordinator/membership":            {layer: clusterLayer, pure: true, visible: "coordinator"},

@@ -292,5 +292,5 @@ func (a *API) explainedContext(v *state.View, why func(ci.RunID, string) (ci.Wai
 
 // path is where an assigned attempt's files lie.
 func (a *API) path(r *ci.Run, step string, at *ci.Attempt) logpath.Path {
-	return logpath.New(a.cfg.Root, r.Tenant, r.ID, step, at.Number, at.Fence)
+	return logpath.Of(a.cfg.Root, r, step, at)
 }

@@ -30,6 +30,9 @@ func (a *API) wait(r *ci.Run, s *ci.StepRun, pending func(step string) []string,
 				Code: ci.WaitFor, Message: "waits for " + names(ids), Detail: strings.Join(ids[:min(len(ids), maxDetail)], " "), Since: r.CreatedAt,
 			}
 		}
+		if s.AwaitsLookup() {
+			return &ci.WaitReason{Code: ci.WaitReuse, Message: "waits for the lookup of an earlier result"}
+		}
 		if w := lockWait(a.cfg.Store.View(), r, s); w != nil {
 			return w
 		}
@@ -137,11 +140,29 @@ func (a *API) explain(r *ci.Run, s *ci.StepRun, c wire.RunContext) []string {
 	if s.Generation > 1 {
 		out = append(out, fmt.Sprintf("it was opened again: this is generation %d", s.Generation))
 	}
+	out = append(out, reuseSentences(s)...)
 	for _, at := range s.Attempts {
 		out = append(out, attemptSentence(at, c))
 	}
 	if text := s.Reason.Explain(); text != "" {
 		out = append(out, string(s.Reason)+": "+text)
+	}
+	return out
+}
+
+// reuseSentences says why a step with skip_if_passed has or has not executed.
+func reuseSentences(s *ci.StepRun) (out []string) {
+	from := s.ReusedFrom()
+	switch {
+	case s.Reuse == nil:
+	case from != nil:
+		out = append(out, fmt.Sprintf("it did not execute: attempt %d of this step passed in run %s with the same inputs, and took %s",
+			from.Number, from.Run, from.Duration.Round(time.Second/10)))
+	case s.Reuse.Miss != "":
+		out = append(out, "it reused no result: "+s.Reuse.Miss)
+	}
+	if s.Reuse != nil && s.Reuse.NotSaved != "" {
+		out = append(out, "later runs cannot reuse its result: "+s.Reuse.NotSaved)
 	}
 	return out
 }

@@ -93,7 +93,7 @@ func TestSubmitRefusals(t *testing.T) {
 		"empty":            {func(r *pb.SubmitRunRequest) { r.WorkflowYaml = " \n" }, ci.Invalid, "is empty"},
 		"too large":        {func(r *pb.SubmitRunRequest) { r.WorkflowYaml = strings.Repeat("#\n", 1<<20) }, ci.Invalid, "the limit is 1048576"},
 		"no dispatch":      {func(r *pb.SubmitRunRequest) { r.WorkflowYaml += "on: { dispatch: false }\n" }, ci.Conflict, "on.dispatch: false"},
-		"not yet":          {func(r *pb.SubmitRunRequest) { r.WorkflowYaml += "skip_if_passed: true\n" }, ci.Unsupported, "available yet"},
+		"not yet":          {func(r *pb.SubmitRunRequest) { r.WorkflowYaml += "concurrency: { group: 'org:x' }\n" }, ci.Unsupported, "available yet"},
 		"bad parameter":    {func(r *pb.SubmitRunRequest) { r.Params = map[string]string{"suite": "slow"} }, ci.Invalid, "suite"},
 		"no such param":    {func(r *pb.SubmitRunRequest) { r.Params = map[string]string{"suit": "fast"} }, ci.Invalid, "suite"},
 		"no such step":     {func(r *pb.SubmitRunRequest) { r.Only = []string{"biuld"} }, ci.Invalid, "build"},

@@ -3,8 +3,10 @@ package archive
 import (
 	"context"
 	"io/fs"
+	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -32,6 +34,7 @@ func (k *Keeper) expireArtifacts(ctx context.Context, tenant ci.TenantID, now ti
 	ctx, cancel := context.WithTimeout(ctx, pruneInterval)
 	defer cancel()
 	root := k.Archive.root
+	reused := sync.OnceValue(func() map[string]bool { return reusedArtifacts(k.Source.View(), root, tenant, now) })
 	for after := ""; ; {
 		page, err := k.Archive.bucket.List(ctx, logpath.ExpiryMarkers(root, tenant), after)
 		if err != nil {
@@ -49,7 +52,7 @@ func (k *Keeper) expireArtifacts(ctx context.Context, tenant ci.TenantID, now ti
 			if e.At.After(now) {
 				return failed
 			}
-			if released[e.Attempt.String()] || recent(k.Source.View().Run(e.Run), now) {
+			if released[e.Attempt.String()] || reused()[e.Attempt.String()] || recent(k.Source.View().Run(e.Run), now) {
 				continue
 			}
 			if err := k.deleteExpired(ctx, e.Attempt, marker.Key, now); err != nil {
@@ -61,6 +64,23 @@ func (k *Keeper) expireArtifacts(ctx context.Context, tenant ci.TenantID, now ti
 		}
 		after = page[len(page)-1].Key
 	}
+}
+
+// reusedArtifacts returns the locations of the attempts whose results a tenant's recent runs have reused.
+func reusedArtifacts(v *state.View, root string, tenant ci.TenantID, now time.Time) map[string]bool {
+	paths := map[string]bool{}
+	v.RunsDesc("", func(r *ci.Run) bool {
+		if r.Tenant != tenant || !recent(r, now) {
+			return true
+		}
+		for _, s := range r.Steps {
+			if s.ReusedFrom() != nil {
+				paths[logpath.Of(root, r, s.ID, s.Last()).String()] = true
+			}
+		}
+		return true
+	})
+	return paths
 }
 
 // recent reports whether a run is active or within releaseGrace. An archived run is nil.

@@ -86,6 +86,24 @@ func TestExpireArtifacts(t *testing.T) {
 	b.wantAfter(365*day, "kept released", 1)
 }
 
+func TestReusedArtifactsLastAsLongAsTheRun(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	origin, run := made(b.wall, 1), made(b.wall, 2)
+	b.upload(origin, map[string]time.Duration{"reused": time.Minute})
+	hash, parts, err := state.PackWorkflow(&ci.Workflow{Name: "w", Steps: []ci.Step{{ID: "s", SkipIfPassed: true}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	result := state.ReusedResult{Attempt: "hit", From: ci.ReusedAttempt{Run: origin, Number: 1, Fence: 1}}
+	b.do(&parts[0], &state.CreateRun{Run: ci.Run{ID: run, Tenant: "a", WorkflowHash: hash}},
+		&state.StartLookup{Run: run, Step: "s", Generation: 1},
+		&state.EndLookup{Run: run, Generations: 1, Steps: []string{"s"}, Results: []state.ReusedResult{result}})
+	b.wantAfter(2*releaseGrace, "reused", 1)
+	b.do(&state.EndStep{Run: run, Step: "s", Generation: 1, State: ci.StepPassed, Result: "hit"}, &state.SetRun{Run: run, State: ci.RunPassed})
+	b.wantAfter(2*releaseGrace, "", 0)
+}
+
 func TestExpireArtifactsBeyondOnePage(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/reuse"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -44,6 +45,7 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 	if def.Attachment != nil {
 		s.addCloudEnv(def.Env)
 	}
+	def.Withheld = reuse.Withheld(r, &def)
 	clearCoordinatorFields(&def)
 	def.RunEngine = def.MayUsePrivateEngine() && (r.HasOwnEngine() || r.JobEnvironment(step) != "")
 	vars := expr.Variables(r, step)

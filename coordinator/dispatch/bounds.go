@@ -26,6 +26,10 @@ const (
 func bound(o *state.ReportAttempt, at *ci.Attempt) {
 	o.Message = ci.Cut(o.Message, maxLast)
 	o.Reason, o.ImageDigest = ci.Reason(ci.Cut(string(o.Reason), maxWord)), ci.Cut(o.ImageDigest, maxWord)
+	o.ServiceDigests = o.ServiceDigests[:min(len(o.ServiceDigests), ci.MaxStepServices)]
+	for i, digest := range o.ServiceDigests {
+		o.ServiceDigests[i] = ci.Cut(digest, maxWord)
+	}
 	if at != nil && at.Outcome != 0 && maps.Equal(at.Outputs, o.Outputs) {
 		o.Outputs = nil
 	}

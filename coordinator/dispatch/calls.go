@@ -129,7 +129,7 @@ func (s *Service) Report(ctx context.Context, req *pb.ReportRequest) (*pb.Report
 		Exited: r.Exited, ExitCode: r.ExitCode, Outputs: r.Outputs,
 		Log: r.Log, Artifacts: r.Artifacts,
 		StartedAt: r.StartedAt, FinishedAt: r.FinishedAt, ImageDigest: r.ImageDigest,
-		Usage: r.Usage,
+		Usage: r.Usage, ServiceDigests: r.ServiceDigests,
 	}
 	_, at := find(s.cfg.Store.View(), ref)
 	bound(op, at)

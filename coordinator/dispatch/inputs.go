@@ -18,7 +18,7 @@ func locateInputs(root string, r *ci.Run, inputs []ci.Input) (located []ci.Input
 	for _, in := range inputs {
 		if s := steps[in.Step]; s != nil && s.State != ci.StepSkipped && len(s.Attempts) > 0 {
 			if at := s.Attempts[len(s.Attempts)-1]; len(at.Artifacts) > 0 {
-				in.LogPath = logpath.New(root, r.Tenant, r.ID, s.ID, at.Number, at.Fence).String()
+				in.LogPath = logpath.Of(root, r, s.ID, at).String()
 				in.Digest = logpath.ArtifactDigest(at.Artifacts)
 			}
 		}

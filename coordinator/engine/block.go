@@ -62,6 +62,7 @@ func (p *pass) showBlocked() {
 	for _, s := range p.run.Steps {
 		blocked = blocked || s.State == ci.StepBlocked
 		active = active || !s.State.Terminal() && s.State != ci.StepBlocked && s.State != ci.StepPending
+		active = active || s.AwaitsLookup()
 	}
 	switch want := blocked && !active; {
 	case want && p.run.State != ci.RunBlocked:

@@ -38,13 +38,23 @@ func (p *pass) pending(i int) bool {
 			return p.end(i, ci.StepSkipped, ci.ReasonIfFalse, def.If, "")
 		}
 	}
-	if !p.takeSlot(i) {
+	if p.awaitsLookup(i) || !p.takeSlot(i) {
 		return false
 	}
 	if !def.OnAgent() {
 		return p.openStep(i)
 	}
 	return p.queue(i, retry{})
+}
+
+// awaitsLookup reports whether a ready step waits for the lookup of an earlier result, and starts that lookup.
+// It precedes max_parallel, because a reused result needs no slot.
+func (p *pass) awaitsLookup(i int) bool {
+	s := p.run.Steps[i]
+	if !p.def(i).SkipIfPassed || s.Reuse != nil {
+		return s.AwaitsLookup()
+	}
+	return p.emit(i, &state.StartLookup{Run: p.run.ID, Step: s.ID, Generation: s.Generation})
 }
 
 // queue queues a new attempt, as soon as no older one is left: at most one of a

@@ -227,7 +227,7 @@ func (s *Service) artifacts(r *ci.Run, steps []string) (list []ci.Input, _ error
 		at := step.Attempts[len(step.Attempts)-1]
 		list = append(list, ci.Input{
 			Step:    name + " of run " + string(r.ID), // no step of the receiving workflow can have this ID
-			LogPath: logpath.New(s.cfg.Root, r.Tenant, r.ID, name, at.Number, at.Fence).String(), Digest: logpath.ArtifactDigest(at.Artifacts),
+			LogPath: logpath.Of(s.cfg.Root, r, name, at).String(), Digest: logpath.ArtifactDigest(at.Artifacts),
 		})
 	}
 	return list, nil

@@ -142,7 +142,7 @@ func (rd *Reader) artifacts(ctx context.Context, r *Report) ([]ci.Artifact, erro
 // manifest returns an attempt's manifest, or nil if it is missing or damaged.
 func (rd *Reader) manifest(ctx context.Context, r *Report) (*logpath.Manifest, error) {
 	a := r.Attempt
-	body, err := rd.bucket.Get(ctx, logpath.New(rd.root, r.Run.Tenant, r.Run.ID, r.Step.ID, a.Number, a.Fence).Manifest(), 0, -1)
+	body, err := rd.bucket.Get(ctx, logpath.Of(rd.root, r.Run, r.Step.ID, a).Manifest(), 0, -1)
 	if ci.KindOf(err) == ci.NotFound {
 		return nil, nil
 	} else if err != nil {
@@ -176,7 +176,7 @@ func reportFiles(r *Report, kept []ci.Artifact) (files []*file, total int64) {
 }
 
 func (rd *Reader) content(ctx context.Context, r *Report, files []*file, size int64) (*Content, error) {
-	at := logpath.New(rd.root, r.Run.Tenant, r.Run.ID, r.Step.ID, r.Attempt.Number, r.Attempt.Fence)
+	at := logpath.Of(rd.root, r.Run, r.Step.ID, r.Attempt)
 	key := at.String() + " " + string(r.Attempt.ID)
 	if c := rd.cache.get(key); c != nil {
 		return c, nil

@@ -130,7 +130,7 @@ func (x cacheIndex) recall(v *state.View) {
 	})
 	for _, r := range slices.Backward(runs) {
 		for i, s := range r.Steps {
-			if a := s.Last(); a != nil && a.State == ci.AttemptSucceeded {
+			if a := s.Last(); a != nil && a.State == ci.AttemptSucceeded && a.Reused == nil {
 				x.add(cachesOf(r, &r.Workflow.Steps[i], a), a.Agent)
 			}
 		}

@@ -205,7 +205,7 @@ func (t *term) learnStep(v *state.View, r *ci.Run, i int) {
 	if old := t.byStep[key]; old != nil && !(queued(a) && a.ID == old.attempt.ID) {
 		t.drop(key)
 	}
-	if a == nil {
+	if a == nil || a.Reused != nil {
 		return
 	}
 	if a.State == ci.AttemptSucceeded {

@@ -285,6 +285,13 @@ func goldenEntries(t *testing.T) [][]Op {
 			&DeleteTenant{Tenant: "leaving", Note: "n"},
 		},
 		{&RecordHealth{Key: apiKey, Outage: service.OutageDown, Message: "m"}, &RecordExport{To: EventCursor{Index: 1, N: 1}}},
+		reuseOps(t),
+		{
+			&QueueAttempt{Run: "01reuse", Step: "c", Attempt: "missed"},
+			&WantAttempt{Run: "01reuse", Step: "c", Attempt: "missed", Want: ci.WantCancel},
+			&EndStep{Run: "01reuse", Step: "c", Generation: 1, State: ci.StepCanceled, Result: "missed"},
+			&SaveResult{Run: "01reuse", Step: "c", Generation: 1, NotSaved: "n"},
+		},
 	}
 }
 

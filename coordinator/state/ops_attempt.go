@@ -93,6 +93,8 @@ type ReportAttempt struct {
 	FinishedAt  time.Time
 	ImageDigest string
 	Usage       ci.Usage
+	// ServiceDigests is ci.Attempt.ServiceDigests.
+	ServiceDigests []string `json:",omitempty" level:"5"`
 }
 
 // WantAttempt tells an attempt's agent to stop it. One that is not accepted

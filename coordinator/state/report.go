@@ -189,4 +189,7 @@ func (o *ReportAttempt) write(x *tx, a *ci.Attempt, to ci.AttemptState, decidesA
 	if o.ImageDigest != "" {
 		a.ImageDigest = o.ImageDigest
 	}
+	if len(o.ServiceDigests) > 0 {
+		a.ServiceDigests = slices.Clone(o.ServiceDigests)
+	}
 }

@@ -100,6 +100,7 @@ const (
 	runsByCommit = 4 // link, commit, run of those with a commit status
 	runsListed   = 5 // filter, value, run; see runlist.go
 	runsLinked   = 6 // see linkKeys
+	runsReusing  = 7 // see reuseKeys
 
 	tokensByHash = 0
 	tokensByEnd  = 1 // of those that end
@@ -194,6 +195,7 @@ var registry = []registeredTable{
 			allKeys(commitKeys),
 			listKeys,
 			linkKeys,
+			reuseKeys,
 		},
 		events: (*recorder).run,
 	}),

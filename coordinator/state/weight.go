@@ -28,6 +28,9 @@ func (t *tables) weight(r *ci.Run) int {
 
 func stepWeight(s *ci.StepRun) int {
 	n := rowBytes + textBytes(s.Outputs) + textBytes(s.Override.Params) + textBytes(s.Override.Env)
+	if s.Reuse != nil {
+		n += len(s.Reuse.Miss) + len(s.Reuse.NotSaved)
+	}
 	for _, a := range s.Approvals {
 		n += len(a.Note) + textBytes(a.Fields)
 	}

@@ -14,13 +14,13 @@ const codeUnusedNoCache = "unused_no_cache"
 func warnOfUnusedNoCache(req Request, run *ci.Run) {
 	// A repeated run arrives with the warnings of the earlier one.
 	run.Warnings = slices.DeleteFunc(slices.Clone(run.Warnings), func(w ci.Warning) bool { return w.Code == codeUnusedNoCache })
-	affected := func(s ci.Step) bool { return s.Build != nil || s.Trigger != nil }
+	affected := func(s ci.Step) bool { return s.Build != nil || s.Trigger != nil || s.SkipIfPassed }
 	if !req.NoCache || slices.ContainsFunc(req.Workflow.Steps, affected) {
 		return
 	}
 	file := cmp.Or(req.Trigger, &ci.Trigger{}).File
 	run.Warnings = append(run.Warnings, ci.Warning{
 		File: cmp.Or(file, req.Workflow.Name), Line: 1, Column: 1, Code: codeUnusedNoCache,
-		Message: "--no-cache applies only to build steps, and this file has none; a script must pass --no-cache to its own `docker build`",
+		Message: "--no-cache applies only to build steps and to steps with skip_if_passed, and this file has none; a script must pass --no-cache to its own `docker build`",
 	})
 }

@@ -84,7 +84,7 @@ type Request struct {
 	Actions *ci.ActionsRun
 	// UnlessSkipped refuses such a workflow with ErrSkipped if none of its jobs would run.
 	UnlessSkipped bool
-	// NoCache makes the run's build steps skip the layer cache.
+	// NoCache makes the run's build steps skip the layer cache, and its steps reuse no results.
 	NoCache bool
 	// Dir is ci.Run.Dir.
 	Dir string

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/bmatcuk/doublestar/v4"
 )
@@ -17,13 +18,29 @@ import (
 type Pattern struct {
 	text     string
 	extended *regexp.Regexp // nil if the shell reading is the only one
+	literal  bool
 }
 
 // Valid reports whether the brackets, braces and escapes of a pattern are complete.
 func Valid(pattern string) bool { return pattern != "" && doublestar.ValidatePattern(pattern) }
 
 // Compile prepares a pattern for matching. A leading ! has no meaning here; see Filter.
-func Compile(pattern string) Pattern { return Pattern{pattern, extend(pattern)} }
+func Compile(pattern string) Pattern {
+	return Pattern{text: pattern, extended: extend(pattern), literal: LiteralPrefix(pattern) == pattern}
+}
+
+// LiteralPrefix returns the part of a pattern with which every match begins.
+func LiteralPrefix(pattern string) string {
+	end := strings.IndexAny(pattern, `*?+[{\`)
+	switch {
+	case end < 0:
+		return pattern
+	case pattern[end] == '?' || pattern[end] == '+': // they can apply to the preceding character
+		_, size := utf8.DecodeLastRuneInString(pattern[:end])
+		end -= size
+	}
+	return strings.TrimSuffix(pattern[:end], "/") // dir/** also matches dir
+}
 
 // Match reports whether the pattern matches the entire name.
 func (p Pattern) Match(name string) bool {
@@ -32,6 +49,10 @@ func (p Pattern) Match(name string) bool {
 
 // MatchTree reports whether the pattern matches a path or one of the directories above it.
 func (p Pattern) MatchTree(path string) bool {
+	if p.literal && p.text != "." && !strings.HasSuffix(p.text, "/") {
+		rest, ok := strings.CutPrefix(path, p.text)
+		return ok && (rest == "" || rest[0] == '/')
+	}
 	if p.text == "." || doublestar.MatchUnvalidated(p.text, path) || doublestar.MatchUnvalidated(p.text+"/**", path) {
 		return true
 	}

@@ -142,6 +142,10 @@ type Attempt struct {
 	IssuedAt int64 `json:",omitempty" level:"3"`
 	// Placement is set for a job of a GitHub Actions workflow.
 	Placement *ActionsPlacement `json:",omitempty" level:"4"`
+	// Reused is set if the attempt ran on no agent, and has the result of another. Its log and artifacts are those of the other.
+	Reused *ReusedAttempt `json:",omitempty" level:"5"`
+	// ServiceDigests has the digests of the images of the services that started, in order. It is set for a step with SkipIfPassed.
+	ServiceDigests []string `json:",omitempty" level:"5"`
 
 	NotBefore    ClusterTime // backoff: not assigned earlier
 	QueuedSince  ClusterTime

@@ -153,7 +153,7 @@ type Run struct {
 	Actions *ActionsRun `json:",omitempty" level:"4"`
 	Locks   []JobLock   `json:",omitempty" level:"4"`
 
-	// NoCache makes every build step skip the layer cache, in every attempt.
+	// NoCache makes every build step skip the layer cache, in every attempt, and every step with SkipIfPassed execute.
 	NoCache bool `json:",omitempty" level:"5"`
 }
 
@@ -228,6 +228,9 @@ type StepRun struct {
 	Approvals []Approval  `json:",omitempty" level:"3"`
 	Child     RunID       `json:",omitempty" level:"3"` // started by a trigger step
 	Promotion string      `json:",omitempty" level:"3"` // requested by a deploy step
+
+	// Reuse is set once a step with SkipIfPassed is ready.
+	Reuse *Reuse `json:",omitempty" level:"5"`
 }
 
 // Last returns the latest attempt of the present generation, or nil.

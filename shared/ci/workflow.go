@@ -151,6 +151,13 @@ type Step struct {
 	Actions *ActionsStep `json:",omitempty" level:"4"`
 	// Workdir is the template of the directory in which Run or Command starts, relative to the workspace.
 	Workdir string `json:",omitempty" level:"4"`
+
+	// Sources, if set, selects the only files of the repository that the workspace has. It then has no .git.
+	Sources Filter `json:",omitempty" level:"5"`
+	// SkipIfPassed lets the step reuse the result of an earlier attempt with the same inputs. The workspace has no .git.
+	SkipIfPassed bool `json:",omitempty" level:"5"`
+	// Withheld is set in assignments only. It names the variables that the step does not get, because its key leaves them out.
+	Withheld []string `json:",omitempty" level:"5"`
 }
 
 // DecidesAtFinal reports whether the step's outcome counts only once its

@@ -28,6 +28,15 @@ func New(root string, t ci.TenantID, r ci.RunID, step string, number int, fence 
 	return Path{bucket, runKey(root, t, r) + fmt.Sprintf("/%s/%d-%d", step, number, fence)}
 }
 
+// Of returns the location of the log and artifacts of an attempt of a run's step. For a reused
+// result, that is the location of the attempt that ran.
+func Of(root string, r *ci.Run, step string, a *ci.Attempt) Path {
+	if from := a.Reused; from != nil {
+		return New(root, r.Tenant, from.Run, step, from.Number, from.Fence)
+	}
+	return New(root, r.Tenant, r.ID, step, a.Number, a.Fence)
+}
+
 // Parse reads what String writes.
 func Parse(s string) (Path, error) {
 	if err := CheckRoot(s); err != nil {

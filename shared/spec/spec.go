@@ -102,6 +102,7 @@ type parser struct {
 	onEnvironment string       // the environment directly under on
 	extended      *ci.Workflow // that uploaded steps are added to
 	serviceIfs    serviceIfs
+	skipIfPassed  bool // of the workflow
 	expansion
 	inclusion
 	advice

@@ -76,6 +76,8 @@ func (p *parser) step(m *mapping, number int, finally bool) {
 	p.settleServices(m, &s)
 	settleWorkdir(p, m, &s)
 	p.runsIn(m, &s, index)
+	readSources(p, m, &s)
+	readSkipIfPassed(p, m, &s)
 	p.w.Steps = append(p.w.Steps, s)
 	p.steps = append(p.steps, sn)
 }

@@ -52,6 +52,9 @@ func (p *parser) workflow(root *yaml.Node) {
 	if v := m.at("fail_fast"); v != nil {
 		p.w.FailFast, _ = p.boolean(v, "fail_fast")
 	}
+	if v := m.at("skip_if_passed"); v != nil {
+		p.skipIfPassed, _ = p.boolean(v, "skip_if_passed")
+	}
 	p.defaults = baseStep()
 	if v := m.at("checkout"); v != nil {
 		p.checkout(v, &p.defaults.Checkout)
@@ -64,6 +67,7 @@ func (p *parser) workflow(root *yaml.Node) {
 	}
 	p.library(m)
 	p.allSteps(m)
+	checkSkipIfPassed(p, m)
 	if v := m.at("notify"); v != nil {
 		p.notify(v)
 	}

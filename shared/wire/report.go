@@ -34,6 +34,8 @@ type Report struct {
 	FinishedAt  time.Time
 	ImageDigest string
 	Usage       ci.Usage
+	// ServiceDigests is ci.Attempt.ServiceDigests.
+	ServiceDigests []string
 }
 
 // ReportMessage renders a report of an agent's session.
@@ -48,7 +50,7 @@ func ReportMessage(incarnation uint64, r *Report) *pb.ReportRequest {
 			Sha256: r.Log.SHA256, Truncated: r.Log.Truncated,
 		},
 		StartedAt: stamp(r.StartedAt), FinishedAt: stamp(r.FinishedAt), ImageDigest: r.ImageDigest,
-		Usage: usageMessage(r.Usage),
+		Usage: usageMessage(r.Usage), ServiceDigests: r.ServiceDigests,
 	}
 	if r.Outcome != 0 {
 		m.Outcome = r.Outcome.String()
@@ -73,7 +75,7 @@ func ReportFrom(m *pb.ReportRequest) (*Report, error) {
 			SHA256: m.GetLog().GetSha256(), Truncated: m.GetLog().GetTruncated(),
 		},
 		StartedAt: unstamp(m.GetStartedAt()), FinishedAt: unstamp(m.GetFinishedAt()),
-		ImageDigest: m.GetImageDigest(), Usage: usageFrom(m.GetUsage()),
+		ImageDigest: m.GetImageDigest(), Usage: usageFrom(m.GetUsage()), ServiceDigests: m.GetServiceDigests(),
 	}
 	for _, f := range m.GetArtifacts() {
 		r.Artifacts = append(r.Artifacts, ci.Artifact{Path: f.GetPath(), Size: f.GetSize(), SHA256: f.GetSha256()})

@@ -35,6 +35,7 @@ func RunRow(r *ci.Run) *pb.Run {
 		m.PullRequest = int32(r.Trigger.PullRequest)
 	}
 	m.Directory = r.Directory()
+	m.SavedSeconds = r.TimeSaved().Seconds()
 	if promotion := r.Promotion(); promotion != nil {
 		m.Service = promotion.Service
 	}
@@ -122,6 +123,9 @@ func step(r *ci.Run, s *ci.StepRun, def *ci.Step, c RunContext) *pb.Step {
 		m.Progress, m.Note = last.Progress, last.Note
 		m.Uploading = last.Live() && last.Outcome != 0
 	}
+	if s.Reuse != nil && s.Reuse.Decided {
+		m.Reuse = &pb.StepReuse{From: reusedAttempt(s.ReusedFrom()), Miss: s.Reuse.Miss, NotSaved: s.Reuse.NotSaved}
+	}
 	if c.Wait != nil {
 		m.WaitReason = WaitReason(c.Wait(r, s))
 	}
@@ -138,7 +142,7 @@ func attempt(r *ci.Run, step string, a *ci.Attempt, c RunContext) *pb.Attempt {
 		AgentId: string(a.Agent), Agent: string(a.Agent),
 		ImageDigest: a.ImageDigest, Fence: float64(a.Fence),
 		QueuedAt: stamp(a.QueuedAt), StartedAt: stamp(a.StartedAt), FinishedAt: stamp(a.FinishedAt),
-		Usage: usage(a), Hint: a.Reason.Explain(),
+		Usage: usage(a), Hint: a.Reason.Explain(), Reused: reusedAttempt(a.Reused),
 	}
 	if a.Exited {
 		code := int32(a.ExitCode)
@@ -160,6 +164,13 @@ func attempt(r *ci.Run, step string, a *ci.Attempt, c RunContext) *pb.Attempt {
 		m.Artifacts = append(m.Artifacts, Artifact(step, a.Number, f))
 	}
 	return m
+}
+
+func reusedAttempt(from *ci.ReusedAttempt) *pb.ReusedAttempt {
+	if from == nil {
+		return nil
+	}
+	return &pb.ReusedAttempt{Run: string(from.Run), RunName: from.RunName, Attempt: int32(from.Number), Seconds: from.Duration.Seconds()}
 }
 
 func usage(a *ci.Attempt) *pb.Usage {

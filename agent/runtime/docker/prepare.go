@@ -59,7 +59,8 @@ func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, 
 			return runtime.Handle{}, infra(err, "write the script of step %s", s.Step)
 		}
 	}
-	if err := r.prepareServices(ctx, s); err != nil {
+	serviceDigests, err := r.prepareServices(ctx, s)
+	if err != nil {
 		return runtime.Handle{}, err
 	}
 	copying := ctx // a large home directory takes longer than other requests
@@ -82,6 +83,7 @@ func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, 
 			if err == nil && len(s.Replaced) > 0 && !r.hasStarted(ctx, h.ID) {
 				err = r.fillReplaced(copying, s, img, h.ID)
 			}
+			h.ServiceDigests = serviceDigests
 			return h, err
 		}
 		made, cfg, err = r.createFor(ctx, s, img, gateway)
@@ -101,6 +103,7 @@ func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, 
 	h := runtime.Handle{
 		Attempt: s.Attempt, Runtime: Name, ID: made.ID, ImageDigest: img.digest, Image: img.id, Record: recordDir(s),
 		Sandbox: cfg.Labels[LabelSandbox], DockerSocket: s.DockerSocket, Services: len(s.Services) > 0,
+		ServiceDigests: serviceDigests,
 	}
 	if len(cfg.Entrypoint) == 0 || cfg.Entrypoint[0] != initTarget {
 		h.Record = ""

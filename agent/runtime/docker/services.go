@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -24,34 +25,37 @@ var _ runtime.ServiceRunner = (*Runtime)(nil)
 
 func serviceName(attempt ci.AttemptID, id string) string { return name(attempt) + "-" + id }
 
-// prepareServices creates the attempt's network and the containers of its services.
-func (r *Runtime) prepareServices(ctx context.Context, s runtime.Spec) error {
+// prepareServices creates the attempt's network and the containers of its services. It returns Handle.ServiceDigests.
+func (r *Runtime) prepareServices(ctx context.Context, s runtime.Spec) (string, error) {
 	if !hasAttemptNetwork(s) {
-		return nil
+		return "", nil
 	}
 	if err := r.createAttemptNetwork(ctx, s); err != nil {
-		return infra(err, "create the network of step %s", s.Step)
+		return "", infra(err, "create the network of step %s", s.Step)
 	}
+	digests := make([]string, len(s.Services))
 	g, ctx := errgroup.WithContext(ctx)
-	for _, svc := range s.Services {
+	for i, svc := range s.Services {
 		g.Go(func() error {
-			err := r.createService(ctx, s, svc)
+			own := s // with the step's logins and restrictions
+			own.Image, own.Pull = svc.Image, svc.Pull
+			img, release, err := r.take(ctx, own)
+			if err == nil {
+				defer release()
+				digests[i] = img.digest
+				err = r.createService(ctx, own, svc, img)
+			}
 			if p, ok := errors.AsType[*runtime.Problem](err); ok {
 				return &runtime.Problem{Reason: p.Reason, Err: fmt.Errorf("service %s: %w", svc.ID, p.Err)}
 			}
 			return err
 		})
 	}
-	return g.Wait()
+	err := g.Wait()
+	return strings.Join(digests, " "), err
 }
 
-func (r *Runtime) createService(ctx context.Context, s runtime.Spec, svc runtime.Service) error {
-	s.Image, s.Pull = svc.Image, svc.Pull // with the step's logins and restrictions
-	img, release, err := r.take(ctx, s)
-	if err != nil {
-		return err
-	}
-	defer release()
+func (r *Runtime) createService(ctx context.Context, s runtime.Spec, svc runtime.Service, img found) error {
 	if len(img.argv)+len(svc.Entrypoint)+len(svc.Command) == 0 {
 		return unready("image %s has no command; set the service's command", svc.Image)
 	}
@@ -80,7 +84,7 @@ func (r *Runtime) createService(ctx context.Context, s runtime.Spec, svc runtime
 	long, stop := linger(ctx) // so that Remove finds what the engine has created
 	defer stop()
 	for pause := engineBackoff(); ; {
-		_, err = r.api().ContainerCreate(long, cfg, host, endpoints, nil, serviceName(s.Attempt, svc.ID))
+		_, err := r.api().ContainerCreate(long, cfg, host, endpoints, nil, serviceName(s.Attempt, svc.ID))
 		switch {
 		case err == nil:
 			return nil

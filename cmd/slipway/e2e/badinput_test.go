@@ -60,7 +60,7 @@ func poisoned() map[string]struct{ yaml, at, says string } {
 
 // notYet are the keys of the format that this version refuses by name.
 func notYet() map[string]string {
-	all := map[string]string{"skip_if_passed": "timeout: 1m\nskip_if_passed: true\nsteps: [{ run: x, image: 'a:1' }]\n"}
+	all := map[string]string{}
 	for _, key := range []string{"affinity", "exclusive"} {
 		all["step "+key] = "timeout: 1m\nsteps:\n  - { run: x, image: 'a:1', " + key + ": 1 }\n"
 	}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -34,10 +35,7 @@ func (c *client) withCommit(ctx context.Context, repo, commit string) (string, e
 	if err = errors.Join(err, check.Commits(commit)); err != nil {
 		return "", err
 	}
-	// The credentials are part of the name, so that a client without them cannot
-	// read what another client has fetched.
-	key := sha256.Sum256(fmt.Appendf(nil, "%q %d %#v", repo, len(commit), c.credentials(a)))
-	dir := filepath.Join(c.cfg.CacheDir, fmt.Sprintf("%x%s", key[:16], cacheSuffix))
+	dir := c.cacheDir(a, repo, commit)
 	has := func() bool {
 		kind, err := c.local(ctx, dir, "cat-file", "-t", commit)
 		return err == nil && string(kind) != "blob\n" && string(kind) != "tree\n"
@@ -60,6 +58,13 @@ func (c *client) withCommit(ctx context.Context, repo, commit string) (string, e
 		return "", fmt.Errorf("commit %s: %w", commit, forge.ErrNotFound)
 	}
 	return dir, nil
+}
+
+// cacheDir returns the cache of a repository with objects like commit. The credentials are part of
+// the name, so that a client without them cannot read what another client has fetched.
+func (c *client) cacheDir(a address, repo, commit string) string {
+	key := sha256.Sum256(fmt.Appendf(nil, "%q %d %#v", repo, len(commit), c.credentials(a)))
+	return filepath.Join(c.cfg.CacheDir, fmt.Sprintf("%x%s", key[:16], cacheSuffix))
 }
 
 func lockCache(ctx context.Context, dir string) (unlock func(), _ error) {
@@ -96,11 +101,11 @@ func (c *client) fetchInto(ctx context.Context, a address, dir string, args ...s
 }
 
 // fetch gets one commit without its history. The caller holds the cache's lock.
-func (c *client) fetch(ctx context.Context, a address, repo, dir, commit string) error {
+func (c *client) fetch(ctx context.Context, a address, repo, dir, commit string, options ...string) error {
 	if err := c.initCache(ctx, dir, commit); err != nil {
 		return err
 	}
-	fetch := func(args ...string) error { return c.fetchInto(ctx, a, dir, args...) }
+	fetch := func(args ...string) error { return c.fetchInto(ctx, a, dir, slices.Concat(options, args)...) }
 	// The 16 refs tell the server which objects are here, and let older commits expire.
 	err := fetch("--depth=1", "--", repo, "+"+commit+":refs/recent/"+commit[:1])
 	if err != nil && (strings.Contains(err.Error(), "unadvertised object") || strings.Contains(err.Error(), "does not support shallow")) {

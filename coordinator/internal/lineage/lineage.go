@@ -136,7 +136,7 @@ func (l *lineage) namesUsedBy(ctx context.Context, r *ci.Run) ([]string, error) 
 	if r.Trust != ci.TrustProtected {
 		return usedBy(r), nil
 	}
-	read, err := l.registry.ReadBy(ctx, l.tenant, r.ID)
+	read, err := l.readBy(ctx, r)
 	names := slices.Concat(usedBy(r), read)
 	sharesEngine := slices.ContainsFunc(r.Workflow.Steps, func(s ci.Step) bool {
 		return s.Actions == nil && (s.Docker == ci.DockerPrivate || s.Docker.Reaches() || len(s.Services) > 0)
@@ -152,6 +152,26 @@ func (l *lineage) namesUsedBy(ctx context.Context, r *ci.Run) ([]string, error) 
 		}
 	}
 	return names, err
+}
+
+// readBy returns the images that a run has asked for, and those that the runs whose results it has reused asked for.
+func (l *lineage) readBy(ctx context.Context, r *ci.Run) (images []string, _ error) {
+	runs := []ci.RunID{r.ID}
+	for i, s := range r.Steps {
+		from, def := s.ReusedFrom(), &r.Workflow.Steps[i]
+		pulls := def.Docker == ci.DockerPrivate || len(def.Services) > 0
+		if from != nil && pulls && !slices.Contains(runs, from.Run) {
+			runs = append(runs, from.Run)
+		}
+	}
+	for _, id := range runs {
+		read, err := l.registry.ReadBy(ctx, l.tenant, id)
+		if err != nil {
+			return nil, err
+		}
+		images = append(images, read...)
+	}
+	return images, nil
 }
 
 func (l *lineage) addUsedBy(ctx context.Context, r *ci.Run) error {

@@ -1579,25 +1579,26 @@ func (x *AcceptResponse) GetWant() string {
 }
 
 type ReportRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Incarnation   uint64                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Attempt       string                 `protobuf:"bytes,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Fence         uint64                 `protobuf:"varint,3,opt,name=fence,proto3" json:"fence,omitempty"`
-	Phase         string                 `protobuf:"bytes,4,opt,name=phase,proto3" json:"phase,omitempty"`     // rejected, exited, final
-	Outcome       string                 `protobuf:"bytes,5,opt,name=outcome,proto3" json:"outcome,omitempty"` // succeeded, failed, canceled, timed_out, lost
-	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
-	Message       string                 `protobuf:"bytes,7,opt,name=message,proto3" json:"message,omitempty"`
-	Exited        bool                   `protobuf:"varint,8,opt,name=exited,proto3" json:"exited,omitempty"`
-	ExitCode      int32                  `protobuf:"varint,9,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
-	Outputs       map[string]string      `protobuf:"bytes,10,rep,name=outputs,proto3" json:"outputs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Log           *WireManifest          `protobuf:"bytes,11,opt,name=log,proto3" json:"log,omitempty"`
-	Artifacts     []*WireArtifact        `protobuf:"bytes,12,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
-	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	FinishedAt    *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
-	ImageDigest   string                 `protobuf:"bytes,15,opt,name=image_digest,json=imageDigest,proto3" json:"image_digest,omitempty"`
-	Usage         *WireUsage             `protobuf:"bytes,16,opt,name=usage,proto3" json:"usage,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Incarnation    uint64                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Attempt        string                 `protobuf:"bytes,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Fence          uint64                 `protobuf:"varint,3,opt,name=fence,proto3" json:"fence,omitempty"`
+	Phase          string                 `protobuf:"bytes,4,opt,name=phase,proto3" json:"phase,omitempty"`     // rejected, exited, final
+	Outcome        string                 `protobuf:"bytes,5,opt,name=outcome,proto3" json:"outcome,omitempty"` // succeeded, failed, canceled, timed_out, lost
+	Reason         string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	Message        string                 `protobuf:"bytes,7,opt,name=message,proto3" json:"message,omitempty"`
+	Exited         bool                   `protobuf:"varint,8,opt,name=exited,proto3" json:"exited,omitempty"`
+	ExitCode       int32                  `protobuf:"varint,9,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	Outputs        map[string]string      `protobuf:"bytes,10,rep,name=outputs,proto3" json:"outputs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Log            *WireManifest          `protobuf:"bytes,11,opt,name=log,proto3" json:"log,omitempty"`
+	Artifacts      []*WireArtifact        `protobuf:"bytes,12,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
+	StartedAt      *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	FinishedAt     *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	ImageDigest    string                 `protobuf:"bytes,15,opt,name=image_digest,json=imageDigest,proto3" json:"image_digest,omitempty"`
+	Usage          *WireUsage             `protobuf:"bytes,16,opt,name=usage,proto3" json:"usage,omitempty"`
+	ServiceDigests []string               `protobuf:"bytes,17,rep,name=service_digests,json=serviceDigests,proto3" json:"service_digests,omitempty"` // of the services' images, in order; only for a step with skip_if_passed
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReportRequest) Reset() {
@@ -1738,6 +1739,13 @@ func (x *ReportRequest) GetImageDigest() string {
 func (x *ReportRequest) GetUsage() *WireUsage {
 	if x != nil {
 		return x.Usage
+	}
+	return nil
+}
+
+func (x *ReportRequest) GetServiceDigests() []string {
+	if x != nil {
+		return x.ServiceDigests
 	}
 	return nil
 }
@@ -2266,7 +2274,7 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\x05fence\x18\x03 \x01(\x04R\x05fence\"6\n" +
 	"\x0eAcceptResponse\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\bR\x03run\x12\x12\n" +
-	"\x04want\x18\x02 \x01(\tR\x04want\"\xa2\x05\n" +
+	"\x04want\x18\x02 \x01(\tR\x04want\"\xcb\x05\n" +
 	"\rReportRequest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\tR\aattempt\x12\x14\n" +
@@ -2286,7 +2294,8 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\vfinished_at\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"finishedAt\x12!\n" +
 	"\fimage_digest\x18\x0f \x01(\tR\vimageDigest\x12+\n" +
-	"\x05usage\x18\x10 \x01(\v2\x15.slipway.v1.WireUsageR\x05usage\x1a:\n" +
+	"\x05usage\x18\x10 \x01(\v2\x15.slipway.v1.WireUsageR\x05usage\x12'\n" +
+	"\x0fservice_digests\x18\x11 \x03(\tR\x0eserviceDigests\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x87\x01\n" +

@@ -49,8 +49,8 @@ type SubmitRunRequest struct {
 	CommitSubject  string `protobuf:"bytes,70,opt,name=commit_subject,json=commitSubject,proto3" json:"commit_subject,omitempty"`
 	CommitAuthor   string `protobuf:"bytes,71,opt,name=commit_author,json=commitAuthor,proto3" json:"commit_author,omitempty"`
 	RepositoryName string `protobuf:"bytes,72,opt,name=repository_name,json=repositoryName,proto3" json:"repository_name,omitempty"` // such as acme/shop; only for a run without repo
-	// Every build step skips the layer cache. Send such a request as JSON: an older coordinator
-	// then refuses the field, which it would ignore in the binary encoding.
+	// Every build step skips the layer cache, and no step reuses a result. Send such a request as JSON: an older
+	// coordinator then refuses the field, which it would ignore in the binary encoding.
 	NoCache       bool `protobuf:"varint,73,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1444,7 +1444,7 @@ type ReadLogResponse struct {
 	Cursor        string                 `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`     // for the next call
 	End           bool                   `protobuf:"varint,3,opt,name=end,proto3" json:"end,omitempty"`          // the log is over: no more records will come
 	Attempt       int32                  `protobuf:"varint,4,opt,name=attempt,proto3" json:"attempt,omitempty"`  // the number read
-	Missing       float64                `protobuf:"fixed64,5,opt,name=missing,proto3" json:"missing,omitempty"` // so many records before cursor are left out while the bucket is away; a record says so
+	Missing       float64                `protobuf:"fixed64,5,opt,name=missing,proto3" json:"missing,omitempty"` // the number of records before cursor that are omitted because the bucket is unavailable; a record says so
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

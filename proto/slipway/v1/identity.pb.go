@@ -139,7 +139,7 @@ type CreateTokenRequest struct {
 	Team          string                 `protobuf:"bytes,2,opt,name=team,proto3" json:"team,omitempty"`
 	Role          string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`                                 // default member
 	Tenant        string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`                             // default the caller's, else default
-	TtlSeconds    float64                `protobuf:"fixed64,5,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"` // 0: for ever
+	TtlSeconds    float64                `protobuf:"fixed64,5,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"` // 0: no expiry
 	AllTenants    bool                   `protobuf:"varint,6,opt,name=all_tenants,json=allTenants,proto3" json:"all_tenants,omitempty"`  // of the whole cluster
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

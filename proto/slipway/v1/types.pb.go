@@ -64,9 +64,10 @@ type Run struct {
 	Change           *ChangeSummary         `protobuf:"bytes,92,opt,name=change,proto3" json:"change,omitempty"`                                                                        // absent if nothing is known
 	Vars             map[string]string      `protobuf:"bytes,100,rep,name=vars,proto3" json:"vars,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // the stored variables that the workflow reads, as they were at its creation; not in lists
 	Actions          *ActionsRun            `protobuf:"bytes,101,opt,name=actions,proto3" json:"actions,omitempty"`                                                                     // set for a run of a GitHub Actions workflow; not in lists
-	NoCache          bool                   `protobuf:"varint,102,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`                                                     // its build steps skip the layer cache
+	NoCache          bool                   `protobuf:"varint,102,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`                                                     // its build steps skip the layer cache, and its steps reuse no results
 	Directory        string                 `protobuf:"bytes,103,opt,name=directory,proto3" json:"directory,omitempty"`                                                                 // the linked directory of a monorepo that its workflow belongs to
 	Service          string                 `protobuf:"bytes,104,opt,name=service,proto3" json:"service,omitempty"`                                                                     // that it deploys or verifies; in ListRuns, also the service of its linked directory
+	SavedSeconds     float64                `protobuf:"fixed64,105,opt,name=saved_seconds,json=savedSeconds,proto3" json:"saved_seconds,omitempty"`                                     // the total duration of the attempts whose results it has reused
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -374,6 +375,13 @@ func (x *Run) GetService() string {
 	return ""
 }
 
+func (x *Run) GetSavedSeconds() float64 {
+	if x != nil {
+		return x.SavedSeconds
+	}
+	return 0
+}
+
 // ActionsRun describes a run of a GitHub Actions workflow.
 type ActionsRun struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -676,6 +684,7 @@ type Step struct {
 	RunsIn        string                 `protobuf:"bytes,52,opt,name=runs_in,json=runsIn,proto3" json:"runs_in,omitempty"`                        // "environment", or empty for a build host
 	Services      []*StepService         `protobuf:"bytes,53,rep,name=services,proto3" json:"services,omitempty"`
 	Expands       bool                   `protobuf:"varint,60,opt,name=expands,proto3" json:"expands,omitempty"` // it runs on no agent, and adds the steps of a job whose matrix is computed
+	Reuse         *StepReuse             `protobuf:"bytes,61,opt,name=reuse,proto3" json:"reuse,omitempty"`      // set for a step with skip_if_passed, once its lookup has ended
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -920,6 +929,143 @@ func (x *Step) GetExpands() bool {
 	return false
 }
 
+func (x *Step) GetReuse() *StepReuse {
+	if x != nil {
+		return x.Reuse
+	}
+	return nil
+}
+
+// StepReuse says whether a step has reused an earlier result.
+type StepReuse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          *ReusedAttempt         `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`                         // absent if the step executes
+	Miss          string                 `protobuf:"bytes,2,opt,name=miss,proto3" json:"miss,omitempty"`                         // why it executes
+	NotSaved      string                 `protobuf:"bytes,3,opt,name=not_saved,json=notSaved,proto3" json:"not_saved,omitempty"` // why later runs cannot reuse its result
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepReuse) Reset() {
+	*x = StepReuse{}
+	mi := &file_slipway_v1_types_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepReuse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepReuse) ProtoMessage() {}
+
+func (x *StepReuse) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepReuse.ProtoReflect.Descriptor instead.
+func (*StepReuse) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *StepReuse) GetFrom() *ReusedAttempt {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *StepReuse) GetMiss() string {
+	if x != nil {
+		return x.Miss
+	}
+	return ""
+}
+
+func (x *StepReuse) GetNotSaved() string {
+	if x != nil {
+		return x.NotSaved
+	}
+	return ""
+}
+
+// ReusedAttempt is the attempt that produced a reused result. It belongs to the step with the same id.
+type ReusedAttempt struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	RunName       string                 `protobuf:"bytes,2,opt,name=run_name,json=runName,proto3" json:"run_name,omitempty"` // such as ci#12
+	Attempt       int32                  `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`               // its number
+	Seconds       float64                `protobuf:"fixed64,4,opt,name=seconds,proto3" json:"seconds,omitempty"`              // how long it ran
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReusedAttempt) Reset() {
+	*x = ReusedAttempt{}
+	mi := &file_slipway_v1_types_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReusedAttempt) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReusedAttempt) ProtoMessage() {}
+
+func (x *ReusedAttempt) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReusedAttempt.ProtoReflect.Descriptor instead.
+func (*ReusedAttempt) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ReusedAttempt) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *ReusedAttempt) GetRunName() string {
+	if x != nil {
+		return x.RunName
+	}
+	return ""
+}
+
+func (x *ReusedAttempt) GetAttempt() int32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *ReusedAttempt) GetSeconds() float64 {
+	if x != nil {
+		return x.Seconds
+	}
+	return 0
+}
+
 // StepService is a container that runs beside a step.
 type StepService struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -932,7 +1078,7 @@ type StepService struct {
 
 func (x *StepService) Reset() {
 	*x = StepService{}
-	mi := &file_slipway_v1_types_proto_msgTypes[6]
+	mi := &file_slipway_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -944,7 +1090,7 @@ func (x *StepService) String() string {
 func (*StepService) ProtoMessage() {}
 
 func (x *StepService) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[6]
+	mi := &file_slipway_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -957,7 +1103,7 @@ func (x *StepService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepService.ProtoReflect.Descriptor instead.
 func (*StepService) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *StepService) GetId() string {
@@ -997,7 +1143,7 @@ type Block struct {
 
 func (x *Block) Reset() {
 	*x = Block{}
-	mi := &file_slipway_v1_types_proto_msgTypes[7]
+	mi := &file_slipway_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1009,7 +1155,7 @@ func (x *Block) String() string {
 func (*Block) ProtoMessage() {}
 
 func (x *Block) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[7]
+	mi := &file_slipway_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1022,7 +1168,7 @@ func (x *Block) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Block.ProtoReflect.Descriptor instead.
 func (*Block) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Block) GetFields() []*BlockField {
@@ -1087,7 +1233,7 @@ type BlockField struct {
 
 func (x *BlockField) Reset() {
 	*x = BlockField{}
-	mi := &file_slipway_v1_types_proto_msgTypes[8]
+	mi := &file_slipway_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1099,7 +1245,7 @@ func (x *BlockField) String() string {
 func (*BlockField) ProtoMessage() {}
 
 func (x *BlockField) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[8]
+	mi := &file_slipway_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1112,7 +1258,7 @@ func (x *BlockField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockField.ProtoReflect.Descriptor instead.
 func (*BlockField) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BlockField) GetName() string {
@@ -1162,7 +1308,7 @@ type BlockApproval struct {
 
 func (x *BlockApproval) Reset() {
 	*x = BlockApproval{}
-	mi := &file_slipway_v1_types_proto_msgTypes[9]
+	mi := &file_slipway_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1174,7 +1320,7 @@ func (x *BlockApproval) String() string {
 func (*BlockApproval) ProtoMessage() {}
 
 func (x *BlockApproval) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[9]
+	mi := &file_slipway_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1187,7 +1333,7 @@ func (x *BlockApproval) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockApproval.ProtoReflect.Descriptor instead.
 func (*BlockApproval) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BlockApproval) GetBy() string {
@@ -1238,15 +1384,16 @@ type Attempt struct {
 	Log           *LogManifest           `protobuf:"bytes,15,opt,name=log,proto3" json:"log,omitempty"`
 	Artifacts     []*Artifact            `protobuf:"bytes,16,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
 	Fence         float64                `protobuf:"fixed64,17,opt,name=fence,proto3" json:"fence,omitempty"`
-	Usage         *Usage                 `protobuf:"bytes,18,opt,name=usage,proto3" json:"usage,omitempty"` // absent until something is known
-	Hint          string                 `protobuf:"bytes,19,opt,name=hint,proto3" json:"hint,omitempty"`   // what its reason means and what to do; empty without a reason
+	Usage         *Usage                 `protobuf:"bytes,18,opt,name=usage,proto3" json:"usage,omitempty"`   // absent until something is known
+	Hint          string                 `protobuf:"bytes,19,opt,name=hint,proto3" json:"hint,omitempty"`     // what its reason means and what to do; empty without a reason
+	Reused        *ReusedAttempt         `protobuf:"bytes,20,opt,name=reused,proto3" json:"reused,omitempty"` // set if it ran on no agent; its log and artifacts are those of that attempt
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_slipway_v1_types_proto_msgTypes[10]
+	mi := &file_slipway_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1258,7 +1405,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[10]
+	mi := &file_slipway_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1271,7 +1418,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Attempt) GetId() string {
@@ -1407,6 +1554,13 @@ func (x *Attempt) GetHint() string {
 	return ""
 }
 
+func (x *Attempt) GetReused() *ReusedAttempt {
+	if x != nil {
+		return x.Reused
+	}
+	return nil
+}
+
 // Usage is what an attempt used of its host, by samples; it only grows.
 type Usage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1422,7 +1576,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_slipway_v1_types_proto_msgTypes[11]
+	mi := &file_slipway_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1434,7 +1588,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[11]
+	mi := &file_slipway_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1447,7 +1601,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Usage) GetCpuSeconds() float64 {
@@ -1506,7 +1660,7 @@ type LogManifest struct {
 
 func (x *LogManifest) Reset() {
 	*x = LogManifest{}
-	mi := &file_slipway_v1_types_proto_msgTypes[12]
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1672,7 @@ func (x *LogManifest) String() string {
 func (*LogManifest) ProtoMessage() {}
 
 func (x *LogManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[12]
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1685,7 @@ func (x *LogManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogManifest.ProtoReflect.Descriptor instead.
 func (*LogManifest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LogManifest) GetLines() float64 {
@@ -1587,7 +1741,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1599,7 +1753,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1612,7 +1766,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Artifact) GetPath() string {
@@ -1684,7 +1838,7 @@ type WaitReason struct {
 
 func (x *WaitReason) Reset() {
 	*x = WaitReason{}
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1696,7 +1850,7 @@ func (x *WaitReason) String() string {
 func (*WaitReason) ProtoMessage() {}
 
 func (x *WaitReason) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1709,7 +1863,7 @@ func (x *WaitReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitReason.ProtoReflect.Descriptor instead.
 func (*WaitReason) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WaitReason) GetCode() string {
@@ -1769,7 +1923,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +1935,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +1948,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Agent) GetId() string {
@@ -1952,7 +2106,7 @@ type AgentDrain struct {
 
 func (x *AgentDrain) Reset() {
 	*x = AgentDrain{}
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1964,7 +2118,7 @@ func (x *AgentDrain) String() string {
 func (*AgentDrain) ProtoMessage() {}
 
 func (x *AgentDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1977,7 +2131,7 @@ func (x *AgentDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentDrain.ProtoReflect.Descriptor instead.
 func (*AgentDrain) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AgentDrain) GetBy() string {
@@ -2041,7 +2195,7 @@ type Upgrade struct {
 
 func (x *Upgrade) Reset() {
 	*x = Upgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2053,7 +2207,7 @@ func (x *Upgrade) String() string {
 func (*Upgrade) ProtoMessage() {}
 
 func (x *Upgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2066,7 +2220,7 @@ func (x *Upgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upgrade.ProtoReflect.Descriptor instead.
 func (*Upgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Upgrade) GetId() string {
@@ -2153,7 +2307,7 @@ type AgentUpgrade struct {
 
 func (x *AgentUpgrade) Reset() {
 	*x = AgentUpgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2165,7 +2319,7 @@ func (x *AgentUpgrade) String() string {
 func (*AgentUpgrade) ProtoMessage() {}
 
 func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2178,7 +2332,7 @@ func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentUpgrade.ProtoReflect.Descriptor instead.
 func (*AgentUpgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AgentUpgrade) GetId() string {
@@ -2229,7 +2383,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2241,7 +2395,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2254,7 +2408,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DiskReport) GetFileSystems() []*FileSystem {
@@ -2304,7 +2458,7 @@ type FileSystem struct {
 
 func (x *FileSystem) Reset() {
 	*x = FileSystem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2316,7 +2470,7 @@ func (x *FileSystem) String() string {
 func (*FileSystem) ProtoMessage() {}
 
 func (x *FileSystem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2329,7 +2483,7 @@ func (x *FileSystem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSystem.ProtoReflect.Descriptor instead.
 func (*FileSystem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FileSystem) GetPath() string {
@@ -2416,7 +2570,7 @@ type DiskKind struct {
 
 func (x *DiskKind) Reset() {
 	*x = DiskKind{}
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2428,7 +2582,7 @@ func (x *DiskKind) String() string {
 func (*DiskKind) ProtoMessage() {}
 
 func (x *DiskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2441,7 +2595,7 @@ func (x *DiskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskKind.ProtoReflect.Descriptor instead.
 func (*DiskKind) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DiskKind) GetKind() string {
@@ -2493,7 +2647,7 @@ type DiskEviction struct {
 
 func (x *DiskEviction) Reset() {
 	*x = DiskEviction{}
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2505,7 +2659,7 @@ func (x *DiskEviction) String() string {
 func (*DiskEviction) ProtoMessage() {}
 
 func (x *DiskEviction) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2518,7 +2672,7 @@ func (x *DiskEviction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskEviction.ProtoReflect.Descriptor instead.
 func (*DiskEviction) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DiskEviction) GetKind() string {
@@ -2569,7 +2723,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2581,7 +2735,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2594,7 +2748,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Resources) GetCpu() float64 {
@@ -2645,7 +2799,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2657,7 +2811,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2670,7 +2824,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AuditEntry) GetIndex() string {
@@ -2763,7 +2917,7 @@ type LogRecord struct {
 
 func (x *LogRecord) Reset() {
 	*x = LogRecord{}
-	mi := &file_slipway_v1_types_proto_msgTypes[25]
+	mi := &file_slipway_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2775,7 +2929,7 @@ func (x *LogRecord) String() string {
 func (*LogRecord) ProtoMessage() {}
 
 func (x *LogRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[25]
+	mi := &file_slipway_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2788,7 +2942,7 @@ func (x *LogRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRecord.ProtoReflect.Descriptor instead.
 func (*LogRecord) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LogRecord) GetAt() *timestamppb.Timestamp {
@@ -2831,7 +2985,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_slipway_v1_types_proto_msgTypes[26]
+	mi := &file_slipway_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2843,7 +2997,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[26]
+	mi := &file_slipway_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2856,7 +3010,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ErrorDetail) GetKind() string {
@@ -2897,7 +3051,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[27]
+	mi := &file_slipway_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2909,7 +3063,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[27]
+	mi := &file_slipway_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2922,7 +3076,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Problem) GetFile() string {
@@ -2986,8 +3140,7 @@ var File_slipway_v1_types_proto protoreflect.FileDescriptor
 const file_slipway_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/types.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xee\n" +
-	"\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x93\v\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
@@ -3032,7 +3185,8 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\aactions\x18e \x01(\v2\x16.slipway.v1.ActionsRunR\aactions\x12\x19\n" +
 	"\bno_cache\x18f \x01(\bR\anoCache\x12\x1c\n" +
 	"\tdirectory\x18g \x01(\tR\tdirectory\x12\x18\n" +
-	"\aservice\x18h \x01(\tR\aservice\x1a9\n" +
+	"\aservice\x18h \x01(\tR\aservice\x12#\n" +
+	"\rsaved_seconds\x18i \x01(\x01R\fsavedSeconds\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +
@@ -3062,7 +3216,7 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
 	"\x04what\x18\x03 \x01(\tR\x04what\x12\x10\n" +
 	"\x03run\x18\x04 \x01(\tR\x03run\x12*\n" +
-	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xef\b\n" +
+	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\x9c\t\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3102,13 +3256,23 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x06deploy\x183 \x01(\tR\x06deploy\x12\x17\n" +
 	"\aruns_in\x184 \x01(\tR\x06runsIn\x123\n" +
 	"\bservices\x185 \x03(\v2\x17.slipway.v1.StepServiceR\bservices\x12\x18\n" +
-	"\aexpands\x18< \x01(\bR\aexpands\x1a:\n" +
+	"\aexpands\x18< \x01(\bR\aexpands\x12+\n" +
+	"\x05reuse\x18= \x01(\v2\x15.slipway.v1.StepReuseR\x05reuse\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
 	"\vMatrixEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Q\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"k\n" +
+	"\tStepReuse\x12-\n" +
+	"\x04from\x18\x01 \x01(\v2\x19.slipway.v1.ReusedAttemptR\x04from\x12\x12\n" +
+	"\x04miss\x18\x02 \x01(\tR\x04miss\x12\x1b\n" +
+	"\tnot_saved\x18\x03 \x01(\tR\bnotSaved\"p\n" +
+	"\rReusedAttempt\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\x12\x19\n" +
+	"\brun_name\x18\x02 \x01(\tR\arunName\x12\x18\n" +
+	"\aattempt\x18\x03 \x01(\x05R\aattempt\x12\x18\n" +
+	"\aseconds\x18\x04 \x01(\x01R\aseconds\"Q\n" +
 	"\vStepService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05image\x18\x02 \x01(\tR\x05image\x12\x1c\n" +
@@ -3138,7 +3302,7 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x06fields\x18\x04 \x03(\v2%.slipway.v1.BlockApproval.FieldsEntryR\x06fields\x1a9\n" +
 	"\vFieldsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9b\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xce\x05\n" +
 	"\aAttempt\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x05R\x06number\x12\x1e\n" +
@@ -3163,7 +3327,8 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\tartifacts\x18\x10 \x03(\v2\x14.slipway.v1.ArtifactR\tartifacts\x12\x14\n" +
 	"\x05fence\x18\x11 \x01(\x01R\x05fence\x12'\n" +
 	"\x05usage\x18\x12 \x01(\v2\x11.slipway.v1.UsageR\x05usage\x12\x12\n" +
-	"\x04hint\x18\x13 \x01(\tR\x04hintB\f\n" +
+	"\x04hint\x18\x13 \x01(\tR\x04hint\x121\n" +
+	"\x06reused\x18\x14 \x01(\v2\x19.slipway.v1.ReusedAttemptR\x06reusedB\f\n" +
 	"\n" +
 	"_exit_code\"\xc4\x01\n" +
 	"\x05Usage\x12\x1f\n" +
@@ -3338,7 +3503,7 @@ func file_slipway_v1_types_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_types_proto_rawDescData
 }
 
-var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_slipway_v1_types_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: slipway.v1.Run
 	(*ActionsRun)(nil),            // 1: slipway.v1.ActionsRun
@@ -3346,91 +3511,96 @@ var file_slipway_v1_types_proto_goTypes = []any{
 	(*ChangeSummary)(nil),         // 3: slipway.v1.ChangeSummary
 	(*ManualInput)(nil),           // 4: slipway.v1.ManualInput
 	(*Step)(nil),                  // 5: slipway.v1.Step
-	(*StepService)(nil),           // 6: slipway.v1.StepService
-	(*Block)(nil),                 // 7: slipway.v1.Block
-	(*BlockField)(nil),            // 8: slipway.v1.BlockField
-	(*BlockApproval)(nil),         // 9: slipway.v1.BlockApproval
-	(*Attempt)(nil),               // 10: slipway.v1.Attempt
-	(*Usage)(nil),                 // 11: slipway.v1.Usage
-	(*LogManifest)(nil),           // 12: slipway.v1.LogManifest
-	(*Artifact)(nil),              // 13: slipway.v1.Artifact
-	(*WaitReason)(nil),            // 14: slipway.v1.WaitReason
-	(*Agent)(nil),                 // 15: slipway.v1.Agent
-	(*AgentDrain)(nil),            // 16: slipway.v1.AgentDrain
-	(*Upgrade)(nil),               // 17: slipway.v1.Upgrade
-	(*AgentUpgrade)(nil),          // 18: slipway.v1.AgentUpgrade
-	(*DiskReport)(nil),            // 19: slipway.v1.DiskReport
-	(*FileSystem)(nil),            // 20: slipway.v1.FileSystem
-	(*DiskKind)(nil),              // 21: slipway.v1.DiskKind
-	(*DiskEviction)(nil),          // 22: slipway.v1.DiskEviction
-	(*Resources)(nil),             // 23: slipway.v1.Resources
-	(*AuditEntry)(nil),            // 24: slipway.v1.AuditEntry
-	(*LogRecord)(nil),             // 25: slipway.v1.LogRecord
-	(*ErrorDetail)(nil),           // 26: slipway.v1.ErrorDetail
-	(*Problem)(nil),               // 27: slipway.v1.Problem
-	nil,                           // 28: slipway.v1.Run.ParamsEntry
-	nil,                           // 29: slipway.v1.Run.VarsEntry
-	nil,                           // 30: slipway.v1.Step.OutputsEntry
-	nil,                           // 31: slipway.v1.Step.MatrixEntry
-	nil,                           // 32: slipway.v1.BlockApproval.FieldsEntry
-	nil,                           // 33: slipway.v1.Agent.TagsEntry
-	(*timestamppb.Timestamp)(nil), // 34: google.protobuf.Timestamp
+	(*StepReuse)(nil),             // 6: slipway.v1.StepReuse
+	(*ReusedAttempt)(nil),         // 7: slipway.v1.ReusedAttempt
+	(*StepService)(nil),           // 8: slipway.v1.StepService
+	(*Block)(nil),                 // 9: slipway.v1.Block
+	(*BlockField)(nil),            // 10: slipway.v1.BlockField
+	(*BlockApproval)(nil),         // 11: slipway.v1.BlockApproval
+	(*Attempt)(nil),               // 12: slipway.v1.Attempt
+	(*Usage)(nil),                 // 13: slipway.v1.Usage
+	(*LogManifest)(nil),           // 14: slipway.v1.LogManifest
+	(*Artifact)(nil),              // 15: slipway.v1.Artifact
+	(*WaitReason)(nil),            // 16: slipway.v1.WaitReason
+	(*Agent)(nil),                 // 17: slipway.v1.Agent
+	(*AgentDrain)(nil),            // 18: slipway.v1.AgentDrain
+	(*Upgrade)(nil),               // 19: slipway.v1.Upgrade
+	(*AgentUpgrade)(nil),          // 20: slipway.v1.AgentUpgrade
+	(*DiskReport)(nil),            // 21: slipway.v1.DiskReport
+	(*FileSystem)(nil),            // 22: slipway.v1.FileSystem
+	(*DiskKind)(nil),              // 23: slipway.v1.DiskKind
+	(*DiskEviction)(nil),          // 24: slipway.v1.DiskEviction
+	(*Resources)(nil),             // 25: slipway.v1.Resources
+	(*AuditEntry)(nil),            // 26: slipway.v1.AuditEntry
+	(*LogRecord)(nil),             // 27: slipway.v1.LogRecord
+	(*ErrorDetail)(nil),           // 28: slipway.v1.ErrorDetail
+	(*Problem)(nil),               // 29: slipway.v1.Problem
+	nil,                           // 30: slipway.v1.Run.ParamsEntry
+	nil,                           // 31: slipway.v1.Run.VarsEntry
+	nil,                           // 32: slipway.v1.Step.OutputsEntry
+	nil,                           // 33: slipway.v1.Step.MatrixEntry
+	nil,                           // 34: slipway.v1.BlockApproval.FieldsEntry
+	nil,                           // 35: slipway.v1.Agent.TagsEntry
+	(*timestamppb.Timestamp)(nil), // 36: google.protobuf.Timestamp
 }
 var file_slipway_v1_types_proto_depIdxs = []int32{
-	28, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
-	34, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
-	34, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
-	34, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
+	30, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
+	36, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
+	36, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
+	36, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
 	5,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
-	27, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
+	29, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
 	4,  // 6: slipway.v1.Run.manual_inputs:type_name -> slipway.v1.ManualInput
 	3,  // 7: slipway.v1.Run.change:type_name -> slipway.v1.ChangeSummary
-	29, // 8: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
+	31, // 8: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
 	1,  // 9: slipway.v1.Run.actions:type_name -> slipway.v1.ActionsRun
 	2,  // 10: slipway.v1.ActionsRun.pins:type_name -> slipway.v1.ActionPin
-	34, // 11: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
-	14, // 12: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
-	30, // 13: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
-	34, // 14: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
-	34, // 15: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
-	10, // 16: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
-	31, // 17: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
-	7,  // 18: slipway.v1.Step.block:type_name -> slipway.v1.Block
-	6,  // 19: slipway.v1.Step.services:type_name -> slipway.v1.StepService
-	8,  // 20: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
-	9,  // 21: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
-	34, // 22: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
-	32, // 23: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
-	34, // 24: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
-	34, // 25: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	34, // 26: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	12, // 27: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
-	13, // 28: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
-	11, // 29: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
-	34, // 30: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
-	34, // 31: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
-	33, // 32: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
-	23, // 33: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
-	23, // 34: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
-	34, // 35: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
-	34, // 36: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
-	16, // 37: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
-	34, // 38: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
-	34, // 39: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
-	18, // 40: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
-	34, // 41: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
-	20, // 42: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
-	21, // 43: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
-	34, // 44: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
-	34, // 45: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
-	34, // 46: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	34, // 47: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
-	27, // 48: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
-	49, // [49:49] is the sub-list for method output_type
-	49, // [49:49] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	36, // 11: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
+	16, // 12: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
+	32, // 13: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
+	36, // 14: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
+	36, // 15: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
+	12, // 16: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
+	33, // 17: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
+	9,  // 18: slipway.v1.Step.block:type_name -> slipway.v1.Block
+	8,  // 19: slipway.v1.Step.services:type_name -> slipway.v1.StepService
+	6,  // 20: slipway.v1.Step.reuse:type_name -> slipway.v1.StepReuse
+	7,  // 21: slipway.v1.StepReuse.from:type_name -> slipway.v1.ReusedAttempt
+	10, // 22: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
+	11, // 23: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
+	36, // 24: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
+	34, // 25: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
+	36, // 26: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
+	36, // 27: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	36, // 28: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	14, // 29: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
+	15, // 30: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
+	13, // 31: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
+	7,  // 32: slipway.v1.Attempt.reused:type_name -> slipway.v1.ReusedAttempt
+	36, // 33: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
+	36, // 34: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
+	35, // 35: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
+	25, // 36: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
+	25, // 37: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
+	36, // 38: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
+	36, // 39: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
+	18, // 40: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
+	36, // 41: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
+	36, // 42: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
+	20, // 43: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
+	36, // 44: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
+	22, // 45: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
+	23, // 46: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
+	36, // 47: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
+	36, // 48: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
+	36, // 49: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	36, // 50: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
+	29, // 51: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
+	52, // [52:52] is the sub-list for method output_type
+	52, // [52:52] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_types_proto_init() }
@@ -3438,15 +3608,15 @@ func file_slipway_v1_types_proto_init() {
 	if File_slipway_v1_types_proto != nil {
 		return
 	}
-	file_slipway_v1_types_proto_msgTypes[8].OneofWrappers = []any{}
 	file_slipway_v1_types_proto_msgTypes[10].OneofWrappers = []any{}
+	file_slipway_v1_types_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_types_proto_rawDesc), len(file_slipway_v1_types_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

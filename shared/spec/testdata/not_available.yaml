@@ -2,7 +2,7 @@ on:
   pull_request: { types: [labeled] }
 concurrency: { group: "org:x" }
 priority: 3
-skip_if_passed: true
+fail_fast: true
 defaults: { image: "golang:1.26", timeout: 5m, exclusive: true }
 steps:
   - id: a

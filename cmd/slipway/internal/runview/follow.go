@@ -141,6 +141,9 @@ func finish(env *cli.Env, run *pb.Run) error {
 		if run.GetStartedAt() != nil { // else nothing ran
 			text += " in " + render.Span(run.GetStartedAt(), run.GetFinishedAt(), time.Now())
 		}
+		if run.GetSavedSeconds() > 0 {
+			text += "; reused results saved " + Saved(run)
+		}
 		fmt.Fprintln(env.Out, text)
 		for _, h := range Hints(run.GetSteps()) {
 			fmt.Fprintln(env.Out, "hint: "+h)
@@ -150,6 +153,11 @@ func finish(env *cli.Env, run *pb.Run) error {
 		return &cli.ExitError{Code: code}
 	}
 	return nil
+}
+
+// Saved returns the time that a run's reused results took when they ran.
+func Saved(run *pb.Run) string {
+	return render.Duration(time.Duration(run.GetSavedSeconds() * float64(time.Second)))
 }
 
 // watch follows the run's state until it is final.
@@ -325,7 +333,8 @@ func hash(s string) uint32 {
 func HasLog(a *pb.Attempt) bool { return a.GetLogPath() != "" && a.GetState() != "assigned" }
 
 func (f *follower) followLog(ctx context.Context, run *pb.Run, s *pb.Step, a *pb.Attempt) {
-	if f.Mode != Logs || f.logs[a.GetId()] || !HasLog(a) {
+	// The log of a reused result would read as if the step ran now.
+	if f.Mode != Logs || f.logs[a.GetId()] || !HasLog(a) || a.GetReused() != nil {
 		return
 	}
 	f.logs[a.GetId()] = true

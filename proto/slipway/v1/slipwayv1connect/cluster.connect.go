@@ -63,7 +63,7 @@ type ClusterServiceClient interface {
 	GetCluster(context.Context, *v1.GetClusterRequest) (*v1.GetClusterResponse, error)
 	// TransferLeader makes another voter the leader.
 	TransferLeader(context.Context, *v1.TransferLeaderRequest) (*v1.TransferLeaderResponse, error)
-	// RemoveMember takes a member out for good: its certificate counts no more.
+	// RemoveMember permanently removes a member and revokes its certificate.
 	RemoveMember(context.Context, *v1.RemoveMemberRequest) (*v1.RemoveMemberResponse, error)
 	// RotateKeys begins to replace a secret of the cluster. The leader does the rest,
 	// which GetCluster shows.
@@ -208,7 +208,7 @@ type ClusterServiceHandler interface {
 	GetCluster(context.Context, *v1.GetClusterRequest) (*v1.GetClusterResponse, error)
 	// TransferLeader makes another voter the leader.
 	TransferLeader(context.Context, *v1.TransferLeaderRequest) (*v1.TransferLeaderResponse, error)
-	// RemoveMember takes a member out for good: its certificate counts no more.
+	// RemoveMember permanently removes a member and revokes its certificate.
 	RemoveMember(context.Context, *v1.RemoveMemberRequest) (*v1.RemoveMemberResponse, error)
 	// RotateKeys begins to replace a secret of the cluster. The leader does the rest,
 	// which GetCluster shows.

@@ -103,7 +103,7 @@ type IdentityServiceClient interface {
 	ListJoinTokens(context.Context, *v1.ListJoinTokensRequest) (*v1.ListJoinTokensResponse, error)
 	// RevokeJoinToken revokes a join token. Nodes that have joined with it stay.
 	RevokeJoinToken(context.Context, *v1.RevokeJoinTokenRequest) (*v1.RevokeJoinTokenResponse, error)
-	// RemoveAgent closes the door to an agent for ever, at once.
+	// RemoveAgent permanently removes an agent and revokes its access immediately.
 	RemoveAgent(context.Context, *v1.RemoveAgentRequest) (*v1.RemoveAgentResponse, error)
 }
 
@@ -365,7 +365,7 @@ type IdentityServiceHandler interface {
 	ListJoinTokens(context.Context, *v1.ListJoinTokensRequest) (*v1.ListJoinTokensResponse, error)
 	// RevokeJoinToken revokes a join token. Nodes that have joined with it stay.
 	RevokeJoinToken(context.Context, *v1.RevokeJoinTokenRequest) (*v1.RevokeJoinTokenResponse, error)
-	// RemoveAgent closes the door to an agent for ever, at once.
+	// RemoveAgent permanently removes an agent and revokes its access immediately.
 	RemoveAgent(context.Context, *v1.RemoveAgentRequest) (*v1.RemoveAgentResponse, error)
 }
 

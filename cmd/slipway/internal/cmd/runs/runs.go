@@ -160,11 +160,14 @@ func showRun(env *cli.Env, r *pb.Run) error {
 		st.Bold(r.GetId()), runview.Name(r), st.State(r.GetState()), runview.Because(r.GetReason(), r.GetMessage()))
 	showChange(env, r)
 	fmt.Fprintf(env.Out, "created   %s by %s\ntook      %s\n", render.Ago(r.GetCreatedAt(), now), r.GetCreatedBy(), runview.Took(r, now))
+	if r.GetSavedSeconds() > 0 {
+		fmt.Fprintf(env.Out, "saved     %s by reused results\n", runview.Saved(r))
+	}
 	if r.GetEnvironment() != "" {
 		fmt.Fprintf(env.Out, "env       %s\n", r.GetEnvironment())
 	}
 	if r.GetNoCache() {
-		fmt.Fprintln(env.Out, "cache     not used by build steps (--no-cache)")
+		fmt.Fprintln(env.Out, "cache     not used by build steps, and no results reused (--no-cache)")
 	}
 	if n := r.GetPullRequest(); n != 0 {
 		fmt.Fprintf(env.Out, "event     %s #%d\n", r.GetEvent(), n)

@@ -1,4 +1,4 @@
-import { Ban, Ellipsis, Play, RotateCw, Route, ScrollText, SlidersHorizontal, Timer, User } from "lucide-react";
+import { Ban, Ellipsis, Play, Recycle, RotateCw, Route, ScrollText, SlidersHorizontal, Timer, User } from "lucide-react";
 import { Link, useLocation } from "wouter";
 import { RunService } from "@proto/api_pb";
 import type { Run } from "@proto/types_pb";
@@ -11,12 +11,13 @@ import { Menu, MenuItem } from "@/components/Menu";
 import { Badge, StatusBadge, StatusIcon } from "@/components/Status";
 import { Ago, Elapsed } from "@/components/Time";
 import { RunDelivery, useRetryRefusal } from "@/features/promotions/RunDelivery";
-import { count, sentence, shortId } from "@/lib/format";
+import { count, duration, sentence, shortId } from "@/lib/format";
 import { paths, withQuery } from "@/lib/paths";
 import { isFailed, isFinished } from "@/lib/states";
 import { CancelRunDialog, RepeatDialog, RetryDialog } from "./dialogs";
 import { ForgeLink } from "./ForgeLink";
 import { RunSource, startedBy } from "./RunSource";
+import { reusedSteps } from "./StepReuse";
 
 export function RunHeader({ run }: { run: Run }) {
   const failing = run.steps.some((step) => isFailed(step.state));
@@ -47,7 +48,7 @@ export function RunHeader({ run }: { run: Run }) {
           )}
           {run.actions && <Badge title="The workflow is a GitHub Actions file">GitHub Actions</Badge>}
           {run.environment && <Badge title="The environment that selected the parameters">{run.environment}</Badge>}
-          {run.noCache && <Badge title="Build steps skip the layer cache">No cache</Badge>}
+          {run.noCache && <Badge title="No step reuses a result, and build steps skip the layer cache">No cache</Badge>}
           {run.trust === "protected" && <Badge title="The workflow was read from a protected ref">Protected</Badge>}
           {run.trust === "untrusted" && (
             <Badge tone="warning" title="The run has no secrets and no host access">
@@ -71,6 +72,12 @@ export function RunHeader({ run }: { run: Run }) {
             <span className="inline">
               <Timer size={14} />
               <Elapsed of={run} />
+            </span>
+          )}
+          {reusedSteps(run) > 0 && (
+            <span className="inline" title="The total duration of the attempts whose results were reused">
+              <Recycle size={14} />
+              {count(reusedSteps(run), "step")} reused, {duration(run.savedSeconds)} saved
             </span>
           )}
           <ForgeLink run={run} />

@@ -33,6 +33,7 @@ import { Approval } from "./Approval";
 import { CancelStepDialog, RetryDialog, SkipDialog } from "./dialogs";
 import { StepCommand } from "./StepCommand";
 import { StepDetails } from "./StepDetails";
+import { StepReuse } from "./StepReuse";
 import { stepName } from "./useRun";
 
 const DeployStep = lazy(() => import("@/features/promotions/DeployStep"));
@@ -60,7 +61,7 @@ export function StepPanel({ run, step }: { run: Run; step: Step }) {
               {count(step.services.length, "service")}
             </Badge>
           )}
-          {attempt?.startedAt && (
+          {attempt?.startedAt && !attempt.reused && (
             <small className="truncate">
               <Elapsed of={attempt} /> on {attempt.agent}
             </small>
@@ -101,6 +102,7 @@ export function StepPanel({ run, step }: { run: Run; step: Step }) {
         ) : (
           <StepReason run={run} step={step} />
         )}
+        {attempt === latest && <StepReuse step={step} />}
         {attempt && !details && (isFailed(attempt.state) || step.state === "soft_failed") && <StepCommand run={run} step={step} />}
         {attempt?.usage?.warning && (
           <Callout tone="warning">{sentence(attempt.usage.warning)}. Raise resources.memory before the step runs out.</Callout>
@@ -176,7 +178,7 @@ function StepReason({ run, step }: { run: Run; step: Step }) {
     const forSteps = wait.code === "waiting_for";
     return (
       <Callout
-        tone={forSteps || wait.code === "fair_share" ? "neutral" : "warning"}
+        tone={forSteps || wait.code === "fair_share" || wait.code === "reuse_lookup" ? "neutral" : "warning"}
         title={forSteps ? "Waiting for other steps" : `Waiting: ${wait.message}`}
       >
         {forSteps ? <WithCode text={`This step ${wait.message}`} /> : wait.detail && <WithCode text={sentence(wait.detail)} />}

@@ -110,9 +110,7 @@ function StepList({ run, selected }: { run: Run; selected: Step | undefined }) {
                   ×{step.attempts.length}
                 </span>
               )}
-              <small>
-                <Elapsed of={stepInterval(step)} />
-              </small>
+              <small>{step.reuse?.from ? "reused" : <Elapsed of={stepInterval(step)} />}</small>
             </Link>
           )
         }

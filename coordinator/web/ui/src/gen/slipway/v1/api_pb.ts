@@ -143,8 +143,8 @@ export type SubmitRunRequest = Message<"slipway.v1.SubmitRunRequest"> & {
   repositoryName: string;
 
   /**
-   * Every build step skips the layer cache. Send such a request as JSON: an older coordinator
-   * then refuses the field, which it would ignore in the binary encoding.
+   * Every build step skips the layer cache, and no step reuses a result. Send such a request as JSON: an older
+   * coordinator then refuses the field, which it would ignore in the binary encoding.
    *
    * @generated from field: bool no_cache = 73;
    */
@@ -782,7 +782,7 @@ export type ReadLogResponse = Message<"slipway.v1.ReadLogResponse"> & {
   attempt: number;
 
   /**
-   * so many records before cursor are left out while the bucket is away; a record says so
+   * the number of records before cursor that are omitted because the bucket is unavailable; a record says so
    *
    * @generated from field: double missing = 5;
    */

@@ -632,7 +632,7 @@ export const ClusterService: GenService<{
     output: typeof TransferLeaderResponseSchema;
   },
   /**
-   * RemoveMember takes a member out for good: its certificate counts no more.
+   * RemoveMember permanently removes a member and revokes its certificate.
    *
    * @generated from rpc slipway.v1.ClusterService.RemoveMember
    */

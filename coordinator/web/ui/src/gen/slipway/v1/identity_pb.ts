@@ -113,7 +113,7 @@ export type CreateTokenRequest = Message<"slipway.v1.CreateTokenRequest"> & {
   tenant: string;
 
   /**
-   * 0: for ever
+   * 0: no expiry
    *
    * @generated from field: double ttl_seconds = 5;
    */
@@ -1010,7 +1010,7 @@ export const IdentityService: GenService<{
     output: typeof RevokeJoinTokenResponseSchema;
   },
   /**
-   * RemoveAgent closes the door to an agent for ever, at once.
+   * RemoveAgent permanently removes an agent and revokes its access immediately.
    *
    * @generated from rpc slipway.v1.IdentityService.RemoveAgent
    */

@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/types.proto.
  */
 export const file_slipway_v1_types: GenFile = /*@__PURE__*/
-  fileDesc("ChZzbGlwd2F5L3YxL3R5cGVzLnByb3RvEgpzbGlwd2F5LnYxIvwHCgNSdW4SCgoCaWQYASABKAkSDgoGdGVuYW50GAIgASgJEhAKCHdvcmtmbG93GAMgASgJEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEgwKBHJlcG8YByABKAkSCwoDc2hhGAggASgJEgsKA3JlZhgJIAEoCRIOCgZicmFuY2gYCiABKAkSCwoDdGFnGAsgASgJEg0KBWRpcnR5GAwgASgIEisKBnBhcmFtcxgNIAMoCzIbLnNsaXB3YXkudjEuUnVuLlBhcmFtc0VudHJ5EhIKCmNyZWF0ZWRfYnkYDiABKAkSLgoKY3JlYXRlZF9hdBgPIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBXJvdW5kGBIgASgFEhEKCWV4aXRfY29kZRgTIAEoDRINCgVmaW5hbBgUIAEoCBIfCgVzdGVwcxgVIAMoCzIQLnNsaXB3YXkudjEuU3RlcBITCgtkZXNjcmlwdGlvbhgWIAEoCRIMCgRoaW50GBcgASgJEg0KBXRydXN0GBggASgJEg0KBWV2ZW50GBkgASgJEhQKDHB1bGxfcmVxdWVzdBgaIAEoBRIZChFjb25jdXJyZW5jeV9ncm91cBgbIAEoCRITCgtlbnZpcm9ubWVudBgoIAEoCRIlCgh3YXJuaW5ncxgpIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRIUCgxpZGxlX3NlY29uZHMYRiABKAESLgoNbWFudWFsX2lucHV0cxgtIAMoCzIXLnNsaXB3YXkudjEuTWFudWFsSW5wdXQSDgoGbnVtYmVyGFogASgFEgwKBG5hbWUYWyABKAkSKQoGY2hhbmdlGFwgASgLMhkuc2xpcHdheS52MS5DaGFuZ2VTdW1tYXJ5EicKBHZhcnMYZCADKAsyGS5zbGlwd2F5LnYxLlJ1bi5WYXJzRW50cnkSJwoHYWN0aW9ucxhlIAEoCzIWLnNsaXB3YXkudjEuQWN0aW9uc1J1bhIQCghub19jYWNoZRhmIAEoCBIRCglkaXJlY3RvcnkYZyABKAkSDwoHc2VydmljZRhoIAEoCRotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGisKCVZhcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIkAKCkFjdGlvbnNSdW4SDQoFZXZlbnQYASABKAkSIwoEcGlucxgCIAMoCzIVLnNsaXB3YXkudjEuQWN0aW9uUGluIjYKCUFjdGlvblBpbhIMCgRyZXBvGAEgASgJEgsKA3JlZhgCIAEoCRIOCgZjb21taXQYAyABKAkidAoNQ2hhbmdlU3VtbWFyeRIPCgdzdWJqZWN0GAEgASgJEg4KBmF1dGhvchgCIAEoCRISCgpyZXBvc2l0b3J5GAMgASgJEhoKEnB1bGxfcmVxdWVzdF90aXRsZRgEIAEoCRISCgp1bnZlcmlmaWVkGAUgASgIImoKC01hbnVhbElucHV0EgwKBGtpbmQYASABKAkSCgoCYnkYAiABKAkSDAoEd2hhdBgDIAEoCRILCgNydW4YBCABKAkSJgoCYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIsIGCgRTdGVwEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFc3RhdGUYAyABKAkSDgoGcmVhc29uGAQgASgJEg8KB21lc3NhZ2UYBSABKAkSKwoLd2FpdF9yZWFzb24YBiABKAsyFi5zbGlwd2F5LnYxLldhaXRSZWFzb24SEgoKZ2VuZXJhdGlvbhgHIAEoBRINCgVuZWVkcxgIIAMoCRIPCgdmaW5hbGx5GAkgASgIEi4KB291dHB1dHMYCiADKAsyHS5zbGlwd2F5LnYxLlN0ZXAuT3V0cHV0c0VudHJ5Ei4KCnN0YXJ0ZWRfYXQYCyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2ZpbmlzaGVkX2F0GAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIlCghhdHRlbXB0cxgNIAMoCzITLnNsaXB3YXkudjEuQXR0ZW1wdBISCgpza2lwcGVkX2J5GA4gASgJEhAKCHByb2dyZXNzGA8gASgBEgwKBG5vdGUYECABKAkSEQoJdXBsb2FkaW5nGBEgASgIEgwKBGhpbnQYEiABKAkSDQoFZ3JvdXAYKCABKAkSLAoGbWF0cml4GCkgAygLMhwuc2xpcHdheS52MS5TdGVwLk1hdHJpeEVudHJ5EhMKC3NoYXJkX2luZGV4GCogASgFEhMKC3NoYXJkX2NvdW50GCsgASgFEiAKBWJsb2NrGB4gASgLMhEuc2xpcHdheS52MS5CbG9jaxIRCgljaGlsZF9ydW4YHyABKAkSEQoJcHJvbW90aW9uGDIgASgJEhcKD25vX21hbnVhbF9yZXRyeRggIAEoCRIOCgZkZXBsb3kYMyABKAkSDwoHcnVuc19pbhg0IAEoCRIpCghzZXJ2aWNlcxg1IAMoCzIXLnNsaXB3YXkudjEuU3RlcFNlcnZpY2USDwoHZXhwYW5kcxg8IAEoCBouCgxPdXRwdXRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARotCgtNYXRyaXhFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIjsKC1N0ZXBTZXJ2aWNlEgoKAmlkGAEgASgJEg0KBWltYWdlGAIgASgJEhEKCWNvbmRpdGlvbhgDIAEoCSKyAQoFQmxvY2sSJgoGZmllbGRzGAEgAygLMhYuc2xpcHdheS52MS5CbG9ja0ZpZWxkEhAKCHJlcXVpcmVkGAIgASgFEg8KB2d1YXJkZWQYAyABKAgSDQoFdGVhbXMYBCADKAkSDQoFdXNlcnMYBSADKAkSEgoKbm90X2F1dGhvchgGIAEoCBIsCglhcHByb3ZhbHMYByADKAsyGS5zbGlwd2F5LnYxLkJsb2NrQXBwcm92YWwicAoKQmxvY2tGaWVsZBIMCgRuYW1lGAEgASgJEgwKBHR5cGUYAiABKAkSEwoLZGVzY3JpcHRpb24YAyABKAkSFAoHZGVmYXVsdBgEIAEoCUgAiAEBEg8KB29wdGlvbnMYBSADKAlCCgoIX2RlZmF1bHQitwEKDUJsb2NrQXBwcm92YWwSCgoCYnkYASABKAkSJgoCYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBG5vdGUYAyABKAkSNQoGZmllbGRzGAQgAygLMiUuc2xpcHdheS52MS5CbG9ja0FwcHJvdmFsLkZpZWxkc0VudHJ5Gi0KC0ZpZWxkc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEi9gMKB0F0dGVtcHQSCgoCaWQYASABKAkSDgoGbnVtYmVyGAIgASgFEhIKCmdlbmVyYXRpb24YAyABKAUSDQoFc3RhdGUYBCABKAkSDgoGcmVhc29uGAUgASgJEg8KB21lc3NhZ2UYBiABKAkSFgoJZXhpdF9jb2RlGAcgASgFSACIAQESDQoFYWdlbnQYCCABKAkSEAoIYWdlbnRfaWQYCSABKAkSFAoMaW1hZ2VfZGlnZXN0GAogASgJEhAKCGxvZ19wYXRoGAsgASgJEi0KCXF1ZXVlZF9hdBgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiQKA2xvZxgPIAEoCzIXLnNsaXB3YXkudjEuTG9nTWFuaWZlc3QSJwoJYXJ0aWZhY3RzGBAgAygLMhQuc2xpcHdheS52MS5BcnRpZmFjdBINCgVmZW5jZRgRIAEoARIgCgV1c2FnZRgSIAEoCzIRLnNsaXB3YXkudjEuVXNhZ2USDAoEaGludBgTIAEoCUIMCgpfZXhpdF9jb2RlIoABCgVVc2FnZRITCgtjcHVfc2Vjb25kcxgBIAEoARISCgptYXhfbWVtb3J5GAIgASgBEhQKDG1lbW9yeV9saW1pdBgDIAEoARISCgpyZWFkX2J5dGVzGAQgASgBEhMKC3dyaXRlX2J5dGVzGAUgASgBEg8KB3dhcm5pbmcYBiABKAkiXgoLTG9nTWFuaWZlc3QSDQoFbGluZXMYASABKAESDQoFYnl0ZXMYAiABKAESDgoGY2h1bmtzGAMgASgFEg4KBnNoYTI1NhgEIAEoCRIRCgl0cnVuY2F0ZWQYBSABKAgipAEKCEFydGlmYWN0EgwKBHBhdGgYASABKAkSDAoEc2l6ZRgCIAEoARIOCgZzaGEyNTYYAyABKAkSDAoEc3RlcBgEIAEoCRIPCgdhdHRlbXB0GAUgASgFEgwKBG1vZGUYBiABKA0SLgoKZXhwaXJlc19hdBgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHZXhwaXJlZBgIIAEoCCJmCgpXYWl0UmVhc29uEgwKBGNvZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCRIpCgVzaW5jZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGZGV0YWlsGAQgASgJIpcECgVBZ2VudBIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXRlGAMgASgJEg8KB3ZlcnNpb24YBCABKAkSDgoGcXVldWVzGAUgAygJEikKBHRhZ3MYBiADKAsyGy5zbGlwd2F5LnYxLkFnZW50LlRhZ3NFbnRyeRInCghjYXBhY2l0eRgHIAEoCzIVLnNsaXB3YXkudjEuUmVzb3VyY2VzEiMKBHVzZWQYCCABKAsyFS5zbGlwd2F5LnYxLlJlc291cmNlcxINCgVzbG90cxgJIAEoBRIPCgdydW5uaW5nGAogASgFEhEKCWV4ZWN1dG9ycxgLIAMoCRItCglqb2luZWRfYXQYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEisKB3NlZW5fYXQYDSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCGF0dGVtcHRzGA4gAygJEg8KB3JlZnVzZXMYDyABKAkSJQoFZHJhaW4YECABKAsyFi5zbGlwd2F5LnYxLkFnZW50RHJhaW4SDAoEcG9vbBgRIAEoCRIOCgZ0ZW5hbnQYEiABKAkSFAoMY2FwYWJpbGl0aWVzGBMgAygJEhEKCXRlbXBvcmFyeRgZIAEoCBorCglUYWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKiAQoKQWdlbnREcmFpbhIKCgJieRgBIAEoCRIOCgZyZWFzb24YAiABKAkSKQoFc2luY2UYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGRlYWRsaW5lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgRzdG9wGAUgASgIEhEKCW1vdmVfZGF0YRgGIAEoCCLvAQoHVXBncmFkZRIKCgJpZBgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEg4KBnNoYTI1NhgDIAEoCRINCgVzdGF0ZRgEIAEoCRIOCgZyZWFzb24YBSABKAkSFAoMbWF4X3BhcmFsbGVsGAYgASgFEhQKDG1heF9mYWlsdXJlcxgHIAEoBRIoCgZhZ2VudHMYCCADKAsyGC5zbGlwd2F5LnYxLkFnZW50VXBncmFkZRISCgpzdGFydGVkX2J5GAkgASgJEi4KCnN0YXJ0ZWRfYXQYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIlUKDEFnZW50VXBncmFkZRIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXRlGAMgASgJEg4KBnJlYXNvbhgEIAEoCRIMCgRmcm9tGAUgASgJIoIBCgpEaXNrUmVwb3J0EiwKDGZpbGVfc3lzdGVtcxgBIAMoCzIWLnNsaXB3YXkudjEuRmlsZVN5c3RlbRIjCgVraW5kcxgCIAMoCzIULnNsaXB3YXkudjEuRGlza0tpbmQSDwoHcmVmdXNlcxgDIAEoCRIQCghwcm9ibGVtcxgEIAMoCSLOAQoKRmlsZVN5c3RlbRIMCgRwYXRoGAEgASgJEgwKBHdoYXQYAiABKAkSDAoEc2l6ZRgDIAEoARIMCgRmcmVlGAQgASgBEhQKDHVzZWRfcGVyY2VudBgFIAEoARIbChNpbm9kZXNfdXNlZF9wZXJjZW50GAYgASgBEhUKDXN0YXJ0X3BlcmNlbnQYByABKAESFAoMaGFyZF9wZXJjZW50GAggASgBEhYKDnJlZnVzZV9wZXJjZW50GAkgASgBEhAKCG1pbl9mcmVlGAogASgBInsKCERpc2tLaW5kEgwKBGtpbmQYASABKAkSDQoFaXRlbXMYAiABKAUSDQoFYnl0ZXMYAyABKAESEwoLcmVjbGFpbWFibGUYBCABKAESLgoKb2xkZXN0X3VzZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAieQoMRGlza0V2aWN0aW9uEgwKBGtpbmQYASABKAkSDAoEbmFtZRgCIAEoCRINCgVieXRlcxgDIAEoARItCglsYXN0X3VzZWQYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB3Byb2JsZW0YBSABKAkiRAoJUmVzb3VyY2VzEgsKA2NwdRgBIAEoARIOCgZtZW1vcnkYAiABKAESDAoEZGlzaxgDIAEoARIMCgRwaWRzGAQgASgBIskBCgpBdWRpdEVudHJ5Eg0KBWluZGV4GAEgASgJEiYKAmF0GAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVhY3RvchgDIAEoCRIOCgZhY3Rpb24YBCABKAkSDgoGdGVuYW50GAUgASgJEgsKA3J1bhgGIAEoCRIMCgRzdGVwGAcgASgJEgsKA3NoYRgIIAEoCRIOCgZyZWFzb24YCSABKAkSDgoGYmVmb3JlGAogASgJEg0KBWFmdGVyGAsgASgJImIKCUxvZ1JlY29yZBImCgJhdBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGc3RyZWFtGAIgASgJEgwKBGRhdGEYAyABKAwSDwoHcGFydGlhbBgEIAEoCCJRCgtFcnJvckRldGFpbBIMCgRraW5kGAEgASgJEg0KBWZpZWxkGAIgASgJEiUKCHByb2JsZW1zGAMgAygLMhMuc2xpcHdheS52MS5Qcm9ibGVtIoUBCgdQcm9ibGVtEgwKBGZpbGUYASABKAkSDAoEbGluZRgCIAEoBRIOCgZjb2x1bW4YAyABKAUSEAoIc2V2ZXJpdHkYBCABKAkSDAoEY29kZRgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEgwKBGhpbnQYByABKAkSDwoHZXhjZXJwdBgIIAEoCUI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp]);
+  fileDesc("ChZzbGlwd2F5L3YxL3R5cGVzLnByb3RvEgpzbGlwd2F5LnYxIpMICgNSdW4SCgoCaWQYASABKAkSDgoGdGVuYW50GAIgASgJEhAKCHdvcmtmbG93GAMgASgJEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEgwKBHJlcG8YByABKAkSCwoDc2hhGAggASgJEgsKA3JlZhgJIAEoCRIOCgZicmFuY2gYCiABKAkSCwoDdGFnGAsgASgJEg0KBWRpcnR5GAwgASgIEisKBnBhcmFtcxgNIAMoCzIbLnNsaXB3YXkudjEuUnVuLlBhcmFtc0VudHJ5EhIKCmNyZWF0ZWRfYnkYDiABKAkSLgoKY3JlYXRlZF9hdBgPIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBXJvdW5kGBIgASgFEhEKCWV4aXRfY29kZRgTIAEoDRINCgVmaW5hbBgUIAEoCBIfCgVzdGVwcxgVIAMoCzIQLnNsaXB3YXkudjEuU3RlcBITCgtkZXNjcmlwdGlvbhgWIAEoCRIMCgRoaW50GBcgASgJEg0KBXRydXN0GBggASgJEg0KBWV2ZW50GBkgASgJEhQKDHB1bGxfcmVxdWVzdBgaIAEoBRIZChFjb25jdXJyZW5jeV9ncm91cBgbIAEoCRITCgtlbnZpcm9ubWVudBgoIAEoCRIlCgh3YXJuaW5ncxgpIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRIUCgxpZGxlX3NlY29uZHMYRiABKAESLgoNbWFudWFsX2lucHV0cxgtIAMoCzIXLnNsaXB3YXkudjEuTWFudWFsSW5wdXQSDgoGbnVtYmVyGFogASgFEgwKBG5hbWUYWyABKAkSKQoGY2hhbmdlGFwgASgLMhkuc2xpcHdheS52MS5DaGFuZ2VTdW1tYXJ5EicKBHZhcnMYZCADKAsyGS5zbGlwd2F5LnYxLlJ1bi5WYXJzRW50cnkSJwoHYWN0aW9ucxhlIAEoCzIWLnNsaXB3YXkudjEuQWN0aW9uc1J1bhIQCghub19jYWNoZRhmIAEoCBIRCglkaXJlY3RvcnkYZyABKAkSDwoHc2VydmljZRhoIAEoCRIVCg1zYXZlZF9zZWNvbmRzGGkgASgBGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaKwoJVmFyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiQAoKQWN0aW9uc1J1bhINCgVldmVudBgBIAEoCRIjCgRwaW5zGAIgAygLMhUuc2xpcHdheS52MS5BY3Rpb25QaW4iNgoJQWN0aW9uUGluEgwKBHJlcG8YASABKAkSCwoDcmVmGAIgASgJEg4KBmNvbW1pdBgDIAEoCSJ0Cg1DaGFuZ2VTdW1tYXJ5Eg8KB3N1YmplY3QYASABKAkSDgoGYXV0aG9yGAIgASgJEhIKCnJlcG9zaXRvcnkYAyABKAkSGgoScHVsbF9yZXF1ZXN0X3RpdGxlGAQgASgJEhIKCnVudmVyaWZpZWQYBSABKAgiagoLTWFudWFsSW5wdXQSDAoEa2luZBgBIAEoCRIKCgJieRgCIAEoCRIMCgR3aGF0GAMgASgJEgsKA3J1bhgEIAEoCRImCgJhdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAi6AYKBFN0ZXASCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRINCgVzdGF0ZRgDIAEoCRIOCgZyZWFzb24YBCABKAkSDwoHbWVzc2FnZRgFIAEoCRIrCgt3YWl0X3JlYXNvbhgGIAEoCzIWLnNsaXB3YXkudjEuV2FpdFJlYXNvbhISCgpnZW5lcmF0aW9uGAcgASgFEg0KBW5lZWRzGAggAygJEg8KB2ZpbmFsbHkYCSABKAgSLgoHb3V0cHV0cxgKIAMoCzIdLnNsaXB3YXkudjEuU3RlcC5PdXRwdXRzRW50cnkSLgoKc3RhcnRlZF9hdBgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiUKCGF0dGVtcHRzGA0gAygLMhMuc2xpcHdheS52MS5BdHRlbXB0EhIKCnNraXBwZWRfYnkYDiABKAkSEAoIcHJvZ3Jlc3MYDyABKAESDAoEbm90ZRgQIAEoCRIRCgl1cGxvYWRpbmcYESABKAgSDAoEaGludBgSIAEoCRINCgVncm91cBgoIAEoCRIsCgZtYXRyaXgYKSADKAsyHC5zbGlwd2F5LnYxLlN0ZXAuTWF0cml4RW50cnkSEwoLc2hhcmRfaW5kZXgYKiABKAUSEwoLc2hhcmRfY291bnQYKyABKAUSIAoFYmxvY2sYHiABKAsyES5zbGlwd2F5LnYxLkJsb2NrEhEKCWNoaWxkX3J1bhgfIAEoCRIRCglwcm9tb3Rpb24YMiABKAkSFwoPbm9fbWFudWFsX3JldHJ5GCAgASgJEg4KBmRlcGxveRgzIAEoCRIPCgdydW5zX2luGDQgASgJEikKCHNlcnZpY2VzGDUgAygLMhcuc2xpcHdheS52MS5TdGVwU2VydmljZRIPCgdleHBhbmRzGDwgASgIEiQKBXJldXNlGD0gASgLMhUuc2xpcHdheS52MS5TdGVwUmV1c2UaLgoMT3V0cHV0c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLQoLTWF0cml4RW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJVCglTdGVwUmV1c2USJwoEZnJvbRgBIAEoCzIZLnNsaXB3YXkudjEuUmV1c2VkQXR0ZW1wdBIMCgRtaXNzGAIgASgJEhEKCW5vdF9zYXZlZBgDIAEoCSJQCg1SZXVzZWRBdHRlbXB0EgsKA3J1bhgBIAEoCRIQCghydW5fbmFtZRgCIAEoCRIPCgdhdHRlbXB0GAMgASgFEg8KB3NlY29uZHMYBCABKAEiOwoLU3RlcFNlcnZpY2USCgoCaWQYASABKAkSDQoFaW1hZ2UYAiABKAkSEQoJY29uZGl0aW9uGAMgASgJIrIBCgVCbG9jaxImCgZmaWVsZHMYASADKAsyFi5zbGlwd2F5LnYxLkJsb2NrRmllbGQSEAoIcmVxdWlyZWQYAiABKAUSDwoHZ3VhcmRlZBgDIAEoCBINCgV0ZWFtcxgEIAMoCRINCgV1c2VycxgFIAMoCRISCgpub3RfYXV0aG9yGAYgASgIEiwKCWFwcHJvdmFscxgHIAMoCzIZLnNsaXB3YXkudjEuQmxvY2tBcHByb3ZhbCJwCgpCbG9ja0ZpZWxkEgwKBG5hbWUYASABKAkSDAoEdHlwZRgCIAEoCRITCgtkZXNjcmlwdGlvbhgDIAEoCRIUCgdkZWZhdWx0GAQgASgJSACIAQESDwoHb3B0aW9ucxgFIAMoCUIKCghfZGVmYXVsdCK3AQoNQmxvY2tBcHByb3ZhbBIKCgJieRgBIAEoCRImCgJhdBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEbm90ZRgDIAEoCRI1CgZmaWVsZHMYBCADKAsyJS5zbGlwd2F5LnYxLkJsb2NrQXBwcm92YWwuRmllbGRzRW50cnkaLQoLRmllbGRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKhBAoHQXR0ZW1wdBIKCgJpZBgBIAEoCRIOCgZudW1iZXIYAiABKAUSEgoKZ2VuZXJhdGlvbhgDIAEoBRINCgVzdGF0ZRgEIAEoCRIOCgZyZWFzb24YBSABKAkSDwoHbWVzc2FnZRgGIAEoCRIWCglleGl0X2NvZGUYByABKAVIAIgBARINCgVhZ2VudBgIIAEoCRIQCghhZ2VudF9pZBgJIAEoCRIUCgxpbWFnZV9kaWdlc3QYCiABKAkSEAoIbG9nX3BhdGgYCyABKAkSLQoJcXVldWVkX2F0GAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpzdGFydGVkX2F0GA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgOIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJAoDbG9nGA8gASgLMhcuc2xpcHdheS52MS5Mb2dNYW5pZmVzdBInCglhcnRpZmFjdHMYECADKAsyFC5zbGlwd2F5LnYxLkFydGlmYWN0Eg0KBWZlbmNlGBEgASgBEiAKBXVzYWdlGBIgASgLMhEuc2xpcHdheS52MS5Vc2FnZRIMCgRoaW50GBMgASgJEikKBnJldXNlZBgUIAEoCzIZLnNsaXB3YXkudjEuUmV1c2VkQXR0ZW1wdEIMCgpfZXhpdF9jb2RlIoABCgVVc2FnZRITCgtjcHVfc2Vjb25kcxgBIAEoARISCgptYXhfbWVtb3J5GAIgASgBEhQKDG1lbW9yeV9saW1pdBgDIAEoARISCgpyZWFkX2J5dGVzGAQgASgBEhMKC3dyaXRlX2J5dGVzGAUgASgBEg8KB3dhcm5pbmcYBiABKAkiXgoLTG9nTWFuaWZlc3QSDQoFbGluZXMYASABKAESDQoFYnl0ZXMYAiABKAESDgoGY2h1bmtzGAMgASgFEg4KBnNoYTI1NhgEIAEoCRIRCgl0cnVuY2F0ZWQYBSABKAgipAEKCEFydGlmYWN0EgwKBHBhdGgYASABKAkSDAoEc2l6ZRgCIAEoARIOCgZzaGEyNTYYAyABKAkSDAoEc3RlcBgEIAEoCRIPCgdhdHRlbXB0GAUgASgFEgwKBG1vZGUYBiABKA0SLgoKZXhwaXJlc19hdBgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHZXhwaXJlZBgIIAEoCCJmCgpXYWl0UmVhc29uEgwKBGNvZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCRIpCgVzaW5jZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGZGV0YWlsGAQgASgJIpcECgVBZ2VudBIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXRlGAMgASgJEg8KB3ZlcnNpb24YBCABKAkSDgoGcXVldWVzGAUgAygJEikKBHRhZ3MYBiADKAsyGy5zbGlwd2F5LnYxLkFnZW50LlRhZ3NFbnRyeRInCghjYXBhY2l0eRgHIAEoCzIVLnNsaXB3YXkudjEuUmVzb3VyY2VzEiMKBHVzZWQYCCABKAsyFS5zbGlwd2F5LnYxLlJlc291cmNlcxINCgVzbG90cxgJIAEoBRIPCgdydW5uaW5nGAogASgFEhEKCWV4ZWN1dG9ycxgLIAMoCRItCglqb2luZWRfYXQYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEisKB3NlZW5fYXQYDSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCGF0dGVtcHRzGA4gAygJEg8KB3JlZnVzZXMYDyABKAkSJQoFZHJhaW4YECABKAsyFi5zbGlwd2F5LnYxLkFnZW50RHJhaW4SDAoEcG9vbBgRIAEoCRIOCgZ0ZW5hbnQYEiABKAkSFAoMY2FwYWJpbGl0aWVzGBMgAygJEhEKCXRlbXBvcmFyeRgZIAEoCBorCglUYWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKiAQoKQWdlbnREcmFpbhIKCgJieRgBIAEoCRIOCgZyZWFzb24YAiABKAkSKQoFc2luY2UYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGRlYWRsaW5lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgRzdG9wGAUgASgIEhEKCW1vdmVfZGF0YRgGIAEoCCLvAQoHVXBncmFkZRIKCgJpZBgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEg4KBnNoYTI1NhgDIAEoCRINCgVzdGF0ZRgEIAEoCRIOCgZyZWFzb24YBSABKAkSFAoMbWF4X3BhcmFsbGVsGAYgASgFEhQKDG1heF9mYWlsdXJlcxgHIAEoBRIoCgZhZ2VudHMYCCADKAsyGC5zbGlwd2F5LnYxLkFnZW50VXBncmFkZRISCgpzdGFydGVkX2J5GAkgASgJEi4KCnN0YXJ0ZWRfYXQYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIlUKDEFnZW50VXBncmFkZRIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXRlGAMgASgJEg4KBnJlYXNvbhgEIAEoCRIMCgRmcm9tGAUgASgJIoIBCgpEaXNrUmVwb3J0EiwKDGZpbGVfc3lzdGVtcxgBIAMoCzIWLnNsaXB3YXkudjEuRmlsZVN5c3RlbRIjCgVraW5kcxgCIAMoCzIULnNsaXB3YXkudjEuRGlza0tpbmQSDwoHcmVmdXNlcxgDIAEoCRIQCghwcm9ibGVtcxgEIAMoCSLOAQoKRmlsZVN5c3RlbRIMCgRwYXRoGAEgASgJEgwKBHdoYXQYAiABKAkSDAoEc2l6ZRgDIAEoARIMCgRmcmVlGAQgASgBEhQKDHVzZWRfcGVyY2VudBgFIAEoARIbChNpbm9kZXNfdXNlZF9wZXJjZW50GAYgASgBEhUKDXN0YXJ0X3BlcmNlbnQYByABKAESFAoMaGFyZF9wZXJjZW50GAggASgBEhYKDnJlZnVzZV9wZXJjZW50GAkgASgBEhAKCG1pbl9mcmVlGAogASgBInsKCERpc2tLaW5kEgwKBGtpbmQYASABKAkSDQoFaXRlbXMYAiABKAUSDQoFYnl0ZXMYAyABKAESEwoLcmVjbGFpbWFibGUYBCABKAESLgoKb2xkZXN0X3VzZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAieQoMRGlza0V2aWN0aW9uEgwKBGtpbmQYASABKAkSDAoEbmFtZRgCIAEoCRINCgVieXRlcxgDIAEoARItCglsYXN0X3VzZWQYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB3Byb2JsZW0YBSABKAkiRAoJUmVzb3VyY2VzEgsKA2NwdRgBIAEoARIOCgZtZW1vcnkYAiABKAESDAoEZGlzaxgDIAEoARIMCgRwaWRzGAQgASgBIskBCgpBdWRpdEVudHJ5Eg0KBWluZGV4GAEgASgJEiYKAmF0GAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVhY3RvchgDIAEoCRIOCgZhY3Rpb24YBCABKAkSDgoGdGVuYW50GAUgASgJEgsKA3J1bhgGIAEoCRIMCgRzdGVwGAcgASgJEgsKA3NoYRgIIAEoCRIOCgZyZWFzb24YCSABKAkSDgoGYmVmb3JlGAogASgJEg0KBWFmdGVyGAsgASgJImIKCUxvZ1JlY29yZBImCgJhdBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGc3RyZWFtGAIgASgJEgwKBGRhdGEYAyABKAwSDwoHcGFydGlhbBgEIAEoCCJRCgtFcnJvckRldGFpbBIMCgRraW5kGAEgASgJEg0KBWZpZWxkGAIgASgJEiUKCHByb2JsZW1zGAMgAygLMhMuc2xpcHdheS52MS5Qcm9ibGVtIoUBCgdQcm9ibGVtEgwKBGZpbGUYASABKAkSDAoEbGluZRgCIAEoBRIOCgZjb2x1bW4YAyABKAUSEAoIc2V2ZXJpdHkYBCABKAkSDAoEY29kZRgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEgwKBGhpbnQYByABKAkSDwoHZXhjZXJwdBgIIAEoCUI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp]);
 
 /**
  * Run is one run of a workflow.
@@ -238,7 +238,7 @@ export type Run = Message<"slipway.v1.Run"> & {
   actions?: ActionsRun | undefined;
 
   /**
-   * its build steps skip the layer cache
+   * its build steps skip the layer cache, and its steps reuse no results
    *
    * @generated from field: bool no_cache = 102;
    */
@@ -257,6 +257,13 @@ export type Run = Message<"slipway.v1.Run"> & {
    * @generated from field: string service = 104;
    */
   service: string;
+
+  /**
+   * the total duration of the attempts whose results it has reused
+   *
+   * @generated from field: double saved_seconds = 105;
+   */
+  savedSeconds: number;
 };
 
 /**
@@ -604,6 +611,13 @@ export type Step = Message<"slipway.v1.Step"> & {
    * @generated from field: bool expands = 60;
    */
   expands: boolean;
+
+  /**
+   * set for a step with skip_if_passed, once its lookup has ended
+   *
+   * @generated from field: slipway.v1.StepReuse reuse = 61;
+   */
+  reuse?: StepReuse | undefined;
 };
 
 /**
@@ -612,6 +626,81 @@ export type Step = Message<"slipway.v1.Step"> & {
  */
 export const StepSchema: GenMessage<Step> = /*@__PURE__*/
   messageDesc(file_slipway_v1_types, 5);
+
+/**
+ * StepReuse says whether a step has reused an earlier result.
+ *
+ * @generated from message slipway.v1.StepReuse
+ */
+export type StepReuse = Message<"slipway.v1.StepReuse"> & {
+  /**
+   * absent if the step executes
+   *
+   * @generated from field: slipway.v1.ReusedAttempt from = 1;
+   */
+  from?: ReusedAttempt | undefined;
+
+  /**
+   * why it executes
+   *
+   * @generated from field: string miss = 2;
+   */
+  miss: string;
+
+  /**
+   * why later runs cannot reuse its result
+   *
+   * @generated from field: string not_saved = 3;
+   */
+  notSaved: string;
+};
+
+/**
+ * Describes the message slipway.v1.StepReuse.
+ * Use `create(StepReuseSchema)` to create a new message.
+ */
+export const StepReuseSchema: GenMessage<StepReuse> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_types, 6);
+
+/**
+ * ReusedAttempt is the attempt that produced a reused result. It belongs to the step with the same id.
+ *
+ * @generated from message slipway.v1.ReusedAttempt
+ */
+export type ReusedAttempt = Message<"slipway.v1.ReusedAttempt"> & {
+  /**
+   * @generated from field: string run = 1;
+   */
+  run: string;
+
+  /**
+   * such as ci#12
+   *
+   * @generated from field: string run_name = 2;
+   */
+  runName: string;
+
+  /**
+   * its number
+   *
+   * @generated from field: int32 attempt = 3;
+   */
+  attempt: number;
+
+  /**
+   * how long it ran
+   *
+   * @generated from field: double seconds = 4;
+   */
+  seconds: number;
+};
+
+/**
+ * Describes the message slipway.v1.ReusedAttempt.
+ * Use `create(ReusedAttemptSchema)` to create a new message.
+ */
+export const ReusedAttemptSchema: GenMessage<ReusedAttempt> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_types, 7);
 
 /**
  * StepService is a container that runs beside a step.
@@ -646,7 +735,7 @@ export type StepService = Message<"slipway.v1.StepService"> & {
  * Use `create(StepServiceSchema)` to create a new message.
  */
 export const StepServiceSchema: GenMessage<StepService> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 6);
+  messageDesc(file_slipway_v1_types, 8);
 
 /**
  * Block is what a block step asks for, and the approvals that it has.
@@ -699,7 +788,7 @@ export type Block = Message<"slipway.v1.Block"> & {
  * Use `create(BlockSchema)` to create a new message.
  */
 export const BlockSchema: GenMessage<Block> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 7);
+  messageDesc(file_slipway_v1_types, 9);
 
 /**
  * @generated from message slipway.v1.BlockField
@@ -740,7 +829,7 @@ export type BlockField = Message<"slipway.v1.BlockField"> & {
  * Use `create(BlockFieldSchema)` to create a new message.
  */
 export const BlockFieldSchema: GenMessage<BlockField> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 8);
+  messageDesc(file_slipway_v1_types, 10);
 
 /**
  * @generated from message slipway.v1.BlockApproval
@@ -772,7 +861,7 @@ export type BlockApproval = Message<"slipway.v1.BlockApproval"> & {
  * Use `create(BlockApprovalSchema)` to create a new message.
  */
 export const BlockApprovalSchema: GenMessage<BlockApproval> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 9);
+  messageDesc(file_slipway_v1_types, 11);
 
 /**
  * Attempt is one try of a step on one agent.
@@ -882,6 +971,13 @@ export type Attempt = Message<"slipway.v1.Attempt"> & {
    * @generated from field: string hint = 19;
    */
   hint: string;
+
+  /**
+   * set if it ran on no agent; its log and artifacts are those of that attempt
+   *
+   * @generated from field: slipway.v1.ReusedAttempt reused = 20;
+   */
+  reused?: ReusedAttempt | undefined;
 };
 
 /**
@@ -889,7 +985,7 @@ export type Attempt = Message<"slipway.v1.Attempt"> & {
  * Use `create(AttemptSchema)` to create a new message.
  */
 export const AttemptSchema: GenMessage<Attempt> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 10);
+  messageDesc(file_slipway_v1_types, 12);
 
 /**
  * Usage is what an attempt used of its host, by samples; it only grows.
@@ -945,7 +1041,7 @@ export type Usage = Message<"slipway.v1.Usage"> & {
  * Use `create(UsageSchema)` to create a new message.
  */
 export const UsageSchema: GenMessage<Usage> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 11);
+  messageDesc(file_slipway_v1_types, 13);
 
 /**
  * LogManifest sums up a whole log.
@@ -984,7 +1080,7 @@ export type LogManifest = Message<"slipway.v1.LogManifest"> & {
  * Use `create(LogManifestSchema)` to create a new message.
  */
 export const LogManifestSchema: GenMessage<LogManifest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 12);
+  messageDesc(file_slipway_v1_types, 14);
 
 /**
  * Artifact is a file kept of an attempt.
@@ -1046,7 +1142,7 @@ export type Artifact = Message<"slipway.v1.Artifact"> & {
  * Use `create(ArtifactSchema)` to create a new message.
  */
 export const ArtifactSchema: GenMessage<Artifact> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 13);
+  messageDesc(file_slipway_v1_types, 15);
 
 /**
  * WaitReason says why a step does not run yet.
@@ -1082,7 +1178,7 @@ export type WaitReason = Message<"slipway.v1.WaitReason"> & {
  * Use `create(WaitReasonSchema)` to create a new message.
  */
 export const WaitReasonSchema: GenMessage<WaitReason> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 14);
+  messageDesc(file_slipway_v1_types, 16);
 
 /**
  * Agent is a build host.
@@ -1208,7 +1304,7 @@ export type Agent = Message<"slipway.v1.Agent"> & {
  * Use `create(AgentSchema)` to create a new message.
  */
 export const AgentSchema: GenMessage<Agent> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 15);
+  messageDesc(file_slipway_v1_types, 17);
 
 /**
  * AgentDrain says who keeps an agent from new steps, and why.
@@ -1256,7 +1352,7 @@ export type AgentDrain = Message<"slipway.v1.AgentDrain"> & {
  * Use `create(AgentDrainSchema)` to create a new message.
  */
 export const AgentDrainSchema: GenMessage<AgentDrain> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 16);
+  messageDesc(file_slipway_v1_types, 18);
 
 /**
  * Upgrade is one roll of a new program through agents.
@@ -1328,7 +1424,7 @@ export type Upgrade = Message<"slipway.v1.Upgrade"> & {
  * Use `create(UpgradeSchema)` to create a new message.
  */
 export const UpgradeSchema: GenMessage<Upgrade> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 17);
+  messageDesc(file_slipway_v1_types, 19);
 
 /**
  * AgentUpgrade is how far one agent is.
@@ -1371,7 +1467,7 @@ export type AgentUpgrade = Message<"slipway.v1.AgentUpgrade"> & {
  * Use `create(AgentUpgradeSchema)` to create a new message.
  */
 export const AgentUpgradeSchema: GenMessage<AgentUpgrade> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 18);
+  messageDesc(file_slipway_v1_types, 20);
 
 /**
  * DiskReport is what takes room on an agent's disks.
@@ -1407,7 +1503,7 @@ export type DiskReport = Message<"slipway.v1.DiskReport"> & {
  * Use `create(DiskReportSchema)` to create a new message.
  */
 export const DiskReportSchema: GenMessage<DiskReport> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 19);
+  messageDesc(file_slipway_v1_types, 21);
 
 /**
  * FileSystem is one disk that the agent's things lie on.
@@ -1485,7 +1581,7 @@ export type FileSystem = Message<"slipway.v1.FileSystem"> & {
  * Use `create(FileSystemSchema)` to create a new message.
  */
 export const FileSystemSchema: GenMessage<FileSystem> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 20);
+  messageDesc(file_slipway_v1_types, 22);
 
 /**
  * DiskKind sums up things of one kind.
@@ -1526,7 +1622,7 @@ export type DiskKind = Message<"slipway.v1.DiskKind"> & {
  * Use `create(DiskKindSchema)` to create a new message.
  */
 export const DiskKindSchema: GenMessage<DiskKind> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 21);
+  messageDesc(file_slipway_v1_types, 23);
 
 /**
  * DiskEviction is one thing that went, or would go.
@@ -1567,7 +1663,7 @@ export type DiskEviction = Message<"slipway.v1.DiskEviction"> & {
  * Use `create(DiskEvictionSchema)` to create a new message.
  */
 export const DiskEvictionSchema: GenMessage<DiskEviction> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 22);
+  messageDesc(file_slipway_v1_types, 24);
 
 /**
  * Resources in cores, bytes and processes.
@@ -1601,7 +1697,7 @@ export type Resources = Message<"slipway.v1.Resources"> & {
  * Use `create(ResourcesSchema)` to create a new message.
  */
 export const ResourcesSchema: GenMessage<Resources> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 23);
+  messageDesc(file_slipway_v1_types, 25);
 
 /**
  * AuditEntry is one change by a person or a token.
@@ -1670,7 +1766,7 @@ export type AuditEntry = Message<"slipway.v1.AuditEntry"> & {
  * Use `create(AuditEntrySchema)` to create a new message.
  */
 export const AuditEntrySchema: GenMessage<AuditEntry> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 24);
+  messageDesc(file_slipway_v1_types, 26);
 
 /**
  * LogRecord is one line of a log.
@@ -1710,7 +1806,7 @@ export type LogRecord = Message<"slipway.v1.LogRecord"> & {
  * Use `create(LogRecordSchema)` to create a new message.
  */
 export const LogRecordSchema: GenMessage<LogRecord> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 25);
+  messageDesc(file_slipway_v1_types, 27);
 
 /**
  * ErrorDetail travels with every error.
@@ -1743,7 +1839,7 @@ export type ErrorDetail = Message<"slipway.v1.ErrorDetail"> & {
  * Use `create(ErrorDetailSchema)` to create a new message.
  */
 export const ErrorDetailSchema: GenMessage<ErrorDetail> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 26);
+  messageDesc(file_slipway_v1_types, 28);
 
 /**
  * Problem is a fault of a workflow file.
@@ -1801,5 +1897,5 @@ export type Problem = Message<"slipway.v1.Problem"> & {
  * Use `create(ProblemSchema)` to create a new message.
  */
 export const ProblemSchema: GenMessage<Problem> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 27);
+  messageDesc(file_slipway_v1_types, 29);
 
