@@ -283,7 +283,12 @@ func TestCopiedEntryIsIgnored(t *testing.T) {
 func TestSelectFiles(t *testing.T) {
 	t.Parallel()
 	all := []File{
-		{Path: ".gitattributes"}, {Path: ".gitmodules"}, {Path: "a/x"}, {Path: "a/x.md"}, {Path: "ab/.gitattributes"}, {Path: "ab/x"},
+		{Path: ".gitattributes"},
+		{Path: ".gitmodules"},
+		{Path: "a/x"},
+		{Path: "a/x.md"},
+		{Path: "ab/.gitattributes"},
+		{Path: "ab/x"},
 		{Path: "vendor/lib", Submodule: true},
 	}
 	for name, c := range map[string]struct {
