@@ -12,6 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/logship"
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/agent/supervisor"
+	"github.com/slipway-ci/slipway/internal/testsplit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/wire"
@@ -37,6 +38,10 @@ func (l *sessionLine) Credentials(ctx context.Context, attempt ci.AttemptID, fen
 
 func (l *sessionLine) UploadSteps(ctx context.Context, attempt ci.AttemptID, fence uint64, text []byte) ([]string, error) {
 	return l.s.UploadSteps(ctx, attempt, fence, text)
+}
+
+func (l *sessionLine) SplitTests(ctx context.Context, attempt ci.AttemptID, request []byte) (testsplit.Answer, error) {
+	return l.s.SplitTests(ctx, attempt, request)
 }
 
 // sessionWork is session.Work.

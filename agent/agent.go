@@ -222,7 +222,7 @@ func (a *agent) wire(ctx context.Context) error {
 	a.work = work
 	deps := supervisor.Deps{
 		Dir: cfg.Dir, BootID: a.host.BootID, Runtimes: a.runtimes.byExecutor,
-		Credentials: line.Credentials, UploadSteps: line.UploadSteps, Attach: a.attach, SecretsPrefix: cfg.secretsPrefix(),
+		Credentials: line.Credentials, UploadSteps: line.UploadSteps, SplitTests: line.SplitTests, Attach: a.attach, SecretsPrefix: cfg.secretsPrefix(),
 		Session: line, Workspaces: workspaces{work}, Caches: cacheLeases{caches},
 		Doors: doors{a.link, cfg.Bucket.Region, me.Cluster, a.id(), a.runtimes.engine, a.wall, a.engines}, Logs: logs{ship}, Store: ship, Inputs: ship.Inputs, Disk: a.disk, Trouble: ship.Trouble, Refused: ship.Refused, Serves: a.member.serves,
 		Sweeps: sweeps(work, caches, cfg.Log), RemoveAll: a.removeAll(ctx), TakeOver: takeOver,
@@ -309,7 +309,7 @@ func (a *agent) describe() ci.Agent {
 			ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs,
 			ci.CapEnvironment, ci.CapStepServices, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions, ci.CapServiceData,
 			ci.CapProcesses,
-			ci.CapServiceMetrics, ci.CapSites, ci.CapWorkdir, ci.CapEgress, ci.CapChanges, ci.CapSources,
+			ci.CapServiceMetrics, ci.CapSites, ci.CapTestSplit, ci.CapWorkdir, ci.CapEgress, ci.CapChanges, ci.CapSources,
 		}, a.registryCapabilities()...),
 	}
 	if a.cfg.Builds {

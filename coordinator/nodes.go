@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/install"
+	"github.com/slipway-ci/slipway/coordinator/internal/shardplan"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
@@ -27,6 +28,9 @@ func (c *coordinator) serveNodes(ctx context.Context) error {
 	mux.Handle(c.dispatch.StoreCredentialHandler(c.issueToAgents))
 	mux.Handle("/v2/", c.images.AgentHandler())
 	mux.Handle(c.jobs.Handler())
+	mux.Handle(shardplan.New(shardplan.Config{
+		View: c.store.View, Proposer: c.node, CatchUp: c.node.CatchUp, Read: c.results.Read, Agent: c.dispatch.AgentOf, Log: c.cfg.Log,
+	}).Handler())
 	keyringPath, keyring := c.vault.PeerHandler()
 	mux.Handle(keyringPath, c.node.Members(keyring))
 	mux.Handle(c.node.PeerHandler())

@@ -34,6 +34,7 @@ type line struct {
 	uploads     slipwayv1connect.StepUploadServiceClient
 	instances   slipwayv1connect.InstanceServiceClient
 	store       slipwayv1connect.StoreCredentialServiceClient
+	http        *http.Client // for requests that are not RPCs
 	calls       batcher
 	tails       *lifecycle.Tasks
 	close       func()
@@ -61,6 +62,7 @@ func (s *Session) dial(addr string) *line {
 		credentials: slipwayv1connect.NewCredentialServiceClient(client, "https://"+addr, options),
 		instances:   slipwayv1connect.NewInstanceServiceClient(client, "https://"+addr, options),
 		store:       slipwayv1connect.NewStoreCredentialServiceClient(client, "https://"+addr, options),
+		http:        client,
 		close:       t.CloseIdleConnections,
 		broken:      make(chan error, 1),
 	}

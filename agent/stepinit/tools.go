@@ -1,11 +1,13 @@
 package stepinit
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/internal/testsplit"
 	"github.com/slipway-ci/slipway/shared/stepupload"
 )
 
@@ -28,15 +30,36 @@ func withTools(env []string) []string {
 	return env
 }
 
+const toolUsage = `usage: slipway step upload [FILE]
+       slipway step split [--null] [--allow-empty] [-o json] [TEST...]
+
+Other commands need the full slipway CLI in the step's image.`
+
 // tool runs the init as the `slipway` command of a container.
 func tool(args []string) int {
-	if len(args) < 2 || len(args) > 3 || args[0] != "step" || args[1] != "upload" {
-		fmt.Fprintln(os.Stderr, "usage: slipway step upload [FILE]\n\nOther commands need the full slipway CLI in the step's image.")
+	verb := strings.Join(args[:min(2, len(args))], " ")
+	var err error
+	switch {
+	case verb == "step upload" && len(args) <= 3:
+		err = stepupload.Upload(strings.Join(args[2:], ""), os.Stdin, os.Getenv)
+	case verb == "step split":
+		err = splitTests(args[2:])
+	default:
+		fmt.Fprintln(os.Stderr, toolUsage)
 		return 2
 	}
-	if err := stepupload.Upload(strings.Join(args[2:], ""), os.Stdin, os.Getenv); err != nil {
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		return 2
 	}
 	return 0
+}
+
+func splitTests(args []string) error {
+	split := &testsplit.Command{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv}
+	err := split.ParseArgs(args)
+	if err != nil {
+		return fmt.Errorf("%w\n%s", split.Fail(err), toolUsage)
+	}
+	return split.Run(context.Background())
 }

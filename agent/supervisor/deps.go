@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/testsplit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
@@ -25,6 +26,8 @@ type Deps struct {
 	// Credentials fetches the plaintext credentials of an attempt, with errors as those of
 	// Session. Nil rejects attempts that need any.
 	Credentials func(ctx context.Context, attempt ci.AttemptID, fence uint64) (*ci.Credentials, error)
+	// SplitTests answers an attempt's encoded testsplit.Request. An error means that a later try may succeed.
+	SplitTests func(ctx context.Context, attempt ci.AttemptID, request []byte) (testsplit.Answer, error)
 	// UploadSteps adds an attempt's dynamic steps to its run and returns their ids.
 	UploadSteps func(ctx context.Context, attempt ci.AttemptID, fence uint64, text []byte) ([]string, error)
 	// Inputs restores the artifacts of other steps into a workspace. A ci.Invalid error is a

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/agent/stepinit"
+	"github.com/slipway-ci/slipway/internal/testsplit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/stepupload"
 )
@@ -30,6 +31,9 @@ func (w *worker) linkTools() error {
 	dir := filepath.Join(w.reportDir(), toolsName)
 	if err = os.MkdirAll(dir, 0o755); err == nil {
 		err = os.Chmod(dir, 0o755) // whatever the umask
+	}
+	if err == nil {
+		err = os.WriteFile(filepath.Join(dir, testsplit.SupportFile), nil, 0o644)
 	}
 	if err == nil {
 		err = os.Symlink(target, filepath.Join(dir, "slipway"))

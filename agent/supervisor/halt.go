@@ -54,6 +54,7 @@ func (s *stretch) exited(ctx context.Context, verdict *Outcome, exit runtime.Exi
 		}
 	}
 	o.FinishedAt = exit.At
+	s.w.checkSplit(&o, s.files)
 	if err := s.w.uploadSteps(ctx, &o, s.files); err != nil {
 		return err
 	}
@@ -162,6 +163,7 @@ func (w *worker) halt(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+	w.checkSplit(&o, s.files)
 	if err := w.uploadSteps(ctx, &o, s.files); err != nil {
 		return err
 	}

@@ -60,6 +60,8 @@ type stretch struct {
 	used    *meter
 	// overDisk receives the verdict of limitDisk.
 	overDisk chan Outcome
+	// splitting is set once the request of `slipway step split` is being answered.
+	splitting bool
 }
 
 func (w *worker) newStretch(ctx context.Context, rt runtime.Runtime) *stretch {
@@ -283,6 +285,7 @@ func (s *stretch) loop(ctx, wantCtx context.Context) (*Outcome, *runtime.Exit, e
 			return &Outcome{State: ci.AttemptTimedOut, Reason: ci.ReasonTimeout, Message: fmt.Sprintf("stopped after its timeout of %s", step.Timeout)}, nil, nil
 		case <-poll.C:
 			s.look()
+			s.serveSplit()
 			s.state(ctx)
 		case <-poke:
 			if missing := s.fetch(ctx, w.heard()); len(missing) > 0 {

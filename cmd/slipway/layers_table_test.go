@@ -49,7 +49,7 @@ type row struct {
 // everyone may be imported by every package above stdOnlyLayer that is not pure;
 // pure ones have purest.
 var (
-	everyone = []string{"internal/batch", "internal/evidence", "internal/fairshare", "internal/freeport", "internal/glob", "internal/imagequery", "internal/jobendpoint", "internal/lazyregexp", "internal/otlp", "internal/reporttext", "internal/retry", "internal/telemetry", "shared/ci", "shared/policy", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/promotion", "shared/service"}
+	everyone = []string{"internal/batch", "internal/evidence", "internal/fairshare", "internal/freeport", "internal/glob", "internal/imagequery", "internal/jobendpoint", "internal/lazyregexp", "internal/otlp", "internal/reporttext", "internal/retry", "internal/telemetry", "internal/testsplit", "shared/ci", "shared/policy", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/promotion", "shared/service"}
 	purest   = []string{"internal/evidence", "internal/fairshare", "internal/glob", "internal/history", "internal/lazyregexp", "internal/telemetry", "shared/ci", "shared/expr", "shared/service", "shared/policy", "shared/promotion"}
 )
 
@@ -107,6 +107,7 @@ var packages = map[string]row{
 	"internal/actioncache":               {layer: libraryLayer},
 	"internal/jobartifact":               {layer: libraryLayer, may: []string{"shared/logpath", "shared/objectstore"}},
 	"internal/evidence":                  {layer: libraryLayer, pure: true},
+	"internal/testsplit":                 {layer: stdOnlyLayer, may: []string{"shared/stepupload"}},
 	"internal/fairshare":                 {layer: libraryLayer, pure: true},
 	"internal/sources":                   {layer: libraryLayer},
 	"internal/jobendpoint":               {layer: libraryLayer},
@@ -145,6 +146,7 @@ var packages = map[string]row{
 	"coordinator/internal/registry":     {layer: deliveryLayer, visible: "coordinator", may: []string{"internal/history", "shared/objectstore"}},
 	"coordinator/internal/jobtoken":     {layer: deliveryLayer, may: []string{"internal/actions", "shared/logpath", "shared/objectstore"}},
 	"coordinator/internal/jobs":         {layer: runsLayer, visible: "coordinator"},
+	"coordinator/internal/shardplan":    {layer: runsLayer},
 	"coordinator/internal/jobstorage":   {layer: runsLayer, may: []string{"internal/jobartifact", "internal/proto/actionspb", "shared/logpath", "shared/objectstore"}},
 	"coordinator/internal/health":       {layer: deliveryLayer, visible: "coordinator"},
 	"coordinator/internal/traces":       {layer: deliveryLayer},
@@ -238,7 +240,7 @@ var packages = map[string]row{
 	"agent/fileset":              {layer: libraryLayer, visible: "agent"},
 	"agent/mask":                 {layer: libraryLayer, visible: "agent"},
 	"agent/spares":               {layer: stdOnlyLayer},
-	"agent/stepinit":             {layer: stdOnlyLayer, visible: "agent", may: []string{"shared/stepupload", "shared/atomicfile"}},
+	"agent/stepinit":             {layer: stdOnlyLayer, visible: "agent", may: []string{"internal/testsplit", "shared/stepupload", "shared/atomicfile"}},
 	"agent/stepinit/embedded":    {layer: stdOnlyLayer, may: []string{"shared/atomicfile"}},
 	"agent/supervisor":           {layer: agentLayer, may: []string{"internal/actionsjob", "internal/buildjob", "shared/stepupload", "shared/dirsize", "shared/failpoint", "shared/logpath"}},
 	"agent/session":              {layer: agentLayer, may: []string{"shared/*", "proto/*"}},

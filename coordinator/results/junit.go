@@ -49,6 +49,7 @@ type junitFile struct {
 	open   testCase
 	suite  *suite
 	trace  string // of the open child of a test case
+	file   string // see Test.SuiteFile
 	seed   maphash.Seed
 }
 
@@ -81,6 +82,7 @@ func (f *junitFile) visit(open []element, end bool) error {
 		return f.add(f.open)
 	case name == "testcase":
 		f.open, f.trace = newCase(e, f.suite), ""
+		f.open.SuiteFile = f.file
 	case !end:
 	case name == "stackTrace": // Surefire and Playwright nest it in a rerun's element
 		f.trace = clip(string(e.text), maxDetails)
@@ -104,6 +106,7 @@ func (f *junitFile) beginSuite(e *element) {
 	if e.Name.Local == "testsuite" {
 		s.name = e.attr("name", maxName)
 	}
+	f.file = cmp.Or(e.attr("file", maxName), f.file)
 	var outer uint64
 	if s.parent != nil {
 		outer = s.parent.path

@@ -294,9 +294,9 @@ func (c *Content) parse(f *file, r *Report) {
 	switch before := len(c.Tests); f.format {
 	case ci.ReportJUnit:
 		err = parseJUnit(f.data, func(t Test) error {
-			t.File = r.repoPath(t.File)
+			t.File, t.SuiteFile = r.repoPath(t.File), r.repoPath(t.SuiteFile)
 			c.Tests = append(c.Tests, t)
-			return charge(t.Suite, t.Name, t.Message, t.Details, t.File)
+			return charge(t.Suite, t.Name, t.Message, t.Details, t.File, t.SuiteFile)
 		})
 		markReruns(c.Tests[before:])
 	case ci.ReportCheckstyle:

@@ -35,6 +35,9 @@ type Test struct {
 	Message, Details string
 	File             string
 	Line             int
+	// SuiteFile is the file attribute of the latest suite that had one. Cypress names the file only
+	// on an empty suite before those with the tests.
+	SuiteFile string
 	// Flaky reports that one report shows both a failure and a pass. See also Flakes.
 	Flaky bool
 

@@ -292,6 +292,7 @@ func goldenEntries(t *testing.T) [][]Op {
 			&EndStep{Run: "01reuse", Step: "c", Generation: 1, State: ci.StepCanceled, Result: "missed"},
 			&SaveResult{Run: "01reuse", Step: "c", Generation: 1, NotSaved: "n"},
 		},
+		splitOps(t),
 	}
 }
 

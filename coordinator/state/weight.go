@@ -31,6 +31,7 @@ func stepWeight(s *ci.StepRun) int {
 	if s.Reuse != nil {
 		n += len(s.Reuse.Miss) + len(s.Reuse.NotSaved)
 	}
+	n += splitWeight(s.Split)
 	for _, a := range s.Approvals {
 		n += len(a.Note) + textBytes(a.Fields)
 	}

@@ -42,6 +42,7 @@ const (
 	ReasonNotApproved      Reason = "not_approved" // a block step's timeout
 	ReasonInvalidPath      Reason = "invalid_path"
 	ReasonStepUpload       Reason = "step_upload"
+	ReasonTestSplit        Reason = "test_split"
 	ReasonChildRun         Reason = "child_run"  // the run of a trigger step did not start or pass
 	ReasonDeployment       Reason = "deployment" // the promotion of a deploy step was refused or failed
 )

@@ -231,6 +231,8 @@ type StepRun struct {
 
 	// Reuse is set once a step with SkipIfPassed is ready.
 	Reuse *Reuse `json:",omitempty" level:"5"`
+	// Split is the plan of all shards of the step, if this one asked first. Retries keep it.
+	Split *TestSplit `json:",omitempty" level:"5"`
 }
 
 // Last returns the latest attempt of the present generation, or nil.

@@ -44,6 +44,7 @@ steps:
 	if res.code != 1 || !strings.Contains(res.stdout, "steps.yaml:1:12: error") {
 		t.Errorf("an invalid upload: %s", res)
 	}
+	checkTestSplit(t, f)
 }
 
 func TestE2EBlockStep(t *testing.T) {

@@ -23,7 +23,7 @@ import (
 func Command(env *cli.Env) *cobra.Command {
 	return cli.Noun("step", "Inspect, retry, skip and cancel steps",
 		showCommand(env), retryCommand(env), skipCommand(env), cancelCommand(env), whyCommand(env),
-		approveCommand(env), rejectCommand(env), uploadCommand(env))
+		approveCommand(env), rejectCommand(env), uploadCommand(env), splitCommand(env))
 }
 
 // subcommand makes a verb that takes RUN/STEP.

@@ -1,0 +1,33 @@
+package ci
+
+import (
+	"slices"
+	"strings"
+)
+
+// TestSplit is the plan by which the shards of a step divide a list of tests. It identifies the
+// list by a digest, so that a retry needs nothing but the run and its own copy of the list.
+type TestSplit struct {
+	// Digest is of the sorted names, and Tests is their number.
+	Digest string
+	Tests  int
+	// Shards has the shard of each name in that order, in as few bits as the shard count needs.
+	Shards []byte
+	// Timed is how many tests had a duration in the reports of the runs in From.
+	Timed int     `json:",omitempty"`
+	From  []RunID `json:",omitempty"`
+	// Millis is the expected duration of each shard. It is empty if no test had a duration.
+	Millis []int64 `json:",omitempty"`
+	// Note says why no test had a duration.
+	Note string `json:",omitempty"`
+}
+
+// splitsTests reports whether a shard's own script calls `slipway step split`. An agent without
+// the command would leave a pipeline with no tests to run, which passes.
+func (s *Step) splitsTests() bool {
+	if s.Variant == nil || s.Variant.Shards == 0 {
+		return false
+	}
+	calls := func(text string) bool { return strings.Contains(text, "step split") }
+	return calls(s.Run) || slices.ContainsFunc(s.Command, calls)
+}
