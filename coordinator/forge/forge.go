@@ -75,6 +75,13 @@ type PullUpdates interface {
 	UpdatedPullRequests(ctx context.Context, repo string, since time.Time) ([]PullRequest, error)
 }
 
+// MergedPulls finds pull requests that were never seen open. GitHub and Gitea implement it.
+type MergedPulls interface {
+	// MergedPullRequests lists the merged pull requests that were updated at or after since,
+	// sorted by number. The merge and an edit of the description are updates.
+	MergedPullRequests(ctx context.Context, repo string, since time.Time) ([]PullRequest, error)
+}
+
 // RepositoryIDs finds a repository whose former name is gone or taken. Gitea implements it.
 type RepositoryIDs interface {
 	// RepositoryByID describes the repository with this Repository.ID.

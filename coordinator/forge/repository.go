@@ -136,6 +136,8 @@ type PullRequest struct {
 	Updated    time.Time
 	// MergeCommit is the commit of the base branch that the merge produced. It is empty unless Merged is set.
 	MergeCommit string
+	// MergedAt is zero unless Merged is set.
+	MergedAt time.Time
 	// Labels has the name of one label on each line. It is no slice, so that PullRequest stays comparable.
 	Labels string
 }

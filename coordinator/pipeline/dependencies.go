@@ -23,12 +23,19 @@ type dependencyReader struct {
 }
 
 // dependencies returns what the pull requests that a release would newly bring to a key depend on, directly or not.
-// It reads nothing from the forge for a repository without Depends-On lines.
+// It reads nothing from the forge for the release of a push to a repository without Depends-On lines.
 func (s *Service) dependencies(ctx context.Context, v *state.View, k service.Key, release string) (facts []gates.Dependency) {
 	r := dependencyReader{pullHistory: pullHistory{s}, v: v, graph: state.GraphOf(v), key: k, release: v.Release(release)}
 	link := r.linkOf(r.release)
 	if link == nil {
 		return nil
+	}
+	early, err := r.aheadOfLink(ctx, link)
+	if err != nil {
+		return []gates.Dependency{{Of: r.release.Name(), Unknown: unreadable(err)}}
+	}
+	if early {
+		return []gates.Dependency{{Of: r.release.Name(), Unknown: "Slipway has not yet processed the push of its commit"}}
 	}
 	base := spanOf(v, k, release).base
 	for _, d := range r.graph.Dependents(link) {
@@ -62,6 +69,18 @@ func (r dependencyReader) linkOf(release *service.Release) *ci.Repo {
 	return nil
 }
 
+// aheadOfLink reports whether a run, such as a manual one, has built a commit before the link processed
+// its push. Only that guarantees records for the pull requests in it.
+func (r dependencyReader) aheadOfLink(ctx context.Context, link *ci.Repo) (bool, error) {
+	source, run := r.release.Source, r.v.Run(r.release.Run)
+	head := r.v.Head(link.ID, source.Ref)
+	pushed := run == nil || run.Trigger == nil || run.Trigger.Event == ci.OnPush
+	if pushed || link.Forge == "" || !head.Open() || head.Pull != nil || head.Commit == source.SHA {
+		return false, nil
+	}
+	return r.contains(ctx, link, source.SHA, head.Commit)
+}
+
 // ships reports whether a pull request has changed the service between the commit base and the release.
 func (r dependencyReader) ships(ctx context.Context, link *ci.Repo, base string, d *state.DependentPull) (bool, error) {
 	if r.builtFrom(link, d.Pull) {
@@ -77,6 +96,11 @@ func (r dependencyReader) ships(ctx context.Context, link *ci.Repo, base string,
 		}
 	}
 	between, err := r.between(ctx, link, base, head, merge)
+	for _, l := range d.Landings {
+		if err == nil && !between {
+			between, err = r.between(ctx, link, base, head, l.Commit)
+		}
+	}
 	if err != nil || !between {
 		return false, err
 	}

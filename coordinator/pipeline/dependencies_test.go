@@ -64,9 +64,14 @@ func (b *teamBed) settle() {
 
 func (b *teamBed) release(name, commit string) {
 	b.Helper()
+	b.releaseBy(ci.OnPush, name, commit)
+}
+
+func (b *teamBed) releaseBy(event ci.TriggerEvent, name, commit string) {
+	b.Helper()
 	req, err := b.cfg.Repos.WorkflowAt(b.Context(), ci.RepoID(name), ci.Source{SHA: commit, Ref: "refs/heads/main", Branch: "main"}, "build")
 	b.check(err)
-	req.Trigger.Event, req.Trust = ci.OnPush, ci.TrustProtected
+	req.Trigger.Event, req.Trust = event, ci.TrustProtected
 	_, err = b.cfg.Submit(b.Context(), req)
 	b.check(err)
 	b.settle()
@@ -158,6 +163,39 @@ func TestReleaseOfAPullRequestWaitsForItsDependency(t *testing.T) {
 	b.ask("bob", Request{Key: webBeta, Via: promotion.ViaPromote, Release: "r2"})
 	b.settle()
 	b.wantWaiting(webBeta, "acme/teams#2 depends on acme/teams#1, which is not merged")
+}
+
+func TestSquashedPullRequestWaitsForItsDependency(t *testing.T) {
+	t.Parallel()
+	b := newTeamBed(t)
+	web := b.open("web", b.open("stock"))
+	b.forge.Push(teamRepo, "side", files{"web/side": "new"})
+	b.forge.Retarget(teamRepo, web, "side")
+	b.merge(web)
+	squash := b.merge(b.forge.OpenPullRequest(teamRepo, "ann", "side").PullRequest.Number)
+	b.must(&state.LandPull{Link: "web", Number: web, Landing: state.Landing{Branch: "main", Commit: squash}})
+	b.depend(web, 1, 9) // an edit keeps the landing
+	b.release("web", squash)
+	b.wantWaiting(webBeta, "acme/teams#2 depends on acme/teams#1, which is not merged")
+}
+
+func TestManualReleaseWaitsForThePushOfItsCommit(t *testing.T) {
+	t.Parallel()
+	b := newTeamBed(t)
+	process := func(commit string) {
+		head := ci.Head{Repo: "web", Ref: "refs/heads/main", Commit: commit}
+		if old := b.view().Head("web", head.Ref); old != nil {
+			head.Version = old.Version
+		}
+		b.must(&state.AdvanceRepo{ID: "web", Heads: []ci.Head{head}})
+	}
+	process(b.forge.Push(teamRepo, "main", files{"web/seen": "new"}).After)
+	unseen := b.forge.Push(teamRepo, "main", files{"web/unseen": "new"}).After
+	b.releaseBy(ci.OnDispatch, "web", unseen)
+	b.wantWaiting(webBeta, "has not yet processed the push")
+	process(unseen)
+	b.settle()
+	b.expect(webProd, "r2", "r1 succeeded, r2 succeeded")
 }
 
 func TestDependencyGate(t *testing.T) {

@@ -1,23 +1,27 @@
 package report
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 
+	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/state"
 )
 
 const maxListedSandboxes = 30
 
 // sandboxInChange returns the sandbox of a pull request with the section about its change.
-func (g *gatherer) sandboxInChange(pullRequest int) sandboxResult {
+func (g *gatherer) sandboxInChange(ctx context.Context, pullRequest int) sandboxResult {
 	res := g.sandbox(pullRequest)
-	res.Change = changeSection(g.view, state.PullOf(g.repo, pullRequest))
+	res.Change = g.changeSection(ctx, state.PullOf(g.repo, pullRequest))
 	return res
 }
 
 // changeSection renders where a change can be tried, and what its pull request depends on.
-func changeSection(v *state.View, id state.PullID) string {
+func (g *gatherer) changeSection(ctx context.Context, id state.PullID) string {
+	v := g.view
 	var b strings.Builder
 	graph := state.GraphOf(v)
 	if !graph.Head(id).Open() { // its comment no longer follows its dependencies; a promotion's gate does
@@ -41,7 +45,7 @@ func changeSection(v *state.View, id state.PullID) string {
 			fmt.Fprintf(&b, "- ❌ %s\n", code(d.Problem))
 			continue
 		}
-		fmt.Fprintf(&b, "- Depends on %s%s\n", code(graph.Name(d.Pull)), progressOf(graph, d.Pull))
+		b.WriteString(g.dependencyLine(ctx, graph, d.Pull))
 	}
 	cycle := graph.Cycle(id, graph.On(id))
 	if cycle != "" {
@@ -53,15 +57,39 @@ func changeSection(v *state.View, id state.PullID) string {
 	return "#### Change\n\n" + b.String() + "\n"
 }
 
-// progressOf describes a dependency. The state has no head for one that ended long ago.
-func progressOf(graph state.Graph, id state.PullID) string {
-	switch h := graph.Head(id); {
-	case h == nil:
-		return ""
-	case h.Open():
-		return ", which must be merged first"
-	case h.Pull.MergeCommit != "":
-		return ", which is merged"
+func (g *gatherer) dependencyLine(ctx context.Context, graph state.Graph, id state.PullID) string {
+	p, err := g.readDependency(ctx, graph, id)
+	line := "Depends on " + code(graph.Name(id))
+	switch {
+	case errors.Is(err, forge.ErrNotFound):
+		return "- ❌ " + line + ", which was not found. Check the number in the `Depends-On` line.\n"
+	case err != nil:
+		return "- " + line + ", which Slipway could not read\n"
+	case p.Open:
+		return "- " + line + ", which must be merged first\n"
+	case p.Merged:
+		return "- " + line + ", which is merged\n"
 	}
-	return ", which was closed without a merge"
+	return "- " + line + ", which was closed without a merge\n"
+}
+
+// readDependency asks the forge only if the state has no head: the pull request ended long ago, or does not exist.
+func (g *gatherer) readDependency(ctx context.Context, graph state.Graph, id state.PullID) (forge.PullRequest, error) {
+	h := graph.Head(id)
+	if h != nil {
+		return forge.PullRequest{Open: h.Open(), Merged: h.Pull.MergeCommit != ""}, nil
+	}
+	repoLinks := graph.Links(id)
+	if len(repoLinks) == 0 {
+		return forge.PullRequest{}, forge.ErrNotFound
+	}
+	client, err := g.cfg.Links.Client(ctx, repoLinks[0])
+	if err != nil {
+		return forge.PullRequest{}, err
+	}
+	pulls, ok := client.(forge.PullRequests)
+	if !ok {
+		return forge.PullRequest{}, forge.ErrNotFound
+	}
+	return pulls.PullRequest(ctx, repoLinks[0].Name, id.Number)
 }

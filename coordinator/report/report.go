@@ -246,7 +246,7 @@ func (g *gatherer) comment(ctx context.Context, l *locator, number int) (string,
 	if err != nil {
 		return "", err
 	}
-	return comment(g.repo, h, g.sandboxInChange(number), merge, results), nil
+	return comment(g.repo, h, g.sandboxInChange(ctx, number), merge, results), nil
 }
 
 func (g *gatherer) results(ctx context.Context, checks []ci.Check) (results []result, _ error) {

@@ -53,6 +53,8 @@ type DependentPull struct {
 	// MergeCommit is empty until the leader has seen the merge.
 	MergeCommit string `json:",omitempty"`
 	Updated     ci.ClusterTime
+	// Landings has one entry for each branch that the pull request has reached.
+	Landings []Landing `json:",omitempty"`
 }
 
 var dependencyTable = register(tableSpec[string, *DependentPull]{
@@ -111,7 +113,12 @@ func (o *SetDependencies) apply(x *tx) error {
 	if len(o.On) == 0 {
 		x.t.dependents.delete(id.key())
 	} else {
-		x.t.dependents.put(id.key(), &DependentPull{Pull: id, On: o.On, MergeCommit: o.MergeCommit, Updated: max(x.stamp.Cluster, 1)})
+		row := &DependentPull{Pull: id, On: o.On, MergeCommit: o.MergeCommit, Updated: max(x.stamp.Cluster, 1)}
+		old := GraphOf(x.view()).DependentPull(id)
+		if old != nil {
+			row.Landings = old.Landings
+		}
+		x.t.dependents.put(id.key(), row)
 	}
 	x.refreshChanges(id)
 	after := GraphOf(x.view()).describe(id)

@@ -293,6 +293,7 @@ func goldenEntries(t *testing.T) [][]Op {
 			&SaveResult{Run: "01reuse", Step: "c", Generation: 1, NotSaved: "n"},
 		},
 		splitOps(t),
+		{&LandPull{Link: "queue1", Number: 2, Landing: Landing{Branch: "main", Commit: "c", At: wall}}},
 	}
 }
 

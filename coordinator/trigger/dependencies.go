@@ -37,11 +37,20 @@ func (w *worker) syncDependencies(ctx context.Context, d *ci.Delivery, p forge.P
 	if action == forge.ActionEdited || action == forge.ActionOpened {
 		by = w.actor(d.Sender)
 	}
-	_, err := w.cfg.Proposer.Propose(ctx, state.Command{Actor: by, Op: op})
+	err := w.proposeDependencies(ctx, by, op)
 	if err == nil || reconcile.Temporary(err) {
 		return err
 	}
-	// A cluster with an older coordinator refuses the op. That must not stop the pull request's runs.
 	d.Outcome = append(d.Outcome, "cannot record the Depends-On lines: "+err.Error())
 	return nil
+}
+
+// proposeDependencies changes the record of a pull request. A cluster with an older coordinator
+// refuses that as unavailable until its upgrade. The error is then not temporary, so that runs still start.
+func (w *worker) proposeDependencies(ctx context.Context, by ci.Actor, op state.Op) error {
+	_, err := w.cfg.Proposer.Propose(ctx, state.Command{Actor: by, Op: op})
+	if ci.KindOf(err) == ci.Unavailable && w.view().Level() < state.Needs(op) {
+		return ci.Errorf(ci.Unsupported, "%s", err.Error())
+	}
+	return err
 }

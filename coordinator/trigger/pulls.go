@@ -19,8 +19,8 @@ const (
 	updateLag = 5 * time.Minute
 )
 
-// pullPoll records when the last complete poll started, and the last one of all pull requests.
-type pullPoll struct{ last, all time.Time }
+// pullPoll records when the last complete poll started, the last one of all pull requests, and the last list of merges.
+type pullPoll struct{ last, all, merges time.Time }
 
 // listPulls returns the pull requests to compare with the state. all reports that every open one is among them.
 func (w *worker) listPulls(ctx context.Context) (pulls []forge.PullRequest, all bool, err error) {

@@ -40,10 +40,20 @@ func (w *worker) syncRef(ctx context.Context, d *ci.Delivery) error {
 		if d.Seq == 0 { // a poll records only what concerns a workflow
 			c.delivery = nil
 		}
-	} else if err := w.evaluate(ctx, c, old, ""); err != nil {
+	} else if err := w.evaluatePush(ctx, c, old); err != nil {
 		return err
 	}
 	return w.record(ctx, c)
+}
+
+// evaluatePush starts the runs of a ref's new commit, once the merges that it may contain are recorded.
+func (w *worker) evaluatePush(ctx context.Context, c *change, old *ci.Head) error {
+	err := w.syncMerges(ctx, c.delivery)
+	if err != nil {
+		return err
+	}
+	c.head.MergesRead = max(0, w.pulls.merges.Unix())
+	return w.evaluate(ctx, c, old, "")
 }
 
 // commitOf returns the object that a ref names, or "" if the ref does not exist. A tag can

@@ -127,6 +127,8 @@ type Head struct {
 	Pull   *PullHead   `json:",omitempty"`
 	// Before is the commit that was processed before Commit. Only links with Actions record it.
 	Before string `json:",omitempty" level:"4" optional:"true"`
+	// MergesRead is the Unix time up to which the link had listed merged pull requests when it processed a push.
+	MergesRead int64 `json:",omitempty" level:"5" optional:"true"`
 }
 
 // Open reports whether the ref exists and, for a pull request, whether it is open.

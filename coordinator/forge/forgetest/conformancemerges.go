@@ -63,6 +63,17 @@ func checkMerges(t *testing.T, f forge.Hosted, host Host, repo string, work *Clo
 	pull, err = f.PullRequest(ctx, repo, number)
 	equal(t, "merged pull request", err, []any{pull.Open, pull.Merged, pull.HeadCommit, pull.MergeCommit}, []any{false, true, head, work.Git("rev-parse", "FETCH_HEAD")})
 	equal(t, "parents of the merge", nil, work.Git("log", "-1", "--format=%P", "FETCH_HEAD"), base+" "+head)
+
+	merged, err := f.(forge.MergedPulls).MergedPullRequests(ctx, repo, pull.MergedAt)
+	merged = slices.DeleteFunc(merged, func(p forge.PullRequest) bool { return p.Number != number })
+	equal(t, "listed as merged", err, []any{len(merged), pull.MergedAt.IsZero()}, []any{1, false})
+	for _, p := range merged {
+		equal(t, "the listed merge", nil,
+			[]any{p.MergeCommit, p.MergedAt.Unix(), p.HeadBranch, p.HeadCommit, p.BaseBranch},
+			[]any{pull.MergeCommit, pull.MergedAt.Unix(), pull.HeadBranch, head, "main"})
+	}
+	merged, err = f.(forge.MergedPulls).MergedPullRequests(ctx, repo, pull.MergedAt.Add(time.Hour))
+	equal(t, "merged later", err, len(merged), 0)
 }
 
 func checkReviews(t *testing.T, f forge.Hosted, host Host, repo string, number int, old, head string) {

@@ -226,6 +226,13 @@ func (m *Memory) UpdatedPullRequests(ctx context.Context, repo string, since tim
 	})
 }
 
+// MergedPullRequests implements forge.MergedPulls.
+func (m *Memory) MergedPullRequests(ctx context.Context, repo string, since time.Time) ([]forge.PullRequest, error) {
+	return request(ctx, m, "MergedPullRequests", repo, func(r *memoryRepo) ([]forge.PullRequest, error) {
+		return slices.DeleteFunc(slices.Clone(r.pulls), func(p forge.PullRequest) bool { return !p.Merged || p.Updated.Before(since) }), nil
+	})
+}
+
 // PullRequest implements forge.PullRequests.
 func (m *Memory) PullRequest(ctx context.Context, repo string, number int) (forge.PullRequest, error) {
 	return request(ctx, m, "PullRequest", repo, func(r *memoryRepo) (forge.PullRequest, error) { return r.pull(number) })

@@ -186,6 +186,7 @@ func (m *Memory) Squash(ctx context.Context, repo string, number int, head, subj
 		commit := r.commits[m.merged(r, r.refs[ref], head)]
 		commit.Message = subject + "\n\n" + body
 		p.Open, p.Merged, p.MergeCommit, p.Updated = false, true, commit.SHA, time.Now()
+		p.MergedAt = p.Updated
 		r.commits[commit.SHA], r.refs[ref], r.pulls[number-1] = commit, commit.SHA, p
 		return true, nil
 	})

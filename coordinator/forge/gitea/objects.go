@@ -54,6 +54,7 @@ type pullRequest struct {
 	Head, Base  pullBranch
 	Labels      []struct{ Name string }
 	MergeCommit string    `json:"merge_commit_sha"`
+	MergedAt    time.Time `json:"merged_at"`
 	MergeBase   string    `json:"merge_base"`
 	Created     time.Time `json:"created_at"`
 	Updated     time.Time `json:"updated_at"`
@@ -75,7 +76,7 @@ func (p pullRequest) convert() forge.PullRequest {
 		Fork:     p.Head.Repo.ID == 0 || p.Head.Repo.ID != p.Base.Repo.ID || p.Head.Label == "",
 		HeadRepo: p.Head.Repo.FullName, HeadBranch: p.Head.Label, HeadCommit: p.Head.SHA,
 		BaseBranch: p.Base.Label, BaseCommit: p.Base.SHA, Created: p.Created, Updated: p.Updated, MergeCommit: p.MergeCommit,
-		Labels: strings.Join(labels, "\n"),
+		MergedAt: p.MergedAt, Labels: strings.Join(labels, "\n"),
 	}
 }
 

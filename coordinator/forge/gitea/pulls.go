@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
@@ -22,6 +24,34 @@ func (c *client) OpenPullRequests(ctx context.Context, repo string) ([]forge.Pul
 		return nil, err
 	}
 	pulls, err := c.withFetchableHeads(ctx, repo, "refs/pull", found...)
+	return hosted.SortedBy(pulls, func(p forge.PullRequest) int { return p.Number }), err
+}
+
+// mergedPageSize keeps the first page, which most calls end on, cheap for Gitea.
+const mergedPageSize = 10
+
+func (c *client) MergedPullRequests(ctx context.Context, repo string, since time.Time) ([]forge.PullRequest, error) {
+	_, _, err := forge.SplitRepo(repo)
+	if err != nil {
+		return nil, err
+	}
+	since = since.Truncate(time.Second)
+	pulls, err := hosted.Pages(func(page int) (closed []forge.PullRequest, more bool, _ error) {
+		var found []pullRequest
+		address := fmt.Sprintf("/repos/%s/pulls?state=closed&sort=recentupdate&limit=%d&page=%d", repo, mergedPageSize, page)
+		header, err := c.api.send(ctx, http.MethodGet, address, nil, &found)
+		for _, p := range found {
+			if p.Updated.Before(since) {
+				return closed, false, err
+			}
+			closed = append(closed, p.convert())
+		}
+		return closed, strings.Contains(header.Get("Link"), `rel="next"`), err
+	})
+	if errors.Is(err, forge.ErrNotFound) {
+		_, err = c.Repository(ctx, repo) // the repository is empty, or has pull requests turned off
+	}
+	pulls = slices.DeleteFunc(pulls, func(p forge.PullRequest) bool { return !p.Merged })
 	return hosted.SortedBy(pulls, func(p forge.PullRequest) int { return p.Number }), err
 }
 

@@ -23,6 +23,7 @@ var _ interface {
 	forge.PullHistory
 	forge.UpToDateRule
 	forge.PullUpdates
+	forge.MergedPulls
 	forge.PermissionCheck
 } = (*client)(nil)
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,7 +31,7 @@ func convertPull(p *gh.PullRequest) forge.PullRequest {
 		Open: p.GetState() == "open", Merged: !p.GetMergedAt().IsZero(), Draft: p.GetDraft(),
 		Fork:     head.GetRepo().GetID() == 0 || head.GetRepo().GetID() != base.GetRepo().GetID(),
 		HeadRepo: head.GetRepo().GetFullName(), HeadBranch: head.GetRef(), HeadCommit: head.GetSHA(),
-		BaseBranch: base.GetRef(), BaseCommit: base.GetSHA(), MergeCommit: mergeCommit,
+		BaseBranch: base.GetRef(), BaseCommit: base.GetSHA(), MergeCommit: mergeCommit, MergedAt: p.GetMergedAt().Time,
 		Created: p.GetCreatedAt().Time, Updated: p.GetUpdatedAt().Time, Labels: strings.Join(labels, "\n"),
 	}
 }
@@ -68,6 +69,12 @@ func (c *client) UpdatedPullRequests(ctx context.Context, repo string, since tim
 		return pulls, len(pulls) == size, err
 	})
 	return hosted.SortedBy(pulls, func(p forge.PullRequest) int { return p.Number }), err
+}
+
+// MergedPullRequests makes the same request as a poll, so the cached page serves both.
+func (c *client) MergedPullRequests(ctx context.Context, repo string, since time.Time) ([]forge.PullRequest, error) {
+	pulls, err := c.UpdatedPullRequests(ctx, repo, since)
+	return slices.DeleteFunc(pulls, func(p forge.PullRequest) bool { return !p.Merged }), err
 }
 
 func (c *client) PullRequest(ctx context.Context, repo string, number int) (forge.PullRequest, error) {
