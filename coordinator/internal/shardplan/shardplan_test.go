@@ -349,7 +349,8 @@ func TestHandler(t *testing.T) {
 func TestShardsThatSplitAvoidOlderAgents(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
-	r := b.view().Run(b.submit("shards: 2", ci.Run{}))
+	run := b.submit("shards: 2", ci.Run{})
+	r := b.view().Run(run)
 	for script, want := range map[string]bool{"ls | slipway step split | xargs -r pytest": true, "pytest": false} {
 		def := r.Workflow.Steps[0]
 		def.Run = script
