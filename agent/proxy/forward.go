@@ -72,7 +72,7 @@ func (e *exchange) serve(rewrite func(*httputil.ProxyRequest)) {
 		}
 	}()
 	proxy := httputil.ReverseProxy{
-		Transport: e, BufferPool: &e.server.buffers, ErrorLog: e.server.httpLog,
+		Transport: e, BufferPool: &e.relay, ErrorLog: e.server.httpLog,
 		Rewrite: func(r *httputil.ProxyRequest) { rewriteRequest(r, rewrite) },
 		ModifyResponse: func(res *http.Response) error {
 			if r, ok := res.Body.(*relay); ok { // not through e, which would allocate a closure
@@ -245,17 +245,3 @@ func (e *exchange) classify(f *failure) *failure {
 	}
 	return &failure{kind: kind, message: f.message, cause: f.cause, hints: f.hints}
 }
-
-// bufferPool recycles the buffers with which response bodies are copied.
-type bufferPool struct{ pool sync.Pool }
-
-const copyBufferSize = 32 << 10
-
-func (p *bufferPool) Get() []byte {
-	if b, ok := p.pool.Get().(*[copyBufferSize]byte); ok {
-		return b[:]
-	}
-	return make([]byte, copyBufferSize)
-}
-
-func (p *bufferPool) Put(b []byte) { p.pool.Put((*[copyBufferSize]byte)(b)) }

@@ -51,44 +51,57 @@ type host struct {
 
 func newHost(id *identity, spec service.Host) *host {
 	h := &host{address: spec.Address, fingerprint: spec.Fingerprint, identity: id}
-	dial := func(ctx context.Context) (net.Conn, error) { return h.dial(ctx, protoHTTP) }
-	h.http1, h.http2 = newTransport(dial, instanceIdle, false), newTransport(dial, meshIdle, true)
+	h.http1 = newTransport(func(ctx context.Context) (net.Conn, error) { return h.dial(ctx, protoHTTP) }, instanceIdle, false)
+	h.http2 = newTransport(h.dialShared, meshIdle, true)
 	h.http2.HTTP2 = meshHTTP2()
 	h.http2.HTTP2.SendPingTimeout, h.http2.HTTP2.PingTimeout = pingAfter, pingTimeout
 	return h
 }
 
-// meshConn is an authenticated connection between proxies. It hides the
-// *tls.Conn from net/http, which then speaks unencrypted HTTP/2 inside it.
-type meshConn struct {
-	net.Conn
-	fingerprint string // of the other end
+// dialShared returns a connection for the requests of all clients. There are few of these, so each can have a read buffer.
+func (h *host) dialShared(ctx context.Context) (net.Conn, error) {
+	conn, err := h.dial(ctx, protoHTTP)
+	if err == nil {
+		conn.(*meshConn).socket.bufferReads()
+	}
+	return conn, err
 }
 
-func (c *meshConn) CloseWrite() error { return c.Conn.(*tls.Conn).CloseWrite() }
-
 func (h *host) dial(ctx context.Context, protocol string) (net.Conn, error) {
-	deadline := time.Now().Add(dialTimeout)
-	dialer := tls.Dialer{
-		NetDialer: &net.Dialer{Deadline: deadline},
-		Config:    h.identity.tlsConfig(func(f string) bool { return f == h.fingerprint }, protocol),
-	}
-	conn, err := dialer.DialContext(ctx, "tcp", h.address)
+	conn, err := h.connect(ctx, protocol)
 	if err == nil {
-		// In TLS 1.3 the client finishes before the server has checked its key. The
-		// server's first byte confirms that, so that a rejection is a failure to connect.
-		_ = conn.SetDeadline(deadline)
-		if _, err = io.ReadFull(conn, make([]byte, 1)); err == nil {
-			_ = conn.SetDeadline(time.Time{})
-			h.down.Store(false)
-			return &meshConn{conn, h.fingerprint}, nil
-		}
-		_ = conn.Close()
+		h.down.Store(false)
+		return conn, nil
 	}
 	if ctx.Err() == nil {
 		h.down.Store(true)
 	}
 	return nil, &failure{kind: undelivered, message: "cannot connect to the service's host", cause: err}
+}
+
+func (h *host) connect(ctx context.Context, protocol string) (*meshConn, error) {
+	deadline := time.Now().Add(dialTimeout)
+	raw, err := (&net.Dialer{Deadline: deadline}).DialContext(ctx, "tcp", h.address)
+	if err != nil {
+		return nil, err
+	}
+	socket := &meshSocket{Conn: raw}
+	config := h.identity.tlsConfig(func(f string) bool { return f == h.fingerprint }, protocol)
+	config.ServerName, _, _ = net.SplitHostPort(h.address)
+	conn := tls.Client(socket, config)
+	_ = conn.SetDeadline(deadline)
+	err = conn.HandshakeContext(ctx)
+	if err == nil {
+		// In TLS 1.3 the client finishes before the server has checked its key. The
+		// server's first byte confirms that, so that a rejection is a failure to connect.
+		_, err = io.ReadFull(conn, make([]byte, 1))
+	}
+	if err != nil {
+		_ = raw.Close()
+		return nil, err
+	}
+	_ = conn.SetDeadline(time.Time{})
+	return &meshConn{conn, socket, h.fingerprint}, nil
 }
 
 // probeHosts tries to connect to each host that is down.
@@ -111,7 +124,8 @@ func (s *server) probeHosts() {
 
 func (s *server) acceptMesh(ctx context.Context, raw net.Conn) {
 	authenticated := s.handshakes.Add(raw)
-	conn := tls.Server(raw, s.meshTLS)
+	socket := &meshSocket{Conn: raw}
+	conn := tls.Server(socket, s.meshTLS)
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	err := conn.HandshakeContext(ctx)
 	authenticated()
@@ -124,7 +138,7 @@ func (s *server) acceptMesh(ctx context.Context, raw net.Conn) {
 	}
 	_ = conn.SetDeadline(time.Time{})
 	state := conn.ConnectionState()
-	client := &meshConn{conn, fingerprint(state.PeerCertificates[0])}
+	client := &meshConn{conn, socket, fingerprint(state.PeerCertificates[0])}
 	if state.NegotiatedProtocol == protoTCP {
 		defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
 		s.tunnelLocal(ctx, client)

@@ -56,7 +56,6 @@ type server struct {
 	publicTLS, meshTLS *tls.Config
 	handshakes         *connlimit.Limiter
 	egress             *egress
-	buffers            bufferPool
 	flusher            flusher
 	meters             *meters
 
