@@ -280,7 +280,7 @@ bench-fleet: build ## three coordinators with 200 and with 2,000 simulated agent
 	go run ./cmd/slipway/bench/fleet -bin bin/slipway $(ARGS)
 
 .PHONY: bench-proxy
-bench-proxy: build ## compare the service proxy's throughput with Caddy and nginx (ARGS="-rounds 5 -duration 3s")
+bench-proxy: build ## compare the service proxy's throughput with Caddy and nginx, also across hosts (ARGS="-rounds 5 -duration 3s")
 	.ci/bench-proxy $(ARGS)
 
 .PHONY: bench-sandbox

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -21,8 +22,12 @@ import (
 	"time"
 )
 
-// goal is the least throughput of the proxy, relative to Caddy's.
-const goal = 0.9
+const (
+	// goal is the least throughput of the proxy, relative to Caddy's.
+	goal = 0.9
+	// goalAcross is the least throughput across hosts, relative to that of two Caddys with mutual TLS.
+	goalAcross = 1.2
+)
 
 var bodies = []struct {
 	path string
@@ -62,7 +67,7 @@ func run(ctx context.Context, o options) (err error) {
 	}
 	out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	defer out.Flush()
-	fmt.Fprintln(out, "BODY\tSERVER\tREQUESTS/S\tOF CADDY")
+	fmt.Fprintln(out, "BODY\tSERVER\tREQUESTS/S\tOF CADDY\tOF TWO CADDYS")
 	var missed error
 	for _, body := range bodies {
 		rates := map[string][]float64{}
@@ -77,18 +82,40 @@ func run(ctx context.Context, o options) (err error) {
 				rates[t.name] = append(rates[t.name], rate)
 			}
 		}
-		for _, t := range s.targets {
-			ratios := slices.Clone(rates[t.name])
-			for i := range ratios {
-				ratios[i] /= rates[nameCaddy][i]
-			}
-			fmt.Fprintf(out, "%s\t%s\t%.0f\t%.2fx\n", body.path[1:], t.name, median(rates[t.name]), median(ratios))
-			if t.name == nameSlipway && median(ratios) < goal {
-				missed = fmt.Errorf("with %s bodies the proxy is below the goal of %.1fx of Caddy", body.path[1:], goal)
-			}
+		missed = errors.Join(missed, report(out, body.path[1:], s.targets, rates))
+	}
+	return missed
+}
+
+// report prints the rows of one body size, and returns the goals that they miss.
+func report(out io.Writer, body string, targets []target, rates map[string][]float64) (missed error) {
+	var chained []float64
+	for _, chain := range chains {
+		if chained == nil || median(rates[chain.name]) > median(chained) {
+			chained = rates[chain.name]
+		}
+	}
+	for _, t := range targets {
+		ofOne := medianRatio(rates[t.name], rates[nameCaddy])
+		ofTwo := medianRatio(rates[t.name], chained)
+		fmt.Fprintf(out, "%s\t%s\t%.0f\t%.2fx\t%.2fx\n", body, t.name, median(rates[t.name]), ofOne, ofTwo)
+		if t.name == nameSlipway && ofOne < goal {
+			missed = errors.Join(missed, fmt.Errorf("with %s bodies the proxy is below the goal of %.1fx of Caddy", body, goal))
+		}
+		if t.name == nameAcross && ofTwo < goalAcross {
+			missed = errors.Join(missed, fmt.Errorf("with %s bodies two proxies are below the goal of %.1fx of two Caddys", body, goalAcross))
 		}
 	}
 	return missed
+}
+
+// medianRatio compares the rates of each round.
+func medianRatio(rates, baseline []float64) float64 {
+	ratios := slices.Clone(rates)
+	for i := range ratios {
+		ratios[i] /= baseline[i]
+	}
+	return median(ratios)
 }
 
 var requestRate = regexp.MustCompile(`Requests/sec:\s+([0-9.]+)`)
@@ -96,7 +123,7 @@ var requestRate = regexp.MustCompile(`Requests/sec:\s+([0-9.]+)`)
 // measure returns the requests per second that wrk achieves. Any failed request is an error.
 func measure(ctx context.Context, o options, url string) (float64, error) {
 	out, err := exec.CommandContext(ctx, "wrk", "--threads", "1", "--timeout", "30s", "--connections", strconv.Itoa(o.connections),
-		"--duration", strconv.Itoa(int(o.duration.Seconds())), url).CombinedOutput()
+		"--duration", strconv.Itoa(int(o.duration.Seconds())), "--header", "Host: "+hostName, url).CombinedOutput()
 	if err != nil {
 		return 0, fmt.Errorf("wrk: %w\n%s", err, out)
 	}

@@ -27,7 +27,13 @@ import (
 const (
 	nameCaddy   = "Caddy"
 	nameSlipway = "Slipway"
+	nameAcross  = "Slipway, across hosts"
+
+	// hostName is the Host of all requests. A Caddy that checks client certificates requires it to be the TLS server name.
+	hostName = "bench.test"
 )
+
+var caddyCommand = []string{"caddy", "run", "--adapter", "caddyfile", "--config"}
 
 const nginxConfig = `daemon off;
 worker_processes %[1]s;
@@ -54,7 +60,7 @@ const caddyConfig = `{
 	admin off
 	auto_https off
 }
-http://%s {
+http://%s:%s {
 	bind 127.0.0.1
 	reverse_proxy %s {
 		transport http {
@@ -71,6 +77,7 @@ type target struct{ name, address string }
 type servers struct {
 	dir      string
 	targets  []target
+	inner    string // the address of the Caddy behind the chains
 	cleanups []func()
 }
 
@@ -106,11 +113,14 @@ func startServers(ctx context.Context, binary string) (s *servers, err error) {
 	}{
 		{"backend", fmt.Sprintf(nginxConfig, "1", s.dir, "backend", fmt.Sprintf(nginxBackend, backend, s.dir)), []string{"nginx", "-e", "stderr", "-c"}},
 		{"nginx", fmt.Sprintf(nginxConfig, "auto", s.dir, "nginx", fmt.Sprintf(nginxProxy, nginx, backend)), []string{"nginx", "-e", "stderr", "-c"}},
-		{"caddy", fmt.Sprintf(caddyConfig, caddy, backend), []string{"caddy", "run", "--adapter", "caddyfile", "--config"}},
+		{"caddy", fmt.Sprintf(caddyConfig, hostName, portOf(caddy), backend), caddyCommand},
 	} {
 		if err := s.startProgram(p.name, p.config, p.command); err != nil {
 			return s, err
 		}
+	}
+	if err := s.startChains(backend); err != nil {
+		return s, err
 	}
 	if err := s.startSlipway(ctx, binary, netip.MustParseAddrPort(backend)); err != nil {
 		return s, err
@@ -121,7 +131,7 @@ func startServers(ctx context.Context, binary string) (s *servers, err error) {
 			return s, fmt.Errorf("%s does not serve: %w\n%s", t.name, err, log)
 		}
 	}
-	return s, nil
+	return s, s.checkMutualTLS(ctx)
 }
 
 // startProgram runs a command whose last argument is the path of its configuration.
@@ -132,6 +142,8 @@ func (s *servers) startProgram(name, config string, command []string) error {
 	}
 	cmd := exec.Command(command[0], append(command[1:], path)...)
 	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+s.dir, "XDG_DATA_HOME="+s.dir)
+	// Linux divides the CPU among sessions first, and each of Slipway's proxies has its own.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	p, err := launch.Start(cmd, filepath.Join(s.dir, "log"))
 	if err != nil {
 		return err
@@ -148,11 +160,11 @@ func (s *servers) startSlipway(ctx context.Context, binary string, backend netip
 	}
 	key := service.Key{Environment: "bench", Service: "backend"}
 	routing := service.Routing{Environments: []service.Ingress{{Name: key.Environment}}, Routes: []service.Route{{
-		Key: key, Protocol: service.ProtocolHTTP, Port: 80, Hosts: []string{"127.0.0.1"},
+		Key: key, Protocol: service.ProtocolHTTP, Port: 80, Hosts: []string{hostName},
 		Backends: []service.Backend{{Instance: "backend", Agent: "host-0", Protocol: service.ProtocolHTTP}},
 	}}}
 	var clients []*proxy.Client
-	for i, name := range []string{nameSlipway, nameSlipway + ", across hosts"} {
+	for i, name := range []string{nameSlipway, nameAcross} {
 		agent := fmt.Sprint("host-", i)
 		c := proxy.NewClient(proxy.Config{
 			Dir: filepath.Join(s.dir, agent), Agent: ci.AgentID(agent), Command: []string{binary, "proxy"}, Log: slog.Default(),
@@ -179,8 +191,13 @@ func (s *servers) startSlipway(ctx context.Context, binary string, backend netip
 // awaitServer returns once a server delivers the first body in full.
 func awaitServer(ctx context.Context, address string) error {
 	client := http.Client{Timeout: 10 * time.Second}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+bodies[0].path, nil)
+	if err != nil {
+		return err
+	}
+	req.Host = hostName
 	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		res, err := client.Get("http://" + address + bodies[0].path)
+		res, err := client.Do(req)
 		if err == nil {
 			size, _ := io.Copy(io.Discard, res.Body)
 			_ = res.Body.Close()
