@@ -27,6 +27,8 @@ const (
 	// A starting instance is checked after firstCheck, then at growing intervals, so
 	// that a rollout does not wait a whole interval for a container that starts quickly.
 	firstCheck = 20 * time.Millisecond
+	// firstPortCheck takes its place while the port refuses connections. Such a check costs the application nothing.
+	firstPortCheck = 5 * time.Millisecond
 	// maxCheckOutput bounds what is read from a health command.
 	maxCheckOutput = 64 << 10
 	// hintInterval is how often the agent looks for the reason why a port refuses connections.
@@ -67,6 +69,14 @@ func (h *health) observe(now time.Time, passed bool) time.Duration {
 	}
 	h.state = service.StateHealthy
 	return h.interval
+}
+
+// awaitPort records that a starting instance does not listen yet, and returns the time until the next
+// check. That is about an eighth of the time that the instance has taken so far.
+func (h *health) awaitPort() time.Duration {
+	h.passingSince = time.Time{}
+	h.pause = min(max(h.pause*9/8, firstPortCheck), h.interval)
+	return h.pause
 }
 
 // restartLimit decides when a container that fails its checks is restarted. The limit doubles
@@ -123,7 +133,11 @@ func (w *worker) checkHealth(ctx context.Context, a *service.Assignment, c conta
 			return nil
 		}
 		next, before := h.interval, h.state
-		if !isTemporary(err) {
+		switch {
+		case isTemporary(err):
+		case h.state == service.StateStarting && errors.Is(err, syscall.ECONNREFUSED):
+			next = h.awaitPort()
+		default:
 			next = h.observe(time.Now(), err == nil)
 		}
 		// Before the state, so that a rollout does not end without its warnings.

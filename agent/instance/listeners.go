@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,12 +19,9 @@ var engineDNS = netip.MustParseAddr("127.0.0.11")
 
 // listeners returns the TCP addresses on which a container listens, or nil if they cannot be read.
 func (w *worker) listeners(ctx context.Context, c containerState) []netip.AddrPort {
-	dir := "/proc/" + strconv.Itoa(c.pid)
-	// An agent in a PID namespace of its own sees another process under that number, or none.
-	if group, err := os.ReadFile(dir + "/cgroup"); err == nil && strings.Contains(string(group), c.id) {
-		v4, _ := os.ReadFile(dir + "/net/tcp")
-		v6, _ := os.ReadFile(dir + "/net/tcp6") // absent without IPv6
-		return parseListeners(string(v4) + string(v6))
+	if c.visibleIn(hostProc) {
+		pid := strconv.Itoa(c.pid)
+		return parseListeners(readProc(hostProc, pid, "net/tcp") + readProc(hostProc, pid, "net/tcp6")) // the second is absent without IPv6
 	}
 	ctx, cancel := context.WithTimeout(ctx, listenersTimeout)
 	defer cancel()

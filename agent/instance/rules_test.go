@@ -91,3 +91,29 @@ func FuzzParseRoutes(f *testing.F) {
 		}
 	})
 }
+
+func TestOpenedPortIsNoticedSoon(t *testing.T) {
+	t.Parallel()
+	for opens := time.Millisecond; opens < time.Minute; opens += opens / 7 {
+		h := health{state: service.StateStarting, interval: 2 * time.Second}
+		var now time.Duration
+		checks := 0
+		for ; now < opens; checks++ {
+			now += h.awaitPort()
+		}
+		if late := now - opens; late > min(opens/8+firstPortCheck, h.interval) || checks > 100 {
+			t.Errorf("a port that opens after %s is noticed %s later, after %d checks", opens, late, checks)
+		}
+	}
+}
+
+func TestClosedPortRestartsTheHealthyPeriod(t *testing.T) {
+	t.Parallel()
+	h := health{state: service.StateStarting, interval: time.Second, healthyAfter: 2 * time.Second}
+	h.observe(time.Unix(0, 0), true)
+	h.awaitPort()
+	h.observe(time.Unix(2, 0), true)
+	if h.state != service.StateStarting {
+		t.Errorf("the state is %s after one passed check", h.state)
+	}
+}

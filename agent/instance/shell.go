@@ -26,7 +26,7 @@ const (
 	listTimeout = 30 * time.Second
 	// listProcesses uses only built-in commands, because the image may have nothing but the shell.
 	// The process of a script has the script's name, so its interpreter is read from its arguments.
-	// Bash has its script at descriptor 255; see proc.exitTrap.
+	// Bash has its script at descriptor 255; see proc.exitTrap. mayBeShell must accept all that it names a shell.
 	listProcesses = `for p in /proc/[0-9]*; do
 	echo "Pid: ${p#/proc/}"
 	[ -p $p/fd/0 ] && echo "Stdin: pipe"
@@ -158,7 +158,7 @@ func (s *shellStop) next(all []proc) (suspend, signal []int, running bool) {
 // them within the grace period. If handled is false, it has sent nothing and the engine's signal is needed.
 func (w *worker) stopShell(ctx context.Context, c containerState, grace time.Duration) (handled, finished bool) {
 	s := &shellStop{signal: c.stopSignal}
-	if s.signal == 0 || s.signal == unix.SIGKILL || grace <= 0 {
+	if s.signal == 0 || s.signal == unix.SIGKILL || grace <= 0 || !c.mayRunShell(hostProc) {
 		return false, false
 	}
 	shell := "/bin/sh" // an image without one fails the listing
