@@ -299,6 +299,9 @@ func (r *Runtime) container(s runtime.Spec, img found, gateway, sandbox string) 
 	switch {
 	case s.Network == ci.NetworkNone:
 		host.NetworkMode = network.NetworkNone
+		// The engine then sets up nothing in the empty network namespace, which is half of a start.
+		// That includes /etc/hosts, which a user's program may need for localhost.
+		cfg.NetworkDisabled = s.Builder
 	case s.Join != nil:
 		// The source address identifies the service to the proxy, so it must not be forged.
 		host.NetworkMode, host.ExtraHosts, host.CapDrop = container.NetworkMode(s.Join.Name), s.Join.ExtraHosts, []string{"NET_RAW"}

@@ -14,7 +14,7 @@ import (
 )
 
 // BenchmarkUp compares `slipway up` after a one-line change with docker build, push and run plus
-// the health wait. Both use the default health check. The goal is a ratio of the medians of at most 1.3.
+// the health wait. Both use the default health check. The goal is a ratio of the medians of at most 1.2.
 func BenchmarkUp(b *testing.B) {
 	const healthWait = 2 * time.Second // the default healthy_after
 	needs.Image(b, busybox)
