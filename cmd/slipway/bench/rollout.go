@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
@@ -15,6 +17,7 @@ const rolloutReplicas = 4
 
 // rollout is the time of `slipway deploy --wait` for a rolling update, one instance at a time.
 // Its floor starts as many containers in series, and waits for healthy_after after each.
+// A second floor starts them on a user-defined network, as isolation requires for a service. The difference is the engine's own cost.
 func rollout(ctx context.Context, b *bed) (rows []row, err error) {
 	slipway := func(ctx context.Context, input string, args ...string) error {
 		cmd := exec.CommandContext(ctx, b.bin, args...)
@@ -31,6 +34,13 @@ func rollout(ctx context.Context, b *bed) (rows []row, err error) {
 		ctx := context.WithoutCancel(ctx)
 		err = errors.Join(err, slipway(ctx, "", "service", "rm", "rollout", "--service", "rollout", "--wait", "--yes", "--timeout", "1m"), slipway(ctx, "", "env", "rm", "rollout", "--yes"))
 	}()
+	var network struct{ ID string }
+	if err := b.engine.call(ctx, http.MethodPost, "/networks/create", object{"Name": "slipway-bench-" + rand.Text()}, &network); err != nil {
+		return nil, err
+	}
+	defer func() {
+		err = errors.Join(err, b.engine.call(context.WithoutCancel(ctx), http.MethodDelete, "/networks/"+network.ID, nil, nil))
+	}()
 	for _, wait := range []time.Duration{2 * time.Second, 0} { // the default, and none
 		file := fmt.Sprintf("service: rollout\ndeploy: { command: [%s, serve, ':8080'], port: 8080, replicas: %d, health: { http: /, healthy_after: %s } }\n",
 			loadPath, rolloutReplicas, wait)
@@ -38,11 +48,18 @@ func rollout(ctx context.Context, b *bed) (rows []row, err error) {
 		if err := deploy(); err != nil { // so that each measured rollout replaces instances
 			return rows, err
 		}
-		var floor, ours times
+		var floor, isolated, ours times
 		for range b.times(5, 1) {
-			starts, err := b.engine.startServers(ctx, b.image, rolloutReplicas)
+			starts, err := b.engine.startServers(ctx, b.image, "bridge", rolloutReplicas)
 			if err != nil {
 				return rows, err
+			}
+			if wait == 0 {
+				took, err := b.engine.startServers(ctx, b.image, network.ID, rolloutReplicas)
+				if err != nil {
+					return rows, err
+				}
+				isolated = append(isolated, took)
 			}
 			began := time.Now()
 			if err := deploy(); err != nil {
@@ -55,14 +72,17 @@ func rollout(ctx context.Context, b *bed) (rows []row, err error) {
 			}
 		}
 		name := fmt.Sprintf("rollout of %d, healthy_after %s", rolloutReplicas, wait)
-		rows = append(rows, row{Name: name, Unit: "ms", Floor: floor.p50(), Ours: ours.p50(), N: len(ours)}.atMost(1.5))
+		rows = append(rows, row{Name: name, Unit: "ms", Floor: floor.p50(), Ours: ours.p50(), N: len(ours)}.atMost(1.3))
+		if wait == 0 {
+			rows = append(rows, row{Name: "the same, floor on a user-defined network", Unit: "ms", Floor: isolated.p50(), Ours: ours.p50(), N: len(ours)}.withRatio())
+		}
 	}
 	return rows, nil
 }
 
-// startServers returns how long it takes to start n containers in series on the default bridge,
+// startServers returns how long it takes to start n containers in series on a network,
 // each until it accepts connections. Their removal is not timed.
-func (e *engine) startServers(ctx context.Context, image string, n int) (took time.Duration, err error) {
+func (e *engine) startServers(ctx context.Context, image, network string, n int) (took time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	var containers []string
@@ -76,9 +96,12 @@ func (e *engine) startServers(ctx context.Context, image string, n int) (took ti
 	for range n {
 		var c struct {
 			ID              string
-			NetworkSettings struct{ IPAddress string }
+			NetworkSettings struct {
+				Networks map[string]struct{ IPAddress string }
+			}
 		}
-		if err := e.call(ctx, http.MethodPost, "/containers/create", object{"Image": image, "Cmd": []string{loadPath, "serve", ":8080"}}, &c); err != nil {
+		spec := object{"Image": image, "Cmd": []string{loadPath, "serve", ":8080"}, "HostConfig": object{"NetworkMode": network}}
+		if err := e.call(ctx, http.MethodPost, "/containers/create", spec, &c); err != nil {
 			return 0, err
 		}
 		at := "/containers/" + c.ID
@@ -86,11 +109,15 @@ func (e *engine) startServers(ctx context.Context, image string, n int) (took ti
 		if err := errors.Join(e.call(ctx, http.MethodPost, at+"/start", nil, nil), e.call(ctx, http.MethodGet, at+"/json", nil, &c)); err != nil {
 			return 0, err
 		}
-		if c.NetworkSettings.IPAddress == "" {
-			return 0, errors.New("the container has no address on the default bridge")
+		var ip string
+		for _, endpoint := range c.NetworkSettings.Networks {
+			ip = cmp.Or(ip, endpoint.IPAddress)
+		}
+		if ip == "" {
+			return 0, fmt.Errorf("the container has no address on the network %s", network)
 		}
 		for ; ; <-retry.C {
-			conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", net.JoinHostPort(c.NetworkSettings.IPAddress, "8080"))
+			conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", net.JoinHostPort(ip, "8080"))
 			if err == nil {
 				_ = conn.Close() // nothing was written
 				break
