@@ -24,6 +24,10 @@ func (s *Service) Refresh(ctx context.Context, client forge.Forge, r *ci.Repo) e
 	case info.ID != r.ForgeID:
 		return ci.Errorf(ci.Conflict, "%s is not the repository that was linked under that name: unlink it and link it again", r.Name)
 	}
+	info.DefaultBranch, err = DefaultBranch(ctx, client, r, info)
+	if err != nil {
+		return err
+	}
 	return s.update(ctx, r, info)
 }
 

@@ -156,7 +156,10 @@ func (s *Service) open(ctx context.Context, l Lookup) (*ci.Repo, forge.Forge, *c
 	if r.ID != "" && info.ID != r.ForgeID {
 		return nil, nil, nil, ci.Errorf(ci.Conflict, "%s is not the repository that was linked under that name: unlink it and link it again", r.Name)
 	}
-	r.DefaultBranch = info.DefaultBranch
+	r.DefaultBranch, err = links.DefaultBranch(ctx, client, r, info)
+	if err != nil {
+		return nil, nil, nil, links.Explain("repo", err)
+	}
 	head, err := resolve(ctx, client, r, l.Ref)
 	return r, client, head, err
 }
