@@ -5,6 +5,7 @@ package sources
 import (
 	"bytes"
 	"cmp"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -64,6 +65,9 @@ func Of(p Project) (*Set, error) {
 	for _, pattern := range file.SourcePaths {
 		s.add(Root(pattern), "listed under sources as "+pattern, glob.NewFilter(glob.Trees, []string{pattern}).Match)
 	}
+	for _, name := range slices.Sorted(maps.Keys(p.Workflows)) {
+		s.addStepSources(name, p.Workflows[name])
+	}
 	for _, name := range p.Releasing() {
 		including := p.releasedPaths(name)
 		if len(including) > 0 {
@@ -81,6 +85,25 @@ func Of(p Project) (*Set, error) {
 
 func (s *Set) add(root, reason string, matches func(string) bool) {
 	s.rules = append(s.rules, rule{path.Clean(root), reason, matches})
+}
+
+// addStepSources adds the files that the steps of a workflow name under sources. A list with only exclusions names none.
+func (s *Set) addStepSources(file string, w *ci.Workflow) {
+	seen := map[string]bool{}
+	for i := range w.Steps {
+		step := &w.Steps[i]
+		list := strings.Join(step.Sources, "\x00")
+		if seen[list] {
+			continue
+		}
+		seen[list] = true
+		selects := glob.NewFilter(glob.Trees, step.Sources).Match
+		for _, pattern := range step.Sources {
+			if !strings.HasPrefix(pattern, "!") {
+				s.add(Root(pattern), "a source of step "+step.ID+" in "+path.Base(file), selects)
+			}
+		}
+	}
 }
 
 // Releasing returns the files of the workflows that produce the project's results, in order: the

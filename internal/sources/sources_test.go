@@ -41,6 +41,12 @@ func TestOf(t *testing.T) {
 			files: map[string]string{"images/api/dockerfile": "x"}, has: "images/api/a", lacks: "images/web/a",
 		},
 		{name: "a computed context", project: Project{Workflows: building("images/${{ vars.X }}")}, has: "images/web/a", lacks: "docs/a"},
+		{
+			name: "the sources of a step", has: "lib/a go.sum", lacks: "lib/a.md web/a",
+			project: Project{Workflows: map[string]*ci.Workflow{"api/.slipway/ci.yaml": {Steps: []ci.Step{
+				{Sources: ci.Filter{"lib", "go.*", "!**/*.md"}}, {Sources: ci.Filter{"!docs"}},
+			}}}},
+		},
 		{name: "an included file", project: Project{Includes: []string{"ci/go.yaml"}}, has: "ci/go.yaml", lacks: "ci/node.yaml"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
