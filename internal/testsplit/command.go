@@ -18,6 +18,7 @@ type Command struct {
 	Tests      []string // the arguments
 	Output     string   // the value of --output
 	Null       bool
+	Regexp     bool
 	AllowEmpty bool
 
 	Stdin          io.Reader
@@ -36,6 +37,8 @@ func (c *Command) ParseArgs(args []string) error {
 			return nil
 		case arg == "--allow-empty":
 			c.AllowEmpty = true
+		case arg == "--regexp":
+			c.Regexp = true
 		case arg == "--null" || arg == "-0":
 			c.Null = true
 		case arg == "--output" || arg == "-o":

@@ -74,6 +74,7 @@ func TestCommand(t *testing.T) {
 		"duplicates":                 {planned: four, stdin: "a\n./e\ne\nd\nb c\nb c\n", want: "./e\nb c\n"},
 		"paths in the workspace":     {planned: four, stdin: "/work/test-1/a\n/work/test-1/e\nd\nb c", want: "/work/test-1/e\nb c\n"},
 		"arguments":                  {planned: four, stdin: "ignored", args: []string{"a", "b c", "-0", "--", "d", "e"}, want: "b c\x00e\x00"},
+		"regular expressions":        {planned: []string{"a", "e/(g)/[id].js"}, args: []string{"--regexp", "a", "./e/(g)/[id].js"}, want: `(^|/)e/\(g\)/\[id\]\.js$` + "\n"},
 		"an allowed empty share":     {planned: four[:1], args: []string{"a", "--allow-empty"}},
 		"an allowed empty list":      {args: []string{"--allow-empty"}},
 		"outside a step":             {prepare: func(s step) { clear(s.env) }, stdin: "b\na\n", want: "b\na\n"},

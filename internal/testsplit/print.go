@@ -94,7 +94,23 @@ func (c *Command) print(p plan) error {
 	}
 	out := bufio.NewWriter(c.Stdout)
 	for _, name := range p.Tests {
+		if c.Regexp {
+			name = quoteRegexp(name)
+		}
 		_, _ = out.WriteString(name + end) // Flush returns the error
 	}
 	return out.Flush()
+}
+
+// quoteRegexp returns a regular expression for a name, or for a path that ends with it. It avoids
+// the package regexp, which the init cannot afford.
+func quoteRegexp(name string) string {
+	quoted := []byte("(^|/)")
+	for _, c := range []byte(strings.TrimPrefix(name, "./")) {
+		if strings.IndexByte(`\.+*?()|[]{}^$`, c) >= 0 {
+			quoted = append(quoted, '\\')
+		}
+		quoted = append(quoted, c)
+	}
+	return string(quoted) + "$"
 }

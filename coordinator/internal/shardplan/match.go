@@ -25,8 +25,19 @@ type suffix struct {
 	before map[string]*suffix
 	// exact are the names with exactly these words. They differ only in punctuation.
 	exact []int
-	// longer are the first two of the names with more words before these.
+	// longer are the first two of the names with the fewest words before these, and extra is that number.
 	longer []int
+	extra  int
+}
+
+func (s *suffix) noteLonger(name, extra int) {
+	switch {
+	case len(s.longer) == 0 || extra < s.extra:
+		s.longer = []int{name}
+		s.extra = extra
+	case extra == s.extra && len(s.longer) == 1:
+		s.longer = append(s.longer, name)
+	}
 }
 
 // newMatcher returns the root of the trie.
@@ -34,10 +45,8 @@ func newMatcher(names []string) *suffix {
 	root := &suffix{}
 	for i, name := range names {
 		node := root
-		for _, word := range slices.Backward(words(name)) {
-			if len(node.longer) < 2 {
-				node.longer = append(node.longer, i)
-			}
+		for place, word := range slices.Backward(words(name)) {
+			node.noteLonger(i, place+1)
 			if node.before == nil {
 				node.before = map[string]*suffix{}
 			}
@@ -54,7 +63,7 @@ func newMatcher(names []string) *suffix {
 // match returns the listed names that a test case belongs to: those that have the most words in
 // common with its file or class, followed by its name. A listed name may lack the leading words of
 // the report's, as ./cart does for example.com/shop/cart. It may also have more, as
-// src/test/java/shop/CartTest.java has for shop.CartTest, if no other name ends alike.
+// src/test/java/shop/CartTest.java has for shop.CartTest, if every other name that ends alike is longer.
 func (root *suffix) match(t *results.Test) (names []int) {
 	most := 0
 	name := words(t.Name)

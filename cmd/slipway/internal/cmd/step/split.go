@@ -32,6 +32,7 @@ it prints the complete list. Agents put this command on the PATH of every step.`
 		return &cli.ExitError{Code: cli.ExitUsage, Err: split.Fail(err)}
 	})
 	cmd.Flags().BoolVarP(&split.Null, "null", "0", false, "end each name with NUL instead of a newline, for xargs -0")
+	cmd.Flags().BoolVar(&split.Regexp, "regexp", false, "print each path as a regular expression, for runners such as Playwright and Jest")
 	cmd.Flags().BoolVar(&split.AllowEmpty, "allow-empty", false, "print nothing instead of failing if the list or this shard's share is empty")
 	return cmd
 }
