@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/cache"
 	"github.com/slipway-ci/slipway/agent/checkout"
 	"github.com/slipway-ci/slipway/agent/logship"
+	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/agent/supervisor"
 	"github.com/slipway-ci/slipway/internal/testsplit"
@@ -86,6 +88,9 @@ func (w workspaces) PrepareWith(ctx context.Context, a *supervisor.Assignment, g
 		Source: a.Source, Checkout: a.Step.Checkout, Shown: a.Step.Docker.Reaches() || a.Step.Docker == ci.DockerPrivate,
 		Access: &checkout.Access{Restricted: a.Restricted, Credentials: git, KeyDir: keyDir}, Limit: limit,
 	}, tell)
+	if errors.Is(err, checkout.ErrNoSources) { // another try would fail too
+		err = &runtime.Problem{Reason: ci.ReasonInvalidPath, Err: err}
+	}
 	return supervisor.Workspace(ws), err
 }
 

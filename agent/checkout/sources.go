@@ -1,7 +1,9 @@
 package checkout
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -11,6 +13,9 @@ import (
 	"github.com/slipway-ci/slipway/internal/glob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
+
+// ErrNoSources means that a Limit selects no file.
+var ErrNoSources = errors.New("sources selects no file")
 
 // keepSources deletes every .git from a checkout, and the files that sources does not select. No
 // step has run there yet. A directory stays if it has a selected file, or is empty and selected.
@@ -26,7 +31,7 @@ func keepSources(target string, sources ci.Filter, tell func(string)) error {
 	}
 	listed := strings.Join(sources, ", ")
 	if len(p.kept) == 0 {
-		return ci.Errorf(ci.Invalid, "sources selects no file: %s; paths start at the repository's root", listed)
+		return fmt.Errorf("%w: %s; paths start at the repository's root", ErrNoSources, listed)
 	}
 	tell(fmt.Sprintf("the workspace has no .git, and only the files of sources: %s (%d in total)", listed, len(p.kept)))
 	for _, pattern := range sources {
@@ -34,13 +39,37 @@ func keepSources(target string, sources ci.Filter, tell func(string)) error {
 			tell("warning: sources: " + pattern + " selects no file")
 		}
 	}
+	for _, l := range p.links[:min(len(p.links), maxCheckedLinks)] {
+		below := func(name string) bool { return strings.HasPrefix(name+"/", l.target+"/") }
+		if l.target != "." && !slices.ContainsFunc(p.kept, below) {
+			tell(fmt.Sprintf("warning: sources does not have %q, the target of the symbolic link %q", l.target, l.name))
+		}
+	}
 	return nil
 }
+
+// maxCheckedLinks bounds the warnings about symbolic links.
+const maxCheckedLinks = 100
 
 type pruner struct {
 	root   string
 	filter glob.Filter
 	kept   []string
+	links  []link // the kept ones that point into the repository
+}
+
+type link struct{ name, target string }
+
+func (p *pruner) keep(name string, entry fs.DirEntry) {
+	p.kept = append(p.kept, name)
+	if entry.Type()&fs.ModeSymlink == 0 {
+		return
+	}
+	to, err := os.Readlink(filepath.Join(p.root, name))
+	target := path.Join(path.Dir(name), to)
+	if err == nil && !path.IsAbs(to) && filepath.IsLocal(target) {
+		p.links = append(p.links, link{name, target})
+	}
 }
 
 // prune deletes what does not stay below dir, and reports whether dir stays.
@@ -61,7 +90,7 @@ func (p *pruner) prune(dir string) (stays bool, _ error) {
 			keep, err = p.prune(name)
 		case p.filter.Match(name):
 			keep = true
-			p.kept = append(p.kept, name)
+			p.keep(name, entry)
 		}
 		if err == nil && !keep {
 			err = os.RemoveAll(filepath.Join(p.root, name))

@@ -15,14 +15,19 @@ func TestLimit(t *testing.T) {
 	repo, _, _ := repository(t)
 	write(t, filepath.Join(repo, "b", "notes.md"), "notes\n")
 	write(t, filepath.Join(repo, "bb", "d.txt"), "d\n")
+	err := os.Symlink("../a.txt", filepath.Join(repo, "bb", "l"))
+	if err != nil {
+		t.Fatal(err)
+	}
 	sha := commit(t, repo)
 	for name, c := range map[string]struct {
 		sources    ci.Filter
 		want, said string
 	}{
-		"every file":      {nil, "a.txt b b/c.txt b/notes.md bb bb/d.txt", "no .git"},
+		"every file":      {nil, "a.txt b b/c.txt b/notes.md bb bb/d.txt bb/l", "no .git"},
 		"a directory":     {ci.Filter{"b", "!**/*.md"}, "b b/c.txt", "(1 in total)"},
-		"only exclusions": {ci.Filter{"!b"}, "a.txt bb bb/d.txt", "(2 in total)"},
+		"only exclusions": {ci.Filter{"!b"}, "a.txt bb bb/d.txt bb/l", "(3 in total)"},
+		"a link":          {ci.Filter{"bb/l"}, "bb bb/l", `does not have "a.txt"`},
 		"one mistyped":    {ci.Filter{"a.txt", "lbs"}, "a.txt", "lbs selects no file"},
 		"all mistyped":    {ci.Filter{"lbs", ".git"}, "", "sources selects no file"},
 	} {

@@ -60,6 +60,8 @@ type ReusedResult struct {
 	Outputs     map[string]string
 	Log         ci.LogManifest
 	Artifacts   []ci.Artifact
+	// Split is the plan that the shards ran with, so that the retry of one repeats its share.
+	Split *ci.TestSplit `json:",omitempty"`
 }
 
 // Generations returns a number that grows whenever a step of the run is opened again or added.
@@ -150,6 +152,7 @@ func (e *edit) reuse(i int, result *ReusedResult, fence uint64) {
 		Outputs: maps.Clone(result.Outputs), Artifacts: slices.Clone(result.Artifacts),
 		QueuedSince: now.Cluster, QueuedAt: now.Wall, StartedAt: now.Wall, FinishedAt: now.Wall,
 	})
+	s.Split = result.Split
 	show(s)
 	e.begin()
 }

@@ -70,7 +70,7 @@ var hints = map[Reason]hint{
 		"retry the step; if the error recurs, check the message and the agent's log",
 	},
 	ReasonInvalidPath: {
-		"a path under the step's `workdir`, `inputs`, `cache` or `artifacts` cannot be used",
+		"a path under the step's `workdir`, `sources`, `inputs`, `cache` or `artifacts` cannot be used",
 		"correct the workflow; the message names the path and the cause",
 	},
 	ReasonArtifactUpload: {

@@ -78,7 +78,7 @@ func definition(rendered *ci.Step) map[string]string {
 		if !renamed {
 			name = strings.ToLower(field.Name)
 		}
-		parts["the step's "+name] = string(encode(value.Interface()))
+		parts["the key "+name] = string(encode(value.Interface()))
 	}
 	return parts
 }

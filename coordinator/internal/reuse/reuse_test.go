@@ -116,7 +116,7 @@ func TestMissNamesTheInput(t *testing.T) {
 			{func() { w.setSecret("second") }, "private", "secret TOKEN has changed"},
 			{func() { w.images["db"] = "sha256:3" }, "unit", "the image of service db has changed"},
 			{func() { w.images["go"] = "sha256:4" }, "lint", "the image has changed"},
-			{func() { w.yaml = strings.Replace(w.yaml, "run: lint", "run: vet", 1) }, "lint", "the step's run has changed"},
+			{func() { w.yaml = strings.Replace(w.yaml, "run: lint", "run: vet", 1) }, "lint", "the key run has changed"},
 		} {
 			c.change()
 			w.wantMiss(w.run(), c.step, c.why)
@@ -214,6 +214,22 @@ func TestShardsAreReusedTogether(t *testing.T) {
 		last := w.run()
 		w.wantMiss(last, "test-my-1", "from different runs")
 		w.wantHit(last, "test-pg-1", second)
+	})
+}
+
+func TestReusedShardsKeepTheirPlan(t *testing.T) {
+	t.Parallel()
+	inWorld(t, header+"steps: [{ id: test, run: x, shards: 2 }]", func(w *world) {
+		w.during = func(r *ci.Run, step string) {
+			w.must(&state.SplitTests{Run: r.ID, Step: step, Attempt: r.Step(step).Last().ID, Split: ci.TestSplit{Digest: string(r.ID)}})
+		}
+		first, second := w.run(), w.run()
+		w.wantHit(second, "test-1", first)
+		w.must(&state.RetryRun{Run: second.ID, Mode: state.RetrySteps, Steps: []string{"test-1"}})
+		split, _ := state.SplitOf(w.finish(second.ID), "test-1")
+		if split.Digest != string(first.ID) {
+			w.t.Errorf("the retry has the plan of %s", split.Digest)
+		}
 	})
 }
 

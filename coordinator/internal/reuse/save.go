@@ -75,7 +75,9 @@ func (t *term) save(ctx context.Context, v *state.View, r *ci.Run, i int) error 
 	}
 	e := entry{Failed: !passed, At: s.FinishedAt, Result: state.ReusedResult{From: from}}
 	if passed {
-		e.Result = state.ReusedResult{From: from, ImageDigest: at.ImageDigest, Outputs: at.Outputs, Log: at.WholeLog(), Artifacts: at.Artifacts}
+		e.Result = state.ReusedResult{
+			From: from, ImageDigest: at.ImageDigest, Outputs: at.Outputs, Log: at.WholeLog(), Artifacts: at.Artifacts, Split: s.Split,
+		}
 	}
 	err = t.write(ctx, t.index(v), writable(v, r, s.ID, at), in, e)
 	if err != nil {
