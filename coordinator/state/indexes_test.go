@@ -46,3 +46,35 @@ func TestLinkedRunsMatchAScan(t *testing.T) {
 		}
 	}
 }
+
+// indexContents returns the keys in each index of the table.
+func (s *tableSpec[K, V]) indexContents(t *tables) (all [][]string) {
+	for _, x := range (*s.field(t)).indexes {
+		all = append(all, keysOf(x))
+	}
+	return all
+}
+
+// Restore builds indexes in bulk, while Apply updates them row by row.
+func TestRestoredIndexesEqualAppliedOnes(t *testing.T) {
+	t.Parallel()
+	type contents interface{ indexContents(*tables) [][]string }
+	applied := New()
+	for i, line := range goldenLines(t) {
+		applyGolden(t, applied, i, line)
+		if i%10 != 0 {
+			continue
+		}
+		restored := New()
+		if err := restored.Restore(saved(t, applied)); err != nil {
+			t.Fatal(err)
+		}
+		for _, r := range registry {
+			got := r.(contents).indexContents(&restored.t)
+			want := r.(contents).indexContents(&applied.t)
+			if !slices.EqualFunc(got, want, slices.Equal) {
+				t.Fatalf("after entry %d, table %s has the indexes %q, want %q", i, r.snapshotName(), got, want)
+			}
+		}
+	}
+}

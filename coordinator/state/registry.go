@@ -28,6 +28,7 @@ type tableSpec[K any, V comparable] struct {
 	// unsummed leaves the rows out of Sum.
 	unsummed bool
 	// encode and decode replace the default snapshot encoding, which is the row itself.
+	// decode cannot use indexes, and must not keep raw.
 	encode func(K, V) any
 	decode func(t *tables, raw []byte) error
 }
@@ -35,7 +36,9 @@ type tableSpec[K any, V comparable] struct {
 // registeredTable is a tableSpec without its type parameters.
 type registeredTable interface {
 	snapshotName() string
+	// create adds the empty table to t. It has no indexes until index is called.
 	create(t *tables)
+	index(t *tables)
 	// clone replaces the table in t by a copy.
 	clone(t *tables)
 	// freeze replaces the table in t by a copy for readers; see frozen.
@@ -61,7 +64,9 @@ func indexed[V any](keys ...func(v V, emit func(string))) []indexKeys[V] {
 
 func (s *tableSpec[K, V]) snapshotName() string { return s.name }
 
-func (s *tableSpec[K, V]) create(t *tables) { *s.field(t) = newTable(s.less, s.indexes...) }
+func (s *tableSpec[K, V]) create(t *tables) { *s.field(t) = newTable[K, V](s.less) }
+
+func (s *tableSpec[K, V]) index(t *tables) { buildIndexes(*s.field(t), s.indexes) }
 
 func (s *tableSpec[K, V]) clone(t *tables) {
 	f := s.field(t)
@@ -127,11 +132,24 @@ func (s *tableSpec[K, V]) carryOver(to, from *tables) {
 }
 
 func newTables() tables {
+	t := unindexedTables()
+	t.index()
+	return t
+}
+
+// unindexedTables returns empty tables to load rows into. The caller must call index afterwards.
+func unindexedTables() tables {
 	var t tables
 	for _, r := range registry {
 		r.create(&t)
 	}
 	return t
+}
+
+func (t *tables) index() {
+	for _, r := range registry {
+		r.index(t)
+	}
 }
 
 func (t *tables) copy() tables {

@@ -64,10 +64,10 @@ func (v *View) Hash() [32]byte {
 	return [32]byte(h.Sum(nil))
 }
 
-// snapItem is one row of a snapshot.
-type snapItem struct {
+// snapItem is one row of a snapshot. A reader takes Row undecoded, because it precedes Table in the encoding.
+type snapItem[R any] struct {
 	Table string
-	Row   cbor.RawMessage
+	Row   R
 }
 
 // write writes the rows in a fixed order.
@@ -76,12 +76,8 @@ func (v *View) write(w io.Writer) error {
 	enc := encMode.NewEncoder(b)
 	var failed error
 	put := func(table string, row any) bool {
-		if failed != nil {
-			return false
-		}
-		var raw []byte
-		if raw, failed = encMode.Marshal(row); failed == nil {
-			failed = enc.Encode(snapItem{table, raw})
+		if failed == nil {
+			failed = enc.Encode(snapItem[any]{table, row})
 		}
 		return failed == nil
 	}
@@ -118,15 +114,17 @@ func (s *Store) Restore(r io.Reader) error {
 	if v := head[len(snapshotMagic)]; v != snapshotVersion {
 		return ci.Errorf(ci.Unsupported, "cannot read snapshot: it has version %d, and this binary supports %d: start the slipway that wrote it, or a later one", v, snapshotVersion)
 	}
-	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1))
+	// With low memory, the decoder moves its entire window after every few blocks.
+	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(false))
 	if err != nil {
 		return fmt.Errorf("cannot read snapshot: %w", err)
 	}
 	defer z.Close()
-	t := newTables()
+	t := unindexedTables()
 	if err := t.read(z); err != nil {
 		return fmt.Errorf("cannot read snapshot: %w", err)
 	}
+	t.index()
 	s.replace(t)
 	all := newChangeSet()
 	all.all = true
@@ -137,8 +135,10 @@ func (s *Store) Restore(r io.Reader) error {
 func (t *tables) read(r io.Reader) error {
 	dec := decMode.NewDecoder(r)
 	known := false // whether the snapshot tells of events: older ones do not
+	var it snapItem[cbor.RawMessage]
 	for {
-		var it snapItem
+		it.Table = ""
+		it.Row = it.Row[:0] // all rows share one buffer
 		if err := dec.Decode(&it); err != nil {
 			if errors.Is(err, io.EOF) {
 				err = io.ErrUnexpectedEOF
@@ -158,7 +158,7 @@ func (t *tables) read(r io.Reader) error {
 	}
 }
 
-func (t *tables) readRow(it snapItem) error {
+func (t *tables) readRow(it snapItem[cbor.RawMessage]) error {
 	switch it.Table {
 	case "level":
 		if err := decMode.Unmarshal(it.Row, &t.level); err != nil {

@@ -124,6 +124,28 @@ func (t *table[K, V]) delete(k K) {
 	}
 }
 
+// buildIndexes gives indexes to a table that has none. Sorting the keys and appending them
+// is several times faster than inserting those of each row.
+func buildIndexes[K, V any](t *table[K, V], keys []indexKeys[V]) {
+	all := make([][]string, len(keys))
+	collect := make([]func(string), len(keys))
+	for i := range keys {
+		collect[i] = func(s string) { all[i] = append(all[i], s) }
+	}
+	var none V
+	t.scan(func(_ K, v V) bool {
+		for i, keysOf := range keys {
+			keysOf(v, none, collect[i])
+		}
+		return true
+	})
+	t.indexes = newIndexes(len(keys))
+	t.keys = keys
+	for i, x := range t.indexes {
+		x.load(all[i])
+	}
+}
+
 // scan calls fn for each row in order until it returns false.
 func (t *table[K, V]) scan(fn func(k K, v V) bool) { t.rows.Scan(visit(fn)) }
 
@@ -170,6 +192,14 @@ func (x index) replace(stale, fresh []string) {
 		if !slices.Contains(stale, s) {
 			x.set.Set(s)
 		}
+	}
+}
+
+// load sorts keys and adds them to the index.
+func (x index) load(keys []string) {
+	slices.Sort(keys)
+	for _, s := range keys {
+		x.set.Load(s)
 	}
 }
 

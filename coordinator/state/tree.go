@@ -11,6 +11,8 @@ type tree[T any] interface {
 	Less(a, b T) bool
 	Get(key T) (T, bool)
 	Set(v T) (old T, had bool)
+	// Load is Set, but faster for a value above all others.
+	Load(v T) (old T, had bool)
 	Delete(key T) (old T, had bool)
 	Scan(fn func(v T) bool)
 	Reverse(fn func(v T) bool)
