@@ -10,7 +10,15 @@ import (
 
 // ignoresEgress reports whether an agent would run a deployment without the egress rules that apply to it.
 func (p *planner) ignoresEgress(a *ci.Agent, deployment int) bool {
-	return !slices.Contains(a.Capabilities, ci.CapEgress) && state.RestrictsEgress(p.View, p.service.Key, deployment)
+	if slices.Contains(a.Capabilities, ci.CapEgress) {
+		return false
+	}
+	restricted, known := p.restricted[deployment]
+	if !known {
+		restricted = state.RestrictsEgress(p.View, p.service.Key, deployment)
+		p.restricted[deployment] = restricted
+	}
+	return restricted
 }
 
 // stopUnrestricted stops the containers that a new policy or a downgraded agent has left without their egress rules.

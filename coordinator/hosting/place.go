@@ -69,9 +69,10 @@ func (p *planner) placeWith(d *service.Deployment, want service.Want, task bool,
 		return nil
 	}
 	hosts, reason := p.hosts(d, mounts)
+	placed := p.spreadOf(d)
 	var best *candidate
 	for _, a := range hosts {
-		c := p.rate(a, d, task)
+		c := p.rate(a, d, placed, task)
 		// A host that is full now may have room by the time a prepared instance starts.
 		possible := c.fits || want == service.WantPrepare && service.Fits(d.Config.Resources, a.Capacity)
 		if possible && (best == nil || c.compare(best) < 0) {
@@ -205,20 +206,31 @@ func (c *candidate) compare(o *candidate) int {
 	return cmp.Or(cmp.Compare(c.inZone, o.inZone), cmp.Compare(c.onHost, o.onHost), cmp.Compare(o.free.Memory, c.free.Memory))
 }
 
-func (p *planner) rate(a *ci.Agent, d *service.Deployment, task bool) candidate {
-	c := candidate{agent: a, free: p.free(a)}
-	c.fits = service.Fits(d.Config.Resources, c.free)
+// spread counts the instances of one deployment.
+type spread struct {
+	byHost map[ci.AgentID]int
+	byZone map[string]int // empty if the deployment spreads over hosts only
+}
+
+// spreadOf counts the instances of d that will stay where they are.
+func (p *planner) spreadOf(d *service.Deployment) spread {
+	s := spread{byHost: map[ci.AgentID]int{}, byZone: map[string]int{}}
 	for _, in := range p.instances {
-		if in.Deployment != d.Number || !running(in) && !prepared(in) || p.displaced(in) {
+		active := running(in) || prepared(in)
+		if in.Deployment != d.Number || !active || p.displaced(in) {
 			continue
 		}
-		if in.Agent == a.ID {
-			c.onHost++
-		}
-		if d.Config.Spread != service.SpreadHost && p.zone(in.Agent) == p.zone(a.ID) {
-			c.inZone++
+		s.byHost[in.Agent]++
+		if d.Config.Spread != service.SpreadHost {
+			s.byZone[zoneOf(p.View.Agent(in.Agent))]++
 		}
 	}
+	return s
+}
+
+func (p *planner) rate(a *ci.Agent, d *service.Deployment, s spread, task bool) candidate {
+	c := candidate{agent: a, free: p.free(a), inZone: s.byZone[zoneOf(a)], onHost: s.byHost[a.ID]}
+	c.fits = service.Fits(d.Config.Resources, c.free)
 	if task { // a host that has the image starts it sooner
 		c.inZone, c.onHost = 0, -c.onHost
 	}
@@ -228,15 +240,20 @@ func (p *planner) rate(a *ci.Agent, d *service.Deployment, task bool) candidate 
 // free returns an agent's free capacity after the instances that this plan has started.
 func (p *planner) free(a *ci.Agent) ci.Resources {
 	free := a.Capacity.Sub(p.View.Load(a.ID).Resources)
-	for _, in := range p.all() {
-		if in.Agent != a.ID || !in.Holds() {
-			continue
-		}
-		if was := p.service.Instance(in.ID); was == nil || !was.Holds() {
-			free = free.Sub(in.Resources)
+	for _, instances := range [][]*service.Instance{p.instances, p.parked} {
+		for _, in := range instances {
+			if in.Agent != a.ID || !in.Holds() {
+				continue
+			}
+			was := p.service.Instance(in.ID)
+			if was == nil || !was.Holds() {
+				free = free.Sub(in.Resources)
+			}
 		}
 	}
 	return free
 }
 
-func (p *planner) zone(id ci.AgentID) string { return p.View.Agent(id).Tags["zone"] }
+func (p *planner) zone(id ci.AgentID) string { return zoneOf(p.View.Agent(id)) }
+
+func zoneOf(a *ci.Agent) string { return a.Tags["zone"] }

@@ -42,7 +42,8 @@ type planner struct {
 	instances, parked []*service.Instance
 	process           string
 	views             map[view]*service.Deployment
-	blocked           bool // a job waits for a host or for quota
+	restricted        map[int]bool // caches state.RestrictsEgress by deployment
+	blocked           bool         // a job waits for a host or for quota
 	op                state.ReconcileService
 	wake              ci.ClusterTime
 }
@@ -55,6 +56,7 @@ func Plan(in Input, key service.Key) Decision {
 	}
 	p := &planner{Input: in, env: in.View.Environment(key.Environment), service: s, op: state.ReconcileService{Key: key, Version: s.Version}}
 	p.views = map[view]*service.Deployment{}
+	p.restricted = map[int]bool{}
 	for _, instance := range s.Instances {
 		switch a := in.View.Agent(instance.Agent); {
 		case a == nil || a.State == ci.AgentGone || instance.Status.State == service.StateStopped:
