@@ -199,6 +199,7 @@ func (c *coordinator) open(ctx context.Context) error {
 		return errors.Join(err, nodeLn.Close())
 	}
 	c.mux = consensus.NewMux(nodeLn, identity, cfg.Log)
+	c.mux.LimitAgentsUntil(c.started)
 	c.gossip, err = gossip.Start(gossip.Config{
 		NodeName: c.who.NodeID, Bind: cfg.GossipBind, Advertise: cfg.GossipAdvertise, Key: cfg.GossipKey, Cluster: c.who.Cluster,
 		Meta: gossip.Meta{

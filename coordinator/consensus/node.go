@@ -97,6 +97,7 @@ type Node struct {
 	beats     beats
 	sums      sums
 	replay    *replayCost
+	replayTo  uint64 // the last entry of the log when the node started
 	// levelRetry is when optional fields may next cause an attempt to raise the level.
 	levelRetry atomic.Pointer[time.Time]
 	older      atomic.Bool // of tests: the others take this program for one of level 0
@@ -253,6 +254,7 @@ func (n *Node) startRaft() error {
 	if err != nil {
 		return fmt.Errorf("cannot start raft: %w", err)
 	}
+	n.replayTo = n.raft.LastIndex()
 	if len(saved) > 0 {
 		n.cfg.Log.Info("loaded the snapshot", "seconds", n.replay.loadTime().Seconds())
 	}

@@ -15,9 +15,9 @@ const (
 	replayCheckEvery = time.Second
 	// snapshotRetry is the pause after a failed snapshot, as on a full disk.
 	snapshotRetry = time.Minute
-	// recoveryLoads is how long a started node postpones work on the whole state, in multiples
-	// of the time that its snapshot took to load.
-	recoveryLoads = 3
+	// recoveryLoads is how long a started node postpones work on the whole state after its replay,
+	// in multiples of the time that its snapshot took to load.
+	recoveryLoads = 2
 )
 
 // replayCost estimates how long a restart would replay the log: as long as the entries since
@@ -71,6 +71,9 @@ func (c *replayCost) due() bool {
 // awaitRecovery gives the CPU to the replay, the election and reconnecting agents after a
 // restart. It returns false if ctx ends first.
 func (n *Node) awaitRecovery(ctx context.Context) bool {
+	if n.WaitApplied(ctx, n.replayTo) != nil {
+		return false
+	}
 	select {
 	case <-ctx.Done():
 		return false

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
 )
 
 func TestSnapshotIsDueByWork(t *testing.T) {
@@ -27,5 +29,24 @@ func TestSnapshotIsDueByWork(t *testing.T) {
 		c.loaded(20 * time.Second)
 		apply(20*time.Second, false)
 		apply(time.Second, true)
+	})
+}
+
+func TestRecoveryLastsBeyondTheReplay(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const load, replay = time.Second, time.Minute
+		n := &Node{cfg: Config{Store: state.New()}, ctx: t.Context(), replay: &replayCost{load: load}, replayTo: 7}
+		time.AfterFunc(replay, func() {
+			n.cfg.Store.Apply(n.replayTo, state.Entry{})
+			n.applied.tell()
+		})
+		began := time.Now()
+		if !n.awaitRecovery(t.Context()) {
+			t.Fatal("the wait was canceled")
+		}
+		if got, want := time.Since(began), replay+recoveryLoads*load; got != want {
+			t.Errorf("recovery lasted %s, want %s", got, want)
+		}
 	})
 }

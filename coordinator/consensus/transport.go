@@ -226,7 +226,9 @@ func (d memberDialer) try(ctx context.Context, node, proto, addr string) (*tls.C
 	if raw, err = d.count(raw); err != nil {
 		return nil, err
 	}
-	conn := tls.Client(raw, d.src.ClientConfig(pki.RoleCoordinator, node, proto))
+	config := d.src.ClientConfig(pki.RoleCoordinator, node, proto)
+	config.NextProtos = append(config.NextProtos, memberHint)
+	conn := tls.Client(raw, config)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, errors.Join(err, raw.Close())
 	}
