@@ -6,6 +6,7 @@
 package glob
 
 import (
+	"io/fs"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,7 +19,7 @@ import (
 type Pattern struct {
 	text     string
 	extended *regexp.Regexp // nil if the shell reading is the only one
-	literal  bool
+	literal  bool           // the pattern is a clean path
 }
 
 // Valid reports whether the brackets, braces and escapes of a pattern are complete.
@@ -26,7 +27,8 @@ func Valid(pattern string) bool { return pattern != "" && doublestar.ValidatePat
 
 // Compile prepares a pattern for matching. A leading ! has no meaning here; see Filter.
 func Compile(pattern string) Pattern {
-	return Pattern{text: pattern, extended: extend(pattern), literal: LiteralPrefix(pattern) == pattern}
+	literal := LiteralPrefix(pattern) == pattern && fs.ValidPath(pattern) && pattern != "."
+	return Pattern{text: pattern, extended: extend(pattern), literal: literal}
 }
 
 // LiteralPrefix returns the part of a pattern with which every match begins.
@@ -49,7 +51,7 @@ func (p Pattern) Match(name string) bool {
 
 // MatchTree reports whether the pattern matches a path or one of the directories above it.
 func (p Pattern) MatchTree(path string) bool {
-	if p.literal && p.text != "." && !strings.HasSuffix(p.text, "/") {
+	if p.literal {
 		rest, ok := strings.CutPrefix(path, p.text)
 		return ok && (rest == "" || rest[0] == '/')
 	}

@@ -189,7 +189,7 @@ func TestMissingArtifactIsAMiss(t *testing.T) {
 	inWorld(t, header+"steps: [{ id: build, run: x, artifacts: [{ paths: [out], expire: 1h }] }]", func(w *world) {
 		first := w.run()
 		w.wantHit(w.run(), "build", first)
-		time.Sleep(time.Hour)
+		w.advance(time.Hour)
 		second := w.run()
 		w.wantMiss(second, "build", "artifact out of run "+string(first.ID)+" has expired")
 		err := w.bucket.Delete(t.Context(), logpath.Of(root, second, "build", second.Steps[0].Last()).Artifact("out"))

@@ -74,6 +74,9 @@ func (w *world) view() *state.View { return w.proposer.Store.View() }
 
 func (w *world) now() ci.ClusterTime { return ci.ClusterTime(time.Now().UnixNano()) }
 
+// advance lets virtual time pass.
+func (w *world) advance(d time.Duration) { time.Sleep(d) }
+
 func (w *world) must(op state.Op) {
 	w.t.Helper()
 	time.Sleep(time.Millisecond)
