@@ -18,7 +18,7 @@ type step struct {
 
 func newStep(t *testing.T) step {
 	dir := t.TempDir()
-	s := step{t, map[string]string{"SLIPWAY_REPORT_DIR": dir, "SLIPWAY_TOOLS": dir, "SLIPWAY_WORKSPACE": "/work/test-1", "SHARD_COUNT": "2"}}
+	s := step{t, map[string]string{"SLIPWAY_REPORT_DIR": dir, "SLIPWAY_TOOLS": dir, "SLIPWAY_WORKSPACE": "/workspace", "SHARD_COUNT": "2"}}
 	s.write(SupportFile, nil)
 	return s
 }
@@ -72,7 +72,7 @@ func TestCommand(t *testing.T) {
 		"keeps the order":            {planned: four, stdin: "e\nd\nb c\na", want: "e\nb c\n"},
 		"CRLF, blanks and a BOM":     {planned: four, stdin: "\ufeffa\r\n\r\nb c\r\n \nd\r\ne\r\n", want: "b c\ne\n"},
 		"duplicates":                 {planned: four, stdin: "a\n./e\ne\nd\nb c\nb c\n", want: "./e\nb c\n"},
-		"paths in the workspace":     {planned: four, stdin: "/work/test-1/a\n/work/test-1/e\nd\nb c", want: "/work/test-1/e\nb c\n"},
+		"paths in the workspace":     {planned: four, stdin: "/workspace/a\n/workspace/e\nd\nb c", want: "/workspace/e\nb c\n"},
 		"arguments":                  {planned: four, stdin: "ignored", args: []string{"a", "b c", "-0", "--", "d", "e"}, want: "b c\x00e\x00"},
 		"regular expressions":        {planned: []string{"a", "e/(g)/[id].js"}, args: []string{"--regexp", "a", "./e/(g)/[id].js"}, want: `(^|/)e/\(g\)/\[id\]\.js$` + "\n"},
 		"an allowed empty share":     {planned: four[:1], args: []string{"a", "--allow-empty"}},
