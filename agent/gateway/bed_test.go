@@ -27,6 +27,10 @@ import (
 
 const patience = 30 * time.Second
 
+// shortLived is the build whose gateway soon exits when it is idle. The others wait for the default
+// time, so that they outlast a test's pauses on a busy machine.
+const shortLived = "short-lived"
+
 // TestMain is also the gateway's process of these tests.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 6 && os.Args[1] == "gate-process" {
@@ -41,7 +45,10 @@ func gateProcess(build, dir, socket string) int {
 		return 2
 	}
 	cfg := Config{Dir: dir, RuntimeDir: filepath.Dir(filepath.Dir(socket)), Build: build, Log: NewLog()}
-	life := Life{Alone: 300 * time.Millisecond, Look: 20 * time.Millisecond}
+	life := Life{Look: 20 * time.Millisecond}
+	if build == shortLived {
+		life.Alone = 1500 * time.Millisecond
+	}
 	if err := RunProcess(context.Background(), cfg, socket, life); err != nil {
 		cfg.Log.Error("the gateway failed", "error", err)
 		return 1

@@ -60,10 +60,11 @@ func TestProcessIsPrivate(t *testing.T) {
 func TestProcessEndsAlone(t *testing.T) {
 	t.Parallel()
 	p := newPlace(t)
+	p.Build = shortLived
 	c, child := p.started(t)
 	configured(t, p, c)
 	opened(t, c, p.attempt(t, "a"))
-	// The times of these tests are short: with an attempt it outlives them.
+	// With an attempt, it outlives its idle limit.
 	lock := p.folders().lock()
 	if l, err := dirlock.Take(lock); err == nil { // waits two seconds
 		t.Errorf("the gateway holds no lock: %v", l.Release())
