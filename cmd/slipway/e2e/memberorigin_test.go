@@ -32,12 +32,17 @@ func (m *model) replaceBase() {
 	mark := m.mark()
 	m.commit(m.second, forgetest.Writer, "main", "Update the base to "+mark, m.baseFiles(mark))
 	m.check()
-	if m.ship() {
+	shipped, _ := m.ship()
+	if shipped {
 		return
 	}
+	m.restoreBase()
+	m.mustShip()
+}
+
+func (m *model) restoreBase() {
 	m.commit(m.images, forgetest.Owner, "main", "Restore the base", m.baseFiles(fmt.Sprint("base", m.rnd.Uint32())))
 	m.check()
-	m.mustShip()
 }
 
 // changeSharedInputs writes the cache of a workflow with the same name, and pushes to the library where no review is needed.

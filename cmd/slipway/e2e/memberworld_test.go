@@ -192,8 +192,8 @@ func (m *model) approve(promotion string) {
 }
 
 // ship has the colleague commit a change and ask for its promotion. The member gets the first chance to approve it.
-// It reports whether production serves the change.
-func (m *model) ship() bool {
+// It reports whether production serves the change, and the message of its promotion.
+func (m *model) ship() (shipped bool, message string) {
 	m.t.Helper()
 	page := fmt.Sprint("page", m.rnd.Uint32())
 	commit := m.commit(m.app, forgetest.Owner, "main", "Change the page", map[string]string{"api/page": page})
@@ -211,12 +211,19 @@ func (m *model) ship() bool {
 		m.approve(latest().ID)
 	}
 	m.check()
-	return strings.Contains(m.page(guardedHosts[0]), page)
+	return strings.Contains(m.page(guardedHosts[0]), page), latest().Message
 }
 
+// mustShip allows for one obstacle: each run of the member's repository moves the base's tag again, which closes
+// the provenance gate until the tag's owner pushes it.
 func (m *model) mustShip() {
 	m.t.Helper()
-	if !m.ship() {
-		m.t.Fatalf("after the move %q, the colleague cannot ship", m.move)
+	shipped, message := m.ship()
+	if !shipped && strings.Contains(message, "that tag belongs to") {
+		m.restoreBase()
+		shipped, message = m.ship()
+	}
+	if !shipped {
+		m.t.Fatalf("after the move %q, the colleague cannot ship: %s", m.move, message)
 	}
 }
