@@ -183,16 +183,32 @@ func (d *releaseData) retry(f *fleet) {
 }
 
 // lostOutput describes what now lacks of the output was, or returns "". JSON output may
-// gain fields and list elements; other output must be identical.
+// gain fields and list elements, and JSON Lines may gain fields; other output must be identical.
 func lostOutput(was, now string) string {
 	var a, b any
-	if json.Unmarshal([]byte(was), &a) != nil || json.Unmarshal([]byte(now), &b) != nil {
-		if was != now {
-			return fmt.Sprintf("the output was %.300q and is %.300q", was, now)
-		}
-		return ""
+	if json.Unmarshal([]byte(was), &a) == nil && json.Unmarshal([]byte(now), &b) == nil {
+		return lostValue("", a, b)
 	}
-	return lostValue("", a, b)
+	before, after := jsonLines(was), jsonLines(now)
+	if len(before) > 0 && len(before) == len(after) {
+		return lostValue("", before, after)
+	}
+	if was != now {
+		return fmt.Sprintf("the output was %.300q and is %.300q", was, now)
+	}
+	return ""
+}
+
+// jsonLines returns nil unless each line is a JSON object.
+func jsonLines(text string) (objects []any) {
+	for line := range strings.Lines(text) {
+		var object map[string]any
+		if json.Unmarshal([]byte(line), &object) != nil {
+			return nil
+		}
+		objects = append(objects, object)
+	}
+	return objects
 }
 
 func lostValue(path string, was, now any) string {
@@ -257,5 +273,20 @@ func TestE2ECompatComparison(t *testing.T) {
 	}
 	if lostOutput("1\n2\n", "1\n") == "" {
 		t.Error("a shortened log went unnoticed")
+	}
+	const lines = `{"n": 1}` + "\n" + `{"n": 2}`
+	for name, test := range map[string]struct {
+		now  string
+		lost bool
+	}{
+		"a new field":     {`{"n": 1, "new": 1}` + "\n" + `{"n": 2}`, false},
+		"a changed value": {`{"n": 1}` + "\n" + `{"n": 3}`, true},
+		"a missing line":  {`{"n": 1}`, true},
+		"a repeated line": {lines + "\n" + `{"n": 2}`, true},
+	} {
+		got := lostOutput(lines, test.now)
+		if (got != "") != test.lost {
+			t.Errorf("JSON Lines with %s: got %q", name, got)
+		}
 	}
 }
