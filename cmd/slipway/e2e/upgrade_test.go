@@ -41,9 +41,15 @@ var oldBinary = sync.OnceValues(func() (string, error) {
 // program of its own, and a step on each of them that ends once the file go is there.
 func (f *fleet) oldPool(n int, env ...string) (hosts []*host, run *runJSON) {
 	f.t.Helper()
-	bin, err := oldBinary()
+	built, err := oldBinary()
 	if err != nil {
 		f.t.Fatal(err)
+	}
+	// The agents get hard links to a copy, because the temporary directory may be another file system.
+	bin := f.path("slipway-old")
+	out, err := exec.Command("cp", built, bin).CombinedOutput()
+	if err != nil {
+		f.t.Fatalf("%v\n%s", err, out)
 	}
 	f.must("pool", "create", "builders", "--shared")
 	token := strings.TrimSpace(f.must("agent", "token", "create", "--pool", "builders", "--uses", fmt.Sprint(n), "--quiet").stdout)
