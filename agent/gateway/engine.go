@@ -49,16 +49,16 @@ func (d *dockerDoor) close() error {
 // openDocker serves an attempt's Docker socket, the one that was lent for it or a
 // new one; the caller holds mu.
 func (s *Server) openDocker(attempt ci.AttemptID, path string, d Docker) (*dockerDoor, error) {
+	late := !missing(path) // also where the agent has died too, and lends nothing
 	p, err := dockerproxy.New(dockerproxy.Config{
 		Host: cmp.Or(d.Engine, s.setup.Engine), Private: d.Private, Job: d.Job,
-		Labels: d.Labels, CgroupParent: d.Cgroup, Socket: path, Log: s.cfg.Log,
+		Labels: d.Labels, CgroupParent: d.Cgroup, Socket: path, Log: s.cfg.Log, Interrupted: late,
 	})
 	if err != nil {
 		return nil, err
 	}
 	l := s.lent[attempt]
 	delete(s.lent, attempt)
-	late := !missing(path) // also where the agent has died too, and lends nothing
 	if l == nil {
 		l, err = unixListener(path)
 	}

@@ -40,7 +40,7 @@ type Control interface {
 	// where it does not know all, since another gateway had the attempt before.
 	Images(ctx context.Context) (map[ci.AttemptID]dockerproxy.Images, error)
 	// EngineLost tells whether the Docker engine has gone away under a request of the attempt,
-	// as far as this gateway has seen.
+	// as far as this gateway has seen, or an earlier gateway has just died while it served the attempt.
 	EngineLost(ctx context.Context, attempt ci.AttemptID) (bool, error)
 	// Hints waits for reports put after since. None, after a while, is no error.
 	Hints(ctx context.Context, since Mark) (Hints, error)

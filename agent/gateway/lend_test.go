@@ -112,6 +112,38 @@ func TestDockerSocketOutlivesTheGateway(t *testing.T) {
 	}
 }
 
+func TestCrashCountsAsLostEngine(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t)
+	p.Engine = p.engine(t)
+	l, _ := p.linked(t, command(t, "one"))
+	open := func(name string, docker *Docker) {
+		a := p.attempt(t, name)
+		a.Docker = docker
+		linkOpened(t, l, a)
+	}
+	check := func(when string, want map[ci.AttemptID]bool) {
+		for id, wantLost := range want {
+			lost, err := l.EngineLost(t.Context(), id)
+			if err != nil || lost != wantLost {
+				t.Errorf("%s the crash, attempt %s: lost = %t, %v; want %t", when, id, lost, err, wantLost)
+			}
+		}
+	}
+	open("docker", &Docker{})
+	open("plain", nil)
+	check("before", map[ci.AttemptID]bool{"docker": false, "plain": false})
+
+	crashed := p.whois(t).PID
+	err := syscall.Kill(crashed, syscall.SIGKILL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the gateway has exited", func() bool { return syscall.Kill(crashed, 0) != nil })
+	open("later", &Docker{})
+	check("after", map[ci.AttemptID]bool{"docker": true, "plain": false, "later": false})
+}
+
 // One that ends as it should leaves the file as well.
 func TestDockerSocketStaysWhenItIsClosed(t *testing.T) {
 	t.Parallel()

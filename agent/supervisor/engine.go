@@ -24,7 +24,7 @@ func (w *worker) blameEngine(ctx context.Context, o *Outcome) {
 	}
 	if lost || engines != nil && engines.Lost(ctx, a) {
 		*o = Outcome{State: ci.AttemptLost, Reason: ci.ReasonDockerRestarted, Message: fmt.Sprintf(
-			"the Docker engine was restarted, or did not answer, while the step used it (docker: %s); the step then ended with exit code %d",
+			"the Docker engine was restarted or did not answer, or the step gateway crashed (docker: %s); the step then ended with exit code %d",
 			dockerMode(a), o.ExitCode)}
 	}
 }

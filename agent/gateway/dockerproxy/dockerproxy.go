@@ -42,6 +42,8 @@ type Config struct {
 	Private *Private
 	// Job is set if a GitHub Actions job uses the host's engine.
 	Job *Job
+	// Interrupted is set if an earlier proxy of the step has died, and with it any request in flight.
+	Interrupted bool
 }
 
 // Proxy passes the requests of one step to the engine.
@@ -96,6 +98,10 @@ func New(cfg Config) (*Proxy, error) {
 		BufferPool:     &buffers{},
 		ErrorHandler:   p.failed,
 		ErrorLog:       slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
+	}
+	if cfg.Interrupted {
+		now := time.Now()
+		p.lost.Store(&now)
 	}
 	return p, nil
 }

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -100,6 +101,7 @@ func testBuildStep(t *testing.T, f *fleet, private bool) {
 		testBuildFailures(t, f, code, outputs["ref"])
 		testBuildHighIDs(t, f, code)
 		testBuildInterruptions(t, f, code)
+		testBuildAfterGatewayCrash(t, f, code)
 	}
 	f.nowhere(token)
 }
@@ -137,4 +139,32 @@ func testBuildInterruptions(t *testing.T, f *fleet, code *repo) {
 	}
 	f.wait(endless.ID).ends(t, 3, "s=canceled(canceled_user)")
 	f.eventually("the canceled command has ended", func() bool { return exec.Command("pgrep", "-fx", marker).Run() != nil })
+}
+
+// A crash of the gateway cuts the build's connection to the engine, which is not the build's failure.
+func testBuildAfterGatewayCrash(t *testing.T, f *fleet, code *repo) {
+	r := f.startBuild(code, "FROM "+buildBase+"\nRUN echo started $((1+2)); sleep 2000\n", "- { id: s, build: . }")
+	f.awaitLog(r.ID+"/s", "started 3")
+	gateways := f.gates()
+	if len(gateways) != 1 {
+		t.Fatalf("gateways %v, want one", gateways)
+	}
+	err := syscall.Kill(gateways[0], syscall.SIGKILL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.eventually("the attempt has ended", func() bool {
+		r = f.show(r.ID)
+		return r.step(t, "s").Attempts[0].Reason != ""
+	})
+	reason := r.step(t, "s").Attempts[0].Reason
+	if reason != string(ci.ReasonDockerRestarted) {
+		t.Fatalf("the attempt ended with the reason %s\n%s", reason, f.allLogs(r))
+	}
+	f.eventually("the retry is building", func() bool {
+		retried := len(f.show(r.ID).step(t, "s").Attempts) == 2
+		return retried && strings.Contains(f.rawLog(r.ID+"/s"), "started 3")
+	})
+	f.must("runs", "cancel", r.ID)
+	f.wait(r.ID).ends(t, 3, "s=canceled(canceled_user)")
 }
