@@ -100,6 +100,7 @@ func goals(results []result) (all []goal) {
 			atMost("CPU per placement, largest / smallest size, saturated", large.Saturated.CPU/small.Saturated.CPU, 2),
 			atMost("CPU per placement, largest / smallest size, steady", large.Steady.CPU/small.Steady.CPU, 2),
 			atMost("failover, largest / smallest size", large.FailoverSeconds/small.FailoverSeconds, 2),
+			atMost("restart, largest / smallest size", large.RestartSeconds/small.RestartSeconds, float64(large.Queued)/float64(small.Queued)),
 			atMost("restart / loading its snapshot, largest size", large.RestartSeconds/large.LoadSeconds, 3))
 	}
 	for _, r := range results {
