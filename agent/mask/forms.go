@@ -88,9 +88,10 @@ type escaping struct {
 type highBytes int
 
 const (
-	asText  highBytes = iota
-	asBytes           // in the numeric format
-	asUTF16           // likewise
+	asText     highBytes = iota
+	asBytes              // in the numeric format
+	asUTF16              // likewise
+	asSafeText           // as text, but invalid bytes and Unicode's line and paragraph separators as UTF-16
 )
 
 const (
@@ -108,10 +109,11 @@ var jsonEscapings = []escaping{
 }
 
 var escapings = append([]escaping{
-	{quoted: `"\/`, named: jsonControls, numeric: `\u%04x`},                // PHP's JSON
-	{quoted: `"\/`, named: jsonControls, numeric: `\u%04x`, high: asUTF16}, // the same, by default
-	{quoted: `"\`, named: jsonControls, numeric: `\u%04x`, also: "<>&"},    // Go's JSON
-	{quoted: `"\`, named: jsonControls, numeric: `\u%04x`, also: "<>&='"},  // Gson
+	{quoted: `"\/`, named: jsonControls, numeric: `\u%04x`},                                 // PHP's JSON
+	{quoted: `"\/`, named: jsonControls, numeric: `\u%04x`, high: asUTF16},                  // the same, by default
+	{quoted: `"\`, named: jsonControls, numeric: `\u%04x`, also: "<>&", high: asSafeText},   // Go's JSON
+	{quoted: `"\`, named: jsonControls, numeric: `\u%04x`, high: asSafeText},                // the same without HTML escaping
+	{quoted: `"\`, named: jsonControls, numeric: `\u%04x`, also: "<>&='", high: asSafeText}, // Gson
 	{quoted: "\"\\$`"},     // bash's declare -p and export -p
 	{quoted: shellSpecial}, // bash's printf %q
 	{quoted: `'\`, named: controls, numeric: `\%03o`, also: del},                 // bash's $'...'
@@ -133,6 +135,14 @@ func (e escaping) apply(value string) string {
 			r, size := utf8.DecodeRuneInString(value[i:])
 			for _, unit := range utf16.AppendRune(nil, r) {
 				out = fmt.Appendf(out, e.numeric, unit)
+			}
+			i += size - 1
+		case c >= utf8.RuneSelf && e.high == asSafeText:
+			r, size := utf8.DecodeRuneInString(value[i:])
+			if size == 1 || r == '\u2028' || r == '\u2029' {
+				out = fmt.Appendf(out, e.numeric, r)
+			} else {
+				out = utf8.AppendRune(out, r)
 			}
 			i += size - 1
 		case strings.IndexByte(e.quoted, c) >= 0:

@@ -106,7 +106,9 @@ func (s *patternSet) addParts(value string) {
 	value, s.cost = strings.TrimSpace(value), 0
 	var parts []string
 	seen := map[string]bool{}
-	for _, v := range append(innerValues(value), value) {
+	// Programs that decode their input, such as Node.js and jq, replace each invalid byte with U+FFFD.
+	decoded := string([]rune(value))
+	for _, v := range append(innerValues(value), value, decoded) {
 		for _, part := range append(lines(v), v) {
 			if len(part) >= minDerived && !seen[part] {
 				parts, seen[part] = append(parts, part), true

@@ -32,6 +32,9 @@ func TestString(t *testing.T) {
 		"jq":                 {password, `{"p":"p@ss w/ö\"rd<'!"}`, `{"p":"***"}`},
 		"Python's json":      {password, `"p@ss w/\u00f6\"rd<'!"`, `"***"`},
 		"PHP's json":         {password, `"p@ss w\/\u00f6\"rd<'!"`, `"***"`},
+		"Go's JSON, Latin-1": {"caf\xe9&crème", `"caf\ufffd\u0026crème"`, `"***"`},
+		"Go's JSON, U+2028":  {"é\u2028<pw", `"é\u2028\u003cpw" "é\u2028<pw"`, `"***" "***"`},
+		"decoded Latin-1":    {"caf\xe9\"pw", "caf\ufffd\"pw caf\ufffd\\\"pw", "*** ***"},
 		"multi-line JSON":    {"one\ntwo", `"one\ntwo"`, `"***"`},
 		"bash -x":            {password, `+ login 'p@ss w/ö"rd<'\''!'`, `+ login '***'`},
 	} {
@@ -105,6 +108,7 @@ func TestHoldsBackOnlyWhatMayBeSecret(t *testing.T) {
 // stored state changes the output.
 func FuzzStream(f *testing.F) {
 	f.Add("hunter2", "other", "before ", " after", []byte{1, 3, 0, 7})
+	f.Add("\x16&\x84\x13", "$000", "\xe9", "\n\n\r\r", []byte{5, 60, 2})
 	f.Add("aab", "aabaab", "aaa", "aaab\n", []byte{0})
 	f.Add("-----BEGIN KEY-----\n"+strings.Repeat("QUJD", 16)+"\n-----END KEY-----\n", "BEGIN", "é\xff", "\r\n", []byte{5, 60, 2})
 	f.Add(strings.Repeat("long secret ", 12), "ng se", strings.Repeat("x", 59), "", []byte{76, 0, 0, 1})
