@@ -262,8 +262,8 @@ cgroup2: $(EMBED) ## steps as processes on a kernel with control groups of versi
 	.ci/cgroup2
 
 .PHONY: fuzz
-fuzz: ## every fuzz target for FUZZTIME (default 20s)
-	.ci/fuzz $(or $(FUZZTIME),20s)
+fuzz: ## every fuzz target for FUZZTIME (default 20s; RUN=REGEX selects by directory or name)
+	.ci/fuzz $(or $(FUZZTIME),20s) '$(value RUN)'
 
 ##@ Measure
 
