@@ -55,10 +55,10 @@ func (p Pattern) MatchTree(path string) bool {
 		rest, ok := strings.CutPrefix(path, p.text)
 		return ok && (rest == "" || rest[0] == '/')
 	}
-	if p.text == "." || doublestar.MatchUnvalidated(p.text, path) || doublestar.MatchUnvalidated(p.text+"/**", path) {
+	if p.text == "." || p.Match(path) || doublestar.MatchUnvalidated(p.text+"/**", path) {
 		return true
 	}
-	for end := len(path); p.extended != nil && end > 0; end = strings.LastIndexByte(path[:end], '/') {
+	for end := strings.LastIndexByte(path, '/'); p.extended != nil && end > 0; end = strings.LastIndexByte(path[:end], '/') {
 		if p.extended.MatchString(path[:end]) {
 			return true
 		}

@@ -118,6 +118,7 @@ func FuzzMatch(f *testing.F) {
 	for _, pattern := range []string{"**.go", "v[0-9]+", "{a,{b,c}}/", `[\]-a]+`, "[z-a]?", `a\`, "[", "[!", "}{", "\xff+"} {
 		f.Add(pattern, "a/b.go")
 	}
+	f.Add("/", "")
 	f.Fuzz(func(t *testing.T, pattern, name string) {
 		if strings.Count(pattern, "{") < 8 {
 			checkShellReading(t, pattern, name)
