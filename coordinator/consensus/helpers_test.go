@@ -246,12 +246,22 @@ func threeWith(t *testing.T, inmem bool, alter func(*Config)) (group, *pki.Autho
 	}
 	g[0].mustLead(t)
 	for _, m := range g[1:] {
-		if err := g[0].node.Join(soon(t), m.cfg.ID, string(m.node.net.LocalAddr())); err != nil {
-			t.Fatal(err)
-		}
+		g.addVoter(t, m)
 	}
 	g.settle(t)
 	return g, a
+}
+
+// addVoter retries, because a leader loses its lease if the new voter answers late on a busy machine.
+func (g group) addVoter(t *testing.T, m *member) {
+	t.Helper()
+	await(t, "add the voter "+m.cfg.ID, func() bool {
+		err := g.leader(t).node.Join(soon(t), m.cfg.ID, string(m.node.net.LocalAddr()))
+		if err != nil {
+			t.Log(err)
+		}
+		return err == nil
+	})
 }
 
 // link connects every pair, or cuts m from all others.
