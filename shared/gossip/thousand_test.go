@@ -44,6 +44,8 @@ func TestThousandNodes(t *testing.T) {
 		if err := f.tasks.Stop(); err != nil {
 			t.Error(err)
 		}
+		// A probe in flight outlives its node until it times out, and virtual time stops when this function returns.
+		<-time.After(time.Minute)
 	})
 }
 
