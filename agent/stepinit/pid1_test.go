@@ -101,7 +101,7 @@ func TestExec(t *testing.T) {
 		{"deaf", unix.SIGTERM, sh("trap '' TERM; echo up; sleep 1; exit 8"), ended{code: 8}},
 		{
 			"grandchildren hear it", unix.SIGTERM,
-			sh(`setsid sh -c "trap 'echo told; exit' TERM; echo up; ` + loop + `" & trap 'wait; exit 9' TERM; wait; exit 1`),
+			sh(`trap 'wait; exit 9' TERM; setsid sh -c "trap 'echo told; exit' TERM; echo up; ` + loop + `" & wait; exit 1`),
 			ended{9, "told\n", ""},
 		},
 		{
