@@ -365,8 +365,8 @@ var libs = []lib{
 	{"golang.org/x/tools", nil, "txtar in tests"},
 	{"github.com/prometheus/client_golang", []string{"shared/metric"}, "metrics are counted through one small package"},
 	{"go.opentelemetry.io/otel", []string{"agent/internal/logexport", "coordinator/internal/traces"}, "the official SDK, for the two exporters"},
-	{"go.opentelemetry.io/proto/otlp", nil, "the messages that a test's receiver decodes"},
-	{"google.golang.org/protobuf", []string{"client", "internal/paging", "internal/proto/*", "internal/rpc", "proto/*", "shared/wire", "shared/join", "coordinator/dispatch", "coordinator/join", "coordinator/api", "coordinator/consensus", "coordinator/internal/jobstorage", "agent/session", "agent/gateway/dockerproxy", "cmd/*"}, "the domain is Go; proto is only the wire (dockerproxy reads that of BuildKit, and jobstorage that of GitHub's cache)"},
+	{"go.opentelemetry.io/proto/otlp", []string{"internal/otlp", "agent/internal/logexport"}, "the messages that the exporters post"},
+	{"google.golang.org/protobuf", []string{"client", "internal/otlp", "internal/paging", "internal/proto/*", "internal/rpc", "proto/*", "shared/wire", "shared/join", "coordinator/dispatch", "coordinator/join", "coordinator/api", "coordinator/consensus", "coordinator/internal/jobstorage", "agent/session", "agent/gateway/dockerproxy", "cmd/*"}, "the domain is Go; proto is only the wire (dockerproxy reads that of BuildKit, and jobstorage that of GitHub's cache)"},
 	{"mvdan.cc/sh", []string{"shared/spec"}, "finds the && chains of a run list; agents run scripts with a real shell"},
 	{"pgregory.net/rapid", nil, "property tests"},
 }

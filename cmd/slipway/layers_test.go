@@ -7,6 +7,7 @@ import (
 	"go/token"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -132,6 +133,22 @@ func TestLayers(t *testing.T) {
 	t.Run("table", checkTable)
 	t.Run("architecture page", func(t *testing.T) { checkArchitecturePage(t, tr) })
 	t.Run("importable", checkImportable)
+	t.Run("no gRPC", checkNoGRPC)
+}
+
+// checkNoGRPC keeps gRPC, with about 100 packages to compile, from returning through a dependency.
+func checkNoGRPC(t *testing.T) {
+	list := exec.CommandContext(t.Context(), "go", "list", "-deps", ".", module+"internal/otlp/otlptest")
+	list.Env = append(os.Environ(), "GOOS=linux")
+	out, err := list.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for path := range strings.FieldsSeq(string(out)) {
+		if below(path, "google.golang.org/grpc") {
+			t.Fatalf("the binary or otlptest links %s: remove the import that `go mod why %[1]s` shows", path)
+		}
+	}
 }
 
 // checkTable finds rows that say what nothing can mean.

@@ -11,12 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/exporters/otlp/otlplog/otlploghttp"
 	sdklog "go.opentelemetry.io/otel/sdk/log"
 
 	"github.com/slipway-ci/slipway/internal/otlp"
 	"github.com/slipway-ci/slipway/internal/retry"
-	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -53,7 +51,7 @@ type Exporter struct {
 	dropped atomic.Int64
 
 	// These belong to Run.
-	client   sdklog.Exporter
+	client   *otlp.Client
 	warned   time.Time
 	reported int64 // dropped lines at the last warning
 }
@@ -93,17 +91,9 @@ func (e *Exporter) enqueue(ctx context.Context, line entry) {
 }
 
 // Run exports lines until ctx ends.
-func (e *Exporter) Run(ctx context.Context) (err error) {
-	httpClient := otlp.Client()
-	defer httpClient.CloseIdleConnections()
-	e.client, err = otlploghttp.New(ctx,
-		otlploghttp.WithEndpointURL(e.cfg.Receiver.URL("logs")), otlploghttp.WithHeaders(e.cfg.Receiver.Headers),
-		otlploghttp.WithHTTPClient(httpClient), otlploghttp.WithCompression(otlploghttp.GzipCompression),
-		otlploghttp.WithRetry(otlploghttp.RetryConfig{Enabled: false}),
-	)
-	if err != nil {
-		return ci.Errorf(ci.Invalid, "cannot start the export of service logs: %w", err)
-	}
+func (e *Exporter) Run(ctx context.Context) error {
+	e.client = otlp.NewClient(e.cfg.Receiver)
+	defer e.client.Close()
 	e.savePositions(ctx)
 	// A request in flight outlasts ctx, because the receiver may already have taken it.
 	sending, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -146,13 +136,10 @@ func (e *Exporter) nextBatch(ctx context.Context) (batch []entry) {
 
 // deliver repeats a batch until the receiver has taken or rejected it, or ctx ends.
 func (e *Exporter) deliver(ctx context.Context, batch []entry) {
-	records := make([]sdklog.Record, len(batch))
-	for i := range batch {
-		records[i] = batch[i].record
-	}
+	logs := encode(batch)
 	backoff := retry.Backoff{Initial: time.Second, Max: 30 * time.Second}
 	for {
-		err := otlp.Send(ctx, func(ctx context.Context) error { return e.client.Export(ctx, records) })
+		err := e.client.UploadLogs(ctx, logs)
 		rejected := errors.Is(err, otlp.ErrRejected)
 		if rejected {
 			e.dropped.Add(int64(len(batch)))

@@ -70,6 +70,24 @@ func TestLinesOutlastAnOutageAndARestart(t *testing.T) {
 	}
 }
 
+func TestInstancesInOneBatchKeepTheirAttributes(t *testing.T) {
+	t.Parallel()
+	receiver := otlptest.New(t)
+	e := New(configFor(t, receiver.URL))
+	other := &service.Assignment{ID: "i2", Tenant: "bank"}
+	for _, a := range []*service.Assignment{instance, other, instance} {
+		emit, _ := e.Open(a)
+		emit(t.Context(), service.LogLine{At: time.Now(), Text: string(a.Tenant)})
+	}
+	start(t, e)
+	testkit.Eventually(t, "all lines arrive", func() bool { return len(receiver.Logs()) == 3 })
+	for _, l := range receiver.Logs() {
+		if l.Attributes["slipway.tenant"] != l.Body {
+			t.Errorf("a line of %s has the attributes %v", l.Body, l.Attributes)
+		}
+	}
+}
+
 func TestARejectedBatchIsDroppedOnce(t *testing.T) {
 	t.Parallel()
 	receiver := otlptest.New(t)

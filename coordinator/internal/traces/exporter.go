@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
+	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
@@ -77,26 +77,24 @@ type term struct {
 	dirty  bool              // the cursor must be stored
 }
 
+// uploader is the otlptrace.Client that receives the spans which the SDK has converted.
+type uploader struct{ *otlp.Client }
+
+func (uploader) Start(context.Context) error { return nil }
+func (uploader) Stop(context.Context) error  { return nil }
+
 // Run exports traces until ctx ends. It runs on the leader.
 func (e *Exporter) Run(ctx context.Context) error {
 	if e.cfg.Receiver.Endpoint == "" {
 		<-ctx.Done()
 		return nil
 	}
-	httpClient := otlp.Client()
-	defer httpClient.CloseIdleConnections()
-	client, err := otlptracehttp.New(ctx,
-		otlptracehttp.WithEndpointURL(e.cfg.Receiver.URL("traces")), otlptracehttp.WithHeaders(e.cfg.Receiver.Headers),
-		otlptracehttp.WithHTTPClient(httpClient), otlptracehttp.WithCompression(otlptracehttp.GzipCompression),
-		otlptracehttp.WithRetry(otlptracehttp.RetryConfig{Enabled: false}),
-	)
-	if err != nil {
-		return ci.Errorf(ci.Invalid, "cannot start the export of traces: %w", err)
-	}
+	client := otlp.NewClient(e.cfg.Receiver)
+	defer client.Close()
 	w := e.cfg.Store.Watch()
 	defer w.Close()
 	v := e.cfg.Store.View()
-	t := &term{Exporter: e, client: client, cursor: state.Exported(v)}
+	t := &term{Exporter: e, client: otlptrace.NewUnstarted(uploader{client}), cursor: state.Exported(v)}
 	if t.cursor == (state.EventCursor{}) {
 		t.cursor, t.dirty = v.EventsEnd(), true
 	}
@@ -164,7 +162,7 @@ func (t *term) exportBatch(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	for spans := range slices.Chunk(b.spans, 2*batchSpans) { // one run can have thousands of steps
-		err := otlp.Send(ctx, func(ctx context.Context) error { return t.client.ExportSpans(ctx, spans) })
+		err := t.client.ExportSpans(ctx, spans)
 		if errors.Is(err, otlp.ErrRejected) {
 			t.cfg.Log.WarnContext(ctx, "dropping traces", "count", b.traces, "error", err)
 			b.traces, b.lost = 0, b.lost+b.traces

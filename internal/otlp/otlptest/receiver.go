@@ -1,4 +1,5 @@
 // Package otlptest has a receiver that decodes OTLP/HTTP with the protocol's own message types.
+// It uses TracesData and LogsData, because the request types, which have the same encoding, link gRPC.
 package otlptest
 
 import (
@@ -13,9 +14,8 @@ import (
 	"testing"
 	"time"
 
-	collectorlogs "go.opentelemetry.io/proto/otlp/collector/logs/v1"
-	collectortrace "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	common "go.opentelemetry.io/proto/otlp/common/v1"
+	logs "go.opentelemetry.io/proto/otlp/logs/v1"
 	trace "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
 )
@@ -125,7 +125,7 @@ func (r *Receiver) decode(req *http.Request) error {
 }
 
 func (r *Receiver) decodeSpans(body []byte) error {
-	var req collectortrace.ExportTraceServiceRequest
+	var req trace.TracesData
 	if err := proto.Unmarshal(body, &req); err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (r *Receiver) decodeSpans(body []byte) error {
 }
 
 func (r *Receiver) decodeLogs(body []byte) error {
-	var req collectorlogs.ExportLogsServiceRequest
+	var req logs.LogsData
 	if err := proto.Unmarshal(body, &req); err != nil {
 		return err
 	}
