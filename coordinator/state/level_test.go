@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -80,7 +81,7 @@ func TestStoredSchemaOnlyGrowsInOps(t *testing.T) {
 	for name := range makers {
 		current[fmt.Sprintf("%s %d\n", name, levels[name])] = levels[name]
 	}
-	if os.Getenv("SLIPWAY_RELEASE") == "1" {
+	if recordsRelease() {
 		lines := slices.Sorted(maps.Keys(current))
 		err := os.WriteFile(releasedOps, []byte(strings.Join(lines, "")), 0o644)
 		if err != nil {
@@ -98,9 +99,47 @@ func TestStoredSchemaOnlyGrowsInOps(t *testing.T) {
 		}
 		delete(current, line)
 	}
+	next := nextLevel(t)
 	for line, level := range current {
-		if level != Level {
-			t.Errorf("the new op %q needs level %d", line, Level)
+		if level != next || Level != next {
+			t.Errorf("the new op %q needs level %d, and Level must be %[2]d", line, next)
 		}
+	}
+}
+
+// releasedLevel has the last release's Level. It is regenerated with releasedSchema.
+const releasedLevel = "testdata/released-level.txt"
+
+// recordsRelease reports whether the tests must record this commit as the last release.
+func recordsRelease() bool { return os.Getenv("SLIPWAY_RELEASE") == "1" }
+
+// nextLevel returns the level of all additions since the last release.
+func nextLevel(t *testing.T) int {
+	t.Helper()
+	if recordsRelease() {
+		return Level + 1
+	}
+	text, err := os.ReadFile(releasedLevel)
+	if err != nil {
+		t.Fatal(err)
+	}
+	released, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return released + 1
+}
+
+func TestStoredSchemaOnlyGrowsByOneLevel(t *testing.T) {
+	t.Parallel()
+	if recordsRelease() {
+		err := os.WriteFile(releasedLevel, fmt.Appendln(nil, Level), 0o644)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	next := nextLevel(t)
+	if Level != next-1 && Level != next {
+		t.Errorf("Level is %d, want the released level %d or the next one", Level, next-1)
 	}
 }

@@ -62,7 +62,7 @@ func TestStoredSchemaOnlyGrows(t *testing.T) {
 	for _, root := range storedTypes() {
 		walkSchema(root, seen, func(f storedField) bool { current[f.String()] = f; return true })
 	}
-	if os.Getenv("SLIPWAY_RELEASE") == "1" {
+	if recordsRelease() {
 		if err := os.WriteFile(releasedSchema, []byte(strings.Join(sortedKeys(current), "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -83,12 +83,13 @@ func TestStoredSchemaOnlyGrows(t *testing.T) {
 	}
 	packed := map[reflect.Type]bool{}
 	walkSchema(reflect.TypeFor[ci.Workflow](), packed, func(storedField) bool { return true })
+	next := nextLevel(t)
 	for name, f := range current {
 		if !releasedTypes[f.owner] {
 			continue // only a new op, table or field leads to this type
 		}
-		if fieldLevel(f.StructField) != Level {
-			t.Errorf("the new field %s needs the tag level:\"%d\"", name, Level)
+		if fieldLevel(f.StructField) != next || Level != next {
+			t.Errorf("the new field %s needs the tag level:\"%d\", and Level must be %[2]d", name, next)
 		}
 		if f.Tag.Get("optional") != "" && packed[f.owner] {
 			t.Errorf("the field %s cannot be optional: a workflow is stored under its hash", name)
