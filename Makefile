@@ -1,5 +1,5 @@
 # Slipway. `make help` lists what there is; Go and git are all that building,
-# testing and the demo need. Other tools are built by `go install` at pinned
+# testing and the demo need. Other tools are installed at pinned
 # versions, once, into $(TOOLS), which clones of the same user share.
 
 SHELL       := /bin/bash
@@ -10,8 +10,13 @@ MAKEFLAGS   += --no-print-directory
 # The binaries are static; tests and linters do the same, so that all of them
 # share what has been compiled. Only the race detector needs cgo.
 export CGO_ENABLED := 0
+# The linker strips the debug information, so the compiler need not write it. In the
+# environment, the flag also reaches linters and tests that run the go command.
+NO_DWARF := -gcflags=all=-dwarf=false
+export GOFLAGS := $(strip $(NO_DWARF) $(filter-out $(NO_DWARF),$(shell go env GOFLAGS)))
 
-GOLANGCI_VERSION := v2.15.0
+# The linter's version must be in conda-forge, and buf's in npm.
+GOLANGCI_VERSION := v2.12.2
 BUF_VERSION      := v1.75.0
 NFPM_VERSION     := v2.45.2
 APIDIFF_VERSION  := v0.0.0-20261014143641-f0251eb4aa3e
@@ -20,6 +25,9 @@ CACHE  := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/slipway
 TOOLS  := $(CACHE)/tools-go$(shell go env GOVERSION | tr -d 'a-z')-lint$(GOLANGCI_VERSION)-buf$(BUF_VERSION)
 # For benchmarks and generators. `make lint` runs vet; go test would analyze every dependency for it.
 GOTEST := go test -vet=off $(GOTESTFLAGS)
+
+# Runs a command that fills a cache, and records the duration of its first run on this machine.
+FIRST_RUN = .ci/first-run $@
 
 # Empty without a tag, or without git: the binary then says so itself.
 VERSION ?= $(shell git describe --tags --exact-match 2>/dev/null)
@@ -108,6 +116,11 @@ cross: ## client binaries for macOS and Windows in bin/cross (CROSS="darwin/amd6
 		GOOS=$${target%/*} GOARCH=$${target#*/} $(GOBUILD) -o bin/cross/$${target/\//-}/ ./cmd/slipway; \
 	done
 
+# This only checks that the clients compile, so it needs no optimization.
+.PHONY: cross-check
+cross-check:
+	@GOFLAGS="$$GOFLAGS '-gcflags=all=-N -l -dwarf=false'" $(FIRST_RUN) $(MAKE) cross
+
 .PHONY: docs
 docs: ## generate the command and configuration references, and the example settings in deploy
 	$(GOTEST) -count=1 -run '^Test(Config)?ReferenceIsCurrent$$' ./cmd/slipway -update-reference
@@ -130,8 +143,8 @@ ui: $(TOOLS)/buf $(UI)/node_modules ## regenerate the web UI's API bindings and 
 	cd $(UI) && $(TOOLS)/buf generate && npm run --silent build
 
 .PHONY: ui-check
-ui-check: $(UI)/node_modules ## tsc, ESLint and Prettier on the web UI; fail when coordinator/web/dist is not fresh
-	.ci/ui-check
+ui-check: $(TOOLS)/buf $(UI)/node_modules ## tsc, ESLint and Prettier on the web UI; fail when its API bindings or coordinator/web/dist are not fresh
+	PATH="$(TOOLS):$$PATH" .ci/ui-check
 
 $(UI)/node_modules: $(UI)/package-lock.json
 	cd $(UI) && npm ci --ignore-scripts --loglevel=error
@@ -143,6 +156,12 @@ $(UI)/node_modules: $(UI)/package-lock.json
 ui-test: build $(UI)/node_modules ## the web UI in Chromium against the real binary (ARGS="-g NAME" narrows it)
 	@.ci/forges
 	cd $(UI) && $(CURDIR)/.ci/test-host npm run --silent test -- $(ARGS)
+
+# The two parts of ui-test, which CI ranks separately.
+.PHONY: ui-test-pages ui-test-services
+ui-test-pages: override ARGS := --no-deps tests/unit tests/pages
+ui-test-services: override ARGS := --no-deps tests/services
+ui-test-pages ui-test-services: ui-test
 
 .PHONY: ui-bench
 ui-bench: build $(UI)/node_modules ## the web UI with large logs, runs and run lists, beside small ones
@@ -156,7 +175,7 @@ E2ERUN  = SLIPWAY_BIN=$(CURDIR)/bin/slipway SLIPWAY_FAILPOINT_BIN=$(CURDIR)/bin/
 
 .PHONY: bin/testrun
 bin/testrun: $(EMBED)
-	@go build -o $@ ./cmd/slipway/internal/testrun
+	@go build -ldflags=-s -o $@ ./cmd/slipway/internal/testrun
 
 .PHONY: test
 test: bin/testrun ## the unit tests; they need no Docker (RUN=REGEX PKG=./DIR/... SEED=N V=1)
@@ -171,23 +190,47 @@ race: bin/testrun test-images ## the unit and integration tests under the race d
 	@$(TESTRUN) -race integration $(ARGS)
 
 .PHONY: e2e
-e2e: e2e-setup ## the real binary with real processes, Docker and network namespaces
-	@RELEASES=latest .ci/compat binaries
+e2e: e2e-setup release-binary ## the real binary with real processes, Docker and network namespaces
 	@$(E2ERUN) e2e $(ARGS)
 
-# Without an engine, the tests that need one skip.
-.PHONY: test-images
-test-images:
-	@if deploy/docker-engine.sh; then deploy/test-images.sh; deploy/test-databases.sh; .ci/docker-clients; .ci/actions-image; fi
-	@.ci/actions-clients
+.PHONY: core
+core: bin/testrun test-images e2e-tools e2e-binaries release-binary ## the end-to-end tests that CI always runs: durability, tenancy, gates and an upgrade
+	@$(E2ERUN) core $(ARGS)
 
-# The tests have no network, so everything is downloaded and built here.
-.PHONY: e2e-setup
-e2e-setup: build bin/testrun test-images $(TOOLS)/nfpm
-	@for tool in forges providers registry-tools moto pebble openapi-client; do .ci/$$tool; done
-	@cd deploy/examples/shop && go mod download
-	@$(GOBUILD) -tags failpoint -o bin/slipway-failpoint ./cmd/slipway
+.PHONY: ranked
+ranked: bin/testrun ## the checks that matter most for the current changes (WITHIN=10m SINCE=COMMIT; PLAN=1 only lists them)
+	@$(E2ERUN) $(if $(WITHIN),-within '$(WITHIN)') $(if $(SINCE),-since '$(SINCE)') $(if $(PLAN),-plan) $(RANKING) ranked $(ARGS)
+
+.PHONY: costs
+costs: bin/testrun ## update .ci/costs from the latest test results
+	@bin/testrun -refresh-costs
+
+# The tests have no network, so these targets download and build everything first.
+# A ranked run makes only those that its checks need; see catalog.go in cmd/slipway/internal/testrun.
+.PHONY: e2e-setup test-images e2e-tools e2e-binaries release-binary packager guest-disk
+e2e-setup: bin/testrun test-images e2e-tools e2e-binaries packager
+
+# Without an engine, the tests that need one skip.
+test-images:
+	@$(FIRST_RUN) bash -ec '.ci/actions-clients; deploy/docker-engine.sh || exit 0; \
+		deploy/test-images.sh; deploy/test-databases.sh; .ci/docker-clients; .ci/actions-image'
+
+e2e-tools:
+	@$(FIRST_RUN) bash -ec 'for tool in forges providers registry-tools moto pebble openapi-client; do .ci/$$tool; done; \
+		cd deploy/examples/shop; go mod download'
+
+e2e-binaries: build
+	@$(FIRST_RUN) $(GOBUILD) -tags failpoint -o bin/slipway-failpoint ./cmd/slipway
 	@.ci/go-build -ldflags '-s -w -X $(STAMP).Version=v0.0.1' -o bin/slipway-old ./cmd/slipway
+
+release-binary:
+	@RELEASES=latest $(FIRST_RUN) .ci/compat binaries
+
+packager:
+	@$(FIRST_RUN) $(MAKE) -s $(TOOLS)/nfpm
+
+guest-disk:
+	@$(FIRST_RUN) .ci/guest debian12 >/dev/null
 
 .PHONY: sim
 sim: bin/testrun ## a cluster in virtual time with faults (HOURS=1; RUNS=5 tries random seeds)
@@ -199,7 +242,11 @@ sim: bin/testrun ## a cluster in virtual time with faults (HOURS=1; RUNS=5 tries
 
 .PHONY: release-check
 release-check: bin/testrun ## all that CI leaves out or shortens; each part is a target (root; PARTS="drills soak")
-	@.ci/release-check $(or $(PARTS),$$(bin/testrun -release-parts) cgroup2 fuzz)
+	@.ci/release-check $(or $(PARTS),ci-full $$(bin/testrun -release-parts) cgroup2 fuzz)
+
+.PHONY: ci-full
+ci-full: ## .ci/run without its deadline, so that no check is deferred
+	MINUTES=none .ci/run
 
 .PHONY: bin/slipway-clock
 bin/slipway-clock: $(EMBED)
@@ -230,6 +277,11 @@ soak: bin/testrun test-images ## pushes, builds, promotions and traffic under ra
 .PHONY: hosts
 hosts: bin/testrun test-images ## install the .deb on virtual machines with systemd and cgroup v2, and use it (root; HOSTS=debian12 CHECKS=private KEEP=1)
 	@SLIPWAY_NO_SKIP=1 $(TESTRUN) -v hosts -hosts '$(HOSTS)' -hosts.checks '$(CHECKS)' $(if $(KEEP),-hosts.keep)
+
+.PHONY: hosts-check
+hosts-check: override HOSTS := debian12
+hosts-check: override CHECKS := private
+hosts-check: hosts
 
 .PHONY: aws-module
 aws-module: bin/testrun ## apply deploy/terraform/aws to moto, and boot its user data in a virtual machine (root)
@@ -343,9 +395,12 @@ microbench: $(EMBED) ## the benchmarks of packages, with allocations
 ##@ Check
 
 .PHONY: lint
-lint: $(TOOLS)/golangci-lint $(EMBED) ## golangci-lint with go vet, formatting; alerts and dashboard by Prometheus's and Grafana's own code
-	$(TOOLS)/golangci-lint run
-	cd deploy/observability && go vet . && go test .
+lint: $(TOOLS)/golangci-lint $(EMBED) ## golangci-lint with go vet, and formatting
+	GOGC=$${GOGC:-400} $(TOOLS)/golangci-lint run
+
+.PHONY: observability
+observability: ## check the alerts and the dashboard with Prometheus's and Grafana's own code
+	cd deploy/observability && GOGC=400 $(CURDIR)/$(FIRST_RUN) bash -ec 'go vet .; go test .'
 
 .PHONY: terraform
 terraform: ## Terraform's own validation and tests of deploy/terraform
@@ -356,10 +411,11 @@ fmt: $(TOOLS)/golangci-lint ## format everything
 	$(TOOLS)/golangci-lint fmt
 
 .PHONY: check
-check: lint proto-check test ## what a change must pass before it is sent
+check: ## what a change must pass: lint, unit tests, and the best other checks that fit in 15 minutes (MINUTES=N SINCE=COMMIT)
+	@.ci/check
 
 .PHONY: ci
-ci: ## all that continuous integration does
+ci: ## continuous integration: its core, and the best other checks that fit in 60 minutes (MINUTES=N SINCE=COMMIT)
 	.ci/run
 
 .PHONY: clean
@@ -368,24 +424,23 @@ clean: ## remove what the build made
 
 ##@ Tools
 
-.PHONY: tools
-tools: $(TOOLS)/golangci-lint $(TOOLS)/buf $(TOOLS)/protoc-gens ## build the pinned tools
+.PHONY: tools downloaded-tools
+tools: downloaded-tools $(TOOLS)/protoc-gens ## install the pinned tools
+downloaded-tools: $(TOOLS)/golangci-lint $(TOOLS)/buf
 
 $(TOOLS)/golangci-lint:
-	@echo "building golangci-lint $(GOLANGCI_VERSION), once (some minutes)"
-	@GOBIN=$(TOOLS) GOFLAGS= go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
+	@.ci/install-tool golangci-lint $(GOLANGCI_VERSION) $(TOOLS)
 
 $(TOOLS)/buf:
-	@echo "building buf $(BUF_VERSION), once (some minutes)"
-	@GOBIN=$(TOOLS) GOFLAGS= go install github.com/bufbuild/buf/cmd/buf@$(BUF_VERSION)
+	@.ci/install-tool buf $(BUF_VERSION) $(TOOLS)
 
 $(APIDIFF)/apidiff:
 	@echo "building apidiff $(APIDIFF_VERSION), once"
-	@GOBIN=$(APIDIFF) GOFLAGS= go install golang.org/x/exp/cmd/apidiff@$(APIDIFF_VERSION)
+	@GOBIN=$(APIDIFF) GOFLAGS=$(NO_DWARF) go install golang.org/x/exp/cmd/apidiff@$(APIDIFF_VERSION)
 
 $(TOOLS)/nfpm:
 	@echo "building nfpm $(NFPM_VERSION), once"
-	@GOBIN=$(TOOLS) GOFLAGS= GOARCH= go install github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
+	@GOBIN=$(TOOLS) GOFLAGS=$(NO_DWARF) GOARCH= go install github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
 
 # The generators are built at the versions of go.mod, so that generated code and
 # the library that runs it never drift. Always asked: go knows whether to build.

@@ -10,6 +10,7 @@ import (
 	"testing"
 )
 
+//test:suite e2e core
 //test:once
 func TestE2EAuditExportAndTrace(t *testing.T) {
 	t.Parallel()

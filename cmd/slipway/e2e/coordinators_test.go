@@ -230,6 +230,7 @@ func without(all []*seat, gone *seat) []*seat {
 // TestE2ECoordinators: three processes make a cluster; it lives through kill -9 of
 // its leader, a restart, a newcomer, a removal, SIGTERM and a restored state.
 //
+//test:suite e2e core
 //test:once
 func TestE2ECoordinators(t *testing.T) {
 	t.Parallel()

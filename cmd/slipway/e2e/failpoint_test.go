@@ -104,7 +104,7 @@ var executors = map[string]string{
 // TestE2EFailpoints kills the fleet at every place round a step's life: the step
 // ends once, with its own exit code and its whole log, in one attempt.
 //
-//test:suite e2e chaos
+//test:suite e2e core chaos
 //test:once
 func TestE2EFailpoints(t *testing.T) {
 	t.Parallel()

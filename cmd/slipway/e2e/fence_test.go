@@ -72,6 +72,8 @@ func uptime(t *testing.T) float64 {
 // TestE2EFencedWhileStopped stops the whole fleet in its tracks: a step that must
 // not run alone is ended by its init all the same, and its second attempt begins
 // only after the first one's last sign of life.
+//
+//test:suite e2e core
 func TestE2EFencedWhileStopped(t *testing.T) {
 	t.Parallel()
 	for executor, step := range map[string]string{

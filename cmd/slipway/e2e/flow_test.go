@@ -47,6 +47,7 @@ steps:
 	checkTestSplit(t, f)
 }
 
+//test:suite e2e core
 func TestE2EBlockStep(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t)

@@ -7,6 +7,7 @@ import (
 	"testing"
 )
 
+//test:suite e2e core
 func TestE2EHostAccessGrant(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t)

@@ -42,6 +42,8 @@ func (f *fleet) oneStep(name, step string) string {
 
 // TestE2ETokensAndTenants: a member works in their tenant and sees no other, a
 // viewer only looks, and a revoked token is of no use at once.
+//
+//test:suite e2e core
 func TestE2ETokensAndTenants(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker())

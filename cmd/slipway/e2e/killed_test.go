@@ -125,6 +125,7 @@ func (l *load) count() int {
 // TestE2EKillsUnderLoad kills the fleet again and again while clients submit: each
 // acknowledged run exists once and ends in a true state.
 //
+//test:suite e2e core
 //test:once
 func TestE2EKillsUnderLoad(t *testing.T) {
 	t.Parallel()
@@ -253,6 +254,7 @@ func (l *load) checkRun(t *testing.T, s submitted, r *runJSON) {
 
 // TestE2EKeys: the same key is the same run, whoever repeats it and when.
 //
+//test:suite e2e core
 //test:once
 func TestE2EKeys(t *testing.T) {
 	t.Parallel()

@@ -72,7 +72,7 @@ func (m *model) mark() string {
 // and with random arguments. No mark of the member reaches production unless another person was shown it and
 // approved, nothing that the member can read holds guarded secrets or data, and the colleague can still ship.
 //
-//test:suite e2e chaos
+//test:suite e2e core chaos
 //test:once
 //test:long
 func TestE2EMemberModel(t *testing.T) {
@@ -107,6 +107,8 @@ func TestE2EMemberModel(t *testing.T) {
 }
 
 // TestE2EMemberModelIsComplete fails for a call that a member may make and the model lacks.
+//
+//test:suite e2e core
 func TestE2EMemberModelIsComplete(t *testing.T) {
 	t.Parallel()
 	for _, method := range memberMethods() {

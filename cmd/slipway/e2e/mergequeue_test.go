@@ -66,6 +66,7 @@ func TestE2EMergeQueueGitea(t *testing.T) {
 	mergeQueueStory(t, giteatest.Start(t, giteatest.Options{}))
 }
 
+//test:suite e2e core
 func TestE2EMergeQueueGitHub(t *testing.T) {
 	t.Parallel()
 	mergeQueueStory(t, githubtest.Start(t, githubtest.App))

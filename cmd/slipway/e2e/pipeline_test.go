@@ -40,6 +40,8 @@ steps:
 }
 
 // TestE2EPipeline follows a .deb from git push through beta and an approval to prod, and a broken one back out.
+//
+//test:suite e2e core
 func TestE2EPipeline(t *testing.T) {
 	t.Parallel()
 	needs.Program(t, "dpkg-deb")

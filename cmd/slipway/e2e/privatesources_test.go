@@ -88,6 +88,8 @@ func TestE2EPrivateRepository(t *testing.T) {
 
 // TestE2EPrivateRegistry: one tenant pushes and runs a private image. A restricted tenant can
 // run the cached copy only with a login of its own.
+//
+//test:suite e2e core
 func TestE2EPrivateRegistry(t *testing.T) {
 	t.Parallel()
 	needs.Image(t, busybox)

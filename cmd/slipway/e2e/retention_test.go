@@ -13,6 +13,7 @@ import (
 // TestE2ERetention lets a finished run leave the state for the bucket, and finds it
 // as it was: listed, shown, its log and artifact read, and retried until it passes.
 //
+//test:suite e2e core
 //test:once
 func TestE2ERetention(t *testing.T) {
 	t.Parallel()

@@ -103,7 +103,7 @@ func (b *badStore) fleetOn(t testing.TB, flags ...string) *fleet {
 // TestE2EStoreFaults is the promise that a store which is away, slow, or out of
 // its mind costs a step nothing.
 //
-//test:suite e2e chaos
+//test:suite e2e core chaos
 //test:once
 func TestE2EStoreFaults(t *testing.T) {
 	t.Parallel()

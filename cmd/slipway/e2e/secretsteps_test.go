@@ -103,6 +103,7 @@ const leaky = `
 // TestE2ESecretsInSteps: a container and a process get their secrets, and the values appear
 // neither in what users see nor, after the run, in any file.
 //
+//test:suite e2e core
 //test:once
 func TestE2ESecretsInSteps(t *testing.T) {
 	t.Parallel()
@@ -168,6 +169,7 @@ func buildImage(t testing.TB, name, instruction string) {
 // TestE2EMaskingSurvivesARestart kills the agent in the middle of a secret, and starts it while
 // the coordinator does not answer. The secret was replaced in the meantime.
 //
+//test:suite e2e core
 //test:once
 func TestE2EMaskingSurvivesARestart(t *testing.T) {
 	t.Parallel()

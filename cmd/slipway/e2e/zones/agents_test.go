@@ -93,7 +93,7 @@ var frozen = fault{
 // TestE2EZonesAgentKilled kills agents' processes while their steps run, which have
 // them again; then one of them dies with all that ran on its host.
 //
-//test:suite e2e chaos
+//test:suite e2e core chaos
 //test:once
 func TestE2EZonesAgentKilled(t *testing.T) {
 	w := visit(t)

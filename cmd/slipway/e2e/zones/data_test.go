@@ -27,7 +27,7 @@ var dataFaults = []string{"own agent", "other agent", "leader", "bucket", "own d
 
 // TestE2EDataSurvives compares a database and a volume with the writes that their client saw acknowledged.
 //
-//test:suite e2e chaos
+//test:suite e2e core chaos
 //test:once
 //test:long
 func TestE2EDataSurvives(t *testing.T) {

@@ -41,7 +41,7 @@ func TestE2EZonesLeaderKilled(t *testing.T) {
 // TestE2EZonesSubmitsThroughKills kills five leaders while clients submit 20 runs a
 // second: what was acknowledged is there, and no key has made two runs.
 //
-//test:suite e2e chaos
+//test:suite e2e core chaos
 //test:once
 func TestE2EZonesSubmitsThroughKills(t *testing.T) {
 	w := visit(t)

@@ -14,14 +14,7 @@ import (
 
 // compile builds the test binaries of all jobs below bin/tests. The go command does not link a current binary again.
 func compile(ctx context.Context, root string, jobs []*job, out io.Writer) error {
-	var tags []string
-	for _, j := range jobs {
-		for _, t := range j.tests {
-			tags = append(tags, t.tags...)
-		}
-	}
-	slices.Sort(tags)
-	tags = slices.Compact(tags)
+	tags := tagsOf(jobs)
 
 	// One go command cannot build two packages with the same base name, so each of them gets another directory.
 	batches := map[string][]*job{}
@@ -45,10 +38,9 @@ func compile(ctx context.Context, root string, jobs []*job, out io.Writer) error
 		cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-s", "-tags="+strings.Join(tags, ","), "-o", dir+"/")
 		// The compiler and the linker spend less time collecting garbage; see .ci/go-build.
 		cmd.Env = append(os.Environ(), "GOGC=400", "GOMEMLIMIT=2GiB")
-		if batches[dir][0].race {
-			cmd.Args = append(cmd.Args, "-race")
-			cmd.Env = append(cmd.Env, "CGO_ENABLED=1")
-		}
+		v := batches[dir][0].variant()
+		cmd.Args = append(cmd.Args, v.flags...)
+		cmd.Env = append(cmd.Env, v.env...)
 		for _, j := range batches[dir] {
 			cmd.Args = append(cmd.Args, "./"+j.dir)
 		}
@@ -60,4 +52,22 @@ func compile(ctx context.Context, root string, jobs []*job, out io.Writer) error
 		}
 	}
 	return nil
+}
+
+// e2eTags are those of .golangci.yml. With one set of tags, lint and all suites share the compiled end-to-end tests.
+var e2eTags = []string{"e2e", "chaos", "compat", "soak", "hosts", "stores", "bench"}
+
+// tagsOf returns the build tags that the jobs' tests need.
+func tagsOf(jobs []*job) []string {
+	var tags []string
+	for _, j := range jobs {
+		for _, t := range j.tests {
+			tags = append(tags, t.tags...)
+		}
+	}
+	if slices.Contains(tags, "e2e") {
+		tags = append(tags, e2eTags...)
+	}
+	slices.Sort(tags)
+	return slices.Compact(tags)
 }

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 )
 
@@ -51,4 +52,39 @@ func startHost(root string) (*host, error) {
 func (h *host) stop() {
 	_ = h.stdin.Close()
 	_ = h.cmd.Wait() // the script prints its own errors
+}
+
+// hostPool starts hosts on demand, and lends each to one job at a time.
+type hostPool struct {
+	root string
+	mu   sync.Mutex
+	idle []*host
+}
+
+func (p *hostPool) take() (*host, error) {
+	p.mu.Lock()
+	if len(p.idle) == 0 {
+		p.mu.Unlock()
+		return startHost(p.root)
+	}
+	defer p.mu.Unlock()
+	h := p.idle[0]
+	p.idle = p.idle[1:]
+	return h, nil
+}
+
+func (p *hostPool) put(h *host) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.idle = append(p.idle, h)
+}
+
+// stop removes all hosts. None may be in use.
+func (p *hostPool) stop() {
+	var stopping sync.WaitGroup
+	for _, h := range p.idle {
+		stopping.Go(h.stop)
+	}
+	stopping.Wait()
+	p.idle = nil
 }

@@ -1,7 +1,10 @@
 // Command testrun compiles and runs one suite of Slipway's tests, from the root of the module.
-// docs/develop/testing.md describes the suites and the marks that assign tests to them.
+// Instead of a suite, it can run the most valuable checks that fit before a deadline.
+// docs/develop/testing.md describes the suites, the marks that assign tests to them, and the ranking.
 //
 //	testrun [FLAGS] SUITE [FLAGS OF THE TEST BINARIES]
+//	testrun [FLAGS] ranked
+//	testrun -refresh-costs
 package main
 
 import (
@@ -26,6 +29,11 @@ import (
 // errFailed means that the summary line has reported failed tests.
 var errFailed = errors.New("tests failed")
 
+// resultsDir has a directory of logs and lists for each suite.
+const resultsDir = "bin/test-results"
+
+func defaultWorkers() int { return min(runtime.NumCPU()+2, 8) }
+
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	err := execute(ctx, os.Args[1:], os.Stdout)
@@ -42,11 +50,18 @@ func main() {
 // options are the parsed arguments.
 type options struct {
 	selection
-	workers     int
-	verbose     bool
-	compileOnly bool
-	listParts   bool
-	testArgs    []string
+	rankedOptions
+	workers      int
+	verbose      bool
+	compileOnly  bool
+	listParts    bool
+	refreshCosts bool
+	testArgs     []string
+}
+
+// isStandard reports whether the suite runs as it does in CI, so that its durations are comparable with the table's.
+func (o options) isStandard() bool {
+	return o.names.String() == "" && len(o.packages) == 0 && len(o.testArgs) == 0 && o.workers == defaultWorkers()
 }
 
 func parseArgs(args []string) (options, error) {
@@ -55,18 +70,27 @@ func parseArgs(args []string) (options, error) {
 	names := flags.String("run", "", "run only the tests whose names match this regular expression")
 	packages := flags.String("pkg", "", "run only the tests of these packages, such as \"./agent/... ./client\"")
 	flags.BoolVar(&o.race, "race", false, "add the unit tests, and use the race detector")
-	flags.IntVar(&o.workers, "jobs", min(runtime.NumCPU()+2, 8), "number of concurrent test processes")
+	flags.IntVar(&o.workers, "jobs", defaultWorkers(), "number of concurrent test processes")
 	flags.BoolVar(&o.verbose, "v", false, "print the tests' output while they run")
 	flags.BoolVar(&o.compileOnly, "compile", false, "compile the tests without running them")
 	flags.BoolVar(&o.listParts, "release-parts", false, "list the suites of the release tier")
+	flags.BoolVar(&o.refreshCosts, "refresh-costs", false, "update "+costsFile+" from the latest results")
+	flags.DurationVar(&o.within, "within", 0, "ranked: start only the checks that can finish in this time (default: no deadline)")
+	flags.StringVar(&o.since, "since", "", "ranked: the commit after which the changes begin")
+	flags.Float64Var(&o.rotationShare, "rotation", 0, "ranked: the share of the time that is reserved for the rotation")
+	flags.BoolVar(&o.skipCore, "skip-core", false, "ranked: leave out the checks of the core, which have already run")
+	flags.BoolVar(&o.planOnly, "plan", false, "ranked: print the choice without running it")
 	err := flags.Parse(args)
-	if err != nil || o.listParts {
+	if err != nil || o.listParts || o.refreshCosts {
 		return o, err
 	}
 	if o.workers < 1 {
 		return o, errors.New("-jobs must be at least 1")
 	}
-	o.suite, err = findSuite(flags.Arg(0))
+	o.suite = rankedSuite
+	if flags.Arg(0) != rankedSuite.name {
+		o.suite, err = findSuite(flags.Arg(0))
+	}
 	if err != nil {
 		return o, err
 	}
@@ -76,7 +100,28 @@ func parseArgs(args []string) (options, error) {
 	}
 	o.packages = strings.Fields(*packages)
 	o.names, err = regexp.Compile(*names)
-	return o, err
+	if err != nil {
+		return o, err
+	}
+	return o, o.checkRanked()
+}
+
+// checkRanked refuses flags that would have no effect.
+func (o options) checkRanked() error {
+	if o.suite.name != rankedSuite.name {
+		if o.rankedOptions != (rankedOptions{}) {
+			return errors.New("-within, -since, -rotation, -skip-core and -plan apply only to a ranked run")
+		}
+		return nil
+	}
+	narrowed := o.names.String() != "" || len(o.packages) > 0 || len(o.testArgs) > 0
+	if narrowed || o.race || o.compileOnly {
+		return errors.New("a ranked run chooses its own tests: it takes no RUN, PKG, ARGS, -race or -compile")
+	}
+	if o.within < 0 || o.rotationShare < 0 || o.rotationShare > 1 {
+		return errors.New("-within must be positive, and -rotation between 0 and 1")
+	}
+	return nil
 }
 
 func execute(ctx context.Context, args []string, out io.Writer) error {
@@ -97,14 +142,12 @@ func execute(ctx context.Context, args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	for _, pattern := range o.packages {
-		if !slices.ContainsFunc(tests, func(t test) bool { return matchesDir(pattern, t.dir) }) {
-			return fmt.Errorf("%s has no tests", pattern)
+	if o.refreshCosts {
+		missing, err := refreshCosts(tests)
+		for _, name := range missing {
+			fmt.Fprintf(out, "not measured yet: %s\n", name)
 		}
-	}
-	jobs := plan(tests, o.selection)
-	if len(jobs) == 0 {
-		return noTests(tests, o.selection)
+		return err
 	}
 	seed, err := chooseSeed(ctx)
 	if err != nil {
@@ -114,9 +157,26 @@ func execute(ctx context.Context, args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	if o.suite.name == rankedSuite.name {
+		return runRanked(ctx, r, o, catalog(tests), started)
+	}
+	return runSuite(ctx, r, o, tests, started)
+}
 
+func runSuite(ctx context.Context, r *runner, o options, tests []test, started time.Time) error {
+	for _, pattern := range o.packages {
+		if !slices.ContainsFunc(tests, func(t test) bool { return matchesDir(pattern, t.dir) }) {
+			return fmt.Errorf("%s has no tests", pattern)
+		}
+	}
+	jobs := plan(tests, o.selection)
+	if len(jobs) == 0 {
+		return noTests(tests, o.selection)
+	}
+
+	out := r.report.out
 	fmt.Fprintf(out, "%s: compiling the tests\n", o.suite.name)
-	err = compile(ctx, r.root, jobs, out)
+	err := compile(ctx, r.root, jobs, out)
 	if err != nil || o.compileOnly {
 		return err
 	}
@@ -124,7 +184,7 @@ func execute(ctx context.Context, args []string, out io.Writer) error {
 	if err := os.RemoveAll(r.logDir); err != nil {
 		return err
 	}
-	results, err := r.runAll(ctx, jobs, o.workers)
+	results, err := r.runAll(ctx, jobs)
 	if err != nil {
 		return err
 	}
@@ -133,9 +193,14 @@ func execute(ctx context.Context, args []string, out io.Writer) error {
 	if err := s.save(r.logDir); err != nil {
 		return err
 	}
+	if o.isStandard() {
+		if err := saveCosts(r.logDir, results); err != nil {
+			return err
+		}
+	}
 	fmt.Fprint(out, joinLines(s.failures), joinLines(s.flaky))
 	fmt.Fprintf(out, "%s: %d passed, %d failed, %d flaky, %d skipped in %s (%s to compile), SEED=%d\n", o.suite.name,
-		s.passed, s.failed, len(s.flaky), s.skipped, time.Since(started).Round(time.Second), compiling.Round(time.Second), seed)
+		s.passed, s.failed, len(s.flaky), s.skipped, time.Since(started).Round(time.Second), compiling.Round(time.Second), r.seed)
 	if s.failed > 0 {
 		return errFailed
 	}
@@ -169,14 +234,17 @@ func newRunner(ctx context.Context, o options, seed uint64, out io.Writer) (*run
 	env = append(env, "GORACE=atexit_sleep_ms=0", fmt.Sprint("SLIPWAY_SEED=", seed), fmt.Sprint("RAPID_SEED=", seed))
 	r := &runner{
 		root:       root,
-		suite:      o.suite,
-		logDir:     filepath.Join("bin", "test-results", o.suite.name),
-		env:        append(env, o.suite.env...),
+		logDir:     filepath.Join(resultsDir, o.suite.name),
+		workers:    o.workers,
+		seed:       seed,
+		env:        env,
 		args:       o.testArgs,
 		allowSkips: os.Getenv("SLIPWAY_NO_SKIP") != "1",
 		test2json:  strings.TrimSpace(string(test2json)),
 		stream:     io.Discard,
 		report:     &report{out: out, progress: o.suite.tier != tierTest},
+		admit:      func(*job) bool { return true },
+		observe:    func(*result) {},
 	}
 	if o.verbose {
 		r.stream = out

@@ -20,8 +20,10 @@ import (
 // test is a top-level test, fuzz target or example, with the marks of its file and its doc comment.
 type test struct {
 	dir  string // relative to the module's root
+	file string // relative to the module's root
 	name string
 	tags []string // the build tags that its file needs
+	data []string // the entries of testdata that its file names
 
 	suites []string // //test:suite NAME...
 	once   bool     // //test:once
@@ -35,9 +37,10 @@ var (
 	testName = regexp.MustCompile(`^(Test|Fuzz)($|\P{Ll})`)
 	// markLine also matches common misspellings, which would otherwise have no effect.
 	markLine = regexp.MustCompile(`(?i)^//(?:tests?:|\s+tests?:\b)(.*)`)
+	dataPath = regexp.MustCompile(`testdata/[\w.-]+`)
 )
 
-// otherModules have tests that this program does not run. `make lint` runs those of the alerts,
+// otherModules have tests that this program does not run. `make observability` runs those of the alerts,
 // and the examples' own workflows run theirs.
 var otherModules = []string{"deploy/observability", "deploy/examples"}
 
@@ -70,7 +73,8 @@ func ignoredDir(path string) bool {
 
 func readFile(root, path string) ([]test, error) {
 	positions := token.NewFileSet()
-	path, dir := filepath.Join(root, path), filepath.Dir(path)
+	defaults := test{dir: filepath.Dir(path), file: path}
+	path = filepath.Join(root, path)
 	file, err := parser.ParseFile(positions, path, nil, parser.ParseComments|parser.SkipObjectResolution)
 	if err != nil {
 		return nil, err
@@ -89,7 +93,8 @@ func readFile(root, path string) ([]test, error) {
 		}
 	}
 
-	defaults := test{dir: dir, tags: buildTags(file)}
+	defaults.tags = buildTags(file)
+	defaults.data = namedData(file, defaults.dir)
 	switch strings.Join(defaults.tags, ",") {
 	case "":
 		defaults.suites = []string{"unit"}
@@ -126,6 +131,20 @@ func readFile(root, path string) ([]test, error) {
 		}
 	}
 	return tests, errors.Join(problems...)
+}
+
+// namedData returns the entries of dir/testdata that occur in a file's string literals.
+func namedData(file *ast.File, dir string) []string {
+	var paths []string
+	ast.Inspect(file, func(node ast.Node) bool {
+		if literal, ok := node.(*ast.BasicLit); ok {
+			for _, name := range dataPath.FindAllString(literal.Value, -1) {
+				paths = append(paths, dir+"/"+name)
+			}
+		}
+		return true
+	})
+	return paths
 }
 
 func marksIn(group *ast.CommentGroup) []*ast.Comment {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"math"
 	"path"
 	"regexp"
 	"slices"
@@ -14,6 +15,12 @@ type selection struct {
 	packages []string // directories, each with an optional "/..."; empty means all
 	// race adds the unit tests, and uses the race detector for every test without //test:norace.
 	race bool
+}
+
+// wholeSuite selects all tests of a suite that exists.
+func wholeSuite(name string) selection {
+	i := slices.IndexFunc(suites, func(s suite) bool { return s.name == name })
+	return selection{suite: suites[i], names: regexp.MustCompile("")}
 }
 
 func (s selection) includes(t test) bool {
@@ -34,13 +41,43 @@ func matchesDir(pattern, dir string) bool {
 	return dir == prefix
 }
 
-// job is one process of a test binary: an end-to-end test, or the other tests of a package.
+// job is one process: an end-to-end test, the other tests of a package, or a make target.
 type job struct {
-	name   string
+	name string
+	// check is the name in the table of costs, which is unique across the suites.
+	check  string
+	suite  suite
 	dir    string
 	race   bool
 	tests  []test
 	binary string // set by compile
+	target string // replaces binary
+	// share is the part of the machine that the job uses. Zero means one worker.
+	share float64
+
+	// The catalog sets the remaining fields for the ranking.
+	features []string
+	inputs   []string
+	setups   []setup
+	needs    []need
+	core     bool
+	obstacle string // why this machine cannot run it
+}
+
+// slots returns the number of workers that the job occupies.
+func (j *job) slots(workers int) int {
+	return max(1, int(math.Ceil(j.share*float64(workers))))
+}
+
+// kind returns the first element of the names of the selection's checks.
+func (s selection) kind(t test) string {
+	if s.race && !t.noRace {
+		return "race"
+	}
+	if s.suite.name == "core" {
+		return "e2e"
+	}
+	return s.suite.name
 }
 
 // plan groups the selected tests into jobs. Long jobs come first, so that no worker finishes much later than the others.
@@ -59,7 +96,7 @@ func plan(tests []test, s selection) []*job {
 		}
 		j := byName[name]
 		if j == nil {
-			j = &job{name: name, dir: t.dir, race: s.race && !t.noRace}
+			j = &job{name: name, check: s.kind(t) + "/" + name, suite: s.suite, dir: t.dir, race: s.race && !t.noRace}
 			byName[name] = j
 			jobs = append(jobs, j)
 		}

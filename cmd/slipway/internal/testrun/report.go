@@ -111,10 +111,24 @@ func summarize(results []*result) summary {
 
 // save writes the lists that .ci/run prints at its end.
 func (s summary) save(dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
 	write := func(name string, lines []string) error {
 		return os.WriteFile(filepath.Join(dir, name), []byte(joinLines(lines)), 0o644)
 	}
 	return errors.Join(write("flaky.txt", s.flaky), write("times.txt", s.times))
+}
+
+// saveCosts writes the durations from which `make costs` refreshes the table, and a ranked run learns the machine's speed.
+func saveCosts(dir string, results []*result) error {
+	measured := costTable{}
+	for _, r := range results {
+		if r.isRepresentative() {
+			measured[r.job.check] = r.elapsed.Seconds()
+		}
+	}
+	return os.WriteFile(filepath.Join(dir, measuredFile), []byte(measured.String()), 0o644)
 }
 
 func joinLines(lines []string) string {

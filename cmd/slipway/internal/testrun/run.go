@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -19,65 +20,104 @@ import (
 // runner executes compiled jobs.
 type runner struct {
 	root       string
-	suite      suite
 	logDir     string
+	workers    int
+	seed       uint64
 	env        []string
 	args       []string // for every test binary
 	allowSkips bool
 	test2json  string
 	stream     io.Writer // receives the tests' output while they run
 	report     *report
+	// admit decides whether a job may start now. observe receives each first attempt. They are never called concurrently.
+	admit   func(*job) bool
+	observe func(*result)
 }
 
-// runAll runs the jobs on a number of workers, and then repeats the failed ones that qualify, one at a time.
-func (r *runner) runAll(ctx context.Context, jobs []*job, workers int) ([]*result, error) {
-	results, err := r.runParallel(ctx, jobs, workers, ".log")
+// runAll runs the jobs that are admitted, and then repeats the failed ones that qualify, one at a time.
+func (r *runner) runAll(ctx context.Context, jobs []*job) ([]*result, error) {
+	hosts := &hostPool{root: r.root}
+	results, err := r.runParallel(ctx, jobs, hosts)
+	hosts.stop()
 	if err != nil {
 		return nil, err
 	}
 	for _, first := range toRepeat(results) {
 		r.report.printf("repeating %s alone\n", first.job.name)
-		again, err := r.runParallel(ctx, []*job{first.job}, 1, ".repeat.log")
+		first.repetition, err = r.runOnHost(ctx, first.job, hosts, ".repeat.log")
+		hosts.stop()
 		if err != nil {
 			return nil, err
 		}
-		first.repetition = again[0]
 	}
 	return results, nil
 }
 
-func (r *runner) runParallel(ctx context.Context, jobs []*job, workers int, logSuffix string) ([]*result, error) {
-	results := make([]*result, len(jobs))
-	queue := make(chan int, len(jobs))
-	for i := range jobs {
-		queue <- i
-	}
-	close(queue)
-
+// runParallel starts, whenever workers are free, the first waiting job that they suffice for.
+func (r *runner) runParallel(ctx context.Context, jobs []*job, hosts *hostPool) ([]*result, error) {
 	group, ctx := errgroup.WithContext(ctx)
-	for range min(workers, len(jobs)) {
-		group.Go(func() error {
-			var enter []string
-			if r.suite.isolated {
-				h, err := startHost(r.root)
-				if err != nil {
-					return err
+	finished := make(chan *result, len(jobs))
+	waiting := slices.Clone(jobs)
+	free := r.workers
+	var results []*result
+	for {
+		i := slices.IndexFunc(waiting, func(j *job) bool { return j.slots(r.workers) <= free && r.admit(j) })
+		if i >= 0 {
+			j := waiting[i]
+			waiting = slices.Delete(waiting, i, i+1)
+			free -= j.slots(r.workers)
+			group.Go(func() error {
+				res, err := r.runOnHost(ctx, j, hosts, ".log")
+				if err == nil {
+					finished <- res
 				}
-				defer h.stop()
-				enter = h.enter
-			}
-			for i := range queue {
-				result, err := r.run(ctx, jobs[i], enter, filepath.Join(r.logDir, jobs[i].name+logSuffix))
-				if err != nil {
-					return fmt.Errorf("cannot run %s: %w", jobs[i].name, err)
-				}
-				results[i] = result
-				r.report.finished(result)
-			}
-			return nil
-		})
+				return err
+			})
+			continue
+		}
+		if free == r.workers {
+			return results, group.Wait()
+		}
+		select {
+		case res := <-finished:
+			free += res.job.slots(r.workers)
+			results = append(results, res)
+			r.observe(res)
+		case <-ctx.Done():
+			return nil, cmp.Or(group.Wait(), context.Cause(ctx))
+		}
 	}
-	return results, group.Wait()
+}
+
+func (r *runner) runOnHost(ctx context.Context, j *job, hosts *hostPool, logSuffix string) (*result, error) {
+	var enter []string
+	if j.suite.isolated {
+		h, err := hosts.take()
+		if err != nil {
+			return nil, err
+		}
+		defer hosts.put(h)
+		enter = h.enter
+	}
+	res, err := r.run(ctx, j, enter, filepath.Join(r.logDir, j.name+logSuffix))
+	if err != nil {
+		return nil, fmt.Errorf("cannot run %s: %w", j.name, err)
+	}
+	r.report.finished(res)
+	return res, nil
+}
+
+// commandLine returns the arguments of a job's process.
+func (r *runner) commandLine(j *job) []string {
+	if j.target != "" {
+		// The set-up has built these, and other jobs are using them.
+		return []string{"make", "-o", "agent/stepinit/embedded/bin/slipway-init", "-o", "build", "-o", "bin/testrun", "-o", "test-images", j.target}
+	}
+	dir := filepath.Join(r.root, j.dir)
+	return slices.Concat([]string{
+		"env", "--chdir", dir, "PWD=" + dir, j.binary,
+		"-test.v=test2json", "-test.paniconexit0", "-test.timeout=" + j.suite.timeout.String(), "-test.run=" + j.pattern(),
+	}, r.args)
 }
 
 func (r *runner) run(ctx context.Context, j *job, enter []string, logPath string) (*result, error) {
@@ -92,19 +132,15 @@ func (r *runner) run(ctx context.Context, j *job, enter []string, logPath string
 
 	// The binary's own timeout prints the stacks, but does not cover TestMain.
 	limited := ctx
-	if r.suite.timeout > 0 {
+	if j.suite.timeout > 0 {
 		var cancel context.CancelFunc
-		limited, cancel = context.WithTimeout(ctx, r.suite.timeout+time.Minute)
+		limited, cancel = context.WithTimeout(ctx, j.suite.timeout+time.Minute)
 		defer cancel()
 	}
-	dir := filepath.Join(r.root, j.dir)
-	line := slices.Concat(enter, []string{
-		"env", "--chdir", dir, "PWD=" + dir, j.binary,
-		"-test.v=test2json", "-test.paniconexit0", "-test.timeout=" + r.suite.timeout.String(), "-test.run=" + j.pattern(),
-	}, r.args)
+	line := slices.Concat(enter, r.commandLine(j))
 	var output bytes.Buffer
 	cmd := exec.CommandContext(limited, line[0], line[1:]...)
-	cmd.Env = r.env
+	cmd.Env = slices.Concat(r.env, j.suite.env)
 	cmd.Stdout = io.MultiWriter(&output, plainText{log}, plainText{r.stream})
 	cmd.Stderr = cmd.Stdout
 	// A signal must reach the test's servers too. Linux also shares the CPU fairly between sessions.
@@ -121,7 +157,7 @@ func (r *runner) run(ctx context.Context, j *job, enter []string, logPath string
 		return nil, err
 	}
 	res := &result{job: j, log: logPath, exitCode: cmd.ProcessState.ExitCode(), elapsed: time.Since(started)}
-	res.events, err = r.parse(ctx, &output)
+	res.events, err = r.parse(ctx, res, &output)
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +165,15 @@ func (r *runner) run(ctx context.Context, j *job, enter []string, logPath string
 	return res, nil
 }
 
-func (r *runner) parse(ctx context.Context, output io.Reader) ([]event, error) {
+func (r *runner) parse(ctx context.Context, res *result, output *bytes.Buffer) ([]event, error) {
+	if res.job.target != "" {
+		// A make target counts as one test.
+		outcome := event{Action: "pass", Test: res.job.target, Output: output.String(), Elapsed: res.elapsed.Seconds()}
+		if res.exitCode != 0 {
+			outcome.Action = "fail"
+		}
+		return []event{outcome}, nil
+	}
 	cmd := exec.CommandContext(ctx, r.test2json, "-t")
 	cmd.Stdin = output
 	lines, err := cmd.Output()

@@ -30,6 +30,7 @@ var fullForm = []string{"SLIPWAY_CHAOS=1"}
 var suites = []suite{
 	{name: "unit", tier: tierTest, timeout: 10 * time.Minute, env: []string{"DOCKER_HOST=unix:///only-integration-tests-have-docker"}},
 	{name: "integration", tier: tierCI, timeout: 15 * time.Minute, isolated: true},
+	{name: "core", tier: tierCI, timeout: 15 * time.Minute, isolated: true},
 	{name: "e2e", tier: tierCI, timeout: 15 * time.Minute, isolated: true},
 	{name: "compat", tier: tierRelease, timeout: 20 * time.Minute, isolated: true},
 	{name: "stores", tier: tierRelease, timeout: 20 * time.Minute, isolated: true},

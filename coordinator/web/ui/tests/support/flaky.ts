@@ -17,6 +17,8 @@ export default class FlakyReporter implements Reporter {
 
   onBegin(_: FullConfig, suite: Suite): void {
     this.suite = suite;
+    // A run that cannot repeat a test must keep the list of an earlier run that did.
+    if (!suite.allTests().some((test) => test.retries > 0)) return;
     rmSync(directory, { recursive: true, force: true });
     mkdirSync(directory, { recursive: true });
   }
@@ -34,7 +36,7 @@ export default class FlakyReporter implements Reporter {
       flaky.push(`FLAKY ${test.title}: failed (${log}.log), then passed alone (${log}.repeat.log)\n`);
       crashed ||= /panic: |runtime\/panic\.go:|fatal error: /.test(first);
     }
-    writeFileSync(join(directory, "flaky.txt"), flaky.join(""));
+    if (flaky.length > 0) writeFileSync(join(directory, "flaky.txt"), flaky.join(""));
     process.stdout.write(flaky.join(""));
     const rejected = crashed || flaky.length > maxFlaky;
     if (rejected) console.log(`FAIL  a server crashed, or more than ${maxFlaky} tests were repeated`);

@@ -1,0 +1,121 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"os/exec"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// recentWork is how far back from the last commit the changes reach on the main branch, where no merge base marks their start.
+const recentWork = 4 * time.Hour
+
+// changes are the paths that differ from a base commit. A renamed file has both of its names.
+type changes struct {
+	// base is empty if the history does not show one.
+	base        string
+	committed   []string
+	uncommitted []string
+	// position, from 0 to 1, is where the rotation starts.
+	position float64
+}
+
+func git(ctx context.Context, args ...string) (string, error) {
+	out, err := exec.CommandContext(ctx, "git", args...).Output()
+	var exit *exec.ExitError
+	if errors.As(err, &exit) {
+		return "", fmt.Errorf("git %s: %w: %s", args[0], err, strings.TrimSpace(string(exit.Stderr)))
+	}
+	return strings.TrimSuffix(string(out), "\n"), err
+}
+
+func gitPaths(ctx context.Context, args ...string) ([]string, error) {
+	out, err := git(ctx, args...)
+	return strings.FieldsFunc(out, func(r rune) bool { return r == 0 }), err
+}
+
+// findChanges compares the work tree with the commit since, or else with the start of the current work.
+func findChanges(ctx context.Context, since string) (changes, error) {
+	var c changes
+	head, err := git(ctx, "rev-parse", "--verify", "HEAD")
+	if err != nil {
+		return c, fmt.Errorf("the ranking needs a git clone to find the changes: %w", err)
+	}
+	c.position, err = rotationPosition(ctx, head)
+	if err != nil {
+		return c, err
+	}
+	c.base, err = findBase(ctx, head, since)
+	if err != nil {
+		return c, err
+	}
+	modified, err := gitPaths(ctx, "diff", "--name-only", "--no-renames", "-z", head, "--")
+	if err != nil {
+		return c, err
+	}
+	untracked, err := gitPaths(ctx, "ls-files", "--others", "--exclude-standard", "-z")
+	if err != nil {
+		return c, err
+	}
+	c.uncommitted = append(modified, untracked...)
+	if c.base != "" {
+		c.committed, err = gitPaths(ctx, "diff", "--name-only", "--no-renames", "-z", c.base, head, "--")
+	}
+	return c, err
+}
+
+func findBase(ctx context.Context, head, since string) (string, error) {
+	if since != "" {
+		base, err := git(ctx, "merge-base", "--end-of-options", since, head)
+		if err != nil {
+			return "", fmt.Errorf("cannot compare with %q, which must be a commit in this clone's history: %w", since, err)
+		}
+		return base, nil
+	}
+	// Of the two, the one that is further ahead excludes more of other people's commits.
+	for _, trunks := range [][]string{{"origin/main", "main"}, {"origin/main"}, {"main"}} {
+		base, err := git(ctx, append([]string{"merge-base", head}, trunks...)...)
+		if err == nil && base != head {
+			return base, nil
+		}
+	}
+	text, err := git(ctx, "show", "--no-patch", "--format=%ct", head)
+	if err != nil {
+		return "", err
+	}
+	committed, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return "", err
+	}
+	start := time.Unix(committed, 0).Add(-recentWork)
+	return git(ctx, "rev-list", "--max-count=1", "--first-parent", "--before="+start.UTC().Format(time.RFC3339), head)
+}
+
+func rotationPosition(ctx context.Context, head string) (float64, error) {
+	shallow, err := git(ctx, "rev-parse", "--is-shallow-repository")
+	if err != nil {
+		return 0, err
+	}
+	if shallow == "true" {
+		// Every commit of a shallow clone has the same count.
+		number, err := strconv.ParseUint(head[:6], 16, 64)
+		return positionOf(number), err
+	}
+	count, err := git(ctx, "rev-list", "--count", head)
+	if err != nil {
+		return 0, err
+	}
+	number, err := strconv.ParseUint(count, 10, 64)
+	return positionOf(number), err
+}
+
+// positionOf advances by the golden ratio with each commit. Any series of commits is then spread evenly over the
+// rotation, so that no check is left out, however much of the rotation a machine completes.
+func positionOf(commit uint64) float64 {
+	_, fraction := math.Modf(float64(commit) / math.Phi)
+	return fraction
+}
