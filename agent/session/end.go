@@ -98,7 +98,7 @@ func (s *shut) out(err error, now time.Time) *End {
 	// stranger, is refused in other words.
 	switch text := fmt.Sprint(err); {
 	case strings.Contains(text, "remote error: tls: bad certificate"):
-	case s.times > 0 && (strings.Contains(text, "broken pipe") || strings.Contains(text, "connection reset")):
+	case s.times > 0 && closedByPeer(text):
 		// Most likely the same: the connection was gone before its last word was read.
 	default:
 		*s = shut{}
@@ -112,4 +112,14 @@ func (s *shut) out(err error, now time.Time) *End {
 	}
 	return &End{Gone: true, err: ci.Errorf(ci.Forbidden,
 		"the coordinators refuse the certificate of this agent, though it is still good: it was removed from the cluster (an admin sees it with: slipway audit ls); to let this host in again: slipway agent join --force, with a new token")}
+}
+
+// closedByPeer reports whether an error's text says that the server closed a new connection. With TLS 1.3, a refusal
+// arrives after the client's handshake, so the error depends on what the client was doing at that moment.
+func closedByPeer(text string) bool {
+	return strings.Contains(text, "broken pipe") ||
+		strings.Contains(text, "connection reset") ||
+		strings.Contains(text, "client conn could not be established") ||
+		strings.Contains(text, "client conn is closed") ||
+		strings.Contains(text, "use of closed network connection")
 }

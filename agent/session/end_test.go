@@ -183,3 +183,26 @@ func TestShutOut(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovedAgentExitsHoweverTheConnectionCloses(t *testing.T) {
+	for _, text := range []string{
+		"write: broken pipe",
+		"read: connection reset by peer",
+		"http2: client conn could not be established",
+		"http2: client conn is closed",
+		"write: use of closed network connection",
+	} {
+		t.Run(text, func(t *testing.T) {
+			var s shut
+			now := time.Unix(0, 0)
+			end := s.out(errors.New("remote error: tls: bad certificate"), now)
+			for range shutTimes - 1 {
+				now = now.Add(shutFor)
+				end = s.out(errors.New(text), now)
+			}
+			if end == nil {
+				t.Error("the agent keeps reconnecting")
+			}
+		})
+	}
+}
