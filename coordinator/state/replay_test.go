@@ -100,8 +100,11 @@ func TestReplayNamesTheDifference(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			g := newLogGenerator(t, c.name, 0)
-			g.append(Command{Op: tenant("shop", 1)})
-			g.append(Command{Op: tenant("bank", 1)})
+			for _, id := range []ci.TenantID{"shop", "bank"} {
+				if err := g.append(Command{Op: tenant(id, 1)}); err != nil {
+					t.Fatal(err)
+				}
+			}
 			log := g.record()
 			log.Entries[1] = g.encode(Command{Op: c.op})
 			err := log.verify()

@@ -65,7 +65,7 @@ top/jobs/logs
 		"deeper than a glob":       {path: "top/jobs/logs/a.go", want: "runs"},
 		"a glob has one directory": {path: "top/state/sub/databases.go", want: "hosting"},
 		"an unclean path":          {path: "./top/state/", want: "hosting"},
-		"no entry":                 {path: "docs/index.md"},
+		"no entry":                 {path: "docs/README.md"},
 		"the root":                 {path: "."},
 		"a test's own entry":       {path: "top/a_test.go", test: "TestE2EKeys", want: "identity"},
 		"a test without an entry":  {path: "top/a_test.go", test: "TestE2EKeysRotate", want: "cluster"},
