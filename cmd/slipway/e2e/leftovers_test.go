@@ -254,6 +254,10 @@ func (f *fleet) sweepEngine() (found bool) {
 	const hosted = "io.slipway.hosted.cluster"
 	found = f.sweepLabelled(hosted) || found
 	for _, name := range strings.Fields(docker(f.t, "volume", "ls", "-q", "--filter", "label="+hosted+"="+f.cluster)) {
+		// The helper container of an interrupted backup has no label of the cluster.
+		for _, helper := range strings.Fields(docker(f.t, "ps", "-aq", "--filter", "volume="+name)) {
+			_ = exec.Command("docker", "rm", "-f", helper).Run() // the next pass checks again
+		}
 		_ = exec.Command("docker", "volume", "rm", name).Run() // the next pass checks again
 		found = true
 	}
