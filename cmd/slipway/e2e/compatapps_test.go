@@ -24,7 +24,7 @@ type appsUpgrade struct {
 // TestE2ECompatApps upgrades a cluster of ccff5bdd node by node, under traffic and under a running
 // GitHub Actions job. It then uses everything that the release has stored.
 //
-//test:suite e2e compat
+//test:suite compat
 //test:once
 //test:long
 func TestE2ECompatApps(t *testing.T) {

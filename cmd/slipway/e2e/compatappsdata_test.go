@@ -55,10 +55,16 @@ func (u *appsUpgrade) recordAnswers() {
 	u.t.Helper()
 	u.auditKey = strings.TrimSpace(u.f.must("audit", "rotate-key", "--yes").stdout)
 	u.auditExport = u.f.write("audit.jsonl", u.f.must("audit", "export").stdout)
-	for _, command := range []string{
+	u.record(
 		"var ls -o json", "certificate ls beta -o json", "volume backups beta/shop -o json", "release ls --service spare -o json",
 		"image ls shop -o name", // its JSON has the answering coordinator's address
-	} {
+	)
+}
+
+// record notes the answers to commands for verify.
+func (u *appsUpgrade) record(commands ...string) {
+	u.t.Helper()
+	for _, command := range commands {
 		args := strings.Fields(command)
 		u.answers = append(u.answers, answer{args, u.f.must(args...).stdout})
 	}

@@ -28,9 +28,16 @@ type project struct {
 // repository.
 func newProject(t *testing.T, f *fleet, host forgetest.Host, cfg forge.Config) *project {
 	t.Helper()
-	p := &project{t: t, f: f, host: host, repo: host.CreateRepo(t, "app")}
-	p.url, p.work = cfg.URL+"/"+p.repo, forgetest.NewClone(t, host.GitURL(p.repo, forgetest.Writer))
 	f.addForge(cfg)
+	return linkProject(t, f, host, cfg, "app")
+}
+
+// linkProject links a new repository on a forge that the cluster already has.
+func linkProject(t *testing.T, f *fleet, host forgetest.Host, cfg forge.Config, name string) *project {
+	t.Helper()
+	p := &project{t: t, f: f, host: host, repo: host.CreateRepo(t, name)}
+	p.url = cfg.URL + "/" + p.repo
+	p.work = forgetest.NewClone(t, host.GitURL(p.repo, forgetest.Writer))
 	f.must("repo", "link", p.url)
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -29,33 +29,48 @@ steps:
       echo "<testsuite>$(cat cases)</testsuite>" > junit.xml
 `
 
+func splitWorkflowWith(where, extra string) string {
+	return strings.NewReplacer("WHERE", where, "EXTRA", extra).Replace(splitWorkflow)
+}
+
+// wantSplit checks which shard has run which test, as SHARD:TEST, and that the output has a note.
+func wantSplit(t *testing.T, res result, note string, want ...string) {
+	t.Helper()
+	var got []string
+	for _, m := range regexp.MustCompile(`ran:(\d:[a-z ]+):`).FindAllStringSubmatch(res.stdout+res.stderr, -1) {
+		got = append(got, m[1])
+	}
+	slices.Sort(got)
+	if res.code != 0 || !slices.Equal(got, want) || !strings.Contains(res.stdout+res.stderr, note) {
+		t.Fatalf("got %q, want %q and %q: %s", got, want, note, res)
+	}
+}
+
+// splitByCount runs splitWorkflow for the first time, and returns the run.
+func splitByCount(t *testing.T, f *fleet) string {
+	t.Helper()
+	res := f.submitText(splitWorkflowWith("executor: process", ""), "--follow")
+	wantSplit(t, res, "split 4 tests by count", "0:a", "0:c", "1:b", "1:slow one")
+	return strings.TrimSpace(f.must("runs", "show", "-o", "name").stdout)
+}
+
+// splitByDurations checks that a new run uses the durations of the first, and that a retry of the first keeps its plan.
+func splitByDurations(t *testing.T, f *fleet, where, first string) {
+	t.Helper()
+	res := f.submitText(splitWorkflowWith(where, "new"), "--follow")
+	wantSplit(t, res, "4 timed in "+first, "0:slow one", "1:a", "1:b", "1:c", "1:new")
+	wantSplit(t, f.do("runs", "retry", first, "--step", "unit-1", "--follow"), "by count", "1:b", "1:slow one")
+}
+
 // checkTestSplit runs `slipway step split` as the agent's binary and as the init of a container.
 func checkTestSplit(t *testing.T, f *fleet) {
-	process, container := "executor: process", "image: "+busybox+", pull: never"
-	expect := func(res result, note string, want ...string) {
-		t.Helper()
-		var got []string
-		for _, m := range regexp.MustCompile(`ran:(\d:[a-z ]+):`).FindAllStringSubmatch(res.stdout+res.stderr, -1) {
-			got = append(got, m[1])
-		}
-		slices.Sort(got)
-		if res.code != 0 || !slices.Equal(got, want) || !strings.Contains(res.stdout+res.stderr, note) {
-			t.Fatalf("got %q, want %q and %q: %s", got, want, note, res)
-		}
-	}
-	workflow := func(where, extra string) string {
-		return strings.NewReplacer("WHERE", where, "EXTRA", extra).Replace(splitWorkflow)
-	}
-	expect(f.submitText(workflow(process, ""), "--follow"), "split 4 tests by count", "0:a", "0:c", "1:b", "1:slow one")
-	first := strings.TrimSpace(f.must("runs", "show", "-o", "name").stdout)
-	expect(f.submitText(workflow(container, "new"), "--follow"), "4 timed in "+first, "0:slow one", "1:a", "1:b", "1:c", "1:new")
-	// The retry keeps the first plan, although there are durations now.
-	expect(f.do("runs", "retry", first, "--step", "unit-1", "--follow"), "by count", "1:b", "1:slow one")
+	first := splitByCount(t, f)
+	splitByDurations(t, f, "image: "+busybox+", pull: never", first)
 
 	// The pipeline hides the exit code from the shell, but not from the agent.
 	res := f.submitText(`
 timeout: 2m
-defaults: { `+process+` }
+defaults: { executor: process }
 steps:
   - { id: differs, shards: 2, run: 'slipway step split a b "only-$SHARD_INDEX" | cat' }
   - { id: typo, needs: [], run: slipway step split --nul a | cat }
