@@ -15,8 +15,7 @@ export CGO_ENABLED := 0
 NO_DWARF := -gcflags=all=-dwarf=false
 export GOFLAGS := $(strip $(NO_DWARF) $(filter-out $(NO_DWARF),$(shell go env GOFLAGS)))
 
-# The linter's version must be in conda-forge, and buf's in npm.
-GOLANGCI_VERSION := v2.12.2
+GOLANGCI_VERSION := v2.15.0
 BUF_VERSION      := v1.75.0
 NFPM_VERSION     := v2.45.2
 APIDIFF_VERSION  := v0.0.0-20261014143641-f0251eb4aa3e
@@ -424,15 +423,19 @@ clean: ## remove what the build made
 
 ##@ Tools
 
-.PHONY: tools downloaded-tools
-tools: downloaded-tools $(TOOLS)/protoc-gens ## install the pinned tools
-downloaded-tools: $(TOOLS)/golangci-lint $(TOOLS)/buf
+.PHONY: tools downloads
+tools: $(TOOLS)/golangci-lint $(TOOLS)/buf $(TOOLS)/protoc-gens ## install the pinned tools
 
+# What CI needs that does not use the Go compiler.
+downloads: test-images $(TOOLS)/buf $(UI)/node_modules
+
+# conda-forge has only older versions, whose errcheck misses errors that are received from a channel.
 $(TOOLS)/golangci-lint:
-	@.ci/install-tool golangci-lint $(GOLANGCI_VERSION) $(TOOLS)
+	@echo "building golangci-lint $(GOLANGCI_VERSION), once (some minutes)"
+	@GOBIN=$(TOOLS) GOFLAGS=$(NO_DWARF) GOGC=400 go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
 
 $(TOOLS)/buf:
-	@.ci/install-tool buf $(BUF_VERSION) $(TOOLS)
+	@.ci/install-buf $(BUF_VERSION) $(TOOLS)
 
 $(APIDIFF)/apidiff:
 	@echo "building apidiff $(APIDIFF_VERSION), once"
