@@ -49,7 +49,7 @@ type row struct {
 // everyone may be imported by every package above stdOnlyLayer that is not pure;
 // pure ones have purest.
 var (
-	everyone = []string{"internal/batch", "internal/evidence", "internal/fairshare", "internal/freeport", "internal/glob", "internal/imagequery", "internal/jobendpoint", "internal/lazyregexp", "internal/otlp", "internal/reporttext", "internal/retry", "internal/telemetry", "internal/testsplit", "shared/ci", "shared/policy", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/promotion", "shared/service"}
+	everyone = []string{"internal/batch", "internal/evidence", "internal/fairshare", "internal/freeport", "internal/glob", "internal/hostfault", "internal/imagequery", "internal/jobendpoint", "internal/lazyregexp", "internal/otlp", "internal/reporttext", "internal/retry", "internal/telemetry", "internal/testsplit", "shared/ci", "shared/policy", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/promotion", "shared/service"}
 	purest   = []string{"internal/evidence", "internal/fairshare", "internal/glob", "internal/history", "internal/lazyregexp", "internal/telemetry", "shared/ci", "shared/expr", "shared/service", "shared/policy", "shared/promotion"}
 )
 
@@ -104,6 +104,7 @@ var packages = map[string]row{
 	"internal/actionsexpr/exprtest":      {layer: libraryLayer, helper: true, may: []string{"internal/actionsexpr"}},
 	"internal/lazyregexp":                {layer: stdOnlyLayer, pure: true},
 	"internal/glob":                      {layer: libraryLayer, pure: true},
+	"internal/hostfault":                 {layer: libraryLayer, pure: true},
 	"internal/actioncache":               {layer: libraryLayer},
 	"internal/jobartifact":               {layer: libraryLayer, may: []string{"shared/logpath", "shared/objectstore"}},
 	"internal/evidence":                  {layer: libraryLayer, pure: true},

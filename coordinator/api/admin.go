@@ -67,6 +67,9 @@ func agentMessage(v *state.View, who Caller, ag *ci.Agent) *pb.Agent {
 	}
 	m := wire.Agent(ag, v.Load(ag.ID).Resources, names)
 	m.Running = int32(len(refs))
+	if m.GetHealth().GetSource() == "blame" && who.sees(ag.Withdrawal.Tenant) {
+		m.Health.Detail = ag.Withdrawal.Detail
+	}
 	return m
 }
 

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -183,8 +184,8 @@ func (s *Service) beatsHere(ctx context.Context, batch []*beat) (known []bool, e
 		}
 		known[i] = true
 		items = append(items, s.news(v, a, b.req.GetAttempts())...)
-		if why := ci.Cut(b.req.GetRefuses(), state.MaxRefusal); why != a.Refuses {
-			ops = append(ops, &state.AgentRefuses{ID: a.ID, Incarnation: a.Incarnation, Why: why})
+		if op := selfReport(a, b.req); op != nil {
+			ops = append(ops, op)
 		}
 		if has := wire.CapabilitiesFrom(b.req.GetCapabilities()); v.Level() >= state.CapabilityLevel && len(has) > 0 && !slices.Equal(has, a.Capabilities) {
 			ops = append(ops, &state.SetCapabilities{ID: a.ID, Incarnation: a.Incarnation, Capabilities: has})
@@ -209,6 +210,18 @@ func (s *Service) beatsHere(ctx context.Context, batch []*beat) (known []bool, e
 	}
 	mark()
 	return known, nil
+}
+
+// selfReport returns the op that records what a heartbeat says about the agent itself, or nil if nothing has changed.
+func selfReport(a *ci.Agent, req *pb.HeartbeatRequest) *state.AgentRefuses {
+	why := ci.Cut(req.GetRefuses(), state.MaxRefusal)
+	if why == a.Refuses && req.GetStopping() == a.Stopping {
+		return nil
+	}
+	return &state.AgentRefuses{
+		ID: a.ID, Incarnation: a.Incarnation, Why: why,
+		Failing: strings.HasPrefix(why, ci.UnhealthyPrefix), Stopping: req.GetStopping(),
+	}
 }
 
 // confirm returns nil when a quorum stood behind the leader after the batch had

@@ -80,6 +80,8 @@ func (o *AssignAttempt) apply(x *tx) error {
 	b := e.attempt(i, j)
 	b.State, b.Agent, b.Fence, b.Resources = ci.AttemptAssigned, o.Agent, x.t.meta.Fence, res
 	b.AssignedAt, b.Trust = x.stamp.Cluster, r.Trust
+	b.AgentName = o.AgentName
+	b.Zone = o.Zone
 	if len(r.Workflow.Steps[i].IDTokens) > 0 {
 		b.IssuedAt = x.stamp.Wall.Unix()
 	}

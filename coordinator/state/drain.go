@@ -38,11 +38,12 @@ func (o *ResumeAgent) apply(x *tx) error {
 	if !ok {
 		return ci.Errorf(ci.NotFound, "there is no agent %s", o.ID)
 	}
-	if old.Drain == nil {
+	if old.Drain == nil && old.Withdrawal == nil {
 		return nil
 	}
 	a := *old
 	a.Drain = nil
+	a.Withdrawal = nil
 	x.wake(&a)
 	x.record(ci.AuditEntry{Tenant: a.Tenant, Before: drainText(old), After: drainText(&a)}, false)
 	return nil
@@ -59,6 +60,8 @@ func (x *tx) wake(a *ci.Agent) {
 
 func drainText(a *ci.Agent) string {
 	switch {
+	case a.Drain == nil && a.Withdrawal != nil:
+		return a.Name + " is withdrawn"
 	case a.Drain == nil:
 		return a.Name + " takes steps"
 	case a.Drain.Stop:
@@ -76,11 +79,14 @@ func (o *AgentRefuses) apply(x *tx) error {
 		return ci.Errorf(ci.NotFound, "there is no agent %s", o.ID)
 	}
 	why := ci.Cut(o.Why, MaxRefusal)
-	if old.Incarnation != o.Incarnation || old.Refuses == why {
+	same := old.Refuses == why && old.Failing == o.Failing && old.Stopping == o.Stopping
+	if old.Incarnation != o.Incarnation || same {
 		return nil
 	}
 	a := *old
 	a.Refuses = why
+	a.Failing = o.Failing
+	a.Stopping = o.Stopping
 	x.t.agents.put(a.ID, &a)
 	x.changes.agents[a.ID] = struct{}{}
 	return nil

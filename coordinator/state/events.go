@@ -114,7 +114,10 @@ func (r *recorder) agent(old, now *ci.Agent) {
 		r.emit(ci.Event{Kind: ci.EventAgentRemoved, Tenant: old.Tenant, Agent: old.ID, Name: old.Name})
 		return
 	}
-	e := ci.Event{Tenant: now.Tenant, Agent: now.ID, Name: now.Name, State: string(now.State), Message: now.Refuses}
+	e := ci.Event{Tenant: now.Tenant, Agent: now.ID, Name: now.Name, State: string(now.Status()), Message: now.Refuses}
+	if cause := now.HealthCause(); cause != "" {
+		e.Message = cause
+	}
 	if now.Drain != nil {
 		e.Message = now.Drain.Note
 	}
@@ -123,11 +126,15 @@ func (r *recorder) agent(old, now *ci.Agent) {
 		e.Kind = ci.EventAgentJoined
 	case old.Incarnation != now.Incarnation:
 		e.Kind = ci.EventAgentBack
-	case old.State != now.State:
-		e.Kind = agentKinds.of(string(now.State), false)
+	case old.Status() != now.Status():
+		e.Kind = agentKinds.of(string(now.Status()), false)
 	default:
 		was := *old
 		was.SeenAt, was.Seen = now.SeenAt, now.Seen
+		was.Stopping = now.Stopping // reported once the agent is silent
+		if was.Withdrawal != nil && now.Withdrawal != nil {
+			was.Withdrawal = now.Withdrawal // a failed check is not an event
+		}
 		if reflect.DeepEqual(was, *now) {
 			return // only heard
 		}
@@ -218,7 +225,7 @@ var (
 
 	attemptKinds = newKinds("attempt", attemptNames()...)
 
-	agentKinds = newKinds("agent", ci.AgentReady, ci.AgentDraining, ci.AgentSilent, ci.AgentGone)
+	agentKinds = newKinds("agent", ci.AgentReady, ci.AgentDraining, ci.AgentSilent, ci.AgentGone, ci.AgentUnhealthy, ci.AgentStopped)
 )
 
 func attemptNames() []string {

@@ -117,6 +117,8 @@ func (o *RegisterAgent) apply(x *tx) error {
 			a.Incarnation = old.Incarnation // the same process once more: an answer was lost
 		}
 		a.Drain, a.Refuses = old.Drain, old.Refuses
+		a.Withdrawal = old.Withdrawal
+		a.Failing = old.Failing
 		if o.Started && a.Drain != nil && a.Drain.Stop {
 			a.Drain = nil // whoever started it again wants it to work
 		}

@@ -31,6 +31,10 @@ type AssignAttempt struct {
 	Attempt   ci.AttemptID
 	Agent     ci.AgentID
 	Resources ci.Resources
+
+	// AgentName and Zone are kept in the attempt, which outlives the agent's row.
+	AgentName string `json:",omitempty" level:"6" optional:"true"`
+	Zone      string `json:",omitempty" level:"6" optional:"true"`
 }
 
 // AcceptAttempt commits that the agent takes the attempt. Only after it may

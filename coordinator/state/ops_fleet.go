@@ -71,8 +71,7 @@ type DrainAgent struct {
 	MoveData bool          `json:",omitempty" level:"5"`
 }
 
-// ResumeAgent gives a drained agent steps again; one that is not drained stays
-// as it is.
+// ResumeAgent gives a drained or withdrawn agent steps again. Any other stays as it is.
 type ResumeAgent struct{ ID ci.AgentID }
 
 // AgentRefuses records why an agent takes no new steps by itself, or with an
@@ -81,6 +80,10 @@ type AgentRefuses struct {
 	ID          ci.AgentID
 	Incarnation uint64
 	Why         string
+
+	// Failing and Stopping are the fields of ci.Agent.
+	Failing  bool `json:",omitempty" level:"6" optional:"true"`
+	Stopping bool `json:",omitempty" level:"6" optional:"true"`
 }
 
 // LeaveAgent takes an agent off the list that is not coming back: it has ended for

@@ -39,6 +39,13 @@ type Agent struct {
 	Capabilities []Capability `json:",omitempty" level:"3"`
 	// Temporary marks a host that can be terminated at any time. It gets no new volume.
 	Temporary bool `json:",omitempty" level:"5"`
+
+	// Withdrawal is set while the coordinators give the host no work.
+	Withdrawal *Withdrawal `json:",omitempty" level:"6"`
+	// Failing means that Refuses is a fault which the agent has found in its host.
+	Failing bool `json:",omitempty" level:"6"`
+	// Stopping means that the agent's process has announced its shutdown.
+	Stopping bool `json:",omitempty" level:"6"`
 }
 
 // Drain keeps new steps from an agent; those that run go on.

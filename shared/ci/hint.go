@@ -37,6 +37,10 @@ var hints = map[Reason]hint{
 		"the agent could not pull the step's image",
 		"check the image name and tag, and that the host can reach the registry and is authorized (`docker login` as the agent's user)",
 	},
+	ReasonImagePlatform: {
+		"the image was built for another platform than the host's",
+		"use an image for the host's platform, or select matching hosts with `tags: {arch: ...}`",
+	},
 	ReasonCheckout: {
 		"the agent could not check out the run's source",
 		"check that the repository and the commit still exist and that the host can read them",

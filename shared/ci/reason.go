@@ -45,6 +45,8 @@ const (
 	ReasonTestSplit        Reason = "test_split"
 	ReasonChildRun         Reason = "child_run"  // the run of a trigger step did not start or pass
 	ReasonDeployment       Reason = "deployment" // the promotion of a deploy step was refused or failed
+
+	ReasonImagePlatform Reason = "image_platform" // the image is for another CPU architecture or operating system
 )
 
 // Reasons lists every reason that a retry rule may name.

@@ -17,6 +17,9 @@ const (
 	WaitDraining    WaitCode = "all_matching_agents_draining"
 	WaitRefused     WaitCode = "agents_refuse_work" // their disks are full
 	WaitUnanswered  WaitCode = "agents_do_not_answer"
+	WaitUnhealthy   WaitCode = "agents_unhealthy"       // the matching hosts are withdrawn or report a fault
+	WaitOtherHost   WaitCode = "waiting_for_other_host" // the hosts with free slots have failed the step
+	WaitCache       WaitCode = "cache_in_use"           // another step holds its exclusive cache on the hosts with free slots
 	WaitFairShare   WaitCode = "fair_share"
 	WaitFor         WaitCode = "waiting_for" // other steps
 	WaitBackoff     WaitCode = "backoff"     // an automatic retry's pause

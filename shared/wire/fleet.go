@@ -14,7 +14,7 @@ import (
 // reserved and their names, RUN/STEP#NUMBER.
 func Agent(a *ci.Agent, used ci.Resources, attempts []string) *pb.Agent {
 	m := &pb.Agent{
-		Id: string(a.ID), Name: a.Name, State: string(a.State), Version: a.Version,
+		Id: string(a.ID), Name: a.Name, State: string(a.Status()), Version: a.Version,
 		Queues: a.Queues, Tags: a.Tags,
 		Capacity: Resources(a.Capacity), Used: Resources(used),
 		Slots: int32(a.Slots), Running: int32(len(attempts)), Executors: a.Executors,
@@ -22,12 +22,28 @@ func Agent(a *ci.Agent, used ci.Resources, attempts []string) *pb.Agent {
 		Attempts: attempts, Refuses: a.Refuses,
 		Pool: cmp.Or(a.Pool, ci.DefaultPool), Tenant: string(a.Tenant),
 		Capabilities: CapabilityNames(a.Capabilities), Temporary: a.Temporary,
+		Health: agentHealth(a),
+	}
+	if cause := a.Tags[ci.TagDockerEngine]; cause != "" {
+		m.Warnings = append(m.Warnings, "it takes no container steps, because its Docker engine is unavailable: "+cause)
 	}
 	if d := a.Drain; d != nil {
 		m.Drain = &pb.AgentDrain{By: d.By.String(), Reason: d.Note, Since: stamp(d.Since), Deadline: stamp(d.Until), Stop: d.Stop}
 		m.Drain.MoveData = d.MoveData
 	}
 	return m
+}
+
+// agentHealth leaves out the detail of a withdrawal, which not every caller may see.
+func agentHealth(a *ci.Agent) *pb.AgentHealth {
+	switch w := a.Withdrawal; {
+	case a.Failing:
+		return &pb.AgentHealth{Source: "agent", Cause: a.HealthCause()}
+	case w != nil:
+		return &pb.AgentHealth{Source: "blame", Cause: a.HealthCause(), Since: stamp(w.Since), NextCheck: stamp(w.NextCheckAt)}
+	default:
+		return nil
+	}
 }
 
 // RegisterRequest is how an agent introduces itself to a cluster.

@@ -586,15 +586,16 @@ type AgentOrder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Kind  string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"` // disk: what takes room; collect: make room; stop: end; probe: say that you are there; renew: get a new kit;
-	// upgrade: run another program
-	DryRun        bool     `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // collect: only tell
-	All           bool     `protobuf:"varint,4,opt,name=all,proto3" json:"all,omitempty"`                     // collect: everything that is not in use, whatever room there is
-	Kinds         []string `protobuf:"bytes,5,rep,name=kinds,proto3" json:"kinds,omitempty"`                  // collect: only these kinds
-	Force         bool     `protobuf:"varint,6,opt,name=force,proto3" json:"force,omitempty"`                 // stop: cancel what runs
-	Reason        string   `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`                // stop: why
-	Program       string   `protobuf:"bytes,8,opt,name=program,proto3" json:"program,omitempty"`              // upgrade: hex sha256 of the program, which some coordinator serves
-	Upgrade       string   `protobuf:"bytes,9,opt,name=upgrade,proto3" json:"upgrade,omitempty"`              // upgrade: its id; a program that failed is tried again for another one alone
-	Console       []byte   `protobuf:"bytes,10,opt,name=console,proto3" json:"console,omitempty"`             // console: a service.ConsoleRequest in JSON
+	// upgrade: run another program; check: test the host, and answer with a problem if it is broken
+	DryRun        bool        `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // collect: only tell
+	All           bool        `protobuf:"varint,4,opt,name=all,proto3" json:"all,omitempty"`                     // collect: everything that is not in use, whatever room there is
+	Kinds         []string    `protobuf:"bytes,5,rep,name=kinds,proto3" json:"kinds,omitempty"`                  // collect: only these kinds
+	Force         bool        `protobuf:"varint,6,opt,name=force,proto3" json:"force,omitempty"`                 // stop: cancel what runs
+	Reason        string      `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`                // stop: why; check: the reason of the attempt
+	Program       string      `protobuf:"bytes,8,opt,name=program,proto3" json:"program,omitempty"`              // upgrade: hex sha256 of the program, which some coordinator serves
+	Upgrade       string      `protobuf:"bytes,9,opt,name=upgrade,proto3" json:"upgrade,omitempty"`              // upgrade: its id; a program that failed is tried again for another one alone
+	Console       []byte      `protobuf:"bytes,10,opt,name=console,proto3" json:"console,omitempty"`             // console: a service.ConsoleRequest in JSON
+	Assignment    *Assignment `protobuf:"bytes,11,opt,name=assignment,proto3" json:"assignment,omitempty"`       // check: a finished attempt that failed on this host; absent once its run is archived
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -695,6 +696,13 @@ func (x *AgentOrder) GetUpgrade() string {
 func (x *AgentOrder) GetConsole() []byte {
 	if x != nil {
 		return x.Console
+	}
+	return nil
+}
+
+func (x *AgentOrder) GetAssignment() *Assignment {
+	if x != nil {
+		return x.Assignment
 	}
 	return nil
 }
@@ -1161,8 +1169,9 @@ type HeartbeatRequest struct {
 	Incarnation   uint64                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Attempts      []*AttemptProgress     `protobuf:"bytes,2,rep,name=attempts,proto3" json:"attempts,omitempty"`
 	DiskFree      float64                `protobuf:"fixed64,3,opt,name=disk_free,json=diskFree,proto3" json:"disk_free,omitempty"`
-	Refuses       string                 `protobuf:"bytes,4,opt,name=refuses,proto3" json:"refuses,omitempty"`
+	Refuses       string                 `protobuf:"bytes,4,opt,name=refuses,proto3" json:"refuses,omitempty"` // why the agent takes no new steps; begins with "unhealthy: " for a fault of its host
 	Capabilities  []string               `protobuf:"bytes,5,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
+	Stopping      bool                   `protobuf:"varint,6,opt,name=stopping,proto3" json:"stopping,omitempty"` // the agent is shutting down, and this is its last heartbeat
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1230,6 +1239,13 @@ func (x *HeartbeatRequest) GetCapabilities() []string {
 		return x.Capabilities
 	}
 	return nil
+}
+
+func (x *HeartbeatRequest) GetStopping() bool {
+	if x != nil {
+		return x.Stopping
+	}
+	return false
 }
 
 // AttemptProgress is what may travel with a heartbeat.
@@ -2173,7 +2189,7 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\aremoved\x18\x04 \x03(\tR\aremoved\x12+\n" +
 	"\x05tails\x18\x05 \x03(\v2\x15.slipway.v1.TailOrderR\x05tails\x12.\n" +
 	"\x06orders\x18\x06 \x03(\v2\x16.slipway.v1.AgentOrderR\x06orders\x12\x14\n" +
-	"\x05store\x18\a \x01(\tR\x05store\"\xed\x01\n" +
+	"\x05store\x18\a \x01(\tR\x05store\"\xa5\x02\n" +
 	"\n" +
 	"AgentOrder\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -2186,7 +2202,10 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\aprogram\x18\b \x01(\tR\aprogram\x12\x18\n" +
 	"\aupgrade\x18\t \x01(\tR\aupgrade\x12\x18\n" +
 	"\aconsole\x18\n" +
-	" \x01(\fR\aconsole\"\xf0\x01\n" +
+	" \x01(\fR\aconsole\x126\n" +
+	"\n" +
+	"assignment\x18\v \x01(\v2\x16.slipway.v1.AssignmentR\n" +
+	"assignment\"\xf0\x01\n" +
 	"\rAnswerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12!\n" +
@@ -2245,13 +2264,14 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe4\x01\n" +
 	"\x10HeartbeatRequest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x127\n" +
 	"\battempts\x18\x02 \x03(\v2\x1b.slipway.v1.AttemptProgressR\battempts\x12\x1b\n" +
 	"\tdisk_free\x18\x03 \x01(\x01R\bdiskFree\x12\x18\n" +
 	"\arefuses\x18\x04 \x01(\tR\arefuses\x12\"\n" +
-	"\fcapabilities\x18\x05 \x03(\tR\fcapabilities\"\x92\x02\n" +
+	"\fcapabilities\x18\x05 \x03(\tR\fcapabilities\x12\x1a\n" +
+	"\bstopping\x18\x06 \x01(\bR\bstopping\"\x92\x02\n" +
 	"\x0fAttemptProgress\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x14\n" +
 	"\x05fence\x18\x02 \x01(\x04R\x05fence\x12\x14\n" +
@@ -2404,43 +2424,44 @@ var file_slipway_v1_agent_proto_depIdxs = []int32{
 	11, // 6: slipway.v1.AssignmentsResponse.assignments:type_name -> slipway.v1.Assignment
 	10, // 7: slipway.v1.AssignmentsResponse.tails:type_name -> slipway.v1.TailOrder
 	7,  // 8: slipway.v1.AssignmentsResponse.orders:type_name -> slipway.v1.AgentOrder
-	31, // 9: slipway.v1.AnswerRequest.disk:type_name -> slipway.v1.DiskReport
-	32, // 10: slipway.v1.AnswerRequest.evicted:type_name -> slipway.v1.DiskEviction
-	27, // 11: slipway.v1.Assignment.params:type_name -> slipway.v1.Assignment.ParamsEntry
-	28, // 12: slipway.v1.Assignment.outputs:type_name -> slipway.v1.Assignment.OutputsEntry
-	13, // 13: slipway.v1.HeartbeatRequest.attempts:type_name -> slipway.v1.AttemptProgress
-	33, // 14: slipway.v1.AttemptProgress.started_at:type_name -> google.protobuf.Timestamp
-	20, // 15: slipway.v1.AttemptProgress.usage:type_name -> slipway.v1.WireUsage
-	29, // 16: slipway.v1.ReportRequest.outputs:type_name -> slipway.v1.ReportRequest.OutputsEntry
-	21, // 17: slipway.v1.ReportRequest.log:type_name -> slipway.v1.WireManifest
-	22, // 18: slipway.v1.ReportRequest.artifacts:type_name -> slipway.v1.WireArtifact
-	33, // 19: slipway.v1.ReportRequest.started_at:type_name -> google.protobuf.Timestamp
-	33, // 20: slipway.v1.ReportRequest.finished_at:type_name -> google.protobuf.Timestamp
-	20, // 21: slipway.v1.ReportRequest.usage:type_name -> slipway.v1.WireUsage
-	34, // 22: slipway.v1.TailRequest.records:type_name -> slipway.v1.LogRecord
-	0,  // 23: slipway.v1.AgentService.Register:input_type -> slipway.v1.RegisterRequest
-	5,  // 24: slipway.v1.AgentService.Assignments:input_type -> slipway.v1.AssignmentsRequest
-	12, // 25: slipway.v1.AgentService.Heartbeat:input_type -> slipway.v1.HeartbeatRequest
-	15, // 26: slipway.v1.AgentService.Leave:input_type -> slipway.v1.LeaveRequest
-	17, // 27: slipway.v1.AgentService.Accept:input_type -> slipway.v1.AcceptRequest
-	19, // 28: slipway.v1.AgentService.Report:input_type -> slipway.v1.ReportRequest
-	24, // 29: slipway.v1.AgentService.Tail:input_type -> slipway.v1.TailRequest
-	8,  // 30: slipway.v1.AgentService.Answer:input_type -> slipway.v1.AnswerRequest
-	35, // 31: slipway.v1.AgentService.Renew:input_type -> slipway.v1.RenewRequest
-	2,  // 32: slipway.v1.AgentService.Register:output_type -> slipway.v1.RegisterResponse
-	6,  // 33: slipway.v1.AgentService.Assignments:output_type -> slipway.v1.AssignmentsResponse
-	14, // 34: slipway.v1.AgentService.Heartbeat:output_type -> slipway.v1.HeartbeatResponse
-	16, // 35: slipway.v1.AgentService.Leave:output_type -> slipway.v1.LeaveResponse
-	18, // 36: slipway.v1.AgentService.Accept:output_type -> slipway.v1.AcceptResponse
-	23, // 37: slipway.v1.AgentService.Report:output_type -> slipway.v1.ReportResponse
-	25, // 38: slipway.v1.AgentService.Tail:output_type -> slipway.v1.TailResponse
-	9,  // 39: slipway.v1.AgentService.Answer:output_type -> slipway.v1.AnswerResponse
-	36, // 40: slipway.v1.AgentService.Renew:output_type -> slipway.v1.RenewResponse
-	32, // [32:41] is the sub-list for method output_type
-	23, // [23:32] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	11, // 9: slipway.v1.AgentOrder.assignment:type_name -> slipway.v1.Assignment
+	31, // 10: slipway.v1.AnswerRequest.disk:type_name -> slipway.v1.DiskReport
+	32, // 11: slipway.v1.AnswerRequest.evicted:type_name -> slipway.v1.DiskEviction
+	27, // 12: slipway.v1.Assignment.params:type_name -> slipway.v1.Assignment.ParamsEntry
+	28, // 13: slipway.v1.Assignment.outputs:type_name -> slipway.v1.Assignment.OutputsEntry
+	13, // 14: slipway.v1.HeartbeatRequest.attempts:type_name -> slipway.v1.AttemptProgress
+	33, // 15: slipway.v1.AttemptProgress.started_at:type_name -> google.protobuf.Timestamp
+	20, // 16: slipway.v1.AttemptProgress.usage:type_name -> slipway.v1.WireUsage
+	29, // 17: slipway.v1.ReportRequest.outputs:type_name -> slipway.v1.ReportRequest.OutputsEntry
+	21, // 18: slipway.v1.ReportRequest.log:type_name -> slipway.v1.WireManifest
+	22, // 19: slipway.v1.ReportRequest.artifacts:type_name -> slipway.v1.WireArtifact
+	33, // 20: slipway.v1.ReportRequest.started_at:type_name -> google.protobuf.Timestamp
+	33, // 21: slipway.v1.ReportRequest.finished_at:type_name -> google.protobuf.Timestamp
+	20, // 22: slipway.v1.ReportRequest.usage:type_name -> slipway.v1.WireUsage
+	34, // 23: slipway.v1.TailRequest.records:type_name -> slipway.v1.LogRecord
+	0,  // 24: slipway.v1.AgentService.Register:input_type -> slipway.v1.RegisterRequest
+	5,  // 25: slipway.v1.AgentService.Assignments:input_type -> slipway.v1.AssignmentsRequest
+	12, // 26: slipway.v1.AgentService.Heartbeat:input_type -> slipway.v1.HeartbeatRequest
+	15, // 27: slipway.v1.AgentService.Leave:input_type -> slipway.v1.LeaveRequest
+	17, // 28: slipway.v1.AgentService.Accept:input_type -> slipway.v1.AcceptRequest
+	19, // 29: slipway.v1.AgentService.Report:input_type -> slipway.v1.ReportRequest
+	24, // 30: slipway.v1.AgentService.Tail:input_type -> slipway.v1.TailRequest
+	8,  // 31: slipway.v1.AgentService.Answer:input_type -> slipway.v1.AnswerRequest
+	35, // 32: slipway.v1.AgentService.Renew:input_type -> slipway.v1.RenewRequest
+	2,  // 33: slipway.v1.AgentService.Register:output_type -> slipway.v1.RegisterResponse
+	6,  // 34: slipway.v1.AgentService.Assignments:output_type -> slipway.v1.AssignmentsResponse
+	14, // 35: slipway.v1.AgentService.Heartbeat:output_type -> slipway.v1.HeartbeatResponse
+	16, // 36: slipway.v1.AgentService.Leave:output_type -> slipway.v1.LeaveResponse
+	18, // 37: slipway.v1.AgentService.Accept:output_type -> slipway.v1.AcceptResponse
+	23, // 38: slipway.v1.AgentService.Report:output_type -> slipway.v1.ReportResponse
+	25, // 39: slipway.v1.AgentService.Tail:output_type -> slipway.v1.TailResponse
+	9,  // 40: slipway.v1.AgentService.Answer:output_type -> slipway.v1.AnswerResponse
+	36, // 41: slipway.v1.AgentService.Renew:output_type -> slipway.v1.RenewResponse
+	33, // [33:42] is the sub-list for method output_type
+	24, // [24:33] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_agent_proto_init() }

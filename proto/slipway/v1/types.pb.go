@@ -1387,6 +1387,7 @@ type Attempt struct {
 	Usage         *Usage                 `protobuf:"bytes,18,opt,name=usage,proto3" json:"usage,omitempty"`   // absent until something is known
 	Hint          string                 `protobuf:"bytes,19,opt,name=hint,proto3" json:"hint,omitempty"`     // what its reason means and what to do; empty without a reason
 	Reused        *ReusedAttempt         `protobuf:"bytes,20,opt,name=reused,proto3" json:"reused,omitempty"` // set if it ran on no agent; its log and artifacts are those of that attempt
+	Zone          string                 `protobuf:"bytes,21,opt,name=zone,proto3" json:"zone,omitempty"`     // of its host
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1559,6 +1560,13 @@ func (x *Attempt) GetReused() *ReusedAttempt {
 		return x.Reused
 	}
 	return nil
+}
+
+func (x *Attempt) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
 }
 
 // Usage is what an attempt used of its host, by samples; it only grows.
@@ -1899,7 +1907,7 @@ type Agent struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"` // ready, draining, unhealthy, silent, stopped or gone
 	Version       string                 `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
 	Queues        []string               `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`
 	Tags          map[string]string      `protobuf:"bytes,6,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -1917,6 +1925,8 @@ type Agent struct {
 	Tenant        string                 `protobuf:"bytes,18,opt,name=tenant,proto3" json:"tenant,omitempty"`             // whose its pool is; empty for a shared one
 	Capabilities  []string               `protobuf:"bytes,19,rep,name=capabilities,proto3" json:"capabilities,omitempty"` // empty until the cluster first uses a feature that needs one
 	Temporary     bool                   `protobuf:"varint,25,opt,name=temporary,proto3" json:"temporary,omitempty"`      // its host can be terminated at any time, and gets no new volume
+	Health        *AgentHealth           `protobuf:"bytes,26,opt,name=health,proto3" json:"health,omitempty"`             // set while its host is unhealthy
+	Warnings      []string               `protobuf:"bytes,27,rep,name=warnings,proto3" json:"warnings,omitempty"`         // problems that do not keep steps from it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2091,6 +2101,97 @@ func (x *Agent) GetTemporary() bool {
 	return false
 }
 
+func (x *Agent) GetHealth() *AgentHealth {
+	if x != nil {
+		return x.Health
+	}
+	return nil
+}
+
+func (x *Agent) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+// AgentHealth says why a host is unhealthy.
+type AgentHealth struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Source        string                 `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"` // agent: it reports the fault itself; blame: the coordinators have withdrawn it
+	Cause         string                 `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`
+	Detail        string                 `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`                        // blame: the host's latest error; only for callers who can see the tenant of the attempt
+	Since         *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`                          // blame only
+	NextCheck     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=next_check,json=nextCheck,proto3" json:"next_check,omitempty"` // blame only
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AgentHealth) Reset() {
+	*x = AgentHealth{}
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AgentHealth) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AgentHealth) ProtoMessage() {}
+
+func (x *AgentHealth) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AgentHealth.ProtoReflect.Descriptor instead.
+func (*AgentHealth) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *AgentHealth) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *AgentHealth) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *AgentHealth) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *AgentHealth) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *AgentHealth) GetNextCheck() *timestamppb.Timestamp {
+	if x != nil {
+		return x.NextCheck
+	}
+	return nil
+}
+
 // AgentDrain says who keeps an agent from new steps, and why.
 type AgentDrain struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2106,7 +2207,7 @@ type AgentDrain struct {
 
 func (x *AgentDrain) Reset() {
 	*x = AgentDrain{}
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2118,7 +2219,7 @@ func (x *AgentDrain) String() string {
 func (*AgentDrain) ProtoMessage() {}
 
 func (x *AgentDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2131,7 +2232,7 @@ func (x *AgentDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentDrain.ProtoReflect.Descriptor instead.
 func (*AgentDrain) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AgentDrain) GetBy() string {
@@ -2195,7 +2296,7 @@ type Upgrade struct {
 
 func (x *Upgrade) Reset() {
 	*x = Upgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2207,7 +2308,7 @@ func (x *Upgrade) String() string {
 func (*Upgrade) ProtoMessage() {}
 
 func (x *Upgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2220,7 +2321,7 @@ func (x *Upgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upgrade.ProtoReflect.Descriptor instead.
 func (*Upgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Upgrade) GetId() string {
@@ -2307,7 +2408,7 @@ type AgentUpgrade struct {
 
 func (x *AgentUpgrade) Reset() {
 	*x = AgentUpgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2319,7 +2420,7 @@ func (x *AgentUpgrade) String() string {
 func (*AgentUpgrade) ProtoMessage() {}
 
 func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2332,7 +2433,7 @@ func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentUpgrade.ProtoReflect.Descriptor instead.
 func (*AgentUpgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AgentUpgrade) GetId() string {
@@ -2383,7 +2484,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2395,7 +2496,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2408,7 +2509,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DiskReport) GetFileSystems() []*FileSystem {
@@ -2458,7 +2559,7 @@ type FileSystem struct {
 
 func (x *FileSystem) Reset() {
 	*x = FileSystem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2470,7 +2571,7 @@ func (x *FileSystem) String() string {
 func (*FileSystem) ProtoMessage() {}
 
 func (x *FileSystem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2483,7 +2584,7 @@ func (x *FileSystem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSystem.ProtoReflect.Descriptor instead.
 func (*FileSystem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FileSystem) GetPath() string {
@@ -2570,7 +2671,7 @@ type DiskKind struct {
 
 func (x *DiskKind) Reset() {
 	*x = DiskKind{}
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2582,7 +2683,7 @@ func (x *DiskKind) String() string {
 func (*DiskKind) ProtoMessage() {}
 
 func (x *DiskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2595,7 +2696,7 @@ func (x *DiskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskKind.ProtoReflect.Descriptor instead.
 func (*DiskKind) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DiskKind) GetKind() string {
@@ -2647,7 +2748,7 @@ type DiskEviction struct {
 
 func (x *DiskEviction) Reset() {
 	*x = DiskEviction{}
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2659,7 +2760,7 @@ func (x *DiskEviction) String() string {
 func (*DiskEviction) ProtoMessage() {}
 
 func (x *DiskEviction) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2672,7 +2773,7 @@ func (x *DiskEviction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskEviction.ProtoReflect.Descriptor instead.
 func (*DiskEviction) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DiskEviction) GetKind() string {
@@ -2723,7 +2824,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_slipway_v1_types_proto_msgTypes[25]
+	mi := &file_slipway_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2735,7 +2836,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[25]
+	mi := &file_slipway_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2748,7 +2849,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Resources) GetCpu() float64 {
@@ -2799,7 +2900,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_slipway_v1_types_proto_msgTypes[26]
+	mi := &file_slipway_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2811,7 +2912,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[26]
+	mi := &file_slipway_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2824,7 +2925,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AuditEntry) GetIndex() string {
@@ -2917,7 +3018,7 @@ type LogRecord struct {
 
 func (x *LogRecord) Reset() {
 	*x = LogRecord{}
-	mi := &file_slipway_v1_types_proto_msgTypes[27]
+	mi := &file_slipway_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2929,7 +3030,7 @@ func (x *LogRecord) String() string {
 func (*LogRecord) ProtoMessage() {}
 
 func (x *LogRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[27]
+	mi := &file_slipway_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2942,7 +3043,7 @@ func (x *LogRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRecord.ProtoReflect.Descriptor instead.
 func (*LogRecord) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LogRecord) GetAt() *timestamppb.Timestamp {
@@ -2985,7 +3086,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_slipway_v1_types_proto_msgTypes[28]
+	mi := &file_slipway_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2997,7 +3098,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[28]
+	mi := &file_slipway_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3010,7 +3111,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ErrorDetail) GetKind() string {
@@ -3051,7 +3152,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[29]
+	mi := &file_slipway_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3063,7 +3164,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[29]
+	mi := &file_slipway_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3076,7 +3177,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{29}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Problem) GetFile() string {
@@ -3302,7 +3403,7 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x06fields\x18\x04 \x03(\v2%.slipway.v1.BlockApproval.FieldsEntryR\x06fields\x1a9\n" +
 	"\vFieldsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xce\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe2\x05\n" +
 	"\aAttempt\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x05R\x06number\x12\x1e\n" +
@@ -3328,7 +3429,8 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x05fence\x18\x11 \x01(\x01R\x05fence\x12'\n" +
 	"\x05usage\x18\x12 \x01(\v2\x11.slipway.v1.UsageR\x05usage\x12\x12\n" +
 	"\x04hint\x18\x13 \x01(\tR\x04hint\x121\n" +
-	"\x06reused\x18\x14 \x01(\v2\x19.slipway.v1.ReusedAttemptR\x06reusedB\f\n" +
+	"\x06reused\x18\x14 \x01(\v2\x19.slipway.v1.ReusedAttemptR\x06reused\x12\x12\n" +
+	"\x04zone\x18\x15 \x01(\tR\x04zoneB\f\n" +
 	"\n" +
 	"_exit_code\"\xc4\x01\n" +
 	"\x05Usage\x12\x1f\n" +
@@ -3363,7 +3465,7 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x120\n" +
 	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
-	"\x06detail\x18\x04 \x01(\tR\x06detail\"\xc9\x05\n" +
+	"\x06detail\x18\x04 \x01(\tR\x06detail\"\x96\x06\n" +
 	"\x05Agent\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3385,10 +3487,19 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x04pool\x18\x11 \x01(\tR\x04pool\x12\x16\n" +
 	"\x06tenant\x18\x12 \x01(\tR\x06tenant\x12\"\n" +
 	"\fcapabilities\x18\x13 \x03(\tR\fcapabilities\x12\x1c\n" +
-	"\ttemporary\x18\x19 \x01(\bR\ttemporary\x1a7\n" +
+	"\ttemporary\x18\x19 \x01(\bR\ttemporary\x12/\n" +
+	"\x06health\x18\x1a \x01(\v2\x17.slipway.v1.AgentHealthR\x06health\x12\x1a\n" +
+	"\bwarnings\x18\x1b \x03(\tR\bwarnings\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcf\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc0\x01\n" +
+	"\vAgentHealth\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
+	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\x120\n" +
+	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x129\n" +
+	"\n" +
+	"next_check\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tnextCheck\"\xcf\x01\n" +
 	"\n" +
 	"AgentDrain\x12\x0e\n" +
 	"\x02by\x18\x01 \x01(\tR\x02by\x12\x16\n" +
@@ -3503,7 +3614,7 @@ func file_slipway_v1_types_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_types_proto_rawDescData
 }
 
-var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_slipway_v1_types_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: slipway.v1.Run
 	(*ActionsRun)(nil),            // 1: slipway.v1.ActionsRun
@@ -3523,84 +3634,88 @@ var file_slipway_v1_types_proto_goTypes = []any{
 	(*Artifact)(nil),              // 15: slipway.v1.Artifact
 	(*WaitReason)(nil),            // 16: slipway.v1.WaitReason
 	(*Agent)(nil),                 // 17: slipway.v1.Agent
-	(*AgentDrain)(nil),            // 18: slipway.v1.AgentDrain
-	(*Upgrade)(nil),               // 19: slipway.v1.Upgrade
-	(*AgentUpgrade)(nil),          // 20: slipway.v1.AgentUpgrade
-	(*DiskReport)(nil),            // 21: slipway.v1.DiskReport
-	(*FileSystem)(nil),            // 22: slipway.v1.FileSystem
-	(*DiskKind)(nil),              // 23: slipway.v1.DiskKind
-	(*DiskEviction)(nil),          // 24: slipway.v1.DiskEviction
-	(*Resources)(nil),             // 25: slipway.v1.Resources
-	(*AuditEntry)(nil),            // 26: slipway.v1.AuditEntry
-	(*LogRecord)(nil),             // 27: slipway.v1.LogRecord
-	(*ErrorDetail)(nil),           // 28: slipway.v1.ErrorDetail
-	(*Problem)(nil),               // 29: slipway.v1.Problem
-	nil,                           // 30: slipway.v1.Run.ParamsEntry
-	nil,                           // 31: slipway.v1.Run.VarsEntry
-	nil,                           // 32: slipway.v1.Step.OutputsEntry
-	nil,                           // 33: slipway.v1.Step.MatrixEntry
-	nil,                           // 34: slipway.v1.BlockApproval.FieldsEntry
-	nil,                           // 35: slipway.v1.Agent.TagsEntry
-	(*timestamppb.Timestamp)(nil), // 36: google.protobuf.Timestamp
+	(*AgentHealth)(nil),           // 18: slipway.v1.AgentHealth
+	(*AgentDrain)(nil),            // 19: slipway.v1.AgentDrain
+	(*Upgrade)(nil),               // 20: slipway.v1.Upgrade
+	(*AgentUpgrade)(nil),          // 21: slipway.v1.AgentUpgrade
+	(*DiskReport)(nil),            // 22: slipway.v1.DiskReport
+	(*FileSystem)(nil),            // 23: slipway.v1.FileSystem
+	(*DiskKind)(nil),              // 24: slipway.v1.DiskKind
+	(*DiskEviction)(nil),          // 25: slipway.v1.DiskEviction
+	(*Resources)(nil),             // 26: slipway.v1.Resources
+	(*AuditEntry)(nil),            // 27: slipway.v1.AuditEntry
+	(*LogRecord)(nil),             // 28: slipway.v1.LogRecord
+	(*ErrorDetail)(nil),           // 29: slipway.v1.ErrorDetail
+	(*Problem)(nil),               // 30: slipway.v1.Problem
+	nil,                           // 31: slipway.v1.Run.ParamsEntry
+	nil,                           // 32: slipway.v1.Run.VarsEntry
+	nil,                           // 33: slipway.v1.Step.OutputsEntry
+	nil,                           // 34: slipway.v1.Step.MatrixEntry
+	nil,                           // 35: slipway.v1.BlockApproval.FieldsEntry
+	nil,                           // 36: slipway.v1.Agent.TagsEntry
+	(*timestamppb.Timestamp)(nil), // 37: google.protobuf.Timestamp
 }
 var file_slipway_v1_types_proto_depIdxs = []int32{
-	30, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
-	36, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
-	36, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
-	36, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
+	31, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
+	37, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
+	37, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
+	37, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
 	5,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
-	29, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
+	30, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
 	4,  // 6: slipway.v1.Run.manual_inputs:type_name -> slipway.v1.ManualInput
 	3,  // 7: slipway.v1.Run.change:type_name -> slipway.v1.ChangeSummary
-	31, // 8: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
+	32, // 8: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
 	1,  // 9: slipway.v1.Run.actions:type_name -> slipway.v1.ActionsRun
 	2,  // 10: slipway.v1.ActionsRun.pins:type_name -> slipway.v1.ActionPin
-	36, // 11: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
+	37, // 11: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
 	16, // 12: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
-	32, // 13: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
-	36, // 14: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
-	36, // 15: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
+	33, // 13: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
+	37, // 14: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
+	37, // 15: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
 	12, // 16: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
-	33, // 17: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
+	34, // 17: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
 	9,  // 18: slipway.v1.Step.block:type_name -> slipway.v1.Block
 	8,  // 19: slipway.v1.Step.services:type_name -> slipway.v1.StepService
 	6,  // 20: slipway.v1.Step.reuse:type_name -> slipway.v1.StepReuse
 	7,  // 21: slipway.v1.StepReuse.from:type_name -> slipway.v1.ReusedAttempt
 	10, // 22: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
 	11, // 23: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
-	36, // 24: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
-	34, // 25: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
-	36, // 26: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
-	36, // 27: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	36, // 28: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	37, // 24: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
+	35, // 25: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
+	37, // 26: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
+	37, // 27: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	37, // 28: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
 	14, // 29: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
 	15, // 30: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
 	13, // 31: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
 	7,  // 32: slipway.v1.Attempt.reused:type_name -> slipway.v1.ReusedAttempt
-	36, // 33: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
-	36, // 34: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
-	35, // 35: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
-	25, // 36: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
-	25, // 37: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
-	36, // 38: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
-	36, // 39: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
-	18, // 40: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
-	36, // 41: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
-	36, // 42: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
-	20, // 43: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
-	36, // 44: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
-	22, // 45: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
-	23, // 46: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
-	36, // 47: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
-	36, // 48: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
-	36, // 49: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	36, // 50: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
-	29, // 51: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
-	52, // [52:52] is the sub-list for method output_type
-	52, // [52:52] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	37, // 33: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
+	37, // 34: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
+	36, // 35: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
+	26, // 36: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
+	26, // 37: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
+	37, // 38: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
+	37, // 39: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
+	19, // 40: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
+	18, // 41: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
+	37, // 42: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
+	37, // 43: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
+	37, // 44: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
+	37, // 45: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
+	21, // 46: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
+	37, // 47: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
+	23, // 48: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
+	24, // 49: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
+	37, // 50: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
+	37, // 51: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
+	37, // 52: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	37, // 53: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
+	30, // 54: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
+	55, // [55:55] is the sub-list for method output_type
+	55, // [55:55] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_types_proto_init() }
@@ -3616,7 +3731,7 @@ func file_slipway_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_types_proto_rawDesc), len(file_slipway_v1_types_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
