@@ -80,8 +80,12 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 		def.IDTokens[i].RepoSubject = false
 	}
 	workflowKey, partition := cacheNames(v, r, at.Trust)
+	var removals []ci.CacheRemoval
+	if len(def.Caches) > 0 {
+		removals = state.CacheRemovalsOf(v, r.Tenant)
+	}
 	return wire.AssignmentMessage(&wire.Assignment{
-		WorkflowKey: workflowKey, Partition: partition,
+		WorkflowKey: workflowKey, Partition: partition, CacheRemovals: removals,
 		Attempt: at.ID, Fence: at.Fence, Number: at.Number, Generation: at.Generation,
 		Tenant: r.Tenant, Run: r.ID, RunState: ci.RunState(vars["RUN_STATE"]), RunReason: r.Reason,
 		Workflow: r.Workflow.Name, Step: def, Source: r.Source,

@@ -295,6 +295,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		splitOps(t),
 		{&LandPull{Link: "queue1", Number: 2, Landing: Landing{Branch: "main", Commit: "c", At: wall}}},
 		withdrawalOps(),
+		cacheRemovalOps(),
 	}
 }
 

@@ -78,6 +78,7 @@ type tables struct {
 	jobPushes      *table[string, *jobPush]
 	actionSettings *table[string, *ActionsSettings]
 	tombstones     *table[string, *Tombstone]
+	cacheRemovals  *table[ci.TenantID, *cacheRemovals]
 	events         eventLog
 	hostingTables
 	dataTables
@@ -269,6 +270,7 @@ var registry = []registeredTable{
 	mergePauseTable,
 	dependencyTable,
 	tombstoneTable,
+	cacheRemovalTable,
 
 	register(tableSpec[ci.AgentID, Load]{
 		field: func(t *tables) **table[ci.AgentID, Load] { return &t.load }, less: cmp.Less[ci.AgentID],

@@ -92,6 +92,7 @@ func (x *tx) deleteAccess(tenant ci.TenantID) {
 func (x *tx) deleteSettings(tenant ci.TenantID) {
 	deleteRows(x.t.secretVersions, func(s *ci.Secret) bool { return s.ID.Tenant == tenant })
 	deleteRows(x.t.variables, func(v *ci.Variable) bool { return v.Tenant == tenant })
+	deleteRows(x.t.cacheRemovals, func(r *cacheRemovals) bool { return r.Tenant == tenant })
 	deleteRows(x.t.policies, func(r *policy.Revision) bool { return r.Policy.Tenant == tenant })
 	deleteRows(x.t.domains, func(d *ReservedDomain) bool { return d.Tenant == tenant })
 	deleteRows(x.t.certificates, func(c *Certificate) bool { return c.ID.Tenant == tenant })

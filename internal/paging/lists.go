@@ -42,6 +42,7 @@ var lists = map[string]List{
 	"ListAttention":       {Rows: "items", Order: "service environment kind release"},
 	"ListBackups":         {Rows: "backups", Order: "-started_at id"},
 	"ListBadges":          {Rows: "badges", Order: "repo file"},
+	"ListCaches":          {Rows: "caches", Order: "key trust agent id"},
 	"ListCertificates":    {Rows: "certificates", Order: "environment name source"},
 	"ListDeliveries":      {Rows: "deliveries", Order: "-received_at repo id"},
 	"ListDeployments":     {Rows: "deployments", Order: "-number"},

@@ -11,7 +11,7 @@ import (
 )
 
 // Assignment is everything an agent needs to run one attempt. Of two for the
-// same attempt only Want, WantReason and State may differ.
+// same attempt only Want, WantReason, State and CacheRemovals may differ.
 type Assignment struct {
 	Attempt    ci.AttemptID
 	Fence      uint64
@@ -50,6 +50,8 @@ type Assignment struct {
 	WorkflowKey string
 	// Partition separates the engines and build caches of one trust level.
 	Partition string
+	// CacheRemovals are those of the tenant, for a step with caches. An agent keeps the first that it receives.
+	CacheRemovals []ci.CacheRemoval
 }
 
 // strictCBOR refuses unknown fields: an agent that dropped one would run a
@@ -85,6 +87,9 @@ func AssignmentMessage(a *Assignment) (*pb.Assignment, error) {
 		Trust: string(a.Trust), Restricted: a.Restricted, Credentials: a.Credentials, Requires: CapabilityNames(a.Requires),
 		NoCache: a.NoCache, WorkflowKey: a.WorkflowKey, Partition: a.Partition,
 	}
+	for _, r := range a.CacheRemovals {
+		m.CacheRemovals = append(m.CacheRemovals, &pb.WireCacheRemoval{Key: r.Key, Prefix: r.Prefix, Trust: r.Trust, Generation: r.Generation})
+	}
 	if a.State != 0 {
 		m.State = a.State.String()
 	}
@@ -105,6 +110,9 @@ func AssignmentFrom(m *pb.Assignment) (*Assignment, error) {
 		Trust:      ci.Trust(m.GetTrust()), Restricted: m.GetRestricted(), Credentials: m.GetCredentials(),
 		Requires: CapabilitiesFrom(m.GetRequires()), NoCache: m.GetNoCache(),
 		WorkflowKey: m.GetWorkflowKey(), Partition: m.GetPartition(),
+	}
+	for _, r := range m.GetCacheRemovals() {
+		a.CacheRemovals = append(a.CacheRemovals, ci.CacheRemoval{Key: r.GetKey(), Prefix: r.GetPrefix(), Trust: r.GetTrust(), Generation: r.GetGeneration()})
 	}
 	if len(a.Requires) != len(m.GetRequires()) {
 		return nil, fmt.Errorf("cannot take attempt %s: it needs the capabilities %q; upgrade this agent", a.Attempt, m.GetRequires())

@@ -13,6 +13,7 @@ inputs:
       - ../../../proto/slipway/v1/cluster.proto
       - ../../../proto/slipway/v1/console.proto
       - ../../../proto/slipway/v1/deploy.proto
+      - ../../../proto/slipway/v1/fleet.proto
       - ../../../proto/slipway/v1/hosting.proto
       - ../../../proto/slipway/v1/images.proto
       - ../../../proto/slipway/v1/merge.proto

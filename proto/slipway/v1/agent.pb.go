@@ -933,14 +933,15 @@ type Assignment struct {
 	CacheSeed     string                 `protobuf:"bytes,17,opt,name=cache_seed,json=cacheSeed,proto3" json:"cache_seed,omitempty"` // secret of the tenant that names its caches
 	Fork          bool                   `protobuf:"varint,18,opt,name=fork,proto3" json:"fork,omitempty"`
 	RunReason     string                 `protobuf:"bytes,19,opt,name=run_reason,json=runReason,proto3" json:"run_reason,omitempty"`
-	State         string                 `protobuf:"bytes,20,opt,name=state,proto3" json:"state,omitempty"`                                // of the attempt when this is sent: an agent that hears of one for the first time, and it is accepted, has lost its journal
-	Trust         string                 `protobuf:"bytes,21,opt,name=trust,proto3" json:"trust,omitempty"`                                // protected, untrusted; empty is member
-	Restricted    bool                   `protobuf:"varint,22,opt,name=restricted,proto3" json:"restricted,omitempty"`                     // the attempt has no host access
-	Credentials   bool                   `protobuf:"varint,23,opt,name=credentials,proto3" json:"credentials,omitempty"`                   // the agent must call FetchCredentials
-	Requires      []string               `protobuf:"bytes,24,rep,name=requires,proto3" json:"requires,omitempty"`                          // capabilities that the agent must have
-	NoCache       bool                   `protobuf:"varint,25,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`            // a build step skips the layer cache
-	WorkflowKey   string                 `protobuf:"bytes,26,opt,name=workflow_key,json=workflowKey,proto3" json:"workflow_key,omitempty"` // replaces workflow in the names of caches
-	Partition     string                 `protobuf:"bytes,27,opt,name=partition,proto3" json:"partition,omitempty"`                        // separates the engines and build caches of one trust level
+	State         string                 `protobuf:"bytes,20,opt,name=state,proto3" json:"state,omitempty"`                                      // of the attempt when this is sent: an agent that hears of one for the first time, and it is accepted, has lost its journal
+	Trust         string                 `protobuf:"bytes,21,opt,name=trust,proto3" json:"trust,omitempty"`                                      // protected, untrusted; empty is member
+	Restricted    bool                   `protobuf:"varint,22,opt,name=restricted,proto3" json:"restricted,omitempty"`                           // the attempt has no host access
+	Credentials   bool                   `protobuf:"varint,23,opt,name=credentials,proto3" json:"credentials,omitempty"`                         // the agent must call FetchCredentials
+	Requires      []string               `protobuf:"bytes,24,rep,name=requires,proto3" json:"requires,omitempty"`                                // capabilities that the agent must have
+	NoCache       bool                   `protobuf:"varint,25,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`                  // a build step skips the layer cache
+	WorkflowKey   string                 `protobuf:"bytes,26,opt,name=workflow_key,json=workflowKey,proto3" json:"workflow_key,omitempty"`       // replaces workflow in the names of caches
+	Partition     string                 `protobuf:"bytes,27,opt,name=partition,proto3" json:"partition,omitempty"`                              // separates the engines and build caches of one trust level
+	CacheRemovals []*WireCacheRemoval    `protobuf:"bytes,40,rep,name=cache_removals,json=cacheRemovals,proto3" json:"cache_removals,omitempty"` // of the tenant, for a step with caches
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1164,6 +1165,82 @@ func (x *Assignment) GetPartition() string {
 	return ""
 }
 
+func (x *Assignment) GetCacheRemovals() []*WireCacheRemoval {
+	if x != nil {
+		return x.CacheRemovals
+	}
+	return nil
+}
+
+// WireCacheRemoval is a ci.CacheRemoval.
+type WireCacheRemoval struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Prefix        bool                   `protobuf:"varint,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	Trust         string                 `protobuf:"bytes,3,opt,name=trust,proto3" json:"trust,omitempty"`
+	Generation    int64                  `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WireCacheRemoval) Reset() {
+	*x = WireCacheRemoval{}
+	mi := &file_slipway_v1_agent_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WireCacheRemoval) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WireCacheRemoval) ProtoMessage() {}
+
+func (x *WireCacheRemoval) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_agent_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WireCacheRemoval.ProtoReflect.Descriptor instead.
+func (*WireCacheRemoval) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *WireCacheRemoval) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *WireCacheRemoval) GetPrefix() bool {
+	if x != nil {
+		return x.Prefix
+	}
+	return false
+}
+
+func (x *WireCacheRemoval) GetTrust() string {
+	if x != nil {
+		return x.Trust
+	}
+	return ""
+}
+
+func (x *WireCacheRemoval) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
 type HeartbeatRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Incarnation   uint64                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
@@ -1178,7 +1255,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[12]
+	mi := &file_slipway_v1_agent_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1190,7 +1267,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[12]
+	mi := &file_slipway_v1_agent_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1203,7 +1280,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{12}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HeartbeatRequest) GetIncarnation() uint64 {
@@ -1265,7 +1342,7 @@ type AttemptProgress struct {
 
 func (x *AttemptProgress) Reset() {
 	*x = AttemptProgress{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[13]
+	mi := &file_slipway_v1_agent_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1277,7 +1354,7 @@ func (x *AttemptProgress) String() string {
 func (*AttemptProgress) ProtoMessage() {}
 
 func (x *AttemptProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[13]
+	mi := &file_slipway_v1_agent_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1290,7 +1367,7 @@ func (x *AttemptProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptProgress.ProtoReflect.Descriptor instead.
 func (*AttemptProgress) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AttemptProgress) GetAttempt() string {
@@ -1360,7 +1437,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[14]
+	mi := &file_slipway_v1_agent_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1372,7 +1449,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[14]
+	mi := &file_slipway_v1_agent_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1385,7 +1462,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HeartbeatResponse) GetKnown() bool {
@@ -1411,7 +1488,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[15]
+	mi := &file_slipway_v1_agent_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1423,7 +1500,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[15]
+	mi := &file_slipway_v1_agent_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1436,7 +1513,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LeaveRequest) GetIncarnation() uint64 {
@@ -1454,7 +1531,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[16]
+	mi := &file_slipway_v1_agent_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1466,7 +1543,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[16]
+	mi := &file_slipway_v1_agent_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1479,7 +1556,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{17}
 }
 
 type AcceptRequest struct {
@@ -1493,7 +1570,7 @@ type AcceptRequest struct {
 
 func (x *AcceptRequest) Reset() {
 	*x = AcceptRequest{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[17]
+	mi := &file_slipway_v1_agent_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1505,7 +1582,7 @@ func (x *AcceptRequest) String() string {
 func (*AcceptRequest) ProtoMessage() {}
 
 func (x *AcceptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[17]
+	mi := &file_slipway_v1_agent_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1518,7 +1595,7 @@ func (x *AcceptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRequest.ProtoReflect.Descriptor instead.
 func (*AcceptRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AcceptRequest) GetIncarnation() uint64 {
@@ -1552,7 +1629,7 @@ type AcceptResponse struct {
 
 func (x *AcceptResponse) Reset() {
 	*x = AcceptResponse{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[18]
+	mi := &file_slipway_v1_agent_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1564,7 +1641,7 @@ func (x *AcceptResponse) String() string {
 func (*AcceptResponse) ProtoMessage() {}
 
 func (x *AcceptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[18]
+	mi := &file_slipway_v1_agent_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1577,7 +1654,7 @@ func (x *AcceptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptResponse.ProtoReflect.Descriptor instead.
 func (*AcceptResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AcceptResponse) GetRun() bool {
@@ -1619,7 +1696,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[19]
+	mi := &file_slipway_v1_agent_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1631,7 +1708,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[19]
+	mi := &file_slipway_v1_agent_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1644,7 +1721,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReportRequest) GetIncarnation() uint64 {
@@ -1779,7 +1856,7 @@ type WireUsage struct {
 
 func (x *WireUsage) Reset() {
 	*x = WireUsage{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[20]
+	mi := &file_slipway_v1_agent_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1791,7 +1868,7 @@ func (x *WireUsage) String() string {
 func (*WireUsage) ProtoMessage() {}
 
 func (x *WireUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[20]
+	mi := &file_slipway_v1_agent_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1804,7 +1881,7 @@ func (x *WireUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WireUsage.ProtoReflect.Descriptor instead.
 func (*WireUsage) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WireUsage) GetCpuNanos() int64 {
@@ -1848,7 +1925,7 @@ type WireManifest struct {
 
 func (x *WireManifest) Reset() {
 	*x = WireManifest{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[21]
+	mi := &file_slipway_v1_agent_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1860,7 +1937,7 @@ func (x *WireManifest) String() string {
 func (*WireManifest) ProtoMessage() {}
 
 func (x *WireManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[21]
+	mi := &file_slipway_v1_agent_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1873,7 +1950,7 @@ func (x *WireManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WireManifest.ProtoReflect.Descriptor instead.
 func (*WireManifest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WireManifest) GetLines() int64 {
@@ -1922,7 +1999,7 @@ type WireArtifact struct {
 
 func (x *WireArtifact) Reset() {
 	*x = WireArtifact{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[22]
+	mi := &file_slipway_v1_agent_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1934,7 +2011,7 @@ func (x *WireArtifact) String() string {
 func (*WireArtifact) ProtoMessage() {}
 
 func (x *WireArtifact) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[22]
+	mi := &file_slipway_v1_agent_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1947,7 +2024,7 @@ func (x *WireArtifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WireArtifact.ProtoReflect.Descriptor instead.
 func (*WireArtifact) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WireArtifact) GetPath() string {
@@ -1980,7 +2057,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[23]
+	mi := &file_slipway_v1_agent_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1992,7 +2069,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[23]
+	mi := &file_slipway_v1_agent_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2005,7 +2082,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReportResponse) GetAccepted() bool {
@@ -2029,7 +2106,7 @@ type TailRequest struct {
 
 func (x *TailRequest) Reset() {
 	*x = TailRequest{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[24]
+	mi := &file_slipway_v1_agent_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2041,7 +2118,7 @@ func (x *TailRequest) String() string {
 func (*TailRequest) ProtoMessage() {}
 
 func (x *TailRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[24]
+	mi := &file_slipway_v1_agent_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2054,7 +2131,7 @@ func (x *TailRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TailRequest.ProtoReflect.Descriptor instead.
 func (*TailRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *TailRequest) GetId() string {
@@ -2107,7 +2184,7 @@ type TailResponse struct {
 
 func (x *TailResponse) Reset() {
 	*x = TailResponse{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[25]
+	mi := &file_slipway_v1_agent_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2119,7 +2196,7 @@ func (x *TailResponse) String() string {
 func (*TailResponse) ProtoMessage() {}
 
 func (x *TailResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[25]
+	mi := &file_slipway_v1_agent_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2132,7 +2209,7 @@ func (x *TailResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TailResponse.ProtoReflect.Descriptor instead.
 func (*TailResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{26}
 }
 
 var File_slipway_v1_agent_proto protoreflect.FileDescriptor
@@ -2220,7 +2297,7 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\tR\aattempt\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\x03R\x04from\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\x05R\x05limit\x12!\n" +
-	"\fwait_seconds\x18\x05 \x01(\x01R\vwaitSeconds\"\xa3\a\n" +
+	"\fwait_seconds\x18\x05 \x01(\x01R\vwaitSeconds\"\xe8\a\n" +
 	"\n" +
 	"Assignment\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x14\n" +
@@ -2258,13 +2335,21 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\brequires\x18\x18 \x03(\tR\brequires\x12\x19\n" +
 	"\bno_cache\x18\x19 \x01(\bR\anoCache\x12!\n" +
 	"\fworkflow_key\x18\x1a \x01(\tR\vworkflowKey\x12\x1c\n" +
-	"\tpartition\x18\x1b \x01(\tR\tpartition\x1a9\n" +
+	"\tpartition\x18\x1b \x01(\tR\tpartition\x12C\n" +
+	"\x0ecache_removals\x18( \x03(\v2\x1c.slipway.v1.WireCacheRemovalR\rcacheRemovals\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe4\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"r\n" +
+	"\x10WireCacheRemoval\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x16\n" +
+	"\x06prefix\x18\x02 \x01(\bR\x06prefix\x12\x14\n" +
+	"\x05trust\x18\x03 \x01(\tR\x05trust\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x04 \x01(\x03R\n" +
+	"generation\"\xe4\x01\n" +
 	"\x10HeartbeatRequest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x127\n" +
 	"\battempts\x18\x02 \x03(\v2\x1b.slipway.v1.AttemptProgressR\battempts\x12\x1b\n" +
@@ -2374,7 +2459,7 @@ func file_slipway_v1_agent_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_agent_proto_rawDescData
 }
 
-var file_slipway_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_slipway_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_slipway_v1_agent_proto_goTypes = []any{
 	(*RegisterRequest)(nil),       // 0: slipway.v1.RegisterRequest
 	(*CapacityInfo)(nil),          // 1: slipway.v1.CapacityInfo
@@ -2388,80 +2473,82 @@ var file_slipway_v1_agent_proto_goTypes = []any{
 	(*AnswerResponse)(nil),        // 9: slipway.v1.AnswerResponse
 	(*TailOrder)(nil),             // 10: slipway.v1.TailOrder
 	(*Assignment)(nil),            // 11: slipway.v1.Assignment
-	(*HeartbeatRequest)(nil),      // 12: slipway.v1.HeartbeatRequest
-	(*AttemptProgress)(nil),       // 13: slipway.v1.AttemptProgress
-	(*HeartbeatResponse)(nil),     // 14: slipway.v1.HeartbeatResponse
-	(*LeaveRequest)(nil),          // 15: slipway.v1.LeaveRequest
-	(*LeaveResponse)(nil),         // 16: slipway.v1.LeaveResponse
-	(*AcceptRequest)(nil),         // 17: slipway.v1.AcceptRequest
-	(*AcceptResponse)(nil),        // 18: slipway.v1.AcceptResponse
-	(*ReportRequest)(nil),         // 19: slipway.v1.ReportRequest
-	(*WireUsage)(nil),             // 20: slipway.v1.WireUsage
-	(*WireManifest)(nil),          // 21: slipway.v1.WireManifest
-	(*WireArtifact)(nil),          // 22: slipway.v1.WireArtifact
-	(*ReportResponse)(nil),        // 23: slipway.v1.ReportResponse
-	(*TailRequest)(nil),           // 24: slipway.v1.TailRequest
-	(*TailResponse)(nil),          // 25: slipway.v1.TailResponse
-	nil,                           // 26: slipway.v1.RegisterRequest.TagsEntry
-	nil,                           // 27: slipway.v1.Assignment.ParamsEntry
-	nil,                           // 28: slipway.v1.Assignment.OutputsEntry
-	nil,                           // 29: slipway.v1.ReportRequest.OutputsEntry
-	(*PoolInfo)(nil),              // 30: slipway.v1.PoolInfo
-	(*DiskReport)(nil),            // 31: slipway.v1.DiskReport
-	(*DiskEviction)(nil),          // 32: slipway.v1.DiskEviction
-	(*timestamppb.Timestamp)(nil), // 33: google.protobuf.Timestamp
-	(*LogRecord)(nil),             // 34: slipway.v1.LogRecord
-	(*RenewRequest)(nil),          // 35: slipway.v1.RenewRequest
-	(*RenewResponse)(nil),         // 36: slipway.v1.RenewResponse
+	(*WireCacheRemoval)(nil),      // 12: slipway.v1.WireCacheRemoval
+	(*HeartbeatRequest)(nil),      // 13: slipway.v1.HeartbeatRequest
+	(*AttemptProgress)(nil),       // 14: slipway.v1.AttemptProgress
+	(*HeartbeatResponse)(nil),     // 15: slipway.v1.HeartbeatResponse
+	(*LeaveRequest)(nil),          // 16: slipway.v1.LeaveRequest
+	(*LeaveResponse)(nil),         // 17: slipway.v1.LeaveResponse
+	(*AcceptRequest)(nil),         // 18: slipway.v1.AcceptRequest
+	(*AcceptResponse)(nil),        // 19: slipway.v1.AcceptResponse
+	(*ReportRequest)(nil),         // 20: slipway.v1.ReportRequest
+	(*WireUsage)(nil),             // 21: slipway.v1.WireUsage
+	(*WireManifest)(nil),          // 22: slipway.v1.WireManifest
+	(*WireArtifact)(nil),          // 23: slipway.v1.WireArtifact
+	(*ReportResponse)(nil),        // 24: slipway.v1.ReportResponse
+	(*TailRequest)(nil),           // 25: slipway.v1.TailRequest
+	(*TailResponse)(nil),          // 26: slipway.v1.TailResponse
+	nil,                           // 27: slipway.v1.RegisterRequest.TagsEntry
+	nil,                           // 28: slipway.v1.Assignment.ParamsEntry
+	nil,                           // 29: slipway.v1.Assignment.OutputsEntry
+	nil,                           // 30: slipway.v1.ReportRequest.OutputsEntry
+	(*PoolInfo)(nil),              // 31: slipway.v1.PoolInfo
+	(*DiskReport)(nil),            // 32: slipway.v1.DiskReport
+	(*DiskEviction)(nil),          // 33: slipway.v1.DiskEviction
+	(*timestamppb.Timestamp)(nil), // 34: google.protobuf.Timestamp
+	(*LogRecord)(nil),             // 35: slipway.v1.LogRecord
+	(*RenewRequest)(nil),          // 36: slipway.v1.RenewRequest
+	(*RenewResponse)(nil),         // 37: slipway.v1.RenewResponse
 }
 var file_slipway_v1_agent_proto_depIdxs = []int32{
-	26, // 0: slipway.v1.RegisterRequest.tags:type_name -> slipway.v1.RegisterRequest.TagsEntry
+	27, // 0: slipway.v1.RegisterRequest.tags:type_name -> slipway.v1.RegisterRequest.TagsEntry
 	1,  // 1: slipway.v1.RegisterRequest.capacity:type_name -> slipway.v1.CapacityInfo
 	3,  // 2: slipway.v1.RegisterResponse.store:type_name -> slipway.v1.StoreInfo
-	30, // 3: slipway.v1.RegisterResponse.pool:type_name -> slipway.v1.PoolInfo
+	31, // 3: slipway.v1.RegisterResponse.pool:type_name -> slipway.v1.PoolInfo
 	4,  // 4: slipway.v1.AssignmentsRequest.seen:type_name -> slipway.v1.SetIndex
 	4,  // 5: slipway.v1.AssignmentsResponse.index:type_name -> slipway.v1.SetIndex
 	11, // 6: slipway.v1.AssignmentsResponse.assignments:type_name -> slipway.v1.Assignment
 	10, // 7: slipway.v1.AssignmentsResponse.tails:type_name -> slipway.v1.TailOrder
 	7,  // 8: slipway.v1.AssignmentsResponse.orders:type_name -> slipway.v1.AgentOrder
 	11, // 9: slipway.v1.AgentOrder.assignment:type_name -> slipway.v1.Assignment
-	31, // 10: slipway.v1.AnswerRequest.disk:type_name -> slipway.v1.DiskReport
-	32, // 11: slipway.v1.AnswerRequest.evicted:type_name -> slipway.v1.DiskEviction
-	27, // 12: slipway.v1.Assignment.params:type_name -> slipway.v1.Assignment.ParamsEntry
-	28, // 13: slipway.v1.Assignment.outputs:type_name -> slipway.v1.Assignment.OutputsEntry
-	13, // 14: slipway.v1.HeartbeatRequest.attempts:type_name -> slipway.v1.AttemptProgress
-	33, // 15: slipway.v1.AttemptProgress.started_at:type_name -> google.protobuf.Timestamp
-	20, // 16: slipway.v1.AttemptProgress.usage:type_name -> slipway.v1.WireUsage
-	29, // 17: slipway.v1.ReportRequest.outputs:type_name -> slipway.v1.ReportRequest.OutputsEntry
-	21, // 18: slipway.v1.ReportRequest.log:type_name -> slipway.v1.WireManifest
-	22, // 19: slipway.v1.ReportRequest.artifacts:type_name -> slipway.v1.WireArtifact
-	33, // 20: slipway.v1.ReportRequest.started_at:type_name -> google.protobuf.Timestamp
-	33, // 21: slipway.v1.ReportRequest.finished_at:type_name -> google.protobuf.Timestamp
-	20, // 22: slipway.v1.ReportRequest.usage:type_name -> slipway.v1.WireUsage
-	34, // 23: slipway.v1.TailRequest.records:type_name -> slipway.v1.LogRecord
-	0,  // 24: slipway.v1.AgentService.Register:input_type -> slipway.v1.RegisterRequest
-	5,  // 25: slipway.v1.AgentService.Assignments:input_type -> slipway.v1.AssignmentsRequest
-	12, // 26: slipway.v1.AgentService.Heartbeat:input_type -> slipway.v1.HeartbeatRequest
-	15, // 27: slipway.v1.AgentService.Leave:input_type -> slipway.v1.LeaveRequest
-	17, // 28: slipway.v1.AgentService.Accept:input_type -> slipway.v1.AcceptRequest
-	19, // 29: slipway.v1.AgentService.Report:input_type -> slipway.v1.ReportRequest
-	24, // 30: slipway.v1.AgentService.Tail:input_type -> slipway.v1.TailRequest
-	8,  // 31: slipway.v1.AgentService.Answer:input_type -> slipway.v1.AnswerRequest
-	35, // 32: slipway.v1.AgentService.Renew:input_type -> slipway.v1.RenewRequest
-	2,  // 33: slipway.v1.AgentService.Register:output_type -> slipway.v1.RegisterResponse
-	6,  // 34: slipway.v1.AgentService.Assignments:output_type -> slipway.v1.AssignmentsResponse
-	14, // 35: slipway.v1.AgentService.Heartbeat:output_type -> slipway.v1.HeartbeatResponse
-	16, // 36: slipway.v1.AgentService.Leave:output_type -> slipway.v1.LeaveResponse
-	18, // 37: slipway.v1.AgentService.Accept:output_type -> slipway.v1.AcceptResponse
-	23, // 38: slipway.v1.AgentService.Report:output_type -> slipway.v1.ReportResponse
-	25, // 39: slipway.v1.AgentService.Tail:output_type -> slipway.v1.TailResponse
-	9,  // 40: slipway.v1.AgentService.Answer:output_type -> slipway.v1.AnswerResponse
-	36, // 41: slipway.v1.AgentService.Renew:output_type -> slipway.v1.RenewResponse
-	33, // [33:42] is the sub-list for method output_type
-	24, // [24:33] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	32, // 10: slipway.v1.AnswerRequest.disk:type_name -> slipway.v1.DiskReport
+	33, // 11: slipway.v1.AnswerRequest.evicted:type_name -> slipway.v1.DiskEviction
+	28, // 12: slipway.v1.Assignment.params:type_name -> slipway.v1.Assignment.ParamsEntry
+	29, // 13: slipway.v1.Assignment.outputs:type_name -> slipway.v1.Assignment.OutputsEntry
+	12, // 14: slipway.v1.Assignment.cache_removals:type_name -> slipway.v1.WireCacheRemoval
+	14, // 15: slipway.v1.HeartbeatRequest.attempts:type_name -> slipway.v1.AttemptProgress
+	34, // 16: slipway.v1.AttemptProgress.started_at:type_name -> google.protobuf.Timestamp
+	21, // 17: slipway.v1.AttemptProgress.usage:type_name -> slipway.v1.WireUsage
+	30, // 18: slipway.v1.ReportRequest.outputs:type_name -> slipway.v1.ReportRequest.OutputsEntry
+	22, // 19: slipway.v1.ReportRequest.log:type_name -> slipway.v1.WireManifest
+	23, // 20: slipway.v1.ReportRequest.artifacts:type_name -> slipway.v1.WireArtifact
+	34, // 21: slipway.v1.ReportRequest.started_at:type_name -> google.protobuf.Timestamp
+	34, // 22: slipway.v1.ReportRequest.finished_at:type_name -> google.protobuf.Timestamp
+	21, // 23: slipway.v1.ReportRequest.usage:type_name -> slipway.v1.WireUsage
+	35, // 24: slipway.v1.TailRequest.records:type_name -> slipway.v1.LogRecord
+	0,  // 25: slipway.v1.AgentService.Register:input_type -> slipway.v1.RegisterRequest
+	5,  // 26: slipway.v1.AgentService.Assignments:input_type -> slipway.v1.AssignmentsRequest
+	13, // 27: slipway.v1.AgentService.Heartbeat:input_type -> slipway.v1.HeartbeatRequest
+	16, // 28: slipway.v1.AgentService.Leave:input_type -> slipway.v1.LeaveRequest
+	18, // 29: slipway.v1.AgentService.Accept:input_type -> slipway.v1.AcceptRequest
+	20, // 30: slipway.v1.AgentService.Report:input_type -> slipway.v1.ReportRequest
+	25, // 31: slipway.v1.AgentService.Tail:input_type -> slipway.v1.TailRequest
+	8,  // 32: slipway.v1.AgentService.Answer:input_type -> slipway.v1.AnswerRequest
+	36, // 33: slipway.v1.AgentService.Renew:input_type -> slipway.v1.RenewRequest
+	2,  // 34: slipway.v1.AgentService.Register:output_type -> slipway.v1.RegisterResponse
+	6,  // 35: slipway.v1.AgentService.Assignments:output_type -> slipway.v1.AssignmentsResponse
+	15, // 36: slipway.v1.AgentService.Heartbeat:output_type -> slipway.v1.HeartbeatResponse
+	17, // 37: slipway.v1.AgentService.Leave:output_type -> slipway.v1.LeaveResponse
+	19, // 38: slipway.v1.AgentService.Accept:output_type -> slipway.v1.AcceptResponse
+	24, // 39: slipway.v1.AgentService.Report:output_type -> slipway.v1.ReportResponse
+	26, // 40: slipway.v1.AgentService.Tail:output_type -> slipway.v1.TailResponse
+	9,  // 41: slipway.v1.AgentService.Answer:output_type -> slipway.v1.AnswerResponse
+	37, // 42: slipway.v1.AgentService.Renew:output_type -> slipway.v1.RenewResponse
+	34, // [34:43] is the sub-list for method output_type
+	25, // [25:34] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_agent_proto_init() }
@@ -2478,7 +2565,7 @@ func file_slipway_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_agent_proto_rawDesc), len(file_slipway_v1_agent_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

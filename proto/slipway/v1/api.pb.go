@@ -446,6 +446,7 @@ type ListRunsRequest struct {
 	CreatedBy     string                 `protobuf:"bytes,8,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`        // name of the user, without its kind
 	SkipArchive   bool                   `protobuf:"varint,9,opt,name=skip_archive,json=skipArchive,proto3" json:"skip_archive,omitempty"` // answer from the index alone; filtering archived runs reads each of them
 	Repository    string                 `protobuf:"bytes,70,opt,name=repository,proto3" json:"repository,omitempty"`                      // as in ChangeSummary
+	Agent         string                 `protobuf:"bytes,71,opt,name=agent,proto3" json:"agent,omitempty"`                                // name or id of an agent that had one of the run's attempts; it may have been removed
 	PageSize      int32                  `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string                 `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -548,6 +549,13 @@ func (x *ListRunsRequest) GetSkipArchive() bool {
 func (x *ListRunsRequest) GetRepository() string {
 	if x != nil {
 		return x.Repository
+	}
+	return ""
+}
+
+func (x *ListRunsRequest) GetAgent() string {
+	if x != nil {
+		return x.Agent
 	}
 	return ""
 }
@@ -1522,6 +1530,7 @@ type ListArtifactsRequest struct {
 	Directory     string                 `protobuf:"bytes,4,opt,name=directory,proto3" json:"directory,omitempty"`                // only the artifacts below it
 	WithUrls      bool                   `protobuf:"varint,5,opt,name=with_urls,json=withUrls,proto3" json:"with_urls,omitempty"` // return one page, with modes and download URLs
 	Offset        int32                  `protobuf:"varint,6,opt,name=offset,proto3" json:"offset,omitempty"`                     // with_urls: the number of artifacts on earlier pages
+	LogPath       bool                   `protobuf:"varint,7,opt,name=log_path,json=logPath,proto3" json:"log_path,omitempty"`    // list the files that the step wrote to LOG_PATH instead of its artifacts
 	PageSize      int32                  `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string                 `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1598,6 +1607,13 @@ func (x *ListArtifactsRequest) GetOffset() int32 {
 		return x.Offset
 	}
 	return 0
+}
+
+func (x *ListArtifactsRequest) GetLogPath() bool {
+	if x != nil {
+		return x.LogPath
+	}
+	return false
 }
 
 func (x *ListArtifactsRequest) GetPageSize() int32 {
@@ -1685,9 +1701,10 @@ func (x *ListArtifactsResponse) GetNextPageToken() string {
 type GetArtifactRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
-	Step          string                 `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
+	Step          string                 `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"` // may be empty when the path is unique
 	Path          string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
 	Attempt       int32                  `protobuf:"varint,4,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	LogPath       bool                   `protobuf:"varint,5,opt,name=log_path,json=logPath,proto3" json:"log_path,omitempty"` // fetch a file that the step wrote to LOG_PATH instead of an artifact
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1748,6 +1765,13 @@ func (x *GetArtifactRequest) GetAttempt() int32 {
 		return x.Attempt
 	}
 	return 0
+}
+
+func (x *GetArtifactRequest) GetLogPath() bool {
+	if x != nil {
+		return x.LogPath
+	}
+	return false
 }
 
 type GetArtifactResponse struct {
@@ -3359,7 +3383,7 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x03run\x18\x01 \x01(\tR\x03run\"I\n" +
 	"\x0eGetRunResponse\x12!\n" +
 	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\tR\x05index\"\xd1\x02\n" +
+	"\x05index\x18\x02 \x01(\tR\x05index\"\xe7\x02\n" +
 	"\x0fListRunsRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\x05R\x05limit\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\tR\x06before\x12\x14\n" +
@@ -3373,7 +3397,8 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\fskip_archive\x18\t \x01(\bR\vskipArchive\x12\x1e\n" +
 	"\n" +
 	"repository\x18F \x01(\tR\n" +
-	"repository\x12\x1b\n" +
+	"repository\x12\x14\n" +
+	"\x05agent\x18G \x01(\tR\x05agent\x12\x1b\n" +
 	"\tpage_size\x18d \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18e \x01(\tR\tpageToken\"\x9c\x01\n" +
@@ -3448,14 +3473,15 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x10\n" +
 	"\x03end\x18\x03 \x01(\bR\x03end\x12\x18\n" +
 	"\aattempt\x18\x04 \x01(\x05R\aattempt\x12\x18\n" +
-	"\amissing\x18\x05 \x01(\x01R\amissing\"\xe5\x01\n" +
+	"\amissing\x18\x05 \x01(\x01R\amissing\"\x80\x02\n" +
 	"\x14ListArtifactsRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x18\n" +
 	"\aattempt\x18\x03 \x01(\x05R\aattempt\x12\x1c\n" +
 	"\tdirectory\x18\x04 \x01(\tR\tdirectory\x12\x1b\n" +
 	"\twith_urls\x18\x05 \x01(\bR\bwithUrls\x12\x16\n" +
-	"\x06offset\x18\x06 \x01(\x05R\x06offset\x12\x1b\n" +
+	"\x06offset\x18\x06 \x01(\x05R\x06offset\x12\x19\n" +
+	"\blog_path\x18\a \x01(\bR\alogPath\x12\x1b\n" +
 	"\tpage_size\x18d \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18e \x01(\tR\tpageToken\"\x9d\x01\n" +
@@ -3463,12 +3489,13 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\tartifacts\x18\x01 \x03(\v2\x14.slipway.v1.ArtifactR\tartifacts\x12\x12\n" +
 	"\x04urls\x18\x02 \x03(\tR\x04urls\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x05R\x05total\x12&\n" +
-	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"h\n" +
+	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\x83\x01\n" +
 	"\x12GetArtifactRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x18\n" +
-	"\aattempt\x18\x04 \x01(\x05R\aattempt\"\x94\x01\n" +
+	"\aattempt\x18\x04 \x01(\x05R\aattempt\x12\x19\n" +
+	"\blog_path\x18\x05 \x01(\bR\alogPath\"\x94\x01\n" +
 	"\x13GetArtifactResponse\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x120\n" +
 	"\bartifact\x18\x02 \x01(\v2\x14.slipway.v1.ArtifactR\bartifact\x129\n" +

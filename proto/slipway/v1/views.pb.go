@@ -1661,6 +1661,11 @@ type QueuedStep struct {
 	Step          string                 `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
 	QueuedAt      *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=queued_at,json=queuedAt,proto3" json:"queued_at,omitempty"`
 	Reason        *WaitReason            `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	RunName       string                 `protobuf:"bytes,7,opt,name=run_name,json=runName,proto3" json:"run_name,omitempty"` // such as ci#12
+	Queue         string                 `protobuf:"bytes,8,opt,name=queue,proto3" json:"queue,omitempty"`
+	Tags          map[string]string      `protobuf:"bytes,9,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // that its host must have
+	Executor      string                 `protobuf:"bytes,10,opt,name=executor,proto3" json:"executor,omitempty"`
+	Resources     *Resources             `protobuf:"bytes,11,opt,name=resources,proto3" json:"resources,omitempty"` // that it asks for, with those of its services
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1733,6 +1738,41 @@ func (x *QueuedStep) GetQueuedAt() *timestamppb.Timestamp {
 func (x *QueuedStep) GetReason() *WaitReason {
 	if x != nil {
 		return x.Reason
+	}
+	return nil
+}
+
+func (x *QueuedStep) GetRunName() string {
+	if x != nil {
+		return x.RunName
+	}
+	return ""
+}
+
+func (x *QueuedStep) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *QueuedStep) GetTags() map[string]string {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
+}
+
+func (x *QueuedStep) GetExecutor() string {
+	if x != nil {
+		return x.Executor
+	}
+	return ""
+}
+
+func (x *QueuedStep) GetResources() *Resources {
+	if x != nil {
+		return x.Resources
 	}
 	return nil
 }
@@ -1887,7 +1927,7 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\x1a:\n" +
 	"\fReasonsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xcf\x01\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xc0\x03\n" +
 	"\n" +
 	"QueuedStep\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x10\n" +
@@ -1895,7 +1935,16 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\bworkflow\x18\x03 \x01(\tR\bworkflow\x12\x12\n" +
 	"\x04step\x18\x04 \x01(\tR\x04step\x127\n" +
 	"\tqueued_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\bqueuedAt\x12.\n" +
-	"\x06reason\x18\x06 \x01(\v2\x16.slipway.v1.WaitReasonR\x06reason2\xc1\x01\n" +
+	"\x06reason\x18\x06 \x01(\v2\x16.slipway.v1.WaitReasonR\x06reason\x12\x19\n" +
+	"\brun_name\x18\a \x01(\tR\arunName\x12\x14\n" +
+	"\x05queue\x18\b \x01(\tR\x05queue\x124\n" +
+	"\x04tags\x18\t \x03(\v2 .slipway.v1.QueuedStep.TagsEntryR\x04tags\x12\x1a\n" +
+	"\bexecutor\x18\n" +
+	" \x01(\tR\bexecutor\x123\n" +
+	"\tresources\x18\v \x01(\v2\x15.slipway.v1.ResourcesR\tresources\x1a7\n" +
+	"\tTagsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\xc1\x01\n" +
 	"\n" +
 	"LogService\x12Q\n" +
 	"\tSearchLog\x12\x1c.slipway.v1.SearchLogRequest\x1a\x1d.slipway.v1.SearchLogResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12`\n" +
@@ -1926,7 +1975,7 @@ func file_slipway_v1_views_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_views_proto_rawDescData
 }
 
-var file_slipway_v1_views_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_slipway_v1_views_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_slipway_v1_views_proto_goTypes = []any{
 	(*SearchLogRequest)(nil),          // 0: slipway.v1.SearchLogRequest
 	(*SearchLogResponse)(nil),         // 1: slipway.v1.SearchLogResponse
@@ -1957,59 +2006,63 @@ var file_slipway_v1_views_proto_goTypes = []any{
 	nil,                               // 26: slipway.v1.WorkflowEnvironment.ParamsEntry
 	nil,                               // 27: slipway.v1.RepeatRunRequest.ParamsEntry
 	nil,                               // 28: slipway.v1.ListQueueResponse.ReasonsEntry
-	(*timestamppb.Timestamp)(nil),     // 29: google.protobuf.Timestamp
-	(*Problem)(nil),                   // 30: slipway.v1.Problem
-	(*Run)(nil),                       // 31: slipway.v1.Run
-	(*WaitReason)(nil),                // 32: slipway.v1.WaitReason
+	nil,                               // 29: slipway.v1.QueuedStep.TagsEntry
+	(*timestamppb.Timestamp)(nil),     // 30: google.protobuf.Timestamp
+	(*Problem)(nil),                   // 31: slipway.v1.Problem
+	(*Run)(nil),                       // 32: slipway.v1.Run
+	(*WaitReason)(nil),                // 33: slipway.v1.WaitReason
+	(*Resources)(nil),                 // 34: slipway.v1.Resources
 }
 var file_slipway_v1_views_proto_depIdxs = []int32{
 	2,  // 0: slipway.v1.SearchLogResponse.matches:type_name -> slipway.v1.LogMatch
-	29, // 1: slipway.v1.GetLogDownloadResponse.expires_at:type_name -> google.protobuf.Timestamp
+	30, // 1: slipway.v1.GetLogDownloadResponse.expires_at:type_name -> google.protobuf.Timestamp
 	5,  // 2: slipway.v1.GetRunWorkflowResponse.params:type_name -> slipway.v1.ParamSpec
 	8,  // 3: slipway.v1.GetRunWorkflowResponse.overrides:type_name -> slipway.v1.StepOverride
 	25, // 4: slipway.v1.StepOverride.params:type_name -> slipway.v1.StepOverride.ParamsEntry
 	5,  // 5: slipway.v1.InspectWorkflowResponse.params:type_name -> slipway.v1.ParamSpec
-	30, // 6: slipway.v1.InspectWorkflowResponse.problems:type_name -> slipway.v1.Problem
+	31, // 6: slipway.v1.InspectWorkflowResponse.problems:type_name -> slipway.v1.Problem
 	11, // 7: slipway.v1.InspectWorkflowResponse.environments:type_name -> slipway.v1.WorkflowEnvironment
 	26, // 8: slipway.v1.WorkflowEnvironment.params:type_name -> slipway.v1.WorkflowEnvironment.ParamsEntry
 	10, // 9: slipway.v1.ListRepoWorkflowsResponse.workflows:type_name -> slipway.v1.InspectWorkflowResponse
 	27, // 10: slipway.v1.RepeatRunRequest.params:type_name -> slipway.v1.RepeatRunRequest.ParamsEntry
-	31, // 11: slipway.v1.RepeatRunResponse.run:type_name -> slipway.v1.Run
-	31, // 12: slipway.v1.GetHomeResponse.mine:type_name -> slipway.v1.Run
+	32, // 11: slipway.v1.RepeatRunResponse.run:type_name -> slipway.v1.Run
+	32, // 12: slipway.v1.GetHomeResponse.mine:type_name -> slipway.v1.Run
 	18, // 13: slipway.v1.GetHomeResponse.broken:type_name -> slipway.v1.BrokenBranch
-	31, // 14: slipway.v1.GetHomeResponse.blocked:type_name -> slipway.v1.Run
-	31, // 15: slipway.v1.BrokenBranch.run:type_name -> slipway.v1.Run
-	29, // 16: slipway.v1.BrokenBranch.since:type_name -> google.protobuf.Timestamp
+	32, // 14: slipway.v1.GetHomeResponse.blocked:type_name -> slipway.v1.Run
+	32, // 15: slipway.v1.BrokenBranch.run:type_name -> slipway.v1.Run
+	30, // 16: slipway.v1.BrokenBranch.since:type_name -> google.protobuf.Timestamp
 	21, // 17: slipway.v1.GetRunStatsResponse.total:type_name -> slipway.v1.RunStats
 	21, // 18: slipway.v1.GetRunStatsResponse.days:type_name -> slipway.v1.RunStats
-	29, // 19: slipway.v1.RunStats.start:type_name -> google.protobuf.Timestamp
+	30, // 19: slipway.v1.RunStats.start:type_name -> google.protobuf.Timestamp
 	24, // 20: slipway.v1.ListQueueResponse.steps:type_name -> slipway.v1.QueuedStep
 	28, // 21: slipway.v1.ListQueueResponse.reasons:type_name -> slipway.v1.ListQueueResponse.ReasonsEntry
-	29, // 22: slipway.v1.QueuedStep.queued_at:type_name -> google.protobuf.Timestamp
-	32, // 23: slipway.v1.QueuedStep.reason:type_name -> slipway.v1.WaitReason
-	0,  // 24: slipway.v1.LogService.SearchLog:input_type -> slipway.v1.SearchLogRequest
-	3,  // 25: slipway.v1.LogService.GetLogDownload:input_type -> slipway.v1.GetLogDownloadRequest
-	6,  // 26: slipway.v1.WorkflowService.GetRunWorkflow:input_type -> slipway.v1.GetRunWorkflowRequest
-	9,  // 27: slipway.v1.WorkflowService.InspectWorkflow:input_type -> slipway.v1.InspectWorkflowRequest
-	12, // 28: slipway.v1.WorkflowService.ListRepoWorkflows:input_type -> slipway.v1.ListRepoWorkflowsRequest
-	14, // 29: slipway.v1.WorkflowService.RepeatRun:input_type -> slipway.v1.RepeatRunRequest
-	16, // 30: slipway.v1.DashboardService.GetHome:input_type -> slipway.v1.GetHomeRequest
-	19, // 31: slipway.v1.DashboardService.GetRunStats:input_type -> slipway.v1.GetRunStatsRequest
-	22, // 32: slipway.v1.DashboardService.ListQueue:input_type -> slipway.v1.ListQueueRequest
-	1,  // 33: slipway.v1.LogService.SearchLog:output_type -> slipway.v1.SearchLogResponse
-	4,  // 34: slipway.v1.LogService.GetLogDownload:output_type -> slipway.v1.GetLogDownloadResponse
-	7,  // 35: slipway.v1.WorkflowService.GetRunWorkflow:output_type -> slipway.v1.GetRunWorkflowResponse
-	10, // 36: slipway.v1.WorkflowService.InspectWorkflow:output_type -> slipway.v1.InspectWorkflowResponse
-	13, // 37: slipway.v1.WorkflowService.ListRepoWorkflows:output_type -> slipway.v1.ListRepoWorkflowsResponse
-	15, // 38: slipway.v1.WorkflowService.RepeatRun:output_type -> slipway.v1.RepeatRunResponse
-	17, // 39: slipway.v1.DashboardService.GetHome:output_type -> slipway.v1.GetHomeResponse
-	20, // 40: slipway.v1.DashboardService.GetRunStats:output_type -> slipway.v1.GetRunStatsResponse
-	23, // 41: slipway.v1.DashboardService.ListQueue:output_type -> slipway.v1.ListQueueResponse
-	33, // [33:42] is the sub-list for method output_type
-	24, // [24:33] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	30, // 22: slipway.v1.QueuedStep.queued_at:type_name -> google.protobuf.Timestamp
+	33, // 23: slipway.v1.QueuedStep.reason:type_name -> slipway.v1.WaitReason
+	29, // 24: slipway.v1.QueuedStep.tags:type_name -> slipway.v1.QueuedStep.TagsEntry
+	34, // 25: slipway.v1.QueuedStep.resources:type_name -> slipway.v1.Resources
+	0,  // 26: slipway.v1.LogService.SearchLog:input_type -> slipway.v1.SearchLogRequest
+	3,  // 27: slipway.v1.LogService.GetLogDownload:input_type -> slipway.v1.GetLogDownloadRequest
+	6,  // 28: slipway.v1.WorkflowService.GetRunWorkflow:input_type -> slipway.v1.GetRunWorkflowRequest
+	9,  // 29: slipway.v1.WorkflowService.InspectWorkflow:input_type -> slipway.v1.InspectWorkflowRequest
+	12, // 30: slipway.v1.WorkflowService.ListRepoWorkflows:input_type -> slipway.v1.ListRepoWorkflowsRequest
+	14, // 31: slipway.v1.WorkflowService.RepeatRun:input_type -> slipway.v1.RepeatRunRequest
+	16, // 32: slipway.v1.DashboardService.GetHome:input_type -> slipway.v1.GetHomeRequest
+	19, // 33: slipway.v1.DashboardService.GetRunStats:input_type -> slipway.v1.GetRunStatsRequest
+	22, // 34: slipway.v1.DashboardService.ListQueue:input_type -> slipway.v1.ListQueueRequest
+	1,  // 35: slipway.v1.LogService.SearchLog:output_type -> slipway.v1.SearchLogResponse
+	4,  // 36: slipway.v1.LogService.GetLogDownload:output_type -> slipway.v1.GetLogDownloadResponse
+	7,  // 37: slipway.v1.WorkflowService.GetRunWorkflow:output_type -> slipway.v1.GetRunWorkflowResponse
+	10, // 38: slipway.v1.WorkflowService.InspectWorkflow:output_type -> slipway.v1.InspectWorkflowResponse
+	13, // 39: slipway.v1.WorkflowService.ListRepoWorkflows:output_type -> slipway.v1.ListRepoWorkflowsResponse
+	15, // 40: slipway.v1.WorkflowService.RepeatRun:output_type -> slipway.v1.RepeatRunResponse
+	17, // 41: slipway.v1.DashboardService.GetHome:output_type -> slipway.v1.GetHomeResponse
+	20, // 42: slipway.v1.DashboardService.GetRunStats:output_type -> slipway.v1.GetRunStatsResponse
+	23, // 43: slipway.v1.DashboardService.ListQueue:output_type -> slipway.v1.ListQueueResponse
+	35, // [35:44] is the sub-list for method output_type
+	26, // [26:35] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_views_proto_init() }
@@ -2027,7 +2080,7 @@ func file_slipway_v1_views_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_views_proto_rawDesc), len(file_slipway_v1_views_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -1,0 +1,5 @@
+package state
+
+func cacheRemovalOps() []Op {
+	return []Op{&RemoveCaches{Tenant: "default", Key: "gomod-", Prefix: true, Trust: "member"}}
+}
