@@ -29,7 +29,14 @@ func (c *coordinator) wireMetrics() {
 	})
 	c.metrics = metrics.New(metrics.Config{
 		Set: c.metricSet, Source: c.store, Now: c.node.Now, Raft: c.raftNow, MissingKeys: c.vault.MissingKeys, StoreProblem: c.health.Problem,
+		Backlog: c.countBacklog,
 	})
+}
+
+func (c *coordinator) countBacklog(count func(queue string, code ci.WaitCode, steps int)) {
+	for wait, steps := range c.sched.Backlog() {
+		count(wait.Queue, wait.Code, steps)
+	}
 }
 
 // countedStepSecrets counts the releases of secrets to steps.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/hostfault"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -12,7 +13,8 @@ import (
 //
 //	SUCCEEDED ---------------------------------------------> passed
 //	UNACCEPTED ------------------------- free -------------> queued
-//	REJECTED --------------------------- free, 3 times ----> queued, then as retry says
+//	REJECTED by a further host --------- free, 8 times ----> queued
+//	REJECTED otherwise ----------------- free, 3 times ----> queued, then as retry says
 //	FAILED, TIMED_OUT, LOST, CANCELED -- as retry says ----> queued
 //	FAILED -> failed | soft_failed   TIMED_OUT -> timed_out   LOST -> lost
 func (p *pass) ended(i int, a *ci.Attempt) bool {
@@ -117,6 +119,10 @@ func failure(a *ci.Attempt) fault {
 // without a word in the file.
 const maxRejected = 3
 
+// maxFurtherHosts is how many hosts after the first may reject a step without using up its retries.
+// The scheduler repeats a host only if no other is left, so a step that gets this far is at fault itself.
+const maxFurtherHosts = 8
+
 // rejectedBackoff is the wait before these: long enough for a registry to come
 // back, short enough for a wrong image name to be told soon.
 var rejectedBackoff = ci.Backoff{Initial: time.Second, Factor: 2}
@@ -143,6 +149,7 @@ func plan(def *ci.Step, s *ci.StepRun) retry {
 	var (
 		re       retry
 		rejected int
+		hosts    []ci.AgentID // that have rejected the step
 		used     = make([]int, len(def.Retry))
 	)
 	for _, a := range s.Attempts {
@@ -151,13 +158,21 @@ func plan(def *ci.Step, s *ci.StepRun) retry {
 		}
 		re.again, re.after, re.other = false, 0, false
 		f := failure(a)
-		switch outcome := a.Decided(); {
-		case outcome == ci.AttemptUnaccepted:
+		// An empty list of rules means no retry at all, not even of these.
+		movable := a.Decided() == ci.AttemptRejected && hostfault.Possible(a) && len(def.Retry) > 0
+		further := false
+		if movable && !slices.Contains(hosts, a.Agent) {
+			further = len(hosts) > 0 && len(hosts) <= maxFurtherHosts
+			hosts = append(hosts, a.Agent)
+		}
+		switch {
+		case a.Decided() == ci.AttemptUnaccepted:
 			re.again, re.other = true, true
-		// An empty list means no retry at all, not even of these.
-		// Another agent would be refused a secret, a grant or a path just the same, and a service would fail there too.
-		case outcome == ci.AttemptRejected && rejected < maxRejected && len(def.Retry) > 0 &&
-			f.reason != ci.ReasonSecretMissing && f.reason != ci.ReasonPolicy && f.reason != ci.ReasonInvalidPath && f.reason != ci.ReasonServiceUnready:
+		case further && hostfault.Likely(a):
+			re.again = true
+			re.other = true
+			re.after = rejectedBackoff.Initial
+		case movable && rejected < maxRejected:
 			re.again, re.other, re.after = true, true, rejectedBackoff.After(rejected)
 			rejected++
 		default:

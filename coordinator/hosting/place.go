@@ -146,6 +146,8 @@ func (p *planner) hosts(d *service.Deployment, mounts []service.Mount) (hosts []
 			reason = fmt.Sprintf("hosting needs Docker, and agent %s has no Docker engine", a.Name)
 		case data.Leaving(a.ID):
 			reason = fmt.Sprintf("agent %s is about to be terminated", a.Name)
+		case a.HealthCause() != "":
+			reason = fmt.Sprintf("agent %s is unhealthy: %s", a.Name, a.HealthCause())
 		case a.Refuses != "":
 			reason = fmt.Sprintf("agent %s refuses work: %s", a.Name, a.Refuses)
 		case p.View.Host(a.ID) == nil:

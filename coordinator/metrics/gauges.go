@@ -9,25 +9,30 @@ import (
 )
 
 var (
-	depth  = metric.NewGauge("slipway_queue_depth", "Steps that are neither over nor still waiting for others, by their state.", "queue", "tenant", "state")
-	oldest = metric.NewGauge("slipway_queue_oldest_seconds", "How long the oldest queued step waits for an agent.", "queue")
-	agents = metric.NewGauge("slipway_agents", "Agents, by their state.", "pool", "state")
-	slots  = metric.NewGauge("slipway_agent_slots", "Concurrent steps on agents: slots in use and in total.", "pool", "of")
-	cores  = metric.NewGauge("slipway_agent_cpu_cores", "Cores: those that steps have reserved, and all.", "pool", "of")
-	memory = metric.NewGauge("slipway_agent_memory_bytes", "Memory: what steps have reserved, and all.", "pool", "of")
-	leads  = metric.NewGauge("slipway_raft_leader", "1 on the member that leads.")
-	led    = metric.NewGauge("slipway_raft_has_leader", "1 where this member knows of a leader.")
-	voters = metric.NewGauge("slipway_raft_voters", "Members that vote.")
-	silent = metric.NewGauge("slipway_raft_leader_silence_seconds", "Since this member heard its leader.")
-	astray = metric.NewGauge("slipway_state_astray_members", "Members whose state was found to differ from that of the majority: each is a fault to report.")
-	index  = metric.NewGauge("slipway_state_index", "The last entry of the log that the state here has.")
-	runs   = metric.NewGauge("slipway_state_runs", "Runs in the state, finished ones too.")
-	broken = metric.NewGauge("slipway_state_quarantined_entries", "Entries of the log that could not be applied: each is a fault to report.")
+	depth   = metric.NewGauge("slipway_queue_depth", "Steps that are neither over nor still waiting for others, by their state.", "queue", "tenant", "state")
+	oldest  = metric.NewGauge("slipway_queue_oldest_seconds", "How long the oldest queued step waits for an agent.", "queue")
+	waiting = metric.NewGauge("slipway_queue_waiting", "Steps that wait for an agent, by the reason that `slipway step why` gives. Only the leader reports it.", "queue", "reason")
+	free    = metric.NewGauge("slipway_agent_free_slots", "Unused slots on the agents that take steps.", "pool")
+	agents  = metric.NewGauge("slipway_agents", "Agents, by their state.", "pool", "state")
+	slots   = metric.NewGauge("slipway_agent_slots", "Concurrent steps on agents: slots in use and in total.", "pool", "of")
+	cores   = metric.NewGauge("slipway_agent_cpu_cores", "Cores: those that steps have reserved, and all.", "pool", "of")
+	memory  = metric.NewGauge("slipway_agent_memory_bytes", "Memory: what steps have reserved, and all.", "pool", "of")
+	leads   = metric.NewGauge("slipway_raft_leader", "1 on the member that leads.")
+	led     = metric.NewGauge("slipway_raft_has_leader", "1 where this member knows of a leader.")
+	voters  = metric.NewGauge("slipway_raft_voters", "Members that vote.")
+	silent  = metric.NewGauge("slipway_raft_leader_silence_seconds", "Since this member heard its leader.")
+	astray  = metric.NewGauge("slipway_state_astray_members", "Members whose state was found to differ from that of the majority: each is a fault to report.")
+	index   = metric.NewGauge("slipway_state_index", "The last entry of the log that the state here has.")
+	runs    = metric.NewGauge("slipway_state_runs", "Runs in the state, finished ones too.")
+	broken  = metric.NewGauge("slipway_state_quarantined_entries", "Entries of the log that could not be applied: each is a fault to report.")
 )
 
 func (m *Metrics) read(report metric.Report) {
 	v := m.cfg.Source.View()
 	m.queues(v, report)
+	if m.cfg.Backlog != nil {
+		m.cfg.Backlog(func(queue string, code ci.WaitCode, steps int) { report(waiting, float64(steps), queue, string(code)) })
+	}
 	fleet(v, report)
 	t := totals{}
 	m.forges(v, t)
@@ -85,6 +90,7 @@ func (m *Metrics) queues(v *state.View, report metric.Report) {
 type pool struct {
 	used, all           ci.Resources
 	usedSlots, allSlots int
+	freeSlots           int
 }
 
 func fleet(v *state.View, report metric.Report) {
@@ -94,7 +100,7 @@ func fleet(v *state.View, report metric.Report) {
 		if name == "" {
 			name = ci.DefaultPool
 		}
-		states[[2]string{name, string(a.State)}]++
+		states[[2]string{name, string(a.Status())}]++
 		if a.Away() {
 			continue
 		}
@@ -106,6 +112,9 @@ func fleet(v *state.View, report metric.Report) {
 		load := v.Load(a.ID)
 		p.used, p.all = p.used.Add(load.Resources), p.all.Add(a.Capacity)
 		p.usedSlots, p.allSlots = p.usedSlots+load.Slots, p.allSlots+a.Slots
+		if a.TakesWork() {
+			p.freeSlots += max(a.Slots-load.Slots, 0)
+		}
 	}
 	for k, n := range states {
 		report(agents, float64(n), k[0], k[1])
@@ -117,5 +126,6 @@ func fleet(v *state.View, report metric.Report) {
 		}
 		report(slots, float64(p.usedSlots), name, "used")
 		report(slots, float64(p.allSlots), name, "total")
+		report(free, float64(p.freeSlots), name)
 	}
 }

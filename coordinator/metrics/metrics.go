@@ -36,6 +36,8 @@ type Config struct {
 	MissingKeys func() []string
 	// StoreProblem returns the bucket's current outage, or nil. Optional.
 	StoreProblem func() error
+	// Backlog calls count for each queue and reason for which steps wait. Optional.
+	Backlog func(count func(queue string, code ci.WaitCode, steps int))
 }
 
 // Metrics follow the events of the state. All members count the same, so that a sum

@@ -70,6 +70,16 @@ func (f *Fair) Item(id ci.AttemptID) (Item, bool) {
 	return Item{}, false
 }
 
+// First returns the next item of a tenant's class.
+func (f *Fair) First(tenant ci.TenantID, class string) (Item, bool) {
+	l := f.lanes[laneKey{tenant, class}]
+	if l == nil {
+		return Item{}, false
+	}
+	first, _ := l.Min()
+	return *first, true
+}
+
 // Add puts an item in line. One that waits already keeps its place.
 func (f *Fair) Add(item Item) {
 	if f.Has(item.Attempt) {

@@ -21,7 +21,7 @@ const (
 type cacheName struct {
 	tenant   ci.TenantID
 	trust    ci.Trust
-	fork     string // the pull request, for untrusted runs
+	fork     string // the pull request of an untrusted run, or the service and environment of a promotion
 	workflow ci.WorkflowID
 	step     string // as far as the cache's scope includes them
 	key      string
@@ -35,8 +35,9 @@ type cacheIndex map[cacheName][]ci.AgentID
 
 // cacheUse is one cache of a step.
 type cacheUse struct {
-	name    cacheName
-	restore []cacheName
+	name      cacheName
+	restore   []cacheName
+	exclusive bool
 }
 
 // cachesOf returns the caches of a step's attempt.
@@ -56,10 +57,17 @@ func cachesOf(r *ci.Run, step *ci.Step, a *ci.Attempt) []cacheUse {
 		}
 		uses = append(uses, cacheUse{name: name})
 	}
+	trust := a.Trust
+	if a.State == ci.AttemptQueued {
+		trust = r.Trust // an attempt gets it with its assignment
+	}
 	for _, c := range specs {
-		use := cacheUse{name: cacheName{tenant: r.Tenant, trust: a.Trust, key: c.Key}}
-		if a.Trust == ci.TrustUntrusted {
+		use := cacheUse{name: cacheName{tenant: r.Tenant, trust: trust, key: c.Key}, exclusive: isExclusive(c)}
+		if trust == ci.TrustUntrusted {
 			use.name.fork = r.Source.Repo + " " + r.Source.Ref
+		}
+		if p := r.Promotion(); p != nil {
+			use.name.fork = p.Service + " " + r.Environment
 		}
 		if c.Scope != "tenant" {
 			use.name.workflow = r.WorkflowID()

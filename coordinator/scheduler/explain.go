@@ -9,87 +9,145 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
+// survey is the fleet's hosts, by what keeps each from taking one step.
+type survey struct {
+	need  *Need
+	hosts map[obstacle][]*Host
+}
+
 // explain says for people why no agent takes the step.
 func (f *Fleet) explain(need Need) WhyNot {
 	n := &need
-	var ready, away, full, mute, elsewhere int
-	var nearest, kept string
-	var idle, refusing, silent *ci.Agent // an example of each
-	var barred WhyNot
-	slots, cpu, memory := 0, int64(0), int64(0)
+	f.narrow(n)
+	s := survey{need: n, hosts: map[obstacle][]*Host{}}
 	for _, h := range f.hosts {
-		if n.Environment != "" && !h.hosts(n.Environment) {
+		outside := n.Environment != "" && !h.hosts(n.Environment)
+		if outside || h.Agent.State == ci.AgentGone {
 			continue
 		}
-		if !h.Pool.Serves(n.Tenant) {
-			// Another tenant's agents are counted, never named.
-			if h.misses(n, quietly) == "" {
-				elsewhere++
-			}
+		o := f.obstacle(n, h)
+		if o == otherTenant && h.misses(n, quietly) != "" {
 			continue
 		}
-		if h.misses(n, quietly) != "" {
-			if h.Agent.State != ci.AgentGone && nearest == "" {
-				nearest = fmt.Sprintf("agent %s: %s", h.Agent.Name, h.misses(n, fmt.Sprintf))
-			}
-			continue
+		s.hosts[o] = append(s.hosts[o], h)
+	}
+	if s.count(noObstacle, noCapacity, keptForOther, cacheInUse) > 0 {
+		return s.explainBusy()
+	}
+	if s.count(unanswering, refusingWork, unhealthyHost, unavailable) > 0 {
+		return s.explainUnavailable()
+	}
+	return s.explainUnsuitable()
+}
+
+func (s survey) count(obstacles ...obstacle) (n int) {
+	for _, o := range obstacles {
+		n += len(s.hosts[o])
+	}
+	return n
+}
+
+// example returns an agent with the obstacle, or nil.
+func (s survey) example(o obstacle) *ci.Agent {
+	if len(s.hosts[o]) == 0 {
+		return nil
+	}
+	return s.hosts[o][len(s.hosts[o])-1].Agent
+}
+
+// explainBusy explains a step that some host takes once another step has ended.
+func (s survey) explainBusy() WhyNot {
+	n := s.need
+	if a := s.example(cacheInUse); a != nil {
+		return WhyNot{
+			Code:    ci.WaitCache,
+			Message: fmt.Sprintf("another step uses its exclusive cache on agent %s, and no other matching agent has capacity", a.Name),
+			Detail:  "it starts on the first agent on which both are free",
 		}
-		if why, is := h.barred(n); is {
-			if barred.Code != ci.WaitUpgrade { // an upgrade is the nearer remedy
-				barred = why
-			}
-			continue
-		}
-		if h.Agent.State != ci.AgentReady {
-			away++
-			idle = h.Agent
-			continue
-		}
-		if h.Agent.Refuses != "" {
-			full++
-			refusing = h.Agent
-			continue
-		}
-		if f.passed(n, h) {
-			mute++
-			silent = h.Agent
-			continue
-		}
-		ready++
-		switch h.Kept {
-		case "":
-		case n.Attempt:
+	}
+	var slots int
+	var cpu, memory int64
+	kept := ""
+	for _, h := range slices.Concat(s.hosts[noObstacle], s.hosts[noCapacity]) {
+		if h.Kept != "" {
 			kept = fmt.Sprintf("; agent %s accepts no other steps until it has capacity for this one", h.Agent.Name)
-		default:
-			continue
 		}
-		slots, cpu, memory = max(slots, h.Slots), max(cpu, h.Free.MilliCPU), max(memory, h.Free.Memory)
+		slots = max(slots, h.Slots)
+		cpu = max(cpu, h.Free.MilliCPU)
+		memory = max(memory, h.Free.Memory)
+	}
+	why := WhyNot{
+		Code:    ci.WaitAgentsFull,
+		Message: crowded(s.count(noObstacle, noCapacity, keptForOther)),
+		Detail: fmt.Sprintf("needs %.1f cores and %d MiB; free at best: %d slots, %.1f cores, %d MiB",
+			float64(n.Resources.MilliCPU)/1000, n.Resources.Memory>>20, slots, float64(cpu)/1000, memory>>20) + kept,
+	}
+	if a := s.example(unhealthyHost); a != nil {
+		why.Detail += fmt.Sprintf("; agent %s is unhealthy: %s", a.Name, a.HealthCause())
+	}
+	if s.count(failedStep) > 0 {
+		why.Code = ci.WaitOtherHost
+		why.Message = s.failure() + ", so it waits for a slot on another host"
+	}
+	return why
+}
+
+// failure says where the step has failed.
+func (s survey) failure() string {
+	failed := s.need.failed
+	if len(failed.platforms) > 0 {
+		return "its image does not run on " + strings.Join(failed.platforms, " or ")
+	}
+	for _, h := range s.hosts[failedStep] {
+		if slices.Contains(failed.agents, h.Agent.ID) {
+			return fmt.Sprintf("agent %s could not run it", h.Agent.Name)
+		}
+	}
+	return "other agents could not run it"
+}
+
+// explainUnavailable explains a step whose matching hosts take no steps now.
+func (s survey) explainUnavailable() WhyNot {
+	if a := s.example(unanswering); a != nil {
+		return WhyNot{
+			Code:    ci.WaitUnanswered,
+			Message: fmt.Sprintf("agent %s is connected, but does not respond to the assignment: check its log, and restart it", a.Name),
+			Detail:  s.share(unanswering) + " do not answer",
+		}
+	}
+	if a := s.example(refusingWork); a != nil {
+		return WhyNot{Code: ci.WaitRefused, Message: fmt.Sprintf("agent %s refuses work: %s", a.Name, a.Refuses), Detail: s.share(refusingWork) + " refuse"}
+	}
+	if a := s.example(unhealthyHost); a != nil {
+		return WhyNot{Code: ci.WaitUnhealthy, Message: fmt.Sprintf("agent %s is unhealthy: %s", a.Name, a.HealthCause()), Detail: s.share(unhealthyHost) + " are unhealthy"}
+	}
+	return WhyNot{Code: ci.WaitDraining, Message: "every matching agent is draining or silent", Detail: resting(s.example(unavailable))}
+}
+
+func (s survey) share(o obstacle) string {
+	return fmt.Sprintf("%d of %d matching agents", s.count(o), s.count(unanswering, refusingWork, unhealthyHost, unavailable))
+}
+
+// explainUnsuitable explains a step that no host can run.
+func (s survey) explainUnsuitable() WhyNot {
+	n := s.need
+	var barred WhyNot
+	for _, h := range s.hosts[notAllowed] {
+		if barred.Code != ci.WaitUpgrade { // an upgrade is the nearer remedy
+			barred, _ = h.barred(n)
+		}
 	}
 	switch {
-	case ready > 0:
-		return WhyNot{
-			Code:    ci.WaitAgentsFull,
-			Message: crowded(ready),
-			Detail: fmt.Sprintf("needs %.1f cores and %d MiB; free at best: %d slots, %.1f cores, %d MiB",
-				float64(n.Resources.MilliCPU)/1000, n.Resources.Memory>>20, slots, float64(max(cpu, 0))/1000, max(memory, 0)>>20) + kept,
-		}
-	case mute > 0:
-		silence := fmt.Sprintf("agent %s is connected, but does not respond to the assignment: check its log, and restart it", silent.Name)
-		return WhyNot{Code: ci.WaitUnanswered, Message: silence, Detail: fmt.Sprintf("%d of %d matching agents do not answer", mute, mute+full+away)}
-	case full > 0:
-		refusal := fmt.Sprintf("agent %s refuses work: %s", refusing.Name, refusing.Refuses)
-		return WhyNot{Code: ci.WaitRefused, Message: refusal, Detail: fmt.Sprintf("%d of %d matching agents refuse", full, full+away)}
-	case away > 0:
-		return WhyNot{Code: ci.WaitDraining, Message: "every matching agent is draining or silent", Detail: resting(idle)}
 	case barred.Code != "":
 		return barred
-	case elsewhere > 0:
+	case s.count(otherTenant) > 0: // another tenant's agents are counted, never named
 		return WhyNot{
 			Code: ci.WaitPool, Message: fmt.Sprintf("no agent that fits serves tenant %s", n.Tenant),
-			Detail: fmt.Sprintf("%d in other tenants' pools; none of them may run it", elsewhere),
+			Detail: fmt.Sprintf("%d in other tenants' pools; none of them may run it", s.count(otherTenant)),
 		}
-	case nearest != "":
-		return WhyNot{Code: ci.WaitNoAgent, Message: "no agent can run it: " + nearest, Detail: n.wish()}
+	case s.count(mismatched) > 0:
+		h := s.hosts[mismatched][0]
+		return WhyNot{Code: ci.WaitNoAgent, Message: fmt.Sprintf("no agent can run it: agent %s: %s", h.Agent.Name, h.misses(n, fmt.Sprintf)), Detail: n.wish()}
 	case n.Environment != "":
 		return WhyNot{
 			Code: ci.WaitNoAgent, Message: fmt.Sprintf("environment %s has no host for tenant %s", n.Environment, n.Tenant),
@@ -101,7 +159,7 @@ func (f *Fleet) explain(need Need) WhyNot {
 
 // resting says why an agent that could run the step gets none.
 func resting(a *ci.Agent) string {
-	text := fmt.Sprintf("agent %s is %s", a.Name, a.State)
+	text := fmt.Sprintf("agent %s is %s", a.Name, a.Status())
 	if d := a.Drain; d != nil {
 		text += ", by " + d.By.Name
 		if d.Note != "" {

@@ -34,6 +34,10 @@ type Fleet struct {
 	kept     []*Host
 
 	reachable func(ci.AgentID) bool // optional; see Deps.Reachable
+
+	// The term's indexes, for the needs that it builds.
+	locks   *lockIndex
+	results resultIndex
 }
 
 // NewFleet reads the agents and what they carry.
@@ -63,6 +67,7 @@ func (f *Fleet) refresh(v *state.View, ids []ci.AgentID) {
 		switch {
 		case a == nil && known:
 			f.hosts[i].Agent = &ci.Agent{ID: id, State: ci.AgentGone} // improved and kept may list it
+			f.improved = append(f.improved, f.hosts[i])               // a step that waited for it may now go elsewhere
 			f.hosts = slices.Delete(f.hosts, i, i+1)
 		case a == nil:
 		case !known:
@@ -77,6 +82,14 @@ func (f *Fleet) refresh(v *state.View, ids []ci.AgentID) {
 		}
 	}
 	f.charged = f.charged[:0]
+}
+
+// improve makes the next pass try a host again, although its row and its load are the same.
+func (f *Fleet) improve(id ci.AgentID) {
+	i, known := f.find(id)
+	if known {
+		f.improved = append(f.improved, f.hosts[i])
+	}
 }
 
 // refreshAll reads every agent again.
@@ -106,6 +119,12 @@ func (f *Fleet) keep(h *Host, id ci.AttemptID) {
 
 func (f *Fleet) find(id ci.AgentID) (int, bool) {
 	return slices.BinarySearchFunc(f.hosts, id, func(h *Host, id ci.AgentID) int { return cmp.Compare(h.Agent.ID, id) })
+}
+
+// host returns a host that the fleet has.
+func (f *Fleet) host(id ci.AgentID) *Host {
+	i, _ := f.find(id)
+	return f.hosts[i]
 }
 
 // wake asks for another pass at t.

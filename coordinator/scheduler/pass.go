@@ -24,6 +24,9 @@ type lane struct {
 	blocked   bool
 	resources ci.Resources
 	refused   uint64
+	shunning  shunning
+	forgiven  bool    // of failures
+	commit    string  // of the step that was refused
 	never     bool    // no host could run the step even if it were empty
 	why       *WhyNot // set for a quota; otherwise computed when a caller asks
 }
@@ -39,6 +42,8 @@ func (t *term) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAt
 		return nil, f.next
 	}
 	f.reachable = t.reachable
+	f.locks = t.locks
+	f.results = t.results
 	improved := f.beginPass(now)
 	t.honor(f)
 	t.passes, t.settled = t.passes+1, true
@@ -46,8 +51,8 @@ func (t *term) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAt
 	t.fair.Pass(func(item queue.Item) bool {
 		w := t.waiting[item.Attempt]
 		l, n := w.lane, w.request(quota)
-		// Time alone can make a host take a step for which it was passed over.
-		known := l.blocked && l.refused == t.passes-1 && l.resources == n.Resources && len(n.Passes) == 0
+		f.narrow(&n)
+		known := l.blocked && l.refused == t.passes-1 && l.refusedSame(&n, now)
 		if why, over := quota.exceeded(n); over {
 			l.blocked, l.refused, l.why, t.settled = false, t.passes, &why, false
 			delete(t.keeps, item.Attempt) // a free agent would not help
@@ -64,6 +69,9 @@ func (t *term) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAt
 				l.never = !slices.ContainsFunc(among, func(h *Host) bool { return h.matches(&n) })
 			}
 			l.blocked, l.resources, l.refused, l.why = true, n.Resources, t.passes, nil
+			l.shunning = n.shunning
+			l.forgiven = n.failed.forgiven(now)
+			l.commit = n.commit
 			if !l.never {
 				t.keepFree(w, n, f)
 			}
@@ -71,7 +79,8 @@ func (t *term) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAt
 		}
 		l.never = false
 		quota.charge(n)
-		placed = append(placed, &state.AssignAttempt{Run: w.run, Step: w.step, Attempt: item.Attempt, Agent: agent, Resources: n.Resources})
+		placed = append(placed, assignment(w, f.host(agent).Agent, n.Resources))
+		t.locks.hold(w.stepKey, &holder{agent: agent, caches: n.exclusive, commit: n.commit})
 		t.forget(w)
 		return true
 	})
@@ -80,6 +89,25 @@ func (t *term) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAt
 	}
 	t.settled = t.settled && len(t.keeps) == 0
 	return placed, f.next
+}
+
+// refusedSame reports whether every host that refused the lane's last step refuses this one too, unless it has improved.
+func (l *lane) refusedSame(n *Need, now ci.ClusterTime) bool {
+	// Time alone can make a host take a step for which it was passed over.
+	if len(n.Passes) > 0 {
+		return false
+	}
+	return l.resources == n.Resources && l.shunning == n.shunning && l.forgiven == n.failed.forgiven(now) && l.commit == n.commit
+}
+
+// maxZone bounds the zone in an attempt, in bytes.
+const maxZone = 64
+
+func assignment(w *waiting, agent *ci.Agent, resources ci.Resources) *state.AssignAttempt {
+	return &state.AssignAttempt{
+		Run: w.run, Step: w.step, Attempt: w.attempt.ID, Agent: agent.ID, Resources: resources,
+		AgentName: agent.Name, Zone: ci.Cut(agent.Tags["zone"], maxZone),
+	}
 }
 
 // request returns the attempt's need under its tenant's current grants and quota.
@@ -105,4 +133,23 @@ func (t *term) reason(v *state.View, w *waiting) ci.WaitReason {
 		out.Code, out.Message = ci.WaitFairShare, "its turn comes next"
 	}
 	return out
+}
+
+// backlog counts the waiting steps by their queue and the reason for their wait.
+func (t *term) backlog(v *state.View) map[Wait]int {
+	counts := map[Wait]int{}
+	paused := map[*lane]int{}
+	for id := range t.paused {
+		paused[t.waiting[id].lane]++
+	}
+	for _, l := range t.lanes {
+		if paused[l] > 0 {
+			counts[Wait{l.need.Queue, ci.WaitBackoff}] += paused[l]
+		}
+		first, ok := t.fair.First(l.tenant, l.class)
+		if ok {
+			counts[Wait{l.need.Queue, t.reason(v, t.waiting[first.Attempt]).Code}] += l.size - paused[l]
+		}
+	}
+	return counts
 }

@@ -88,7 +88,9 @@ func (t *term) honor(f *Fleet) {
 			delete(t.keeps, id)
 		case f.now < k.until:
 			i, found := f.find(k.agent)
-			if n := w.need(); !found || !f.open(&n, f.hosts[i]) {
+			n := w.need()
+			f.narrow(&n)
+			if !found || !f.open(&n, f.hosts[i]) {
 				delete(t.keeps, id) // it is of no use any more; another may be
 				continue
 			}
@@ -137,7 +139,7 @@ func (f *Fleet) nearest(need Need) (best *Host) {
 	n := &need
 	least := 0.0
 	for _, h := range f.hosts {
-		if !f.open(n, h) || !h.matches(n) {
+		if !f.open(n, h) {
 			continue
 		}
 		held := int64(max(h.Agent.Slots-h.Slots, 1))

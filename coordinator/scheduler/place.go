@@ -38,6 +38,11 @@ type Need struct {
 	Fallback ci.Capability
 	// Environment is set for a step that runs in one.
 	Environment string
+
+	failed    failures
+	shunning  shunning    // set by Fleet.narrow
+	exclusive []cacheName // its exclusive caches
+	commit    string      // of commitOf
 }
 
 func (n *Need) fallback() ci.Capability {
@@ -58,6 +63,12 @@ func (n Need) class() string {
 	for _, p := range n.Passes {
 		fmt.Fprintf(&b, "|not %s until %d", p.Agent, p.Until)
 	}
+	if len(n.failed.agents) > 0 || len(n.failed.platforms) > 0 {
+		fmt.Fprintf(&b, "|failed %v", n.failed)
+	}
+	for _, cache := range n.exclusive {
+		fmt.Fprintf(&b, "|holds %#v", cache)
+	}
 	return b.String()
 }
 
@@ -69,10 +80,14 @@ type WhyNot struct {
 }
 
 // Place returns the agent that takes a step with this need; false when none does.
-// Of those that can, it prefers one not to be avoided, then a reachable one, then for a build or an Actions job
+// Of those that can, it prefers one not to be avoided, then a reachable one, then one on which no step
+// may hold its exclusive caches, then for a build or an Actions job
 // one with private engines, then one with the step's caches and engine, then the warm one, then the one with the
 // most free slots and memory.
-func Place(n Need, f *Fleet) (agent ci.AgentID, ok bool) { return f.place(&n, f.hosts) }
+func Place(n Need, f *Fleet) (agent ci.AgentID, ok bool) {
+	f.narrow(&n)
+	return f.place(&n, f.hosts)
+}
 
 // place is Place among some of the fleet's hosts.
 func (f *Fleet) place(n *Need, among []*Host) (agent ci.AgentID, ok bool) {
@@ -85,7 +100,7 @@ func (f *Fleet) place(n *Need, among []*Host) (agent ci.AgentID, ok bool) {
 		if !h.reached && f.reachable != nil {
 			h.reached = f.reachable(h.Agent.ID)
 		}
-		if (best == nil || better(n, h, best)) && f.open(n, h) && h.matches(n) {
+		if (best == nil || f.better(n, h, best)) && f.obstacle(n, h) == noObstacle {
 			best = h
 		}
 	}
@@ -98,17 +113,15 @@ func (f *Fleet) place(n *Need, among []*Host) (agent ci.AgentID, ok bool) {
 	return best.Agent.ID, true
 }
 
-// open reports whether the agent takes the step once there is room.
-func (f *Fleet) open(n *Need, h *Host) bool {
-	return h.Agent.State == ci.AgentReady && h.Agent.Refuses == "" && (h.Kept == "" || h.Kept == n.Attempt) && !f.passed(n, h)
-}
-
-func better(n *Need, a, b *Host) bool {
+func (f *Fleet) better(n *Need, a, b *Host) bool {
 	if x, y := slices.Contains(n.Avoid, a.Agent.ID), slices.Contains(n.Avoid, b.Agent.ID); x != y {
 		return y
 	}
 	if a.reached != b.reached {
 		return a.reached
+	}
+	if len(n.exclusive) > 0 && f.locks.mayBlock(n, a.Agent.ID) != f.locks.mayBlock(n, b.Agent.ID) {
+		return f.locks.mayBlock(n, b.Agent.ID)
 	}
 	if n.fallback() != "" && a.privateEngines() != b.privateEngines() {
 		return a.privateEngines()
@@ -123,11 +136,6 @@ func better(n *Need, a, b *Host) bool {
 		return a.Slots > b.Slots
 	}
 	return a.Free.Memory > b.Free.Memory
-}
-
-// matches reports whether the agent could ever run the step, were it empty.
-func (h *Host) matches(n *Need) bool {
-	return h.Pool.Serves(n.Tenant) && h.misses(n, quietly) == "" && !(n.Host && h.restricts(n)) && h.lacks(n) == "" && h.excludedBy(n) == nil
 }
 
 // restricts reports whether the step would have no host access on this agent.

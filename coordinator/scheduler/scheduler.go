@@ -182,3 +182,19 @@ func (s *Scheduler) Why(run ci.RunID, step string) (ci.WaitReason, bool) {
 	}
 	return s.term.reason(s.deps.Store.View(), w), true
 }
+
+// Wait is a queue and a reason for which steps wait in it.
+type Wait struct {
+	Queue string
+	Code  ci.WaitCode
+}
+
+// Backlog counts the steps that wait for an agent. It is nil unless this member leads.
+func (s *Scheduler) Backlog() map[Wait]int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.leading {
+		return nil
+	}
+	return s.term.backlog(s.deps.Store.View())
+}

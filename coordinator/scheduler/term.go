@@ -7,6 +7,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/queue"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/hostfault"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
 )
@@ -14,17 +15,20 @@ import (
 // term is what the scheduler derives from the state. The waiting steps and the preferences are
 // kept on every member; the fleet, the keeps and the results of passes last one term of leadership.
 type term struct {
-	fleet   *Fleet
-	fair    *queue.Fair
-	lanes   map[laneKey]*lane
-	waiting map[ci.AttemptID]*waiting
-	byStep  map[stepKey]*waiting
-	seen    map[ci.RunID][]*ci.StepRun // steps as they were last read; a change replaces a step
-	tenants map[ci.TenantID]*ci.Tenant // likewise
-	paused  map[ci.AttemptID]bool      // not in the queue yet
-	warm    map[stepName]ci.AgentID
-	caches  cacheIndex
-	keeps   map[ci.AttemptID]*keep
+	fleet     *Fleet
+	fair      *queue.Fair
+	lanes     map[laneKey]*lane
+	waiting   map[ci.AttemptID]*waiting
+	byStep    map[stepKey]*waiting
+	seen      map[ci.RunID][]*ci.StepRun // steps as they were last read; a change replaces a step
+	tenants   map[ci.TenantID]*ci.Tenant // likewise
+	paused    map[ci.AttemptID]bool      // not in the queue yet
+	warm      map[stepName]ci.AgentID
+	caches    cacheIndex
+	locks     *lockIndex
+	results   resultIndex
+	platforms platformIndex
+	keeps     map[ci.AttemptID]*keep
 	// searched is set when the current pass looks for an agent to keep; none does before nextKeep.
 	searched bool
 	nextKeep ci.ClusterTime
@@ -50,6 +54,8 @@ type waiting struct {
 	caches   []cacheUse
 	identity ci.WorkflowID
 	priority int
+	since    ci.ClusterTime // its place in the queue
+	commit   string         // set for a step with an exclusive cache
 }
 
 type stepKey struct {
@@ -72,6 +78,7 @@ func newTerm() *term {
 		fleet: &Fleet{}, fair: queue.NewFair(), lanes: map[laneKey]*lane{}, waiting: map[ci.AttemptID]*waiting{}, byStep: map[stepKey]*waiting{},
 		seen: map[ci.RunID][]*ci.StepRun{}, tenants: map[ci.TenantID]*ci.Tenant{}, paused: map[ci.AttemptID]bool{},
 		warm: map[stepName]ci.AgentID{}, keeps: map[ci.AttemptID]*keep{}, caches: cacheIndex{}, log: slog.New(slog.DiscardHandler),
+		locks: newLockIndex(), results: resultIndex{}, platforms: platformIndex{},
 	}
 }
 
@@ -79,6 +86,7 @@ func newTerm() *term {
 func (w *waiting) need() Need {
 	n := w.lane.need
 	n.Attempt, n.Resources, n.Avoid = w.attempt.ID, w.attempt.Resources, w.avoid
+	n.commit = w.commit
 	return n
 }
 
@@ -116,6 +124,9 @@ func (t *term) learnRuns(v *state.View, c state.Changes) {
 		clear(t.seen)
 		for key := range t.byStep {
 			t.drop(key)
+		}
+		for key := range t.locks.byStep {
+			t.release(key)
 		}
 		v.ActiveRuns(func(r *ci.Run) bool { t.learnRun(v, r.ID, r); return true })
 		return
@@ -161,6 +172,7 @@ func (t *term) learnRun(v *state.View, id ci.RunID, r *ci.Run) {
 	if r == nil {
 		for _, s := range seen {
 			t.drop(stepKey{id, s.ID})
+			t.release(stepKey{id, s.ID})
 		}
 		delete(t.seen, id)
 		return
@@ -205,8 +217,12 @@ func (t *term) learnStep(v *state.View, r *ci.Run, i int) {
 	if old := t.byStep[key]; old != nil && !(queued(a) && a.ID == old.attempt.ID) {
 		t.drop(key)
 	}
+	t.learnLocks(r, def, a)
 	if a == nil || a.Reused != nil {
 		return
+	}
+	if hostfault.Started(a) {
+		t.learnResult(a, true)
 	}
 	if a.State == ci.AttemptSucceeded {
 		if len(t.warm) >= maxWarm {
@@ -215,9 +231,17 @@ func (t *term) learnStep(v *state.View, r *ci.Run, i int) {
 		t.warm[stepName{r.Tenant, r.WorkflowID(), s.ID}] = a.Agent
 		t.caches.add(cachesOf(r, def, a), a.Agent)
 	}
-	if !queued(a) || t.waiting[a.ID] != nil {
-		return
+	if queued(a) && t.waiting[a.ID] == nil {
+		t.addWaiting(v, r, i)
 	}
+}
+
+// addWaiting adds the queued attempt of a step.
+func (t *term) addWaiting(v *state.View, r *ci.Run, i int) {
+	s := r.Steps[i]
+	def := &r.Workflow.Steps[i]
+	a := s.Last()
+	key := stepKey{r.ID, s.ID}
 	rendered, err := expr.RenderPlace(r, def)
 	if err != nil {
 		return // the engine renders before it queues; it ends the step
@@ -238,7 +262,13 @@ func (t *term) learnStep(v *state.View, r *ci.Run, i int) {
 	for _, p := range n.Passes {
 		t.log.Warn("an agent is connected and does not answer when it is given a step; it is passed over for a while", "agent", p.Agent, "run", r.ID, "step", s.ID)
 	}
-	w := &waiting{stepKey: key, lane: t.join(n), attempt: a, workflow: r.Workflow, def: def, priority: rendered.Priority, caches: cachesOf(r, def, a)}
+	w := &waiting{stepKey: key, attempt: a, workflow: r.Workflow, def: def, priority: rendered.Priority, caches: cachesOf(r, def, a)}
+	n.failed, w.since = t.learnFailures(v, s, imageOf(r, &rendered))
+	n.exclusive = exclusiveOf(w.caches)
+	if len(n.exclusive) > 0 {
+		w.commit = commitOf(r)
+	}
+	w.lane = t.join(n)
 	w.identity = r.WorkflowID()
 	for _, old := range s.Attempts {
 		if a.PreferOther && old.Agent != "" {
@@ -269,7 +299,7 @@ func (t *term) ready(now ci.ClusterTime) time.Duration {
 			wait, paused[id] = min(wait, w.attempt.NotBefore.Sub(now)), true
 			continue
 		}
-		t.fair.Add(queue.Item{Attempt: id, Tenant: w.lane.tenant, Class: w.lane.class, Since: w.attempt.QueuedSince, Cost: 1, Priority: w.priority})
+		t.fair.Add(queue.Item{Attempt: id, Tenant: w.lane.tenant, Class: w.lane.class, Since: w.since, Cost: 1, Priority: w.priority})
 		t.settled = false
 	}
 	t.paused = paused

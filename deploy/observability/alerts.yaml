@@ -66,6 +66,14 @@ groups:
           summary: "{{ $value }} agents of pool {{ $labels.pool }} are silent"
           description: Their steps run elsewhere after lost_after. slipway agent ls names them; those that never come back are silent for 14 days, unless slipway agent remove takes them out.
 
+      - alert: SlipwayHostUnhealthy
+        expr: max by (pool) (slipway_agents{state="unhealthy"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} hosts of pool {{ $labels.pool }} are unhealthy"
+          description: They take no steps, and return by themselves after a repair. slipway agent ls shows the cause.
+
       - alert: SlipwayAgentTakesNoSteps
         expr: max(sum by (instance) (increase(slipway_attempts_total{state="unaccepted"}[30m]))) > 3
         labels: { severity: warning }

@@ -80,7 +80,7 @@ func (r *resolver) candidates(step *ci.Step) []*ci.Agent {
 	last := r.lastAgent(r.view, r.run, step.ID)
 	rank := func(a *ci.Agent) int {
 		switch {
-		case a.State != ci.AgentReady:
+		case a.Status() != ci.AgentReady:
 			return 2
 		case a.ID != last:
 			return 1

@@ -1,0 +1,58 @@
+package hostfault
+
+import "github.com/slipway-ci/slipway/shared/ci"
+
+// Possible reports whether an attempt failed in a way that it might not on another host.
+func Possible(a *ci.Attempt) bool {
+	switch a.Decided() {
+	case ci.AttemptRejected:
+		return !sameEverywhere(a.Reason)
+	case ci.AttemptFailed, ci.AttemptLost:
+		return failsOnHost(a.Reason)
+	default:
+		return false
+	}
+}
+
+// sameEverywhere reports whether every host would reject the step for this reason: it would be
+// refused the same secret, grant or path, and its services would fail there too.
+func sameEverywhere(reason ci.Reason) bool {
+	switch reason {
+	case ci.ReasonSecretMissing, ci.ReasonPolicy, ci.ReasonInvalidPath, ci.ReasonServiceUnready:
+		return true
+	default:
+		return false
+	}
+}
+
+// failsOnHost reports whether the reason says that the host let a started step down. A lost
+// agent is not among them: it takes no steps until it is back.
+func failsOnHost(reason ci.Reason) bool {
+	switch reason {
+	case ci.ReasonInfra, ci.ReasonArtifactUpload, ci.ReasonLogUpload, ci.ReasonDiskFull, ci.ReasonImagePlatform:
+		return true
+	default:
+		return false
+	}
+}
+
+// Likely is Possible without the failures that the step itself explains: a remote has refused the
+// request, or the image is for another platform.
+func Likely(a *ci.Attempt) bool {
+	if !Possible(a) {
+		return false
+	}
+	switch a.Reason {
+	case ci.ReasonImagePull, ci.ReasonCheckout:
+		return !Answered(a.Message)
+	case ci.ReasonImagePlatform:
+		return false
+	default:
+		return true
+	}
+}
+
+// Started reports whether the user's process of an attempt has run.
+func Started(a *ci.Attempt) bool {
+	return a.RunningTime > 0 || a.Exited || a.Decided() == ci.AttemptSucceeded
+}
