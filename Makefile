@@ -234,7 +234,7 @@ guest-disk:
 .PHONY: sim
 sim: bin/testrun ## a cluster in virtual time with faults (HOURS=1; RUNS=5 tries random seeds)
 	@for i in $$(seq $(or $(RUNS),1)); do \
-		$(if $(RUNS),env SLIPWAY_SEED=$$((RANDOM + 1))) $(TESTRUN) -v -pkg cmd/slipway/sim integration -hours $(or $(HOURS),1) $(ARGS); \
+		$(if $(RUNS),env SLIPWAY_SEED=$$((RANDOM + 1))) $(TESTRUN) -v -pkg coordinator/internal/sim integration -hours $(or $(HOURS),1) $(ARGS); \
 	done
 
 ##@ Release
@@ -357,6 +357,10 @@ bench-backup: build ## the backup of a volume beside tar, zstd and a plain uploa
 .PHONY: bench-data
 bench-data: build test-images ## continuous backup, a move and the loss of a host under pgbench (root; MIB=100)
 	cd cmd/slipway/e2e/zones && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,bench -timeout 1h -run '^TestE2EDataUnderPgbench$$' -data.mib $(or $(MIB),100)
+
+.PHONY: bench-bad-host
+bench-bad-host: build test-images ## 60 steps with one of three hosts broken, beside two healthy hosts (root; ARGS=-badhost.rounds=5)
+	cd cmd/slipway/e2e/zones && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,bench -timeout 1h -run '^TestE2EBadHostThroughput$$' $(ARGS)
 
 .PHONY: bench-actions
 bench-actions: build ## a GitHub Actions job of ten steps beside the act command (root)

@@ -78,13 +78,20 @@ func (b *bed) randomChange(random *rand.Rand, run string) {
 	switch n := random.IntN(20); {
 	case n < 6:
 		step := ci.Step{ID: "s", Executor: "process", Queue: "default", Run: "x", Tags: tags, Priority: random.IntN(2)}
+		if random.IntN(4) == 0 {
+			exclusive([]string{"k", `${{ hash("lock") }}`}[random.IntN(2)])(&step)
+		}
 		hash, parts, err := state.PackWorkflow(&ci.Workflow{Version: 1, Name: "w", Steps: []ci.Step{step}})
 		if err != nil {
 			b.t.Fatal(err)
 		}
 		b.must(&parts[0])
-		b.must(&state.CreateRun{Run: ci.Run{ID: ci.RunID(run), Tenant: tenant, WorkflowHash: hash}})
+		b.must(&state.CreateRun{Run: ci.Run{ID: ci.RunID(run), Tenant: tenant, WorkflowHash: hash, Source: ci.Source{SHA: fmt.Sprint(random.IntN(3))}}})
 		b.must(&state.QueueAttempt{Run: ci.RunID(run), Step: "s", Attempt: ci.AttemptID(run), Resources: ci.Resources{MilliCPU: []int64{0, 1000, 1000, 4000}[random.IntN(4)]}})
+	case n < 8:
+		if held := v.AttemptsOf(agent); len(held) > 0 {
+			b.reject(held[0].Run, ci.ReasonCheckout)
+		}
 	case n < 13:
 		if held := v.AttemptsOf(agent); len(held) > 0 {
 			try(&state.LoseAttempt{Run: held[0].Run, Step: "s", Attempt: held[0].Attempt, Fence: v.Run(held[0].Run).Steps[0].Last().Fence, Reason: ci.ReasonAgentLost})
@@ -95,7 +102,7 @@ func (b *bed) randomChange(random *rand.Rand, run string) {
 			Slots: 1 + random.IntN(4), Capacity: ci.Resources{MilliCPU: 4000, Memory: 8 << 30},
 		}})
 	case n < 16:
-		try([]state.Op{&state.DrainAgent{ID: agent}, &state.AgentSilent{ID: agent}, &state.LeaveAgent{ID: agent}}[random.IntN(3)])
+		try([]state.Op{&state.DrainAgent{ID: agent}, &state.AgentSilent{ID: agent}, &state.LeaveAgent{ID: agent}, &state.WithdrawAgent{ID: agent}}[random.IntN(4)])
 	case n < 18:
 		try(&state.ResumeAgent{ID: agent})
 		try(&state.AgentHeard{ID: agent})

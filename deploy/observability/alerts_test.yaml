@@ -17,6 +17,15 @@ tests:
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 2h, exp_samples: [] }
 
+  - name: an unhealthy host fires until it returns, and a stopped agent fires nothing
+    interval: 1m
+    input_series:
+      - { series: 'slipway_agents{instance="a",pool="default",state="unhealthy"}', values: 1x10 stale }
+      - { series: 'slipway_agents{instance="a",pool="default",state="stopped"}', values: 1x30 }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [{ labels: '{alertname="SlipwayHostUnhealthy"}', value: 1 }] }
+      - { expr: 'ALERTS{alertname=~"SlipwayHost.*|SlipwayAgent.*"}', eval_time: 15m, exp_samples: [] }
+
   - name: a backup is remembered across a restart, and then overdue
     interval: 1m
     input_series:

@@ -71,7 +71,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	v := m.Store.View()
 	t := &term{Monitor: m, cursor: v.EventsEnd(), ledger: ledger{}, uploads: uploadsIn(v, m.Now()), notes: map[ci.AgentID]*notes{}}
 	t.queue = reconcile.New(reconcile.Config[ci.AgentID]{
-		Name: "host health", Warning: "cannot check the health of a host", Log: m.Log,
+		Name: "host_health", Warning: "cannot check the health of a host", Log: m.Log,
 		Workers: workers, MinBackoff: sweepEvery,
 		Changed: w.C(), Enqueue: func() { t.readEvents(w.Changed()) },
 		SweepEvery: sweepEvery, Sweep: t.sweep,

@@ -70,6 +70,12 @@ func newHostingFleet(t *testing.T) *hostingFleet {
 // startEngines returns a fleet that has only the engines of its hosts, NAME-a and NAME-b. The machine must have the image.
 func startEngines(t *testing.T, name, image string) *hostingFleet {
 	t.Helper()
+	return startEnginesIn(t, name, image, "a", "b")
+}
+
+// startEnginesIn is startEngines with a host in each of the zones.
+func startEnginesIn(t *testing.T, name, image string, zones ...string) *hostingFleet {
+	t.Helper()
 	needs.Root(t)
 	for _, p := range append([]string{"docker", "dockerd", "tar"}, programs...) {
 		needs.Program(t, p)
@@ -81,11 +87,11 @@ func startEngines(t *testing.T, name, image string) *hostingFleet {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { f.remove(t) })
-	for _, zone := range []string{"a", "b"} {
+	for _, zone := range zones {
 		h := &serviceHost{agent: &agent{dir: f.home + "/host-" + zone}, engineDir: f.home + "/e" + zone}
 		h.engine = &proc{host: f.net.add(t, name+"-"+zone, zone), log: f.home + "/engine-" + zone + ".txt", args: []string{
 			"dockerd", "--data-root", h.engineDir + "/data", "--exec-root", h.engineDir + "/exec", "--pidfile", h.engineDir + "/pid", "--host", h.socket(),
-			"--insecure-registry", hubRegistry, "--exec-opt", "native.cgroupdriver=cgroupfs",
+			"--insecure-registry", hub + "/32", "--exec-opt", "native.cgroupdriver=cgroupfs",
 		}}
 		h.engine.env = append(os.Environ(), "GOGC=400") // as in .ci/test-host
 		f.hosts = append(f.hosts, h)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
@@ -24,6 +25,7 @@ type dock struct {
 	boottime func() time.Duration
 	gate     gate // of calls: a frozen agent's do not come through
 	tasks    *lifecycle.Tasks
+	defect   atomic.Pointer[defect]
 
 	mu    sync.Mutex
 	procs map[ci.AttemptID]*proc
@@ -71,7 +73,10 @@ func (e *dock) find(id ci.AttemptID) *proc {
 }
 
 // Prepare implements runtime.Runtime.
-func (e *dock) Prepare(_ context.Context, s runtime.Spec) (runtime.Handle, error) {
+func (e *dock) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, error) {
+	if err := e.refusal(ctx); err != nil {
+		return runtime.Handle{}, err
+	}
 	if err := e.gate.pass(); err != nil {
 		return runtime.Handle{}, err
 	}

@@ -81,7 +81,9 @@ func (a *agent) start() {
 		Agent: ci.Agent{
 			Name: a.host, BootID: a.boot, Version: "sim", Queues: []string{"default"}, Slots: slots,
 			Capacity: ci.Resources{MilliCPU: 8000, Memory: 16 << 30}, Executors: []string{executor},
+			Capabilities: []ci.Capability{ci.CapHostCheck},
 		},
+		Orders:  checks{a},
 		Cluster: a.w.authority.Cluster(), Coordinators: func() []session.Coordinator { return a.w.addresses(a.zone) }, Dial: a.w.net.dial(a.host),
 		TLS:  func() *tls.Config { return a.tls.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP) },
 		Work: workOf{sup, a.w}, News: sup.Changed(), Tail: ship, Boottime: a.boottime, Log: log,
@@ -201,6 +203,9 @@ type bucketOf struct{ a *agent }
 func (b bucketOf) Put(ctx context.Context, key string, r io.Reader, size int64, opt objectstore.PutOptions) (string, error) {
 	if err := b.a.gate.pass(); err != nil {
 		return "", err
+	}
+	if b.a.engine.lacksBucket() {
+		return "", ci.Errorf(ci.Unavailable, "the host cannot reach the bucket")
 	}
 	return b.a.w.bucket.Put(ctx, key, r, size, opt)
 }

@@ -48,7 +48,7 @@ func tight() times {
 func TestAnHourOfFaults(t *testing.T) {
 	t.Parallel()
 	seed := testkit.Seed(t)
-	s := shape{seed: seed, agents: 4, times: tight(), faults: slices.Concat(coordinatorFaults, agentFaults)}
+	s := shape{seed: seed, agents: 4, times: tight(), faults: slices.Concat(coordinatorFaults, agentFaults, hostFaults)}
 	s.delay = []time.Duration{0, 2 * time.Millisecond, 10 * time.Millisecond}[seed%3]
 	began := time.Now()
 	synctest.Test(t, func(t *testing.T) {
