@@ -174,6 +174,8 @@ type agent struct {
 	session *session.Session
 	disk    *disk.Keeper
 	work    *checkout.Manager
+	caches  *cache.Manager
+	health  *hostHealth
 	quit    func()        // ends the agent
 	told    atomic.Bool   // somebody has told the agent to end once nothing runs
 	stopped chan struct{} // capacity 1: it is to look whether anything does
@@ -220,11 +222,13 @@ func (a *agent) wire(ctx context.Context) error {
 		return err
 	}
 	a.work = work
+	a.caches = caches
+	a.health = a.newHostHealth()
 	deps := supervisor.Deps{
 		Dir: cfg.Dir, BootID: a.host.BootID, Runtimes: a.runtimes.byExecutor,
 		Credentials: line.Credentials, UploadSteps: line.UploadSteps, SplitTests: line.SplitTests, Attach: a.attach, SecretsPrefix: cfg.secretsPrefix(),
 		Session: line, Workspaces: workspaces{work}, Caches: cacheLeases{caches},
-		Doors: doors{a.link, cfg.Bucket.Region, me.Cluster, a.id(), a.runtimes.engine, a.wall, a.engines}, Logs: logs{ship}, Store: ship, Inputs: ship.Inputs, Disk: a.disk, Trouble: ship.Trouble, Refused: ship.Refused, Serves: a.member.serves,
+		Doors: doors{a.link, cfg.Bucket.Region, me.Cluster, a.id(), a.runtimes.engine, a.wall, a.engines}, Logs: logs{ship}, Store: ship, InputsWithin: ship.InputsWithin, Disk: a.disk, Health: a.health, Trouble: ship.Trouble, Refused: ship.Refused, Serves: a.member.serves,
 		Sweeps: sweeps(work, caches, cfg.Log), RemoveAll: a.removeAll(ctx), TakeOver: takeOver,
 		Registry: a.attemptRegistry, JobEndpoint: a.jobEndpoint, Builder: a.builder(),
 		StepEnv: cfg.StepEnv, MaxAttempts: cfg.Life.Steps, UploadDeadline: cfg.UploadDeadline, Boottime: host.Boottime, Log: cfg.Log,
@@ -261,7 +265,7 @@ func (a *agent) wire(ctx context.Context) error {
 		Again: a.past.known, Keys: keys, Store: func(mark string) { a.storeIs(mark); a.refresher.connected() },
 		TLS:  func() *tls.Config { return cfg.Identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP) },
 		Work: sessionWork{a.sup}, News: a.sup.Changed(), Tail: ship, Instances: a.instances,
-		DiskFree: func() float64 { return host.DiskFree(cfg.Dir) }, Boottime: host.Boottime, Refuses: a.refuses, Orders: orders{a}, Log: cfg.Log,
+		DiskFree: a.health.disk.Free, Boottime: host.Boottime, Refuses: a.refuses, Orders: orders{a}, Log: cfg.Log,
 	})
 	line.s = a.session
 	a.refresher = newRefresher(cfg, a.session.StoreCredentials, ship.Refused, a.disk.Relieve)
@@ -308,7 +312,7 @@ func (a *agent) describe() ci.Agent {
 		Capabilities: append([]ci.Capability{
 			ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs,
 			ci.CapEnvironment, ci.CapStepServices, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions, ci.CapServiceData,
-			ci.CapProcesses,
+			ci.CapProcesses, ci.CapHostCheck,
 			ci.CapServiceMetrics, ci.CapSites, ci.CapTestSplit, ci.CapWorkdir, ci.CapEgress, ci.CapChanges, ci.CapSources,
 		}, a.registryCapabilities()...),
 	}
@@ -316,6 +320,7 @@ func (a *agent) describe() ci.Agent {
 		described.Capabilities = append(described.Capabilities, ci.CapDataCare)
 	}
 	a.engines.declare(&described)
+	a.runtimes.declare(&described)
 	return described
 }
 
@@ -362,6 +367,7 @@ func (a *agent) run(ctx context.Context) error {
 	// Workers report over the session, but live on without it: it goes first.
 	g.Add("supervisor", a.sup.Run)
 	g.Add("disk", a.disk.Run)
+	g.Add("health", a.watchHealth)
 	g.Add("mirrors", a.work.Run)
 	g.Add("session", a.hold)
 	g.Add("renewal", a.renew)

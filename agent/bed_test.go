@@ -60,6 +60,7 @@ type bed struct {
 	changed chan struct{}
 	reports []wire.Report
 	states  map[string]string // of heartbeats
+	refuses string            // of the latest heartbeat
 	tails   chan *pb.TailRequest
 	orders  []*pb.TailOrder
 	asked   []*pb.AgentOrder
@@ -302,6 +303,7 @@ func (c coordinator) over(id ci.AttemptID) bool {
 func (c coordinator) Heartbeat(_ context.Context, r *pb.HeartbeatRequest) (*pb.HeartbeatResponse, error) {
 	c.b.mu.Lock()
 	defer c.b.mu.Unlock()
+	c.b.refuses = r.GetRefuses()
 	for _, p := range r.GetAttempts() {
 		c.b.states[p.GetAttempt()] = p.GetState()
 	}

@@ -110,6 +110,12 @@ type Config struct {
 	GossipKey       []byte          // required
 	Seeds           func() []string // gossip addresses to join through
 
+	// HealthCommand is a shell command whose failure makes the agent unhealthy; empty for none. It runs
+	// every HealthInterval (default 1 minute), for at most HealthTimeout (default 30 seconds).
+	HealthCommand  string
+	HealthInterval time.Duration
+	HealthTimeout  time.Duration
+
 	// Life says when the agent ends by itself.
 	Life Life
 	// Notice says where the word comes from that this host will be taken away.
@@ -189,6 +195,9 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.UploadDeadline < 0 {
 		return c, ci.FieldErrorf(ci.Invalid, "upload_deadline", "cannot run an agent with an upload deadline of %s: it must be positive, or 0 for the default", c.UploadDeadline)
+	}
+	if c.HealthInterval < 0 || c.HealthTimeout < 0 {
+		return c, ci.FieldErrorf(ci.Invalid, "health_interval", "health_interval and health_timeout must be positive, or omitted for their defaults")
 	}
 	if c.Kit != nil && c.KeepKit == nil {
 		return c, ci.FieldErrorf(ci.Invalid, "kit", "cannot run an agent that does not save its node credentials")

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -14,8 +15,8 @@ import (
 // An engine that is restarted, or dies, is no fault of the steps that come meanwhile:
 //
 //	answers ──does not──> away: new steps go elsewhere ──answers──> as before
-//	                       └─ those that are here wait for it, at most engineWait; then they
-//	                          are rejected, and go elsewhere too
+//	                       └─ those that are here wait for it, at most engineWait, or engineHung
+//	                          if it hangs; then they are rejected, and go elsewhere too
 const (
 	engineLook = 5 * time.Second
 	// engineSame is how often it is looked whether the engine is the same.
@@ -26,6 +27,9 @@ const (
 	// engineRest is how long a restart of the engine may take before an agent that has
 	// processes, too, offers no containers: else it would draw the steps that others can run.
 	engineRest = 30 * time.Second
+	// engineHung is how long every request must have timed out before steps leave. It exceeds
+	// engineRest by enough for the coordinators to know by then, so that no retry returns here.
+	engineHung = engineRest + 2*engineLook
 )
 
 // engineWatch knows whether the Docker engine answers.
@@ -38,6 +42,7 @@ type engineWatch struct {
 	away error         // nil while it answers
 	left time.Time     // when it went away
 	back chan struct{} // closed when it answers again; nil while it does
+	hung time.Time     // since when requests time out; zero if the latest did not
 }
 
 // run looks at the engine until ctx ends.
@@ -49,9 +54,23 @@ func (e *engineWatch) run(ctx context.Context) error {
 func (e *engineWatch) answers(ctx context.Context) (back <-chan struct{}, ok bool) {
 	within, cancel := context.WithTimeout(ctx, engineSlow)
 	defer cancel()
+	asked := time.Now()
 	err := e.ask(within)
+	// The host may have been suspended meanwhile, which is no silence of the engine.
+	asked = time.Now().Add(-min(time.Since(asked), engineSlow))
+	timedOut := err != nil && within.Err() != nil
+	if timedOut {
+		err = fmt.Errorf("%w (no response within %s)", err, engineSlow)
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	switch {
+	case ctx.Err() != nil:
+	case !timedOut:
+		e.hung = time.Time{}
+	case e.hung.IsZero():
+		e.hung = asked
+	}
 	switch {
 	case ctx.Err() != nil:
 	case err == nil && e.away != nil:
@@ -61,7 +80,7 @@ func (e *engineWatch) answers(ctx context.Context) (back <-chan struct{}, ok boo
 		e.changed()
 	case err != nil && e.away == nil:
 		e.log.Error("the Docker engine is unavailable: container steps wait for it", "error", err)
-		e.away, e.left, e.back = err, time.Now(), make(chan struct{})
+		e.away, e.left, e.back = err, asked, make(chan struct{})
 		e.changed()
 	}
 	return e.back, e.away == nil
@@ -71,10 +90,32 @@ func (e *engineWatch) answers(ctx context.Context) (back <-chan struct{}, ok boo
 func (e *engineWatch) refuses() string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.away == nil {
+	switch {
+	case e.away == nil:
 		return ""
+	case time.Since(e.left) >= engineRest:
+		return unhealthy(e.away)
+	default:
+		return e.away.Error()
 	}
-	return e.away.Error()
+}
+
+// cause returns why the engine is unavailable, or nil.
+func (e *engineWatch) cause() error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.away
+}
+
+// fault returns the cause once steps should stop waiting for the engine, and nil before.
+func (e *engineWatch) fault() error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	hangs := !e.hung.IsZero() && time.Since(e.hung) >= engineHung
+	if hangs || time.Since(e.left) >= engineWait {
+		return e.away
+	}
+	return nil
 }
 
 // lost reports whether the engine is away for longer than a restart takes.

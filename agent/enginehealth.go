@@ -88,8 +88,7 @@ func (a *agent) reportEngines(ctx context.Context) error {
 		if confirmed && available == reported {
 			return
 		}
-		described := a.describe()
-		err := a.session.Declare(ctx, described.Capabilities, described.Tags)
+		err := a.session.Describe(ctx, a.describe)
 		reported = available
 		confirmed = err == nil
 		switch {

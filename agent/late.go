@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/slipway-ci/slipway/agent/internal/health"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
@@ -63,7 +64,7 @@ func (a *agent) offer(ctx context.Context) error {
 		if slices.Equal(now, told) {
 			return
 		}
-		if err := a.session.Offer(ctx, now); err != nil {
+		if err := a.session.Describe(ctx, a.describe); err != nil {
 			a.cfg.Log.Warn("the coordinators may not know yet what this agent offers", "executors", now, "error", err)
 			told = nil
 			return
@@ -81,4 +82,19 @@ func (r *runtimes) offers(all []string) []string {
 		return all
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(e string) bool { return e == ci.ExecutorDocker })
+}
+
+func (r *runtimes) offersContainers(all []string) bool {
+	return slices.Contains(r.offers(all), ci.ExecutorDocker)
+}
+
+// declare adds the tag that explains why an agent with both executors offers no containers.
+func (r *runtimes) declare(a *ci.Agent) {
+	cause := r.missing
+	if r.watch != nil {
+		cause = r.watch.cause()
+	}
+	if cause != nil && !slices.Contains(a.Executors, ci.ExecutorDocker) {
+		a.Tags[ci.TagDockerEngine] = health.Line(cause.Error())
+	}
 }

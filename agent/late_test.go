@@ -92,7 +92,7 @@ func stopsAfterItsEngineCame(t *testing.T, b *bed) {
 func TestMissingEngine(t *testing.T) {
 	t.Parallel()
 	both := []string{ci.ExecutorDocker, ci.ExecutorProcess}
-	r := &runtimes{missing: errors.New("it is away"), byExecutor: map[string]runtime.Runtime{}}
+	r := &runtimes{missing: errors.New("it is away"), missed: time.Now(), byExecutor: map[string]runtime.Runtime{}}
 	if why, offers := r.refuses(), r.offers(both[:1]); why != "it is away" || !slices.Equal(offers, both[:1]) {
 		t.Errorf("an agent for containers refuses with %q, and offers %v", why, offers)
 	}

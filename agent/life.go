@@ -185,5 +185,5 @@ func (a *agent) refuses() string {
 	if why := a.leaving.Load(); why != nil {
 		return *why
 	}
-	return cmp.Or(a.runtimes.refuses(), a.disk.Refuses())
+	return cmp.Or(a.health.refuses(), a.runtimes.refuses(), a.disk.Refuses())
 }

@@ -23,6 +23,8 @@ func (o orders) Do(ctx context.Context, order session.Order) (session.Answer, er
 		o.cfg.Log.Info("disk cleanup requested", "all", order.All, "kinds", order.Kinds, "dry_run", order.DryRun)
 		evicted, report, err := o.disk.Collect(ctx, disk.Request{DryRun: order.DryRun, All: order.All, Kinds: order.Kinds})
 		return session.Answer{Disk: report, Evicted: evicted}, err
+	case "check":
+		return session.Answer{}, o.checkHost(ctx, order)
 	case "renew":
 		if o.cfg.Kit == nil {
 			return session.Answer{}, ci.Errorf(ci.Unsupported, "this agent receives its keys from the process that started it")

@@ -44,6 +44,7 @@ type runtimes struct {
 	watch      *engineWatch // nil without an engine
 	missing    error        // why there is no engine yet; nil where one is not wanted, too
 	late       *docker.Runtime
+	missed     time.Time // when the engine was found missing
 }
 
 // openRuntimes makes the executors that are configured. One that is configured
@@ -83,6 +84,7 @@ func openRuntimes(ctx context.Context, cfg Config, live func(context.Context) ([
 	if err != nil {
 		cfg.Log.Error("the Docker engine is unavailable: this agent runs no containers until it responds", "error", err)
 		r.missing, r.late = err, d
+		r.missed = time.Now()
 		return r, nil
 	}
 	r.info = info
@@ -201,6 +203,9 @@ func localRoot(cfg Config, root string) string {
 func (r *runtimes) refuses() string {
 	switch {
 	case r.missing != nil && len(r.byExecutor) == 0:
+		if time.Since(r.missed) >= engineRest {
+			return unhealthy(r.missing)
+		}
 		return r.missing.Error()
 	case r.watch == nil || len(r.byExecutor) > 1:
 		return ""

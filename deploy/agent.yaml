@@ -45,6 +45,17 @@
 ## S3 endpoint and the host are added to NO_PROXY and no_proxy.
 # step_env: { HTTPS_PROXY: "http://proxy.internal:3128" }
 
+## A shell command that tests this host. While it fails, the agent is unhealthy and takes no
+## steps. See docs/operate/agent.md#health-command.
+# health_command: nvidia-smi && mountpoint /mnt/shared
+
+## Pause between two runs of health_command. It also runs at the start, and after a step has
+## failed.
+# health_interval: 1m
+
+## Time after which health_command is killed and counts as failed.
+# health_timeout: 30s
+
 # disk:
 ##   Disk usage in percent at which cleanup starts. See docs/operate/agent.md#disk-cleanup.
 #   start: 75

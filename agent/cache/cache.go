@@ -61,6 +61,7 @@ type volume struct {
 	spec      ci.CacheSpec
 	exclusive bool
 	remote    *remote // nil for a cache that stays on the host
+	mounted   bool    // the attempt has acquired it; guarded by Manager.mu
 	ended     bool    // the end of this use is recorded; guarded by Manager.records
 }
 
@@ -158,6 +159,10 @@ func (m *Manager) acquire(ctx context.Context, req Request, v *volume, tell func
 		return err
 	}
 	defer m.leave(making)
+	err := m.dropDamaged(v, tell)
+	if err != nil {
+		return err
+	}
 	if m.expired(v) {
 		if err := m.cfg.RemoveAll(v.dir); err != nil {
 			return err
@@ -168,6 +173,13 @@ func (m *Manager) acquire(ctx context.Context, req Request, v *volume, tell func
 			return err
 		}
 	}
+	err = checkData(v.dir)
+	if err != nil {
+		return err
+	}
+	m.mu.Lock()
+	v.mounted = true
+	m.mu.Unlock()
 	return m.update(v.dir, func(r *record) { r.Used = m.cfg.Now() })
 }
 
@@ -325,6 +337,7 @@ func (m *Manager) Adopt(req Request) {
 		if v.exclusive {
 			m.gate(v.dir).turn <- struct{}{}
 		}
+		v.mounted = true
 		m.held[req.Attempt] = append(m.held[req.Attempt], v)
 		m.counts[v.dir]++
 	}

@@ -44,6 +44,7 @@ const gitWithin = time.Hour
 type Manager struct {
 	cfg      Config
 	patience time.Duration // gitWithin; tests have less
+	stall    time.Duration // stallLimit; likewise
 
 	mu      sync.Mutex
 	mirrors map[string]chan struct{}         // one fetch at a time into each
@@ -52,6 +53,7 @@ type Manager struct {
 	uses    map[string]map[ci.AttemptID]bool // mirrors in use
 	grown   map[string]bool                  // mirrors to tidy up
 	trees   map[ci.AttemptID]string          // work trees of repositories
+	stalled map[string]stalledFetch          // by mirror
 	current []refresh                        // the latest updates of refs, oldest first
 }
 
@@ -66,6 +68,7 @@ func New(cfg Config) *Manager {
 	return &Manager{
 		cfg: cfg, patience: gitWithin, mirrors: map[string]chan struct{}{}, taken: map[string]ci.AttemptID{},
 		dirs: map[ci.AttemptID]string{}, uses: map[string]map[ci.AttemptID]bool{}, grown: map[string]bool{}, trees: map[ci.AttemptID]string{},
+		stall: stallLimit, stalled: map[string]stalledFetch{},
 	}
 }
 

@@ -36,6 +36,7 @@ type refresh struct {
 // fetch brings the commit into the mirror, and updates its branches and tags once for each run.
 func (m *Manager) fetch(ctx context.Context, req Request, origin *remote, tell func(string)) (string, error) {
 	mirror, sha := m.mirrorDir(req.Tenant, origin), req.Source.SHA
+	queued := time.Now()
 	unlock, err := m.lock(ctx, mirror, req.Attempt)
 	if err != nil {
 		return "", err
@@ -67,7 +68,14 @@ func (m *Manager) fetch(ctx context.Context, req Request, origin *remote, tell f
 	// branch or tag points to is asked for everything.
 	var exact error
 	if !had {
+		exact = m.stalledSince(mirror, queued)
+	}
+	if !had && exact == nil {
 		exact = origin.fetch(ctx, mirror, "+"+sha+":refs/slipway/"+sha)
+		m.noteStall(mirror, exact)
+	}
+	if errors.Is(exact, errStalled) {
+		return "", fmt.Errorf("cannot fetch from %s: %w", req.Source.Repo, exact)
 	}
 	if exact != nil {
 		if err := origin.fetchRefs(ctx, mirror); err != nil {

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -232,6 +233,8 @@ func (m *Manager) gitInput(ctx context.Context, dir string, in io.Reader, args .
 func (m *Manager) run(ctx context.Context, dir string, env []string, secrets *mask.Masker, in io.Reader, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, m.patience, fmt.Errorf("git %s has not ended within %s", args[0], m.patience))
 	defer cancel()
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
 	cmd := exec.CommandContext(ctx, "git", args...)
 	cmd.Dir = dir
 	cmd.Env = env
@@ -242,8 +245,14 @@ func (m *Manager) run(ctx context.Context, dir string, env []string, secrets *ma
 	cmd.WaitDelay = 5 * time.Second
 	var out, errs bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = in, &out, &errs
-	err := cmd.Run()
+	err := cmd.Start()
+	if err == nil {
+		new(sync.WaitGroup).Go(func() { m.watchStall(ctx, cmd.Process.Pid, abort) })
+		err = cmd.Wait()
+	}
 	switch {
+	case errors.Is(context.Cause(ctx), errStalled):
+		return "", fmt.Errorf("git %s: %w", args[0], context.Cause(ctx))
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return "", context.Cause(ctx)
 	case ctx.Err() != nil:

@@ -29,6 +29,15 @@ import (
 // this host may have lost its route, and another agent could run the step.
 const inputWait = 10 * time.Minute
 
+// minInputStall is the least time that a request gets without a byte of its answer.
+const minInputStall = 30 * time.Second
+
+// storeWait says how a download waits for an unavailable store.
+type storeWait struct {
+	patience time.Duration
+	notify   backoff.Notify
+}
+
 // inputFile is a file to download.
 type inputFile struct {
 	logpath.ManifestFile
@@ -39,6 +48,11 @@ type inputFile struct {
 // sets their modes. They replace files of the checkout. A ci.Invalid error is a mistake in the
 // workflow, such as two steps that provide different files at one path.
 func (s *Shipper) Inputs(ctx context.Context, inputs []ci.Input, workspace string, say func(string)) error {
+	return s.InputsWithin(ctx, inputWait, inputs, workspace, say)
+}
+
+// InputsWithin is Inputs, but fails once a download has made no progress for patience.
+func (s *Shipper) InputsWithin(ctx context.Context, patience time.Duration, inputs []ci.Input, workspace string, say func(string)) error {
 	begun := time.Now()
 	root, err := os.OpenRoot(workspace)
 	if err != nil {
@@ -46,9 +60,9 @@ func (s *Shipper) Inputs(ctx context.Context, inputs []ci.Input, workspace strin
 	}
 	defer func() { _ = root.Close() }()
 	var once sync.Once
-	waiting := func(err error, _ time.Duration) {
+	waiting := storeWait{patience, func(err error, _ time.Duration) {
 		once.Do(func() { say(fmt.Sprintf("inputs: waiting for the store: %v", err)) })
-	}
+	}}
 	files, links, err := s.planInputs(ctx, inputs, say, waiting)
 	if err != nil {
 		return err
@@ -83,7 +97,7 @@ func (s *Shipper) Inputs(ctx context.Context, inputs []ci.Input, workspace strin
 }
 
 // planInputs reads the manifests and returns files and link targets by workspace path.
-func (s *Shipper) planInputs(ctx context.Context, inputs []ci.Input, say func(string), waiting backoff.Notify) (map[string]inputFile, map[string]string, error) {
+func (s *Shipper) planInputs(ctx context.Context, inputs []ci.Input, say func(string), waiting storeWait) (map[string]inputFile, map[string]string, error) {
 	files, links := map[string]inputFile{}, map[string]string{}
 	for _, in := range inputs {
 		if in.LogPath == "" {
@@ -121,29 +135,53 @@ func (s *Shipper) planInputs(ctx context.Context, inputs []ci.Input, say func(st
 }
 
 // read passes an object to use, from offset on. It repeats while the store is unavailable.
-func (s *Shipper) read(ctx context.Context, key string, offset func() int64, waiting backoff.Notify, use func(io.Reader) error) error {
+func (s *Shipper) read(ctx context.Context, key string, offset func() int64, waiting storeWait, use func(io.Reader) error) error {
 	pause := backoff.NewExponentialBackOff()
 	pause.InitialInterval, pause.MaxInterval = 200*time.Millisecond, maxPause
 	progress := time.Now()
 	_, err := backoff.Retry(ctx, func() (none struct{}, err error) {
 		from := offset()
-		body, err := s.bucket.Get(ctx, key, from, -1)
-		if err == nil {
-			err = use(body)
-			_ = body.Close() // use has seen every error that matters
-		}
+		err = s.readOnce(ctx, key, from, max(waiting.patience, minInputStall), use)
 		if offset() > from {
 			progress = time.Now()
 		}
-		if err != nil && (ci.KindOf(err) != ci.Unavailable || time.Since(progress) > inputWait) {
+		if err != nil && (ci.KindOf(err) != ci.Unavailable || time.Since(progress) > waiting.patience) {
 			err = backoff.Permanent(err)
 		}
 		return none, err
-	}, backoff.WithBackOff(pause), backoff.WithMaxElapsedTime(0), backoff.WithNotify(waiting))
+	}, backoff.WithBackOff(pause), backoff.WithMaxElapsedTime(0), backoff.WithNotify(waiting.notify))
 	return err
 }
 
-func (s *Shipper) download(ctx context.Context, root *os.Root, name string, f inputFile, waiting backoff.Notify) (err error) {
+// readOnce makes one request, and cancels it when no byte has arrived for stall.
+func (s *Shipper) readOnce(ctx context.Context, key string, from int64, stall time.Duration, use func(io.Reader) error) error {
+	watched, cancel := context.WithCancel(ctx)
+	defer cancel()
+	timer := time.AfterFunc(stall, cancel)
+	defer timer.Stop()
+	body, err := s.bucket.Get(watched, key, from, -1)
+	if err == nil {
+		err = use(io.TeeReader(body, timerReset{timer, stall}))
+		_ = body.Close() // use has seen every error that matters
+	}
+	if err != nil && watched.Err() != nil && ctx.Err() == nil {
+		return ci.Errorf(ci.Unavailable, "the bucket has sent nothing for %s", stall)
+	}
+	return err
+}
+
+// timerReset restarts a timer at each write.
+type timerReset struct {
+	timer *time.Timer
+	after time.Duration
+}
+
+func (t timerReset) Write(p []byte) (int, error) {
+	t.timer.Reset(t.after)
+	return len(p), nil
+}
+
+func (s *Shipper) download(ctx context.Context, root *os.Root, name string, f inputFile, waiting storeWait) (err error) {
 	if err := cmp.Or(ctx.Err(), makeWay(root, name)); err != nil {
 		return err
 	}

@@ -146,6 +146,28 @@ func TestInputsWaitAndResume(t *testing.T) {
 	})
 }
 
+// stalling is a bucket whose answers never arrive.
+type stalling struct{ Bucket }
+
+func (stalling) Get(ctx context.Context, _ string, _, _ int64) (io.ReadCloser, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestInputsGiveUpOnASilentBucket(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newShipper(t, objectstoretest.Memory())
+		in, _ := provide(t, s, "build", workspace(t, map[string]string{"f": "abcdef"}))
+		s.bucket = stalling{s.bucket}
+		began := time.Now()
+		err := s.InputsWithin(t.Context(), 20*time.Second, []ci.Input{in}, t.TempDir(), func(string) {})
+		if ci.KindOf(err) != ci.Unavailable || time.Since(began) > minInputStall {
+			t.Errorf("after %s: %v", time.Since(began), err)
+		}
+	})
+}
+
 func TestReportsAreNoInputs(t *testing.T) {
 	t.Parallel()
 	s, to := newShipper(t, objectstoretest.Memory()), t.TempDir()

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -79,6 +80,24 @@ func (s *Session) connect(ctx context.Context, network, addr string) (net.Conn, 
 		return s.cfg.Dial(ctx, network, addr)
 	}
 	return new(net.Dialer).DialContext(ctx, network, addr)
+}
+
+// runTails is l.tails.Run, but does not wait long for the tasks to end. One that is blocked on
+// a hung disk would keep the agent from connecting again.
+func (l *line) runTails(ctx context.Context) error {
+	done := make(chan error, 1)
+	new(sync.WaitGroup).Go(func() { done <- l.tails.Run(ctx) })
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+	}
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(beatTimeout):
+		return nil
+	}
 }
 
 // watch fails when a call on the line has found its session over.

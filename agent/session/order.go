@@ -36,8 +36,16 @@ func (s *Session) obey(ctx context.Context, o *pb.AgentOrder) (Answer, error) {
 	if s.cfg.Orders == nil {
 		return Answer{}, ci.Errorf(ci.Unsupported, "this agent takes no orders")
 	}
+	var assignment *wire.Assignment
+	if o.GetAssignment() != nil {
+		var err error
+		assignment, err = wire.AssignmentFrom(o.GetAssignment())
+		if err != nil {
+			return Answer{}, ci.Errorf(ci.Unsupported, "cannot read the order's assignment: %w", err)
+		}
+	}
 	return s.cfg.Orders.Do(ctx, Order{
 		Kind: o.GetKind(), DryRun: o.GetDryRun(), All: o.GetAll(), Kinds: o.GetKinds(), Force: o.GetForce(), Reason: o.GetReason(),
-		Upgrade: o.GetUpgrade(), Program: o.GetProgram(), Console: o.GetConsole(),
+		Upgrade: o.GetUpgrade(), Program: o.GetProgram(), Console: o.GetConsole(), Assignment: assignment,
 	})
 }

@@ -60,6 +60,8 @@ type Order struct {
 	Upgrade     string // its id
 	Program     string // hex sha256 of the program to run
 	Console     []byte // a service.ConsoleRequest in JSON
+	// Assignment is the rejected attempt that a check is about; nil without one.
+	Assignment *wire.Assignment
 }
 
 // Answer is what an order brought.
@@ -251,7 +253,7 @@ func (s *Session) hold(ctx context.Context, addr string) error {
 	s.set(l)
 	defer s.set(nil)
 	var g lifecycle.Group
-	g.Add("tails", l.tails.Run)
+	g.Add("tails", l.runTails)
 	g.Add("heartbeat", func(ctx context.Context) error { return s.beat(ctx, l) })
 	g.Add("assignments", func(ctx context.Context) error { return s.listen(ctx, l) })
 	g.Add("home", func(ctx context.Context) error { return s.home(ctx, l) })
@@ -363,6 +365,17 @@ func (s *Session) Declare(ctx context.Context, capabilities []ci.Capability, tag
 	return s.update(ctx, func() {
 		s.cfg.Agent.Capabilities = capabilities
 		s.cfg.Agent.Tags = tags
+	})
+}
+
+// Describe replaces the agent's executors, capabilities and tags with those that describe
+// returns once there is a connection. describe must not call the session.
+func (s *Session) Describe(ctx context.Context, describe func() ci.Agent) error {
+	return s.update(ctx, func() {
+		described := describe()
+		s.executors = described.Executors
+		s.cfg.Agent.Capabilities = described.Capabilities
+		s.cfg.Agent.Tags = described.Tags
 	})
 }
 

@@ -115,6 +115,10 @@ func Exec(args []string) int {
 		k.say(err)
 		return ExecUnusable
 	}
+	if p.Record != "" && !ClaimStart(p.Record) {
+		k.say(errors.New("the agent has given up this step"))
+		return ExecUnusable
+	}
 	if p.Record != "" {
 		k.say(reserveExit(p.Record, 0o644))
 	}

@@ -23,6 +23,8 @@ type Deps struct {
 	Logs       Logs
 	Store      Store
 	Disk       Disk // nil: disks are never full
+	// Health may be nil for a host without checks.
+	Health Health
 	// Credentials fetches the plaintext credentials of an attempt, with errors as those of
 	// Session. Nil rejects attempts that need any.
 	Credentials func(ctx context.Context, attempt ci.AttemptID, fence uint64) (*ci.Credentials, error)
@@ -33,6 +35,8 @@ type Deps struct {
 	// Inputs restores the artifacts of other steps into a workspace. A ci.Invalid error is a
 	// mistake in the workflow. Nil rejects attempts with inputs.
 	Inputs func(ctx context.Context, inputs []ci.Input, workspace string, say func(string)) error
+	// InputsWithin replaces Inputs if it is set. It waits at most for patience while the bucket is unavailable.
+	InputsWithin func(ctx context.Context, patience time.Duration, inputs []ci.Input, workspace string, say func(string)) error
 	// Attach returns the network of a hosted service, which stays until release is called and no
 	// container uses it. Nil rejects attempts with runs_in.
 	Attach func(ctx context.Context, to *ci.Attachment) (network runtime.Network, release func(), err error)

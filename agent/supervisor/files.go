@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -15,10 +16,8 @@ import (
 func (w *worker) prepareFiles(ctx context.Context, e *Entry, say func(string)) error {
 	step := &e.Assignment.Step
 	if len(step.Inputs) > 0 {
-		if w.sup.deps.Inputs == nil {
-			return ci.Errorf(ci.Unsupported, "this agent cannot restore inputs")
-		}
-		if err := w.sup.deps.Inputs(ctx, step.Inputs, e.Workspace.Dir, say); err != nil {
+		err := w.restoreInputs(ctx, e, say)
+		if err != nil {
 			return because(reasonOfFiles(err, ci.ReasonInfra), err)
 		}
 	}
@@ -28,6 +27,32 @@ func (w *worker) prepareFiles(ctx context.Context, e *Entry, say func(string)) e
 		}
 	}
 	return nil
+}
+
+func (w *worker) restoreInputs(ctx context.Context, e *Entry, say func(string)) error {
+	d := &w.sup.deps
+	inputs := e.Assignment.Step.Inputs
+	switch {
+	case d.InputsWithin != nil:
+		return d.InputsWithin(ctx, inputPatience(&e.Assignment), inputs, e.Workspace.Dir, say)
+	case d.Inputs != nil:
+		return d.Inputs(ctx, inputs, e.Workspace.Dir, say)
+	default:
+		return ci.Errorf(ci.Unsupported, "this agent cannot restore inputs")
+	}
+}
+
+// inputPatience is how long an attempt waits for an unavailable bucket. The first attempts leave
+// soon, because only this host may have lost its route. The later ones outlast an outage.
+func inputPatience(a *Assignment) time.Duration {
+	switch {
+	case len(a.Step.Retry) == 0 || a.Number > 2:
+		return 10 * time.Minute
+	case a.Number == 2:
+		return time.Minute
+	default:
+		return 20 * time.Second
+	}
 }
 
 // checkCachePath warns of files that a cache hides, and refuses a cache that cannot be mounted.

@@ -44,6 +44,7 @@ func (s *stretch) exited(ctx context.Context, verdict *Outcome, exit runtime.Exi
 	} else {
 		o = ofExit(exit, s.w.entry.Assignment.Step.Completion, s.final)
 		s.w.blameDisk(&o)
+		s.w.blameFaultyDisk(&o)
 		s.w.blameEngine(ctx, &o)
 		if s.w.blameEngineLimits(ctx, &o); ctx.Err() != nil {
 			return ctx.Err()

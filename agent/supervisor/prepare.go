@@ -51,7 +51,7 @@ func (w *worker) prepare(ctx, wantCtx context.Context) (over bool, err error) {
 	case errors.Is(accept, errNotOurs):
 		return false, w.end(Outcome{State: ci.AttemptCanceled, Dropped: true}, next)
 	case wantCtx.Err() != nil:
-		return false, w.end(ofWant(w.unwanted()), next)
+		return false, w.end(w.unstarted(), next)
 	case build != nil && !errors.Is(build, context.Canceled):
 		o := ofPrepare(w.secrets.error(build))
 		w.log.Say("cannot start: %s", o.Message)
@@ -107,6 +107,9 @@ func (w *worker) accept(ctx context.Context) error {
 // build makes everything that user code will need, and notes it in e.
 func (w *worker) build(ctx context.Context, e *Entry) error {
 	rt, err := w.runtime()
+	if err == nil {
+		err = w.admit(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -267,13 +270,29 @@ var errCutShort = errors.New("the start was given up")
 // start lets user code run. An outcome is final: nothing runs.
 func (w *worker) start(ctx, wantCtx context.Context, rt runtime.Runtime) (*Outcome, error) {
 	ran := w.mayRun
+	if !ran {
+		done, ok := w.beginStart(rt)
+		if !ok {
+			return w.launch.rejected(), nil
+		}
+		defer done()
+	}
 	w.mayRun = true
 	within, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(wantCtx, func() { time.AfterFunc(startWait, cancel) })()
+	defer context.AfterFunc(wantCtx, func() {
+		if w.launch.rejected() != nil {
+			cancel()
+			return
+		}
+		time.AfterFunc(startWait, cancel)
+	})()
 	failpoint.Hit("before start")
 	err := rt.Start(within, w.entry.Handle)
 	failpoint.Hit("after start")
+	if !w.launch.commit() {
+		return w.launch.rejected(), nil
+	}
 	switch {
 	case err == nil:
 		w.tell(func(p *Progress) {

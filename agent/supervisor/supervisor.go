@@ -181,6 +181,9 @@ func (s *Supervisor) take(a Assignment) {
 		s.deps.chooseEngine(&a)
 		w = newWorker(s, Entry{Assignment: a, BootID: s.deps.BootID})
 		w.forgotten = a.State >= ci.AttemptAccepted || s.undone.has(a.Attempt)
+		if w.forgotten {
+			w.launch.commit() // it may have run
+		}
 		s.workers[a.Attempt] = w
 		if s.tasks != nil {
 			s.start(w)

@@ -16,7 +16,14 @@ const keepTrying = 30 * time.Second
 //
 //	journal refuses --> tried again --30 s--> to started: rejected, nothing has run
 //	                                     +--> to stopping, ended, shipped: on without
+//
+// An attempt that ends before its start does not wait: a new agent would find it taken, and
+// its accept would be refused.
 func (w *worker) goesOn(to Stage, why error) bool {
+	if w.entry.Stage == StageTaken && to == StageEnded {
+		w.rlog.Error("an attempt ends without the journal", "error", why)
+		return true
+	}
 	if w.unkept.IsZero() {
 		w.unkept = time.Now()
 		w.tell(func(p *Progress) {

@@ -165,7 +165,7 @@ func (w *worker) watch(ctx, wantCtx context.Context) error {
 		return w.absent(ctx, wantCtx, err)
 	}
 	if !w.mayRun && wantCtx.Err() != nil && ctx.Err() == nil {
-		return w.finish(ofWant(w.unwanted()), nil) // just before it would have started
+		return w.finish(w.unstarted(), nil) // just before it would have started
 	}
 	again, shut := w.mayRun, false
 	if again {

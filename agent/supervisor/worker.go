@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
@@ -61,6 +62,12 @@ type worker struct {
 
 	forgotten bool // it was accepted once, and the journal does not know it
 
+	assigned     Assignment // never changes, so that other goroutines may read it
+	launch       launch
+	interrupted  atomic.Bool   // an interruption was tried
+	reported     chan struct{} // closed once a report has been answered
+	reportedOnce sync.Once
+
 	secrets   *masking
 	services  liveServices
 	repo      string        // the repository URL as assigned; valid once repoKnown is closed
@@ -103,6 +110,11 @@ func newWorker(s *Supervisor, e Entry) *worker {
 	if url, login := ci.SplitRepoLogin(e.Assignment.Source.Repo); login != "" {
 		w.learnRepo(e.Assignment.Source.Repo)
 		w.entry.Assignment.Source.Repo, w.entry.RepoLoginOmitted = url, true
+	}
+	w.assigned = w.entry.Assignment
+	w.reported = make(chan struct{})
+	if e.Stage != "" && e.Stage != StageTaken {
+		w.launch.commit() // an earlier process may have started the step
 	}
 	return w
 }
@@ -266,6 +278,7 @@ func (w *worker) move(to Stage, change func(e *Entry)) error {
 	change(&next)
 	if to == StageEnded {
 		next.EndedFor = w.sup.deps.Boottime()
+		w.noteFailure(next.Outcome)
 	}
 	failpoint.Hit("before journal " + string(to))
 	if err := w.sup.journal.Put(&next); err != nil {
@@ -311,8 +324,13 @@ func (w *worker) begin(ctx context.Context) (over bool, err error) {
 		w.rlog.Error("an attempt's task failed", "error", err)
 	}
 	w.closeLog()
+	// On a read-only disk, this fails even if nothing was created. A leftover is swept, or dropped
+	// by the next agent process.
 	err = errors.Join(w.sup.deps.RemoveAll(w.dir()), w.sup.journal.Remove(w.id))
-	return err == nil, err
+	if err != nil {
+		w.rlog.Warn("cannot clean up after a rejected attempt", "error", err)
+	}
+	return true, nil
 }
 
 // giveUp ends an attempt that this agent has accepted, and of which its journal knows
@@ -394,7 +412,13 @@ func (w *worker) runtime() (runtime.Runtime, error) {
 
 // report sends a report until it is committed or refused.
 func (w *worker) report(ctx context.Context, phase string, o Outcome) error {
-	r := w.reportOf(phase, o)
+	return w.send(ctx, w.reportOf(phase, o))
+}
+
+// send is report for any goroutine.
+func (w *worker) send(ctx context.Context, r Report) error {
+	phase := r.Phase
+	defer w.reportedOnce.Do(func() { close(w.reported) })
 	return w.sup.forever(ctx, fmt.Sprintf("report attempt %s %s", w.id, phase), func() error {
 		failpoint.Hit("before report " + phase)
 		accepted, err := w.sup.deps.Session.Report(ctx, r)

@@ -54,7 +54,7 @@ func (s *worldSession) Report(ctx context.Context, r Report) (bool, error) {
 			return ci.Errorf(ci.Invalid, "it has too many bytes")
 		}
 		if old := w.report(r.Attempt, r.Phase); old != nil {
-			if !reflect.DeepEqual(*old, r) && !sameNews(*old, r) {
+			if !reflect.DeepEqual(*old, r) && !sameNews(*old, r) && !w.lateReports {
 				w.t.Errorf("report %s is repeated differently:\n%+v\n%+v", r.Phase, *old, r)
 			}
 			accepted = true

@@ -73,6 +73,9 @@ type world struct {
 	credsErr   error
 	checkedOut string // the URL of the last checkout
 
+	adjust      func(*Deps) // nil leaves them as they are
+	lateReports bool        // a repeated report may differ from the first
+
 	engineLost bool // under the step's Docker requests
 
 	// What is done in folders of steps by an agent that is not root; nil for one that is.
@@ -136,12 +139,16 @@ func (w *world) deps() Deps {
 	if w.without {
 		clear(executors)
 	}
-	return Deps{
+	d := Deps{
 		Dir: filepath.Join(w.dir, "agent"), BootID: w.boot, Runtimes: executors,
 		Credentials: w.credentials, Session: (*worldSession)(w), Workspaces: (*worldWork)(w), Caches: (*worldCaches)(w),
 		Doors: (*worldDoors)(w), Logs: worldLogs{ship}, Store: &worldStore{ship, w}, Disk: w.disk, Serves: w.serves,
 		Boottime: w.boottime, UploadDeadline: w.deadline, Refused: w.refused(ship), Sweeps: w.sweeps, TakeOver: w.takeOver, RemoveAll: w.removeAll, Log: log,
 	}
+	if w.adjust != nil {
+		w.adjust(&d)
+	}
+	return d
 }
 
 func (w *world) refused(s *logship.Shipper) func() time.Duration {

@@ -234,6 +234,7 @@ var packages = map[string]row{
 	"agent/internal/dbscript":    {layer: libraryLayer, visible: "agent"},
 	"agent/internal/wal":         {layer: libraryLayer, visible: "agent", may: []string{"internal/volumesync"}},
 	"agent/internal/egress":      {layer: agentLayer, visible: "agent"},
+	"agent/internal/health":      {layer: agentLayer},
 	"agent/internal/passwd":      {layer: agentLayer, visible: "agent"},
 	"agent/internal/registry":    {layer: agentLayer, may: []string{"internal/buildjob"}},
 	"agent/runtime/bridge":       {layer: agentLayer, visible: "agent"},

@@ -2,7 +2,6 @@ package docker
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"slices"
@@ -127,9 +126,11 @@ func (r *Runtime) pull(ctx context.Context, s runtime.Spec) (proof string, err e
 	}
 	r.cfg.Log.Info("pulling an image", "image", name)
 	with := loginFor(ctx, s, reference.Domain(named))
-	body, err := r.api().ImagePull(ctx, name, image.PullOptions{RegistryAuth: with.encoded})
+	watched, watch, stop := watchPull(ctx)
+	defer stop()
+	body, err := r.api().ImagePull(watched, name, image.PullOptions{RegistryAuth: with.encoded})
 	if err == nil {
-		err = errors.Join(pullEnd(body), body.Close())
+		err = errors.Join(watch.follow(body), body.Close())
 	}
 	if err == nil {
 		return pullProof(s, named, with), nil
@@ -137,29 +138,15 @@ func (r *Runtime) pull(ctx context.Context, s runtime.Spec) (proof string, err e
 	if ctx.Err() != nil {
 		return "", context.Cause(ctx)
 	}
+	if watched.Err() != nil {
+		err = context.Cause(watched)
+	}
 	return "", explainPull(name, named, with, err)
 }
 
 // pullEnd reads the progress to its end; a failure is its last message.
 func pullEnd(body io.Reader) error {
-	for d := json.NewDecoder(body); ; {
-		var m struct {
-			Error       string `json:"error"`
-			ErrorDetail struct {
-				Message string `json:"message"`
-			} `json:"errorDetail"`
-		}
-		switch err := d.Decode(&m); {
-		case errors.Is(err, io.EOF):
-			return nil
-		case err != nil:
-			return err
-		case m.ErrorDetail.Message != "":
-			return errors.New(m.ErrorDetail.Message)
-		case m.Error != "":
-			return errors.New(m.Error)
-		}
-	}
+	return readProgress(body, func(*progressMessage) {})
 }
 
 func pullProblem(err error) error {

@@ -172,6 +172,9 @@ func shutOut(user, why string) bool {
 
 // bare replaces a container whose init the engine cannot start by one without.
 func (r *Runtime) bare(ctx context.Context, h runtime.Handle, c container.InspectResponse) error {
+	if h.Record != "" && !stepinit.ClaimStart(h.Record) {
+		return ci.Errorf(ci.Conflict, "cannot start attempt %s: it was given up", h.Attempt)
+	}
 	if !shutOut(c.Config.User, c.State.Error) {
 		r.giveUpInit(c.State.Error)
 	}

@@ -127,6 +127,7 @@ func (s *Settings) Config() (agent.Config, error) {
 		NoPrivateEngines: !s.PrivateEngines, PrivateEngineIdle: s.PrivateEngineIdle,
 		GossipBind: s.Gossip.Listen, GossipAdvertise: s.Gossip.Advertise, Proxy: proxy,
 		Coordinators: s.Coordinators, Seeds: func() []string { return s.Seeds },
+		HealthCommand: s.HealthCommand, HealthInterval: s.HealthInterval, HealthTimeout: s.HealthTimeout,
 		OTLPEndpoint: s.OTLP.Endpoint, OTLPHeaders: s.OTLP.Headers,
 	}, nil
 }

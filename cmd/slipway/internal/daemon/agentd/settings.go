@@ -58,6 +58,17 @@ type Settings struct {
 	// Example: { HTTPS_PROXY: "http://proxy.internal:3128" }
 	StepEnv map[string]string `key:"step_env"`
 
+	// A shell command that tests this host. While it fails, the agent is `unhealthy` and takes no steps.
+	// See docs/operate/agent.md#health-command.
+	// Example: nvidia-smi && mountpoint /mnt/shared
+	HealthCommand string `key:"health_command"`
+	// Pause between two runs of `health_command`. It also runs at the start, and after a step has failed.
+	// Default: `1m`
+	HealthInterval time.Duration `key:"health_interval"`
+	// Time after which `health_command` is killed and counts as failed.
+	// Default: `30s`
+	HealthTimeout time.Duration `key:"health_timeout"`
+
 	Disk struct {
 		// Disk usage in percent at which cleanup starts. See docs/operate/agent.md#disk-cleanup.
 		// Default: `75`

@@ -1,0 +1,173 @@
+package agent
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/slipway-ci/slipway/agent/checkout"
+	"github.com/slipway-ci/slipway/agent/internal/health"
+	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/agent/session"
+	"github.com/slipway-ci/slipway/agent/supervisor"
+	"github.com/slipway-ci/slipway/internal/hostfault"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/logpath"
+)
+
+// checkHost answers the order "check". It tests what every step needs, and what the order's
+// assignment needed when this host rejected it. It uses no credentials of the tenant.
+func (a *agent) checkHost(ctx context.Context, order session.Order) error {
+	rejected := (*supervisor.Assignment)(order.Assignment)
+	reason := ci.Reason(order.Reason)
+	probes := a.directoryProbes()
+	probes = append(probes, a.engineProbes(rejected)...)
+	if rejected != nil {
+		probes = append(probes, a.stepProbes(rejected, reason)...)
+	}
+	if involvesBucket(rejected, reason) {
+		probes = append(probes, health.Probe{Subject: "the bucket", Run: func(ctx context.Context) error {
+			return a.checkBucket(ctx, rejected)
+		}})
+	}
+	err := a.health.checker.Check(ctx, probes)
+	if err != nil {
+		a.cfg.Log.Warn("this host failed a check", "reason", reason, "error", err)
+		return ci.Errorf(ci.Unavailable, "%w", err)
+	}
+	return nil
+}
+
+func (a *agent) directoryProbes() []health.Probe {
+	probe := func(subject string, dirs ...string) health.Probe {
+		return health.Probe{Subject: subject, Run: func(context.Context) error { return checkDirectories(dirs) }}
+	}
+	in := func(name string) string { return filepath.Join(a.cfg.Dir, name) }
+	return []health.Probe{
+		probe("the data directory", a.cfg.Dir, in("journal"), in("attempts"), in("process"), in("mirrors")),
+		probe("the workspace directory", in("work")),
+		probe("the cache directory", in("cache")),
+		probe("the runtime directory", a.cfg.RuntimeDir),
+	}
+}
+
+func checkDirectories(dirs []string) error {
+	for _, dir := range dirs {
+		err := health.Directory(dir)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// engineProbes tests the engine if the agent offers it, or if the rejected step needed it.
+func (a *agent) engineProbes(rejected *supervisor.Assignment) []health.Probe {
+	r := a.runtimes
+	needed := rejected != nil && rejected.NeedsEngine() && a.cfg.has(ci.ExecutorDocker)
+	if !needed && !r.offersContainers(a.cfg.Executors) {
+		return nil
+	}
+	return []health.Probe{{Subject: "the Docker engine", Run: func(ctx context.Context) error {
+		if r.engine == nil {
+			return r.missing
+		}
+		return r.engine.Check(ctx)
+	}}}
+}
+
+func (a *agent) stepProbes(rejected *supervisor.Assignment, reason ci.Reason) []health.Probe {
+	switch reason {
+	case ci.ReasonCheckout:
+		return a.checkoutProbes(rejected)
+	case ci.ReasonImagePull:
+		return a.registryProbes(rejected)
+	case ci.ReasonCache:
+		return []health.Probe{{Subject: "the step's caches", Run: func(context.Context) error {
+			return a.caches.Check(cacheRequest(rejected, rejected.Step.Caches))
+		}}}
+	default:
+		return nil
+	}
+}
+
+func (a *agent) checkoutProbes(rejected *supervisor.Assignment) []health.Probe {
+	req := checkout.Request{
+		Tenant: rejected.Tenant, Workflow: rejected.Workflow, Step: rejected.Step.ID, Source: rejected.Source,
+		Access: &checkout.Access{Restricted: rejected.Restricted},
+	}
+	probes := []health.Probe{{Subject: "the step's workspace and mirror", Run: func(context.Context) error {
+		return checkDirectories(a.work.Directories(req))
+	}}}
+	fetches := rejected.Source.Repo != "" && rejected.Source.Archive == "" && !rejected.Step.Checkout.Disabled
+	if !fetches {
+		return probes
+	}
+	repo, _ := ci.SplitRepoLogin(rejected.Source.Repo)
+	return append(probes, health.Probe{Subject: "the repository " + repo, Run: func(ctx context.Context) error {
+		return unlessAnswered(a.work.Reach(ctx, req))
+	}})
+}
+
+func (a *agent) registryProbes(rejected *supervisor.Assignment) []health.Probe {
+	engine := a.runtimes.engine
+	var probes []health.Probe
+	add := func(image string, pull ci.PullPolicy) {
+		if engine == nil || image == "" {
+			return
+		}
+		spec := runtime.Spec{
+			Tenant: rejected.Tenant, Image: image, Pull: pull, Restricted: rejected.Restricted, Fork: rejected.Fork,
+			Registry: a.attemptRegistry(rejected.Attempt),
+		}
+		probes = append(probes, health.Probe{Subject: "the registry of " + image, Run: func(ctx context.Context) error {
+			return unlessAnswered(engine.ReachRegistry(ctx, spec))
+		}})
+	}
+	add(rejected.Step.Image, rejected.Step.Pull)
+	for _, s := range rejected.Step.Services {
+		add(s.Image, s.Pull)
+	}
+	return probes
+}
+
+// unlessAnswered drops an error that is the request's fault, and not the host's.
+func unlessAnswered(err error) error {
+	if err == nil || hostfault.Answered(err.Error()) {
+		return nil
+	}
+	switch ci.KindOf(err) {
+	case ci.NotFound, ci.Forbidden, ci.Invalid:
+		return nil
+	default:
+		return err
+	}
+}
+
+func involvesBucket(rejected *supervisor.Assignment, reason ci.Reason) bool {
+	switch reason {
+	case ci.ReasonInfra, ci.ReasonArtifactUpload, ci.ReasonLogUpload:
+		return true
+	case ci.ReasonCheckout:
+		return rejected != nil && rejected.Source.Archive != ""
+	default:
+		return false
+	}
+}
+
+// checkBucket asks for an object that does not exist. S3 answers 403 for that if the caller
+// may not list the bucket.
+func (a *agent) checkBucket(ctx context.Context, rejected *supervisor.Assignment) error {
+	key := "host-check"
+	if rejected != nil {
+		path, err := logpath.Parse(rejected.LogPath)
+		if err == nil {
+			key = path.Key(key)
+		}
+	}
+	_, err := a.bucket.Stat(ctx, key)
+	kind := ci.KindOf(err)
+	if err == nil || kind == ci.NotFound || kind == ci.Forbidden {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,100 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"os"
+	"time"
+
+	"github.com/slipway-ci/slipway/agent/host"
+	"github.com/slipway-ci/slipway/agent/internal/health"
+	"github.com/slipway-ci/slipway/agent/supervisor"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/lifecycle"
+)
+
+// faultInterval is how often a fault is applied to the attempts that have not started.
+const faultInterval = time.Second
+
+// hostHealth is what the agent finds out about its own host. It never depends on the bucket, a
+// forge or a registry: only a coordinator can tell their outage from a fault of the host.
+type hostHealth struct {
+	checker health.Checker
+	disk    *health.DiskWatch
+	command *health.Command
+}
+
+// newHostHealth precedes the supervisor, which exists by the time anything changes.
+func (a *agent) newHostHealth() *hostHealth {
+	cfg := a.cfg
+	changed := func() { a.sup.Nudge() }
+	return &hostHealth{
+		disk: health.NewDiskWatch(cfg.Dir, func() float64 { return host.DiskFree(cfg.Dir) }, changed, cfg.Log),
+		command: health.NewCommand(health.CommandConfig{
+			Script: cfg.HealthCommand, Interval: cfg.HealthInterval, Timeout: cfg.HealthTimeout,
+			Env: append(os.Environ(), host.Mark(a.id())), Changed: changed, Log: cfg.Log,
+		}),
+	}
+}
+
+// refuses says why the host is not fit for steps, or "".
+func (h *hostHealth) refuses() string {
+	pending, commandFault := h.command.Status()
+	diskFault := h.disk.Fault()
+	switch {
+	case diskFault != nil:
+		return unhealthy(diskFault)
+	case commandFault != nil:
+		return unhealthy(commandFault)
+	case pending:
+		return "its health_command has not finished yet"
+	default:
+		return ""
+	}
+}
+
+func unhealthy(cause error) string { return ci.UnhealthyPrefix + health.Line(cause.Error()) }
+
+// Admit implements supervisor.Health. An attempt can be assigned before the first heartbeat
+// has reported the health command, so it waits for the command's first result.
+func (h *hostHealth) Admit(ctx context.Context) error {
+	err := h.command.AwaitFirst(ctx)
+	if err != nil {
+		return err
+	}
+	_, commandFault := h.command.Status()
+	return errors.Join(h.disk.Fault(), commandFault)
+}
+
+// ProbeDisk implements supervisor.Health.
+func (h *hostHealth) ProbeDisk() error { return h.disk.Probe() }
+
+// StepFailed implements supervisor.Health.
+func (h *hostHealth) StepFailed() { h.command.Trigger() }
+
+// watchHealth runs the host's checks until ctx ends.
+func (a *agent) watchHealth(ctx context.Context) error {
+	var g lifecycle.Group
+	g.Add("disk", a.health.disk.Run)
+	g.Add("command", a.health.command.Run)
+	g.Add("faults", func(ctx context.Context) error { return lifecycle.Every(ctx, faultInterval, a.applyFaults) })
+	return g.Run(ctx)
+}
+
+// applyFaults rejects the attempts that a faulty disk or engine keeps from starting.
+func (a *agent) applyFaults() {
+	diskFault := a.health.disk.Fault()
+	var engineFault error
+	if a.runtimes.watch != nil {
+		engineFault = a.runtimes.watch.fault()
+	}
+	if diskFault == nil && engineFault == nil {
+		return
+	}
+	a.sup.RejectUnstarted(func(attempt *supervisor.Assignment) error {
+		if diskFault == nil && attempt.NeedsEngine() {
+			return engineFault
+		}
+		return diskFault
+	})
+}

@@ -1,0 +1,110 @@
+package docker
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+)
+
+const (
+	// pullStall is how long a pull may wait for its registry without progress. The engine has no
+	// such limit once a download has begun.
+	pullStall = 2 * time.Minute
+	// pullBusy is the same while the engine unpacks layers, or queues them behind other pulls.
+	pullBusy = 15 * time.Minute
+)
+
+// pullWatch cancels a pull that makes no progress.
+type pullWatch struct {
+	timer  *time.Timer
+	layers map[string]layerProgress
+}
+
+type layerProgress struct {
+	status string
+	bytes  int64
+}
+
+// watchPull returns the context for a pull. The caller must call stop.
+func watchPull(ctx context.Context) (watched context.Context, w *pullWatch, stop func()) {
+	watched, cancel := context.WithCancelCause(ctx)
+	w = &pullWatch{layers: map[string]layerProgress{}}
+	w.timer = time.AfterFunc(pullStall, func() {
+		cancel(fmt.Errorf("timeout: the pull has made no progress for at least %s", pullStall))
+	})
+	return watched, w, func() {
+		w.timer.Stop()
+		cancel(nil)
+	}
+}
+
+// follow reads the engine's messages to their end, as pullEnd does.
+func (w *pullWatch) follow(body io.Reader) error {
+	return readProgress(body, w.note)
+}
+
+// note ignores repetitions: the containerd store reports a stalled layer ten times a second.
+func (w *pullWatch) note(m *progressMessage) {
+	now := layerProgress{m.Status, m.ProgressDetail.Current}
+	if w.layers[m.ID] == now {
+		return
+	}
+	w.layers[m.ID] = now
+	w.timer.Reset(w.limit())
+}
+
+func (w *pullWatch) limit() time.Duration {
+	downloading := false
+	local := false
+	for _, layer := range w.layers {
+		switch {
+		case layer.status == "Extracting":
+			return pullBusy
+		case layer.status == "Downloading", layer.status == "Pulling fs layer", strings.HasPrefix(layer.status, "Retrying"):
+			downloading = true
+		case layer.status == "Waiting", layer.status == "Verifying Checksum", layer.status == "Download complete":
+			local = true
+		}
+	}
+	if local && !downloading {
+		return pullBusy
+	}
+	return pullStall
+}
+
+// progressMessage is one message of the engine about a pull or a load.
+type progressMessage struct {
+	ID             string `json:"id"`
+	Status         string `json:"status"`
+	ProgressDetail struct {
+		Current int64 `json:"current"`
+	} `json:"progressDetail"`
+	Error       string `json:"error"`
+	ErrorDetail struct {
+		Message string `json:"message"`
+	} `json:"errorDetail"`
+}
+
+// readProgress passes each message to note. A failure is the last message.
+func readProgress(body io.Reader, note func(*progressMessage)) error {
+	decoder := json.NewDecoder(body)
+	for {
+		var m progressMessage
+		err := decoder.Decode(&m)
+		switch {
+		case errors.Is(err, io.EOF):
+			return nil
+		case err != nil:
+			return err
+		case m.ErrorDetail.Message != "":
+			return errors.New(m.ErrorDetail.Message)
+		case m.Error != "":
+			return errors.New(m.Error)
+		}
+		note(&m)
+	}
+}
