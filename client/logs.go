@@ -16,14 +16,17 @@ const pageRecords = 5000
 type Log struct {
 	Run, Step string
 	Attempt   int32 // number; 0 is the latest
-	// Cursor is behind which record to begin; empty is the beginning. The cursor of
-	// the n-th record is n.
+	// Cursor is behind which record to begin; empty is the beginning. It is one that
+	// Page received, or the number n for the n-th record.
 	Cursor string
 	Tail   int32 // with an empty Cursor: begin this many lines before the end
 	Follow bool  // go on until the log is over
 	// Page, unless nil, is called behind each piece of the log with the cursor to go
 	// on from.
 	Page func(cursor string) error
+	// Retried, unless nil, makes Logs continue with the step's later attempts if Attempt
+	// is 0. It is called with the number of each one, before that attempt's records.
+	Retried func(attempt int32) error
 }
 
 // Logs hands every record of an attempt's log to emit, once and in order. With
@@ -41,11 +44,20 @@ func (c *Client) Logs(ctx context.Context, l Log, emit func(*LogRecord) error) e
 		c.learn(ctx)
 	}
 	missing := 0.0
+	var attempt int32 // of the previous response
 	for {
 		res, err := c.runs.ReadLog(ctx, req)
 		if err != nil {
 			return err
 		}
+		retried := attempt != 0 && res.GetAttempt() > attempt
+		if retried && l.Retried != nil {
+			err = l.Retried(res.GetAttempt())
+			if err != nil {
+				return err
+			}
+		}
+		attempt = max(attempt, res.GetAttempt())
 		for _, r := range res.GetRecords() {
 			if err := emit(r); err != nil {
 				return err
@@ -60,11 +72,18 @@ func (c *Client) Logs(ctx context.Context, l Log, emit func(*LogRecord) error) e
 		if res.GetEnd() || !l.Follow && len(res.GetRecords()) == 0 {
 			return whole(missing)
 		}
-		if len(res.GetRecords()) > 0 || !behind(res.GetCursor(), req.GetCursor()) {
-			req.Cursor, req.Attempt = res.GetCursor(), res.GetAttempt()
+		if len(res.GetRecords()) > 0 || retried || !behind(res.GetCursor(), req.GetCursor()) {
+			req.Cursor = res.GetCursor()
+			if l.Retried == nil || !namesAttempt(req.GetCursor()) {
+				req.Attempt = res.GetAttempt()
+			}
 		}
 	}
 }
+
+// namesAttempt reports whether a cursor has the leading zeros that name its attempt.
+// The cursors of older coordinators have none.
+func namesAttempt(cursor string) bool { return len(cursor) > 1 && cursor[0] == '0' }
 
 // whole is the error of a log that was read to its end without so many lines.
 func whole(missing float64) error {

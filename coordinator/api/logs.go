@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"strconv"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -19,13 +18,59 @@ const (
 	maxTail        = 1_000_000
 )
 
-// ReadLog returns records of an attempt's log.
+// logRead is the progress of one ReadLog call.
+type logRead struct {
+	run      *ci.Run
+	step     string
+	cursor   logCursor
+	pinned   bool // the request names an attempt
+	limit    int
+	tail     int
+	waits    bool
+	deadline time.Time
+}
+
+// ReadLog returns records of one attempt's log. Unless the request names the attempt, a cursor
+// at the end of that log continues with the next attempt.
 func (a *API) ReadLog(ctx context.Context, req *pb.ReadLogRequest) (*pb.ReadLogResponse, error) {
+	read, err := a.beginLogRead(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		res, err := a.readAttempt(ctx, read)
+		if err != nil || read.pinned || !res.GetEnd() {
+			return res, err
+		}
+		hasRecords := len(res.GetRecords()) > 0
+		wait := time.Until(read.deadline)
+		if hasRecords {
+			wait = 0
+		}
+		read.run, err = a.until(ctx, read.run, wait, func(r *ci.Run) bool {
+			s := r.Step(read.step)
+			return s.State.Terminal() || attemptAfter(s, int(res.GetAttempt())) != nil
+		})
+		if err != nil {
+			return nil, err
+		}
+		s := read.run.Step(read.step)
+		next := attemptAfter(s, int(res.GetAttempt()))
+		res.End = next == nil && s.State.Terminal()
+		if next == nil || hasRecords {
+			return res, nil
+		}
+		read.cursor = logCursor{attempt: next.Number}
+		read.tail = 0
+	}
+}
+
+func (a *API) beginLogRead(ctx context.Context, req *pb.ReadLogRequest) (*logRead, error) {
 	limit, err := bounded(req.GetLimit(), defaultRecords, maxRecords)
 	if err != nil {
 		return nil, err
 	}
-	from, err := number(req.GetCursor(), "cursor")
+	cursor, err := parseLogCursor(req.GetCursor(), req.GetAttempt())
 	if err != nil {
 		return nil, err
 	}
@@ -36,40 +81,54 @@ func (a *API) ReadLog(ctx context.Context, req *pb.ReadLogRequest) (*pb.ReadLogR
 	if err != nil {
 		return nil, err
 	}
-	if _, err := findStep(r, req.GetStep()); err != nil {
-		return nil, err
-	}
-	deadline := time.Now().Add(seconds(req.GetWaitSeconds()))
-	at, err := a.begun(ctx, r, req.GetStep(), int(req.GetAttempt()), time.Until(deadline))
+	s, err := findStep(r, req.GetStep())
 	if err != nil {
 		return nil, err
 	}
-	res := &pb.ReadLogResponse{Cursor: strconv.FormatUint(from, 10)}
-	if at != nil {
-		res.Attempt = int32(at.Number)
-	}
-	if at == nil || at.Fence == 0 {
-		// Nothing was ever written, and nothing will be if it is over.
-		if r, err = a.again(ctx, r); err != nil {
-			return nil, err
+	if cursor.attempt == 0 {
+		cursor.attempt = 1
+		if n := len(s.Attempts); n > 0 {
+			cursor.attempt = s.Attempts[n-1].Number
 		}
-		s := r.Step(req.GetStep())
-		res.End = at == nil && s.State.Terminal() || at != nil && !at.Live()
+	}
+	read := &logRead{
+		run: r, step: req.GetStep(), cursor: cursor, pinned: req.GetAttempt() != 0, limit: limit,
+		waits: req.GetWaitSeconds() > 0, deadline: time.Now().Add(seconds(req.GetWaitSeconds())),
+	}
+	if req.GetCursor() == "" {
+		read.tail = int(req.GetTail())
+	}
+	return read, nil
+}
+
+// readAttempt reads one page at the cursor. Its End concerns only the cursor's attempt.
+func (a *API) readAttempt(ctx context.Context, read *logRead) (*pb.ReadLogResponse, error) {
+	at, err := a.begun(ctx, read)
+	if err != nil {
+		return nil, err
+	}
+	r := read.run
+	res := &pb.ReadLogResponse{Cursor: read.cursor.String()}
+	if at == nil {
+		res.End = r.Step(read.step).State.Terminal()
+		return res, nil
+	}
+	res.Attempt = int32(at.Number)
+	if at.Fence == 0 {
+		// Nothing was ever written, and nothing will be if it is over.
+		res.End = !at.Live()
 		return res, nil
 	}
 	q := LogQuery{
-		Path: a.path(r, req.GetStep(), at), Attempt: at.ID,
-		Over: func() (ci.LogManifest, bool) { return a.over(r.ID, req.GetStep(), at) },
-		From: int64(from), Limit: limit, Wait: max(0, time.Until(deadline)),
-	}
-	if req.GetCursor() == "" {
-		q.Tail = int(req.GetTail())
+		Path: a.path(r, read.step, at), Attempt: at.ID,
+		Over: func() (ci.LogManifest, bool) { return a.over(r.ID, read.step, at) },
+		From: read.cursor.records, Tail: read.tail, Limit: read.limit, Wait: max(0, time.Until(read.deadline)),
 	}
 	reading, done := a.changes.whileOpen(ctx)
 	defer done()
 	page, err := a.cfg.Logs.Read(reading, q)
 	if err != nil && ctx.Err() == nil && reading.Err() != nil {
-		if req.GetWaitSeconds() > 0 {
+		if read.waits {
 			return res, nil // the server stops: the caller asks the next one
 		}
 		// Who does not wait would take a page without lines for the end of the log.
@@ -78,26 +137,35 @@ func (a *API) ReadLog(ctx context.Context, req *pb.ReadLogRequest) (*pb.ReadLogR
 	if err != nil {
 		return nil, err
 	}
-	res.Records, res.Cursor, res.End = logRecords(page.Records), strconv.FormatInt(page.Next, 10), page.End
+	read.cursor.records = page.Next
+	res.Records = logRecords(page.Records)
+	res.Cursor = read.cursor.String()
+	res.End = page.End
 	res.Missing = float64(page.Missing)
 	return res, nil
 }
 
 // begun returns the attempt to read, waiting for it to be assigned: before that
 // it has no place for a log. It is nil when there is none.
-func (a *API) begun(ctx context.Context, r *ci.Run, step string, number int, wait time.Duration) (*ci.Attempt, error) {
-	var at *ci.Attempt
-	var err error
-	r, werr := a.until(ctx, r, wait, func(r *ci.Run) bool {
-		s := r.Step(step)
-		at, err = findAttempt(r, s, number)
-		return err != nil || s.State.Terminal() || at != nil && (at.Fence != 0 || !at.Live())
+func (a *API) begun(ctx context.Context, read *logRead) (*ci.Attempt, error) {
+	r, err := a.until(ctx, read.run, time.Until(read.deadline), func(r *ci.Run) bool {
+		at, err := read.attempt(r)
+		assigned := at != nil && (at.Fence != 0 || !at.Live())
+		return err != nil || assigned || r.Step(read.step).State.Terminal()
 	})
-	if werr != nil {
-		return nil, werr
+	if err != nil {
+		return nil, err
 	}
-	if wait <= 0 { // the condition was not asked
-		at, err = findAttempt(r, r.Step(step), number)
+	read.run = r
+	return read.attempt(r)
+}
+
+// attempt returns the cursor's attempt, or nil if it may still come or the step never ran.
+func (read *logRead) attempt(r *ci.Run) (*ci.Attempt, error) {
+	s := r.Step(read.step)
+	at, err := findAttempt(r, s, read.cursor.attempt)
+	if err != nil && !read.pinned && (len(s.Attempts) == 0 || !s.State.Terminal()) {
+		return nil, nil
 	}
 	return at, err
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
@@ -34,7 +33,7 @@ func (s logService) SearchLog(ctx context.Context, req *pb.SearchLogRequest) (*p
 	if err != nil {
 		return nil, err
 	}
-	from, err := number(req.GetCursor(), "cursor")
+	cursor, err := parseLogCursor(req.GetCursor(), req.GetAttempt())
 	if err != nil {
 		return nil, err
 	}
@@ -46,11 +45,11 @@ func (s logService) SearchLog(ctx context.Context, req *pb.SearchLogRequest) (*p
 	if err != nil {
 		return nil, err
 	}
-	q, _, err := s.locate(r, req.GetStep(), int(req.GetAttempt()))
+	q, attempt, err := s.locate(r, req.GetStep(), cursor.attempt)
 	if err != nil {
 		return nil, err
 	}
-	q.From = int64(from)
+	q.From = cursor.records
 	res, deadline := &pb.SearchLogResponse{}, time.Now().Add(logSearchFor)
 	for stop := false; !stop && !res.GetDone(); {
 		page, err := s.page(ctx, q)
@@ -70,7 +69,7 @@ func (s logService) SearchLog(ctx context.Context, req *pb.SearchLogRequest) (*p
 		}
 		res.Done = q.From >= page.Next && (page.End || len(page.Records) == 0)
 	}
-	res.Cursor = strconv.FormatInt(q.From, 10)
+	res.Cursor = logCursor{attempt: attempt.Number, records: q.From, bare: cursor.bare}.String()
 	return res, nil
 }
 

@@ -49,19 +49,19 @@ func TestReadLog(t *testing.T) {
 		}
 		return res
 	}
-	if res := read(&pb.ReadLogRequest{WaitSeconds: 0.05}); res.GetEnd() || res.GetAttempt() != 0 || res.GetCursor() != "0" {
+	if res := read(&pb.ReadLogRequest{WaitSeconds: 0.05}); res.GetEnd() || res.GetAttempt() != 0 || res.GetCursor() != "00" {
 		t.Errorf("nothing yet: %v", res)
 	}
 	at := b.attempt(run, "build")
 	b.ship(run, "build", at, 5)
 	live := read(&pb.ReadLogRequest{Limit: 3})
-	if len(live.GetRecords()) != 3 || live.GetCursor() != "3" || live.GetEnd() || live.GetAttempt() != 1 {
+	if len(live.GetRecords()) != 3 || live.GetCursor() != "03" || live.GetEnd() || live.GetAttempt() != 1 {
 		t.Errorf("live: %v", live)
 	}
 	if r := live.GetRecords()[0]; r.GetStream() != "stderr" || string(r.GetData()) != "line 0" || !r.GetPartial() || r.GetAt() == nil {
 		t.Errorf("record: %v", r)
 	}
-	if res := read(&pb.ReadLogRequest{Cursor: "3"}); len(res.GetRecords()) != 2 || res.GetCursor() != "5" || res.GetEnd() {
+	if res := read(&pb.ReadLogRequest{Cursor: "3"}); len(res.GetRecords()) != 2 || res.GetCursor() != "05" || res.GetEnd() {
 		t.Errorf("the rest: %v", res)
 	}
 	b.finish(run, "build", at, 0)
@@ -101,7 +101,7 @@ func TestReadLogEndsWithTheServer(t *testing.T) {
 	var g errgroup.Group
 	g.Go(func() error {
 		res, err := b.runs.ReadLog(t.Context(), &pb.ReadLogRequest{Run: run, Step: "build", Cursor: "0", WaitSeconds: 30})
-		if err == nil && (res.GetEnd() || res.GetCursor() != "0") {
+		if err == nil && (res.GetEnd() || res.GetCursor() != "00") {
 			t.Errorf("got %v", res)
 		}
 		return err

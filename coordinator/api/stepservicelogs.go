@@ -54,6 +54,10 @@ func (s stepLogService) ReadStepServiceLog(ctx context.Context, req *pb.ReadStep
 	if err := json.Unmarshal(answer.GetConsole(), &page); err != nil {
 		return nil, ci.Errorf(ci.Internal, "cannot decode the answer of agent %s: %w", at.Agent, err)
 	}
+	retried := req.GetAttempt() == 0 && len(step.Attempts) > 1
+	if retried && page.Total < int(res.GetNext()) {
+		return nil, ci.FieldErrorf(ci.Invalid, "from", "from counts the lines of an earlier attempt than %d: pass the response's attempt with it, or start again at 0", at.Number)
+	}
 	for _, line := range page.Lines {
 		res.Lines = append(res.Lines, valid(string(line)))
 	}

@@ -19,11 +19,13 @@ type LogOptions struct {
 	From        int64
 	Unavailable func(error)
 	Page        func() error // behind each page, before the next is asked for; nil: nothing
+	// Retried is as in slipway.Log.
+	Retried func(attempt int32) error
 }
 
 // ReadLog hands every record of an attempt's log to emit, once and in order.
 func ReadLog(ctx context.Context, cl *slipway.Client, ref Ref, opt LogOptions, emit func(*pb.LogRecord) error) error {
-	log := slipway.Log{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Tail: opt.Tail, Follow: opt.Follow}
+	log := slipway.Log{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Tail: opt.Tail, Follow: opt.Follow, Retried: opt.Retried}
 	if opt.From > 1 {
 		log.Cursor = strconv.FormatInt(opt.From-1, 10)
 	}

@@ -30,7 +30,8 @@ func Command(env *cli.Env) *cobra.Command {
 		Use:   "logs [RUN[/STEP[#NUMBER]]]",
 		Short: "Print the logs of a run or step",
 		Long: `Print the log of one step, or of every step of a run. RUN defaults to "latest", the newest
-run. The latest attempt is shown unless you add #NUMBER.
+run. The latest attempt is shown unless you add #NUMBER. Without #NUMBER, --follow
+continues with the step's retries.
 
 Control sequences other than colors are removed unless you pass --raw.
 On a terminal, --follow also shows unfinished lines, such as prompts.
@@ -104,6 +105,17 @@ func logHint(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 func stepLog(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.Ref, o options, prefix string) error {
 	out := bufio.NewWriterSize(env.Out, 64<<10)
 	o.log.Page = out.Flush
+	endLines := func() {}
+	if o.log.Follow {
+		o.log.Retried = func(attempt int32) error {
+			endLines()
+			err := out.Flush()
+			if !env.Quiet {
+				fmt.Fprintf(env.Err, "step %s is retried: attempt %d\n", ref.Step, attempt)
+			}
+			return err
+		}
+	}
 	if env.Output == "json" || env.Output == "jsonl" || env.Output == "yaml" {
 		return readLog(ctx, env, cl, ref, o, func(r *pb.LogRecord) error {
 			line, err := cli.ToJSON(r)
@@ -123,6 +135,7 @@ func stepLog(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 			broken = err
 		}
 	}}
+	endLines = lines.Flush
 	if o.log.Follow && !o.raw {
 		o.log.Page = func() error {
 			err := out.Flush()
