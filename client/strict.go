@@ -9,14 +9,20 @@ import (
 )
 
 // sender returns the function that sends a request. An older coordinator ignores an unknown field in
-// the binary encoding and refuses it in JSON, so a request with no_cache is sent as JSON. Unlike
+// the binary encoding and refuses it in JSON, so a request with no_cache or log_path is sent as JSON. Unlike
 // a check before the call, this also holds when the leader changes in between.
 func (c *Client) sender(msg any, binary connect.UnaryFunc) connect.UnaryFunc {
-	run, ok := msg.(interface{ GetNoCache() bool })
-	if !ok || !run.GetNoCache() {
+	run, isRun := msg.(interface{ GetNoCache() bool })
+	files, isFiles := msg.(interface{ GetLogPath() bool })
+	strict := (isRun && run.GetNoCache()) || (isFiles && files.GetLogPath())
+	if !strict {
 		return binary
 	}
 	switch msg := msg.(type) {
+	case *pb.ListArtifactsRequest:
+		return sendJSON[pb.ListArtifactsResponse](c, msg)
+	case *pb.GetArtifactRequest:
+		return sendJSON[pb.GetArtifactResponse](c, msg)
 	case *pb.SubmitRunRequest:
 		return sendJSON[pb.SubmitRunResponse](c, msg)
 	case *pb.RunRepoRequest:

@@ -183,6 +183,8 @@ type Config struct {
 	Images *registry.Registry
 	// Backups is the bucket from which backups are downloaded. Optional.
 	Backups objectstore.Bucket
+	// StepFiles is the bucket from which the files in LOG_PATH are downloaded. Optional.
+	StepFiles objectstore.Bucket
 	// Templates reads the templates of resource types. Optional.
 	Templates Templates
 	// AWSAccounts and AWSChecks reach the accounts of environments. Optional.

@@ -174,6 +174,9 @@ func (a *API) ListArtifacts(ctx context.Context, req *pb.ListArtifactsRequest) (
 	if err != nil {
 		return nil, err
 	}
+	if req.GetLogPath() {
+		return a.listStepFiles(ctx, r, req)
+	}
 	all, err := a.artifacts(ctx, r, req.GetStep(), int(req.GetAttempt()))
 	if err != nil {
 		return nil, err
@@ -241,6 +244,9 @@ func (a *API) GetArtifact(ctx context.Context, req *pb.GetArtifactRequest) (*pb.
 	r, err := a.find(ctx, a.cfg.Store.View(), req.GetRun())
 	if err != nil {
 		return nil, err
+	}
+	if req.GetLogPath() {
+		return a.getStepFile(ctx, r, req)
 	}
 	all, err := a.artifacts(ctx, r, req.GetStep(), int(req.GetAttempt()))
 	if err != nil {

@@ -118,7 +118,7 @@ func newBed(t *testing.T) *bed {
 		Links: links.New(links.Config{Store: b.store, Proposer: b.log}),
 		Store: b.store, Proposer: b.log,
 		Caller: func(ctx context.Context) Caller { return Caller(auth.From(ctx)) },
-		Logs:   adapter{logs.New(logs.Config{Bucket: b.bucket, Tailer: quietAgents{&b.asked}, Log: quiet})}, Uploads: b.bucket,
+		Logs:   adapter{logs.New(logs.Config{Bucket: b.bucket, Tailer: quietAgents{&b.asked}, Log: quiet})}, Uploads: b.bucket, StepFiles: b.bucket,
 		Old: events.New(b.bucket, "p/c1/events"), Archive: oldRuns{archive.New(b.bucket, "s3://bucket/p/c1", b.seed)}, Explainer: &b.why, Leader: func() (string, bool) { return "127.0.0.1:1", b.leader },
 		Now: func() ci.ClusterTime { return b.store.View().Stamp().Cluster }, Ready: b.ready,
 		Audit: archive.New(b.bucket, "s3://bucket/p/c1", b.seed),

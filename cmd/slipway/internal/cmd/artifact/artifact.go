@@ -30,8 +30,9 @@ func Command(env *cli.Env) *cobra.Command {
 }
 
 func listCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
-		Use:     "ls RUN[/STEP]",
+	var logPath bool
+	cmd := &cobra.Command{
+		Use:     "ls RUN[/STEP[#NUMBER]]",
 		Aliases: []string{"list"},
 		Short:   "List the artifacts of a run or a step",
 		Args:    cli.Exactly(1, "a run or a step"),
@@ -47,24 +48,33 @@ func listCommand(env *cli.Env) *cobra.Command {
 			if ref.Run, err = runview.ResolveRef(cmd.Context(), env, cl, ref, runview.ToRead); err != nil {
 				return err
 			}
-			res, err := cl.Runs().ListArtifacts(cmd.Context(), &pb.ListArtifactsRequest{Run: ref.Run, Step: ref.Step})
+			res, err := cl.Runs().ListArtifacts(cmd.Context(), &pb.ListArtifactsRequest{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, LogPath: logPath})
 			if err != nil {
 				return err
 			}
 			return cli.PrintList(env, res, res.GetArtifacts(), (*pb.Artifact).GetPath, func() error {
 				if len(res.GetArtifacts()) == 0 {
-					_, err := fmt.Fprintln(env.Out, "no artifacts")
+					none := "no artifacts"
+					if logPath {
+						none = "no files in LOG_PATH"
+					}
+					_, err := fmt.Fprintln(env.Out, none)
 					return err
 				}
-				return printTable(env.Out, res.GetArtifacts())
+				return printTable(env.Out, res.GetArtifacts(), logPath)
 			})
 		},
 	}
+	cmd.Flags().BoolVar(&logPath, "log-path", false, "list the files that steps wrote to $LOG_PATH instead")
+	return cmd
 }
 
-// printTable has a column for the expiry only if a file has one.
-func printTable(w io.Writer, artifacts []*pb.Artifact) error {
-	header := []string{"STEP", "PATH", "SIZE", "SHA256"}
+// printTable has a column for the expiry only if a file has one. Files in LOG_PATH have no checksum.
+func printTable(w io.Writer, artifacts []*pb.Artifact, logPath bool) error {
+	header := []string{"STEP", "PATH", "SIZE"}
+	if !logPath {
+		header = append(header, "SHA256")
+	}
 	if slices.ContainsFunc(artifacts, func(a *pb.Artifact) bool { return a.GetExpiresAt() != nil }) {
 		header = append(header, "EXPIRES")
 	}
@@ -84,13 +94,15 @@ func printTable(w io.Writer, artifacts []*pb.Artifact) error {
 
 func getCommand(env *cli.Env) *cobra.Command {
 	var to string
+	var logPath bool
 	cmd := &cobra.Command{
 		Use:   "get RUN[/STEP[#NUMBER]] PATH",
 		Short: "Download an artifact or a directory of them, and verify checksums",
 		Example: `  slipway artifact get 01k3/build app/out/app
   slipway artifact get 01k3/build dist --to site
   slipway artifact get 01k3/build .
-  slipway artifact get 01k3 report/junit.xml --to -`,
+  slipway artifact get 01k3 report/junit.xml --to -
+  slipway artifact get 01k3/test#1 . --log-path --to first-attempt`,
 		Args: cli.Exactly(2, "a run or a step, and the artifact's path"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ref, err := runview.ParseRef(args[0])
@@ -104,9 +116,9 @@ func getCommand(env *cli.Env) *cobra.Command {
 			if ref.Run, err = runview.ResolveRef(cmd.Context(), env, cl, ref, runview.ToRead); err != nil {
 				return err
 			}
-			res, err := cl.Runs().GetArtifact(cmd.Context(), &pb.GetArtifactRequest{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Path: path.Clean(args[1])})
+			res, err := cl.Runs().GetArtifact(cmd.Context(), &pb.GetArtifactRequest{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Path: path.Clean(args[1]), LogPath: logPath})
 			if ci.KindOf(err) == ci.NotFound {
-				list := &pb.ListArtifactsRequest{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Directory: path.Clean(args[1]), WithUrls: true}
+				list := &pb.ListArtifactsRequest{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Directory: path.Clean(args[1]), WithUrls: true, LogPath: logPath}
 				if found, err := fetchDirectory(cmd.Context(), env, cl.Runs().ListArtifacts, list, to); found || err != nil {
 					return err
 				}
@@ -118,6 +130,7 @@ func getCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "", "write to the file or directory `PATH`, or - for standard output (default the artifact's base name in the current directory)")
+	cmd.Flags().BoolVar(&logPath, "log-path", false, "download from the files that the step wrote to $LOG_PATH instead; they have no checksums")
 	return cmd
 }
 
@@ -141,7 +154,11 @@ func fetch(ctx context.Context, env *cli.Env, res *pb.GetArtifactResponse, to st
 		if env.Quiet {
 			return nil
 		}
-		_, err := fmt.Fprintf(env.Out, "%s: %s, sha256 %s\n", to, render.Size(a.GetSize()), a.GetSha256())
+		checksum := ""
+		if a.GetSha256() != "" {
+			checksum = ", sha256 " + a.GetSha256()
+		}
+		_, err := fmt.Fprintf(env.Out, "%s: %s%s\n", to, render.Size(a.GetSize()), checksum)
 		return err
 	})
 }

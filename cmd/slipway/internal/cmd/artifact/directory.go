@@ -23,7 +23,8 @@ import (
 // downloads is the number of files that are fetched concurrently.
 const downloads = 8
 
-var storeClient = &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: downloads}}
+// storeClient does not decompress, so a file that was stored with a Content-Encoding keeps its bytes.
+var storeClient = &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: downloads, DisableCompression: true}}
 
 type lister func(context.Context, *pb.ListArtifactsRequest) (*pb.ListArtifactsResponse, error)
 
@@ -47,6 +48,9 @@ func fetchDirectory(ctx context.Context, env *cli.Env, list lister, req *pb.List
 	}
 	defer func() { _ = root.Close() }()
 	all, size := &pb.ListArtifactsResponse{Total: page.GetTotal()}, 0.0
+	if req.GetStep() != "" && len(page.GetArtifacts()) > 0 {
+		req.Attempt = page.GetArtifacts()[0].GetAttempt() // a retry must not supply the later pages
+	}
 	for len(page.GetUrls()) > 0 {
 		if err := fetchPage(ctx, root, req.GetDirectory(), page); err != nil {
 			return true, err

@@ -1,0 +1,130 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/objectstore"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// writeFiles puts objects below an attempt's LOG_PATH.
+func (b *bed) writeFiles(run, step string, at *ci.Attempt, names ...string) {
+	b.t.Helper()
+	location := b.api.path(b.store.View().Run(ci.RunID(run)), step, at)
+	for _, name := range names {
+		b.put(location.Key(name), []byte(name))
+	}
+}
+
+func TestStepFiles(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	run := b.submit().GetId()
+	first := b.attempt(run, "build")
+	b.writeFiles(run, "build", first, "first.txt")
+	b.endAttempt(run, first, state.PhaseFinal, ci.AttemptFailed)
+	second := b.attempt(run, "build")
+	b.writeFiles(run, "build", second, "a b/ü#?.txt", "artifacts0", "both", "log/own.txt")
+	b.writeFiles(run, "build", second, "status.json", "log/000001.ndjson.zst", "marker/", "../up", `back\slash`, "line\nbreak", "bad\xff")
+	for i := range objectstore.ListPage + 1 {
+		b.writeFiles(run, "build", second, fmt.Sprint("artifacts/", i))
+	}
+	b.endAttempt(run, second, state.PhaseFinal, ci.AttemptFailed)
+	b.finish(run, "build", b.attempt(run, "build"), 0)
+	test := b.attempt(run, "test")
+	b.writeFiles(run, "test", test, "both")
+	b.finish(run, "test", test, 0)
+	b.do(&state.SetRun{Run: ci.RunID(run), State: ci.RunPassed})
+	b.archive(0)
+
+	for name, c := range map[string]struct {
+		req  *pb.ListArtifactsRequest
+		want []string
+	}{
+		"the latest attempt with files": {&pb.ListArtifactsRequest{}, []string{"build#2 a b/ü#?.txt", "build#2 artifacts0", "build#2 both", "build#2 log/own.txt", "test#1 both"}},
+		"a chosen attempt":              {&pb.ListArtifactsRequest{Step: "build", Attempt: 1}, []string{"build#1 first.txt"}},
+		"a directory":                   {&pb.ListArtifactsRequest{Directory: "log", WithUrls: true}, []string{"build#2 log/own.txt"}},
+		"the artifacts":                 {&pb.ListArtifactsRequest{Directory: "artifacts", WithUrls: true}, nil},
+	} {
+		c.req.Run = run
+		c.req.LogPath = true
+		res, err := b.runs.ListArtifacts(t.Context(), c.req)
+		var got []string
+		for _, f := range res.GetArtifacts() {
+			got = append(got, fmt.Sprintf("%s#%d %s", f.GetStep(), f.GetAttempt(), f.GetPath()))
+		}
+		if err != nil || !slices.Equal(got, c.want) {
+			t.Errorf("%s: %q, %v; want %q", name, got, err, c.want)
+		}
+	}
+	file, err := b.runs.GetArtifact(t.Context(), &pb.GetArtifactRequest{Run: run, Step: "build", Attempt: 1, Path: "first.txt", LogPath: true})
+	if err != nil || !strings.Contains(file.GetUrl(), "first.txt") || file.GetArtifact().GetSize() != 9 {
+		t.Errorf("a file of the first attempt: %v, %v", file, err)
+	}
+	for name, kind := range map[string]ci.Kind{
+		"both": ci.Invalid, "../up": ci.Invalid, "log/../artifacts/1": ci.Invalid, "/both": ci.Invalid,
+		"artifacts/1": ci.NotFound, "status.json": ci.NotFound, "first.txt": ci.NotFound, ".": ci.NotFound,
+	} {
+		_, err := b.runs.GetArtifact(t.Context(), &pb.GetArtifactRequest{Run: run, Path: name, LogPath: true})
+		wantErr(t, name, err, kind, "LOG_PATH")
+	}
+	_, err = b.runs.ListArtifacts(t.Context(), &pb.ListArtifactsRequest{Run: run, Directory: "../..", LogPath: true})
+	wantErr(t, "a directory above", err, ci.Invalid, "LOG_PATH")
+}
+
+func TestStepFilesArePaged(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	run := b.submit().GetId()
+	at := b.attempt(run, "build")
+	const count = objectstore.ListPage + 5
+	for i := range count {
+		b.writeFiles(run, "build", at, fmt.Sprint("many/", i))
+	}
+	seen := map[string]bool{}
+	req := &pb.ListArtifactsRequest{Run: run, LogPath: true, WithUrls: true}
+	for req.GetOffset() < count {
+		res, err := b.runs.ListArtifacts(t.Context(), req)
+		if err != nil || res.GetTotal() != count || len(res.GetUrls()) == 0 {
+			t.Fatalf("at %d: a total of %d, %v", req.GetOffset(), res.GetTotal(), err)
+		}
+		for _, url := range res.GetUrls() {
+			seen[url] = true
+		}
+		req.Offset += int32(len(res.GetUrls()))
+	}
+	if len(seen) != count {
+		t.Errorf("got %d different URLs, want %d", len(seen), count)
+	}
+}
+
+func TestStepFilesOfAStepWithSecrets(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	r := b.reported("")
+	run := string(r.ID)
+	b.writeFiles(run, "unit", r.Step("unit").Attempts[0], "report.json")
+	b.do(&state.CreateTenant{Tenant: ci.Tenant{ID: "other"}})
+	viewer, _ := b.as("vic", ci.RoleViewer, ci.DefaultTenant)
+	member, _ := b.as("max", ci.RoleMember, ci.DefaultTenant)
+	outsider, _ := b.as("sue", ci.RoleAdmin, "other")
+	get := &pb.GetArtifactRequest{Run: run, Path: "report.json", LogPath: true}
+	_, err := member.GetArtifact(t.Context(), get)
+	if err != nil {
+		t.Errorf("a member: %v", err)
+	}
+	_, err = viewer.GetArtifact(t.Context(), get)
+	wantErr(t, "a viewer", err, ci.Forbidden, "role member")
+	_, err = outsider.GetArtifact(t.Context(), get)
+	wantErr(t, "another tenant", err, ci.NotFound, "")
+	list, err := viewer.ListArtifacts(t.Context(), &pb.ListArtifactsRequest{Run: run, LogPath: true, WithUrls: true})
+	if err != nil || len(list.GetUrls()) != 0 {
+		t.Errorf("a viewer's URLs: %v, %v", list, err)
+	}
+}
