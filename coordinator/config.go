@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"cmp"
+	"encoding/json"
 	"log/slog"
 	"net"
 	"net/http"
@@ -54,6 +55,8 @@ type Config struct {
 	// RejoinWindow is how long after its certificate's expiry an agent may rejoin. The default is
 	// DefaultRejoinWindow, and a negative value turns rejoining off.
 	RejoinWindow time.Duration
+	// SharedSettings are what `slipway coordinator install --join` adopts from this node, by configuration key.
+	SharedSettings map[string]json.RawMessage
 
 	Bucket objectstore.Config
 	Prefix string // of every key in the bucket; may be empty

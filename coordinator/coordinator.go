@@ -296,7 +296,7 @@ func (c *coordinator) wire() {
 	c.join = join.New(join.Config{
 		Store: c.store, Proposer: c.node, Verify: c.node.Verify, Ready: c.begun, Authority: cfg.Authority, Life: cfg.NodeCertificates,
 		Kit: c.kit, Refused: c.audit("node.admit"), Log: cfg.Log,
-		RejoinWindow: cfg.RejoinWindow, RejoinRefused: c.audit("node.rejoin"),
+		RejoinWindow: cfg.RejoinWindow, RejoinRefused: c.audit("node.rejoin"), SharedSettings: cfg.SharedSettings,
 	})
 	c.dispatch = dispatch.New(dispatch.Config{
 		Store: c.store, Proposer: c.node, Verify: c.node.Verify, Ready: c.begun, Now: c.node.Now, Renew: c.join.Renew, Root: c.root, Mark: cfg.kitStore(pki.RoleAgent).Mark(),

@@ -13,7 +13,7 @@ import (
 // onThisHost lets the script run without root, over files of a test.
 const onThisHost = `
 cd "$1"
-program=$1/slipway unit=$1/unit platform=$(here) token=T
+program=$1/slipway unit=$1/unit packaged_unit=$1/packaged platform=$(here) token=T
 id() { echo 0; }
 get_program() { new=true; }
 put_program() { :; }

@@ -1,10 +1,12 @@
 #!/bin/sh
-# Makes this host an agent of a Slipway cluster, or with --uninstall undoes it. A
-# coordinator serves this script with @...@ filled in, and `slipway agent token create`
-# prints the line that fetches, checks and runs it:
+# Makes this host an agent or a coordinator of a Slipway cluster, according to the token.
+# --uninstall removes the agent. A coordinator serves this script with @...@ filled in, and
+# `slipway agent token create` prints the line that fetches, checks and runs it:
 #
-#   (echo token=TOKEN; cat install.sh) | sh -s -- URL HOST:PORT [FLAGS of slipway agent join]
+#   (echo token=TOKEN; cat install.sh) | sh -s -- URL HOST:PORT [FLAGS]
 #   sh -s -- --uninstall
+#
+# FLAGS are those of `slipway agent join` or `slipway coordinator install`.
 #
 # It may be run again: what is done already is left as it is. A host that the cluster does
 # not let in keeps the program that it has.
@@ -16,8 +18,12 @@ sha256=@SHA256@ # of the program; the line vouches for this script, and so for i
 program=/usr/local/bin/slipway
 unit=/etc/systemd/system/slipway-agent.service
 data=/var/lib/slipway/agent
+packaged=/usr/bin/slipway
+packaged_unit=/usr/lib/systemd/system/slipway-agent.service
+messages=1   # the file descriptor of say
+action=start # restart once the program or the unit has changed
 
-say() { echo "slipway: $*"; }
+say() { echo "slipway: $*" >&"$messages"; }
 die() { echo "slipway: $*" >&2; exit 1; }
 has() { command -v "$1" >/dev/null 2>&1; }
 systemd() { [ -d /run/systemd/system ] && has systemctl; }
@@ -26,7 +32,7 @@ sum() { sha256sum "$1" | cut -c1-64; }
 # fetch URL FILE. Nobody's certificate is looked at: the hash of what comes is.
 fetch() {
 	if has curl; then
-		curl -fsSk -o "$2" "$1"
+		curl -fsSkg -o "$2" "$1"
 	elif has wget; then
 		wget -q --no-check-certificate -O "$2" "$1"
 	else
@@ -45,6 +51,9 @@ here() {
 
 # get_program URL: $new is the program, beside its place or there already.
 get_program() {
+	if [ ! -e "$program" ] && [ -f "$packaged" ] && [ "$(sum "$packaged")" = "$sha256" ]; then
+		program=$packaged # a copy would hide the package's upgrades
+	fi
 	if [ -f "$program" ] && [ "$(sum "$program")" = "$sha256" ]; then
 		new=$program
 		say "$program is $version already"
@@ -63,6 +72,7 @@ put_program() {
 	[ "$new" != "$program" ] || return 0
 	mv -f "$new" "$program"
 	trap - EXIT
+	action=restart
 	say "$program is $version"
 }
 
@@ -105,11 +115,23 @@ start() {
 		say "there is no systemd here: let what starts services on this host run: $program agent run --data $data"
 		return
 	fi
-	write_unit >"$unit"
-	systemctl daemon-reload
+	if ! has_unit; then
+		write_unit >"$unit"
+		systemctl daemon-reload
+		action=restart
+	fi
 	systemctl enable slipway-agent.service
-	systemctl restart slipway-agent.service # steps run on
+	systemctl "$action" slipway-agent.service # steps run on
 	say "the agent runs: systemctl status slipway-agent"
+}
+
+# has_unit succeeds if the installed unit, or else the package's, runs the agent of $data.
+has_unit() {
+	if [ -f "$unit" ]; then
+		[ "$(cat "$unit")" = "$(write_unit)" ]
+	else
+		[ -f "$packaged_unit" ] && [ "$data" = /var/lib/slipway/agent ]
+	fi
 }
 
 write_unit() {
@@ -126,8 +148,10 @@ uninstall() {
 		systemctl disable --now slipway-agent.service
 		rm -f "$unit"
 		systemctl daemon-reload
+	elif systemd && [ -f "$packaged_unit" ]; then
+		systemctl disable --now slipway-agent.service
 	fi
-	rm -f "$program" "$program.old"
+	[ -e /etc/slipway/coordinator.yaml ] || rm -f "$program" "$program.old" # a coordinator needs it
 	say "the agent is uninstalled; $data stays, with the certificate of this host: delete it, and close the door with: slipway agent remove NAME"
 }
 
@@ -138,9 +162,21 @@ main() {
 		return
 	fi
 	[ $# -ge 2 ] && [ -n "${token-}" ] || die "three things are needed: the URL of a coordinator's API, the HOST:PORT of its node port, and before this script a line token=TOKEN"
-	[ "$(here)" = "$platform" ] || die "this host is $(here), and the coordinator has a program for $platform alone: copy one for $(here) to $program, then: slipway agent join $2 --token TOKEN"
+	case "$token" in
+	SWJ1.coordinator.*)
+		join="coordinator install --join"
+		messages=2 # standard output may be JSON
+		;;
+	*) join="agent join" ;;
+	esac
+	[ "$(here)" = "$platform" ] || die "this host is $(here), and the coordinator has a program for $platform alone: copy one for $(here) to $program, then: slipway $join $2 --token TOKEN"
 	get_program "$1"
 	shift
+	if [ "$join" != "agent join" ]; then
+		# It installs its own binary and unit once its checks have passed.
+		SLIPWAY_JOIN_TOKEN=$token "$new" coordinator install --join "$@"
+		return
+	fi
 	SLIPWAY_JOIN_TOKEN=$token "$new" agent join "$@"
 	put_program
 	joined_folder "$@"

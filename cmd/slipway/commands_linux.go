@@ -8,6 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/agentd"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/coordinatord"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/hostcheck"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/installer"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/demo"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/dev"
 )
@@ -23,12 +24,14 @@ func maybeStepInit() {
 }
 
 func newServerCommands(env *cli.Env) serverCommands {
+	coordinator := coordinatord.Command(env)
+	coordinator.AddCommand(installer.Command(env))
 	return serverCommands{
 		dev:            dev.Command(env),
 		s3dev:          dev.S3Command(env),
 		demo:           demo.Command(env),
 		doctor:         hostcheck.Command(env),
-		coordinator:    coordinatord.Command(env),
+		coordinator:    coordinator,
 		clusterRecover: coordinatord.RecoverCommand(env),
 		agentJoin:      agentd.JoinCommand(env),
 		agentRun:       agentd.RunCommand(env),

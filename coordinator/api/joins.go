@@ -75,14 +75,12 @@ func (a *API) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReques
 	res := &pb.CreateJoinTokenResponse{
 		JoinToken: wire.JoinToken(made, a.cfg.Now()), Secret: secret.String(), Addresses: a.cfg.Joins.NodePorts(),
 	}
-	if t.Role == ci.NodeAgent {
-		url, sum, err := a.cfg.Joins.InstallScript()
-		if err != nil { // the token is good all the same
-			a.cfg.Log.WarnContext(ctx, "cannot add an install command to a join token", "error", err)
-			return res, nil
-		}
-		res.Install = &pb.InstallScript{Url: url, Sha256: sum}
+	url, sum, err := a.cfg.Joins.InstallScript()
+	if err != nil { // the token is good all the same
+		a.cfg.Log.WarnContext(ctx, "cannot add an install command to a join token", "error", err)
+		return res, nil
 	}
+	res.Install = &pb.InstallScript{Url: url, Sha256: sum}
 	return res, nil
 }
 

@@ -1,5 +1,5 @@
 // Package install hands out this coordinator's own program, and the script that
-// makes a bare host an agent with it.
+// makes a bare host an agent or a coordinator with it.
 //
 //	terminal of an admin ──sha256 in the line──> script ──sha256 in it──> program ──hash of the
 //	authority in the join token──> cluster

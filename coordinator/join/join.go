@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"log/slog"
 	"maps"
 	"time"
@@ -38,7 +39,7 @@ type Config struct {
 	// Authority signs. Without one nobody joins here, and nobody is renewed.
 	Authority *pki.Authority
 	// Kit returns what every node of the role gets alike: whom to call, the gossip
-	// key, the bucket, for coordinators the secret.
+	// key, the bucket, for coordinators the secret. Seeds and Coordinators have the same order.
 	Kit func(role pki.Role) (join.Kit, error)
 	// Refused is told of each refusal, to log and audit it: who was refused, as far
 	// as that is known, and why. Optional.
@@ -50,6 +51,8 @@ type Config struct {
 	RejoinWindow time.Duration
 	// RejoinRefused is Refused for agents that rejoin. Optional.
 	RejoinRefused func(ctx context.Context, principal, why string)
+	// SharedSettings are what a joining coordinator adopts, by configuration key. Optional.
+	SharedSettings map[string]json.RawMessage
 }
 
 // Service serves JoinService.
@@ -90,7 +93,7 @@ func (s *Service) join(ctx context.Context, req *pb.JoinRequest) (*pb.Kit, error
 		return nil, err
 	}
 	if !s.cfg.Authority.Trusts(token.Pin) {
-		return nil, ci.FieldErrorf(ci.Forbidden, "token", "this join token is for another cluster, or was created before the CA was replaced: create another")
+		return nil, errOtherCluster()
 	}
 	if want := pki.Role(req.GetRole()); want != token.Role {
 		return nil, ci.FieldErrorf(ci.Forbidden, "role", "this join token lets %ss in, and the call asks for %q", token.Role, want)

@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/slipway-ci/slipway/internal/preflight"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -31,12 +32,13 @@ func callerOf(ctx context.Context) string {
 	return host
 }
 
-// Handler serves JoinService and RejoinService, and nothing else.
+// Handler serves JoinService, RejoinService and the preflight check, and nothing else.
 func (s *Service) Handler() http.Handler {
 	opts := append(wire.HandlerOptions(s.cfg.Log), connect.WithReadMaxBytes(maxMessage))
 	mux := http.NewServeMux()
 	mux.Handle(slipwayv1connect.NewJoinServiceHandler(s, opts...))
 	mux.Handle(slipwayv1connect.NewRejoinServiceHandler(rejoinService{s}, opts...))
+	mux.HandleFunc("POST "+preflight.Path, s.servePreflight)
 	say := connect.NewErrorWriter()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host, _, err := net.SplitHostPort(r.RemoteAddr)

@@ -3,7 +3,6 @@
 package installs
 
 import (
-	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -40,34 +39,31 @@ func TestE2EDrills(t *testing.T) {
 		f(b)
 		t.Logf("%s: %s", title, time.Since(begin).Round(time.Second))
 	}
-	const secretFile = "/var/lib/slipway/coordinator/cluster.secret"
-	secret := func(to ...string) {
-		text := strings.TrimSpace(l.on("ci-1", "base64 -w0 "+secretFile))
-		for _, name := range to {
-			l.on(name, fmt.Sprintf("install -o slipway -m 600 <(base64 -d <<<%s) %s", text, secretFile))
-		}
+	for name, zone := range map[string]string{"ci-1": "a", "ci-2": "b", "ci-3": "c", "ci-4": "c"} {
+		l.on(name, "export ZONE="+zone)
 	}
-	// lose takes all that coordinators have, but for the secret, of which there is a copy.
+	// lose takes all that coordinators have. ci-1 keeps the secret, of which there is a copy.
 	lose := func(names ...string) {
 		for _, name := range names {
-			l.hosts[name].must("systemctl stop slipway-coordinator; find /var/lib/slipway/coordinator -mindepth 1 ! -name cluster.secret -delete")
+			l.hosts[name].must(`systemctl stop slipway-coordinator; rm /etc/slipway/coordinator.yaml; cd /var/lib/slipway/coordinator
+				find . -mindepth 1 ! -name cluster.secret -delete; [ "$(hostname)" = ci-1 ] || rm cluster.secret`)
 		}
 	}
-	found := func(b []block) {
-		l.follow(b[1])
-		l.hosts["ci-1"].until("the cluster is made", func() bool {
-			_, err := l.hosts["ci-1"].try("test -s /var/lib/slipway/coordinator/token")
-			return err == nil
-		})
-		l.follow(b[2])
-		l.until("ci-1", "slipway cluster status", "3 vote; 3 answer")
-	}
 	var making []block
+	// add runs the coordinator line in printed on each host.
+	add := func(printed string, names ...string) {
+		for _, name := range names {
+			l.hosts[name].env = append(l.hosts[name].env, "LINE="+printedLine(t, printed, "coordinator"))
+			l.on(name, "COORDINATOR_LINE=$LINE; unset LINE\n"+making[1].script)
+		}
+	}
+	found := func(others ...string) {
+		add(l.follow(making[0]), others...)
+		l.until("ci-1", making[2].script, "3 vote; 3 answer")
+	}
 	timed("Create a three-node cluster", func(b []block) {
 		making = b
-		l.follow(b[0])
-		secret("ci-2", "ci-3")
-		found(b)
+		found(b[1].where...)
 	})
 
 	timed("Add or remove a build host", func(b []block) {
@@ -105,11 +101,11 @@ func TestE2EDrills(t *testing.T) {
 	}
 
 	timed("Replace a coordinator", func(b []block) {
-		secret("ci-4")
+		l.on("ci-4", "apt-get install -y ./newer/slipway_*.deb")
 		l.on("ci-1", `OLD_NODE=$(slipway cluster members | awk '/ 10.77.0.3:/ {print $1}'); export OLD_NODE`)
-		l.on("ci-4", making[1].script)
+		add(l.follow(b[0]), "ci-4")
 		l.hosts["ci-3"].must("systemctl disable --now slipway-coordinator")
-		l.follow(b[0])
+		l.follow(b[1])
 		l.until("ci-1", "slipway cluster status", "3 vote; 3 answer")
 	})
 	l.on("ci-1", "touch stop; tail --pid=$SHORTS -f /dev/null")
@@ -127,21 +123,18 @@ func TestE2EDrills(t *testing.T) {
 		lose("ci-2", "ci-4")
 		l.follow(b[0])
 		l.follow(b[1])
-		for _, name := range []string{"ci-2", "ci-4"} {
-			l.hosts[name].must("systemctl start slipway-coordinator")
-		}
+		add(l.on("ci-1", "slipway cluster token create --uses 2"), "ci-2", "ci-4")
 		l.until("ci-1", "slipway cluster status; slipway runs show $LONG", "3 vote; 3 answer", "passed")
 	})
 
 	timed("Back up, and restore into a new cluster", func(b []block) {
-		l.on("ci-1", `export BEFORE=$SLIPWAY_TOKEN CLUSTER=$(slipway cluster status | awk '/^cluster/ {print $2}')`)
+		l.on("ci-1", `export BEFORE=$(cat /var/lib/slipway/coordinator/token) CLUSTER=$(slipway cluster status | awk '/^cluster/ {print $2}')`)
 		l.on("ci-1", "echo open-sesame | slipway secret set KEY")
 		l.follow(b[0])
 		l.follow(b[1])
 		lose("ci-1", "ci-2", "ci-4")
 		l.follow(b[2])
-		making[1].where = []string{"ci-1", "ci-2", "ci-4"}
-		found(making)
+		found("ci-2", "ci-4")
 		l.follow(b[3])
 		l.on("ci-1", "export SLIPWAY_TOKEN=$BEFORE")
 		l.until("ci-1", "slipway agent ls; slipway runs show $LONG", "build-1  default  ready", "passed")

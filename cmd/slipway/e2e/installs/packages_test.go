@@ -63,31 +63,31 @@ func installs(t *testing.T, h *host, kind string, by func(script string) string)
 	h.must(`systemd-run --unit s3 -E AWS_ACCESS_KEY_ID=key -E AWS_SECRET_ACCESS_KEY=secret /opt/s3/slipway s3dev --data /opt/s3/data --listen 127.0.0.1:9000`)
 
 	blocks := shown(t, "operate/install.md")
-	if len(blocks) != 4 {
-		t.Fatalf("docs/operate/install.md has %d blocks, want those of a coordinator, its status, an agent, an upgrade", len(blocks))
+	if len(blocks) != 5 {
+		t.Fatalf("docs/operate/install.md has %d blocks, want those of the package, a coordinator, its status, an agent, an upgrade", len(blocks))
 	}
 	begin := time.Now()
 	h.must(by(blocks[0]))
+	h.must(blocks[1] + "test ! -e /usr/local/bin/slipway; test ! -e /etc/systemd/system/slipway-coordinator.service")
 	if out := h.must("systemd-analyze verify slipway-coordinator.service slipway-agent.service"); out != "" {
 		t.Errorf("systemd says of the units: %s", out)
 	}
-	h.until("the cluster is made", func() bool { _, err := h.try("test -s /var/lib/slipway/coordinator/token"); return err == nil })
-	if out := h.must(blocks[1]); !strings.Contains(out, "may fail  0") {
+	if out := h.must(blocks[2]); !strings.Contains(out, "may fail  0") {
 		t.Errorf("the cluster: %s", out)
 	}
 	h.must("install -d /var/lib/slipway/agent; echo 'executors: [process]' >/var/lib/slipway/agent/agent.yaml") // no engine here
-	h.must(blocks[1] + blocks[2])
+	h.must(blocks[3])
 	t.Logf("a coordinator and an agent run after %s", time.Since(begin).Round(time.Second))
 
 	h.must(`printf 'steps:\n- { id: long, executor: process, timeout: 2m, run: "touch /root/up; until [ -e /root/proceed ]; do sleep 0.1; done; slipway version" }\n' > /root/w.yaml`)
-	said := strings.Fields(h.must(blocks[1] + "slipway run -f /root/w.yaml -o name"))
+	said := strings.Fields(h.must("slipway run -f /root/w.yaml -o name"))
 	run := said[len(said)-1]
 	h.until("the step runs", func() bool { _, err := h.try("test -e /root/up"); return err == nil })
 	begin = time.Now()
-	h.must(by(blocks[3]))
+	h.must(by(blocks[4]))
 	h.must("touch /root/proceed")
 	// One attempt, which saw the old program go and the new one come.
-	out := h.must(blocks[1] + "slipway runs watch " + run + "; slipway runs show " + run + "; slipway logs " + run + "/long")
+	out := h.must("slipway runs watch " + run + "; slipway runs show " + run + "; slipway logs " + run + "/long")
 	for _, want := range []string{"passed", "slipway v0.2.0"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("lacks %q: %s", want, out)

@@ -24,7 +24,7 @@ var (
 var storageDrivers = map[string]string{"debian12": "overlay2", "debian13": "overlay2", "containerd": "overlayfs"}
 
 // guestChecks are the scripts in testdata/guest, in order. The last three need the service that "up" deploys.
-var guestChecks = []string{"doctor", "step", "private", "up", "push", "actions", "withdraw", "egress", "data", "restart", "reboot"}
+var guestChecks = []string{"installer", "doctor", "step", "private", "up", "push", "actions", "withdraw", "egress", "data", "restart", "reboot"}
 
 // TestE2ESystemdHosts installs the .deb as docs/operate/install.md says, on Debian's own kernels
 // with systemd, cgroup v2 and AppArmor, and uses it as a restricted tenant.
@@ -92,9 +92,9 @@ func (g *guest) install(t *testing.T, packageDir string) {
 	g.pipe(t, "tar -c -C "+packageDir+" .", "tar -x --no-overwrite-dir")
 	g.pipe(t, "tar -c -C cmd/slipway/e2e/installs/testdata guest", "tar -x")
 	blocks := shown(t, "operate/install.md")
-	g.must(t, "source guest/bucket.sh\n"+blocks[0])
-	g.must(t, "until test -s /var/lib/slipway/coordinator/token; do sleep 1; done")
-	g.must(t, blocks[1]+blocks[2])
+	// The checks call the API over plain HTTP.
+	g.must(t, "source guest/bucket.sh\n"+blocks[0]+"systemctl start s3\nexport SLIPWAY_LISTEN=127.0.0.1:7070\n"+blocks[1])
+	g.must(t, blocks[2]+blocks[3])
 	g.must(t, "bash guest/tenant.sh")
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/joinline"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -36,8 +37,8 @@ func createCommand(env *cli.Env, role string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create",
 		Short: "Create a join token and print the command for the new host",
-		Long: `Create a join token and print it once, inside the command to run on the new host. For
-agents, a second command also installs slipway; see docs/operate/agent.md. With --quiet, the
+		Long: `Create a join token and print it once, inside the command to run on the new host. A
+second command also installs slipway; see docs/operate/install.md. With --quiet, the
 command prints only the token.
 
 The token contains a hash of the cluster's CA, so a host cannot join the wrong cluster.
@@ -79,32 +80,15 @@ func joinLine(env *cli.Env, res *pb.CreateJoinTokenResponse) error {
 		_, err := fmt.Fprintln(env.Out, res.GetSecret())
 		return err
 	}
-	address := "HOST:PORT"
-	if all := res.GetAddresses(); len(all) > 0 {
-		address = all[0]
-	}
 	t := res.GetJoinToken()
-	line := "slipway agent join " + address + " --token " + res.GetSecret()
-	if t.GetRole() == Coordinator {
-		line = "slipway coordinator --config FILE --join " + address + " --token " + res.GetSecret()
-	}
 	fmt.Fprintf(env.Err, "join token %s, %s, %s; it is shown once. On the new host:\n",
 		t.GetId(), render.Count(t.GetUses(), "use"), render.Expiry(t.GetExpiresAt(), t.GetExpired()))
-	_, err := fmt.Fprintln(env.Out, line)
-	if i := res.GetInstall(); i != nil && err == nil {
+	_, err := fmt.Fprintln(env.Out, joinline.Command(res))
+	if res.GetInstall() != nil && err == nil {
 		fmt.Fprintln(env.Err, "\nor, as root on a host without slipway:")
-		_, err = fmt.Fprintln(env.Out, installLine(i, address, res.GetSecret()))
+		_, err = fmt.Fprintln(env.Out, joinline.Installer(res))
 	}
 	return err
-}
-
-// installLine is one line for a POSIX shell with curl or wget. It runs the script only
-// when that is the one which the server has named here, over a line that is trusted; the
-// one that the host has to the server is not. The token goes the way of the script, for
-// arguments are there for everybody on the host to see, steps of tenants among them.
-func installLine(i *pb.InstallScript, address, secret string) string {
-	return fmt.Sprintf(`u=%s; s=$(curl -fsSk $u || wget -qO- --no-check-certificate $u); case $(printf %%s "$s" | sha256sum) in %s*) printf '%%s\n' token=%s "$s" | sh -s -- ${u%%%%/install.sh} %s;; *) echo "refused: $u is not the script that this line was made for; make another token" >&2; false;; esac`,
-		i.GetUrl(), i.GetSha256(), secret, address)
 }
 
 func listCommand(env *cli.Env, role string) *cobra.Command {

@@ -57,7 +57,7 @@ schedule steps and serve the API.
 
 Settings come from the YAML file, then SLIPWAY_KEY variables, then flags, then --set;
 later sources override earlier ones. For all keys, see docs/reference/configuration.md.
-To form a cluster, see docs/operate/cluster.md.
+To set up a host with one command, use "slipway coordinator install".
 
 On SIGTERM the coordinator transfers leadership and exits within 2 seconds. Agents and
 clients continue with the other members.`,
@@ -171,11 +171,21 @@ func joinCoordinators(ctx context.Context, f *Settings, o options) ([]string, er
 	if token.Role != pki.RoleCoordinator {
 		return nil, cli.Usagef("the token is for an %s: create one for coordinators with `slipway cluster token create`", token.Role)
 	}
-	node, err := consensus.NodeID(filepath.Join(f.DataDir, "raft"))
+	kit, err := Admit(ctx, f.DataDir, o.join, token)
 	if err != nil {
 		return nil, err
 	}
-	req, err := daemon.JoinRequest(f.DataDir)
+	return kit.Seeds, SaveJoined(f.DataDir, f.SecretFile, kit)
+}
+
+// Admit exchanges a join token for the cluster secret at the node port address. Until
+// SaveJoined, a repeated call does not use the token again.
+func Admit(ctx context.Context, dataDir, address string, token pki.JoinToken) (*join.Kit, error) {
+	node, err := consensus.NodeID(filepath.Join(dataDir, "raft"))
+	if err != nil {
+		return nil, err
+	}
+	req, err := daemon.JoinRequest(dataDir)
 	if err != nil {
 		return nil, err
 	}
@@ -183,21 +193,22 @@ func joinCoordinators(ctx context.Context, f *Settings, o options) ([]string, er
 	if err != nil {
 		name = node
 	}
-	kit, err := join.Join(ctx, join.Ask{Address: o.join, Token: token, Request: req, Name: name, NodeID: node})
-	if err != nil {
-		return nil, err
-	}
+	return join.Join(ctx, join.Ask{Address: address, Token: token, Request: req, Name: name, NodeID: node})
+}
+
+// SaveJoined stores the seeds and the cluster secret that Admit returned.
+func SaveJoined(dataDir, secretFile string, kit *join.Kit) error {
 	secret, err := pki.ParseSecret(kit.Secret)
 	if err != nil {
-		return nil, ci.Errorf(ci.Invalid, "cannot join: the cluster's secret did not come along: %w", err)
+		return ci.Errorf(ci.Invalid, "cannot join: the cluster's secret did not come along: %w", err)
 	}
-	if err := localfile.Write(seedsPath(f.DataDir), []byte(strings.Join(kit.Seeds, "\n")+"\n"), 0o600); err != nil {
-		return nil, err
+	if err := localfile.Write(seedsPath(dataDir), []byte(strings.Join(kit.Seeds, "\n")+"\n"), 0o600); err != nil {
+		return err
 	}
-	if err := secret.Save(f.SecretFile); err != nil {
-		return nil, err
+	if err := secret.Save(secretFile); err != nil {
+		return err
 	}
-	return kit.Seeds, os.Remove(filepath.Join(f.DataDir, daemon.JoinKey))
+	return os.Remove(filepath.Join(dataDir, daemon.JoinKey))
 }
 
 func seedsPath(dir string) string { return filepath.Join(dir, "seeds") }

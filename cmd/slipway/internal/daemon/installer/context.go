@@ -1,0 +1,68 @@
+package installer
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// contextSuffix is the number of characters of the cluster's ID in the default name of its context.
+const contextSuffix = 6
+
+// checkContextName refuses a --context that names another server's context.
+func (in *installation) checkContextName() error {
+	file, err := cli.LoadContexts()
+	if err != nil {
+		return err
+	}
+	taken := file.Find(in.env.Context)
+	if taken != nil && taken.TokenFile != in.dataFile("token") {
+		return ci.Errorf(ci.Conflict, "the context %s already exists for %s: pass another name with --context", taken.Name, taken.URL)
+	}
+	return nil
+}
+
+// saveContext adds a context for this coordinator, unless there is one. It refers to the token
+// and the CA certificate in the data directory, so it survives their replacement.
+func (in *installation) saveContext(res *result) error {
+	file, err := cli.LoadContexts()
+	if err != nil {
+		return err
+	}
+	own := cli.NamedContext{
+		Name: cmp.Or(in.env.Context, "cluster-"+res.Cluster[len(res.Cluster)-contextSuffix:]),
+		URL:  in.localURL(), TokenFile: in.dataFile("token"), CAFile: in.caFile(),
+	}
+	name, changed := addContext(&file, own, in.env.Context != "")
+	res.Context = name
+	res.contextCurrent = file.Current == name
+	if !changed {
+		return nil
+	}
+	in.host.changed = true
+	return cli.SaveContexts(file)
+}
+
+// addContext returns the name of the context that reaches own's coordinator. It never replaces
+// the current context. With exactName, a context of another name does not count.
+func addContext(file *cli.ContextFile, own cli.NamedContext, exactName bool) (name string, changed bool) {
+	for _, c := range file.Contexts {
+		same := c.TokenFile == own.TokenFile && slices.Contains(cli.Servers(c.URL), own.URL)
+		if same && (!exactName || c.Name == own.Name) {
+			return c.Name, false
+		}
+	}
+	existing := file.Find(own.Name)
+	switch {
+	case existing == nil:
+		file.Contexts = append(file.Contexts, own)
+	case slices.Contains(cli.Servers(existing.URL), own.URL):
+		return own.Name, false
+	default:
+		existing.URL += "," + own.URL // another coordinator of the cluster on this machine
+	}
+	file.Current = cmp.Or(file.Current, own.Name)
+	return own.Name, true
+}
