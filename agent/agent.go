@@ -30,6 +30,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/agent/supervisor"
 	"github.com/slipway-ci/slipway/agent/upgrade"
+	"github.com/slipway-ci/slipway/internal/addressbook"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/failpoint"
 	"github.com/slipway-ci/slipway/shared/gossip"
@@ -152,13 +153,14 @@ func (a *agent) begin(ctx context.Context) error {
 
 // agent is the parts of a running agent.
 type agent struct {
-	cfg      Config
-	member   *membership
-	host     host.Info
-	bucket   *objectstore.S3
-	runtimes *runtimes
-	link     *gateway.Links
-	wall     *firewall // nil where no containers run, or not in this host's network
+	cfg       Config
+	member    *membership
+	addresses *addressbook.Book
+	host      host.Info
+	bucket    *objectstore.S3
+	runtimes  *runtimes
+	link      *gateway.Links
+	wall      *firewall // nil where no containers run, or not in this host's network
 
 	registry *registry.Endpoint // nil if the engine cannot reach it
 	engines  *privateEngines    // nil without a Docker engine
@@ -242,6 +244,7 @@ func (a *agent) wire(ctx context.Context) error {
 	if err := errors.Join(work.Sweep(), caches.Sweep()); err != nil {
 		cfg.Log.Warn("cannot clean up after earlier attempts", "error", err)
 	}
+	a.addresses = addressbook.Open(cfg.Dir, me.Cluster)
 	a.gossip, err = gossip.Start(gossip.Config{
 		NodeName: me.NodeID, Bind: cfg.GossipBind, Advertise: cfg.GossipAdvertise, Key: cfg.GossipKey, Cluster: me.Cluster, Seeds: a.seeds, Log: cfg.Log,
 		Meta: gossip.Meta{Version: cfg.Version, Role: string(pki.RoleAgent), NodeID: me.NodeID, Zone: cfg.Zone},
@@ -344,6 +347,7 @@ func (a *agent) run(ctx context.Context) error {
 	var g lifecycle.Group
 	g.Add("orphans", func(ctx context.Context) error { upgrade.Reap(ctx, orphans); return nil })
 	g.Add("gossip", a.gossip.Run)
+	g.Add("addresses", a.saveAddresses)
 	g.Add("gateway", a.link.Run)
 	switch {
 	case a.runtimes.watch != nil:
@@ -369,6 +373,8 @@ func (a *agent) run(ctx context.Context) error {
 	g.Add("disk", a.disk.Run)
 	g.Add("health", a.watchHealth)
 	g.Add("mirrors", a.work.Run)
+	// An agent that restarts by itself, or fails, has not stopped.
+	a.session.AnnounceStop(func() bool { return ctx.Err() != nil && !a.anew.Load() && !a.upgrade.Replaced() })
 	g.Add("session", a.hold)
 	g.Add("renewal", a.renew)
 	g.Add("store", a.followStore)

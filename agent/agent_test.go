@@ -12,6 +12,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/join"
 	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 	"github.com/slipway-ci/slipway/shared/wire"
@@ -47,11 +48,27 @@ func TestAgent(t *testing.T) {
 	t.Run("containers", func(t *testing.T) { containers(t, b) })
 	t.Run("an engine that comes late", func(t *testing.T) { engineComesLate(t, b) })
 	t.Run("an engine that comes after a stop", func(t *testing.T) { stopsAfterItsEngineCame(t, b) })
+	t.Run("saved addresses", func(t *testing.T) { findsItsCoordinatorAgain(t, b) })
 	t.Run("host check", func(t *testing.T) { checksItsHost(t, b) })
 	t.Run("health command", func(t *testing.T) { followsItsHealthCommand(t, b) })
 	t.Run("read-only disk", func(t *testing.T) { survivesAReadOnlyDisk(t, b) })
 	t.Run("stops its steps", func(t *testing.T) { stopsItsSteps(t, b) })
 	t.Run("stop by order", func(t *testing.T) { stopsByOrder(t, b) })
+	b.nothingRemains(t)
+}
+
+// The node credentials name no coordinator, and the second start has no seeds either.
+func findsItsCoordinatorAgain(t *testing.T, b *bed) {
+	joined := func(c *Config) {
+		c.Kit = &join.Kit{GossipKey: gossipKey}
+		c.KeepKit = func(*join.Kit) error { return nil }
+	}
+	b.agent(joined)()
+	defer b.agent(joined, func(c *Config) { c.Seeds = nil })()
+	b.assign("09a", "true")
+	if r := b.report("09a", wire.PhaseFinal); r.Outcome != ci.AttemptSucceeded {
+		t.Errorf("%+v", r)
+	}
 	b.nothingRemains(t)
 }
 

@@ -61,6 +61,7 @@ type bed struct {
 	reports []wire.Report
 	states  map[string]string // of heartbeats
 	refuses string            // of the latest heartbeat
+	stops   int               // heartbeats that announced one
 	tails   chan *pb.TailRequest
 	orders  []*pb.TailOrder
 	asked   []*pb.AgentOrder
@@ -304,6 +305,9 @@ func (c coordinator) Heartbeat(_ context.Context, r *pb.HeartbeatRequest) (*pb.H
 	c.b.mu.Lock()
 	defer c.b.mu.Unlock()
 	c.b.refuses = r.GetRefuses()
+	if r.GetStopping() {
+		c.b.stops++
+	}
 	for _, p := range r.GetAttempts() {
 		c.b.states[p.GetAttempt()] = p.GetState()
 	}

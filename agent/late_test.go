@@ -42,6 +42,7 @@ func engineComesLate(t *testing.T, b *bed) {
 	if !slices.Equal(info.Executors, []string{ci.ExecutorProcess}) {
 		t.Errorf("without its engine the agent offers %v", info.Executors)
 	}
+	b.update(func() { b.stops = 0 })
 	b.assign("05b", `until test -e end; do sleep 0.1; done; echo over`)
 	b.eventually("the process is running", func() bool { return b.states["05b"] == "running" && b.states["05a"] == "running" })
 
@@ -59,7 +60,13 @@ func engineComesLate(t *testing.T, b *bed) {
 		t.Errorf("with its engine: %+v", r)
 	}
 	b.nothingRemains(t) // nor a container, whose name the next run of this test needs
+	b.update(func() {
+		if b.stops > 0 {
+			t.Error("the agent announced a stop when it restarted for its engine")
+		}
+	})
 	stop()
+	b.eventually("the agent has announced its stop", func() bool { return b.stops > 0 })
 }
 
 // An agent that was told to stop ends once nothing runs, also where it began anew for its

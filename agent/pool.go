@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"sync"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -78,7 +79,16 @@ func (a *agent) seeds() []string {
 	if k := a.member.current(); k != nil {
 		all = append(all, k.Seeds...)
 	}
-	return all
+	return a.addresses.Seeds(all, a.gossip.Members(), string(a.id()))
+}
+
+// saveAddresses keeps the coordinators' addresses for the next start, until ctx ends. An agent
+// without node credentials is given them at each start.
+func (a *agent) saveAddresses(ctx context.Context) error {
+	if a.cfg.Kit == nil {
+		return nil
+	}
+	return a.addresses.Follow(ctx, a.gossip, string(a.id()), a.cfg.Log)
 }
 
 // listed are the coordinators to call while gossip tells of none.
@@ -86,6 +96,9 @@ func (a *agent) listed() []join.Address {
 	var all []join.Address
 	for _, addr := range a.cfg.Coordinators {
 		all = append(all, join.Address{Address: addr})
+	}
+	for _, e := range a.addresses.Coordinators() {
+		all = append(all, join.Address{NodeID: e.NodeID, Address: e.Node, Zone: e.Zone})
 	}
 	if k := a.member.current(); k != nil {
 		all = append(all, k.Coordinators...)

@@ -45,6 +45,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/coordinator/web"
+	"github.com/slipway-ci/slipway/internal/addressbook"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/gossip"
 	"github.com/slipway-ci/slipway/shared/id"
@@ -74,6 +75,7 @@ type coordinator struct {
 	store     *state.Store
 	mux       *consensus.Mux
 	gossip    *gossip.Gossip
+	addresses *addressbook.Book
 	node      *consensus.Node
 	sched     *scheduler.Scheduler
 	engine    *engine.Engine
@@ -137,6 +139,7 @@ func Run(ctx context.Context, cfg Config) error {
 	g.Add("dispatch", c.dispatch.Run) // ends the streams: agents go to another coordinator at once
 	g.Add("keys", c.rotator.Follow)
 	g.Add("members", c.learnMembers)
+	g.Add("addresses", c.saveAddresses)
 	g.Add("wrapping keys", c.vault.SyncKeys)
 	g.Add("api", func(ctx context.Context) error { return c.api.Serve(ctx, c.apiLn) })
 	g.Add("long polls", c.api.Run) // ends them first, or the API would wait for them
@@ -200,13 +203,14 @@ func (c *coordinator) open(ctx context.Context) error {
 	}
 	c.mux = consensus.NewMux(nodeLn, identity, cfg.Log)
 	c.mux.LimitAgentsUntil(c.started)
+	c.addresses = addressbook.Open(cfg.Dir, c.who.Cluster)
 	c.gossip, err = gossip.Start(gossip.Config{
 		NodeName: c.who.NodeID, Bind: cfg.GossipBind, Advertise: cfg.GossipAdvertise, Key: cfg.GossipKey, Cluster: c.who.Cluster,
 		Meta: gossip.Meta{
 			Version: version.Version, Role: string(pki.RoleCoordinator), NodeID: c.who.NodeID,
 			NodeAddr: c.nodeAddr, Zone: cfg.Zone,
 		},
-		Seeds: cfg.Seeds, Log: cfg.Log,
+		Seeds: c.seeds, Log: cfg.Log,
 	})
 	if err != nil {
 		return errors.Join(err, nodeLn.Close())

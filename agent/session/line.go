@@ -243,9 +243,7 @@ func (s *Session) beat(ctx context.Context, l *line) error {
 	}
 }
 
-func (s *Session) beatOnce(ctx context.Context, l *line) error {
-	ctx, cancel := context.WithTimeout(ctx, beatTimeout)
-	defer cancel()
+func (s *Session) heartbeatRequest(l *line) *pb.HeartbeatRequest {
 	req := &pb.HeartbeatRequest{Incarnation: l.incarnation, Capabilities: wire.CapabilityNames(s.capabilities())}
 	for _, p := range s.cfg.Work.Progress() {
 		req.Attempts = append(req.Attempts, wire.ProgressMessage(&p))
@@ -256,7 +254,13 @@ func (s *Session) beatOnce(ctx context.Context, l *line) error {
 	if s.cfg.Refuses != nil {
 		req.Refuses = s.cfg.Refuses()
 	}
-	resp, err := l.client.Heartbeat(ctx, req)
+	return req
+}
+
+func (s *Session) beatOnce(ctx context.Context, l *line) error {
+	ctx, cancel := context.WithTimeout(ctx, beatTimeout)
+	defer cancel()
+	resp, err := l.client.Heartbeat(ctx, s.heartbeatRequest(l))
 	if err != nil {
 		return err
 	}

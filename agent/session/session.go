@@ -128,6 +128,8 @@ const (
 	// it up before a third is tried.
 	dialTimeout = 5 * time.Second
 	beatTimeout = 5 * time.Second
+	// lastBeatTimeout lets the agent exit within 2 s of a signal.
+	lastBeatTimeout = time.Second
 	// newsPause keeps a burst of changes from becoming as many heartbeats.
 	newsPause = 50 * time.Millisecond
 	// maxMisses is how many heartbeats may fail before another coordinator is tried.
@@ -161,6 +163,7 @@ type Session struct {
 	// instancesSeen is the latest state of instances received; only watchInstances uses it.
 	instancesSeen Index
 	leaves        atomic.Bool
+	stopping      func() bool // see AnnounceStop
 }
 
 // New returns a session without a line; Run makes one.
@@ -263,8 +266,12 @@ func (s *Session) hold(ctx context.Context, addr string) error {
 	}
 	g.Add("fate", l.watch)
 	err := s.judge(g.Run(ctx))
-	if ctx.Err() != nil && s.leaves.Load() {
+	switch {
+	case ctx.Err() == nil:
+	case s.leaves.Load():
 		s.leave(ctx, l)
+	case s.stopping != nil && s.stopping():
+		s.lastBeat(ctx, l)
 	}
 	return err
 }
@@ -279,6 +286,22 @@ func (s *Session) leave(ctx context.Context, l *line) {
 	defer cancel()
 	if _, err := l.client.Leave(ctx, &pb.LeaveRequest{Incarnation: l.incarnation}); err != nil {
 		s.cfg.Log.Warn("cannot notify the coordinators of the shutdown: this agent will be listed as silent", "error", err)
+	}
+}
+
+// AnnounceStop has Run, if stopping returns true when it ends, tell the coordinators that the
+// agent was stopped on purpose. Call it before Run.
+func (s *Session) AnnounceStop(stopping func() bool) { s.stopping = stopping }
+
+// lastBeat sends the heartbeat that announces the stop.
+func (s *Session) lastBeat(ctx context.Context, l *line) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastBeatTimeout)
+	defer cancel()
+	req := s.heartbeatRequest(l)
+	req.Stopping = true
+	_, err := l.client.Heartbeat(ctx, req)
+	if err != nil {
+		s.cfg.Log.Warn("cannot notify the coordinators of the shutdown: this agent may be listed as silent", "error", err)
 	}
 }
 

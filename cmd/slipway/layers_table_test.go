@@ -104,6 +104,7 @@ var packages = map[string]row{
 	"internal/actionsexpr/exprtest":      {layer: libraryLayer, helper: true, may: []string{"internal/actionsexpr"}},
 	"internal/lazyregexp":                {layer: stdOnlyLayer, pure: true},
 	"internal/glob":                      {layer: libraryLayer, pure: true},
+	"internal/addressbook":               {layer: libraryLayer, may: []string{"shared/gossip", "shared/pki"}},
 	"internal/hostfault":                 {layer: libraryLayer, pure: true},
 	"internal/actioncache":               {layer: libraryLayer},
 	"internal/jobartifact":               {layer: libraryLayer, may: []string{"shared/logpath", "shared/objectstore"}},
@@ -131,7 +132,7 @@ var packages = map[string]row{
 	"shared/promotion":                   {layer: libraryLayer, pure: true, may: []string{"shared/policy"}},
 	"shared/policy":                      {layer: libraryLayer, pure: true},
 
-	"coordinator": {layer: rootLayer, may: []string{"client", "internal/actions", "shared/*"}},
+	"coordinator": {layer: rootLayer, may: []string{"internal/addressbook", "client", "internal/actions", "shared/*"}},
 
 	"coordinator/api":             {layer: apiLayer, may: []string{"internal/actions", "internal/paging", "internal/rpc", "shared/*", "proto/*"}},
 	"coordinator/auth":            {layer: apiLayer, may: []string{"internal/rpc", "shared/*", "proto/*"}},
@@ -222,7 +223,7 @@ var packages = map[string]row{
 	"coordinator/internal/backpressure": {layer: stateLayer, pure: true, visible: "coordinator"},
 	"coordinator/internal/statetest":    {layer: stateLayer, helper: true},
 
-	"agent":                      {layer: rootLayer, may: []string{"internal/buildjob", "shared/*"}},
+	"agent":                      {layer: rootLayer, may: []string{"internal/addressbook", "internal/buildjob", "shared/*"}},
 	"agent/runtime":              {layer: libraryLayer, visible: "agent"},
 	"agent/runtime/runtimetest":  {layer: libraryLayer, helper: true},
 	"agent/runtime/cgroup":       {layer: libraryLayer, visible: "agent"},

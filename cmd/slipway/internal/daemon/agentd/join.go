@@ -22,6 +22,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/localfile"
 	"github.com/slipway-ci/slipway/cmd/slipway/settings"
+	"github.com/slipway-ci/slipway/internal/addressbook"
 	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/dirlock"
@@ -130,6 +131,10 @@ func joinAgent(ctx context.Context, env *cli.Env, address string, o joinOptions)
 	if err != nil {
 		return err
 	}
+	err = addressbook.Open(dir, kit.Cluster).SaveJoined(address)
+	if err != nil {
+		return err
+	}
 	if err := keepJoined(dir, kit, old, o); err != nil {
 		return err
 	}
@@ -193,6 +198,9 @@ func rejoin(ctx context.Context, env *cli.Env, dir, address string, old *join.Ki
 		return nil, err
 	}
 	kit, err := retryJoin(ctx, env, func() (*join.Kit, error) { return join.Rejoin(ctx, address, identity) })
+	if err == nil {
+		err = addressbook.Open(dir, kit.Cluster).SaveJoined(address)
+	}
 	if err != nil {
 		return nil, err
 	}

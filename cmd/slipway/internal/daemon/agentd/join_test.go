@@ -20,6 +20,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/localfile"
+	"github.com/slipway-ci/slipway/internal/addressbook"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -148,6 +149,9 @@ func TestAgentJoin(t *testing.T) {
 	kit, err := agentKit(dir)
 	if err != nil || kit.Pool.Tenant != "pay" || kit.Coordinators[0].Address != d.addr {
 		t.Fatalf("kit %+v, %v", kit, err)
+	}
+	if saved := addressbook.Open(dir, kit.Cluster).Coordinators(); len(saved) != 1 || saved[0].Node != d.addr {
+		t.Errorf("the address of the join is saved as %v", saved)
 	}
 
 	// The same once more is done already, also while the agent runs.

@@ -20,6 +20,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/localfile"
 	"github.com/slipway-ci/slipway/coordinator"
 	"github.com/slipway-ci/slipway/coordinator/consensus"
+	"github.com/slipway-ci/slipway/internal/addressbook"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/join"
 	"github.com/slipway-ci/slipway/shared/pki"
@@ -175,7 +176,7 @@ func joinCoordinators(ctx context.Context, f *Settings, o options) ([]string, er
 	if err != nil {
 		return nil, err
 	}
-	return kit.Seeds, SaveJoined(f.DataDir, f.SecretFile, kit)
+	return kit.Seeds, SaveJoined(f.DataDir, f.SecretFile, o.join, kit)
 }
 
 // Admit exchanges a join token for the cluster secret at the node port address. Until
@@ -196,13 +197,17 @@ func Admit(ctx context.Context, dataDir, address string, token pki.JoinToken) (*
 	return join.Join(ctx, join.Ask{Address: address, Token: token, Request: req, Name: name, NodeID: node})
 }
 
-// SaveJoined stores the seeds and the cluster secret that Admit returned.
-func SaveJoined(dataDir, secretFile string, kit *join.Kit) error {
+// SaveJoined stores the seeds and the cluster secret that Admit returned, and the address that it called.
+func SaveJoined(dataDir, secretFile, address string, kit *join.Kit) error {
 	secret, err := pki.ParseSecret(kit.Secret)
 	if err != nil {
 		return ci.Errorf(ci.Invalid, "cannot join: the cluster's secret did not come along: %w", err)
 	}
 	if err := localfile.Write(seedsPath(dataDir), []byte(strings.Join(kit.Seeds, "\n")+"\n"), 0o600); err != nil {
+		return err
+	}
+	err = addressbook.Open(dataDir, kit.Cluster).SaveJoined(address)
+	if err != nil {
 		return err
 	}
 	if err := secret.Save(secretFile); err != nil {

@@ -167,7 +167,7 @@ func (in *installation) join(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = coordinatord.SaveJoined(in.settings.DataDir, in.secretFile(), kit)
+	err = coordinatord.SaveJoined(in.settings.DataDir, in.secretFile(), in.o.join, kit)
 	if err != nil {
 		return err
 	}

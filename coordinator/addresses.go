@@ -1,0 +1,18 @@
+package coordinator
+
+import "context"
+
+// seeds returns the gossip addresses to join through: where the other coordinators were last
+// seen, and the configured ones.
+func (c *coordinator) seeds() []string {
+	var configured []string
+	if c.cfg.Seeds != nil {
+		configured = c.cfg.Seeds()
+	}
+	return c.addresses.Seeds(configured, c.gossip.Members(), c.who.NodeID)
+}
+
+// saveAddresses keeps the other coordinators' addresses for the next start, until ctx ends.
+func (c *coordinator) saveAddresses(ctx context.Context) error {
+	return c.addresses.Follow(ctx, c.gossip, c.who.NodeID, c.cfg.Log)
+}
