@@ -13,6 +13,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/gateway/dockerproxy"
 	"github.com/slipway-ci/slipway/agent/internal/engines"
 	"github.com/slipway-ci/slipway/agent/runtime/docker"
+	"github.com/slipway-ci/slipway/agent/stepinit"
 	"github.com/slipway-ci/slipway/agent/supervisor"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -26,6 +27,9 @@ const maxEngineCause = 400
 // RunEngineKeeper is the process that Config.EngineKeeper starts for each private engine. It
 // takes the process's standard input and output, and returns when the engine has stopped.
 func RunEngineKeeper(ctx context.Context, in io.Reader, out io.WriteCloser) error {
+	// The engine and its builds must not inherit the agent's protection. A higher score would keep
+	// the engine from starting containers, whose default is 0.
+	stepinit.RaiseOOMScore(0)
 	return engines.RunKeeper(ctx, in, out)
 }
 

@@ -43,12 +43,22 @@ func (m *Manager) fetch(ctx context.Context, req Request, origin *remote, tell f
 	}
 	defer unlock()
 	defer m.touch(mirror)
+	if !packsIntact(ctx, mirror, origin, false) {
+		err = m.discard(mirror, tell)
+	}
+	if err != nil {
+		return "", fmt.Errorf("cannot replace the damaged mirror of %s: %w", req.Source.Repo, err)
+	}
 	if _, err := os.Stat(filepath.Join(mirror, "HEAD")); errors.Is(err, fs.ErrNotExist) {
 		if err := m.newMirror(ctx, mirror, sha); err != nil {
 			return "", fmt.Errorf("cannot create a mirror of %s: %w", req.Source.Repo, err)
 		}
 	}
-	had, done := m.has(ctx, mirror, sha), refresh{mirror, req.Run}
+	had, err := m.holds(ctx, mirror, sha)
+	if err != nil && !packsIntact(ctx, mirror, origin, true) {
+		return "", err
+	}
+	done := refresh{mirror, req.Run}
 	m.mu.Lock()
 	current := had && req.Run != "" && slices.Contains(m.current, done)
 	m.mu.Unlock()
@@ -94,6 +104,15 @@ func (m *Manager) fetch(ctx context.Context, req Request, origin *remote, tell f
 	}
 	tell(fmt.Sprintf("fetched %s of %s in %.1f s", sha[:12], req.Source.Repo, time.Since(begun).Seconds()))
 	return mirror, nil
+}
+
+// holds is has, with git's error if that suggests damage.
+func (m *Manager) holds(ctx context.Context, mirror, sha string) (bool, error) {
+	err := m.git(ctx, mirror, "cat-file", "-e", sha+"^{commit}")
+	if err != nil && damageSigns.MatchString(err.Error()) {
+		return false, err
+	}
+	return err == nil, nil
 }
 
 // refresh records the origin's default branch and, with refs, fetches its branches and tags.
@@ -149,7 +168,7 @@ func (m *Manager) newMirror(ctx context.Context, mirror, sha string) error {
 	if err := m.git(ctx, part, "config", "gc.auto", "0"); err != nil {
 		return err
 	}
-	return os.Rename(part, mirror)
+	return m.install(part, mirror)
 }
 
 // objectFormat returns the flag of git init for a repository with this commit id.

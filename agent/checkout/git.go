@@ -37,12 +37,16 @@ func (m *Manager) checkout(ctx context.Context, req Request, target string, tell
 		}
 	}()
 	req.Source.Repo = origin.repo
-	mirror, err := m.fetch(ctx, req, origin, tell)
+	mirror, err := m.fetchInto(ctx, req, origin, target, tell)
+	if err != nil && damageSigns.MatchString(err.Error()) {
+		// Also if the mirror is intact by now: another step may just have replaced it.
+		err = errors.Join(m.discardIfDamaged(ctx, req, origin, tell), m.empty(target))
+		if err == nil {
+			mirror, err = m.fetchInto(ctx, req, origin, target, tell)
+		}
+	}
 	if err != nil {
 		return "", err
-	}
-	if err := m.populate(ctx, req, mirror, target); err != nil {
-		return "", fmt.Errorf("cannot check out %s of %s: %w", req.Source.SHA[:12], req.Source.Repo, err)
 	}
 	if req.Checkout.Submodules {
 		if err := origin.submodules(ctx, target, origin.workTree()); err != nil {
@@ -57,6 +61,19 @@ func (m *Manager) checkout(ctx context.Context, req Request, target string, tell
 	m.mu.Lock()
 	m.trees[req.Attempt] = target
 	m.mu.Unlock()
+	return mirror, nil
+}
+
+// fetchInto fetches the commit into its mirror, and checks it out in target.
+func (m *Manager) fetchInto(ctx context.Context, req Request, origin *remote, target string, tell func(string)) (mirror string, err error) {
+	mirror, err = m.fetch(ctx, req, origin, tell)
+	if err != nil {
+		return "", err
+	}
+	err = m.populate(ctx, req, mirror, target)
+	if err != nil {
+		return "", fmt.Errorf("cannot check out %s of %s: %w", req.Source.SHA[:12], req.Source.Repo, err)
+	}
 	return mirror, nil
 }
 

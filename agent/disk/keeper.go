@@ -203,7 +203,10 @@ func (k *Keeper) Full() string {
 	}
 	_, givenUp := k.reserve.state()
 	for n, u := range disks {
-		if u.Free < nothing || n == 0 && givenUp || u.Inodes >= 99.9 {
+		if u.Inodes >= 99.9 {
+			return "the disk of " + u.Path + " had no free inodes; create fewer files, or delete some (df -i, slipway agent gc)"
+		}
+		if u.Free < nothing || n == 0 && givenUp {
 			return "the disk of " + u.Path + " was full, with " + size(u.Free) + " of " + size(u.Used+u.Free) + " free; " + advice
 		}
 	}

@@ -267,6 +267,17 @@ func TestFullWithoutReserve(t *testing.T) {
 	}
 }
 
+func TestFullNamesInodes(t *testing.T) {
+	t.Parallel()
+	k := keeper(t, &machine{}, nil)
+	k.cfg.Measure = func([]Place) ([]Usage, error) {
+		return []Usage{{Path: "/data", Used: gib, Free: 99 * gib, Inodes: 100}}, nil
+	}
+	if full := k.Full(); !strings.HasPrefix(full, "the disk of /data had no free inodes") {
+		t.Errorf("got %q", full)
+	}
+}
+
 func TestMeasure(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

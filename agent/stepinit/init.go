@@ -49,6 +49,7 @@ func Main() int {
 	// The kernel kills the command when the thread that started it ends.
 	runtime.LockOSThread()
 	takeName()
+	RaiseOOMScore(OOMScore)
 	reply := os.NewFile(replyFD, "reply")
 	unix.CloseOnExec(replyFD)
 	closeStrays()

@@ -68,6 +68,9 @@ func (p *Proxy) patch(ctx context.Context, body []byte, version, noun string) ([
 	if err == nil && noun == "containers" {
 		err = p.patchContainer(ctx, &o, version)
 	}
+	if err == nil && noun == "networks" {
+		err = p.patchNetwork(ctx, &o, version)
+	}
 	if err == nil && noun == "services" {
 		err = p.patchService(&o)
 	}

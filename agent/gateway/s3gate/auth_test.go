@@ -236,7 +236,7 @@ func TestOperations(t *testing.T) {
 		{"GET", "/bucket/", denied},
 		{"GET", "/bucket/?list-type=2", denied},
 		{"GET", "/bucket/?prefix=", denied},
-		{"GET", "/bucket/?prefix=" + prefix, denied},
+		{"GET", "/bucket/?prefix=" + prefix[:len(prefix)-1], denied},
 		{"GET", "/bucket/?list-type=2&prefix=" + prefix + "0/", denied},
 		{"GET", "/bucket/?prefix=fleet/", denied},
 		{"GET", "/bucket/?prefix=" + prefix + "/../", bad},
@@ -294,6 +294,23 @@ func TestOperations(t *testing.T) {
 		if seen := store.take(); (len(seen) == 1) != (tt.want == "") {
 			t.Errorf("%s %s: the store saw %q", tt.method, tt.target, seen)
 		}
+	}
+}
+
+// `aws s3 ls $LOG_PATH` sends the prefix without a slash, which the store would also match with 1-70.
+func TestListWithoutATrailingSlash(t *testing.T) {
+	t.Parallel()
+	var asked string
+	s := &stage{bucket: "bucket"}
+	s.serve(t, &fakeStore{answer: func(r *http.Request) *http.Response {
+		asked = r.URL.Query().Get("prefix")
+		return response(http.StatusOK, "")
+	}})
+	r := request(t, http.MethodGet, s.endpoint+"/bucket?list-type=2&prefix="+strings.ReplaceAll(prefix, "/", "%2F"), "")
+	theStep().sign(r, hashOf(""))
+	wantCode(t, "the listing", r, "")
+	if asked != prefix+"/" {
+		t.Errorf("the store was asked for %q", asked)
 	}
 }
 

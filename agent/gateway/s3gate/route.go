@@ -127,10 +127,13 @@ func (op operation) fits(method string, object bool, names []string) bool {
 }
 
 // checkList keeps a listing below the prefix. The prefix itself without its
-// slash would list its neighbours: 1-7 is the beginning of 1-70.
+// slash would list its neighbours: 1-7 is the beginning of 1-70. It gets one.
 func (c *call) checkList(g *grant) error {
 	if c.name != "ListObjects" && c.name != "ListObjectsV2" {
 		return nil
+	}
+	if c.query.Get("prefix") == g.Prefix {
+		c.query.Set("prefix", g.Prefix+"/")
 	}
 	prefix := c.query.Get("prefix")
 	if !strings.HasPrefix(prefix, g.Prefix+"/") {

@@ -85,6 +85,7 @@ type Runtime struct {
 	cfg     Config
 	engine  atomic.Pointer[client.Client]
 	version atomic.Pointer[string] // of the API that the engine offered last
+	arch    atomic.Pointer[string] // of the engine's host, as Go names it; nil if unknown
 	// connect makes another client of the same engine.
 	connect func() (*client.Client, error)
 	answers time.Duration // how long the engine may take over what prepares a step, but a pull
@@ -135,6 +136,7 @@ type memo struct {
 	creating chan struct{} // holds a value while the engine makes the container
 	start    sync.Mutex    // one Start at a time
 	fresh    atomic.Bool   // created by us and never started
+	foreign  atomic.Bool   // its image is for another platform
 	started  atomic.Bool   // by us
 	stopping atomic.Bool   // ended by us, so that 137 is no riddle
 	keeper   atomic.Int32  // a keeper: who has its log
@@ -239,6 +241,7 @@ func (r *Runtime) Ping(ctx context.Context) (Info, error) {
 	if err != nil {
 		return Info{}, ci.Errorf(ci.Unavailable, "cannot reach the Docker engine at %s: %w", r.api().DaemonHost(), err)
 	}
+	r.notePlatform(info.Architecture)
 	r.remapped.Store(slices.Contains(info.SecurityOptions, "name=userns"))
 	r.confined.Store(slices.Contains(info.SecurityOptions, "name=selinux"))
 	config, _ := os.ReadFile(containerdConfig) // without any, its defaults hold

@@ -25,6 +25,7 @@ type found struct {
 	names  []string // its tags and digests, as familiar spells them
 	// unproven says that digest may be one that the engine derived from a tag; see checkOrigin.
 	unproven bool
+	platform string // such as linux/arm64; empty if the image does not say
 }
 
 // resolve makes sure that the image is on the host and tells which one it is.
@@ -89,6 +90,9 @@ func (r *Runtime) inspect(ctx context.Context, name string) (found, error) {
 	for _, n := range slices.Concat(i.RepoTags, i.RepoDigests) {
 		f.names = append(f.names, familiar(n))
 	}
+	if i.Os != "" && i.Architecture != "" {
+		f.platform = i.Os + "/" + i.Architecture
+	}
 	if i.Config != nil {
 		f.user, f.home = i.Config.User, homeIn(i.Config.Env)
 		f.argv = slices.Concat(i.Config.Entrypoint, i.Config.Cmd)
@@ -140,6 +144,9 @@ func (r *Runtime) pull(ctx context.Context, s runtime.Spec) (proof string, err e
 	}
 	if watched.Err() != nil {
 		err = context.Cause(watched)
+	}
+	if lacksPlatform(err) {
+		return "", r.missingPlatform(ctx, name, with)
 	}
 	return "", explainPull(name, named, with, err)
 }

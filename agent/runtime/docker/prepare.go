@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/agent/stepinit"
 	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -97,6 +98,7 @@ func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, 
 	r.giveParents(ctx, s, made.ID, user)
 	r.memo(s.Attempt).keeper.Store(int32(keeperOf(cfg.Entrypoint)))
 	r.memo(s.Attempt).fresh.Store(true)
+	r.memo(s.Attempt).foreign.Store(cfg.Labels[labelForeign] != "")
 	for _, w := range made.Warnings {
 		r.cfg.Log.Debug("the engine warns", "attempt", s.Attempt, "warning", w)
 	}
@@ -323,6 +325,11 @@ func (r *Runtime) container(s runtime.Spec, img found, gateway, sandbox string) 
 	if s.DockerSocket {
 		host.CgroupParent = r.CgroupParent(s.Attempt)
 	}
+	// A step that shares its memory limit with its containers must not be killed in their place.
+	if host.CgroupParent == "" {
+		host.OomScoreAdj = stepinit.OOMScore
+	}
+	r.markForeign(cfg.Labels, img)
 	if s.Resources.Pids > 0 {
 		host.PidsLimit = &s.Resources.Pids
 	}

@@ -166,6 +166,12 @@ func (r *Runtime) judge(ctx context.Context, h runtime.Handle, c container.Inspe
 	if !told && (c.State.OOMKilled || rec != nil && rec.OOM && rec.Code == e.Code) {
 		return oom(e), nil
 	}
+	foreign := r.wrongPlatform(ctx, c)
+	if foreign != nil {
+		e.Reason = ci.ReasonImagePlatform
+		e.Message = foreign.Error()
+		return e, nil
+	}
 	if c.Path == initTarget && (e.Code == 126 || e.Code == 127) {
 		return r.unstarted(ctx, e, c)
 	}

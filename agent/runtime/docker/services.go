@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/agent/stepinit"
 	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -46,7 +47,11 @@ func (r *Runtime) prepareServices(ctx context.Context, s runtime.Spec) (string, 
 				err = r.createService(ctx, own, svc, img)
 			}
 			if p, ok := errors.AsType[*runtime.Problem](err); ok {
-				return &runtime.Problem{Reason: p.Reason, Err: fmt.Errorf("service %s: %w", svc.ID, p.Err)}
+				reason := p.Reason
+				if reason == ci.ReasonImagePlatform { // which the scheduler would apply to the step's own image
+					reason = ci.ReasonImagePull
+				}
+				return &runtime.Problem{Reason: reason, Err: fmt.Errorf("service %s: %w", svc.ID, p.Err)}
 			}
 			return err
 		})
@@ -69,6 +74,8 @@ func (r *Runtime) createService(ctx context.Context, s runtime.Spec, svc runtime
 		Resources: container.Resources{NanoCPUs: svc.Resources.MilliCPU * 1e6, Memory: svc.Resources.Memory, MemorySwap: svc.Resources.Memory},
 	}
 	host.Ulimits = r.Ulimits(ctx)
+	host.OomScoreAdj = stepinit.OOMScore
+	r.markForeign(cfg.Labels, img)
 	if s.Resources.Pids > 0 {
 		host.PidsLimit = &s.Resources.Pids
 	}
@@ -130,6 +137,10 @@ func (r *Runtime) StartService(ctx context.Context, attempt ci.AttemptID, svc ru
 			return infra(err, "inspect service %s", svc.ID)
 		case err != nil:
 		case !c.State.Running:
+			foreign := r.wrongPlatform(waiting, c)
+			if foreign != nil {
+				return unready("service %s cannot start: %w", svc.ID, foreign)
+			}
 			return unready("service %s %s before it was ready", svc.ID, serviceExit(c))
 		default:
 			why := r.checkService(waiting, c, svc.Ready)

@@ -49,6 +49,9 @@ func (r *Runtime) Start(ctx context.Context, h runtime.Handle) error {
 	}
 	if err == nil {
 		m.started.Store(true)
+		if m.foreign.Load() {
+			return r.awaitForeign(ctx, id)
+		}
 		return nil
 	}
 	r.StartFailed(err)

@@ -83,6 +83,15 @@ func problem(t testing.TB, err error, reason ci.Reason, words string) {
 	}
 }
 
+func TestStepIsKilledBeforeTheAgent(t *testing.T) {
+	t.Parallel()
+	r := open(t, process.Config{Root: root(t)})
+	out, e := finish(t, r, start(t, r, runtime.Spec{Script: fmt.Sprintf("test $(cat /proc/self/oom_score_adj) -ge %d", stepinit.OOMScore)}))
+	if e.Code != 0 {
+		t.Errorf("the step's oom_score_adj is too low: %+v %s", e, out)
+	}
+}
+
 func TestMounts(t *testing.T) {
 	t.Parallel()
 	r := open(t, process.Config{Root: root(t)})
