@@ -103,9 +103,14 @@ func (f *buildFleet) survive(t *testing.T, h *serviceHost, fault hostFault) {
 		}
 	}()
 	began := time.Now()
-	during := f.build(t, 12, works(2))
-
-	until(t, "the host is unhealthy", func() bool { return f.agentOf(t, h).GetState() == "unhealthy" })
+	runs := []string{before, f.build(t, 12, works(2))}
+	until(t, "the host is unhealthy", func() bool {
+		waits := func(s *client.Step) bool { return s.GetState() == "queued" }
+		if len(runs) < 4 && !slices.ContainsFunc(f.get(t, runs[len(runs)-1]).GetSteps(), waits) {
+			runs = append(runs, f.build(t, 6, works(2)))
+		}
+		return f.agentOf(t, h).GetState() == "unhealthy"
+	})
 	health := f.agentOf(t, h).GetHealth()
 	t.Logf("%s was unhealthy after %s: %v", h.host.name, time.Since(began).Round(time.Second), health)
 	for _, command := range [][]string{{"agent", "ls"}, {"cluster", "status"}} {
@@ -117,7 +122,7 @@ func (f *buildFleet) survive(t *testing.T, h *serviceHost, fault hostFault) {
 		}
 	}
 	// What the host had started may need the repair to finish. No other step does.
-	for _, id := range []string{before, during} {
+	for _, id := range runs {
 		f.awaitOthers(t, id, h)
 	}
 	for _, other := range f.hosts {
@@ -129,8 +134,9 @@ func (f *buildFleet) survive(t *testing.T, h *serviceHost, fault hostFault) {
 	repair()
 	repaired = true
 	testkit.Within(t, 2*patience, "the host returns", func() bool { return f.agentOf(t, h).GetState() == "ready" })
-	f.final(t, before)
-	f.final(t, during)
+	for _, id := range runs {
+		f.final(t, id)
+	}
 	after := f.final(t, f.build(t, 6, works(2)))
 	used := slices.ContainsFunc(after.GetSteps(), func(s *client.Step) bool { return startedOn(s, h) })
 	if after.GetState() != "passed" || !used {
