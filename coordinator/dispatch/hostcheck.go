@@ -35,8 +35,15 @@ func (s *Service) CheckHost(ctx context.Context, agent ci.AgentID, attempt state
 		}
 	}
 	answer, err := s.orderAnywhere(ctx, agent, order, checkWithin)
-	if err != nil || r == nil {
-		return answer.GetProblem(), err
+	if err != nil {
+		return "", err
+	}
+	kind, _ := ci.ParseKind(answer.GetProblemKind())
+	if kind == ci.Unsupported {
+		return "", ci.Errorf(ci.Unsupported, "agent %s cannot check its host: %s", a.Name, answer.GetProblem())
+	}
+	if r == nil {
+		return answer.GetProblem(), nil
 	}
 	return ci.RedactLogin(answer.GetProblem(), r.Source.Repo), nil
 }
