@@ -79,6 +79,48 @@ func TestAwait(t *testing.T) {
 	}
 }
 
+// With Retried, a log continues in later attempts, but only if the cursors name them.
+func TestLogsOfRetries(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		cursor  string
+		retries bool
+		want    string
+	}{
+		"following retries":    {"09", true, "first retry:2 second"},
+		"one attempt":          {"09", false, "first"},
+		"an older coordinator": {"9", true, "first"},
+	} {
+		m := newMember(t)
+		m.log = func(r *pb.ReadLogRequest) (*pb.ReadLogResponse, error) {
+			switch {
+			case r.GetCursor() == "":
+				return &pb.ReadLogResponse{Attempt: 1, Cursor: c.cursor, Records: []*pb.LogRecord{{Data: []byte("first")}}}, nil
+			case r.GetAttempt() == 1:
+				return &pb.ReadLogResponse{Attempt: 1, Cursor: c.cursor, End: true}, nil
+			case r.GetCursor() == c.cursor:
+				return &pb.ReadLogResponse{Attempt: 2, Cursor: "000"}, nil
+			}
+			return &pb.ReadLogResponse{Attempt: 2, Cursor: "001", End: true, Records: []*pb.LogRecord{{Data: []byte("second")}}}, nil
+		}
+		var got []string
+		log := Log{Run: "r1", Step: "s", Follow: true}
+		if c.retries {
+			log.Retried = func(attempt int32) error {
+				got = append(got, fmt.Sprint("retry:", attempt))
+				return nil
+			}
+		}
+		err := newClient(t, m.URL).Logs(t.Context(), log, func(r *LogRecord) error {
+			got = append(got, string(r.GetData()))
+			return nil
+		})
+		if err != nil || strings.Join(got, " ") != c.want {
+			t.Errorf("%s: %q, %v", name, got, err)
+		}
+	}
+}
+
 // A log comes once, over two members.
 func TestLogsOverTwoMembers(t *testing.T) {
 	t.Parallel()

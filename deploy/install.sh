@@ -117,9 +117,9 @@ start() {
 	fi
 	if ! has_unit; then
 		write_unit >"$unit"
-		systemctl daemon-reload
 		action=restart
 	fi
+	[ "$action" = start ] || systemctl daemon-reload # which also looks up the unit's program again
 	systemctl enable slipway-agent.service
 	systemctl "$action" slipway-agent.service # steps run on
 	say "the agent runs: systemctl status slipway-agent"

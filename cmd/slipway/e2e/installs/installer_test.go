@@ -142,7 +142,10 @@ func TestE2EInstallIntoDirectories(t *testing.T) {
 		return res
 	}
 	start := func(res result) { h.must(fmt.Sprintf("systemd-run sh -c %q", res.StartCommand)) }
-	first := run(install + "s3://slipway")
+	// After sudo -E, HOME is that of a user whose files must not become root's.
+	h.must("install -d -o nobody /srv/user")
+	first := run("HOME=/srv/user " + install + "s3://slipway")
+	h.must("test ! -e /srv/user/.config")
 	if again := run(install + "s3://slipway"); again.Changed || again.Coordinator != first.Coordinator {
 		t.Errorf("repeated: %+v, after %+v", again, first)
 	}

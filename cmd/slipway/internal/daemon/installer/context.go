@@ -2,6 +2,10 @@ package installer
 
 import (
 	"cmp"
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
 	"slices"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
@@ -10,6 +14,28 @@ import (
 
 // contextSuffix is the number of characters of the cluster's ID in the default name of its context.
 const contextSuffix = 6
+
+// useRootsContexts makes root use its own context file. After `sudo -E`, HOME is another user's, who could
+// no longer read a file that root has replaced. Under cloud-init, there is no HOME.
+func useRootsContexts() error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	dir := filepath.Dir(cli.ContextPath())
+	for !exists(dir) && dir != filepath.Dir(dir) {
+		dir = filepath.Dir(dir)
+	}
+	info, err := os.Stat(dir)
+	located := os.Getenv("HOME") != "" || os.Getenv("XDG_CONFIG_HOME") != ""
+	if err == nil && located && ownedByRoot(info) {
+		return nil
+	}
+	root, err := user.LookupId("0")
+	if err != nil {
+		return fmt.Errorf("cannot find root's home directory; set HOME: %w", err)
+	}
+	return os.Setenv("XDG_CONFIG_HOME", filepath.Join(root.HomeDir, ".config"))
+}
 
 // checkContextName refuses a --context that names another server's context.
 func (in *installation) checkContextName() error {
@@ -36,13 +62,16 @@ func (in *installation) saveContext(res *result) error {
 		URL:  in.localURL(), TokenFile: in.dataFile("token"), CAFile: in.caFile(),
 	}
 	name, changed := addContext(&file, own, in.env.Context != "")
+	if changed {
+		err = cli.SaveContexts(file)
+		if err != nil {
+			return err
+		}
+		in.host.changed = true
+	}
 	res.Context = name
 	res.contextCurrent = file.Current == name
-	if !changed {
-		return nil
-	}
-	in.host.changed = true
-	return cli.SaveContexts(file)
+	return nil
 }
 
 // addContext returns the name of the context that reaches own's coordinator. It never replaces

@@ -89,9 +89,12 @@ func (in *installation) finish(ctx context.Context) (*result, error) {
 	if client != nil || exited == nil {
 		err = in.saveContext(res)
 	}
+	if err != nil { // the lines matter more
+		in.warnings = append(in.warnings, "no context was saved: "+err.Error())
+	}
 	res.Changed = h.changed
 	res.Warnings = append([]string{}, in.warnings...)
-	return res, err
+	return res, nil
 }
 
 func (in *installation) startService(ctx context.Context, running bool) (monitor, error) {

@@ -3,6 +3,7 @@ package installer
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -83,6 +84,10 @@ func (in *installation) inspect() (err error) {
 		return ci.Errorf(ci.Conflict,
 			"%s belongs to cluster %s, and the token is for another cluster or an earlier CA; to replace this coordinator, stop it and delete that directory and %s",
 			in.settings.DataDir, in.secret.Authority.Cluster(), in.host.configFile)
+	}
+	err = useRootsContexts()
+	if err != nil {
+		return err
 	}
 	return in.checkContextName()
 }
@@ -245,6 +250,12 @@ func (in *installation) checkSettings() error {
 	err = in.settings.Validate()
 	if err != nil {
 		return err
+	}
+	if files := in.settings.TLS; files.CertFile != "" || files.KeyFile != "" {
+		_, err = tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
+		if err != nil {
+			return ci.Errorf(ci.Invalid, "cannot use tls.cert_file and tls.key_file: %w", err)
+		}
 	}
 	return checkPorts(in.settings, in.host.systemd)
 }

@@ -22,5 +22,6 @@ test ! -e second
 XDG_CONFIG_HOME=$PWD sh -c "$join --port 7170 -o json" >second.json
 systemd-run --collect --unit "second-$unique" sh -c "$(jq -er .start_command second.json)"
 eventually prints '2 answer' admin cluster status
+node=$(admin cluster status -o json | jq -er '.members[] | select(.zone == "b") | .node')
 systemctl stop "second-$unique"
-admin cluster remove "$(admin cluster status -o json | jq -er '.members[] | select(.zone == "b") | .node')" --reason checked --yes
+admin cluster remove "$node" --reason checked --yes
