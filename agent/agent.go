@@ -246,8 +246,9 @@ func (a *agent) wire(ctx context.Context) error {
 	}
 	a.addresses = addressbook.Open(cfg.Dir, me.Cluster)
 	a.gossip, err = gossip.Start(gossip.Config{
-		NodeName: me.NodeID, Bind: cfg.GossipBind, Advertise: cfg.GossipAdvertise, Key: cfg.GossipKey, Cluster: me.Cluster, Seeds: a.seeds, Log: cfg.Log,
-		Meta: gossip.Meta{Version: cfg.Version, Role: string(pki.RoleAgent), NodeID: me.NodeID, Zone: cfg.Zone},
+		NodeName: me.NodeID, Bind: cfg.GossipBind, Advertise: cfg.GossipAdvertise, Key: cfg.GossipKey, Cluster: me.Cluster, Log: cfg.Log,
+		Seeds: func() []string { return a.seeds(a.gossip.Members()) },
+		Meta:  gossip.Meta{Version: cfg.Version, Role: string(pki.RoleAgent), NodeID: me.NodeID, Zone: cfg.Zone},
 	})
 	if err != nil {
 		return err

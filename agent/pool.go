@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/gossip"
 	"github.com/slipway-ci/slipway/shared/join"
 )
 
@@ -70,8 +71,8 @@ func (m *membership) serves(t ci.TenantID) error {
 	return ci.Errorf(ci.Forbidden, "this agent is of the pool %s, which serves the tenant %s alone: it runs no step of %s", m.pool.Name, m.pool.Tenant, t)
 }
 
-// seeds are the gossip addresses to join through.
-func (a *agent) seeds() []string {
+// seeds are the gossip addresses to join through, given the current members.
+func (a *agent) seeds(members []gossip.Member) []string {
 	var all []string
 	if a.cfg.Seeds != nil {
 		all = a.cfg.Seeds()
@@ -79,7 +80,7 @@ func (a *agent) seeds() []string {
 	if k := a.member.current(); k != nil {
 		all = append(all, k.Seeds...)
 	}
-	return a.addresses.Seeds(all, a.gossip.Members(), string(a.id()))
+	return a.addresses.Seeds(all, members, "")
 }
 
 // saveAddresses keeps the coordinators' addresses for the next start, until ctx ends. An agent
@@ -88,7 +89,7 @@ func (a *agent) saveAddresses(ctx context.Context) error {
 	if a.cfg.Kit == nil {
 		return nil
 	}
-	return a.addresses.Follow(ctx, a.gossip, string(a.id()), a.cfg.Log)
+	return a.addresses.Follow(ctx, a.gossip, "", a.cfg.Log)
 }
 
 // listed are the coordinators to call while gossip tells of none.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/addressbook"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/join"
 	"github.com/slipway-ci/slipway/shared/pki"
@@ -52,10 +53,11 @@ func TestMembership(t *testing.T) {
 		t.Errorf("kept: %+v, %v", back, err)
 	}
 	a := &agent{member: m, cfg: Config{Coordinators: []string{"d:1"}, Seeds: func() []string { return []string{"t:1"} }}}
+	a.addresses = addressbook.Open(t.TempDir(), "cluster")
 	if got := a.listed(); len(got) != 2 || got[0] != (join.Address{Address: "d:1"}) || got[1] != (join.Address{Address: "c:1", Zone: "z"}) {
 		t.Errorf("coordinators %v", got)
 	}
-	if got := strings.Join(a.seeds(), " "); got != "t:1 s:1" {
+	if got := strings.Join(a.seeds(nil), " "); got != "t:1 s:1" {
 		t.Errorf("seeds %s", got)
 	}
 	if err := os.Chmod(path, 0o644); err != nil {

@@ -122,7 +122,8 @@ type Members interface {
 	Changed() <-chan struct{}
 }
 
-// Follow saves the coordinators that gossip announces, except self, until ctx ends.
+// Follow saves the coordinators that gossip announces until ctx ends. self is the ID of a
+// coordinator that calls it, and empty for an agent.
 func (b *Book) Follow(ctx context.Context, g Members, self string, log *slog.Logger) error {
 	unsaved := false
 	for {
