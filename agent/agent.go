@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/singleflight"
 	"golang.org/x/sys/unix"
 
 	"github.com/slipway-ci/slipway/agent/cache"
@@ -170,6 +171,7 @@ type agent struct {
 	instances *instance.Manager
 	binary    *builderFiles
 	refresher *refresher
+	measuring singleflight.Group // of hostUsage
 
 	gossip  *gossip.Gossip
 	sup     *supervisor.Supervisor
@@ -315,6 +317,7 @@ func (a *agent) describe() ci.Agent {
 		Slots: a.cfg.Slots, Executors: a.runtimes.offers(a.cfg.Executors), Temporary: a.cfg.Temporary,
 		Capabilities: append([]ci.Capability{
 			ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs,
+			ci.CapCacheRemoval,
 			ci.CapEnvironment, ci.CapStepServices, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions, ci.CapServiceData,
 			ci.CapProcesses, ci.CapHostCheck,
 			ci.CapServiceMetrics, ci.CapSites, ci.CapTestSplit, ci.CapWorkdir, ci.CapEgress, ci.CapChanges, ci.CapSources,

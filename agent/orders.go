@@ -2,9 +2,12 @@ package agent
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/slipway-ci/slipway/agent/disk"
 	"github.com/slipway-ci/slipway/agent/session"
+	"github.com/slipway-ci/slipway/internal/caches"
+	"github.com/slipway-ci/slipway/internal/hostusage"
 	"github.com/slipway-ci/slipway/internal/imagequery"
 	"github.com/slipway-ci/slipway/internal/telemetry"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -38,6 +41,10 @@ func (o orders) Do(ctx context.Context, order session.Order) (session.Answer, er
 		return o.stepServiceLog(ctx, order)
 	case imagequery.Order:
 		return o.resolveImage(ctx, order)
+	case hostusage.Order:
+		return o.hostUsage()
+	case caches.ListOrder, caches.RemoveOrder:
+		return o.cacheOrder(ctx, order)
 	case "transfer":
 		return o.transfer(ctx, order)
 	case "stop":
@@ -51,6 +58,20 @@ func (o orders) Do(ctx context.Context, order session.Order) (session.Answer, er
 	default:
 		return session.Answer{}, ci.Errorf(ci.Unsupported, "this agent does not know the order %q: it is older than the coordinator", order.Kind)
 	}
+}
+
+// cacheOrder lists or removes a tenant's caches.
+func (o orders) cacheOrder(ctx context.Context, order session.Order) (session.Answer, error) {
+	var q caches.Query
+	err := json.Unmarshal(order.Console, &q)
+	if err != nil {
+		return session.Answer{}, ci.Errorf(ci.Invalid, "cannot decode the query: %w", err)
+	}
+	if order.Kind == caches.RemoveOrder {
+		return session.Answer{}, o.caches.Remove(q.Tenant, q.Removals)
+	}
+	listing, err := json.Marshal(o.caches.List(ctx, q))
+	return session.Answer{Console: listing}, err
 }
 
 // stop makes the agent end once nothing runs, or by force, with what runs canceled. It

@@ -51,6 +51,9 @@ type Manager struct {
 	gates  map[string]*gate // users of exclusive volumes, makers of any
 	counts map[string]int   // users of each volume
 
+	removals map[ci.TenantID][]ci.CacheRemoval // guarded by mu
+	sizes    sizes
+
 	records sync.Mutex // records are read and written back
 }
 
@@ -76,7 +79,10 @@ func New(cfg Config) *Manager {
 	if cfg.RemoveAll == nil {
 		cfg.RemoveAll = os.RemoveAll
 	}
-	return &Manager{cfg: cfg, held: map[ci.AttemptID][]*volume{}, gates: map[string]*gate{}, counts: map[string]int{}}
+	return &Manager{
+		cfg: cfg, held: map[ci.AttemptID][]*volume{}, gates: map[string]*gate{}, counts: map[string]int{},
+		removals: map[ci.TenantID][]ci.CacheRemoval{}, sizes: sizes{known: map[string]measured{}},
+	}
 }
 
 // Request asks for the volumes of an attempt.
@@ -92,6 +98,8 @@ type Request struct {
 	Partition string
 	Trust     ci.Trust // labels the copies of remote caches
 	Root      string   // the cluster's place in the bucket
+	// Removals are the tenant's at the time of the assignment, oldest first.
+	Removals []ci.CacheRemoval
 }
 
 // Mount is a volume and where the step wants it.
@@ -103,6 +111,7 @@ type Mount struct {
 // Acquire returns a folder for each cache, restored from the best match where
 // the key is new. An exclusive volume is waited for.
 func (m *Manager) Acquire(ctx context.Context, req Request, tell func(string)) ([]Mount, error) {
+	m.catchUp(req)
 	for _, v := range m.volumesOf(req) {
 		if err := m.acquire(ctx, req, v, tell); err != nil {
 			m.Release(req.Attempt, false)
@@ -209,6 +218,7 @@ func (m *Manager) create(ctx context.Context, req Request, v *volume, tell func(
 		}
 	}
 	rec := record{Tenant: req.Tenant, Scope: v.scope, Key: v.spec.Key, Created: m.cfg.Now(), Used: m.cfg.Now(), Synced: synced}
+	rec.Generation = generationOf(req, v.spec.Key)
 	if err := writeRecord(part, rec); err != nil {
 		return err
 	}
@@ -301,14 +311,14 @@ func (m *Manager) release(v *volume, passed bool) {
 	}
 }
 
-// settle drops a volume that never served or outgrew its cap, unless somebody has
+// settle drops a volume that never served, was removed or outgrew its cap, unless somebody has
 // taken it meanwhile.
 func (m *Manager) settle(v *volume) error {
 	rec, err := readRecord(v.dir)
 	if err != nil {
 		return err
 	}
-	drop := !rec.Passed
+	drop := !rec.Passed || rec.outdatedBy(m.removalsOf(rec.Tenant))
 	if limit := v.spec.MaxSize; !drop && limit > 0 {
 		size, err := dirsize.Of(filepath.Join(v.dir, "data"))
 		if err != nil {
@@ -365,6 +375,10 @@ func (m *Manager) dir(req Request, scope, key string) string {
 	mac := hmac.New(sha256.New, req.Seed)
 	for _, part := range []string{string(req.Tenant), scope, key} {
 		fmt.Fprintf(mac, "%d:%s", len(part), part)
+	}
+	generation := generationOf(req, key)
+	if generation != 0 {
+		fmt.Fprintf(mac, "generation %d", generation)
 	}
 	return filepath.Join(m.cfg.Dir, hex.EncodeToString(mac.Sum(nil))[:40])
 }

@@ -26,6 +26,8 @@ type record struct {
 	Passed  bool // a step that used it has passed
 	// Synced is the volume's fingerprint when it was last uploaded or downloaded.
 	Synced string `json:",omitempty"`
+	// Generation is that of the key when the volume was created; see package caches.
+	Generation int64 `json:",omitempty"`
 }
 
 func readRecord(dir string) (record, error) {
@@ -105,7 +107,8 @@ func (m *Manager) bestMatch(tenant ci.TenantID, scope string, prefixes []string)
 	if len(prefixes) == 0 {
 		return nil
 	}
-	all := m.volumes()
+	removals := m.removalsOf(tenant)
+	all := slices.DeleteFunc(m.volumes(), func(v found) bool { return v.outdatedBy(removals) })
 	for _, prefix := range prefixes {
 		for i := len(all) - 1; i >= 0; i-- {
 			if v := all[i]; v.Tenant == tenant && v.Scope == scope && v.Passed && strings.HasPrefix(v.Key, prefix) {

@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/slipway-ci/slipway/internal/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -26,9 +27,8 @@ import (
 const (
 	// maxRemote limits the uncompressed size of a cache in the bucket.
 	maxRemote = 20 << 30
-	// maxKeyInName limits how much of the escaped key an object's name contains. Some stores keep
-	// objects as files, whose names have at most 255 bytes.
-	maxKeyInName = 160
+	// maxKeyInName limits how much of the escaped key an object's name contains.
+	maxKeyInName = caches.MaxKeyInName
 	// refreshAfter is the age at which an unchanged cache is uploaded again. The bucket records
 	// no reads, and coordinators delete by age.
 	refreshAfter = 24 * time.Hour
@@ -39,7 +39,7 @@ const (
 
 // remote is the place of one scope's caches in the bucket:
 //
-//	t/<tenant>/cache/<trust>-<HMAC of the scope>-<escaped key>__<HMAC of the key>.tar.zst
+//	t/<tenant>/cache/<trust>-<HMAC of the scope>-<escaped key>__<HMAC of the key>[-<generation>].tar.zst
 //
 // Names and signatures derive from the request's seed, which differs for each tenant and trust
 // level. Bucket credentials alone are therefore not enough to forge a cache.
@@ -48,6 +48,9 @@ type remote struct {
 	seed   []byte
 	prefix string
 	spec   ci.CacheSpec
+
+	generation int64
+	removals   []ci.CacheRemoval
 }
 
 // remoteOf returns nil without a bucket.
@@ -55,7 +58,7 @@ func (m *Manager) remoteOf(req Request, spec ci.CacheSpec) *remote {
 	if m.cfg.Bucket == nil {
 		return nil
 	}
-	r := &remote{bucket: m.cfg.Bucket, seed: req.Seed, spec: spec}
+	r := &remote{bucket: m.cfg.Bucket, seed: req.Seed, spec: spec, generation: generationOf(req, spec.Key), removals: req.Removals}
 	r.prefix = logpath.Caches(req.Root, req.Tenant) + req.Trust.String() + "-" + r.digest("scope", scopeOf(req, spec)) + "-"
 	return r
 }
@@ -76,7 +79,13 @@ func (r *remote) signer(object string) hash.Hash { return r.mac("archive", filep
 // object returns the name of the cache's own key.
 func (r *remote) object() string {
 	key := escapeKey(r.spec.Key)
-	return r.prefix + key[:min(len(key), maxKeyInName)] + "__" + r.digest("key", r.spec.Key) + ".tar.zst"
+	return r.prefix + key[:min(len(key), maxKeyInName)] + "__" + r.digest("key", r.spec.Key) + caches.GenerationSuffix(r.generation) + ".tar.zst"
+}
+
+// outdated reports whether an object is a copy of a removed cache.
+func (r *remote) outdated(object string) bool {
+	o, ok := caches.ParseObject(object)
+	return ok && object != r.object() && o.Outdated(r.removals)
 }
 
 func (r *remote) limit() int64 { return min(cmp.Or(r.spec.MaxSize, maxRemote), maxRemote) }
@@ -113,7 +122,9 @@ func (r *remote) find(ctx context.Context, now time.Time) (objectstore.Object, e
 				return objectstore.Object{}, err
 			}
 			for _, o := range page {
-				if after = o.Key; o.ModTime.After(best.ModTime) && (r.spec.TTL <= 0 || now.Sub(o.ModTime) <= r.spec.TTL) {
+				after = o.Key
+				expired := r.spec.TTL > 0 && now.Sub(o.ModTime) > r.spec.TTL
+				if o.ModTime.After(best.ModTime) && !expired && !r.outdated(o.Key) {
 					best = o
 				}
 			}
@@ -231,6 +242,10 @@ func (m *Manager) save(ctx context.Context, v *volume, tell func(string)) error 
 	rec, err := readRecord(v.dir)
 	if err != nil {
 		return err
+	}
+	if rec.outdatedBy(m.removalsOf(rec.Tenant)) {
+		tell(fmt.Sprintf("cache %q is not saved: it was removed while the step ran", v.spec.Key))
+		return nil
 	}
 	// This lookup also finds an unavailable bucket sooner than the upload would.
 	fresh, err := v.remote.fresh(ctx, begun)

@@ -49,7 +49,7 @@ type row struct {
 // everyone may be imported by every package above stdOnlyLayer that is not pure;
 // pure ones have purest.
 var (
-	everyone = []string{"internal/batch", "internal/evidence", "internal/fairshare", "internal/freeport", "internal/glob", "internal/hostfault", "internal/imagequery", "internal/jobendpoint", "internal/lazyregexp", "internal/otlp", "internal/reporttext", "internal/retry", "internal/telemetry", "internal/testsplit", "shared/ci", "shared/policy", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/promotion", "shared/service"}
+	everyone = []string{"internal/batch", "internal/caches", "internal/evidence", "internal/fairshare", "internal/freeport", "internal/glob", "internal/hostfault", "internal/hostusage", "internal/imagequery", "internal/jobendpoint", "internal/lazyregexp", "internal/otlp", "internal/reporttext", "internal/retry", "internal/telemetry", "internal/testsplit", "shared/ci", "shared/policy", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/promotion", "shared/service"}
 	purest   = []string{"internal/evidence", "internal/fairshare", "internal/glob", "internal/history", "internal/lazyregexp", "internal/telemetry", "shared/ci", "shared/expr", "shared/service", "shared/policy", "shared/promotion"}
 )
 
@@ -113,6 +113,8 @@ var packages = map[string]row{
 	"internal/fairshare":                 {layer: libraryLayer, pure: true},
 	"internal/sources":                   {layer: libraryLayer},
 	"internal/jobendpoint":               {layer: libraryLayer},
+	"internal/caches":                    {layer: libraryLayer, pure: true},
+	"internal/hostusage":                 {layer: libraryLayer, pure: true},
 	"internal/imagequery":                {layer: libraryLayer},
 	"internal/preflight":                 {layer: libraryLayer, may: []string{"shared/join", "shared/pki"}},
 	"internal/rpc":                       {layer: libraryLayer, may: []string{"proto/*"}},
@@ -216,6 +218,7 @@ var packages = map[string]row{
 	"coordinator/metrics":               {layer: clusterLayer, may: []string{"shared/*"}},
 	"coordinator/internal/auditkey":     {layer: clusterLayer, visible: "coordinator", may: []string{"shared/auditlog"}},
 	"coordinator/internal/backupstatus": {layer: clusterLayer, visible: "coordinator", may: []string{"shared/cron"}},
+	"coordinator/internal/outliers":     {layer: runsLayer, pure: true, visible: "coordinator"},
 	"coordinator/internal/search":       {layer: runsLayer, visible: "coordinator"},
 	"coordinator/internal/reconcile":    {layer: clusterLayer, visible: "coordinator"},
 

@@ -34,10 +34,11 @@ func (a *API) GetInfo(ctx context.Context, _ *pb.GetInfoRequest) (*pb.GetInfoRes
 // ListAgents lists the agents that the caller's steps may run on.
 func (a *API) ListAgents(ctx context.Context, _ *pb.ListAgentsRequest) (*pb.ListAgentsResponse, error) {
 	v, who := a.cfg.Store.View(), a.cfg.Caller(ctx)
+	history := a.history.of(v)
 	res := &pb.ListAgentsResponse{}
 	for _, ag := range v.Agents() {
 		if ag.Tenant == "" || who.sees(ag.Tenant) {
-			res.Agents = append(res.Agents, agentMessage(v, who, ag))
+			res.Agents = append(res.Agents, history.describeAgent(v, who, ag))
 		}
 	}
 	return res, nil
@@ -50,7 +51,7 @@ func (a *API) GetAgent(ctx context.Context, req *pb.GetAgentRequest) (*pb.GetAge
 	if err != nil {
 		return nil, err
 	}
-	return &pb.GetAgentResponse{Agent: agentMessage(v, who, ag)}, nil
+	return &pb.GetAgentResponse{Agent: a.history.of(v).describeAgent(v, who, ag)}, nil
 }
 
 // agentMessage names only those attempts whose tenant the caller sees; how much

@@ -96,14 +96,22 @@ func (a *API) DrainAgent(ctx context.Context, req *pb.DrainAgentRequest) (*pb.Dr
 	if err != nil {
 		return nil, err
 	}
-	seconds := req.GetDeadlineSeconds()
-	if !(seconds >= 0 && seconds <= maxDrain.Seconds()) {
-		return nil, ci.FieldErrorf(ci.Invalid, "deadline_seconds", "cannot drain agent %s within %v seconds: the deadline must be 0 (none) to %.0f", ag.Name, seconds, maxDrain.Seconds())
+	deadline, err := drainDeadline("agent "+ag.Name, req.GetDeadlineSeconds())
+	if err != nil {
+		return nil, err
 	}
 	m, err := a.changeAgent(ctx, req.GetIdempotencyKey(), ag.ID, &state.DrainAgent{
-		ID: ag.ID, Note: note, Deadline: time.Duration(seconds * float64(time.Second)), MoveData: req.GetMoveData(),
+		ID: ag.ID, Note: note, Deadline: deadline, MoveData: req.GetMoveData(),
 	})
 	return &pb.DrainAgentResponse{Agent: m}, err
+}
+
+// drainDeadline validates the deadline of a drain of the named agents.
+func drainDeadline(agents string, seconds float64) (time.Duration, error) {
+	if !(seconds >= 0 && seconds <= maxDrain.Seconds()) {
+		return 0, ci.FieldErrorf(ci.Invalid, "deadline_seconds", "cannot drain %s within %v seconds: the deadline must be 0 (none) to %.0f", agents, seconds, maxDrain.Seconds())
+	}
+	return time.Duration(seconds * float64(time.Second)), nil
 }
 
 // ResumeAgent gives a drained agent steps again.

@@ -185,6 +185,8 @@ type Config struct {
 	Backups objectstore.Bucket
 	// StepFiles is the bucket from which the files in LOG_PATH are downloaded. Optional.
 	StepFiles objectstore.Bucket
+	// Caches is the bucket that has the remote caches. Optional.
+	Caches objectstore.Bucket
 	// Templates reads the templates of resource types. Optional.
 	Templates Templates
 	// AWSAccounts and AWSChecks reach the accounts of environments. Optional.
@@ -204,6 +206,7 @@ type API struct {
 	changes *changes
 	search  *search.Index
 	parsed  parseCache
+	history historyCache
 	// readerPatience is how long a reader of a stream may take for one message.
 	// After that its stream is cut, and it goes on from the last cursor it has read.
 	readerPatience time.Duration
@@ -265,7 +268,15 @@ const maxKey = 256 // bytes
 
 // render turns a run into its message.
 func (a *API) render(ctx context.Context, v *state.View, r *ci.Run) *pb.Run {
-	return wire.Run(r, a.runContext(ctx, v))
+	m := wire.Run(r, a.runContext(ctx, v))
+	for _, s := range m.GetSteps() {
+		for _, at := range s.GetAttempts() {
+			if at.GetZone() == "" && at.GetAgentId() != "" {
+				_, at.Zone = knownHost(v, ci.AgentID(at.GetAgentId()))
+			}
+		}
+	}
+	return m
 }
 
 func (a *API) runContext(ctx context.Context, v *state.View) wire.RunContext {
@@ -277,10 +288,8 @@ func (a *API) explainedContext(v *state.View, why func(ci.RunID, string) (ci.Wai
 	var pending func(string) []string
 	return wire.RunContext{
 		AgentName: func(id ci.AgentID) string {
-			if ag := v.Agent(id); ag != nil {
-				return ag.Name
-			}
-			return string(id)
+			name, _ := knownHost(v, id)
+			return name
 		},
 		LogPath: func(r *ci.Run, step string, at *ci.Attempt) string { return a.path(r, step, at).String() },
 		Wait: func(r *ci.Run, s *ci.StepRun) *ci.WaitReason {

@@ -60,6 +60,10 @@ func (q quietAgents) Tail(context.Context, ci.AttemptID, int64, int, time.Durati
 	return nil, 0, false, ci.Errorf(ci.Unavailable, "no agent")
 }
 
+func (quietAgents) Order(context.Context, ci.AgentID, *pb.AgentOrder, time.Duration) (*pb.AnswerRequest, error) {
+	return nil, ci.Errorf(ci.Unavailable, "no agent")
+}
+
 // adapter is what the root does: logs.Reader as the API knows it.
 type adapter struct{ *logs.Reader }
 
@@ -116,7 +120,7 @@ func newBed(t *testing.T) *bed {
 	b.api = New(Config{
 		First: atOnce, Results: results.New(b.bucket, "s3://bucket/p/c1"),
 		Links: links.New(links.Config{Store: b.store, Proposer: b.log}),
-		Store: b.store, Proposer: b.log,
+		Store: b.store, Proposer: b.log, Orders: quietAgents{}, Caches: b.bucket,
 		Caller: func(ctx context.Context) Caller { return Caller(auth.From(ctx)) },
 		Logs:   adapter{logs.New(logs.Config{Bucket: b.bucket, Tailer: quietAgents{&b.asked}, Log: quiet})}, Uploads: b.bucket, StepFiles: b.bucket,
 		Old: events.New(b.bucket, "p/c1/events"), Archive: oldRuns{archive.New(b.bucket, "s3://bucket/p/c1", b.seed)}, Explainer: &b.why, Leader: func() (string, bool) { return "127.0.0.1:1", b.leader },

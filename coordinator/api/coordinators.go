@@ -66,6 +66,7 @@ func (s clusterService) GetCluster(ctx context.Context, _ *pb.GetClusterRequest)
 	res.Warnings = append(res.Warnings, unhealthyHostWarnings(s.a.cfg.Store.View(), s.a.cfg.Caller(ctx))...)
 	res.Warnings = append(res.Warnings, s.a.bucketWarnings(ctx)...)
 	res.Warnings = append(res.Warnings, s.a.stsWarnings(ctx)...)
+	res.Warnings = append(res.Warnings, s.a.outlierWarnings(s.a.cfg.Caller(ctx))...)
 	return res, nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/paging"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/expr"
 	"github.com/slipway-ci/slipway/shared/wire"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -248,7 +249,8 @@ func (s dashboardService) ListQueue(ctx context.Context, req *pb.ListQueueReques
 		visible = onlyTenant(tenant.ID)
 	}
 	res, why := &pb.ListQueueResponse{Reasons: map[string]int32{}}, s.a.whys(ctx)
-	s.a.cfg.Store.View().ActiveRuns(func(r *ci.Run) bool {
+	v := s.a.cfg.Store.View()
+	v.ActiveRuns(func(r *ci.Run) bool {
 		if !visible(r.Tenant) {
 			return true
 		}
@@ -268,5 +270,21 @@ func (s dashboardService) ListQueue(ctx context.Context, req *pb.ListQueueReques
 	slices.SortStableFunc(res.GetSteps(), func(a, b *pb.QueuedStep) int { return a.GetQueuedAt().AsTime().Compare(b.GetQueuedAt().AsTime()) })
 	res.Total = int32(len(res.GetSteps()))
 	res.Steps = res.GetSteps()[:min(paging.Limit(ctx, limit), len(res.GetSteps()))]
+	for _, step := range res.GetSteps() {
+		describeRequest(v.Run(ci.RunID(step.GetRun())), step)
+	}
 	return res, nil
+}
+
+// describeRequest adds what a queued step asks of its host.
+func describeRequest(r *ci.Run, m *pb.QueuedStep) {
+	m.RunName = ci.RunName(r.Workflow.Name, r.Number)
+	m.Resources = wire.Resources(r.Step(m.GetStep()).Last().Resources)
+	rendered, err := expr.RenderPlace(r, r.Workflow.Step(m.GetStep()))
+	if err != nil {
+		return // the engine ends such a step
+	}
+	m.Queue = rendered.Queue
+	m.Tags = rendered.Tags
+	m.Executor = rendered.Executor
 }

@@ -35,6 +35,7 @@ type runQuery struct {
 	repository       string
 	before           ci.RunID
 	limit            int
+	onAgent          func(*ci.Run) bool // nil without that filter
 }
 
 func (a *API) runQuery(ctx context.Context, req *pb.ListRunsRequest) (*runQuery, error) {
@@ -47,6 +48,9 @@ func (a *API) runQuery(ctx context.Context, req *pb.ListRunsRequest) (*runQuery,
 		workflow: req.GetWorkflow(), branch: req.GetBranch(), sha: strings.ToLower(req.GetSha()),
 		before: ci.RunID(strings.ToLower(req.GetBefore())), limit: limit, createdBy: req.GetCreatedBy(),
 		repository: req.GetRepository(),
+	}
+	if req.GetAgent() != "" {
+		q.onAgent = ranOn(a.cfg.Store.View(), req.GetAgent())
 	}
 	if err := knownState(q.state); err != nil {
 		return nil, err
@@ -70,7 +74,12 @@ func (q *runQuery) filter() state.RunFilter {
 	return state.RunFilter{State: q.state, Workflow: q.workflow, Branch: q.branch, SHA: q.sha, CreatedBy: q.createdBy, Repo: q.repository}
 }
 
-func (q *runQuery) wants(r *ci.Run) bool { return q.sees(r.Tenant) && q.filter().Matches(r) }
+func (q *runQuery) wants(r *ci.Run) bool {
+	return q.sees(r.Tenant) && q.filter().Matches(r) && q.hasAgent(r)
+}
+
+// hasAgent applies the one filter that has no index.
+func (q *runQuery) hasAgent(r *ci.Run) bool { return q.onAgent == nil || q.onAgent(r) }
 
 // ListRuns lists runs, newest first.
 func (a *API) ListRuns(ctx context.Context, req *pb.ListRunsRequest) (*pb.ListRunsResponse, error) {
@@ -81,7 +90,9 @@ func (a *API) ListRuns(ctx context.Context, req *pb.ListRunsRequest) (*pb.ListRu
 	v := a.cfg.Store.View()
 	var runs []*ci.Run // one more than fits: there is another page
 	v.MatchingRuns(q.sees, q.filter(), q.before, func(r *ci.Run) bool {
-		runs = append(runs, r)
+		if q.hasAgent(r) {
+			runs = append(runs, r)
+		}
 		return len(runs) <= q.limit
 	})
 	res := &pb.ListRunsResponse{}

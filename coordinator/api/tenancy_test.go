@@ -61,6 +61,13 @@ var crossings = map[string]crossing{
 	"RemovalService/GetTenantRemovalPlan":  {`{"tenant":"shop"}`, governs},
 	"RemovalService/DeleteTenant":          {`{"tenant":"shop","confirm":"shop"}`, governs},
 
+	"FleetService/InspectAgent":  {`{"agent":"AGENT"}`, notFound},
+	"FleetService/GetAgentUsage": {`{"agent":"AGENT"}`, notFound},
+	"FleetService/DrainAgents":   {`{"selector":{"pool":"shop-hosts"}}`, notFound},
+	"FleetService/ResumeAgents":  {`{"selector":{"agent":"AGENT"}}`, notFound},
+	"FleetService/ListCaches":    {`{"tenant":"shop"}`, notFound},
+	"FleetService/RemoveCaches":  {`{"tenant":"shop","key":"k"}`, notFound},
+
 	"VariableService/SetVariable":    {`{"tenant":"shop","name":"a","value":"b"}`, notFound},
 	"VariableService/ListVariables":  {`{"tenant":"shop"}`, notFound},
 	"VariableService/RemoveVariable": {`{"tenant":"shop","name":"a"}`, notFound},

@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/slipway-ci/slipway/internal/caches"
 	"github.com/slipway-ci/slipway/internal/jobendpoint"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -30,7 +31,7 @@ const (
 	maxKeys    = 10
 	maxVersion = 256
 	// maxKeyInName keeps a name within the 255 bytes of stores that keep objects as files.
-	maxKeyInName = 128
+	maxKeyInName = caches.MaxActionsKeyInName
 	// maxCandidates bounds the objects that are opened to match a key longer than that.
 	maxCandidates = 100
 	// markUseAfter is the precision with which the last use of a cache is recorded.

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/jobs"
+	"github.com/slipway-ci/slipway/internal/caches"
 	"github.com/slipway-ci/slipway/internal/jobendpoint"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -279,4 +281,21 @@ func FuzzRange(f *testing.F) {
 			t.Errorf("%q of %d bytes: %d, %d", text, size, start, length)
 		}
 	})
+}
+
+// `slipway cache rm` finds a cache by the name of its object.
+func TestCacheObjectsCanBeRemovedByKey(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	for _, key := range []string{"Linux-go_1.26", strings.Repeat("é/", 200)} {
+		before := b.keys("/cache/")
+		b.job(ci.Run{}).saveCache(key, "content")
+		covered := func(name string) bool {
+			object, ok := caches.ParseObject(name)
+			return ok && object.CoveredBy(ci.CacheRemoval{Key: key, Trust: "member"})
+		}
+		if slices.ContainsFunc(before, covered) || !slices.ContainsFunc(b.keys("/cache/"), covered) {
+			t.Errorf("a removal of %q does not cover exactly its object among %q", key, b.keys("/cache/"))
+		}
+	}
 }
