@@ -25,6 +25,7 @@ export const routes: { path: string; page: ComponentType }[] = [
   { path: "/new-tenant", page: lazy(() => import("@/features/account/NewTenantPage")) },
   { path: "/new-service", page: lazy(() => import("@/features/setup/NewServicePage")) },
   { path: "/admin/:section?", page: lazy(() => import("@/features/admin/AdminPage")) },
+  { path: "/fleet/agents/:agent", page: lazy(() => import("@/features/fleet/AgentPage")) },
   { path: "/fleet/:tab?", page: lazy(() => import("@/features/fleet/FleetPage")) },
   { path: "/audit", page: lazy(() => import("@/features/audit/AuditPage")) },
   { path: "/account", page: lazy(() => import("@/features/account/AccountPage")) },

@@ -25,6 +25,7 @@ export const paths = {
   environment: ({ service, environment, sandbox }: ServiceKey, section?: string, query: Record<string, string | number> = {}) =>
     withQuery(`/services/${part(service)}/environments/${part(environment)}${section ? `/${section}` : ""}`, { sandbox, ...query }),
   map: (environment: string, query: Record<string, string> = {}) => withQuery(`/map/${part(environment)}`, query),
+  agent: (agent: string) => `/fleet/agents/${part(agent)}`,
   promotion: (id: string) => `/promotions/${part(id)}`,
   pull: (repo: string, number: number) => `/pulls/${part(repo)}/${number}`,
   commit: (sha: string) => `/commits/${part(sha)}`,

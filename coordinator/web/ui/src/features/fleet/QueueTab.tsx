@@ -2,14 +2,14 @@ import { useQuery } from "@connectrpc/connect-query";
 import { CircleCheck } from "lucide-react";
 import { Link } from "wouter";
 import { AdminService } from "@proto/api_pb";
-import { DashboardService } from "@proto/views_pb";
+import { DashboardService, type QueuedStep } from "@proto/views_pb";
 import { live } from "@/api/client";
 import { Card, Stat } from "@/components/Layout";
 import { Empty, Loaded } from "@/components/States";
 import { Badge } from "@/components/Status";
 import { Table } from "@/components/Table";
 import { Elapsed } from "@/components/Time";
-import { count, sentence, shortId, words } from "@/lib/format";
+import { bytes, count, sentence, shortId, words } from "@/lib/format";
 import { paths } from "@/lib/paths";
 
 /** These reasons pass without an operator's help. */
@@ -52,17 +52,18 @@ export function QueueTab() {
                 columns={[
                   {
                     title: "Step",
-                    cell: ({ run, step, tenant, workflow }) => (
+                    cell: ({ run, runName, step, tenant, workflow }) => (
                       <div className="lines">
                         <Link href={paths.step(run, step)}>
                           <strong>{step}</strong>
                         </Link>
                         <small>
-                          {tenant} / {workflow} {shortId(run)}
+                          {tenant} / {runName || `${workflow} ${shortId(run)}`}
                         </small>
                       </div>
                     ),
                   },
+                  { title: "Asks for", cell: (step) => <Request step={step} /> },
                   {
                     title: "Reason",
                     cell: ({ reason }) =>
@@ -81,5 +82,18 @@ export function QueueTab() {
         </>
       )}
     </Loaded>
+  );
+}
+
+function Request({ step: { queue, tags, executor, resources } }: { step: QueuedStep }) {
+  const size = [executor, resources?.cpu && `${resources.cpu} CPU`, resources?.memory && bytes(resources.memory)];
+  const place = Object.entries(tags)
+    .map(([key, value]) => `${key}=${value}`)
+    .sort();
+  return (
+    <div className="lines">
+      {size.filter(Boolean).join(", ")}
+      <small>{[queue && `queue=${queue}`, ...place].filter(Boolean).join(" · ")}</small>
+    </div>
   );
 }

@@ -29,7 +29,8 @@ export function StepDetails({ run, step, attempt }: { run: Run; step: Step; atte
             rows={[
               ["State", words(attempt.state)],
               ["Exit code", attempt.exitCode?.toString()],
-              ["Agent", attempt.agent],
+              ["Agent", attempt.agent && <Link href={paths.agent(attempt.agentId)}>{attempt.agent}</Link>],
+              ["Zone", attempt.zone],
               ["Started", attempt.startedAt && <ExactTime at={attempt.startedAt} />],
               ["Time to start", attempt.startedAt && <Elapsed of={{ startedAt: attempt.queuedAt, finishedAt: attempt.startedAt }} />],
               ["Image digest", attempt.imageDigest && <code>{attempt.imageDigest}</code>],
@@ -55,7 +56,7 @@ export function StepDetails({ run, step, attempt }: { run: Run; step: Step; atte
                 ),
               },
               { title: "Result", cell: ({ message, state }) => message || words(state) },
-              { title: "Agent", cell: ({ agent }) => agent },
+              { title: "Agent", cell: ({ agent, zone }) => (zone ? `${agent} (${zone})` : agent) },
               { title: "Duration", cell: (each) => <Elapsed of={each} /> },
             ]}
           />

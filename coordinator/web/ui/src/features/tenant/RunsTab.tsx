@@ -22,7 +22,7 @@ import { runStates } from "@/lib/states";
 import { Charts } from "./Charts";
 
 const states: Option[] = [["", "Any state"], ...runStates.map((state): Option => [state, words(state)])];
-const noFilters = { repository: "", workflow: "", branch: "", state: "", author: "", commit: "", archive: "" };
+const noFilters = { repository: "", workflow: "", branch: "", state: "", author: "", commit: "", agent: "", archive: "" };
 
 export function RunsTab({ tenant }: { tenant: string }) {
   const [filter, setFilters] = useFilters();
@@ -63,6 +63,7 @@ export function FilteredRuns({ tenant, suggestions, charts }: Props) {
       state: filter("state"),
       createdBy: filter("author"),
       sha: filter("commit"),
+      agent: filter("agent"),
       before: filter("before"),
       limit: 25,
       skipArchive: !archive,
@@ -88,6 +89,7 @@ export function FilteredRuns({ tenant, suggestions, charts }: Props) {
           {text("branch", "Branch", suggestions?.branches)}
           {text("author", "Started by")}
           {text("commit", "Commit")}
+          {text("agent", "Agent")}
           <select aria-label="State" value={filter("state")} onChange={(event) => setFilters({ state: event.target.value })}>
             <Options options={states} />
           </select>
@@ -107,7 +109,7 @@ export function FilteredRuns({ tenant, suggestions, charts }: Props) {
                   <p>
                     {next
                       ? "Older runs were not searched yet. Choose “Older” to continue."
-                      : "Workflow, branch and user names must match exactly. Change or clear the filters."}
+                      : "Workflow, branch, user and agent names must match exactly. Change or clear the filters."}
                   </p>
                 </Empty>
               )}

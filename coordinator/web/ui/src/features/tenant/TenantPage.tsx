@@ -8,6 +8,7 @@ import { ImagesTab } from "@/features/images/ImagesTab";
 import { SettingsTab } from "@/features/settings/SettingsTab";
 import RepoProblems from "@/features/setup/RepoProblems";
 import { paths } from "@/lib/paths";
+import { CachesTab } from "./CachesTab";
 import { RunsTab } from "./RunsTab";
 import { StartRun } from "./StartRun";
 import "./tenant.css";
@@ -16,6 +17,7 @@ import "./tenant.css";
 const tabs: { id: string; title?: string; view: ComponentType<{ tenant: string }> }[] = [
   { id: "runs", title: "Runs", view: RunsTab },
   { id: "images", title: "Images", view: ImagesTab },
+  { id: "caches", title: "Caches", view: CachesTab },
   { id: "settings", title: "Settings", view: SettingsTab },
   { id: "new", view: StartRun },
 ];

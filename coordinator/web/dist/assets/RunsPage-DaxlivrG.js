@@ -1,1 +1,0 @@
-import{at as e}from"./index-Dv-Br7Qr.js";import{t}from"./RunsTab-tBFMUPUQ.js";import{yn as n}from"./vendor-Cz2m5SXe.js";var r=n();function i(){return r.jsx(e,{title:`Runs`,lead:`The runs of all your tenants, newest first.`,children:r.jsx(t,{})})}export{i as default};

@@ -1,1 +1,0 @@
-import{b as e,r,s as n}from"./Status-l40YRS8W.js";import{yn as t}from"./vendor-Cz2m5SXe.js";var i=t();function a({warnings:t}){return t.map(t=>i.jsx(r,{tone:`warning`,children:i.jsx(n,{text:e(t)})},t))}export{a as t};

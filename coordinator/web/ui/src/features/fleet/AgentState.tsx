@@ -1,0 +1,51 @@
+import type { Agent } from "@proto/types_pb";
+import { Badge } from "@/components/Status";
+import { Ago } from "@/components/Time";
+import { actorName, sentence, words } from "@/lib/format";
+import type { Tone } from "@/lib/states";
+
+const tones: Record<string, Tone> = { ready: "success", draining: "warning", unhealthy: "danger", silent: "danger" };
+
+export const isOffline = ({ state }: Agent) => ["silent", "stopped", "gone"].includes(state);
+
+/** An agent's pool, queues and tags, each as KEY=VALUE. */
+export const labels = ({ pool, queues, tags }: Agent) => [
+  `pool=${pool}`,
+  ...queues.map((queue) => `queue=${queue}`),
+  ...Object.entries(tags)
+    .map(([key, value]) => `${key}=${value}`)
+    .sort(),
+];
+
+export function AgentBadge({ agent: { state, refuses } }: { agent: Agent }) {
+  return <Badge tone={state === "ready" && refuses ? "warning" : tones[state]}>{words(state)}</Badge>;
+}
+
+/** An agent's state, with everything that keeps steps from it and its warnings. */
+export function AgentState({ agent }: { agent: Agent }) {
+  const { drain, refuses, seenAt, temporary, health, warnings } = agent;
+  return (
+    <div className="lines">
+      <span>
+        <AgentBadge agent={agent} />
+      </span>
+      {health && <small>{sentence(health.cause)}</small>}
+      {drain && (
+        <small>
+          By {actorName(drain.by)}
+          {drain.reason && `: ${drain.reason}`}
+        </small>
+      )}
+      {temporary && <small>Temporary host: it gets no new volume</small>}
+      {refuses && health?.source !== "agent" && <small>{sentence(refuses)}</small>}
+      {warnings.map((warning) => (
+        <small key={warning}>Warning: {warning}</small>
+      ))}
+      {isOffline(agent) && (
+        <small>
+          Last seen <Ago at={seenAt} />
+        </small>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,89 @@
+import { AdminService, RunService } from "@proto/api_pb";
+import { IdentityService } from "@proto/identity_pb";
+import { MemberService } from "@proto/signin_pb";
+import { checkAppearance } from "../support/appearance";
+import { button, expect, submitDialog, test } from "../support/test";
+
+const phone = { width: 390, height: 800 };
+
+test("an agent's page shows its load and work, and only counts that of other tenants", async ({ page, fleet, tenant, signIn }) => {
+  const rival = `${tenant}-rival`;
+  await fleet.api(IdentityService).createTenant({ id: rival });
+  await fleet.finished(await fleet.submit(tenant, { name: "nightly", steps: [{ id: "flaky", run: "exit 3" }] }));
+  const gate = fleet.gate();
+  const held = [
+    await fleet.submit(tenant, { steps: [{ id: "compile", run: gate.wait, resources: { cpu: 0.5, memory: "64Mi" } }] }),
+    await fleet.submit(rival, { steps: [{ id: "confidential", run: gate.wait }] }),
+  ];
+  const [agent] = (await fleet.api(AdminService).listAgents({})).agents;
+  await signIn("member");
+  await page.goto("/fleet/agents");
+  await page.getByRole("link", { name: agent?.name, exact: true }).click();
+
+  const running = page.getByRole("region", { name: "Running steps" });
+  await expect(running.getByRole("row", { name: "compile" })).toContainText("0.5 CPU, 64 MiB");
+  await expect(running).toContainText(/\d steps? of other tenants/);
+  await expect(page.getByRole("meter", { name: "Memory in use" })).toBeVisible();
+  await expect(page.getByRole("region", { name: "In a drain" }).getByRole("row", { name: "compile" })).toContainText("Finishes");
+  await expect(page.getByRole("region", { name: "Recent attempts" }).getByRole("row", { name: "flaky" })).toContainText("Failed");
+  await expect(page.getByRole("main")).not.toContainText("confidential");
+  await expect(button(page, "Drain")).toHaveCount(0);
+  await checkAppearance(page, "agent");
+  await page.setViewportSize(phone);
+  await checkAppearance(page, "agent-phone");
+
+  await page.getByRole("link", { name: "All its runs" }).click();
+  await expect(page.getByRole("main")).toContainText("nightly");
+  await page.getByRole("searchbox", { name: "Agent" }).fill("another-host");
+  await expect(page.getByText("No run matches")).toBeVisible();
+  gate.open();
+  await Promise.all(held.map((run) => fleet.finished(run)));
+});
+
+test("the queue shows what a step asks for", async ({ page, fleet, tenant, signIn }) => {
+  const run = await fleet.submit(tenant, { steps: [{ id: "render", run: "true", tags: { gpu: "large" }, resources: { cpu: 2, memory: "1Gi" } }] });
+  await signIn("viewer");
+  await page.goto("/fleet");
+  const row = page.getByRole("row", { name: "render" });
+  await expect(row).toContainText("gpu=large");
+  await expect(row).toContainText("2 CPU");
+  await checkAppearance(page, "queue-request");
+  await fleet.api(RunService).cancelRun({ run });
+});
+
+test("an administrator drains and resumes a pool", async ({ page, fleet, signIn }) => {
+  const user = await signIn("admin");
+  await fleet.api(MemberService).setRoleBinding({ user, role: "admin", allTenants: true });
+  const state = async () => (await fleet.api(AdminService).listAgents({})).agents[0]?.state;
+  await page.goto("/fleet/agents");
+  await button(page, "Drain a group").click();
+  await page.getByLabel("Pool", { exact: true }).selectOption("default");
+  await expect(page.getByRole("dialog")).toContainText("This affects 1 agent");
+  await checkAppearance(page, "drain-group");
+  await submitDialog(page, "Drain", { Reason: "new kernel" });
+  expect(await state()).toBe("draining");
+
+  await button(page, "Resume a group").click();
+  await submitDialog(page, "Resume", { Pool: "default" });
+  expect(await state()).toBe("ready");
+});
+
+test("a member removes a cache, and the next run does not find it", async ({ page, fleet, tenant, signIn }) => {
+  const run = async (script: string) => {
+    const steps = [{ id: "build", run: script, cache: { path: "deps", key: "deps-v1", remote: true } }];
+    return (await fleet.finished(await fleet.submit(tenant, { steps }))).state;
+  };
+  expect(await run("touch deps/bad")).toBe("passed");
+  expect(await run("test ! -e deps/bad")).toBe("failed");
+  await signIn("member");
+  await page.goto(`/tenants/${tenant}/caches`);
+  const row = page.getByRole("row", { name: "deps-v1" });
+  await expect(row).toContainText("workflow/ci");
+  await expect(row).toContainText("Bucket");
+  await checkAppearance(page, "caches");
+  await button(page, "Remove deps-v1").click();
+  await checkAppearance(page, "caches-remove");
+  await submitDialog(page, "Remove");
+  await expect(page.getByText("No caches")).toBeVisible();
+  expect(await run("test ! -e deps/bad")).toBe("passed");
+});
