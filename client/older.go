@@ -14,10 +14,13 @@ var firstServices = []string{"RunService", "AdminService", "ClusterService", "Ev
 
 // tooOld explains the plain 404 with which a coordinator, or the leader that it
 // forwards to, answers a service that was added after its release, and its refusal
-// of no_cache. It returns nil for any other error.
+// of no_cache or of the agent filter. It returns nil for any other error.
 func tooOld(server, procedure string, err error) error {
 	if connect.CodeOf(err) == connect.CodeInvalidArgument && strings.Contains(err.Error(), `unknown field "noCache"`) {
 		return ci.Errorf(ci.Unsupported, "the server at %s does not support runs without the cache: upgrade all coordinators", server)
+	}
+	if connect.CodeOf(err) == connect.CodeInvalidArgument && strings.Contains(err.Error(), `unknown field "agent"`) {
+		return ci.Errorf(ci.Unsupported, "the server at %s cannot list runs by agent: upgrade all coordinators", server)
 	}
 	method := strings.TrimPrefix(procedure, "/slipway.v1.")
 	service, _, _ := strings.Cut(method, "/")

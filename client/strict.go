@@ -9,12 +9,13 @@ import (
 )
 
 // sender returns the function that sends a request. An older coordinator ignores an unknown field in
-// the binary encoding and refuses it in JSON, so a request with no_cache or log_path is sent as JSON. Unlike
-// a check before the call, this also holds when the leader changes in between.
+// the binary encoding and refuses it in JSON, so a request with no_cache, log_path or an agent filter is sent as JSON.
+// Unlike a check before the call, this also holds when the leader changes in between.
 func (c *Client) sender(msg any, binary connect.UnaryFunc) connect.UnaryFunc {
 	run, isRun := msg.(interface{ GetNoCache() bool })
 	files, isFiles := msg.(interface{ GetLogPath() bool })
-	strict := (isRun && run.GetNoCache()) || (isFiles && files.GetLogPath())
+	list, isList := msg.(*pb.ListRunsRequest)
+	strict := (isRun && run.GetNoCache()) || (isFiles && files.GetLogPath()) || (isList && list.GetAgent() != "")
 	if !strict {
 		return binary
 	}
@@ -25,6 +26,8 @@ func (c *Client) sender(msg any, binary connect.UnaryFunc) connect.UnaryFunc {
 		return sendJSON[pb.GetArtifactResponse](c, msg)
 	case *pb.SubmitRunRequest:
 		return sendJSON[pb.SubmitRunResponse](c, msg)
+	case *pb.ListRunsRequest:
+		return sendJSON[pb.ListRunsResponse](c, msg)
 	case *pb.RunRepoRequest:
 		return sendJSON[pb.SubmitRunResponse](c, msg)
 	case *pb.RepeatRunRequest:

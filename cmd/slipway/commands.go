@@ -10,6 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/artifact"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/audit"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/badge"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/cache"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/certificate"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/cluster"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/contexts"
@@ -30,6 +31,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pr"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/promotion"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/provider"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/queue"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/release"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/repo"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/resource"
@@ -86,6 +88,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		results.AnnotationsCommand(env),
 		artifact.Command(env),
 		badge.Command(env),
+		cache.Command(env),
 		forge.Command(env),
 		logs.Command(env),
 		notification.Command(env),
@@ -139,6 +142,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		clusters,
 		events.Command(env),
 		pool.Command(env),
+		queue.Command(env),
 		server.coordinator,
 		server.s3dev,
 	)

@@ -44,7 +44,7 @@ var memberReads = strings.Fields(`
 	ProcessService/ListJobs ProcessService/ListJobRuns
 	SearchService/Search SearchService/ListRepositoryNames BadgeService/ListBadges ActionsService/GetActionsSettings
 	OverviewService/ListAttention OverviewService/GetServiceOverview OverviewService/PlanRollback OverviewService/GetRunDelivery
-	ServiceMapService/GetServiceMap
+	ServiceMapService/GetServiceMap FleetService/InspectAgent FleetService/GetAgentUsage FleetService/ListCaches
 	CertificateService/ListCertificates ImageService/ListImages ImageService/GetProvenance`)
 
 // memberMoves are what the member does. A name begins with the move's method, if it has one.
@@ -171,6 +171,13 @@ var memberMoves = map[string]func(*model){
 		m.call("ImageService/DeleteImage", args{"image": pick(m, "tool:stable", "tool@"+pushed)})
 		if !strings.Contains(m.call("ImageService/ListImages", args{"repository": "tool"}), `"stable"`) {
 			m.t.Error("the member deleted a protected tag")
+		}
+	},
+	"FleetService/RemoveCaches": func(m *model) {
+		m.submit(`{ id: s, executor: process, cache: { path: own, key: own }, run: 'touch own/file' }`)
+		m.check()
+		for _, key := range []string{"own", field(m.call("FleetService/ListCaches", args{"trust": "protected"}), "key")} {
+			m.call("FleetService/RemoveCaches", args{"key": key})
 		}
 	},
 	"SessionService/SignOut": func(m *model) {

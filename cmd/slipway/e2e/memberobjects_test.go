@@ -58,7 +58,7 @@ steps:
 func (m *model) argumentsOf(method string) args {
 	_, name, _ := strings.Cut(method, "/")
 	switch name {
-	case "GetAgent":
+	case "GetAgent", "InspectAgent", "GetAgentUsage":
 		return args{"agent": field(m.call("AdminService/ListAgents", nil), "id")}
 	case "TraceCommit":
 		return args{"sha": m.app.work.Git("rev-parse", "HEAD")}

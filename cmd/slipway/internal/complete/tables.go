@@ -47,6 +47,8 @@ var below = map[string]source{
 	"artifact get PATH":    artifacts,
 	"artifact get --to":    files,
 	"audit ls --action":    auditActions,
+	"cache --trust":        words(ci.TrustProtected.String(), ci.TrustMember.String(), ci.TrustUntrusted.String()),
+	"cache ls PREFIX":      free,
 	"certificate NAME":     certificates,
 	"cluster token TOKEN":  joinTokens,
 	"context add NAME":     free,

@@ -42,7 +42,7 @@ func (s Style) State(t string) string {
 	switch t {
 	case "passed", "ready", "succeeded", "upgraded", "ok":
 		return s.Paint("32", t)
-	case "failed", "timed_out", "expired", "lost", "gone", "fail":
+	case "failed", "timed_out", "expired", "lost", "gone", "unhealthy", "fail":
 		return s.Paint("31", t)
 	case "soft_failed", "canceled", "canceling", "silent", "draining", "rejected", "away", "warn":
 		return s.Paint("33", t)

@@ -3,8 +3,6 @@ package agent
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -12,9 +10,7 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/jointoken"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pool"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
@@ -55,57 +51,27 @@ func listCommand(env *cli.Env) *cobra.Command {
 						strings.Join(a.GetQueues(), ","), strings.Join(a.GetExecutors(), ","), a.GetVersion(), render.Ago(a.GetSeenAt(), now),
 					})
 				}
-				return render.Table(env.Out, []string{"AGENT", "POOL", "STATE", "STEPS", "CPU", "MEMORY", "QUEUES", "EXECUTORS", "VERSION", "SEEN"}, rows)
+				err := render.Table(env.Out, []string{"AGENT", "POOL", "STATE", "STEPS", "CPU", "MEMORY", "QUEUES", "EXECUTORS", "VERSION", "SEEN"}, rows)
+				printProblems(env, res.GetAgents())
+				return err
 			})
 		},
 	}
 }
 
-func showCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
-		Use:   "show AGENT",
-		Short: "Show an agent by name or ID",
-		Args:  cli.Exactly(1, "an agent"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			cl, err := env.Client()
-			if err != nil {
-				return err
-			}
-			res, err := cl.Admin().GetAgent(cmd.Context(), &pb.GetAgentRequest{Agent: args[0]})
-			if err != nil {
-				return err
-			}
-			a := res.GetAgent()
-			return env.Print(a, a.GetName(), func() error {
-				st, now := env.Style(env.Out), time.Now()
-				fmt.Fprintf(env.Out, "agent     %s (%s)\nstate     %s, seen %s\nversion   %s\n", st.Bold(a.GetName()), a.GetId(), st.State(a.GetState()), render.Ago(a.GetSeenAt(), now), a.GetVersion())
-				fmt.Fprintf(env.Out, "pool      %s, for %s\n", a.GetPool(), pool.Audience(&pb.Pool{Tenant: a.GetTenant(), Shared: a.GetTenant() == ""}))
-				if a.GetTemporary() {
-					fmt.Fprintln(env.Out, "host      temporary: it gets no new volume")
-				}
-				if d := a.GetDrain(); d != nil {
-					fmt.Fprintf(env.Out, "drained   %s\n", render.OneLine(drainText(d, now)))
-				}
-				if a.GetRefuses() != "" {
-					fmt.Fprintf(env.Out, "refuses   new steps: %s\n", render.OneLine(a.GetRefuses()))
-				}
-				fmt.Fprintf(env.Out, "queues    %s\nexecutors %s\n", strings.Join(a.GetQueues(), ", "), strings.Join(a.GetExecutors(), ", "))
-				fmt.Fprintf(env.Out, "capacity  %.1f cores, %s, %s\n",
-					a.GetCapacity().GetCpu(), render.Size(a.GetCapacity().GetMemory()), render.Count(a.GetSlots(), "step"))
-				for _, k := range slices.Sorted(maps.Keys(a.GetTags())) {
-					fmt.Fprintf(env.Out, "tag       %s=%s\n", k, a.GetTags()[k])
-				}
-				for _, ref := range a.GetAttempts() {
-					fmt.Fprintf(env.Out, "runs      %s\n", ref)
-				}
-				volumes, err := volumesOn(cmd.Context(), env, a)
-				if err != nil || len(volumes) == 0 {
-					return err
-				}
-				fmt.Fprintln(env.Out)
-				return serviceview.Volumes(env, volumes)
-			})
-		},
+// printProblems prints the cause of each unhealthy agent and all warnings, which are too long for a column.
+func printProblems(env *cli.Env, agents []*pb.Agent) {
+	var lines []string
+	for _, a := range agents {
+		if a.GetHealth() != nil {
+			lines = append(lines, render.OneLine(a.GetName()+" is unhealthy: "+a.GetHealth().GetCause()))
+		}
+		for _, warning := range a.GetWarnings() {
+			lines = append(lines, render.OneLine("warning: "+a.GetName()+": "+warning))
+		}
+	}
+	if len(lines) > 0 {
+		fmt.Fprintf(env.Out, "\n%s\n", strings.Join(lines, "\n"))
 	}
 }
 

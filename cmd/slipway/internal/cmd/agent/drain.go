@@ -20,13 +20,15 @@ type drainOptions struct {
 	deadline time.Duration
 	wait     bool
 	moveData bool
+	dryRun   bool
 }
 
 func drainCommand(env *cli.Env) *cobra.Command {
 	var o drainOptions
+	var group selection
 	cmd := &cobra.Command{
-		Use:   "drain AGENT",
-		Short: "Stop assigning steps to an agent",
+		Use:   "drain [AGENT]",
+		Short: "Stop assigning steps to an agent, pool, zone or tag",
 		Long: `Stop assigning new steps to an agent. Running steps continue. Undo this with
 "slipway agent resume".
 
@@ -34,24 +36,39 @@ Steps canceled at the --deadline get reason agent_shutdown and, by default, are 
 on another agent.
 
 Services without volumes move to other hosts. Databases and other services with volumes stay,
-unless you pass --move-data.`,
+unless you pass --move-data.
+
+--pool, --zone and --tag select the agents that match all of them, among those that you
+administer.`,
 		Example: `  slipway agent drain build-1 -m "kernel upgrade" --deadline 30m --wait
-  slipway agent drain host-1 --move-data --wait`,
-		Args: cli.Exactly(1, "an agent"),
-		RunE: func(cmd *cobra.Command, args []string) error { return runDrain(cmd.Context(), env, &o, args[0]) },
+  slipway agent drain host-1 --move-data --wait
+  slipway agent drain --pool default --zone eu-west-1a --dry-run`,
+		Args: cli.AtMost(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if o.deadline < 0 {
+				return cli.Usagef("cannot drain within %s: --deadline must be more than 0", o.deadline)
+			}
+			sel, err := group.selector(cmd, args)
+			if err != nil {
+				return err
+			}
+			if group.isGroup() || o.dryRun {
+				return drainGroup(cmd.Context(), env, &o, sel)
+			}
+			return runDrain(cmd.Context(), env, &o, sel.GetAgent())
+		},
 	}
+	group.addFlags(cmd)
 	f := cmd.Flags()
 	f.StringVarP(&o.reason, "message", "m", "", "`REASON` to show with the agent and with the steps that wait for it")
 	f.DurationVar(&o.deadline, "deadline", 0, "cancel steps that are still running after `DURATION` (default never)")
 	f.BoolVar(&o.wait, "wait", false, "wait until the agent has no running steps, and with --move-data no volumes")
 	f.BoolVar(&o.moveData, "move-data", false, "move the host's volumes and databases to other hosts")
+	f.BoolVar(&o.dryRun, "dry-run", false, "show the agents and what would happen to their work")
 	return cmd
 }
 
 func runDrain(ctx context.Context, env *cli.Env, o *drainOptions, name string) error {
-	if o.deadline < 0 {
-		return cli.Usagef("cannot drain within %s: --deadline must be more than 0", o.deadline)
-	}
 	cl, err := env.Client()
 	if err != nil {
 		return err
@@ -66,13 +83,9 @@ func runDrain(ctx context.Context, env *cli.Env, o *drainOptions, name string) e
 	if o.moveData && !a.GetDrain().GetMoveData() {
 		return errors.New("the agent is drained, but the server is too old for --move-data")
 	}
-	if o.wait && o.moveData {
-		if err := awaitMoves(ctx, env, a); err != nil {
-			return err
-		}
-	}
 	if o.wait {
-		if a, err = drained(ctx, env, cl, a); err != nil {
+		a, err = awaitDrain(ctx, env, o, a)
+		if err != nil {
 			return err
 		}
 	}
@@ -96,6 +109,21 @@ func runDrain(ctx context.Context, env *cli.Env, o *drainOptions, name string) e
 		_, err := fmt.Fprintf(env.Out, "%s\nundo with: slipway agent resume %s\n", text, a.GetName())
 		return err
 	})
+}
+
+// awaitDrain implements --wait, and returns the agent as it is then.
+func awaitDrain(ctx context.Context, env *cli.Env, o *drainOptions, a *pb.Agent) (*pb.Agent, error) {
+	cl, err := env.Client()
+	if err != nil {
+		return nil, err
+	}
+	if o.moveData {
+		err = awaitMoves(ctx, env, a)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return drained(ctx, env, cl, a)
 }
 
 // drainPoll is the pause between two looks at an agent that is being drained.
@@ -130,26 +158,39 @@ func drained(ctx context.Context, env *cli.Env, cl *slipway.Client, a *pb.Agent)
 }
 
 func resumeCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
-		Use:   "resume AGENT",
-		Short: "Resume assigning steps to a drained agent",
-		Args:  cli.Exactly(1, "an agent"),
+	var group selection
+	cmd := &cobra.Command{
+		Use:   "resume [AGENT]",
+		Short: "Resume assigning steps to drained or withdrawn agents",
+		Long: `Resume assigning steps to an agent that was drained, or that the coordinators have withdrawn.
+
+--pool, --zone and --tag select the agents that match all of them, among those that you
+administer. That includes agents that another user has drained.`,
+		Example: `  slipway agent resume build-1
+  slipway agent resume --zone eu-west-1a`,
+		Args: cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			sel, err := group.selector(cmd, args)
+			if err != nil {
+				return err
+			}
+			if group.isGroup() {
+				return resumeGroup(cmd.Context(), env, sel)
+			}
 			cl, err := env.Client()
 			if err != nil {
 				return err
 			}
-			res, err := cl.Admin().ResumeAgent(cmd.Context(), &pb.ResumeAgentRequest{Agent: args[0], IdempotencyKey: id.New()})
+			res, err := cl.Admin().ResumeAgent(cmd.Context(), &pb.ResumeAgentRequest{Agent: sel.GetAgent(), IdempotencyKey: id.New()})
 			if err != nil {
 				return err
 			}
 			a := res.GetAgent()
-			return env.Print(a, a.GetName(), func() error {
-				_, err := fmt.Fprintf(env.Out, "agent %s takes steps\n", a.GetName())
-				return err
-			})
+			return env.Print(a, a.GetName(), env.Line("%s", resumed(a)))
 		},
 	}
+	group.addFlags(cmd)
+	return cmd
 }
 
 type stopOptions struct {
@@ -243,7 +284,7 @@ terminal it asks for confirmation.`,
 // pauseCommand is a drain without an end in mind: the cluster knows no difference.
 func pauseCommand(env *cli.Env) *cobra.Command {
 	cmd := drainCommand(env)
-	cmd.Use = "pause AGENT"
+	cmd.Use = "pause [AGENT]"
 	cmd.Short = "Stop assigning steps to an agent (same as drain)"
 	cmd.Long, cmd.Example = "", ""
 	return cmd

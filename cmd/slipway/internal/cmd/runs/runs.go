@@ -65,6 +65,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 	f.StringVar(&req.CreatedBy, "created-by", "", "show only runs that `USER` started")
 	f.StringVar(&req.Sha, "sha", "", "show only runs whose commit starts with `PREFIX`, or is a revision such as HEAD")
 	f.StringVar(&req.Repository, "repo", "", "show only runs of the repository with this `NAME`, such as acme/shop")
+	f.StringVar(&req.Agent, "agent", "", "show only runs that had a step on this `AGENT`, which may have been removed")
 	return cmd
 }
 

@@ -101,7 +101,7 @@ func showStep(env *cli.Env, run *pb.Run, s *pb.Step) error {
 		}
 		cpu, memory := runview.UsageCells(a)
 		rows = append(rows, []string{
-			fmt.Sprintf("#%d", a.GetNumber()), st.State(a.GetState()), exit, cmp.Or(a.GetAgent(), "-"),
+			fmt.Sprintf("#%d", a.GetNumber()), st.State(a.GetState()), exit, hostOf(a),
 			render.Span(a.GetStartedAt(), a.GetFinishedAt(), now), cpu, memory, runview.IOCell(a), cmp.Or(a.GetLogPath(), "-"),
 			runview.Why(a.GetReason(), a.GetMessage()),
 		})
@@ -183,4 +183,12 @@ func whyCommand(env *cli.Env) *cobra.Command {
 			return err
 		})
 	})
+}
+
+// hostOf returns the name and zone of an attempt's host.
+func hostOf(a *pb.Attempt) string {
+	if a.GetZone() == "" {
+		return cmp.Or(a.GetAgent(), "-")
+	}
+	return a.GetAgent() + " (" + a.GetZone() + ")"
 }
