@@ -14,7 +14,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -264,8 +263,7 @@ func (m *Manager) run(ctx context.Context, dir string, env []string, secrets *ma
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = in, &out, &errs
 	err := cmd.Start()
 	if err == nil {
-		new(sync.WaitGroup).Go(func() { m.watchStall(ctx, cmd.Process.Pid, abort) })
-		err = cmd.Wait()
+		err = m.wait(ctx, cmd, abort)
 	}
 	switch {
 	case errors.Is(context.Cause(ctx), errStalled):

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -20,6 +22,17 @@ const (
 )
 
 var errStalled = errors.New("the server has sent nothing")
+
+// wait waits for a started git command, and calls abort if it stalls.
+func (m *Manager) wait(ctx context.Context, cmd *exec.Cmd, abort context.CancelCauseFunc) error {
+	running, stop := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() { m.watchStall(running, cmd.Process.Pid, abort) })
+	err := cmd.Wait()
+	stop()
+	watcher.Wait()
+	return err
+}
 
 // watchStall cancels a git command whose processes all sleep without reading or writing. Git's
 // own limit covers only established HTTP transfers. It returns when ctx ends.

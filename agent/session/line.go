@@ -7,12 +7,12 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"sync"
 	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/slipway-ci/slipway/internal/detach"
 	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -86,7 +86,7 @@ func (s *Session) connect(ctx context.Context, network, addr string) (net.Conn, 
 // a hung disk would keep the agent from connecting again.
 func (l *line) runTails(ctx context.Context) error {
 	done := make(chan error, 1)
-	new(sync.WaitGroup).Go(func() { done <- l.tails.Run(ctx) })
+	detach.Go(func() { done <- l.tails.Run(ctx) })
 	select {
 	case err := <-done:
 		return err

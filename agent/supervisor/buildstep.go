@@ -71,3 +71,10 @@ func (w *worker) runBuilder(e *Entry, creds *ci.Credentials, spec *runtime.Spec)
 	spec.Env = []string{"SLIPWAY_RUN_ID=" + string(a.Run), "SLIPWAY_STEP=" + a.Step.ID}
 	return nil
 }
+
+// blameBase gives a build that could not reach the registry of a base the reason of a failed pull, so that it moves to another host.
+func blameBase(step *ci.Step, o *Outcome) {
+	if step.Build != nil && o.Reason == ci.ReasonReportedFailure && o.ExitCode == buildjob.ExitBaseUnavailable {
+		o.Reason = ci.ReasonImagePull
+	}
+}

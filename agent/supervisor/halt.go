@@ -55,6 +55,7 @@ func (s *stretch) exited(ctx context.Context, verdict *Outcome, exit runtime.Exi
 		}
 	}
 	o.FinishedAt = exit.At
+	blameBase(&s.w.entry.Assignment.Step, &o)
 	s.w.checkSplit(&o, s.files)
 	if err := s.w.uploadSteps(ctx, &o, s.files); err != nil {
 		return err

@@ -49,7 +49,7 @@ type row struct {
 // everyone may be imported by every package above stdOnlyLayer that is not pure;
 // pure ones have purest.
 var (
-	everyone = []string{"internal/batch", "internal/caches", "internal/evidence", "internal/fairshare", "internal/freeport", "internal/glob", "internal/hostfault", "internal/hostusage", "internal/imagequery", "internal/jobendpoint", "internal/lazyregexp", "internal/otlp", "internal/reporttext", "internal/retry", "internal/telemetry", "internal/testsplit", "shared/ci", "shared/policy", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/promotion", "shared/service"}
+	everyone = []string{"internal/batch", "internal/caches", "internal/detach", "internal/evidence", "internal/fairshare", "internal/freeport", "internal/glob", "internal/hostfault", "internal/hostusage", "internal/imagequery", "internal/jobendpoint", "internal/lazyregexp", "internal/otlp", "internal/reporttext", "internal/retry", "internal/telemetry", "internal/testsplit", "shared/ci", "shared/policy", "shared/id", "shared/version", "shared/lifecycle", "shared/metric", "shared/atomicfile", "shared/promotion", "shared/service"}
 	purest   = []string{"internal/evidence", "internal/fairshare", "internal/glob", "internal/history", "internal/lazyregexp", "internal/telemetry", "shared/ci", "shared/expr", "shared/service", "shared/policy", "shared/promotion"}
 )
 
@@ -103,6 +103,7 @@ var packages = map[string]row{
 	"internal/actionsexpr":               {layer: libraryLayer},
 	"internal/actionsexpr/exprtest":      {layer: libraryLayer, helper: true, may: []string{"internal/actionsexpr"}},
 	"internal/lazyregexp":                {layer: stdOnlyLayer, pure: true},
+	"internal/detach":                    {layer: libraryLayer},
 	"internal/glob":                      {layer: libraryLayer, pure: true},
 	"internal/addressbook":               {layer: libraryLayer, may: []string{"shared/gossip", "shared/pki"}},
 	"internal/hostfault":                 {layer: libraryLayer, pure: true},
@@ -224,6 +225,7 @@ var packages = map[string]row{
 
 	"coordinator/state":                 {layer: stateLayer, pure: true, visible: "coordinator"},
 	"coordinator/internal/backpressure": {layer: stateLayer, pure: true, visible: "coordinator"},
+	"coordinator/internal/sim":          {layer: runsLayer, helper: true},
 	"coordinator/internal/statetest":    {layer: stateLayer, helper: true},
 
 	"agent":                      {layer: rootLayer, may: []string{"internal/addressbook", "internal/buildjob", "shared/*"}},
@@ -402,6 +404,7 @@ var pureCalls = map[string]bool{
 // by hand, each with its reason.
 var goStatements = map[string]string{
 	"shared/lifecycle": "the library that starts, watches and awaits goroutines",
+	"internal/detach":  "a system call on a hung disk cannot be canceled, so the agent must be able to abandon it",
 }
 
 // drawers are names that attract anything; a package is named by what it gives.

@@ -159,7 +159,7 @@ func plan(def *ci.Step, s *ci.StepRun) retry {
 		re.again, re.after, re.other = false, 0, false
 		f := failure(a)
 		// An empty list of rules means no retry at all, not even of these.
-		movable := a.Decided() == ci.AttemptRejected && hostfault.Possible(a) && len(def.Retry) > 0
+		movable := hostfault.Movable(a) && len(def.Retry) > 0
 		further := false
 		if movable && !slices.Contains(hosts, a.Agent) {
 			further = len(hosts) > 0 && len(hosts) <= maxFurtherHosts

@@ -101,7 +101,7 @@ func (t *term) learnFailures(v *state.View, s *ci.StepRun, image imageName) (fai
 		if a == next {
 			break
 		}
-		if a.State != ci.AttemptRejected {
+		if !hostfault.Movable(a) {
 			since = 0
 		}
 		if !hostfault.Possible(a) {

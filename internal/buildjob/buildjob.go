@@ -10,6 +10,10 @@ import (
 // Verb is the hidden subcommand of the builder. Its only argument is the path of a Job in JSON.
 const Verb = "build-step"
 
+// ExitBaseUnavailable is the builder's exit code if the registry of a base image is unavailable. No
+// instruction has run, so another host may try.
+const ExitBaseUnavailable = 75
+
 // BaseRecords is the repository on an engine whose tags record the last digest of each base image.
 const BaseRecords = "slipway.invalid/base"
 

@@ -29,11 +29,18 @@ func sameEverywhere(reason ci.Reason) bool {
 // agent is not among them: it takes no steps until it is back.
 func failsOnHost(reason ci.Reason) bool {
 	switch reason {
-	case ci.ReasonInfra, ci.ReasonArtifactUpload, ci.ReasonLogUpload, ci.ReasonDiskFull, ci.ReasonImagePlatform:
+	case ci.ReasonInfra, ci.ReasonArtifactUpload, ci.ReasonLogUpload, ci.ReasonDiskFull, ci.ReasonImagePull, ci.ReasonImagePlatform:
 		return true
 	default:
 		return false
 	}
+}
+
+// Movable is Possible for an attempt in which none of the user's code has run. A build pulls its
+// bases, and a foreign image proves unusable, after the container has started.
+func Movable(a *ci.Attempt) bool {
+	unstarted := a.Decided() == ci.AttemptRejected || a.Reason == ci.ReasonImagePull || a.Reason == ci.ReasonImagePlatform
+	return unstarted && Possible(a)
 }
 
 // Likely is Possible without the failures that the step itself explains: a remote has refused the

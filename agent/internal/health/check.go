@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/detach"
 )
 
 const (
@@ -56,7 +58,7 @@ func (c *Checker) run(ctx context.Context, p Probe) error {
 		return silence
 	}
 	result := make(chan error, 1)
-	new(sync.WaitGroup).Go(func() { result <- p.Run(ctx) })
+	detach.Go(func() { result <- p.Run(ctx) })
 	select {
 	case err := <-result:
 		if err != nil && ctx.Err() != nil {
@@ -66,7 +68,7 @@ func (c *Checker) run(ctx context.Context, p Probe) error {
 	case <-ctx.Done():
 	}
 	c.addStuck(p.Subject, 1)
-	new(sync.WaitGroup).Go(func() {
+	detach.Go(func() {
 		<-result
 		c.addStuck(p.Subject, -1)
 	})

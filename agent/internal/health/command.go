@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/detach"
 	"github.com/slipway-ci/slipway/internal/retry"
 )
 
@@ -113,7 +114,7 @@ func (c *Command) runOnce(ctx context.Context) <-chan struct{} {
 	var output tail
 	var err error
 	exited := make(chan struct{})
-	new(sync.WaitGroup).Go(func() {
+	detach.Go(func() {
 		defer close(exited)
 		err = c.execute(limited, &output)
 	})

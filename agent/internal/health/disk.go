@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/detach"
 	"github.com/slipway-ci/slipway/internal/retry"
 )
 
@@ -78,7 +79,7 @@ func (w *DiskWatch) access() error {
 func (w *DiskWatch) Run(ctx context.Context) error {
 	for retry.Pause(ctx, diskInterval) {
 		done := make(chan error, 1)
-		new(sync.WaitGroup).Go(func() { done <- w.access() })
+		detach.Go(func() { done <- w.access() })
 		w.await(ctx, done)
 	}
 	return nil

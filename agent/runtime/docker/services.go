@@ -47,11 +47,7 @@ func (r *Runtime) prepareServices(ctx context.Context, s runtime.Spec) (string, 
 				err = r.createService(ctx, own, svc, img)
 			}
 			if p, ok := errors.AsType[*runtime.Problem](err); ok {
-				reason := p.Reason
-				if reason == ci.ReasonImagePlatform { // which the scheduler would apply to the step's own image
-					reason = ci.ReasonImagePull
-				}
-				return &runtime.Problem{Reason: reason, Err: fmt.Errorf("service %s: %w", svc.ID, p.Err)}
+				return &runtime.Problem{Reason: p.Reason, Err: fmt.Errorf("service %s: %w", svc.ID, p.Err)}
 			}
 			return err
 		})
@@ -139,7 +135,7 @@ func (r *Runtime) StartService(ctx context.Context, attempt ci.AttemptID, svc ru
 		case !c.State.Running:
 			foreign := r.wrongPlatform(waiting, c)
 			if foreign != nil {
-				return unready("service %s cannot start: %w", svc.ID, foreign)
+				return &runtime.Problem{Reason: ci.ReasonImagePlatform, Err: fmt.Errorf("service %s cannot start: %w", svc.ID, foreign)}
 			}
 			return unready("service %s %s before it was ready", svc.ID, serviceExit(c))
 		default:

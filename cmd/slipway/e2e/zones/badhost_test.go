@@ -79,6 +79,7 @@ func TestE2EBadHost(t *testing.T) {
 		}
 	}
 	withdrawals := f.withdrawals(t)
+	t.Run("build", f.moveBuild)
 	t.Run("outage", f.surviveOutage)
 	t.Run("typo", f.surviveMissingImages)
 	if got := f.withdrawals(t); got != withdrawals {
@@ -161,6 +162,27 @@ func (f *buildFleet) awaitOthers(t *testing.T, id string, h *serviceHost) {
 		}
 		return true
 	}, func() any { return open })
+}
+
+// moveBuild starts a build on a host that cannot reach the registry of its base.
+func (f *buildFleet) moveBuild(t *testing.T) {
+	base := strings.Replace(stepImage, "busybox", "base", 1)
+	run(t, "sh", "-ec", `export DOCKER_HOST="$1"; docker tag "$2" "$3"; docker push "$3"; docker rmi "$3"; echo "FROM $3" >"$4/Dockerfile"`,
+		"sh", f.hosts[0].socket(), localStepImage, base, f.project)
+	broken := f.hosts[2]
+	defer refuse(t, broken, "tcp", "5000")()
+	for _, h := range f.hosts[:2] {
+		f.must(t, "agent", "drain", h.host.name)
+	}
+	id := f.submitChange(t, "steps: [{ id: image, build: { name: app } }]")
+	f.step(t, id, "image", "starts on the broken host", func(s *client.Step) bool { return startedOn(s, broken) })
+	for _, h := range f.hosts[:2] {
+		f.must(t, "agent", "resume", h.host.name)
+	}
+	r := f.final(t, id)
+	if r.GetState() != "passed" || r.GetSteps()[0].GetAttempts()[0].GetReason() != "image_pull" {
+		t.Errorf("the build has not moved:\n%s", text(r))
+	}
 }
 
 // surviveOutage takes the registry from all hosts. When it returns, each step starts after it has failed on other hosts.

@@ -123,12 +123,16 @@ func (f *buildFleet) serveGit(t *testing.T) {
 // build commits a change, and starts a run of it. Each of its steps fetches, pulls and uses a cache.
 func (f *buildFleet) build(t *testing.T, steps int, keys string) string {
 	t.Helper()
-	script := `cd "$1"; echo x >>file; git add file; git -c user.name=test -c user.email=test@example.com commit -qm change; git rev-parse HEAD`
+	return f.submitChange(t, fmt.Sprintf("steps:\n- { id: test, shards: %d, pull: always, cache: { path: /cache, key: k }, %s }\n", steps, keys))
+}
+
+func (f *buildFleet) submitChange(t *testing.T, yaml string) string {
+	t.Helper()
+	script := `cd "$1"; echo x >>file; git add .; git -c user.name=test -c user.email=test@example.com commit -qm change; git rev-parse HEAD`
 	sha, err := exec.Command("sh", "-ec", script, "sh", f.project).Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	yaml := fmt.Sprintf("steps:\n- { id: test, shards: %d, pull: always, cache: { path: /cache, key: k }, %s }\n", steps, keys)
 	res, err := f.client.Submit(client.Patiently(t.Context(), nil), &client.SubmitRequest{
 		WorkflowYaml: yaml, File: "build.yaml", Repo: projectURL, Sha: strings.TrimSpace(string(sha)), Ref: "refs/heads/main", Branch: "main",
 	})

@@ -30,6 +30,9 @@ func MaybeMain() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	err := runFile(ctx, os.Args[2], os.Stdout)
 	stop()
+	if _, unavailable := errors.AsType[*baseUnavailableError](err); unavailable {
+		os.Exit(buildjob.ExitBaseUnavailable)
+	}
 	if err != nil {
 		os.Exit(1)
 	}

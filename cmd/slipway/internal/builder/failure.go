@@ -76,11 +76,21 @@ func (b *builder) explainBase(use baseUse, err error) error {
 	if b.job.PrivateEngine && unmappedID(cause) {
 		remedy = idRemedy
 	}
-	if b.job.PrivateEngine && loopbackName.MatchString(use.name) && outage(err, use.name) {
+	loopback := b.job.PrivateEngine && loopbackName.MatchString(use.name)
+	if loopback && outage(err, use.name) {
 		remedy = loopbackRemedy
 	}
-	return errors.New(b.headline(&use.at, withRemedy(cause, remedy)))
+	message := b.headline(&use.at, withRemedy(cause, remedy))
+	if !loopback && outage(err, use.name) {
+		return &baseUnavailableError{message}
+	}
+	return errors.New(message)
 }
+
+// baseUnavailableError is a failure to reach the registry of a base, which another host may not have.
+type baseUnavailableError struct{ message string }
+
+func (e *baseUnavailableError) Error() string { return e.message }
 
 // headline returns the first line of the step's message. in may be nil.
 func (b *builder) headline(in *instruction, cause string) string {

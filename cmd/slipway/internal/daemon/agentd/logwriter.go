@@ -4,6 +4,8 @@ import (
 	"io"
 	"sync"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/detach"
 )
 
 const (
@@ -35,7 +37,7 @@ func (w *logWriter) Write(p []byte) (int, error) {
 		return len(p), nil
 	}
 	done := make(chan struct{})
-	new(sync.WaitGroup).Go(func() {
+	detach.Go(func() {
 		defer close(done)
 		for data := w.next(); data != nil; data = w.next() {
 			_, _ = w.out.Write(data) // a failing log has nowhere to report that
