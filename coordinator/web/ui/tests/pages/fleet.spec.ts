@@ -41,7 +41,9 @@ test("an agent's page shows its load and work, and only counts that of other ten
 });
 
 test("the queue shows what a step asks for", async ({ page, fleet, tenant, signIn }) => {
-  const run = await fleet.submit(tenant, { steps: [{ id: "render", run: "true", tags: { gpu: "large" }, resources: { cpu: 2, memory: "1Gi" } }] });
+  const run = await fleet.submit(tenant, {
+    steps: [{ id: "render", run: "true", tags: { gpu: "large" }, resources: { cpu: 2, memory: "1Gi" } }],
+  });
   await signIn("viewer");
   await page.goto("/fleet");
   const row = page.getByRole("row", { name: "render" });
