@@ -53,8 +53,7 @@ func TestE2EDrills(t *testing.T) {
 	// add runs the coordinator line in printed on each host.
 	add := func(printed string, names ...string) {
 		for _, name := range names {
-			l.hosts[name].env = append(l.hosts[name].env, "LINE="+printedLine(t, printed, "coordinator"))
-			l.on(name, "COORDINATOR_LINE=$LINE; unset LINE\n"+making[1].script)
+			l.on(name, "read -r COORDINATOR_LINE <<'END'\n"+printedLine(t, printed, "coordinator")+"\nEND\n"+making[1].script)
 		}
 	}
 	found := func(others ...string) {

@@ -98,7 +98,9 @@ func TestE2EInstallFleet(t *testing.T) {
 	builder.must("install -d /var/lib/slipway/agent; echo '{ executors: [process], zone: a }' >/var/lib/slipway/agent/agent.yaml") // no engine here
 	builder.must(agentLine + " --zone a")
 	builder.repeats(agentLine+" --zone a", state)
+	third.must("grep -q https://10.77.0.2:7070 .config/slipway/config.yaml")
 	l.until("ci-2", "slipway agent ls", "build-1", "ready")
+	first.must("slipway cluster status; systemctl stop slipway-coordinator; slipway agent ls")
 	first.die()
 	l.until("ci-2", "slipway cluster status", "3 vote; 2 answer")
 	second.must(`echo 'steps: [{ id: s, executor: process, timeout: 1m, secrets: [KEY], run: "test $KEY = open-sesame && echo it opens" }]' | slipway run -f - --follow`)

@@ -106,11 +106,15 @@ func statusCommand(env *cli.Env) *cobra.Command {
 }
 
 func getCluster(ctx context.Context, env *cli.Env) (*pb.GetClusterResponse, error) {
-	cl, err := service(env)
+	cl, err := env.Client()
 	if err != nil {
 		return nil, err
 	}
-	return cl.GetCluster(ctx, &pb.GetClusterRequest{})
+	res, err := slipway.Service(cl, slipwayv1connect.NewClusterServiceClient).GetCluster(ctx, &pb.GetClusterRequest{})
+	if err == nil && res.GetTolerates() > 0 {
+		_, _ = cl.Info(ctx) // only so that the context learns the other members
+	}
+	return res, err
 }
 
 func membersCommand(env *cli.Env) *cobra.Command {

@@ -59,7 +59,7 @@ func (in *installation) saveContext(res *result) error {
 	}
 	own := cli.NamedContext{
 		Name: cmp.Or(in.env.Context, "cluster-"+res.Cluster[len(res.Cluster)-contextSuffix:]),
-		URL:  in.localURL(), TokenFile: in.dataFile("token"), CAFile: in.caFile(),
+		URL:  in.localURL(), TokenFile: in.dataFile("token"), CAFile: in.caFile(), Members: res.memberURLs,
 	}
 	name, changed := addContext(&file, own, in.env.Context != "")
 	if changed {

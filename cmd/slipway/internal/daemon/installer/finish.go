@@ -226,6 +226,7 @@ func (in *installation) awaitSettled(ctx context.Context, client *slipway.Client
 			return err
 		}
 		res.Members = &members{Coordinators: len(status.GetMembers()), Voters: voters(status), Tolerates: int(status.GetTolerates())}
+		res.memberURLs = memberURLs(status)
 		waiting := unsettled(status, cmp.Or(in.settings.Membership.Voters, defaultVoters))
 		if waiting == "" {
 			return nil
@@ -258,6 +259,17 @@ func unsettled(status *pb.GetClusterResponse, maxVoters int) string {
 		return fmt.Sprintf("%d coordinators to vote", want)
 	}
 	return ""
+}
+
+// memberURLs returns the APIs of the other coordinators.
+func memberURLs(status *pb.GetClusterResponse) (urls []string) {
+	for _, member := range status.GetMembers() {
+		if member.GetApi() != "" && member.GetNode() != status.GetAnsweredBy() {
+			urls = append(urls, member.GetApi())
+		}
+	}
+	slices.Sort(urls)
+	return urls
 }
 
 func voters(status *pb.GetClusterResponse) (n int) {

@@ -26,6 +26,7 @@ type result struct {
 	joinLines
 	Warnings []string `json:"warnings"`
 
+	memberURLs     []string
 	contextCurrent bool
 	// portable selects the commands that install nothing into the system's directories.
 	portable bool
