@@ -222,6 +222,19 @@ test("artifacts show their expiry, and an expired one has no download", async ({
   await expect(button(page, "Download old")).toHaveCount(0);
 });
 
+test("a step's page has the files that it wrote to LOG_PATH", async ({ page, fleet, tenant, signIn }) => {
+  const sign = `--aws-sigv4 aws:amz:us-east-1:s3 -u "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" -H "x-amz-content-sha256: UNSIGNED-PAYLOAD"`;
+  const script = `curl -fsS ${sign} -X PUT -d dumped "$AWS_ENDPOINT_URL_S3/$(echo $LOG_PATH | cut -c6-)/core/app.dump"`;
+  const run = await fleet.submit(tenant, { steps: [{ id: "a", run: script }] });
+  await fleet.finished(run);
+  await signIn("viewer");
+  await page.goto(`/runs/${run}/steps/a?view=details`);
+  await expect(page.getByRole("region", { name: "Files in LOG_PATH" }).getByRole("row")).toHaveCount(2);
+  const request = page.context().waitForEvent("request", (each) => each.url().includes("app.dump"));
+  await button(page, "Download core/app.dump").click();
+  expect(await (await fetch((await request).url())).text()).toBe("dumped");
+});
+
 test("HTML in logs, names and artifacts stays text", async ({ page, fleet, tenant, signIn }) => {
   const html = "<img src=x onerror=window.ran=1><script>window.ran=1</script>";
   const script = `echo '${html}'; echo '::group::${html}'; echo 'error: ${html}'; printf '\\033]8;;javascript:window.ran=1\\007link\\n'; echo '${html}' > page.html; exit 1`;

@@ -39,8 +39,8 @@ export function ArtifactsTab({ run }: RunTabProps) {
 }
 
 /** The browser fetches an artifact from the object store, so its content never has this origin. */
-async function download(run: Run, { step, path, attempt }: Artifact) {
-  const url = httpUrl((await runClient.getArtifact({ run: run.id, step, path, attempt })).url);
+export async function download(run: Run, { step, path, attempt }: Artifact, logPath = false) {
+  const url = httpUrl((await runClient.getArtifact({ run: run.id, step, path, attempt, logPath })).url);
   if (!url) throw new Error("the object store has no HTTP address; use slipway artifact get");
   const link = document.createElement("a");
   Object.assign(link, { href: url, download: "", target: "_blank", rel: "noreferrer" });

@@ -15,6 +15,7 @@ import { isFinished } from "@/lib/states";
 import { ArtifactTable } from "./ArtifactsTab";
 import { stepRef } from "./dialogs";
 import { LiveServiceLog } from "./LiveServiceLog";
+import { StepFiles } from "./StepFiles";
 import { Overrides } from "./WorkflowTab";
 
 export function StepDetails({ run, step, attempt }: { run: Run; step: Step; attempt: Attempt | undefined }) {
@@ -97,6 +98,7 @@ export function StepDetails({ run, step, attempt }: { run: Run; step: Step; atte
           <ArtifactTable run={run} artifacts={attempt.artifacts} />
         </Card>
       )}
+      {attempt && isFinished(attempt.state) && <StepFiles run={run} step={step} attempt={attempt} />}
       <Overrides run={run} overrides={definition.data?.overrides ?? []} />
       <Card title="Definition" lead="As the server stored it, with defaults applied.">
         <Loaded query={definition}>{({ resolved }) => <Yaml text={resolved} label="the definition" />}</Loaded>
