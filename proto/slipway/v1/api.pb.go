@@ -1358,8 +1358,8 @@ type ReadLogRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Step          string                 `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
-	Attempt       int32                  `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`                             // number; 0 is the latest
-	Cursor        string                 `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`                                // "" is the beginning
+	Attempt       int32                  `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`                             // number; 0 is the cursor's attempt or the latest, and then each later one
+	Cursor        string                 `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`                                // of the previous response, or a number of records; "" is the beginning
 	Limit         int32                  `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`                                 // records, default 1000, at most 10000
 	WaitSeconds   float64                `protobuf:"fixed64,6,opt,name=wait_seconds,json=waitSeconds,proto3" json:"wait_seconds,omitempty"` // at most 30
 	Tail          int32                  `protobuf:"varint,7,opt,name=tail,proto3" json:"tail,omitempty"`                                   // with an empty cursor: begin this many lines before the end
@@ -1449,8 +1449,8 @@ func (x *ReadLogRequest) GetTail() int32 {
 type ReadLogResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Records       []*LogRecord           `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
-	Cursor        string                 `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`     // for the next call
-	End           bool                   `protobuf:"varint,3,opt,name=end,proto3" json:"end,omitempty"`          // the log is over: no more records will come
+	Cursor        string                 `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`     // for the next call; keep its leading zeros, which name the attempt
+	End           bool                   `protobuf:"varint,3,opt,name=end,proto3" json:"end,omitempty"`          // no more records will come: of the requested attempt, or else of any
 	Attempt       int32                  `protobuf:"varint,4,opt,name=attempt,proto3" json:"attempt,omitempty"`  // the number read
 	Missing       float64                `protobuf:"fixed64,5,opt,name=missing,proto3" json:"missing,omitempty"` // the number of records before cursor that are omitted because the bucket is unavailable; a record says so
 	unknownFields protoimpl.UnknownFields

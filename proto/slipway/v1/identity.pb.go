@@ -1498,7 +1498,7 @@ func (x *CreateJoinTokenResponse) GetInstall() *InstallScript {
 	return nil
 }
 
-// InstallScript is where a host gets the script that installs an agent.
+// InstallScript is where a host gets the script that installs an agent or a coordinator.
 type InstallScript struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`

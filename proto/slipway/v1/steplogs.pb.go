@@ -29,7 +29,7 @@ type ReadStepServiceLogRequest struct {
 	Step          string                 `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
 	Attempt       int32                  `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"` // default the latest
 	Service       string                 `protobuf:"bytes,4,opt,name=service,proto3" json:"service,omitempty"`
-	From          int32                  `protobuf:"varint,5,opt,name=from,proto3" json:"from,omitempty"` // `next` of the previous response; 0 at first
+	From          int32                  `protobuf:"varint,5,opt,name=from,proto3" json:"from,omitempty"` // `next` of the previous response, together with its `attempt`; 0 at first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -716,14 +716,14 @@ export type ReadLogRequest = Message<"slipway.v1.ReadLogRequest"> & {
   step: string;
 
   /**
-   * number; 0 is the latest
+   * number; 0 is the cursor's attempt or the latest, and then each later one
    *
    * @generated from field: int32 attempt = 3;
    */
   attempt: number;
 
   /**
-   * "" is the beginning
+   * of the previous response, or a number of records; "" is the beginning
    *
    * @generated from field: string cursor = 4;
    */
@@ -768,14 +768,14 @@ export type ReadLogResponse = Message<"slipway.v1.ReadLogResponse"> & {
   records: LogRecord[];
 
   /**
-   * for the next call
+   * for the next call; keep its leading zeros, which name the attempt
    *
    * @generated from field: string cursor = 2;
    */
   cursor: string;
 
   /**
-   * the log is over: no more records will come
+   * no more records will come: of the requested attempt, or else of any
    *
    * @generated from field: bool end = 3;
    */

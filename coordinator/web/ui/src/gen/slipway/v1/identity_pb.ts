@@ -741,7 +741,7 @@ export const CreateJoinTokenResponseSchema: GenMessage<CreateJoinTokenResponse> 
   messageDesc(file_slipway_v1_identity, 23);
 
 /**
- * InstallScript is where a host gets the script that installs an agent.
+ * InstallScript is where a host gets the script that installs an agent or a coordinator.
  *
  * @generated from message slipway.v1.InstallScript
  */

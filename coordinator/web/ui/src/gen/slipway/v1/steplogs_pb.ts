@@ -42,7 +42,7 @@ export type ReadStepServiceLogRequest = Message<"slipway.v1.ReadStepServiceLogRe
   service: string;
 
   /**
-   * `next` of the previous response; 0 at first
+   * `next` of the previous response, together with its `attempt`; 0 at first
    *
    * @generated from field: int32 from = 5;
    */
