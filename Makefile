@@ -234,7 +234,7 @@ guest-disk:
 .PHONY: sim
 sim: bin/testrun ## a cluster in virtual time with faults (HOURS=1; RUNS=5 tries random seeds)
 	@for i in $$(seq $(or $(RUNS),1)); do \
-		$(if $(RUNS),env SLIPWAY_SEED=$$((RANDOM + 1))) $(TESTRUN) -v -pkg coordinator/internal/sim integration -hours $(or $(HOURS),1) $(ARGS); \
+		$(if $(RUNS),env SLIPWAY_SEED=$$((RANDOM + 1))) $(TESTRUN) -v -pkg cmd/slipway/sim integration -hours $(or $(HOURS),1) $(ARGS); \
 	done
 
 ##@ Release

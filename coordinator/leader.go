@@ -5,7 +5,6 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/hosting"
 	"github.com/slipway-ci/slipway/coordinator/internal/health"
-	"github.com/slipway-ci/slipway/coordinator/internal/hosthealth"
 	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/internal/servicemetrics"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -21,7 +20,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("members", c.node.KeepMembers)
 	g.Add("engine", c.engine.Run)
 	g.Add("scheduler", c.sched.Run)
-	g.Add("host health", (&hosthealth.Monitor{Store: c.store, Proposer: c.node, Checker: c.dispatch, Now: c.node.Now, Log: c.cfg.Log}).Run)
+	g.Add("host health", c.dispatch.HostHealth)
 	g.Add("reused results", c.reuseResults)
 	g.Add("hosting", (&hosting.Leader{Store: c.store, Proposer: c.node, Now: c.node.Now, LostAfter: c.cfg.LostAfter, Log: c.cfg.Log}).Run)
 	g.Add("service metrics", c.serviceMetrics.Run)

@@ -195,7 +195,7 @@ var packages = map[string]row{
 	"coordinator/engine":              {layer: runsLayer, may: []string{"internal/actions", "shared/expr", "shared/logpath"}},
 	"coordinator/childrun":            {layer: runsLayer, may: []string{"shared/expr"}},
 	"coordinator/queue":               {layer: runsLayer, pure: true, visible: "coordinator"},
-	"coordinator/internal/hosthealth": {layer: runsLayer},
+	"coordinator/internal/hosthealth": {layer: runsLayer, visible: "coordinator"},
 	"coordinator/scheduler":           {layer: runsLayer, may: []string{"shared/expr"}},
 	"coordinator/dispatch":            {layer: runsLayer, may: []string{"internal/actions", "shared/*", "proto/*"}},
 	"coordinator/logs":                {layer: runsLayer, may: []string{"shared/*"}},
@@ -225,7 +225,6 @@ var packages = map[string]row{
 
 	"coordinator/state":                 {layer: stateLayer, pure: true, visible: "coordinator"},
 	"coordinator/internal/backpressure": {layer: stateLayer, pure: true, visible: "coordinator"},
-	"coordinator/internal/sim":          {layer: runsLayer, helper: true},
 	"coordinator/internal/statetest":    {layer: stateLayer, helper: true},
 
 	"agent":                      {layer: rootLayer, may: []string{"internal/addressbook", "internal/buildjob", "shared/*"}},

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/hosthealth"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 
@@ -14,10 +15,16 @@ import (
 // checkWithin is how long an agent may take for a check. It gives up by itself before that.
 const checkWithin = time.Minute
 
-// CheckHost makes an agent test its host, and returns the problem that it finds. If the state still
+// HostHealth withdraws broken hosts and readmits repaired ones, until ctx ends. It runs on the leader.
+func (s *Service) HostHealth(ctx context.Context) error {
+	monitor := hosthealth.Monitor{Store: s.cfg.Store, Proposer: s.cfg.Proposer, Check: s.checkHost, Now: s.cfg.Now, Log: s.cfg.Log}
+	return monitor.Run(ctx)
+}
+
+// checkHost makes an agent test its host, and returns the problem that it finds. If the state still
 // has the attempt, which must be one of that agent's, the agent also repeats its preparation.
 // The error is ci.Unsupported if the agent is too old, and ci.Unavailable if it does not answer.
-func (s *Service) CheckHost(ctx context.Context, agent ci.AgentID, attempt state.AttemptRef, reason ci.Reason) (problem string, err error) {
+func (s *Service) checkHost(ctx context.Context, agent ci.AgentID, attempt state.AttemptRef, reason ci.Reason) (problem string, err error) {
 	v := s.cfg.Store.View()
 	a := v.Agent(agent)
 	if a == nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/preflight"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/pki"
@@ -35,20 +36,23 @@ func (s *Service) preflight(ctx context.Context, req preflight.Request) (*prefli
 	if err != nil {
 		return nil, err
 	}
+	if req.Probe != nil {
+		return &preflight.Response{Unreachable: req.Probe.Run(ctx)}, nil
+	}
 	kit, err := s.cfg.Kit(pki.RoleCoordinator)
 	if err != nil {
 		return nil, err
 	}
-	s.cfg.Log.InfoContext(ctx, "a host is checking the cluster before it joins", "token", token.ID, "from", callerOf(ctx))
+	_, err = s.cfg.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: &state.RecordPreflight{Token: string(token.ID), From: callerOf(ctx)}})
+	if err != nil {
+		return nil, err
+	}
 	res := &preflight.Response{
 		Cluster: s.cfg.Authority.Cluster(), Store: kit.Store, Settings: s.cfg.SharedSettings,
 		GossipKey: kit.GossipKey, OtherGossipKey: kit.OtherKey,
 	}
 	for i, c := range kit.Coordinators {
 		res.Coordinators = append(res.Coordinators, preflight.Coordinator{Node: c.Address, Gossip: kit.Seeds[i]})
-	}
-	if req.Probe != nil {
-		res.Unreachable = req.Probe.Run(ctx)
 	}
 	return res, nil
 }

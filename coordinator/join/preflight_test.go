@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/preflight"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -42,8 +43,10 @@ func TestPreflightNeedsACoordinatorToken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	proposer := &statetest.Proposer{Store: store, Stamp: statetest.Clock(func() ci.ClusterTime { return store.View().Stamp().Cluster })}
 	s := New(Config{
-		Store: store, Authority: secret.Authority, Log: slog.New(slog.DiscardHandler), Verify: func(context.Context) error { return nil },
+		Proposer: proposer,
+		Store:    store, Authority: secret.Authority, Log: slog.New(slog.DiscardHandler), Verify: func(context.Context) error { return nil },
 		Kit: func(pki.Role) (join.Kit, error) { return join.Kit{Store: join.Store{SecretKey: "key"}}, nil },
 	})
 	for name, c := range map[string]struct {
@@ -57,7 +60,11 @@ func TestPreflightNeedsACoordinatorToken(t *testing.T) {
 		"a relabelled agent token": {preflight.Request{Token: strings.Replace(agent.String(), "agent", "coordinator", 1)}, false},
 		"an unknown token":         {preflight.Request{Token: pki.NewJoinToken(pki.RoleCoordinator, pin).String()}, false},
 	} {
+		before := store.View().Index()
 		res, err := s.preflight(t.Context(), c.req)
+		if audited := store.View().Index() > before; audited != c.allowed {
+			t.Errorf("%s: audited is %v", name, audited)
+		}
 		if c.allowed && (err != nil || res.Store.SecretKey != "key") {
 			t.Errorf("%s: %+v, %v", name, res, err)
 		}

@@ -296,6 +296,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		{&LandPull{Link: "queue1", Number: 2, Landing: Landing{Branch: "main", Commit: "c", At: wall}}},
 		withdrawalOps(),
 		cacheRemovalOps(),
+		{&RecordPreflight{Token: "j1", From: "192.0.2.1"}},
 	}
 }
 

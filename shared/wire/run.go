@@ -153,8 +153,8 @@ func attempt(r *ci.Run, step string, a *ci.Attempt, c RunContext) *pb.Attempt {
 	}
 	if a.AgentName != "" {
 		m.Agent = a.AgentName
-		m.Zone = a.Zone
 	}
+	m.Zone = a.Zone
 	if a.Fence != 0 && c.LogPath != nil {
 		m.LogPath = c.LogPath(r, step, a)
 	}

@@ -218,6 +218,7 @@ func TestRegisterRoundTrip(t *testing.T) {
 	want.ID, want.Incarnation, want.State, want.Pool, want.Tenant = "", 0, "", "", ""
 	want.JoinedAt, want.SeenAt, want.Seen = time.Time{}, time.Time{}, 0
 	want.Refuses, want.Drain = "", nil
+	want.Withdrawal, want.Failing, want.Stopping = nil, false, false
 	if d := cmp.Diff(*want, got); d != "" {
 		t.Error(d)
 	}
@@ -237,6 +238,7 @@ func TestNothingForgotten(t *testing.T) {
 	last := s.Attempts[len(s.Attempts)-1]
 	last.Generation, last.State = s.Generation, ci.AttemptReporting
 	run.Round, s.Generation, last.Generation, last.QueuedAt = 2, 2, 2, run.StartedAt.Add(time.Hour) // a later retry
+	s.Attempts[0].AgentName = "" // as in the records of earlier releases
 	m := Run(run, RunContext{
 		AgentName: func(ci.AgentID) string { return "builder" },
 		LogPath:   func(*ci.Run, string, *ci.Attempt) string { return "s3://b/p" },
@@ -248,7 +250,11 @@ func TestNothingForgotten(t *testing.T) {
 	if a := m.Steps[0].Attempts[0]; a.Agent != "builder" || a.LogPath != "s3://b/p" {
 		t.Errorf("attempt: %v", a)
 	}
-	wantAllSet(t, Agent(filled[ci.Agent](), ci.Resources{MilliCPU: 1, Memory: 2, Disk: 3, Pids: 4}, []string{"r/s#1"}))
+	agent := filled[ci.Agent]()
+	agent.Failing = false
+	agent.Tags[ci.TagDockerEngine] = "no response"
+	// The API adds the detail for the callers who may see it.
+	wantAllSet(t, Agent(agent, ci.Resources{MilliCPU: 1, Memory: 2, Disk: 3, Pids: 4}, []string{"r/s#1"}), "health.detail")
 	wantAllSet(t, AuditEntry(filled[ci.AuditEntry]()))
 	row := RunRow(run)
 	wantAllSet(t, row, "final", "steps", "warnings", "manual_inputs", "vars", "actions")

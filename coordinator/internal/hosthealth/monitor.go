@@ -22,17 +22,21 @@ const (
 	uploadCheckEvery = time.Minute
 )
 
-// Checker makes an agent repeat the preparation of a finished attempt, or test its host in general
-// if there is none. The problem is empty for a pass. The error is ci.Unsupported for an older agent.
-type Checker interface {
-	CheckHost(ctx context.Context, agent ci.AgentID, attempt state.AttemptRef, reason ci.Reason) (problem string, err error)
+// Source is the replicated state as the monitor reads it.
+type Source interface {
+	View() *state.View
+	Watch() *state.Watcher
 }
+
+// Check makes an agent repeat the preparation of a finished attempt, or test its host in general
+// if there is none. The problem is empty for a pass. The error is ci.Unsupported for an older agent.
+type Check func(ctx context.Context, agent ci.AgentID, attempt state.AttemptRef, reason ci.Reason) (problem string, err error)
 
 // Monitor withdraws and readmits hosts. It runs on the leader.
 type Monitor struct {
-	Store    *state.Store
+	Store    Source
 	Proposer state.Proposer
-	Checker  Checker
+	Check    Check
 	Now      func() ci.ClusterTime
 	Log      *slog.Logger
 }

@@ -102,7 +102,7 @@ type subject struct {
 // must fail once more afterwards, because an outage for both may have ended in between.
 func (t *term) compare(ctx context.Context, suspect, control subject, reason ci.Reason) (problem string, err error) {
 	for _, s := range []subject{suspect, control, suspect} {
-		problem, err = t.Checker.CheckHost(ctx, s.agent, s.attempt, reason)
+		problem, err = t.Check(ctx, s.agent, s.attempt, reason)
 		switch {
 		case ctx.Err() != nil:
 			return "", ctx.Err()
@@ -154,7 +154,7 @@ func (t *term) probe(ctx context.Context, v *state.View, a *ci.Agent, n *notes) 
 	if wait > 0 && !restarted {
 		return reconcile.After(wait), nil
 	}
-	problem, err := t.Checker.CheckHost(ctx, a.ID, state.AttemptRef{Run: w.Run, Step: w.Step, Attempt: w.Attempt}, w.Reason)
+	problem, err := t.Check(ctx, a.ID, state.AttemptRef{Run: w.Run, Step: w.Step, Attempt: w.Attempt}, w.Reason)
 	switch {
 	case ci.KindOf(err) == ci.Unsupported:
 		return reconcile.Done, t.readmit(ctx, a, n, "its agent is too old to be checked")

@@ -14,7 +14,6 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/consensus"
 	"github.com/slipway-ci/slipway/coordinator/dispatch"
 	"github.com/slipway-ci/slipway/coordinator/engine"
-	"github.com/slipway-ci/slipway/coordinator/internal/hosthealth"
 	"github.com/slipway-ci/slipway/coordinator/logs"
 	"github.com/slipway-ci/slipway/coordinator/scheduler"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -165,7 +164,7 @@ func (c *coordinator) run(m *member, log *slog.Logger) {
 			g.Add("members", m.node.KeepMembers)
 			g.Add("engine", m.engine.Run)
 			g.Add("scheduler", m.sched.Run)
-			g.Add("host health", (&hosthealth.Monitor{Store: m.store, Proposer: m.node, Checker: m.dispatch, Now: m.node.Now, Log: log}).Run)
+			g.Add("host health", m.dispatch.HostHealth)
 			g.Add("liveness", m.dispatch.Liveness)
 			return g.Run(ctx)
 		})
