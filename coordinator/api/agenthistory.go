@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -35,7 +36,7 @@ type stepAttempt struct {
 // fleetHistory is what the cluster's latest runs say about its hosts.
 type fleetHistory struct {
 	finished map[ci.AgentID][]stepAttempt // in no order
-	outliers map[ci.AgentID]outliers.Finding
+	warnings map[ci.AgentID]string        // of hosts that seem broken and stay in use
 
 	index uint64
 	at    time.Time
@@ -88,7 +89,11 @@ func readHistory(v *state.View, now time.Time) *fleetHistory {
 			compared = append(compared, outliers.Attempt{Step: step, Run: at.run.ID, Host: ag.ID, At: at.FinishedAt, Failed: at.State != ci.AttemptSucceeded})
 		}
 	}
-	h.outliers = outliers.Find(compared)
+	h.warnings = map[ci.AgentID]string{}
+	for id, finding := range outliers.Find(compared) {
+		h.warnings[id] = finding.String()
+	}
+	maps.Copy(h.warnings, sparedHosts(v, h, now))
 	return h
 }
 
@@ -127,12 +132,12 @@ func (h *fleetHistory) counts(id ci.AgentID) *pb.AttemptCounts {
 	return counts
 }
 
-// describeAgent is agentMessage with the warning of a host on which commands fail unusually often.
+// describeAgent is agentMessage with the warning of a host that seems broken and stays in use.
 func (h *fleetHistory) describeAgent(v *state.View, who Caller, ag *ci.Agent) *pb.Agent {
 	m := agentMessage(v, who, ag)
-	finding, found := h.outliers[ag.ID]
+	warning, found := h.warnings[ag.ID]
 	if found {
-		m.Warnings = append(m.Warnings, finding.String())
+		m.Warnings = append(m.Warnings, warning)
 	}
 	return m
 }
@@ -141,19 +146,19 @@ func (h *fleetHistory) describeAgent(v *state.View, who Caller, ag *ci.Agent) *p
 func (a *API) outlierWarnings(who Caller) []string {
 	v := a.cfg.Store.View()
 	var warnings []string
-	for id, finding := range a.history.of(v).outliers {
+	for id, warning := range a.history.of(v).warnings {
 		ag := v.Agent(id)
 		if ag == nil || ag.State == ci.AgentGone {
 			continue
 		}
 		if ag.Tenant == "" || who.sees(ag.Tenant) {
-			warnings = append(warnings, "agent "+ag.Name+": "+finding.String()+"; see `slipway agent show "+ag.Name+"`")
+			warnings = append(warnings, "agent "+ag.Name+": "+warning+"; see `slipway agent show "+ag.Name+"`")
 		}
 	}
 	slices.Sort(warnings)
 	more := len(warnings) - maxUnhealthyNamed
 	if more > 0 {
-		warnings = append(warnings[:maxUnhealthyNamed], fmt.Sprintf("commands fail unusually often on %d more agents; `slipway agent ls` lists them", more))
+		warnings = append(warnings[:maxUnhealthyNamed], fmt.Sprintf("%d more agents have warnings; `slipway agent ls` lists them", more))
 	}
 	return warnings
 }

@@ -137,7 +137,13 @@ func (s survey) explainUnsuitable() WhyNot {
 			barred, _ = h.barred(n)
 		}
 	}
+	engineless := s.lostEngine()
 	switch {
+	case engineless != nil:
+		return WhyNot{
+			Code: ci.WaitNoAgent, Detail: n.wish(),
+			Message: fmt.Sprintf("no agent can run it: agent %s: it offers no containers; its Docker engine is unavailable: %s", engineless.Name, engineless.Tags[ci.TagDockerEngine]),
+		}
 	case barred.Code != "":
 		return barred
 	case s.count(otherTenant) > 0: // another tenant's agents are counted, never named
@@ -157,9 +163,28 @@ func (s survey) explainUnsuitable() WhyNot {
 	return WhyNot{Code: ci.WaitNoAgent, Message: "no agent has joined the fleet", Detail: n.wish()}
 }
 
+// lostEngine returns an agent that would match the step if its Docker engine worked, or nil.
+func (s survey) lostEngine() *ci.Agent {
+	for _, h := range s.hosts[mismatched] {
+		if h.Agent.Tags[ci.TagDockerEngine] == "" {
+			continue
+		}
+		repaired := *h
+		repaired.Agent = new(*h.Agent)
+		repaired.Agent.Executors = append(slices.Clone(h.Agent.Executors), ci.ExecutorDocker)
+		if repaired.misses(s.need, quietly) == "" {
+			return h.Agent
+		}
+	}
+	return nil
+}
+
 // resting says why an agent that could run the step gets none.
 func resting(a *ci.Agent) string {
 	text := fmt.Sprintf("agent %s is %s", a.Name, a.Status())
+	if a.Stopping {
+		text = fmt.Sprintf("agent %s is %s", a.Name, ci.AgentStopped)
+	}
 	if d := a.Drain; d != nil {
 		text += ", by " + d.By.Name
 		if d.Note != "" {

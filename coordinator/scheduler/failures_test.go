@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -226,4 +227,24 @@ func TestHashedKeysMayDifferBetweenCommits(t *testing.T) {
 			b.waits(s, "r4", ci.WaitCache)
 		})
 	})
+}
+
+func TestStoppingAgentTakesNoSteps(t *testing.T) {
+	t.Parallel()
+	stopping := host("a", func(h *Host) { h.Agent.Stopping = true })
+	_, why := place(Need{Tenant: "t", Executor: "docker", Queue: "default"}, &Fleet{hosts: []*Host{stopping}})
+	if why.Detail != "agent a is stopped" {
+		t.Errorf("the step waits with %+v", why)
+	}
+}
+
+func TestWaitNamesTheHostThatHasLostItsEngine(t *testing.T) {
+	t.Parallel()
+	processes := func(h *Host) { h.Agent.Executors = []string{"process"} }
+	hosts := []*Host{host("a", processes), host("b", processes)}
+	hosts[1].Agent.Tags[ci.TagDockerEngine] = "no response"
+	_, why := place(Need{Tenant: "t", Executor: "docker", Queue: "default"}, &Fleet{hosts: hosts})
+	if !strings.Contains(why.Message, "agent b") || !strings.HasSuffix(why.Message, "no response") {
+		t.Errorf("the step waits with %+v", why)
+	}
 }

@@ -20,7 +20,7 @@ const (
 	unanswering
 	refusingWork
 	unhealthyHost
-	unavailable // draining or silent
+	unavailable // draining, silent or stopping
 
 	// The host cannot run the step.
 	notAllowed // for want of host access or a capability, or because its pool is reserved
@@ -55,12 +55,12 @@ func (f *Fleet) availability(n *Need, h *Host) obstacle {
 	switch {
 	case suitability != noObstacle:
 		return suitability
+	case a.State != ci.AgentReady || a.Stopping:
+		return unavailable
 	case a.TakesWork() && f.passed(n, h):
 		return unanswering
 	case a.TakesWork():
 		return noObstacle
-	case a.State != ci.AgentReady:
-		return unavailable
 	case a.HealthCause() != "":
 		return unhealthyHost
 	default:

@@ -63,3 +63,13 @@ func Likely(a *ci.Attempt) bool {
 func Started(a *ci.Attempt) bool {
 	return a.RunningTime > 0 || a.Exited || a.Decided() == ci.AttemptSucceeded
 }
+
+// Proves reports whether the witness got further on its host than an earlier attempt of its step did on another.
+func Proves(witness, a *ci.Attempt) bool {
+	sameWork := a.Generation == witness.Generation && a.Number < witness.Number
+	// An agent with a full disk refuses work by itself.
+	if !sameWork || a.Agent == witness.Agent || !Started(witness) || !Likely(a) || a.Reason == ci.ReasonDiskFull {
+		return false
+	}
+	return a.State == ci.AttemptRejected || witness.State == ci.AttemptSucceeded
+}

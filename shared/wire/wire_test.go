@@ -238,6 +238,7 @@ func TestNothingForgotten(t *testing.T) {
 	last := s.Attempts[len(s.Attempts)-1]
 	last.Generation, last.State = s.Generation, ci.AttemptReporting
 	run.Round, s.Generation, last.Generation, last.QueuedAt = 2, 2, 2, run.StartedAt.Add(time.Hour) // a later retry
+
 	s.Attempts[0].AgentName = "" // as in the records of earlier releases
 	m := Run(run, RunContext{
 		AgentName: func(ci.AgentID) string { return "builder" },

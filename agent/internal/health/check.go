@@ -69,7 +69,7 @@ func (c *Checker) run(ctx context.Context, p Probe) error {
 	}
 	c.addStuck(p.Subject, 1)
 	detach.Go(func() {
-		<-result
+		_ = <-result // the check has reported the silence
 		c.addStuck(p.Subject, -1)
 	})
 	return silence

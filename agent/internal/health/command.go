@@ -149,6 +149,9 @@ func (c *Command) execute(ctx context.Context, output *tail) error {
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = killWait
 	err := cmd.Run()
+	if cmd.Process != nil {
+		_ = cmd.Cancel() // background processes would pile up; usually there are none
+	}
 	if errors.Is(err, exec.ErrWaitDelay) {
 		return nil // it exited with 0, and a background process holds its output open
 	}

@@ -201,6 +201,20 @@ func TestCommandTimeoutKillsTheProcessGroup(t *testing.T) {
 	})
 }
 
+func TestCommandLeavesNoProcesses(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "pid")
+	_, fault := firstResult(t, CommandConfig{Script: `sleep 600 >/dev/null 2>&1 & echo $! >` + file})
+	if fault != nil {
+		t.Fatal(fault)
+	}
+	pid, _ := os.ReadFile(file)
+	testkit.Eventually(t, "the child is gone", func() bool {
+		cmdline, _ := os.ReadFile("/proc/" + strings.TrimSpace(string(pid)) + "/cmdline")
+		return len(cmdline) == 0
+	})
+}
+
 func TestTriggerRunsTheCommandBeforeItsInterval(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "mounted")

@@ -69,7 +69,7 @@ func (l ledger) of(id ci.AgentID) *record {
 func (l ledger) observe(r *ci.Run, s *ci.StepRun, witness *ci.Attempt, now ci.ClusterTime) (blamed []ci.AgentID) {
 	l.of(witness.Agent).addStart(start{tenant: r.Tenant, assigned: witness.AssignedAt})
 	for _, a := range s.Attempts {
-		if !provesFault(witness, a) {
+		if !hostfault.Proves(witness, a) {
 			continue
 		}
 		b := blame{tenant: r.Tenant, run: r.ID, step: s.ID, detail: ci.RedactLogin(a.Message, r.Source.Repo), failed: a, witness: witness, at: now}
@@ -78,16 +78,6 @@ func (l ledger) observe(r *ci.Run, s *ci.StepRun, witness *ci.Attempt, now ci.Cl
 		}
 	}
 	return blamed
-}
-
-// provesFault reports whether the witness got further on its host than an earlier attempt did on another.
-func provesFault(witness, a *ci.Attempt) bool {
-	sameWork := a.Generation == witness.Generation && a.Number < witness.Number
-	// An agent with a full disk refuses work by itself.
-	if !sameWork || a.Agent == witness.Agent || !hostfault.Likely(a) || a.Reason == ci.ReasonDiskFull {
-		return false
-	}
-	return a.State == ci.AttemptRejected || witness.State == ci.AttemptSucceeded
 }
 
 func (r *record) addStart(s start) {
@@ -175,7 +165,7 @@ func (l ledger) dismiss(id ci.AgentID, now ci.ClusterTime) {
 	r.cleared = now
 }
 
-// reset discards all evidence against a host that has been withdrawn.
+// reset discards all evidence against a host.
 func (l ledger) reset(id ci.AgentID, now ci.ClusterTime) {
 	l[id] = &record{cleared: now, latest: start{assigned: now}}
 }

@@ -34,10 +34,7 @@ func (t *term) judge(ctx context.Context, v *state.View, a *ci.Agent, n *notes) 
 		return nil
 	}
 	if v.WithdrawalsLeft(a.Pool) < 1 {
-		if !n.capped && (suspicion != nil || proof != nil) {
-			t.Log.Warn("a host keeps failing steps that others can start, and stays because at most half of a pool is withdrawn", "agent", a.Name)
-			n.capped = true
-		}
+		t.spare(a, n, suspicion != nil || proof != nil)
 		return nil
 	}
 	n.capped = false
@@ -61,6 +58,18 @@ func (t *term) judge(ctx context.Context, v *state.View, a *ci.Agent, n *notes) 
 		return t.judgeUploads(ctx, v, a, n, slow)
 	}
 	return nil
+}
+
+// spare discards the evidence against a host that cannot be withdrawn. It may have been repaired by the time it can.
+func (t *term) spare(a *ci.Agent, n *notes, blamed bool) {
+	if blamed && !n.capped {
+		t.Log.Warn("a host keeps failing steps that others can start, and stays because at most half of a pool is withdrawn", "agent", a.Name)
+		n.capped = true
+	}
+	n.uploadChecked = t.Now()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.ledger.reset(a.ID, t.Now())
 }
 
 // confirm returns the withdrawal for a blame if the fault is still there, and on that host only.

@@ -15,35 +15,51 @@ import (
 
 // selection holds the flags that select a group of agents.
 type selection struct {
-	pool string
-	zone string
-	tags []string
+	pools []string // at most one is valid
+	zones []string // likewise
+	tags  []string
 }
 
 func (s *selection) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&s.pool, "pool", "", "select the agents of this `POOL`")
-	f.StringVar(&s.zone, "zone", "", "select the agents in this `ZONE`")
+	f.StringArrayVar(&s.pools, "pool", nil, "select the agents of this `POOL`")
+	f.StringArrayVar(&s.zones, "zone", nil, "select the agents in this `ZONE`")
 	f.StringArrayVar(&s.tags, "tag", nil, "select the agents with the tag `KEY=VALUE`; repeatable")
 }
 
 // isGroup reports whether any of the flags is set.
-func (s *selection) isGroup() bool { return s.pool != "" || s.zone != "" || len(s.tags) > 0 }
+func (s *selection) isGroup() bool { return len(s.pools)+len(s.zones)+len(s.tags) > 0 }
 
-// selector combines the flags with the optional name in args. It refuses an empty value, as from an
-// unset shell variable, which would widen the selection.
+// oneValue refuses a repeated flag, and an empty value, as from an unset shell variable. Either would
+// select other agents than the user means.
+func oneValue(flag string, values []string) (string, error) {
+	switch {
+	case len(values) == 0:
+		return "", nil
+	case len(values) > 1:
+		return "", cli.Usagef("--%s is repeated: run the command once for each %[1]s", flag)
+	case values[0] == "":
+		return "", cli.Usagef("--%s is empty", flag)
+	default:
+		return values[0], nil
+	}
+}
+
+// selector combines the flags with the optional name in args.
 func (s *selection) selector(cmd *cobra.Command, args []string) (*pb.AgentSelector, error) {
-	for _, name := range []string{"pool", "zone"} {
-		flag := cmd.Flags().Lookup(name)
-		if flag.Changed && flag.Value.String() == "" {
-			return nil, cli.Usagef("--%s is empty", name)
-		}
+	pool, err := oneValue("pool", s.pools)
+	if err != nil {
+		return nil, err
+	}
+	zone, err := oneValue("zone", s.zones)
+	if err != nil {
+		return nil, err
 	}
 	tags, err := cli.Pairs("--tag", s.tags)
 	if err != nil {
 		return nil, err
 	}
-	sel := &pb.AgentSelector{Pool: s.pool, Zone: s.zone, Tags: tags}
+	sel := &pb.AgentSelector{Pool: pool, Zone: zone, Tags: tags}
 	switch {
 	case len(args) > 0 && args[0] != "":
 		sel.Agent = args[0]

@@ -3,6 +3,7 @@ package installer
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -59,7 +60,7 @@ func (in *installation) saveContext(res *result) error {
 	}
 	own := cli.NamedContext{
 		Name: cmp.Or(in.env.Context, "cluster-"+res.Cluster[len(res.Cluster)-contextSuffix:]),
-		URL:  in.localURL(), TokenFile: in.dataFile("token"), CAFile: in.caFile(), Members: res.memberURLs,
+		URL:  in.contextURLs(firstAddress()), TokenFile: in.dataFile("token"), CAFile: in.caFile(), Members: res.memberURLs,
 	}
 	name, changed := addContext(&file, own, in.env.Context != "")
 	if changed {
@@ -74,11 +75,27 @@ func (in *installation) saveContext(res *result) error {
 	return nil
 }
 
+// contextURLs returns localURL, followed by the API's network address if it has one. With loopback
+// alone, `slipway run` would assume that the agents can read this host's work trees.
+func (in *installation) contextURLs(ip netip.Addr) string {
+	s := in.settings
+	local := in.localURL()
+	if isLoopback(hostOf(s.Listen)) || !ip.IsValid() {
+		return local
+	}
+	network := cmp.Or(s.APIAdvertise, "https://"+concrete(s.Listen, ip))
+	if network == local || s.TLS.CertFile != "" {
+		return local
+	}
+	return local + "," + network
+}
+
 // addContext returns the name of the context that reaches own's coordinator. It never replaces
 // the current context. With exactName, a context of another name does not count.
 func addContext(file *cli.ContextFile, own cli.NamedContext, exactName bool) (name string, changed bool) {
+	local := cli.Servers(own.URL)[0]
 	for _, c := range file.Contexts {
-		same := c.TokenFile == own.TokenFile && slices.Contains(cli.Servers(c.URL), own.URL)
+		same := c.TokenFile == own.TokenFile && slices.Contains(cli.Servers(c.URL), local)
 		if same && (!exactName || c.Name == own.Name) {
 			return c.Name, false
 		}
@@ -87,7 +104,7 @@ func addContext(file *cli.ContextFile, own cli.NamedContext, exactName bool) (na
 	switch {
 	case existing == nil:
 		file.Contexts = append(file.Contexts, own)
-	case slices.Contains(cli.Servers(existing.URL), own.URL):
+	case slices.Contains(cli.Servers(existing.URL), local):
 		return own.Name, false
 	default:
 		existing.URL += "," + own.URL // another coordinator of the cluster on this machine

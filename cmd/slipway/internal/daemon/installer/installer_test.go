@@ -166,6 +166,20 @@ func TestAddContextKeepsTheCurrentOne(t *testing.T) {
 	}
 }
 
+func TestOnlyALoopbackFleetIsLocal(t *testing.T) {
+	t.Parallel()
+	for listen, want := range map[string]string{
+		"127.0.0.1:7070": "http://127.0.0.1:7070",
+		"0.0.0.0:7070":   "https://127.0.0.1:7070,https://10.0.0.5:7070",
+	} {
+		in := installation{settings: &coordinatord.Settings{Listen: listen, APIAdvertise: "https://10.0.0.5:7070"}}
+		got := in.contextURLs(netip.MustParseAddr("10.0.0.6"))
+		if got != want {
+			t.Errorf("listening on %s, the context has %s, want %s", listen, got, want)
+		}
+	}
+}
+
 func TestALoopbackAddressOpensNoPort(t *testing.T) {
 	t.Parallel()
 	s := coordinatord.Defaults()
