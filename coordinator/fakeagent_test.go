@@ -19,6 +19,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/slipway-ci/slipway/internal/caches"
+	"github.com/slipway-ci/slipway/internal/hostusage"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -331,8 +333,13 @@ func (f *fakeAgent) tail(ctx context.Context, client slipwayv1connect.AgentServi
 // order answers what is asked of the agent itself, as that of `slipway dev` would.
 func order(o *pb.AgentOrder) *pb.AnswerRequest {
 	answer := &pb.AnswerRequest{Id: o.GetId(), Disk: &pb.DiskReport{Kinds: []*pb.DiskKind{{Kind: "cache"}}}}
-	if o.GetKind() == "stop" {
+	switch o.GetKind() {
+	case "stop":
 		answer.Problem, answer.ProblemKind = "press Ctrl-C there", "conflict"
+	case hostusage.Order:
+		answer.Console = []byte(`{"CPUs":64}`)
+	case caches.ListOrder:
+		answer.Console = []byte(`{}`)
 	}
 	return answer
 }
