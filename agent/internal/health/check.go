@@ -57,10 +57,14 @@ func (c *Checker) run(ctx context.Context, p Probe) error {
 	if c.addStuck(p.Subject, 0) > 0 {
 		return silence
 	}
-	result := make(chan error, 1)
-	detach.Go(func() { result <- p.Run(ctx) })
+	var err error
+	done := make(chan struct{})
+	detach.Go(func() {
+		defer close(done)
+		err = p.Run(ctx)
+	})
 	select {
-	case err := <-result:
+	case <-done:
 		if err != nil && ctx.Err() != nil {
 			return silence
 		}
@@ -69,7 +73,7 @@ func (c *Checker) run(ctx context.Context, p Probe) error {
 	}
 	c.addStuck(p.Subject, 1)
 	detach.Go(func() {
-		_ = <-result // the check has reported the silence
+		<-done
 		c.addStuck(p.Subject, -1)
 	})
 	return silence
