@@ -27,7 +27,7 @@ func TestStalledFetchEnds(t *testing.T) {
 	t.Parallel()
 	_, err := os.Stat("/proc/self/io")
 	if err != nil {
-		t.Skip("the kernel has no I/O counters")
+		t.Fatalf("the kernel has no I/O counters, so a stalled fetch is not detected: %v", err)
 	}
 	for _, scheme := range []string{"http", "git"} {
 		t.Run(scheme, func(t *testing.T) {
