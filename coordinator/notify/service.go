@@ -60,6 +60,8 @@ var serviceHeadlines = map[ci.NotifyEvent]headlineText{
 	ci.NotifyServiceDown:            {"🚨", "the service is down"},
 	ci.NotifyServiceDegraded:        {"⚠️", "the service is degraded"},
 	ci.NotifyServiceRecovered:       {"✅", "the service has recovered"},
+	ci.NotifyDependencyMissing:      {"⚠️", "SUBJECT no longer runs a change that the service depends on"},
+	ci.NotifyDependencyRestored:     {"✅", "the service no longer lacks a change of SUBJECT"},
 	ci.NotifyJobFailed:              {"❌", "job SUBJECT failed"},
 	ci.NotifyBackupFailed:           {"❌", "the backup of SUBJECT failed"},
 	ci.NotifyBackupOverdue:          {"❌", "the backup of SUBJECT is overdue"},

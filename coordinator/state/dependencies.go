@@ -44,9 +44,11 @@ func (id PullID) key() string { return pullKey(id.repoKey(), id.Number) }
 type Dependency struct {
 	Pull    PullID `json:",omitzero"`
 	Problem string `json:",omitempty"`
+	// Warning is set if Problem is about text that only resembles a Depends-On line. It closes no gate.
+	Warning bool `json:",omitempty" level:"6"`
 }
 
-// DependentPull is an open or merged pull request whose description names others.
+// DependentPull is a pull request whose description names others.
 type DependentPull struct {
 	Pull PullID
 	On   []Dependency
@@ -55,6 +57,8 @@ type DependentPull struct {
 	Updated     ci.ClusterTime
 	// Landings has one entry for each branch that the pull request has reached.
 	Landings []Landing `json:",omitempty"`
+	// Closed is set if the pull request was closed without a merge. A cherry-pick can still ship its commits.
+	Closed bool `json:",omitempty" level:"6"`
 }
 
 var dependencyTable = register(tableSpec[string, *DependentPull]{
@@ -82,6 +86,7 @@ type SetDependencies struct {
 	Number      int
 	On          []Dependency `json:",omitempty"`
 	MergeCommit string       `json:",omitempty"`
+	Closed      bool         `json:",omitempty" level:"6"`
 }
 
 // Name returns "pull_request.dependencies".
@@ -93,7 +98,7 @@ func (o *SetDependencies) Differs(v *View, r *ci.Repo) bool {
 	if old == nil {
 		return len(o.On) > 0
 	}
-	return !slices.Equal(old.On, o.On) || old.MergeCommit != o.MergeCommit
+	return !slices.Equal(old.On, o.On) || old.MergeCommit != o.MergeCommit || old.Closed != o.Closed
 }
 
 func (o *SetDependencies) apply(x *tx) error {
@@ -113,7 +118,7 @@ func (o *SetDependencies) apply(x *tx) error {
 	if len(o.On) == 0 {
 		x.t.dependents.delete(id.key())
 	} else {
-		row := &DependentPull{Pull: id, On: o.On, MergeCommit: o.MergeCommit, Updated: max(x.stamp.Cluster, 1)}
+		row := &DependentPull{Pull: id, On: o.On, MergeCommit: o.MergeCommit, Closed: o.Closed, Updated: max(x.stamp.Cluster, 1)}
 		old := GraphOf(x.view()).DependentPull(id)
 		if old != nil {
 			row.Landings = old.Landings
@@ -186,9 +191,11 @@ func (g Graph) Dependents(r *ci.Repo) []*DependentPull {
 func (g Graph) describe(id PullID) string {
 	var names []string
 	for _, d := range g.On(id) {
-		if d.Problem != "" {
+		switch {
+		case d.Warning:
+		case d.Problem != "":
 			names = append(names, "an invalid entry")
-		} else {
+		default:
 			names = append(names, g.Name(d.Pull))
 		}
 	}

@@ -294,6 +294,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		},
 		splitOps(t),
 		{&LandPull{Link: "queue1", Number: 2, Landing: Landing{Branch: "main", Commit: "c", At: wall}}},
+		{&RecordMissingDependencies{Key: apiKey, Missing: []service.MissingDependency{{ID: "i", Of: "a/a#1", On: "a/b#2", Service: "b"}}}},
 		withdrawalOps(),
 		cacheRemovalOps(),
 		{&RecordPreflight{Token: "j1", From: "192.0.2.1"}},

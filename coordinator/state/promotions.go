@@ -64,6 +64,9 @@ func (o *RequestPromotion) apply(x *tx) error {
 	req.Note = ci.Cut(req.Note, service.MaxMessage)
 	p.Request, p.By = req, x.actor
 	x.recordPromotion(p, "promotion.request", "requested by "+string(req.Via), req.Note)
+	if req.WaiveUnreadable {
+		x.recordPromotion(p, "promotion.waive", "gates whose input cannot be read are waived", req.Note)
+	}
 	x.setDecision(p, o.Decision)
 	if o.Refuse {
 		x.finishPromotion(p, promotion.Refused, p.Message)

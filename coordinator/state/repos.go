@@ -173,11 +173,12 @@ func (o *SetWebhook) apply(x *tx) error {
 	return nil
 }
 
-// SetRepoError sets or clears a link's ReadError, or with Report its ReportError.
+// SetRepoError sets or clears a link's ReadError, with Report its ReportError, or with Merges its MergesError.
 type SetRepoError struct {
 	ID     ci.RepoID
 	Report bool
 	Text   string
+	Merges bool `json:",omitempty" level:"6"`
 }
 
 // Name returns "repo.error".
@@ -189,9 +190,12 @@ func (o *SetRepoError) apply(x *tx) error {
 		return err
 	}
 	r := *old
-	if o.Report {
+	switch {
+	case o.Merges:
+		r.MergesError = ci.Cut(o.Text, maxLine)
+	case o.Report:
 		r.ReportError = ci.Cut(o.Text, maxLine)
-	} else {
+	default:
 		r.ReadError = ci.Cut(o.Text, maxLine)
 	}
 	x.t.repos.put(r.ID, &r)

@@ -65,6 +65,8 @@ type Repo struct {
 	LeaveOutUnsupported bool `json:",omitempty" level:"5"`
 	// ReadError and ReportError are the current failures to read from and write to the forge.
 	ReadError, ReportError string
+	// MergesError is the current failure to record the Depends-On lines of merged pull requests.
+	MergesError string `json:",omitempty" level:"6"`
 	// OwnCaches is set in every new link. An older link may still have its caches under the bare names of its workflows.
 	OwnCaches bool `json:",omitempty" level:"5" optional:"true"`
 }

@@ -24,6 +24,9 @@ const (
 	NotifyServiceDegraded  NotifyEvent = "service.degraded"
 	NotifyServiceRecovered NotifyEvent = "service.recovered"
 
+	NotifyDependencyMissing  NotifyEvent = "dependency.missing"
+	NotifyDependencyRestored NotifyEvent = "dependency.restored"
+
 	NotifyJobFailed         NotifyEvent = "job.failed"
 	NotifyBackupFailed      NotifyEvent = "backup.failed"
 	NotifyBackupOverdue     NotifyEvent = "backup.overdue"
@@ -38,6 +41,7 @@ func ServiceEvents() []NotifyEvent {
 		NotifyDeploymentStarted, NotifyDeploymentSucceeded, NotifyDeploymentFailed, NotifyDeploymentCanceled,
 		NotifyRollbackStarted, NotifyRollbackSucceeded, NotifyHoldStarted, NotifyHoldLifted,
 		NotifyServiceDown, NotifyServiceDegraded, NotifyServiceRecovered,
+		NotifyDependencyMissing, NotifyDependencyRestored,
 		NotifyJobFailed, NotifyBackupFailed, NotifyBackupOverdue, NotifyCertificateFailed,
 	}
 }

@@ -61,7 +61,17 @@ type Condition struct {
 	Remedy string `json:",omitempty"`
 	// Changes is when the result changes without any action, or zero.
 	Changes time.Time `json:",omitzero"`
+	// Warning is set, with Met, if the condition does not hold the release but an approver should read it.
+	Warning bool `json:",omitempty" level:"6" optional:"true"`
+	// Unreadable is set if the gate is closed because its input cannot be read, and a tenant admin may waive that.
+	Unreadable bool `json:",omitempty" level:"6" optional:"true"`
+	// Of is the pull request with a Depends-On line, and On the one that it names.
+	Of Link `json:",omitzero" level:"6" optional:"true"`
+	On Link `json:",omitzero" level:"6" optional:"true"`
 }
+
+// Link is a name in the text of a condition, and the address of its page.
+type Link struct{ Text, URL string }
 
 // AsksUsers reports whether approvals meet the condition.
 func (c Condition) AsksUsers() bool { return c.Gate == GateApprovals || c.Gate == GateBreakGlass }

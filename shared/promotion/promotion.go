@@ -86,6 +86,8 @@ type Request struct {
 	BreakGlass bool    `json:",omitempty"`
 	Note       string  `json:",omitempty"`
 	Step       StepRef `json:",omitzero"`
+	// WaiveUnreadable is set if a tenant admin has accepted the conditions that are policy.Condition.Unreadable.
+	WaiveUnreadable bool `json:",omitempty" level:"6"`
 }
 
 // StepRef identifies one generation of a deploy step.

@@ -89,10 +89,22 @@ type Service struct {
 	Blocked []BlockedConnection `json:",omitempty" level:"5" optional:"true"`
 	// Reported lags behind the instances, so that a short or repeated outage is not an event each time.
 	Reported ReportedHealth `json:",omitzero" level:"5"`
+	// MissingDependencies lists what the service depends on and its environment no longer runs. It is replaced, never edited.
+	MissingDependencies []MissingDependency `json:",omitempty" level:"6"`
 
 	// The state derives these from the current and target deployments.
 	Claims      []string `json:",omitempty"` // custom host names and public ports
 	StablePeers []Key    `json:",omitempty"` // of a sandbox
+}
+
+// MissingDependency is a pull request that a service depends on, and that another service no longer runs.
+type MissingDependency struct {
+	// ID identifies the dependency, also after the rename of a repository.
+	ID string
+	// Of is the pull request with the Depends-On line, and On the one that it names.
+	Of, On string
+	// Service is the service that has lost On.
+	Service string
 }
 
 // Replicas returns how many instances of a deployment should run.

@@ -932,6 +932,7 @@ type PlanRollbackResponse struct {
 	Changes       *ShippedChanges        `protobuf:"bytes,5,opt,name=changes,proto3" json:"changes,omitempty"`
 	Refusal       string                 `protobuf:"bytes,6,opt,name=refusal,proto3" json:"refusal,omitempty"`
 	CanBreakGlass bool                   `protobuf:"varint,7,opt,name=can_break_glass,json=canBreakGlass,proto3" json:"can_break_glass,omitempty"` // a gate is closed, and a policy lets the caller bypass it
+	Dependents    []string               `protobuf:"bytes,120,rep,name=dependents,proto3" json:"dependents,omitempty"`                             // as in PlanPromotionResponse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1013,6 +1014,13 @@ func (x *PlanRollbackResponse) GetCanBreakGlass() bool {
 		return x.CanBreakGlass
 	}
 	return false
+}
+
+func (x *PlanRollbackResponse) GetDependents() []string {
+	if x != nil {
+		return x.Dependents
+	}
+	return nil
 }
 
 type GetRunDeliveryRequest struct {
@@ -1199,7 +1207,7 @@ const file_slipway_v1_overview_proto_rawDesc = "" +
 	"\x02to\x18\x04 \x01(\x05R\x02to\x12\x1f\n" +
 	"\vbreak_glass\x18\x05 \x01(\bR\n" +
 	"breakGlass\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason\"\xa1\x02\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\"\xc1\x02\n" +
 	"\x14PlanRollbackResponse\x120\n" +
 	"\achoices\x18\x01 \x03(\v2\x16.slipway.v1.DeploymentR\achoices\x12 \n" +
 	"\vrecommended\x18\x02 \x01(\x05R\vrecommended\x12\x0e\n" +
@@ -1207,7 +1215,10 @@ const file_slipway_v1_overview_proto_rawDesc = "" +
 	"\averdict\x18\x04 \x01(\v2\x13.slipway.v1.VerdictR\averdict\x124\n" +
 	"\achanges\x18\x05 \x01(\v2\x1a.slipway.v1.ShippedChangesR\achanges\x12\x18\n" +
 	"\arefusal\x18\x06 \x01(\tR\arefusal\x12&\n" +
-	"\x0fcan_break_glass\x18\a \x01(\bR\rcanBreakGlass\")\n" +
+	"\x0fcan_break_glass\x18\a \x01(\bR\rcanBreakGlass\x12\x1e\n" +
+	"\n" +
+	"dependents\x18x \x03(\tR\n" +
+	"dependents\")\n" +
 	"\x15GetRunDeliveryRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\"\xa3\x01\n" +
 	"\x16GetRunDeliveryResponse\x12/\n" +

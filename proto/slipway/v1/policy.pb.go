@@ -676,6 +676,9 @@ type Condition struct {
 	Source        string                 `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`                        // a policy with its version, "service file" or "built-in"
 	Remedy        string                 `protobuf:"bytes,6,opt,name=remedy,proto3" json:"remedy,omitempty"`                        // who can clear it; empty if it is met, or if only time can
 	ChangesAt     *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=changes_at,json=changesAt,proto3" json:"changes_at,omitempty"` // when the result changes without any action
+	Warning       bool                   `protobuf:"varint,8,opt,name=warning,proto3" json:"warning,omitempty"`                     // met, but Slipway has a doubt that an approver should read
+	Unreadable    bool                   `protobuf:"varint,9,opt,name=unreadable,proto3" json:"unreadable,omitempty"`               // closed because its input cannot be read; see PromoteRequest.waive_unreadable
+	Links         []*ConditionLink       `protobuf:"bytes,10,rep,name=links,proto3" json:"links,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -759,6 +762,80 @@ func (x *Condition) GetChangesAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Condition) GetWarning() bool {
+	if x != nil {
+		return x.Warning
+	}
+	return false
+}
+
+func (x *Condition) GetUnreadable() bool {
+	if x != nil {
+		return x.Unreadable
+	}
+	return false
+}
+
+func (x *Condition) GetLinks() []*ConditionLink {
+	if x != nil {
+		return x.Links
+	}
+	return nil
+}
+
+// ConditionLink is a name in Condition.why, and the address of its page.
+type ConditionLink struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Text          string                 `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
+	Url           string                 `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConditionLink) Reset() {
+	*x = ConditionLink{}
+	mi := &file_slipway_v1_policy_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConditionLink) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConditionLink) ProtoMessage() {}
+
+func (x *ConditionLink) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_policy_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConditionLink.ProtoReflect.Descriptor instead.
+func (*ConditionLink) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_policy_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ConditionLink) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *ConditionLink) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
 var File_slipway_v1_policy_proto protoreflect.FileDescriptor
 
 const file_slipway_v1_policy_proto_rawDesc = "" +
@@ -815,7 +892,7 @@ const file_slipway_v1_policy_proto_rawDesc = "" +
 	"\n" +
 	"conditions\x18\x02 \x03(\v2\x15.slipway.v1.ConditionR\n" +
 	"conditions\x12\x1a\n" +
-	"\bpolicies\x18\x03 \x03(\tR\bpolicies\"\xc6\x01\n" +
+	"\bpolicies\x18\x03 \x03(\tR\bpolicies\"\xb1\x02\n" +
 	"\tCondition\x12\x12\n" +
 	"\x04gate\x18\x01 \x01(\tR\x04gate\x12\x10\n" +
 	"\x03met\x18\x02 \x01(\bR\x03met\x12\x16\n" +
@@ -824,7 +901,16 @@ const file_slipway_v1_policy_proto_rawDesc = "" +
 	"\x06source\x18\x05 \x01(\tR\x06source\x12\x16\n" +
 	"\x06remedy\x18\x06 \x01(\tR\x06remedy\x129\n" +
 	"\n" +
-	"changes_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tchangesAt2\xed\x02\n" +
+	"changes_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tchangesAt\x12\x18\n" +
+	"\awarning\x18\b \x01(\bR\awarning\x12\x1e\n" +
+	"\n" +
+	"unreadable\x18\t \x01(\bR\n" +
+	"unreadable\x12/\n" +
+	"\x05links\x18\n" +
+	" \x03(\v2\x19.slipway.v1.ConditionLinkR\x05links\"5\n" +
+	"\rConditionLink\x12\x12\n" +
+	"\x04text\x18\x01 \x01(\tR\x04text\x12\x10\n" +
+	"\x03url\x18\x02 \x01(\tR\x03url2\xed\x02\n" +
 	"\rPolicyService\x12T\n" +
 	"\vApplyPolicy\x12\x1e.slipway.v1.ApplyPolicyRequest\x1a\x1f.slipway.v1.ApplyPolicyResponse\"\x04\xa8\xf4#\x05\x12Z\n" +
 	"\fListPolicies\x12\x1f.slipway.v1.ListPoliciesRequest\x1a .slipway.v1.ListPoliciesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Q\n" +
@@ -846,7 +932,7 @@ func file_slipway_v1_policy_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_policy_proto_rawDescData
 }
 
-var file_slipway_v1_policy_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_slipway_v1_policy_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_slipway_v1_policy_proto_goTypes = []any{
 	(*ApplyPolicyRequest)(nil),    // 0: slipway.v1.ApplyPolicyRequest
 	(*ApplyPolicyResponse)(nil),   // 1: slipway.v1.ApplyPolicyResponse
@@ -859,31 +945,33 @@ var file_slipway_v1_policy_proto_goTypes = []any{
 	(*Policy)(nil),                // 8: slipway.v1.Policy
 	(*Verdict)(nil),               // 9: slipway.v1.Verdict
 	(*Condition)(nil),             // 10: slipway.v1.Condition
-	(*Problem)(nil),               // 11: slipway.v1.Problem
-	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
+	(*ConditionLink)(nil),         // 11: slipway.v1.ConditionLink
+	(*Problem)(nil),               // 12: slipway.v1.Problem
+	(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
 }
 var file_slipway_v1_policy_proto_depIdxs = []int32{
 	8,  // 0: slipway.v1.ApplyPolicyResponse.policy:type_name -> slipway.v1.Policy
-	11, // 1: slipway.v1.ApplyPolicyResponse.warnings:type_name -> slipway.v1.Problem
+	12, // 1: slipway.v1.ApplyPolicyResponse.warnings:type_name -> slipway.v1.Problem
 	8,  // 2: slipway.v1.ListPoliciesResponse.policies:type_name -> slipway.v1.Policy
 	8,  // 3: slipway.v1.GetPolicyResponse.policy:type_name -> slipway.v1.Policy
 	8,  // 4: slipway.v1.GetPolicyResponse.history:type_name -> slipway.v1.Policy
-	12, // 5: slipway.v1.Policy.applied_at:type_name -> google.protobuf.Timestamp
+	13, // 5: slipway.v1.Policy.applied_at:type_name -> google.protobuf.Timestamp
 	10, // 6: slipway.v1.Verdict.conditions:type_name -> slipway.v1.Condition
-	12, // 7: slipway.v1.Condition.changes_at:type_name -> google.protobuf.Timestamp
-	0,  // 8: slipway.v1.PolicyService.ApplyPolicy:input_type -> slipway.v1.ApplyPolicyRequest
-	2,  // 9: slipway.v1.PolicyService.ListPolicies:input_type -> slipway.v1.ListPoliciesRequest
-	4,  // 10: slipway.v1.PolicyService.GetPolicy:input_type -> slipway.v1.GetPolicyRequest
-	6,  // 11: slipway.v1.PolicyService.RemovePolicy:input_type -> slipway.v1.RemovePolicyRequest
-	1,  // 12: slipway.v1.PolicyService.ApplyPolicy:output_type -> slipway.v1.ApplyPolicyResponse
-	3,  // 13: slipway.v1.PolicyService.ListPolicies:output_type -> slipway.v1.ListPoliciesResponse
-	5,  // 14: slipway.v1.PolicyService.GetPolicy:output_type -> slipway.v1.GetPolicyResponse
-	7,  // 15: slipway.v1.PolicyService.RemovePolicy:output_type -> slipway.v1.RemovePolicyResponse
-	12, // [12:16] is the sub-list for method output_type
-	8,  // [8:12] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	13, // 7: slipway.v1.Condition.changes_at:type_name -> google.protobuf.Timestamp
+	11, // 8: slipway.v1.Condition.links:type_name -> slipway.v1.ConditionLink
+	0,  // 9: slipway.v1.PolicyService.ApplyPolicy:input_type -> slipway.v1.ApplyPolicyRequest
+	2,  // 10: slipway.v1.PolicyService.ListPolicies:input_type -> slipway.v1.ListPoliciesRequest
+	4,  // 11: slipway.v1.PolicyService.GetPolicy:input_type -> slipway.v1.GetPolicyRequest
+	6,  // 12: slipway.v1.PolicyService.RemovePolicy:input_type -> slipway.v1.RemovePolicyRequest
+	1,  // 13: slipway.v1.PolicyService.ApplyPolicy:output_type -> slipway.v1.ApplyPolicyResponse
+	3,  // 14: slipway.v1.PolicyService.ListPolicies:output_type -> slipway.v1.ListPoliciesResponse
+	5,  // 15: slipway.v1.PolicyService.GetPolicy:output_type -> slipway.v1.GetPolicyResponse
+	7,  // 16: slipway.v1.PolicyService.RemovePolicy:output_type -> slipway.v1.RemovePolicyResponse
+	13, // [13:17] is the sub-list for method output_type
+	9,  // [9:13] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_policy_proto_init() }
@@ -899,7 +987,7 @@ func file_slipway_v1_policy_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_policy_proto_rawDesc), len(file_slipway_v1_policy_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -67,6 +67,7 @@ type Promotion struct {
 	CannotCancel       string                 `protobuf:"bytes,70,opt,name=cannot_cancel,json=cannotCancel,proto3" json:"cannot_cancel,omitempty"`       // why the caller cannot cancel it, while it is open
 	CannotReview       string                 `protobuf:"bytes,71,opt,name=cannot_review,json=cannotReview,proto3" json:"cannot_review,omitempty"`       // why the caller cannot review it, while it needs a review
 	ReleaseFailure     string                 `protobuf:"bytes,72,opt,name=release_failure,json=releaseFailure,proto3" json:"release_failure,omitempty"` // as Release.failure, while it has not started
+	Dependents         []string               `protobuf:"bytes,120,rep,name=dependents,proto3" json:"dependents,omitempty"`                              // as in PlanPromotionResponse, while it is open
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -360,12 +361,20 @@ func (x *Promotion) GetReleaseFailure() string {
 	return ""
 }
 
+func (x *Promotion) GetDependents() []string {
+	if x != nil {
+		return x.Dependents
+	}
+	return nil
+}
+
 // PromotionApproval is one user's approval.
 type PromotionApproval struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	Note          string                 `protobuf:"bytes,2,opt,name=note,proto3" json:"note,omitempty"`
 	At            *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=at,proto3" json:"at,omitempty"`
+	NotCounted    string                 `protobuf:"bytes,4,opt,name=not_counted,json=notCounted,proto3" json:"not_counted,omitempty"` // why the approval no longer counts, while the promotion has not started
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -419,6 +428,13 @@ func (x *PromotionApproval) GetAt() *timestamppb.Timestamp {
 		return x.At
 	}
 	return nil
+}
+
+func (x *PromotionApproval) GetNotCounted() string {
+	if x != nil {
+		return x.NotCounted
+	}
+	return ""
 }
 
 // BreakGlassReview is set on a promotion that bypasses gates.
@@ -661,15 +677,16 @@ func (x *ShippedCommit) GetUrl() string {
 }
 
 type PlanPromotionRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Environment   string                 `protobuf:"bytes,1,opt,name=environment,proto3" json:"environment,omitempty"`
-	Service       string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"` // may be empty if the caller sees only one service
-	Tenant        string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Release       string                 `protobuf:"bytes,4,opt,name=release,proto3" json:"release,omitempty"` // default: the newest release that has reached the preceding environment
-	BreakGlass    bool                   `protobuf:"varint,5,opt,name=break_glass,json=breakGlass,proto3" json:"break_glass,omitempty"`
-	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Environment     string                 `protobuf:"bytes,1,opt,name=environment,proto3" json:"environment,omitempty"`
+	Service         string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"` // may be empty if the caller sees only one service
+	Tenant          string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Release         string                 `protobuf:"bytes,4,opt,name=release,proto3" json:"release,omitempty"` // default: the newest release that has reached the preceding environment
+	BreakGlass      bool                   `protobuf:"varint,5,opt,name=break_glass,json=breakGlass,proto3" json:"break_glass,omitempty"`
+	Reason          string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	WaiveUnreadable bool                   `protobuf:"varint,120,opt,name=waive_unreadable,json=waiveUnreadable,proto3" json:"waive_unreadable,omitempty"` // as in PromoteRequest
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *PlanPromotionRequest) Reset() {
@@ -744,6 +761,13 @@ func (x *PlanPromotionRequest) GetReason() string {
 	return ""
 }
 
+func (x *PlanPromotionRequest) GetWaiveUnreadable() bool {
+	if x != nil {
+		return x.WaiveUnreadable
+	}
+	return false
+}
+
 type PlanPromotionResponse struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Service        string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
@@ -755,6 +779,7 @@ type PlanPromotionResponse struct {
 	Changes        *ShippedChanges        `protobuf:"bytes,7,opt,name=changes,proto3" json:"changes,omitempty"`
 	Promotion      string                 `protobuf:"bytes,8,opt,name=promotion,proto3" json:"promotion,omitempty"`                                  // the open promotion of this release, whose approvals count
 	Deployed       bool                   `protobuf:"varint,9,opt,name=deployed,proto3" json:"deployed,omitempty"`                                   // the environment already runs this release
+	Dependents     []string               `protobuf:"bytes,120,rep,name=dependents,proto3" json:"dependents,omitempty"`                              // one line for each service that depends on a change that the release would remove
 	Warnings       []string               `protobuf:"bytes,10,rep,name=warnings,proto3" json:"warnings,omitempty"`                                   // about the deployment that it would start
 	Refusal        string                 `protobuf:"bytes,70,opt,name=refusal,proto3" json:"refusal,omitempty"`                                     // why Promote would refuse the caller's request; empty if it would start or wait
 	CanBreakGlass  bool                   `protobuf:"varint,71,opt,name=can_break_glass,json=canBreakGlass,proto3" json:"can_break_glass,omitempty"` // a gate is closed, and a policy lets the caller bypass it
@@ -856,6 +881,13 @@ func (x *PlanPromotionResponse) GetDeployed() bool {
 	return false
 }
 
+func (x *PlanPromotionResponse) GetDependents() []string {
+	if x != nil {
+		return x.Dependents
+	}
+	return nil
+}
+
 func (x *PlanPromotionResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
@@ -885,16 +917,17 @@ func (x *PlanPromotionResponse) GetReleaseFailure() string {
 }
 
 type PromoteRequest struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Environment    string                 `protobuf:"bytes,1,opt,name=environment,proto3" json:"environment,omitempty"`
-	Service        string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"`
-	Tenant         string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Release        string                 `protobuf:"bytes,4,opt,name=release,proto3" json:"release,omitempty"`
-	BreakGlass     bool                   `protobuf:"varint,5,opt,name=break_glass,json=breakGlass,proto3" json:"break_glass,omitempty"` // needs reason
-	Reason         string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
-	IdempotencyKey string                 `protobuf:"bytes,7,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Environment     string                 `protobuf:"bytes,1,opt,name=environment,proto3" json:"environment,omitempty"`
+	Service         string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"`
+	Tenant          string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Release         string                 `protobuf:"bytes,4,opt,name=release,proto3" json:"release,omitempty"`
+	BreakGlass      bool                   `protobuf:"varint,5,opt,name=break_glass,json=breakGlass,proto3" json:"break_glass,omitempty"` // needs reason
+	Reason          string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	IdempotencyKey  string                 `protobuf:"bytes,7,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	WaiveUnreadable bool                   `protobuf:"varint,120,opt,name=waive_unreadable,json=waiveUnreadable,proto3" json:"waive_unreadable,omitempty"` // waives the conditions that are unreadable; needs reason and the role admin
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *PromoteRequest) Reset() {
@@ -974,6 +1007,13 @@ func (x *PromoteRequest) GetIdempotencyKey() string {
 		return x.IdempotencyKey
 	}
 	return ""
+}
+
+func (x *PromoteRequest) GetWaiveUnreadable() bool {
+	if x != nil {
+		return x.WaiveUnreadable
+	}
+	return false
 }
 
 type PromoteResponse struct {
@@ -2799,7 +2839,7 @@ var File_slipway_v1_promotions_proto protoreflect.FileDescriptor
 const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\n" +
 	"\x1bslipway/v1/promotions.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/hosting.proto\x1a\x18slipway/v1/options.proto\x1a\x17slipway/v1/policy.proto\x1a\x16slipway/v1/types.proto\"\x9d\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/hosting.proto\x1a\x18slipway/v1/options.proto\x1a\x17slipway/v1/policy.proto\x1a\x16slipway/v1/types.proto\"\xbd\n" +
 	"\n" +
 	"\tPromotion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -2848,11 +2888,16 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\x06change\x18Z \x01(\v2\x19.slipway.v1.ChangeSummaryR\x06change\x12#\n" +
 	"\rcannot_cancel\x18F \x01(\tR\fcannotCancel\x12#\n" +
 	"\rcannot_review\x18G \x01(\tR\fcannotReview\x12'\n" +
-	"\x0frelease_failure\x18H \x01(\tR\x0ereleaseFailure\"g\n" +
+	"\x0frelease_failure\x18H \x01(\tR\x0ereleaseFailure\x12\x1e\n" +
+	"\n" +
+	"dependents\x18x \x03(\tR\n" +
+	"dependents\"\x88\x01\n" +
 	"\x11PromotionApproval\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
 	"\x04note\x18\x02 \x01(\tR\x04note\x12*\n" +
-	"\x02at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xb7\x01\n" +
+	"\x02at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1f\n" +
+	"\vnot_counted\x18\x04 \x01(\tR\n" +
+	"notCounted\"\xb7\x01\n" +
 	"\x10BreakGlassReview\x121\n" +
 	"\x06due_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05dueAt\x12\x1f\n" +
 	"\vreviewed_by\x18\x02 \x01(\tR\n" +
@@ -2873,7 +2918,7 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\x06author\x18\x02 \x01(\tR\x06author\x12\x18\n" +
 	"\asubject\x18\x03 \x01(\tR\asubject\x12.\n" +
 	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x10\n" +
-	"\x03url\x18\x05 \x01(\tR\x03url\"\xbd\x01\n" +
+	"\x03url\x18\x05 \x01(\tR\x03url\"\xe8\x01\n" +
 	"\x14PlanPromotionRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
@@ -2881,7 +2926,8 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\arelease\x18\x04 \x01(\tR\arelease\x12\x1f\n" +
 	"\vbreak_glass\x18\x05 \x01(\bR\n" +
 	"breakGlass\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason\"\xc1\x03\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\x12)\n" +
+	"\x10waive_unreadable\x18x \x01(\bR\x0fwaiveUnreadable\"\xe1\x03\n" +
 	"\x15PlanPromotionResponse\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12 \n" +
 	"\venvironment\x18\x02 \x01(\tR\venvironment\x12\x18\n" +
@@ -2891,12 +2937,15 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\averdict\x18\x06 \x01(\v2\x13.slipway.v1.VerdictR\averdict\x124\n" +
 	"\achanges\x18\a \x01(\v2\x1a.slipway.v1.ShippedChangesR\achanges\x12\x1c\n" +
 	"\tpromotion\x18\b \x01(\tR\tpromotion\x12\x1a\n" +
-	"\bdeployed\x18\t \x01(\bR\bdeployed\x12\x1a\n" +
+	"\bdeployed\x18\t \x01(\bR\bdeployed\x12\x1e\n" +
+	"\n" +
+	"dependents\x18x \x03(\tR\n" +
+	"dependents\x12\x1a\n" +
 	"\bwarnings\x18\n" +
 	" \x03(\tR\bwarnings\x12\x18\n" +
 	"\arefusal\x18F \x01(\tR\arefusal\x12&\n" +
 	"\x0fcan_break_glass\x18G \x01(\bR\rcanBreakGlass\x12'\n" +
-	"\x0frelease_failure\x18H \x01(\tR\x0ereleaseFailure\"\xe0\x01\n" +
+	"\x0frelease_failure\x18H \x01(\tR\x0ereleaseFailure\"\x8b\x02\n" +
 	"\x0ePromoteRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
@@ -2905,7 +2954,8 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\vbreak_glass\x18\x05 \x01(\bR\n" +
 	"breakGlass\x12\x16\n" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x12'\n" +
-	"\x0fidempotency_key\x18\a \x01(\tR\x0eidempotencyKey\"F\n" +
+	"\x0fidempotency_key\x18\a \x01(\tR\x0eidempotencyKey\x12)\n" +
+	"\x10waive_unreadable\x18x \x01(\bR\x0fwaiveUnreadable\"F\n" +
 	"\x0fPromoteResponse\x123\n" +
 	"\tpromotion\x18\x01 \x01(\v2\x15.slipway.v1.PromotionR\tpromotion\"\xf0\x02\n" +
 	"\x15ListPromotionsRequest\x12\x16\n" +
