@@ -55,7 +55,6 @@ func (s *stretch) exited(ctx context.Context, verdict *Outcome, exit runtime.Exi
 		}
 	}
 	o.FinishedAt = exit.At
-	blameBase(&s.w.entry.Assignment.Step, &o)
 	s.w.checkSplit(&o, s.files)
 	if err := s.w.uploadSteps(ctx, &o, s.files); err != nil {
 		return err
@@ -216,6 +215,7 @@ func (w *worker) finish(o Outcome, s *stretch) error {
 	if o.FinishedAt.IsZero() {
 		o.FinishedAt = time.Now()
 	}
+	blameBase(&w.entry.Assignment.Step, &o)
 	if s != nil {
 		outputs, unreadable := s.files.outputs()
 		for _, err := range s.files.problems() {

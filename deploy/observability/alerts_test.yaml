@@ -20,6 +20,7 @@ tests:
   - name: an unhealthy host fires until it returns, and a stopped agent fires nothing
     interval: 1m
     input_series:
+      - { series: 'slipway_raft_has_leader{instance="a"}', values: 1x30 }
       - { series: 'slipway_agents{instance="a",pool="default",state="unhealthy"}', values: 1x10 stale }
       - { series: 'slipway_agents{instance="a",pool="default",state="stopped"}', values: 1x30 }
     promql_expr_test:

@@ -27,9 +27,9 @@ func MaybeMain() {
 	if len(os.Args) != 3 || os.Args[1] != buildjob.Verb {
 		return
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
+	// The handler stays until the exit: the agent signals a step that has reported, and needs its exit code.
+	ctx, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	err := runFile(ctx, os.Args[2], os.Stdout)
-	stop()
 	if _, unavailable := errors.AsType[*baseUnavailableError](err); unavailable {
 		os.Exit(buildjob.ExitBaseUnavailable)
 	}
