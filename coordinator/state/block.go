@@ -145,6 +145,8 @@ type SetChild struct {
 	State      ci.StepState
 	Reason     ci.Reason
 	Message    string
+	// Gap counts only with a terminal State.
+	Gap ci.EvidenceGap `json:",omitzero" level:"6" optional:"true"`
 }
 
 // Name returns "step.child".
@@ -168,6 +170,7 @@ func (o *SetChild) apply(x *tx) error {
 	if !t.State.Terminal() && o.State.Terminal() {
 		t.State, t.Reason, t.FinishedAt = o.State, o.Reason, x.stamp.Wall
 		t.Outputs = map[string]string{"run": string(o.Child)}
+		t.ChildGap = o.Gap
 		e.inheritInput(r, o.Child)
 	}
 	e.save()

@@ -120,6 +120,7 @@ func (x *tx) putHead(r *ci.Repo, h ci.Head) {
 	if !h.Open() {
 		x.removeSandbox(x.view().Sandbox(r.ID, h.Pull.Number), "the pull request was closed")
 	}
+	x.removeOutdatedSandbox(&h)
 	if old.Open() != h.Open() {
 		x.refreshChanges(PullOf(r, h.Pull.Number))
 	}

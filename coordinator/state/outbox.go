@@ -83,6 +83,7 @@ func (x *tx) triggeredRunChanged(old, r *ci.Run) {
 	if r.State.Terminal() && !old.State.Terminal() {
 		x.notifyListeners(r)
 		x.queueSandboxBuild(r)
+		x.recordPass(r)
 	}
 	if _, linked := x.t.repos.get(t.Repo); !linked || t.Check == "" {
 		return

@@ -119,6 +119,7 @@ func (o *UnlinkRepo) apply(x *tx) error {
 	deleteOf(x.t.deliveries, r.ID)
 	deleteOf(x.t.reports, r.ID)
 	deleteOf(x.t.badges, r.ID)
+	deleteOf(x.t.passes, r.ID)
 	x.dropPulls(r)
 	x.removeSandboxesOf(r.ID)
 	x.record(ci.AuditEntry{Tenant: r.Tenant, Before: describeRepo(r)}, false)

@@ -104,6 +104,7 @@ func NewRun(in *ci.Run, w *ci.Workflow, by ci.Actor, at Stamp) *ci.Run {
 	r.Vars = in.Vars
 	r.Dir = in.Dir
 	r.NoCache = in.NoCache
+	r.Filtered = in.Filtered
 	for i := range r.Manual {
 		if r.Manual[i].Run == "" {
 			r.Manual[i].At = at.Wall

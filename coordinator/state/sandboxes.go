@@ -291,6 +291,14 @@ func (o *RemoveSandbox) apply(x *tx) error {
 	return nil
 }
 
+// removeOutdatedSandbox removes the sandbox of a pull request's earlier commit, if no build will replace it.
+func (x *tx) removeOutdatedSandbox(h *ci.Head) {
+	s := x.view().Sandbox(h.Repo, h.Pull.Number)
+	if h.Pull.NoSandbox != "" && s.Live() && s.Build.Commit != h.Commit {
+		x.removeSandbox(s, h.Pull.NoSandbox)
+	}
+}
+
 // removeSandbox accepts nil.
 func (x *tx) removeSandbox(old *Sandbox, reason string) {
 	switch {

@@ -72,6 +72,7 @@ type tables struct {
 	runCounters    *table[string, *runCounter]
 	summaries      *table[string, *RunSummary]
 	badges         *table[string, *Badge]
+	passes         *table[string, *workflowPasses]
 	holdings       *table[string, *holding]
 	tagOwners      *table[string, *tagOwner]
 	variables      *table[string, *ci.Variable]
@@ -271,6 +272,7 @@ var registry = []registeredTable{
 	dependencyTable,
 	tombstoneTable,
 	cacheRemovalTable,
+	passTable,
 
 	register(tableSpec[ci.AgentID, Load]{
 		field: func(t *tables) **table[ci.AgentID, Load] { return &t.load }, less: cmp.Less[ci.AgentID],

@@ -1,8 +1,9 @@
 // Package evidence decides whether a run shows that its workflow's work was done. Required checks,
-// the merge queue, releases and badges all ask Of.
+// the merge queue, releases and badges all ask Of. The package also decides which steps if_changed may skip.
 package evidence
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -20,7 +21,7 @@ type Verdict struct {
 
 // Of judges a run. Of one that has not finished, it judges the steps so far.
 func Of(r *ci.Run) Verdict {
-	v := Verdict{Altered: altered(r), NotRun: notRun(r)}
+	v := Verdict{Altered: altered(r), NotRun: cmp.Or(missing(r), noWork(r))}
 	// A block step exists to ask for its fields, so they count only where they may have turned work off.
 	conditional := slices.ContainsFunc(r.Steps, func(s *ci.StepRun) bool { return s.Reason == ci.ReasonIfFalse })
 	for _, in := range r.ManualInputs() {
@@ -70,19 +71,35 @@ func stale(r *ci.Run) string {
 	return ""
 }
 
-func notRun(r *ci.Run) string {
-	ran := false
-	for i, s := range r.Steps {
+// missing finds work that the workflow asks for, and that was not done on this commit.
+func missing(r *ci.Run) string {
+	for _, s := range r.Steps {
 		if s.State == ci.StepNotRun && s.Reason == ci.ReasonUnsupported {
 			return s.ID + " did not run: " + s.Message
 		}
-		executed := s.State != ci.StepSkipped && s.State != ci.StepNotRun && !r.Workflow.Steps[i].Finally
-		if executed || slices.Contains(r.Unchanged, s.ID) {
-			ran = true
+		if s.ChildGap.Missing != "" && s.State != ci.StepSkipped {
+			return s.ChildGap.Missing
 		}
 	}
-	if !ran && len(r.Steps) > 0 {
-		return "every step was skipped"
-	}
 	return ""
+}
+
+// noWork says why no step has worked on the commit, or has passed before with the same files.
+func noWork(r *ci.Run) string {
+	if len(r.Steps) == 0 {
+		return ""
+	}
+	why := "every step was skipped"
+	for i, s := range r.Steps {
+		executed := s.State != ci.StepSkipped && s.State != ci.StepNotRun && !r.Workflow.Steps[i].Finally
+		switch {
+		case executed && s.ChildGap.NoWork != "":
+			why = "no step has worked on this commit: " + s.ChildGap.NoWork
+		case executed:
+			return ""
+		case slices.Contains(r.Unchanged, s.ID) && !r.Filtered[s.ID].NoWork:
+			return ""
+		}
+	}
+	return why
 }

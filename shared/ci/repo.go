@@ -183,6 +183,8 @@ type PullHead struct {
 	Title string `json:",omitempty" level:"4" optional:"true"`
 	// Unaffected says why the linked directory needs no checks: its sources are unchanged, or it was deleted.
 	Unaffected string `json:",omitempty" level:"5" optional:"true"`
+	// NoSandbox says why this commit will get no sandbox. The sandbox of an earlier commit is then removed.
+	NoSandbox string `json:",omitempty" level:"6" optional:"true"`
 }
 
 // CheckState says what a workflow did about a commit.

@@ -155,6 +155,9 @@ type Run struct {
 
 	// NoCache makes every build step skip the layer cache, in every attempt, and every step with SkipIfPassed execute.
 	NoCache bool `json:",omitempty" level:"5"`
+
+	// Filtered describes the steps with if_changed, by id, in a run of a linked repository.
+	Filtered map[string]FilteredStep `json:",omitempty" level:"6" optional:"true"`
 }
 
 // Warning is a likely mistake in a file. Line and Column are 0 if unknown.
@@ -228,6 +231,8 @@ type StepRun struct {
 	Approvals []Approval  `json:",omitempty" level:"3"`
 	Child     RunID       `json:",omitempty" level:"3"` // started by a trigger step
 	Promotion string      `json:",omitempty" level:"3"` // requested by a deploy step
+	// ChildGap is set if Child is not full evidence for this run's commit.
+	ChildGap EvidenceGap `json:",omitzero" level:"6"`
 
 	// Reuse is set once a step with SkipIfPassed is ready.
 	Reuse *Reuse `json:",omitempty" level:"5"`

@@ -1,0 +1,38 @@
+package evidence
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// maxNested bounds the text that a gap quotes from its child.
+const maxNested = 300
+
+// Unawaited is the gap of a trigger step that does not wait for its child.
+func Unawaited(step string) ci.EvidenceGap {
+	return ci.EvidenceGap{NoWork: "step " + step + " does not wait for its run"}
+}
+
+// OfChild judges the finished child of a trigger step as evidence for the parent's commit.
+// sameRepository says whether both runs are of one repository.
+func OfChild(parent *ci.Run, def *ci.Step, child *ci.Run, sameRepository bool) ci.EvidenceGap {
+	switch {
+	case !sameRepository:
+		return ci.EvidenceGap{NoWork: "step " + def.ID + " ran a workflow of another repository"}
+	case child.Source.SHA != parent.Source.SHA && def.Trigger.Ref == "":
+		// The author may not know the default, and expect the child to test this commit.
+		return ci.EvidenceGap{Missing: "step " + def.ID + " ran the default branch and not this commit; " +
+			"set the trigger's ref to ${{ run.sha }}, or to the branch if that is intended"}
+	case child.Source.SHA != parent.Source.SHA:
+		return ci.EvidenceGap{NoWork: "step " + def.ID + " ran another commit"}
+	}
+	nested := func(why string) string {
+		if why == "" {
+			return ""
+		}
+		return fmt.Sprintf("in run %s of step %s, %s", child.ID, def.ID, ci.Cut(why, maxNested))
+	}
+	return ci.EvidenceGap{NoWork: nested(noWork(child)), Missing: nested(cmp.Or(altered(child), missing(child)))}
+}

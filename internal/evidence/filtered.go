@@ -1,0 +1,75 @@
+package evidence
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/slipway-ci/slipway/internal/glob"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// maxMatches bounds the glob matches for one list of changes. Steps beyond it count as changed.
+const maxMatches = 1_000_000
+
+// Unmatched returns the steps whose if_changed matches none of the changed paths.
+func Unmatched(w *ci.Workflow, changed []string) (ids []string) {
+	budget := maxMatches
+	matched := map[string]bool{}
+	for i := range w.Steps {
+		s := &w.Steps[i]
+		if len(s.IfChanged) == 0 {
+			continue
+		}
+		key := strings.Join(s.IfChanged, "\x00")
+		_, known := matched[key]
+		if !known {
+			if budget >= 0 { // compiling a byte of a pattern costs about as much as four matches
+				budget -= len(s.IfChanged)*len(changed) + 4*glob.Size(s.IfChanged...)
+			}
+			matched[key] = budget < 0 || slices.ContainsFunc(changed, glob.NewFilter(glob.Trees, s.IfChanged).Match)
+		}
+		if !matched[key] {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}
+
+// Filtered returns the steps of a workflow that have if_changed, with the hashes of their definitions.
+func Filtered(w *ci.Workflow) map[string]ci.FilteredStep {
+	hasFilter := func(s ci.Step) bool { return len(s.IfChanged) > 0 }
+	if !slices.ContainsFunc(w.Steps, hasFilter) {
+		return nil
+	}
+	// A step whose condition reads another step, as skip_with does, may be skipped together with it.
+	var followers []string
+	for _, s := range w.Steps {
+		if strings.Contains(s.If, "steps") {
+			followers = append(followers, hash(withoutPosition(s)))
+		}
+	}
+	shared := hash([]any{w.Env, w.Params, w.Environments, followers})
+	steps := map[string]ci.FilteredStep{}
+	for _, s := range w.Steps {
+		if hasFilter(s) {
+			steps[s.ID] = ci.FilteredStep{Definition: hash([]any{shared, withoutPosition(s)})}
+		}
+	}
+	return steps
+}
+
+// withoutPosition clears what changes when other steps are added to the file.
+func withoutPosition(s ci.Step) ci.Step {
+	s.Line = 0
+	s.Needs = nil
+	return s
+}
+
+func hash(value any) string {
+	text, _ := json.Marshal(value) // plain data cannot fail
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:12])
+}
