@@ -294,7 +294,7 @@ func (o *RemoveSandbox) apply(x *tx) error {
 // removeOutdatedSandbox removes the sandbox of a pull request's earlier commit, if no build will replace it.
 func (x *tx) removeOutdatedSandbox(h *ci.Head) {
 	s := x.view().Sandbox(h.Repo, h.Pull.Number)
-	if h.Pull.NoSandbox != "" && s.Live() && s.Build.Commit != h.Commit {
+	if h.Pull.NoSandbox != "" && s != nil && s.Build.Commit != h.Commit {
 		x.removeSandbox(s, h.Pull.NoSandbox)
 	}
 }

@@ -16,12 +16,16 @@ func Unawaited(step string) ci.EvidenceGap {
 }
 
 // OfChild judges the finished child of a trigger step as evidence for the parent's commit.
-// sameRepository says whether both runs are of one repository.
-func OfChild(parent *ci.Run, def *ci.Step, child *ci.Run, sameRepository bool) ci.EvidenceGap {
+// child is nil if it was not started, or no longer exists.
+func OfChild(parent *ci.Run, def *ci.Step, child *ci.Run) ci.EvidenceGap {
+	if child == nil {
+		return ci.EvidenceGap{NoWork: "step " + def.ID + " has no run"}
+	}
+	sameLink := parent.Trigger != nil && child.Trigger != nil && parent.Trigger.Repo == child.Trigger.Repo
 	switch {
-	case !sameRepository:
-		return ci.EvidenceGap{NoWork: "step " + def.ID + " ran a workflow of another repository"}
-	case child.Source.SHA != parent.Source.SHA && def.Trigger.Ref == "":
+	case def.Finally, parent.Promotion() != nil: // they are no evidence anyway
+		return ci.EvidenceGap{}
+	case child.Source.SHA != parent.Source.SHA && sameLink && def.Trigger.Ref == "":
 		// The author may not know the default, and expect the child to test this commit.
 		return ci.EvidenceGap{Missing: "step " + def.ID + " ran the default branch and not this commit; " +
 			"set the trigger's ref to ${{ run.sha }}, or to the branch if that is intended"}
