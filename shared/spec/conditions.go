@@ -49,6 +49,7 @@ type advice struct {
 	triggered    []occasion
 	patternWork  int
 	fileLister   FileLister
+	files        *[]string // of fileLister, once it has been asked
 	pathFilters  []pathFilter
 }
 

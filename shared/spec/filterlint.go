@@ -43,6 +43,8 @@ type pathFilter struct {
 	writtenPattern
 	kind glob.Kind
 	key  string
+	// submodules is set for the sources of a step that checks them out.
+	submodules bool
 }
 
 func filterKind(key string) glob.Kind {
@@ -97,7 +99,7 @@ func (p *parser) lintFilter(key string, patterns []writtenPattern, mayBeEmpty bo
 			p.warnf(pattern.node, codePattern, "move it after the exclusions: the last pattern that matches decides",
 				"%s: everything that %s matches is excluded again", key, short(text))
 		case kind != glob.Refs:
-			p.pathFilters = append(p.pathFilters, pathFilter{pattern, kind, key})
+			p.pathFilters = append(p.pathFilters, pathFilter{writtenPattern: pattern, kind: kind, key: key})
 		}
 	}
 }
@@ -123,7 +125,7 @@ func (p *parser) unmatchedPaths() {
 	if p.fileLister == nil || len(p.pathFilters) == 0 {
 		return
 	}
-	files, work := p.fileLister.ListFiles(), 0
+	files, work := p.repositoryFiles(), 0
 	for _, f := range p.pathFilters {
 		size := glob.Size(f.text)
 		if len(files) == 0 || work+size*len(files) > maxFileWork || !p.affordPatterns(compileWork, f.text) {
@@ -132,10 +134,59 @@ func (p *parser) unmatchedPaths() {
 		if i := slices.IndexFunc(files, glob.NewFilter(f.kind, []string{f.text}).Match); i >= 0 {
 			work += size * i
 		} else if work += 4 * size * len(files); !p.warned[warning{f.node.Line, f.node.Column, codePattern}] {
-			hint := nearestPath(f.text, files)
-			p.warnf(f.node, CodeUnmatchedPath, hint, "%s: %s matches no file of the repository", f.key, short(f.node.Value))
+			p.unmatchedPath(f, files)
 		}
 	}
+}
+
+// unmatchedPath warns of a pattern that matches none of the listed files, unless it may match those of a submodule.
+func (p *parser) unmatchedPath(f pathFilter, files []string) {
+	hasSubmodules := slices.Contains(files, ".gitmodules")
+	module := ""
+	if hasSubmodules && f.key == "sources" {
+		module = submoduleAbove(f.text, files)
+	}
+	anyDepth := strings.Contains(strings.TrimSuffix(f.text, "/**"), "**")
+	mayEnter := module != "" || (hasSubmodules && anyDepth)
+	switch {
+	case f.submodules && mayEnter:
+	case module != "":
+		p.warnf(f.node, CodeUnmatchedPath, "set checkout: { submodules: true }",
+			"sources: %s is inside the submodule %s, which the step does not check out", short(f.node.Value), short(module))
+	default:
+		p.warnf(f.node, CodeUnmatchedPath, nearestPath(f.text, files), "%s: %s matches no file of the repository", f.key, short(f.node.Value))
+	}
+}
+
+// submoduleAbove returns a listed path that a pattern uses as a directory, or "". A list has a submodule as one
+// path, like a file. A wildcard also matches real files, so there a name with an extension does not count.
+func submoduleAbove(pattern string, files []string) string {
+	for _, alternative := range glob.Alternatives(pattern) {
+		segments := strings.Split(alternative, "/")
+		for _, file := range files {
+			depth := strings.Count(file, "/") + 1
+			if depth >= len(segments) || slices.Contains(segments[:depth], "**") {
+				continue
+			}
+			above := strings.Join(segments[:depth], "/")
+			matches, _ := path.Match(above, file) // an invalid pattern is reported elsewhere
+			if above == file || (matches && path.Ext(file) == "") {
+				return file
+			}
+		}
+	}
+	return ""
+}
+
+// repositoryFiles returns the paths of Options.Files, or none if they are unknown.
+func (p *parser) repositoryFiles() []string {
+	if p.fileLister != nil && p.files == nil {
+		p.files = new(p.fileLister.ListFiles())
+	}
+	if p.files == nil {
+		return nil
+	}
+	return *p.files
 }
 
 // nearestPath suggests a pattern that matches: with a misspelled name corrected, or in any directory.

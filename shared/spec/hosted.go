@@ -136,6 +136,7 @@ func (r *serviceReader) read(root *yaml.Node) {
 	if m.has("build") {
 		r.releaseOfBuild(m)
 	}
+	r.hiddenGitDir(m)
 	base := newDraft()
 	if v := m.at("deploy"); v != nil {
 		r.config(r.section(v, deployKeys), base)

@@ -2,9 +2,13 @@ package spec
 
 import (
 	"path"
+	"slices"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // sources reads the key `sources` of a service file.
@@ -36,4 +40,30 @@ func (r *serviceReader) sourcePath(n *yaml.Node, what string) (string, bool) {
 		return r.pattern(n, what, clean)
 	}
 	return "", false
+}
+
+// hiddenGitDir warns if `sources` hides .git from a build of the service that asks for it.
+func (r *serviceReader) hiddenGitDir(m *mapping) {
+	const argument = "BUILDKIT_CONTEXT_KEEP_GIT_DIR"
+	isGitDir := func(pattern string) bool { return strings.TrimSuffix(pattern, "/**") == ".git" }
+	if !r.file.OnlySources || r.dir == "." || slices.ContainsFunc(r.file.SourcePaths, isGitDir) {
+		return
+	}
+	builds := []*ci.Build{r.file.Build}
+	if r.file.Release != nil && r.workflows[r.file.Release.Workflow] != nil {
+		steps := r.workflows[r.file.Release.Workflow].Steps
+		for i := range steps {
+			builds = append(builds, steps[i].Build)
+		}
+	}
+	for _, b := range builds {
+		if b == nil {
+			continue
+		}
+		keeps, _ := strconv.ParseBool(b.Args[argument])
+		if keeps {
+			r.warnf(m.keys["sources"], codeNoGit, "pass the commit as a build argument, or remove sources",
+				"a build of the service sets %s, but sources leaves .git out of its context, so git commands fail there", argument)
+		}
+	}
 }

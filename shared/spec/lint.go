@@ -45,6 +45,7 @@ func (p *parser) lint() {
 	p.foreignSyntax()
 	p.unmatchedPaths()
 	p.separateCaches()
+	p.scriptWarnings()
 }
 
 // cachedArtifacts warns of what is kept from nowhere: a cache is mounted for the step alone.

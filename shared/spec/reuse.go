@@ -15,7 +15,11 @@ func readSources(p *parser, m *mapping, s *ci.Step) {
 		return
 	}
 	before := p.errors
+	firstFilter := len(p.pathFilters)
 	s.Sources = p.filter(&mapping{vals: map[string]*yaml.Node{"sources": n}}, "sources")
+	for i := firstFilter; i < len(p.pathFilters); i++ {
+		p.pathFilters[i].submodules = s.Checkout.Submodules
+	}
 	switch {
 	case p.errors > before:
 		return
