@@ -62,6 +62,8 @@ type ReusedResult struct {
 	Artifacts   []ci.Artifact
 	// Split is the plan that the shards ran with, so that the retry of one repeats its share.
 	Split *ci.TestSplit `json:",omitempty"`
+	// TookShare is that of the attempt.
+	TookShare bool `json:",omitempty" level:"6" optional:"true"`
 }
 
 // Generations returns a number that grows whenever a step of the run is opened again or added.
@@ -148,7 +150,7 @@ func (e *edit) reuse(i int, result *ReusedResult, fence uint64) {
 		ID: result.Attempt, Number: len(s.Attempts) + 1, Generation: s.Generation, Fence: fence, Trust: e.run.Trust,
 		State: ci.AttemptSucceeded, Outcome: ci.AttemptSucceeded, Reused: new(result.From),
 		Message:     "reused the result of run " + cmp.Or(result.From.RunName, string(result.From.Run)),
-		ImageDigest: result.ImageDigest, Log: result.Log,
+		ImageDigest: result.ImageDigest, Log: result.Log, TookShare: result.TookShare,
 		Outputs: maps.Clone(result.Outputs), Artifacts: slices.Clone(result.Artifacts),
 		QueuedSince: now.Cluster, QueuedAt: now.Wall, StartedAt: now.Wall, FinishedAt: now.Wall,
 	})

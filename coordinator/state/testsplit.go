@@ -11,6 +11,8 @@ type SplitTests struct {
 	Step    string
 	Attempt ci.AttemptID
 	Split   ci.TestSplit
+	// Take records that the attempt receives its share, if the plan that stays has the digest of Split.
+	Take bool `json:",omitempty" level:"6" optional:"true"`
 }
 
 // Name returns "step.split".
@@ -25,16 +27,21 @@ func (o *SplitTests) apply(x *tx) error {
 		return ci.Errorf(ci.Invalid, "step %s has no shards", o.Step)
 	}
 	existing, _ := SplitOf(r, o.Step)
-	if existing != nil {
+	takes := o.Take && (existing == nil || existing.Digest == o.Split.Digest)
+	if existing != nil && !takes {
 		return nil
 	}
 	at := r.Steps[i].Attempts[j]
 	if !held(at) {
 		return ci.Errorf(ci.Conflict, "attempt %d of step %s is no longer running", at.Number, o.Step)
 	}
-	split := o.Split
 	e := x.edit(r)
-	e.step(i).Split = &split
+	if existing == nil {
+		e.step(i).Split = new(o.Split)
+	}
+	if takes {
+		e.attempt(i, j).TookShare = true
+	}
 	e.save()
 	return nil
 }

@@ -43,3 +43,18 @@ func TestFirstSplitStays(t *testing.T) {
 		t.Errorf("the tenant's share is %d bytes, and %d after a restore", got, want)
 	}
 }
+
+func TestOnlyThePlansListTakesAShare(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	for _, op := range splitOps(t) {
+		w.must(op)
+	}
+	for _, digest := range []string{"other", "d"} {
+		w.must(&SplitTests{Run: "01split", Step: "a-1", Attempt: "01s", Split: ci.TestSplit{Digest: digest}, Take: true})
+		step := w.s.View().Run("01split").Step("a-1")
+		if step.Last().TookShare != (digest == "d") || step.Split.Tests != 2 {
+			t.Errorf("after the list %q, TookShare is %v and the plan is %+v", digest, step.Last().TookShare, step.Split)
+		}
+	}
+}

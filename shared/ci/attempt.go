@@ -149,6 +149,8 @@ type Attempt struct {
 	// AgentName and Zone describe the host at the time of the assignment. They are empty in older records.
 	AgentName string `json:",omitempty" level:"6"`
 	Zone      string `json:",omitempty" level:"6"`
+	// TookShare is set once a shard has received its share of a plan that is Tracked.
+	TookShare bool `json:",omitempty" level:"6" optional:"true"`
 
 	NotBefore    ClusterTime // backoff: not assigned earlier
 	QueuedSince  ClusterTime

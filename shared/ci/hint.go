@@ -137,12 +137,13 @@ var hints = map[Reason]hint{
 		"the agent lost contact with the coordinators and stopped the step, which must never run twice concurrently",
 		"retry the step; `on_disconnect: keep` lets steps continue while the agent is disconnected",
 	},
-	ReasonRejected:    {"a user rejected it", "the message says who and why; `slipway step retry` asks again"},
-	ReasonNotApproved: {"it was not approved within its `timeout`", "`slipway step retry` asks again"},
-	ReasonTestSplit:   {"it could not get its share of the tests", "its log has the error of `slipway step split`"},
-	ReasonStepUpload:  {"the steps that it uploaded were refused", "the end of its log lists the problems"},
-	ReasonDeployment:  {"its deployment was refused or failed", "the message gives the cause; `slipway step retry` requests a new one under the same gates"},
-	ReasonChildRun:    {"the run that it triggers did not start or did not pass", "the message names the run or the cause; `slipway step retry` starts a new one"},
+	ReasonRejected:     {"a user rejected it", "the message says who and why; `slipway step retry` asks again"},
+	ReasonNotApproved:  {"it was not approved within its `timeout`", "`slipway step retry` asks again"},
+	ReasonMissingTests: {"a test of its share has no result", "`slipway tests --plan` compares each share with the reports"},
+	ReasonTestSplit:    {"it could not get its share of the tests", "its log has the error of `slipway step split`"},
+	ReasonStepUpload:   {"the steps that it uploaded were refused", "the end of its log lists the problems"},
+	ReasonDeployment:   {"its deployment was refused or failed", "the message gives the cause; `slipway step retry` requests a new one under the same gates"},
+	ReasonChildRun:     {"the run that it triggers did not start or did not pass", "the message names the run or the cause; `slipway step retry` starts a new one"},
 }
 
 // Explain says what the reason means and what to do, as two sentences without

@@ -43,8 +43,9 @@ const (
 	ReasonInvalidPath      Reason = "invalid_path"
 	ReasonStepUpload       Reason = "step_upload"
 	ReasonTestSplit        Reason = "test_split"
-	ReasonChildRun         Reason = "child_run"  // the run of a trigger step did not start or pass
-	ReasonDeployment       Reason = "deployment" // the promotion of a deploy step was refused or failed
+	ReasonMissingTests     Reason = "missing_tests" // a shard with RequireResults lacks a result
+	ReasonChildRun         Reason = "child_run"     // the run of a trigger step did not start or pass
+	ReasonDeployment       Reason = "deployment"    // the promotion of a deploy step was refused or failed
 
 	ReasonImagePlatform Reason = "image_platform" // the image is for another CPU architecture or operating system
 )

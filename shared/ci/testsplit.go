@@ -20,6 +20,8 @@ type TestSplit struct {
 	Millis []int64 `json:",omitempty"`
 	// Note says why no test had a duration.
 	Note string `json:",omitempty"`
+	// Tracked is set if the names were sent to the bucket and attempts record TookShare, so that the plan can be compared with its outcome.
+	Tracked bool `json:",omitempty" level:"6" optional:"true"`
 }
 
 // splitsTests reports whether a shard's own script calls `slipway step split`. An agent without
@@ -30,4 +32,17 @@ func (s *Step) splitsTests() bool {
 	}
 	calls := func(text string) bool { return strings.Contains(text, "step split") }
 	return calls(s.Run) || slices.ContainsFunc(s.Command, calls)
+}
+
+// listsTests reports whether the step's own script calls `slipway step split --list`.
+func (s *Step) listsTests() bool {
+	script := strings.ReplaceAll(s.Run+strings.Join(s.Command, " "), "\\\n", " ")
+	for line := range strings.Lines(script) {
+		_, arguments, _ := strings.Cut(line, "step split")
+		arguments, _, _ = strings.Cut(arguments, "|")
+		if strings.Contains(arguments, " --list") {
+			return true
+		}
+	}
+	return false
 }

@@ -158,6 +158,9 @@ type Step struct {
 	SkipIfPassed bool `json:",omitempty" level:"5"`
 	// Withheld is set in assignments only. It names the variables that the step does not get, because its key leaves them out.
 	Withheld []string `json:",omitempty" level:"5"`
+
+	// RequireResults fails a shard unless its JUnit reports have a result for each test of its share.
+	RequireResults bool `json:",omitempty" level:"6"`
 }
 
 // DecidesAtFinal reports whether the step's outcome counts only once its

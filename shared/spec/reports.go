@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -10,7 +11,7 @@ import (
 )
 
 var (
-	testsKeys       = keySet{what: "tests", known: words(`junit`), later: words(`retry_failed quarantine`)}
+	testsKeys       = keySet{what: "tests", known: words(`junit missing`), later: words(`retry_failed quarantine`)}
 	annotationsKeys = keySet{what: "annotations", known: words(`checkstyle markdown text`)}
 )
 
@@ -29,10 +30,16 @@ func (p *parser) reports(m *mapping, s *ci.Step, index int) {
 		if byFormat == nil {
 			return
 		}
-		if len(byFormat.keys) == 0 {
-			p.errorf(n, codeMissing, "", "%s needs %s", keys.what, strings.Join(keys.known, " or "))
+		isOption := func(key string) bool { return key == "missing" }
+		named := slices.DeleteFunc(slices.Clone(byFormat.list), isOption)
+		if len(byFormat.keys) == 0 || (len(named) == 0 && byFormat.has("missing")) {
+			wanted := slices.DeleteFunc(slices.Clone(keys.known), isOption)
+			p.errorf(n, codeMissing, "", "%s needs %s", keys.what, strings.Join(wanted, " or "))
 		}
-		for _, key := range byFormat.list {
+		if byFormat.has("missing") {
+			readMissingTests(p, m, byFormat, s)
+		}
+		for _, key := range named {
 			add(ci.ReportFormat(key), byFormat.at(key))
 		}
 	}
@@ -47,5 +54,15 @@ func (p *parser) reports(m *mapping, s *ci.Step, index int) {
 		formats(v, annotationsKeys)
 	} else if v != nil {
 		p.errorf(v, codeType, "as in { checkstyle: lint.xml } or { markdown: summary.md }", "annotations must be a mapping, not %s", kindName(v))
+	}
+}
+
+// readMissingTests reads tests.missing, which says what a shard does if a test of its share has no result.
+func readMissingTests(p *parser, step, tests *mapping, s *ci.Step) {
+	action, _ := p.oneOf(tests.at("missing"), "tests.missing", "warn", "fail")
+	s.RequireResults = action == "fail"
+	if !step.has("shards") {
+		p.errorf(tests.keys["missing"], codeValue, "set shards, and divide the tests with `slipway step split`",
+			"tests.missing compares the share of a shard with its reports, but step %s has no shards", s.ID)
 	}
 }

@@ -282,6 +282,7 @@ definitions:
     <<: *object
     properties:
       junit: { description: Globs of JUnit XML files, <<: *texts }
+      missing: { description: What a shard does if a test of its share has no result, anyOf: [enum: [warn, fail], *expression] }
 
   annotations:
     title: annotations

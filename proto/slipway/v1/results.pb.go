@@ -30,11 +30,12 @@ type ListTestsRequest struct {
 	Sha           string                 `protobuf:"bytes,2,opt,name=sha,proto3" json:"sha,omitempty"`       // a commit ID, or at least its first 4 digits
 	Tenant        string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"` // with sha; empty is every visible tenant
 	Step          string                 `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
-	Result        string                 `protobuf:"bytes,5,opt,name=result,proto3" json:"result,omitempty"`  // passed, failed, skipped or flaky; empty is all
-	Name          string                 `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`      // a case-insensitive substring of suite and name
-	Limit         int32                  `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`   // default 1000; a response also ends at 32 MiB
-	Before        string                 `protobuf:"bytes,8,opt,name=before,proto3" json:"before,omitempty"`  // with sha: next of the previous response
-	Latest        bool                   `protobuf:"varint,9,opt,name=latest,proto3" json:"latest,omitempty"` // leave out the attempts that a later one has replaced
+	Result        string                 `protobuf:"bytes,5,opt,name=result,proto3" json:"result,omitempty"`   // passed, failed, skipped or flaky; empty is all
+	Name          string                 `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`       // a case-insensitive substring of suite and name
+	Limit         int32                  `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`    // default 1000; a response also ends at 32 MiB
+	Before        string                 `protobuf:"bytes,8,opt,name=before,proto3" json:"before,omitempty"`   // with sha: next of the previous response
+	Latest        bool                   `protobuf:"varint,9,opt,name=latest,proto3" json:"latest,omitempty"`  // leave out the attempts that a later one has replaced
+	Shares        bool                   `protobuf:"varint,10,opt,name=shares,proto3" json:"shares,omitempty"` // list every test of each shard in plans, up to 16 MiB of names
 	PageSize      int32                  `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string                 `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -134,6 +135,13 @@ func (x *ListTestsRequest) GetLatest() bool {
 	return false
 }
 
+func (x *ListTestsRequest) GetShares() bool {
+	if x != nil {
+		return x.Shares
+	}
+	return false
+}
+
 func (x *ListTestsRequest) GetPageSize() int32 {
 	if x != nil {
 		return x.PageSize
@@ -155,7 +163,8 @@ type ListTestsResponse struct {
 	Totals        *TestTotals            `protobuf:"bytes,3,opt,name=totals,proto3" json:"totals,omitempty"`     // before the filters result and name, and the limit
 	Omitted       int32                  `protobuf:"varint,4,opt,name=omitted,proto3" json:"omitted,omitempty"`  // matching tests beyond the limit
 	Problems      []*ReportProblem       `protobuf:"bytes,5,rep,name=problems,proto3" json:"problems,omitempty"`
-	Next          string                 `protobuf:"bytes,6,opt,name=next,proto3" json:"next,omitempty"` // set if older runs remain to be searched
+	Next          string                 `protobuf:"bytes,6,opt,name=next,proto3" json:"next,omitempty"`   // set if older runs remain to be searched
+	Plans         []*ShardPlan           `protobuf:"bytes,7,rep,name=plans,proto3" json:"plans,omitempty"` // of the steps that have called `slipway step split`
 	NextPageToken string                 `protobuf:"bytes,100,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -231,6 +240,13 @@ func (x *ListTestsResponse) GetNext() string {
 		return x.Next
 	}
 	return ""
+}
+
+func (x *ListTestsResponse) GetPlans() []*ShardPlan {
+	if x != nil {
+		return x.Plans
+	}
+	return nil
 }
 
 func (x *ListTestsResponse) GetNextPageToken() string {
@@ -531,6 +547,7 @@ type TestTotals struct {
 	Failed        int32                  `protobuf:"varint,2,opt,name=failed,proto3" json:"failed,omitempty"`
 	Skipped       int32                  `protobuf:"varint,3,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	Flaky         int32                  `protobuf:"varint,4,opt,name=flaky,proto3" json:"flaky,omitempty"`
+	Missing       int32                  `protobuf:"varint,5,opt,name=missing,proto3" json:"missing,omitempty"` // tests that were given to a shard and are in no report; plans names them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -593,6 +610,265 @@ func (x *TestTotals) GetFlaky() int32 {
 	return 0
 }
 
+func (x *TestTotals) GetMissing() int32 {
+	if x != nil {
+		return x.Missing
+	}
+	return 0
+}
+
+// ShardPlan is how a step's tests were divided among its shards, and what became of each share.
+type ShardPlan struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	Step          string                 `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"` // the id in the workflow file
+	Matrix        map[string]string      `protobuf:"bytes,3,rep,name=matrix,proto3" json:"matrix,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	TotalTests    int32                  `protobuf:"varint,4,opt,name=total_tests,json=totalTests,proto3" json:"total_tests,omitempty"`
+	TimedTests    int32                  `protobuf:"varint,5,opt,name=timed_tests,json=timedTests,proto3" json:"timed_tests,omitempty"` // how many had a duration in history_runs
+	HistoryRuns   []string               `protobuf:"bytes,6,rep,name=history_runs,json=historyRuns,proto3" json:"history_runs,omitempty"`
+	Note          string                 `protobuf:"bytes,7,opt,name=note,proto3" json:"note,omitempty"` // why the tests were divided by count
+	Shards        []*ShardShare          `protobuf:"bytes,8,rep,name=shards,proto3" json:"shards,omitempty"`
+	NamesHidden   bool                   `protobuf:"varint,9,opt,name=names_hidden,json=namesHidden,proto3" json:"names_hidden,omitempty"` // the names may hold unmasked secrets and the caller is a viewer
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardPlan) Reset() {
+	*x = ShardPlan{}
+	mi := &file_slipway_v1_results_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardPlan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardPlan) ProtoMessage() {}
+
+func (x *ShardPlan) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_results_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardPlan.ProtoReflect.Descriptor instead.
+func (*ShardPlan) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_results_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ShardPlan) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *ShardPlan) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *ShardPlan) GetMatrix() map[string]string {
+	if x != nil {
+		return x.Matrix
+	}
+	return nil
+}
+
+func (x *ShardPlan) GetTotalTests() int32 {
+	if x != nil {
+		return x.TotalTests
+	}
+	return 0
+}
+
+func (x *ShardPlan) GetTimedTests() int32 {
+	if x != nil {
+		return x.TimedTests
+	}
+	return 0
+}
+
+func (x *ShardPlan) GetHistoryRuns() []string {
+	if x != nil {
+		return x.HistoryRuns
+	}
+	return nil
+}
+
+func (x *ShardPlan) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+func (x *ShardPlan) GetShards() []*ShardShare {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
+func (x *ShardPlan) GetNamesHidden() bool {
+	if x != nil {
+		return x.NamesHidden
+	}
+	return false
+}
+
+// ShardShare compares one shard's share of the tests with the reports of the shards' latest attempts.
+type ShardShare struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Step  string                 `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	Index int32                  `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	// One of pending, complete, missing (a test is in no report), unconfirmed (the reports cannot
+	// confirm a test), and unchecked (there is nothing to compare, as without the key tests).
+	Outcome          string   `protobuf:"bytes,3,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	Message          string   `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"` // explains an outcome other than pending and complete
+	TestCount        int32    `protobuf:"varint,5,opt,name=test_count,json=testCount,proto3" json:"test_count,omitempty"`
+	ExpectedSeconds  float64  `protobuf:"fixed64,6,opt,name=expected_seconds,json=expectedSeconds,proto3" json:"expected_seconds,omitempty"` // 0 if the tests were divided by count
+	ReportedSeconds  float64  `protobuf:"fixed64,7,opt,name=reported_seconds,json=reportedSeconds,proto3" json:"reported_seconds,omitempty"` // the sum of the durations in the shard's reports
+	StepSeconds      float64  `protobuf:"fixed64,8,opt,name=step_seconds,json=stepSeconds,proto3" json:"step_seconds,omitempty"`             // the duration of the attempt, with its set-up
+	MissingCount     int32    `protobuf:"varint,9,opt,name=missing_count,json=missingCount,proto3" json:"missing_count,omitempty"`
+	UnconfirmedCount int32    `protobuf:"varint,10,opt,name=unconfirmed_count,json=unconfirmedCount,proto3" json:"unconfirmed_count,omitempty"`
+	Missing          []string `protobuf:"bytes,11,rep,name=missing,proto3" json:"missing,omitempty"`         // the first 100, or all with shares
+	Unconfirmed      []string `protobuf:"bytes,12,rep,name=unconfirmed,proto3" json:"unconfirmed,omitempty"` // the same
+	Tests            []string `protobuf:"bytes,13,rep,name=tests,proto3" json:"tests,omitempty"`             // only with shares
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *ShardShare) Reset() {
+	*x = ShardShare{}
+	mi := &file_slipway_v1_results_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardShare) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardShare) ProtoMessage() {}
+
+func (x *ShardShare) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_results_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardShare.ProtoReflect.Descriptor instead.
+func (*ShardShare) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_results_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ShardShare) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *ShardShare) GetIndex() int32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *ShardShare) GetOutcome() string {
+	if x != nil {
+		return x.Outcome
+	}
+	return ""
+}
+
+func (x *ShardShare) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *ShardShare) GetTestCount() int32 {
+	if x != nil {
+		return x.TestCount
+	}
+	return 0
+}
+
+func (x *ShardShare) GetExpectedSeconds() float64 {
+	if x != nil {
+		return x.ExpectedSeconds
+	}
+	return 0
+}
+
+func (x *ShardShare) GetReportedSeconds() float64 {
+	if x != nil {
+		return x.ReportedSeconds
+	}
+	return 0
+}
+
+func (x *ShardShare) GetStepSeconds() float64 {
+	if x != nil {
+		return x.StepSeconds
+	}
+	return 0
+}
+
+func (x *ShardShare) GetMissingCount() int32 {
+	if x != nil {
+		return x.MissingCount
+	}
+	return 0
+}
+
+func (x *ShardShare) GetUnconfirmedCount() int32 {
+	if x != nil {
+		return x.UnconfirmedCount
+	}
+	return 0
+}
+
+func (x *ShardShare) GetMissing() []string {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+func (x *ShardShare) GetUnconfirmed() []string {
+	if x != nil {
+		return x.Unconfirmed
+	}
+	return nil
+}
+
+func (x *ShardShare) GetTests() []string {
+	if x != nil {
+		return x.Tests
+	}
+	return nil
+}
+
 // ReportProblem explains why results are missing, such as a pattern without a match.
 type ReportProblem struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -606,7 +882,7 @@ type ReportProblem struct {
 
 func (x *ReportProblem) Reset() {
 	*x = ReportProblem{}
-	mi := &file_slipway_v1_results_proto_msgTypes[5]
+	mi := &file_slipway_v1_results_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -618,7 +894,7 @@ func (x *ReportProblem) String() string {
 func (*ReportProblem) ProtoMessage() {}
 
 func (x *ReportProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_results_proto_msgTypes[5]
+	mi := &file_slipway_v1_results_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -631,7 +907,7 @@ func (x *ReportProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProblem.ProtoReflect.Descriptor instead.
 func (*ReportProblem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_results_proto_rawDescGZIP(), []int{5}
+	return file_slipway_v1_results_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReportProblem) GetRun() string {
@@ -675,7 +951,7 @@ type ListAnnotationsRequest struct {
 
 func (x *ListAnnotationsRequest) Reset() {
 	*x = ListAnnotationsRequest{}
-	mi := &file_slipway_v1_results_proto_msgTypes[6]
+	mi := &file_slipway_v1_results_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -687,7 +963,7 @@ func (x *ListAnnotationsRequest) String() string {
 func (*ListAnnotationsRequest) ProtoMessage() {}
 
 func (x *ListAnnotationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_results_proto_msgTypes[6]
+	mi := &file_slipway_v1_results_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -700,7 +976,7 @@ func (x *ListAnnotationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAnnotationsRequest.ProtoReflect.Descriptor instead.
 func (*ListAnnotationsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_results_proto_rawDescGZIP(), []int{6}
+	return file_slipway_v1_results_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListAnnotationsRequest) GetRun() string {
@@ -750,7 +1026,7 @@ type ListAnnotationsResponse struct {
 
 func (x *ListAnnotationsResponse) Reset() {
 	*x = ListAnnotationsResponse{}
-	mi := &file_slipway_v1_results_proto_msgTypes[7]
+	mi := &file_slipway_v1_results_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -762,7 +1038,7 @@ func (x *ListAnnotationsResponse) String() string {
 func (*ListAnnotationsResponse) ProtoMessage() {}
 
 func (x *ListAnnotationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_results_proto_msgTypes[7]
+	mi := &file_slipway_v1_results_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -775,7 +1051,7 @@ func (x *ListAnnotationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAnnotationsResponse.ProtoReflect.Descriptor instead.
 func (*ListAnnotationsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_results_proto_rawDescGZIP(), []int{7}
+	return file_slipway_v1_results_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListAnnotationsResponse) GetAnnotations() []*Annotation {
@@ -824,7 +1100,7 @@ type Annotation struct {
 
 func (x *Annotation) Reset() {
 	*x = Annotation{}
-	mi := &file_slipway_v1_results_proto_msgTypes[8]
+	mi := &file_slipway_v1_results_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -836,7 +1112,7 @@ func (x *Annotation) String() string {
 func (*Annotation) ProtoMessage() {}
 
 func (x *Annotation) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_results_proto_msgTypes[8]
+	mi := &file_slipway_v1_results_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -849,7 +1125,7 @@ func (x *Annotation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Annotation.ProtoReflect.Descriptor instead.
 func (*Annotation) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_results_proto_rawDescGZIP(), []int{8}
+	return file_slipway_v1_results_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Annotation) GetStep() string {
@@ -920,7 +1196,7 @@ var File_slipway_v1_results_proto protoreflect.FileDescriptor
 const file_slipway_v1_results_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/results.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\x90\x02\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\xa8\x02\n" +
 	"\x10ListTestsRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x10\n" +
 	"\x03sha\x18\x02 \x01(\tR\x03sha\x12\x16\n" +
@@ -930,17 +1206,20 @@ const file_slipway_v1_results_proto_rawDesc = "" +
 	"\x04name\x18\x06 \x01(\tR\x04name\x12\x14\n" +
 	"\x05limit\x18\a \x01(\x05R\x05limit\x12\x16\n" +
 	"\x06before\x18\b \x01(\tR\x06before\x12\x16\n" +
-	"\x06latest\x18\t \x01(\bR\x06latest\x12\x1b\n" +
+	"\x06latest\x18\t \x01(\bR\x06latest\x12\x16\n" +
+	"\x06shares\x18\n" +
+	" \x01(\bR\x06shares\x12\x1b\n" +
 	"\tpage_size\x18d \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18e \x01(\tR\tpageToken\"\xb3\x02\n" +
+	"page_token\x18e \x01(\tR\tpageToken\"\xe0\x02\n" +
 	"\x11ListTestsResponse\x12,\n" +
 	"\x05tests\x18\x01 \x03(\v2\x16.slipway.v1.TestResultR\x05tests\x123\n" +
 	"\battempts\x18\x02 \x03(\v2\x17.slipway.v1.TestAttemptR\battempts\x12.\n" +
 	"\x06totals\x18\x03 \x01(\v2\x16.slipway.v1.TestTotalsR\x06totals\x12\x18\n" +
 	"\aomitted\x18\x04 \x01(\x05R\aomitted\x125\n" +
 	"\bproblems\x18\x05 \x03(\v2\x19.slipway.v1.ReportProblemR\bproblems\x12\x12\n" +
-	"\x04next\x18\x06 \x01(\tR\x04next\x12&\n" +
+	"\x04next\x18\x06 \x01(\tR\x04next\x12+\n" +
+	"\x05plans\x18\a \x03(\v2\x15.slipway.v1.ShardPlanR\x05plans\x12&\n" +
 	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\x9a\x02\n" +
 	"\n" +
 	"TestResult\x12\x14\n" +
@@ -980,13 +1259,46 @@ const file_slipway_v1_results_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
 	"\vMatrixEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"l\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x86\x01\n" +
 	"\n" +
 	"TestTotals\x12\x16\n" +
 	"\x06passed\x18\x01 \x01(\x05R\x06passed\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\x05R\x06failed\x12\x18\n" +
 	"\askipped\x18\x03 \x01(\x05R\askipped\x12\x14\n" +
-	"\x05flaky\x18\x04 \x01(\x05R\x05flaky\"i\n" +
+	"\x05flaky\x18\x04 \x01(\x05R\x05flaky\x12\x18\n" +
+	"\amissing\x18\x05 \x01(\x05R\amissing\"\xf3\x02\n" +
+	"\tShardPlan\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
+	"\x04step\x18\x02 \x01(\tR\x04step\x129\n" +
+	"\x06matrix\x18\x03 \x03(\v2!.slipway.v1.ShardPlan.MatrixEntryR\x06matrix\x12\x1f\n" +
+	"\vtotal_tests\x18\x04 \x01(\x05R\n" +
+	"totalTests\x12\x1f\n" +
+	"\vtimed_tests\x18\x05 \x01(\x05R\n" +
+	"timedTests\x12!\n" +
+	"\fhistory_runs\x18\x06 \x03(\tR\vhistoryRuns\x12\x12\n" +
+	"\x04note\x18\a \x01(\tR\x04note\x12.\n" +
+	"\x06shards\x18\b \x03(\v2\x16.slipway.v1.ShardShareR\x06shards\x12!\n" +
+	"\fnames_hidden\x18\t \x01(\bR\vnamesHidden\x1a9\n" +
+	"\vMatrixEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa6\x03\n" +
+	"\n" +
+	"ShardShare\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\tR\x04step\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x05R\x05index\x12\x18\n" +
+	"\aoutcome\x18\x03 \x01(\tR\aoutcome\x12\x18\n" +
+	"\amessage\x18\x04 \x01(\tR\amessage\x12\x1d\n" +
+	"\n" +
+	"test_count\x18\x05 \x01(\x05R\ttestCount\x12)\n" +
+	"\x10expected_seconds\x18\x06 \x01(\x01R\x0fexpectedSeconds\x12)\n" +
+	"\x10reported_seconds\x18\a \x01(\x01R\x0freportedSeconds\x12!\n" +
+	"\fstep_seconds\x18\b \x01(\x01R\vstepSeconds\x12#\n" +
+	"\rmissing_count\x18\t \x01(\x05R\fmissingCount\x12+\n" +
+	"\x11unconfirmed_count\x18\n" +
+	" \x01(\x05R\x10unconfirmedCount\x12\x18\n" +
+	"\amissing\x18\v \x03(\tR\amissing\x12 \n" +
+	"\vunconfirmed\x18\f \x03(\tR\vunconfirmed\x12\x14\n" +
+	"\x05tests\x18\r \x03(\tR\x05tests\"i\n" +
 	"\rReportProblem\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x18\n" +
@@ -1034,40 +1346,46 @@ func file_slipway_v1_results_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_results_proto_rawDescData
 }
 
-var file_slipway_v1_results_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_slipway_v1_results_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_slipway_v1_results_proto_goTypes = []any{
 	(*ListTestsRequest)(nil),        // 0: slipway.v1.ListTestsRequest
 	(*ListTestsResponse)(nil),       // 1: slipway.v1.ListTestsResponse
 	(*TestResult)(nil),              // 2: slipway.v1.TestResult
 	(*TestAttempt)(nil),             // 3: slipway.v1.TestAttempt
 	(*TestTotals)(nil),              // 4: slipway.v1.TestTotals
-	(*ReportProblem)(nil),           // 5: slipway.v1.ReportProblem
-	(*ListAnnotationsRequest)(nil),  // 6: slipway.v1.ListAnnotationsRequest
-	(*ListAnnotationsResponse)(nil), // 7: slipway.v1.ListAnnotationsResponse
-	(*Annotation)(nil),              // 8: slipway.v1.Annotation
-	nil,                             // 9: slipway.v1.TestAttempt.ParamsEntry
-	nil,                             // 10: slipway.v1.TestAttempt.MatrixEntry
-	(*timestamppb.Timestamp)(nil),   // 11: google.protobuf.Timestamp
+	(*ShardPlan)(nil),               // 5: slipway.v1.ShardPlan
+	(*ShardShare)(nil),              // 6: slipway.v1.ShardShare
+	(*ReportProblem)(nil),           // 7: slipway.v1.ReportProblem
+	(*ListAnnotationsRequest)(nil),  // 8: slipway.v1.ListAnnotationsRequest
+	(*ListAnnotationsResponse)(nil), // 9: slipway.v1.ListAnnotationsResponse
+	(*Annotation)(nil),              // 10: slipway.v1.Annotation
+	nil,                             // 11: slipway.v1.TestAttempt.ParamsEntry
+	nil,                             // 12: slipway.v1.TestAttempt.MatrixEntry
+	nil,                             // 13: slipway.v1.ShardPlan.MatrixEntry
+	(*timestamppb.Timestamp)(nil),   // 14: google.protobuf.Timestamp
 }
 var file_slipway_v1_results_proto_depIdxs = []int32{
 	2,  // 0: slipway.v1.ListTestsResponse.tests:type_name -> slipway.v1.TestResult
 	3,  // 1: slipway.v1.ListTestsResponse.attempts:type_name -> slipway.v1.TestAttempt
 	4,  // 2: slipway.v1.ListTestsResponse.totals:type_name -> slipway.v1.TestTotals
-	5,  // 3: slipway.v1.ListTestsResponse.problems:type_name -> slipway.v1.ReportProblem
-	9,  // 4: slipway.v1.TestAttempt.params:type_name -> slipway.v1.TestAttempt.ParamsEntry
-	10, // 5: slipway.v1.TestAttempt.matrix:type_name -> slipway.v1.TestAttempt.MatrixEntry
-	11, // 6: slipway.v1.TestAttempt.finished_at:type_name -> google.protobuf.Timestamp
-	8,  // 7: slipway.v1.ListAnnotationsResponse.annotations:type_name -> slipway.v1.Annotation
-	5,  // 8: slipway.v1.ListAnnotationsResponse.problems:type_name -> slipway.v1.ReportProblem
-	0,  // 9: slipway.v1.ResultService.ListTests:input_type -> slipway.v1.ListTestsRequest
-	6,  // 10: slipway.v1.ResultService.ListAnnotations:input_type -> slipway.v1.ListAnnotationsRequest
-	1,  // 11: slipway.v1.ResultService.ListTests:output_type -> slipway.v1.ListTestsResponse
-	7,  // 12: slipway.v1.ResultService.ListAnnotations:output_type -> slipway.v1.ListAnnotationsResponse
-	11, // [11:13] is the sub-list for method output_type
-	9,  // [9:11] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	7,  // 3: slipway.v1.ListTestsResponse.problems:type_name -> slipway.v1.ReportProblem
+	5,  // 4: slipway.v1.ListTestsResponse.plans:type_name -> slipway.v1.ShardPlan
+	11, // 5: slipway.v1.TestAttempt.params:type_name -> slipway.v1.TestAttempt.ParamsEntry
+	12, // 6: slipway.v1.TestAttempt.matrix:type_name -> slipway.v1.TestAttempt.MatrixEntry
+	14, // 7: slipway.v1.TestAttempt.finished_at:type_name -> google.protobuf.Timestamp
+	13, // 8: slipway.v1.ShardPlan.matrix:type_name -> slipway.v1.ShardPlan.MatrixEntry
+	6,  // 9: slipway.v1.ShardPlan.shards:type_name -> slipway.v1.ShardShare
+	10, // 10: slipway.v1.ListAnnotationsResponse.annotations:type_name -> slipway.v1.Annotation
+	7,  // 11: slipway.v1.ListAnnotationsResponse.problems:type_name -> slipway.v1.ReportProblem
+	0,  // 12: slipway.v1.ResultService.ListTests:input_type -> slipway.v1.ListTestsRequest
+	8,  // 13: slipway.v1.ResultService.ListAnnotations:input_type -> slipway.v1.ListAnnotationsRequest
+	1,  // 14: slipway.v1.ResultService.ListTests:output_type -> slipway.v1.ListTestsResponse
+	9,  // 15: slipway.v1.ResultService.ListAnnotations:output_type -> slipway.v1.ListAnnotationsResponse
+	14, // [14:16] is the sub-list for method output_type
+	12, // [12:14] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_results_proto_init() }
@@ -1082,7 +1400,7 @@ func file_slipway_v1_results_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_results_proto_rawDesc), len(file_slipway_v1_results_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
