@@ -34,13 +34,13 @@ func (s *Step) splitsTests() bool {
 	return calls(s.Run) || slices.ContainsFunc(s.Command, calls)
 }
 
-// listsTests reports whether the step's own script calls `slipway step split --list`.
-func (s *Step) listsTests() bool {
+// usesNewSplitFlags reports whether the step's own script calls `slipway step split` with --list or --glob.
+func (s *Step) usesNewSplitFlags() bool {
 	script := strings.ReplaceAll(s.Run+strings.Join(s.Command, " "), "\\\n", " ")
 	for line := range strings.Lines(script) {
 		_, arguments, _ := strings.Cut(line, "step split")
 		arguments, _, _ = strings.Cut(arguments, "|")
-		if strings.Contains(arguments, " --list") {
+		if strings.Contains(arguments, " --list") || strings.Contains(arguments, " --glob") {
 			return true
 		}
 	}

@@ -30,7 +30,7 @@ type ListTestsRequest struct {
 	Sha           string                 `protobuf:"bytes,2,opt,name=sha,proto3" json:"sha,omitempty"`       // a commit ID, or at least its first 4 digits
 	Tenant        string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"` // with sha; empty is every visible tenant
 	Step          string                 `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
-	Result        string                 `protobuf:"bytes,5,opt,name=result,proto3" json:"result,omitempty"`   // passed, failed, skipped or flaky; empty is all
+	Result        string                 `protobuf:"bytes,5,opt,name=result,proto3" json:"result,omitempty"`   // passed, failed, skipped or flaky; empty is all; missing lists no result, and all missing tests in plans
 	Name          string                 `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`       // a case-insensitive substring of suite and name
 	Limit         int32                  `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`    // default 1000; a response also ends at 32 MiB
 	Before        string                 `protobuf:"bytes,8,opt,name=before,proto3" json:"before,omitempty"`   // with sha: next of the previous response
@@ -741,7 +741,7 @@ type ShardShare struct {
 	StepSeconds      float64  `protobuf:"fixed64,8,opt,name=step_seconds,json=stepSeconds,proto3" json:"step_seconds,omitempty"`             // the duration of the attempt, with its set-up
 	MissingCount     int32    `protobuf:"varint,9,opt,name=missing_count,json=missingCount,proto3" json:"missing_count,omitempty"`
 	UnconfirmedCount int32    `protobuf:"varint,10,opt,name=unconfirmed_count,json=unconfirmedCount,proto3" json:"unconfirmed_count,omitempty"`
-	Missing          []string `protobuf:"bytes,11,rep,name=missing,proto3" json:"missing,omitempty"`         // the first 100, or all with shares
+	Missing          []string `protobuf:"bytes,11,rep,name=missing,proto3" json:"missing,omitempty"`         // the first 100, or all with shares or the result missing
 	Unconfirmed      []string `protobuf:"bytes,12,rep,name=unconfirmed,proto3" json:"unconfirmed,omitempty"` // the same
 	Tests            []string `protobuf:"bytes,13,rep,name=tests,proto3" json:"tests,omitempty"`             // only with shares
 	unknownFields    protoimpl.UnknownFields
