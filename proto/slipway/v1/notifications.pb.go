@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: slipway/v1/notifications.proto
 
-// Deliveries of the webhooks and Slack messages that a workflow lists under notify.
+// Deliveries of the webhooks and Slack messages that a workflow or a service file lists under notify.
 
 package slipwayv1
 
@@ -25,10 +25,15 @@ const (
 )
 
 type ListNotificationsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
-	PageSize      int32                  `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	PageToken     string                 `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Run   string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	// The next three select the notifications of services, also of removed ones, and cannot be combined with run.
+	Service       string `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"`
+	Environment   string `protobuf:"bytes,3,opt,name=environment,proto3" json:"environment,omitempty"`
+	Tenant        string `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`            // default: all that the caller can see
+	Undelivered   bool   `protobuf:"varint,5,opt,name=undelivered,proto3" json:"undelivered,omitempty"` // only those that have failed, or are pending after a failed attempt
+	PageSize      int32  `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken     string `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -68,6 +73,34 @@ func (x *ListNotificationsRequest) GetRun() string {
 		return x.Run
 	}
 	return ""
+}
+
+func (x *ListNotificationsRequest) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *ListNotificationsRequest) GetEnvironment() string {
+	if x != nil {
+		return x.Environment
+	}
+	return ""
+}
+
+func (x *ListNotificationsRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *ListNotificationsRequest) GetUndelivered() bool {
+	if x != nil {
+		return x.Undelivered
+	}
+	return false
 }
 
 func (x *ListNotificationsRequest) GetPageSize() int32 {
@@ -224,7 +257,7 @@ func (x *RetryNotificationResponse) GetNotification() *Notification {
 	return nil
 }
 
-// Notification is one event of a run for one target.
+// Notification is one event of a run or a service for one target.
 type Notification struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // the webhook-id header
@@ -240,6 +273,10 @@ type Notification struct {
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	TriedAt       *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=tried_at,json=triedAt,proto3" json:"tried_at,omitempty"`
 	NextAttemptAt *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=next_attempt_at,json=nextAttemptAt,proto3" json:"next_attempt_at,omitempty"` // the earliest time, while pending
+	Service       string                 `protobuf:"bytes,14,opt,name=service,proto3" json:"service,omitempty"`                                    // set instead of run
+	Environment   string                 `protobuf:"bytes,15,opt,name=environment,proto3" json:"environment,omitempty"`                            // empty for an event of a release
+	Subject       string                 `protobuf:"bytes,16,opt,name=subject,proto3" json:"subject,omitempty"`                                    // what a service's event happened to, such as a promotion or a job
+	Tenant        string                 `protobuf:"bytes,17,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -365,14 +402,46 @@ func (x *Notification) GetNextAttemptAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Notification) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *Notification) GetEnvironment() string {
+	if x != nil {
+		return x.Environment
+	}
+	return ""
+}
+
+func (x *Notification) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *Notification) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
 var File_slipway_v1_notifications_proto protoreflect.FileDescriptor
 
 const file_slipway_v1_notifications_proto_rawDesc = "" +
 	"\n" +
 	"\x1eslipway/v1/notifications.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"h\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\xde\x01\n" +
 	"\x18ListNotificationsRequest\x12\x10\n" +
-	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1b\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\x12\x18\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\x12 \n" +
+	"\venvironment\x18\x03 \x01(\tR\venvironment\x12\x16\n" +
+	"\x06tenant\x18\x04 \x01(\tR\x06tenant\x12 \n" +
+	"\vundelivered\x18\x05 \x01(\bR\vundelivered\x12\x1b\n" +
 	"\tpage_size\x18d \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18e \x01(\tR\tpageToken\"\x83\x01\n" +
@@ -382,7 +451,7 @@ const file_slipway_v1_notifications_proto_rawDesc = "" +
 	"\x18RetryNotificationRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"Y\n" +
 	"\x19RetryNotificationResponse\x12<\n" +
-	"\fnotification\x18\x01 \x01(\v2\x18.slipway.v1.NotificationR\fnotification\"\xa5\x03\n" +
+	"\fnotification\x18\x01 \x01(\v2\x18.slipway.v1.NotificationR\fnotification\"\x93\x04\n" +
 	"\fNotification\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\tR\x03run\x12\x12\n" +
@@ -399,7 +468,11 @@ const file_slipway_v1_notifications_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x125\n" +
 	"\btried_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\atriedAt\x12B\n" +
-	"\x0fnext_attempt_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\rnextAttemptAt2\xe8\x01\n" +
+	"\x0fnext_attempt_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\rnextAttemptAt\x12\x18\n" +
+	"\aservice\x18\x0e \x01(\tR\aservice\x12 \n" +
+	"\venvironment\x18\x0f \x01(\tR\venvironment\x12\x18\n" +
+	"\asubject\x18\x10 \x01(\tR\asubject\x12\x16\n" +
+	"\x06tenant\x18\x11 \x01(\tR\x06tenant2\xe8\x01\n" +
 	"\x13NotificationService\x12i\n" +
 	"\x11ListNotifications\x12$.slipway.v1.ListNotificationsRequest\x1a%.slipway.v1.ListNotificationsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12f\n" +
 	"\x11RetryNotification\x12$.slipway.v1.RetryNotificationRequest\x1a%.slipway.v1.RetryNotificationResponse\"\x04\xa8\xf4#\x04B\xa7\x01\n" +

@@ -759,10 +759,12 @@ type ServicePeer struct {
 	Service     string                 `protobuf:"bytes,3,opt,name=service,proto3" json:"service,omitempty"` // set if the caller can see it
 	Environment string                 `protobuf:"bytes,4,opt,name=environment,proto3" json:"environment,omitempty"`
 	// As Service.state; refused if the peer does not allow the call; unavailable if it is not deployed, or belongs to a tenant that
-	// the caller cannot see and does not allow the call; connected if it belongs to such a tenant and allows it. Empty for external.
+	// the caller cannot see and does not allow the call; connected if it belongs to such a tenant and allows it.
+	// An external peer has none, unless a policy's egress limits it: refused, or restricted if that depends on what its name resolves to.
 	// A caller of such a tenant is allowed, whether or not it exists.
 	State         string `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
-	Host          string `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"` // of an external peer
+	Host          string `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`     // of an external peer
+	Policy        string `protobuf:"bytes,7,opt,name=policy,proto3" json:"policy,omitempty"` // that refuses or restricts an external peer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -835,6 +837,13 @@ func (x *ServicePeer) GetState() string {
 func (x *ServicePeer) GetHost() string {
 	if x != nil {
 		return x.Host
+	}
+	return ""
+}
+
+func (x *ServicePeer) GetPolicy() string {
+	if x != nil {
+		return x.Policy
 	}
 	return ""
 }
@@ -1192,14 +1201,15 @@ const file_slipway_v1_overview_proto_rawDesc = "" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x05R\aversion\x12)\n" +
 	"\x10deployed_version\x18\x04 \x01(\x05R\x0fdeployedVersion\x12\x1a\n" +
-	"\bregistry\x18\x05 \x01(\bR\bregistry\"\x9b\x01\n" +
+	"\bregistry\x18\x05 \x01(\bR\bregistry\"\xb3\x01\n" +
 	"\vServicePeer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
 	"\aservice\x18\x03 \x01(\tR\aservice\x12 \n" +
 	"\venvironment\x18\x04 \x01(\tR\venvironment\x12\x14\n" +
 	"\x05state\x18\x05 \x01(\tR\x05state\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\tR\x04host\"\xb2\x01\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\x12\x16\n" +
+	"\x06policy\x18\a \x01(\tR\x06policy\"\xb2\x01\n" +
 	"\x13PlanRollbackRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +

@@ -30,7 +30,7 @@ type ApplyPolicyRequest struct {
 	Cluster       bool                   `protobuf:"varint,2,opt,name=cluster,proto3" json:"cluster,omitempty"`             // overrides tenant
 	Text          string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`                    // YAML
 	File          string                 `protobuf:"bytes,4,opt,name=file,proto3" json:"file,omitempty"`                    // names the file in problems
-	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // validate only
+	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // store nothing
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -105,6 +105,7 @@ type ApplyPolicyResponse struct {
 	Policy        *Policy                `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
 	Changed       bool                   `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"` // false if the current version has the same text
 	Warnings      []*Problem             `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Effects       []*Dependent           `protobuf:"bytes,4,rep,name=effects,proto3" json:"effects,omitempty"` // on services, promotions and queued pull requests
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -156,6 +157,13 @@ func (x *ApplyPolicyResponse) GetChanged() bool {
 func (x *ApplyPolicyResponse) GetWarnings() []*Problem {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ApplyPolicyResponse) GetEffects() []*Dependent {
+	if x != nil {
+		return x.Effects
 	}
 	return nil
 }
@@ -841,17 +849,18 @@ var File_slipway_v1_policy_proto protoreflect.FileDescriptor
 const file_slipway_v1_policy_proto_rawDesc = "" +
 	"\n" +
 	"\x17slipway/v1/policy.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\x87\x01\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x18slipway/v1/removal.proto\x1a\x16slipway/v1/types.proto\"\x87\x01\n" +
 	"\x12ApplyPolicyRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\bR\acluster\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x12\n" +
 	"\x04file\x18\x04 \x01(\tR\x04file\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"\x8c\x01\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"\xbd\x01\n" +
 	"\x13ApplyPolicyResponse\x12*\n" +
 	"\x06policy\x18\x01 \x01(\v2\x12.slipway.v1.PolicyR\x06policy\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\bR\achanged\x12/\n" +
-	"\bwarnings\x18\x03 \x03(\v2\x13.slipway.v1.ProblemR\bwarnings\"i\n" +
+	"\bwarnings\x18\x03 \x03(\v2\x13.slipway.v1.ProblemR\bwarnings\x12/\n" +
+	"\aeffects\x18\x04 \x03(\v2\x15.slipway.v1.DependentR\aeffects\"i\n" +
 	"\x13ListPoliciesRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1b\n" +
 	"\tpage_size\x18d \x01(\x05R\bpageSize\x12\x1d\n" +
@@ -947,31 +956,33 @@ var file_slipway_v1_policy_proto_goTypes = []any{
 	(*Condition)(nil),             // 10: slipway.v1.Condition
 	(*ConditionLink)(nil),         // 11: slipway.v1.ConditionLink
 	(*Problem)(nil),               // 12: slipway.v1.Problem
-	(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
+	(*Dependent)(nil),             // 13: slipway.v1.Dependent
+	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
 }
 var file_slipway_v1_policy_proto_depIdxs = []int32{
 	8,  // 0: slipway.v1.ApplyPolicyResponse.policy:type_name -> slipway.v1.Policy
 	12, // 1: slipway.v1.ApplyPolicyResponse.warnings:type_name -> slipway.v1.Problem
-	8,  // 2: slipway.v1.ListPoliciesResponse.policies:type_name -> slipway.v1.Policy
-	8,  // 3: slipway.v1.GetPolicyResponse.policy:type_name -> slipway.v1.Policy
-	8,  // 4: slipway.v1.GetPolicyResponse.history:type_name -> slipway.v1.Policy
-	13, // 5: slipway.v1.Policy.applied_at:type_name -> google.protobuf.Timestamp
-	10, // 6: slipway.v1.Verdict.conditions:type_name -> slipway.v1.Condition
-	13, // 7: slipway.v1.Condition.changes_at:type_name -> google.protobuf.Timestamp
-	11, // 8: slipway.v1.Condition.links:type_name -> slipway.v1.ConditionLink
-	0,  // 9: slipway.v1.PolicyService.ApplyPolicy:input_type -> slipway.v1.ApplyPolicyRequest
-	2,  // 10: slipway.v1.PolicyService.ListPolicies:input_type -> slipway.v1.ListPoliciesRequest
-	4,  // 11: slipway.v1.PolicyService.GetPolicy:input_type -> slipway.v1.GetPolicyRequest
-	6,  // 12: slipway.v1.PolicyService.RemovePolicy:input_type -> slipway.v1.RemovePolicyRequest
-	1,  // 13: slipway.v1.PolicyService.ApplyPolicy:output_type -> slipway.v1.ApplyPolicyResponse
-	3,  // 14: slipway.v1.PolicyService.ListPolicies:output_type -> slipway.v1.ListPoliciesResponse
-	5,  // 15: slipway.v1.PolicyService.GetPolicy:output_type -> slipway.v1.GetPolicyResponse
-	7,  // 16: slipway.v1.PolicyService.RemovePolicy:output_type -> slipway.v1.RemovePolicyResponse
-	13, // [13:17] is the sub-list for method output_type
-	9,  // [9:13] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	13, // 2: slipway.v1.ApplyPolicyResponse.effects:type_name -> slipway.v1.Dependent
+	8,  // 3: slipway.v1.ListPoliciesResponse.policies:type_name -> slipway.v1.Policy
+	8,  // 4: slipway.v1.GetPolicyResponse.policy:type_name -> slipway.v1.Policy
+	8,  // 5: slipway.v1.GetPolicyResponse.history:type_name -> slipway.v1.Policy
+	14, // 6: slipway.v1.Policy.applied_at:type_name -> google.protobuf.Timestamp
+	10, // 7: slipway.v1.Verdict.conditions:type_name -> slipway.v1.Condition
+	14, // 8: slipway.v1.Condition.changes_at:type_name -> google.protobuf.Timestamp
+	11, // 9: slipway.v1.Condition.links:type_name -> slipway.v1.ConditionLink
+	0,  // 10: slipway.v1.PolicyService.ApplyPolicy:input_type -> slipway.v1.ApplyPolicyRequest
+	2,  // 11: slipway.v1.PolicyService.ListPolicies:input_type -> slipway.v1.ListPoliciesRequest
+	4,  // 12: slipway.v1.PolicyService.GetPolicy:input_type -> slipway.v1.GetPolicyRequest
+	6,  // 13: slipway.v1.PolicyService.RemovePolicy:input_type -> slipway.v1.RemovePolicyRequest
+	1,  // 14: slipway.v1.PolicyService.ApplyPolicy:output_type -> slipway.v1.ApplyPolicyResponse
+	3,  // 15: slipway.v1.PolicyService.ListPolicies:output_type -> slipway.v1.ListPoliciesResponse
+	5,  // 16: slipway.v1.PolicyService.GetPolicy:output_type -> slipway.v1.GetPolicyResponse
+	7,  // 17: slipway.v1.PolicyService.RemovePolicy:output_type -> slipway.v1.RemovePolicyResponse
+	14, // [14:18] is the sub-list for method output_type
+	10, // [10:14] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_policy_proto_init() }
@@ -980,6 +991,7 @@ func file_slipway_v1_policy_proto_init() {
 		return
 	}
 	file_slipway_v1_options_proto_init()
+	file_slipway_v1_removal_proto_init()
 	file_slipway_v1_types_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -77,10 +77,11 @@ func (x *RemovalPlan) GetDependents() []*Dependent {
 	return nil
 }
 
-// Dependent is something that a removal affects.
+// Dependent is something that a removal or another change affects.
 type Dependent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// blocks: it prevents the removal. breaks: it stays, and stops working. ends: it is removed too. stays: it is kept.
+	// blocks: it prevents the removal. breaks: it stays, and stops working. ends: it is removed or canceled.
+	// proceeds: it has waited, and starts. waits: a gate closes on it. changes: it is affected in another way. stays: it is kept.
 	Effect        string `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	Kind          string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"` // such as caller, volume or token
 	Name          string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`

@@ -2,7 +2,7 @@
 //
 // Source: slipway/v1/notifications.proto
 
-// Deliveries of the webhooks and Slack messages that a workflow lists under notify.
+// Deliveries of the webhooks and Slack messages that a workflow or a service file lists under notify.
 package slipwayv1connect
 
 import (
@@ -44,7 +44,7 @@ const (
 
 // NotificationServiceClient is a client for the slipway.v1.NotificationService service.
 type NotificationServiceClient interface {
-	// ListNotifications lists the notifications of a run, oldest first.
+	// ListNotifications lists the notifications of a run, or without a run those of services, oldest first.
 	ListNotifications(context.Context, *v1.ListNotificationsRequest) (*v1.ListNotificationsResponse, error)
 	// RetryNotification sends a failed or pending notification again, with the same ID.
 	RetryNotification(context.Context, *v1.RetryNotificationRequest) (*v1.RetryNotificationResponse, error)
@@ -103,7 +103,7 @@ func (c *notificationServiceClient) RetryNotification(ctx context.Context, req *
 
 // NotificationServiceHandler is an implementation of the slipway.v1.NotificationService service.
 type NotificationServiceHandler interface {
-	// ListNotifications lists the notifications of a run, oldest first.
+	// ListNotifications lists the notifications of a run, or without a run those of services, oldest first.
 	ListNotifications(context.Context, *v1.ListNotificationsRequest) (*v1.ListNotificationsResponse, error)
 	// RetryNotification sends a failed or pending notification again, with the same ID.
 	RetryNotification(context.Context, *v1.RetryNotificationRequest) (*v1.RetryNotificationResponse, error)
