@@ -18,10 +18,42 @@ const (
 	optionalRetry   = 10 * time.Second
 )
 
-// allow returns the commands in a form that every member can read. It raises the
-// cluster's level if they need it. If it cannot, it drops their optional fields, and
-// refuses them if that is not enough.
+// allow returns the commands in a form that every member can read, and raises the
+// cluster's level if they need or prefer that.
 func (n *Node) allow(ctx context.Context, cmds []state.Command) ([]state.Command, error) {
+	cmds, err := n.allowNeeded(ctx, cmds)
+	if err != nil {
+		return cmds, err
+	}
+	return cmds, n.raisePreferred(ctx, cmds)
+}
+
+// raisePreferred raises the cluster's level to the one that the commands prefer, if every member supports it.
+func (n *Node) raisePreferred(ctx context.Context, cmds []state.Command) error {
+	level := 0
+	for _, c := range cmds {
+		level = max(level, state.Prefers(c.Op))
+	}
+	if level == 0 || level <= n.cfg.Store.View().Level() {
+		return nil
+	}
+	retry := n.preferredRetry.Load()
+	if retry != nil && time.Now().Before(*retry) {
+		return nil
+	}
+	asking, cancel := context.WithTimeout(ctx, optionalTimeout)
+	defer cancel()
+	supported := n.membersSupport(asking, level) == nil
+	if !supported {
+		n.preferredRetry.Store(new(time.Now().Add(optionalRetry)))
+		return nil
+	}
+	return n.proposeLevel(ctx, level)
+}
+
+// allowNeeded raises the cluster's level if the commands need it. If it cannot, it drops
+// their optional fields, and refuses them if that is not enough.
+func (n *Node) allowNeeded(ctx context.Context, cmds []state.Command) ([]state.Command, error) {
 	need := levelOf(cmds)
 	if need == 0 {
 		return cmds, nil

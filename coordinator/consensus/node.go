@@ -100,6 +100,8 @@ type Node struct {
 	replayTo  uint64 // the last entry of the log when the node started
 	// levelRetry is when optional fields may next cause an attempt to raise the level.
 	levelRetry atomic.Pointer[time.Time]
+	// preferredRetry is the same for commands that prefer a higher level.
+	preferredRetry atomic.Pointer[time.Time]
 	older      atomic.Bool // of tests: the others take this program for one of level 0
 
 	entries, commands, largest atomic.Uint64

@@ -216,6 +216,7 @@ func (d Data) admit(dep *service.Deployment) error {
 				"resource %s holds %s data, so it cannot become %s; give the new resource another name",
 				db.Name, row.Type, db.Type)
 		}
+		// The last release refuses this at every level, so a level check would make its members diverge from newer ones.
 		if volume := d.v.Volume(key, service.DatabaseVolume); volume != nil && volume.Tenant != dep.Tenant {
 			return ci.FieldErrorf(ci.Conflict, "resources", "resource %s has a volume of another tenant; give it another name", db.Name)
 		}

@@ -15,10 +15,13 @@ type Effect string
 
 // The effects, from the most to the least urgent.
 const (
-	EffectBlocks Effect = "blocks" // the dependent prevents the removal
-	EffectBreaks Effect = "breaks" // it stays, and stops working
-	EffectEnds   Effect = "ends"   // it is removed too
-	EffectStays  Effect = "stays"
+	EffectBlocks   Effect = "blocks"   // the dependent prevents the removal
+	EffectBreaks   Effect = "breaks"   // it stays, and stops working
+	EffectEnds     Effect = "ends"     // it is removed too
+	EffectProceeds Effect = "proceeds" // it has waited, and starts
+	EffectWaits    Effect = "waits"    // a gate closes on it
+	EffectChanges  Effect = "changes"  // it is affected in another way
+	EffectStays    Effect = "stays"
 )
 
 // Dependent is something that the removal of a service, user or tenant affects.
@@ -36,11 +39,16 @@ func (l *dependents) add(effect Effect, kind, name, format string, args ...any) 
 }
 
 func (l *dependents) sorted() []Dependent {
-	order := []Effect{EffectBlocks, EffectBreaks, EffectEnds, EffectStays}
-	slices.SortStableFunc(*l, func(a, b Dependent) int {
+	SortDependents(*l)
+	return *l
+}
+
+// SortDependents orders a list from the most to the least urgent effect.
+func SortDependents(list []Dependent) {
+	order := []Effect{EffectBlocks, EffectBreaks, EffectEnds, EffectProceeds, EffectWaits, EffectChanges, EffectStays}
+	slices.SortStableFunc(list, func(a, b Dependent) int {
 		return cmp.Compare(slices.Index(order, a.Effect), slices.Index(order, b.Effect))
 	})
-	return *l
 }
 
 // callersOf returns the other services that reach a service, in one environment or in all.

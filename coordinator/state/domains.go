@@ -60,7 +60,7 @@ func (o *ReserveDomain) apply(x *tx) error {
 	case x.t.domains.len() >= maxReservedDomains:
 		return ci.Errorf(ci.Exhausted, "the cluster has reached the limit of %d reserved domains", maxReservedDomains)
 	}
-	x.t.domains.put(domain, &ReservedDomain{Domain: domain, Tenant: o.Tenant})
+	x.announceNetworks(func() { x.t.domains.put(domain, &ReservedDomain{Domain: domain, Tenant: o.Tenant}) })
 	x.touchDomain(domain)
 	x.record(ci.AuditEntry{Tenant: o.Tenant, After: domain}, false)
 	return nil
@@ -77,7 +77,7 @@ func (o *ReleaseDomain) apply(x *tx) error {
 	if !ok {
 		return ci.FieldErrorf(ci.NotFound, "domain", "%q is not reserved; see `slipway tenant domain ls`", ci.Cut(o.Domain, 300))
 	}
-	x.t.domains.delete(old.Domain)
+	x.announceNetworks(func() { x.t.domains.delete(old.Domain) })
 	x.touchDomain(old.Domain)
 	x.record(ci.AuditEntry{Tenant: old.Tenant, Before: old.Domain}, false)
 	return nil

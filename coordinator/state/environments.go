@@ -63,7 +63,7 @@ func (o *PutEnvironment) apply(x *tx) error {
 	default:
 		e.CreatedAt = x.stamp.Wall
 	}
-	x.t.environments.put(e.Name, &e)
+	x.announceNetworks(func() { x.t.environments.put(e.Name, &e) })
 	x.record(entry, false)
 	return nil
 }

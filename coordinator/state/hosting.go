@@ -186,7 +186,7 @@ func (x *tx) putService(s *service.Service) {
 		}
 	}
 	old, _ := x.t.services.get(s.Key)
-	x.t.services.put(s.Key, s)
+	x.announceNetworksOf(x.rivalsOfChange(old, s), func() { x.t.services.put(s.Key, s) })
 	x.serviceChanged(old, s)
 	x.sandboxDeployed(old, s)
 	x.trackSoak(old, s)

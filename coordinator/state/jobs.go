@@ -201,6 +201,7 @@ func (o *StartJob) apply(x *tx) error {
 	}
 	x.putJob(*job, run)
 	x.putService(editService(s))
+	x.announceJob(ci.NotifyJobStarted, o.Key, o.Job, run.Number)
 	x.record(entry, true)
 	return nil
 }
@@ -265,6 +266,7 @@ func (o *CancelJob) apply(x *tx) error {
 	canceled.CanceledBy = x.actor.String()
 	x.putJob(*job, canceled)
 	x.putService(editService(s))
+	x.announceJob(ci.NotifyJobCanceled, o.Key, o.Job, o.Number)
 	x.record(ci.AuditEntry{Tenant: s.Tenant, Before: fmt.Sprintf("%s, job %s, run %d", o.Key, o.Job, o.Number)}, true)
 	return nil
 }

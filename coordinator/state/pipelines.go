@@ -47,6 +47,7 @@ func (x *tx) editStage(k service.Key, change func(*promotion.Stage)) {
 func (x *tx) forgetStages(environment string) {
 	for _, old := range x.view().Pipelines() {
 		if _, ok := old.Stages[environment]; ok {
+			x.announceUndeployed(ci.NotifyEnvironmentRemoved, service.Key{Environment: environment, Service: old.Service}, environment, "")
 			x.editPipeline(old.Service, func(p *promotion.Pipeline) {
 				p.Stages = maps.Clone(p.Stages)
 				delete(p.Stages, environment)

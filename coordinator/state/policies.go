@@ -96,7 +96,7 @@ func (x *tx) putPolicy(versions []*policy.Revision, current, next *policy.Revisi
 		x.t.policies.delete(policyKey(old))
 	}
 	next.By, next.At = x.actor, x.stamp.Wall
-	x.t.policies.put(policyKey(next), next)
+	x.announceNetworks(func() { x.t.policies.put(policyKey(next), next) })
 	describe := func(r *policy.Revision) string {
 		if r == nil || r.Removed {
 			return ""

@@ -148,10 +148,15 @@ func (o *RetireService) apply(x *tx) error {
 			x.removeSandbox(s, reason)
 		}
 	}
+	announced := false
 	for _, s := range x.view().ServicesOf(o.Tenant) {
 		if s.Key.Service == o.Service {
+			announced = announced || (s.Key.Sandbox == "" && !s.Removing)
 			x.nested(&RemoveService{Key: s.Key, Reason: reason, KeepOwned: true})
 		}
+	}
+	if !announced {
+		x.announceUndeployed(ci.NotifyServiceRetired, service.Key{Service: o.Service}, o.Service, o.Note)
 	}
 	for _, listed := range x.view().ServicePromotions(o.Service) {
 		p := x.view().Promotion(listed.ID) // stopping one promotion can change or prune another
@@ -183,6 +188,7 @@ func (o *ReinstateService) apply(x *tx) error {
 			o.Tenant, ci.Cut(o.Service, maxID))
 	}
 	x.t.tombstones.delete(join(string(o.Tenant), o.Service))
+	x.announceUndeployed(ci.NotifyServiceReinstated, service.Key{Service: o.Service}, o.Service, "")
 	x.record(ci.AuditEntry{Tenant: o.Tenant, After: "service " + o.Service}, true)
 	return nil
 }

@@ -87,6 +87,7 @@ func (r *recorder) deployment(old, now *service.Deployment) {
 	}
 	r.x.announce(e)
 	if now.Phase == service.PhaseSucceeded {
+		r.x.announceDatabase(ci.NotifyDatabaseDeployed, now.Key, now.Note)
 		r.x.reportPlacement(now.Key, now.Release) // the service's row still names the deployment before it
 	}
 }
@@ -166,5 +167,8 @@ func (r *recorder) pipeline(old, now *promotion.Pipeline) {
 func (r *recorder) service(old, now *service.Service) {
 	if now == nil {
 		r.x.reportRemoval(old.Key)
+	}
+	if old != nil && now != nil {
+		r.x.announceScale(old, now)
 	}
 }

@@ -44,9 +44,12 @@ func (x *tx) notifyService(k service.Key, event ci.NotifyEvent, subject, message
 	x.announce(serviceEvent{kind: event, key: k, subject: subject, message: message})
 }
 
-// noticePrefix starts the IDs of a service's notifications. No run's ID has an underscore.
+// noticeMark starts the IDs of all services' notifications. No run's ID has an underscore.
+const noticeMark = "svc_"
+
+// noticePrefix starts the IDs of a service's notifications.
 func noticePrefix(tenant ci.TenantID, k service.Key) string {
-	return fmt.Sprintf("svc_%.8x-", sha256.Sum256([]byte(join(string(tenant), k.String()))))
+	return fmt.Sprintf("%s%.8x-", noticeMark, sha256.Sum256([]byte(join(string(tenant), k.String()))))
 }
 
 // notifyingDeployment returns the deployment that serves at a key, or else the latest, or nil.
@@ -104,7 +107,8 @@ func (x *tx) sentRecently(prefix string, event ci.NotifyEvent, subject string) (
 // putNotices stores a copy of base for each target that wants its event. A target's index completes the ID.
 func (x *tx) putNotices(id string, targets []ci.NotifyTarget, base ci.Notification) {
 	for i, to := range targets {
-		if len(to.Events) > 0 && !slices.Contains(to.Events, base.Event) {
+		byDefault := len(to.Events) == 0 && base.Event != ci.NotifyServiceAutoscaled // which would flood a channel
+		if !byDefault && !slices.Contains(to.Events, base.Event) {
 			continue
 		}
 		n := base
@@ -156,5 +160,17 @@ func ServiceNotifications(v *View, s *service.Service) (list []*ci.Notification)
 		return strings.HasPrefix(id, prefix)
 	})
 	slices.SortStableFunc(list, func(a, b *ci.Notification) int { return a.At.Compare(b.At) })
+	return list
+}
+
+// AllServiceNotifications returns the retained notifications about all services, also removed ones, in no useful order.
+func AllServiceNotifications(v *View) (list []*ci.Notification) {
+	v.t.notifications.ascend(noticeMark, func(id string, n *ci.Notification) bool {
+		if !strings.HasPrefix(id, noticeMark) {
+			return false
+		}
+		list = append(list, n)
+		return true
+	})
 	return list
 }

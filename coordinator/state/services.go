@@ -86,6 +86,7 @@ func (o *RemoveService) apply(x *tx) error {
 	}
 	s.Removing = true
 	x.putService(s)
+	x.announceRemoval(s, o.Reason)
 	x.record(ci.AuditEntry{Tenant: s.Tenant, Before: s.Key.String(), Reason: o.Reason}, true)
 	return nil
 }
@@ -111,7 +112,7 @@ func (x *tx) deleteService(s *service.Service) {
 		}
 	}
 	x.deleteJobs(s.Key)
-	x.t.services.delete(s.Key)
+	x.announceNetworksOf(x.rivalsOfChange(s, &service.Service{Key: s.Key}), func() { x.t.services.delete(s.Key) })
 	x.pruneCompanionReleases(s.Key)
 	x.serviceChanged(s, nil)
 }
@@ -140,6 +141,7 @@ func (o *DeleteVolume) apply(x *tx) error {
 		return nil
 	}
 	if v.Level() >= dataLevel && volume.Current() && host != nil && host.State == ci.AgentSilent && v.Service(o.Key) != nil {
+		x.announceVolume(ci.NotifyVolumeRemoved, ref, "given up while its host was unreachable")
 		x.retireVolume(volume, "given up while its host was unreachable", max(x.stamp.Wall.UnixNano(), generationOf(volume)+1))
 		x.stopUsers(ref)
 		return nil
@@ -164,6 +166,9 @@ func (o *DeleteVolume) apply(x *tx) error {
 		for _, retained := range DataOf(v).Retained(ref) {
 			x.deleteVolume(retained)
 		}
+	}
+	if !volume.Deleting {
+		x.announceVolume(ci.NotifyVolumeRemoved, ref, "its data is deleted")
 	}
 	x.deleteVolume(volume)
 	return nil

@@ -72,7 +72,7 @@ func (s *Store) Apply(index uint64, e Entry) []error {
 	errs, cause := s.applyAll(x, e.Commands)
 	s.unreadable = x.unreadable
 	if cause != nil {
-		s.t = s.view.Load().t.copy()
+		s.t = s.view.Load().fork()
 		s.t.heed(&s.rec, s.sums)
 		s.rec.begin(x)
 		s.sums.entry = nil

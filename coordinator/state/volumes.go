@@ -112,6 +112,7 @@ func (x *tx) swapIn(volume service.Volume, reason, transfer string) {
 	}
 	x.t.volumes.put(volume.ID, &volume)
 	x.stopUsers(ref)
+	x.announceVolume(ci.NotifyVolumeReplaced, ref, reason)
 }
 
 func (d Data) expectsInstance(ref service.VolumeRef) bool {

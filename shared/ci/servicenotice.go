@@ -27,6 +27,21 @@ const (
 	NotifyDependencyMissing  NotifyEvent = "dependency.missing"
 	NotifyDependencyRestored NotifyEvent = "dependency.restored"
 
+	NotifyServiceScaled      NotifyEvent = "service.scaled"
+	NotifyServiceAutoscaled  NotifyEvent = "service.autoscaled"
+	NotifyServiceRemoved     NotifyEvent = "service.removed"
+	NotifyServiceRetired     NotifyEvent = "service.retired"
+	NotifyServiceReinstated  NotifyEvent = "service.reinstated"
+	NotifyEnvironmentRemoved NotifyEvent = "environment.removed"
+	NotifyEgressChanged      NotifyEvent = "egress.changed"
+	NotifyHostsChanged       NotifyEvent = "hosts.changed"
+	NotifyDatabaseDeployed   NotifyEvent = "database.deployed"
+	NotifyDatabaseRemoved    NotifyEvent = "database.removed"
+	NotifyVolumeReplaced     NotifyEvent = "volume.replaced"
+	NotifyVolumeRemoved      NotifyEvent = "volume.removed"
+	NotifyJobStarted         NotifyEvent = "job.started"
+	NotifyJobCanceled        NotifyEvent = "job.canceled"
+
 	NotifyJobFailed         NotifyEvent = "job.failed"
 	NotifyBackupFailed      NotifyEvent = "backup.failed"
 	NotifyBackupOverdue     NotifyEvent = "backup.overdue"
@@ -42,6 +57,9 @@ func ServiceEvents() []NotifyEvent {
 		NotifyRollbackStarted, NotifyRollbackSucceeded, NotifyHoldStarted, NotifyHoldLifted,
 		NotifyServiceDown, NotifyServiceDegraded, NotifyServiceRecovered,
 		NotifyDependencyMissing, NotifyDependencyRestored,
+		NotifyServiceScaled, NotifyServiceAutoscaled, NotifyServiceRemoved, NotifyServiceRetired, NotifyServiceReinstated,
+		NotifyEnvironmentRemoved, NotifyEgressChanged, NotifyHostsChanged, NotifyDatabaseDeployed, NotifyDatabaseRemoved,
+		NotifyVolumeReplaced, NotifyVolumeRemoved, NotifyJobStarted, NotifyJobCanceled,
 		NotifyJobFailed, NotifyBackupFailed, NotifyBackupOverdue, NotifyCertificateFailed,
 	}
 }
