@@ -67,7 +67,7 @@ type Promotion struct {
 	CannotCancel       string                 `protobuf:"bytes,70,opt,name=cannot_cancel,json=cannotCancel,proto3" json:"cannot_cancel,omitempty"`       // why the caller cannot cancel it, while it is open
 	CannotReview       string                 `protobuf:"bytes,71,opt,name=cannot_review,json=cannotReview,proto3" json:"cannot_review,omitempty"`       // why the caller cannot review it, while it needs a review
 	ReleaseFailure     string                 `protobuf:"bytes,72,opt,name=release_failure,json=releaseFailure,proto3" json:"release_failure,omitempty"` // as Release.failure, while it has not started
-	Dependents         []string               `protobuf:"bytes,120,rep,name=dependents,proto3" json:"dependents,omitempty"`                              // as in PlanPromotionResponse, while it is open
+	Dependents         []string               `protobuf:"bytes,120,rep,name=dependents,proto3" json:"dependents,omitempty"`                              // as in PlanPromotionResponse, while it is open or its deployment serves
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
