@@ -199,14 +199,18 @@ func (o *AdvancePromotion) verified(x *tx, p *promotion.Promotion) error {
 	return nil
 }
 
+// SupersededBy returns the promotions that end when another starts. It reads that one's ID, Key and ReleaseNumber.
+func SupersededBy(v *View, p *promotion.Promotion) []*promotion.Promotion {
+	return slices.DeleteFunc(v.Promotions(p.Key), func(o *promotion.Promotion) bool {
+		return o.ID == p.ID || o.Via != promotion.ViaPipeline || !o.State.Pending() || o.ReleaseNumber > p.ReleaseNumber
+	})
+}
+
 // offer notes that a release has reached an environment's gates, and supersedes
 // the pipeline's pending promotions of that release or older ones.
 func (x *tx) offer(p *promotion.Promotion) {
 	x.editStage(p.Key, func(s *promotion.Stage) { s.Offered = max(s.Offered, p.ReleaseNumber) })
-	others := slices.DeleteFunc(x.view().Promotions(p.Key), func(o *promotion.Promotion) bool {
-		return o.ID == p.ID || o.Via != promotion.ViaPipeline || !o.State.Pending() || o.ReleaseNumber > p.ReleaseNumber
-	})
-	for _, other := range others {
+	for _, other := range SupersededBy(x.view(), p) {
 		x.finishPromotion(new(*other), promotion.Superseded, fmt.Sprintf("superseded by %s in promotion %s", p.ReleaseName(), p.ID))
 	}
 }
