@@ -17,10 +17,14 @@ const operationEventLevel = 6
 // Prefers returns the level from which an op has all its events, or 0 if that is the level that it needs.
 // The op is also valid below that level, so a cluster that cannot be raised applies it without them.
 func Prefers(op Op) int {
-	switch op.(type) {
+	switch o := op.(type) {
+	case *PutEnvironment:
+		if !o.Create { // a new environment has no services
+			return operationEventLevel
+		}
 	case *ScaleService, *ScaleProcess, *AutoscaleService, *ResumeAutoscaling, *StartJob, *CancelJob,
 		*RemoveService, *RetireService, *ReinstateService, *RemoveEnvironment,
-		*ApplyPolicy, *RemovePolicy, *PutEnvironment, *ReserveDomain, *ReleaseDomain,
+		*ApplyPolicy, *RemovePolicy, *ReserveDomain, *ReleaseDomain,
 		*DeleteVolume, *UndoVolume, *StartRestore, *StartMove, *DeployDatabase, *RotateDatabasePassword:
 		return operationEventLevel
 	}
