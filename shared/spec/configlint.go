@@ -27,15 +27,20 @@ func withExtensions(stems string) (names []string) {
 	return names
 }
 
+// testScripts returns the ways to start a JavaScript test runner. A package's test script most likely starts the one that is configured.
+func testScripts(runner string) []string {
+	return []string{runner, "yarn " + runner, "pnpm " + runner, "npm test", "yarn test", "pnpm test"}
+}
+
 var toolConfigs = []toolConfig{
 	{commands: commandLines(`pytest, py.test`), nearest: words(`pytest.ini .pytest.ini pytest.toml pyproject.toml tox.ini setup.cfg`), every: words(`conftest.py`)},
 	{commands: commandLines(`ruff`), nearest: words(`ruff.toml .ruff.toml pyproject.toml`)},
 	{commands: commandLines(`mypy`), nearest: words(`mypy.ini .mypy.ini pyproject.toml setup.cfg`)},
 	{commands: commandLines(`flake8`), nearest: words(`.flake8 setup.cfg tox.ini`)},
 	{commands: commandLines(`pylint`), nearest: words(`.pylintrc pylintrc pyproject.toml`)},
-	{commands: commandLines(`jest`), nearest: withExtensions(`jest.config`)},
-	{commands: commandLines(`vitest`), nearest: withExtensions(`vitest.config vite.config`)},
-	{commands: commandLines(`mocha`), nearest: withExtensions(`.mocharc`)},
+	{commands: testScripts(`jest`), nearest: withExtensions(`jest.config`)},
+	{commands: testScripts(`vitest`), nearest: withExtensions(`vitest.config vite.config`)},
+	{commands: testScripts(`mocha`), nearest: withExtensions(`.mocharc`)},
 	{commands: commandLines(`playwright test`), nearest: withExtensions(`playwright.config`)},
 	{commands: commandLines(`eslint`), nearest: append(withExtensions(`eslint.config .eslintrc`), ".eslintrc")},
 	{commands: commandLines(`prettier`), nearest: append(withExtensions(`prettier.config .prettierrc`), ".prettierrc")},

@@ -237,8 +237,11 @@ func unwrap(args []string) call {
 	return call{}
 }
 
-// programName removes the directory and a version, as in example.com/cmd/tool@v1.
+// programName removes the directory and a version, as in example.com/cmd/tool@v1 or python3.13.
 func programName(word string) string {
 	name, _, _ := strings.Cut(path.Base(word), "@")
+	if strings.HasPrefix(name, "python3.") {
+		return "python3"
+	}
 	return name
 }

@@ -136,12 +136,14 @@ func TestWarningsOfReusedSteps(t *testing.T) {
 
 func TestWarningsOfHiddenConfiguration(t *testing.T) {
 	t.Parallel()
-	files := words(`pytest.ini svc/test_a.py own/pyproject.toml deep/conftest.py deep/er/test_b.py .golangci.yml`)
+	files := words(`pytest.ini svc/test_a.py own/pyproject.toml deep/conftest.py deep/er/test_b.py .golangci.yml jest.config.js`)
 	for _, c := range []struct{ name, sources, run, want string }{
 		{"a file of the root", "svc", "uv run pytest svc", "leaves out pytest.ini"},
 		{"in a listing", "svc", "slipway step split --list 'pytest --co'", "leaves out pytest.ini"},
 		{"a file in between", "deep/er, pytest.ini", "pytest", "leaves out deep/conftest.py"},
 		{"another tool", "svc", "go tool golangci-lint run", "leaves out .golangci.yml"},
+		{"a module of Python", "svc", "python3.13 -m pytest", "leaves out pytest.ini"},
+		{"a test script", "svc", "npm run test", "leaves out jest.config.js"},
 		{"listed", "svc, pytest.ini", "pytest", ""},
 		{"excluded on purpose", `svc, "!pytest.ini"`, "pytest", ""},
 		{"a nearer file", "own", "pytest own", ""},
