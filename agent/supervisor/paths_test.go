@@ -3,9 +3,11 @@ package supervisor
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -14,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -61,6 +64,34 @@ func withoutKeys(p *proc) {
 
 func dockerHost(a *Assignment) { a.Step.Docker = ci.DockerHost }
 func loseEngine(w *world)      { w.engineLost = true }
+
+type loopbackRegistry struct{ runtime.Registry }
+
+func (loopbackRegistry) Login() ci.RegistryLogin {
+	return ci.RegistryLogin{Registry: "localhost", Username: "attempt", Password: "registry-password"}
+}
+
+// withBuilder gives the agent what a build step needs.
+func withBuilder(w *world) {
+	w.adjust = func(d *Deps) {
+		d.Builder = func() (Builder, error) { return Builder{}, nil }
+		d.Registry = func(ci.AttemptID) runtime.Registry { return loopbackRegistry{} }
+		d.JobEndpoint = func(ci.AttemptID) (token, dir string) { return "token", w.dir }
+	}
+}
+
+// reportBuild writes the report where the builder's job says.
+func reportBuild(p *proc, text string) {
+	mount := slices.IndexFunc(p.spec.Mounts, func(m runtime.Mount) bool { return m.Target == jobTarget })
+	data, readErr := os.ReadFile(filepath.Join(p.spec.Mounts[mount].Source, "job.json"))
+	var job buildjob.Job
+	decodeErr := json.Unmarshal(data, &job)
+	err := errors.Join(readErr, decodeErr, os.WriteFile(job.Report, []byte(text), 0o600))
+	if err != nil {
+		p.rt.w.t.Error(err)
+		p.end(runtime.Exit{Code: 1})
+	}
+}
 
 type path struct {
 	name    string
@@ -111,6 +142,19 @@ var paths = []path{
 	{
 		name: "reports failure and hangs", program: hangs("report.json", `{"state":"failed","message":"broken"}`),
 		want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonReportedFailure, Exited: true, ExitCode: 137}, within: 3 * time.Second,
+	},
+	{
+		name: "reports an unreachable base, and is stopped before its exit is seen", world: withBuilder,
+		step: func(a *Assignment) { a.Step.Build = &ci.Build{}; a.Step.S3 = false },
+		program: func(p *proc) {
+			reportBuild(p, `{"state":"failed","message":"connection refused"}`)
+			select {
+			case <-p.term:
+				p.end(runtime.Exit{Code: buildjob.ExitBaseUnavailable})
+			case <-p.over:
+			}
+		},
+		want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonImagePull, Exited: true, ExitCode: buildjob.ExitBaseUnavailable}, within: 2 * time.Second,
 	},
 	{
 		name: "failure beats exit 0", program: func(p *proc) { p.report("complete", "FAILURE"); p.end(runtime.Exit{}) },
