@@ -162,7 +162,7 @@ func (m *Memory) ReadFile(ctx context.Context, repo, commit, path string, limit 
 	})
 }
 
-// Changes implements forge.Forge. Like the hosted forges, it reports an
+// Changes implements forge.Forge. As a forge may, it reports an
 // incomplete list unless base is an ancestor of head.
 func (m *Memory) Changes(ctx context.Context, repo, base, head string) (forge.Changes, error) {
 	return request(ctx, m, "Changes", repo, func(r *memoryRepo) (forge.Changes, error) {

@@ -244,8 +244,11 @@ func (c *client) Changes(ctx context.Context, repo, base, head string) (forge.Ch
 	} else if err != nil {
 		return forge.Changes{}, err
 	}
-	// GitHub compares with the merge base, so it omits what a force push has undone.
-	return changes(diff.GetFiles(), diff.GetBehindBy() > 0 || len(diff.GetFiles()) >= maxComparedFiles), nil
+	// GitHub compares with the merge base, so it omits what only base has changed.
+	if diff.GetBehindBy() > 0 {
+		return c.objects.Diff(ctx, repo, base, head)
+	}
+	return changes(diff.GetFiles(), len(diff.GetFiles()) >= maxComparedFiles), nil
 }
 
 func changes(files []*gh.CommitFile, incomplete bool) forge.Changes {
