@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/internal/glob"
+	"github.com/slipway-ci/slipway/internal/sources"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -19,22 +20,22 @@ var ErrNoSources = errors.New("sources selects no file")
 
 // keepSources deletes every .git from a checkout, and the files that sources does not select. No
 // step has run there yet. A directory stays if it has a selected file, or is empty and selected.
-func keepSources(target string, sources ci.Filter, tell func(string)) error {
-	p := pruner{root: target, filter: glob.NewFilter(glob.Trees, sources)}
+func keepSources(target string, patterns ci.Filter, tell func(string)) error {
+	p := pruner{root: target, inputs: sources.InputsOf(patterns, ci.Checkout{})}
 	_, err := p.prune("")
 	if err != nil {
 		return fmt.Errorf("cannot limit the workspace to the step's sources: %w", err)
 	}
-	if len(sources) == 0 {
+	if len(patterns) == 0 {
 		tell("the workspace has no .git, because the step has skip_if_passed")
 		return nil
 	}
-	listed := strings.Join(sources, ", ")
+	listed := strings.Join(patterns, ", ")
 	if len(p.kept) == 0 {
 		return fmt.Errorf("%w: %s; paths start at the repository's root", ErrNoSources, listed)
 	}
 	tell(fmt.Sprintf("the workspace has no .git, and only the files of sources: %s (%d in total)", listed, len(p.kept)))
-	for _, pattern := range sources {
+	for _, pattern := range patterns {
 		if !strings.HasPrefix(pattern, "!") && !slices.ContainsFunc(p.kept, glob.Compile(pattern).MatchTree) {
 			tell("warning: sources: " + pattern + " selects no file")
 		}
@@ -53,7 +54,7 @@ const maxCheckedLinks = 100
 
 type pruner struct {
 	root   string
-	filter glob.Filter
+	inputs sources.Inputs
 	kept   []string
 	links  []link // the kept ones that point into the repository
 }
@@ -79,7 +80,7 @@ func (p *pruner) prune(dir string) (stays bool, _ error) {
 		return false, err
 	}
 	if len(entries) == 0 {
-		return p.filter.Match(dir), nil
+		return p.inputs.Selects(dir), nil
 	}
 	for _, entry := range entries {
 		name := path.Join(dir, entry.Name())
@@ -88,7 +89,7 @@ func (p *pruner) prune(dir string) (stays bool, _ error) {
 		case entry.Name() == ".git":
 		case entry.IsDir():
 			keep, err = p.prune(name)
-		case p.filter.Match(name):
+		case p.inputs.Selects(name):
 			keep = true
 			p.keep(name, entry)
 		}

@@ -143,7 +143,7 @@ var packages = map[string]row{
 	"coordinator/login/logintest": {layer: apiLayer, helper: true},
 	"coordinator/web":             {layer: apiLayer},
 
-	"coordinator/pipeline":              {layer: deliveryLayer, visible: "coordinator", may: []string{"internal/actions", "shared/*"}},
+	"coordinator/pipeline":              {layer: deliveryLayer, visible: "coordinator", may: []string{"internal/actions", "internal/sources", "shared/*"}},
 	"coordinator/policy":                {layer: deliveryLayer, pure: true, visible: "coordinator"},
 	"coordinator/internal/configdiff":   {layer: deliveryLayer, pure: true, visible: "coordinator"},
 	"coordinator/internal/provenance":   {layer: deliveryLayer, pure: true, visible: "coordinator"},
@@ -203,7 +203,7 @@ var packages = map[string]row{
 	"coordinator/archive":             {layer: runsLayer, may: []string{"shared/*"}},
 	"coordinator/notify":              {layer: runsLayer, may: []string{"shared/*"}},
 
-	"coordinator/internal/reuse": {layer: runsLayer, visible: "coordinator", may: []string{"shared/*", "proto/*"}},
+	"coordinator/internal/reuse": {layer: runsLayer, visible: "coordinator", may: []string{"internal/sources", "shared/*", "proto/*"}},
 
 	"coordinator/consensus":             {layer: clusterLayer, may: []string{"shared/*", "proto/*"}},
 	"coordinator/membership":            {layer: clusterLayer, pure: true, visible: "coordinator"},
@@ -253,7 +253,7 @@ var packages = map[string]row{
 	"agent/stepinit/embedded":    {layer: stdOnlyLayer, may: []string{"shared/atomicfile"}},
 	"agent/supervisor":           {layer: agentLayer, may: []string{"internal/actionsjob", "internal/buildjob", "shared/stepupload", "shared/dirsize", "shared/failpoint", "shared/logpath"}},
 	"agent/session":              {layer: agentLayer, may: []string{"shared/*", "proto/*"}},
-	"agent/checkout":             {layer: agentLayer, may: []string{"internal/lfs", "shared/dirsize", "shared/rmtree", "shared/objectstore", "shared/logpath"}},
+	"agent/checkout":             {layer: agentLayer, may: []string{"internal/lfs", "internal/sources", "shared/dirsize", "shared/rmtree", "shared/objectstore", "shared/logpath"}},
 	"agent/upgrade":              {layer: agentLayer, may: []string{"shared/dirlock", "shared/program"}},
 	"agent/instance":             {layer: agentLayer, may: []string{"internal/volumesync"}},
 	"agent/notice":               {layer: agentLayer},

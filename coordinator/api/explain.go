@@ -140,6 +140,12 @@ func (a *API) explain(r *ci.Run, s *ci.StepRun, c wire.RunContext) []string {
 	if s.Generation > 1 {
 		out = append(out, fmt.Sprintf("it was opened again: this is generation %d", s.Generation))
 	}
+	if r.Filtered[s.ID].Unproven {
+		out = append(out, "if_changed did not skip it: no changed file matches, but it has not passed with these files and this definition")
+	}
+	if s.ChildGap.NoWork != "" {
+		out = append(out, "it does not count as work on this commit: "+s.ChildGap.NoWork)
+	}
 	out = append(out, reuseSentences(s)...)
 	for _, at := range s.Attempts {
 		out = append(out, attemptSentence(at, c))

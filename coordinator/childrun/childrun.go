@@ -13,6 +13,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/evidence"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -180,10 +181,12 @@ func (t *term) start(ctx context.Context, key start) (reconcile.Result, error) {
 		op.Message, retry = ci.Cut("cannot start its run yet: "+err.Error(), maxMessage), err
 	case err != nil:
 		op.State, op.Reason, op.Message = failed(def), reason, ci.Cut(err.Error(), maxMessage)
+		op.Gap = evidence.OfChild(r, def, nil)
 	case child.Wait:
 		op.Message = "waits for run " + string(op.Child)
 	default:
 		op.State, op.Message = ci.StepPassed, "started run "+string(op.Child)
+		op.Gap = evidence.Unawaited(s.ID)
 	}
 	if op.Message == s.Message {
 		return reconcile.Done, retry
@@ -206,12 +209,17 @@ func (t *term) follow(ctx context.Context, r *ci.Run, s *ci.StepRun, def *ci.Ste
 	switch {
 	case err != nil && ci.KindOf(err) == ci.NotFound:
 		op.Message = fmt.Sprintf("run %s no longer exists", s.Child)
+		op.Gap = evidence.OfChild(r, def, nil)
 	case err != nil || !child.State.Terminal():
 		return err
 	default:
 		op.Message = fmt.Sprintf("run %s: %s", child.ID, child.State)
+		op.Gap = evidence.OfChild(r, def, child)
 		if child.State == ci.RunPassed {
 			op.State, op.Reason = ci.StepPassed, ci.ReasonNone
+		}
+		if child.State == ci.RunPassed && op.Gap.Missing != "" {
+			op.Message += "; this meets no check and gives no release: " + op.Gap.Missing
 		}
 	}
 	return t.propose(ctx, op)

@@ -97,6 +97,11 @@ func (l *Leader) deploy(ctx context.Context, s *state.Sandbox, b state.SandboxBu
 		return err
 	}
 	release, err := l.Releases.ReleaseOf(run, file)
+	// A build step that was skipped leaves no image, as after the pull request has taken back its change.
+	unbuilt := err != nil && slices.ContainsFunc(run.Steps, func(step *ci.StepRun) bool { return step.State == ci.StepSkipped })
+	if unbuilt && s.Live() && s.Build.Commit != b.Commit {
+		return l.propose(ctx, &state.RemoveSandbox{Repo: s.Repo, PullRequest: s.PullRequest, Reason: "the latest commit was not built: " + err.Error()})
+	}
 	if err != nil {
 		return err
 	}

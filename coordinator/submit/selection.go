@@ -2,15 +2,12 @@ package submit
 
 import (
 	"slices"
-	"strings"
 
-	"github.com/slipway-ci/slipway/internal/glob"
+	"github.com/slipway-ci/slipway/internal/evidence"
+	"github.com/slipway-ci/slipway/internal/sources"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 )
-
-// maxMatches bounds the glob matches for if_changed in one run. Steps beyond it run.
-const maxMatches = 1_000_000
 
 // Changes is the complete list of the files that a run's commit changes, as paths from
 // the root of the repository.
@@ -39,28 +36,25 @@ func selectSteps(req *Request) error {
 	return nil
 }
 
-// unchanged returns the steps whose if_changed matches no changed file. Steps that the
-// caller named in Only run regardless.
-func unchanged(req Request) (ids []string) {
-	if req.Changes == nil || len(req.Only) > 0 {
-		return nil
+// unchanged returns the steps that if_changed skips. Steps that the caller named in Only run regardless.
+// In a run of a link, which may become evidence, a step must also have passed with those files.
+func unchanged(req Request) (ids []string, filtered map[string]ci.FilteredStep) {
+	if req.Changes != nil && len(req.Only) == 0 {
+		ids = sources.Unmatched(req.Workflow, req.Changes.Paths)
 	}
-	budget, matched := maxMatches, map[string]bool{}
-	for i := range req.Workflow.Steps {
-		s := &req.Workflow.Steps[i]
-		if len(s.IfChanged) == 0 {
-			continue
-		}
-		key := strings.Join(s.IfChanged, "\x00")
-		if _, known := matched[key]; !known {
-			if budget >= 0 { // compiling a byte of a pattern costs about as much as four matches
-				budget -= len(s.IfChanged)*len(req.Changes.Paths) + 4*glob.Size(s.IfChanged...)
-			}
-			matched[key] = budget < 0 || slices.ContainsFunc(req.Changes.Paths, glob.NewFilter(glob.Trees, s.IfChanged).Match)
-		}
-		if !matched[key] {
-			ids = append(ids, s.ID)
-		}
+	if req.Trigger == nil {
+		return ids, nil
 	}
-	return ids
+	filtered = evidence.Filtered(req.Workflow)
+	var skipped []string
+	for _, id := range ids {
+		step, passed := req.Passed[id]
+		if passed {
+			skipped = append(skipped, id)
+		} else {
+			step = ci.FilteredStep{Definition: filtered[id].Definition, Unproven: true}
+		}
+		filtered[id] = step
+	}
+	return skipped, filtered
 }

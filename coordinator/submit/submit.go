@@ -65,6 +65,8 @@ type Request struct {
 	Target *ci.Target
 	// Changes decides if_changed. If it is nil, the changes are unknown and every step runs.
 	Changes *Changes
+	// Passed has the steps with if_changed that have passed with this commit's files. With a Trigger, no other step is skipped.
+	Passed map[string]ci.FilteredStep
 	// HostPaths allows Source.Repo to be a path on the build hosts. Other tenants'
 	// sources are there too, so only a caller who sees every tenant may use one.
 	HostPaths bool
@@ -178,10 +180,11 @@ func (s *Submitter) check(ctx context.Context, req Request) (ci.Run, error) {
 	if err != nil {
 		return ci.Run{}, err
 	}
+	skipped, filtered := unchanged(req)
 	return ci.Run{
 		ID: ci.RunID(id.New()), Tenant: tenant.ID, WorkflowHash: hash, Source: source,
 		Params: params, Only: req.Only, Skip: req.Skip, Trust: req.Trust, RepoLogin: sealed,
-		Environment: req.Environment, Target: req.Target, Unchanged: unchanged(req), NoCache: req.NoCache, Dir: req.Dir,
+		Environment: req.Environment, Target: req.Target, Unchanged: skipped, Filtered: filtered, NoCache: req.NoCache, Dir: req.Dir,
 	}, nil
 }
 

@@ -77,22 +77,3 @@ func (w *worker) unaffected(ctx context.Context, e decide.Event, files []decide.
 	}
 	return "the commit has no directory " + r.Dir, nil
 }
-
-// skipSandbox reports the sandbox's status for a pull request that does not change what the release workflow builds.
-func (w *worker) skipSandbox(c *change) {
-	p := w.files.project
-	if p.Service == nil || p.Service.Release == nil {
-		return
-	}
-	hasSandboxes := false
-	for _, settings := range p.Service.Environments {
-		hasSandboxes = hasSandboxes || settings.Sandbox != nil
-	}
-	for _, check := range c.head.Checks {
-		notNeeded := check.State == ci.CheckSkipped && !check.Untested && slices.Contains(p.Releasing(), check.File)
-		if hasSandboxes && notNeeded && !w.reportedElsewhere(&c.head, &check) {
-			check.Name = w.repo().SandboxStatus()
-			c.statuses = append(c.statuses, check)
-		}
-	}
-}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -40,6 +41,7 @@ func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, c
 	defer cancel()
 	found, err := s.Find(ctx, Lookup{
 		Tenant: tenant, URL: r.URL, Dir: r.Dir, Ref: child.Ref, Workflow: child.Workflow, LinkedOnly: true, Sender: parent.CreatedBy.Name,
+		parent: parent,
 	})
 	if reconcile.Temporary(err) {
 		return "", ci.Errorf(ci.Unavailable, "%w", err)
@@ -48,6 +50,9 @@ func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, c
 		return "", err
 	}
 	req := found.Request
+	if req.Source.Ref != "" && req.Source.Ref == parent.Source.Ref && req.Trigger.Repo == linkOf(parent) {
+		req.Source.Branch = parent.Source.Branch // the ref of a pull request does not name it
+	}
 	if parent.Trust != ci.TrustProtected && req.Trust == ci.TrustProtected {
 		req.Trust, found.includer.trust = ci.TrustMember, ci.TrustMember
 	}
@@ -73,6 +78,40 @@ func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, c
 	req.NoCache = parent.NoCache
 	res, err := s.cfg.Submitter.Submit(ctx, req)
 	return res.Run, err
+}
+
+func linkOf(r *ci.Run) ci.RepoID {
+	if r == nil || r.Trigger == nil {
+		return ""
+	}
+	return r.Trigger.Repo
+}
+
+// parentHead returns the parent's commit if a trigger step names that, or the parent's own branch or tag, in the
+// parent's link. The branch may have moved since, and the child must test what the parent may release or merge.
+// It returns nil otherwise. parent may be nil.
+func parentHead(parent *ci.Run, r *ci.Repo, rev string) *ci.Head {
+	if linkOf(parent) == "" || linkOf(parent) != r.ID || parent.Promotion() != nil {
+		return nil
+	}
+	own := parent.Source
+	head := &ci.Head{Ref: own.Ref, Commit: own.SHA}
+	branch := forge.BranchPrefix + own.Branch
+	switch {
+	case own.Ref == "":
+		return nil
+	case rev == "" && own.Ref == forge.BranchPrefix+r.DefaultBranch:
+		return head
+	case rev == "":
+		return nil
+	case rev == own.SHA, rev == own.Ref, rev == own.Tag:
+		return head
+	case rev != own.Branch && rev != branch:
+		return nil
+	case !ci.IsMergeTestRef(own.Ref):
+		head.Ref = branch
+	}
+	return head
 }
 
 // childRepo returns the link that a trigger step means: the named one, the parent's own, or

@@ -28,6 +28,9 @@ type Lookup struct {
 	AllTenants bool
 	// Sender names the user in the event of a GitHub Actions workflow.
 	Sender string
+
+	// parent is the run whose trigger step looks for the workflow.
+	parent *ci.Run
 }
 
 // Found is a workflow file that the server has read.
@@ -160,7 +163,10 @@ func (s *Service) open(ctx context.Context, l Lookup) (*ci.Repo, forge.Forge, *c
 	if err != nil {
 		return nil, nil, nil, links.Explain("repo", err)
 	}
-	head, err := resolve(ctx, client, r, l.Ref)
+	head := parentHead(l.parent, r, l.Ref)
+	if head == nil {
+		head, err = resolve(ctx, client, r, l.Ref)
+	}
 	return r, client, head, err
 }
 

@@ -52,6 +52,7 @@ func (w *worker) evaluate(ctx context.Context, c *change, old *ci.Head, action s
 			return err
 		}
 		w.skipSandbox(c)
+		h.Pull.NoSandbox = noSandbox(h, w.files.project, files)
 	}
 	if err := w.omit(ctx, h, old); err != nil {
 		return err
@@ -116,8 +117,11 @@ func (w *worker) settle(ctx context.Context, c *change, check *ci.Check, files [
 	if check.State == ci.CheckRun {
 		req := request(w.repo(), h, decide.Kind(h), find(files, check.File))
 		req.Actor, req.Key = c.by, key(w.id, h.Ref, strconv.Itoa(h.Generation), h.Commit, check.File)
-		if c.changes != nil && !w.followsUntested(h, check.File, req.Workflow, req.Source.Branch) {
-			req.Changes = c.changes
+		if c.changes != nil {
+			err := w.addChanges(ctx, &req, c.changes.Paths)
+			if err != nil {
+				return err
+			}
 		}
 		if w.repo().Forge != "" {
 			req.Trigger.Check = check.Name

@@ -1,14 +1,12 @@
 package trigger_test
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/links"
-	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 func template(name, script string) string {
@@ -64,15 +62,15 @@ steps: [{ id: api, if_changed: api }, { id: web, if_changed: web }]`
 	run(t, files{ciFile: workflow}, func(b *bed) {
 		b.link()
 		commit := b.push("main", files{"api/main.go": "1"})
-		if r := b.last(1); r.Environment != "beta" || !slices.Equal(r.Unchanged, []string{"web"}) || r.Step("web").State != ci.StepSkipped {
+		if r := b.last(1); r.Environment != "beta" || r.Filtered["api"].Unproven || !r.Filtered["web"].Unproven {
 			b.Errorf("the run of a push is %+v", r)
 		}
 		b.deliver(b.forge.SetRef(repo, "refs/tags/v1", commit))
-		if r := b.last(2); r.Environment != "" || len(r.Unchanged) > 0 {
+		if r := b.last(2); r.Environment != "" || r.Filtered["web"].Unproven {
 			b.Errorf("the run of a tag is %+v", r)
 		}
 		b.pass(4 * time.Hour)
-		if r := b.last(3); r.Environment != "nightly" || len(r.Unchanged) > 0 {
+		if r := b.last(3); r.Environment != "nightly" || r.Filtered["web"].Unproven {
 			b.Errorf("the run of a schedule is %+v", r)
 		}
 	})

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/policy"
@@ -64,7 +63,10 @@ func (s *Service) StartMergeTests(ctx context.Context, id ci.RepoID, p *policy.P
 			req.Key = key(id, "merge", strconv.Itoa(p.Number), p.Test.Since.UTC().String(), h.Commit, c.File)
 			req.Trigger.ParallelTest = p.Test.Parallel
 			if !changes.Incomplete {
-				req.Changes = &submit.Changes{Paths: changes.Paths}
+				err = w.addChanges(ctx, &req, changes.Paths)
+				if err != nil {
+					return nil, err
+				}
 			}
 			// The test's own commit is a merge that Slipway has created, so people know the head better.
 			if req.Change, err = describe(ctx, w.forge, r, stored); err != nil {

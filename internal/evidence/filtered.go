@@ -7,36 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slipway-ci/slipway/internal/glob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
-
-// maxMatches bounds the glob matches for one list of changes. Steps beyond it count as changed.
-const maxMatches = 1_000_000
-
-// Unmatched returns the steps whose if_changed matches none of the changed paths.
-func Unmatched(w *ci.Workflow, changed []string) (ids []string) {
-	budget := maxMatches
-	matched := map[string]bool{}
-	for i := range w.Steps {
-		s := &w.Steps[i]
-		if len(s.IfChanged) == 0 {
-			continue
-		}
-		key := strings.Join(s.IfChanged, "\x00")
-		_, known := matched[key]
-		if !known {
-			if budget >= 0 { // compiling a byte of a pattern costs about as much as four matches
-				budget -= len(s.IfChanged)*len(changed) + 4*glob.Size(s.IfChanged...)
-			}
-			matched[key] = budget < 0 || slices.ContainsFunc(changed, glob.NewFilter(glob.Trees, s.IfChanged).Match)
-		}
-		if !matched[key] {
-			ids = append(ids, s.ID)
-		}
-	}
-	return ids
-}
 
 // Filtered returns the steps of a workflow that have if_changed, with the hashes of their definitions.
 func Filtered(w *ci.Workflow) map[string]ci.FilteredStep {

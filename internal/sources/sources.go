@@ -5,6 +5,7 @@ package sources
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"maps"
 	"path"
 	"slices"
@@ -87,20 +88,29 @@ func (s *Set) add(root, reason string, matches func(string) bool) {
 	s.rules = append(s.rules, rule{path.Clean(root), reason, matches})
 }
 
-// addStepSources adds the files that the steps of a workflow name under sources. A list with only exclusions names none.
+// addStepSources adds the files that the steps of a workflow declare as their inputs.
 func (s *Set) addStepSources(file string, w *ci.Workflow) {
 	seen := map[string]bool{}
 	for i := range w.Steps {
 		step := &w.Steps[i]
-		list := strings.Join(step.Sources, "\x00")
-		if seen[list] {
+		key := fmt.Sprintf("%q %q %t %t", step.Sources, step.IfChanged, step.Checkout.Submodules, step.Checkout.LFS)
+		if seen[key] {
 			continue
 		}
-		seen[list] = true
-		selects := glob.NewFilter(glob.Trees, step.Sources).Match
-		for _, pattern := range step.Sources {
-			if !strings.HasPrefix(pattern, "!") {
-				s.add(Root(pattern), "a source of step "+step.ID+" in "+path.Base(file), selects)
+		seen[key] = true
+		where := " of step " + step.ID + " in " + path.Base(file)
+		if len(step.Sources) > 0 {
+			inputs := InputsOf(step.Sources, step.Checkout)
+			for _, root := range inputs.roots() {
+				s.add(root, "a source"+where, func(file string) bool { return inputs.Selects(file) || inputs.Reaches(file) })
+			}
+			s.add(".", "configures the checkout"+where, inputs.Configures)
+		}
+		// A pattern for the whole repository, such as **/*.go, narrows the directory's sources and names no others.
+		filter := InputsOf(step.IfChanged, step.Checkout)
+		for _, root := range filter.roots() {
+			if root != "." {
+				s.add(root, "matches if_changed"+where, filter.Selects)
 			}
 		}
 	}

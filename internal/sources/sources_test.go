@@ -13,6 +13,9 @@ func TestOf(t *testing.T) {
 	building := func(context string) map[string]*ci.Workflow {
 		return map[string]*ci.Workflow{"api/.slipway/ci.yaml": {Name: "ci", Steps: []ci.Step{{Build: &ci.Build{Context: context}}}}}
 	}
+	withStep := func(step ci.Step) Project {
+		return Project{Workflows: map[string]*ci.Workflow{"api/.slipway/ci.yaml": {Steps: []ci.Step{step}}}}
+	}
 	for _, c := range []struct {
 		name       string
 		project    Project
@@ -44,9 +47,15 @@ func TestOf(t *testing.T) {
 		{
 			name: "the sources of a step", has: "lib/a go.sum", lacks: "lib/a.md web/a",
 			project: Project{Workflows: map[string]*ci.Workflow{"api/.slipway/ci.yaml": {Steps: []ci.Step{
-				{Sources: ci.Filter{"lib", "go.*", "!**/*.md"}}, {Sources: ci.Filter{"!docs"}},
+				{Sources: ci.Filter{"lib", "go.*", "!**/*.md"}},
 			}}}},
 		},
+		{name: "sources that only exclude", project: withStep(ci.Step{Sources: ci.Filter{"!docs"}}), has: "lib/a README", lacks: "docs/guide"},
+		{
+			name: "what configures a step's checkout", project: withStep(ci.Step{Sources: ci.Filter{"lib/money"}, Checkout: ci.Checkout{LFS: true}}),
+			has: ".gitattributes lib/.gitattributes .lfsconfig", lacks: "web/.gitattributes .gitmodules",
+		},
+		{name: "the files of if_changed", project: withStep(ci.Step{IfChanged: ci.Filter{"lib", "**/*.go", "!**/*.md"}}), has: "lib/a", lacks: "lib/a.md web/a.go"},
 		{name: "an included file", project: Project{Includes: []string{"ci/go.yaml"}}, has: "ci/go.yaml", lacks: "ci/node.yaml"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -72,5 +81,15 @@ func TestOf(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestUnmatched(t *testing.T) {
+	w := &ci.Workflow{Steps: []ci.Step{{ID: "always"}, {ID: "lib", IfChanged: ci.Filter{"vendor/lib/src"}}, {ID: "code", IfChanged: ci.Filter{"!docs"}}}}
+	for changed, want := range map[string]string{"docs/guide": "lib code", "vendor/lib/README": "lib", "vendor/lib": ""} {
+		got := strings.Join(Unmatched(w, []string{changed}), " ")
+		if got != want {
+			t.Errorf("a change of %s leaves out %q, want %q", changed, got, want)
+		}
 	}
 }

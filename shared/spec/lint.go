@@ -46,6 +46,7 @@ func (p *parser) lint() {
 	p.unmatchedPaths()
 	p.separateCaches()
 	p.scriptWarnings()
+	p.childrenOfOtherCommits()
 }
 
 // cachedArtifacts warns of what is kept from nowhere: a cache is mounted for the step alone.

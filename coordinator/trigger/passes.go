@@ -1,0 +1,53 @@
+package trigger
+
+import (
+	"context"
+	"slices"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/coordinator/submit"
+	"github.com/slipway-ci/slipway/internal/evidence"
+	"github.com/slipway-ci/slipway/internal/sources"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// addChanges gives a request what if_changed needs: the files that its event has changed, and
+// which of the steps that they do not concern have passed with the commit's files.
+func (w *worker) addChanges(ctx context.Context, req *submit.Request, changed []string) error {
+	req.Changes = &submit.Changes{Paths: changed}
+	req.Passed = map[string]ci.FilteredStep{}
+	open := sources.Unmatched(req.Workflow, changed)
+	if len(open) == 0 {
+		return nil
+	}
+	subject := evidence.Subject{Ref: req.Source.Ref, Protected: req.Trust == ci.TrustProtected}
+	if req.Trigger.PullRequest != 0 {
+		subject.Ref = ci.PullRef(req.Trigger.PullRequest)
+		subject.Base = forge.BranchPrefix + req.Trigger.BaseBranch
+	}
+	filtered := evidence.Filtered(req.Workflow)
+	for _, pass := range evidence.Candidates(state.PassesOf(w.view(), w.id, req.Trigger.File), subject) {
+		covers := func(id string) bool {
+			_, found := req.Passed[id]
+			return !found && pass.Steps[id].Definition == filtered[id].Definition && slices.Contains(open, id)
+		}
+		if !slices.ContainsFunc(open, covers) {
+			continue
+		}
+		since, err := w.forge.Changes(ctx, w.repo().Name, pass.Commit, req.Source.SHA)
+		if reconcile.Temporary(err) {
+			return err
+		}
+		if err != nil || since.Incomplete { // the commit is gone, or too far away
+			continue
+		}
+		for _, id := range sources.Unmatched(req.Workflow, since.Paths) {
+			if covers(id) {
+				req.Passed[id] = pass.Steps[id]
+			}
+		}
+	}
+	return nil
+}
