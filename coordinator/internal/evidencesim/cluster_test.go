@@ -191,6 +191,15 @@ func (c *cluster) must(op state.Op) {
 	c.check(err)
 }
 
+// try commits the op of a planner. A loop may have changed the state since, and the next round then plans again.
+func (c *cluster) try(op state.Op) {
+	c.Helper()
+	_, err := c.Propose(c.Context(), state.Command{Actor: ci.System, Op: op})
+	if ci.KindOf(err) != ci.Conflict {
+		c.check(err)
+	}
+}
+
 func (*cluster) wait(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
@@ -252,16 +261,16 @@ func (c *cluster) advance() (queued []state.AttemptRef) {
 	for _, r := range c.activeRuns() {
 		ops, _ := engine.Advance(c.view().Run(r.ID), now(), func() ci.AttemptID { return ci.AttemptID(id.New()) }, nil)
 		for _, op := range ops {
-			c.must(op)
+			c.try(op)
 		}
 		synctest.Wait()
 	}
 	for _, s := range c.view().Services() {
 		switch {
 		case s.Removing:
-			c.must(&state.ReconcileService{Key: s.Key, Version: s.Version, Delete: true})
+			c.try(&state.ReconcileService{Key: s.Key, Version: s.Version, Delete: true})
 		case s.Target != 0:
-			c.must(&state.ReconcileService{Key: s.Key, Version: s.Version, Phase: service.PhaseSucceeded})
+			c.try(&state.ReconcileService{Key: s.Key, Version: s.Version, Phase: service.PhaseSucceeded})
 		}
 	}
 	c.wait(200 * time.Millisecond)

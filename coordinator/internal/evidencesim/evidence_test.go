@@ -21,10 +21,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
-var histories = flag.Int("evidence.histories", 30, "how many random histories to check")
+var histories = flag.Int("evidence.histories", 50, "how many random histories to check")
 
 const (
-	actionsPerHistory = 24
+	actionsPerHistory = 16
 	mainRef           = forge.BranchPrefix + "main"
 )
 
@@ -97,15 +97,16 @@ func (h *history) head(ref string) string {
 func (h *history) change(commit string) tree {
 	h.edits++
 	bad := slices.DeleteFunc(slices.Clone(codeFiles), func(name string) bool { return strings.HasPrefix(h.tree(commit)[name], "good") })
+	tested := pick(h.random, pick(h.random, h.project.tests).reads)
 	switch n := h.random.IntN(10); {
-	case n < 2:
-		return tree{pick(h.random, codeFiles): fmt.Sprint("broken ", h.edits)}
-	case n < 3:
-		return tree{pick(h.random, codeFiles): fmt.Sprint("clash ", h.edits)}
-	case n < 5 && len(bad) > 0:
+	case n < 4 && len(bad) > 0:
 		return tree{pick(h.random, bad): pick(h.random, []string{"good", fmt.Sprint("good ", h.edits)})}
+	case n < 3:
+		return tree{tested: fmt.Sprint("broken ", h.edits)}
+	case n < 5:
+		return tree{tested: fmt.Sprint("clash ", h.edits)}
 	case n < 8:
-		return tree{pick(h.random, codeFiles): fmt.Sprint("good ", h.edits)}
+		return tree{pick(h.random, []string{"api/code", pick(h.random, codeFiles)}): fmt.Sprint("good ", h.edits)}
 	default:
 		return tree{pick(h.random, otherFiles): fmt.Sprint("text ", h.edits)}
 	}
@@ -123,7 +124,7 @@ func (h *history) openPulls() (numbers []int) {
 func (h *history) act() {
 	open, active := h.openPulls(), h.activeRuns()
 	switch n := h.random.IntN(20); {
-	case n < 4:
+	case n < 5 || n >= 18:
 		h.openPull()
 	case n < 6 && len(open) > 0:
 		number := pick(h.random, open)
@@ -162,8 +163,8 @@ func (h *history) openPull() {
 	changes := h.change(h.main)
 	h.note("%s %.7s: %v", branch, h.forge.Push(repo, branch, changes).After, changes)
 	h.deliver(h.forge.OpenPullRequest(repo, "ann", branch))
-	// Without a review that asks for changes, most pull requests would merge before they could change.
-	if h.random.IntN(2) == 0 {
+	// Without a review that asks for changes, a pull request would merge before its sandbox could become outdated.
+	if strings.HasPrefix(changes["api/code"], "good") && h.random.IntN(4) > 0 {
 		h.deliver(h.forge.Review(repo, len(h.branches), "bob", false))
 	}
 }

@@ -59,7 +59,7 @@ func pick[T any](r *rand.Rand, list []T) T { return list[r.IntN(len(list))] }
 
 func newProject(r *rand.Rand) *project {
 	p := &project{dir: pick(r, []string{"", "api"}), paths: r.IntN(4) == 0, split: r.IntN(3) == 0, filteredImage: r.IntN(5) == 0}
-	for range 1 + r.IntN(2) {
+	for range 1 + r.IntN(3)/2 {
 		p.addTest(r)
 	}
 	return p
