@@ -69,7 +69,26 @@ func (c *change) marking(rewrite func(*httputil.ProxyRequest)) func(*httputil.Pr
 // markBaggage puts a token into a request's baggage. The entry comes first and the header has one line,
 // because libraries drop the last entries of a long list, and some read only the first line.
 func markBaggage(h http.Header, token string) {
-	members := []string{service.ChangeBaggageKey + "=" + token}
+	members := appendForeignBaggage([]string{service.ChangeBaggageKey + "=" + token}, h)
+	h.Set(baggageHeader, strings.Join(members, ","))
+}
+
+// unmarkBaggage removes a change's token from a request that leaves the cluster, because the token gives
+// access to the change's sandboxes. A request without one keeps its header, which a signature may cover.
+func unmarkBaggage(h http.Header) {
+	marked := slices.ContainsFunc(h[baggageHeader], func(line string) bool { return strings.Contains(line, service.ChangeBaggageKey) })
+	if !marked {
+		return
+	}
+	members := appendForeignBaggage(nil, h)
+	h.Del(baggageHeader)
+	if len(members) > 0 {
+		h.Set(baggageHeader, strings.Join(members, ","))
+	}
+}
+
+// appendForeignBaggage appends the members of a request's baggage that do not have Slipway's key.
+func appendForeignBaggage(members []string, h http.Header) []string {
 	for _, line := range h[baggageHeader] {
 		for member := range strings.SplitSeq(line, ",") {
 			member = strings.TrimSpace(member)
@@ -79,7 +98,7 @@ func markBaggage(h http.Header, token string) {
 			}
 		}
 	}
-	h.Set(baggageHeader, strings.Join(members, ","))
+	return members
 }
 
 // standIn returns the sandbox that replaces a caller's peer, or nil. A change has no production

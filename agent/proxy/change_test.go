@@ -2,7 +2,10 @@ package proxy
 
 import (
 	"fmt"
+	"io"
 	"net/http"
+	"net/http/httptest"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -158,5 +161,33 @@ func TestReadingBaggageAllocatesNothing(t *testing.T) {
 	allocations := testing.AllocsPerRun(100, func() { rs.changeOf(header) })
 	if allocations != 0 {
 		t.Errorf("%g allocations", allocations)
+	}
+}
+
+func TestExternalPeerGetsNoChangeToken(t *testing.T) {
+	vendor := httptest.NewServer(showBaggage("vendor"))
+	defer vendor.Close()
+	c := newCluster(t, 1, func(s *Settings) { s.AllowExternal = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")} })
+	c.service("api", service.ProtocolHTTP, 8080, service.Peer{Name: "vendor", URL: vendor.URL})
+	c.apply()
+	for _, tc := range []struct {
+		name string
+		sent []string
+		want string
+	}{
+		{"only the token", []string{entry(firstToken)}, "vendor []"},
+		{"among other entries", []string{"a=1", "b=2, " + entry(firstToken) + ";p", entry(secondToken)}, "vendor [a=1,b=2]"},
+		{"no token", []string{"a=1 , b=2", "c=3"}, "vendor [a=1 , b=2 c=3]"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			req := must(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://vendor/", nil))
+			req.Header[baggageHeader] = tc.sent
+			res := must(c.nodes[0].from("api").Do(req))
+			defer res.Body.Close()
+			got := string(must(io.ReadAll(res.Body)))
+			if got != tc.want {
+				t.Errorf("got %q, want %q", got, tc.want)
+			}
+		})
 	}
 }

@@ -147,6 +147,7 @@ func (s *server) forwardExternal(w http.ResponseWriter, req *http.Request, p pee
 	e.serve(func(r *httputil.ProxyRequest) {
 		r.SetURL(p.external)
 		keepForwardingHeaders(r)
+		unmarkBaggage(r.Out.Header)
 	})
 }
 
