@@ -117,9 +117,10 @@ func (w *serviceWarnings) notifications(v *state.View, d *service.Deployment) {
 			latest[n.Service.To.Address] = n
 		}
 	}
-	for i, to := range d.Config.Notify {
+	for _, to := range d.Config.Notify {
 		if n := latest[to.Address]; n != nil && n.State != ci.NotificationDelivered {
-			w.add("notification_failed", "entry %d of notify (%s) did not receive %s: %s", i+1, to.Kind, n.Event, n.Error)
+			w.add("notification_failed", "%s %s did not receive %s: %s; fix the cause, and run `slipway notification retry %s`",
+				to.Kind, receiverName(to), n.Event, n.Error, n.ID)
 		}
 	}
 }

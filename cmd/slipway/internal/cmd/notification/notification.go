@@ -2,7 +2,10 @@
 package notification
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"path"
 	"strconv"
 	"strings"
 	"time"
@@ -18,22 +21,21 @@ import (
 
 // Command returns `slipway notification`.
 func Command(env *cli.Env) *cobra.Command {
-	return cli.Noun("notification", "List and retry the webhooks and Slack messages of runs", listCommand(env), retryCommand(env))
+	return cli.Noun("notification", "List and retry the webhooks and Slack messages of runs and services", listCommand(env), retryCommand(env))
 }
 
 func listCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	req := &pb.ListNotificationsRequest{}
+	cmd := &cobra.Command{
 		Use:     "ls [RUN]",
 		Aliases: []string{"list"},
-		Short:   "List the notifications of a run (default the latest) with their results",
-		Example: "  slipway notification ls 01k3",
-		Args:    cli.AtMost(1),
+		Short:   "List the notifications of a run (default the latest) or of services, with their results",
+		Example: `  slipway notification ls 01k3
+  slipway notification ls --service shop --environment prod
+  slipway notification ls --undelivered`,
+		Args: cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cl, err := env.Client()
-			if err != nil {
-				return err
-			}
-			run, err := runview.Resolve(cmd.Context(), env, cl, runview.RunArg(args), runview.ToRead)
+			err := selectSource(cmd.Context(), env, req, args)
 			if err != nil {
 				return err
 			}
@@ -41,13 +43,35 @@ func listCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			res, err := service.ListNotifications(cmd.Context(), &pb.ListNotificationsRequest{Run: run})
+			res, err := service.ListNotifications(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
 			return cli.PrintList(env, res, res.GetNotifications(), (*pb.Notification).GetId, func() error { return table(env, res.GetNotifications()) })
 		},
 	}
+	cmd.Flags().StringVarP(&req.Service, "service", "s", "", "list those of the service `NAME`, also if it was removed")
+	cmd.Flags().StringVar(&req.Environment, "environment", "", "list those of the services in `ENV`")
+	cmd.Flags().BoolVar(&req.Undelivered, "undelivered", false, "list only those whose last attempt failed; without RUN, those of services")
+	return cmd
+}
+
+// selectSource completes a request with the run, or with the tenant whose services it lists.
+func selectSource(ctx context.Context, env *cli.Env, req *pb.ListNotificationsRequest, args []string) error {
+	ofServices := req.GetService() != "" || req.GetEnvironment() != ""
+	if ofServices && len(args) > 0 {
+		return cli.Usagef("name either a run, or services with --service and --environment")
+	}
+	if len(args) == 0 && (ofServices || req.GetUndelivered()) {
+		req.Tenant = env.Tenant
+		return nil
+	}
+	cl, err := env.Client()
+	if err != nil {
+		return err
+	}
+	req.Run, err = runview.Resolve(ctx, env, cl, runview.RunArg(args), runview.ToRead)
+	return err
 }
 
 func table(env *cli.Env, list []*pb.Notification) error {
@@ -65,8 +89,9 @@ func table(env *cli.Env, list []*pb.Notification) error {
 		case n.GetState() == "pending" && detail != "":
 			detail += "; next attempt in " + render.Duration(max(time.Until(n.GetNextAttemptAt().AsTime()), 0))
 		}
+		about := cmp.Or(n.GetStep(), path.Join(n.GetEnvironment(), n.GetService()))
 		rows = append(rows, []string{
-			n.GetId(), strings.TrimSpace(n.GetEvent() + " " + n.GetStep()), n.GetKind() + " " + n.GetTarget(),
+			n.GetId(), strings.TrimSpace(n.GetEvent() + " " + about), n.GetKind() + " " + n.GetTarget(),
 			n.GetState(), strconv.Itoa(int(n.GetAttempts())), detail,
 		})
 	}
@@ -88,7 +113,11 @@ func retryCommand(env *cli.Env) *cobra.Command {
 				return err
 			}
 			n := res.GetNotification()
-			return env.Print(n, n.GetId(), env.Line("queued %s; `slipway notification ls %s` shows the result", n.GetId(), n.GetRun()))
+			list := "pr show"
+			if n.GetRun() != "" || n.GetService() != "" {
+				list = "notification ls " + cmp.Or(n.GetRun(), "--service "+n.GetService())
+			}
+			return env.Print(n, n.GetId(), env.Line("queued %s; `slipway %s` shows the result", n.GetId(), list))
 		},
 	}
 }

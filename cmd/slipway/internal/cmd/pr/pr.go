@@ -159,6 +159,9 @@ func show(env *cli.Env, p *pb.PullRequest) error {
 	field("Merged as", p.GetMergeCommit())
 	for _, n := range p.GetNotifications() {
 		field("Notified", fmt.Sprintf("%s to %s: %s %s", n.GetEvent(), n.GetTarget(), n.GetState(), n.GetError()))
+		if n.GetState() == "failed" {
+			field("Retry", "slipway notification retry "+n.GetId())
+		}
 	}
 	fmt.Fprintln(env.Out, "Conditions:")
 	return verdictview.Print(env.Out, env.Style(env.Out), p.GetVerdict())
