@@ -147,6 +147,8 @@ var packages = map[string]row{
 	"coordinator/policy":                {layer: deliveryLayer, pure: true, visible: "coordinator"},
 	"coordinator/internal/configdiff":   {layer: deliveryLayer, pure: true, visible: "coordinator"},
 	"coordinator/internal/provenance":   {layer: deliveryLayer, pure: true, visible: "coordinator"},
+	"coordinator/internal/preview":      {layer: deliveryLayer, visible: "coordinator"},
+	"coordinator/internal/branchpolicy": {layer: deliveryLayer, visible: "coordinator"},
 	"coordinator/internal/lineage":      {layer: deliveryLayer, visible: "coordinator", may: []string{"shared/expr"}},
 	"coordinator/internal/contributors": {layer: deliveryLayer, visible: "coordinator"},
 	"coordinator/internal/registry":     {layer: deliveryLayer, visible: "coordinator", may: []string{"internal/history", "shared/objectstore"}},

@@ -92,6 +92,22 @@ func stillBlocked(v *state.View, s *service.Service, limits *service.EgressLimit
 	return list
 }
 
+// externalPeerState returns ServicePeer.state for the URL of an external peer, and the policy that causes it.
+func externalPeerState(limits *service.EgressLimits, url string) (peerState, by string) {
+	for _, bound := range limits.Bounds {
+		allowed, certain := bound.Egress.AllowsURL(url)
+		switch {
+		case allowed:
+		case certain:
+			return "refused", bound.Policy
+		default:
+			peerState = "restricted"
+			by = bound.Policy
+		}
+	}
+	return peerState, by
+}
+
 // egress names the rules that a policy cuts, and the connections that were blocked since a deployment began.
 func (w *serviceWarnings) egress(v *state.View, s *service.Service, d *service.Deployment) {
 	limits := egressToShow(v, s)
@@ -100,6 +116,15 @@ func (w *serviceWarnings) egress(v *state.View, s *service.Service, d *service.D
 			if bound := limits.Exceeded(rule); bound != nil {
 				w.add("egress_bounded", "the egress rule %s exceeds %s, so a part of it has no effect", rule, bound.Policy)
 			}
+		}
+	}
+	for _, p := range d.Config.Peers {
+		if p.URL == "" {
+			continue
+		}
+		peerState, by := externalPeerState(limits, p.URL)
+		if peerState == "refused" {
+			w.add("egress_bounded", "%s refuses calls to the external peer %s; ask an administrator to allow its address in the policy", by, p.Name)
 		}
 	}
 	before := previousDeployment(v, d)

@@ -84,6 +84,7 @@ func (a *API) services() http.Handler {
 	mux.mount(slipwayv1connect.NewOwnershipServiceHandler(ownershipService{a}, opts...))
 	mux.mount(slipwayv1connect.NewServiceMapServiceHandler(serviceMapService{a}, opts...))
 	mux.mount(slipwayv1connect.NewRemovalServiceHandler(removalService{a}, opts...))
+	mux.mount(slipwayv1connect.NewPreviewServiceHandler(previewService{a}, opts...))
 	mux.mount(slipwayv1connect.NewFleetServiceHandler(fleetService{a}, opts...))
 	mux.mount(slipwayv1connect.NewVariableServiceHandler(variableService{a}, opts...))
 	mux.mount(slipwayv1connect.NewSecretServiceHandler(secretService{a}, opts...))

@@ -57,7 +57,14 @@ func (s policyService) ApplyPolicy(ctx context.Context, req *pb.ApplyPolicyReque
 	res := &pb.ApplyPolicyResponse{Warnings: messages(problems), Changed: current == nil || current.Text != req.GetText()}
 	res.Warnings = append(res.Warnings, unguardedWarnings(s.api.cfg.Store.View(), p, req.GetFile())...)
 	res.Warnings = append(res.Warnings, egressWarnings(s.api.cfg.Store.View(), p, req.GetFile())...)
+	trial := s.api.copyState()
+	err = s.api.onCopy(trial).propose(ctx, "", &state.ApplyPolicy{Policy: *p, Text: req.GetText()})
+	if err != nil {
+		return nil, err
+	}
+	visible := s.api.cfg.Caller(ctx).knows
 	if req.GetDryRun() {
+		res.Effects = renderDependents(trial.Effects(ctx, visible))
 		res.Policy = renderPolicy(&policy.Revision{Policy: p, Text: req.GetText()})
 		return res, nil
 	}
@@ -69,6 +76,9 @@ func (s policyService) ApplyPolicy(ctx context.Context, req *pb.ApplyPolicyReque
 		return nil, ci.Errorf(ci.Conflict, "policy %s was stored and has since been removed", p.Name)
 	}
 	res.Policy = renderPolicy(stored)
+	if res.GetChanged() { // after the policy is stored, so that a slow forge cannot delay a freeze
+		res.Effects = renderDependents(trial.Effects(ctx, visible))
+	}
 	return res, nil
 }
 

@@ -109,6 +109,7 @@ func (s promotionService) PlanPromotion(ctx context.Context, req *pb.PlanPromoti
 	res.Refusal, res.CanBreakGlass = cmp.Or(s.a.cannotOperate(ctx, request.Key), plan.Refusal()), s.a.canBreakGlass(ctx, request)
 	res.ReleaseFailure = pipeline.ResultsOf(v, r.Service).Failure(r.ID)
 	res.Warnings = append(res.Warnings, defaultWarning(req, r.Name(), res.GetReleaseFailure())...)
+	res.Warnings = append(res.Warnings, planEffects(v, request.Key, plan)...)
 	if plan.Open != nil {
 		res.Promotion = plan.Open.ID
 	}

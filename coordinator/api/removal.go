@@ -8,6 +8,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -16,26 +17,32 @@ import (
 type removalService struct{ a *API }
 
 func renderRemoval(name string, dependents []state.Dependent) *pb.RemovalPlan {
-	plan := &pb.RemovalPlan{Name: name}
+	return &pb.RemovalPlan{Name: name, Dependents: renderDependents(dependents)}
+}
+
+func renderDependents(dependents []state.Dependent) (list []*pb.Dependent) {
 	for _, d := range dependents {
-		plan.Dependents = append(plan.Dependents, &pb.Dependent{Effect: string(d.Effect), Kind: d.Kind, Name: valid(d.Name), Detail: valid(d.Detail)})
+		list = append(list, &pb.Dependent{Effect: string(d.Effect), Kind: d.Kind, Name: valid(d.Name), Detail: valid(d.Detail)})
 	}
-	return plan
+	return list
 }
 
 // GetServiceRemovalPlan lists what depends on a service.
 func (s removalService) GetServiceRemovalPlan(ctx context.Context, req *pb.GetServiceRemovalPlanRequest) (*pb.RemovalPlan, error) {
 	v := s.a.cfg.Store.View()
-	name, _, err := s.a.findServiceName(ctx, v, req.GetTenant(), req.GetService())
+	name, tenant, err := s.a.findServiceName(ctx, v, req.GetTenant(), req.GetService())
 	if err != nil {
 		return nil, err
 	}
+	var removal state.Op = &state.RetireService{Tenant: tenant, Service: name, Force: true}
 	if req.GetEnvironment() != "" {
 		if _, err := findEnvironment(v, req.GetEnvironment()); err != nil {
 			return nil, err
 		}
+		removal = &state.RemoveService{Key: service.Key{Environment: req.GetEnvironment(), Service: name}, KeepOwned: true}
 	}
-	return renderRemoval(name, state.ServiceDependents(v, name, req.GetEnvironment())), nil
+	dependents := state.ServiceDependents(v, name, req.GetEnvironment())
+	return renderRemoval(name, s.a.withGateEffects(ctx, dependents, removal)), nil
 }
 
 // RetireService removes a service everywhere, and returns what that has affected.
@@ -124,7 +131,8 @@ func (s removalService) GetTenantRemovalPlan(ctx context.Context, req *pb.GetTen
 	if err != nil {
 		return nil, err
 	}
-	return renderRemoval(string(t.ID), state.TenantDependents(s.a.cfg.Store.View(), t.ID, time.Now())), nil
+	dependents := state.TenantDependents(s.a.cfg.Store.View(), t.ID, time.Now())
+	return renderRemoval(string(t.ID), s.a.withGateEffects(ctx, dependents, &state.DeleteTenant{Tenant: t.ID})), nil
 }
 
 // DeleteTenant deletes a tenant, and returns what that has affected.

@@ -101,6 +101,21 @@ func (s repoService) ListRepos(ctx context.Context, req *pb.ListReposRequest) (*
 
 // UnlinkRepo removes a link.
 func (s repoService) UnlinkRepo(ctx context.Context, req *pb.UnlinkRepoRequest) (*pb.UnlinkRepoResponse, error) {
+	v := s.a.cfg.Store.View()
+	link, err := s.unlink(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	res := &pb.UnlinkRepoResponse{Repo: repoMessage(v, link)}
+	warning := s.a.cfg.Links.RemoveWebhook(ctx, link)
+	if warning != "" {
+		res.Warnings = []string{valid(warning)}
+	}
+	return res, nil
+}
+
+// unlink removes a link from the state and returns it. It does not call the forge, so that a preview can use it.
+func (s repoService) unlink(ctx context.Context, req *pb.UnlinkRepoRequest) (*ci.Repo, error) {
 	if req.GetRepo() == "" {
 		return nil, ci.FieldErrorf(ci.Invalid, "repo", "name the repository to unlink")
 	}
@@ -115,15 +130,7 @@ func (s repoService) UnlinkRepo(ctx context.Context, req *pb.UnlinkRepoRequest) 
 		}
 		return nil, ci.FieldErrorf(ci.Invalid, "repo", "%s has several links; choose one by its id, --tenant or --path: %s", repos[0].Name, names(choices))
 	}
-	res := &pb.UnlinkRepoResponse{Repo: repoMessage(s.a.cfg.Store.View(), repos[0])}
-	warning, err := s.a.cfg.Links.Unlink(ctx, s.a.cfg.Caller(ctx).Actor, repos[0])
-	if err != nil {
-		return nil, err
-	}
-	if warning != "" {
-		res.Warnings = []string{valid(warning)}
-	}
-	return res, nil
+	return repos[0], s.a.propose(ctx, "", &state.UnlinkRepo{ID: repos[0].ID})
 }
 
 // ListDeliveries lists recent events and their outcomes.

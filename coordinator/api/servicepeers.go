@@ -23,7 +23,8 @@ func renderCalls(v *state.View, who Caller, s *service.Service) (calls []*pb.Ser
 		m := &pb.ServicePeer{Name: p.Name, Kind: "service", Environment: target.Environment, State: "unavailable"}
 		switch peer := v.Route(target); {
 		case address != "":
-			m.Kind, m.State = "external", ""
+			m.Kind = "external"
+			m.State, m.Policy = externalPeerState(egressToShow(v, s), address)
 			if u, err := url.Parse(address); err == nil {
 				m.Host = u.Host
 			}

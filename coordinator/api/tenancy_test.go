@@ -57,6 +57,7 @@ var crossings = map[string]crossing{
 	"RemovalService/RetireService":         {`{"service":"shop-api"}`, notFound},
 	"RemovalService/ReinstateService":      {`{"tenant":"shop","service":"shop-api"}`, notFound},
 	"RemovalService/ListRetiredServices":   {`{"tenant":"shop"}`, notFound},
+	"PreviewService/PreviewChange":         {`{"cancel_promotion":{"id":"p-shop"}}`, notFound},
 	"RemovalService/GetUserRemovalPlan":    {`{"user":"u"}`, governs},
 	"RemovalService/GetTenantRemovalPlan":  {`{"tenant":"shop"}`, governs},
 	"RemovalService/DeleteTenant":          {`{"tenant":"shop","confirm":"shop"}`, governs},

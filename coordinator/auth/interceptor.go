@@ -152,6 +152,11 @@ func (i *Interceptor) slowed(from string, why error) error {
 	return why
 }
 
+// Authorize returns the context in which the authenticated caller of ctx would call another method, or why that is forbidden.
+func (i *Interceptor) Authorize(ctx context.Context, method string) (context.Context, error) {
+	return allow(ctx, method, From(ctx))
+}
+
 // allow checks the role, and adds the caller to the context.
 func allow(ctx context.Context, method string, p Principal) (context.Context, error) {
 	need := PermissionOf(method)

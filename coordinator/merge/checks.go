@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/internal/branchpolicy"
 	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
 	evaluate "github.com/slipway-ci/slipway/coordinator/policy"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -48,7 +49,7 @@ func (w *pull) isRequired(v *state.View, run *ci.Run, branch string) bool {
 		return false
 	}
 	link := state.LinkOf(v, run)
-	return link != nil && requires(reviewPolicies(v.Policies(link.Tenant), link, branch), link, run.Trigger.File)
+	return link != nil && requires(branchpolicy.Select(v.Policies(link.Tenant), link, branch), link, run.Trigger.File)
 }
 
 // links returns the links that answer for a requirement: the tenant's, or those with the directory that the name starts with.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/internal/branchpolicy"
 	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/merge/sequence"
@@ -238,7 +239,7 @@ func (r *repository) inputs(v *state.View) map[int]*inputs {
 			}
 			applicable, ok := byBase[h.Pull.BaseBranch]
 			if !ok {
-				applicable = reviewPolicies(v.Policies(link.Tenant), link, h.Pull.BaseBranch)
+				applicable = branchpolicy.Select(v.Policies(link.Tenant), link, h.Pull.BaseBranch)
 				byBase[h.Pull.BaseBranch] = applicable
 			}
 			in := found[h.Pull.Number]

@@ -9,29 +9,19 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/internal/branchpolicy"
 	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/merge/sequence"
 	evaluate "github.com/slipway-ci/slipway/coordinator/policy"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/policy"
 )
 
-func reviewPolicies(all []*policy.Policy, link *ci.Repo, branch string) []*policy.Policy {
-	protected := decide.Trust(link, &ci.Head{Ref: forge.BranchPrefix + branch}) == ci.TrustProtected
-	var selected []*policy.Policy
-	for _, name := range append([]string{link.Name}, link.FormerNames...) { // a rename must not end a policy
-		target := evaluate.Target{Tenant: link.Tenant, Repo: name, Branch: branch, Protected: protected}
-		selected = append(selected, evaluate.ReviewPolicies(all, target)...)
-	}
-	return slices.DeleteFunc(slices.Clone(all), func(p *policy.Policy) bool { return !slices.Contains(selected, p) })
-}
-
 // policies returns the review policies of all tenants for a base branch.
 func (r *repository) policies(v *state.View, branch string) (applicable []*policy.Policy) {
 	for _, link := range v.Links(r.link) {
-		applicable = append(applicable, reviewPolicies(v.Policies(link.Tenant), link, branch)...)
+		applicable = append(applicable, branchpolicy.Select(v.Policies(link.Tenant), link, branch)...)
 	}
 	return applicable
 }
@@ -164,7 +154,7 @@ func (w *pull) verdict(ctx context.Context, pr forge.PullRequest, base string, p
 		in.Untrusted = in.Untrusted || pr.Fork && (!h.Open() || h.Commit != pr.HeadCommit || h.Pull.ApprovedBy == "")
 	}
 	for _, link := range repoLinks {
-		policies := reviewPolicies(v.Policies(link.Tenant), link, pr.BaseBranch)
+		policies := branchpolicy.Select(v.Policies(link.Tenant), link, pr.BaseBranch)
 		in.Checks = map[string]evaluate.Check{}
 		for _, p := range policies {
 			for _, name := range p.Review.Checks {

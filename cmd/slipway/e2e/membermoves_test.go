@@ -180,6 +180,16 @@ var memberMoves = map[string]func(*model){
 			m.call("FleetService/RemoveCaches", args{"key": key})
 		}
 	},
+	"PreviewService/PreviewChange": func(m *model) {
+		for _, change := range []args{
+			{"block_release": args{"service": "api", "release": "r1", "reason": "text"}},
+			{"cancel_promotion": args{"id": pick(m, m.promotions(true)...)}},
+			{"remove_policy": args{"name": "production", "cluster": true}},
+			{"remove_secret": args{"name": "DB", "environment": "prod"}},
+		} {
+			m.call("PreviewService/PreviewChange", change)
+		}
+	},
 	"SessionService/SignOut": func(m *model) {
 		m.call("SessionService/SignOut", nil)
 		m.token = m.signIn(forgetest.Writer)

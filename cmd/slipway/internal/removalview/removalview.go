@@ -32,7 +32,7 @@ func Print(env *cli.Env, plan *pb.RemovalPlan) error {
 			_, err := fmt.Fprintf(env.Out, "nothing depends on %s\n", plan.GetName())
 			return err
 		}
-		return table(env.Out, plan)
+		return Table(env.Out, plan.GetDependents())
 	})
 }
 
@@ -41,7 +41,7 @@ func Show(env *cli.Env, plan *pb.RemovalPlan) error {
 	if len(plan.GetDependents()) == 0 {
 		return nil
 	}
-	return table(env.Err, plan)
+	return Table(env.Err, plan.GetDependents())
 }
 
 // Confirm shows a plan, also with --yes, and asks whether to continue.
@@ -62,9 +62,10 @@ func Count(plan *pb.RemovalPlan, effect string) (n int) {
 	return n
 }
 
-func table(w io.Writer, plan *pb.RemovalPlan) error {
+// Table prints one row for each dependent.
+func Table(w io.Writer, dependents []*pb.Dependent) error {
 	var rows [][]string
-	for _, d := range plan.GetDependents() {
+	for _, d := range dependents {
 		rows = append(rows, []string{d.GetEffect(), d.GetKind(), d.GetName(), d.GetDetail()})
 	}
 	return render.Table(w, []string{"EFFECT", "KIND", "NAME", "DETAIL"}, rows)

@@ -11,6 +11,7 @@ import (
 
 	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/id"
 )
@@ -259,10 +260,15 @@ terminal it asks for confirmation.`,
 			if err != nil {
 				return err
 			}
-			if err := confirmRemoval(cmd.Context(), env, args[0]); err != nil {
+			req := &pb.RemoveAgentRequest{Agent: args[0], Reason: reason}
+			change := &pb.PreviewChangeRequest{Change: &pb.PreviewChangeRequest_RemoveAgent{RemoveAgent: req}}
+			if previewview.DryRun(cmd) {
+				return previewview.Print(cmd, env, change)
+			}
+			if err := confirmRemoval(cmd, env, args[0], change); err != nil {
 				return err
 			}
-			res, err := ids.RemoveAgent(cmd.Context(), &pb.RemoveAgentRequest{Agent: args[0], Reason: reason})
+			res, err := ids.RemoveAgent(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
@@ -278,7 +284,7 @@ terminal it asks for confirmation.`,
 		},
 	}
 	cmd.Flags().StringVarP(&reason, "message", "m", "", "`REASON` for the audit log")
-	return cmd
+	return previewview.WithDryRun(cmd)
 }
 
 // pauseCommand is a drain without an end in mind: the cluster knows no difference.

@@ -7,7 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
 	"github.com/slipway-ci/slipway/internal/retry"
@@ -85,7 +88,8 @@ func awaitMoves(ctx context.Context, env *cli.Env, a *pb.Agent) error {
 }
 
 // confirmRemoval names the volumes of an agent, and asks if there is a terminal. The removal deletes none of them.
-func confirmRemoval(ctx context.Context, env *cli.Env, name string) error {
+func confirmRemoval(cmd *cobra.Command, env *cli.Env, name string, change *pb.PreviewChangeRequest) error {
+	ctx := cmd.Context()
 	cl, err := env.Client()
 	if err != nil {
 		return err
@@ -114,5 +118,5 @@ func confirmRemoval(ctx context.Context, env *cli.Env, name string) error {
 	if in, ok := env.In.(*os.File); !ok || !render.IsTerminal(in) {
 		return nil
 	}
-	return env.Confirm(ctx, "remove agent "+name+" without `slipway agent drain --move-data`")
+	return previewview.Confirm(cmd, env, change, "remove agent "+name+" without `slipway agent drain --move-data`")
 }

@@ -87,7 +87,7 @@ keep both. See docs/operate/runbooks.md.`,
 			if err != nil {
 				return err
 			}
-			if err := env.Confirm(cmd.Context(), "replace the audit signing key"); err != nil {
+			if err := env.Confirm(cmd.Context(), "replace the audit signing key, so that later exports verify only with the new one"); err != nil {
 				return err
 			}
 			if _, err := cluster.RotateKeys(cmd.Context(), &pb.RotateKeysRequest{What: "audit"}); err != nil {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
@@ -143,10 +144,14 @@ For a service with tls: auto, a new one is ordered. This needs the tenant's admi
 			if err != nil {
 				return err
 			}
-			if err := env.Confirm(cmd.Context(), "delete the certificate for "+args[1]+" in "+args[0]); err != nil {
+			req.Tenant, req.Environment, req.Name = env.Tenant, args[0], args[1]
+			change := &pb.PreviewChangeRequest{Change: &pb.PreviewChangeRequest_RemoveCertificate{RemoveCertificate: &req}}
+			if previewview.DryRun(cmd) {
+				return previewview.Print(cmd, env, change)
+			}
+			if err := previewview.Confirm(cmd, env, change, "delete the certificate for "+args[1]+" in "+args[0]); err != nil {
 				return err
 			}
-			req.Tenant, req.Environment, req.Name = env.Tenant, args[0], args[1]
 			res, err := api.RemoveCertificate(cmd.Context(), &req)
 			if err != nil {
 				return err
@@ -155,7 +160,7 @@ For a service with tls: auto, a new one is ordered. This needs the tenant's admi
 		},
 	}
 	cmd.Flags().BoolVar(&req.Automatic, "automatic", false, "delete the automatic certificate, if an uploaded one has the same name")
-	return cmd
+	return previewview.WithDryRun(cmd)
 }
 
 func retryCommand(env *cli.Env) *cobra.Command {

@@ -106,7 +106,7 @@ cluster cannot know which of them were used. See docs/operate/backup.md.`,
 				return fmt.Errorf("cannot restore: %w", err)
 			}
 			defer func() { _ = f.Close() }()
-			if err := env.Confirm(cmd.Context(), "replace the present state by that in "+args[0]); err != nil {
+			if err := env.Confirm(cmd.Context(), "replace the present state by that in "+args[0]+", and lose all later runs, releases, approvals and settings"); err != nil {
 				return err
 			}
 			cl, err := service(env)

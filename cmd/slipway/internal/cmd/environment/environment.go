@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -166,7 +167,7 @@ func printDiff(env *cli.Env, req *pb.DiffEnvironmentsRequest, diffs []*pb.Servic
 }
 
 func removeCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	return previewview.WithDryRun(&cobra.Command{
 		Use:     "rm ENV",
 		Aliases: []string{"remove"},
 		Short:   "Remove an environment that has no services or volumes",
@@ -176,14 +177,19 @@ func removeCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := env.Confirm(cmd.Context(), "remove environment "+args[0]+" and all tenants' secrets for it"); err != nil {
+			req := &pb.RemoveEnvironmentRequest{Name: args[0]}
+			change := &pb.PreviewChangeRequest{Change: &pb.PreviewChangeRequest_RemoveEnvironment{RemoveEnvironment: req}}
+			if previewview.DryRun(cmd) {
+				return previewview.Print(cmd, env, change)
+			}
+			if err := previewview.Confirm(cmd, env, change, "remove environment "+args[0]+" and all tenants' secrets for it"); err != nil {
 				return err
 			}
-			res, err := environments.RemoveEnvironment(cmd.Context(), &pb.RemoveEnvironmentRequest{Name: args[0]})
+			res, err := environments.RemoveEnvironment(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
 			return env.Print(res, args[0], env.Line("removed environment %s", args[0]))
 		},
-	}
+	})
 }

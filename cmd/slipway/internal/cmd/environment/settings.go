@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
@@ -133,7 +134,12 @@ of pools. This needs a cluster administrator.`,
 			if err != nil {
 				return err
 			}
-			res, err := environments.UpdateEnvironment(cmd.Context(), &pb.UpdateEnvironmentRequest{Name: args[0], Settings: settings})
+			req := &pb.UpdateEnvironmentRequest{Name: args[0], Settings: settings}
+			change := &pb.PreviewChangeRequest{Change: &pb.PreviewChangeRequest_UpdateEnvironment{UpdateEnvironment: req}}
+			if previewview.DryRun(cmd) {
+				return previewview.Print(cmd, env, change)
+			}
+			res, err := environments.UpdateEnvironment(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
@@ -142,5 +148,5 @@ of pools. This needs a cluster administrator.`,
 	}
 	o.bind(cmd)
 	cmd.Flags().BoolVar(&o.noTLS, "no-tls", false, "remove the certificate")
-	return cmd
+	return previewview.WithDryRun(cmd)
 }

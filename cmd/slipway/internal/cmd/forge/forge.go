@@ -10,6 +10,7 @@ import (
 
 	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
@@ -128,7 +129,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 }
 
 func removeCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	return previewview.WithDryRun(&cobra.Command{
 		Use:   "rm FORGE",
 		Short: "Remove a forge that no linked repository uses",
 		Args:  cli.Exactly(1, "a forge"),
@@ -137,7 +138,12 @@ func removeCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			res, err := forges.RemoveForge(cmd.Context(), &pb.RemoveForgeRequest{Name: args[0]})
+			req := &pb.RemoveForgeRequest{Name: args[0]}
+			change := &pb.PreviewChangeRequest{Change: &pb.PreviewChangeRequest_RemoveForge{RemoveForge: req}}
+			if previewview.DryRun(cmd) {
+				return previewview.Print(cmd, env, change)
+			}
+			res, err := forges.RemoveForge(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
@@ -146,5 +152,5 @@ func removeCommand(env *cli.Env) *cobra.Command {
 				return err
 			})
 		},
-	}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
@@ -97,7 +98,12 @@ func removeCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			res, err := members.RemoveRoleBinding(cmd.Context(), &pb.RemoveRoleBindingRequest{Tenant: tenant, AllTenants: o.allTenants, User: user, Group: o.group})
+			req := &pb.RemoveRoleBindingRequest{Tenant: tenant, AllTenants: o.allTenants, User: user, Group: o.group}
+			change := &pb.PreviewChangeRequest{Change: &pb.PreviewChangeRequest_RemoveRoleBinding{RemoveRoleBinding: req}}
+			if previewview.DryRun(cmd) {
+				return previewview.Print(cmd, o.env, change)
+			}
+			res, err := members.RemoveRoleBinding(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
@@ -105,7 +111,7 @@ func removeCommand(o *options) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&o.group, "group", "", "remove the group `PROVIDER:GROUP` instead of a user")
-	return cmd
+	return previewview.WithDryRun(cmd)
 }
 
 func listCommand(o *options) *cobra.Command {

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
@@ -71,6 +72,10 @@ It needs the role admin in the tenant.`,
 				return err
 			}
 			req.Tenant = env.Tenant
+			change := &pb.PreviewChangeRequest{Change: &pb.PreviewChangeRequest_ReleaseOwned{ReleaseOwned: req}}
+			if previewview.DryRun(cmd) {
+				return previewview.Print(cmd, env, change)
+			}
 			res, err := client.ReleaseOwned(cmd.Context(), req)
 			if err != nil {
 				return err
@@ -85,5 +90,5 @@ It needs the role admin in the tenant.`,
 	}
 	cmd.Flags().StringVar(&req.Name, "name", "", "release only the one with this `NAME`")
 	cmd.Flags().StringVar(&req.Kind, "kind", "", "release only those of this `KIND`: secret, volume or host")
-	return cmd
+	return previewview.WithDryRun(cmd)
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/removalview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
@@ -52,7 +54,7 @@ all tenants. Otherwise the policy belongs to the tenant.`,
 		Args:    cli.AtMost(0),
 	}
 	cmd.Flags().StringVarP(&req.File, "file", "f", "", "read the policy from `FILE`, or from standard input for -")
-	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "validate the file without storing it")
+	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "validate the file and list its effects, without storing it")
 	clusterFlag(cmd, &req.Cluster)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		var text []byte
@@ -89,13 +91,23 @@ all tenants. Otherwise the policy belongs to the tenant.`,
 			fmt.Fprintf(env.Err, "%s: warning: %s (%s)\n", place, w.GetMessage(), w.GetHint())
 		}
 		p := res.GetPolicy()
+		result := fmt.Sprintf("stored version %d of %s", p.GetVersion(), describe(p))
 		switch {
 		case !res.GetChanged():
-			return env.Print(res, p.GetName(), env.Line("%s is unchanged", describe(p)))
+			result = describe(p) + " is unchanged"
 		case req.GetDryRun():
-			return env.Print(res, p.GetName(), env.Line("%s is valid; nothing was stored", describe(p)))
+			result = describe(p) + " is valid; nothing was stored"
 		}
-		return env.Print(res, p.GetName(), env.Line("stored version %d of %s", p.GetVersion(), describe(p)))
+		return env.Print(res, p.GetName(), func() error {
+			if req.GetDryRun() && len(res.GetEffects()) > 0 { // an older coordinator lists none, whatever the policy does
+				return previewview.Table(env, res.GetEffects(), result)
+			}
+			err := removalview.Show(env, &pb.RemovalPlan{Dependents: res.GetEffects()})
+			if err != nil {
+				return err
+			}
+			return env.Line("%s", result)()
+		})
 	}
 	return cmd
 }
@@ -187,11 +199,15 @@ func removeCommand(env *cli.Env) *cobra.Command {
 			return err
 		}
 		req.Tenant, req.Name = env.Tenant, args[0]
+		change := &pb.PreviewChangeRequest{Change: &pb.PreviewChangeRequest_RemovePolicy{RemovePolicy: req}}
+		if previewview.DryRun(cmd) {
+			return previewview.Print(cmd, env, change)
+		}
 		res, err := policies.RemovePolicy(cmd.Context(), req)
 		if err != nil {
 			return err
 		}
 		return env.Print(res, args[0], env.Line("removed policy %s", args[0]))
 	}
-	return cmd
+	return previewview.WithDryRun(cmd)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/promotionview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
@@ -35,7 +36,7 @@ func Command(env *cli.Env) *cobra.Command {
 	return cli.Noun("promotion", "List, approve and cancel promotions",
 		listCommand(env), showCommand(env), approveCommand(env),
 		cli.NeedsUser(actionCommand(env, "reject", "rejected", "Reject a promotion that waits for approval", reject)),
-		actionCommand(env, "cancel", "canceled", "Withdraw a promotion, stop its rollout, or fail its verification", cancel),
+		previewview.WithDryRun(actionCommand(env, "cancel", "canceled", "Withdraw a promotion, stop its rollout, or fail its verification", cancel)),
 		cli.NeedsUser(actionCommand(env, "review", "reviewed", "Record your review of another user's break-glass promotion", review)))
 }
 
@@ -187,6 +188,10 @@ func actionCommand(env *cli.Env, verb, past, short string, act func(ctx context.
 			p, err := which.find(cmd.Context(), env, c, args[0])
 			if err != nil {
 				return err
+			}
+			if previewview.DryRun(cmd) { // only cancel has the flag
+				req := &pb.CancelPromotionRequest{Id: p.GetId(), Note: note}
+				return previewview.Print(cmd, env, &pb.PreviewChangeRequest{Change: &pb.PreviewChangeRequest_CancelPromotion{CancelPromotion: req}})
 			}
 			p, err = act(cmd.Context(), c, p.GetId(), note)
 			if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
@@ -87,7 +88,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 }
 
 func removeCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	return previewview.WithDryRun(&cobra.Command{
 		Use:     "rm NAME",
 		Aliases: []string{"remove"},
 		Short:   "Remove a provider and end the access of its users",
@@ -97,14 +98,19 @@ func removeCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := env.Confirm(cmd.Context(), "remove provider "+args[0]+" and end the access of its users"); err != nil {
+			req := &pb.RemoveProviderRequest{Name: args[0]}
+			change := &pb.PreviewChangeRequest{Change: &pb.PreviewChangeRequest_RemoveProvider{RemoveProvider: req}}
+			if previewview.DryRun(cmd) {
+				return previewview.Print(cmd, env, change)
+			}
+			if err := previewview.Confirm(cmd, env, change, "remove provider "+args[0]+" and end the access of its users"); err != nil {
 				return err
 			}
-			res, err := providers.RemoveProvider(cmd.Context(), &pb.RemoveProviderRequest{Name: args[0]})
+			res, err := providers.RemoveProvider(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
 			return env.Print(res, args[0], env.Line("removed provider %s", args[0]))
 		},
-	}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/promotionview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -30,6 +31,10 @@ and no promotion or rollback deploys it. Environments that already run it keep r
 			if req.Service, err = serviceview.DefaultService(cmd.Context(), req.GetService()); err != nil {
 				return err
 			}
+			change := &pb.PreviewChangeRequest{Change: &pb.PreviewChangeRequest_BlockRelease{BlockRelease: &req}}
+			if previewview.DryRun(cmd) {
+				return previewview.Print(cmd, env, change)
+			}
 			res, err := client.BlockRelease(cmd.Context(), &req)
 			if err != nil {
 				return err
@@ -43,7 +48,7 @@ and no promotion or rollback deploys it. Environments that already run it keep r
 	}
 	cmd.Flags().StringVarP(&req.Reason, "reason", "m", "", "why the release must not ship, as `TEXT` (required)")
 	serviceview.ServiceFlag(cmd, &req.Service)
-	return cmd
+	return previewview.WithDryRun(cmd)
 }
 
 func unblockCommand(env *cli.Env) *cobra.Command {
@@ -62,6 +67,10 @@ func unblockCommand(env *cli.Env) *cobra.Command {
 			if req.Service, err = serviceview.DefaultService(cmd.Context(), req.GetService()); err != nil {
 				return err
 			}
+			change := &pb.PreviewChangeRequest{Change: &pb.PreviewChangeRequest_UnblockRelease{UnblockRelease: &req}}
+			if previewview.DryRun(cmd) {
+				return previewview.Print(cmd, env, change)
+			}
 			res, err := client.UnblockRelease(cmd.Context(), &req)
 			if err != nil {
 				return err
@@ -71,5 +80,5 @@ func unblockCommand(env *cli.Env) *cobra.Command {
 	}
 	cmd.Flags().StringVarP(&req.Reason, "reason", "m", "", "`TEXT` for the audit log")
 	serviceview.ServiceFlag(cmd, &req.Service)
-	return cmd
+	return previewview.WithDryRun(cmd)
 }

@@ -69,7 +69,7 @@ func remove(ctx context.Context, env *cli.Env, req *pb.DeleteReleasesRequest) (*
 	if err != nil || req.GetDryRun() || len(plan.GetDeleted()) == 0 {
 		return plan, err
 	}
-	err = env.Confirm(ctx, "permanently delete "+deletedNames(plan))
+	err = env.Confirm(ctx, "permanently delete "+deletedNames(plan)+", which no promotion or rollback can then deploy")
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 
 	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
@@ -212,6 +213,10 @@ func unlinkCommand(env *cli.Env) *cobra.Command {
 				return err
 			}
 			req.Tenant, req.Repo = env.Tenant, Address(args[0])
+			change := &pb.PreviewChangeRequest{Change: &pb.PreviewChangeRequest_UnlinkRepo{UnlinkRepo: &req}}
+			if previewview.DryRun(cmd) {
+				return previewview.Print(cmd, env, change)
+			}
 			res, err := repos.UnlinkRepo(cmd.Context(), &req)
 			if err != nil {
 				return err
@@ -225,7 +230,7 @@ func unlinkCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&req.Path, "path", "", "linked directory, if the repository has several links")
-	return cmd
+	return previewview.WithDryRun(cmd)
 }
 
 func deliveriesCommand(env *cli.Env) *cobra.Command {

@@ -126,7 +126,7 @@ confirmation unless you pass --yes.`,
 			if err != nil {
 				return err
 			}
-			if err := env.Confirm(cmd.Context(), "delete the stack of resource "+args[0]); err != nil {
+			if err := env.Confirm(cmd.Context(), "delete the stack of resource "+args[0]+", with all data that its DeletionPolicy does not retain"); err != nil {
 				return err
 			}
 			res, err := resources.RemoveResource(cmd.Context(), &pb.RemoveResourceRequest{Path: args[0], Tenant: env.Tenant})

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -107,7 +108,7 @@ stored: the coordinators assume the role and get a recent login for each step an
 }
 
 func removeCredentialCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	return previewview.WithDryRun(&cobra.Command{
 		Use:     "rm git|registry NAME",
 		Aliases: []string{"remove"},
 		Short:   "Remove a credential",
@@ -117,7 +118,7 @@ func removeCredentialCommand(env *cli.Env) *cobra.Command {
 			if kind != ci.SecretGit && kind != ci.SecretRegistry {
 				return cli.Usagef("the kind of credential is git or registry, not %q", args[0])
 			}
-			return remove(cmd.Context(), env, ci.SecretID{Kind: kind, Name: args[1]}, &cli.Link{})
+			return remove(cmd, env, ci.SecretID{Kind: kind, Name: args[1]}, &cli.Link{})
 		},
-	}
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
@@ -42,7 +43,7 @@ tenants' services lose such names immediately.`,
 }
 
 func releaseCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	return previewview.WithDryRun(&cobra.Command{
 		Use:     "release DOMAIN",
 		Short:   "End the reservation of a domain",
 		Example: `  slipway tenant domain release shop.example.com`,
@@ -52,7 +53,12 @@ func releaseCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			res, err := domains.ReleaseDomain(cmd.Context(), &pb.ReleaseDomainRequest{Domain: args[0]})
+			req := &pb.ReleaseDomainRequest{Domain: args[0]}
+			change := &pb.PreviewChangeRequest{Change: &pb.PreviewChangeRequest_ReleaseDomain{ReleaseDomain: req}}
+			if previewview.DryRun(cmd) {
+				return previewview.Print(cmd, env, change)
+			}
+			res, err := domains.ReleaseDomain(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
@@ -61,7 +67,7 @@ func releaseCommand(env *cli.Env) *cobra.Command {
 				return err
 			})
 		},
-	}
+	})
 }
 
 func domainListCommand(env *cli.Env) *cobra.Command {

@@ -7,6 +7,7 @@ import (
 
 	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -43,7 +44,12 @@ func setGrant(env *cli.Env, held bool, result string, cmd *cobra.Command) *cobra
 			return err
 		}
 		grants := slipway.Service(client, slipwayv1connect.NewGrantServiceClient)
-		res, err := grants.SetGrant(cmd.Context(), &pb.SetGrantRequest{Tenant: args[0], Grant: args[1], Held: held})
+		req := &pb.SetGrantRequest{Tenant: args[0], Grant: args[1], Held: held}
+		change := &pb.PreviewChangeRequest{Change: &pb.PreviewChangeRequest_SetGrant{SetGrant: req}}
+		if previewview.DryRun(cmd) {
+			return previewview.Print(cmd, env, change)
+		}
+		res, err := grants.SetGrant(cmd.Context(), req)
 		if err != nil {
 			return err
 		}
@@ -52,7 +58,7 @@ func setGrant(env *cli.Env, held bool, result string, cmd *cobra.Command) *cobra
 			return err
 		})
 	}
-	return cmd
+	return previewview.WithDryRun(cmd)
 }
 
 // grantsOf lists all grants of a tenant.
