@@ -18,8 +18,10 @@ inputs:
       - ../../../proto/slipway/v1/images.proto
       - ../../../proto/slipway/v1/merge.proto
       - ../../../proto/slipway/v1/metrics.proto
+      - ../../../proto/slipway/v1/notifications.proto
       - ../../../proto/slipway/v1/overview.proto
       - ../../../proto/slipway/v1/policy.proto
+      - ../../../proto/slipway/v1/preview.proto
       - ../../../proto/slipway/v1/processes.proto
       - ../../../proto/slipway/v1/promotions.proto
       - ../../../proto/slipway/v1/releases.proto

@@ -1,18 +1,9 @@
 import type { ReactNode } from "react";
 import type { RemovalPlan } from "@proto/removal_pb";
-import type { Tone } from "@/lib/states";
 import { FormDialog } from "./Dialog";
+import { Effects } from "./Effects";
 import { Input, type Values } from "./Form";
 import { Loaded, type Query } from "./States";
-import { Badge, WithCode } from "./Status";
-import { Table } from "./Table";
-
-const effects: Record<string, { title: string; tone: Tone }> = {
-  blocks: { title: "Blocks", tone: "danger" },
-  breaks: { title: "Breaks", tone: "danger" },
-  ends: { title: "Ends", tone: "warning" },
-  stays: { title: "Stays", tone: "neutral" },
-};
 
 interface Props {
   verb: string;
@@ -34,32 +25,7 @@ export function RemovalDialog({ verb, name, plan, children, ...dialog }: Props) 
   return (
     <FormDialog title={`${verb} ${name}?`} submit={verb} danger disabled={!plan.data || blocked} {...dialog}>
       <Loaded query={plan}>
-        {({ dependents }) =>
-          dependents.length === 0 ? (
-            <p>Nothing depends on {name}.</p>
-          ) : (
-            <Table
-              rows={dependents}
-              rowKey={(_, index) => String(index)}
-              columns={[
-                { title: "Effect", cell: ({ effect }) => <Badge tone={effects[effect]?.tone}>{effects[effect]?.title ?? effect}</Badge> },
-                {
-                  title: "Dependent",
-                  cell: (row) => (
-                    <div className="lines">
-                      <strong>
-                        {row.kind} {row.name}
-                      </strong>
-                      <small>
-                        <WithCode text={row.detail} />
-                      </small>
-                    </div>
-                  ),
-                },
-              ]}
-            />
-          )
-        }
+        {({ dependents }) => (dependents.length === 0 ? <p>Nothing depends on {name}.</p> : <Effects rows={dependents} />)}
       </Loaded>
       {!blocked && children}
       {!blocked && <Input name="reason" label="Reason" hint="For the audit log." />}

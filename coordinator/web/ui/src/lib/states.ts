@@ -23,6 +23,7 @@ const tones: Record<string, Tone> = {
   completed: "success",
   down: "danger",
   unhealthy: "danger",
+  restricted: "warning",
   degraded: "warning",
   restarting: "warning",
   deploying: "active",

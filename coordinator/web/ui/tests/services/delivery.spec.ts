@@ -66,7 +66,10 @@ test("a change goes from a pull request to production and is rolled back", async
       await check(page, "policy");
       await link(page, "Policies").click();
       await button(page, "Add policy").click();
-      await submitDialog(page, "Apply", { "Policy file": reviewPolicy });
+      await page.getByLabel("Policy file").fill(reviewPolicy);
+      await button(page, "Apply").click();
+      await expect(page.getByRole("dialog")).toContainText("the review policies of main change");
+      await submitDialog(page, "Apply with these effects");
       await link(page, "Policies").click();
       await expect(page.getByRole("row", { name: "Merging" })).toContainText("review");
       await check(page, "policies");

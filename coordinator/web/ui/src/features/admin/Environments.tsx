@@ -3,13 +3,15 @@ import { Layers, Pencil, Plus } from "lucide-react";
 import { useState } from "react";
 import { type Environment, EnvironmentService } from "@proto/hosting_pb";
 import { IdentityService } from "@proto/identity_pb";
+import { PreviewService } from "@proto/preview_pb";
 import { act } from "@/api/action";
 import { live } from "@/api/client";
 import { Button } from "@/components/Button";
-import { FormDialog, useDialog } from "@/components/Dialog";
+import { useDialog } from "@/components/Dialog";
 import { Checkbox, Input, Select, type Values } from "@/components/Form";
 import { Card } from "@/components/Layout";
 import { RemoveButton } from "@/components/RemoveButton";
+import { ReviewedFormDialog } from "@/components/ReviewedFormDialog";
 import { Empty, Loaded } from "@/components/States";
 import { Badge, Callout, WithCode } from "@/components/Status";
 import { Table } from "@/components/Table";
@@ -82,6 +84,7 @@ export function Environments() {
                         verb="Remove"
                         name={environment.name}
                         consequence="Only an environment without services can be removed."
+                        change={{ case: "removeEnvironment", value: { name: environment.name } }}
                         onConfirm={() => act(EnvironmentService.method.removeEnvironment, { name: environment.name })}
                       />
                     </div>
@@ -106,7 +109,7 @@ interface DialogProps {
 function EnvironmentDialog({ environment, onSaved, onClose }: DialogProps) {
   const pools = useQuery(IdentityService.method.listPools, {}).data?.pools ?? [];
   const chosen = environment?.pools ?? ["default"];
-  const save = async (values: Values) => {
+  const settingsOf = (values: Values) => {
     const settings = {
       tier: values("tier"),
       domain: values("domain").trim() || undefined,
@@ -115,17 +118,27 @@ function EnvironmentDialog({ environment, onSaved, onClose }: DialogProps) {
       pools: pools.map(({ name }) => name).filter((name) => values(`pool ${name}`)),
     };
     if (settings.pools.length === 0) throw new Error("choose at least one pool");
+    return settings;
+  };
+  const preview = async (values: Values) => {
+    if (!environment) return [];
+    const value = { name: environment.name, settings: settingsOf(values) };
+    return (await act(PreviewService.method.previewChange, { change: { case: "updateEnvironment", value } })).effects;
+  };
+  const save = async (values: Values) => {
+    const settings = settingsOf(values);
     const { warnings } = environment
       ? await act(EnvironmentService.method.updateEnvironment, { name: environment.name, settings })
       : await act(EnvironmentService.method.createEnvironment, { name: values("name").trim(), settings });
     onSaved(warnings);
   };
   return (
-    <FormDialog
+    <ReviewedFormDialog
       title={environment ? `Change ${environment.name}` : "Create an environment"}
       description="Policies can select environments by their tier."
       submit={environment ? "Save" : "Create environment"}
       disabled={pools.length === 0}
+      preview={preview}
       onSubmit={save}
       onClose={onClose}
     >
@@ -159,6 +172,6 @@ function EnvironmentDialog({ environment, onSaved, onClose }: DialogProps) {
         defaultChecked={environment?.externalTls}
         hint="The services’ URLs then use HTTPS, and Slipway orders no certificates."
       />
-    </FormDialog>
+    </ReviewedFormDialog>
   );
 }

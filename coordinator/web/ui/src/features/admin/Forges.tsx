@@ -63,6 +63,7 @@ export function Forges() {
                         verb="Remove"
                         name={forge.name}
                         consequence="Only a forge without linked repositories can be removed."
+                        change={{ case: "removeForge", value: { name: forge.name } }}
                         onConfirm={() => act(ForgeService.method.removeForge, { name: forge.name })}
                       />
                     </div>

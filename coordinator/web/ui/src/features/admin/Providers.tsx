@@ -56,6 +56,7 @@ export function Providers() {
                         verb="Remove"
                         name={provider.name}
                         consequence="Its users lose access immediately. That includes you, if you signed in through it."
+                        change={{ case: "removeProvider", value: { name: provider.name } }}
                         onConfirm={() => act(ProviderService.method.removeProvider, { name: provider.name })}
                       />
                     </div>

@@ -37,7 +37,8 @@ export function Tile({ node, href, onPoint, className = "", style }: Props) {
     );
   }
   const Icon = kind === "external" ? Globe : kind === "database" ? Database : Box;
-  const detail = kind === "external" ? "External" : (stateTexts[state] ?? words(state));
+  const external = state ? `${words(state)} by a policy` : "External";
+  const detail = kind === "external" ? external : (stateTexts[state] ?? words(state));
   return (
     <div title={`${name}: ${detail}`} {...shared}>
       <Icon size={16} />

@@ -35,7 +35,8 @@ export function buildGraph(services: MappedService[], environment: string): Serv
       const name = peer.service || peer.host || peer.name;
       const elsewhere = peer.environment === environment ? "" : peer.environment;
       // Each caller has its own databases, and its own view of a peer that is not on the map.
-      const owner = peer.kind === "external" ? "" : from;
+      // Callers share an external host, unless their policies treat it differently.
+      const owner = peer.kind === "external" ? peer.state : from;
       const onMap = peer.service !== "" && !elsewhere && nodes.has(name);
       const to = onMap ? name : `${peer.kind} ${owner} ${name} ${elsewhere}`;
       if (!nodes.has(to)) nodes.set(to, { id: to, name, kind: peer.kind, state: peer.state, environment: elsewhere });

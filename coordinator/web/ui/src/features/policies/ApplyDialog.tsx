@@ -3,8 +3,8 @@ import { useLocation } from "wouter";
 import { type Policy, PolicyService } from "@proto/policy_pb";
 import { act } from "@/api/action";
 import { useSession } from "@/app/session";
-import { FormDialog } from "@/components/Dialog";
 import { Select, TextArea, type Values } from "@/components/Form";
+import { ReviewedFormDialog } from "@/components/ReviewedFormDialog";
 import { toast, warn } from "@/components/Toasts";
 import { paths } from "@/lib/paths";
 
@@ -25,17 +25,20 @@ export function ApplyDialog({ policy, onClose }: { policy?: Policy; onClose: () 
   const [, navigate] = useLocation();
   const scopes = useManagedScopes();
   const [tenant, setTenant] = useState(policy?.tenant ?? scopes[0] ?? "");
+  const request = (values: Values) => ({ tenant, cluster: !tenant, text: values("text"), file: "policy.yaml" });
+  const preview = async (values: Values) => (await act(PolicyService.method.applyPolicy, { ...request(values), dryRun: true })).effects;
   const apply = async (values: Values) => {
-    const response = await act(PolicyService.method.applyPolicy, { tenant, cluster: !tenant, text: values("text"), file: "policy.yaml" });
+    const response = await act(PolicyService.method.applyPolicy, request(values));
     if (!response.changed) toast("The current version already has this text.");
     warn({ warnings: response.warnings.map(({ line, message }) => (line > 0 ? `line ${line}: ${message}` : message)) });
     if (response.policy) navigate(paths.policy(response.policy.name, response.policy.tenant));
   };
   return (
-    <FormDialog
+    <ReviewedFormDialog
       title={policy ? `Edit ${policy.name}` : "Add a policy"}
       description="It takes effect immediately, also for waiting promotions and open pull requests."
       submit="Apply"
+      preview={preview}
       onSubmit={apply}
       onClose={onClose}
       command={`slipway policy apply -f FILE ${tenant ? `--tenant ${tenant}` : "--cluster"}`}
@@ -49,6 +52,6 @@ export function ApplyDialog({ policy, onClose }: { policy?: Policy; onClose: () 
         />
       )}
       <TextArea name="text" label="Policy file" required rows={14} defaultValue={policy?.text ?? example} />
-    </FormDialog>
+    </ReviewedFormDialog>
   );
 }

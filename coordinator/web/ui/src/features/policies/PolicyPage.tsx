@@ -42,6 +42,7 @@ function Version({ policy, history }: { policy: Policy; history: Policy[] }) {
           verb="Remove"
           name={name}
           consequence="Its conditions stop applying immediately, so waiting promotions and merges may proceed. Its history stays."
+          change={{ case: "removePolicy", value: { name, tenant, cluster: !tenant } }}
           onConfirm={() => act(PolicyService.method.removePolicy, { name, tenant, cluster: !tenant }).then(() => navigate("/policies"))}
         />
       )}

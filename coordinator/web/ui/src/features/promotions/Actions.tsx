@@ -5,6 +5,7 @@ import { useAccess } from "@/app/session";
 import { Button } from "@/components/Button";
 import { Change } from "@/components/Change";
 import { FormDialog, useDialog } from "@/components/Dialog";
+import { Preview } from "@/components/Effects";
 import { Input } from "@/components/Form";
 import { Callout } from "@/components/Status";
 import { toast } from "@/components/Toasts";
@@ -142,6 +143,7 @@ export function CancelDialog({ promotion, onClose }: Props) {
       command={`slipway promotion cancel ${id}`}
       onSubmit={(values) => act(PromotionService.method.cancelPromotion, { id, note: values("note") })}
     >
+      <Preview change={{ case: "cancelPromotion", value: { id } }} />
       <Input name="note" label="Reason" hint="Optional." />
     </FormDialog>
   );

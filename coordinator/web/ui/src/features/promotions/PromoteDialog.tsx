@@ -9,6 +9,7 @@ import { FormDialog } from "@/components/Dialog";
 import { Checkbox, Input, Select } from "@/components/Form";
 import { Loaded } from "@/components/States";
 import { Callout, WithCode } from "@/components/Status";
+import { Warnings } from "@/features/services/Warnings";
 import { useDebounced } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
 import { refusalText } from "./Guarded";
@@ -68,6 +69,7 @@ export function PromoteDialog({ service, release, environments, resume, breakGla
         </Callout>
       )}
       <Loaded query={plan}>{({ verdict, changes }) => <Shipment verdict={verdict} changes={changes} />}</Loaded>
+      <Warnings warnings={plan.data?.warnings ?? []} />
       <Reason reason={reason} canBreakGlass={canBreakGlass} refusal={refusal} />
     </FormDialog>
   );

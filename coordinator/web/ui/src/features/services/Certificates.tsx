@@ -103,6 +103,7 @@ function Actions({ tenant, certificate: { environment, name, source, canRetry } 
           verb="Delete"
           name={name}
           consequence={`No service in ${environment} can then use this certificate.`}
+          change={{ case: "removeCertificate", value: id }}
           onConfirm={() => act(CertificateService.method.removeCertificate, id)}
         />
       )}

@@ -53,7 +53,7 @@ export const stateTexts: Record<string, string> = {
   connected: "A service of another tenant",
 };
 
-function Peer({ peer: { name, kind, service, environment, state, host }, here }: { peer: ServicePeer; here: string }) {
+function Peer({ peer: { name, kind, service, environment, state, host, policy }, here }: { peer: ServicePeer; here: string }) {
   const Icon = kind === "external" ? Globe : kind === "database" ? Database : Box;
   return (
     <li className={`peer tone-${state === "unavailable" ? "warning" : toneOf(state)}`}>
@@ -63,6 +63,11 @@ function Peer({ peer: { name, kind, service, environment, state, host }, here }:
         {environment && environment !== here && <span className="muted">in {environment}</span>}
       </span>
       <small>{host || (stateTexts[state] ?? words(state))}</small>
+      {policy && (
+        <small>
+          {words(state)} by {policy}
+        </small>
+      )}
     </li>
   );
 }

@@ -9,6 +9,7 @@ import { useAccess } from "@/app/session";
 import { Button } from "@/components/Button";
 import { Change } from "@/components/Change";
 import { FormDialog, useDialog } from "@/components/Dialog";
+import { Preview } from "@/components/Effects";
 import { Input } from "@/components/Form";
 import { Card } from "@/components/Layout";
 import { CommitLink, RunLink } from "@/components/Links";
@@ -166,6 +167,7 @@ function BlockDialog({ service, release, onClose }: Props) {
       command={`slipway release block ${release} --service ${service} --reason TEXT`}
       onSubmit={(values) => block(values("reason"))}
     >
+      <Preview change={{ case: "blockRelease", value: { service, release, reason: "…" } }} />
       <Input name="reason" label="Reason" required />
     </FormDialog>
   );

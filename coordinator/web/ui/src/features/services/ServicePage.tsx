@@ -10,6 +10,7 @@ import { useFilters } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
 import { EnvironmentTab } from "./EnvironmentTab";
 import { MetricsTab } from "./MetricsTab";
+import { Notifications } from "./Notifications";
 import { PipelineTab } from "./PipelineTab";
 import { ReleasesTab } from "./ReleasesTab";
 import { RetireButton } from "./Retire";
@@ -30,7 +31,7 @@ export default function ServicePage() {
   );
 }
 
-/** The tabs are at /services/SERVICE, /environments/ENVIRONMENT below it, /releases and /metrics. */
+/** The tabs are at /services/SERVICE, /environments/ENVIRONMENT below it, /releases, /metrics and /notifications. */
 function ServiceTabs({ pipeline, services, environments }: { pipeline: Pipeline; services: Service[]; environments: string[] }) {
   const { tab = "", environment = "" } = useParams<{ tab?: string; environment?: string }>();
   const [filter] = useFilters();
@@ -43,6 +44,7 @@ function ServiceTabs({ pipeline, services, environments }: { pipeline: Pipeline;
   if (tab === "") view = <PipelineTab pipeline={pipeline} services={services} />;
   else if (tab === "releases") view = <ReleasesTab pipeline={pipeline} environments={environments} />;
   else if (tab === "metrics") view = <MetricsTab pipeline={pipeline} />;
+  else if (tab === "notifications") view = <Notifications tenant={tenant} service={service} />;
   else if (hosted) view = <EnvironmentTab key={`${environment}/${sandbox}`} target={target} pipeline={pipeline} />;
 
   return (
@@ -67,6 +69,7 @@ function ServiceTabs({ pipeline, services, environments }: { pipeline: Pipeline;
           ...(hosted && sandbox ? [{ title: `Sandbox ${sandbox}`, href: paths.environment(target), current: true }] : []),
           { title: "Releases", href: paths.service(service, "releases"), current: tab === "releases" },
           { title: "Metrics", href: paths.service(service, "metrics"), current: tab === "metrics" },
+          { title: "Notifications", href: paths.service(service, "notifications"), current: tab === "notifications" },
         ]}
       />
       {view}

@@ -3,6 +3,7 @@ import { PromotionService } from "@proto/promotions_pb";
 import { SecretService } from "@proto/secrets_pb";
 import { act } from "@/api/action";
 import { FormDialog } from "@/components/Dialog";
+import { Preview } from "@/components/Effects";
 import { Input, TextArea } from "@/components/Form";
 import { warn } from "@/components/Toasts";
 import type { ServiceKey } from "@/lib/paths";
@@ -94,6 +95,7 @@ export function UnblockDialog({ service, release, onClose }: { service: string; 
       command={`slipway release unblock ${release} --service ${service}`}
       onSubmit={(values) => act(PromotionService.method.unblockRelease, { service, release, reason: values("reason") })}
     >
+      <Preview change={{ case: "unblockRelease", value: { service, release } }} />
       <Input name="reason" label="Reason" hint="Optional." />
     </FormDialog>
   );

@@ -46,6 +46,7 @@ export function Domains({ tenant }: { tenant: string }) {
                         verb="Release"
                         name={domain}
                         consequence="Other tenants can then claim names in this domain."
+                        change={{ case: "releaseDomain", value: { domain } }}
                         onConfirm={() => act(DomainService.method.releaseDomain, { domain })}
                       />
                     </div>

@@ -95,6 +95,7 @@ export function Members({ tenant }: { tenant: string }) {
                         verb="Remove"
                         name={nameOf(member)}
                         consequence="The access that this entry gives ends immediately."
+                        change={{ case: "removeRoleBinding", value: { ...scope, user: member.user, group: member.group } }}
                         onConfirm={() => act(MemberService.method.removeRoleBinding, { ...scope, user: member.user, group: member.group })}
                       />
                     </div>

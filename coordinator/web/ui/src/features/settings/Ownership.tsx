@@ -19,8 +19,7 @@ export function Ownership({ tenant }: { tenant: string }) {
   const { manage } = useAccess(tenant);
   const [dialog, open, close] = useDialog();
   const owned = useQuery(OwnershipService.method.listOwned, { tenant });
-  const release = ({ environment, service, kind, name }: Owned) =>
-    act(OwnershipService.method.releaseOwned, { tenant, environment, service, kind, name });
+  const release = ({ environment, service, kind, name }: Owned) => ({ tenant, environment, service, kind, name });
   return (
     <Card
       title="Ownership"
@@ -55,7 +54,8 @@ export function Ownership({ tenant }: { tenant: string }) {
                         verb="Release"
                         name={row.name}
                         consequence={`Other deployments can then have it without passing the gates of ${row.service}.`}
-                        onConfirm={() => release(row)}
+                        change={{ case: "releaseOwned", value: release(row) }}
+                        onConfirm={() => act(OwnershipService.method.releaseOwned, release(row))}
                       />
                     ),
                 },

@@ -89,6 +89,7 @@ export function Repositories({ tenant }: { tenant: string }) {
                         verb="Unlink"
                         name={repo.name}
                         consequence="Its events will no longer start runs. Existing runs stay."
+                        change={{ case: "unlinkRepo", value: { tenant, repo: repo.id } }}
                         onConfirm={() => unlink(repo)}
                       />
                     </div>

@@ -24,6 +24,7 @@ export function Secrets({ tenant }: { tenant: string }) {
   const { manage } = useAccess(tenant);
   const [dialog, open, close] = useDialog();
   const secrets = useQuery(SecretService.method.listSecrets, { tenant });
+  const removal = ({ kind, name, environment, repo }: Secret) => ({ tenant, kind, name, environment, repo });
   const edit = (secret?: Secret) => open(<SecretDialog tenant={tenant} secret={secret} onClose={close} />);
   return (
     <Card
@@ -89,15 +90,8 @@ export function Secrets({ tenant }: { tenant: string }) {
                             ? "New deployments use the tenant’s secret of that name, or fail if there is none. Running instances keep their copy."
                             : "Steps that use it will fail. Running steps keep their copy."
                         }
-                        onConfirm={() =>
-                          act(SecretService.method.removeSecret, {
-                            tenant,
-                            kind: secret.kind,
-                            name: secret.name,
-                            environment: secret.environment,
-                            repo: secret.repo,
-                          })
-                        }
+                        change={{ case: "removeSecret", value: removal(secret) }}
+                        onConfirm={() => act(SecretService.method.removeSecret, removal(secret))}
                       />
                     </div>
                   ),

@@ -2,6 +2,7 @@ import type { ComponentType } from "react";
 import { useParams } from "wouter";
 import { Tabs } from "@/components/Layout";
 import { NotFound } from "@/components/States";
+import { Notifications } from "@/features/services/Notifications";
 import { paths } from "@/lib/paths";
 import { Actions } from "./Actions";
 import { Agents } from "./Agents";
@@ -22,6 +23,7 @@ import "./settings.css";
 const sections: { id: string; title: string; view: ComponentType<{ tenant: string }> }[] = [
   { id: "repositories", title: "Repositories", view: Repositories },
   { id: "deliveries", title: "Deliveries", view: Deliveries },
+  { id: "notifications", title: "Notifications", view: Notifications },
   { id: "badges", title: "Badges", view: Badges },
   { id: "secrets", title: "Secrets", view: Secrets },
   { id: "variables", title: "Variables", view: Variables },

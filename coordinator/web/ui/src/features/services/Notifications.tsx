@@ -1,0 +1,85 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { Bell } from "lucide-react";
+import { useState } from "react";
+import { type Notification, NotificationService } from "@proto/notifications_pb";
+import { act, report } from "@/api/action";
+import { live } from "@/api/client";
+import { useAccess } from "@/app/session";
+import { Button } from "@/components/Button";
+import { Checkbox } from "@/components/Form";
+import { Card } from "@/components/Layout";
+import { Empty, Loaded } from "@/components/States";
+import { Badge } from "@/components/Status";
+import { Table } from "@/components/Table";
+import { Ago } from "@/components/Time";
+import { words } from "@/lib/format";
+import type { Tone } from "@/lib/states";
+
+const maxRows = 200;
+const tones: Record<string, Tone> = { delivered: "success", failed: "danger", pending: "warning" };
+
+/** Lists the Slack messages and webhooks of one service, or of all services of a tenant, including removed ones. */
+export function Notifications({ tenant, service }: { tenant: string; service?: string }) {
+  const [undelivered, setUndelivered] = useState(true);
+  const list = useQuery(NotificationService.method.listNotifications, { tenant, service, undelivered }, undelivered ? live : {});
+  return (
+    <Card
+      title="Notifications"
+      lead="The events that services sent to Slack and webhooks in the last 7 days."
+      actions={<Checkbox label="Only undelivered" checked={undelivered} onChange={(event) => setUndelivered(event.target.checked)} />}
+    >
+      <Loaded query={list}>
+        {({ notifications }) =>
+          notifications.length === 0 ? (
+            <Empty icon={Bell} title={undelivered ? "No delivery has failed" : "No notifications"} />
+          ) : (
+            <NotificationTable tenant={tenant} notifications={notifications} />
+          )
+        }
+      </Loaded>
+    </Card>
+  );
+}
+
+function NotificationTable({ tenant, notifications }: { tenant: string; notifications: Notification[] }) {
+  const { operate } = useAccess(tenant);
+  const retry = (id: string) => report(act(NotificationService.method.retryNotification, { id }), "The notification is queued");
+  return (
+    <>
+      <Table
+        rows={notifications.slice(-maxRows).reverse()}
+        rowKey={({ id }) => id}
+        columns={[
+          {
+            title: "Event",
+            cell: ({ event, service, environment, subject }) => (
+              <div className="lines">
+                <strong>{event}</strong>
+                <small>{[service, environment, subject !== service && subject].filter(Boolean).join(" · ")}</small>
+              </div>
+            ),
+          },
+          { title: "Receiver", cell: ({ kind, target }) => `${kind} ${target}` },
+          {
+            title: "Result",
+            cell: ({ state, error }) => (
+              <div className="lines">
+                <span>
+                  <Badge tone={tones[state]}>{words(state)}</Badge>
+                </span>
+                {error && <small>{error}</small>}
+              </div>
+            ),
+          },
+          { title: "Time", cell: ({ createdAt }) => <Ago at={createdAt} /> },
+          operate && { cell: ({ id, state }) => state !== "delivered" && <Button onClick={() => retry(id)}>Send again</Button> },
+        ]}
+      />
+      {notifications.length > maxRows && (
+        <p className="muted">
+          These are the newest {maxRows} of {notifications.length}. <code>slipway notification ls --service NAME</code> lists all.
+        </p>
+      )}
+    </>
+  );
+}
