@@ -60,41 +60,42 @@ import (
 
 // coordinator is one member of the cluster.
 type coordinator struct {
-	cfg       Config
-	who       pki.Identity
-	root      string // s3://bucket/prefix/<cluster id>
-	nodeAddr  string // where others reach the node port
-	apiAddr   string // where they reach the API
-	tls       *pki.Source
-	certs     *certs.Node
-	scheme    string // of the API: http or https
-	bucket    *objectstore.S3
-	health    bootstrap.BucketHealth
-	agentSTS  *cloud.Agents // nil without Config.AgentSTS
-	apiLn     net.Listener
-	store     *state.Store
-	mux       *consensus.Mux
-	gossip    *gossip.Gossip
-	addresses *addressbook.Book
-	node      *consensus.Node
-	sched     *scheduler.Scheduler
-	engine    *engine.Engine
-	dispatch  *dispatch.Service
-	rollout   *rollout.Leader
-	events    *events.Keeper
-	vault     *secrets.Vault
-	aws       *awsaccess.Client
-	awsChecks *awscheck.Checker
-	releaser  *secrets.Releaser
-	archive   *archive.Keeper
-	results   *results.Reader
-	submit    *submit.Submitter
-	repos     repos
-	pipelines *pipeline.Service
-	images    *registry.Registry
-	jobs      *jobs.Mux
-	api       *api.API
-	metricSet *metric.Set
+	cfg            Config
+	who            pki.Identity
+	root           string // s3://bucket/prefix/<cluster id>
+	nodeAddr       string // where others reach the node port
+	apiAddr        string // where they reach the API
+	tls            *pki.Source
+	certs          *certs.Node
+	scheme         string // of the API: http or https
+	bucket         *objectstore.S3
+	health         bootstrap.BucketHealth
+	agentSTS       *cloud.Agents // nil without Config.AgentSTS
+	apiLn          net.Listener
+	store          *state.Store
+	mux            *consensus.Mux
+	gossip         *gossip.Gossip
+	addresses      *addressbook.Book
+	node           *consensus.Node
+	sched          *scheduler.Scheduler
+	engine         *engine.Engine
+	dispatch       *dispatch.Service
+	rollout        *rollout.Leader
+	events         *events.Keeper
+	vault          *secrets.Vault
+	aws            *awsaccess.Client
+	awsChecks      *awscheck.Checker
+	releaser       *secrets.Releaser
+	archive        *archive.Keeper
+	results        *results.Reader
+	submit         *submit.Submitter
+	repos          repos
+	pipelines      *pipeline.Service
+	pipelineConfig pipeline.Config
+	images         *registry.Registry
+	jobs           *jobs.Mux
+	api            *api.API
+	metricSet      *metric.Set
 
 	jobStorage     *jobstorage.Service
 	serviceMetrics *servicemetrics.Exporter
@@ -354,7 +355,7 @@ func (c *coordinator) wire() {
 		Install: install.Handler(cfg.Log), InstallPaths: install.Paths, Web: web.Handler(),
 		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
 		NewKeys: c.rotator.Begin, BucketProblem: c.health.Problem, AgentSTSProblem: c.agentSTSProblem(), SnapshotSaved: c.metrics.SnapshotSaved,
-		Results: c.results, Audit: c.archive.Archive, AuditVault: c.vault, Pipelines: c.pipelines, Images: c.images, Signer: issuer,
+		Results: c.results, Audit: c.archive.Archive, AuditVault: c.vault, Pipelines: c.pipelines, PipelineConfig: c.pipelineConfig, Images: c.images, Signer: issuer,
 		PlainHTTP: c.scheme == "http", Vault: c.vault, Templates: c.cloudFormation(), Backups: c.bucket, StepFiles: c.bucket, Caches: c.bucket,
 		AWSAccounts: c.aws, AWSChecks: c.awsChecks,
 		Public: map[string]http.Handler{

@@ -11,13 +11,14 @@ import (
 
 // wirePipelines needs wireRepos.
 func (c *coordinator) wirePipelines() {
-	c.pipelines = pipeline.New(pipeline.Config{
+	c.pipelineConfig = pipeline.Config{
 		Store: c.store, Proposer: c.node, Submit: c.submit.Submit, Repos: c.repos.triggers, Client: c.repos.links.Client,
 		Archived: c.archive.Archive.Run, Download: c.bucket.Get, Root: c.root, Log: c.cfg.Log,
 		Sources: c.repos.triggers.SourcesAt,
 		Trace: func(ctx context.Context, t *ci.Tenant, r *service.Release) error {
 			return lineage.Trace(ctx, c.images, t, r)
 		},
-	})
+	}
+	c.pipelines = pipeline.New(c.pipelineConfig)
 	c.repos.triggers.Handle(c.pipelines.Command)
 }

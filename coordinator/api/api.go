@@ -179,6 +179,8 @@ type Config struct {
 	Webhooks http.Handler
 	// Pipelines takes promotions. If it is nil, New builds one that reads no repositories.
 	Pipelines *pipeline.Service
+	// PipelineConfig is what Pipelines was created with. Previews read repositories through it.
+	PipelineConfig pipeline.Config
 	// Images is the registry, which is served below /v2/. Optional.
 	Images *registry.Registry
 	// Backups is the bucket from which backups are downloaded. Optional.

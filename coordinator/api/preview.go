@@ -46,12 +46,8 @@ func (s previewService) PreviewChange(ctx context.Context, req *pb.PreviewChange
 }
 
 func (a *API) copyState() *preview.Copy {
-	cfg := pipeline.Config{Log: a.cfg.Log}
-	if a.cfg.Triggers != nil {
-		cfg.Client = a.cfg.Links.Client
-		cfg.Repos = a.cfg.Triggers
-		cfg.Sources = a.cfg.Triggers.SourcesAt
-	}
+	cfg := a.cfg.PipelineConfig
+	cfg.Log = a.cfg.Log
 	return preview.NewCopy(a.cfg.Store.View(), cfg)
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/pipeline"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
@@ -29,7 +30,7 @@ type Copy struct {
 	now      time.Time
 }
 
-// NewCopy returns a copy of a state. The caller sets the logger of cfg, and the fields that read repositories.
+// NewCopy returns a copy of a state. Its pipeline reads repositories as cfg says, and the fields of cfg that write are replaced.
 func NewCopy(v *state.View, cfg pipeline.Config) *Copy {
 	c := &Copy{original: v, current: v, now: time.Now()}
 	cfg.Store = c
@@ -37,6 +38,11 @@ func NewCopy(v *state.View, cfg pipeline.Config) *Copy {
 	cfg.Now = func() time.Time { return c.now } // a soak time must not differ between the two states
 	cfg.Submit = func(context.Context, submit.Request) (submit.Result, error) {
 		return submit.Result{}, ci.Errorf(ci.Unavailable, "a preview starts no run")
+	}
+	if cfg.Client == nil {
+		cfg.Client = func(context.Context, *ci.Repo) (forge.Forge, error) {
+			return nil, ci.Errorf(ci.Unsupported, "this server reads no repositories for previews")
+		}
 	}
 	c.Pipelines = pipeline.New(cfg)
 	return c
