@@ -14,7 +14,7 @@ func (c *coordinator) wirePipelines() {
 	c.pipelineConfig = pipeline.Config{
 		Store: c.store, Proposer: c.node, Submit: c.submit.Submit, Repos: c.repos.triggers, Client: c.repos.links.Client,
 		Archived: c.archive.Archive.Run, Download: c.bucket.Get, Root: c.root, Log: c.cfg.Log,
-		Sources: c.repos.triggers.SourcesAt,
+		Sources: c.repos.triggers.SourcesAt, ReleaseSources: c.repos.triggers.ReleaseSourcesAt,
 		Trace: func(ctx context.Context, t *ci.Tenant, r *service.Release) error {
 			return lineage.Trace(ctx, c.images, t, r)
 		},

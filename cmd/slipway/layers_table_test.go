@@ -178,6 +178,7 @@ var packages = map[string]row{
 	"coordinator/webhook":                 {layer: repositoriesLayer},
 	"coordinator/trigger":                 {layer: repositoriesLayer, visible: "coordinator", may: []string{"internal/actions", "internal/sources", "shared/cron", "shared/spec"}},
 	"coordinator/internal/actionsource":   {layer: repositoriesLayer, may: []string{"shared/objectstore"}},
+	"coordinator/internal/presence":       {layer: repositoriesLayer, visible: "coordinator"},
 	"coordinator/internal/dependson":      {layer: repositoriesLayer, visible: "coordinator"},
 	"coordinator/internal/actionsevent":   {layer: repositoriesLayer, visible: "coordinator"},
 	"coordinator/trigger/decide":          {layer: repositoriesLayer, pure: true, visible: "coordinator"},
@@ -227,6 +228,7 @@ var packages = map[string]row{
 
 	"coordinator/state":                 {layer: stateLayer, pure: true, visible: "coordinator"},
 	"coordinator/internal/backpressure": {layer: stateLayer, pure: true, visible: "coordinator"},
+	"coordinator/internal/gatetest":     {layer: stateLayer, helper: true},
 	"coordinator/internal/statetest":    {layer: stateLayer, helper: true},
 
 	"agent":                      {layer: rootLayer, may: []string{"internal/addressbook", "internal/buildjob", "shared/*"}},
@@ -358,6 +360,7 @@ var libs = []lib{
 	{"github.com/spf13/cobra", []string{"cmd/*"}, "only a program has a command line"},
 	{"github.com/spf13/pflag", []string{"cmd/*"}, "only a program has flags"},
 	{"github.com/tidwall/btree", []string{"coordinator/state", "coordinator/queue"}, "tables are the state's, and the order is the queue's; everybody else gets values"},
+	{"github.com/yuin/goldmark", []string{"coordinator/internal/dependson"}, "a code block ends where the forge ends it"},
 	{"github.com/moby/patternmatcher", []string{"internal/sources", "cmd/slipway/internal/jobdocker"}, "a .dockerignore means to us what it means to Docker"},
 	{"github.com/tonistiigi/fsutil", []string{"cmd/slipway/internal/builder"}, "the protocol in which BuildKit receives a build context"},
 	{"github.com/versity/versitygw", []string{"shared/objectstore/s3dev"}, "18 MB of server that only dev and tests want"},

@@ -47,7 +47,7 @@ func (s overviewService) attend(ctx context.Context, v *state.View, name string)
 	}
 	for _, environment := range stageOrder(v, name) {
 		k := service.Key{Environment: environment, Service: name}
-		for _, item := range slices.Concat(availability(v, k), missingPeers(v, k), results.Attend(v, k, time.Now())) {
+		for _, item := range slices.Concat(availability(v, k), missingPeers(v, k), missingDependencies(v, k), results.Attend(v, k, time.Now())) {
 			list = append(list, s.renderAttention(ctx, v, k, item))
 		}
 	}

@@ -126,7 +126,8 @@ func contentOf(req *pb.DeployRequest, source string) []byte {
 
 // Rollback restores an earlier deployment.
 func (s deployService) Rollback(ctx context.Context, req *pb.RollbackRequest) (*pb.RollbackResponse, error) {
-	svc, err := s.a.findService(ctx, s.a.cfg.Store.View(), req)
+	before := s.a.cfg.Store.View()
+	svc, err := s.a.findService(ctx, before, req)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +137,10 @@ func (s deployService) Rollback(ctx context.Context, req *pb.RollbackRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	return &pb.RollbackResponse{Deployment: deploymentOf(s.a.cfg.Store.View(), p), Promotion: s.a.renderPromotion(ctx, p)}, nil
+	res := &pb.RollbackResponse{Deployment: deploymentOf(s.a.cfg.Store.View(), p), Promotion: s.a.renderPromotion(ctx, p)}
+	// The rollback has not waited for the forge, and may already be complete.
+	res.Promotion.Dependents = s.a.brokenBy(ctx, before, svc.Key, p.Release)
+	return res, nil
 }
 
 // restart replaces a service's instances. The release stays the same, so it is no promotion.

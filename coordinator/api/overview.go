@@ -135,6 +135,7 @@ func (s overviewService) PlanRollback(ctx context.Context, req *pb.PlanRollbackR
 	}))
 	if plan, err := s.a.cfg.Pipelines.Plan(ctx, request); err == nil {
 		res.Verdict, res.Changes = renderVerdict(plan.Verdict), renderChanges(plan.Changes, plan.Diff(v))
+		res.Dependents = s.a.brokenBy(ctx, v, svc.Key, plan.Release.ID)
 	}
 	return res, nil
 }

@@ -142,7 +142,7 @@ func (a *API) renderPromotion(ctx context.Context, p *promotion.Promotion) *pb.P
 		Deployment: int32(p.Deployment), RollbackDeployment: int32(p.RollbackDeployment),
 		BuildRun: string(p.BuildRun), DeployRun: string(p.DeployRun.ID), VerifyRun: string(p.VerifyRun.ID), NeedsApproval: pipeline.NeedsApproval(p),
 		CreatedAt: timestamppb.New(p.CreatedAt), StartedAt: timeIfSet(p.StartedAt), FinishedAt: timeIfSet(p.FinishedAt),
-		Warnings: promotionWarnings(v, p).texts(),
+		Warnings: promotionWarnings(v, p).texts(), Dependents: a.promotionDependents(ctx, v, p),
 	}
 	if r := v.Release(p.Release); r != nil && r.Digest != "" {
 		out.Image = r.Digest
@@ -154,7 +154,11 @@ func (a *API) renderPromotion(ctx context.Context, p *promotion.Promotion) *pb.P
 		out.Step = string(p.Step.Run) + "/" + p.Step.Step
 	}
 	for _, approval := range p.Approvals {
-		out.Approvals = append(out.Approvals, &pb.PromotionApproval{User: approval.User, Note: approval.Note, At: timestamppb.New(approval.At)})
+		m := &pb.PromotionApproval{User: approval.User, Note: approval.Note, At: timestamppb.New(approval.At)}
+		if p.State.Pending() {
+			m.NotCounted = pipeline.NotCounted(v, p.Tenant, p.Decision.Revision, approval, time.Now())
+		}
+		out.Approvals = append(out.Approvals, m)
 	}
 	if p.BreakGlass {
 		r := cmp.Or(p.Review, &promotion.Review{})

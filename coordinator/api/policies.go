@@ -234,6 +234,13 @@ func renderVerdict(v policy.Verdict) *pb.Verdict {
 	out := &pb.Verdict{Open: v.Open(), Policies: v.Policies}
 	for _, c := range v.Conditions {
 		m := &pb.Condition{Gate: string(c.Gate), Met: c.Met, Waived: c.Waived, Why: valid(c.Why), Source: c.Source, Remedy: valid(c.Remedy)}
+		m.Warning = c.Warning
+		m.Unreadable = c.Unreadable
+		for _, link := range []policy.Link{c.Of, c.On} {
+			if link.URL != "" {
+				m.Links = append(m.Links, &pb.ConditionLink{Text: valid(link.Text), Url: valid(link.URL)})
+			}
+		}
 		if !c.Changes.IsZero() {
 			m.ChangesAt = timestamppb.New(c.Changes)
 		}

@@ -33,6 +33,7 @@ type promoteRequest interface {
 	serviceRequest
 	GetRelease() string
 	GetBreakGlass() bool
+	GetWaiveUnreadable() bool
 	GetReason() string
 }
 
@@ -41,6 +42,9 @@ func (a *API) asCaller(ctx context.Context, req pipeline.Request) (pipeline.Requ
 	who := a.cfg.Caller(ctx)
 	if req.BreakGlass && who.session() == nil {
 		return req, ci.Errorf(ci.Forbidden, "only a signed-in user may use break-glass: run `slipway login`")
+	}
+	if req.WaiveUnreadable && !who.roleIn(a.cfg.Store.View().ServiceOwner(req.Key.Service)).Covers(ci.RoleAdmin) {
+		return req, ci.Errorf(ci.Forbidden, "only an admin of the service's tenant may waive unreadable gates; ask one to repeat the request")
 	}
 	req.Actor, req.User, req.Note = who.Actor, who.owner(), ci.Cut(req.Note, service.MaxMessage)
 	return req, nil
@@ -83,7 +87,7 @@ func (s promotionService) request(ctx context.Context, req promoteRequest) (pipe
 	}
 	return pipeline.Request{
 		Key: service.Key{Environment: req.GetEnvironment(), Service: name}, Via: promotion.ViaPromote,
-		Release: req.GetRelease(), BreakGlass: req.GetBreakGlass(), Note: req.GetReason(),
+		Release: req.GetRelease(), BreakGlass: req.GetBreakGlass(), Note: req.GetReason(), WaiveUnreadable: req.GetWaiveUnreadable(),
 	}, err
 }
 
@@ -104,7 +108,7 @@ func (s promotionService) PlanPromotion(ctx context.Context, req *pb.PlanPromoti
 	res := &pb.PlanPromotionResponse{
 		Service: r.Service, Environment: req.GetEnvironment(), Release: r.Name(), Image: cmp.Or(r.Digest, r.Image), Commit: r.Source.SHA,
 		Verdict: renderVerdict(plan.Verdict), Changes: renderChanges(plan.Changes, plan.Diff(v)), Deployed: plan.Deployed,
-		Warnings: releaseWarnings(v, request.Key, r).texts(),
+		Warnings: releaseWarnings(v, request.Key, r).texts(), Dependents: s.a.brokenBy(ctx, v, request.Key, r.ID),
 	}
 	res.Refusal, res.CanBreakGlass = cmp.Or(s.a.cannotOperate(ctx, request.Key), plan.Refusal()), s.a.canBreakGlass(ctx, request)
 	res.ReleaseFailure = pipeline.ResultsOf(v, r.Service).Failure(r.ID)

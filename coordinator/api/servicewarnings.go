@@ -55,6 +55,9 @@ func deploymentWarnings(v *state.View, d *service.Deployment) *serviceWarnings {
 			w.add("host_displaced", "the service does not receive traffic for one of its public names: %s", why)
 		}
 	}
+	if d.Number == s.Current {
+		w.dependencies(s)
+	}
 	w.peers(v, d)
 	w.egress(v, s, d)
 	w.notifications(v, d)

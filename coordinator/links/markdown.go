@@ -40,6 +40,8 @@ func VerdictTable(v policy.Verdict) string {
 		switch {
 		case c.Waived:
 			result = "waived"
+		case c.Warning:
+			result = "**warning**"
 		case c.Met:
 			result = "met"
 		}

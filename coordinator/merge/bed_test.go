@@ -53,6 +53,8 @@ type bed struct {
 	link  *ci.Repo
 	// forbidden is a merge method that a ruleset of the forge refuses.
 	forbidden atomic.Value
+	// drafts makes every pull request a draft, and onlyFirstPull denies access to all but number 1.
+	drafts, onlyFirstPull atomic.Bool
 }
 
 // ruledForge is the bed's forge with its ruleset.
@@ -67,6 +69,15 @@ func (f ruledForge) MergeObstacle(_ context.Context, _ string, _ forge.PullReque
 		return "the ruleset forbids " + method, nil
 	}
 	return "", nil
+}
+
+func (f ruledForge) PullRequest(ctx context.Context, repo string, number int) (forge.PullRequest, error) {
+	if number != 1 && f.bed.onlyFirstPull.Load() {
+		return forge.PullRequest{}, forge.ErrDenied
+	}
+	pr, err := f.Memory.PullRequest(ctx, repo, number)
+	pr.Draft = pr.Draft || f.bed.drafts.Load()
+	return pr, err
 }
 
 // run runs a test in a bed whose repository has these files on main. ann, bob and cy may write to it.

@@ -213,7 +213,7 @@ func (w *pull) externalCheck(ctx context.Context, commit, name string) (evaluate
 	case reconcile.Temporary(err):
 		return evaluate.Check{}, err
 	case err != nil:
-		return evaluate.Check{Detail: ci.Cut("cannot be read: "+err.Error(), 300)}, nil
+		return evaluate.Check{Unreadable: true, Detail: ci.Cut("cannot be read: "+err.Error(), 300)}, nil
 	}
 	return map[forge.State]evaluate.Check{
 		forge.StateSuccess: {Passed: true, Detail: "passed"}, forge.StateFailure: {Failed: true, Detail: "failed"}, forge.StatePending: {Detail: "is pending"},

@@ -29,16 +29,17 @@ func (w *pull) dependencies(ctx context.Context, pr forge.PullRequest) ([]policy
 	}
 	var facts []evaluate.Dependency
 	for _, d := range on {
-		fact := evaluate.Dependency{Of: graph.Name(id), Problem: d.Problem}
+		fact := evaluate.Dependency{Of: graph.Name(id), Problem: d.Problem, Warning: d.Warning}
 		if d.Problem == "" {
 			other, err := w.readDependency(ctx, graph, d.Pull)
 			if reconcile.Temporary(err) {
 				return nil, err
 			}
-			if err != nil && !errors.Is(err, forge.ErrNotFound) {
+			if err != nil {
 				fact.Unknown = ci.Cut(err.Error(), 300)
 			}
 			fact.On, fact.Open, fact.Merged = graph.Name(d.Pull), other.Open, other.Merged
+			fact.OnURL = ci.Cut(other.WebURL, 1000)
 		}
 		facts = append(facts, fact)
 	}
@@ -55,7 +56,11 @@ func (w *pull) readDependency(ctx context.Context, graph state.Graph, id state.P
 	if !ok {
 		return forge.PullRequest{}, ci.Errorf(ci.Unsupported, "the forge of %s has no pull requests", link.Name)
 	}
-	return pulls.PullRequest(ctx, link.Name, id.Number)
+	pr, err := pulls.PullRequest(ctx, link.Name, id.Number)
+	if errors.Is(err, forge.ErrNotFound) { // it does not exist, unless Slipway has lost access to the repository
+		_, err = client.Repository(ctx, link.Name)
+	}
+	return pr, err
 }
 
 // dependencyEvents changes whenever the conditions of a pull request's dependencies may have.

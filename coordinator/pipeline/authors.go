@@ -25,7 +25,7 @@ func authors(v *state.View, r *service.Release, shipped changes) []string {
 // changeOf describes a release. A commit's author is free text, so the users who pushed the commits count too.
 func changeOf(v *state.View, r *service.Release, shipped changes) contributors.Change {
 	c := contributors.Change{
-		Repo: v.Repo(r.Repo), Head: r.Source.SHA,
+		Repo: releaseLink(v, r), Head: r.Source.SHA,
 		Commits: slices.Concat(shipped.commits, shipped.head), Inputs: v.ReleaseInputs(r),
 	}
 	c.PullRequest, _ = strconv.Atoi(ci.PullNumber(r.Source.Ref)) // 0 for another ref

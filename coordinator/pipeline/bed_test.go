@@ -118,9 +118,10 @@ func (b *bed) elect() {
 	}
 	quiet := slog.New(slog.DiscardHandler)
 	l := links.New(links.Config{Store: b.store, Proposer: b, Vault: noVault{}, Log: quiet, Driver: func(forge.Config) (forge.Forge, error) { return b.forge, nil }})
+	triggers := trigger.New(trigger.Config{Store: b.store, Links: l})
 	b.Service = New(Config{
 		Store: b.store, Proposer: b, Submit: submit.New(submit.Config{Store: b.store, Proposer: b}).Submit, Client: l.Client,
-		Repos: trigger.New(trigger.Config{Store: b.store, Links: l}), Root: "s3://bucket/c", Now: func() time.Time { return b.now }, Log: quiet,
+		Repos: triggers, ReleaseSources: triggers.ReleaseSourcesAt, Root: "s3://bucket/c", Now: func() time.Time { return b.now }, Log: quiet,
 	})
 }
 

@@ -42,6 +42,8 @@ type changes struct {
 	// problem says why they are unknown. It is temporary if another attempt may succeed.
 	problem   string
 	temporary bool
+	// unread says why the repository of these commits, or of those behind an image, cannot be read.
+	unread string
 	// images are the changed images that the release was made from, and inherited are the changes behind them.
 	images    []promotion.ImageChange
 	inherited []contributors.Change
@@ -62,6 +64,10 @@ func spanOf(v *state.View, k service.Key, release string) span {
 		return span{}
 	}
 	s := span{repo: r.Repo, head: r.Source.SHA}
+	link := releaseLink(v, r)
+	if link != nil {
+		s.repo = link.ID
+	}
 	// After a release without a commit, the last one with a commit is the best base.
 	for _, d := range v.Deployments(k) {
 		if from := v.Release(d.Release); d.Phase == service.PhaseSucceeded && from.Repo != "" {
@@ -124,6 +130,7 @@ func (s *Service) cached(key span, read func() (changes, error)) changes {
 	c = cachedChanges{changes: found}
 	if err = links.Explain("repo", err); err != nil {
 		c = cachedChanges{changes{problem: oneLine("cannot read the repository: "+err.Error(), 300), temporary: reconcile.Temporary(err)}, time.Now().Add(failureLife)}
+		c.unread = c.problem
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

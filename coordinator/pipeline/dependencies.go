@@ -1,10 +1,16 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 
+	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/internal/presence"
+	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	gates "github.com/slipway-ci/slipway/coordinator/policy"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -22,51 +28,122 @@ type dependencyReader struct {
 	release *service.Release
 }
 
+func (s *Service) dependencyReader(v *state.View, k service.Key, release *service.Release) dependencyReader {
+	return dependencyReader{pullHistory: pullHistory{s}, v: v, graph: state.GraphOf(v), key: k, release: release}
+}
+
 // dependencies returns what the pull requests that a release would newly bring to a key depend on, directly or not.
 // It reads nothing from the forge for the release of a push to a repository without Depends-On lines.
 func (s *Service) dependencies(ctx context.Context, v *state.View, k service.Key, release string) (facts []gates.Dependency) {
-	r := dependencyReader{pullHistory: pullHistory{s}, v: v, graph: state.GraphOf(v), key: k, release: v.Release(release)}
-	link := r.linkOf(r.release)
-	if link == nil {
+	r := s.dependencyReader(v, k, v.Release(release))
+	sp := spanOf(v, k, release)
+	if sp.base == sp.head {
 		return nil
 	}
-	early, err := r.aheadOfLink(ctx, link)
-	if err != nil {
-		return []gates.Dependency{{Of: r.release.Name(), Unknown: unreadable(err)}}
+	link := releaseLink(v, r.release)
+	why := r.recordsIncomplete(ctx, link)
+	if why != "" {
+		facts = append(facts, gates.Dependency{Of: r.release.Name(), Unknown: why})
 	}
-	if early {
-		return []gates.Dependency{{Of: r.release.Name(), Unknown: "Slipway has not yet processed the push of its commit"}}
+	if link == nil {
+		return facts
 	}
-	base := spanOf(v, k, release).base
 	for _, d := range r.graph.Dependents(link) {
-		ships, err := r.ships(ctx, link, base, d)
-		if err != nil {
-			return append(facts, gates.Dependency{Of: r.graph.Name(d.Pull), Unknown: unreadable(err)})
-		}
-		if ships {
-			facts = append(facts, r.factsOf(ctx, d)...)
+		found, err := r.ships(ctx, link, sp.base, d)
+		switch {
+		case err != nil && onlyWarnings(d):
+		case err != nil:
+			if !slices.ContainsFunc(facts, func(other gates.Dependency) bool { return other.Unknown != "" && !other.MayNotShip }) {
+				facts = append(facts, gates.Dependency{Of: r.graph.Name(d.Pull), Unknown: unreadable(err)})
+			}
+			if reconcile.Temporary(err) { // the other pull requests would each wait for the same outage
+				return facts
+			}
+		case found >= presence.Similar:
+			for _, fact := range r.factsOf(ctx, d) {
+				fact.MayNotShip = found == presence.Similar
+				facts = append(facts, fact)
+			}
 		}
 	}
 	return facts
 }
 
+// onlyWarnings reports whether a record can close no gate.
+func onlyWarnings(d *state.DependentPull) bool {
+	return !slices.ContainsFunc(d.On, func(on state.Dependency) bool { return !on.Warning })
+}
+
+// hostedKey matches the ci.LinkKey of a repository on a forge.
+var hostedKey = regexp.MustCompile(`^[^/]+#[0-9]+`)
+
+// recordsIncomplete says why the release may have pull requests that the state does not know, or returns "". link may be nil.
+func (r dependencyReader) recordsIncomplete(ctx context.Context, link *ci.Repo) string {
+	if link == nil {
+		plainGit := r.release.Link != "" && !hostedKey.MatchString(string(r.release.Link))
+		if plainGit {
+			return ""
+		}
+		return "its repository is no longer linked"
+	}
+	if link.MergesError != "" {
+		return "Slipway cannot list the merged pull requests: " + oneLine(link.MergesError, 300)
+	}
+	early, err := r.aheadOfLink(ctx, link)
+	switch {
+	case err != nil:
+		return unreadable(err)
+	case early:
+		return "Slipway has not yet processed the push of its commit"
+	}
+	return ""
+}
+
 func unreadable(err error) string { return oneLine(links.Explain("repo", err).Error(), 300) }
 
-// linkOf returns the link that has built a release, or one that has replaced it, or nil.
-func (r dependencyReader) linkOf(release *service.Release) *ci.Repo {
+// releaseLink returns the link that has built a release, or one that has replaced it, or nil. Plain git
+// does not replace a link to a forge, because it cannot read that one's pull requests.
+func releaseLink(v *state.View, release *service.Release) *ci.Repo {
 	if release == nil || release.Repo == "" {
 		return nil
 	}
-	link := r.v.Repo(release.Repo)
+	link := v.Repo(release.Repo)
 	if link != nil {
 		return link
 	}
-	for _, other := range r.v.Repos() {
-		if other.Tenant == release.Tenant && other.URL == release.Source.Repo && r.v.CheckSource(release.Service, other.ID) == nil {
+	for _, other := range v.ReposOf(release.Tenant) {
+		plain := ci.Repo{URL: other.URL, Dir: other.Dir}
+		sameURL := release.Link == "" && other.URL == release.Source.Repo && v.CheckSource(release.Service, other.ID) == nil
+		if sameURL || release.Link == other.Key() || release.Link == plain.Key() {
 			return other
 		}
 	}
 	return nil
+}
+
+func unlinked(v *state.View, release *service.Release) bool {
+	return release.Repo != "" && releaseLink(v, release) == nil
+}
+
+// commitIn returns the commit of a release if it is from a link's repository, or "".
+func (r dependencyReader) commitIn(link *ci.Repo, release *service.Release) string {
+	from := releaseLink(r.v, release)
+	if from == nil || state.PullOf(from, 0) != state.PullOf(link, 0) {
+		return ""
+	}
+	return release.Source.SHA
+}
+
+// pullURL returns the page of a pull request, or "".
+func (r dependencyReader) pullURL(id state.PullID) string {
+	repoLinks, f := r.graph.Links(id), r.v.Forge(id.Forge)
+	switch {
+	case len(repoLinks) == 0 || repoLinks[0].WebURL == "" || f == nil:
+		return ""
+	case forge.Kind(f.Kind) == forge.Gitea:
+		return fmt.Sprint(repoLinks[0].WebURL, "/pulls/", id.Number)
+	}
+	return fmt.Sprint(repoLinks[0].WebURL, "/pull/", id.Number)
 }
 
 // aheadOfLink reports whether a run, such as a manual one, has built a commit before the link processed
@@ -81,33 +158,49 @@ func (r dependencyReader) aheadOfLink(ctx context.Context, link *ci.Repo) (bool,
 	return r.contains(ctx, link, source.SHA, head.Commit)
 }
 
-// ships reports whether a pull request has changed the service between the commit base and the release.
-func (r dependencyReader) ships(ctx context.Context, link *ci.Repo, base string, d *state.DependentPull) (bool, error) {
+// ships returns how much of a pull request the release has. It is Absent unless that is more than the commit base, which may be empty, has.
+func (r dependencyReader) ships(ctx context.Context, link *ci.Repo, base string, d *state.DependentPull) (presence.State, error) {
 	if r.builtFrom(link, d.Pull) {
-		return true, nil
+		return presence.Present, nil
 	}
-	head, merge := r.release.Source.SHA, d.MergeCommit
-	if merge == "" {
-		// The push of a merge can be processed before the end of its pull request.
-		var err error
-		merge, err = r.mergedBefore(ctx, link, d.Pull.Number, head)
-		if err != nil || merge == "" {
-			return false, err
-		}
+	head := r.release.Source.SHA
+	// An open one is read again for each release: the push of a merge can be processed before the end of its pull request.
+	occasion := cmp.Or(d.MergeCommit, head)
+	if d.Closed {
+		occasion = fmt.Sprint(d.Updated)
 	}
-	between, err := r.between(ctx, link, base, head, merge)
-	for _, l := range d.Landings {
-		if err == nil && !between {
-			between, err = r.between(ctx, link, base, head, l.Commit)
-		}
+	pr, err := r.readPull(ctx, link, d.Pull.Number, occasion)
+	if err != nil {
+		return presence.Absent, err
 	}
-	if err != nil || !between {
-		return false, err
+	// The default branch has the changes of a pull request from it, and gets nothing from its merge.
+	if !pr.Fork && pr.HeadBranch == link.DefaultBranch && r.release.Source.Branch == link.DefaultBranch {
+		return presence.Absent, nil
 	}
-	if link.Dir == "" {
-		return true, nil
+	pr.MergeCommit = cmp.Or(pr.MergeCommit, d.MergeCommit)
+	t := r.track(r.graph, link, pr, inputs{})
+	relevant, err := t.mayDiffer(ctx, base, head)
+	if err == nil && relevant && link.Dir != "" {
+		t.inputs.commit = head
+		relevant, err = r.changesInputs(ctx, link, pr, t.inputs)
 	}
-	return r.changesSources(ctx, link, d.Pull.Number, merge)
+	if err != nil || !relevant {
+		return presence.Absent, err
+	}
+	before, err := t.in(ctx, base)
+	if err != nil || before.Arrived() {
+		return presence.Absent, err
+	}
+	after, err := t.in(ctx, head)
+	if err != nil || after <= before {
+		return presence.Absent, err
+	}
+	// A pull request that is stacked on another also has that one's commits, which may ship alone.
+	stacked := slices.ContainsFunc(d.On, func(on state.Dependency) bool { return on.Pull == state.PullOf(link, on.Pull.Number) })
+	if after == presence.Partial && stacked && pr.MergeCommit == "" {
+		return presence.Similar, nil
+	}
+	return after, nil
 }
 
 // builtFrom reports whether the release is a build of a pull request or of its branch, which has no merge commit.
@@ -128,9 +221,10 @@ func (r dependencyReader) factsOf(ctx context.Context, d *state.DependentPull) (
 	}
 	for _, id := range r.graph.Closure(d.Pull) {
 		for _, on := range r.graph.On(id) {
-			fact := gates.Dependency{Of: r.graph.Name(id), Problem: on.Problem}
+			fact := gates.Dependency{Of: r.graph.Name(id), OfURL: r.pullURL(id), Problem: on.Problem, Warning: on.Warning}
 			if on.Problem == "" {
 				fact.On = r.graph.Name(on.Pull)
+				fact.OnURL = r.pullURL(on.Pull)
 				err := r.describe(ctx, on.Pull, &fact)
 				if err != nil {
 					fact.Unknown = unreadable(err)
@@ -146,16 +240,16 @@ func (r dependencyReader) factsOf(ctx context.Context, d *state.DependentPull) (
 func (r dependencyReader) describe(ctx context.Context, id state.PullID, fact *gates.Dependency) error {
 	repoLinks := r.graph.Links(id)
 	if len(repoLinks) == 0 {
-		fact.Problem = "it depends on " + fact.On
+		fact.Unknown = "it depends on " + fact.On
 		return nil
 	}
-	pull, err := r.pull(ctx, repoLinks[0], id.Number, r.graph.Head(id))
-	fact.Open, fact.Merged = pull.open, pull.mergeCommit != ""
+	pr, err := r.pull(ctx, repoLinks[0], id.Number, r.graph.Head(id))
+	fact.Open, fact.Merged = pr.Open, pr.MergeCommit != ""
 	if err != nil || !fact.Merged {
 		return err
 	}
 	for _, link := range repoLinks {
-		changed, err := r.changedService(ctx, link, id.Number, pull.mergeCommit)
+		changed, err := r.changedService(ctx, link, pr)
 		if err != nil {
 			return err
 		}
@@ -163,31 +257,78 @@ func (r dependencyReader) describe(ctx context.Context, id state.PullID, fact *g
 		if changed.name == "" || (!slices.Contains(changed.pipeline, k.Environment) && r.v.Service(k) == nil) {
 			continue
 		}
-		runs, err := r.runs(ctx, link, k, pull.mergeCommit)
-		switch {
-		case err != nil:
+		err = r.describeService(ctx, r.track(r.graph, link, pr, releaseInputs(pr)), k, fact)
+		if err != nil {
 			return err
-		case runs:
-			fact.Running = append(fact.Running, k.Service)
-		default:
-			fact.Missing = append(fact.Missing, k.Service)
 		}
+	}
+	if len(fact.Missing) > 0 {
+		return nil
+	}
+	return r.describeUnlinked(ctx, repoLinks, pr, fact)
+}
+
+// describeService adds whether one service runs a pull request.
+func (r dependencyReader) describeService(ctx context.Context, t trackedPull, k service.Key, fact *gates.Dependency) error {
+	found, err := r.runs(ctx, t, k)
+	if err != nil {
+		return err
+	}
+	if found == presence.Edited {
+		fact.Doubt = "later commits of " + k.Service + " have altered its changes"
+	}
+	if found.Arrived() {
+		fact.Running = append(fact.Running, k.Service)
+		return nil
+	}
+	fact.Missing = append(fact.Missing, k.Service)
+	if found == presence.Reverted || found == presence.Partial {
+		fact.Reverted = append(fact.Reverted, k.Service)
+		return nil
+	}
+	releases := r.v.Releases(k.Service)
+	newest := slices.IndexFunc(releases, func(release *service.Release) bool { return release.Trust == ci.TrustProtected })
+	if newest >= 0 {
+		found, err = t.in(ctx, r.commitIn(t.link, releases[newest]))
+	}
+	if found == presence.Absent {
+		fact.Unreleased = append(fact.Unreleased, k.Service)
+	}
+	return err
+}
+
+// describeUnlinked adds the services whose directory has lost its link while other directories of the repository have one.
+func (r dependencyReader) describeUnlinked(ctx context.Context, repoLinks []*ci.Repo, pr forge.PullRequest, fact *gates.Dependency) error {
+	for _, s := range neighbors(r.v, r.key) {
+		source := r.v.SourceOf(s.Key.Service)
+		if source == nil || source.URL != repoLinks[0].URL || slices.ContainsFunc(repoLinks, source.Matches) {
+			continue
+		}
+		changed, err := r.pullChanges(ctx, repoLinks[0], pr)
+		if err != nil {
+			return err
+		}
+		if changed.Incomplete || slices.ContainsFunc(changed.Paths, func(file string) bool { return inDirectory(file, source.Dir) }) {
+			fact.Unknown = fact.On + " changes " + s.Key.Service + ", whose directory is no longer linked"
+			return nil
+		}
+		fact.Doubt = "it may change the sources of a service whose directory is no longer linked"
 	}
 	return nil
 }
 
-// runs reports whether a key serves a verified release that has a commit, and is not changing to one without it.
-// For the promotion's own key it is enough that the new release has the commit.
-func (r dependencyReader) runs(ctx context.Context, link *ci.Repo, k service.Key, commit string) (bool, error) {
+// runs returns how much of a pull request the verified release of a key has, and any release that is replacing it.
+// For the promotion's own key, only the new release counts.
+func (r dependencyReader) runs(ctx context.Context, t trackedPull, k service.Key) (presence.State, error) {
 	releases := []*service.Release{r.release}
 	if k != r.key {
 		current, s := serving(r.v, k), r.v.Service(k)
 		if current == nil || s.Removing {
-			return false, nil
+			return presence.Absent, nil
 		}
 		_, verified := r.v.Pipeline(k.Service).Stages[k.Environment].Verification(current.ID)
 		if !verified {
-			return false, nil
+			return presence.Absent, nil
 		}
 		releases = []*service.Release{current}
 		target := r.v.Deployment(k, s.Target)
@@ -195,17 +336,15 @@ func (r dependencyReader) runs(ctx context.Context, link *ci.Repo, k service.Key
 			releases = append(releases, r.v.Release(target.Release))
 		}
 	}
+	least := presence.Present
 	for _, release := range releases {
-		from := r.linkOf(release)
-		if from == nil || state.PullOf(from, 0) != state.PullOf(link, 0) {
-			return false, nil
+		found, err := t.in(ctx, r.commitIn(t.link, release))
+		if err != nil {
+			return presence.Absent, err
 		}
-		has, err := r.contains(ctx, link, release.Source.SHA, commit)
-		if err != nil || !has {
-			return false, err
-		}
+		least = min(least, found)
 	}
-	return true, nil
+	return least, nil
 }
 
 // enqueueDependents adds the promotions that wait for a dependency in the environment of a changed service.

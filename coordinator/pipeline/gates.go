@@ -51,7 +51,7 @@ func evaluate(v *state.View, p *promotion.Promotion, now time.Time, shipped chan
 		e.Revision += "-tag"
 	}
 	for _, a := range p.Approvals {
-		if rights, _ := v.Rights(a.User, now); a.Revision == e.Revision && rights.In(r.Tenant).Covers(ci.RoleMember) {
+		if NotCounted(v, r.Tenant, e.Revision, a, now) == "" {
 			e.facts.Approvals = append(e.facts.Approvals, gates.Approval{User: user(v, a.User, now), At: a.At})
 		}
 	}
@@ -65,9 +65,6 @@ func evaluate(v *state.View, p *promotion.Promotion, now time.Time, shipped chan
 				e.Verdict.Conditions = append(e.Verdict.Conditions, c)
 			}
 		}
-	}
-	if shipped.temporary && p.Via != promotion.ViaRollback {
-		e.withoutAuthors()
 	}
 	if onlyTag {
 		e.awaitDigest(v, p, r)
@@ -91,13 +88,16 @@ func (e *Evaluation) unguard(p *promotion.Promotion) {
 	}
 }
 
-// withoutAuthors closes the approval gates while the repository cannot say who wrote the commits.
-func (e *Evaluation) withoutAuthors() {
-	for i := range e.Verdict.Conditions {
-		if c := &e.Verdict.Conditions[i]; c.Gate == policy.GateApprovals && c.Met && !c.Waived {
-			c.Met, c.Why = false, c.Why+", but the commits' authors cannot be read from the repository yet"
-		}
+// NotCounted says why no gate of a pending promotion sees an approval, or returns "". revision is the promotion's current one.
+func NotCounted(v *state.View, tenant ci.TenantID, revision string, a promotion.Approval, now time.Time) string {
+	rights, _ := v.Rights(a.User, now)
+	switch {
+	case !rights.In(tenant).Covers(ci.RoleMember):
+		return a.User + " is no longer a member of tenant " + string(tenant)
+	case a.Revision != revision:
+		return "the image, the configuration, a secret or a policy has changed since"
 	}
+	return ""
 }
 
 // CheckApprover returns why a user's approval would not count, or nil.
@@ -153,10 +153,11 @@ func facts(v *state.View, p *promotion.Promotion, r *service.Release, now time.T
 		Environment: p.Key.Environment, Tier: string(v.Environment(p.Key.Environment).Tier),
 		Automatic: p.Automatic, Requester: user(v, p.Requester, now), Rollback: p.Via == promotion.ViaRollback,
 		BreakGlass: p.BreakGlass, Reason: p.Note, Upstream: upstream(v, p.Key, r), RunsNothing: runsNothing(v, p.Key, r),
-		Dependencies: shipped.dependencies,
+		Dependencies: shipped.dependencies, WaiveUnreadable: p.WaiveUnreadable,
 		Release: gates.Release{
 			ID: r.Name(), Image: cmp.Or(r.Digest, r.Image), SHA: r.Source.SHA, Ref: r.Source.Ref,
-			Built: r.Run != "", Protected: r.Trust == ci.TrustProtected, DefaultBranch: onDefaultBranch(v, r.Repo, r.Source),
+			Built: r.Run != "", Protected: r.Trust == ci.TrustProtected, DefaultBranch: onDefaultBranch(v, spanOf(v, p.Key, r.ID).repo, r.Source),
+			AuthorsUnknown: shipped.unread, AuthorsIncomplete: shipped.truncated, Unlinked: unlinked(v, r),
 			Authors: authors(v, r, shipped), Files: shipped.files, ChangesKnown: shipped.complete, Verified: map[string]gates.Verification{},
 		},
 	}

@@ -16,10 +16,7 @@ func (e *Evaluation) addInfluences(v *state.View, p *promotion.Promotion, d *ser
 	r := v.Release(d.Release)
 	e.facts.Requesters, e.facts.Release.Manual = usersOf(v, p.By), v.ReleaseInputs(r)
 	inherit(v, r, &e.facts.Release)
-	if repo := v.Repo(r.Repo); repo != nil && v.CheckSource(r.Service, r.Repo) != nil {
-		e.facts.Release.ForeignSource = "the release was built from " + promotion.BindingOf(repo).String() +
-			", and the service belongs to " + v.SourceOf(r.Service).String()
-	}
+	e.facts.Release.ForeignSource = foreignSource(v, r)
 	owner := v.ForeignOwner(r.Tenant, p.Key, r.Repo, state.EnvironmentSecrets(d)...)
 	if owner != "" && !requestedByAdmin(v, p, r.Tenant, e.facts.Now) {
 		e.facts.NewSecretOf = owner
@@ -44,6 +41,19 @@ func (e *Evaluation) addInfluences(v *state.View, p *promotion.Promotion, d *ser
 		}
 	}
 	e.rules = guard.Approvals
+}
+
+// foreignSource says that a release is not from the service's repository, also after an unlinking, or returns "".
+func foreignSource(v *state.View, r *service.Release) string {
+	from := promotion.Binding{Repo: r.Repo, URL: r.Source.Repo}
+	link := releaseLink(v, r)
+	if link != nil {
+		from = promotion.BindingOf(link)
+	}
+	if v.CheckSource(r.Service, from.Repo) == nil {
+		return ""
+	}
+	return "the release was built from " + from.String() + ", and the service belongs to " + v.SourceOf(r.Service).String()
 }
 
 // newForeignPeer reports whether a release would start to call a service of another repository.

@@ -27,17 +27,20 @@ const (
 	staleAfter = time.Second
 )
 
-// job names a unit of work: a key's promotions, the builds of a link, or a deploy step.
+// job names a unit of work: a key's promotions, the builds of a link, a deploy step, or a key's missing dependencies.
 // Jobs run concurrently, so a slow forge delays only its own services.
 type job struct {
-	key    service.Key
-	builds ci.RepoID
-	step   promotion.StepRef
+	key     service.Key
+	builds  ci.RepoID
+	step    promotion.StepRef
+	missing service.Key
 }
 
 // String names the job in the log.
 func (j job) String() string {
 	switch {
+	case j.missing.Service != "":
+		return "dependencies of " + j.missing.String()
 	case j.builds != "":
 		return "builds of link " + string(j.builds)
 	case j.step.Run != "":
@@ -50,13 +53,15 @@ func (j job) String() string {
 type term struct {
 	*Service
 	queue *reconcile.Queue[job]
+	// served holds the release that enqueue has last seen at each key.
+	served map[service.Key]string
 }
 
 // Run advances promotions until ctx ends. It runs on the leader.
 func (s *Service) Run(ctx context.Context) error {
 	w := s.cfg.Store.Watch()
 	defer w.Close()
-	t := &term{Service: s}
+	t := &term{Service: s, served: map[service.Key]string{}}
 	t.queue = reconcile.New(reconcile.Config[job]{
 		Name: "promotions", Warning: "cannot advance a promotion", Log: s.cfg.Log,
 		Workers: reconcile.ManyWorkers, MinBackoff: 500 * time.Millisecond, MaxBackoff: 3 * time.Second,
@@ -82,6 +87,7 @@ func (t *term) enqueue(c state.Changes) {
 	if len(c.Services) > 0 {
 		t.enqueueDependents(v, c.Services)
 	}
+	t.enqueueMissing(v, c.Services, changed(state.DependenciesTable))
 	if changed(state.BuildsTable) {
 		for _, b := range v.Builds() {
 			if b.Error == "" {
@@ -144,6 +150,8 @@ func (s *Service) work(ctx context.Context, j job) (again time.Time, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	switch {
+	case j.missing.Service != "":
+		return s.recordMissing(ctx, j.missing), nil
 	case j.builds != "":
 		return time.Time{}, s.releaseBuilds(ctx, j.builds)
 	case j.step.Run != "":

@@ -46,9 +46,9 @@ func (d decider) addReleased(c *changes, before, r *service.Release) {
 		skipped := between.Number > before.Number && between.Number < r.Number && between.Trust == ci.TrustProtected
 		listed := slices.ContainsFunc(c.commits, func(commit forge.LogCommit) bool { return commit.SHA == between.Source.SHA })
 		if skipped && !listed && between.Repo == r.Repo {
-			own := d.changes(span{repo: r.Repo, head: between.Source.SHA})
+			own := d.changes(span{repo: spanOf(d.v, d.key, r.ID).repo, head: between.Source.SHA})
 			c.commits = slices.Concat(c.commits, own.commits)
-			c.temporary = c.temporary || own.temporary
+			c.unread = cmp.Or(c.unread, own.unread)
 		}
 	}
 }
@@ -89,10 +89,13 @@ func (d decider) addImage(c *changes, tenant ci.TenantID, image ci.UsedImage, be
 		if o.TakenFrom == "" && (before.ID == "" || o.Link == before.Link) {
 			o.Since = "" // a first deployment lists no history, and that of the service's own link has been listed
 		}
+		if behind.Repo == nil && o.Link != "" {
+			c.unread = cmp.Or(c.unread, "the repository of image "+image.Name+" is no longer linked")
+		}
 		for _, sp := range spansOf(behind.Repo, o, old) {
 			read := d.changes(sp)
 			behind.Commits = slices.Concat(behind.Commits, read.commits, read.head)
-			c.temporary = c.temporary || read.temporary
+			c.unread = cmp.Or(c.unread, read.unread)
 		}
 		merged := slices.ContainsFunc(behind.Commits, func(commit forge.LogCommit) bool { return commit.SHA == o.SHA && len(commit.Parents) > 1 })
 		provided := o.Run == "" && before.ID == "" && !image.Released // by an admin, before the first deployment

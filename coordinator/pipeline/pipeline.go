@@ -37,6 +37,8 @@ type Config struct {
 	Client func(context.Context, *ci.Repo) (forge.Forge, error)
 	// Sources returns the test for the sources of a linked directory at a commit. By default, they are the directory.
 	Sources func(ctx context.Context, link *ci.Repo, commit string) (func(path string) bool, error)
+	// ReleaseSources is Sources for the paths whose change builds a release. It defaults to Sources.
+	ReleaseSources func(ctx context.Context, link *ci.Repo, commit string) (func(path string) bool, error)
 	// Trace completes a new release with the origins of its images. It may be nil.
 	Trace func(context.Context, *ci.Tenant, *service.Release) error
 	// Archived returns a run that has left the state, or ci.NotFound.

@@ -10,14 +10,15 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/internal/presence"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
-// maxAnswers bounds the cache of pullHistory.
-const maxAnswers = 10_000
+// maxAnswers bounds the cache of pullHistory. A large answer counts as several.
+const maxAnswers = 100_000
 
-// pullHistory answers questions about merged pull requests and their commits. The answers
+// pullHistory answers questions about pull requests and their commits. The answers
 // do not change, so a promotion that waits costs the forge nothing.
 type pullHistory struct{ s *Service }
 
@@ -25,6 +26,7 @@ type pullHistory struct{ s *Service }
 type answers struct {
 	mu    sync.Mutex
 	found map[string]answer
+	size  int
 }
 
 type answer struct {
@@ -34,7 +36,7 @@ type answer struct {
 }
 
 // ask returns the cached answer to a question about a link, or reads it. The result is
-// shared, so a caller's cancellation does not stop the read.
+// shared, so a read that its caller has canceled is not stored.
 func ask[T any](ctx context.Context, h pullHistory, link *ci.Repo, question string, read func(context.Context, forge.Forge) (T, error)) (T, error) {
 	cache, key := &h.s.answers, string(link.ID)+" "+question
 	cache.mu.Lock()
@@ -43,79 +45,87 @@ func ask[T any](ctx context.Context, h pullHistory, link *ci.Repo, question stri
 	if ok && (a.err == nil || h.s.cfg.Now().Before(a.expires)) {
 		return a.value.(T), a.err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), historyTimeout)
+	reading, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
 	var value T
-	client, err := h.s.cfg.Client(ctx, link)
+	client, err := h.s.cfg.Client(reading, link)
 	if err == nil {
-		value, err = read(ctx, client)
+		value, err = read(reading, client)
+	}
+	if err != nil && ctx.Err() != nil {
+		return value, err
 	}
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
-	if cache.found == nil || len(cache.found) >= maxAnswers {
+	if cache.found == nil || cache.size >= maxAnswers {
 		cache.found = map[string]answer{}
+		cache.size = 0
 	}
+	cache.size += weight(value)
 	cache.found[key] = answer{value, err, h.s.cfg.Now().Add(failureLife)}
 	return value, err
 }
 
-var errNotHosted = ci.Errorf(ci.Unsupported, "its forge has no pull requests")
-
-type pullResult struct {
-	open        bool
-	mergeCommit string
+// weight estimates the memory of an answer, in units of about 500 bytes.
+func weight(value any) int {
+	switch v := value.(type) {
+	case forge.Log:
+		return 1 + len(v.Commits)
+	case forge.Changes:
+		return 1 + len(v.Paths)/8
+	case *presence.Patch, func(string) bool:
+		return 30
+	}
+	return 1
 }
 
-// readPull returns the state of a pull request as of an occasion, which is part of the cache's key.
-func (h pullHistory) readPull(ctx context.Context, link *ci.Repo, number int, occasion string) (pullResult, error) {
-	return ask(ctx, h, link, fmt.Sprintln("pull", number, occasion), func(ctx context.Context, client forge.Forge) (pullResult, error) {
+var errNotHosted = ci.Errorf(ci.Unsupported, "its forge has no pull requests")
+
+// readPull returns a pull request as of an occasion, which is part of the cache's key. A deleted one has only its number.
+func (h pullHistory) readPull(ctx context.Context, link *ci.Repo, number int, occasion string) (forge.PullRequest, error) {
+	return ask(ctx, h, link, fmt.Sprintln("pull", number, occasion), func(ctx context.Context, client forge.Forge) (forge.PullRequest, error) {
 		pulls, ok := client.(forge.PullRequests)
 		if !ok {
-			return pullResult{}, errNotHosted
+			return forge.PullRequest{}, errNotHosted
 		}
 		pr, err := pulls.PullRequest(ctx, link.Name, number)
 		if errors.Is(err, forge.ErrNotFound) { // deleted, unless Slipway has lost access to the repository
 			_, err = client.Repository(ctx, link.Name)
 		}
-		return pullResult{pr.Open, pr.MergeCommit}, err
+		pr.Number = number
+		pr.Body = ""
+		return pr, err
 	})
 }
 
-// pull returns the state of a pull request. The forge is asked only if head, which may be nil, does not have it.
-func (h pullHistory) pull(ctx context.Context, link *ci.Repo, number int, head *ci.Head) (pullResult, error) {
+// pull returns the current state of a pull request. head may be nil. If it is open, the forge is not asked.
+func (h pullHistory) pull(ctx context.Context, link *ci.Repo, number int, head *ci.Head) (forge.PullRequest, error) {
 	if head.Open() {
-		return pullResult{open: true}, nil
+		return forge.PullRequest{Number: number, Open: true}, nil
 	}
-	if head != nil && head.Pull.MergeCommit != "" {
-		return pullResult{mergeCommit: head.Pull.MergeCommit}, nil
+	occasion := ""
+	if head != nil {
+		occasion = head.Pull.MergeCommit
+	}
+	pr, err := h.readPull(ctx, link, number, occasion)
+	if err != nil || pr.MergeCommit != "" { // a merge is final
+		return pr, err
 	}
 	return h.readPull(ctx, link, number, h.s.cfg.Now().Truncate(time.Minute).Format(time.RFC3339))
 }
 
-// mergedBefore returns the merge commit of a pull request. If it is empty, the existing commit head cannot contain the merge.
-func (h pullHistory) mergedBefore(ctx context.Context, link *ci.Repo, number int, head string) (string, error) {
-	pull, err := h.readPull(ctx, link, number, head)
-	return pull.mergeCommit, err
-}
-
-type commitList struct {
-	commits  []string
-	complete bool
-}
-
 // log lists the commits that head contains and base does not.
-func (h pullHistory) log(ctx context.Context, link *ci.Repo, base, head string) (commitList, error) {
-	return ask(ctx, h, link, fmt.Sprintln("log", base, head), func(ctx context.Context, client forge.Forge) (commitList, error) {
+func (h pullHistory) log(ctx context.Context, link *ci.Repo, base, head string) (forge.Log, error) {
+	return ask(ctx, h, link, fmt.Sprintln("log", base, head), func(ctx context.Context, client forge.Forge) (forge.Log, error) {
 		reader, ok := client.(forge.History)
 		if !ok {
-			return commitList{}, errNotHosted
+			return forge.Log{}, errNotHosted
 		}
 		log, err := reader.Log(ctx, link.Name, base, head)
-		list := commitList{complete: !log.Incomplete}
-		for _, c := range log.Commits {
-			list.commits = append(list.commits, c.SHA)
+		for i, c := range log.Commits {
+			log.Commits[i].Message = strings.Clone(ci.Cut(c.Message, 4<<10))
 		}
-		return list, err
+		return log, err
 	})
 }
 
@@ -138,41 +148,53 @@ func (h pullHistory) contains(ctx context.Context, link *ci.Repo, commit, ancest
 	})
 }
 
-// between reports whether head contains a commit and base, which may be empty, does not.
-func (h pullHistory) between(ctx context.Context, link *ci.Repo, base, head, commit string) (bool, error) {
-	if base == head {
-		return false, nil
-	}
-	if base != "" {
-		list, err := h.log(ctx, link, base, head)
-		if err != nil || list.complete {
-			return slices.Contains(list.commits, commit), err
+// pullChanges lists the paths of a pull request. A forge that has lost them lists none, so that counts as incomplete.
+func (h pullHistory) pullChanges(ctx context.Context, link *ci.Repo, pr forge.PullRequest) (forge.Changes, error) {
+	return ask(ctx, h, link, fmt.Sprintln("paths", pr.Number, pr.HeadCommit), func(ctx context.Context, client forge.Forge) (forge.Changes, error) {
+		pulls, ok := client.(forge.PullRequests)
+		if !ok || pr.HeadCommit == "" {
+			return forge.Changes{Incomplete: true}, nil
 		}
-		had, err := h.contains(ctx, link, base, commit)
-		if err != nil || had {
-			return false, err
-		}
-	}
-	return h.contains(ctx, link, head, commit)
+		changed, err := pulls.PullRequestChanges(ctx, link.Name, pr.Number)
+		changed.Incomplete = changed.Incomplete || len(changed.Paths) == 0
+		return changed, err
+	})
 }
 
-// changesSources reports whether a merged pull request may have changed what a link's service is built from.
-func (h pullHistory) changesSources(ctx context.Context, link *ci.Repo, number int, merge string) (bool, error) {
-	return ask(ctx, h, link, fmt.Sprintln("sources", number), func(ctx context.Context, client forge.Forge) (bool, error) {
-		pulls, ok := client.(forge.PullRequests)
-		if !ok {
-			return false, errNotHosted
-		}
-		changed, err := pulls.PullRequestChanges(ctx, link.Name, number)
-		if err != nil || changed.Incomplete || len(changed.Paths) == 0 {
-			return true, err
-		}
-		isSource := func(file string) bool { return link.Dir == "" || strings.HasPrefix(file, link.Dir+"/") }
-		if h.s.cfg.Sources != nil {
-			isSource, err = h.s.cfg.Sources(ctx, link, merge)
-		}
-		return err != nil || slices.ContainsFunc(changed.Paths, isSource), err
+// inputs names the files of a link's service at a commit: its sources, or only those whose change builds a release.
+type inputs struct {
+	commit    string
+	ofRelease bool
+}
+
+// releaseInputs are the files by which a merged pull request can reach an environment on its own.
+func releaseInputs(pr forge.PullRequest) inputs {
+	return inputs{commit: pr.MergeCommit, ofRelease: true}
+}
+
+func (h pullHistory) selects(ctx context.Context, link *ci.Repo, of inputs) (func(path string) bool, error) {
+	read := h.s.cfg.Sources
+	switch {
+	case of.ofRelease && h.s.cfg.ReleaseSources != nil:
+		read = h.s.cfg.ReleaseSources
+	case read == nil || link.Dir == "":
+		return func(file string) bool { return inDirectory(file, link.Dir) }, nil
+	}
+	return ask(ctx, h, link, fmt.Sprintln("inputs", of), func(ctx context.Context, _ forge.Forge) (func(string) bool, error) {
+		return read(ctx, link, of.commit)
 	})
+}
+
+func inDirectory(file, dir string) bool { return dir == "" || strings.HasPrefix(file, dir+"/") }
+
+// changesInputs reports whether a pull request may change the inputs of a link's service.
+func (h pullHistory) changesInputs(ctx context.Context, link *ci.Repo, pr forge.PullRequest, of inputs) (bool, error) {
+	changed, err := h.pullChanges(ctx, link, pr)
+	if err != nil || changed.Incomplete {
+		return true, err
+	}
+	selected, err := h.selects(ctx, link, of)
+	return err != nil || slices.ContainsFunc(changed.Paths, selected), err
 }
 
 type changedService struct {
@@ -182,8 +204,9 @@ type changedService struct {
 
 // changedService returns the service of a link, if a merged pull request has changed it. It reads the
 // file of the merge commit, because the pull request may add the service or one of its environments.
-func (h pullHistory) changedService(ctx context.Context, link *ci.Repo, number int, merge string) (changedService, error) {
-	changed, err := h.changesSources(ctx, link, number, merge)
+func (h pullHistory) changedService(ctx context.Context, link *ci.Repo, pr forge.PullRequest) (changedService, error) {
+	merge := pr.MergeCommit
+	changed, err := h.changesInputs(ctx, link, pr, releaseInputs(pr))
 	if err != nil || !changed {
 		return changedService{}, err
 	}

@@ -31,6 +31,8 @@ type Request struct {
 	BreakGlass     bool
 	Note           string
 	IdempotencyKey string
+	// WaiveUnreadable needs a Note. The caller has checked that Actor is an admin of the tenant.
+	WaiveUnreadable bool
 
 	step promotion.StepRef
 }
@@ -66,7 +68,7 @@ func (s *Service) Plan(ctx context.Context, req Request) (*Plan, error) {
 		p = open
 	}
 	plan.Evaluation, err = d.evaluate(p)
-	if open := plan.Open; err == nil && open != nil && open.Automatic && !req.BreakGlass {
+	if open := plan.Open; err == nil && open != nil && open.Automatic && !req.BreakGlass && !req.WaiveUnreadable {
 		// Taking over would only disqualify the caller as an approver, unless it opens a gate.
 		if same, err := d.evaluate(open); err == nil && len(same.Verdict.Unmet()) <= len(plan.Verdict.Unmet()) {
 			if same.HasApproved(req.User) {
@@ -92,8 +94,12 @@ func (d decider) resolve(req Request) (*Plan, error) {
 	if req.BreakGlass && strings.TrimSpace(req.Note) == "" {
 		return nil, ci.FieldErrorf(ci.Invalid, "reason", "break-glass needs a reason")
 	}
+	if req.WaiveUnreadable && strings.TrimSpace(req.Note) == "" {
+		return nil, ci.FieldErrorf(ci.Invalid, "reason", "waiving unreadable gates needs a reason")
+	}
 	plan := &Plan{request: promotion.Request{
 		Key: k, Via: req.Via, Automatic: !req.Actor.Person(), Requester: req.User, BreakGlass: req.BreakGlass, Note: req.Note, Step: req.step,
+		WaiveUnreadable: req.WaiveUnreadable,
 	}}
 	newest := newestReady(v, k)
 	switch {
@@ -119,7 +125,9 @@ func (d decider) resolve(req Request) (*Plan, error) {
 	}
 	for _, p := range v.Promotions(k) {
 		same := p.Release == plan.Release.ID && p.Restores == plan.request.Restores && p.State != promotion.RollingBack
-		if same && !p.State.Final() && (!req.BreakGlass || p.State.Active() || p.Via == promotion.ViaPipeline || p.BreakGlass && p.Requester == req.User) {
+		// Only the pipeline's request can be taken over, so a waiver for a user's is a new one.
+		lacksWaiver := req.WaiveUnreadable && !p.WaiveUnreadable && p.State.Pending() && p.Via != promotion.ViaPipeline
+		if same && !lacksWaiver && !p.State.Final() && (!req.BreakGlass || p.State.Active() || p.Via == promotion.ViaPipeline || p.BreakGlass && p.Requester == req.User) {
 			plan.Open = p
 		}
 	}
@@ -190,7 +198,7 @@ func (s *Service) Request(ctx context.Context, req Request) (*promotion.Promotio
 			}
 		}
 	}
-	if err := s.discoverRules(ctx, req.Key.Service); err != nil {
+	if err := s.discoverRules(ctx, req.Key); err != nil {
 		return nil, err
 	}
 	var err error
@@ -240,26 +248,34 @@ func (s *Service) startNow(ctx context.Context, k service.Key, id string) (*prom
 }
 
 // discoverRules looks for a service's file on the default branches of its tenant's links, if no
-// protected run has supplied it yet. A repository that cannot be read is left out.
-func (s *Service) discoverRules(ctx context.Context, name string) error {
-	v := s.cfg.Store.View()
+// protected run has supplied it yet. A repository that cannot be read may require approvals, so it refuses
+// the service's first deployment to a production environment.
+func (s *Service) discoverRules(ctx context.Context, k service.Key) (unread error) {
+	v, name := s.cfg.Store.View(), k.Service
 	tenant := v.ServiceOwner(name)
 	if tenant == "" || v.Pipeline(name).Rules != nil {
 		return nil
 	}
 	reading, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
+	env := v.Environment(k.Environment)
+	entersProduction := env != nil && env.Tier == service.TierProduction && serving(v, k) == nil
 	for _, repo := range v.ReposOf(tenant) {
 		head := v.Head(repo.ID, forge.BranchPrefix+repo.DefaultBranch)
 		if !head.Open() || v.CheckSource(name, repo.ID) != nil {
 			continue
 		}
 		src := ci.Source{Repo: repo.URL, SHA: head.Commit, Ref: head.Ref, Branch: repo.DefaultBranch}
-		if f, _ := s.readFile(reading, tenant, repo.ID, src, spec.ServicePath); f != nil && f.Service == name {
+		f, err := s.readFile(reading, tenant, repo.ID, src, spec.ServicePath)
+		if err != nil && ci.KindOf(err) != ci.Invalid && entersProduction {
+			unread = ci.FieldErrorf(ci.Conflict, "gates", "cannot check whether %s has approval rules for service %s: %s; "+
+				"a tenant admin can restore Slipway's access to the repository, or unlink it", repo, name, unreadable(err))
+		}
+		if f != nil && f.Service == name {
 			return s.propose(ctx, ci.System, &state.RecordBuild{Tenant: tenant, Rules: &promotion.Rules{File: *f, Repo: repo.ID, Source: src, DefaultBranch: true}})
 		}
 	}
-	return nil
+	return unread
 }
 
 // Decide approves or rejects a promotion for a signed-in user who may operate its tenant.

@@ -23,7 +23,13 @@ func (in *Promotion) deny(rule policy.Deny) (c policy.Condition, recheck time.Ti
 	if problem != nil {
 		return closed(fixPolicy, problem), time.Time{}
 	}
-	if program.ReadsChanges && !in.Release.ChangesKnown {
+	// An expression can reach a field only by its name.
+	readsAuthors := strings.Contains(rule.When, "authors") && !in.Rollback
+	lacksChanges := program.ReadsChanges && !in.Release.ChangesKnown
+	if in.Release.AuthorsUnknown != "" && (readsAuthors || lacksChanges) {
+		return closed(restoreAccess, "the commits that would ship are unknown: "+in.Release.AuthorsUnknown), time.Time{}
+	}
+	if lacksChanges {
 		return closed("promote a release that was built from a linked repository", "the commits that would ship are unknown"), time.Time{}
 	}
 	facts := in.facts()

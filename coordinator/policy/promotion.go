@@ -36,6 +36,8 @@ type Promotion struct {
 	// BreakGlass asks to bypass the gates, for the given Reason.
 	BreakGlass bool
 	Reason     string
+	// WaiveUnreadable is set if a tenant admin accepts the conditions that are policy.Condition.Unreadable.
+	WaiveUnreadable bool
 
 	// SecretsOf names the guarded services whose environment secrets the deployment uses. Their policies apply too.
 	SecretsOf []string
@@ -81,6 +83,12 @@ type Release struct {
 	Uploaded bool
 	// Authors names the users who wrote the changes that would ship, or who created the release.
 	Authors []string
+	// AuthorsUnknown says why a repository with such changes cannot be read, or is empty.
+	AuthorsUnknown string
+	// AuthorsIncomplete is set if the forge lists only some of the commits.
+	AuthorsIncomplete bool
+	// Unlinked is set if the release's repository is no longer linked, so its default branch is unknown.
+	Unlinked bool
 	// Commits are the commits that would ship, and Files the paths that they change.
 	// An expression that reads them cannot be evaluated unless ChangesKnown is set.
 	Commits      []Commit
@@ -171,12 +179,12 @@ func EvaluatePromotion(in Promotion) Decision {
 		out.add(in.upstream(env))
 	}
 	if a := in.ServiceApprovals; a != nil && (a.Count > 0 || len(a.Require) > 0) {
-		out.add(in.approvals(a))
+		out.add(in.independentApprovals(a, false))
 	}
 	for _, p := range policies {
 		if p.Promote != nil {
 			out.source, out.waive = p.String(), in.waiver(bypassed[p], p.Promote.RollbackSkips)
-			in.gates(out, p.Promote)
+			in.gates(out, p.Promote, p.Tenant == "")
 			in.denyAsOwners(out, p)
 		}
 	}
@@ -238,7 +246,7 @@ func (in *Promotion) promoteRemedy() string {
 }
 
 // gates adds the conditions of one policy.
-func (in *Promotion) gates(out *results, p *policy.Promote) {
+func (in *Promotion) gates(out *results, p *policy.Promote, ofCluster bool) {
 	if p.Manual && in.Automatic {
 		out.add(unmet(policy.GateManual, in.promoteRemedy(), "automatic promotion to %s is off", in.Environment))
 	}
@@ -260,7 +268,7 @@ func (in *Promotion) gates(out *results, p *policy.Promote) {
 		}
 	}
 	if p.Approvals != nil {
-		out.add(in.approvals(p.Approvals))
+		out.add(in.independentApprovals(p.Approvals, ofCluster))
 	}
 	if len(p.Allow) > 0 {
 		out.addTimed(allowWindows(p.Allow, in.Now))
@@ -330,6 +338,7 @@ func (r *results) addTimed(c policy.Condition, recheck time.Time) {
 	if r.waive != nil && r.waive(c.Gate) != "" {
 		c.Changes, recheck = time.Time{}, time.Time{}
 		if !c.Met {
+			c.Unreadable = false
 			c.Met, c.Waived, c.Remedy, c.Why = true, true, "", fmt.Sprintf("%s (bypassed by %s)", c.Why, r.waive(c.Gate))
 		}
 	}

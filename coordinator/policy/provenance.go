@@ -37,6 +37,8 @@ func (in *Promotion) provenance(ref string) policy.Condition {
 		return met(policy.GateProvenance, "built by this cluster")
 	case !r.Protected:
 		return unmet(policy.GateProvenance, remedy, "the release was not built by a protected run (%s)", from)
+	case ref != policy.RefProtected && r.Unlinked:
+		return unmet(policy.GateProvenance, restoreAccess, "cannot check that %s is the default branch: the repository is no longer linked", from)
 	case ref != policy.RefProtected && !r.DefaultBranch:
 		return unmet(policy.GateProvenance, remedy, "the release was built from %s, not from the default branch", from)
 	}

@@ -79,6 +79,8 @@ type Check struct {
 	Passed, Failed bool
 	// Detail describes the result, as in "passed" or "is running".
 	Detail string
+	// Unreadable is set if the forge refuses to report the result.
+	Unreadable bool
 }
 
 // EvaluateReview evaluates the rules of policies, which ReviewPolicies has selected.
@@ -265,6 +267,9 @@ func (in *PullRequest) check(name string) policy.Condition {
 	c := met(policy.GateCheck, "check %s %s", name, cmp.Or(result.Detail, "has not reported on this commit"))
 	if c.Met = result.Passed; result.Failed {
 		c.Remedy = in.Author + " can push a fix, or a maintainer can run it again"
+	}
+	if result.Unreadable {
+		c.Remedy = restoreAccess
 	}
 	return c
 }

@@ -41,11 +41,14 @@ func (g *gatherer) changeSection(ctx context.Context, id state.PullID) string {
 		}
 	}
 	for _, d := range graph.On(id) {
-		if d.Problem != "" {
+		switch {
+		case d.Warning:
+			fmt.Fprintf(&b, "- ⚠️ %s\n", code(d.Problem))
+		case d.Problem != "":
 			fmt.Fprintf(&b, "- ❌ %s\n", code(d.Problem))
-			continue
+		default:
+			b.WriteString(g.dependencyLine(ctx, graph, d.Pull))
 		}
-		b.WriteString(g.dependencyLine(ctx, graph, d.Pull))
 	}
 	cycle := graph.Cycle(id, graph.On(id))
 	if cycle != "" {

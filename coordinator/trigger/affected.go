@@ -17,13 +17,38 @@ import (
 
 // SourcesAt returns the function that reports whether a path is a source of a linked directory at a commit.
 func (s *Service) SourcesAt(ctx context.Context, link *ci.Repo, commit string) (func(path string) bool, error) {
+	files, err := s.filesAt(ctx, link, commit)
+	return files.sources.Has, err
+}
+
+// ReleaseSourcesAt is SourcesAt for the paths whose change starts the link's release workflow.
+func (s *Service) ReleaseSourcesAt(ctx context.Context, link *ci.Repo, commit string) (func(path string) bool, error) {
+	files, err := s.filesAt(ctx, link, commit)
+	var workflows []*ci.Workflow
+	for _, file := range files.project.Releasing() {
+		workflows = append(workflows, files.project.Workflows[file])
+	}
+	isSource := files.sources.Has
+	if len(workflows) == 0 {
+		return isSource, err
+	}
+	return func(path string) bool {
+		return slices.ContainsFunc(workflows, func(w *ci.Workflow) bool {
+			// A tag releases whatever has changed.
+			tagged := w.On != nil && w.On.Tag != nil && isSource(path)
+			return tagged || decide.PushSelects(link, w, isSource, path)
+		})
+	}, err
+}
+
+func (s *Service) filesAt(ctx context.Context, link *ci.Repo, commit string) (fileCache, error) {
 	client, err := s.cfg.Links.Client(ctx, link)
 	if err != nil {
-		return nil, err
+		return fileCache{}, err
 	}
 	w := &worker{cfg: &s.cfg, id: link.ID, forge: client}
 	_, err = w.workflows(ctx, &ci.Head{Commit: commit})
-	return w.files.sources.Has, err
+	return w.files, err
 }
 
 // project describes the linked directory whose files the includer has served.

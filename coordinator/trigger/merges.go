@@ -12,6 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
 )
 
 // firstMergeSpan is how far back a link looks for merges if it has never listed them.
@@ -20,7 +21,7 @@ const firstMergeSpan = 24 * time.Hour
 // syncMerges records the Depends-On lines of the pull requests that were merged or edited since
 // the last call, and follows them into other branches. It precedes the runs of each push, so a
 // promotion's gate knows a pull request for which no event has arrived. It returns only temporary
-// errors: any other must not stop the push, and the next call covers the same time again.
+// errors: any other must not stop the push. It closes that gate instead, until a later call has covered the same time.
 func (w *worker) syncMerges(ctx context.Context, d *ci.Delivery) error {
 	lister, ok := w.forge.(forge.MergedPulls)
 	if !ok {
@@ -34,8 +35,20 @@ func (w *worker) syncMerges(ctx context.Context, d *ci.Delivery) error {
 	switch {
 	case err == nil:
 		w.pulls.merges = started
+		return w.setMergesError(ctx, "")
 	case !reconcile.Temporary(err):
 		d.Outcome = append(d.Outcome, "cannot record the Depends-On lines of merged pull requests: "+err.Error())
+		return w.setMergesError(ctx, ci.Cut(err.Error(), 200))
+	}
+	return err
+}
+
+func (w *worker) setMergesError(ctx context.Context, text string) error {
+	if w.repo().MergesError == text {
+		return nil
+	}
+	err := w.proposeDependencies(ctx, ci.System, &state.SetRepoError{ID: w.id, Merges: true, Text: text})
+	if ci.KindOf(err) == ci.Unsupported { // an older coordinator is a member
 		return nil
 	}
 	return err
@@ -50,7 +63,17 @@ func (w *worker) storedMergesRead(now time.Time) time.Time {
 	if latest > 0 {
 		return time.Unix(latest, 0)
 	}
-	return now.Add(-min(firstMergeSpan, now.Sub(w.repo().CreatedAt)))
+	since := now.Add(-min(firstMergeSpan, now.Sub(w.repo().CreatedAt)))
+	// A link that replaces another also covers the time without a link.
+	v := w.view()
+	for _, name := range v.ServiceNames(w.repo().Tenant) {
+		releases := v.Releases(name)
+		i := slices.IndexFunc(releases, func(r *service.Release) bool { return r.Repo != w.id && r.Link == w.repo().Key() })
+		if i >= 0 && releases[i].CreatedAt.Add(-firstMergeSpan).Before(since) {
+			since = releases[i].CreatedAt.Add(-firstMergeSpan)
+		}
+	}
+	return since
 }
 
 func (w *worker) readMerges(ctx context.Context, lister forge.MergedPulls, since time.Time) error {
@@ -62,7 +85,7 @@ func (w *worker) readMerges(ctx context.Context, lister forge.MergedPulls, since
 	for _, p := range merged {
 		op := w.dependencies(p)
 		if op != nil {
-			err = w.proposeDependencies(ctx, ci.System, op)
+			err = w.recordDependencies(ctx, ci.System, op)
 			if err != nil {
 				return err
 			}

@@ -166,3 +166,59 @@ func TestCommentNamesMissingDependency(t *testing.T) {
 		b.wantComment("- Depends on `acme/api#2`, which is merged", "- ❌ Depends on `acme/api#99`, which was not found")
 	})
 }
+
+func TestNearMissIsReportedWithoutAWorkflow(t *testing.T) {
+	for name, edited := range map[string]bool{"when it is opened": false, "after an edit": true} {
+		t.Run(name, func(t *testing.T) {
+			run(t, files{"README": "r"}, func(b *bed) {
+				b.must(&state.RaiseLevel{Level: state.Level})
+				b.link()
+				b.forge.Push(repo, "topic", files{"topic": "new"})
+				opened := b.forge.OpenPullRequest(repo, "maintainer", "topic")
+				if edited {
+					b.deliver(opened)
+				}
+				b.deliver(b.forge.Describe(repo, 1, "Depends on #99"))
+				b.wantComment("is not a Depends-On line")
+			})
+		})
+	}
+}
+
+func TestUnlistedMergesAreRecordedAsAnError(t *testing.T) {
+	run(t, files{ciFile: "on: push" + steps}, func(b *bed) {
+		b.link()
+		merge := b.mergeUnseen("topic", "main", dependsOn)
+		b.forge.Fail(func(method string) error {
+			if method == "MergedPullRequests" {
+				return forge.ErrDenied
+			}
+			return nil
+		})
+		b.push("main", files{"later": "new"})
+		b.last(1)
+		if b.store.View().Repos()[0].MergesError == "" {
+			b.Error("the gate cannot see that records are missing")
+		}
+		b.forge.Fail(nil)
+		b.pass(2 * time.Hour)
+		if b.store.View().Repos()[0].MergesError != "" || !slices.Contains(b.landed(1), merge) {
+			b.Error("the link has not caught up")
+		}
+	})
+}
+
+func TestClosedPullRequestKeepsItsLines(t *testing.T) {
+	run(t, files{"README": "r"}, func(b *bed) {
+		b.link()
+		b.forge.Push(repo, "topic", files{"topic": "new"})
+		b.forge.OpenPullRequest(repo, "maintainer", "topic")
+		b.deliver(b.forge.Describe(repo, 1, dependsOn))
+		b.deliver(b.forge.ClosePullRequest(repo, 1))
+		v := b.store.View()
+		records := state.GraphOf(v).Dependents(v.Repos()[0])
+		if len(records) != 1 || !records[0].Closed {
+			b.Errorf("the records are %+v", records)
+		}
+	})
+}

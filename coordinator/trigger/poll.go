@@ -55,9 +55,10 @@ func (w *worker) poll(ctx context.Context) error {
 		return err
 	}
 	// A list of updates has the merged pull requests too.
-	if all || slices.ContainsFunc(pulls, func(p forge.PullRequest) bool { return p.Merged }) {
+	if all || w.repo().MergesError != "" || slices.ContainsFunc(pulls, func(p forge.PullRequest) bool { return p.Merged }) {
 		err = cmp.Or(err, within(ctx, func(ctx context.Context) error { return w.syncMerges(ctx, &ci.Delivery{}) }))
 	}
+	err = cmp.Or(err, within(ctx, w.syncClosed))
 	return cmp.Or(err, w.pollComments(ctx), within(ctx, func(ctx context.Context) error { return w.cfg.Links.RepairWebhook(ctx, w.repo()) }))
 }
 

@@ -100,6 +100,13 @@ func (w *worker) syncPull(ctx context.Context, d *ci.Delivery) error {
 		return err
 	}
 	next, action := decide.Pull(old, current)
+	if next == nil && w.needsComment(old) {
+		err = w.startComment(ctx, old)
+		if err != nil {
+			return err
+		}
+		old = w.view().Head(w.id, now.Ref())
+	}
 	if next == nil {
 		return w.unchanged(ctx, d, old, now.HeadCommit)
 	}
@@ -131,6 +138,9 @@ func (w *worker) syncPull(ctx context.Context, d *ci.Delivery) error {
 	}
 	if err := w.evaluate(ctx, c, old, action); err != nil {
 		return err
+	}
+	if w.needsComment(&c.head) {
+		c.head.Pull.Commented = true
 	}
 	return w.record(ctx, c)
 }

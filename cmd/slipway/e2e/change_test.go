@@ -330,6 +330,13 @@ func (s *changeStory) shipInOrder() {
 }
 
 func (s *changeStory) rollBack() {
+	rollback := s.f.do("rollback", "prod", "--service", "stock", "--wait")
+	if rollback.code != 0 || !strings.Contains(rollback.stderr, "service orders depends on") {
+		s.t.Errorf("the rollback of stock does not name orders: %+v", rollback)
+	}
+	s.awaitPage(s.url("prod"), "front middle orders-2 stock-1")
+	s.wantHeard("orders prod dependency.missing")
 	s.f.must("rollback", "prod", "--service", "orders", "--wait")
-	s.awaitPage(s.url("prod"), "front middle orders-1 stock-2")
+	s.awaitPage(s.url("prod"), "front middle orders-1 stock-1")
+	s.wantHeard("orders prod dependency.missing", "orders prod dependency.restored")
 }

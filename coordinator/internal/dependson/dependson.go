@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/lazyregexp"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -18,10 +19,11 @@ var (
 	listMarker = regexp.MustCompile(`^(?:[-*+]|[0-9]+[.)])\s+(?:\[[ xX]\]\s+)?`)
 	// The key may be bold, or a heading.
 	line = regexp.MustCompile(`(?i)^(?:#+\s+)?(?:\*\*)?depends([- ])on(?:\*\*)?\s*:(?:\*\*)?(.*)$`)
-	// An unclosed comment hides the rest of the description.
-	htmlComment  = regexp.MustCompile(`(?s)<!--.*?(?:-->|$)`)
-	codeSpan     = regexp.MustCompile("`[^`\n]*<!--[^`\n]*`")
-	markdownLink = regexp.MustCompile(`\[[^\]]*\]\(([^)\s]*)\)`)
+	// nearKey is what an author may have meant as the key.
+	nearKey = regexp.MustCompile(`(?i)\bde?p(?:e?n|ed|e[a-z]d)[a-z]{0,5}[\s\p{Zs}\p{Pd}_*]*(?:up)?on(?:\b|_)|_depends.on|^\W*depend(?:s|ency|encies)\W*(?::|$)`)
+	// Prose has no hyphen, so a line that starts like this was meant as a Depends-On line.
+	keyWithoutColon = regexp.MustCompile(`(?i)^(?:\*\*)?depends-on(?:\*\*)?\s`)
+	markdownLink    = regexp.MustCompile(`\[[^\]]*\]\(([^)\s]*)\)`)
 	// A URL may continue with a tab of the pull request's page, or a comment.
 	pullURL   = regexp.MustCompile(`^(?i:(https?://[^?#]+?))/pulls?/([1-9][0-9]{0,8})(?:[/?#].*)?$`)
 	shortForm = regexp.MustCompile(`^([\w.-]+/[\w.-]+)?#([1-9][0-9]{0,8})$`)
@@ -32,73 +34,106 @@ var (
 
 const reference = `(?:#|/pulls?/)[0-9]`
 
+const (
+	// maxDescription is GitHub's limit of 65,536 characters, in bytes.
+	maxDescription = 256 << 10
+	// maxNesting bounds the quotations and lists that start one line, whose parsing takes quadratic time.
+	maxNesting = 200
+)
+
+var deeplyNested = lazyregexp.New(fmt.Sprintf(`(?m)^(?:[ \t]*(?:>|(?:[-*+]|[0-9]+[.)])[ \t])){%d}`, maxNesting))
+
 // Parse returns what a description names, without repetitions. own is a link to the pull request's
 // repository. An entry that names no pull request of a linked repository has a Problem.
+// Warnings about text that only resembles a Depends-On line come last.
 func Parse(repos []*ci.Repo, own *ci.Repo, description string) (list []state.Dependency) {
-	for _, value := range values(description) {
+	mentioned := slices.ContainsFunc(strings.Split(description, "\n"), nearKey.MatchString)
+	if !mentioned {
+		return nil
+	}
+	if len(description) > maxDescription || deeplyNested.MatchString(description) {
+		return []state.Dependency{{Problem: "the description is too long or too deeply nested to read its Depends-On lines"}}
+	}
+	visible, unclosed := visibleText(description)
+	values, near := keyValues(visible)
+	var found []state.Dependency
+	for _, value := range values {
 		for _, entry := range entries(value) {
-			d := resolve(repos, own, entry)
-			if slices.Contains(list, d) {
-				continue
-			}
-			if len(list) == state.MaxDependencies {
-				return append(list, state.Dependency{Problem: fmt.Sprintf("the Depends-On lines have more than %d entries", state.MaxDependencies)})
-			}
+			found = append(found, resolve(repos, own, entry))
+		}
+	}
+	var warnings []state.Dependency
+	for _, text := range near {
+		switch {
+		case repeats(repos, own, text, found):
+		case keyWithoutColon.MatchString(text):
+			found = append(found, state.Dependency{Problem: quote(text) + " needs a colon after Depends-On"})
+		default:
+			warnings = append(warnings, warning(text, `is not a Depends-On line; to make it one, start a line with "Depends-On:"`))
+		}
+	}
+	hidden, _ := keyValues(unclosed)
+	for _, value := range hidden {
+		warnings = append(warnings, warning("Depends-On: "+value, "is ignored, because a code block or comment above it is not closed"))
+	}
+	return limited(append(found, warnings...))
+}
+
+// repeats reports whether a text names only pull requests of a list.
+func repeats(repos []*ci.Repo, own *ci.Repo, text string, list []state.Dependency) bool {
+	return !slices.ContainsFunc(entries(text), func(entry string) bool { return !slices.Contains(list, resolve(repos, own, entry)) })
+}
+
+// limited removes repetitions, and what exceeds the limit.
+func limited(all []state.Dependency) (list []state.Dependency) {
+	for _, d := range all {
+		switch {
+		case slices.Contains(list, d):
+		case len(list) < state.MaxDependencies:
 			list = append(list, d)
+		case d.Warning:
+			return append(list, d)
+		default:
+			return append(list, state.Dependency{Problem: fmt.Sprintf("the Depends-On lines have more than %d entries", state.MaxDependencies)})
 		}
 	}
 	return list
 }
 
-// values returns what follows each key. It skips code blocks, comments and empty values, which templates have.
-func values(description string) (list []string) {
-	var visible strings.Builder
-	fence := ""
-	for text := range strings.Lines(description) {
-		trimmed := strings.TrimSpace(text)
-		switch {
-		case fence != "":
-			if strings.HasPrefix(trimmed, fence) {
-				fence = ""
-			}
-		case opensFence(trimmed):
-			fence = trimmed[:3]
-		default:
-			visible.WriteString(codeSpan.ReplaceAllString(text, ""))
-		}
-	}
-	return keyValues(htmlComment.ReplaceAllString(visible.String(), ""))
-}
-
-// keyValues returns the value of each key, or the references in the list below a key that has none.
-// "Depends on:" can be prose, so it counts only with a reference.
-func keyValues(visible string) (list []string) {
-	belowKey := false
+// keyValues returns the value of each key, or the references in the list below a key that has none, as in a template.
+// "Depends on:" can be prose, so it counts only with a reference. near holds the other lines with a
+// reference that follows something like the key.
+func keyValues(visible string) (values, near []string) {
+	belowKey, belowNearKey := false, false
 	for text := range strings.Lines(visible) {
 		text = strings.TrimSpace(text)
 		marker := listMarker.FindString(text)
 		item := text[len(marker):]
 		m := line.FindStringSubmatch(item)
 		switch {
+		case text == "":
 		case m != nil:
 			value := strings.TrimSpace(m[2])
 			belowKey = value == ""
+			belowNearKey = belowKey || strings.HasSuffix(value, ",")
 			if !belowKey && (m[1] == "-" || hasReference.MatchString(value)) {
-				list = append(list, value)
+				values = append(values, value)
 			}
 		case belowKey && marker != "" && startsWithReference.MatchString(item):
-			list = append(list, item)
-		case text != "":
+			values = append(values, item)
+		case belowNearKey && startsWithReference.MatchString(item):
+			near = append(near, item)
+		default:
+			at := nearKey.FindStringIndex(item)
+			named := at != nil && hasReference.MatchString(item[at[1]:])
+			if named {
+				near = append(near, item)
+			}
 			belowKey = false
+			belowNearKey = at != nil && !named
 		}
 	}
-	return list
-}
-
-// opensFence reports whether a line starts a code block. With more backticks after the first ones, it is inline code.
-func opensFence(text string) bool {
-	backticks := strings.HasPrefix(text, "```") && !strings.Contains(strings.TrimLeft(text, "`"), "`")
-	return backticks || strings.HasPrefix(text, "~~~")
+	return values, near
 }
 
 // entries returns the words of a value that look like references. A value without any is one invalid entry.
@@ -152,5 +187,17 @@ func resolve(repos []*ci.Repo, own *ci.Repo, entry string) state.Dependency {
 }
 
 func problem(entry, what string) state.Dependency {
-	return state.Dependency{Problem: fmt.Sprintf("Depends-On: %q %s", ci.Cut(ci.RedactLogin(entry, entry), 200), what)}
+	return state.Dependency{Problem: "Depends-On: " + quote(entry) + " " + what}
+}
+
+func warning(text, what string) state.Dependency {
+	return state.Dependency{Problem: quote(text) + " " + what, Warning: true}
+}
+
+var urlInText = regexp.MustCompile(`\w+://\S+`)
+
+// quote shortens a user's text, and removes the logins of its URLs.
+func quote(text string) string {
+	text = urlInText.ReplaceAllStringFunc(text, func(url string) string { return ci.RedactLogin(url, url) })
+	return strconv.Quote(ci.Cut(ci.RedactLogin(text, text), 200))
 }

@@ -2,8 +2,10 @@ package dependson
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -34,7 +36,25 @@ func TestParse(t *testing.T) {
 		{"a former name", "Depends-On: https://hub.test/acme/old/pull/7", "2#7"},
 		{"a name that was taken over", "Depends-On: acme/lib#1", "4#1"},
 		{"a template", "Depends-On:\n<!--\nDepends-On: URL\n-->\nDepends-On: <!-- URL -->", ""},
-		{"code, a quotation and prose", "```\nDepends-On: #1\n```\n> Depends-On: #2\nDepends on: the weather\nDepends-On: #3", "1#3"},
+		{"code, a quotation and prose", "```\nDepends-On: #1\n```\n> Depends-On: #2\nDepends on: the weather\nDepends-On: #3", "1#3 warning"},
+		{"a shorter fence in a block", "````\n```\n````\nDepends-On: #3", "1#3"},
+		{"an example in a nested block", "````\n```\nDepends-On: #1\n```\n````", ""},
+		{"a fence with a language in a block", "```\n```go\n```\nDepends-On: #3", "1#3"},
+		{"a fence in a comment", "<!--\n```\n-->\nDepends-On: #3", "1#3"},
+		{"a block in a list", "- ```\n  Depends-On: #1\n  ```\n\nDepends-On: #3", "1#3"},
+		{"an indented fence", "    ```\n\nDepends-On: #3", "1#3"},
+		{"a block with CRLF", "```\r\nDepends-On: #1\r\n```\r\nDepends-On: #3\r\n", "1#3"},
+		{"an unclosed block", "```\nlog\n\nDepends-On: #3", "warning"},
+		{"an unclosed comment", "<!-- note\n\nDepends-On: #3", "warning"},
+		{"no colon", "Depends-On acme/api#1", `"Depends-On acme/api#1" needs a colon after Depends-On`},
+		{"a sentence", "This depends on acme/api#1.", "warning"},
+		{"a sentence that repeats a line", "This depends on acme/api#1.\nDepends-On: acme/api#1", "2#1"},
+		{"a heading", "## Depends on\n\n- acme/api#1\n- #2\n\n## Related\n- #9", "warning warning"},
+		{"misspelled keys", "Depend-On: #1\nDependsOn: #2\nDepends_On: #3\nDepnds-On: #4\nDepends: #5", "warning warning warning warning warning"},
+		{"a value on the next line", "Depends-On:\nacme/api#1", "warning"},
+		{"a wrapped value", "Depends-On: #1,\n  #2", "1#1 warning"},
+		{"similar words", "Deployed on staging, see #1\nDeprecation of #2\nFixes #3, which depends on timing", ""},
+		{"deep nesting", strings.Repeat("> ", 300) + "\nDepends-On: #1", "the description is too long or too deeply nested to read its Depends-On lines"},
 		{"after inline code", "```make``` and `<!--`\nDepends-On: #3", "1#3"},
 		{"an issue", "Depends-On: https://hub.test/acme/api/issues/7", `Depends-On: "https://hub.test/acme/api/issues/7" is not the URL of a pull request`},
 		{"no reference", "Depends-On: the API", `Depends-On: "the API" is not the URL of a pull request`},
@@ -47,6 +67,9 @@ func TestParse(t *testing.T) {
 			for _, d := range Parse(repos, repos[0], tt.text) {
 				if d.Problem == "" {
 					d.Problem = fmt.Sprint(d.Pull.ForgeID, "#", d.Pull.Number)
+				}
+				if d.Warning {
+					d.Problem = "warning"
 				}
 				got = append(got, d.Problem)
 			}
@@ -63,4 +86,31 @@ func TestParse(t *testing.T) {
 	if len(list) != state.MaxDependencies+1 || !strings.Contains(list[state.MaxDependencies].Problem, "more than 20") {
 		t.Errorf("100 entries give %v", list)
 	}
+}
+
+// FuzzParse checks that no text hides a later line silently, and that a code block hides all of its own.
+func FuzzParse(f *testing.F) {
+	for _, seed := range []string{"````\n```\n````", "<!--", "- ~~~\n\t~~~", "a <!-- b\nc --> `d`", "Depends on\n- #1", "<pre>\n<!--", "Depends-On: [a](#2)"} {
+		f.Add(seed)
+	}
+	repos := []*ci.Repo{{ID: "a", Forge: "hub", ForgeID: 1, Name: "acme/web"}}
+	closesGate := func(d state.Dependency) bool { return d.Problem != "" && !d.Warning }
+	f.Fuzz(func(t *testing.T, text string) {
+		list := Parse(repos, repos[0], text+"\n\nDepends-On: #4242")
+		named := slices.ContainsFunc(list, func(d state.Dependency) bool { return d.Pull.Number == 4242 || strings.Contains(d.Problem, "#4242") })
+		if !named && len(list) <= state.MaxDependencies && !slices.ContainsFunc(list, closesGate) {
+			t.Errorf("the last line is ignored silently: %v", list)
+		}
+		for i, d := range list {
+			if i > state.MaxDependencies || !utf8.ValidString(d.Problem) || (d.Problem == "") == (d.Pull.Number == 0) {
+				t.Errorf("entry %d cannot be stored: %+v", i, d)
+			}
+		}
+		fence := strings.Repeat("`", 3+strings.Count(text, "`"))
+		for _, d := range Parse(repos, repos[0], fence+"\n"+text+"\nDepends-On: #1\n"+fence) {
+			if !strings.HasPrefix(d.Problem, "the description is too long") {
+				t.Errorf("a code block gives %+v", d)
+			}
+		}
+	})
 }

@@ -39,3 +39,9 @@ func unchanged(r *ci.Repo, e Event, f File) string {
 	}
 	return "no changed file matches the path filter"
 }
+
+// PushSelects reports whether a changed path passes the sources and the path filter of a workflow's push event.
+func PushSelects(r *ci.Repo, w *ci.Workflow, isSource func(path string) bool, path string) bool {
+	e := Event{Head: &ci.Head{Ref: branchPrefix + r.DefaultBranch}, Changes: Changes{Paths: []string{path}}, IsSource: isSource}
+	return unchanged(r, e, File{Workflow: w}) == ""
+}

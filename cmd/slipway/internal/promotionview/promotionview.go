@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -173,10 +174,21 @@ func Outcome(p *pb.Promotion) error {
 	return &cli.ExitError{Code: cli.ExitFailed, Err: err}
 }
 
+// cautions returns a promotion's warnings, the services that it affects, and the doubts of its gates.
+func cautions(p *pb.Promotion) []string {
+	list := slices.Concat(p.GetWarnings(), p.GetDependents())
+	for _, c := range p.GetVerdict().GetConditions() {
+		if c.GetWarning() && p.GetState() != "waiting" { // the summary of a waiting one lists its gates
+			list = append(list, c.GetWhy())
+		}
+	}
+	return list
+}
+
 // Report prints a promotion. With wait it follows it first, and returns an error unless it succeeds.
 func Report(ctx context.Context, env *cli.Env, p *pb.Promotion, wait bool) (err error) {
 	warned := serviceview.Warned{}
-	warned.Show(env, p.GetWarnings())
+	warned.Show(env, cautions(p))
 	if wait {
 		if p, err = Follow(ctx, env, p); err != nil {
 			return err
@@ -198,7 +210,7 @@ func Report(ctx context.Context, env *cli.Env, p *pb.Promotion, wait bool) (err 
 
 // ReportDeployment is Report for deploy and rollback, whose output is the deployment once there is one.
 func ReportDeployment(ctx context.Context, env *cli.Env, p *pb.Promotion, d *pb.Deployment, wait bool, warned serviceview.Warned) error {
-	warned.Show(env, p.GetWarnings())
+	warned.Show(env, cautions(p))
 	switch {
 	case !wait && d != nil:
 		return serviceview.Report(ctx, env, d, false)

@@ -21,6 +21,8 @@ func Print(w io.Writer, style render.Style, v *pb.Verdict) error {
 		switch {
 		case c.GetWaived():
 			label = style.Dim("waived")
+		case c.GetWarning():
+			label = style.Bold("unsure")
 		case c.GetMet():
 			label = style.Green("met   ")
 		}

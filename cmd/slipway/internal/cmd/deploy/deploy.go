@@ -101,7 +101,8 @@ func RollbackCommand(env *cli.Env) *cobra.Command {
 		Short: "Restore a service's previous deployment",
 		Long: `Restore the release, configuration and secret versions of the latest good deployment that
 differs from the current one in any of them. Another rollback goes further back. The before
-command does not run, and the data in volumes is not changed.`,
+command does not run, and the data in volumes is not changed. A warning names each service
+whose Depends-On lines need a change that the rollback removes.`,
 		Example: `  slipway rollback prod --wait
   slipway rollback prod --to 41 -m "checkout errors"`,
 		Args: cli.Exactly(1, "the name of an environment"),

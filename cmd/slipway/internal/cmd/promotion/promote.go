@@ -59,6 +59,7 @@ change nothing, and exit with 1 if a gate is closed.`,
 	f.BoolVar(&plan, "plan", false, "show the gates and changes without promoting")
 	f.BoolVar(&wait, "wait", false, waitUsage)
 	f.BoolVar(&req.BreakGlass, "break-glass", false, "bypass the gates in an emergency, if a policy allows it; needs --reason and a later review")
+	f.BoolVar(&req.WaiveUnreadable, "waive-unreadable", false, "waive the gates that cannot read their repository; needs --reason and a tenant admin")
 	f.StringVarP(&req.Reason, "reason", "m", "", "`TEXT` for the history and the audit log")
 	serviceview.ServiceFlag(cmd, &req.Service)
 	return cmd
@@ -67,7 +68,7 @@ change nothing, and exit with 1 if a gate is closed.`,
 func showPlan(ctx context.Context, env *cli.Env, client slipwayv1connect.PromotionServiceClient, req *pb.PromoteRequest) error {
 	res, err := client.PlanPromotion(ctx, &pb.PlanPromotionRequest{
 		Environment: req.GetEnvironment(), Service: req.GetService(), Tenant: req.GetTenant(), Release: req.GetRelease(),
-		BreakGlass: req.GetBreakGlass(), Reason: req.GetReason(),
+		BreakGlass: req.GetBreakGlass(), Reason: req.GetReason(), WaiveUnreadable: req.GetWaiveUnreadable(),
 	})
 	if err != nil {
 		return err
@@ -79,6 +80,7 @@ func showPlan(ctx context.Context, env *cli.Env, client slipwayv1connect.Promoti
 			fmt.Fprintf(env.Out, "%s already runs %s.\n", res.GetEnvironment(), res.GetRelease())
 		}
 		serviceview.Warnings(env, env.Out, res.GetWarnings())
+		serviceview.Warnings(env, env.Out, res.GetDependents())
 		return promotionview.Gates(env, env.Out, res.GetVerdict(), res.GetChanges())
 	})
 	if !res.GetVerdict().GetOpen() {

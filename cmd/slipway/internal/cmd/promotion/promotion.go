@@ -119,12 +119,17 @@ func printPromotion(env *cli.Env, p *pb.Promotion) error {
 		"Revision", p.GetRevision(), "Step", p.GetStep(),
 		"Built by", p.GetBuildRun(), "Deployment", deployment, "Deploy run", p.GetDeployRun(), "Verify run", p.GetVerifyRun())
 	for _, a := range p.GetApprovals() {
-		serviceview.Fields(env.Out, "Approved", strings.TrimSuffix(render.Ago(a.GetAt(), now)+" by "+a.GetUser()+": "+a.GetNote(), ": "))
+		text := render.Ago(a.GetAt(), now) + " by " + a.GetUser()
+		if a.GetNotCounted() != "" {
+			text += " (not counted: " + a.GetNotCounted() + ")"
+		}
+		serviceview.Fields(env.Out, "Approved", strings.TrimSuffix(text+": "+a.GetNote(), ": "))
 	}
 	if _, rest, more := strings.Cut(p.GetMessage(), "\n"); more {
 		fmt.Fprintln(env.Out, " ", serviceview.Lines(rest))
 	}
 	serviceview.Warnings(env, env.Out, p.GetWarnings())
+	serviceview.Warnings(env, env.Out, p.GetDependents())
 	return promotionview.Gates(env, env.Out, p.GetVerdict(), p.GetChanges())
 }
 

@@ -1,0 +1,46 @@
+package policy
+
+import (
+	"fmt"
+
+	"github.com/slipway-ci/slipway/shared/policy"
+)
+
+// waivable completes a condition that is closed because a repository cannot be read. The repository
+// may be gone permanently, so a tenant admin can waive the condition.
+func (in *Promotion) waivable(c policy.Condition) policy.Condition {
+	if in.WaiveUnreadable {
+		c.Met = true
+		c.Waived = true
+		c.Remedy = ""
+		c.Why += " (waived by a tenant admin)"
+		return c
+	}
+	c.Unreadable = true
+	c.Remedy += fmt.Sprintf(", or run `slipway promote %s --service %s --release %s --waive-unreadable --reason TEXT`",
+		in.Environment, in.Service, in.Release.ID)
+	return c
+}
+
+// independentApprovals is approvals, but stays closed while an approver may be an author.
+// A tenant admin cannot waive that for a rule of the cluster.
+func (in *Promotion) independentApprovals(rule *policy.Approvals, ofCluster bool) policy.Condition {
+	c := in.approvals(rule)
+	if rule.AllowAuthor || in.Rollback {
+		return c
+	}
+	if in.Release.AuthorsIncomplete && in.Release.AuthorsUnknown == "" {
+		c.Warning = c.Met
+		c.Why += "; the forge lists only some commits, so some authors may be unknown"
+	}
+	if !c.Met || in.Release.AuthorsUnknown == "" {
+		return c
+	}
+	c.Met = false
+	c.Why += ", but the commits' authors cannot be read: " + in.Release.AuthorsUnknown
+	c.Remedy = restoreAccess
+	if ofCluster {
+		return c
+	}
+	return in.waivable(c)
+}
