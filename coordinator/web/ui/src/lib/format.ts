@@ -46,6 +46,8 @@ export function words(code: string): string {
 }
 
 export function sentence(text: string): string {
+  // The name of a pull request keeps its case.
+  if (/^[\w.-]+\/[\w.-]+#\d/.test(text)) return text;
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 

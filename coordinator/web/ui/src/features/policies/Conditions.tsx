@@ -1,5 +1,6 @@
-import { CircleCheck, CircleMinus, CirclePause } from "lucide-react";
+import { CircleCheck, CircleMinus, CirclePause, TriangleAlert } from "lucide-react";
 import type { Condition, Verdict } from "@proto/policy_pb";
+import { OutsideLink } from "@/components/Links";
 import { WithCode } from "@/components/Status";
 import { ExactTime } from "@/components/Time";
 import { sentence, words } from "@/lib/format";
@@ -7,7 +8,7 @@ import "./conditions.css";
 
 /** Lists the conditions of a verdict, unmet ones first, with what clears each. */
 export function Conditions({ verdict, none }: { verdict: Verdict | undefined; none: string }) {
-  const all = verdict?.conditions.toSorted((a, b) => Number(a.met) - Number(b.met)) ?? [];
+  const all = verdict?.conditions.toSorted((a, b) => Number(a.met) - Number(b.met) || Number(b.warning) - Number(a.warning)) ?? [];
   // A policy and the service file can set the same condition.
   const same = (a: Condition) => (b: Condition) => a.gate === b.gate && a.why === b.why && a.remedy === b.remedy;
   const conditions = all.filter((condition, i) => all.findIndex(same(condition)) === i);
@@ -34,12 +35,15 @@ const gateNames: Record<string, string> = {
   break_glass_review: "Break-glass review",
 };
 
-function Row({ condition: { gate, met, waived, why, remedy, changesAt }, sources }: { condition: Condition; sources: string[] }) {
-  const [Icon, tone, label] = waived
-    ? [CircleMinus, "neutral", "Waived"]
-    : met
-      ? [CircleCheck, "success", "Met"]
-      : [CirclePause, "warning", "Not met"];
+function result({ met, waived, warning }: Condition) {
+  if (waived) return [CircleMinus, "neutral", "Waived"] as const;
+  if (warning) return [TriangleAlert, "warning", "Unsure"] as const;
+  return met ? ([CircleCheck, "success", "Met"] as const) : ([CirclePause, "warning", "Not met"] as const);
+}
+
+function Row({ condition, sources }: { condition: Condition; sources: string[] }) {
+  const { gate, met, waived, why, remedy, changesAt, links } = condition;
+  const [Icon, tone, label] = result(condition);
   return (
     <li>
       <Icon size={16} className={`status-icon tone-${tone}`} role="img" aria-label={label} />
@@ -55,6 +59,15 @@ function Row({ condition: { gate, met, waived, why, remedy, changesAt }, sources
           <span className="condition-remedy">
             To clear it: <WithCode text={remedy} />
           </span>
+        )}
+        {links.length > 0 && (
+          <small className="meta">
+            {links.map(({ text, url }) => (
+              <OutsideLink key={url} url={url}>
+                {text}
+              </OutsideLink>
+            ))}
+          </small>
         )}
         <small>
           {!met && changesAt && (

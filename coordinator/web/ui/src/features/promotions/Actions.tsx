@@ -12,7 +12,7 @@ import { toast } from "@/components/Toasts";
 import { words } from "@/lib/format";
 import { GuardedButton } from "./Guarded";
 import { PromoteDialog } from "./PromoteDialog";
-import { Difference } from "./Shipment";
+import { Dependents, Shipment } from "./Shipment";
 
 /** Returns a text such as "api r12 to prod". */
 export function promotionName({ service, release, environment, sandbox, via }: Promotion): string {
@@ -38,6 +38,8 @@ export function PromotionActions({ promotion }: { promotion: Promotion }) {
   const props = { promotion, onClose: close };
   const { service, environment, release, releaseFailure } = promotion;
   const held = promotionState(promotion) === "On hold";
+  const unreadable =
+    promotion.state === "waiting" && !promotion.sandbox && promotion.verdict?.conditions.some((condition) => condition.unreadable);
   return (
     <>
       {operate && held && !releaseFailure && (
@@ -47,6 +49,13 @@ export function PromotionActions({ promotion }: { promotion: Promotion }) {
           onClick={() => open(<PromoteDialog service={service} release={release} environments={[environment]} resume onClose={close} />)}
         >
           Resume with {release}
+        </Button>
+      )}
+      {manage && unreadable && (
+        <Button
+          onClick={() => open(<PromoteDialog service={service} release={release} environments={[environment]} waive onClose={close} />)}
+        >
+          Waive unreadable gates
         </Button>
       )}
       {promotion.canApprove ? (
@@ -103,11 +112,8 @@ export function ApproveDialog({ promotion, onClose }: Props) {
     >
       <Change change={promotion.change} details />
       {promotion.releaseFailure && <Callout tone="danger" title={`${promotion.release} ${promotion.releaseFailure}`} />}
-      <div className="shipment">
-        <div>
-          <Difference changes={promotion.changes} />
-        </div>
-      </div>
+      <Dependents dependents={promotion.dependents} />
+      <Shipment verdict={promotion.verdict} changes={promotion.changes} />
       <Input name="note" label="Note" hint="Optional." />
     </FormDialog>
   );

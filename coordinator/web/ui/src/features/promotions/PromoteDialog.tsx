@@ -13,7 +13,7 @@ import { Warnings } from "@/features/services/Warnings";
 import { useDebounced } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
 import { refusalText } from "./Guarded";
-import { Shipment } from "./Shipment";
+import { Dependents, Shipment } from "./Shipment";
 
 interface Props {
   service: string;
@@ -23,18 +23,21 @@ interface Props {
   /** The promotion lifts the environment's hold. */
   resume?: boolean;
   breakGlass?: boolean;
+  /** The promotion waives the gates that cannot read their repository. */
+  waive?: boolean;
   onClose: () => void;
 }
 
 /** Shows the plan of a promotion and requests it. */
-export function PromoteDialog({ service, release, environments, resume, breakGlass, onClose }: Props) {
+export function PromoteDialog({ service, release, environments, resume, breakGlass, waive = false, onClose }: Props) {
   const [, navigate] = useLocation();
   const [environment, setEnvironment] = useState(environments[0] ?? "");
   const reason = useReason(breakGlass);
-  const target = { service, release, environment };
+  const target = { service, release, environment, waiveUnreadable: waive };
   const plan = useQuery(
     PromotionService.method.planPromotion,
-    { ...target, ...reason.planned },
+    // A waiver needs a reason, which its plan does not show.
+    { ...target, reason: waive ? "plan" : "", ...reason.planned },
     { ...live, placeholderData: keepPreviousData },
   );
   const { refusal = "", canBreakGlass = false, releaseFailure = "" } = plan.data ?? {};
@@ -44,6 +47,7 @@ export function PromoteDialog({ service, release, environments, resume, breakGla
   };
   let submit = resume ? "Resume" : "Promote";
   if (releaseFailure) submit = "Promote anyway";
+  if (waive) submit = "Waive and promote";
   if (reason.breakGlass) submit = "Break glass and promote";
   return (
     <FormDialog
@@ -58,7 +62,7 @@ export function PromoteDialog({ service, release, environments, resume, breakGla
       disabled={!plan.data || plan.isError || refusal !== "" || (plan.isPlaceholderData && plan.data.environment !== environment)}
       onSubmit={promote}
       onClose={onClose}
-      command={`slipway promote ${environment} --service ${service} --release ${release}`}
+      command={`slipway promote ${environment} --service ${service} --release ${release}${waive ? " --waive-unreadable --reason TEXT" : ""}`}
     >
       {environments.length > 1 && (
         <Select label="Environment" value={environment} onChange={(event) => setEnvironment(event.target.value)} options={environments} />
@@ -68,9 +72,10 @@ export function PromoteDialog({ service, release, environments, resume, breakGla
           Promote it again only if the cause was outside the release.
         </Callout>
       )}
+      <Dependents dependents={plan.data?.dependents ?? []} />
       <Loaded query={plan}>{({ verdict, changes }) => <Shipment verdict={verdict} changes={changes} />}</Loaded>
       <Warnings warnings={plan.data?.warnings ?? []} />
-      <Reason reason={reason} canBreakGlass={canBreakGlass} refusal={refusal} />
+      <Reason reason={reason} canBreakGlass={canBreakGlass} refusal={refusal} required={waive} />
     </FormDialog>
   );
 }
@@ -89,10 +94,12 @@ export function Reason({
   reason,
   canBreakGlass,
   refusal,
+  required = false,
 }: {
   reason: ReturnType<typeof useReason>;
   canBreakGlass: boolean;
   refusal: string;
+  required?: boolean;
 }) {
   const { breakGlass, setBreakGlass, text, setText } = reason;
   return (
@@ -101,8 +108,10 @@ export function Reason({
         label="Reason"
         value={text}
         onChange={(event) => setText(event.target.value)}
-        required={breakGlass}
-        hint={breakGlass ? "Required. It is recorded for the review." : "Optional."}
+        required={breakGlass || required}
+        hint={
+          breakGlass ? "Required. It is recorded for the review." : required ? "Required. It is recorded in the audit log." : "Optional."
+        }
         autoFocus
       />
       {(canBreakGlass || breakGlass) && (

@@ -9,7 +9,7 @@ import { actorName, sentence } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import { toneOf } from "@/lib/states";
 import { needsReview, PromotionActions, promotionName, promotionState } from "./Actions";
-import { Shipment } from "./Shipment";
+import { Dependents, Shipment } from "./Shipment";
 
 export function Requested({ promotion: { automatic, requestedBy, createdAt } }: { promotion: Promotion }) {
   return (
@@ -51,6 +51,7 @@ export function PromotionSummary({ promotion }: { promotion: Promotion }) {
       ) : (
         note && <Callout tone="neutral">Note: {note}</Callout>
       )}
+      <Dependents dependents={promotion.dependents} />
       <Shipment verdict={promotion.verdict} changes={promotion.changes} />
       {needsApproval && cannotApprove && (
         <Callout tone="neutral">

@@ -37,7 +37,15 @@ function Details({ promotion }: { promotion: Promotion }) {
             rows={approvals}
             rowKey={({ user }) => user}
             columns={[
-              { title: "User", cell: ({ user }) => <strong>{actorName(user)}</strong> },
+              {
+                title: "User",
+                cell: ({ user, notCounted }) => (
+                  <div className="lines">
+                    <strong>{actorName(user)}</strong>
+                    {notCounted && <small>Not counted: {notCounted}</small>}
+                  </div>
+                ),
+              },
               { title: "Note", cell: ({ note }) => note },
               { title: "Time", cell: ({ at }) => <Ago at={at} /> },
             ]}

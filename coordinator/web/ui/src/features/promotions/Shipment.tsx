@@ -3,6 +3,7 @@ import type { Verdict } from "@proto/policy_pb";
 import type { ShippedChanges, ShippedCommit } from "@proto/promotions_pb";
 import { Button } from "@/components/Button";
 import { CommitLink, OutsideLink } from "@/components/Links";
+import { Callout } from "@/components/Status";
 import { Ago } from "@/components/Time";
 import { Conditions } from "@/features/policies/Conditions";
 import { count, sentence } from "@/lib/format";
@@ -23,8 +24,20 @@ export function Shipment({ verdict, changes }: { verdict: Verdict | undefined; c
   );
 }
 
+/** Lists the services that depend on a change which a release lacks. */
+export function Dependents({ dependents }: { dependents: string[] }) {
+  if (dependents.length === 0) return null;
+  return (
+    <Callout tone="danger" title="Other services depend on what this removes">
+      {dependents.map((line, i) => (
+        <span key={i}>{sentence(line)}.</span>
+      ))}
+    </Callout>
+  );
+}
+
 /** Shows the commits that a promotion adds and removes, and the settings that it changes. No value is shortened. */
-export function Difference({ changes }: { changes: ShippedChanges | undefined }) {
+function Difference({ changes }: { changes: ShippedChanges | undefined }) {
   const { commits = [], fromRelease = "", more = false, unknown = "", removed = [], moreRemoved = false, settings = [] } = changes ?? {};
   return (
     <>

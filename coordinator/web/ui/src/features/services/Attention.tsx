@@ -93,7 +93,7 @@ export function AttentionCard({ items, showService, empty }: Props) {
 }
 
 function detailsPath({ service, environment, kind, promotion, run }: Attention): string {
-  if (kind === "rollout" || kind === "unhealthy" || kind === "peer") return paths.environment({ service, environment });
+  if (["rollout", "unhealthy", "peer", "dependency"].includes(kind)) return paths.environment({ service, environment });
   if (promotion) return paths.promotion(promotion.id);
   return run ? paths.run(run) : paths.service(service);
 }

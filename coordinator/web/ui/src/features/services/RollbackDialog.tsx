@@ -15,7 +15,7 @@ import { Callout } from "@/components/Status";
 import { toast } from "@/components/Toasts";
 import { GuardedButton } from "@/features/promotions/Guarded";
 import { Reason, useReason } from "@/features/promotions/PromoteDialog";
-import { Shipment } from "@/features/promotions/Shipment";
+import { Dependents, Shipment } from "@/features/promotions/Shipment";
 import { paths, type ServiceKey } from "@/lib/paths";
 import { serviceArgs } from "./dialogs";
 
@@ -76,7 +76,7 @@ export function RollbackDialog({ target, to: preset, onClose }: { target: Servic
       onSubmit={rollBack}
     >
       <Loaded query={plan}>
-        {({ changes }) => (
+        {({ changes, dependents }) => (
           <>
             {choices.length > 0 && (
               <Select
@@ -91,6 +91,7 @@ export function RollbackDialog({ target, to: preset, onClose }: { target: Servic
                 Restore it only if the cause was outside the release.
               </Callout>
             )}
+            <Dependents dependents={dependents} />
             {verdict && <Shipment verdict={verdict} changes={changes} />}
             {waits && <Callout tone="warning">The rollback waits until its gates are open.</Callout>}
           </>
