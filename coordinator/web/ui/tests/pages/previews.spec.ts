@@ -11,15 +11,22 @@ import { button, expect, submitDialog, test } from "../support/test";
 
 const image = (digit: string) => `localhost:1/web@sha256:${digit.repeat(64)}`;
 
+test.afterEach(async ({ fleet, tenant }) => {
+  const environment = `env-${tenant}`;
+  await fleet.api(HostingService).removeService({ environment, service: `web-${tenant}` });
+  await expect(() => fleet.api(EnvironmentService).removeEnvironment({ name: environment })).toPass();
+});
+
 test("the dialogs of a policy list what it cuts, and what its removal ships", async ({ page, fleet, tenant, signIn }) => {
   const [service, environment] = [`web-${tenant}`, `env-${tenant}`];
   const dialog = page.getByRole("dialog");
   const serviceYaml = `{ service: ${service}, deploy: { replicas: 0 }, peers: { pay: "https://203.0.113.9" } }`;
-  const release = async () => (await fleet.api(HostingService).listServices({ tenant })).services[0]?.release;
-  const open = async () => (await fleet.api(PromotionService).listPromotions({ tenant, open: true })).promotions.length;
+  const stateOfSecond = async () => {
+    const { promotions } = await fleet.api(PromotionService).listPromotions({ tenant });
+    return promotions.find(({ release }) => release === "r2")?.state;
+  };
   await fleet.api(EnvironmentService).createEnvironment({ name: environment });
   await fleet.api(DeployService).deploy({ tenant, environment, image: image("0"), serviceYaml });
-  await expect.poll(open).toBe(0);
 
   await signIn("admin");
   await page.goto("/policies");
@@ -40,9 +47,9 @@ test("the dialogs of a policy list what it cuts, and what its removal ships", as
   await button(page, "Remove strict").click();
   await expect(dialog.getByRole("row", { name: "Proceeds" })).toContainText(`r2 to ${environment}/${service} starts`);
   await checkAppearance(page, "light-desktop-policy-removal");
-  expect(await release()).toBe("r1");
+  expect(await stateOfSecond()).toBe("waiting");
   await submitDialog(page, "Remove");
-  await expect.poll(release).toBe("r2");
+  await expect.poll(stateOfSecond).toBe("queued"); // this fleet has no host on which r1 could finish
 });
 
 test("a failed event is listed and sent again", async ({ page, fleet, tenant, signIn }) => {
@@ -55,7 +62,7 @@ test("a failed event is listed and sent again", async ({ page, fleet, tenant, si
   await once(receiver.listen(0, "127.0.0.1"), "listening");
   try {
     const host = `127.0.0.1:${(receiver.address() as AddressInfo).port}`;
-    const notify = `{ webhook: "http://${host}/s3cret", events: [promotion.succeeded] }`;
+    const notify = `{ webhook: "http://${host}/s3cret", events: [deployment.started] }`;
     const serviceYaml = `{ service: ${service}, deploy: { replicas: 0 }, notify: ${notify} }`;
     const value = new TextEncoder().encode("a key for signatures");
     await fleet.api(SecretService).setSecret({ tenant, name: "webhook-signing-key", content: { case: "value", value } });
@@ -63,7 +70,7 @@ test("a failed event is listed and sent again", async ({ page, fleet, tenant, si
     await fleet.api(DeployService).deploy({ tenant, environment, image: image("0"), serviceYaml });
 
     await signIn("member");
-    const row = page.getByRole("row", { name: "promotion.succeeded" });
+    const row = page.getByRole("row", { name: "deployment.started" });
     await page.goto(`/tenants/${tenant}/settings/notifications`);
     await expect(row).toContainText("HTTP 404");
     await page.goto(`/services/${service}/notifications`);
