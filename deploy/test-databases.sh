@@ -7,7 +7,7 @@
 #   slipway-test/redis:latest        Redis on port 6379, with redis-cli
 #
 # All include BusyBox. Like the official image, PostgreSQL reads POSTGRES_PASSWORD (without
-# it, every connection is trusted) and initializes /var/lib/postgresql/data if it is empty.
+# it, every connection is trusted) and initializes the VOLUME /var/lib/postgresql/data if it is empty.
 # An image that was built by the same version of this script is kept.
 set -euo pipefail
 
@@ -96,7 +96,7 @@ postgres() {
 	END
 	chmod 755 "$root/usr/local/bin/start-postgres"
 	import "$root" slipway-test/postgres:latest --change 'ENV PGDATA=/var/lib/postgresql/data' \
-		--change 'EXPOSE 5432' --change 'CMD ["start-postgres"]'
+		--change 'VOLUME /var/lib/postgresql/data' --change 'EXPOSE 5432' --change 'CMD ["start-postgres"]'
 }
 
 # Only the programs and their libraries are added, because each test host gets a copy of the image.
@@ -109,13 +109,13 @@ postgres18() {
 		ln -s "/opt/postgres/bin/$program" "$root/usr/local/bin"
 		ldd "$prefix/bin/$program"
 	done | grep -o "$prefix/[^ ]*" | sort -u | xargs -n 1 cp -Lt "$root/opt/postgres/lib"
-	cp "$prefix"/lib/{plpgsql,dict_snowball,amcheck,unaccent,pg_stat_statements,*_and_*}.so "$root/opt/postgres/lib"
+	cp "$prefix"/lib/{plpgsql,dict_snowball,amcheck,unaccent,hstore,pgoutput,pg_stat_statements,*_and_*}.so "$root/opt/postgres/lib"
 	cp -r "$prefix"/share/{*.*,extension,timezonesets,tsearch_data} "$root/opt/postgres/share"
 	ln -s /usr/share/zoneinfo "$root/opt/postgres/share"
 	container=$(docker create slipway-test/postgres:latest)
 	docker cp "$root/." "$container:/" >/dev/null
 	docker commit "$container" slipway-test/postgres18:latest >/dev/null
-	docker rm "$container" >/dev/null
+	docker rm -v "$container" >/dev/null
 	say "built slipway-test/postgres18:latest"
 }
 
