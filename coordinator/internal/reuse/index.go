@@ -6,6 +6,7 @@ import (
 	"crypto/hmac"
 	"encoding/json"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -71,6 +72,24 @@ func read[T any](ctx context.Context, x index, s scope, name string) (*T, error)
 	}
 	var value T
 	return &value, json.Unmarshal(body, &value)
+}
+
+// newest returns the latest entry with a key, or nil. Of a scope that is not trusted, only a failure counts.
+func (x index) newest(ctx context.Context, key string, trusted, failures []scope) (*entry, error) {
+	isTrusted := func(s scope) bool { return slices.Contains(trusted, s) }
+	others := slices.DeleteFunc(slices.Clone(failures), isTrusted)
+	var newest *entry
+	for _, s := range slices.Concat(trusted, others) {
+		found, err := read[entry](ctx, x, s, key)
+		if err != nil {
+			return nil, err
+		}
+		counts := found != nil && (found.Failed || isTrusted(s))
+		if counts && (newest == nil || found.At.After(newest.At)) {
+			newest = found
+		}
+	}
+	return newest, nil
 }
 
 func encode(value any) []byte {

@@ -148,15 +148,9 @@ func (t *term) find(ctx context.Context, images *resolver, def *ci.Step) (none s
 	x := t.index(v)
 	key := in.key(x.signer)
 	scopes := readable(v, r, in.step)
-	var newest *entry
-	for _, s := range scopes {
-		found, err := read[entry](ctx, x, s, key)
-		if err != nil {
-			return none, t.bucketError(ctx, err)
-		}
-		if found != nil && (newest == nil || found.At.After(newest.At)) {
-			newest = found
-		}
+	newest, err := x.newest(ctx, key, scopes, sharingFailures(v, r, def.ID))
+	if err != nil {
+		return none, t.bucketError(ctx, err)
 	}
 	if newest == nil {
 		return none, t.explainMiss(ctx, v, r, in, scopes)

@@ -150,11 +150,48 @@ func TestFailureHidesAnEarlierPass(t *testing.T) {
 		w.must(&state.RetryRun{Run: reused.ID, Mode: state.RetrySteps, Steps: []string{"test"}})
 		w.wantMiss(w.finish(reused.ID), "test", "a retry always executes")
 		w.fails["test"] = false
-		w.wantHit(w.run(trusted(ci.TrustProtected, "refs/heads/main")), "test", main)
 		again := w.run()
 		w.wantMiss(again, "test", "failed with the same inputs")
 		w.wantHit(w.run(), "test", again)
+		// The branch's pass does not restore the protected result.
+		w.wantMiss(w.run(trusted(ci.TrustProtected, "refs/heads/main")), "test", "failed with the same inputs")
 	})
+}
+
+func TestWhichFailuresInvalidateAPass(t *testing.T) {
+	t.Parallel()
+	main := trusted(ci.TrustProtected, "refs/heads/main")
+	branch := trusted(ci.TrustMember, "refs/heads/topic")
+	fork := trusted(ci.TrustUntrusted, ci.PullRef(1))
+	const withLFS = header + `steps: [{ id: test, run: x, checkout: { lfs: true } }]`
+	for name, tt := range map[string]struct {
+		workflow      string
+		passes, fails runOption
+		invalidates   bool
+	}{
+		"a branch for main":          {oneStep, main, branch, true},
+		"main for a branch":          {oneStep, branch, main, true},
+		"a branch for a fork":        {oneStep, fork, branch, true},
+		"main for a branch with LFS": {withLFS, branch, main, true},
+		"main for a fork with LFS":   {withLFS, fork, main, true},
+		"a fork for itself":          {oneStep, fork, fork, true},
+		"a fork for main":            {oneStep, main, fork, false},
+		"a fork for a branch":        {oneStep, branch, fork, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, tt.workflow, func(w *world) {
+				passed := w.run(tt.passes)
+				w.fails["test"] = true
+				w.run(tt.fails, noCache)
+				w.fails["test"] = false
+				if tt.invalidates {
+					passed = w.run(tt.passes)
+					w.wantMiss(passed, "test", "failed with the same inputs")
+				}
+				w.wantHit(w.run(tt.passes), "test", passed)
+			})
+		})
+	}
 }
 
 func TestFreeTextOfAMemberSuppliesNoProtectedRun(t *testing.T) {

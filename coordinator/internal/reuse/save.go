@@ -77,11 +77,20 @@ func (t *term) save(ctx context.Context, v *state.View, r *ci.Run, i int) error 
 	if passed {
 		e.Result = state.ReusedResult{
 			From: from, ImageDigest: at.ImageDigest, Outputs: at.Outputs, Log: at.WholeLog(), Artifacts: at.Artifacts, Split: s.Split,
+			TookShare: at.TookShare,
 		}
 	}
-	err = t.write(ctx, t.index(v), writable(v, r, s.ID, at), in, e)
-	if err != nil {
-		return t.bucketError(ctx, err)
+	scopes := []scope{writable(v, r, s.ID, at)}
+	shared := sharingFailures(v, r, s.ID)
+	if e.Failed && slices.Contains(shared, scopes[0]) {
+		// The failure replaces the protected pass, so that neither a branch's later pass nor an eviction restores it.
+		scopes = shared
+	}
+	for _, to := range scopes {
+		err = t.write(ctx, t.index(v), to, in, e)
+		if err != nil {
+			return t.bucketError(ctx, err)
+		}
 	}
 	return nil
 }

@@ -58,3 +58,9 @@ func readable(v *state.View, r *ci.Run, step *ci.Step) (scopes []scope) {
 	}
 	return scopes
 }
+
+// sharingFailures returns the scopes in which a failure counts for every run. A failure can only cause work,
+// so it needs less trust than a pass. Forks are left out, because anyone can open a pull request.
+func sharingFailures(v *state.View, r *ci.Run, step string) []scope {
+	return []scope{scopeOf(v, r, step, ci.TrustProtected), scopeOf(v, r, step, ci.TrustMember)}
+}
