@@ -9,9 +9,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -48,15 +50,17 @@ type inputFile struct {
 // sets their modes. They replace files of the checkout. A ci.Invalid error is a mistake in the
 // workflow, such as two steps that provide different files at one path.
 func (s *Shipper) Inputs(ctx context.Context, inputs []ci.Input, workspace string, say func(string)) error {
-	return s.InputsWithin(ctx, inputWait, inputs, workspace, say)
+	_, err := s.InputsWithin(ctx, inputWait, inputs, workspace, say)
+	return err
 }
 
 // InputsWithin is Inputs, but fails once a download has made no progress for patience.
-func (s *Shipper) InputsWithin(ctx context.Context, patience time.Duration, inputs []ci.Input, workspace string, say func(string)) error {
+// It returns the paths of the files and links that it has restored.
+func (s *Shipper) InputsWithin(ctx context.Context, patience time.Duration, inputs []ci.Input, workspace string, say func(string)) ([]string, error) {
 	begun := time.Now()
 	root, err := os.OpenRoot(workspace)
 	if err != nil {
-		return fmt.Errorf("cannot restore inputs: %w", err)
+		return nil, fmt.Errorf("cannot restore inputs: %w", err)
 	}
 	defer func() { _ = root.Close() }()
 	var once sync.Once
@@ -65,7 +69,7 @@ func (s *Shipper) InputsWithin(ctx context.Context, patience time.Duration, inpu
 	}}
 	files, links, err := s.planInputs(ctx, inputs, say, waiting)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxSmallFiles)
@@ -83,17 +87,17 @@ func (s *Shipper) InputsWithin(ctx context.Context, patience time.Duration, inpu
 		})
 	}
 	if err := g.Wait(); err != nil {
-		return err
+		return nil, err
 	}
 	for name, target := range links {
 		if err := link(root, name, target); err != nil {
-			return fmt.Errorf("cannot restore the link %s: %w", name, err)
+			return nil, fmt.Errorf("cannot restore the link %s: %w", name, err)
 		}
 	}
 	if len(files) > 0 {
 		say(fmt.Sprintf("inputs: restored %d files (%s) in %.1f s", len(files), units.BytesSize(float64(size)), time.Since(begun).Seconds()))
 	}
-	return nil
+	return slices.AppendSeq(slices.Collect(maps.Keys(files)), maps.Keys(links)), nil
 }
 
 // planInputs reads the manifests and returns files and link targets by workspace path.

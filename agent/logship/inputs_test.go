@@ -161,7 +161,7 @@ func TestInputsGiveUpOnASilentBucket(t *testing.T) {
 		in, _ := provide(t, s, "build", workspace(t, map[string]string{"f": "abcdef"}))
 		s.bucket = stalling{s.bucket}
 		began := time.Now()
-		err := s.InputsWithin(t.Context(), 20*time.Second, []ci.Input{in}, t.TempDir(), func(string) {})
+		_, err := s.InputsWithin(t.Context(), 20*time.Second, []ci.Input{in}, t.TempDir(), func(string) {})
 		if ci.KindOf(err) != ci.Unavailable || time.Since(began) > minInputStall {
 			t.Errorf("after %s: %v", time.Since(began), err)
 		}

@@ -49,6 +49,7 @@ func (w *worker) runBuilder(e *Entry, creds *ci.Credentials, spec *runtime.Spec)
 		Secrets: map[string]string{}, Proxies: map[string]string{},
 		Uploaded: a.Source.Archive != "", PrivateEngine: dockerMode(a) == ci.DockerPrivate,
 		RegistrySocket: filepath.Join(endpoint.Target, jobendpoint.SocketName),
+		Inputs:         w.restored,
 	}
 	for _, ref := range a.Step.Secrets {
 		job.Secrets[ref.Name] = filepath.Join(secretsTarget, ref.Env)

@@ -35,8 +35,9 @@ type Deps struct {
 	// Inputs restores the artifacts of other steps into a workspace. A ci.Invalid error is a
 	// mistake in the workflow. Nil rejects attempts with inputs.
 	Inputs func(ctx context.Context, inputs []ci.Input, workspace string, say func(string)) error
-	// InputsWithin replaces Inputs if it is set. It waits at most for patience while the bucket is unavailable.
-	InputsWithin func(ctx context.Context, patience time.Duration, inputs []ci.Input, workspace string, say func(string)) error
+	// InputsWithin replaces Inputs if it is set. It waits at most for patience while the bucket is unavailable,
+	// and returns the restored paths.
+	InputsWithin func(ctx context.Context, patience time.Duration, inputs []ci.Input, workspace string, say func(string)) ([]string, error)
 	// Attach returns the network of a hosted service, which stays until release is called and no
 	// container uses it. Nil rejects attempts with runs_in.
 	Attach func(ctx context.Context, to *ci.Attachment) (network runtime.Network, release func(), err error)

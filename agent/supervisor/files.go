@@ -34,7 +34,9 @@ func (w *worker) restoreInputs(ctx context.Context, e *Entry, say func(string)) 
 	inputs := e.Assignment.Step.Inputs
 	switch {
 	case d.InputsWithin != nil:
-		return d.InputsWithin(ctx, inputPatience(&e.Assignment), inputs, e.Workspace.Dir, say)
+		restored, err := d.InputsWithin(ctx, inputPatience(&e.Assignment), inputs, e.Workspace.Dir, say)
+		w.restored = restored
+		return err
 	case d.Inputs != nil:
 		return d.Inputs(ctx, inputs, e.Workspace.Dir, say)
 	default:

@@ -85,6 +85,9 @@ type worker struct {
 	hints  map[string][]byte       // reports put below LOG_PATH, not read yet; nil: the store has it
 	poke   chan struct{}           // capacity 1: hints
 	news   Progress
+
+	// restored has the paths of the inputs. It is not journaled, because a restart repeats the preparation.
+	restored []string
 }
 
 // errUnwanted is why a wanted context ends.

@@ -29,6 +29,8 @@ type Job struct {
 	NoCache bool
 
 	Workspace string
+	// Inputs has the paths in the workspace that were restored from other steps. Build.Sources does not hide them.
+	Inputs []string
 	// Uploaded is set if the workspace holds a user's work tree, not a checkout.
 	Uploaded bool
 	// Report is the file for the step's final report.

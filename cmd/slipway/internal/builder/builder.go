@@ -115,6 +115,9 @@ func run(ctx context.Context, job *buildjob.Job, out io.Writer) (map[string]stri
 	}
 	if len(job.Build.Sources) > 0 {
 		b.say("the build sees only the service's sources: %s", strings.Join(job.Build.Sources, ", "))
+		if len(job.Inputs) > 0 {
+			b.say("the build also sees the step's inputs")
+		}
 	}
 	b.engine, err = connectEngine(ctx, job.Socket)
 	if err != nil {

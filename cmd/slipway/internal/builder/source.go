@@ -90,7 +90,7 @@ func openSource(job *buildjob.Job) (*source, error) {
 	s.args = buildArgs(job, s.dockerfile)
 	allowed, _ := strconv.ParseBool(s.args[allowPointersArg])
 	s.pointers = &pointerCheck{context: os.DirFS(contextDir), allowed: allowed, uploaded: job.Uploaded}
-	visible, err := visibleFiles(workspace, contextDir, s.path, job.Build.Sources)
+	visible, err := visibleFiles(workspace, contextDir, s.path, job.Build.Sources, job.Inputs)
 	if err != nil {
 		return nil, err
 	}
