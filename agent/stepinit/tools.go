@@ -31,7 +31,8 @@ func withTools(env []string) []string {
 }
 
 const toolUsage = `usage: slipway step upload [FILE]
-       slipway step split [--null] [--allow-empty] [-o json] [TEST...]
+       slipway step split [--null] [--regexp | --glob-escape] [--allow-empty] [-o json]
+                          [--list COMMAND | --glob PATTERN | TEST...]
 
 Other commands need the full slipway CLI in the step's image.`
 

@@ -14,8 +14,8 @@ import (
 // A command of ours in a text: a line of code, or a span of it.
 var shownCommand = regexp.MustCompile("(?m)^ *(?:\\$ )?(slipway [^`#|;&<>\\\\\n]+)|`(slipway [^`#|;&<>\\\\\n]+)")
 
-// inner is a command within another.
-var inner = regexp.MustCompile(`\$\([^)]*\)`)
+// inner is a command within another: a substitution, or the value of --list, which shownCommand may have cut at a pipe.
+var inner = regexp.MustCompile(`\$\([^)]*\)|(--list )'[^']*'?`)
 
 // What the documents tell people to type exists: verbs and flags.
 func TestShownCommands(t *testing.T) {
@@ -26,7 +26,7 @@ func TestShownCommands(t *testing.T) {
 	for _, file := range append(markdownFiles(t, "docs"), "README.md", "SECURITY.md") {
 		for _, m := range shownCommand.FindAllStringSubmatch(repositoryText(t, file), -1) {
 			found++
-			if why := untypable(root, strings.Fields(inner.ReplaceAllString(m[1]+m[2], "VALUE"))[1:]); why != "" {
+			if why := untypable(root, strings.Fields(inner.ReplaceAllString(m[1]+m[2], "${1}VALUE"))[1:]); why != "" {
 				t.Errorf("%s: %s: %s", file, m[1]+m[2], why)
 			}
 		}

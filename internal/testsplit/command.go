@@ -16,9 +16,12 @@ import (
 // Command is one call of `slipway step split`.
 type Command struct {
 	Tests      []string // the arguments
+	Lists      []string // the values of --list
+	Globs      []string // the values of --glob
 	Output     string   // the value of --output
 	Null       bool
 	Regexp     bool
+	GlobEscape bool
 	AllowEmpty bool
 
 	Stdin          io.Reader
@@ -41,12 +44,17 @@ func (c *Command) ParseArgs(args []string) error {
 			c.Regexp = true
 		case arg == "--null" || arg == "-0":
 			c.Null = true
-		case arg == "--output" || arg == "-o":
+		case arg == "--glob-escape":
+			c.GlobEscape = true
+		case arg == "--output" || arg == "-o" || arg == "--list" || arg == "--glob":
 			if len(args) == 0 {
 				return fmt.Errorf("flag needs an argument: %s", arg)
 			}
-			c.Output = args[0]
-			args = args[1:]
+			args = append([]string{arg + "=" + args[0]}, args[1:]...)
+		case strings.HasPrefix(arg, "--list="):
+			c.Lists = append(c.Lists, strings.TrimPrefix(arg, "--list="))
+		case strings.HasPrefix(arg, "--glob="):
+			c.Globs = append(c.Globs, strings.TrimPrefix(arg, "--glob="))
 		case strings.HasPrefix(arg, "--output="):
 			c.Output = strings.TrimPrefix(arg, "--output=")
 		case strings.HasPrefix(arg, "-o"):
@@ -98,7 +106,10 @@ func (c *Command) split(ctx context.Context) error {
 	default:
 		return fmt.Errorf("this command has no output format %q; use name or json", c.Output)
 	}
-	list, err := readList(c.Tests, c.Stdin, c.Getenv("SLIPWAY_WORKSPACE"))
+	if c.Regexp && c.GlobEscape {
+		return errors.New("--regexp and --glob-escape exclude each other; pass the one that the runner takes")
+	}
+	list, err := c.readList(ctx)
 	if err != nil {
 		return err
 	}

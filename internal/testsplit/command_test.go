@@ -37,7 +37,7 @@ func (s step) answer(tests ...string) {
 	for i := range tests {
 		a.Shards = append(a.Shards, i%2)
 	}
-	s.write(RequestFile, Request{append([]string{}, tests...)})
+	s.write(RequestFile, Request{Tests: append([]string{}, tests...)})
 	s.write(AnswerFile, a)
 }
 
@@ -75,6 +75,17 @@ func TestCommand(t *testing.T) {
 		"paths in the workspace":     {planned: four, stdin: "/workspace/a\n/workspace/e\nd\nb c", want: "/workspace/e\nb c\n"},
 		"arguments":                  {planned: four, stdin: "ignored", args: []string{"a", "b c", "-0", "--", "d", "e"}, want: "b c\x00e\x00"},
 		"regular expressions":        {planned: []string{"a", "e/(g)/[id].js"}, args: []string{"--regexp", "a", "./e/(g)/[id].js"}, want: `(^|/)e/\(g\)/\[id\]\.js$` + "\n"},
+		"escaped globs":              {planned: []string{"a", "e/(g)/[id]{x}.js"}, args: []string{"--glob-escape", "a", "e/(g)/[id]{x}.js"}, want: "e/[(]g)/[[]id]?x?.js\n"},
+		"two listings":               {planned: four, stdin: "ignored", args: []string{"--list", "echo a; printf 'b c'", "--list=echo d; echo e | cat"}, want: "b c\ne\n"},
+		"a glob":                     {planned: []string{"list.go", "listing.go"}, args: []string{"--glob", "lis?.go", "--glob=listin?.go"}, want: "listing.go\n"},
+		"a glob without a match":     {args: []string{"--glob", "*.go", "--glob", "*.og"}, wantErr: `"*.og" matches no file`},
+		"a partial listing":          {args: []string{"--allow-empty", "--list", "echo a; exit 2"}, wantErr: "exit status 2"},
+		"a failure before a pipe":    {args: []string{"--list", "(echo a; exit 3) | cat"}, wantErr: "exit status 3"},
+		"a failure before the end":   {args: []string{"--list", "false; echo a"}, wantErr: "exit status 1"},
+		"an endless listing":         {args: []string{"--list", "yes"}, wantErr: "the list exceeds"},
+		"an unquoted listing":        {args: []string{"--list", "ls", "tests"}, wantErr: "in quotes"},
+		"an empty command":           {args: []string{"--list", "", "--allow-empty"}, wantErr: "--list is empty"},
+		"two ways to escape":         {args: []string{"--regexp", "--glob-escape", "a"}, wantErr: "exclude each other"},
 		"an allowed empty share":     {planned: four[:1], args: []string{"a", "--allow-empty"}},
 		"an allowed empty list":      {args: []string{"--allow-empty"}},
 		"outside a step":             {prepare: func(s step) { clear(s.env) }, stdin: "b\na\n", want: "b\na\n"},

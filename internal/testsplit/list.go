@@ -1,6 +1,8 @@
 package testsplit
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -14,20 +16,63 @@ type test struct {
 	key  string // the same in every shard
 }
 
-// readList returns the tests in the arguments, or without any on standard input, in their order
-// and without duplicates.
-func readList(args []string, stdin io.Reader, workspace string) ([]test, error) {
-	names, unit := args, "argument"
-	if len(args) == 0 {
-		text, err := io.ReadAll(io.LimitReader(stdin, MaxBytes+1))
-		if err != nil {
-			return nil, fmt.Errorf("cannot read the list of tests: %w", err)
-		}
-		if len(text) > MaxBytes {
-			return nil, errTooLong
-		}
-		names, unit = strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n"), "line"
+// readList returns the tests of --list and --glob, or else of the arguments, or else of standard input.
+func (c *Command) readList(ctx context.Context) ([]test, error) {
+	workspace := c.Getenv("SLIPWAY_WORKSPACE")
+	generates := len(c.Lists)+len(c.Globs) > 0
+	var names []string
+	var err error
+	switch {
+	case generates && len(c.Tests) > 0:
+		return nil, errors.New("--list and --glob cannot be combined with tests as arguments; put the command or pattern in quotes")
+	case len(c.Tests) > 0:
+		return listOf(c.Tests, "argument", workspace)
+	case generates:
+		names, err = c.generate(ctx)
+	default:
+		names, err = readLines(c.Stdin)
 	}
+	if err != nil {
+		return nil, err
+	}
+	return listOf(names, "line", workspace)
+}
+
+// generate joins the output of each --list and the matches of each --glob.
+func (c *Command) generate(ctx context.Context) (names []string, _ error) {
+	for _, command := range c.Lists {
+		lines, err := runListing(ctx, listingShells, command, c.Stderr)
+		if err != nil {
+			return nil, err
+		}
+		names = append(names, lines...)
+	}
+	for _, pattern := range c.Globs {
+		files, err := findFiles(pattern)
+		if err != nil {
+			return nil, fmt.Errorf("cannot list --glob %q: %w", pattern, err)
+		}
+		if len(files) == 0 && !c.AllowEmpty {
+			return nil, fmt.Errorf("--glob %q matches no file; correct it, or pass --allow-empty if that is expected", pattern)
+		}
+		names = append(names, files...)
+	}
+	return names, nil
+}
+
+func readLines(r io.Reader) ([]string, error) {
+	text, err := io.ReadAll(io.LimitReader(r, MaxBytes+1))
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the list of tests: %w", err)
+	}
+	if len(text) > MaxBytes {
+		return nil, errTooLong
+	}
+	return strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n"), nil
+}
+
+// listOf returns the tests in their order and without duplicates. An error calls a name by unit and number.
+func listOf(names []string, unit, workspace string) ([]test, error) {
 	var list []test
 	seen := map[string]bool{}
 	for i, name := range names {

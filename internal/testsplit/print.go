@@ -97,6 +97,9 @@ func (c *Command) print(p plan) error {
 		if c.Regexp {
 			name = quoteRegexp(name)
 		}
+		if c.GlobEscape {
+			name = quoteGlob(name)
+		}
 		_, _ = out.WriteString(name + end) // Flush returns the error
 	}
 	return out.Flush()
@@ -113,4 +116,21 @@ func quoteRegexp(name string) string {
 		quoted = append(quoted, c)
 	}
 	return string(quoted) + "$"
+}
+
+// quoteGlob returns a glob for a path. Node.js reads a backslash as a separator, and expands braces
+// even within a class, so only a wildcard can match those.
+func quoteGlob(name string) string {
+	var quoted []byte
+	for _, c := range []byte(name) {
+		switch c {
+		case '*', '?', '[', '(':
+			quoted = append(quoted, '[', c, ']')
+		case '{', '}', '\\':
+			quoted = append(quoted, '?')
+		default:
+			quoted = append(quoted, c)
+		}
+	}
+	return string(quoted)
 }

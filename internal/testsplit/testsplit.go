@@ -31,6 +31,10 @@ const (
 type Request struct {
 	// Tests is sorted and has no duplicates.
 	Tests []string `json:"tests"`
+	// Masked is set by an agent that has searched the names for the step's secrets.
+	// Redacted then has the masked form of those that hold one, by index.
+	Masked   bool           `json:"masked,omitempty"`
+	Redacted map[int]string `json:"redacted,omitempty"`
 }
 
 // Answer is the plan of all shards, or an Error that repeating the request cannot change.
