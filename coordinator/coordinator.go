@@ -355,7 +355,7 @@ func (c *coordinator) wire() {
 		Install: install.Handler(cfg.Log), InstallPaths: install.Paths, Web: web.Handler(),
 		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
 		NewKeys: c.rotator.Begin, BucketProblem: c.health.Problem, AgentSTSProblem: c.agentSTSProblem(), SnapshotSaved: c.metrics.SnapshotSaved,
-		Results: c.results, Audit: c.archive.Archive, AuditVault: c.vault, Pipelines: c.pipelines, PipelineConfig: c.pipelineConfig, Images: c.images, Signer: issuer,
+		Results: c.results, TestLists: c.testLists(), Audit: c.archive.Archive, AuditVault: c.vault, Pipelines: c.pipelines, PipelineConfig: c.pipelineConfig, Images: c.images, Signer: issuer,
 		PlainHTTP: c.scheme == "http", Vault: c.vault, Templates: c.cloudFormation(), Backups: c.bucket, StepFiles: c.bucket, Caches: c.bucket,
 		AWSAccounts: c.aws, AWSChecks: c.awsChecks,
 		Public: map[string]http.Handler{

@@ -30,6 +30,7 @@ func (c *coordinator) serveNodes(ctx context.Context) error {
 	mux.Handle(c.jobs.Handler())
 	mux.Handle(shardplan.New(shardplan.Config{
 		View: c.store.View, Proposer: c.node, CatchUp: c.node.CatchUp, Read: c.results.Read, Agent: c.dispatch.AgentOf, Log: c.cfg.Log,
+		Lists: c.testLists(),
 	}).Handler())
 	keyringPath, keyring := c.vault.PeerHandler()
 	mux.Handle(keyringPath, c.node.Members(keyring))
@@ -49,4 +50,8 @@ func (c *coordinator) serveNodes(ctx context.Context) error {
 		return ci.Errorf(ci.Unavailable, "cannot serve nodes on %s: %w", c.mux.Addr(), err)
 	}
 	return nil
+}
+
+func (c *coordinator) testLists() shardplan.Lists {
+	return shardplan.Lists{Bucket: c.bucket, Root: c.root}
 }

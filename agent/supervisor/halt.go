@@ -56,6 +56,9 @@ func (s *stretch) exited(ctx context.Context, verdict *Outcome, exit runtime.Exi
 	}
 	o.FinishedAt = exit.At
 	s.w.checkSplit(&o, s.files)
+	if err := s.w.checkShare(ctx, &o, s.files); err != nil {
+		return err
+	}
 	if err := s.w.uploadSteps(ctx, &o, s.files); err != nil {
 		return err
 	}
@@ -165,6 +168,9 @@ func (w *worker) halt(ctx context.Context) error {
 		return ctx.Err()
 	}
 	w.checkSplit(&o, s.files)
+	if err := w.checkShare(ctx, &o, s.files); err != nil {
+		return err
+	}
 	if err := w.uploadSteps(ctx, &o, s.files); err != nil {
 		return err
 	}

@@ -25,9 +25,10 @@ func (s *stretch) serveSplit() {
 	}
 	s.splitting = true
 	w, files := s.w, s.files
+	mask := hasSecrets(&w.entry.Assignment.Step)
 	s.tasks.Go("test split", func(ctx context.Context) {
 		_ = w.sup.forever(ctx, "split the tests of attempt "+string(w.id), func() error { // it fails only when the step has ended
-			answer, err := w.askSplit(ctx, files)
+			answer, err := w.askSplit(ctx, files, mask)
 			if err != nil {
 				return err
 			}
@@ -37,7 +38,7 @@ func (s *stretch) serveSplit() {
 }
 
 // askSplit returns an error only if another try may succeed.
-func (w *worker) askSplit(ctx context.Context, files *reportDir) (testsplit.Answer, error) {
+func (w *worker) askSplit(ctx context.Context, files *reportDir, mask bool) (testsplit.Answer, error) {
 	request, err := files.readUpTo(testsplit.RequestFile, testsplit.MaxBytes)
 	switch {
 	case err != nil:
@@ -45,7 +46,34 @@ func (w *worker) askSplit(ctx context.Context, files *reportDir) (testsplit.Answ
 	case w.sup.deps.SplitTests == nil:
 		return testsplit.Answer{Error: "this agent cannot split tests"}, nil
 	}
+	if mask {
+		err = w.secrets.await(ctx)
+		if err != nil {
+			return testsplit.Answer{}, err
+		}
+		request = w.secrets.testNames(request)
+	}
 	return w.sup.deps.SplitTests(ctx, w.id, request)
+}
+
+// testNames adds the masked names to an encoded testsplit.Request, because the coordinator stores and shows the list.
+func (m *masking) testNames(request []byte) []byte {
+	var req testsplit.Request
+	err := json.Unmarshal(request, &req)
+	if err != nil {
+		return request // the coordinator refuses it
+	}
+	masker, lost := m.current()
+	req.Masked = lost == nil
+	req.Redacted = map[int]string{}
+	for i, name := range req.Tests {
+		masked := masker.String(name)
+		if masked != name {
+			req.Redacted[i] = masked
+		}
+	}
+	request, _ = json.Marshal(req) // strings always encode
+	return request
 }
 
 // writeJSON replaces a file for the step to read. It follows no link that the step has left.

@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/awscheck"
 	"github.com/slipway-ci/slipway/coordinator/internal/registry"
 	"github.com/slipway-ci/slipway/coordinator/internal/search"
+	"github.com/slipway-ci/slipway/coordinator/internal/shardplan"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/pipeline"
 	"github.com/slipway-ci/slipway/coordinator/results"
@@ -127,6 +128,7 @@ type Config struct {
 	Joins     Joins // nil: nobody can join
 	Vault     Vault
 	Results   *results.Reader
+	TestLists shardplan.Lists
 	// Public maps mux patterns to handlers that need no token.
 	Public map[string]http.Handler
 	// Install serves InstallPaths: what hosts need to become agents. It needs no token.

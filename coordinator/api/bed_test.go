@@ -21,6 +21,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/engine"
 	"github.com/slipway-ci/slipway/coordinator/events"
 	"github.com/slipway-ci/slipway/coordinator/internal/registry"
+	"github.com/slipway-ci/slipway/coordinator/internal/shardplan"
 	"github.com/slipway-ci/slipway/coordinator/internal/statetest"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/login"
@@ -118,7 +119,7 @@ func newBed(t *testing.T) *bed {
 	quiet := slog.New(slog.DiscardHandler)
 	guard := auth.New(auth.Config{Token: func(h string) *ci.Token { return b.store.View().TokenByHash(h) }, Users: b.store.View, Log: quiet})
 	b.api = New(Config{
-		First: atOnce, Results: results.New(b.bucket, "s3://bucket/p/c1"),
+		First: atOnce, Results: results.New(b.bucket, "s3://bucket/p/c1"), TestLists: shardplan.Lists{Bucket: b.bucket, Root: "s3://bucket/p/c1"},
 		Links: links.New(links.Config{Store: b.store, Proposer: b.log}),
 		Store: b.store, Proposer: b.log, Orders: quietAgents{}, Caches: b.bucket,
 		Caller: func(ctx context.Context) Caller { return Caller(auth.From(ctx)) },

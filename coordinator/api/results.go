@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/shardplan"
 	"github.com/slipway-ci/slipway/coordinator/results"
 	"github.com/slipway-ci/slipway/internal/lazyregexp"
 	"github.com/slipway-ci/slipway/internal/paging"
@@ -49,8 +50,8 @@ func (s resultService) ListTests(ctx context.Context, req *pb.ListTestsRequest) 
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Contains([]string{"", results.Passed, results.Failed, results.Skipped, resultFlaky}, req.GetResult()) {
-		return nil, ci.FieldErrorf(ci.Invalid, "result", "there is no test result %q; use passed, failed, skipped or flaky", req.GetResult())
+	if !slices.Contains([]string{"", results.Passed, results.Failed, results.Skipped, resultFlaky, shardplan.Missing}, req.GetResult()) {
+		return nil, ci.FieldErrorf(ci.Invalid, "result", "there is no test result %q; use passed, failed, skipped, flaky or missing", req.GetResult())
 	}
 	res := &pb.ListTestsResponse{Totals: &pb.TestTotals{}}
 	var runs []*ci.Run
@@ -81,6 +82,13 @@ func (s resultService) ListTests(ctx context.Context, req *pb.ListTestsRequest) 
 		list.add(r, who.hidesReport(r))
 	}
 	list.finish(ctx, limit)
+	if req.GetRun() != "" {
+		runs = runs[:1] // the others only show which tests are flaky
+	}
+	err = s.addPlans(ctx, req, res, runs, reports)
+	if err != nil {
+		return nil, err
+	}
 	return res, nil
 }
 

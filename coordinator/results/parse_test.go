@@ -8,6 +8,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/slipway-ci/slipway/internal/testreport"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -46,7 +47,7 @@ var junitCases = map[string]struct{ xml, want string }{
 		`a passed 0 m at flaky`,
 	},
 	"attributes": {
-		`<testsuite><testcase name="a>'"/><testcase` + strings.Repeat(` a=">"`, maxAttributes+1) + `/></testsuite>`,
+		`<testsuite><testcase name="a>'"/><testcase` + strings.Repeat(` a=">"`, testreport.MaxAttributes+1) + `/></testsuite>`,
 		`a>' passed 0|an element has more than 1000 attributes on line 1`,
 	},
 	"colors and control characters": {
@@ -66,7 +67,7 @@ func TestParseJUnit(t *testing.T) {
 	t.Parallel()
 	for name, c := range junitCases {
 		var got []string
-		err := parseJUnit([]byte(c.xml), func(x Test) error {
+		_, err := parseJUnit([]byte(c.xml), func(x Test) error {
 			line := fmt.Sprintln(x.Suite, x.Name, x.Result, x.Seconds, x.Message, x.Details)
 			if x.File != "" {
 				line += fmt.Sprintf("%s:%d", x.File, x.Line)
@@ -105,7 +106,7 @@ func TestParseCheckstyle(t *testing.T) {
 
 func TestResultsOfAnAttemptAreLimited(t *testing.T) {
 	t.Parallel()
-	c := parsed(ci.ReportJUnit, `<testsuite name="`+strings.Repeat("s", 2*maxName)+`">`+strings.Repeat("<testcase/>", 60_000)+"</testsuite>")
+	c := parsed(ci.ReportJUnit, `<testsuite name="`+strings.Repeat("s", 2*testreport.MaxName)+`">`+strings.Repeat("<testcase/>", 60_000)+"</testsuite>")
 	if len(c.Tests) == 0 || len(c.Tests) == 60_000 || len(c.Problems) != 1 || !strings.Contains(c.Problems[0].Message, "limit") {
 		t.Errorf("%d tests, problems %v", len(c.Tests), c.Problems)
 	}
@@ -179,9 +180,9 @@ func TestOnlyRerunsAreFlaky(t *testing.T) {
 
 func TestLongOutputKeepsItsEnd(t *testing.T) {
 	t.Parallel()
-	output := strings.Repeat("é<![CDATA[€]]>", 3*maxDetails) + "why"
+	output := strings.Repeat("é<![CDATA[€]]>", 3*testreport.MaxDetails) + "why"
 	c := parsed(ci.ReportJUnit, `<testsuite><testcase><failure/><system-out>`+output+`</system-out></testcase></testsuite>`)
-	if got := c.Tests[0].Details; !strings.HasSuffix(got, "é€why") || len(got) > maxDetails+len("…") || !utf8.ValidString(got) {
+	if got := c.Tests[0].Details; !strings.HasSuffix(got, "é€why") || len(got) > testreport.MaxDetails+len("…") || !utf8.ValidString(got) {
 		t.Errorf("got %d bytes that end in %q", len(got), got[max(0, len(got)-20):])
 	}
 }

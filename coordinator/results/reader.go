@@ -16,6 +16,7 @@ import (
 
 	"github.com/slipway-ci/slipway/internal/glob"
 	"github.com/slipway-ci/slipway/internal/reporttext"
+	"github.com/slipway-ci/slipway/internal/testreport"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -24,13 +25,14 @@ import (
 // Limits in bytes. A size counts the files that are read, a weight the memory that their
 // content takes.
 const (
-	maxFileSize      = 16 << 20
-	maxAttemptSize   = 64 << 20
+	maxFileSize      = testreport.MaxFileSize
+	maxAttemptSize   = testreport.MaxSize
 	maxQuerySize     = 512 << 20
-	maxAttemptWeight = 32 << 20
+	maxAttemptWeight = testreport.MaxWeight
 	maxQueryWeight   = 128 << 20
 	cacheWeight      = 128 << 20
-	itemWeight       = 160 // of a test, annotation or problem without its text
+	itemWeight       = testreport.ItemWeight
+	maxNote          = 64 << 10
 )
 
 const parallelReads = 8 // attempts of a query, and files of an attempt
@@ -87,7 +89,7 @@ func (rd *Reader) Read(ctx context.Context, runs []*ci.Run) ([]*Report, error) {
 			}
 			files, total := reportFiles(r, kept)
 			if size += total; size > maxQuerySize || weight > maxQueryWeight {
-				r.Content = &Content{}
+				r.Content = &Content{Unread: true}
 				r.eachFormat(func(a ci.ArtifactSpec) {
 					r.problem(a.Report(), "", "not read: the reports of this query exceed its size limit; query a single run, or download the artifacts")
 				})
@@ -238,6 +240,9 @@ func (rd *Reader) fetch(ctx context.Context, key string, f *file) error {
 
 func (c *Content) problem(format ci.ReportFormat, file, message string) {
 	c.Problems = append(c.Problems, Problem{format, file, message})
+	if format == ci.ReportJUnit && file != "" {
+		c.Unread = true
+	}
 	c.weight += itemWeight + len(file) + len(message)
 }
 
@@ -245,9 +250,10 @@ func (c *Content) problem(format ci.ReportFormat, file, message string) {
 func (c *Content) checkPatterns(spec ci.ArtifactSpec, files []*file, a *ci.Attempt) {
 	format := spec.Report()
 	if !slices.ContainsFunc(files, func(f *file) bool { return f.format == format }) {
-		message := "no file matches " + ci.Cut(strings.Join(spec.Paths, ", "), maxMessage)
+		message := "no file matches " + ci.Cut(strings.Join(spec.Paths, ", "), testreport.MaxMessage)
 		if a.State == ci.AttemptLost || a.Reason == ci.ReasonArtifactUpload {
 			message = "the reports were not uploaded: " + string(a.Reason)
+			c.Unread = true
 		}
 		c.problem(format, "", message)
 		return
@@ -259,17 +265,15 @@ func (c *Content) checkPatterns(spec ci.ArtifactSpec, files []*file, a *ci.Attem
 		}
 		compiled := glob.Compile(path.Clean(pattern))
 		if !slices.ContainsFunc(files, func(f *file) bool { return f.format == format && compiled.MatchTree(f.name) }) {
-			c.problem(format, "", "no file matches "+ci.Cut(pattern, maxMessage))
+			c.problem(format, "", "no file matches "+ci.Cut(pattern, testreport.MaxMessage))
 		}
 	}
 }
 
-var errTooMany = fmt.Errorf("the step's results exceed the limit of %d MiB, and the rest is not listed; use shards", maxAttemptWeight>>20)
-
 // parse adds the content of one file.
 func (c *Content) parse(f *file, r *Report) {
 	if f.problem == "" && c.weight > maxAttemptWeight {
-		f.problem = errTooMany.Error()
+		f.problem = testreport.ErrTooMany.Error()
 	}
 	if f.problem != "" {
 		c.problem(f.format, f.name, f.problem)
@@ -281,7 +285,7 @@ func (c *Content) parse(f *file, r *Report) {
 			c.weight += len(text)
 		}
 		if c.weight > maxAttemptWeight {
-			return errTooMany
+			return testreport.ErrTooMany
 		}
 		return nil
 	}
@@ -293,16 +297,21 @@ func (c *Content) parse(f *file, r *Report) {
 	var err error
 	switch before := len(c.Tests); f.format {
 	case ci.ReportJUnit:
-		err = parseJUnit(f.data, func(t Test) error {
+		var empty []string
+		empty, err = parseJUnit(f.data, func(t Test) error {
 			t.File, t.SuiteFile = r.repoPath(t.File), r.repoPath(t.SuiteFile)
 			c.Tests = append(c.Tests, t)
 			return charge(t.Suite, t.Name, t.Message, t.Details, t.File, t.SuiteFile)
 		})
+		for _, name := range empty {
+			c.EmptySuites = append(c.EmptySuites, r.repoPath(name))
+			c.weight += itemWeight + len(name)
+		}
 		markReruns(c.Tests[before:])
 	case ci.ReportCheckstyle:
 		err = parseCheckstyle(f.data, annotate)
 	default:
-		if text := clip(string(reporttext.Decode(f.data)), maxNote); text != "" {
+		if text := testreport.Clip(string(reporttext.Decode(f.data)), maxNote); text != "" {
 			err = annotate(Annotation{Level: LevelNotice, File: f.name, Message: text})
 		}
 	}

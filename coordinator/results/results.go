@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/testreport"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -15,16 +16,16 @@ import (
 
 // The results of a test. A JUnit error counts as a failure.
 const (
-	Passed  = "passed"
-	Failed  = "failed"
-	Skipped = "skipped"
+	Passed  = testreport.Passed
+	Failed  = testreport.Failed
+	Skipped = testreport.Skipped
 )
 
 // The levels of an annotation.
 const (
-	LevelError   = "error"
-	LevelWarning = "warning"
-	LevelNotice  = "notice"
+	LevelError   = testreport.LevelError
+	LevelWarning = testreport.LevelWarning
+	LevelNotice  = testreport.LevelNotice
 )
 
 // Test is one execution of a test case.
@@ -82,8 +83,13 @@ type Content struct {
 	Tests       []Test
 	Annotations []Annotation
 	Problems    []Problem
-	weight      int  // estimated bytes in memory
-	masked      bool // the agent has masked every file
+	// EmptySuites names the suites without a test case.
+	EmptySuites []string
+	// Unread is set if the attempt may have reported more tests than could be read. Problems has the cause.
+	Unread bool
+
+	weight int  // estimated bytes in memory
+	masked bool // the agent has masked every file
 }
 
 // Report is the content of one finished attempt, and where that attempt ran.

@@ -16,7 +16,7 @@ const maxComparisons = 10_000_000
 func planOf(req testsplit.Request, count int, t *timings) ci.TestSplit {
 	millis, timed := t.millis()
 	b := balance(millis, count)
-	split := ci.TestSplit{Digest: digestOf(req), Tests: len(req.Tests), Shards: pack(b.shardOf, count), Timed: timed}
+	split := ci.TestSplit{Digest: digestOf(req), Tests: len(req.Tests), Shards: pack(b.shardOf, count), Timed: timed, Tracked: true}
 	if timed == 0 {
 		split.Note = t.whyNone()
 	} else {

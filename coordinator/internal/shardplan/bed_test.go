@@ -65,6 +65,7 @@ func (b *bed) id() string {
 func (b *bed) config() Config {
 	return Config{
 		View: b.view, Proposer: b.proposer, Read: results.New(b.bucket, root).Read, Log: slog.New(slog.DiscardHandler),
+		Lists:   Lists{b.bucket, root},
 		CatchUp: func(context.Context) error { return nil },
 		Agent:   func(r *http.Request) (ci.AgentID, error) { return ci.AgentID(r.Header.Get("Agent")), nil },
 	}

@@ -42,7 +42,7 @@ func (p *Planner) serve(r *http.Request) (testsplit.Answer, error) {
 	if err != nil {
 		return testsplit.Answer{}, err
 	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, testsplit.MaxBytes))
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxNamesBytes))
 	if err != nil {
 		return testsplit.Answer{}, ci.Errorf(ci.Unavailable, "cannot receive the list: %w", err)
 	}

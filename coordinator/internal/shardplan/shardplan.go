@@ -35,6 +35,8 @@ type Config struct {
 	CatchUp func(context.Context) error
 	// Read is results.Reader.Read.
 	Read func(context.Context, []*ci.Run) ([]*results.Report, error)
+	// Lists receives the names of each plan.
+	Lists Lists
 	// Agent authenticates a request on the node port.
 	Agent func(*http.Request) (ci.AgentID, error)
 	Log   *slog.Logger
@@ -75,6 +77,12 @@ func (p *Planner) Split(ctx context.Context, ref state.AttemptRef, req testsplit
 	if split.Tests != len(req.Tests) || split.Digest != digestOf(req) {
 		return testsplit.Answer{}, errOtherList(split, by, req)
 	}
+	if split.Tracked {
+		err = p.track(ctx, ref, split, req)
+		if err != nil {
+			return testsplit.Answer{}, err
+		}
+	}
 	a := testsplit.Answer{
 		Index: def.Variant.Shard, Count: def.Variant.Shards, Shards: unpack(split.Shards, split.Tests, def.Variant.Shards),
 		Timed: split.Timed, Millis: split.Millis, Note: split.Note,
@@ -83,6 +91,28 @@ func (p *Planner) Split(ctx context.Context, ref state.AttemptRef, req testsplit
 		a.From = append(a.From, string(run))
 	}
 	return a, nil
+}
+
+// track records what the plan's outcome needs: that the attempt takes its share, and the names.
+func (p *Planner) track(ctx context.Context, ref state.AttemptRef, split *ci.TestSplit, req testsplit.Request) error {
+	r := p.cfg.View().Run(ref.Run)
+	if r == nil {
+		return ci.Errorf(ci.NotFound, "there is no run %s", ref.Run)
+	}
+	attempt := r.Step(ref.Step).Attempt(ref.Attempt)
+	if attempt == nil || !attempt.TookShare {
+		op := &state.SplitTests{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Split: ci.TestSplit{Digest: split.Digest}, Take: true}
+		_, err := p.cfg.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: op})
+		if err != nil {
+			return err
+		}
+	}
+	// Tests must run while the bucket is unavailable. The next shard tries again.
+	err := p.cfg.Lists.save(ctx, r, ref.Step, req)
+	if err != nil {
+		p.cfg.Log.WarnContext(ctx, "cannot store the test names of a shard plan", "run", r.ID, "step", ref.Step, "error", err)
+	}
+	return nil
 }
 
 func validate(req testsplit.Request) error {
@@ -122,7 +152,7 @@ func (p *Planner) create(ctx context.Context, r *ci.Run, ref state.AttemptRef, r
 	if err != nil {
 		return nil, "", err
 	}
-	op := &state.SplitTests{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Split: planned.(ci.TestSplit)}
+	op := &state.SplitTests{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Split: planned.(ci.TestSplit), Take: true}
 	_, err = p.cfg.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: op})
 	if err != nil {
 		return nil, "", err

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/results"
+	"github.com/slipway-ci/slipway/internal/shardcheck"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -14,7 +15,7 @@ const maxSeconds = 7 * 24 * 3600
 
 // timings collects the durations of the listed tests.
 type timings struct {
-	matcher *suffix
+	matcher *shardcheck.Matcher
 	// passed and failed have each test's seconds in the runs, newest first. A failure may have ended
 	// the test early or at a timeout, so it counts only for a test that has never passed.
 	passed, failed [][]float64
@@ -25,7 +26,7 @@ type timings struct {
 }
 
 func newTimings(names []string) *timings {
-	return &timings{matcher: newMatcher(names), passed: make([][]float64, len(names)), failed: make([][]float64, len(names))}
+	return &timings{matcher: shardcheck.NewMatcher(names), passed: make([][]float64, len(names)), failed: make([][]float64, len(names))}
 }
 
 // add takes the reports of one run.
@@ -38,7 +39,7 @@ func (t *timings) add(run ci.RunID, reports []*results.Report) {
 		own := ownSeconds(r.Tests)
 		for i := range r.Tests {
 			c := &r.Tests[i]
-			names := t.matcher.match(c)
+			names := t.matcher.Match(caseOf(c))
 			if len(names) == 0 && t.example == "" {
 				t.example = fmt.Sprintf("file %q, class %q and name %q", ci.Cut(c.File, 150), ci.Cut(c.Suite, 150), ci.Cut(c.Name, 150))
 			}

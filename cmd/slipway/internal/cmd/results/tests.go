@@ -34,9 +34,11 @@ func TestsCommand(env *cli.Env) *cobra.Command {
 		Use:   "tests [RUN[/STEP] | --sha SHA]",
 		Short: "List which tests ran, where, and with what result",
 		Long: `List which tests ran, where, and with what result. The default is the latest run.
-A test is flaky if it both failed and passed with the same commit, step and parameters.`,
+A test is flaky if it both failed and passed with the same commit, step and parameters.
+It is missing if "slipway step split" gave it to a shard whose reports do not have it.`,
 		Example: `  slipway tests 01k3/unit --result failed
-  slipway tests --sha HEAD --name checkout`,
+  slipway tests --sha HEAD --name checkout
+  slipway tests 01k3 --plan`,
 		Args: cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			switch {
@@ -55,15 +57,31 @@ A test is flaky if it both failed and passed with the same commit, step and para
 			if err != nil {
 				return err
 			}
-			err = cli.PrintList(env, res, res.GetTests(), testName, func() error { return printTests(env.Out, res) })
+			err = printResponse(env, req, res)
 			warn(env, res.GetProblems(), res.GetOmitted())
 			return err
 		},
 	}
 	cmd.Flags().StringVar(&req.Sha, "sha", "", "list the tests of all runs of the commit `SHA`, including archived runs")
-	cmd.Flags().StringVar(&req.Result, "result", "", "list only tests with this `RESULT`: passed, failed, skipped or flaky")
+	cmd.Flags().StringVar(&req.Result, "result", "", "list only tests with this `RESULT`: passed, failed, skipped, flaky or missing")
+	cmd.Flags().BoolVar(&req.Shares, "plan", false, "show how the tests were divided among shards, and which have no result")
 	cmd.Flags().StringVar(&req.Name, "name", "", "list only tests whose suite or name contains `TEXT`")
 	return cmd
+}
+
+func printResponse(env *cli.Env, req *pb.ListTestsRequest, res *pb.ListTestsResponse) error {
+	table := func() error { return printTests(env.Out, res) }
+	if req.GetShares() {
+		table = func() error { return printPlans(env.Out, res.GetPlans()) }
+	}
+	switch {
+	case req.GetResult() == "missing":
+		return cli.PrintList(env, res, missingRows(res), testName, table)
+	case req.GetShares():
+		return cli.PrintList(env, res, res.GetPlans(), plannedNames, table)
+	default:
+		return cli.PrintList(env, res, res.GetTests(), testName, table)
+	}
 }
 
 // runAndStep reads the optional argument RUN[/STEP].
@@ -98,6 +116,8 @@ func listTests(ctx context.Context, env *cli.Env, req *pb.ListTestsRequest) (*pb
 		all.Tests = append(all.Tests, page.GetTests()...)
 		all.Attempts = append(all.Attempts, page.GetAttempts()...)
 		all.Problems = append(all.Problems, page.GetProblems()...)
+		all.Plans = append(all.Plans, page.GetPlans()...)
+		all.Totals.Missing += page.GetTotals().GetMissing()
 		all.Omitted += page.GetOmitted()
 		all.Totals.Passed += page.GetTotals().GetPassed()
 		all.Totals.Failed += page.GetTotals().GetFailed()
@@ -128,7 +148,7 @@ func where(l located) string { return fmt.Sprintf("%s/%s#%d", l.GetRun(), l.GetS
 
 func printTests(w io.Writer, res *pb.ListTestsResponse) error {
 	if len(res.GetAttempts()) == 0 {
-		_, err := fmt.Fprintln(w, "no test reports: no step that sets `tests` has finished")
+		_, err := fmt.Fprint(w, "no test reports: no step that sets `tests` has finished\n", absentTests(res.GetPlans()))
 		return err
 	}
 	places := map[string]string{}
@@ -159,8 +179,13 @@ func printTests(w io.Writer, res *pb.ListTestsResponse) error {
 	if slices.ContainsFunc(res.GetAttempts(), (*pb.TestAttempt).GetTextHidden) {
 		failures.WriteString("\nListing the tests of reports that may contain unmasked secrets needs the role member.\n")
 	}
+	failures.WriteString(absentTests(res.GetPlans()))
 	n := res.GetTotals()
-	_, err := fmt.Fprintf(w, "%s\n%d passed, %d failed, %d skipped, %d flaky\n", &failures, n.GetPassed(), n.GetFailed(), n.GetSkipped(), n.GetFlaky())
+	missing := ""
+	if n.GetMissing() > 0 {
+		missing = fmt.Sprintf(", %d missing", n.GetMissing())
+	}
+	_, err := fmt.Fprintf(w, "%s\n%d passed, %d failed, %d skipped, %d flaky%s\n", &failures, n.GetPassed(), n.GetFailed(), n.GetSkipped(), n.GetFlaky(), missing)
 	return err
 }
 

@@ -51,3 +51,26 @@ test("a run shows failed and flaky tests, findings, and notes that cannot run or
   await page.getByLabel("Result", { exact: true }).selectOption("failed");
   await expect(page.getByRole("row", { name: /cart/ })).toHaveCount(1);
 });
+
+test("a run shows its shard plan, and the tests without a result", async ({ page, fleet, tenant, signIn }) => {
+  const script = `
+    slipway step split '<b>lost.sh' a.sh c.sh d.sh > share
+    echo "<testsuite>$(sed "/lost/d; s|.*|<testcase file='&' name='works' time='2'/>|" share)</testsuite>" > junit.xml`;
+  const run = await fleet.submit(tenant, { steps: [{ id: "unit", shards: 2, run: script, tests: "junit.xml" }] });
+  await fleet.finished(run);
+  await signIn("viewer");
+
+  await page.goto(`/runs/${run}`);
+  await expect(runState(page)).toHaveText("Passed");
+  await expect(page.getByText("No result for 1 planned test.")).toBeVisible();
+  await page.getByRole("link", { name: "Show the plan" }).click();
+  const plan = page.getByRole("region", { name: "Shards of unit" });
+  await expect(plan.getByRole("row", { name: /unit-0/ })).toContainText("<b>lost.sh");
+  const complete = plan.getByRole("row", { name: /unit-1/ });
+  await expect(complete).toContainText(/complete/i);
+  await complete.getByText("2 tests").click();
+  await expect(complete.locator("pre")).toHaveText("a.sh\nd.sh");
+  await page.getByLabel("Result", { exact: true }).selectOption("");
+  await expect(page.getByText("3 passed, 0 skipped, 0 flaky, 1 missing")).toBeVisible();
+  await checkAppearance(page, "shard-plan");
+});

@@ -16,8 +16,9 @@ import { GraphTab } from "./GraphTab";
 import { ManualInputs } from "./ManualInputs";
 import { RunHeader } from "./RunHeader";
 import { RunWarnings } from "./RunWarnings";
+import { MissingTests } from "./ShardPlans";
 import { StepsTab } from "./StepsTab";
-import { TestsTab, useFailedTests } from "./TestsTab";
+import { TestsTab, useTestProblems } from "./TestsTab";
 import { TimelineTab } from "./TimelineTab";
 import { useRun } from "./useRun";
 import { WorkflowTab } from "./WorkflowTab";
@@ -71,18 +72,21 @@ export function RunPage() {
 }
 
 function RunTabs({ run, current }: { run: Run; current: string | undefined }) {
-  const failedTests = useFailedTests(run);
+  const tests = useTestProblems(run);
   return (
-    <Tabs
-      label="Run"
-      tabs={tabs.map((tab, i) => ({
-        title: tab.title,
-        href: paths.run(run.id, i > 0 ? tab.id : undefined),
-        current: tab.id === current,
-        count: tab.count?.(run),
-        failures: tab.id === "tests" ? failedTests : undefined,
-      }))}
-    />
+    <>
+      <MissingTests run={run} missing={tests?.missing} />
+      <Tabs
+        label="Run"
+        tabs={tabs.map((tab, i) => ({
+          title: tab.title,
+          href: paths.run(run.id, i > 0 ? tab.id : undefined),
+          current: tab.id === current,
+          count: tab.count?.(run),
+          failures: tab.id === "tests" ? tests?.failed : undefined,
+        }))}
+      />
+    </>
   );
 }
 

@@ -13,13 +13,16 @@ import { paths } from "@/lib/paths";
 import { isFailed } from "@/lib/states";
 import { ReportProblems, resultClient, useReports } from "./reports";
 import type { RunTabProps } from "./RunPage";
+import { ShardPlanCard } from "./ShardPlans";
 
-/** Returns how many tests failed in the latest attempts. Only a run with a failed step is worth reading its reports for. */
-export function useFailedTests(run: Run): number | undefined {
-  const failing = run.steps.some(({ state }) => isFailed(state) || state === "soft_failed");
-  const load = async (signal: AbortSignal) =>
-    failing ? ((await resultClient.listTests({ run: run.id, latest: true, limit: 1 }, { signal })).totals?.failed ?? 0) : 0;
-  return useReports(run, ["failed tests", failing], load).data;
+/** Counts the failed and missing tests of the latest attempts. Only a run with a failed step or shards is worth reading its reports for. */
+export function useTestProblems(run: Run) {
+  const wanted = run.steps.some(({ state, shardCount }) => isFailed(state) || state === "soft_failed" || shardCount > 1);
+  const load = async (signal: AbortSignal) => {
+    const totals = wanted ? (await resultClient.listTests({ run: run.id, latest: true, limit: 1 }, { signal })).totals : undefined;
+    return { failed: totals?.failed ?? 0, missing: totals?.missing ?? 0 };
+  };
+  return useReports(run, ["test problems", wanted], load).data;
 }
 
 export function TestsTab({ run }: RunTabProps) {
@@ -34,6 +37,7 @@ export function TestsTab({ run }: RunTabProps) {
           <option value="">All results</option>
           <option value="failed">Failed</option>
           <option value="flaky">Flaky</option>
+          <option value="missing">Missing</option>
           <option value="passed">Passed</option>
           <option value="skipped">Skipped</option>
         </select>
@@ -42,7 +46,16 @@ export function TestsTab({ run }: RunTabProps) {
           Include earlier attempts
         </label>
       </div>
-      <Loaded query={query}>{(data) => <Results data={data} />}</Loaded>
+      <Loaded query={query}>
+        {(data) => (
+          <>
+            {data.plans.map((plan) => (
+              <ShardPlanCard key={plan.shards[0]?.step} run={run} plan={plan} filter={request.name} />
+            ))}
+            {request.result === "missing" && data.plans.length > 0 ? <ReportProblems problems={data.problems} /> : <Results data={data} />}
+          </>
+        )}
+      </Loaded>
     </div>
   );
 }
@@ -60,6 +73,7 @@ function Results({ data: { tests, attempts, totals, omitted, problems } }: { dat
     );
   }
   const summary = (["failed", "passed", "skipped", "flaky"] as const).map((result) => `${totals[result].toLocaleString("en")} ${result}`);
+  if (totals.missing > 0) summary.push(`${totals.missing.toLocaleString("en")} missing`);
   return (
     <>
       <ReportProblems problems={problems} />

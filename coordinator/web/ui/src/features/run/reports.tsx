@@ -9,9 +9,9 @@ import "./reports.css";
 
 export const resultClient = createClient(ResultService, transport);
 
-/** Loads the reports of a run, and again whenever one of its attempts finishes. */
+/** Loads the reports of a run, and again whenever one of its steps or attempts finishes. */
 export function useReports<T>(run: Run, key: unknown[], load: (signal: AbortSignal) => Promise<T>) {
-  const finished = run.steps.flatMap(({ attempts }) => attempts).filter(({ state }) => isFinished(state)).length;
+  const finished = run.steps.flatMap((step) => [step, ...step.attempts]).filter(({ state }) => isFinished(state)).length;
   return useQuery<T>({
     queryKey: [run.id, ...key, finished, run.state],
     queryFn: ({ signal }) => load(signal),

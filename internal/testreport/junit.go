@@ -1,4 +1,4 @@
-package results
+package testreport
 
 import (
 	"cmp"
@@ -25,7 +25,7 @@ type suite struct {
 // fullName joins the names of the nested suites.
 func (s *suite) fullName() string {
 	name := s.name
-	for p := s.parent; p != nil && len(name) < maxName; p = p.parent {
+	for p := s.parent; p != nil && len(name) < MaxName; p = p.parent {
 		if p.name != "" {
 			name = p.name + " › " + name
 		}
@@ -45,6 +45,7 @@ type testCase struct {
 // junitFile collects the cases of one file, because later elements decide what earlier ones mean.
 type junitFile struct {
 	cases  []testCase
+	empty  []string
 	weight int
 	open   testCase
 	suite  *suite
@@ -53,15 +54,16 @@ type junitFile struct {
 	seed   maphash.Seed
 }
 
-// parseJUnit calls add for each test case. Those before an error count.
-func parseJUnit(data []byte, add func(Test) error) error {
+// ParseJUnit calls add for each test case. Those before an error count. It returns the names and
+// files of the suites without a test case, such as a Go package that has no tests.
+func ParseJUnit(data []byte, add func(Test) error) (emptySuites []string, _ error) {
 	f := junitFile{seed: maphash.MakeSeed()}
 	invalid := walk(data, f.visit)
 	f.markPytestReruns()
 	if err := f.emit(add); err != nil {
-		return err
+		return nil, err
 	}
-	return invalid
+	return f.empty, invalid
 }
 
 func isSuite(name string) bool { return name == "testsuite" || name == "testsuites" }
@@ -85,7 +87,7 @@ func (f *junitFile) visit(open []element, end bool) error {
 		f.open.SuiteFile = f.file
 	case !end:
 	case name == "stackTrace": // Surefire and Playwright nest it in a rerun's element
-		f.trace = clip(string(e.text), maxDetails)
+		f.trace = Clip(string(e.text), MaxDetails)
 	case parent == "testcase" && e.isOutput():
 		f.open.output = joinOutput(f.open.output, e)
 	case parent == "testcase":
@@ -102,11 +104,11 @@ func (f *junitFile) visit(open []element, end bool) error {
 }
 
 func (f *junitFile) beginSuite(e *element) {
-	s := &suite{parent: f.suite, host: e.attr("hostname", maxName), first: len(f.cases)}
+	s := &suite{parent: f.suite, host: e.attr("hostname", MaxName), first: len(f.cases)}
 	if e.Name.Local == "testsuite" {
-		s.name = e.attr("name", maxName)
+		s.name = e.attr("name", MaxName)
 	}
-	f.file = cmp.Or(e.attr("file", maxName), f.file)
+	f.file = cmp.Or(e.attr("file", MaxName), f.file)
 	var outer uint64
 	if s.parent != nil {
 		outer = s.parent.path
@@ -122,6 +124,9 @@ func (f *junitFile) endSuite(e *element) (err error) {
 		c.Result, c.Message = Failed, "the suite reports a failure but lists no test"
 		err = f.add(c)
 	}
+	if len(f.cases) == s.first {
+		err = f.addEmpty(cmp.Or(e.attr("file", MaxName), s.name))
+	}
 	// Bazel describes a test program as a suite of one case, and puts its log beside that case.
 	if own := f.cases[s.first:]; len(own) == 1 && own[0].Result == Failed && own[0].Details == "" {
 		own[0].Details = s.output
@@ -129,6 +134,18 @@ func (f *junitFile) endSuite(e *element) (err error) {
 	}
 	s.output, f.suite = "", s.parent
 	return err
+}
+
+func (f *junitFile) addEmpty(name string) error {
+	if name == "" {
+		return nil
+	}
+	f.empty = append(f.empty, name)
+	f.weight += ItemWeight + len(name)
+	if f.weight > MaxWeight {
+		return ErrTooMany
+	}
+	return nil
 }
 
 func (f *junitFile) suiteCase() testCase {
@@ -141,8 +158,8 @@ func (f *junitFile) add(c testCase) error {
 	}
 	c.output = ""
 	f.cases = append(f.cases, c)
-	if f.weight += itemWeight + len(c.Suite) + len(c.Name) + len(c.Message) + len(c.Details) + len(c.File); f.weight > maxAttemptWeight {
-		return errTooMany
+	if f.weight += ItemWeight + len(c.Suite) + len(c.Name) + len(c.Message) + len(c.Details) + len(c.File); f.weight > MaxWeight {
+		return ErrTooMany
 	}
 	return nil
 }
@@ -150,15 +167,15 @@ func (f *junitFile) add(c testCase) error {
 // joinOutput keeps the end of captured output, where a program says why it failed.
 func joinOutput(before string, e *element) string {
 	text := strings.TrimSpace(before + "\n" + string(e.text))
-	if len(text) > maxDetails {
-		return "…" + strings.ToValidUTF8(text[len(text)-maxDetails:], "")
+	if len(text) > MaxDetails {
+		return "…" + strings.ToValidUTF8(text[len(text)-MaxDetails:], "")
 	}
 	return strings.ToValidUTF8(text, "")
 }
 
 func newCase(e *element, in *suite) testCase {
 	c := testCase{in: in, Test: Test{
-		Name: e.attr("name", maxName), Suite: e.attr("classname", maxName), Result: Passed, File: e.attr("file", maxName), Line: e.number("line"),
+		Name: e.attr("name", MaxName), Suite: e.attr("classname", MaxName), Result: Passed, File: e.attr("file", MaxName), Line: e.number("line"),
 	}}
 	c.node = c.Suite == "test"
 	if c.Suite == "" || c.node {
@@ -191,9 +208,9 @@ func (c *testCase) apply(e *element, trace string) {
 	default:
 		return
 	}
-	c.Details = cmp.Or(clip(string(e.text), maxDetails), trace)
+	c.Details = cmp.Or(Clip(string(e.text), MaxDetails), trace)
 	first, _, _ := strings.Cut(c.Details, "\n")
-	c.Message = cmp.Or(e.attr("message", maxMessage), clip(first, maxMessage), e.attr("type", maxName))
+	c.Message = cmp.Or(e.attr("message", MaxMessage), Clip(first, MaxMessage), e.attr("type", MaxName))
 }
 
 // markPytestReruns corrects the tries that pytest-rerunfailures repeated. It lists each as an
@@ -230,9 +247,9 @@ func (f *junitFile) emit(add func(Test) error) error {
 	for _, c := range f.cases {
 		p := named[c.id()]
 		if p.paths && c.Suite == c.in.name {
-			c.Suite = ci.Cut(c.in.fullName(), maxName)
+			c.Suite = ci.Cut(c.in.fullName(), MaxName)
 		} else if p.paths && c.in.name != "" {
-			c.Suite = ci.Cut(c.in.fullName(), maxName) + " › " + c.Suite
+			c.Suite = ci.Cut(c.in.fullName(), MaxName) + " › " + c.Suite
 		}
 		// Playwright writes its project there. A real host name must not become part of a test's
 		// identity, because it differs between attempts.
@@ -240,7 +257,7 @@ func (f *junitFile) emit(add func(Test) error) error {
 			c.Suite += " [" + c.in.host + "]"
 		}
 		if id := c.id(); c.node { // it allows equal names, and lists each test once
-			c.occurrence = seen[id]
+			c.Occurrence = seen[id]
 			seen[id]++
 		}
 		if err := add(c.Test); err != nil {
