@@ -196,7 +196,7 @@ var packages = map[string]row{
 	"coordinator/forge/internal/check":    {layer: repositoriesLayer, visible: "coordinator/forge"},
 	"coordinator/forge/internal/hosted":   {layer: repositoriesLayer, visible: "coordinator/forge"},
 
-	"coordinator/submit":              {layer: runsLayer, visible: "coordinator", may: []string{"internal/actions", "shared/*"}},
+	"coordinator/submit":              {layer: runsLayer, visible: "coordinator", may: []string{"internal/actions", "internal/sources", "shared/*"}},
 	"coordinator/engine":              {layer: runsLayer, may: []string{"internal/actions", "shared/expr", "shared/logpath"}},
 	"coordinator/childrun":            {layer: runsLayer, may: []string{"shared/expr"}},
 	"coordinator/queue":               {layer: runsLayer, pure: true, visible: "coordinator"},
@@ -232,6 +232,7 @@ var packages = map[string]row{
 	"coordinator/internal/backpressure": {layer: stateLayer, pure: true, visible: "coordinator"},
 	"coordinator/internal/gatetest":     {layer: stateLayer, helper: true},
 	"coordinator/internal/statetest":    {layer: stateLayer, helper: true},
+	"coordinator/internal/evidencesim":  {layer: deliveryLayer, helper: true},
 
 	"agent":                      {layer: rootLayer, may: []string{"internal/addressbook", "internal/buildjob", "shared/*"}},
 	"agent/runtime":              {layer: libraryLayer, visible: "agent"},
