@@ -46,7 +46,7 @@ steps:
 		m.call("ApprovalService/RejectStep", args{"run": run, "step": "second"})
 		var id string
 		m.f.eventually("the run has a notification", func() bool {
-			id = field(m.call("NotificationService/ListNotifications", args{"run": run}), "id")
+			id = field(m.call("NotificationService/ListNotifications", args{"run": run, "service": "", "environment": ""}), "id")
 			return id != ""
 		})
 		m.call("NotificationService/RetryNotification", args{"id": id})
@@ -70,6 +70,8 @@ func (m *model) argumentsOf(method string) args {
 		return args{"name": "prod"}
 	case "GetRelease", "GetProvenance", "UnblockRelease":
 		return args{"release": "r1"}
+	case "ListNotifications": // those of the service; a move lists those of a run
+		return args{"run": ""}
 	case "GetPolicy":
 		return args{"name": "production", "cluster": true}
 	case "GetBackup":
