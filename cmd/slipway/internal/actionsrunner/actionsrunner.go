@@ -71,7 +71,7 @@ func runFile(ctx context.Context, path string) error {
 func newJob(input *actionsjob.Job, variables []string, out io.Writer) *job {
 	host := newLocal(variables)
 	return &job{
-		Job: input, log: &jobLog{out: out}, local: host, executor: host, engine: jobdocker.New(input.Socket),
+		Job: input, log: newJobLog(out), local: host, executor: host, engine: jobdocker.New(input.Socket),
 		contexts: object{}, containerContexts: object{}, env: map[string]string{}, services: map[string]string{}, images: map[string]bool{},
 	}
 }

@@ -1,7 +1,6 @@
 package actionsrunner
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -9,71 +8,10 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 )
 
 // commandFiles are the files that a step writes, by their names in the github context.
 var commandFiles = []string{"env", "output", "state", "path", "step_summary"}
-
-// maxLine is the length at which output without a line break is passed on.
-const maxLine = 1 << 20
-
-// output passes the lines of a process to the log, and collects the commands that change the job's
-// state. Only the job's own goroutine applies those. It is safe for concurrent use.
-type output struct {
-	log            *jobLog
-	stdout, stderr lineWriter
-
-	mu       sync.Mutex
-	commands []command
-	finished bool
-}
-
-func newOutput(log *jobLog) *output {
-	o := &output{log: log}
-	o.stdout.output = o
-	o.stderr.output = o
-	return o
-}
-
-// finish returns the commands. What background processes print later only reaches the log.
-func (o *output) finish() []command {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.stdout.flush()
-	o.stderr.flush()
-	o.finished = true
-	return o.commands
-}
-
-type lineWriter struct {
-	output  *output
-	partial []byte
-}
-
-func (w *lineWriter) Write(data []byte) (int, error) {
-	w.output.mu.Lock()
-	defer w.output.mu.Unlock()
-	for piece := range bytes.Lines(data) {
-		w.partial = append(w.partial, piece...)
-		if piece[len(piece)-1] == '\n' || len(w.partial) >= maxLine {
-			w.flush()
-		}
-	}
-	return len(data), nil
-}
-
-func (w *lineWriter) flush() {
-	if len(w.partial) == 0 {
-		return
-	}
-	o := w.output
-	c := o.log.output(string(w.partial))
-	w.partial = w.partial[:0]
-	if c != nil && !o.finished {
-		o.commands = append(o.commands, *c)
-	}
-}
 
 // changesState reports whether a command is one for applyCommands.
 func (c command) changesState() bool {

@@ -1,13 +1,10 @@
 package actionsrunner
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -94,12 +91,18 @@ func (l *local) run(ctx context.Context, p process, out *output) error {
 	if _, err := os.Stat(p.dir); err != nil {
 		return fmt.Errorf("cannot use the working directory: %w", err)
 	}
-	pipe, drain, err := outputPipe(&out.stdout)
+	stdout, err := out.stdout.openPipe()
 	if err != nil {
 		return err
 	}
-	defer drain()
-	cmd.Stdout, cmd.Stderr = pipe, pipe
+	defer stdout.Close()
+	stderr, err := out.stderr.openPipe()
+	if err != nil {
+		return err
+	}
+	defer stderr.Close()
+	cmd.Stdout = stdout
+	cmd.Stderr = stderr
 	if err := cmd.Start(); err != nil {
 		return err
 	}
@@ -111,43 +114,6 @@ func (l *local) run(ctx context.Context, p process, out *output) error {
 		return exitError(exit.ExitCode())
 	}
 	return err
-}
-
-// outputPipe returns a pipe that leads to out. Background processes may keep it open for the rest
-// of the job, so drain does not wait for its end, but for a mark behind what has been written so far.
-func outputPipe(out io.Writer) (pipe *os.File, drain func(), err error) {
-	r, w, err := os.Pipe()
-	if err != nil {
-		return nil, nil, err
-	}
-	mark, drained := []byte("\x00"+rand.Text()), make(chan struct{})
-	var g errgroup.Group
-	g.Go(func() error {
-		defer r.Close()
-		// A short write to a pipe is atomic, but a read may still end inside it.
-		buffer, held := make([]byte, 64<<10), 0
-		for {
-			n, err := r.Read(buffer[held:])
-			before, after, found := bytes.Cut(buffer[:held+n], mark)
-			if found || err != nil {
-				_, _ = out.Write(before)
-				close(drained)
-				_, err = io.Copy(out, io.MultiReader(bytes.NewReader(after), r))
-				return err
-			}
-			end := bytes.LastIndexByte(before, 0)
-			if end < 0 || !bytes.HasPrefix(mark, before[end:]) {
-				end = len(before)
-			}
-			_, _ = out.Write(before[:end])
-			held = copy(buffer, before[end:])
-		}
-	})
-	return w, func() {
-		_, _ = w.Write(mark)
-		_ = w.Close()
-		<-drained
-	}, nil
 }
 
 // newLocal describes the container in which the runner was started with environ.

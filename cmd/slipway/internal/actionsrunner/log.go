@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode"
 
 	"github.com/slipway-ci/slipway/agent/mask"
 	"github.com/slipway-ci/slipway/internal/jobendpoint"
@@ -21,16 +22,16 @@ type jobLog struct {
 	workspace string
 	debug     bool // print ::debug:: lines
 
-	mu      sync.Mutex
-	secrets []string
-	masker  *mask.Masker // nil after a change of secrets
-	step    *logStep
-	// resume is the token of stop-commands while commands are off.
-	resume   string
+	mu       sync.Mutex
+	secrets  []string
+	masker   *mask.Masker // nil after a change of secrets
+	step     *logStep
 	echo     bool // print commands
 	matchers []*matcher
 	results
 }
+
+func newJobLog(out io.Writer) *jobLog { return &jobLog{out: out} }
 
 // logStep is the open group of a step.
 type logStep struct {
@@ -47,7 +48,7 @@ func (l *jobLog) begin(title string, lazy bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.endLocked()
-	l.step, l.resume = &logStep{title: title, started: time.Now(), result: "passed"}, ""
+	l.step = &logStep{title: title, started: time.Now(), result: "passed"}
 	if !lazy {
 		l.printTitle()
 	}
@@ -118,12 +119,11 @@ func (l *jobLog) failure(err error) error {
 	return loggedError{err}
 }
 
-// beginProcess discards the ::error:: and the stop-commands of the step's previous process.
+// beginProcess discards the ::error:: of the step's previous process.
 func (l *jobLog) beginProcess() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.step.reported = ""
-	l.resume = ""
 }
 
 // hide masks values from now on.
@@ -160,24 +160,38 @@ type command struct {
 var (
 	commandForm       = regexp.MustCompile(`^\s*(?:::([^\s:]+)(?: (.*?))?::|##\[([^\s\]]+)(?: ([^\]]*))?\])(.*)$`)
 	dataUnescaper     = strings.NewReplacer("%0D", "\r", "%0A", "\n", "%25", "%")
+	oldFormUnescaper  = strings.NewReplacer("%0D", "\r", "%0A", "\n", "%3B", ";", "%5D", "]", "%25", "%")
 	propertyUnescaper = strings.NewReplacer("%0D", "\r", "%0A", "\n", "%3A", ":", "%2C", ",", "%25", "%")
 )
 
+// trimIndent removes what may precede a command: white space, and the byte order mark of some programs.
+func trimIndent(line string) string {
+	return strings.TrimLeftFunc(line, func(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' })
+}
+
 func looksLikeCommand(line string) bool {
-	line = strings.TrimLeft(line, " \t")
+	line = trimIndent(line)
 	return strings.HasPrefix(line, "::") || strings.HasPrefix(line, "##[")
 }
 
 // parseCommand splits at the first "::" after the name, because the data may contain more.
 func parseCommand(line string) (c command, ok bool) {
 	if !looksLikeCommand(line) {
-		return c, false
+		// GitHub finds the old form anywhere in a line. Only a mask is safe to take from quoted text.
+		start := strings.Index(line, "##[add-mask]")
+		if start < 0 {
+			return c, false
+		}
+		line = line[start:]
 	}
-	m := commandForm.FindStringSubmatch(line)
+	m := commandForm.FindStringSubmatch(trimIndent(line))
 	if m == nil {
 		return c, false
 	}
 	c = command{name: cmp.Or(m[1], m[3]), data: dataUnescaper.Replace(m[5]), properties: map[string]string{}}
+	if m[3] != "" {
+		c.data = oldFormUnescaper.Replace(m[5])
+	}
 	for _, property := range append(strings.Split(m[2], ","), strings.Split(m[4], ";")...) {
 		if key, value, found := strings.Cut(property, "="); found {
 			c.properties[strings.ToLower(strings.TrimSpace(key))] = propertyUnescaper.Replace(value)
@@ -186,36 +200,28 @@ func parseCommand(line string) (c command, ok bool) {
 	return c, true
 }
 
-// output handles one line that a step has printed. It returns a command that changes the job's state, or nil.
-func (l *jobLog) output(line string) *command {
+// output handles one line that a step has printed.
+func (l *jobLog) output(printed line) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	line = strings.TrimRight(line, "\r\n")
-	c, ok := parseCommand(line)
-	active := ok && l.resume == ""
-	if active && l.echo && c.changesState() {
-		l.print(" " + line)
-	}
+	c := printed.command
 	switch {
-	case ok && l.resume != "" && c.name == l.resume:
-		l.resume = ""
-	case active && c.changesState():
-		return &c
-	case active && l.execute(c):
-	case ok: // The viewer must not take it for a marker.
-		l.print(" " + line)
+	case c != nil && c.changesState():
+		if l.echo {
+			l.print(" " + printed.text)
+		}
+	case c != nil && l.execute(*c):
+	case looksLikeCommand(printed.text) && commandForm.MatchString(printed.text): // The viewer must not take it for a marker.
+		l.print(" " + printed.text)
 	default:
-		l.print(line)
-		l.match(line)
+		l.print(printed.text)
+		l.match(printed.text)
 	}
-	return nil
 }
 
 // execute reports whether c is a known command.
 func (l *jobLog) execute(c command) bool {
 	switch name := strings.ToLower(c.name); name {
-	case "add-mask":
-		l.secrets, l.masker = append(l.secrets, c.data), nil
 	case "group":
 		l.print("::group::" + strings.Join(strings.Fields(l.maskLocked(c.data)), " "))
 	case "endgroup":
@@ -232,8 +238,6 @@ func (l *jobLog) execute(c command) bool {
 		}
 	case "command": // @actions/exec prints each command line with it
 		l.print("$ " + c.data)
-	case "stop-commands":
-		l.resume = c.data
 	case "add-matcher":
 		if err := l.addMatchers(c.data); err != nil {
 			l.print("Warning: cannot use a problem matcher: " + err.Error())
