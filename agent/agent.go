@@ -324,7 +324,7 @@ func (a *agent) describe() ci.Agent {
 		}, a.registryCapabilities()...),
 	}
 	if a.cfg.Builds {
-		described.Capabilities = append(described.Capabilities, ci.CapDataCare)
+		described.Capabilities = append(described.Capabilities, ci.CapDataCare, ci.CapDataInventory)
 	}
 	a.engines.declare(&described)
 	a.runtimes.declare(&described)

@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/internal/otlp"
+	"github.com/slipway-ci/slipway/internal/pauseguard"
 	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -43,6 +44,7 @@ func (a *agent) wireHosting(ctx context.Context) (err error) {
 		cfg.Limits = a.runtimes.engine
 	}
 	if install := a.builder(); install != nil {
+		cfg.GuardPause = pauseguard.Start
 		cfg.Tool = func() (instance.Tool, error) {
 			binary, err := install()
 			return instance.Tool{Dir: binary.Mount.Source, Target: binary.Mount.Target, Command: binary.Command}, err

@@ -23,8 +23,6 @@ const (
 	walInterval = 2 * time.Second
 	// walUploadLimit ends an upload during an outage, so that the cause is reported and the next one starts without backoff.
 	walUploadLimit = 30 * time.Second
-	// partialRecord is how much WAL at the end of an archive may belong to an incomplete record.
-	partialRecord = 1 << 20
 )
 
 // withSession calls use with a connection to the job's database.
@@ -77,6 +75,7 @@ func (t *transfer) archiveWAL(ctx context.Context) error {
 		return t.stream.PutChunk(limited, t.job.Recipient, chunk)
 	}
 	return t.withSession(ctx, func(s *wal.Session) error {
+		s.WithSettings = t.job.Revision > 1
 		var released uint64
 		advanced := func() error {
 			report()
@@ -114,9 +113,13 @@ func (t *transfer) recoverBase(ctx context.Context) error {
 	var end uint64
 	write := func(w io.Writer) error {
 		dir := &wal.Directory{Out: tar.NewWriter(w), Name: path.Base(t.job.Assignment.Env["PGDATA"])}
+		dir.AllWAL = t.job.Kind == service.TransferVerify
 		err := t.stream.Download(ctx, t.job.Identity, t.job.Stored, dir.AddBase)
 		if err == nil && t.job.WAL != nil {
 			end, err = dir.AddWAL(t.job.WAL, t.stream.Chunks(ctx, t.job.Identity, t.job.Chunks), t.job.At)
+		}
+		if err == nil {
+			err = dir.AddSettings()
 		}
 		if err != nil {
 			return err
@@ -127,9 +130,9 @@ func (t *transfer) recoverBase(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	server.cfg.Env = append(server.cfg.Env, fmt.Sprint("SLIPWAY_END=", end-min(end, partialRecord)))
+	server.cfg.Env = append(server.cfg.Env, "SLIPWAY_END="+wal.FormatLSN(end))
 	if !t.job.At.IsZero() {
-		server.cfg.Env = append(server.cfg.Env, "SLIPWAY_TARGET="+t.job.At.UTC().Format("2006-01-02 15:04:05.000000")+"+00")
+		server.cfg.Env = append(server.cfg.Env, "SLIPWAY_TARGET="+t.job.At.UTC().Format("2006-01-02 15:04:05.000000"))
 	}
 	return t.runScript(ctx, server, nil)
 }

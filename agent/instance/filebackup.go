@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/slipway-ci/slipway/internal/pauseguard"
 	"github.com/slipway-ci/slipway/internal/retry"
 	"github.com/slipway-ci/slipway/internal/volumesync"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -52,10 +53,12 @@ func (t *transfer) readFiles(ctx context.Context, w io.Writer) error {
 
 // capture reads the remaining changes while the instance is paused.
 func (t *transfer) capture(ctx context.Context, tool *volumesync.Client, w io.Writer) error {
+	began := time.Now()
 	resume, obstacle := t.m.pauseUser(ctx, t.job.Volume.ID)
 	limit := time.AfterFunc(pauseLimit, resume)
 	_, err := tool.Call(volumesync.Request{Op: volumesync.Capture}, nil, w)
-	if !limit.Stop() && obstacle == "" {
+	inTime := limit.Stop() && time.Since(began) < pauseguard.Limit
+	if !inTime && obstacle == "" {
 		obstacle = fmt.Sprintf("they were too large to copy in a pause of %s", pauseLimit)
 	}
 	resume()
@@ -83,8 +86,14 @@ func (m *Manager) pauseUser(ctx context.Context, volumeID string) (resume func()
 			continue
 		}
 		w.pausing.Lock()
-		err := m.engine.pause(ctx, w.id)
+		dismiss, err := m.guardPause(w.id)
+		if err != nil {
+			w.pausing.Unlock()
+			return func() {}, "the instance could not be paused safely: " + err.Error()
+		}
+		err = m.engine.pause(ctx, w.id)
 		if errdefs.IsNotFound(err) || errdefs.IsConflict(err) { // it is not running
+			dismiss()
 			w.pausing.Unlock()
 			continue
 		}
@@ -94,9 +103,17 @@ func (m *Manager) pauseUser(ctx context.Context, volumeID string) (resume func()
 		return sync.OnceFunc(func() {
 			defer w.pausing.Unlock()
 			m.engine.unpause(ctx, w.id)
+			dismiss()
 		}), obstacle
 	}
 	return func() {}, "the instance was starting"
+}
+
+func (m *Manager) guardPause(id service.InstanceID) (dismiss func(), err error) {
+	if m.cfg.GuardPause == nil {
+		return func() {}, nil
+	}
+	return m.cfg.GuardPause(m.engine.api.DaemonHost(), containerName(id))
 }
 
 // pause first lets the commands start that are entering the container. One that is frozen halfway blocks unpause.

@@ -15,13 +15,13 @@ import (
 
 // putFiles writes Config.Files into a container that is not running. Every user of the container can
 // read them, because an image may start as root and then switch to a user that only it knows.
-func (e *engine) putFiles(ctx context.Context, a *service.Assignment, secrets map[string][]byte) error {
+func (e *engine) putFiles(ctx context.Context, name string, a *service.Assignment, secrets map[string][]byte) error {
 	for _, f := range a.Config.Files {
 		data := a.Contents[f.Source]
 		if f.Secret != "" {
 			data = secrets[f.Secret]
 		}
-		if err := e.putFile(ctx, a.ID, f.Path, data); err != nil {
+		if err := e.putFile(ctx, name, f.Path, data); err != nil {
 			return fmt.Errorf("cannot write the file %s: %w", f.Path, err)
 		}
 	}
@@ -30,7 +30,7 @@ func (e *engine) putFiles(ctx context.Context, a *service.Assignment, secrets ma
 
 // putFile leaves the parents out of the archive: the engine creates the missing ones, and an
 // entry would change the owner and mode of one that exists.
-func (e *engine) putFile(ctx context.Context, id service.InstanceID, path string, data []byte) error {
+func (e *engine) putFile(ctx context.Context, name, path string, data []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var archive bytes.Buffer
@@ -46,5 +46,5 @@ func (e *engine) putFile(ctx context.Context, id service.InstanceID, path string
 	if err = errors.Join(err, out.Close()); err != nil {
 		return err
 	}
-	return e.api.CopyToContainer(ctx, containerName(id), "/", &archive, container.CopyToContainerOptions{})
+	return e.api.CopyToContainer(ctx, name, "/", &archive, container.CopyToContainerOptions{})
 }

@@ -99,7 +99,7 @@ func (w *worker) launch(ctx scope, a *service.Assignment, c containerState) erro
 		if err != nil {
 			return fmt.Errorf("cannot create the container: %w", err)
 		}
-		if err := w.m.engine.putFiles(ctx.agent, a, w.snapshot().Secrets); err != nil || isOneOff(a) {
+		if err := w.m.engine.putFiles(ctx.agent, containerName(a.ID), a, w.snapshot().Secrets); err != nil || isOneOff(a) {
 			return err
 		}
 		return w.start(ctx, a)

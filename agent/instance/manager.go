@@ -58,6 +58,8 @@ type Config struct {
 	Store *http.Client
 	// Tool installs the program that copies volumes. Without it, the host lacks ci.CapDataCare. Optional.
 	Tool func() (Tool, error)
+	// GuardPause has another process resume a container unless dismiss is called soon. Optional.
+	GuardPause func(engine, container string) (dismiss func(), err error)
 	// Logs receives the output of all instances. Optional.
 	Logs LogExporter
 	// Limits sets the process limits of new containers. Optional.

@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/image"
+	"github.com/docker/docker/api/types/mount"
+
 	"github.com/slipway-ci/slipway/agent/internal/dbscript"
 	"github.com/slipway-ci/slipway/internal/volumesync"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -44,6 +47,13 @@ func (t *transfer) restore(ctx context.Context) error {
 		return nil
 	}
 	format := t.job.Method.Format
+	if format == service.FormatFiles && t.job.Assignment.Config.Runs == service.Postgres {
+		server, err := t.serverSidecar(ctx, dbscript.PostgresOpen)
+		if err != nil {
+			return err
+		}
+		return t.runScript(ctx, server, nil)
+	}
 	if format == service.FormatDump || (trial && format == service.FormatFiles) {
 		return t.checkFiles(ctx, trial)
 	}
@@ -80,24 +90,32 @@ func (t *transfer) fill(ctx context.Context) error {
 	})
 }
 
-// restoreSidecar has the image, user, variables and limits of an instance, but only the new volume and no network.
+// restoreSidecar has the image, user, variables, files and limits of an instance, but only the new volume and no network.
 func (t *transfer) restoreSidecar(ctx context.Context, argv []string, appendImageCommand bool) (*sidecar, error) {
 	img, err := t.m.engine.inspectImage(ctx, t.imageID)
 	if err != nil {
 		return nil, err
 	}
-	// This worker never runs. If the agent crashes, the next one finds its record with WantStop and deletes it.
 	a := t.withOnlyVolume()
-	w := newWorker(t.m, record{Assignment: *a}, false)
-	mounts, err := w.arrangeVolumes(ctx, a, img)
-	t.m.store.remove(a.ID)
+	mounts, err := t.mountsOf(ctx, a, img)
 	if err != nil {
 		return nil, err
 	}
 	if appendImageCommand {
 		argv = slices.Concat(argv, imageCommand(img))
 	}
-	return newSidecar("the restore command", t.imageID, argv, mounts).like(a, t.job.Credentials.Secrets), nil
+	secrets := t.job.Credentials.Secrets
+	s := newSidecar("the restore command", t.imageID, argv, mounts).like(a, secrets)
+	s.prepare = func(ctx context.Context, name string) error { return t.m.engine.putFiles(ctx, name, a, secrets) }
+	return s, nil
+}
+
+// mountsOf returns the mounts that an instance would have. No container may use the volumes.
+func (t *transfer) mountsOf(ctx context.Context, a *service.Assignment, img *image.InspectResponse) ([]mount.Mount, error) {
+	// This worker never runs. If the agent crashes, the next one finds its record with WantStop and deletes it.
+	w := newWorker(t.m, record{Assignment: *a}, false)
+	defer t.m.store.remove(a.ID)
+	return w.arrangeVolumes(ctx, a, img)
 }
 
 func (t *transfer) inspect(ctx context.Context) (reply volumesync.Reply, err error) {
@@ -134,7 +152,7 @@ func (t *transfer) checkFiles(ctx context.Context, trial bool) error {
 	if found.Bytes == 0 && t.job.Method.Format == service.FormatDump {
 		t.warn("the restore command left no data in the volume; check the dump and restore commands")
 	}
-	if !trial || len(found.SQLite) == 0 {
+	if !trial || len(found.SQLite) == 0 || t.job.Assignment.Image == "" {
 		return nil
 	}
 	for i, name := range found.SQLite {

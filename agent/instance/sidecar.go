@@ -23,6 +23,8 @@ type sidecar struct {
 	what string
 	cfg  *container.Config
 	host *container.HostConfig
+	// prepare, if set, is called before the container starts.
+	prepare func(ctx context.Context, name string) error
 	// guard, if set, is called to start the container.
 	guard func(start func() error) error
 }
@@ -102,6 +104,11 @@ var errNotStarted = errors.New("cannot start")
 // withSidecar calls use while the container runs, and then removes it.
 func (e *engine) withSidecar(ctx context.Context, s *sidecar, use func(name string, p *streams) error) error {
 	return e.withScratch(ctx, s.cfg, s.host, func(name string) error {
+		if s.prepare != nil {
+			if err := s.prepare(ctx, name); err != nil {
+				return err
+			}
+		}
 		conn, err := e.api.ContainerAttach(ctx, name, container.AttachOptions{Stream: true, Stdin: true, Stdout: true, Stderr: true})
 		if err != nil {
 			return err

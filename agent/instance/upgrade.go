@@ -8,17 +8,20 @@ import (
 	"sync"
 	"time"
 
-	"github.com/docker/docker/api/types/mount"
-
 	"github.com/slipway-ci/slipway/agent/internal/dbscript"
+	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
 // upgrade ends without a pass if PostgreSQL's new image can use the data directory of the previous one.
-// Otherwise it asks for the final pass, in which it dumps the old volume into a new one.
+// Otherwise it rehearses the conversion, and asks for the final pass, in which it dumps the old volume into a new one.
 func (t *transfer) upgrade(ctx context.Context) error {
 	previous := t.job.Previous
 	oldImage, release, err := t.image(ctx, previous)
+	if ci.KindOf(err) == ci.NotFound { // the server refuses another major version by itself, and reports other collations
+		t.warn("the previous image no longer exists, so the new one starts on the data as it is")
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("the previous image: %w", err)
 	}
@@ -29,6 +32,9 @@ func (t *transfer) upgrade(ctx context.Context) error {
 	}
 	after, err := t.fingerprint(ctx, "the new image", t.imageID, &t.job.Assignment)
 	if err != nil || bytes.Equal(before, after) {
+		return err
+	}
+	if err := t.rehearse(ctx, oldImage); err != nil {
 		return err
 	}
 	if err := t.createVolume(ctx); err != nil {
@@ -59,12 +65,34 @@ func (t *transfer) fingerprint(ctx context.Context, what, imageID string, a *ser
 	return out.data, err
 }
 
+// rehearse loads the settings and schema of the running server into the new image, so that most failures cost no downtime.
+func (t *transfer) rehearse(ctx context.Context, oldImage string) error {
+	w := t.m.serving(t.job.Previous.Key)
+	if w == nil || w.snapshot().Status.State != service.StateHealthy {
+		return nil
+	}
+	target, err := t.privateServer(ctx, "a test server of the new image", t.imageID, &t.job.Assignment, dbscript.PostgresLoad)
+	if err != nil {
+		return err
+	}
+	target.addClientMemory()
+	return t.copyServer(ctx, "rehearsal", oldImage, containerName(w.id), target)
+}
+
+// copyServer dumps the server in a container into a target, which compares the result with the server's inventory.
+func (t *transfer) copyServer(ctx context.Context, stage, oldImage, server string, target *sidecar) error {
+	client := t.clientSidecar(dbscript.PostgresDump, server, t.job.Previous.Volumes[0])
+	client.cfg.Image = oldImage
+	client.cfg.Env = append(client.cfg.Env, "SLIPWAY_UPGRADE="+stage)
+	target.cfg.Env = append(target.cfg.Env, "SLIPWAY_UPGRADE="+stage)
+	return t.pipe(ctx, client, target)
+}
+
 // convert starts the old server without a network, so that it takes no more writes, and dumps it with its own client.
 // The client of a newer major version can be older than a minor release that has changed the catalog.
 func (t *transfer) convert(ctx context.Context, oldImage string) error {
 	e := t.m.engine
 	previous := t.job.Previous
-	old := previous.Volumes[0]
 	if err := t.m.volumes.ensure(ctx, previous, true); err != nil {
 		return err
 	}
@@ -72,14 +100,23 @@ func (t *transfer) convert(ctx context.Context, oldImage string) error {
 	if err != nil {
 		return err
 	}
-	source.host.Mounts = []mount.Mount{mountAt(old.ID, old.Path, false)}
+	img, err := e.inspectImage(ctx, oldImage)
+	if err != nil {
+		return err
+	}
+	err = t.m.volumes.whenUnused(ctx, previous, func() (err error) {
+		source.host.Mounts, err = t.mountsOf(ctx, previous, img)
+		return err
+	})
+	if err != nil {
+		return err
+	}
 	source.cfg.Labels = map[string]string{labelWriter: "true"}
 	source.guard = func(start func() error) error { return t.m.volumes.whenUnused(ctx, previous, start) }
 	target, err := t.serverSidecar(ctx, dbscript.PostgresLoad)
 	if err != nil {
 		return err
 	}
-	target.cfg.Env = append(target.cfg.Env, "SLIPWAY_STRICT=1")
 
 	// The old server also stops cleanly after a cancellation, because crash recovery empties unlogged tables.
 	lasting, cancel := withGrace(ctx, previous.Config.Stop.Grace)
@@ -87,9 +124,7 @@ func (t *transfer) convert(ctx context.Context, oldImage string) error {
 	return e.withSidecar(lasting, source, func(name string, p *streams) error {
 		_, err := io.ReadFull(p.stdout, make([]byte, len("ready\n")))
 		if err == nil {
-			client := t.clientSidecar(dbscript.PostgresDump, name, old)
-			client.cfg.Image = oldImage
-			err = t.pipe(ctx, client, target)
+			err = t.copyServer(ctx, "final", oldImage, name, target)
 		}
 		if stopErr := e.finish(lasting, source, name, p, nil, io.Discard); stopErr != nil {
 			return stopErr

@@ -38,6 +38,7 @@ type volumes struct {
 	mu      sync.Mutex // held during engine calls
 	present atomic.Pointer[[]service.VolumeReport]
 	deleted atomic.Pointer[[]string]
+	sizes   atomic.Pointer[map[retiredCopy]int64]
 }
 
 func volumeName(id string) string { return service.DockerPrefix + "volume-" + id }
@@ -53,9 +54,13 @@ func (v *volumes) list() []service.VolumeReport {
 }
 
 func (v *volumes) report() (present []service.VolumeReport, deleted []string) {
+	sizes := v.sizes.Load()
 	for _, r := range v.list() {
 		if !strings.HasPrefix(r.ID, scratchPrefix) {
 			r.Mark = v.marks.get(r.ID)
+			if sizes != nil {
+				r.Bytes = (*sizes)[retiredCopy{r.ID, r.Mark.Generation}]
+			}
 			present = append(present, r)
 		}
 	}

@@ -21,6 +21,7 @@ func maybeStepInit() {
 	actionsrunner.MaybeMain()
 	agentd.MaybeKeepEngine()
 	agentd.MaybeServeVolume()
+	agentd.MaybeGuardPause()
 }
 
 func newServerCommands(env *cli.Env) serverCommands {

@@ -39,8 +39,15 @@ func (b backupService) ListBackups(ctx context.Context, req *pb.ListBackupsReque
 	})
 	slices.SortStableFunc(found, func(a, b *service.Transfer) int { return b.StartedAt.Compare(a.StartedAt) })
 	res, tenant := &pb.ListBackupsResponse{}, ci.TenantID(req.GetTenant())
+	latest := map[service.VolumeRef]*service.Transfer{}
 	for _, t := range firstN(firstN(found, req.GetLimit()), paging.Limit[int32](ctx, maxListedBackups)) {
-		res.Backups = append(res.Backups, renderTransfer(v, t))
+		_, known := latest[t.Volume]
+		if !known {
+			latest[t.Volume] = data.MostRecent(t.Tenant, t.Volume)
+		}
+		rendered := renderTransfer(v, t)
+		rendered.Latest = latest[t.Volume] == t
+		res.Backups = append(res.Backups, rendered)
 	}
 	res.Truncated = len(res.GetBackups()) < len(found)
 	if len(found) > 0 && !slices.ContainsFunc(found, func(t *service.Transfer) bool { return t.Tenant != found[0].Tenant }) {
@@ -48,6 +55,7 @@ func (b backupService) ListBackups(ctx context.Context, req *pb.ListBackupsReque
 	}
 	if tenant != "" {
 		res.UsedBytes, res.QuotaBytes = data.Usage(tenant)
+		res.RetainedBytes, res.RetainedQuotaBytes = data.RetainedUsage(tenant)
 	}
 	return res, nil
 }
@@ -175,6 +183,13 @@ func (b backupService) StartRestore(ctx context.Context, req *pb.StartRestoreReq
 		return nil, ci.FieldErrorf(ci.Invalid, "confirm", "a restore replaces the volume's data; confirm it with %s", ref)
 	}
 	op := &state.StartRestore{ID: transferID("restore", ref, tenant, req.GetIdempotencyKey()), Volume: ref, Backup: backup.ID, At: at, Retain: true}
+	op.Using = req.GetUsing()
+	if !slices.Contains([]string{"", state.UsingBackup, state.UsingCurrent}, op.Using) {
+		return nil, ci.FieldErrorf(ci.Invalid, "using", "%q is neither backup nor current", ci.Cut(op.Using, maxName))
+	}
+	if req.GetBackup() == "" && at.IsZero() {
+		op.At = state.DataOf(v).DiscardedAfter(backup)
+	}
 	op.Replay = backup.WAL != nil && (req.GetLatest() || req.GetBackup() == "" || !at.IsZero())
 	if req.GetAgent() != "" {
 		a, err := findAgent(v, b.a.cfg.Caller(ctx), req.GetAgent())
@@ -207,6 +222,9 @@ func (b backupService) findBackup(
 		backup = found[0]
 	default:
 		backup = state.DataOf(v).MostRecent(tenant, ref)
+	}
+	if err == nil && backup == nil {
+		err = ci.FieldErrorf(ci.Invalid, "backup", "all backups of volume %s have data that a restore or an undo has discarded; choose one with --backup", ref)
 	}
 	if err == nil && backup.Guarded {
 		err = b.needAdmin(ctx, tenant, ref, "the service was guarded when the backup was taken")
@@ -271,6 +289,10 @@ func (b backupService) SetBackupQuota(ctx context.Context, req *pb.SetBackupQuot
 	if err != nil {
 		return nil, err
 	}
-	err = b.a.propose(ctx, "", &state.SetBackupQuota{Tenant: t.ID, Bytes: req.GetQuotaBytes()})
+	err = b.a.propose(ctx, "", &state.SetBackupQuota{Tenant: t.ID, Bytes: req.GetQuotaBytes(), Retained: req.GetRetained()})
+	if req.GetRetained() {
+		_, quota := state.DataOf(b.a.cfg.Store.View()).RetainedUsage(t.ID)
+		return &pb.SetBackupQuotaResponse{QuotaBytes: quota}, err
+	}
 	return &pb.SetBackupQuotaResponse{QuotaBytes: cmp.Or(req.GetQuotaBytes(), state.DefaultBackupQuota)}, err
 }

@@ -48,6 +48,13 @@ func renderTransfer(v *state.View, t *service.Transfer) *pb.Backup {
 	}
 	if t.Good() {
 		renderCoverage(t, out)
+		discarded := state.DataOf(v).DiscardedAfter(t)
+		if !discarded.IsZero() {
+			out.DiscardedAfter = timestamppb.New(discarded)
+		}
+	}
+	if !t.At.IsZero() {
+		out.At = timestamppb.New(t.At)
 	}
 	interrupted := t.IsBackup() && t.State == service.TransferFailed && t.By == ci.System // it no longer counts for its schedule
 	if t.Scheduled || interrupted {
@@ -90,7 +97,7 @@ func stageOf(t *service.Transfer) string {
 	case t.Pass.Final:
 		return "converting the data while the database is stopped"
 	}
-	return "comparing the images"
+	return "comparing the images and checking the schema"
 }
 
 // lostVolume returns a mounted volume of a service whose host is unreachable, or nil.
@@ -112,8 +119,9 @@ func lostVolume(v *state.View, key service.Key) *service.Volume {
 func addVolumeCare(v *state.View, volume *service.Volume, out *pb.Volume) {
 	data := state.DataOf(v)
 	out.AgentId = string(volume.Agent)
-	if backup := data.MostRecent(volume.Tenant, service.VolumeRef{Key: volume.Key, Name: volume.Name}); backup != nil {
-		out.RecoveryPoint = timestamppb.New(backup.RecoveryPoint())
+	backup, point := data.Latest(volume.Tenant, service.VolumeRef{Key: volume.Key, Name: volume.Name})
+	if backup != nil {
+		out.RecoveryPoint = timestamppb.New(point)
 	}
 	transfer := data.Replacing(volume.Key)
 	obstacle := backups.MoveObstacle(v, volume, time.Now())
@@ -122,6 +130,7 @@ func addVolumeCare(v *state.View, volume *service.Volume, out *pb.Volume) {
 	case volume.Retained != nil:
 		out.State = "retained"
 		out.Message = volume.Retained.Reason
+		out.RetainedBytes = volume.Retained.Bytes
 		present := v.Volume(volume.Key, volume.Mount())
 		if present != nil && present.Probation != nil && present.Probation.Previous == volume.ID {
 			out.State = "fallback"
@@ -176,8 +185,9 @@ func renderServiceData(v *state.View, s *service.Service) *pb.ServiceData {
 			LastGood: renderTransfer(v, status.Good), DueAt: timestamppb.New(status.Due),
 		}
 		schedule.LastVerified = renderTransfer(v, status.Verified)
-		if backup := state.DataOf(v).MostRecent(s.Tenant, status.Volume); backup != nil {
-			schedule.RecoveryPoint = timestamppb.New(backup.RecoveryPoint())
+		backup, point := state.DataOf(v).Latest(s.Tenant, status.Volume)
+		if backup != nil {
+			schedule.RecoveryPoint = timestamppb.New(point)
 		}
 		switch {
 		case status.Failed != nil:

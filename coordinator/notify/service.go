@@ -57,6 +57,8 @@ var serviceHeadlines = map[ci.NotifyEvent]headlineText{
 	ci.NotifyRollbackSucceeded:      {"⏪", "rolled back to RELEASE"},
 	ci.NotifyHoldStarted:            {"⏸️", "automatic promotion is on hold"},
 	ci.NotifyHoldLifted:             {"▶️", "automatic promotion has resumed"},
+	ci.NotifyDatabaseDown:           {"🚨", "database SUBJECT is down"},
+	ci.NotifyDatabaseRecovered:      {"✅", "database SUBJECT has recovered"},
 	ci.NotifyServiceDown:            {"🚨", "the service is down"},
 	ci.NotifyServiceDegraded:        {"⚠️", "the service is degraded"},
 	ci.NotifyServiceRecovered:       {"✅", "the service has recovered"},

@@ -2,6 +2,7 @@ package secrets
 
 import (
 	"context"
+	"crypto/rand"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -16,10 +17,18 @@ func (v *Vault) addDatabasePasswords(ctx context.Context, view *state.View, d *s
 	}
 	for _, db := range databases {
 		row := state.DataOf(view).Database(d.Key.Owner().Companion(db.Name))
+		if row == nil && d.Number == 0 { // a restore without a deployment; the first start sets the real password
+			c.Secrets[service.PasswordSecret(db.Name)] = []byte(rand.Text())
+			continue
+		}
 		if row == nil || row.Tenant != d.Tenant {
 			return ci.Errorf(ci.Unavailable, "resource %s has not been created yet", db.Name)
 		}
-		password, err := v.Open(ctx, row.Tenant, service.DatabasePasswordPurpose(row.Key), row.Password)
+		sealed := row.Password
+		if row.Rotation != "" && row.Rotation == d.ID {
+			sealed = row.NextPassword
+		}
+		password, err := v.Open(ctx, row.Tenant, service.DatabasePasswordPurpose(row.Key), sealed)
 		if err != nil {
 			return undecryptable(err)
 		}

@@ -60,12 +60,16 @@ func (v *View) addURL(k service.Key, assignments []service.Assignment) {
 }
 
 func (v *View) assignment(agent *ci.Agent, d *service.Deployment, in *service.Instance) service.Assignment {
+	return v.assignmentOf(agent, d, v.Release(d.Release), in)
+}
+
+func (v *View) assignmentOf(agent *ci.Agent, d *service.Deployment, r *service.Release, in *service.Instance) service.Assignment {
 	mounts := DataOf(v).mountsOf(d, in)
-	r, d := v.Release(d.Release), d.For(in.Process)
+	d = d.For(in.Process)
 	a := service.Assignment{
 		ID: in.ID, Key: d.Key, Tenant: d.Tenant, Deployment: d.Number, Release: r.Name(), Commit: r.Source.SHA,
 		Epoch: in.Epoch, Want: in.Want, Task: in.Task, Image: cmp.Or(r.Digest, r.Image), Config: d.Config,
-		Env: v.DeploymentEnv(d), Credentials: len(d.Secrets) > 0, Restricted: true,
+		Env: v.releaseEnv(d, r), Credentials: len(d.Secrets) > 0, Restricted: true,
 	}
 	a.Env["SLIPWAY_INSTANCE"] = string(in.ID)
 	a.NeedsEgress = EgressOf(v, d.Key) != nil
@@ -105,7 +109,10 @@ func (d Data) mountsOf(dep *service.Deployment, in *service.Instance) []service.
 
 // DeploymentEnv returns the variables of a deployment's instances, without secrets.
 func (v *View) DeploymentEnv(d *service.Deployment) map[string]string {
-	r := v.Release(d.Release)
+	return v.releaseEnv(d, v.Release(d.Release))
+}
+
+func (v *View) releaseEnv(d *service.Deployment, r *service.Release) map[string]string {
 	env := map[string]string{}
 	if d.Config.Port != 0 {
 		env["PORT"] = strconv.Itoa(d.Config.Port)

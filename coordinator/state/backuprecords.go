@@ -204,6 +204,10 @@ func (d Data) Protected(ref service.VolumeRef, now time.Time) map[string]string 
 			largest = t
 		}
 	}
+	latest := d.MostRecent(d.v.ServiceOwner(ref.Key.Service), ref)
+	if latest != nil && d.v.Level() >= setupLevel {
+		protected[latest.ID] = cmp.Or(protected[latest.ID], "the last one of the current data")
+	}
 	if largest != nil {
 		protected[largest.ID] = cmp.Or(protected[largest.ID], "the last one before the data shrank")
 	}

@@ -23,6 +23,8 @@ type StartBackup struct {
 	Scheduled bool `json:",omitempty"`
 	// Last is that of service.Transfer.
 	Last bool `json:",omitempty" level:"5"`
+	// Files copies the volume's files although it could be dumped.
+	Files bool `json:",omitempty" level:"6" optional:"true"`
 }
 
 // Name returns "backup.start".
@@ -30,7 +32,16 @@ func (*StartBackup) Name() string { return "backup.start" }
 
 // PlanBackup returns the backup of a volume that could start now, without its ID, key and times.
 func (d Data) PlanBackup(ref service.VolumeRef) (*service.Transfer, error) {
-	volume, dep := d.v.Volume(ref.Key, ref.Name), d.mounting(ref)
+	return d.PlanStart(&StartBackup{Volume: ref})
+}
+
+// PlanStart is PlanBackup for an op. Unless it is scheduled, a backup that cannot be a dump copies the files.
+// A scheduled one fails instead, so that the copies of a broken database do not displace its good backups.
+func (d Data) PlanStart(o *StartBackup) (*service.Transfer, error) {
+	ref := o.Volume
+	volume := d.v.Volume(ref.Key, ref.Name)
+	dep := d.mounting(ref)
+	mayCopy := !o.Scheduled && volume != nil && d.copiesAlone(volume)
 	switch {
 	case ref.Key.Sandbox != "":
 		return nil, ci.Errorf(ci.Invalid, "the volumes of a sandbox have no backups")
@@ -41,20 +52,30 @@ func (d Data) PlanBackup(ref service.VolumeRef) (*service.Transfer, error) {
 		return nil, ci.FieldErrorf(ci.NotFound, "volume", "volume %s does not exist; see `slipway volume ls`", ref)
 	case volume.Superseded:
 		return nil, ci.Errorf(ci.Conflict, "volume %s is outdated; see `slipway volume ls`", ref)
-	case dep == nil:
+	case dep == nil && !mayCopy:
 		return nil, ci.Errorf(ci.Conflict, "no deployment mounts volume %s; deploy a release that does", ref)
 	}
 	if why := d.cannotTransfer(d.v.Agent(volume.Agent)); why != "" {
 		return nil, ci.Errorf(ci.Conflict, "the volume is on agent %s, which %s", volume.AgentName, why)
 	}
 	t := &service.Transfer{
-		Volume: ref, Tenant: volume.Tenant, Format: d.Method(dep, ref.Name).Format, Deployment: dep.Number,
+		Volume: ref, Tenant: volume.Tenant, Format: service.FormatFiles, History: volume.History,
 		Guarded: d.WhyPrivate(volume.Tenant, ref.Key) != "", VolumeID: volume.ID, Agent: volume.Agent, AgentName: volume.AgentName,
+	}
+	if mayCopy && (dep == nil || o.Files || d.Dumper(dep) == nil) {
+		t.Setup = d.databaseOf(volume)
+	} else {
+		t.Format = d.Method(dep, ref.Name).Format
+		t.Deployment = dep.Number
+		t.Setup = d.setupOf(dep, ref.Name)
 	}
 	if d.v.Level() >= dataLevel {
 		t.Revision = d.revision(volume.Agent)
 		t.Origin = cmp.Or(volume.Origin, volume.ID)
-		t.Image = d.Image(dep.Key, dep.Number)
+		t.Image = d.Image(ref.Key, t.Deployment)
+	}
+	if t.Format != string(service.Postgres) { // an older agent can restore it
+		t.Revision = min(t.Revision, 1)
 	}
 	if owner := d.v.Service(ref.Key.Owner()); owner != nil && owner.Current != 0 {
 		t.Release = d.v.Release(d.v.Deployment(owner.Key, owner.Current).Release).Name()
@@ -68,6 +89,11 @@ func (d Data) PlanBackup(ref service.VolumeRef) (*service.Transfer, error) {
 				"or ask an administrator to run `slipway tenant quota --backups`", t.Tenant, quota>>20)
 	}
 	return t, nil
+}
+
+// copiesAlone reports whether a volume's files can be backed up without a deployment.
+func (d Data) copiesAlone(volume *service.Volume) bool {
+	return d.v.Level() >= setupLevel && volume.Current() && d.revision(volume.Agent) > 0
 }
 
 // cannotTransfer completes "agent NAME ...", or returns "" for an agent that can back up and restore.
@@ -89,7 +115,10 @@ func (d Data) revision(id ci.AgentID) int {
 	if a == nil || d.v.Level() < dataLevel || !slices.Contains(a.Capabilities, ci.CapDataCare) {
 		return 0
 	}
-	return 1
+	if d.v.Level() < setupLevel || !slices.Contains(a.Capabilities, ci.CapDataInventory) {
+		return 1
+	}
+	return 2
 }
 
 func (o *StartBackup) apply(x *tx) error {
@@ -103,7 +132,7 @@ func (o *StartBackup) apply(x *tx) error {
 	}); other != nil {
 		return ci.Errorf(ci.Conflict, "backup %s of %s is still running", other.ID, o.Volume)
 	}
-	t, problem := data.PlanBackup(o.Volume)
+	t, problem := data.PlanStart(o)
 	if policy := data.Policy(o.Volume); problem == nil && o.Scheduled && policy != nil && policy.Continuous {
 		t.Format = service.FormatPostgresBase
 		if t.Revision == 0 {
@@ -130,6 +159,8 @@ func (o *StartBackup) apply(x *tx) error {
 type SetBackupQuota struct {
 	Tenant ci.TenantID
 	Bytes  int64
+	// Retained sets the quota of retained volumes instead.
+	Retained bool `json:",omitempty" level:"6"`
 }
 
 // Name returns "backup.quota".
@@ -144,12 +175,20 @@ func (o *SetBackupQuota) apply(x *tx) error {
 		return ci.FieldErrorf(ci.Invalid, "quota_bytes", "the backup quota cannot be negative; 0 selects the default")
 	}
 	t := *old
-	t.BackupQuota = o.Bytes
+	if o.Retained {
+		t.RetainedQuota = o.Bytes
+		x.retainedChanged(t.ID)
+	} else {
+		t.BackupQuota = o.Bytes
+	}
 	x.t.tenants.put(t.ID, &t)
 	x.changes.tenants[t.ID] = struct{}{}
-	describe := func(bytes int64) string {
-		return fmt.Sprintf("%d MiB of backups", cmp.Or(bytes, DefaultBackupQuota)>>20)
+	describe := func(t *ci.Tenant) string {
+		if o.Retained {
+			return fmt.Sprintf("%d MiB of retained volumes", cmp.Or(t.RetainedQuota, defaultRetainedQuota)>>20)
+		}
+		return fmt.Sprintf("%d MiB of backups", cmp.Or(t.BackupQuota, DefaultBackupQuota)>>20)
 	}
-	x.record(ci.AuditEntry{Tenant: t.ID, Before: describe(old.BackupQuota), After: describe(t.BackupQuota)}, false)
+	x.record(ci.AuditEntry{Tenant: t.ID, Before: describe(old), After: describe(&t)}, false)
 	return nil
 }

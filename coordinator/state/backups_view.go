@@ -15,6 +15,7 @@ const DefaultBackupQuota = 100 << 30
 const (
 	transfersByVolume = 0 // key, volume, start, ID
 	transfersByTenant = 1 // tenant, ID
+	transfersBySecret = 2 // secret version, ID
 )
 
 var transferTable = register(tableSpec[string, *service.Transfer]{
@@ -25,6 +26,14 @@ var transferTable = register(tableSpec[string, *service.Transfer]{
 			emit(join(t.Volume.Key.String(), t.Volume.Name, sortable(ci.ClusterTime(t.StartedAt.UnixNano())), t.ID))
 		},
 		func(t *service.Transfer, emit func(string)) { emit(join(string(t.Tenant), t.ID)) },
+		func(t *service.Transfer, emit func(string)) {
+			if t.Setup == nil || !t.Good() {
+				return
+			}
+			for _, s := range t.Setup.Secrets {
+				emit(join(secretVersionKey(s.ID, s.Version), t.ID))
+			}
+		},
 	),
 	watched: true,
 	events: func(r *recorder, old, now *service.Transfer) {
@@ -81,13 +90,9 @@ func (d Data) LastGood(tenant ci.TenantID, ref service.VolumeRef) *service.Trans
 	return firstTransfer(d.Transfers(ref), func(t *service.Transfer) bool { return t.Good() && t.Tenant == tenant })
 }
 
-// MostRecent returns the complete backup of a tenant's volume with the latest recovery point, or nil.
+// MostRecent returns the backup of Latest.
 func (d Data) MostRecent(tenant ci.TenantID, ref service.VolumeRef) (best *service.Transfer) {
-	for _, t := range d.Transfers(ref) {
-		if t.Good() && t.Tenant == tenant && (best == nil || t.RecoveryPoint().After(best.RecoveryPoint())) {
-			best = t
-		}
-	}
+	best, _ = d.Latest(tenant, ref)
 	return best
 }
 
@@ -206,7 +211,13 @@ func (d Data) Seed(dep *service.Deployment, volume string) *service.Transfer {
 		return nil
 	}
 	from := service.Key{Environment: dep.Config.DataFrom, Service: dep.Key.Service}
-	return d.LastGood(dep.Tenant, service.VolumeRef{Key: from, Name: volume})
+	ref := service.VolumeRef{Key: from, Name: volume}
+	newest := d.LastGood(dep.Tenant, ref)
+	if newest == nil || d.DiscardedAfter(newest).IsZero() {
+		return newest
+	}
+	latest, _ := d.Latest(dep.Tenant, ref)
+	return latest
 }
 
 // Unseeded returns the volumes of a sandbox that must be restored before it starts.
@@ -221,11 +232,15 @@ func (d Data) Unseeded(dep *service.Deployment) (refs []service.VolumeRef) {
 
 // Assignment describes to a transfer's agent the instance that dumps the volume, or else a container of the service.
 func (d Data) Assignment(t *service.Transfer) (service.Assignment, error) {
-	dep, agent := d.v.Deployment(t.Volume.Key, t.Deployment), d.v.Agent(t.Agent)
+	dep := d.DeploymentFor(t)
+	agent := d.v.Agent(t.Agent)
 	if dep == nil || agent == nil {
 		return service.Assignment{}, ci.Errorf(ci.NotFound, "its service or agent was removed")
 	}
 	in := &service.Instance{ID: service.InstanceID(t.ID), Want: service.WantStop}
+	if dep.Number == 0 {
+		return d.v.assignmentOf(agent, dep, &t.Setup.Release, in), nil
+	}
 	if t.IsBackup() && t.Format != service.FormatFiles {
 		if in = d.Dumper(dep); in == nil {
 			return service.Assignment{}, ci.Errorf(ci.Invalid, "%s has no healthy instance to run the dump command", dep.Key)

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -104,7 +105,12 @@ func (x *tx) completeUpgrade(t *service.Transfer) (problem string) {
 		x.t.volumes.delete(filled.ID)
 		return ""
 	}
-	x.swapIn(*filled, "replaced by an upgrade", t.ID)
+	converted := *filled
+	old := x.view().Volume(t.Volume.Key, t.Volume.Name)
+	if old != nil {
+		converted.History = old.History
+	}
+	x.swapIn(converted, "replaced by an upgrade", t.ID)
 	x.endUpgradeDeployment(t, service.PhaseSucceeded)
 	return ""
 }
@@ -115,12 +121,16 @@ func (x *tx) endUpgradeDeployment(t *service.Transfer, phase service.Phase) {
 		return
 	}
 	s := editService(old)
-	x.endDeployment(s, phase, prefixed("cannot convert the data for the new image, so the previous one starts again: ", t.Error))
+	cause := "cannot convert the data for the new image, so the previous one starts again: "
+	if x.view().Level() >= setupLevel && !t.Pass.Final {
+		cause = "cannot convert the data for the new image, and nothing has changed: "
+	}
+	x.endDeployment(s, phase, prefixed(cause, t.Error))
 	x.putService(s)
 }
 
 // RotateDatabasePassword replaces a database's password, and restarts the database and then its owner.
-// The agent gives the server its password at each start. It is idempotent by ID, which both restarts get.
+// The agent gives the server its password at each start; see settleRotation. It is idempotent by ID, which both restarts get.
 type RotateDatabasePassword struct {
 	ID       string
 	Key      service.Key // of the companion
@@ -156,10 +166,44 @@ func (o *RotateDatabasePassword) apply(x *tx) error {
 		restarts = append(restarts, restart)
 	}
 	row := *old
-	row.Password = o.Password
+	if v.Level() < setupLevel {
+		row.Password = o.Password
+	} else {
+		row.Rotation = o.ID
+		row.NextPassword = o.Password
+	}
 	x.t.databases.put(o.Key.String(), &row)
 	x.record(ci.AuditEntry{Tenant: row.Tenant, After: o.Key.String()}, true)
 	return cmp.Or(restarts[0].apply(x), restarts[1].apply(x))
+}
+
+// loginWarning starts the warning of an agent that has tried the password, and was refused.
+const loginWarning = service.DatabaseWarning + "the service cannot log in"
+
+// settleRotation returns how a deployment ends. If that restarts a database with a new password, it keeps the password only
+// after a login has worked. Otherwise both restarts fail, and the previous deployment sets the previous password again.
+func (x *tx) settleRotation(s *service.Service, d *service.Deployment, phase service.Phase, reason string) (service.Phase, string) {
+	v := x.view()
+	old := DataOf(v).Database(s.Key)
+	if old == nil || old.Rotation == "" || old.Rotation != d.ID {
+		return phase, reason
+	}
+	for _, in := range s.Instances {
+		_, refusal, refused := strings.Cut(in.Status.Warnings, loginWarning)
+		if refused && in.Deployment == d.Number && phase == service.PhaseSucceeded {
+			refusal, _, _ = strings.Cut(refusal, "\n")
+			phase = service.PhaseFailed
+			reason = "the new password does not work" + refusal
+		}
+	}
+	row := *old
+	row.Rotation = ""
+	row.NextPassword = ci.Sealed{}
+	if phase == service.PhaseSucceeded {
+		row.Password = old.NextPassword
+	}
+	x.t.databases.put(row.Key.String(), &row)
+	return phase, reason
 }
 
 // keptBackups returns the backup policies of a rollback: those that apply now, and the earlier

@@ -30,6 +30,9 @@ type Database struct {
 	Password ci.Sealed
 	// Attempt is the ID of the owner's deployment that caused the companion's latest one.
 	Attempt string
+	// Rotation is the ID of the companion's deployment that is trying NextPassword.
+	Rotation     string    `json:",omitempty" level:"6"`
+	NextPassword ci.Sealed `json:",omitzero" level:"6"`
 }
 
 var databaseTable = register(tableSpec[string, *Database]{
@@ -120,6 +123,22 @@ func (d Data) Outdated(owner *service.Deployment, db *service.Database) bool {
 		!slices.Equal(d.v.Release(has.Release).File.Default.Config.Databases, []service.Database{*db})
 }
 
+// FailedFor returns the deployment of a database that was started for a rollout and has not succeeded, or nil.
+func (d Data) FailedFor(owner *service.Deployment, db *service.Database) *service.Deployment {
+	s := d.v.Service(owner.Key.Companion(db.Name))
+	if s == nil || s.Removing {
+		return nil
+	}
+	rotation := d.v.DeploymentByID(s.Key, owner.ID)
+	if rotation != nil && rotation.Phase.Terminal() && rotation.Phase != service.PhaseSucceeded && d.v.Level() >= setupLevel {
+		return rotation
+	}
+	if d.Outdated(owner, db) && d.Database(s.Key).Attempt == owner.ID {
+		return d.v.Deployment(s.Key, s.Last)
+	}
+	return nil
+}
+
 // Wait returns why a rollout cannot pull its image yet, or "". Progressing says that the awaited
 // work ends by itself, or fails the rollout.
 func (d Data) Wait(target *service.Deployment) (why string, progressing bool) {
@@ -137,6 +156,8 @@ func (d Data) Wait(target *service.Deployment) (why string, progressing bool) {
 		volume := d.v.Volume(target.Key.Companion(db.Name), service.DatabaseVolume)
 		probation := volume != nil && volume.Probation != nil && d.Reachable(volume.Agent)
 		switch s := d.v.Service(target.Key.Companion(db.Name)); {
+		case d.FailedFor(target, &db) != nil:
+			return "resource " + db.Name + " is returning to its previous deployment", true
 		case d.Outdated(target, &db):
 			return "resource " + db.Name + " is being created", true
 		case s.Target != 0:
@@ -220,6 +241,11 @@ func (d Data) admit(dep *service.Deployment) error {
 		if volume := d.v.Volume(key, service.DatabaseVolume); volume != nil && volume.Tenant != dep.Tenant {
 			return ci.FieldErrorf(ci.Conflict, "resources", "resource %s has a volume of another tenant; give it another name", db.Name)
 		}
+		restored := d.v.Volume(key, service.DatabaseVolume)
+		if restored != nil && restored.Setup != nil && restored.Setup.Config.Runs != db.Type {
+			return ci.FieldErrorf(ci.Conflict, "resources", "resource %s has a volume with %s data; give the new resource another name",
+				db.Name, restored.Setup.Config.Runs)
+		}
 		// The tag is resolved after the gates. No member controls the official images of Docker Hub.
 		mutable := strings.Contains(db.Image, "/") && !strings.Contains(db.Image, "@sha256:")
 		if mutable && d.Outdated(dep, &db) && d.v.GuardOf(dep.Tenant, dep.Key, &d.v.Release(dep.Release).File).Any() {
@@ -294,22 +320,31 @@ func (o *DeployDatabase) apply(x *tx) error {
 	}
 	definition := service.Config{Databases: []service.Database{*db}} // Data.Outdated compares with it
 	r := &service.Release{
-		ID: o.ID, Service: key.Service, Number: 1, Tenant: d.Tenant, Image: db.Image, Trust: from.Trust,
+		ID: o.ID, Service: key.Service, Tenant: d.Tenant, Image: db.Image, Trust: from.Trust,
 		File:      service.File{Service: key.Service, Default: service.Settings{Config: definition}},
 		CreatedBy: owner.By, CreatedAt: x.stamp.Wall,
 	}
-	if all := v.Releases(key.Service); len(all) > 0 {
-		r.Number = all[0].Number + 1
+	var previous *service.VolumeSetup // of a database that returns to its volume
+	volume := v.Volume(key, service.DatabaseVolume)
+	if s.Current == 0 && volume != nil && !volume.Deleting {
+		previous = volume.Setup
 	}
 	if imageDigest.MatchString(r.Image) {
 		r.Digest = r.Image
 	} else if current := v.Deployment(key, s.Current); current != nil && v.Release(current.Release).Image == r.Image {
 		r.Digest = v.Release(current.Release).Digest // a change of the limits is no upgrade
+	} else if previous != nil && previous.Release.Image == r.Image {
+		r.Digest = previous.Release.Digest
 	}
 	s = editService(s)
 	if s.Target != 0 {
 		x.endDeployment(s, service.PhaseCanceled, fmt.Sprintf("superseded by deployment %d", d.Number))
 	}
+	if previous != nil && db.Type == service.Postgres && previous.Release.Digest != r.Digest {
+		x.reviveDatabase(s, previous, d.Config) // so that the new image is an upgrade
+		d.Number = s.Last + 1
+	}
+	r.Number = nextCompanionRelease(x.view(), key)
 	s.Tenant, s.Last, s.Target, s.Waiting = d.Tenant, d.Number, d.Number, ""
 	x.t.databases.put(key.String(), &row)
 	x.t.releases.put(r.ID, r)

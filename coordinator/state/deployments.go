@@ -116,6 +116,7 @@ func (x *tx) pruneDeployments(s *service.Service) {
 func (x *tx) endDeployment(s *service.Service, phase service.Phase, reason string) {
 	v := x.view()
 	d := *v.Deployment(s.Key, s.Target)
+	phase, reason = x.settleRotation(s, &d, phase, reason)
 	d.Phase, d.PhaseSince, d.Reason, d.FinishedAt = phase, x.stamp.Cluster, ci.Cut(reason, 2*service.MaxMessage), x.stamp.Wall
 	s.Target = 0
 	if phase == service.PhaseSucceeded {

@@ -175,7 +175,10 @@ func (x *tx) completeMove(t *service.Transfer) (problem string) {
 	}
 	for i, moved := range t.Move.Volumes {
 		x.rebindArchives(present[i], moved.To) // the copy has the same WAL and replication slots
-		x.swapIn(*x.stagedVolume(moved.To), "replaced by a move to agent "+t.AgentName, t.ID)
+		filled := *x.stagedVolume(moved.To)
+		filled.History = present[i].History
+		filled.Setup = present[i].Setup
+		x.swapIn(filled, movedReason+t.AgentName, t.ID)
 	}
 	return ""
 }

@@ -22,10 +22,14 @@ func Prefers(op Op) int {
 		if !o.Create { // a new environment has no services
 			return operationEventLevel
 		}
+	case *RecordHealth:
+		if o.Key.Resource() != "" {
+			return operationEventLevel
+		}
 	case *ScaleService, *ScaleProcess, *AutoscaleService, *ResumeAutoscaling, *StartJob, *CancelJob,
 		*RemoveService, *RetireService, *ReinstateService, *RemoveEnvironment,
 		*ApplyPolicy, *RemovePolicy, *ReserveDomain, *ReleaseDomain,
-		*DeleteVolume, *UndoVolume, *StartRestore, *StartMove, *DeployDatabase, *RotateDatabasePassword:
+		*DeleteVolume, *UndoVolume, *StartRestore, *StartMove, *DeployDatabase, *RotateDatabasePassword, *StartBackup:
 		return operationEventLevel
 	}
 	return 0

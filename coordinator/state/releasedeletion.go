@@ -94,6 +94,11 @@ func UseOfRelease(v *View, r *service.Release) *ReleaseUse {
 			return &ReleaseUse{"has an open promotion to " + p.Key.Environment, "wait for it, or run `slipway promotion cancel " + p.ID + "`"}
 		}
 	}
+	for _, t := range DataOf(v).TenantTransfers(r.Tenant) {
+		if t.Good() && t.Setup != nil && t.Setup.Release.ID == r.ID {
+			return &ReleaseUse{"has the restore command of backup " + t.ID, "wait until that expires, or run `slipway volume rm-backup " + t.ID + "`"}
+		}
+	}
 	return nil
 }
 

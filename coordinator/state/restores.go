@@ -27,6 +27,8 @@ type StartRestore struct {
 	// Replay and At are those of service.Transfer.
 	Replay bool      `json:",omitempty" level:"5"`
 	At     time.Time `json:",omitzero" level:"5"`
+	// Using is UsingBackup or UsingCurrent, and overrides the choice of what reads the backup.
+	Using string `json:",omitempty" level:"6"`
 }
 
 // Name returns "restore.start".
@@ -41,17 +43,18 @@ func (o *StartRestore) apply(x *tx) error {
 	if o.Volume.Key.Sandbox != "" && dep != nil {
 		dep = x.view().Deployment(dep.Key, x.view().Service(dep.Key).Last)
 	}
-	if err := data.checkRestore(o.Volume, dep, backup); err != nil {
+	r, err := data.chooseReader(o.Volume, dep, backup, o.Using)
+	if err != nil {
 		return err
 	}
 	if err := data.checkReplaceable(o.Volume); err != nil {
 		return err
 	}
-	host, err := data.restoreHost(dep, backup, o.Agent)
+	host, err := data.restoreHost(r.deployment, backup, o.Agent)
 	if err != nil {
 		return err
 	}
-	t := data.readerOf(backup, dep, host)
+	t := data.readerOf(backup, r, host)
 	t.ID = o.ID
 	t.VolumeID = o.ID
 	t.Replay = o.Replay && backup.WAL != nil
@@ -67,13 +70,16 @@ func (o *StartRestore) apply(x *tx) error {
 	return nil
 }
 
-// readerOf describes a restore or a trial. A base backup is read by the image that wrote it, if the database still knows that.
-func (d Data) readerOf(backup *service.Transfer, dep *service.Deployment, host *ci.Agent) *service.Transfer {
+// readerOf describes a restore or a trial. Below setupLevel, a base backup is read
+// by the image that wrote it only if the database still has a deployment with that.
+func (d Data) readerOf(backup *service.Transfer, r reader, host *ci.Agent) *service.Transfer {
+	dep := r.deployment
 	t := &service.Transfer{
 		Volume: service.VolumeRef{Key: dep.Key, Name: backup.Volume.Name}, Tenant: dep.Tenant, Source: backup.ID, Format: backup.Format,
 		Deployment: dep.Number, Release: backup.Release, Agent: host.ID, AgentName: host.Name, Revision: d.revision(host.ID),
+		Setup: r.setup,
 	}
-	if backup.WAL == nil || backup.Image == d.Image(dep.Key, dep.Number) {
+	if d.v.Level() >= setupLevel || backup.WAL == nil || backup.Image == d.Image(dep.Key, dep.Number) {
 		return t
 	}
 	for _, earlier := range d.v.Deployments(dep.Key) {
@@ -103,7 +109,7 @@ func (d Data) checkRestore(ref service.VolumeRef, dep *service.Deployment, backu
 		}
 	}
 	format := d.Method(dep, ref.Name).Format
-	asFiles := backup.Format == service.FormatFiles && dep.Config.Runs == ""
+	asFiles := backup.Format == service.FormatFiles && (dep.Config.Runs == "" || d.v.Level() >= setupLevel)
 	asBase := backup.Format == service.FormatPostgresBase && dep.Config.Runs == service.Postgres
 	if backup.Format != format && !asFiles && !asBase {
 		return ci.Errorf(ci.Invalid, "backup %s has the format %s, and volume %s now has the format %s; "+
@@ -179,14 +185,34 @@ func (d Data) pickHost(dep *service.Deployment, present, requested ci.AgentID, e
 	return nil, ci.Errorf(ci.Exhausted, "environment %s has no other ready, upgraded host with capacity for %s", env.Name, dep.Key)
 }
 
+// abandoned reports whether a restore has lost its deployment, or without one its environment.
+func (d Data) abandoned(t *service.Transfer) bool {
+	if t.Deployment == 0 {
+		return d.v.Environment(t.Volume.Key.Environment) == nil
+	}
+	return d.mounting(t.Volume) == nil
+}
+
 // completeRestore swaps the volume, or returns why it cannot.
 func (x *tx) completeRestore(t *service.Transfer) (problem string) {
-	filled := x.stagedVolume(t.VolumeID)
-	if filled == nil || DataOf(x.view()).mounting(t.Volume) == nil {
+	data := DataOf(x.view())
+	staged := x.stagedVolume(t.VolumeID)
+	if staged == nil || data.abandoned(t) {
 		return "the service or the new volume was removed"
 	}
-	x.swapIn(*filled, "replaced by a restore", t.ID)
-	if x.useImageOf(t.Volume.Key, t.Deployment) {
+	filled := *staged
+	if data.v.Level() >= setupLevel {
+		filled.History = restoredHistory(t, data.Transfer(t.Source), x.stamp.Wall)
+	}
+	if t.Volume.Key.Resource() != "" {
+		filled.Setup = t.Setup
+	}
+	x.swapIn(filled, "replaced by a restore", t.ID)
+	returned := x.useImageOf(t.Volume.Key, t.Deployment)
+	if t.Setup != nil {
+		returned = x.returnToImage(t.Volume.Key, t.Setup)
+	}
+	if returned {
 		t.Warning = joinWarnings(t.Warning, "the database has returned to the backup's image, until the service's next deployment")
 	}
 	return ""
@@ -207,11 +233,12 @@ func (d Data) Stranded(t *service.Transfer) bool {
 func (o *RelocateRestore) apply(x *tx) error {
 	data := DataOf(x.view())
 	old := data.Transfer(o.ID)
-	if old == nil || !data.Stranded(old) || data.mounting(old.Volume) == nil {
+	if old == nil || !data.Stranded(old) || data.abandoned(old) {
 		return ci.Errorf(ci.Conflict, "restore %s has changed", o.ID)
 	}
 	backup := data.Transfer(old.Source)
-	host, err := data.restoreHost(data.mounting(old.Volume), backup, "")
+	standIn := data.withAllMounts(&service.Deployment{Key: old.Volume.Key, Tenant: old.Tenant})
+	host, err := data.restoreHost(cmp.Or(data.mounting(old.Volume), standIn), backup, "")
 	if err := cmp.Or(err, checkID("volume", o.VolumeID)); err != nil {
 		return err
 	}
@@ -237,10 +264,11 @@ func (d Data) PlanTrial(backup *service.Transfer) (*service.Transfer, error) {
 	if !backup.Good() {
 		return nil, ci.FieldErrorf(ci.NotFound, "backup", "there is no such complete backup; see `slipway volume backups`")
 	}
-	dep := d.mounting(backup.Volume)
-	if err := d.checkRestore(backup.Volume, dep, backup); err != nil {
+	r, err := d.chooseReader(backup.Volume, d.mounting(backup.Volume), backup, "")
+	if err != nil {
 		return nil, err
 	}
+	dep := r.deployment
 	if other := d.Trial(backup); other != nil {
 		return nil, stillRunning(other)
 	}
@@ -248,11 +276,12 @@ func (d Data) PlanTrial(backup *service.Transfer) (*service.Transfer, error) {
 	if volume := d.v.Volume(dep.Key, backup.Volume.Name); volume != nil {
 		present = volume.Agent
 	}
-	host, err := d.pickHost(dep, present, "", func(a *ci.Agent) bool { return d.revision(a.ID) > 0 && !d.Evacuates(a.ID) })
+	eligible := func(a *ci.Agent) bool { return d.revision(a.ID) >= max(backup.Revision, 1) && !d.Evacuates(a.ID) }
+	host, err := d.pickHost(dep, present, "", eligible)
 	if err != nil {
 		return nil, err
 	}
-	t := d.readerOf(backup, dep, host)
+	t := d.readerOf(backup, r, host)
 	t.Kind = service.TransferVerify
 	t.Replay = backup.WAL != nil
 	return t, nil
@@ -275,6 +304,9 @@ func (o *StartTrial) apply(x *tx) error {
 		return err
 	}
 	t.ID = o.ID
+	if t.Revision > 1 {
+		t.At = trialTime(data.Transfer(o.Backup), o.ID)
+	}
 	x.startTransfer(t)
 	x.record(ci.AuditEntry{Tenant: t.Tenant, After: describeTransfer(t)}, false)
 	return nil

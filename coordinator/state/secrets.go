@@ -161,14 +161,15 @@ func (*PruneSecrets) apply(x *tx) error {
 // time. A version stays while an attempt that may have received it is live,
 // because a restarted agent needs the same value to mask output. A signing
 // key also stays until the tokens that it signed have expired, and a version
-// that a deployment has pinned stays for rollbacks.
+// that a deployment has pinned stays for rollbacks and for its backups' restore commands.
 func (v *View) UnusedSecrets(now ci.ClusterTime) (unused []*ci.Secret) {
 	var oldest map[ci.TenantID]ci.ClusterTime
 	v.t.secretVersions.scan(func(_ secretKey, s *ci.Secret) bool {
 		if s.Retired == 0 || s.ID.Kind == ci.SecretSigningKey && now.Sub(s.Retired) < ci.MaxIDTokenTTL+time.Minute {
 			return true
 		}
-		if v.t.deployments.indexes[deploymentsBySecret].has(secretVersionKey(s.ID, s.Version)) {
+		version := secretVersionKey(s.ID, s.Version)
+		if v.t.deployments.indexes[deploymentsBySecret].has(version) || v.t.transfers.indexes[transfersBySecret].has(version) {
 			return true
 		}
 		if oldest == nil {

@@ -19,7 +19,7 @@ var outageEvents = map[service.Outage]ci.NotifyEvent{
 	service.OutageDown:     ci.NotifyServiceDown,
 }
 
-// RecordHealth announces that a service is down, degraded or has recovered. Repeating it changes nothing.
+// RecordHealth announces that a service or a database is down, degraded or has recovered. Repeating it changes nothing.
 type RecordHealth struct {
 	Key     service.Key
 	Outage  service.Outage `json:",omitempty"`
@@ -48,6 +48,11 @@ func (o *RecordHealth) apply(x *tx) error {
 		}
 	}
 	x.putService(s)
+	if o.Outage == service.OutageDown {
+		x.announceDatabase(ci.NotifyDatabaseDown, o.Key, o.Message)
+	} else {
+		x.announceDatabase(ci.NotifyDatabaseRecovered, o.Key, o.Message)
+	}
 	x.announce(serviceEvent{
 		kind: kind, key: o.Key, subject: o.Key.Service, state: cmp.Or(string(o.Outage), "recovered"), message: o.Message,
 	})

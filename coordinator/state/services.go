@@ -80,6 +80,7 @@ func (o *RemoveService) apply(x *tx) error {
 		x.own(o.Key, nil)
 	}
 	x.stopPromotions(o.Key)
+	x.rememberDatabase(o.Key)
 	s := editService(x.view().Service(o.Key))
 	if s.Target != 0 {
 		x.endDeployment(s, service.PhaseCanceled, "the service was removed")

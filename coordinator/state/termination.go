@@ -44,14 +44,15 @@ func (d Data) pickVolumeHost(dep *service.Deployment, present, requested ci.Agen
 }
 
 // ClosingSince returns since when a volume's host has waited for last backups, or the zero time.
-// The volumes of a sandbox have no backups, and neither have those that no deployment mounts.
+// The volumes of a sandbox have no backups.
 func (d Data) ClosingSince(volume *service.Volume) time.Time {
 	host := d.v.Host(volume.Agent)
 	if host == nil || !host.Closing || !d.Reachable(volume.Agent) {
 		return time.Time{}
 	}
 	mounted := d.mounting(service.VolumeRef{Key: volume.Key, Name: volume.Name}) != nil
-	if !volume.Current() || !volume.Created || !mounted || volume.Key.Sandbox != "" {
+	readable := mounted || d.copiesAlone(volume)
+	if !volume.Current() || !volume.Created || !readable || volume.Key.Sandbox != "" {
 		return time.Time{}
 	}
 	return time.Unix(0, host.ClosingSince)
@@ -81,6 +82,9 @@ func (d Data) HoldsWriters(k service.Key) (why string) {
 			continue
 		}
 		dep := d.mounting(service.VolumeRef{Key: volume.Key, Name: volume.Name})
+		if dep == nil {
+			continue
+		}
 		if volume.Key == k && d.Method(dep, volume.Name).Format != service.FormatFiles {
 			return ""
 		}

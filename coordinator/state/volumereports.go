@@ -27,11 +27,15 @@ func (v *View) volumeIsNews(a *ci.Agent, r service.VolumeReport) bool {
 	case !ok:
 		return v.mayAdopt(r, raisesLevel || v.Level() >= dataLevel)
 	case known.Agent == a.ID:
-		return !known.Created || raisesLevel || v.markIsNewer(known, r.Mark)
+		return !known.Created || raisesLevel || v.markIsNewer(known, r.Mark) || v.sizeIsNews(known, r)
 	default:
 		holder := v.Agent(known.Agent)
 		return known.Tenant == r.Tenant && (holder == nil || holder.State == ci.AgentGone)
 	}
+}
+
+func (v *View) sizeIsNews(known *service.Volume, r service.VolumeReport) bool {
+	return v.Level() >= setupLevel && known.Retained != nil && r.Bytes > 0 && r.Bytes != known.Retained.Bytes
 }
 
 // mayAdopt decides about an unknown volume. Databases and second copies need dataLevel.
@@ -82,11 +86,23 @@ func (x *tx) reportVolume(a *ci.Agent, report service.VolumeReport) {
 		volume.Retained = new(*volume.Retained)
 		volume.Retained.Until = x.stamp.Wall.Add(retention)
 	}
+	if v.sizeIsNews(&volume, report) {
+		volume.Retained = new(*volume.Retained)
+		volume.Retained.Bytes = report.Bytes
+		x.retainedChanged(volume.Tenant)
+	}
 	if v.Level() < dataLevel || (isKnown && !v.markIsNewer(known, report.Mark)) {
 		x.t.volumes.put(volume.ID, &volume)
 		return
 	}
+	ref := service.VolumeRef{Key: volume.Key, Name: volume.Mount()}
+	before := v.Volume(ref.Key, ref.Name)
 	x.placeByMark(volume, report)
+	after := x.view().Volume(ref.Key, ref.Name)
+	same := before != nil && after != nil && before.ID == after.ID && before.Deleting == after.Deleting
+	if !same && after != nil {
+		x.announceVolume(ci.NotifyVolumeReplaced, ref, "found on agent "+a.Name)
+	}
 }
 
 // placeByMark decides whether a volume that the state has forgotten or misjudged is the current one.

@@ -21,8 +21,6 @@ const (
 	dataLevel = 5
 	// retention is how long a replaced volume is kept.
 	retention = 7 * 24 * time.Hour
-	// maxRetained is the number of retained copies of a volume at which users can add no more.
-	maxRetained = 20
 )
 
 // The suffixes of a volume's name while a transfer fills it, while it is deleted after
@@ -57,13 +55,6 @@ func (d Data) Retained(ref service.VolumeRef) []*service.Volume {
 	return copies
 }
 
-func (d Data) checkRetained(ref service.VolumeRef) error {
-	if len(d.Retained(ref)) < maxRetained {
-		return nil
-	}
-	return ci.Errorf(ci.Exhausted, "volume %s has %d retained copies, which is the limit; delete one with `slipway volume rm`", ref, maxRetained)
-}
-
 // retireVolume takes a volume out of service. It is retained unless it has no data worth keeping.
 func (x *tx) retireVolume(old *service.Volume, reason string, generation int64) {
 	v := x.view()
@@ -84,6 +75,7 @@ func (x *tx) retireVolume(old *service.Volume, reason string, generation int64) 
 	if s := v.Service(old.Key); s != nil && old.Key.Resource() != "" {
 		volume.Retained.Deployment = s.Current
 	}
+	volume.Setup = DataOf(v).databaseOf(old)
 	x.t.volumes.put(volume.ID, &volume)
 	x.rebindArchives(old, "")
 	x.record(ci.AuditEntry{Action: "volume.retain", Tenant: old.Tenant, After: describeVolume(&volume), Reason: reason}, true)
@@ -252,10 +244,16 @@ func (o *UndoVolume) apply(x *tx) error {
 		x.revokeTransfer(present.Probation.Transfer, "the service did not start on the new volume, so the previous one has returned: "+o.Failure)
 	}
 	for _, volume := range copies {
-		x.swapIn(*volume, reason, "")
+		returning := *volume
+		if v.Level() >= setupLevel {
+			returning.History = volume.History.Without(time.Unix(0, generationOf(volume)), x.stamp.Wall)
+		}
+		x.swapIn(returning, reason, "")
 		x.record(ci.AuditEntry{Tenant: volume.Tenant, After: describeVolume(volume), Reason: o.Failure}, true)
 	}
-	x.useImageOf(first.Key, first.Retained.Deployment)
+	if !x.useImageOf(first.Key, first.Retained.Deployment) && first.Setup != nil {
+		x.returnToImage(first.Key, first.Setup)
+	}
 	return nil
 }
 
@@ -296,6 +294,9 @@ func (d Data) Expiry(volume *service.Volume) (time.Time, bool) {
 	}
 	present := d.v.Volume(volume.Key, volume.Mount())
 	needed := present != nil && (present.Probation != nil || present.Superseded || !d.Reachable(present.Agent))
+	if d.overQuota(volume) {
+		return time.Unix(0, volume.Generation), !silent
+	}
 	return volume.Retained.Until, !silent && !needed
 }
 

@@ -24,6 +24,9 @@ const (
 	NotifyServiceDegraded  NotifyEvent = "service.degraded"
 	NotifyServiceRecovered NotifyEvent = "service.recovered"
 
+	NotifyDatabaseDown      NotifyEvent = "database.down"
+	NotifyDatabaseRecovered NotifyEvent = "database.recovered"
+
 	NotifyDependencyMissing  NotifyEvent = "dependency.missing"
 	NotifyDependencyRestored NotifyEvent = "dependency.restored"
 
@@ -55,7 +58,7 @@ func ServiceEvents() []NotifyEvent {
 		NotifyPromotionNeedsApproval, NotifyPromotionWaiting, NotifyPromotionSucceeded, NotifyPromotionFailed, NotifyPromotionStopped,
 		NotifyDeploymentStarted, NotifyDeploymentSucceeded, NotifyDeploymentFailed, NotifyDeploymentCanceled,
 		NotifyRollbackStarted, NotifyRollbackSucceeded, NotifyHoldStarted, NotifyHoldLifted,
-		NotifyServiceDown, NotifyServiceDegraded, NotifyServiceRecovered,
+		NotifyServiceDown, NotifyServiceDegraded, NotifyServiceRecovered, NotifyDatabaseDown, NotifyDatabaseRecovered,
 		NotifyDependencyMissing, NotifyDependencyRestored,
 		NotifyServiceScaled, NotifyServiceAutoscaled, NotifyServiceRemoved, NotifyServiceRetired, NotifyServiceReinstated,
 		NotifyEnvironmentRemoved, NotifyEgressChanged, NotifyHostsChanged, NotifyDatabaseDeployed, NotifyDatabaseRemoved,

@@ -17,6 +17,8 @@ type Tenant struct {
 	ImageQuota int64 `json:",omitempty" level:"4"`
 	// BackupQuota limits the bytes of the tenant's backups in the bucket. Zero is the default.
 	BackupQuota int64 `json:",omitempty" level:"4"`
+	// RetainedQuota limits the bytes of the tenant's retained volumes. Zero is the default.
+	RetainedQuota int64 `json:",omitempty" level:"6"`
 }
 
 // DefaultMaxQueued bounds the waiting steps of a tenant without a quota.

@@ -156,4 +156,6 @@ type VolumeReport struct {
 	Mark VolumeMark `json:",omitzero" level:"5" optional:"true"`
 	// Copied says that a transfer created the volume. Without a Mark, it may be incomplete.
 	Copied bool `json:",omitempty" level:"5" optional:"true"`
+	// Bytes is the size of a retired volume's files.
+	Bytes int64 `json:",omitempty" level:"6" optional:"true"`
 }

@@ -148,7 +148,8 @@ type Transfer struct {
 	FinishedAt time.Time `json:",omitzero"`
 
 	Kind TransferKind `json:",omitempty" level:"5"`
-	// Revision is 1 if the transfer uses the methods of ci.CapDataCare. The restore of such a backup needs them too.
+	// Revision is 1 if the transfer uses the methods of ci.CapDataCare, and 2 with those of ci.CapDataInventory.
+	// The restore of such a backup needs them too.
 	Revision int    `json:",omitempty" level:"5"`
 	Warning  string `json:",omitempty" level:"5"`
 
@@ -175,6 +176,11 @@ type Transfer struct {
 	// Move and Pass describe a move. An upgrade has only Pass.
 	Move *Move        `json:",omitempty" level:"5"`
 	Pass TransferPass `json:",omitzero" level:"5"`
+
+	// History is that of the volume when the backup was taken.
+	History *VolumeHistory `json:",omitempty" level:"6"`
+	// Setup is what wrote a backup's data, unless that is plain files. A restore without a Deployment has its backup's.
+	Setup *VolumeSetup `json:",omitempty" level:"6"`
 }
 
 // Trial is the result of a backup's last trial restore.

@@ -32,6 +32,18 @@ type Volume struct {
 	Retained  *Retention `json:",omitempty" level:"5"`
 	// Superseded says that the volume was replaced after the cluster snapshot that describes it.
 	Superseded bool `json:",omitempty" level:"5"`
+
+	History *VolumeHistory `json:",omitempty" level:"6"`
+	// Setup is the database that last used the volume. It is outdated while a deployment uses it.
+	Setup *VolumeSetup `json:",omitempty" level:"6"`
+}
+
+// VolumeSetup is the image, files and settings with which data was written. It holds copies, because
+// volumes and backups outlive their deployments and releases.
+type VolumeSetup struct {
+	Config  Config
+	Secrets []PinnedSecret `json:",omitempty"`
+	Release Release
 }
 
 // Mount returns the name of the mount that the volume is, was or will be used for.
@@ -60,6 +72,8 @@ type Retention struct {
 	Unproven bool `json:",omitempty"`
 	// Guarded says that a member could not read the data when it was replaced.
 	Guarded bool `json:",omitempty"`
+	// Bytes is the size of the copy's files, once its host has reported that.
+	Bytes int64 `json:",omitempty" level:"6"`
 }
 
 // VolumeMark is what a host stores about a volume, so that a cluster that is restored from

@@ -11,15 +11,23 @@ import (
 //go:embed *.sh
 var files embed.FS
 
+// The functions that PostgreSQL's scripts share.
+var (
+	client  = load("postgres-client.sh")
+	server  = client + load("postgres-server.sh")
+	restore = server + load("postgres-restore.sh")
+)
+
 // The scripts. Each file describes its arguments and variables.
 var (
-	PostgresDump        = load("postgres-dump.sh")
-	PostgresBaseBackup  = load("postgres-basebackup.sh")
+	PostgresDump        = client + load("postgres-inventory.sh", "postgres-dump.sh")
+	PostgresBaseBackup  = client + load("postgres-basebackup.sh")
 	PostgresCheck       = load("postgres-check.sh")
-	PostgresLoad        = load("postgres-server.sh", "postgres-load.sh")
-	PostgresRecover     = load("postgres-server.sh", "postgres-recover.sh")
-	PostgresFingerprint = load("postgres-server.sh", "postgres-fingerprint.sh")
-	PostgresServe       = load("postgres-server.sh", "postgres-serve.sh")
+	PostgresLoad        = restore + load("postgres-inventory.sh", "postgres-load.sh")
+	PostgresRecover     = restore + load("postgres-recover.sh")
+	PostgresOpen        = restore + load("postgres-open.sh")
+	PostgresFingerprint = server + load("postgres-fingerprint.sh")
+	PostgresServe       = server + load("postgres-serve.sh")
 	RedisStart          = load("redis-start.sh")
 	RedisDump           = load("redis-dump.sh")
 	RedisLoad           = load("redis-load.sh")

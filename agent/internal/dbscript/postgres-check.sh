@@ -4,11 +4,60 @@ export PGDATABASE=postgres PGCONNECT_TIMEOUT=5
 export PGOPTIONS='-c default_transaction_read_only=off -c synchronous_commit=local -c log_statement=none'
 sql() { LC_ALL=C psql --no-psqlrc --no-password --quiet --no-align --tuples-only --set ON_ERROR_STOP=1 "$@"; }
 
-if PGPASSWORD=$POSTGRES_PASSWORD sql --host "$1" -c '' 2>&1 | grep -q 'password authentication failed'; then
-	if [ "$2" != reset ] || ! printf "ALTER ROLE postgres PASSWORD '%s' VALID UNTIL 'infinity';\n" "$POSTGRES_PASSWORD" | sql; then
-		echo "warning: the service cannot log in, because the password of the role postgres was changed; run \`slipway service rotate-password\`"
-	fi
+address=$1
+login() { refusal=$(PGPASSWORD=$1 sql --host "$address" -c '' 2>&1); }
+
+# The user's rules may ask for the previous password, which is unknown here. A rule for the container's own socket precedes them briefly.
+rules=$PGDATA/pg_hba.conf
+mark='# while Slipway sets the password'
+edit_rules() {
+	cp -p "$rules" "$rules.new" && sed "$@" "$rules" >"$rules.new" && mv "$rules.new" "$rules" &&
+		kill -HUP "$(head -n 1 "$PGDATA/postmaster.pid")"
+}
+
+admit() {
+	if sql -c ''; then return; fi
+	edit_rules -e "1{h;s/.*/local postgres postgres trust $mark/;G;}" || return
+	for _ in $(seq 20); do
+		sleep 0.2
+		if sql -c ''; then return; fi
+	done
+	return 1
+}
+
+# A rule that asks for SCRAM refuses a password that the server has stored as MD5.
+set_password() {
+	for encryption in DEFAULT "'scram-sha-256'"; do
+		printf "SET password_encryption = %s; ALTER ROLE postgres PASSWORD '%s' VALID UNTIL 'infinity';\n" "$encryption" "$POSTGRES_PASSWORD" | sql
+		if login "$POSTGRES_PASSWORD"; then return; fi
+	done
+}
+
+# A login proves nothing if it also works without a password.
+if [ "$2" = reset ] && { ! login "$POSTGRES_PASSWORD" || login ''; }; then
+	{ admit && set_password; } >/dev/null 2>&1 || true
 fi
+if grep -qs "$mark" "$rules"; then edit_rules -e "/$mark/d" || true; fi
+
+# The coordinators abandon a rotation if a warning starts with these words.
+if ! login "$POSTGRES_PASSWORD"; then
+	case $2:$refusal in
+	reset:*)
+		echo "warning: the service cannot log in: $(printf '%s\n' "${refusal##*FATAL:  }" | head -n 1); check pg_hba.conf and the role postgres"
+		;;
+	*'password authentication failed'*)
+		echo "warning: the service cannot log in, because the password of the role postgres was changed; run \`slipway service rotate-password\`"
+		;;
+	esac
+fi
+
+for link in "$PGDATA"/pg_tblspc/*; do
+	[ -L "$link" ] || continue
+	case $(readlink "$link") in
+	"${PGDATA%/*}"/*) ;;
+	*) echo "warning: the tablespace in $(readlink "$link") is outside the volume, so a restart loses it; move its contents to pg_default" ;;
+	esac
+done
 
 # Versions before 15 do not record this.
 PGPASSWORD=$POSTGRES_PASSWORD sql 2>/dev/null <<'END' || true

@@ -1,45 +1,52 @@
-# Loads a dump from standard input into a new data directory. With SLIPWAY_STRICT, its configuration must work.
+# Loads a dump from standard input into a new data directory, and compares the result with the dump's inventory.
 
-# The superuser already exists. Older dumps have only the settings of ALTER SYSTEM.
-while IFS= read -r line && [ "$line" != 'CREATE ROLE postgres;' ]; do printf '%s\n' "$line"; done >/tmp/head.sql
-if [ "$line" != 'CREATE ROLE postgres;' ]; then
-	echo 'the dump does not have the role postgres' >&2
-	exit 1
-fi
-mkdir -p /tmp/saved/conf.d /tmp/default
-sed 's/^-- setting: /-- file postgresql.auto.conf: /' /tmp/head.sql |
-	awk '/^-- file / { end = index($0, ": "); print substr($0, end + 2) >("/tmp/saved/" substr($0, 9, end - 9)) }'
+# The files, roles and tablespaces precede the first database.
+while IFS= read -r line; do
+	printf '%s\n' "$line"
+	case $line in '\connect '*) break ;; esac
+done >/tmp/head.sql
+grep -qx 'CREATE ROLE postgres;' /tmp/head.sql || fail 'the dump does not have the role postgres'
 
 start "$@"
 stop
-owner=$(stat -c %u:%g "$PGDATA/PG_VERSION")
-cp -p "$PGDATA"/*.conf /tmp/default
-chmod -R go= /tmp/saved
-chown -R "$owner" /tmp/saved /tmp/default
+cp "$PGDATA"/*.conf /tmp/default
 
-# The configuration comes first, because an extension may need its library preloaded.
-cp -pR /tmp/saved/* "$PGDATA"
-set -- "$@" -c hba_file=/tmp/default/pg_hba.conf
-for file in postgresql.auto.conf postgresql.conf ''; do
-	if try_start "$@"; then break; fi
-	if [ -n "$SLIPWAY_STRICT" ]; then
-		echo 'remove the setting that the new server refuses, as with ALTER SYSTEM RESET, and deploy again' >>/tmp/server.log
-		fail_with_log
-	fi
-	[ -n "$file" ] || fail_with_log
-	echo "warning: the server does not start with the backup's settings ($(first_error)), so $file is saved as $file.rejected"
-	mv "$PGDATA/$file" "$PGDATA/$file.rejected"
-	cp -p "/tmp/default/$file" "$PGDATA"
-done
+# The configuration comes first, because an extension may need its library preloaded. Older dumps have only that of ALTER SYSTEM.
+LC_ALL=C sed -n -e '/^CREATE ROLE /q' -e 's/^-- setting: /postgresql.auto.conf: /p' -e 's/^-- file //p' /tmp/head.sql >/tmp/files
+(
+	umask 077
+	cd "$PGDATA"
+	LC_ALL=C sed -n -e 's/: .*//' -e 's|/[^/]*$||p' /tmp/files | uniq | while IFS= read -r directory; do mkdir -p "./$directory"; done
+	awk '{ end = index($0, ": "); print substr($0, end + 2) >("./" substr($0, 1, end - 1)) }' /tmp/files
+)
+own "$PGDATA"
+sed -n "s/^CREATE TABLESPACE .* LOCATION '\(.*\)';\$/\1/p" /tmp/head.sql |
+	while IFS= read -r directory; do create_tablespace_directory "$directory"; done
+start_restored "$@" "$trust"
 
-# The dump's empty search path breaks indexes on functions that call others without a schema.
+# The superuser already exists. The dump's empty search path breaks indexes on functions that call others without a schema.
+search_path="concat_ws(',', 'pg_catalog', nullif(reset_val, ''), 'public'), false) FROM pg_settings WHERE name = 'search_path'"
+: >/tmp/trailer
 {
-	sed -e '/^-- file /d' -e '/^DROP ROLE IF EXISTS postgres;$/d' /tmp/head.sql
-	LC_ALL=C sed -e '/^COPY .* FROM stdin;$/,/^\\\.$/b' \
-		-e "s/^SELECT pg_catalog.set_config('search_path', '', false);\$/SET search_path = public;/" || : >/tmp/incomplete
+	LC_ALL=C sed -e '1,/^CREATE ROLE /{/^-- file /d;}' -e '/^DROP ROLE IF EXISTS postgres;$/d' -e '/^CREATE ROLE postgres;$/d' /tmp/head.sql
+	LC_ALL=C sed -e '/^COPY .* FROM stdin;$/,/^\\\.$/b' -e '/^-- slipway-/w /tmp/trailer' \
+		-e "s/^\(SELECT pg_catalog.set_config('search_path', \)'', false);\$/\1$search_path;/" || : >/tmp/incomplete
 } | sql >/dev/null
 [ ! -e /tmp/incomplete ]
-if [ -z "$SLIPWAY_TRIAL" ]; then
-	vacuumdb --all --analyze-only --quiet >&2 || echo 'warning: ANALYZE failed, so queries may be slow until autovacuum has run'
+
+inventory >/tmp/found
+if [ "$SLIPWAY_UPGRADE" = final ]; then contents >>/tmp/found; fi
+sed -n 's/^-- slipway-inventory: //p' /tmp/trailer | awk 'NR == FNR { found[$0]; next } !($0 in found)' /tmp/found - >/tmp/missing
+if [ -s /tmp/missing ]; then
+	problem="the copy lacks $(summary /tmp/missing)"
+	[ -z "$SLIPWAY_UPGRADE" ] || fail "$problem; a dump leaves out what was added to a system schema or to an extension, so move that elsewhere"
+	[ -z "$SLIPWAY_TRIAL" ] || fail "$problem"
+	warn "$problem" # the rest may be all that is left
 fi
-finish
+
+if [ -z "$SLIPWAY_TRIAL" ] && [ "$SLIPWAY_UPGRADE" != rehearsal ]; then
+	sed -n 's/^-- slipway-omitted: //p' /tmp/trailer >/tmp/omitted
+	if [ -s /tmp/omitted ]; then warn "a dump cannot hold $(summary /tmp/omitted)"; fi
+	vacuumdb --all --analyze-only --quiet >&2 || warn 'ANALYZE failed, so queries may be slow until autovacuum has run'
+fi
+finish "$@"

@@ -27,12 +27,14 @@ type header struct {
 
 const (
 	chunkVersion = 1
-	headerSize   = 28
+	// settingsVersion marks a chunk with a tar archive of configuration files instead of WAL.
+	settingsVersion = 2
+	headerSize      = 28
 )
 
 func decode(chunk []byte) (h header, data []byte, err error) {
 	n, err := binary.Decode(chunk, binary.BigEndian, &h)
-	if err != nil || h.Version != chunkVersion {
+	if err != nil || (h.Version != chunkVersion && h.Version != settingsVersion) {
 		return h, nil, errors.New("a chunk of WAL has an unknown format")
 	}
 	return h, chunk[n:], nil
@@ -43,4 +45,5 @@ func locate(a *service.WALArchive, position uint64) (file string, offset uint64)
 	return fmt.Sprintf("pg_wal/%08X%08X%08X", a.Timeline, position>>32, uint64(uint32(position))/a.SegmentSize), position % a.SegmentSize
 }
 
-func formatLSN(position uint64) string { return fmt.Sprintf("%X/%X", position>>32, uint32(position)) }
+// FormatLSN returns a position as PostgreSQL writes it.
+func FormatLSN(position uint64) string { return fmt.Sprintf("%X/%X", position>>32, uint32(position)) }

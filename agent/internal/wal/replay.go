@@ -29,6 +29,9 @@ type Directory struct {
 	owner *tar.Header
 	// firstSegment is the earliest file of WAL in the base backup.
 	firstSegment string
+	// AllWAL also writes the WAL after the target, for a trial restore to check it.
+	AllWAL   bool
+	settings settings
 }
 
 // AddBase copies the archive of pg_basebackup.
@@ -57,14 +60,14 @@ func (d *Directory) AddBase(base io.Reader) error {
 }
 
 // AddWAL writes the chunks of an archive, which may overlap, and returns the position at which they end.
-// With a target, it leaves out those that are certainly later: recovery stops only at a commit, and
-// DROP DATABASE deletes the files before its commit.
+// With a target, it leaves out those that are certainly later.
 func (d *Directory) AddWAL(a *service.WALArchive, chunks iter.Seq2[[]byte, error], target time.Time) (end uint64, err error) {
 	if d.owner == nil || a.SegmentSize == 0 {
 		return 0, errors.New("the backup is damaged: it has no data directory")
 	}
 	end = a.Start
 	covered := a.Until
+	d.settings = settings{}
 	for chunk, err := range chunks {
 		if err != nil {
 			return 0, err
@@ -76,8 +79,13 @@ func (d *Directory) AddWAL(a *service.WALArchive, chunks iter.Seq2[[]byte, error
 		if h.Start > end {
 			return 0, missing(end)
 		}
-		if !target.IsZero() && time.UnixMicro(h.After).After(target.Add(flushDelay)) {
+		later := !target.IsZero() && time.UnixMicro(h.After).After(target.Add(flushDelay))
+		if later && !d.AllWAL {
 			return end, nil
+		}
+		if h.Version == settingsVersion {
+			d.settings.add(data, target)
+			continue
 		}
 		if err := d.write(a, h.Start, data); err != nil {
 			return 0, err
@@ -97,7 +105,7 @@ func (d *Directory) AddWAL(a *service.WALArchive, chunks iter.Seq2[[]byte, error
 }
 
 func missing(position uint64) error {
-	return fmt.Errorf("the backup is damaged: the bucket lacks the WAL at %s; restore an earlier time with --at", formatLSN(position))
+	return fmt.Errorf("the backup is damaged: the bucket lacks the WAL at %s; restore an earlier time with --at", FormatLSN(position))
 }
 
 // write patches the segments, because the base backup has the first ones too. It leaves out earlier ones: the

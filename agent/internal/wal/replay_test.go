@@ -58,6 +58,7 @@ func TestReplay(t *testing.T) {
 
 func FuzzChunk(f *testing.F) {
 	f.Add(chunkOf(100, 300, 0, 10))
+	f.Add(settingsChunk(100, 1, "postgresql.conf", "port = 5432"))
 	f.Fuzz(func(t *testing.T, chunk []byte) {
 		if end, err := replay(time.Time{}, chunk); err == nil && end > 100+uint64(len(chunk)) {
 			t.Errorf("%d bytes end at %d", len(chunk), end)

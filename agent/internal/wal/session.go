@@ -15,7 +15,7 @@ import (
 
 // Command runs in the database's container, and serves a Session. It exits at the first error.
 var Command = []string{"/bin/sh", "-c", `PGPASSWORD=$POSTGRES_PASSWORD PGAPPNAME=slipway-backup \
-	PGOPTIONS='-c log_statement=none -c log_min_duration_statement=-1 -c statement_timeout=0 -c search_path=pg_catalog' \
+	PGOPTIONS='-c log_statement=none -c log_min_duration_statement=-1 -c statement_timeout=0 -c search_path=pg_catalog -c role=none' \
 	exec psql --no-psqlrc --no-password --quiet --no-align --tuples-only --field-separator ' ' --set ON_ERROR_STOP=1 --dbname postgres`}
 
 const (
@@ -34,6 +34,10 @@ type Session struct {
 	stdin  io.Writer
 	stdout *bufio.Reader
 	slot   string
+	// WithSettings adds the configuration files to the archive. An agent without ci.CapDataInventory cannot restore it then.
+	WithSettings bool
+	// settings is the result of settingsQuery at their last upload.
+	settings string
 }
 
 // NewSession returns the session for the archive of a backup.
@@ -81,7 +85,7 @@ func (s *Session) Begin(archiving []string) (*service.WALArchive, error) {
 // Release lets the server delete the WAL before a position.
 func (s *Session) Release(position uint64) error {
 	return s.query(fmt.Sprintf(`SELECT count(pg_replication_slot_advance(slot_name, '%s')) FROM pg_replication_slots
-		WHERE slot_name = '%s' AND restart_lsn < '%[1]s' AND wal_status <> 'lost'`, formatLSN(position), s.slot))
+		WHERE slot_name = '%s' AND restart_lsn < '%[1]s' AND wal_status <> 'lost'`, FormatLSN(position), s.slot))
 }
 
 // Drop deletes the slot.
@@ -96,7 +100,7 @@ func (s *Session) flushed(a *service.WALArchive) (end uint64, err error) {
 	err = s.query(fmt.Sprintf(`SELECT pg_current_wal_flush_lsn() - '0/0',
 		EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = '%s' AND restart_lsn <= '%s' AND wal_status <> 'lost')
 			AND pg_walfile_name(pg_current_wal_lsn()) LIKE '%08X%%',
-		(pg_stat_file('%s', true)).size IS NOT NULL`, s.slot, formatLSN(a.End), a.Timeline, file), &end, &retained, &present)
+		(pg_stat_file('%s', true)).size IS NOT NULL`, s.slot, FormatLSN(a.End), a.Timeline, file), &end, &retained, &present)
 	if err != nil {
 		return 0, err
 	}
@@ -111,6 +115,9 @@ func (s *Session) flushed(a *service.WALArchive) (end uint64, err error) {
 func (s *Session) CatchUp(a *service.WALArchive, upload func(chunk []byte) (stored int, err error), advanced func() error) error {
 	sampled := time.Now()
 	end, err := s.flushed(a)
+	if err == nil && s.WithSettings {
+		err = s.saveSettings(a, upload)
+	}
 	if err != nil {
 		return err
 	}

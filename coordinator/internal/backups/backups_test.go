@@ -74,7 +74,7 @@ func TestFailuresNeverDisplaceAGoodBackup(t *testing.T) {
 			if failed := w.backups(db, service.TransferFailed); len(failed) != keptRecords {
 				w.t.Errorf("%d failures are listed", len(failed))
 			}
-			if got := w.notifications(); !slices.Equal(got, []string{"deployment.started", "deployment.succeeded", "backup.failed", "backup.overdue"}) {
+			if got := w.notifications(); !slices.Equal(got, []string{"deployment.started", "database.deployed", "deployment.succeeded", "backup.failed", "backup.overdue"}) {
 				w.t.Errorf("the notifications are %v", got)
 			}
 			w.refuses(&state.DeleteTransfer{ID: first.ID, Expired: true}, "the last good one")

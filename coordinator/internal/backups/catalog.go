@@ -22,7 +22,7 @@ const (
 	catalogDir = "_catalog/"
 	// importInterval is how often the leader looks for backups that the state lacks.
 	importInterval = time.Minute
-	maxRecord      = 64 << 10
+	maxRecord      = 1 << 20
 )
 
 // envelope is an object of the catalog, as JSON. It is a stored format, like record.

@@ -10,11 +10,17 @@ import (
 
 // newJob describes a transfer's deployment and volume to its agent.
 func (t *term) newJob(ctx context.Context, v *state.View, transfer *service.Transfer) (*service.TransferJob, error) {
+	d := state.DataOf(v).DeploymentFor(transfer)
+	if d == nil && transfer.Deployment == 0 { // the agent copies files without an image
+		return &service.TransferJob{
+			Assignment: service.Assignment{Key: transfer.Volume.Key, Tenant: transfer.Tenant}, Kind: transfer.Kind, Revision: transfer.Revision,
+			Volume: service.VolumeMount{Mount: service.Mount{Name: transfer.Volume.Name}, ID: transfer.VolumeID, MustExist: transfer.IsBackup()},
+		}, nil
+	}
 	assignment, err := state.DataOf(v).Assignment(transfer)
 	if err != nil {
 		return nil, err
 	}
-	d := v.Deployment(transfer.Volume.Key, transfer.Deployment)
 	credentials, err := t.Vault.TransferCredentials(ctx, v, d)
 	if err != nil {
 		return nil, err
@@ -49,7 +55,7 @@ func (t *term) backupJob(ctx context.Context, v *state.View, transfer, backup *s
 	job.Backup = transfer.ID
 	job.Method = service.BackupMethod{Format: backup.Format}
 	if backup.Format != service.FormatFiles && backup.Format != service.FormatPostgresBase {
-		job.Method = data.Method(v.Deployment(transfer.Volume.Key, transfer.Deployment), transfer.Volume.Name)
+		job.Method = data.Method(data.DeploymentFor(transfer), transfer.Volume.Name)
 	}
 	job.Stored = backup.Progress.Stored
 	job.Bytes = backup.Progress.Bytes

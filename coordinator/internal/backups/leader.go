@@ -4,7 +4,6 @@
 package backups
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -161,7 +160,13 @@ func (t *term) apply(ctx context.Context, v *state.View, key service.Key, op sta
 	switch op := op.(type) {
 	case *state.StartBackup:
 		op.ID = id.New()
-		if op.Identity, err = NewKey(ctx, t.Vault, cmp.Or(v.Service(key), v.Service(key.Owner())).Tenant, op.ID); err != nil {
+		tenant := v.ServiceOwner(key.Service)
+		volume := v.Volume(key, op.Volume.Name)
+		if volume != nil {
+			tenant = volume.Tenant
+		}
+		op.Identity, err = NewKey(ctx, t.Vault, tenant, op.ID)
+		if err != nil {
 			return err
 		}
 	case *state.StartMove:

@@ -83,7 +83,8 @@ func (s *step) schedule(v *state.View, status *backupstatus.Status, now time.Tim
 	if status.Failed != nil {
 		at = slices.MaxFunc([]time.Time{at, status.Failed.FinishedAt.Add(pause)}, time.Time.Compare)
 	}
-	_, obstacle := state.DataOf(v).PlanBackup(status.Volume)
+	op := &state.StartBackup{Volume: status.Volume, Scheduled: true}
+	_, obstacle := state.DataOf(v).PlanStart(op)
 	replacing := state.DataOf(v).Replacing(status.Volume.Key) != nil
 	switch holder := v.Service(status.Volume.Key); {
 	case status.Running != nil:
@@ -92,7 +93,7 @@ func (s *step) schedule(v *state.View, status *backupstatus.Status, now time.Tim
 	case replacing, now.Sub(at) < startWithin && (obstacle != nil || holder.Target != 0):
 		s.wakeAt(now.Add(blockedPoll))
 	default:
-		s.ops = append(s.ops, &state.StartBackup{Volume: status.Volume, Scheduled: true})
+		s.ops = append(s.ops, op)
 	}
 }
 

@@ -33,7 +33,7 @@ func (s *step) rescue(v *state.View, key service.Key, host ci.AgentID, now time.
 			running = true
 		case last != nil && last.By == ci.System && now.Sub(last.FinishedAt) < rescueAge:
 		case obstacle == nil:
-			s.ops = append(s.ops, &state.StartBackup{Volume: ref})
+			s.ops = append(s.ops, &state.StartBackup{Volume: ref, Files: dumpFailed(data, ref, now)})
 			running = true
 		}
 	}
@@ -56,10 +56,20 @@ func (s *step) lastBackups(v *state.View, key service.Key, now time.Time) bool {
 		case last != nil && last.Last && now.Sub(last.FinishedAt) < quickRetry:
 		case writersRun(v, key.Owner()) && now.Sub(since) < writersWait:
 		case obstacle == nil:
-			s.ops = append(s.ops, &state.StartBackup{Volume: ref, Last: true})
+			s.ops = append(s.ops, &state.StartBackup{Volume: ref, Last: true, Files: dumpFailed(data, ref, now)})
 		}
 	}
 	return len(volumes) > 0
+}
+
+// dumpFailed reports whether a volume's latest dump has failed recently. A terminating host then copies the files instead.
+func dumpFailed(data state.Data, ref service.VolumeRef, now time.Time) bool {
+	for _, t := range data.Transfers(ref) {
+		if t.IsBackup() && !t.Scheduled && t.Format != service.FormatFiles {
+			return t.State == service.TransferFailed && now.Sub(t.FinishedAt) < 2*rescueAge
+		}
+	}
+	return false
 }
 
 // lastUnscheduled returns the newest backup of a volume that no schedule has started, or nil.

@@ -144,6 +144,7 @@ func (t *term) hopeless(v *state.View, transfer *service.Transfer) string {
 		return fmt.Sprintf("the last changes were not copied within %s", finalPassLimit(v, transfer).Round(time.Second))
 	case move != nil:
 		return cmp.Or(lost(move.From, move.FromName), lost(transfer.Agent, transfer.AgentName))
+	case transfer.Deployment == 0: // it needs no service
 	case s == nil || s.Removing:
 		return "the service was removed"
 	case transfer.Kind == service.TransferUpgrade && s.Target != transfer.Deployment:
@@ -225,11 +226,26 @@ func (t *term) advanceStream(ctx context.Context, v *state.View, transfer *servi
 		return err
 	}
 	copyStatus(update, status)
+	if update.Error != "" && transfer.Replaces() && !status.Interrupted {
+		update.Error = otherReader(v, transfer, backup) + update.Error
+	}
 	update.Inconclusive = status.Interrupted && transfer.Kind == service.TransferVerify
 	if update.State == service.TransferSucceeded && l.upload {
 		return t.verify(ctx, transfer, status.Progress.Stored)
 	}
 	return nil
+}
+
+// otherReader starts the error of a restore with the flag that would read the backup differently, if there is one.
+func otherReader(v *state.View, restore, backup *service.Transfer) string {
+	used := v.Deployment(restore.Volume.Key, restore.Deployment)
+	switch {
+	case restore.Setup != nil && v.Service(restore.Volume.Key) != nil:
+		return "with the backup's own image and commands (see --using current): "
+	case used != nil && backup.Volume == restore.Volume && backup.Setup != nil && backup.Setup.Release.ID != used.Release:
+		return "with the current image and commands (see --using backup): "
+	}
+	return ""
 }
 
 func copyStatus(update *state.UpdateTransfer, status *service.TransferStatus) {

@@ -50,6 +50,8 @@ type world struct {
 	crashes map[string]bool
 	// writes counts what each volume holds. A move copies it in each pass.
 	writes map[string]int
+	// warnings are those of all healthy instances.
+	warnings string
 }
 
 func inWorld(t *testing.T, test func(*world)) {
@@ -264,7 +266,7 @@ func (w *world) work(name ci.AgentID) bool {
 	for _, s := range v.ServicesOn(name) {
 		for _, as := range v.Entry(a, s.Key, false).Assignments {
 			image := v.Release(v.Deployment(s.Key, as.Deployment).Release).Image
-			status := service.Status{State: service.StateHealthy, Routed: true, Digest: digestOf(image)}
+			status := service.Status{State: service.StateHealthy, Routed: true, Digest: digestOf(image), Warnings: w.warnings}
 			switch {
 			case as.Want == service.WantStop:
 				status.State = service.StateStopped

@@ -15,6 +15,13 @@ import (
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
+const (
+	// returnPoll is how often a failed rollout checks whether it still waits for the previous server.
+	returnPoll = 5 * time.Second
+	// returnRestarts is how often that server may exit meanwhile.
+	returnRestarts = 3
+)
+
 // Store is the replicated state as the loop reads it.
 type Store interface {
 	View() *state.View
@@ -59,7 +66,8 @@ func (l *Leader) enqueue(queue *reconcile.Queue[service.Key], c state.Changes) {
 
 func (l *Leader) reconcile(ctx context.Context, owner service.Key) (reconcile.Result, error) {
 	v := l.Store.View()
-	for _, op := range plan(v, owner) {
+	ops, waits := plan(v, owner, time.Now())
+	for _, op := range ops {
 		deploy, deploys := op.(*state.DeployDatabase)
 		if !deploys {
 			if err := l.propose(ctx, op); err != nil {
@@ -74,6 +82,9 @@ func (l *Leader) reconcile(ctx context.Context, owner service.Key) (reconcile.Re
 		if err != nil {
 			return reconcile.Done, err
 		}
+	}
+	if waits {
+		return reconcile.After(returnPoll), nil
 	}
 	return reconcile.Done, nil
 }
@@ -97,7 +108,8 @@ func failure(owner service.Key, deployment int, resource, reason string) state.O
 }
 
 // plan returns what the databases of an owner need next. A DeployDatabase lacks its ID and password.
-func plan(v *state.View, owner service.Key) (ops []state.Op) {
+// waits says that the result depends on the time.
+func plan(v *state.View, owner service.Key, now time.Time) (ops []state.Op, waits bool) {
 	data := state.DataOf(v)
 	for _, row := range data.DatabasesOf(owner) {
 		switch s := v.Service(row.Key); {
@@ -109,20 +121,43 @@ func plan(v *state.View, owner service.Key) (ops []state.Op) {
 	}
 	s := v.Service(owner)
 	if s == nil || s.Target == 0 {
-		return ops
+		return ops, false
 	}
 	target := v.Deployment(owner, s.Target)
 	for _, db := range target.Config.Databases {
-		key := owner.Companion(db.Name)
-		companion := v.Service(key)
+		companion := v.Service(owner.Companion(db.Name))
+		failed := data.FailedFor(target, &db)
 		switch {
+		case failed != nil && returning(v, companion, failed, now):
+			return ops, true
+		case failed != nil:
+			reason := fmt.Sprintf("its deployment %s: %s", failed.Phase, failed.Reason)
+			if companion.Current != 0 && v.HealthyInstances(companion) == 0 {
+				reason = "it is down, and " + reason
+			}
+			return append(ops, failure(owner, target.Number, db.Name, reason)), false
 		case !data.Outdated(target, &db), companion != nil && companion.Removing:
-		case companion != nil && data.Database(key).Attempt == target.ID:
-			last := v.Deployment(key, companion.Last)
-			return append(ops, failure(owner, target.Number, db.Name, fmt.Sprintf("its deployment %s: %s", last.Phase, last.Reason)))
 		default:
 			ops = append(ops, &state.DeployDatabase{Owner: owner, Deployment: target.Number, Resource: db.Name})
 		}
 	}
-	return ops
+	return ops, false
+}
+
+// returning reports whether the previous server of a database is still starting after a deployment has failed.
+func returning(v *state.View, s *service.Service, failed *service.Deployment, now time.Time) bool {
+	volume := v.Volume(s.Key, service.DatabaseVolume)
+	if s.Current == 0 || volume == nil || !state.DataOf(v).Reachable(volume.Agent) {
+		return false
+	}
+	for _, in := range s.Instances {
+		if in.Deployment != s.Current || in.Task || in.Want != service.WantRun {
+			continue
+		}
+		serves := in.Serves() && in.Status.Routed
+		if serves || in.Status.State == service.StateFailed || in.Status.Restarts >= returnRestarts {
+			return false
+		}
+	}
+	return now.Sub(failed.FinishedAt) < failed.Config.Health.Deadline
 }

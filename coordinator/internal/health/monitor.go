@@ -67,6 +67,7 @@ func (t *term) enqueue(c state.Changes) {
 	}
 	for _, k := range keys {
 		if k.Sandbox == "" {
+			t.queue.Add(k)
 			t.queue.Add(k.Owner())
 		}
 	}
@@ -95,8 +96,22 @@ func (t *term) reconcile(ctx context.Context, k service.Key) (reconcile.Result, 
 	return reconcile.After(checkEvery), nil
 }
 
+// databaseOutage does not count the time for which a move, an upgrade or a repair has stopped a database.
+func databaseOutage(v *state.View, s *service.Service) (service.Outage, string) {
+	switch {
+	case v.HealthyInstances(s) > 0:
+		return service.OutageNone, ""
+	case state.DataOf(v).Hold(s.Key) != "":
+		return s.Reported.Outage, ""
+	}
+	return service.OutageDown, DatabaseProblem(v, s.Key)
+}
+
 // outageOf returns the outage that a service has now, and describes its health.
 func outageOf(v *state.View, s *service.Service) (service.Outage, string) {
+	if s.Key.Resource() != "" {
+		return databaseOutage(v, s)
+	}
 	status := Of(v, s)
 	healthy, replicas := v.HealthyInstances(s), s.Replicas(v.Deployment(s.Key, s.Current))
 	count := fmt.Sprintf("%d of %d instances are healthy", healthy, replicas)

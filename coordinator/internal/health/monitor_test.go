@@ -102,7 +102,7 @@ func TestOutagesBecomeEvents(t *testing.T) {
 		},
 		"scaling to 0": {
 			func(b *bed) { b.run(0, time.Minute); b.must(&state.ScaleService{Key: api}); time.Sleep(time.Hour) },
-			[]string{down, "service.recovered: it was scaled to 0"},
+			[]string{down, "service.scaled: replicas: from 2 to 0", "service.recovered: it was scaled to 0"},
 		},
 		"a new leader at each stage": {func(b *bed) {
 			for _, healthy := range []int{0, 0, 2, 2} {

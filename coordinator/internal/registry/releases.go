@@ -3,6 +3,7 @@ package registry
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/opencontainers/go-digest"
@@ -31,6 +32,8 @@ func (g *Registry) releasesOf(v *state.View, tenant ci.TenantID) releases {
 		for _, name := range append(v.ServiceNames(owner.ID), state.DataOf(v).CompanionNames(owner.ID)...) {
 			all.add(state.AvailableReleases(v, name))
 		}
+		pruned := slices.DeleteFunc(state.DataOf(v).ReleasesOfData(owner.ID), func(r *service.Release) bool { return v.Release(r.ID) != nil })
+		all.add(pruned)
 	}
 	return all
 }

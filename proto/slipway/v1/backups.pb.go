@@ -50,13 +50,17 @@ type Backup struct {
 	VerifiedAt  *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=verified_at,json=verifiedAt,proto3" json:"verified_at,omitempty"`    // when a trial restore of this backup last passed
 	VerifyError string                 `protobuf:"bytes,22,opt,name=verify_error,json=verifyError,proto3" json:"verify_error,omitempty"` // why its last trial restore failed
 	// A backup restores to any time from covers_from to covers_until. They differ only for a continuous backup.
-	CoversFrom    *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=covers_from,json=coversFrom,proto3" json:"covers_from,omitempty"`
-	CoversUntil   *timestamppb.Timestamp `protobuf:"bytes,24,opt,name=covers_until,json=coversUntil,proto3" json:"covers_until,omitempty"`
-	WalBytes      int64                  `protobuf:"varint,25,opt,name=wal_bytes,json=walBytes,proto3" json:"wal_bytes,omitempty"` // the stored size of a continuous backup's WAL
-	Origin        string                 `protobuf:"bytes,26,opt,name=origin,proto3" json:"origin,omitempty"`                      // changes only when the volume starts empty again
-	Stage         string                 `protobuf:"bytes,27,opt,name=stage,proto3" json:"stage,omitempty"`                        // what a move or an upgrade is doing
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CoversFrom  *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=covers_from,json=coversFrom,proto3" json:"covers_from,omitempty"`
+	CoversUntil *timestamppb.Timestamp `protobuf:"bytes,24,opt,name=covers_until,json=coversUntil,proto3" json:"covers_until,omitempty"`
+	WalBytes    int64                  `protobuf:"varint,25,opt,name=wal_bytes,json=walBytes,proto3" json:"wal_bytes,omitempty"` // the stored size of a continuous backup's WAL
+	Origin      string                 `protobuf:"bytes,26,opt,name=origin,proto3" json:"origin,omitempty"`                      // changes only when the volume starts empty again
+	Stage       string                 `protobuf:"bytes,27,opt,name=stage,proto3" json:"stage,omitempty"`                        // what a move or an upgrade is doing
+	Latest      bool                   `protobuf:"varint,28,opt,name=latest,proto3" json:"latest,omitempty"`                     // in a list: a restore without backup and at reads this backup
+	// A restore or an undo has discarded the backup's writes after this time, so the volume no longer has them.
+	DiscardedAfter *timestamppb.Timestamp `protobuf:"bytes,29,opt,name=discarded_after,json=discardedAfter,proto3" json:"discarded_after,omitempty"`
+	At             *timestamppb.Timestamp `protobuf:"bytes,30,opt,name=at,proto3" json:"at,omitempty"` // the time that a restore or a trial restore recovers to
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Backup) Reset() {
@@ -276,6 +280,27 @@ func (x *Backup) GetStage() string {
 		return x.Stage
 	}
 	return ""
+}
+
+func (x *Backup) GetLatest() bool {
+	if x != nil {
+		return x.Latest
+	}
+	return false
+}
+
+func (x *Backup) GetDiscardedAfter() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DiscardedAfter
+	}
+	return nil
+}
+
+func (x *Backup) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
 }
 
 // BackupSchedule is the health of a volume's scheduled backups.
@@ -654,11 +679,13 @@ type ListBackupsResponse struct {
 	Backups   []*Backup              `protobuf:"bytes,1,rep,name=backups,proto3" json:"backups,omitempty"`
 	Truncated bool                   `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	// The usage and the quota are set if all listed backups belong to one tenant, or the request names one.
-	UsedBytes     int64  `protobuf:"varint,3,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
-	QuotaBytes    int64  `protobuf:"varint,4,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`
-	NextPageToken string `protobuf:"bytes,100,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	UsedBytes          int64  `protobuf:"varint,3,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
+	QuotaBytes         int64  `protobuf:"varint,4,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`
+	RetainedBytes      int64  `protobuf:"varint,5,opt,name=retained_bytes,json=retainedBytes,proto3" json:"retained_bytes,omitempty"` // the size of the tenant's retained volumes
+	RetainedQuotaBytes int64  `protobuf:"varint,6,opt,name=retained_quota_bytes,json=retainedQuotaBytes,proto3" json:"retained_quota_bytes,omitempty"`
+	NextPageToken      string `protobuf:"bytes,100,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ListBackupsResponse) Reset() {
@@ -715,6 +742,20 @@ func (x *ListBackupsResponse) GetUsedBytes() int64 {
 func (x *ListBackupsResponse) GetQuotaBytes() int64 {
 	if x != nil {
 		return x.QuotaBytes
+	}
+	return 0
+}
+
+func (x *ListBackupsResponse) GetRetainedBytes() int64 {
+	if x != nil {
+		return x.RetainedBytes
+	}
+	return 0
+}
+
+func (x *ListBackupsResponse) GetRetainedQuotaBytes() int64 {
+	if x != nil {
+		return x.RetainedQuotaBytes
 	}
 	return 0
 }
@@ -954,12 +995,13 @@ type StartRestoreRequest struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Tenant         string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Volume         string                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
-	Backup         string                 `protobuf:"bytes,3,opt,name=backup,proto3" json:"backup,omitempty"`   // an ID or the end of one; default: the newest complete backup
+	Backup         string                 `protobuf:"bytes,3,opt,name=backup,proto3" json:"backup,omitempty"`   // an ID or the end of one; default: the latest backup of the volume's current data
 	Agent          string                 `protobuf:"bytes,4,opt,name=agent,proto3" json:"agent,omitempty"`     // the name of the host; default: the volume's, or another if that is unavailable
 	Confirm        string                 `protobuf:"bytes,5,opt,name=confirm,proto3" json:"confirm,omitempty"` // must repeat volume
 	IdempotencyKey string                 `protobuf:"bytes,6,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	At             *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=at,proto3" json:"at,omitempty"`          // restore a continuous backup to this time
 	Latest         bool                   `protobuf:"varint,8,opt,name=latest,proto3" json:"latest,omitempty"` // replay all WAL of a continuous backup; implied if neither backup nor at is set
+	Using          string                 `protobuf:"bytes,9,opt,name=using,proto3" json:"using,omitempty"`    // whose image and commands read the backup: backup or current; default: current, unless they have changed
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1048,6 +1090,13 @@ func (x *StartRestoreRequest) GetLatest() bool {
 		return x.Latest
 	}
 	return false
+}
+
+func (x *StartRestoreRequest) GetUsing() string {
+	if x != nil {
+		return x.Using
+	}
+	return ""
 }
 
 type StartRestoreResponse struct {
@@ -1762,6 +1811,7 @@ type SetBackupQuotaRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	QuotaBytes    int64                  `protobuf:"varint,2,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // 0 selects the default
+	Retained      bool                   `protobuf:"varint,3,opt,name=retained,proto3" json:"retained,omitempty"`                       // set the quota of retained volumes instead
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1808,6 +1858,13 @@ func (x *SetBackupQuotaRequest) GetQuotaBytes() int64 {
 		return x.QuotaBytes
 	}
 	return 0
+}
+
+func (x *SetBackupQuotaRequest) GetRetained() bool {
+	if x != nil {
+		return x.Retained
+	}
+	return false
 }
 
 type SetBackupQuotaResponse struct {
@@ -1859,7 +1916,7 @@ var File_slipway_v1_backups_proto protoreflect.FileDescriptor
 const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/backups.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\xe1\x06\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\xea\a\n" +
 	"\x06Backup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
@@ -1894,7 +1951,10 @@ const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\fcovers_until\x18\x18 \x01(\v2\x1a.google.protobuf.TimestampR\vcoversUntil\x12\x1b\n" +
 	"\twal_bytes\x18\x19 \x01(\x03R\bwalBytes\x12\x16\n" +
 	"\x06origin\x18\x1a \x01(\tR\x06origin\x12\x14\n" +
-	"\x05stage\x18\x1b \x01(\tR\x05stage\"\xe4\x02\n" +
+	"\x05stage\x18\x1b \x01(\tR\x05stage\x12\x16\n" +
+	"\x06latest\x18\x1c \x01(\bR\x06latest\x12C\n" +
+	"\x0fdiscarded_after\x18\x1d \x01(\v2\x1a.google.protobuf.TimestampR\x0ediscardedAfter\x12*\n" +
+	"\x02at\x18\x1e \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xe4\x02\n" +
 	"\x0eBackupSchedule\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\x12\x1a\n" +
 	"\bschedule\x18\x02 \x01(\tR\bschedule\x12\x12\n" +
@@ -1927,14 +1987,16 @@ const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\tall_kinds\x18\x06 \x01(\bR\ballKinds\x12\x1b\n" +
 	"\tpage_size\x18d \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18e \x01(\tR\tpageToken\"\xc9\x01\n" +
+	"page_token\x18e \x01(\tR\tpageToken\"\xa2\x02\n" +
 	"\x13ListBackupsResponse\x12,\n" +
 	"\abackups\x18\x01 \x03(\v2\x12.slipway.v1.BackupR\abackups\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x12\x1d\n" +
 	"\n" +
 	"used_bytes\x18\x03 \x01(\x03R\tusedBytes\x12\x1f\n" +
 	"\vquota_bytes\x18\x04 \x01(\x03R\n" +
-	"quotaBytes\x12&\n" +
+	"quotaBytes\x12%\n" +
+	"\x0eretained_bytes\x18\x05 \x01(\x03R\rretainedBytes\x120\n" +
+	"\x14retained_quota_bytes\x18\x06 \x01(\x03R\x12retainedQuotaBytes\x12&\n" +
 	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"w\n" +
 	"\x10GetBackupRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
@@ -1949,7 +2011,7 @@ const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12'\n" +
 	"\x0fidempotency_key\x18\x03 \x01(\tR\x0eidempotencyKey\"A\n" +
 	"\x13StartBackupResponse\x12*\n" +
-	"\x06backup\x18\x01 \x01(\v2\x12.slipway.v1.BackupR\x06backup\"\xfa\x01\n" +
+	"\x06backup\x18\x01 \x01(\v2\x12.slipway.v1.BackupR\x06backup\"\x90\x02\n" +
 	"\x13StartRestoreRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x16\n" +
@@ -1958,7 +2020,8 @@ const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\aconfirm\x18\x05 \x01(\tR\aconfirm\x12'\n" +
 	"\x0fidempotency_key\x18\x06 \x01(\tR\x0eidempotencyKey\x12*\n" +
 	"\x02at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x16\n" +
-	"\x06latest\x18\b \x01(\bR\x06latest\"D\n" +
+	"\x06latest\x18\b \x01(\bR\x06latest\x12\x14\n" +
+	"\x05using\x18\t \x01(\tR\x05using\"D\n" +
 	"\x14StartRestoreResponse\x12,\n" +
 	"\arestore\x18\x01 \x01(\v2\x12.slipway.v1.BackupR\arestore\"\x86\x01\n" +
 	"\x13VerifyBackupRequest\x12\x16\n" +
@@ -2003,11 +2066,12 @@ const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\",\n" +
 	"\x16DownloadBackupResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"P\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"l\n" +
 	"\x15SetBackupQuotaRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1f\n" +
 	"\vquota_bytes\x18\x02 \x01(\x03R\n" +
-	"quotaBytes\"9\n" +
+	"quotaBytes\x12\x1a\n" +
+	"\bretained\x18\x03 \x01(\bR\bretained\"9\n" +
 	"\x16SetBackupQuotaResponse\x12\x1f\n" +
 	"\vquota_bytes\x18\x01 \x01(\x03R\n" +
 	"quotaBytes2\x83\x05\n" +
@@ -2077,46 +2141,48 @@ var file_slipway_v1_backups_proto_depIdxs = []int32{
 	26, // 2: slipway.v1.Backup.verified_at:type_name -> google.protobuf.Timestamp
 	26, // 3: slipway.v1.Backup.covers_from:type_name -> google.protobuf.Timestamp
 	26, // 4: slipway.v1.Backup.covers_until:type_name -> google.protobuf.Timestamp
-	0,  // 5: slipway.v1.BackupSchedule.last_good:type_name -> slipway.v1.Backup
-	26, // 6: slipway.v1.BackupSchedule.due_at:type_name -> google.protobuf.Timestamp
-	0,  // 7: slipway.v1.BackupSchedule.last_verified:type_name -> slipway.v1.Backup
-	26, // 8: slipway.v1.BackupSchedule.recovery_point:type_name -> google.protobuf.Timestamp
-	2,  // 9: slipway.v1.ServiceData.databases:type_name -> slipway.v1.ServiceDatabase
-	1,  // 10: slipway.v1.ServiceData.backups:type_name -> slipway.v1.BackupSchedule
-	0,  // 11: slipway.v1.ListBackupsResponse.backups:type_name -> slipway.v1.Backup
-	0,  // 12: slipway.v1.GetBackupResponse.backup:type_name -> slipway.v1.Backup
-	0,  // 13: slipway.v1.StartBackupResponse.backup:type_name -> slipway.v1.Backup
-	26, // 14: slipway.v1.StartRestoreRequest.at:type_name -> google.protobuf.Timestamp
-	0,  // 15: slipway.v1.StartRestoreResponse.restore:type_name -> slipway.v1.Backup
-	0,  // 16: slipway.v1.VerifyBackupResponse.trial:type_name -> slipway.v1.Backup
-	0,  // 17: slipway.v1.MoveServiceResponse.moves:type_name -> slipway.v1.Backup
-	4,  // 18: slipway.v1.BackupService.ListBackups:input_type -> slipway.v1.ListBackupsRequest
-	6,  // 19: slipway.v1.BackupService.GetBackup:input_type -> slipway.v1.GetBackupRequest
-	8,  // 20: slipway.v1.BackupService.StartBackup:input_type -> slipway.v1.StartBackupRequest
-	10, // 21: slipway.v1.BackupService.StartRestore:input_type -> slipway.v1.StartRestoreRequest
-	20, // 22: slipway.v1.BackupService.DeleteBackup:input_type -> slipway.v1.DeleteBackupRequest
-	22, // 23: slipway.v1.BackupService.DownloadBackup:input_type -> slipway.v1.DownloadBackupRequest
-	24, // 24: slipway.v1.BackupService.SetBackupQuota:input_type -> slipway.v1.SetBackupQuotaRequest
-	12, // 25: slipway.v1.VolumeService.VerifyBackup:input_type -> slipway.v1.VerifyBackupRequest
-	14, // 26: slipway.v1.VolumeService.UndoVolume:input_type -> slipway.v1.UndoVolumeRequest
-	16, // 27: slipway.v1.VolumeService.MoveService:input_type -> slipway.v1.MoveServiceRequest
-	18, // 28: slipway.v1.VolumeService.RotateDatabasePassword:input_type -> slipway.v1.RotateDatabasePasswordRequest
-	5,  // 29: slipway.v1.BackupService.ListBackups:output_type -> slipway.v1.ListBackupsResponse
-	7,  // 30: slipway.v1.BackupService.GetBackup:output_type -> slipway.v1.GetBackupResponse
-	9,  // 31: slipway.v1.BackupService.StartBackup:output_type -> slipway.v1.StartBackupResponse
-	11, // 32: slipway.v1.BackupService.StartRestore:output_type -> slipway.v1.StartRestoreResponse
-	21, // 33: slipway.v1.BackupService.DeleteBackup:output_type -> slipway.v1.DeleteBackupResponse
-	23, // 34: slipway.v1.BackupService.DownloadBackup:output_type -> slipway.v1.DownloadBackupResponse
-	25, // 35: slipway.v1.BackupService.SetBackupQuota:output_type -> slipway.v1.SetBackupQuotaResponse
-	13, // 36: slipway.v1.VolumeService.VerifyBackup:output_type -> slipway.v1.VerifyBackupResponse
-	15, // 37: slipway.v1.VolumeService.UndoVolume:output_type -> slipway.v1.UndoVolumeResponse
-	17, // 38: slipway.v1.VolumeService.MoveService:output_type -> slipway.v1.MoveServiceResponse
-	19, // 39: slipway.v1.VolumeService.RotateDatabasePassword:output_type -> slipway.v1.RotateDatabasePasswordResponse
-	29, // [29:40] is the sub-list for method output_type
-	18, // [18:29] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	26, // 5: slipway.v1.Backup.discarded_after:type_name -> google.protobuf.Timestamp
+	26, // 6: slipway.v1.Backup.at:type_name -> google.protobuf.Timestamp
+	0,  // 7: slipway.v1.BackupSchedule.last_good:type_name -> slipway.v1.Backup
+	26, // 8: slipway.v1.BackupSchedule.due_at:type_name -> google.protobuf.Timestamp
+	0,  // 9: slipway.v1.BackupSchedule.last_verified:type_name -> slipway.v1.Backup
+	26, // 10: slipway.v1.BackupSchedule.recovery_point:type_name -> google.protobuf.Timestamp
+	2,  // 11: slipway.v1.ServiceData.databases:type_name -> slipway.v1.ServiceDatabase
+	1,  // 12: slipway.v1.ServiceData.backups:type_name -> slipway.v1.BackupSchedule
+	0,  // 13: slipway.v1.ListBackupsResponse.backups:type_name -> slipway.v1.Backup
+	0,  // 14: slipway.v1.GetBackupResponse.backup:type_name -> slipway.v1.Backup
+	0,  // 15: slipway.v1.StartBackupResponse.backup:type_name -> slipway.v1.Backup
+	26, // 16: slipway.v1.StartRestoreRequest.at:type_name -> google.protobuf.Timestamp
+	0,  // 17: slipway.v1.StartRestoreResponse.restore:type_name -> slipway.v1.Backup
+	0,  // 18: slipway.v1.VerifyBackupResponse.trial:type_name -> slipway.v1.Backup
+	0,  // 19: slipway.v1.MoveServiceResponse.moves:type_name -> slipway.v1.Backup
+	4,  // 20: slipway.v1.BackupService.ListBackups:input_type -> slipway.v1.ListBackupsRequest
+	6,  // 21: slipway.v1.BackupService.GetBackup:input_type -> slipway.v1.GetBackupRequest
+	8,  // 22: slipway.v1.BackupService.StartBackup:input_type -> slipway.v1.StartBackupRequest
+	10, // 23: slipway.v1.BackupService.StartRestore:input_type -> slipway.v1.StartRestoreRequest
+	20, // 24: slipway.v1.BackupService.DeleteBackup:input_type -> slipway.v1.DeleteBackupRequest
+	22, // 25: slipway.v1.BackupService.DownloadBackup:input_type -> slipway.v1.DownloadBackupRequest
+	24, // 26: slipway.v1.BackupService.SetBackupQuota:input_type -> slipway.v1.SetBackupQuotaRequest
+	12, // 27: slipway.v1.VolumeService.VerifyBackup:input_type -> slipway.v1.VerifyBackupRequest
+	14, // 28: slipway.v1.VolumeService.UndoVolume:input_type -> slipway.v1.UndoVolumeRequest
+	16, // 29: slipway.v1.VolumeService.MoveService:input_type -> slipway.v1.MoveServiceRequest
+	18, // 30: slipway.v1.VolumeService.RotateDatabasePassword:input_type -> slipway.v1.RotateDatabasePasswordRequest
+	5,  // 31: slipway.v1.BackupService.ListBackups:output_type -> slipway.v1.ListBackupsResponse
+	7,  // 32: slipway.v1.BackupService.GetBackup:output_type -> slipway.v1.GetBackupResponse
+	9,  // 33: slipway.v1.BackupService.StartBackup:output_type -> slipway.v1.StartBackupResponse
+	11, // 34: slipway.v1.BackupService.StartRestore:output_type -> slipway.v1.StartRestoreResponse
+	21, // 35: slipway.v1.BackupService.DeleteBackup:output_type -> slipway.v1.DeleteBackupResponse
+	23, // 36: slipway.v1.BackupService.DownloadBackup:output_type -> slipway.v1.DownloadBackupResponse
+	25, // 37: slipway.v1.BackupService.SetBackupQuota:output_type -> slipway.v1.SetBackupQuotaResponse
+	13, // 38: slipway.v1.VolumeService.VerifyBackup:output_type -> slipway.v1.VerifyBackupResponse
+	15, // 39: slipway.v1.VolumeService.UndoVolume:output_type -> slipway.v1.UndoVolumeResponse
+	17, // 40: slipway.v1.VolumeService.MoveService:output_type -> slipway.v1.MoveServiceResponse
+	19, // 41: slipway.v1.VolumeService.RotateDatabasePassword:output_type -> slipway.v1.RotateDatabasePasswordResponse
+	31, // [31:42] is the sub-list for method output_type
+	20, // [20:31] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_backups_proto_init() }

@@ -2525,7 +2525,8 @@ type Volume struct {
 	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`             // of a retained volume whose host is reachable
 	RecoveryPoint *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=recovery_point,json=recoveryPoint,proto3" json:"recovery_point,omitempty"` // the latest time that its backups restore
 	AgentId       string                 `protobuf:"bytes,14,opt,name=agent_id,json=agentId,proto3" json:"agent_id,omitempty"`
-	MoveBlocked   bool                   `protobuf:"varint,15,opt,name=move_blocked,json=moveBlocked,proto3" json:"move_blocked,omitempty"` // its host is drained with move_data, and message says why it cannot leave
+	MoveBlocked   bool                   `protobuf:"varint,15,opt,name=move_blocked,json=moveBlocked,proto3" json:"move_blocked,omitempty"`       // its host is drained with move_data, and message says why it cannot leave
+	RetainedBytes int64                  `protobuf:"varint,16,opt,name=retained_bytes,json=retainedBytes,proto3" json:"retained_bytes,omitempty"` // the size of a retained volume
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2663,6 +2664,13 @@ func (x *Volume) GetMoveBlocked() bool {
 		return x.MoveBlocked
 	}
 	return false
+}
+
+func (x *Volume) GetRetainedBytes() int64 {
+	if x != nil {
+		return x.RetainedBytes
+	}
+	return 0
 }
 
 type ListServicesRequest struct {
@@ -4654,7 +4662,7 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1c\n" +
-	"\tpromotion\x18\x04 \x01(\tR\tpromotion\"\xeb\x03\n" +
+	"\tpromotion\x18\x04 \x01(\tR\tpromotion\"\x92\x04\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -4673,7 +4681,8 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"expires_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12A\n" +
 	"\x0erecovery_point\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\rrecoveryPoint\x12\x19\n" +
 	"\bagent_id\x18\x0e \x01(\tR\aagentId\x12!\n" +
-	"\fmove_blocked\x18\x0f \x01(\bR\vmoveBlocked\"\x80\x02\n" +
+	"\fmove_blocked\x18\x0f \x01(\bR\vmoveBlocked\x12%\n" +
+	"\x0eretained_bytes\x18\x10 \x01(\x03R\rretainedBytes\"\x80\x02\n" +
 	"\x13ListServicesRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12 \n" +
 	"\venvironment\x18\x02 \x01(\tR\venvironment\x12\x18\n" +

@@ -88,6 +88,7 @@ var below = map[string]source{
 	"var set VALUE":        free,
 	"volume --agent":       agents,
 	"volume --backup":      backups,
+	"volume --using":       words("backup", "current"),
 	"volume ID":            backups,
 
 	"image assign NAME:TAG":                images,

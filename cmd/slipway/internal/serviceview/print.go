@@ -110,6 +110,9 @@ func Volumes(env *cli.Env, volumes []*pb.Volume) error {
 	for _, v := range volumes {
 		note := v.GetMessage()
 		atRisk := "-"
+		if v.GetRetainedBytes() > 0 {
+			note += "; " + render.Size(float64(v.GetRetainedBytes()))
+		}
 		if v.GetExpiresAt() != nil {
 			note += "; kept until " + v.GetExpiresAt().AsTime().Format("2006-01-02 15:04 UTC")
 		}

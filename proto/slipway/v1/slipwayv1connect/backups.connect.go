@@ -85,7 +85,7 @@ type BackupServiceClient interface {
 	// DownloadBackup streams a backup's decrypted data, which is complete only if the stream ends without an error.
 	// It is for the tenant's admins.
 	DownloadBackup(context.Context, *v1.DownloadBackupRequest) (*connect.ServerStreamForClient[v1.DownloadBackupResponse], error)
-	// SetBackupQuota limits the size of a tenant's backups. It is for cluster administrators.
+	// SetBackupQuota limits the size of a tenant's backups or retained volumes. It is for cluster administrators.
 	SetBackupQuota(context.Context, *v1.SetBackupQuotaRequest) (*v1.SetBackupQuotaResponse, error)
 }
 
@@ -232,7 +232,7 @@ type BackupServiceHandler interface {
 	// DownloadBackup streams a backup's decrypted data, which is complete only if the stream ends without an error.
 	// It is for the tenant's admins.
 	DownloadBackup(context.Context, *v1.DownloadBackupRequest, *connect.ServerStream[v1.DownloadBackupResponse]) error
-	// SetBackupQuota limits the size of a tenant's backups. It is for cluster administrators.
+	// SetBackupQuota limits the size of a tenant's backups or retained volumes. It is for cluster administrators.
 	SetBackupQuota(context.Context, *v1.SetBackupQuotaRequest) (*v1.SetBackupQuotaResponse, error)
 }
 

@@ -91,16 +91,18 @@ func quotaCommand(env *cli.Env) *cobra.Command {
 		Args: cli.Exactly(1, "a tenant"),
 	}
 	limits := addLimitFlags(cmd.Flags())
-	backups := cmd.Flags().String("backups", "", "keep at most `SIZE` of backups in the bucket, such as 200Gi; 0 restores the default")
+	var data dataQuotas
+	cmd.Flags().StringVar(&data.retained, "retained", "", "keep at most `SIZE` of replaced volumes on the hosts; 0 restores the default")
+	cmd.Flags().StringVar(&data.backups, "backups", "", "keep at most `SIZE` of backups in the bucket, such as 200Gi; 0 restores the default")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		change := limits.changed("max-running", "cpu", "memory")
-		if limits.changed("backups") {
-			set, err := limits.setBackupQuota(cmd.Context(), env, args[0], *backups)
+		if limits.changed("backups", "retained") {
+			set, kept, err := limits.setDataQuotas(cmd.Context(), env, args[0], &data)
 			if err != nil {
 				return err
 			}
 			if !change && !limits.changed("max-queued", "images") {
-				return env.Print(set, args[0], env.Line("tenant %s can keep %s of backups", args[0], render.Size(float64(set.GetQuotaBytes()))))
+				return env.Print(set, args[0], env.Line("tenant %s can keep %s", args[0], kept))
 			}
 		}
 		if limits.changed("images") {

@@ -32,7 +32,8 @@ func backupCommand(env *cli.Env) *cobra.Command {
 		Use:   "backup ENV/SERVICE/NAME",
 		Short: "Back up a volume or a database now",
 		Long: `Back up a volume to the cluster's bucket, and wait for the result. The volume of a postgres or
-redis resource is ENV/SERVICE--RESOURCE/data. A volume keeps its last 10 manual backups.`,
+redis resource is ENV/SERVICE--RESOURCE/data. A volume keeps its last 10 manual backups.
+If no instance can run the dump, as after the service's removal, the backup copies the files.`,
 		Example: `  slipway volume backup prod/shop--db/data`,
 		Args:    oneVolume,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -103,6 +104,13 @@ func remarks(b *pb.Backup) string {
 	from := b.GetCoversFrom().AsTime().Add(time.Second) // the format cuts fractions off
 	if until := b.GetCoversUntil().AsTime(); until.After(from) {
 		notes = append(notes, "covers "+from.Format(time.RFC3339)+" to "+until.Format(time.RFC3339))
+	}
+	if b.GetAt() != nil {
+		notes = append(notes, "to "+b.GetAt().AsTime().Format(time.RFC3339))
+	}
+	discarded := b.GetDiscardedAfter()
+	if discarded != nil {
+		notes = append(notes, "has discarded writes after "+discarded.AsTime().Format(time.RFC3339))
 	}
 	return strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
 }

@@ -28,8 +28,9 @@ func restoreCommand(env *cli.Env) *cobra.Command {
 		Short: "Replace a volume's data by a backup",
 		Long: `Restore a backup into a new volume. Only when that is complete does it replace the volume,
 and the instance restarts. The replaced volume is kept for 7 days; see "slipway volume undo".
-If the volume's host is lost, the restore uses another. The command asks for confirmation
-unless you pass --yes.`,
+If the volume's host is lost, the restore uses another. The service need not be deployed.
+Without flags, the command restores the latest state of the volume's current data, and not what
+an earlier restore or undo has discarded. It asks for confirmation unless you pass --yes.`,
 		Example: `  slipway volume restore prod/shop--db/data
   slipway volume restore prod/shop--db/data --at 2026-03-14T09:25:00+01:00
   slipway volume restore prod/shop--db/data --backup 7k2mq9xw`,
@@ -52,6 +53,7 @@ unless you pass --yes.`,
 	cmd.Flags().StringVar(&req.Backup, "backup", "", "restore the backup with this `ID`, or the end of one (default: the most recent)")
 	cmd.Flags().StringVar(&at, "at", "", "restore a continuous backup to this RFC 3339 `TIME`")
 	cmd.Flags().BoolVar(&req.Latest, "latest", false, "restore a continuous backup to the end of its WAL (default true without --backup)")
+	cmd.Flags().StringVar(&req.Using, "using", "", "read the backup with the image and commands of this `SOURCE`: backup or current")
 	cmd.Flags().StringVar(&req.Agent, "agent", "", "restore on the host with this `NAME`")
 	cmd.Flags().BoolVar(&detach, "detach", false, "return as soon as the restore has started")
 	cmd.MarkFlagsMutuallyExclusive("at", "latest")
@@ -75,17 +77,26 @@ func restore(ctx context.Context, env *cli.Env, req *pb.StartRestoreRequest, det
 	if err != nil {
 		return err
 	}
+	if req.GetUsing() != "" {
+		err = checkUsing(ctx, env, backups, req.GetVolume())
+		if err != nil {
+			return err
+		}
+	}
 	source := "that of " + req.GetAt().AsTime().Format(time.RFC3339Nano)
 	if req.GetAt() == nil {
 		backup, err := chooseBackup(ctx, env, backups, req.GetVolume(), req.GetBackup())
 		if err != nil {
 			return err
 		}
-		req.Latest = req.GetLatest() || req.GetBackup() == ""
+		if req.GetBackup() == "" {
+			req.Latest = true
+			req.At = backup.GetDiscardedAfter()
+		}
 		req.Backup = backup.GetId()
 		taken := backup.GetStartedAt()
 		if req.GetLatest() {
-			taken = cmp.Or(backup.GetCoversUntil(), taken)
+			taken = cmp.Or(req.GetAt(), backup.GetCoversUntil(), taken)
 		}
 		source = fmt.Sprintf("backup %s of %s", backup.GetId(), taken.AsTime().Format("2006-01-02 15:04 UTC"))
 	} else if err := checkContinuous(ctx, env, backups, req.GetVolume()); err != nil {
@@ -100,6 +111,19 @@ func restore(ctx context.Context, env *cli.Env, req *pb.StartRestoreRequest, det
 	}
 	fmt.Fprintln(env.Err, "replacing the data by", source) // --yes skips the question that names it
 	return report(ctx, env, backups, res.GetRestore(), detach)
+}
+
+// checkUsing keeps the request from an older server, which would ignore the flag. Such a server has no quota of retained volumes.
+func checkUsing(ctx context.Context, env *cli.Env, backups client, volume string) error {
+	req, err := listRequest(env, volume)
+	if err != nil {
+		return err
+	}
+	res, err := backups.ListBackups(ctx, req)
+	if res.GetQuotaBytes() > 0 && res.GetRetainedQuotaBytes() == 0 {
+		return ci.Errorf(ci.Unsupported, "the coordinators are too old for --using; upgrade them")
+	}
+	return err
 }
 
 // checkContinuous also keeps the request from an older server, which would ignore the time.
@@ -139,6 +163,11 @@ func chooseBackup(ctx context.Context, env *cli.Env, backups client, volume, suf
 		return nil, cli.Usagef("%q matches several backups; give more of the ID", suffix)
 	}
 	slices.SortStableFunc(found, func(a, b *pb.Backup) int { return b.GetCoversUntil().AsTime().Compare(a.GetCoversUntil().AsTime()) })
+	latest := slices.IndexFunc(found, (*pb.Backup).GetLatest) // an older server marks none
+	if latest < 0 && suffix == "" && found[0].GetDiscardedAfter() != nil {
+		return nil, cli.Usagef("all backups have data that a restore or an undo has discarded, so choose with --backup; the newest is %s", found[0].GetId())
+	}
+	found = found[max(latest, 0):]
 	// The newest backup of a volume that has started empty, as after a loss, is rarely the one that is meant.
 	origin := func(b *pb.Backup) string { return cmp.Or(b.GetOrigin(), b.GetVolumeId()) }
 	earlier := slices.IndexFunc(found, func(b *pb.Backup) bool { return origin(b) != origin(found[0]) })

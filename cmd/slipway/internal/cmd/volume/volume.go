@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/previewview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/serviceview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -43,7 +44,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 }
 
 func removeCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	return previewview.WithDryRun(&cobra.Command{
 		Use:     "rm ENV/SERVICE/NAME",
 		Aliases: []string{"remove"},
 		Short:   "Permanently delete a volume and its data",
@@ -62,16 +63,19 @@ The command asks for confirmation unless you pass --yes.`,
 			if err != nil {
 				return err
 			}
-			if err := env.Confirm(cmd.Context(), "permanently delete the data in volume "+args[0]); err != nil {
+			req := &pb.RemoveVolumeRequest{Environment: parts[0], Service: parts[1], Name: parts[2], Tenant: env.Tenant, Confirm: args[0]}
+			change := &pb.PreviewChangeRequest{Change: &pb.PreviewChangeRequest_RemoveVolume{RemoveVolume: req}}
+			if previewview.DryRun(cmd) {
+				return previewview.Print(cmd, env, change)
+			}
+			if err := previewview.Confirm(cmd, env, change, "permanently delete the data in volume "+args[0]); err != nil {
 				return err
 			}
-			res, err := hosting.RemoveVolume(cmd.Context(), &pb.RemoveVolumeRequest{
-				Environment: parts[0], Service: parts[1], Name: parts[2], Tenant: env.Tenant, Confirm: args[0],
-			})
+			res, err := hosting.RemoveVolume(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
 			return env.Print(res, args[0], env.Line("deleting volume %s", args[0]))
 		},
-	}
+	})
 }

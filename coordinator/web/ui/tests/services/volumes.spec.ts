@@ -29,5 +29,7 @@ test("a member restores a verified backup and swaps the volume back", async ({ p
   await button(page, "Swap back…").click();
   await submitDialog(page, "Swap back");
   await expect(volumes).toContainText("Replaced by an undo");
+  await expect(page.getByRole("row", { name: ", latest" })).toHaveCount(1);
+  await expect(page.getByRole("region", { name: "Backups", exact: true })).toContainText("its retained volumes");
   await checkAppearance(page, "light-desktop-data");
 });

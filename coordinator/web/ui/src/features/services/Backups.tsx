@@ -17,6 +17,8 @@ import { BackupState } from "./Parts";
 
 const listed = 20;
 
+const share = (used: bigint, quota: bigint) => `${bytes(Number(used))} of ${bytes(Number(quota))}`;
+
 interface BackupsProps extends Pick<SectionProps, "target"> {
   tenant: string;
   volumes: string[];
@@ -35,7 +37,9 @@ export function Backups({ target: { service, environment }, tenant, volumes, sch
   const backUp = (volume: string) => report(act(BackupService.method.startBackup, { volume }), `Backing up ${volume}`);
   const verify = ({ volume, id }: Backup) =>
     report(act(VolumeService.method.verifyBackup, { volume, backup: id }), "Started a trial restore");
-  const usage = data?.quotaBytes ? `The tenant's backups use ${bytes(Number(data.usedBytes))} of ${bytes(Number(data.quotaBytes))}.` : "";
+  const usage = data?.quotaBytes
+    ? `The tenant's backups use ${share(data.usedBytes, data.quotaBytes)}, and its retained volumes ${share(data.retainedBytes, data.retainedQuotaBytes)}.`
+    : "";
   return (
     <>
       <Card title="Backups" lead={usage}>
@@ -78,7 +82,7 @@ export function Backups({ target: { service, environment }, tenant, volumes, sch
                 ),
               },
               { title: "Volume", cell: ({ volume }) => <span className="numeric">{volume}</span> },
-              { title: "Kind", cell: ({ kind }) => (kind === "verify" ? "Trial restore" : words(kind)) },
+              { title: "Kind", cell: (backup) => <Kind backup={backup} /> },
               {
                 title: "State",
                 cell: ({ state, error, stage, verifyError, warning }) => (
@@ -107,7 +111,13 @@ export function Backups({ target: { service, environment }, tenant, volumes, sch
   );
 }
 
-function RestoreDialog({ backup: { id, volume, format, coversFrom, coversUntil }, onClose }: { backup: Backup; onClose: () => void }) {
+function Kind({ backup: { kind, latest, discardedAfter } }: { backup: Backup }) {
+  const notes = [latest && "latest", discardedAfter && "has discarded writes"].filter(Boolean);
+  return [kind === "verify" ? "Trial restore" : words(kind), ...notes].join(", ");
+}
+
+function RestoreDialog({ backup, onClose }: { backup: Backup; onClose: () => void }) {
+  const { id, volume, format, coversFrom, coversUntil, discardedAfter } = backup;
   const continuous = format === "postgres-base";
   const restore = (time: string, confirm: string) => {
     const at = time ? timestampFromDate(new Date(time)) : undefined;
@@ -133,6 +143,12 @@ function RestoreDialog({ backup: { id, volume, format, coversFrom, coversUntil }
       ) : (
         <p>
           The backup was taken at <ExactTime at={coversFrom} />.
+        </p>
+      )}
+      {discardedAfter && (
+        <p>
+          An earlier restore or undo has discarded its writes after <ExactTime at={discardedAfter} />. Restoring a later time brings them
+          back.
         </p>
       )}
       <Input name="confirm" label="Volume" hint={`Type ${volume} to confirm.`} required autoFocus autoComplete="off" />

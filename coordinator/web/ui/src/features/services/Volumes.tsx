@@ -10,7 +10,7 @@ import { Card } from "@/components/Layout";
 import { Badge } from "@/components/Status";
 import { Table } from "@/components/Table";
 import { Elapsed, ExactTime } from "@/components/Time";
-import { words } from "@/lib/format";
+import { bytes, words } from "@/lib/format";
 import type { SectionProps } from "./EnvironmentTab";
 import { Outcome } from "./Outcome";
 
@@ -60,6 +60,7 @@ export function Volumes({ target: { service, environment }, tenant }: Pick<Secti
           { title: "State", cell: ({ state, message }) => <Outcome badge={<Badge>{words(state)}</Badge>} error={message} /> },
           { title: "Agent", cell: ({ agent }) => agent },
           { title: "At risk", cell: (volume) => <AtRisk volume={volume} /> },
+          { title: "Retained size", cell: ({ retainedBytes }) => retainedBytes > 0 && bytes(Number(retainedBytes)) },
           { title: "Kept until", cell: ({ expiresAt }) => <ExactTime at={expiresAt} /> },
           operate && { cell: (volume) => volume.state === "retained" && <Button onClick={() => undo(pathOf(volume))}>Swap back…</Button> },
         ]}
