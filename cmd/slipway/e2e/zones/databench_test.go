@@ -17,7 +17,8 @@ import (
 
 var (
 	dataMiB    = flag.Int("data.mib", 100, "the size of the database in TestE2EDataUnderPgbench")
-	dataRounds = flag.Int("data.rounds", 3, "how often it measures each figure")
+	dataRounds = flag.Int("data.rounds", 3, "how often it measures each interruption")
+	dataPairs  = flag.Int("data.pairs", 7, "how often it measures the throughput with and without a backup")
 )
 
 // TestE2EDataUnderPgbench is `make bench-data`. pgbench runs in the service's container, with four clients and no rate limit.
@@ -28,18 +29,22 @@ func TestE2EDataUnderPgbench(t *testing.T) {
 	l.shell(t, "web--db", fmt.Sprint("pgbench -qi -I dtGvp -s ", (*dataMiB+7)/15))
 	fmt.Println("database:", l.sql(t, "SELECT pg_size_pretty(pg_database_size('postgres'))"))
 
-	plain := l.throughputs(t)
 	own, _ := l.hostsOf(t, "web--db")
 	idle := residentMiB(t, own, "VmRSS")
-	l.backup = "continuous"
-	if err := l.deploy(); err != nil {
-		t.Fatal(err)
+	// The order alternates, so that a drift of the machine or the database favors neither. The last run has a backup.
+	rates := map[string][]float64{}
+	var ratios []float64
+	for round := range *dataPairs {
+		order := []string{"none", "continuous"}
+		if (*dataPairs-round)%2 == 0 {
+			slices.Reverse(order)
+		}
+		for _, backup := range order {
+			rates[backup] = append(rates[backup], l.throughput(t, backup))
+		}
+		ratios = append(ratios, rates["continuous"][round]/rates["none"][round])
 	}
-	l.awaitService(t, "web", "has verified backups", func(s *pb.Service) bool {
-		return !slices.ContainsFunc(s.GetData().GetBackups(), func(b *pb.BackupSchedule) bool { return b.GetLastVerified() == nil })
-	})
-	continuous := l.throughputs(t)
-	fmt.Printf("transactions a second: %.0f with continuous backup, %.0f without: %.2fx\n", continuous, plain, median(continuous)/median(plain))
+	fmt.Printf("transactions a second: %.0f with continuous backup, %.0f without: %.2fx\n", rates["continuous"], rates["none"], median(ratios))
 	fmt.Printf("agent: %.0f MiB before, at most %.0f MiB with it\n", idle, residentMiB(t, own, "VmHWM"))
 
 	l.shell(t, "web", `(while :; do pgbench -n -c 4 -T 9999 "$DB_URL" || sleep 0.05; done) >/dev/null 2>&1 </dev/null &`)
@@ -63,12 +68,24 @@ func TestE2EDataUnderPgbench(t *testing.T) {
 	}
 }
 
-func (l *ledger) throughputs(t *testing.T) (rates []float64) {
-	for range *dataRounds {
-		l.sql(t, "CHECKPOINT")
-		rates = append(rates, number(t, l.shell(t, "web", `pgbench -n -c 4 -T 10 "$DB_URL" | awk '$1 == "tps" { print $3 }'`)))
+// throughput measures once no base backup or trial restore runs.
+func (l *ledger) throughput(t *testing.T, backup string) float64 {
+	if l.backup != backup {
+		l.backup = backup
+		if err := l.deploy(); err != nil {
+			t.Fatal(err)
+		}
 	}
-	return rates
+	if backup == "none" {
+		until(t, "the archive is closed", func() bool { return l.sql(t, "SELECT count(*) FROM pg_replication_slots") == "0" })
+	} else {
+		l.awaitArchive(t)
+	}
+	l.awaitService(t, "web", "has verified backups", func(s *pb.Service) bool {
+		return !slices.ContainsFunc(s.GetData().GetBackups(), func(b *pb.BackupSchedule) bool { return b.GetLastVerified() == nil })
+	})
+	l.sql(t, "CHECKPOINT")
+	return number(t, l.shell(t, "web", `pgbench -n -c 4 -T 10 "$DB_URL" | awk '$1 == "tps" { print $3 }'`))
 }
 
 // interruption returns the longest time between two transactions around a command.

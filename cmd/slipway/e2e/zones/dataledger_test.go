@@ -65,7 +65,12 @@ type write struct {
 
 // startLedger calls prepare, which may be nil, for each host before its agent starts.
 func startLedger(t *testing.T, backup string, prepare func(*serviceHost)) *ledger {
-	l := &ledger{hostingFleet: startEngines(t, "data", postgres18Image), image: postgresImage, backup: backup}
+	return startLedgerIn(t, backup, prepare, "a", "b")
+}
+
+// startLedgerIn is startLedger with a host in each of the zones.
+func startLedgerIn(t *testing.T, backup string, prepare func(*serviceHost), zones ...string) *ledger {
+	l := &ledger{hostingFleet: startEnginesIn(t, "data", postgres18Image, zones...), image: postgresImage, backup: backup}
 	var loading errgroup.Group
 	for _, h := range l.hosts {
 		h.awaitEngine(t)
