@@ -82,7 +82,7 @@ func describeDependents(v *state.View, k service.Key, list []pipeline.Dependent,
 		}
 		line := fmt.Sprintf("%s depends on %s, which this release of %s lacks", name, strings.Join(lost[d.Key], ", "), k.Service)
 		if len(lost[d.Key]) == 0 {
-			line = fmt.Sprintf("%s depends on changes of %s, and Slipway cannot read whether this release has them", name, k.Service)
+			line = fmt.Sprintf("%s may depend on a change that this release of %s lacks: a repository cannot be read", name, k.Service)
 		}
 		lines = append(lines, line)
 	}

@@ -22,7 +22,7 @@ func TestDependentsHideOtherTenants(t *testing.T) {
 	want := []string{
 		"service orders depends on acme/api#7 (for acme/orders#1), acme/api#8 (for acme/orders#2), which this release of api lacks",
 		"a service of another tenant depends on acme/api#7, which this release of api lacks",
-		"a service of another tenant depends on changes of api, and Slipway cannot read whether this release has them",
+		"a service of another tenant may depend on a change that this release of api lacks: a repository cannot be read",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

@@ -75,12 +75,22 @@ func onlyWarnings(d *state.DependentPull) bool {
 }
 
 // hostedKey matches the ci.LinkKey of a repository on a forge.
-var hostedKey = regexp.MustCompile(`^[^/]+#[0-9]+`)
+var hostedKey = regexp.MustCompile(`^([^/]+)#([0-9]+)`)
+
+// repositoryOf returns the forge and the ID of a release's repository, also after an unlinking. They are zero for plain git.
+func repositoryOf(release *service.Release) *ci.Repo {
+	m := hostedKey.FindStringSubmatch(string(release.Link))
+	if m == nil {
+		return &ci.Repo{}
+	}
+	id, _ := strconv.ParseInt(m[2], 10, 64) // the key was formatted from one
+	return &ci.Repo{Forge: m[1], ForgeID: id}
+}
 
 // recordsIncomplete says why the release may have pull requests that the state does not know, or returns "". link may be nil.
 func (r dependencyReader) recordsIncomplete(ctx context.Context, link *ci.Repo) string {
 	if link == nil {
-		plainGit := r.release.Link != "" && !hostedKey.MatchString(string(r.release.Link))
+		plainGit := r.release.Link != "" && repositoryOf(r.release).Forge == ""
 		if plainGit {
 			return ""
 		}

@@ -39,10 +39,7 @@ type need struct {
 
 // needs returns what the pull requests of the reader's repository depend on.
 func (r dependencyReader) needs() (list []need) {
-	link := releaseLink(r.v, r.release)
-	if link == nil {
-		return nil
-	}
+	link := cmp.Or(releaseLink(r.v, r.release), repositoryOf(r.release))
 	for _, d := range r.graph.Dependents(link) {
 		for _, on := range r.graph.Closure(d.Pull)[1:] {
 			list = append(list, need{d, on})
@@ -81,8 +78,15 @@ func (s *Service) Dependents(ctx context.Context, v *state.View, k service.Key, 
 	return list
 }
 
+func errUnlinked(release *service.Release) error {
+	return ci.Errorf(ci.NotFound, "the repository of service %s is no longer linked", release.Service)
+}
+
 // uses reports whether the reader's release has a pull request.
 func (r dependencyReader) uses(ctx context.Context, d *state.DependentPull) (bool, error) {
+	if unlinked(r.v, r.release) {
+		return false, errUnlinked(r.release)
+	}
 	found, err := r.ships(ctx, releaseLink(r.v, r.release), "", d)
 	return found >= presence.Partial, err
 }
@@ -90,8 +94,8 @@ func (r dependencyReader) uses(ctx context.Context, d *state.DependentPull) (boo
 // provided tracks a pull request in the link of a release. It returns nil unless it is merged there and changes that service.
 func (r dependencyReader) provided(ctx context.Context, id state.PullID, release *service.Release) (*trackedPull, error) {
 	link := releaseLink(r.v, release)
-	if link == nil && release != nil && hostedKey.FindString(string(release.Link)) == fmt.Sprint(id.Forge, "#", id.ForgeID) {
-		return nil, ci.Errorf(ci.NotFound, "the repository of service %s is no longer linked", release.Service)
+	if link == nil && release != nil && state.PullOf(repositoryOf(release), id.Number) == id {
+		return nil, errUnlinked(release)
 	}
 	if link == nil || state.PullOf(link, id.Number) != id {
 		return nil, nil

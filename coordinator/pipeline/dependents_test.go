@@ -192,13 +192,17 @@ func TestLostDependencyIsNamedAndRecorded(t *testing.T) {
 
 func TestRollbackWithoutALinkNamesPossibleDependents(t *testing.T) {
 	t.Parallel()
-	b := newTeamBed(t)
-	first := serving(b.view(), stockProd).ID
-	b.release("stock", b.merge(b.open("stock")))
-	b.release("web", b.merge(b.open("web", 1)))
-	b.must(&state.UnlinkRepo{ID: "stock"})
-	got := b.Dependents(t.Context(), b.view(), stockProd, first)
-	if len(got) != 1 || !got[0].Unknown {
-		t.Errorf("the dependents are %+v", got)
+	for name, link := range map[string]ci.RepoID{"its own": "stock", "the dependent's": "web"} {
+		t.Run(name, func(t *testing.T) {
+			b := newTeamBed(t)
+			first := serving(b.view(), stockProd).ID
+			b.release("stock", b.merge(b.open("stock")))
+			b.release("web", b.merge(b.open("web", 1)))
+			b.must(&state.UnlinkRepo{ID: link})
+			got := b.Dependents(t.Context(), b.view(), stockProd, first)
+			if len(got) != 1 || !got[0].Unknown {
+				t.Errorf("the dependents are %+v", got)
+			}
+		})
 	}
 }

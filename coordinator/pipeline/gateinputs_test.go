@@ -215,7 +215,6 @@ func TestUnreadableAuthorsAreWaivedOnlyForTheTenantsRules(t *testing.T) {
 			b.policy(tt.policy)
 			b.ship(nil)
 			b.must(&state.UnlinkRepo{ID: link})
-			b.elect()
 			b.check(b.approve("eve", b.last(prod)))
 			b.expect(prod, "nothing", "r1 waiting")
 			p := b.ask("bob", Request{Key: prod, Via: promotion.ViaPromote, WaiveUnreadable: true, Note: "archived"})
@@ -234,4 +233,13 @@ func TestUnreadableServiceFileRefusesTheFirstDeployment(t *testing.T) {
 	release := b.deploy(beta, "service: api\ndeploy: {port: 80}\n", imageOf("1")).Release
 	_, err := b.Request(t.Context(), Request{Key: prod, Via: promotion.ViaDeploy, Release: release, Actor: person("bob")})
 	b.refuses(err, "has approval rules for service api")
+}
+
+func TestApprovalOfARemovedUserSaysWhyItDoesNotCount(t *testing.T) {
+	t.Parallel()
+	b := newTeamBed(t)
+	id := approvedBy("eve")(b).ID
+	b.must(&state.RemoveUser{User: "eve"})
+	p := b.view().Promotion(id)
+	b.contains(NotCounted(b.view(), p.Tenant, p.Decision.Revision, p.Approvals[0], b.now), "eve is no longer a member")
 }

@@ -22,6 +22,9 @@ func (d decider) shipped(k service.Key, release string) changes {
 	if r == nil {
 		return c
 	}
+	if unlinked(d.v, r) { // the commits may be cached, but the contributors of their pull requests need the link
+		c.unread = "the repository is no longer linked"
+	}
 	before := cmp.Or(serving(d.v, k), &service.Release{})
 	if c.truncated {
 		d.addReleased(&c, before, r)

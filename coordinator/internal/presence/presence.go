@@ -355,6 +355,13 @@ func (p *Patch) undoneByHand(ctx context.Context, r Repo, arrival, commit string
 	if m.removed > 0 { // the former lines are back, or were back
 		return m.none() || then.none(), nil
 	}
+	earlier, err := p.matchAt(ctx, r, before)
+	if err != nil {
+		return false, err
+	}
+	if !earlier.some() { // the lines were gone before they arrived, as with the squash of a side branch
+		before, after = p.fork, arrival
+	}
 	changed, err := r.Changes(ctx, before, after)
 	if err != nil || changed.Incomplete || len(changed.Paths) > 2*maxFiles {
 		return false, err

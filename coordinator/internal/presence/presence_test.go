@@ -93,6 +93,8 @@ func TestIn(t *testing.T) {
 		{"a part removed by hand", adds, merge + "rm new; commit Tidy", Edited},
 		{"renamed", adds, merge + "mv code code2; mv new new2; commit Move", Edited},
 		{"rewritten", adds, merge + "seq 10 >code; echo better >new; commit Rewrite", Edited},
+		{"rewritten before it arrives", adds, merge + "seq 10 >code; echo better >new; git commit -a --amend", Edited},
+		{"dropped before it arrives", adds, "git merge -s ours topic", Reverted},
 		{"squashed locally", adds, squash, Present},
 		{"squashed and edited", adds, squash + "echo better >new; commit Edit", Edited},
 		{"squashed and rewritten", replaces, squash + "echo v3 >version; commit Again", Edited},
