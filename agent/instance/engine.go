@@ -278,6 +278,9 @@ func setCommand(cfg *container.Config, a *service.Assignment, img *image.Inspect
 	command, args := a.Config.Command, a.Config.Args
 	if a.Task && a.Process == "" {
 		command, args = a.Config.Before, nil
+		if a.Config.Update.BeforeArgs {
+			command, args = nil, a.Config.Before
+		}
 	}
 	if isDatabase(a, service.Redis) {
 		command = dbscript.RedisStart.Command(strconv.FormatInt(a.Config.Resources.Memory, 10))

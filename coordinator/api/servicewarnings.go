@@ -121,9 +121,9 @@ func (w *serviceWarnings) volumes(v *state.View, d *service.Deployment) {
 		}
 	}
 	w.movedVolumes(v, d)
-	if len(mounts) > 0 && len(d.Config.Before) > 0 {
+	if len(mounts) > 0 && d.Config.HasBefore() && !d.Config.Update.BeforeVolumes {
 		w.add("before_without_volumes", "the `before` command runs without volumes, so it neither sees nor changes the data in %s; "+
-			"migrate that data in `command`", mounts[0].Path)
+			"set `before.volumes: true`, or migrate that data in `command`", mounts[0].Path)
 	}
 }
 

@@ -17,6 +17,21 @@ func (r *rollout) dataReady() bool {
 	return why == ""
 }
 
+func (p *planner) mountsVolumes(in *service.Instance) bool {
+	return state.MountsVolumes(p.deployment(in.Deployment), in)
+}
+
+// migratesVolumes reports whether the `before` command has the volumes now, so that no replica may run.
+func (r *rollout) migratesVolumes() bool {
+	return r.phase == service.PhaseMigrating && r.target.Config.Update.BeforeVolumes
+}
+
+// stopReplicas stops the replicas for a `before` command with volumes, and reports whether all have ended.
+func (r *rollout) stopReplicas() bool {
+	r.stop(r.selectInstances(running)...)
+	return count(r.instances, func(in *service.Instance) bool { return r.lingers(in, r.target) }) == 0
+}
+
 // releaseVolumes stops the replicas while something else needs their volumes. A rollout waits meanwhile.
 func (p *planner) releaseVolumes(reason string) {
 	p.op.Waiting = reason

@@ -58,7 +58,7 @@ func (p *planner) volumesExist(d *service.Deployment) bool {
 // place adds an instance or task of d on the best host. It returns nil and sets
 // the reason to wait if there is none.
 func (p *planner) place(d *service.Deployment, want service.Want, task bool) *service.Instance {
-	if task {
+	if task && !d.Config.Update.BeforeVolumes {
 		return p.placeWith(d, want, task, nil)
 	}
 	return p.placeWith(d, want, task, d.Config.Volumes)

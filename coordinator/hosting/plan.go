@@ -275,7 +275,7 @@ func (p *planner) lost(in *service.Instance) bool {
 
 // displaced reports whether an instance should move to another host. One with a volume never does.
 func (p *planner) displaced(in *service.Instance) bool {
-	if !in.Task && in.Process == "" && len(p.deployment(in.Deployment).Config.Volumes) > 0 {
+	if p.mountsVolumes(in) {
 		return false
 	}
 	a := p.View.Agent(in.Agent)
@@ -288,7 +288,7 @@ func (p *planner) lingers(in *service.Instance, d *service.Deployment) bool {
 	if in.Want == service.WantKeep || in.Standby {
 		p.stop(in)
 	}
-	if in.Want != service.WantStop || in.Task {
+	if in.Want != service.WantStop || (in.Task && !p.mountsVolumes(in)) {
 		return false
 	}
 	if p.View.Agent(in.Agent).Away() && p.volumesLeft(in.Agent, d) {

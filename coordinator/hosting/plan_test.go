@@ -37,6 +37,33 @@ func TestRolloutKeepsEveryReplicaServing(t *testing.T) {
 	}
 }
 
+func TestBeforeHasTheVolumesAlone(t *testing.T) {
+	w := newWorld(t, "x", "y")
+	c := withVolume(config(1))
+	c.Before = []string{"migrate"}
+	c.Update.BeforeVolumes = true
+	c.Update.BeforeUser = "root"
+	w.behave = func(a *service.Assignment, s service.Status) (service.Status, bool) {
+		if len(a.Volumes) != 1 || (a.Config.User == "root") != a.Task {
+			t.Fatalf("wrong volumes or user: %+v", a)
+		}
+		for _, in := range instancesOf(w, api) {
+			mayRun := running(in) || in.HealthySince != 0
+			if in.Agent != w.view().Volume(api, "data").Agent || (a.Task && mayRun) {
+				t.Fatalf("instance %+v runs beside %+v", in, a)
+			}
+		}
+		return s, false
+	}
+	w.deploy("v1", c)
+	w.deploy("v2", c)
+	w.deploy("badmigration", c)
+	w.wantServing("v2")
+	if got := fmt.Sprint(w.tasks); got != "map[badmigration:1 v1:1 v2:1]" {
+		t.Errorf("migrations: %s", got)
+	}
+}
+
 func instancesOf(w *world, k service.Key) (list []*service.Instance) {
 	for _, in := range w.view().Service(k).Instances {
 		list = append(list, &in)
@@ -194,13 +221,15 @@ func randomHistory(t *testing.T, random *rand.Rand) {
 		if stateful {
 			c = withVolume(c)
 			c.Replicas = 1
+			c.Update.BeforeVolumes = random.IntN(2) == 0
 		}
 		return service.Settings{Config: c}
 	}
 	w.finish(w.request(api, "first", settings()))
 	w.check = func() {
 		live := count(instancesOf(w, api), func(in *service.Instance) bool {
-			return !in.Task && in.Holds() && (in.Want == service.WantRun || in.HealthySince != 0)
+			mounts := state.MountsVolumes(w.view().Deployment(api, in.Deployment), in)
+			return mounts && in.Holds() && (in.Want == service.WantRun || in.HealthySince != 0)
 		})
 		if stateful && (live > 1 || len(w.view().Volumes()) != 1) {
 			t.Fatalf("the volume is used twice: %+v", w.view().Service(api))

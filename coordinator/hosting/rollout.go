@@ -64,7 +64,7 @@ func (p *planner) rollOut(current, target *service.Deployment) {
 			r.enter(service.PhaseSucceeded)
 			return
 		}
-	} else if current != nil && len(p.newer()) == 0 {
+	} else if current != nil && len(p.newer()) == 0 && !r.migratesVolumes() {
 		p.converge(current, service.MaxReplicas, target)
 		p.keepStandby(current)
 	}
@@ -123,7 +123,7 @@ func (r *rollout) peersReady() bool {
 
 // migrate runs Config.Before, and reports whether it has completed.
 func (r *rollout) migrate() bool {
-	if len(r.target.Config.Before) == 0 || r.target.Kind != service.KindDeploy {
+	if !r.target.Config.HasBefore() || r.target.Kind != service.KindDeploy {
 		return true
 	}
 	tasks := r.own(func(in *service.Instance) bool { return in.Task })
@@ -136,6 +136,9 @@ func (r *rollout) migrate() bool {
 	}
 	if slices.ContainsFunc(r.instances, func(in *service.Instance) bool { return in.Task && !r.lost(in) }) {
 		r.op.Waiting = "the `before` command of an earlier deployment is still stopping"
+		return false
+	}
+	if r.migratesVolumes() && !r.stopReplicas() {
 		return false
 	}
 	r.place(r.target, service.WantRun, true)

@@ -72,6 +72,9 @@ func (v *View) assignmentOf(agent *ci.Agent, d *service.Deployment, r *service.R
 		Env: v.releaseEnv(d, r), Credentials: len(d.Secrets) > 0, Restricted: true,
 	}
 	a.Env["SLIPWAY_INSTANCE"] = string(in.ID)
+	if in.Task {
+		a.Config.User = cmp.Or(a.Config.Update.BeforeUser, a.Config.User)
+	}
 	a.NeedsEgress = EgressOf(v, d.Key) != nil
 	describeProcess(v, &a, r, in)
 	DataOf(v).attach(&a, d)
@@ -96,12 +99,19 @@ func (v *View) assignmentOf(agent *ci.Agent, d *service.Deployment, r *service.R
 	return a
 }
 
-// mountsOf returns the volumes of a replica, or of a one-off command that has asked for them.
+// MountsVolumes reports whether an instance of a deployment is a replica or a `before` command with volumes.
+func MountsVolumes(d *service.Deployment, in *service.Instance) bool {
+	if d == nil || in.Process != "" || len(d.Config.Volumes) == 0 {
+		return false
+	}
+	return !in.Task || d.Config.Update.BeforeVolumes
+}
+
+// mountsOf returns the volumes of a replica, or of a `before` or one-off command that has asked for them.
 func (d Data) mountsOf(dep *service.Deployment, in *service.Instance) []service.Mount {
-	replica := !in.Task && in.Process == ""
 	repairs := in.Process == service.OneOff && slices.ContainsFunc(JobsOf(d.v).Get(dep.Key, service.OneOff).Runs,
 		func(run service.JobRun) bool { return run.Instance == in.ID && run.Volumes })
-	if replica || repairs {
+	if MountsVolumes(dep, in) || repairs {
 		return dep.Config.Volumes
 	}
 	return nil

@@ -164,6 +164,9 @@ type Config struct {
 	Stacks []StackRequest `json:",omitempty" level:"4"`
 }
 
+// HasBefore reports whether a command runs before each rollout.
+func (c *Config) HasBefore() bool { return len(c.Before) > 0 || c.Update.BeforeArgs }
+
 // Exclusive reports whether an old instance must stop before its replacement starts.
 func (c *Config) Exclusive() bool { return c.Update.StopFirst || len(c.Volumes) > 0 }
 
@@ -181,6 +184,9 @@ func (c *Config) Requires() []ci.Capability {
 	}
 	if slices.ContainsFunc(c.Backups, func(p BackupPolicy) bool { return p.Continuous }) {
 		need = append(need, ci.CapDataCare)
+	}
+	if c.Update.BeforeArgs || c.Update.BeforeVolumes || c.Update.BeforeUser != "" {
+		need = append(need, ci.CapBeforeOptions)
 	}
 	if c.usesProcessKeys() {
 		need = append(need, ci.CapProcesses)
@@ -273,6 +279,12 @@ type Update struct {
 	CanaryWait time.Duration `json:",omitempty"`
 	// BeforeTimeout bounds Config.Before.
 	BeforeTimeout time.Duration
+	// BeforeArgs passes Config.Before to the image's entrypoint. If Config.Before is empty, the image's own command runs.
+	BeforeArgs bool `json:",omitempty" level:"6"`
+	// BeforeUser replaces Config.User for Config.Before.
+	BeforeUser string `json:",omitempty" level:"6"`
+	// BeforeVolumes gives Config.Before the volumes, for which the old instance stops first.
+	BeforeVolumes bool `json:",omitempty" level:"6"`
 	// MaxErrorRate, if set, rolls back a canary with a higher share of errors.
 	MaxErrorRate Rate `json:",omitempty" level:"4"`
 	// ContinueIfUnknown lets a rollout continue when the canary's error rate is unknown.

@@ -27,7 +27,7 @@ var (
 		},
 	}
 	limitKeys  = keySet{what: "the resources of a service", known: words(`cpu memory`)}
-	beforeKeys = keySet{what: "before", known: words(`command timeout`)}
+	beforeKeys = keySet{what: "before", known: words(`command args user volumes timeout`)}
 	updateKeys = keySet{
 		what: "update", known: words(`order max_parallel canary canary_wait max_error_rate if_unknown`),
 		hints: map[string]string{"parallelism": "did you mean max_parallel?"},
@@ -62,7 +62,7 @@ func (r *serviceReader) config(m *mapping, d *draft) {
 		case "args", "workdir", "files":
 			processReader{r}.container(key, v, c)
 		case "before":
-			r.before(v, c)
+			r.before(v, d)
 		case "user":
 			c.User, _ = r.brief(v, key, MaxName)
 		case "env":
@@ -173,22 +173,44 @@ func (r *serviceReader) wait(m *mapping, key string, least time.Duration, to *ti
 	}
 }
 
-func (r *serviceReader) before(n *yaml.Node, c *service.Config) {
+func (r *serviceReader) before(n *yaml.Node, d *draft) {
+	c := &d.Config
+	u := &c.Update
 	if isNone(n) {
 		c.Before = nil
+		u.BeforeArgs = false
+		u.BeforeUser = ""
+		u.BeforeVolumes = false
 		return
 	}
 	if n.Kind != yaml.MappingNode {
 		c.Before = r.commandLine(n, "before")
+		u.BeforeArgs = false
 		return
 	}
 	m := r.mapping(n, beforeKeys)
-	if v := m.at("command"); v != nil {
-		c.Before = r.commandLine(v, "before")
-	} else if c.Before == nil && m.keys["command"] == nil {
+	command := m.at("command")
+	args := m.at("args")
+	switch {
+	case command != nil && args != nil:
+		r.errorf(args, codeValue, "append the arguments to command", "before cannot have both command and args")
+	case command != nil:
+		c.Before = r.commandLine(command, "before")
+		u.BeforeArgs = false
+	case args != nil:
+		c.Before = processReader{r}.args(args)
+		u.BeforeArgs = true
+	case !c.HasBefore() && m.keys["command"] == nil:
 		r.errorf(n, codeMissing, "", "before has no command")
 	}
-	r.wait(m, "timeout", time.Second, &c.Update.BeforeTimeout)
+	if v := m.at("user"); v != nil {
+		u.BeforeUser, _ = r.brief(v, "user", MaxName)
+	}
+	if v := m.at("volumes"); v != nil {
+		u.BeforeVolumes, _ = r.boolean(v, "volumes")
+		d.mark("before.volumes", v)
+	}
+	r.wait(m, "timeout", time.Second, &u.BeforeTimeout)
 }
 
 // claimVariable lets a variable replace one of deploy, whether that is in env or in secrets.

@@ -346,6 +346,10 @@ func (r *serviceReader) settleUpdate(d *draft) {
 	case u.Canary > c.Replicas && d.own("update.canary") && d.has("replicas"):
 		r.errorf(d.blame("update.canary"), codeValue, "", "canary (%d) cannot exceed replicas (%d)", u.Canary, c.Replicas)
 	}
+	if u.BeforeVolumes && len(c.Volumes) == 0 && !d.invalid["volumes"] {
+		r.errorf(d.blame("before.volumes", "volumes"), codeValue, "add a volume, or set before.volumes to false",
+			"before asks for the volumes, but the service has none")
+	}
 	u.StopFirst = u.StopFirst || len(c.Volumes) > 0
 	if u.Canary = min(u.Canary, c.Replicas); u.Canary == 0 {
 		u.CanaryWait = 0

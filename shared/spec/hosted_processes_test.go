@@ -15,6 +15,9 @@ func init() {
 	const job = "\njobs: { a: { command: x, "
 	serviceSpellings = append(serviceSpellings, [][2]string{
 		{`args: "--name 'a b'"`, `args: [--name, a b]`},
+		{`before: { args: a b, user: root, volumes: false }`, `before: { args: [a, b], user: root }`},
+		{"before: { args: [] }\nenvironments: { e: { before: x } }", "before: x"},
+		{"before: { args: [], user: a, volumes: true }, volumes: [a:/a]\nenvironments: { e: { before: none } }", "volumes: [a:/a]"},
 		{`workdir: /a/b/`, `workdir: /a/b`},
 		{`files: { /a//b: ./c }`, `files: { /a/b: c }`},
 		{`env: { A: "x${{secrets.a}}" }`, `env: ["A=x${{ secrets.a }}"]`},
@@ -36,6 +39,8 @@ func init() {
 	for keys, want := range map[string]string{
 		`args: "$PORT"`:                                          "no shell reads it",
 		`command: "a && b", args: [c]`:                           "args cannot follow",
+		`before: { command: a, args: b }`:                        "both command and args",
+		`before: { args: b, volumes: true }`:                     "the service has none",
 		`workdir: app`:                                           "not an absolute path",
 		`files: { /a: ../b }`:                                    "not a file below",
 		`files: { /a: /etc/passwd }`:                             "not a file below",

@@ -209,6 +209,9 @@ definitions:
     <<: *object
     properties:
       command: { description: The command, <<: *texts }
+      args: { description: "Arguments for the image's entrypoint, instead of command", <<: *texts }
+      user: { description: "USER or UID:GID; the default is that of deploy", <<: *text }
+      volumes: { description: "Stop the old instance, and mount the service's volumes", type: boolean }
       timeout: { description: Time limit; the default is 10m, <<: *duration }
   health:
     title: health

@@ -47,9 +47,10 @@ func allowedPass(v *state.View, t *service.Transfer) (service.TransferPass, bool
 		host = t.Move.From
 	}
 	mayRun := slices.ContainsFunc(s.Instances, func(in service.Instance) bool {
-		mounts := in.Agent == host && !in.Task && in.Process == "" && len(v.Deployment(s.Key, in.Deployment).Config.Volumes) > 0
+		mounts := in.Agent == host && state.MountsVolumes(v.Deployment(s.Key, in.Deployment), &in)
 		stops := in.Want == service.WantStop && (in.Status.State == service.StateDraining || in.Status.State == service.StateStopped)
-		return mounts && !stops
+		ended := in.Task && (in.Status.State == service.StateCompleted || in.Status.State == service.StateFailed)
+		return mounts && !stops && !ended
 	})
 	return t.Pass, !mayRun
 }

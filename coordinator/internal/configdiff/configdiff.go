@@ -123,13 +123,29 @@ func Config(d *service.Deployment, secretVersions bool) []Entry {
 	return s
 }
 
+func (s *settings) before(c *service.Config) {
+	switch {
+	case !c.HasBefore():
+		return
+	case !c.Update.BeforeArgs:
+		s.command("before", c.Before)
+	case len(c.Before) == 0:
+		s.text("before.args", "[]")
+	default:
+		s.command("before.args", c.Before)
+	}
+	s.duration("before.timeout", c.Update.BeforeTimeout)
+	s.text("before.user", c.Update.BeforeUser)
+	if c.Update.BeforeVolumes {
+		s.text("before.volumes", "true")
+	}
+}
+
 func (s *settings) container(c *service.Config) {
 	s.text("replicas", strconv.Itoa(c.Replicas))
 	s.text("spread", string(c.Spread))
 	s.command("command", c.Command)
-	if s.command("before", c.Before); len(c.Before) > 0 {
-		s.duration("before.timeout", c.Update.BeforeTimeout)
-	}
+	s.before(c)
 	s.text("user", c.User)
 	if s.number("port", c.Port); c.Port != 0 {
 		s.text("protocol", string(c.Protocol))
