@@ -61,7 +61,7 @@ func (c *converter) convertBuild(u *unit) {
 		b.Dockerfile = ""
 	}
 	if u.Build.DockerfileInline != "" {
-		if len(c.spans(u.Build.DockerfileInline)) > 0 {
+		if len(c.addPasswords(u.Build.DockerfileInline, nil)) > 0 {
 			c.refuse(u, "build.dockerfile_inline", "it holds a password; pass that in build.secrets")
 		}
 		u.addDockerfile(u.context, u.Build.DockerfileInline)
@@ -75,7 +75,7 @@ func (c *converter) convertBuild(u *unit) {
 	for _, name := range keys(u.Build.Args) {
 		if u.Build.Args[name] == nil {
 			c.omit(u, "build.args."+name, "it has no value here")
-		} else if sensitive(name, b.Args[name]) || len(c.spans(b.Args[name])) > 0 {
+		} else if sensitive(name, b.Args[name]) || len(c.addPasswords(b.Args[name], nil)) > 0 {
 			c.refuse(u, "build.args."+name, "it seems to be a password, which the image would disclose; pass it in build.secrets")
 		}
 	}

@@ -66,6 +66,10 @@ type converter struct {
 	units     []*unit
 	variables map[string]string // the interpolated passwords
 	passwords map[string]string // the secret's name, by value
+	secrets   map[string]string // the value, by the secret's name
+
+	substitutions []substitution
+	origins       origins
 
 	result   Result
 	refusals []string
@@ -75,6 +79,7 @@ type converter struct {
 type unit struct {
 	types.ServiceConfig
 	env     map[string]string
+	private map[string][]span // the parts of env that no tracked file has
 	known   knownImage
 	home    string           // holds its .slipway
 	context string           // of its build, or ""
@@ -92,7 +97,7 @@ type unit struct {
 
 // Convert reads the Compose project in a directory. deployable says that the directory is also a service without it.
 func Convert(ctx context.Context, source Source, deployable bool) (*Result, error) {
-	c := &converter{Source: source, variables: map[string]string{}, passwords: map[string]string{}}
+	c := &converter{Source: source, variables: map[string]string{}, passwords: map[string]string{}, secrets: map[string]string{}}
 	c.result.Secrets = map[string]string{}
 	if err := c.load(ctx); err != nil {
 		return nil, err
@@ -111,7 +116,7 @@ func Convert(ctx context.Context, source Source, deployable bool) (*Result, erro
 		c.result.Warnings = append(c.result.Warnings, "the Compose project has only data stores; run `slipway init` in the directory "+
 			"of each application too, and list them in its peers")
 	}
-	c.each(c.checkKeys, c.findCalls)
+	c.each(c.checkKeys, c.checkOrigins, c.findCalls)
 	c.sortUnits()
 	c.each(c.absorbTask, c.absorbDatabase, c.findPasswords)
 	c.each(c.place, c.convertPort, c.convertPeers, c.convertEnvironment, c.convertProcess, c.convertMounts, c.convertBuild)
@@ -120,7 +125,7 @@ func Convert(ctx context.Context, source Source, deployable bool) (*Result, erro
 	}
 	if len(c.refusals) > 0 {
 		return nil, fmt.Errorf("cannot convert %s:\n  %s\nto leave out a service, give it `profiles: [local]`",
-			c.result.Read[0], strings.Join(c.refusals, "\n  "))
+			c.result.Read[0], strings.Join(slices.Compact(c.refusals), "\n  "))
 	}
 	return &c.result, nil
 }
@@ -168,12 +173,13 @@ func (c *converter) newUnit(config types.ServiceConfig) *unit {
 			config.Build = c.model.Services[other].Build
 		}
 	}
-	u := &unit{ServiceConfig: config, env: map[string]string{}, calls: map[*unit]*call{}}
+	u := &unit{ServiceConfig: config, env: map[string]string{}, private: map[string][]span{}, calls: map[*unit]*call{}}
 	u.out.Deploy = deploySection{Env: map[string]string{}, Secrets: map[string]string{}, Files: map[string]any{}}
 	for _, name := range keys(config.Environment) {
 		switch value := config.Environment[name]; {
 		case value != nil:
 			u.env[name] = *value
+			u.private[name] = c.privateSpans(name, *value)
 		case sensitiveName(name):
 			u.env[name] = placeholder(name)
 		default:

@@ -23,7 +23,7 @@ func convert(t *testing.T, services string, files ...string) (*Result, error) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if filepath.Base(files[i]) != ".env" {
+		if filepath.Base(files[i]) != ".env" && !strings.Contains(files[i], "override") {
 			source.Files = append(source.Files, files[i])
 		}
 	}
@@ -145,7 +145,7 @@ func TestServices(t *testing.T) {
     env_file: .env
     environment: { DSN: "Server=x;Password=hunter2b;", URL: "amqp://a:${ABSENT_PASSWORD:?}@mq", LEVEL: "${ABSENT_LEVEL}" }`,
 			files: []string{".env", "SMTP_PASS=hunter2a\r\nMODE=fast\r\n"},
-			want:  []string{"SMTP_PASS: shop-smtp-pass", "MODE: fast", "Password=${{", "secrets.shop-absent-password", "ABSENT_LEVEL is not set"},
+			want:  []string{"SMTP_PASS: shop-smtp-pass", "MODE: shop-mode", "Password=${{", "secrets.shop-absent-password", "ABSENT_LEVEL is not set"},
 		},
 	})
 }

@@ -49,8 +49,9 @@ func (u *unit) adoptVariables(task *unit) []string {
 		_, shared := u.env[name]
 		switch {
 		case shared:
-		case sensitiveName(name) || randomValue.MatchString(value) || strings.ContainsAny(value, ":=") || strings.Contains(name, "HOST"):
+		case len(task.private[name]) > 0 || sensitiveName(name) || randomValue.MatchString(value) || strings.ContainsAny(value, ":=") || strings.Contains(name, "HOST"):
 			u.env[name] = value
+			u.private[name] = task.private[name]
 			u.note("the service itself also gets %s, because the command of %s has no secrets or peers of its own", name, task.Name)
 		default:
 			words = append(words, name+"="+value)
@@ -127,6 +128,7 @@ func (c *converter) absorbDatabase(db *unit) {
 	if client.out.Resources == nil {
 		client.out.Resources = map[string]resource{}
 	}
+	maps.DeleteFunc(client.private, func(variable string, _ []span) bool { return env[variable] != client.env[variable] })
 	client.env = env
 	client.out.Resources[name] = resource{Type: kind, Image: db.Image}
 	client.note("%s is the resource %s, which starts empty and has a generated password; `backup` there turns on backups", db.Name, name)

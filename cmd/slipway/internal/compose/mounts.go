@@ -57,7 +57,8 @@ func (c *converter) convertMounts(u *unit) {
 		if config.File != "" {
 			c.convertBind(u, types.ServiceVolumeConfig{Source: config.File, Target: target, ReadOnly: true})
 		} else {
-			c.addContent(u, target, c.content(config))
+			text := c.content(config)
+			c.addContent(u, target, text, config.Environment != "" && len(c.privateSpans(config.Environment, text)) > 0)
 		}
 		c.checkOwner(u, "configs", types.FileReferenceConfig(ref))
 	}
@@ -214,11 +215,11 @@ func (c *converter) addFiles(u *unit, name, target string, files []string) {
 			return
 		}
 		to := path.Join(target, relative(name, file))
-		if within(file, u.home) {
+		if within(file, u.home) && c.tracksContent(file) {
 			u.out.Deploy.Files[to] = relative(u.home, file)
 			continue
 		}
-		c.addContent(u, to, string(text))
+		c.addContent(u, to, string(text), !c.tracksContent(file))
 		c.warn(u, "%s is outside of the service's directory, so the service has a copy that later changes do not reach", relative(c.Dir, file))
 	}
 	u.note("deploy.files has the present files of %s, read-only", relative(c.Dir, name))
@@ -226,9 +227,9 @@ func (c *converter) addFiles(u *unit, name, target string, files []string) {
 
 var irrelevantInImage = regexp.MustCompile(`(^|/)(\.slipway/|Dockerfile$|\.dockerignore$|(docker-)?compose[^/]*\.ya?ml$)`)
 
-// addContent mounts a text: from a secret if it holds a password, and otherwise from a new file.
-func (c *converter) addContent(u *unit, target, text string) {
-	if len(c.spans(text)) > 0 || randomValue.MatchString(text) || strings.Contains(text, placeholderPrefix) || secretSetting.MatchString(text) {
+// addContent mounts a text: from a secret if it is private or holds a password, and otherwise from a new file.
+func (c *converter) addContent(u *unit, target, text string, private bool) {
+	if private || len(c.spans(text)) > 0 || randomValue.MatchString(text) || strings.Contains(text, placeholderPrefix) || secretSetting.MatchString(text) {
 		u.out.Deploy.Files[target] = secretFile{c.use(path.Base(target), text)}
 		return
 	}

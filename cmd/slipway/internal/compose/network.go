@@ -323,6 +323,9 @@ func (c *converter) convertPeers(u *unit) {
 
 // alias returns the name of a peer. If the Compose name is not valid, it replaces that name in the caller's variables.
 func (c *converter) alias(u, target *unit, host string) string {
+	if host != target.Name {
+		c.refusePrivate(target, "", c.origins.words[host])
+	}
 	alias := project.Name(host)
 	k := u.calls[target]
 	if service.CheckName("peer", strings.ToLower(host)) == nil || k == nil {
@@ -336,6 +339,9 @@ func (c *converter) alias(u, target *unit, host string) string {
 		value := u.env[name]
 		if isHostVariable(name, value, host) || address(host).MatchString(value) {
 			u.env[name] = word.ReplaceAllString(value, "${1}"+alias+"${2}")
+			if len(u.private[name]) > 0 && len(alias) != len(host) { // the spans have moved
+				u.private[name] = []span{{end: len(u.env[name]), private: true}}
+			}
 			u.note("%s names %s instead of %s, which is not a valid host name", name, alias, host)
 		}
 	}

@@ -14,7 +14,7 @@ func (c *converter) convertProcess(u *unit) {
 	d := &u.out.Deploy
 	c.convertCommand(u)
 	c.convertHealth(u)
-	d.Before, _ = c.withoutPasswords(u, d.Before)
+	d.Before, _ = c.withoutPasswords(u, "command", d.Before)
 	createReactApp := slices.ContainsFunc(u.texts, func(text string) bool { return strings.Contains(text, "react-scripts start") })
 	if u.StdinOpen && createReactApp {
 		d.Env["CI"] = "true"
@@ -59,7 +59,7 @@ func (c *converter) convertCommand(u *unit) {
 		if slices.Equal(entrypoint, []string{""}) { // it clears the image's
 			entrypoint = nil
 		}
-		d.Command, _ = c.withoutPasswords(u, slices.Concat(entrypoint, u.Command))
+		d.Command, _ = c.withoutPasswords(u, "command", slices.Concat(entrypoint, u.Command))
 		return
 	}
 	args := []string(u.Command)
@@ -67,14 +67,14 @@ func (c *converter) convertCommand(u *unit) {
 	if redis && len(args) > 0 && strings.HasPrefix(args[0], "-") {
 		args = slices.Concat([]string{imageName(u.Image) + "-server"}, args)
 	}
-	converted, changed := c.withoutPasswords(u, args)
+	converted, changed := c.withoutPasswords(u, "command", args)
 	if changed && redis && converted[0] != args[0] { // the official entrypoint drops privileges only for the server's own command
 		converted[2] = strings.Replace(converted[2], "exec ", "exec $(command -v docker-entrypoint.sh) ", 1)
 	}
 	d.Args = converted
 	runsShell := redis || (u.project != nil && !u.project.HasEntrypoint())
 	if changed && !runsShell && converted[0] != args[0] {
-		c.refuse(u, "command", "it holds a password, which only a shell can read from a secret; "+
+		c.refuse(u, "command", "it holds a password or a value that no tracked file has, which only a shell can read from a secret; "+
 			"pass it in environment, or also name the image's entrypoint")
 	}
 }
@@ -86,9 +86,9 @@ func (c *converter) convertHealth(u *unit) {
 	case check.Disable || slices.Equal(check.Test, []string{"NONE"}):
 		return
 	case len(check.Test) > 1 && check.Test[0] == "CMD-SHELL":
-		h.Command, _ = c.withoutPasswords(u, []string{"/bin/sh", "-c", strings.Join(check.Test[1:], " ")})
+		h.Command, _ = c.withoutPasswords(u, "healthcheck", slices.Concat([]string{"/bin/sh", "-c"}, check.Test[1:]))
 	case len(check.Test) > 1:
-		h.Command, _ = c.withoutPasswords(u, check.Test[1:])
+		h.Command, _ = c.withoutPasswords(u, "healthcheck", check.Test[1:])
 	case u.HealthCheck != nil || (u.project != nil && u.project.HasHealthcheck() && u.out.Deploy.Port != 0):
 		h.Image = true
 	case u.project != nil && u.project.ListensBeforeBoot() && u.out.Deploy.Port != 0:

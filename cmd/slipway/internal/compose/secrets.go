@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/slipway-ci/slipway/internal/lazyregexp"
 	"github.com/slipway-ci/slipway/internal/project"
@@ -14,9 +15,10 @@ import (
 
 var (
 	secretVariable = regexp.MustCompile(`(?i)PASSW|PASSPHRASE|SECRET|TOKEN|CREDENTIAL|WEBHOOK|(KEY|PASS|_PWD)$|(^|[_.-])(PW|SALT|AUTH|KEYS)$`)
-	plainVariable  = lazyregexp.New(`(?i)^(VITE|REACT_APP|VUE_APP)_|PUBLIC|PUBLISHABLE|EXPIR|` +
+	plainVariable  = lazyregexp.New(`(?i)^(VITE|REACT_APP|VUE_APP)_|PUBLIC|PUBLISHABLE|EXPIR|(^|_)(MAX|MIN)_|` +
 		`_(FILE|PATH|DIR|TTL|LENGTH|LIFETIME|TIMEOUT|METHOD|ALGORITHM|HEADER)$`)
-	plainValue = regexp.MustCompile(`(?i)^(|0|1|true|false|yes|no|on|off|none|/run/secrets/.*)$`)
+	switchValue = regexp.MustCompile(`(?i)^(|0|1|true|false|yes|no|on|off|none|enabled|disabled)$`)
+	plainValue  = regexp.MustCompile(switchValue.String() + `|^/run/secrets/.*$`)
 	// randomValue matches keys and tokens, whatever their variable is called.
 	randomValue = regexp.MustCompile(`PRIVATE KEY-----|(?:[A-Za-z]+\d+){4}[A-Za-z\d]{8}`)
 	// embedded matches the password in a URL, a Go MySQL address, a connection string or an option.
@@ -26,6 +28,7 @@ var (
 		`(?i:(?:passw(?:or)?d|pwd|secret|token|api[_-]?key)"?(?:=|": ?)|--(?:(?:master)?auth|[\w-]*(?:pass|password|token|secret|(?:api|master)-key))[ =])` +
 		`(?:"([^"$]+)"|'([^']+)'|([^\s;&"'$\x60-][^\s;&"']*))`)
 	passwordFlag = regexp.MustCompile(`(^|\s)-[paP] ?["']?$`)
+	wordStart    = regexp.MustCompile(`(^|\W)$`)
 	wordEnd      = regexp.MustCompile(`^(\W|$)`)
 )
 
@@ -45,20 +48,37 @@ func (c *converter) secret(label, value string) string {
 	if name := c.passwords[value]; name != "" {
 		return name
 	}
+	c.passwords[value] = c.nameSecret(label, value)
+	return c.passwords[value]
+}
+
+// nameSecret returns the first name for a label that no other value has.
+func (c *converter) nameSecret(label, value string) string {
 	base := project.Name(c.model.Name) + "-" + project.Name(label)
 	name := base
-	for i := 2; slices.ContainsFunc(keys(c.passwords), func(other string) bool { return c.passwords[other] == name }); i++ {
+	for i := 2; c.secrets[name] != "" && c.secrets[name] != value; i++ {
 		name = fmt.Sprintf("%s-%d", base, i)
 	}
-	c.passwords[value] = name
+	c.secrets[name] = value
 	return name
 }
 
 // use is like secret, for a secret that a service file names.
-func (c *converter) use(label, value string) string {
-	name := c.secret(label, value)
-	c.result.Secrets[name] = value
-	if strings.Contains(value, placeholderPrefix) {
+func (c *converter) use(label, value string) string { return c.require(c.secret(label, value)) }
+
+// useSpan is like use. A private setting has its own secret, so that it does not change with another that happens to be equal.
+func (c *converter) useSpan(s span, label, value string) string {
+	label = cmp.Or(s.variable, label)
+	if s.private && !s.inURL && !sensitiveName(label) {
+		return c.require(c.nameSecret(label, value))
+	}
+	return c.use(label, value)
+}
+
+// require adds a secret to the result.
+func (c *converter) require(name string) string {
+	c.result.Secrets[name] = c.secrets[name]
+	if strings.Contains(c.secrets[name], placeholderPrefix) {
 		c.result.Secrets[name] = ""
 	}
 	return name
@@ -74,15 +94,18 @@ func (c *converter) findPasswords(u *unit) {
 		}
 	}
 	command := strings.Join(slices.Concat(u.Entrypoint, u.Command), " ")
-	for _, s := range c.spans(command) {
-		c.secret(u.Name+"-password", command[s.start:s.end])
+	for _, s := range c.spans(slices.Concat(u.Entrypoint, u.Command)...) {
+		if !s.private {
+			c.secret(u.Name+"-password", command[s.start:s.end])
+		}
 	}
 }
 
-// distinctive reports whether a password is one wherever it occurs. A sample password is often also the name of a user or a program.
+// distinctive reports whether a password is one wherever it occurs. A sample password is often also a word, a number or a name.
 func (c *converter) distinctive(password string) bool {
 	const shortest = 6
-	if len(password) < shortest || strings.Contains(c.model.Name+" password secret example postgres development", password) {
+	mixed := strings.ContainsFunc(password, unicode.IsLetter) && strings.ContainsFunc(password, unicode.IsDigit)
+	if len(password) < shortest || !mixed || strings.Contains(c.model.Name, password) {
 		return false
 	}
 	return !slices.ContainsFunc(c.units, func(u *unit) bool {
@@ -93,24 +116,45 @@ func (c *converter) distinctive(password string) bool {
 	})
 }
 
-// span is the place of a password in a text.
+// span is the place of a password or a private value in a text.
 type span struct {
 	start, end int
 	inURL      bool
+	// private means that no tracked file has the value. It comes from variable, or without one from an ignored Compose file.
+	private  bool
+	variable string
 }
 
-// spans finds the passwords in a text, in order.
-func (c *converter) spans(text string) []span {
-	var found []span
+// spans finds what must not be written of strings of the model, which it joins with spaces.
+func (c *converter) spans(words ...string) []span {
+	var private []span
+	offset := 0
+	for _, word := range words {
+		for _, s := range c.origins.words[word] {
+			s.start += offset
+			s.end += offset
+			private = append(private, s)
+		}
+		offset += len(word) + 1
+	}
+	return c.addPasswords(strings.Join(words, " "), private)
+}
+
+// addPasswords returns the private spans of a text and the passwords outside of them, in order.
+func (c *converter) addPasswords(text string, private []span) []span {
+	found := slices.Clone(private)
 	add := func(s span) {
-		if !slices.ContainsFunc(found, func(other span) bool { return s.start < other.end && other.start < s.end }) {
+		i := slices.IndexFunc(found, func(other span) bool { return s.start < other.end && other.start < s.end })
+		if i < 0 {
 			found = append(found, s)
+		} else if s.inURL && found[i].start == s.start && found[i].end == s.end {
+			found[i].inURL = true
 		}
 	}
 	for _, m := range embedded.FindAllStringSubmatchIndex(text, -1) {
 		for group := 2; group < len(m); group += 2 {
 			if m[group] >= 0 && text[m[group]] != '$' && !plainValue.MatchString(text[m[group]:m[group+1]]) {
-				add(span{m[group], m[group+1], group == 2})
+				add(span{start: m[group], end: m[group+1], inURL: group == 2})
 			}
 		}
 	}
@@ -122,7 +166,8 @@ func (c *converter) spans(text string) []span {
 			start := end + strings.Index(text[end:], password)
 			end = start + len(password)
 			afterFlag := passwordFlag.MatchString(text[:start]) && wordEnd.MatchString(text[end:])
-			if afterFlag || c.distinctive(password) {
+			isWord := wordStart.MatchString(text[:start]) && wordEnd.MatchString(text[end:])
+			if afterFlag || (isWord && c.distinctive(password)) {
 				add(span{start: start, end: end})
 			}
 		}
@@ -135,13 +180,16 @@ func (c *converter) convertEnvironment(u *unit) {
 	d := &u.out.Deploy
 	for _, name := range keys(u.env) {
 		value := u.env[name]
+		spans := c.addPasswords(value, u.private[name])
 		switch {
 		case strings.HasPrefix(name, "SLIPWAY_"):
 			c.omit(u, "environment."+name, "SLIPWAY_* is reserved")
 		case sensitive(name, value) || strings.Contains(value, "${{"): // a service file would take the latter for an expression
 			d.Secrets[name] = c.use(name, value)
-		case len(c.spans(value)) > 0:
-			d.Env[name] = c.withSecrets(name, value)
+		case len(spans) == 1 && spans[0].end-spans[0].start == len(value):
+			d.Secrets[name] = c.useSpan(spans[0], name, value)
+		case len(spans) > 0:
+			d.Env[name] = c.withSecrets(name, value, spans)
 		case randomValue.MatchString(value) && !plainVariable.MatchString(name):
 			d.Secrets[name] = c.use(name, value)
 		default:
@@ -156,13 +204,18 @@ func (c *converter) convertEnvironment(u *unit) {
 		}
 		first[secret] = name
 	}
-	c.checkLocalAddresses(u, d.Env)
+	private := slices.DeleteFunc(keys(u.env), func(name string) bool { return len(u.private[name]) == 0 || sensitiveName(name) })
+	if len(private) > 0 {
+		u.note("secrets supply %s, because no tracked file has the values; move those that are not confidential to env, as logs mask secrets",
+			strings.Join(private, ", "))
+	}
+	c.checkLocalAddresses(u, u.env)
 	c.checkBrowserCalls(u)
 }
 
 // withSecrets replaces the passwords in a variable's value with expressions.
-func (c *converter) withSecrets(variable, value string) string {
-	for _, s := range slices.Backward(c.spans(value)) {
+func (c *converter) withSecrets(variable, value string, spans []span) string {
+	for _, s := range slices.Backward(spans) {
 		password := value[s.start:s.end]
 		format := "${{ secrets.%s }}"
 		if s.inURL {
@@ -170,34 +223,47 @@ func (c *converter) withSecrets(variable, value string) string {
 			decoded, _ := url.PathUnescape(password) // empty if it was not encoded
 			password = cmp.Or(decoded, password)
 		}
-		value = value[:s.start] + fmt.Sprintf(format, c.use(variable+"-password", password)) + value[s.end:]
+		value = value[:s.start] + fmt.Sprintf(format, c.useSpan(s, variable+"-password", password)) + value[s.end:]
 	}
 	return value
 }
 
+// shellSyntax has the characters that a shell interprets, by the open quotation mark.
+var shellSyntax = map[string]string{"": " \t\n;&|<>'\"\\$`", `"`: "\"\\$`", "'": "'"}
+
 var plainWord = regexp.MustCompile(`^[\w./:=@,+%-]+$`)
 
 // withoutPasswords returns a command that reads its passwords from variables, for which it needs a shell.
-func (c *converter) withoutPasswords(u *unit, command []string) (result []string, changed bool) {
-	if len(c.spans(strings.Join(command, " "))) == 0 {
+func (c *converter) withoutPasswords(u *unit, key string, command []string) (result []string, changed bool) {
+	spans := c.spans(command...)
+	if len(spans) == 0 {
 		return command, false
 	}
-	variable := func(password string) string {
-		name := c.use(u.Name+"-password", password)
+	variable := func(s span, password string) string {
+		if s.private && s.variable == "" {
+			c.refusePrivate(u, key, []span{s})
+		}
+		name := c.useSpan(s, u.Name+"-password", password)
 		variable := strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+		if u.out.Deploy.Secrets[variable] == "" {
+			u.note("its %s reads the secret %s from the new variable %s, for which the image needs a shell", key, name, variable)
+		}
 		u.out.Deploy.Secrets[variable] = name
 		return "${" + variable + "}"
 	}
-	if len(command) == 3 && strings.HasSuffix(command[0], "sh") && strings.HasSuffix(command[1], "c") {
+	isScript := len(command) == 3 && strings.HasSuffix(command[0], "sh") && strings.HasSuffix(command[1], "c")
+	if isScript && len(c.spans(command[:2]...)) == 0 {
 		script := command[2]
 		for _, s := range slices.Backward(c.spans(script)) {
 			quote := openQuote(script[:s.start])
-			script = script[:s.start] + quote + `"` + variable(script[s.start:s.end]) + `"` + quote + script[s.end:]
+			if s.private && strings.ContainsAny(script[s.start:s.end], shellSyntax[quote]) {
+				c.refusePrivate(u, key, []span{s}) // the shell would not interpret it in a variable
+			}
+			script = script[:s.start] + quote + `"` + variable(s, script[s.start:s.end]) + `"` + quote + script[s.end:]
 		}
 		return []string{command[0], command[1], script}, true
 	}
 	script := []string{"exec"}
-	spans := c.spans(strings.Join(command, " "))
 	offset := 0
 	for _, word := range command {
 		var text strings.Builder
@@ -205,10 +271,10 @@ func (c *converter) withoutPasswords(u *unit, command []string) (result []string
 		for _, s := range spans {
 			if s.start >= offset && s.start < offset+len(word) {
 				end := min(s.end-offset, len(word))
-				if s.start == offset { // the word is an option's value
+				if s.start == offset && !s.private { // the word is an option's value
 					end = len(word)
 				}
-				text.WriteString(shellQuote(word[done:max(done, s.start-offset)]) + `"` + variable(word[s.start-offset:end]) + `"`)
+				text.WriteString(shellQuote(word[done:max(done, s.start-offset)]) + `"` + variable(s, word[s.start-offset:end]) + `"`)
 				done = end
 			}
 		}
