@@ -7,6 +7,7 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/slipway-ci/slipway/internal/dockerfile"
@@ -101,9 +102,9 @@ func (p *Project) Copies(from, to string) bool {
 	})
 }
 
-// BuildsFrom reports whether any stage of the Dockerfile copies a directory of the build context, or source files in it.
+// BuildsFrom reports whether a stage that the build's target needs copies a directory of the build context, or source files in it.
 func (p *Project) BuildsFrom(dir string) bool {
-	for _, stage := range dockerfile.Parse(p.source.read(p.Dockerfile)).Stages {
+	for _, stage := range neededStages(dockerfile.Parse(p.source.read(p.Dockerfile)).Stages, p.source.build.Target) {
 		for _, in := range stage.Instructions {
 			sources, _ := copyPaths(in)
 			for _, from := range sources {
@@ -114,4 +115,28 @@ func (p *Project) BuildsFrom(dir string) bool {
 		}
 	}
 	return false
+}
+
+var stageReference = regexp.MustCompile(`(?:--|[,=])from="?([^\s,"]+)`)
+
+// neededStages returns the target, which is the last stage by default, and the stages that it starts or copies from.
+func neededStages(stages []dockerfile.Stage, target string) []dockerfile.Stage {
+	var needed []dockerfile.Stage
+	wanted := []string{cmp.Or(target, strconv.Itoa(len(stages)-1))}
+	for i, stage := range slices.Backward(stages) {
+		names := func(reference string) bool { // a variable can name any earlier stage
+			return strings.EqualFold(reference, stage.Name) || reference == strconv.Itoa(i) || strings.Contains(reference, "$")
+		}
+		if !slices.ContainsFunc(wanted, names) {
+			continue
+		}
+		needed = append(needed, stage)
+		wanted = append(wanted, stage.Base)
+		for _, in := range stage.Instructions {
+			for _, m := range stageReference.FindAllStringSubmatch(in.Text, -1) {
+				wanted = append(wanted, m[1])
+			}
+		}
+	}
+	return needed
 }

@@ -32,8 +32,6 @@ type ServiceOptions struct {
 	Port int
 	// Exposed lists the ports of the built image. Before the build it is nil.
 	Exposed []int
-	// Tests names the workflow that a commit must pass to become a release, or is "".
-	Tests string
 }
 
 // Service returns the project's service file. It fails if the Procfile cannot be converted.
@@ -45,9 +43,6 @@ func (p *Project) Service(opt ServiceOptions) (*Service, error) {
 	var text lines
 	text.add("# Check this file with `slipway lint`. docs/reference/service-file.md describes every key.")
 	text.add("service: %s\n%s", yamlString(opt.Name), p.BuildKey())
-	if opt.Tests != "" {
-		text.add("release: %s # only a commit that passes this workflow becomes a release", opt.Tests)
-	}
 	var deploy lines
 	var origin string
 	if s.Port = opt.Port; s.Port == 0 {

@@ -45,6 +45,9 @@ type File struct {
 	// Service is set for a service file.
 	Service string
 	Notes   []string
+	// Project is the source that the service builds, or nil. Context is its directory.
+	Project *project.Project
+	Context string
 }
 
 // Omission is a key that was not carried over.
@@ -88,6 +91,8 @@ type unit struct {
 	calls   map[*unit]*call
 	// absorbed means that another service has it as a resource or as its `before` command.
 	absorbed bool
+	task     bool  // it runs to completion
+	before   *unit // the task that it has absorbed
 
 	out    serviceFile
 	copies [][2]string // what a generated Dockerfile adds to the image
@@ -116,10 +121,16 @@ func Convert(ctx context.Context, source Source, deployable bool) (*Result, erro
 		c.result.Warnings = append(c.result.Warnings, "the Compose project has only data stores; run `slipway init` in the directory "+
 			"of each application too, and list them in its peers")
 	}
-	c.each(c.checkKeys, c.checkOrigins, c.findCalls)
+	c.each(c.checkKeys, c.checkOrigins, c.findCalls, c.findTask)
 	c.sortUnits()
 	c.each(c.absorbTask, c.absorbDatabase, c.findPasswords)
-	c.each(c.place, c.convertPort, c.convertPeers, c.convertEnvironment, c.convertProcess, c.convertMounts, c.convertBuild)
+	c.each(c.place, c.convertPort, c.convertPeers, c.convertEnvironment, c.convertProcess, c.convertMounts, c.convertTask, c.convertBuild)
+	c.listDefaults()
+	usesSource := slices.ContainsFunc(c.units, func(u *unit) bool { return u.Build != nil })
+	if deployable && !usesSource {
+		c.result.Warnings = append(c.result.Warnings, "the services run published images, so this directory's source is not built; "+
+			"to build it, give its service `build: .`, or ignore the Compose file with --no-compose")
+	}
 	if len(c.refusals) == 0 {
 		c.each(c.write)
 	}
@@ -130,20 +141,20 @@ func Convert(ctx context.Context, source Source, deployable bool) (*Result, erro
 	return &c.result, nil
 }
 
-// onlyDependencies reports whether the directory has an application that no service builds or mounts.
+// onlyDependencies reports whether the directory has an application, and the services only support its development.
 func (c *converter) onlyDependencies(deployable bool) bool {
 	dir := os.DirFS(filepath.Join(c.Root, c.Dir))
-	entry := project.Hint(dir)
+	entry := path.Join(c.Dir, project.Hint(dir))
 	onlyStores := true
 	mounted := false
 	for _, s := range c.model.Services {
-		if s.Build != nil {
+		mountsSource := slices.ContainsFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool { return within(entry, c.local(v.Source)) })
+		application := !isDependency(s.Image) || imageName(s.Image) == c.model.Name
+		if s.Build != nil || (application && !mountsSource) {
 			return false
 		}
 		onlyStores = onlyStores && knownImages[imageName(s.Image)].data != ""
-		for _, v := range s.Volumes {
-			mounted = mounted || within(path.Join(c.Dir, entry), c.local(v.Source))
-		}
+		mounted = mounted || mountsSource
 	}
 	if project.IsRoot(dir) {
 		return deployable || onlyStores

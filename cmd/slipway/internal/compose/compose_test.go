@@ -89,7 +89,7 @@ func TestDatabases(t *testing.T) {
 			services: `
   migrate: { build: api, command: ./migrate, environment: { MODE: up } }
   api: { build: api, depends_on: { migrate: { condition: service_completed_successfully } } }`,
-			want: []string{"before: [env, MODE=up, ./migrate]", "!MODE:", "!shop-migrate"},
+			want: []string{"before: args: [env, MODE=up, ./migrate]", "!MODE:", "!shop-migrate"},
 		},
 	})
 }
@@ -146,6 +146,78 @@ func TestServices(t *testing.T) {
     environment: { DSN: "Server=x;Password=hunter2b;", URL: "amqp://a:${ABSENT_PASSWORD:?}@mq", LEVEL: "${ABSENT_LEVEL}" }`,
 			files: []string{".env", "SMTP_PASS=hunter2a\r\nMODE=fast\r\n"},
 			want:  []string{"SMTP_PASS: shop-smtp-pass", "MODE: shop-mode", "Password=${{", "secrets.shop-absent-password", "ABSENT_LEVEL is not set"},
+		},
+	})
+}
+
+func TestTasks(t *testing.T) {
+	const awaits = "depends_on: { job: { condition: service_completed_successfully } }"
+	check(t, map[string]conversion{
+		"a shared volume": {
+			services: `
+  job: { image: a, user: root, command: migrate, volumes: ["./data:/data"] }
+  web: { image: a, volumes: ["./data:/data"], ` + awaits + " }",
+			want: []string{"before: args: [migrate] user: root volumes: true", "!shop-job"},
+		},
+		"another image": {
+			services: `
+  job: { image: b, volumes: ["./data:/data"] }
+  web: { image: a, ` + awaits + " }",
+			want: []string{"before: args: [] volumes: true replicas: 0", "x-depends-on: [shop-job]"},
+		},
+		"another image with a shared volume": {
+			services: `
+  job: { image: b, volumes: ["./data:/data"] }
+  web: { image: a, volumes: ["./data:/data"], ` + awaits + " }",
+			want: []string{"a task shares a volume only"},
+		},
+		"two services wait": {
+			services: "\n  job: { image: a, command: x }\n  one: &a { image: a, " + awaits + " }\n  two: *a",
+			want:     []string{"x-depends-on: [shop-one]"},
+		},
+		"a seed":   {services: "\n  seed: { image: a }", want: []string{"replicas: 0", "seems to be a task"}},
+		"a worker": {services: "\n  mailer: { image: a }", want: []string{"!replicas", "services.mailer.restart"}},
+	})
+}
+
+func TestDifferencesAreListed(t *testing.T) {
+	const stages = "FROM a AS dev\nFROM a AS source\nCOPY . /src\nFROM a AS final\nCOPY --from=source /src /app"
+	check(t, map[string]conversion{
+		"an ignored file beside the source": {
+			services: "\n  a: { build: api, volumes: ['./api:/app'] }",
+			files:    []string{"api/.env", "A=hunter2"},
+			want:     []string{"such as api/.env"},
+		},
+		"a target without the source": {
+			services: "\n  a: { build: { context: b, target: dev }, volumes: ['./b:/app'] }",
+			files:    []string{"b/Dockerfile", stages, "b/page", ""},
+			want:     []string{"/app/page: page"},
+		},
+		"a target that copies from a stage": {
+			services: "\n  a: { build: b, volumes: ['./b:/app'] }",
+			files:    []string{"b/Dockerfile", stages, "b/page", ""},
+			want:     []string{"is built from these files"},
+		},
+		"a renamed host": {
+			services: "\n  a: { image: a, depends_on: [my_db] }\n  my_db: { image: mysql:8, container_name: sql }",
+			want:     []string{"reaches my_db as my-db", "as: sql"},
+		},
+		"a health check with the own name": {
+			services: "\n  db: { image: mysql:8, healthcheck: { test: [CMD, ping, -h, db, -D, db] } }",
+			want:     []string{"[ping, -h, 127.0.0.1, -D, db]"},
+		},
+		"keys of entries": {
+			services: "\n  a: { image: a, networks: { default: { priority: 1 } }, ports: [{ target: 80, mode: host }] }",
+			want:     []string{"no setting for priority", "no setting for mode"},
+		},
+		"a published and a called port": {
+			services: "\n  a: { image: a, ports: [8080] }\n  b: { image: b, environment: { URL: 'http://a:8081' } }",
+			want:     []string{"publishes 8080 and other services call 8081"},
+		},
+		"a published image beside its source": {
+			services: "\n  a: { image: team/notes, volumes: ['./data:/data'] }",
+			files:    []string{"package.json", "{}"},
+			want:     []string{"FROM team/notes", "data:/data"},
 		},
 	})
 }

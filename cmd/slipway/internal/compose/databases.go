@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"net/url"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -13,80 +12,6 @@ import (
 	"github.com/slipway-ci/slipway/internal/project"
 	"github.com/slipway-ci/slipway/shared/service"
 )
-
-// absorbTask makes a service that runs to completion the `before` command of the first service that waits for it.
-func (c *converter) absorbTask(task *unit) {
-	waiting := slices.DeleteFunc(c.others(task), func(u *unit) bool {
-		return u.DependsOn[task.Name].Condition != types.ServiceConditionCompletedSuccessfully
-	})
-	if len(waiting) == 0 {
-		return
-	}
-	for _, u := range waiting {
-		if !u.canRun(task) {
-			continue
-		}
-		prefix := u.adoptVariables(task)
-		c.findCalls(u)
-		for target, k := range task.calls {
-			u.calls[target] = cmp.Or(u.calls[target], k)
-		}
-		u.out.Deploy.Before = slices.Concat(prefix, task.Entrypoint, task.Command)
-		u.note("the command of %s runs before each rollout", task.Name)
-		task.absorbed = true
-		c.omitRest(task, "it runs with the settings of "+u.Name, "build command entrypoint depends_on volumes secrets configs")
-		return
-	}
-	c.refuse(task, "", "a task that runs once must become the `before` command of %s, so it must be the only one, "+
-		"have the same image, variables and mounts, and set its complete command with entrypoint if the image has one", waiting[0].Name)
-}
-
-// adoptVariables returns the words that give a task its own variables. Secrets and addresses must be those of the service.
-func (u *unit) adoptVariables(task *unit) []string {
-	words := []string{"env"}
-	for _, name := range keys(task.env) {
-		value := task.env[name]
-		_, shared := u.env[name]
-		switch {
-		case shared:
-		case len(task.private[name]) > 0 || sensitiveName(name) || randomValue.MatchString(value) || strings.ContainsAny(value, ":=") || strings.Contains(name, "HOST"):
-			u.env[name] = value
-			u.private[name] = task.private[name]
-			u.note("the service itself also gets %s, because the command of %s has no secrets or peers of its own", name, task.Name)
-		default:
-			words = append(words, name+"="+value)
-		}
-	}
-	if len(words) == 1 {
-		return nil
-	}
-	return words
-}
-
-func (u *unit) canRun(task *unit) bool {
-	for name, value := range task.env {
-		if own, set := u.env[name]; set && own != value {
-			return false
-		}
-	}
-	sameImage := reflect.DeepEqual(u.Build, task.Build)
-	if task.Build == nil {
-		sameImage = task.Image == u.Image
-	}
-	hiddenEntrypoint := task.Entrypoint == nil && u.project != nil && u.project.HasEntrypoint()
-	hasCommand := len(task.Entrypoint)+len(task.Command) > 0 && !hiddenEntrypoint
-	sameMounts := subset(task.Volumes, u.Volumes) && subset(task.Secrets, u.Secrets) && subset(task.Configs, u.Configs)
-	return sameImage && hasCommand && sameMounts && u.out.Deploy.Before == nil
-}
-
-func subset[T any](some, all []T) bool {
-	for _, item := range some {
-		if !slices.ContainsFunc(all, func(other T) bool { return reflect.DeepEqual(item, other) }) {
-			return false
-		}
-	}
-	return true
-}
 
 // omitRest lists the keys of an absorbed service that its new form does not use.
 func (c *converter) omitRest(u *unit, reason, used string) {
@@ -104,7 +29,7 @@ func (c *converter) omitRest(u *unit, reason, used string) {
 // owner gets, as NAME_URL and NAME_PASSWORD. In every other case the database stays a service, so that its clients still connect.
 func (c *converter) absorbDatabase(db *unit) {
 	kind := imageName(db.Image)
-	if db.Build != nil || (kind != "postgres" && kind != "redis") || db.runsClient() {
+	if db.Build != nil || (kind != "postgres" && kind != "redis") || db.runsClient() || db.task {
 		return
 	}
 	stays := func(reason string) { db.note("it is a service and not a %s resource, because %s", kind, reason) }
@@ -133,6 +58,9 @@ func (c *converter) absorbDatabase(db *unit) {
 	client.out.Resources[name] = resource{Type: kind, Image: db.Image}
 	client.note("%s is the resource %s, which starts empty and has a generated password; `backup` there turns on backups", db.Name, name)
 	db.absorbed = true
+	if len(db.env) > 0 {
+		c.omit(db, "environment", "the resource has its own login and settings instead of %s", strings.Join(keys(db.env), ", "))
+	}
 	c.omitRest(db, "the resource has its own", "volumes")
 }
 

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"path"
+	"strings"
 
 	"go.yaml.in/yaml/v4"
 
@@ -13,6 +14,7 @@ type serviceFile struct {
 	Service   string              `yaml:"service"`
 	Build     buildSection        `yaml:"build"`
 	Deploy    deploySection       `yaml:"deploy"`
+	DependsOn []string            `yaml:"x-depends-on,omitempty,flow"`
 	Peers     []peer              `yaml:"peers,omitempty"`
 	Resources map[string]resource `yaml:"resources,omitempty"`
 }
@@ -35,7 +37,7 @@ type deploySection struct {
 	PublicPort int               `yaml:"public_port,omitempty"`
 	Command    []string          `yaml:"command,omitempty,flow"`
 	Args       []string          `yaml:"args,omitempty,flow"`
-	Before     []string          `yaml:"before,omitempty,flow"`
+	Before     *beforeSection    `yaml:"before,omitempty"`
 	User       string            `yaml:"user,omitempty"`
 	Workdir    string            `yaml:"workdir,omitempty"`
 	Replicas   *int              `yaml:"replicas,omitempty"`
@@ -54,6 +56,13 @@ type deploySection struct {
 		Grace  string `yaml:"grace,omitempty"`
 		Drain  string `yaml:"drain,omitempty"`
 	} `yaml:"stop,omitempty,flow"`
+}
+
+type beforeSection struct {
+	Command []string  `yaml:"command,omitempty,flow"`
+	Args    *[]string `yaml:"args,omitempty,flow"` // an empty list runs the image's command
+	User    string    `yaml:"user,omitempty"`
+	Volumes bool      `yaml:"volumes,omitempty"`
 }
 
 type health struct {
@@ -83,6 +92,17 @@ type secretFile struct {
 // Header starts each converted service file.
 const Header = "# Converted from Compose by `slipway init`."
 
+// DependsOn returns the services that must be deployed before that of a converted file. Peers cannot say that of a task or a worker.
+func DependsOn(text string) []string {
+	var file struct {
+		DependsOn []string `yaml:"x-depends-on"`
+	}
+	if strings.HasPrefix(text, Header) {
+		_ = yaml.Unmarshal([]byte(text), &file) // the caller has parsed the file
+	}
+	return file.DependsOn
+}
+
 // write adds a service's files to the result, if the service file is valid.
 func (c *converter) write(u *unit) {
 	body, err := yaml.Dump(u.out, yaml.WithIndent(2), yaml.WithCompactSeqIndent(false), yaml.WithLineWidth(-1))
@@ -95,7 +115,9 @@ func (c *converter) write(u *unit) {
 	for _, problem := range problems.Errors() {
 		c.refuse(u, "", "%s", problem.Msg)
 	}
-	c.result.Files = append(c.result.Files, File{Path: c.servicePath(u), Text: text, Service: u.out.Service, Notes: u.notes})
+	c.result.Files = append(c.result.Files, File{
+		Path: c.servicePath(u), Text: text, Service: u.out.Service, Notes: u.notes, Project: u.project, Context: relative(c.Dir, u.context),
+	})
 	for _, f := range u.extra {
 		f.Path = path.Join(relative(c.Dir, u.home), f.Path)
 		c.result.Files = append(c.result.Files, f)

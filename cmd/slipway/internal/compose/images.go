@@ -2,6 +2,8 @@ package compose
 
 import (
 	"path"
+	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -46,6 +48,17 @@ var knownImages = map[string]knownImage{
 
 // databaseBrowsers learn the address of a database from their user.
 var databaseBrowsers = []string{"adminer", "pgadmin4", "pgweb", "metabase", "redisinsight"}
+
+// developmentTool matches the images that commonly run beside an application on a developer's machine.
+var developmentTool = regexp.MustCompile(`^bitnami|postgres|mysql|redis|mongo|kafka|zookeeper|emulator|otel|opentelemetry|` +
+	`^(mail(hog|pit|dev|catcher)|smtp4dev|inbucket|minio|mc|localstack|azurite|dynamodb-local|s3mock|keycloak|dex|wiremock|jaeger|all-in-one|` +
+	`zipkin|kibana|loki|tempo|phpmyadmin|redpanda|cockroach|influxdb|etcd|consul|vault|solr|typesense|ollama|mercure|standalone-\w+|busybox|alpine)$`)
+
+// isDependency reports whether an image is a well-known part of other applications.
+func isDependency(image string) bool {
+	name := imageName(image)
+	return knownImages[name].port != 0 || slices.Contains(databaseBrowsers, name) || developmentTool.MatchString(name)
+}
 
 const postgresData = "/var/lib/postgresql/data"
 

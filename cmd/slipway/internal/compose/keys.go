@@ -3,6 +3,8 @@ package compose
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -49,6 +51,7 @@ func (c *converter) checkKeys(u *unit) {
 		u.NetworkMode = ""
 	}
 	c.walkKeys(u, "", u.settings())
+	c.checkEntries(u)
 	for _, capability := range u.CapAdd {
 		if slices.Contains([]string{"ALL", "NET_ADMIN", "SYS_ADMIN", "SYS_MODULE"}, strings.TrimPrefix(capability, "CAP_")) {
 			c.refuse(u, "cap_add", "a service cannot have %s", capability)
@@ -58,6 +61,71 @@ func (c *converter) checkKeys(u *unit) {
 		network := u.Networks[name]
 		if network != nil && network.Ipv4Address+network.Ipv6Address != "" {
 			c.refuse(u, "networks."+name, "a service has no fixed address; call it by name")
+		}
+	}
+}
+
+// entryKeys lists the keys that the conversion reads in the entries of a list or mapping. KEY=VALUE accepts only that value.
+var entryKeys = map[string]string{
+	"ports":      "target published protocol app_protocol host_ip name mode=ingress",
+	"networks":   "aliases ipv4_address ipv6_address",
+	"depends_on": "condition required=true",
+	"volumes":    "type source target read_only consistency tmpfs image bind.create_host_path bind.selinux volume.nocopy volume.subpath",
+	"secrets":    "source target uid gid mode",
+	"configs":    "source target uid gid mode",
+}
+
+// checkEntries lists the other keys of those entries.
+func (c *converter) checkEntries(u *unit) {
+	settings := u.settings()
+	for _, key := range keys(entryKeys) {
+		entries, _ := settings[key].([]any)
+		named, _ := settings[key].(map[string]any)
+		var unread []string
+		for _, entry := range slices.AppendSeq(entries, maps.Values(named)) {
+			unread = append(unread, unreadKeys("", entry, strings.Fields(entryKeys[key]))...)
+		}
+		if len(unread) > 0 {
+			slices.Sort(unread)
+			c.omit(u, key, "a service file has no setting for %s", strings.Join(slices.Compact(unread), ", "))
+		}
+	}
+}
+
+func unreadKeys(key string, value any, read []string) (unread []string) {
+	if value == nil || slices.Contains(read, key) || slices.Contains(read, fmt.Sprintf("%s=%v", key, value)) {
+		return nil
+	}
+	children, mapping := value.(map[string]any)
+	if !mapping {
+		return []string{key}
+	}
+	for name, child := range children {
+		unread = append(unread, unreadKeys(strings.TrimPrefix(key+"."+name, "."), child, read)...)
+	}
+	return unread
+}
+
+// defaults are the differences between Compose and Slipway that no key of a Compose file shows.
+var defaults = []struct {
+	key, reason string
+	applies     func(*unit) bool
+}{
+	{"environment", "a container also gets SLIPWAY_*, and PORT if it has a port", func(*unit) bool { return true }},
+	{"networks", "a container reaches itself as localhost, and not by its own Compose names", func(u *unit) bool { return u.out.Deploy.Port != 0 }},
+	{"depends_on", "`slipway up` waits until each dependency is healthy or complete, but pushes deploy the services independently",
+		func(u *unit) bool { return len(u.out.DependsOn) > 0 }},
+	{"healthcheck", "a container that stays unhealthy is restarted; without `health`, the check is an open port and not the image's HEALTHCHECK",
+		func(u *unit) bool { return !u.task }},
+	{"volumes", "volumes start without Compose's data, and each deployment empties an image's VOLUME that has none", func(*unit) bool { return true }},
+	{"deploy", "a new container starts before the old one stops, unless it has volumes or `update: { order: stop-first }`",
+		func(u *unit) bool { return !u.task && len(u.out.Deploy.Volumes) == 0 }},
+}
+
+func (c *converter) listDefaults() {
+	for _, d := range defaults {
+		if slices.ContainsFunc(c.others(nil), d.applies) {
+			c.result.Omitted = append(c.result.Omitted, Omission{c.position("services"), "services.*." + d.key, d.reason})
 		}
 	}
 }

@@ -87,7 +87,8 @@ func (c *converter) keepData(u *unit) {
 		c.addVolume(u, "data", types.ServiceVolumeConfig{Target: data})
 		u.note("%s is on a volume, so that the data outlives a deployment", data)
 	}
-	if data == postgresData {
+	if data == postgresData && u.env["PGDATA"] == "" {
+		u.note("PGDATA is set, so that every version keeps its data on the volume")
 		d.Env["PGDATA"] = data // the image of version 18 has another default
 	}
 }
@@ -95,10 +96,19 @@ func (c *converter) keepData(u *unit) {
 func (c *converter) addVolume(u *unit, label string, v types.ServiceVolumeConfig) {
 	for _, other := range c.others(u) {
 		shared := slices.ContainsFunc(other.Volumes, func(w types.ServiceVolumeConfig) bool { return w.Source == v.Source })
-		if shared && v.Source != "" {
+		if shared && v.Source != "" && u.task {
+			c.refuse(u, "volumes", "%s: a task shares a volume only as the `before` command of %s, which must be the first to depend on it, "+
+				"have no other task, and have the same image, variables, working_dir and mounts", v.Target, other.Name)
+		} else if shared && v.Source != "" {
 			c.refuse(u, "volumes", "%s: %s mounts it too, and services cannot share a volume; copy the files into the image, or use a bucket",
 				v.Target, other.Name)
 		}
+	}
+	twice := slices.ContainsFunc(u.Volumes, func(w types.ServiceVolumeConfig) bool {
+		return w.Source == v.Source && path.Clean(w.Target) != v.Target
+	})
+	if twice && v.Source != "" {
+		c.refuse(u, "volumes", "%s: the service mounts this volume at another path too; use one volume for each path", v.Target)
 	}
 	if v.ReadOnly || (v.Volume != nil && (v.Volume.NoCopy || v.Volume.Subpath != "")) {
 		c.omit(u, "volumes", "the options of %s: a volume has none", v.Target)
@@ -146,16 +156,26 @@ func (c *converter) convertBind(u *unit, v types.ServiceVolumeConfig) {
 	case u.Build == nil:
 		c.warnOfIgnored(u, v.Source, files)
 		u.copies = append(u.copies, [2]string{name, v.Target})
-		u.note("the image has a copy of %s; each deployment loses what the service writes there", shown)
+		u.note("the image has a copy of %s, owned by root; each deployment loses what the service writes there", shown)
+		c.listMerge(u, v, isFile)
 	case u.hasInImage(name, v.Target, isFile):
+		c.warnOfIgnored(u, v.Source, files)
 		c.omit(u, "volumes", "%s: the image is built from these files, and each deployment loses what the service writes there", shown)
 	default:
 		c.warnOfIgnored(u, v.Source, files)
 		c.addFiles(u, name, v.Target, files)
+		c.listMerge(u, v, isFile)
 	}
 }
 
-// warnOfIgnored names the first entries of a mounted directory that are not uploaded.
+// listMerge lists that copies, unlike a mount, do not replace a directory.
+func (c *converter) listMerge(u *unit, v types.ServiceVolumeConfig, isFile bool) {
+	if !isFile {
+		c.omit(u, "volumes", "%s: the files that the image has there stay visible; delete those that interfere in the Dockerfile", v.Target)
+	}
+}
+
+// warnOfIgnored names the first entries of a mounted directory that are not uploaded, and all such variable files.
 func (c *converter) warnOfIgnored(u *unit, dir string, uploaded []string) {
 	const maxShown = 5
 	var missing []string
@@ -164,7 +184,8 @@ func (c *converter) warnOfIgnored(u *unit, dir string, uploaded []string) {
 		if keepFile.MatchString(name) || slices.ContainsFunc(uploaded, func(other string) bool { return within(other, name) }) {
 			return nil
 		}
-		if len(missing) < maxShown && path.Base(name) != ".git" {
+		shown := len(missing) < maxShown || envFileName.MatchString(path.Base(name))
+		if shown && path.Base(name) != ".git" {
 			missing = append(missing, relative(c.Dir, name))
 		}
 		if entry != nil && entry.IsDir() {

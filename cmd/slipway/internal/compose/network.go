@@ -12,8 +12,6 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/internal/lazyregexp"
-	"github.com/slipway-ci/slipway/internal/project"
-	"github.com/slipway-ci/slipway/shared/service"
 )
 
 // call is the evidence that one service connects to another.
@@ -24,6 +22,14 @@ type call struct {
 	// fixed lists the names that the conversion cannot rewrite, because they are not in a variable.
 	fixed []string
 	http  bool
+}
+
+func (k *call) add(other *call) {
+	k.names = slices.Compact(slices.Sorted(slices.Values(append(k.names, other.names...))))
+	k.ports = append(k.ports, other.ports...)
+	k.filePorts = append(k.filePorts, other.filePorts...)
+	k.fixed = append(k.fixed, other.fixed...)
+	k.http = k.http || other.http
 }
 
 // irrelevant matches the files that do not configure a running service.
@@ -249,6 +255,12 @@ func narrow(candidates, evidence []int) []int {
 }
 
 func (c *converter) convertPort(u *unit) {
+	if u.task {
+		if len(u.Ports)+len(u.Expose) > 0 {
+			c.omit(u, "ports", "a task receives no connections")
+		}
+		return
+	}
 	d := &u.out.Deploy
 	port, calledWithHTTP := c.choosePort(u)
 	d.Port = port
@@ -271,6 +283,9 @@ func (c *converter) convertPort(u *unit) {
 			c.omit(u, "ports", "%d is not published, so only peers and `slipway service forward` reach it; see public_port", port)
 		}
 	}
+	if !public {
+		c.checkLostURL(u)
+	}
 	for _, text := range u.Expose {
 		if !slices.Contains(addPort(nil, text), port) {
 			c.omit(u, "expose", "%s: a service has one TCP port, which is %d", text, port)
@@ -291,61 +306,19 @@ func (c *converter) convertPort(u *unit) {
 	}
 }
 
-// convertPeers lists the services that u calls, and those that start before it on one of its networks.
-// With all of a network's services, the peers would no longer give the order of deployment.
-func (c *converter) convertPeers(u *unit) {
-	for _, target := range c.others(u) {
-		k := cmp.Or(u.calls[target], &call{})
-		earlier := slices.Index(c.units, target) < slices.Index(c.units, u) && u.known.data == ""
-		wanted := earlier || u.calls[target] != nil
-		if !wanted || len(target.hostNames(u)) == 0 {
-			continue
-		}
-		if target.out.Deploy.Port == 0 {
-			if len(k.names) > 0 {
-				c.refuse(target, "", "%s calls it, but its port is unknown; add `expose: [PORT]`", u.Name)
-			} else if u.calls[target] != nil {
-				c.omit(u, "depends_on", "%s has no port, so it is not a peer and may start later", target.Name)
-			}
-			continue
-		}
-		for _, host := range append([]string{target.Name}, k.names...) {
-			entry := peer{Name: target.out.Service, As: c.alias(u, target, host)}
-			if entry.As == entry.Name {
-				entry.As = ""
-			}
-			if !slices.Contains(u.out.Peers, entry) {
-				u.out.Peers = append(u.out.Peers, entry)
-			}
+// checkLostURL refuses an application whose published web port has lost to one that its peers call. A dependency loses only its console.
+func (c *converter) checkLostURL(u *unit) {
+	if u.Build == nil && isDependency(u.Image) {
+		return
+	}
+	for _, p := range u.Ports {
+		port := int(p.Target)
+		web := p.Protocol != "udp" && !slices.Contains(tcpPorts, port) && !slices.Contains(sidePorts, port)
+		if web && port != u.out.Deploy.Port && len(c.callers(u)) > 0 {
+			c.refuse(u, "ports", "it publishes %d and other services call %d, but a service has only one port; remove one of the two uses",
+				port, u.out.Deploy.Port)
 		}
 	}
-}
-
-// alias returns the name of a peer. If the Compose name is not valid, it replaces that name in the caller's variables.
-func (c *converter) alias(u, target *unit, host string) string {
-	if host != target.Name {
-		c.refusePrivate(target, "", c.origins.words[host])
-	}
-	alias := project.Name(host)
-	k := u.calls[target]
-	if service.CheckName("peer", strings.ToLower(host)) == nil || k == nil {
-		return alias
-	}
-	if slices.Contains(k.fixed, host) {
-		c.refuse(u, "", "its files or command call %s, which is not a valid host name; rename it to %s", host, alias)
-	}
-	word := regexp.MustCompile(`(^|//|[@=,(\s])` + regexp.QuoteMeta(host) + `($|[/?;,\s]|:\d)`)
-	for _, name := range keys(u.env) {
-		value := u.env[name]
-		if isHostVariable(name, value, host) || address(host).MatchString(value) {
-			u.env[name] = word.ReplaceAllString(value, "${1}"+alias+"${2}")
-			if len(u.private[name]) > 0 && len(alias) != len(host) { // the spans have moved
-				u.private[name] = []span{{end: len(u.env[name]), private: true}}
-			}
-			u.note("%s names %s instead of %s, which is not a valid host name", name, alias, host)
-		}
-	}
-	return alias
 }
 
 var hostAddress = regexp.MustCompile(`(?://|@)(?:localhost|127\.0\.0\.1)(?::(\d+))?|host\.docker\.internal`)

@@ -12,9 +12,13 @@ import (
 
 func (c *converter) convertProcess(u *unit) {
 	d := &u.out.Deploy
-	c.convertCommand(u)
-	c.convertHealth(u)
-	d.Before, _ = c.withoutPasswords(u, "command", d.Before)
+	if !u.task {
+		d.Command, d.Args = c.convertCommand(u, u)
+		c.convertHealth(u)
+		u.checkOnLoopback(d.Health.Command)
+	} else if u.HealthCheck != nil {
+		c.omit(u, "healthcheck", "a task has none")
+	}
 	createReactApp := slices.ContainsFunc(u.texts, func(text string) bool { return strings.Contains(text, "react-scripts start") })
 	if u.StdinOpen && createReactApp {
 		d.Env["CI"] = "true"
@@ -39,7 +43,7 @@ func (c *converter) convertProcess(u *unit) {
 	if u.GetScale() != 1 {
 		d.Replicas = new(u.GetScale())
 	}
-	if u.Restart == types.RestartPolicyNo || strings.HasPrefix(u.Restart, types.RestartPolicyOnFailure) {
+	if !u.task && !u.alwaysRestarts() {
 		c.omit(u, "restart", "a service restarts whenever it exits; a task belongs in `before` or `jobs`")
 	}
 }
@@ -51,32 +55,38 @@ func mebibytes(size types.UnitBytes) string {
 	return fmt.Sprintf("%dMi", (size+1<<20-1)>>20)
 }
 
-// convertCommand maps entrypoint to command, and command to args.
-func (c *converter) convertCommand(u *unit) {
-	d := &u.out.Deploy
-	if u.Entrypoint != nil {
-		entrypoint := u.Entrypoint
-		if slices.Equal(entrypoint, []string{""}) { // it clears the image's
-			entrypoint = nil
-		}
-		d.Command, _ = c.withoutPasswords(u, "command", slices.Concat(entrypoint, u.Command))
-		return
+// entrypoint returns the words that replace the image's entrypoint.
+func (u *unit) entrypoint() []string {
+	if slices.Equal(u.Entrypoint, []string{""}) { // it only clears the image's
+		return nil
 	}
-	args := []string(u.Command)
+	return u.Entrypoint
+}
+
+// convertCommand maps u's entrypoint to command, and its command to args. The owner gets the secrets that they need.
+func (c *converter) convertCommand(owner, u *unit) (command, args []string) {
+	if u.Entrypoint != nil {
+		command, _ = c.withoutPasswords(owner, "command", slices.Concat(u.entrypoint(), u.Command))
+		if len(command) == 0 {
+			c.refuse(u, "entrypoint", "it is empty, and there is no command; set command")
+		}
+		return command, nil
+	}
+	args = u.Command
 	redis := imageName(u.Image) == "redis" || imageName(u.Image) == "valkey"
 	if redis && len(args) > 0 && strings.HasPrefix(args[0], "-") {
 		args = slices.Concat([]string{imageName(u.Image) + "-server"}, args)
 	}
-	converted, changed := c.withoutPasswords(u, "command", args)
+	converted, changed := c.withoutPasswords(owner, "command", args)
 	if changed && redis && converted[0] != args[0] { // the official entrypoint drops privileges only for the server's own command
 		converted[2] = strings.Replace(converted[2], "exec ", "exec $(command -v docker-entrypoint.sh) ", 1)
 	}
-	d.Args = converted
 	runsShell := redis || (u.project != nil && !u.project.HasEntrypoint())
 	if changed && !runsShell && converted[0] != args[0] {
 		c.refuse(u, "command", "it holds a password or a value that no tracked file has, which only a shell can read from a secret; "+
 			"pass it in environment, or also name the image's entrypoint")
 	}
+	return nil, converted
 }
 
 func (c *converter) convertHealth(u *unit) {

@@ -233,12 +233,40 @@ func inOrder(plans []*plan, environment string) []*plan {
 				visit(plans[i])
 			}
 		}
+		for _, name := range compose.DependsOn(p.serviceYAML) { // so that they too follow their peers
+			if i := slices.IndexFunc(plans, func(other *plan) bool { return other.name == name }); i >= 0 {
+				visit(plans[i])
+			}
+		}
 		ordered = append(ordered, p)
 	}
 	for _, p := range plans {
 		if p.own.For(environment).Config.Public {
 			visit(p)
 		}
+	}
+	for _, p := range plans {
+		visit(p)
+	}
+	return afterDependencies(ordered)
+}
+
+// afterDependencies moves the services of a Compose depends_on before their dependent. That order takes precedence over peers.
+func afterDependencies(plans []*plan) (ordered []*plan) {
+	visited := map[*plan]bool{}
+	var visit func(p *plan)
+	visit = func(p *plan) {
+		if visited[p] {
+			return
+		}
+		visited[p] = true
+		dependencies := compose.DependsOn(p.serviceYAML)
+		for _, other := range plans {
+			if slices.Contains(dependencies, other.name) {
+				visit(other)
+			}
+		}
+		ordered = append(ordered, p)
 	}
 	for _, p := range plans {
 		visit(p)

@@ -40,7 +40,8 @@ and Procfile. A static site or a Go, Node, Bun, Python, Ruby, PHP, Java or Rust 
 a Dockerfile gets one, with a .dockerignore.
 
 Beside a compose.yaml, create a service file for each of its services instead, and list the
-keys that were not carried over. Passwords become secrets, and are not written to files.
+keys that were not carried over. Values from files that git ignores become secrets, as do
+the passwords that the command recognizes elsewhere.
 
 The command keeps the files that exist, and prints what it chose.`,
 		Example: `  slipway init
@@ -91,10 +92,7 @@ func exists(path string) bool {
 }
 
 func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
-	workflow := starterFile{Path: workflowPath}
-	if other := strings.TrimSuffix(workflowPath, ".yaml") + ".yml"; exists(other) && !exists(workflowPath) {
-		workflow.Path = other // two files would define the same workflow
-	}
+	workflow := starterFile{Path: workflowIn(".")}
 	next := "slipway run --local --follow"
 	prefix, err := worktree.Git(ctx, ".", "rev-parse", "--show-prefix")
 	if err != nil {
@@ -107,21 +105,8 @@ func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
 		return err
 	}
 	result := &initResult{Kept: []string{}, force: o.force}
-	chosen, dir := detect("."), strings.TrimSuffix(prefix, "/")
-	if found.Recipe != nil {
-		chosen = detectFor(".", found.Recipe.Toolchain)
-	}
-	workflow.summary = cmp.Or(chosen.kind(), "no known kind of project found")
-	if chosen.kind() == "" {
-		found.HasTests = false
-		if found.Recipe != nil {
-			workflow.summary = "a placeholder for the tests"
-		}
-	}
-	if untested, changed := chosen.withoutTests(); changed && !found.HasTests {
-		chosen, workflow.Notes = untested, []string{"no tests were found, so the workflow runs none; its last line says how to add them"}
-	}
-	workflow.text = chosen.text(dir, defaultBranch(ctx))
+	dir := strings.TrimSuffix(prefix, "/")
+	workflow.fillWorkflow(ctx, found.Project, dir, ".")
 	tests := result.add(workflow)
 	if !o.workflowOnly {
 		if err := result.addServices(ctx, o, found, tests); err != nil {
@@ -157,6 +142,40 @@ func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
 		}
 		return env.Line("%s", text)()
 	})
+}
+
+// workflowIn returns the path of a directory's workflow.
+func workflowIn(dir string) string {
+	file := path.Join(dir, workflowPath)
+	other := strings.TrimSuffix(file, ".yaml") + ".yml"
+	if exists(other) && !exists(file) {
+		return other // two files would define the same workflow
+	}
+	return file
+}
+
+// fillWorkflow sets the text of a workflow that tests the project in dir, and clears HasTests if it cannot.
+// prefix is the working directory's path in the repository.
+func (f *starterFile) fillWorkflow(ctx context.Context, found *project.Project, prefix, dir string) {
+	chosen := detect(dir)
+	if found.Recipe != nil {
+		chosen = detectFor(dir, found.Recipe.Toolchain)
+	}
+	f.summary = cmp.Or(chosen.kind(), "no known kind of project found")
+	if chosen.kind() == "" {
+		found.HasTests = false
+		if found.Recipe != nil {
+			f.summary = "a placeholder for the tests"
+		}
+	}
+	if untested, changed := chosen.withoutTests(); changed && !found.HasTests {
+		chosen, f.Notes = untested, []string{"no tests were found, so the workflow runs none; its last line says how to add them"}
+	}
+	top := path.Join(prefix, dir)
+	if top == "." {
+		top = ""
+	}
+	f.text = chosen.text(top, defaultBranch(ctx))
 }
 
 // inspect examines the files of the working directory that a build would receive.
@@ -203,7 +222,7 @@ type inspection struct {
 // addServices plans the files of the Compose project or of the directory's one service, or records why there are none.
 func (r *initResult) addServices(ctx context.Context, o initOptions, found *inspection, newWorkflow bool) error {
 	if !o.noCompose {
-		converted, err := r.addCompose(ctx, found)
+		converted, err := r.addCompose(ctx, found, newWorkflow)
 		if converted || err != nil {
 			return err
 		}
@@ -249,9 +268,6 @@ func (r *initResult) addService(p *inspection, newWorkflow bool) error {
 		return err
 	}
 	opt := project.ServiceOptions{Name: project.Name(filepath.Base(dir))}
-	if newWorkflow && p.HasTests {
-		opt.Tests = spec.WorkflowName(filepath.Base(workflowPath), nil)
-	}
 	s, err := p.Service(opt)
 	if err != nil {
 		return err
@@ -259,11 +275,22 @@ func (r *initResult) addService(p *inspection, newWorkflow bool) error {
 	if s.Port == 0 {
 		s.Notes = append(s.Notes, "no port was found, so the service is a worker without a URL; set deploy.port if it serves requests")
 	}
-	if opt.Tests == "" {
-		s.Notes = append(s.Notes, "releases do not wait for tests; `release: WORKFLOW` makes them")
-	}
-	r.add(starterFile{Path: file, text: s.Text, summary: "service " + opt.Name, Notes: slices.Concat(s.Notes, s.SetUp)})
+	planned := starterFile{Path: file, text: s.Text, summary: "service " + opt.Name, Notes: slices.Concat(s.Notes, s.SetUp)}
+	r.add(withGate(planned, newWorkflow && p.HasTests))
 	return nil
+}
+
+const releaseLine = "\nrelease: workflow # only a commit that passes this workflow becomes a release"
+
+// withGate makes a service's releases wait for the workflow beside its file, or notes that they do not.
+// Every service file that builds the project's source passes through it.
+func withGate(f starterFile, tested bool) starterFile {
+	if tested {
+		f.text = strings.Replace(f.text, "\ndeploy:", releaseLine+"\ndeploy:", 1)
+	} else {
+		f.Notes = append(f.Notes, "releases do not wait for tests; `release: WORKFLOW` makes them")
+	}
+	return f
 }
 
 func (r *initResult) write() error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path"
 	"slices"
 	"strings"
 
@@ -16,7 +17,7 @@ import (
 )
 
 // addCompose plans the service files of the working directory's Compose project, and reports whether there is one to convert.
-func (r *initResult) addCompose(ctx context.Context, found *inspection) (bool, error) {
+func (r *initResult) addCompose(ctx context.Context, found *inspection, newWorkflow bool) (bool, error) {
 	name := compose.Find(".")
 	if name == "" {
 		return false, nil
@@ -37,8 +38,8 @@ func (r *initResult) addCompose(ctx context.Context, found *inspection) (bool, e
 	deployable := found.Unbuildable == ""
 	converted, err := compose.Convert(ctx, compose.Source{Root: dir.Root, Dir: dir.Path, Files: source.Files}, deployable)
 	if errors.Is(err, compose.ErrOnlyDependencies) {
-		r.Warnings = append(r.Warnings, name+" is not converted, because it does not build this project; "+
-			"add the databases that the service needs to its service file, as in `resources: { database: { type: postgres } }`")
+		r.Warnings = append(r.Warnings, name+" is not converted, because it does not build this project or run its image; "+
+			"add the variables, volumes and databases that the service needs to its service file, as in `resources: { database: { type: postgres } }`")
 		return false, nil
 	}
 	if err != nil {
@@ -49,8 +50,14 @@ func (r *initResult) addCompose(ctx context.Context, found *inspection) (bool, e
 		if f.Service != "" {
 			file.summary = "service " + f.Service
 		}
+		switch {
+		case f.Path == spec.ServicePath:
+			file = withGate(file, newWorkflow && found.HasTests)
+		case f.Project != nil:
+			file = withGate(file, r.addTests(ctx, f, dir.Path))
+		}
 		old, _ := os.ReadFile(f.Path) // it need not exist
-		if !r.add(file) && string(old) != f.Text {
+		if !r.add(file) && strings.Replace(string(old), releaseLine, "", 1) != f.Text {
 			r.Warnings = append(r.Warnings, f.Path+" differs from what "+name+" gives; --force replaces it")
 		}
 	}
@@ -69,6 +76,17 @@ func (r *initResult) addCompose(ctx context.Context, found *inspection) (bool, e
 		r.Compose.Secrets = append(r.Compose.Secrets, composeSecret{Name: secret, Automatic: converted.Secrets[secret] != ""})
 	}
 	return true, nil
+}
+
+// addTests plans a workflow beside a converted service whose source has tests, and reports whether it has.
+// A linked directory runs only its own workflows, so that of the top directory cannot guard the service.
+func (r *initResult) addTests(ctx context.Context, f compose.File, prefix string) bool {
+	if exists(f.Path) && !r.force {
+		return false
+	}
+	workflow := starterFile{Path: workflowIn(path.Dir(path.Dir(f.Path)))}
+	workflow.fillWorkflow(ctx, f.Project, prefix, f.Context)
+	return f.Project.HasTests && r.add(workflow)
 }
 
 type composeResult struct {
