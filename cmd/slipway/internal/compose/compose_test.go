@@ -206,13 +206,21 @@ func TestDifferencesAreListed(t *testing.T) {
 			services: "\n  db: { image: mysql:8, healthcheck: { test: [CMD, ping, -h, db, -D, db] } }",
 			want:     []string{"[ping, -h, 127.0.0.1, -D, db]"},
 		},
+		"a published port that is called without HTTP": {
+			services: "\n  a: { image: a, ports: [7233] }\n  b: { image: b, environment: { ADDRESS: 'a:7233' } }",
+			want:     []string{"port: 7233 protocol: tcp", "7233 is not published"},
+		},
+		"the host localhost": {
+			services: "\n  a: { image: a, environment: { ALLOWED_HOSTS: localhost } }",
+			want:     []string{"ALLOWED_HOSTS has an address of the local machine"},
+		},
 		"keys of entries": {
 			services: "\n  a: { image: a, networks: { default: { priority: 1 } }, ports: [{ target: 80, mode: host }] }",
 			want:     []string{"no setting for priority", "no setting for mode"},
 		},
 		"a published and a called port": {
-			services: "\n  a: { image: a, ports: [8080] }\n  b: { image: b, environment: { URL: 'http://a:8081' } }",
-			want:     []string{"publishes 8080 and other services call 8081"},
+			services: "\n  a: { image: a, ports: [5678] }\n  b: { image: b, environment: { URL: 'http://a:8081' } }",
+			want:     []string{"publishes 5678 and other services call 8081"},
 		},
 		"a published image beside its source": {
 			services: "\n  a: { image: team/notes, volumes: ['./data:/data'] }",
@@ -224,7 +232,9 @@ func TestDifferencesAreListed(t *testing.T) {
 
 func TestRefusals(t *testing.T) {
 	check(t, map[string]conversion{
-		"a misspelled key": {services: "\n  a:\n    image: a\n    prots: []", want: []string{"cannot read compose.yaml:4", "prots"}},
+		"a misspelled key":   {services: "\n  a:\n    image: a\n    prots: []", want: []string{"cannot read compose.yaml:4", "prots"}},
+		"a tab":              {services: "\n\ta: { image: a }", want: []string{"compose.yaml:2 has a tab"}},
+		"a missing env_file": {services: "\n  a: { image: a, env_file: .env }", want: []string{"an example to copy"}},
 		"the Docker socket": {
 			services: "\n  a: { image: a, volumes: ['/var/run/docker.sock:/s'] }",
 			want:     []string{"cannot mount /var/run/docker.sock"},

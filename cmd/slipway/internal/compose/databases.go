@@ -59,7 +59,7 @@ func (c *converter) absorbDatabase(db *unit) {
 	client.note("%s is the resource %s, which starts empty and has a generated password; `backup` there turns on backups", db.Name, name)
 	db.absorbed = true
 	if len(db.env) > 0 {
-		c.omit(db, "environment", "the resource has its own login and settings instead of %s", strings.Join(keys(db.env), ", "))
+		c.omit(db, "environment", "the resource has its own login and settings")
 	}
 	c.omitRest(db, "the resource has its own", "volumes")
 }

@@ -264,7 +264,10 @@ func (c *converter) convertPort(u *unit) {
 	d := &u.out.Deploy
 	port, calledWithHTTP := c.choosePort(u)
 	d.Port = port
-	http := !slices.Contains(tcpPorts, port) && u.known.data == ""
+	// An address such as queue:7233 suggests gRPC or another protocol that the HTTP proxy would break.
+	calledByPort := slices.ContainsFunc(c.callers(u), func(caller *unit) bool { return slices.Contains(caller.calls[u].ports, port) })
+	otherProtocol := u.Build == nil && calledByPort && !calledWithHTTP && !slices.Contains(webPorts, port)
+	http := !slices.Contains(tcpPorts, port) && u.known.data == "" && !otherProtocol
 	public := false
 	for _, p := range u.Ports {
 		outside, _ := strconv.Atoi(p.Published) // 0 for a range
@@ -313,7 +316,8 @@ func (c *converter) checkLostURL(u *unit) {
 	}
 	for _, p := range u.Ports {
 		port := int(p.Target)
-		web := p.Protocol != "udp" && !slices.Contains(tcpPorts, port) && !slices.Contains(sidePorts, port)
+		debugger := u.Build != nil && slices.Contains(sidePorts, port)
+		web := p.Protocol != "udp" && !slices.Contains(tcpPorts, port) && !debugger
 		if web && port != u.out.Deploy.Port && len(c.callers(u)) > 0 {
 			c.refuse(u, "ports", "it publishes %d and other services call %d, but a service has only one port; remove one of the two uses",
 				port, u.out.Deploy.Port)
@@ -321,7 +325,7 @@ func (c *converter) checkLostURL(u *unit) {
 	}
 }
 
-var hostAddress = regexp.MustCompile(`(?://|@)(?:localhost|127\.0\.0\.1)(?::(\d+))?|host\.docker\.internal`)
+var hostAddress = regexp.MustCompile(`(?://|@)(?:localhost|127\.0\.0\.1)(?::(\d+))?|host\.docker\.internal|^localhost($|[,: ])`)
 
 // checkLocalAddresses warns of addresses that work only on the machine that runs Compose.
 func (c *converter) checkLocalAddresses(u *unit, values map[string]string) {

@@ -82,7 +82,7 @@ func (c *converter) listLostNames(u *unit) {
 			own.search(settings, host)
 		}
 	}
-	if len(own.names) > 0 {
+	if len(own.names) > 0 && u.known.data == "" { // a data store often shares the env_file of its clients
 		c.warn(u, "its variables or command have its own name %s, which does not resolve in its container; "+
 			"if it calls or binds that name, use localhost or 0.0.0.0", strings.Join(own.names, " and "))
 	}
