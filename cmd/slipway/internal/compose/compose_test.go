@@ -219,7 +219,7 @@ func TestDifferencesAreListed(t *testing.T) {
 			want:     []string{"no setting for priority", "no setting for mode"},
 		},
 		"a published and a called port": {
-			services: "\n  a: { image: a, ports: [5678] }\n  b: { image: b, environment: { URL: 'http://a:8081' } }",
+			services: "\n  a: { image: nginx, ports: [5678] }\n  b: { image: b, environment: { URL: 'http://a:8081' } }",
 			want:     []string{"publishes 5678 and other services call 8081"},
 		},
 		"a published image beside its source": {

@@ -113,13 +113,19 @@ var defaults = []struct {
 }{
 	{"environment", "a container also gets SLIPWAY_*, and PORT if it has a port", func(*unit) bool { return true }},
 	{"networks", "a container reaches itself as localhost, and not by its own Compose names", func(u *unit) bool { return u.out.Deploy.Port != 0 }},
-	{"depends_on", "`slipway up` waits until each dependency is healthy or complete, but pushes deploy the services independently",
-		func(u *unit) bool { return len(u.out.DependsOn) > 0 }},
-	{"healthcheck", "a container that stays unhealthy is restarted; without `health`, the check is an open port and not the image's HEALTHCHECK",
-		func(u *unit) bool { return !u.task }},
+	{
+		"depends_on", "`slipway up` waits until each dependency is healthy or complete, but pushes deploy the services independently",
+		func(u *unit) bool { return len(u.out.DependsOn) > 0 },
+	},
+	{
+		"healthcheck", "a container that stays unhealthy is restarted; without `health`, the check is an open port and not the image's HEALTHCHECK",
+		func(u *unit) bool { return !u.task },
+	},
 	{"volumes", "volumes start without Compose's data, and each deployment empties an image's VOLUME that has none", func(*unit) bool { return true }},
-	{"deploy", "a new container starts before the old one stops, unless it has volumes or `update: { order: stop-first }`",
-		func(u *unit) bool { return !u.task && len(u.out.Deploy.Volumes) == 0 }},
+	{
+		"deploy", "a new container starts before the old one stops, unless it has volumes or `update: { order: stop-first }`",
+		func(u *unit) bool { return !u.task && len(u.out.Deploy.Volumes) == 0 },
+	},
 }
 
 func (c *converter) listDefaults() {

@@ -311,7 +311,9 @@ func (c *converter) convertPort(u *unit) {
 
 // checkLostURL refuses an application whose published web port has lost to one that its peers call. A dependency loses only its console.
 func (c *converter) checkLostURL(u *unit) {
-	if u.Build == nil && isDependency(u.Image) {
+	othersPublish := slices.ContainsFunc(c.others(u), func(other *unit) bool { return len(other.Ports) > 0 })
+	supportsOthers := u.Build == nil && isDependency(u.Image) && othersPublish
+	if supportsOthers || u.known.data != "" {
 		return
 	}
 	for _, p := range u.Ports {
