@@ -84,6 +84,7 @@ func (c *converter) keepData(u *unit) {
 	}
 	data := cmp.Or(u.env["PGDATA"], u.known.data)
 	if !slices.ContainsFunc(u.Volumes, func(v types.ServiceVolumeConfig) bool { return u.holdsData(v.Target) }) {
+		c.refusePrivate(u, "environment.PGDATA", u.private["PGDATA"])
 		c.addVolume(u, "data", types.ServiceVolumeConfig{Target: data})
 		u.note("%s is on a volume, so that the data outlives a deployment", data)
 	}

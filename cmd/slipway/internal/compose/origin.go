@@ -52,9 +52,7 @@ func (c *converter) findOrigins() {
 	c.readTrackedFiles()
 	for _, s := range c.substitutions {
 		marked := c.mark(s)
-		var words types.ShellCommand
-		_ = words.DecodeMapstructure(marked) // a string that is no command has no words
-		for _, parts := range [][]string{{marked}, words, strings.Split(marked, ":")} {
+		for _, parts := range [][]string{{marked}, markedWords(marked, s.result), strings.Split(marked, ":")} {
 			for _, part := range unmark(parts...) {
 				record(o.words, part.text, part.spans)
 			}
@@ -67,6 +65,22 @@ func (c *converter) findOrigins() {
 			record(o.settings, setting{pair[0].text, pair[1].text}, pair[1].spans)
 		}
 	}
+}
+
+// markedWords splits a marked command as the loader splits the unmarked one. If a mark changes a word,
+// as it does after a backslash, that word is entirely private.
+func markedWords(marked, unmarked string) []string {
+	var words, loaded types.ShellCommand
+	_ = words.DecodeMapstructure(marked) // a string that is no command has no words
+	_ = loaded.DecodeMapstructure(unmarked)
+	found := unmark(words...)
+	var changed []string
+	for _, word := range loaded {
+		if !slices.ContainsFunc(found, func(t traced) bool { return t.text == word }) {
+			changed = append(changed, markName+"argument"+markValue+word+markEnd)
+		}
+	}
+	return append(changed, words...)
 }
 
 // record keeps the first origin of a value, unless the value also occurs without a private part.

@@ -27,6 +27,12 @@ func TestOrigins(t *testing.T) {
 		"a user":            with("image: a, user: $A", refused),
 		"a mount point":     with("image: a, volumes: ['./data:/v/$A/']", refused),
 		"a build argument":  with("build: { context: api, args: [A] }", refused),
+		"a data directory":  with("image: postgres:17, environment: [PGDATA=/$A]", refused),
+		"a value that ends with a backslash": {
+			services: "\n  a: { build: api, command: 'run $A x' }",
+			files:    []string{".env", `A=hunter2\`},
+			want:     []string{"SHOP_ARGUMENT"},
+		},
 		"configs": {
 			services: "\n  a: { image: a, configs: [x, z] }\nconfigs: { x: { content: 'a $A' }, z: { environment: B } }",
 			files:    ignored,
