@@ -79,6 +79,54 @@ func TestDetection(t *testing.T) {
 			},
 			want: []string{"php:8.2-apache", "extensions gd mysqli", "DocumentRoot /app/public", "APP_KEY"},
 		},
+		"Rails with the Solid gems": {
+			files: files{
+				"Gemfile": "gem 'rails'\ngem 'pg'\ngem 'puma'", "config.ru": "", "config/application.rb": "",
+				"config/database.yml": "production:\n  primary: &p\n    database: a\n\n  cache:\n    <<: *p\n  queue:\n    <<: *p",
+			},
+			want: []string{"%w[cache queue]", "rake db:prepare"},
+		},
+		"Symfony with AssetMapper and SQLite": {
+			files: files{
+				"composer.json": `{"require": {"symfony/framework-bundle": "7", "symfony/asset-mapper": "7"}}`, "public/index.php": "",
+				".env": `DATABASE_URL="sqlite:///%kernel.project_dir%/var/app.db"`,
+			},
+			want: []string{"RUN php bin/console asset-map:compile", ".env names SQLite"},
+		},
+		"SQLite in a comment and in memory": {
+			files: files{"app.py": flaskApp + "# sqlite:///a.db\nURL = 'sqlite:///:memory:'"},
+			want:  []string{"!SQLite"},
+		},
+		"an entry point that completes the application": {
+			files: files{"app.py": flaskApp + "sqlite3.connect(name)", "wsgi.py": "from app import app as application\nimport routes"},
+			want:  []string{"wsgi:application", "app.py names SQLite"},
+		},
+		"Yarn 1 and Prisma 7 on the newest Node": {
+			files: files{"package.json": nextPackage, "yarn.lock": "", ".nvmrc": "lts/*", "prisma.config.ts": `url: env("DIRECT_URL")`},
+			want:  []string{"FROM node:26", "npm install --global yarn@1", "ARG DIRECT_URL="},
+		},
+		"an Angular server": {
+			files: files{
+				"package.json": `{"scripts": {"build": "ng build"}}`,
+				"angular.json": `{"projects": {"a": {"architect": {"build": {"builder": "x:application", "options": {"ssr": true}}}}}}`,
+			},
+			want: []string{"export NG_ALLOWED_HOSTS=", "status: 200-399"},
+		},
+		"TypeScript that Node cannot load": {
+			files: files{"package.json": "{}", "src/main.ts": "import a from './a'\na.listen(80)", "src/a.ts": ""},
+			want:  []string{"cannot start src/main.ts", "!FROM"},
+		},
+		"TypeScript that Node can load": {
+			files: files{"package.json": "{}", "src/main.ts": "import a from './a.ts'\na.listen(80)", "src/a.ts": ""},
+			want:  []string{`["node", "src/main.ts"]`},
+		},
+		"Gradle 9 for Java 11": {
+			files: files{
+				"build.gradle": "mainClass\nJavaLanguageVersion.of(11)", "src/A.java": "",
+				"gradle/wrapper/gradle-wrapper.properties": "gradle-9.1.0-bin.zip",
+			},
+			want: []string{"FROM gradle:9-jdk17", "--from=eclipse-temurin:11-jdk", "FROM eclipse-temurin:11-jre"},
+		},
 		"Spring Boot": {
 			files: files{"pom.xml": bootPOM, "src/A.java": ""},
 			want:  []string{"temurin:8-jre", "-Dserver.port=$PORT", "http: /"},

@@ -57,19 +57,14 @@ func goRecipe(s source) (*Recipe, error) {
 		return nil, err
 	}
 	manifests := s.read("go.mod") + "\n" + s.read("go.work")
-	minor := 0
-	for _, m := range goVersion.FindAllStringSubmatch(manifests, -1) {
-		n, _ := strconv.Atoi(m[1]) // digits
-		minor = max(minor, n)
-	}
+	minor, named := goMinor(s)
 	r := newRecipe(s, goTemplate)
-	if minor < oldestGo {
-		minor = currentGo
-		r.note("Go 1.%d, because go.mod names no version from 1.%d on", minor, oldestGo)
-	} else {
+	if named {
 		r.note("Go 1.%d, from %s", minor, s.first("go.work", "go.mod"))
+	} else {
+		r.note("Go 1.%d, because go.mod names no version from 1.%d on", minor, oldestGo)
 	}
-	r.Toolchain = "golang:1." + strconv.Itoa(minor) + "-bookworm"
+	r.Toolchain = goImage(minor)
 	r.note("the main package %s, %s", goPath(chosen), reason)
 	r.note("the image holds the project's files, except Go source and what .dockerignore lists")
 
@@ -92,6 +87,20 @@ func goRecipe(s source) (*Recipe, error) {
 	}
 	return r, nil
 }
+
+// goMinor returns the minor version that builds a project, and whether the project names it.
+func goMinor(s source) (minor int, named bool) {
+	for _, m := range goVersion.FindAllStringSubmatch(s.read("go.mod")+"\n"+s.read("go.work"), -1) {
+		n, _ := strconv.Atoi(m[1]) // digits
+		minor = max(minor, n)
+	}
+	if minor < oldestGo {
+		return currentGo, false
+	}
+	return minor, true
+}
+
+func goImage(minor int) string { return "golang:1." + strconv.Itoa(minor) + "-bookworm" }
 
 func goPath(dir string) string {
 	if dir == "." {

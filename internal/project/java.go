@@ -3,6 +3,7 @@ package project
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"path"
 	"regexp"
 	"strconv"
@@ -17,10 +18,11 @@ var javaLanguage = language{
 
 const javaTemplate = `
 FROM {{.Toolchain}} AS build
+{{with .TargetJDK}}COPY --from=eclipse-temurin:{{.}}-jdk /opt/java/openjdk /usr/lib/jvm/target{{end}}
 WORKDIR /app
 {{args}}
 {{install "" ""}}
-{{if .Wrapper}}RUN sed -i 's/\r$//' gradlew && chmod +x gradlew{{end}}
+{{with .Wrapper}}RUN {{.}}{{end}}
 {{assets}}
 {{run .Build}}
 {{if .Jars}}
@@ -50,7 +52,8 @@ var (
 	javaInactive  = regexp.MustCompile(`(?s:<!--.*?-->|<pluginManagement>.*?</pluginManagement>)|(?m:^.*apply[ (]false.*$|^\s*//.*$)`)
 	springBoot    = regexp.MustCompile(`spring-boot|springframework\.boot|spring\.?[bB]oot`)
 	gradleApp     = regexp.MustCompile(`(?m)^\s*application\b|["'.]application["']`)
-	gradleRelease = regexp.MustCompile(`gradle-(\d+)\.`)
+	gradleRelease = regexp.MustCompile(`gradle-(\d+)\.(\d+)`)
+	javaToolchain = regexp.MustCompile(`JavaLanguageVersion|jvmToolchain`)
 	javaReadsPort = regexp.MustCompile(`"PORT"|\$\{\??PORT\b`)
 	javaPort      = regexp.MustCompile(`(?:InetSocketAddress\((?:"[^"]*",\s*)?|\b(?:port|start|listen|Server)\(|\bport\s*=\s*)(\d{2,5})\b`)
 )
@@ -80,7 +83,7 @@ func javaRecipe(s source) (*Recipe, error) {
 	jars := out
 	distribution := !maven && gradleApp.MatchString(script) && !springBoot.MatchString(script)
 	if maven {
-		r.Toolchain = "maven:3-eclipse-temurin-" + version
+		r.Toolchain = mavenImage(version)
 		r.values["Build"] = "--mount=type=cache,target=/root/.m2,sharing=locked mvn --batch-mode -DskipTests package"
 		r.note("Java %s, built with Maven", version)
 	} else {
@@ -109,24 +112,69 @@ func javaRecipe(s source) (*Recipe, error) {
 	return r, nil
 }
 
-func (r *Recipe) gradle(s source, version string, distribution bool) {
-	program := "gradle"
-	major := "8"
-	if version == "25" {
-		major = "9"
+func mavenImage(version string) string { return "maven:3-eclipse-temurin-" + version }
+
+// prepareWrapper undoes what a checkout on Windows does to the script.
+const prepareWrapper = `sed -i 's/\r$//' gradlew && chmod +x gradlew`
+
+// gradleSetUp says how Gradle runs.
+type gradleSetUp struct {
+	image, jdk, program string
+	wrapper             bool
+}
+
+// chooseGradle picks the JDK that is nearest to the project's, among those on which its Gradle runs.
+func chooseGradle(s source, version string) gradleSetUp {
+	jdk, _ := strconv.Atoi(version) // digits
+	major := 8
+	minor := 14
+	if jdk >= 25 {
+		major = 9
 	}
-	r.Toolchain = "gradle:" + cmp.Or(submatch(gradleRelease, s.read("gradle/wrapper/gradle-wrapper.properties")), major) + "-jdk" + version
+	m := gradleRelease.FindStringSubmatch(s.read("gradle/wrapper/gradle-wrapper.properties"))
+	if m != nil {
+		major, _ = strconv.Atoi(m[1])
+		minor, _ = strconv.Atoi(m[2])
+	}
+	before := func(a, b int) bool { return cmp.Or(cmp.Compare(major, a), cmp.Compare(minor, b)) < 0 }
+	switch {
+	case before(5, 0):
+		jdk = 8
+	case before(7, 3):
+		jdk = min(jdk, 11)
+	case before(8, 5):
+		jdk = min(jdk, 17)
+	case before(9, 1):
+		jdk = min(jdk, 21)
+	}
+	if major >= 9 {
+		jdk = max(jdk, 17)
+	}
+	g := gradleSetUp{image: fmt.Sprintf("gradle:%d-jdk%d", major, jdk), jdk: strconv.Itoa(jdk), program: "gradle"}
 	if s.has("gradlew") && s.has("gradle/wrapper/gradle-wrapper.jar") {
-		program = "./gradlew"
-		r.Toolchain = "eclipse-temurin:" + version + "-jdk"
-		r.values["Wrapper"] = true
+		g.image = "eclipse-temurin:" + g.jdk + "-jdk"
+		g.program = "./gradlew"
+		g.wrapper = true
+	}
+	return g
+}
+
+func (r *Recipe) gradle(s source, version string, distribution bool) {
+	g := chooseGradle(s, version)
+	r.Toolchain = g.image
+	if g.wrapper {
+		r.values["Wrapper"] = prepareWrapper
+	}
+	if g.jdk != version { // Gradle finds it there if the project asks for it as a toolchain
+		r.values["TargetJDK"] = version
+		r.note("Gradle runs on Java %s, because its version does not support %s", g.jdk, version)
 	}
 	tasks := "assemble"
 	if distribution {
 		tasks += " installDist"
 	}
-	r.values["Build"] = "--mount=type=cache,target=/cache,sharing=locked " + program + " --no-daemon --gradle-user-home /cache " + tasks
-	r.note("Java %s, built with `%s %s`", version, program, tasks)
+	r.values["Build"] = "--mount=type=cache,target=/cache,sharing=locked " + g.program + " --no-daemon --gradle-user-home /cache " + tasks
+	r.note("Java %s, built with `%s %s`", version, g.program, tasks)
 }
 
 // javaModule returns the directory and the build script of the only module that builds a program.

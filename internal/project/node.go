@@ -6,6 +6,7 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -29,9 +30,12 @@ func (p packageJSON) needs(name string) bool {
 }
 
 // nodeLines are the major versions in the order of preference.
-var nodeLines = []string{"24", "22", "20", "18", "16", "14"}
+var nodeLines = []string{"24", "26", "22", "20", "18", "16", "14"}
 
-var nodeCodenames = map[string]string{"fermium": "14", "gallium": "16", "hydrogen": "18", "iron": "20", "jod": "22", "krypton": "24"}
+// newestLTS is what lts/* selects.
+const newestLTS = "26"
+
+var nodeCodenames = map[string]string{"fermium": "14", "gallium": "16", "hydrogen": "18", "iron": "20", "jod": "22", "krypton": "24", "*": newestLTS}
 
 var (
 	nodeServer  = regexp.MustCompile(`\.listen\(|createServer\(|\bserve\(|new Hono\b`)
@@ -53,6 +57,9 @@ FROM {{.Node}} AS build
 WORKDIR /app
 {{.SetUp}}
 {{args}}
+{{range .Placeholders}}
+ARG {{.}}=postgresql://localhost/only-for-the-build
+{{end}}
 {{install .Files .Install}}
 {{range .Builds}}
 {{run .}}
@@ -132,6 +139,7 @@ func nodeRecipe(s source) (*Recipe, error) {
 	} else if mentions(s.expand("npm run "+pkg.buildScript()), "bun", "bunx") {
 		r.values["SetUp"] = manager.setUp + bunSetUp(s, pkg)
 	}
+	r.values["Placeholders"] = prismaPlaceholders(s)
 	r.values["Install"] = manager.install
 	if s.build.Args["NODE_ENV"] != "" { // the build needs the development dependencies
 		r.values["Install"] = "NODE_ENV=development " + manager.install
@@ -150,19 +158,48 @@ func nodeRecipe(s source) (*Recipe, error) {
 	return r, nil
 }
 
+// buildCommand returns what builds a package or all those of a workspace, or "".
+func buildCommand(s source, pkg packageJSON, manager packageManager) string {
+	switch {
+	case pkg.buildScript() != "":
+		return manager.name + " run " + pkg.buildScript()
+	case pkg.hasWorkspaces(s) && manager.name == "pnpm":
+		return "pnpm --recursive --if-present run build"
+	case pkg.hasWorkspaces(s):
+		return "npm run build --workspaces --if-present"
+	}
+	return ""
+}
+
+var envCall = regexp.MustCompile(`\benv(?:<\w+>)?\(\s*["'](\w+)["']`)
+
+// envCalls returns the variables that Prisma's files pass to env().
+func envCalls(text string) (variables []string) {
+	for _, m := range envCall.FindAllStringSubmatch(text, -1) {
+		variables = append(variables, m[1])
+	}
+	slices.Sort(variables)
+	return slices.Compact(variables)
+}
+
+// prismaPlaceholders returns the variables without which Prisma 7 cannot load its configuration, also in a workspace's package.
+func prismaPlaceholders(s source) []string {
+	config := s.config("prisma")
+	for _, dir := range s.dirsWith("prisma.config.ts", "prisma.config.js", "prisma.config.mjs") {
+		config += s.sub(dir).config("prisma")
+	}
+	return slices.DeleteFunc(envCalls(config), func(variable string) bool { return s.build.Args[variable] != "" })
+}
+
 func (r *Recipe) nodeBuilds(s source, pkg packageJSON, app nodeApp, manager packageManager) (builds []string) {
 	if pkg.needs("prisma") && s.hasDir("prisma") {
 		builds = append(builds, "npx prisma generate")
 	}
 	member, _ := readPackage(s.sub(app.dir))
-	switch {
-	case pkg.buildScript() != "":
-		builds = append(builds, manager.name+" run "+pkg.buildScript())
-	case pkg.hasWorkspaces(s) && manager.name == "pnpm":
-		builds = append(builds, "pnpm --recursive --if-present run build")
-	case pkg.hasWorkspaces(s):
-		builds = append(builds, "npm run build --workspaces --if-present")
-	default:
+	build := buildCommand(s, pkg, manager)
+	if build != "" {
+		builds = append(builds, build)
+	} else {
 		r.warnOfUnbuiltPackages(s)
 	}
 	if pkg.buildScript() == "" && member.buildScript() == "" && app.build != "" {
@@ -208,6 +245,9 @@ func (r *Recipe) nodeServer(s source, pkg packageJSON, app nodeApp, manager pack
 	if app.framework == "SvelteKit" { // it otherwise assumes HTTPS, and rejects forms over HTTP
 		r.values["Env"] = "PROTOCOL_HEADER=x-forwarded-proto"
 	}
+	if app.framework == "Angular" {
+		r.angularHosts(s)
+	}
 	if pkg.Dependencies["puppeteer"]+pkg.Dependencies["playwright"] != "" {
 		r.warn("the image has no browser for Puppeteer or Playwright; install one in the Dockerfile that `slipway init` writes")
 	}
@@ -229,6 +269,15 @@ func (r *Recipe) nodeServer(s source, pkg packageJSON, app nodeApp, manager pack
 		r.note("port %d, which the framework reads from PORT", usual)
 	default:
 		r.port = r.sourcePort(code, nodeReadsPort, nodePort, usual)
+	}
+}
+
+// angularHosts lets Angular's server answer for the service's URL. It refuses any other host name with 400.
+func (r *Recipe) angularHosts(s source) {
+	r.healthy = "200-399"
+	r.note("Angular serves only the host names in NG_ALLOWED_HOSTS; if the service has several, or its own command, list them in deploy.env")
+	if s.web == "" {
+		r.command = "host=${SLIPWAY_SERVICE_URL#*//}; export NG_ALLOWED_HOSTS=${NG_ALLOWED_HOSTS:-${host%%[:/]*},localhost}; exec " + r.command
 	}
 }
 
@@ -330,6 +379,10 @@ func packageApp(s source, pkg packageJSON) (nodeApp, error) {
 	}
 	for _, file := range serverFiles(s, pkg) {
 		app = nodeApp{command: runtime + " " + file}
+		if runtime == "node" && path.Ext(file) == ".ts" && needsCompiler(s, pkg, file) {
+			return nodeApp{}, noService("Node cannot start " + file + " as it is, and no script starts the build's output; " +
+				procfileLine("node COMPILED_FILE"))
+		}
 		candidates = append(candidates, candidate{file, app.selector()})
 	}
 	switch {
@@ -342,6 +395,18 @@ func packageApp(s source, pkg packageJSON) (nodeApp, error) {
 			s.development("npm start"), staticfileLine("DIRECTORY")))
 	}
 	return app, noService("package.json has no start script")
+}
+
+var relativeImport = regexp.MustCompile(`\b(?:from|import) +["']((?:\.|[@~]/)[^"']*)["']`)
+
+// needsCompiler reports whether a TypeScript file needs more than the removal of its types, which is all that Node does.
+func needsCompiler(s source, pkg packageJSON, file string) bool {
+	const firstWithTypes = 22
+	version, _ := nodeVersion(s, pkg)
+	major, _ := strconv.Atoi(strings.Split(version, ".")[0]) // digits
+	return major < firstWithTypes || slices.ContainsFunc(relativeImport.FindAllStringSubmatch(s.read(file), -1), func(m []string) bool {
+		return !s.has(path.Join(path.Dir(file), m[1]))
+	})
 }
 
 // startScript returns the command of the package's production script, or "".

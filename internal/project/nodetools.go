@@ -31,6 +31,9 @@ type packageManager struct {
 	name, lock, install string
 	prune               string // removes the development dependencies, if the program can
 	setUp               string // instructions that provide the program, each after a line break
+	// provide is the same as a command, with the variables of env.
+	provide string
+	env     []string
 }
 
 func nodeManager(s source, pkg packageJSON) packageManager {
@@ -48,29 +51,35 @@ func nodeManager(s source, pkg packageJSON) packageManager {
 	case name == "bun", name == "" && usesBun(s, pkg):
 		lock := s.first("bun.lock", "bun.lockb")
 		m := packageManager{name: "bun", lock: lock, install: "bun install" + frozen(lock, "--frozen-lockfile"), setUp: bunSetUp(s, pkg)}
+		m.provide = "command -v bun || npm install --global bun@" + strings.TrimPrefix(bunImage(s, pkg), "oven/bun:")
 		if !installNeedsSource(s, pkg) { // an install hook may need a development dependency
 			m.prune = "rm -rf node_modules && bun install --production"
 		}
 		return m
 	case name == "pnpm" || name == "" && s.has("pnpm-lock.yaml"):
 		usual := pnpmVersion(s)
+		provide := "npm install --global pnpm@" + cmp.Or(version, pickVersion(pkg.Engines.Pnpm, []string{usual, "10", "11"}), usual)
 		return packageManager{
 			name: "pnpm", lock: "pnpm-lock.yaml", install: "pnpm install" + frozen("pnpm-lock.yaml", "--frozen-lockfile"),
-			setUp: "\nRUN npm install --global pnpm@" + cmp.Or(version, pickVersion(pkg.Engines.Pnpm, []string{usual, "10", "11"}), usual),
+			setUp: "\nRUN " + provide, provide: provide,
 			prune: "CI=true pnpm prune --prod --config.ignore-scripts=true && " +
 				"rm -f node_modules/.modules.yaml node_modules/.pnpm-workspace-state*", // they hold the time
 		}
 	case name == "yarn" || name == "" && s.has("yarn.lock"):
 		if strings.HasPrefix(version, "1.") || version == "" && !strings.Contains(s.read("yarn.lock"), "\n__metadata:") {
+			const provide = "command -v yarn || npm install --global yarn@1" // the images have it only up to Node 25
 			return packageManager{
+				setUp: "\nRUN " + provide, provide: provide,
 				name: "yarn", lock: "yarn.lock", install: "yarn install" + frozen("yarn.lock", "--frozen-lockfile"),
 				prune: "yarn install --production --ignore-scripts --prefer-offline",
 			}
 		}
+		provide := "npm install --global --force @yarnpkg/cli-dist@" + cmp.Or(version, "4")
 		// With node_modules instead of Plug'n'Play, the service starts without Yarn.
 		return packageManager{
 			name: "yarn", lock: "yarn.lock", install: "yarn install" + frozen("yarn.lock", "--immutable"),
-			setUp: "\nRUN npm install --global --force @yarnpkg/cli-dist@" + cmp.Or(version, "4") + "\nENV YARN_NODE_LINKER=node-modules",
+			setUp:   "\nRUN " + provide + "\nENV YARN_NODE_LINKER=node-modules",
+			provide: provide, env: []string{"YARN_NODE_LINKER: node-modules"},
 		}
 	}
 	const prune = "npm prune --omit=dev --ignore-scripts --no-audit"

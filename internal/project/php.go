@@ -47,6 +47,9 @@ ENV COMPOSER_ALLOW_SUPERUSER=1 COMPOSER_NO_INTERACTION=1
 {{install "" ""}}
 {{end}}
 {{assets}}
+{{range .Console}}
+{{run (print "php bin/console " .)}}
+{{end}}
 FROM build AS app
 {{clean "node_modules auth.json"}}{{if .Composer}} vendor{{end}}
 FROM base
@@ -79,7 +82,7 @@ func phpRecipe(s source) (*Recipe, error) {
 
 	r := newRecipe(s, phpTemplate)
 	version := phpVersion(packages)
-	r.Toolchain = "php:" + version + "-apache"
+	r.Toolchain = phpImage(version)
 	r.port = defaultPort
 	root, err := phpRoot(s)
 	if err != nil {
@@ -107,10 +110,27 @@ func phpRecipe(s source) (*Recipe, error) {
 		r.laravel(s)
 	case manifest.Require["symfony/framework-bundle"] != "":
 		r.values["Env"] = "APP_ENV=prod"
+		r.values["Console"] = symfonyAssets(manifest)
 		r.secrets = map[string]string{"APP_SECRET": "openssl rand -hex 32"}
 		r.Dockerignore += "!.env\n!.env.prod\n" // Symfony keeps its defaults there
 	}
 	return r, nil
+}
+
+func phpImage(version string) string { return "php:" + version + "-apache" }
+
+// symfonyAssets returns the commands without which AssetMapper serves nothing in production.
+func symfonyAssets(manifest composerPackage) (commands []string) {
+	if manifest.Require["symfony/asset-mapper"] == "" {
+		return nil
+	}
+	commands = []string{"importmap:install"}
+	for _, tool := range []string{"tailwind", "sass"} {
+		if manifest.Require["symfonycasts/"+tool+"-bundle"] != "" {
+			commands = append(commands, tool+":build")
+		}
+	}
+	return append(commands, "asset-map:compile")
 }
 
 func (r *Recipe) laravel(s source) {

@@ -31,8 +31,6 @@ type Project struct {
 	Recipe *Recipe
 	// Unbuildable says why there is neither.
 	Unbuildable string
-	// HasTests is false if the test command of the project's language would find nothing to run.
-	HasTests bool
 
 	// Warnings name what will probably not work as the user intends.
 	Warnings []string
@@ -108,7 +106,7 @@ func Inspect(fsys fs.FS, files, tracked []string, o Options) *Project {
 	procs := parseProcfile(s.read("Procfile"))
 	s.web = cmp.Or(o.Command, procs.web)
 	s.commands = strings.Join(slices.Concat([]string{s.web, procs.release}, o.Others, slices.Sorted(maps.Values(procs.others))), "\n")
-	p := &Project{source: s, procfile: procs, HasTests: hasTests(s), usesLFS: usesLFS(s)}
+	p := &Project{source: s, procfile: procs, usesLFS: usesLFS(s)}
 	p.Dockerfile = cmp.Or(o.Build.Dockerfile, s.first(DockerfileNames...))
 	text := s.read(p.Dockerfile)
 	if p.Dockerfile == "" {
@@ -131,49 +129,10 @@ func (p *Project) use(r *Recipe) {
 	p.Recipe = r
 	p.detected = r
 	p.Warnings = r.warnings
-	switch image, _, _ := strings.Cut(r.Toolchain, ":"); image {
-	case "python":
-		p.HasTests = hasPythonTests(p.source)
-	case "node", "oven/bun":
-		p.HasTests = hasNodeTests(p.source)
-	}
 }
 
 func usesLFS(s source) bool {
 	return slices.ContainsFunc(s.files, func(name string) bool { return path.Base(name) == lfs.AttributesFile && lfs.Tracks(s.read(name)) })
-}
-
-var (
-	pythonTest = regexp.MustCompile(`(^|/)(test_[^/]*|[^/]*_test)\.py$`)
-	makeTest   = regexp.MustCompile(`(?m)^([\w./-]+ +)*test( +[\w./-]+)*\s*:`)
-)
-
-// hasTests checks the languages in the order in which `slipway init` chooses a workflow.
-func hasTests(s source) bool {
-	switch {
-	case s.has("go.mod"):
-		return true
-	case s.has("package.json"):
-		return hasNodeTests(s)
-	case s.has("Cargo.toml"):
-		return true
-	case s.first("uv.lock", "poetry.lock", "pyproject.toml", "requirements.txt", "setup.py") != "":
-		return hasPythonTests(s)
-	case s.first("pom.xml", "gradlew", "build.gradle", "build.gradle.kts") != "":
-		return true
-	}
-	return makeTest.MatchString(s.read("Makefile"))
-}
-
-func hasNodeTests(s source) bool {
-	pkg, _ := readPackage(s) // an invalid file has no scripts
-	return pkg.Scripts["test"] != "" && !strings.Contains(pkg.Scripts["test"], "no test specified")
-}
-
-// hasPythonTests also trusts a pytest configuration that names its own test files.
-func hasPythonTests(s source) bool {
-	config := s.read("pyproject.toml") + s.read("pytest.ini") + s.read("setup.cfg") + s.read("tox.ini")
-	return slices.ContainsFunc(s.files, pythonTest.MatchString) || strings.Contains(config, "python_files")
 }
 
 func (s source) has(name string) bool {

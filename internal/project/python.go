@@ -14,6 +14,7 @@ import (
 var pythonLines = []string{"3.13", "3.12", "3.14", "3.11", "3.10", "3.9", "3.8"}
 
 var (
+	pythonTest     = regexp.MustCompile(`(^|/)(test_[^/]*|[^/]*_test)\.py$`)
 	pythonPin      = regexp.MustCompile(`^(?:c?python[-@]?)?(3\.\d+)`)
 	pythonRange    = regexp.MustCompile(`(?m)^\s*(?:requires-python|python|python_version)\s*=\s*["']([^"']+)["']`)
 	pythonLocal    = regexp.MustCompile(`(?m)^\s*(-[rcef]|--(req|con|edit|find)|\.)|file:|\b(path|dynamic)\s*=|\bworkspace\b`)
@@ -57,8 +58,12 @@ ENV PATH=/app/.venv/bin:$PATH HOME=/tmp PYTHONUNBUFFERED=1{{if .Src}} PYTHONPATH
 {{start .User}}
 `
 
+func pythonManifest(s source) string {
+	return s.read("requirements.txt") + "\n" + s.read("pyproject.toml") + "\n" + s.read("Pipfile")
+}
+
 func pythonRecipe(s source) (*Recipe, error) {
-	manifest := s.read("requirements.txt") + "\n" + s.read("pyproject.toml") + "\n" + s.read("Pipfile")
+	manifest := pythonManifest(s)
 	r := newRecipe(s, pythonTemplate, "**/__pycache__", ".venv", "venv")
 	version, origin := pythonVersion(s, manifest)
 	r.Toolchain = "python:" + version
@@ -98,31 +103,61 @@ func (r *Recipe) django(manage string, whiteNoise bool) {
 		"/opt/venv/bin/python " + manage + " collectstatic --noinput"
 }
 
+// The ways to install a project's dependencies. The first word is the program.
+const (
+	uvManager        = "uv sync"
+	poetryManager    = "poetry"
+	pipManager       = "pip"
+	pipenvManager    = "pipenv"
+	pdmManager       = "pdm"
+	pyprojectManager = "uv pip"
+)
+
+// pythonManager returns one of them, or "" for a project that lists no dependencies.
+func pythonManager(s source) string {
+	switch {
+	case s.has("uv.lock"):
+		return uvManager
+	case s.has("poetry.lock"), strings.Contains(s.read("pyproject.toml"), "[tool.poetry") && !s.has("requirements.txt"):
+		return poetryManager
+	case s.has("requirements.txt"):
+		return pipManager
+	case s.first("Pipfile", "Pipfile.lock") != "":
+		return pipenvManager
+	case s.has("pdm.lock"):
+		return pdmManager
+	case s.has("pyproject.toml"):
+		return pyprojectManager
+	}
+	return ""
+}
+
 // pythonInstall chooses the commands that install the dependencies into /opt/venv.
 func (r *Recipe) pythonInstall(s source, manifest string) {
 	var tool, files, install, finish string
-	switch pyproject := s.read("pyproject.toml"); {
-	case s.has("uv.lock"):
+	pyproject := s.read("pyproject.toml")
+	switch pythonManager(s) {
+	case uvManager:
 		const sync = "UV_PROJECT_ENVIRONMENT=/opt/venv uv sync --python /opt/venv/bin/python --frozen --inexact --no-dev"
 		tool, files, install, finish = "uv", "pyproject.toml uv.lock", sync+" --no-install-project", sync
-	case s.has("poetry.lock") || strings.Contains(pyproject, "[tool.poetry") && !s.has("requirements.txt"):
+	case poetryManager:
 		tool, files = "poetry", s.present("pyproject.toml", "poetry.lock")
 		install = "VIRTUAL_ENV=/opt/venv poetry install --only main --no-root"
 		if pythonScripts.MatchString(pyproject) {
 			finish = "VIRTUAL_ENV=/opt/venv poetry install --only-root"
 		}
-	case s.has("requirements.txt"):
+	case pipManager:
 		files, install = "requirements.txt", "/opt/venv/bin/pip install --no-cache-dir -r requirements.txt"
-	case s.first("Pipfile", "Pipfile.lock") != "":
+	case pipenvManager:
 		tool, files = "pipenv", s.present("Pipfile", "Pipfile.lock")
 		install = "pipenv requirements > /tmp/requirements.txt && /opt/venv/bin/pip install --no-cache-dir -r /tmp/requirements.txt"
 		if !s.has("Pipfile.lock") {
 			install = "pipenv lock && " + install
 		}
-	case s.has("pdm.lock"):
+	case pdmManager:
 		tool, files = "pdm", "pyproject.toml pdm.lock"
 		install = "pdm export --prod -o /tmp/requirements.txt && /opt/venv/bin/pip install --no-cache-dir -r /tmp/requirements.txt"
-	case s.has("pyproject.toml"): // pip cannot install only the dependencies, and an application is often not a valid package
+	case pyprojectManager: // pip cannot install only the dependencies, and an application is often not a valid package
 		tool, files, install = "uv", "pyproject.toml", "uv pip install --python /opt/venv/bin/python -r pyproject.toml"
 		if pythonScripts.MatchString(pyproject) {
 			finish = "uv pip install --python /opt/venv/bin/python --no-deps ."
@@ -215,6 +250,9 @@ func pythonEntryPoint(s source, manifest string) (pythonEntry, error) {
 	return pythonEntry{}, ambiguous("the application", candidates)
 }
 
+// pythonImportedApp finds the application of an entry point that completes another module's, as by adding its routes.
+var pythonImportedApp = regexp.MustCompile(`(?m)^from [\w.]+ import (?:[^#\n]*[ ,])?(app|application) *(?:$|[,#])`)
+
 var pythonLauncher = regexp.MustCompile(`\b(app|application|uvicorn)\.run\(`)
 
 // pythonCommands returns a command for each application that a file defines.
@@ -243,11 +281,16 @@ func pythonCommands(s source, name, manifest string) (commands []string) {
 		}
 	}
 	factory := submatch(pythonFactory, text)
+	imported := submatch(pythonImportedApp, text)
 	script := slices.Contains([]string{"main.py", "app.py", "server.py", "streamlit_app.py"}, name)
 	launchesFramework := pythonLauncher.MatchString(text) && requires(s, manifest, "(?:flask|fastapi)")
 	switch {
 	case len(commands) > 0:
 		return slices.Compact(commands)
+	case imported != "" && path.Base(name) == "wsgi.py" && !requires(s, manifest, "(?:fastapi|starlette|quart|litestar)"):
+		return []string{wsgi + ":" + imported}
+	case imported != "" && path.Base(name) == "asgi.py":
+		return []string{asgi + ":" + imported}
 	case factory != "" && strings.Contains(text, "FastAPI("):
 		return []string{asgi + ":" + factory + " --factory"}
 	case factory != "" && strings.Contains(text, "Flask("):

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"text/template"
+
+	"github.com/slipway-ci/slipway/internal/lazyregexp"
 )
 
 // Recipe is a generated Dockerfile.
@@ -63,6 +65,7 @@ var (
 	blankLines    = regexp.MustCompile(`\n\s*\n`)
 	notInVariable = regexp.MustCompile(`\W`)
 	usesSQLite    = regexp.MustCompile(`(?m)^[^#\n]*sqlite`)
+	opensSQLite   = lazyregexp.New(`(?m)^[^#\n]*(?:sqlite3?(?:\+\w+)?:(?:/{3,}[^:/]|[\w."'$]|/\w)|sqlite3?\.connect\(|backends\.sqlite|(?:bun|node):sqlite|new \\?SQLite3\()`)
 	perRunValue   = regexp.MustCompile(`\$\{\{.*\brun\.`)
 )
 
@@ -106,14 +109,29 @@ func (r *Recipe) render(s source) error {
 		r.note("the build's commands get the secret %s as %s", name, secretVariable(name))
 	}
 	r.noteEnvFiles(s)
-	for pattern := range strings.FieldsSeq("Gemfile package.json go.mod Cargo.toml prisma/schema.prisma */settings.py */settings/base.py") {
-		name := s.match(pattern)
-		if !r.auxiliary && usesSQLite.MatchString(s.read(name)) {
-			r.warn("%s names SQLite; each deployment loses such a database, unless its directory is in deploy.volumes", name)
-			break
-		}
+	name := sqliteUser(s)
+	warned := slices.ContainsFunc(r.warnings, func(w string) bool { return strings.Contains(w, "SQLite") })
+	if name != "" && !r.auxiliary && !warned {
+		r.warn("%s names SQLite; each deployment loses such a database, unless its directory is in deploy.volumes", name)
 	}
 	return nil
+}
+
+// sqliteUser returns a manifest that names SQLite, or else a file that opens such a database, or "".
+func sqliteUser(s source) string {
+	const maxFiles = 500
+	for name := range strings.FieldsSeq("Gemfile package.json go.mod Cargo.toml prisma/schema.prisma") {
+		if usesSQLite.MatchString(s.read(name)) {
+			return name
+		}
+	}
+	files := s.sources(strings.Fields(".env .py .php .js .mjs .ts .rb .java .kt .properties .yaml .yml .toml .ini .cfg")...)
+	for _, name := range files[:min(len(files), maxFiles)] {
+		if !strings.Contains(path.Base(name), "test") && opensSQLite.MatchString(s.read(name)) {
+			return name
+		}
+	}
+	return ""
 }
 
 // arguments declares the build arguments. Those that differ in each run come late, or no dependency would stay cached.

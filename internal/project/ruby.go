@@ -35,6 +35,11 @@ COPY --from=build /usr/local/bundle /usr/local/bundle
 COPY --from=build --chown={{.User}} /app /app
 {{template "env"}}
 ENV HOME=/tmp RAILS_LOG_TO_STDOUT=1 RAILS_SERVE_STATIC_FILES=1 PATH=/app/bin:$PATH
+{{with .Databases}}
+# Rails applies DATABASE_URL only to its primary database.
+RUN echo '%w[{{.}}].each { |name| ENV["#{name.upcase}_DATABASE_URL"] ||= ENV["DATABASE_URL"]&.sub(/[?]|$/) { "_#{name}#{$&}" } }' >/opt/databases.rb
+ENV RUBYOPT=-r/opt/databases.rb
+{{end}}
 {{start .User}}
 `
 
@@ -52,14 +57,33 @@ var gemPackages = map[string]string{
 	"rmagick": "imagemagick", "charlock_holmes": "libicu-dev", "execjs": "nodejs",
 }
 
+// usesGem returns a function that reports whether a project has one of the gems, which | separates.
+func usesGem(s source) func(names string) bool {
+	gems := s.read("Gemfile") + "\n" + s.read("Gemfile.lock")
+	return func(names string) bool {
+		return regexp.MustCompile(`(?m)^\s*gem[ (]+["'](` + names + `)["']|^    (` + names + `) \(`).MatchString(gems)
+	}
+}
+
+// gemLibraries returns the Debian packages that the slim image lacks, and those that the toolchain lacks.
+func gemLibraries(uses func(names string) bool) (slim, toolchain string) {
+	for gem, name := range gemPackages {
+		if !uses(gem) {
+			continue
+		}
+		slim += " " + name
+		if !mentions(gem, "pg", "mysql2", "sqlite3") { // the toolchain has the headers of database clients
+			toolchain += " " + name
+		}
+	}
+	return slim, toolchain
+}
+
 func rubyRecipe(s source) (*Recipe, error) {
 	if !s.has("Gemfile") {
 		return nil, noService("config.ru has no Gemfile beside it")
 	}
-	gems := s.read("Gemfile") + "\n" + s.read("Gemfile.lock")
-	uses := func(names string) bool {
-		return regexp.MustCompile(`(?m)^\s*gem[ (]+["'](` + names + `)["']|^    (` + names + `) \(`).MatchString(gems)
-	}
+	uses := usesGem(s)
 	r := newRecipe(s, rubyTemplate, ".bundle", "vendor/bundle", "log", "tmp", "config/master.key", "config/credentials/*.key")
 	version, origin := rubyVersion(s)
 	r.Toolchain = "ruby:" + version
@@ -79,18 +103,7 @@ func rubyRecipe(s source) (*Recipe, error) {
 		r.values["Precompile"] = uses("sprockets-rails|propshaft|webpacker|shakapacker|vite_rails") && s.hasDir("app/assets")
 		r.railsData(s, uses("pg|mysql2|trilogy"))
 	}
-	var packages, buildPackages []string
-	for gem, name := range gemPackages {
-		if !uses(gem) {
-			continue
-		}
-		packages = append(packages, name)
-		if !mentions(gem, "pg", "mysql2", "sqlite3") { // the toolchain has the headers of database clients
-			buildPackages = append(buildPackages, name)
-		}
-	}
-	r.values["Packages"] = strings.Join(packages, " ")
-	r.values["BuildPackages"] = strings.Join(buildPackages, " ")
+	r.values["Packages"], r.values["BuildPackages"] = gemLibraries(uses)
 	r.values["Scripts"] = s.hasDir("bin")
 	r.values["Files"] = s.present("Gemfile", "Gemfile.lock", ".ruby-version", ".tool-versions")
 	if rubyLocal.MatchString(s.read("Gemfile")) || s.hasDir("vendor/cache") {
@@ -109,11 +122,33 @@ func (r *Recipe) railsData(s source, server bool) {
 	if server {
 		r.before = "bundle exec rake db:migrate"
 		r.note("Rails needs DATABASE_URL; for PostgreSQL, add `resources: { database: { type: postgres } }` to the service file")
+		r.railsDatabases(s)
 		return
 	}
 	if s.web == "" {
 		r.command = "bundle exec rake db:prepare && exec " + r.command
 	}
+}
+
+var (
+	railsProduction = regexp.MustCompile(`(?m)^production:.*\n((?:[ #].*\n|\n)*)`)
+	railsSolid      = regexp.MustCompile(`(?m)^  (cache|queue|cable):`)
+)
+
+// railsDatabases gives the Solid gems their own databases on the same server. Rails applies DATABASE_URL only to the primary one.
+// RUBYOPT reaches every process, also a worker and a console, which replace the image's entrypoint.
+func (r *Recipe) railsDatabases(s source) {
+	var names []string
+	for _, m := range railsSolid.FindAllStringSubmatch(submatch(railsProduction, s.read("config/database.yml")+"\n"), -1) {
+		names = append(names, m[1])
+	}
+	if len(names) == 0 {
+		return
+	}
+	r.values["Databases"] = strings.Join(names, " ")
+	r.before = "bundle exec rake db:prepare"
+	r.note("the databases %s are created beside that of DATABASE_URL, unless variables such as %s_DATABASE_URL name others",
+		strings.Join(names, ", "), strings.ToUpper(names[0]))
 }
 
 func rubyCommand(s source, uses func(gems string) bool) (string, error) {

@@ -9,6 +9,8 @@ import (
 
 var rustLanguage = language{name: "Rust", manifests: "Cargo.toml", programs: "cargo", detect: rustRecipe}
 
+const rustImage = "rust:1-bookworm"
+
 const rustTemplate = `
 FROM {{.Toolchain}} AS build
 WORKDIR /app
@@ -41,7 +43,7 @@ var (
 func rustRecipe(s source) (*Recipe, error) {
 	r := newRecipe(s, rustTemplate, "target")
 	r.inHome = true
-	r.Toolchain = "rust:1-bookworm"
+	r.Toolchain = rustImage
 	r.note("Rust, in the current version unless rust-toolchain.toml names another")
 	dirs := []string{"."}
 	if strings.Contains(s.read("Cargo.toml"), "[workspace]") {

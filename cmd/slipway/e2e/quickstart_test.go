@@ -102,6 +102,7 @@ jobs:
 func quickStart(t *testing.T, f *actionsFleet) {
 	project := &repo{f.fleet, f.path("my-project")}
 	project.write(map[string]string{"Dockerfile": "FROM " + busybox + pageDockerfile + "EXPOSE 8080\n", "index.html": "one"})
+	project.write(map[string]string{"test.sh": "#!/bin/sh\ntest -s index.html\n"})
 	const commit = "git add -A; git commit -qm Change"
 	userShell(t, project, "git init -q -b main; "+commit)
 

@@ -30,7 +30,7 @@ import (
 )
 
 // TestE2ERecipes deploys each project of testdata/recipes as a restricted tenant. An archive starts with the
-// responses to check, as lines of PATH STATUS TEXT.
+// responses to check, as lines of PATH STATUS TEXT. Its tests, if it has any, check the result of 6*7.
 //
 //test:suite recipes
 func TestE2ERecipes(t *testing.T) {
@@ -87,6 +87,19 @@ func deployRecipe(t *testing.T, dir *repo, file string) {
 	if filepath.Base(dir.dir) == "node" {
 		checkDependencyLayer(t, dir)
 	}
+	checkStarterWorkflow(t, dir, archive)
+}
+
+// checkStarterWorkflow requires the generated workflow to pass only if the project has a test, and that passes.
+func checkStarterWorkflow(t *testing.T, dir *repo, archive *txtar.Archive) {
+	userShell(t, dir, "git init -q -b main; git add -A; git commit -qm Start")
+	for _, f := range archive.Files {
+		if strings.Contains(string(f.Data), "6*7") {
+			dir.f.in(dir.dir, "run", "workflow", "--local", "--follow").want(t, 0)
+			dir.write(map[string]string{f.Name: strings.Replace(string(f.Data), "6*7", "6*9", 1)})
+		}
+	}
+	dir.f.in(dir.dir, "run", "workflow", "--local", "--follow").want(t, 1)
 }
 
 // checkDependencyLayer requires a change of the source to reuse the layer with the dependencies.
@@ -128,6 +141,9 @@ func useLocalImages(t *testing.T, dir string) {
 			return err
 		}
 		local := official.ReplaceAllString(string(text), "${1}"+registry+"toolchains:1")
+		if filepath.Base(file) == "workflow.yaml" {
+			local = regexp.MustCompile(`image: \S+`).ReplaceAllString(local, "image: "+registry+"toolchains:1")
+		}
 		return os.WriteFile(file, []byte(strings.ReplaceAll(local, "slipway-test/", registry)), 0o644)
 	})
 	if err != nil {

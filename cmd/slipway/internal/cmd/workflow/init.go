@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -33,7 +34,7 @@ func InitCommand(env *cli.Env) *cobra.Command {
 		Short: "Create the workflow, service file and Dockerfile of this project",
 		Long: `Create .slipway/workflow.yaml, which tests the project in this directory, with triggers for
 pushes and pull requests and caches for its dependencies. It recognizes Go, Node (npm, Yarn,
-pnpm, Bun), Python (pip, uv, Poetry), Rust, Java (Maven, Gradle) and make.
+pnpm, Bun), Python (pip, uv, Poetry), Ruby, PHP, Rust, Java (Maven, Gradle) and make.
 
 For a project that can be deployed, also create .slipway/service.yaml from its Dockerfile
 and Procfile. A static site or a Go, Node, Bun, Python, Ruby, PHP, Java or Rust service without
@@ -106,10 +107,10 @@ func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
 	}
 	result := &initResult{Kept: []string{}, force: o.force}
 	dir := strings.TrimSuffix(prefix, "/")
-	workflow.fillWorkflow(ctx, found.Project, dir, ".")
-	tests := result.add(workflow)
+	tested := workflow.fillWorkflow(found.tests, path.Join(dir, found.testsDir), defaultBranch(ctx))
+	gated := result.add(workflow) && tested
 	if !o.workflowOnly {
-		if err := result.addServices(ctx, o, found, tests); err != nil {
+		if err := result.addServices(ctx, o, found, gated); err != nil {
 			return err
 		}
 	}
@@ -154,36 +155,14 @@ func workflowIn(dir string) string {
 	return file
 }
 
-// fillWorkflow sets the text of a workflow that tests the project in dir, and clears HasTests if it cannot.
-// prefix is the working directory's path in the repository.
-func (f *starterFile) fillWorkflow(ctx context.Context, found *project.Project, prefix, dir string) {
-	chosen := detect(dir)
-	if found.Recipe != nil {
-		chosen = detectFor(dir, found.Recipe.Toolchain)
-	}
-	f.summary = cmp.Or(chosen.kind(), "no known kind of project found")
-	if chosen.kind() == "" {
-		found.HasTests = false
-		if found.Recipe != nil {
-			f.summary = "a placeholder for the tests"
-		}
-	}
-	if untested, changed := chosen.withoutTests(); changed && !found.HasTests {
-		chosen, f.Notes = untested, []string{"no tests were found, so the workflow runs none; its last line says how to add them"}
-	}
-	top := path.Join(prefix, dir)
-	if top == "." {
-		top = ""
-	}
-	f.text = chosen.text(top, defaultBranch(ctx))
-}
-
 // inspect examines the files of the working directory that a build would receive.
 // It honors the service file, unless that will be replaced.
 func inspect(ctx context.Context, replace bool) (*inspection, error) {
 	dir, err := worktree.Open(ctx)
 	if err != nil { // the workflow needs no git
-		return &inspection{Project: &project.Project{Unbuildable: "the files cannot be listed: " + err.Error(), HasTests: true}}, ctx.Err()
+		unlisted := &project.Project{Unbuildable: "the files cannot be listed: " + err.Error()}
+		tests := project.Inspect(os.DirFS("."), walkFiles(), nil, project.Options{})
+		return &inspection{Project: unlisted, tests: tests}, ctx.Err()
 	}
 	source, err := dir.Source(ctx, false)
 	if err != nil {
@@ -209,7 +188,27 @@ func inspect(ctx context.Context, replace bool) (*inspection, error) {
 	}
 	found := project.Inspect(project.ContextFS(os.DirFS(dir.Root), top), files, dir.Below(source.Tracked, top), options)
 	place, err := filepath.Rel(filepath.Join(dir.Root, dir.Path), full)
-	return &inspection{Project: found, dockerfilePath: filepath.ToSlash(place), ownContext: top == dir.Path}, err
+	result := &inspection{Project: found, dockerfilePath: filepath.ToSlash(place), ownContext: top == dir.Path, tests: found}
+	if options.Home != "" { // a member of a workspace installs at its top
+		result.testsDir = own.Build.Context
+	} else if !result.ownContext {
+		result.tests = project.Inspect(os.DirFS("."), dir.Below(source.Files, dir.Path), nil, project.Options{})
+	}
+	return result, err
+}
+
+// walkFiles lists the readable files of the working directory without git, leaving out installed dependencies.
+func walkFiles() (files []string) {
+	_ = fs.WalkDir(os.DirFS("."), ".", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil || slices.Contains([]string{".git", ".venv", "node_modules"}, entry.Name()) && entry.IsDir():
+			return fs.SkipDir
+		case !entry.IsDir():
+			files = append(files, name)
+		}
+		return nil
+	})
+	return files
 }
 
 // inspection is the project of the working directory's build context.
@@ -217,12 +216,16 @@ type inspection struct {
 	*project.Project
 	dockerfilePath string // where the build reads the Dockerfile
 	ownContext     bool   // the context is the working directory
+
+	// tests is the project that the workflow tests. testsDir is its path from the working directory.
+	tests    *project.Project
+	testsDir string
 }
 
 // addServices plans the files of the Compose project or of the directory's one service, or records why there are none.
-func (r *initResult) addServices(ctx context.Context, o initOptions, found *inspection, newWorkflow bool) error {
+func (r *initResult) addServices(ctx context.Context, o initOptions, found *inspection, gated bool) error {
 	if !o.noCompose {
-		converted, err := r.addCompose(ctx, found, newWorkflow)
+		converted, err := r.addCompose(ctx, found, gated)
 		if converted || err != nil {
 			return err
 		}
@@ -235,14 +238,14 @@ func (r *initResult) addServices(ctx context.Context, o initOptions, found *insp
 		r.Refusal = fmt.Sprintf("%s copies %s, which does not exist or which git ignores; correct the Dockerfile, "+
 			"or delete it to get a generated one", found.Dockerfile, found.MissingLockFile())
 	default:
-		return r.addService(found, newWorkflow)
+		return r.addService(found, gated)
 	}
 	return nil
 }
 
 // addService plans the service file, and the Dockerfile if the project has none. With
-// newWorkflow, the workflow's tests guard the releases.
-func (r *initResult) addService(p *inspection, newWorkflow bool) error {
+// gated, the workflow's tests guard the releases.
+func (r *initResult) addService(p *inspection, gated bool) error {
 	file := spec.ServicePath
 	if !r.force && !exists(file) && project.HasMisnamedService(os.DirFS(".")) {
 		file = project.MisnamedService // a generated file would take its place
@@ -276,7 +279,7 @@ func (r *initResult) addService(p *inspection, newWorkflow bool) error {
 		s.Notes = append(s.Notes, "no port was found, so the service is a worker without a URL; set deploy.port if it serves requests")
 	}
 	planned := starterFile{Path: file, text: s.Text, summary: "service " + opt.Name, Notes: slices.Concat(s.Notes, s.SetUp)}
-	r.add(withGate(planned, newWorkflow && p.HasTests))
+	r.add(withGate(planned, gated))
 	return nil
 }
 

@@ -37,13 +37,14 @@ func TestInitRunsOnlyTestsThatExist(t *testing.T) {
 		{map[string]string{"package.json": placeholder}, ""},
 		{map[string]string{"package.json": placeholder, "go.mod": "module a", "server.js": "s.listen(80)"}, ""},
 		{map[string]string{"package.json": "{}", "yarn.lock": ""}, ""},
-		{map[string]string{"package.json": `{"scripts": {"test": "jest"}}`}, "npm test"},
+		{map[string]string{"package.json": `{"scripts": {"test": "jest"}}`, "a.test.js": ""}, "npm test"},
 		{map[string]string{"requirements.txt": ""}, ""},
-		{map[string]string{"requirements.txt": "", "tests/test_a.py": ""}, "python -m pytest"},
-		{map[string]string{"requirements.txt": "", "manage.py": "", "Procfile": "web: a"}, djangoTest},
+		{map[string]string{"requirements.txt": "", "tests/test_a.py": pythonCase}, "python -m pytest"},
+		{map[string]string{"requirements.txt": "", "manage.py": managePy, "Procfile": "web: a", "a/tests.py": pythonCase}, "python manage.py test"},
 		{map[string]string{"Makefile": "all:"}, ""},
 		{map[string]string{"Makefile": "check test: all"}, "make test"},
-		{map[string]string{"gradlew": ""}, "./gradlew --no-daemon --build-cache check"},
+		{map[string]string{"gradlew": ""}, ""},
+		{map[string]string{spec.ServicePath: "service: a\nbuild: web\ndeploy: {}", "web/Dockerfile": "FROM a", "go.mod": "", "a_test.go": ""}, "go test ./..."},
 	} {
 		for _, o := range []initOptions{{}, {workflowOnly: true}} {
 			out := initIn(t, o, c.files)
@@ -54,11 +55,11 @@ func TestInitRunsOnlyTestsThatExist(t *testing.T) {
 			}
 			lines := strings.Split(strings.TrimSpace(w.Steps[0].Run), "\n")
 			last, none := lines[len(lines)-1], c.want == ""
-			if none && !strings.HasPrefix(last, "echo ") || !none && last != c.want ||
+			if none && last != missingTests || !none && last != c.want ||
 				strings.Contains(out, "no tests were found") != none {
 				t.Errorf("%v, %+v: runs %q\n%s", c.files, o, last, out)
 			}
-			if o.workflowOnly && (exists(spec.ServicePath) || exists("Dockerfile")) {
+			if o.workflowOnly && c.files[spec.ServicePath] == "" && (exists(spec.ServicePath) || exists("Dockerfile")) {
 				t.Errorf("%v: --workflow-only wrote more:\n%s", c.files, out)
 			}
 		}

@@ -17,7 +17,7 @@ import (
 )
 
 // addCompose plans the service files of the working directory's Compose project, and reports whether there is one to convert.
-func (r *initResult) addCompose(ctx context.Context, found *inspection, newWorkflow bool) (bool, error) {
+func (r *initResult) addCompose(ctx context.Context, found *inspection, gated bool) (bool, error) {
 	name := compose.Find(".")
 	if name == "" {
 		return false, nil
@@ -52,7 +52,7 @@ func (r *initResult) addCompose(ctx context.Context, found *inspection, newWorkf
 		}
 		switch {
 		case f.Path == spec.ServicePath:
-			file = withGate(file, newWorkflow && found.HasTests)
+			file = withGate(file, gated)
 		case f.Project != nil:
 			file = withGate(file, r.addTests(ctx, f, dir.Path))
 		}
@@ -85,8 +85,8 @@ func (r *initResult) addTests(ctx context.Context, f compose.File, prefix string
 		return false
 	}
 	workflow := starterFile{Path: workflowIn(path.Dir(path.Dir(f.Path)))}
-	workflow.fillWorkflow(ctx, f.Project, prefix, f.Context)
-	return f.Project.HasTests && r.add(workflow)
+	tested := workflow.fillWorkflow(f.Project, path.Join(prefix, f.Context), defaultBranch(ctx))
+	return tested && r.add(workflow)
 }
 
 type composeResult struct {

@@ -1,0 +1,85 @@
+package project
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var (
+	goTestFile   = regexp.MustCompile(`_test\.go$`)
+	goEmbed      = regexp.MustCompile(`(?m)^\s*//go:embed +(?:all:)?([\w./-]+)`)
+	rustFile     = regexp.MustCompile(`\.rs$`)
+	rustTest     = regexp.MustCompile(`#\[[\w:]*test\b`)
+	javaTestFile = regexp.MustCompile(`(^|/)src/\w*[tT]est/.*\.(java|kt|groovy|scala)$`)
+)
+
+func goStarter(s source) *Starter {
+	minor, _ := goMinor(s)
+	t := &Starter{Manifest: s.first("go.sum"), Image: goImage(minor), Test: "go test ./..."}
+	t.HasTests = slices.ContainsFunc(s.testFiles(goTestFile, nil), func(name string) bool { return !inNestedModule(s, name) })
+	t.cache("GOMODCACHE", StarterCache{Name: "go-mod"})
+	t.cache("GOCACHE", StarterCache{Name: "go-build"})
+	generated := missingEmbed(s)
+	if generated != "" {
+		t.assets(s)
+		t.note("the code embeds %s, which is not in the repository; the step must build it before the tests", generated)
+	}
+	t.run("go vet ./...")
+	t.noteServers(s.read("go.mod"))
+	return t
+}
+
+// missingEmbed returns an embedded path that only a build creates, or "".
+func missingEmbed(s source) string {
+	for _, name := range s.sources(".go") {
+		for _, m := range goEmbed.FindAllStringSubmatch(s.read(name), -1) {
+			embedded := path.Join(path.Dir(name), m[1])
+			if !slices.ContainsFunc(s.files, func(file string) bool { return strings.HasPrefix(file, embedded) }) {
+				return embedded
+			}
+		}
+	}
+	return ""
+}
+
+func rustStarter(s source) *Starter {
+	t := &Starter{Manifest: s.first("Cargo.lock"), Image: rustImage, Test: "cargo test --workspace"}
+	t.HasTests = len(s.testFiles(rustFile, rustTest)) > 0
+	if s.has("Cargo.lock") {
+		t.Test += " --locked"
+	}
+	t.cache("CARGO_HOME", StarterCache{Name: "cargo"})
+	t.cache("CARGO_TARGET_DIR", StarterCache{Name: "cargo-target", Exclusive: true})
+	t.assets(s)
+	t.noteServers(s.read("Cargo.toml"))
+	return t
+}
+
+func javaStarter(s source) *Starter {
+	maven := s.has("pom.xml")
+	_, script, _ := javaModule(s, maven) // a library has none
+	script += s.read(s.first("pom.xml", "build.gradle", "build.gradle.kts"))
+	version := javaVersion(s.read("system.properties") + script)
+	t := &Starter{HasTests: len(s.testFiles(javaTestFile, nil)) > 0}
+	t.noteServers(script)
+	if maven {
+		t.Image = mavenImage(version)
+		t.Caches = []StarterCache{{Name: "maven", Exclusive: true}}
+		t.Test = "mvn -B -Dmaven.repo.local=/cache/maven verify"
+		return t
+	}
+	g := chooseGradle(s, version)
+	t.Image = g.image
+	t.Manifest = s.first("build.gradle.kts", "build.gradle")
+	t.cache("GRADLE_USER_HOME", StarterCache{Name: "gradle", Exclusive: true})
+	if g.wrapper {
+		t.run(prepareWrapper)
+	}
+	if g.jdk != version && javaToolchain.MatchString(script) {
+		t.apt("openjdk-" + version + "-jdk-headless")
+	}
+	t.Test = g.program + " --no-daemon --build-cache check"
+	return t
+}
