@@ -72,7 +72,12 @@ func testComposeMatches(t *testing.T, program string, seed uint64, deployments i
 		}
 		return string(out)
 	}
-	t.Cleanup(func() { compose("down", "--volumes", "--rmi", "local") })
+	t.Cleanup(func() {
+		compose("down", "--volumes") // --rmi deletes concurrently, which can fail for images with common layers
+		for image := range strings.FieldsSeq(docker(t, "images", "--format", "{{.Repository}}", c.name+"-*")) {
+			docker(t, "rmi", image)
+		}
+	})
 	for range deployments {
 		compose("up", "--detach", "--force-recreate", "--pull", "never")
 		f.eventually("Compose's servers are healthy and its tasks have ended", func() bool {
