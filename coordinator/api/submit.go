@@ -70,6 +70,9 @@ func (a *API) submit(ctx context.Context, file string, problems spec.Problems, r
 	if r == nil {
 		return nil, ci.Errorf(ci.NotFound, "the idempotency key %q belongs to run %s, which is not here any more", req.Key, made)
 	}
+	if r.Actions != nil {
+		problems = actions.ClusterProblems(problems, r.Actions.Runners)
+	}
 	warnings := append(messages(problems), secretWarnings(v, r, file)...)
 	for _, w := range r.Warnings { // those that the submission itself has added
 		if !slices.Contains(req.Warnings, w) {

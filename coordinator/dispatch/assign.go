@@ -32,7 +32,7 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 	def.Resources = def.OwnResources(at.Resources)
 	def.Services = expr.WithStartedServices(r, &def).Services
 	if def.Actions != nil {
-		job := ci.ActionsStep{Secrets: def.Actions.Secrets, Permissions: def.Actions.Permissions}
+		job := ci.ActionsStep{Secrets: def.Actions.Secrets, Permissions: def.Actions.Permissions, Features: def.Actions.Features}
 		if job.Task, err = jobTask(v, r, step, at); err != nil {
 			return nil, err
 		}

@@ -78,6 +78,23 @@ func (c *Cache) Fetch(ctx context.Context, repo, ref string) (string, error) {
 	return dir, nil
 }
 
+// FetchOwn downloads the run's own repository at the run's commit, and returns its directory.
+func (c *Cache) FetchOwn(ctx context.Context) (string, error) {
+	const name = "@self" // no owner has this name
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if dir, ok := c.dirs[name]; ok {
+		return dir, nil
+	}
+	dir := filepath.Join(c.cfg.Dir, name)
+	err := c.get(ctx, jobendpoint.RunActionsPath, func(resp *http.Response) error { return extract(resp.Body, dir, edits{}) })
+	if err != nil {
+		return "", err
+	}
+	c.dirs[name] = dir
+	return dir, nil
+}
+
 // Uses returns the value of a step's key uses as OWNER/REPO@REF. It removes the host from a
 // URL, as Gitea allows them, and refuses any other host than the cluster's.
 func (c *Cache) Uses(ctx context.Context, uses string) (string, error) {

@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/spec"
 )
 
 // This file warns of steps that rely on GitHub's runner image or on its token.
@@ -29,6 +30,14 @@ func ClusterWarnings(warnings []ci.Warning, runners []ci.ActionsRunner) []ci.War
 			return ubuntu.Image != ci.DefaultActionsImage
 		}
 		return w.Code == CodeRunner || strings.Contains(w.Message, environmentMayBeMissing) || strings.Contains(w.Message, platformHint)
+	})
+}
+
+// ClusterProblems drops those of the same warnings that concern the cluster's runners.
+func ClusterProblems(problems spec.Problems, runners []ci.ActionsRunner) spec.Problems {
+	return slices.DeleteFunc(slices.Clone(problems), func(p spec.Problem) bool {
+		aboutRunners := p.Code == CodeRunner || p.Code == codeImage
+		return aboutRunners && len(ClusterWarnings([]ci.Warning{{Code: p.Code}}, runners)) == 0
 	})
 }
 
@@ -70,7 +79,7 @@ var missingTools = []struct {
 
 var (
 	// anyInstaller matches an action that may install any tool.
-	anyInstaller = regexp.MustCompile(`^\./|mise-action|asdf|nix|devbox`)
+	anyInstaller = regexp.MustCompile(`^[.$]/|mise-action|asdf|nix|devbox`)
 	systemctl    = invocation("systemctl")
 	githubCLI    = invocation("gh|goreleaser release")
 	jobToken     = regexp.MustCompile(`(?i)\bgithub\.token\b|\bsecrets\.github_token\b`)

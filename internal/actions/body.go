@@ -1,7 +1,6 @@
 package actions
 
 import (
-	"cmp"
 	"encoding/json"
 	"regexp"
 	"strings"
@@ -17,7 +16,7 @@ import (
 
 const (
 	maxJobSteps = 1000
-	// StepKeys lists the keys of a step, separated by spaces.
+	// StepKeys lists the keys of a step that a composite action can have too, separated by spaces.
 	StepKeys = "id if name uses run working-directory shell with env continue-on-error timeout-minutes"
 	// containerKeys are also those of a service.
 	containerKeys = "image credentials env ports volumes options"
@@ -25,8 +24,8 @@ const (
 
 type rawObject = map[string]json.RawMessage
 
-func (c *compiler) body(job *ci.ActionsJob, m fields) {
-	body := rawObject{"steps": c.steps(job, m.at("steps"))}
+func (c *compiler) body(f *sourceFile, job *ci.ActionsJob, m fields) {
+	body := rawObject{"steps": c.steps(f, job, m.at("steps"))}
 	if n := m.at("env"); n != nil {
 		body["env"] = c.variables(n, "env", "jobs.<job_id>.env")
 	}
@@ -111,47 +110,6 @@ func (c *compiler) shell(n *yaml.Node) {
 	}
 }
 
-func (c *compiler) steps(job *ci.ActionsJob, n *yaml.Node) json.RawMessage {
-	var items []*yaml.Node
-	if n != nil {
-		items = c.Items(n, "steps")
-	}
-	if len(items) == 0 || len(items) > maxJobSteps {
-		c.Errorf(cmp.Or(n, c.jobs[job]), codeMissing, "", "job %s needs 1 to %d steps", brief(job.ID), maxJobSteps)
-		return json.RawMessage("[]")
-	}
-	var steps []rawObject
-	ids := map[string]bool{}
-	for _, item := range items {
-		m, step := c.fields(item, "a step", StepKeys), rawObject{}
-		if (m.at("run") == nil) == (m.at("uses") == nil) {
-			c.Errorf(item, codeMissing, "", "a step needs either run or uses")
-		}
-		if id := strings.ToLower(c.text(m.at("id"), "id")); id != "" && ids[id] {
-			c.Errorf(m.at("id"), codeDuplicate, "", "two steps of the job have the id %s", brief(id))
-		} else {
-			ids[id] = true
-		}
-		c.shell(m.at("shell"))
-		c.action(m)
-		c.advise(m)
-		for name, pair := range m {
-			switch name {
-			case "if":
-				step[name] = json.RawMessage(encode(c.condition(pair.Value, "jobs.<job_id>.steps.if")))
-			case "with", "env":
-				step[name] = c.variables(pair.Value, name, inJob)
-			case "continue-on-error":
-				step[name] = json.RawMessage(encode(c.boolean(m, name, inJob)))
-			default:
-				step[name] = json.RawMessage(encode(c.template(pair.Value, name, inJob)))
-			}
-		}
-		steps = append(steps, step)
-	}
-	return json.RawMessage(encode(steps))
-}
-
 var remoteAction = regexp.MustCompile(`^(?:https?://[^/\s]+/)?([\w.-]+/[\w.-]+)(/[^@\s]*)?@(\S+)$`)
 
 // githubOnly lists the actions that need a service of GitHub itself.
@@ -183,8 +141,13 @@ func (c *compiler) action(m fields) {
 	case hasExpression(uses):
 		c.Errorf(n, codeValue, "", "uses cannot have expressions")
 	case strings.HasPrefix(uses, "./") || strings.HasPrefix(uses, "docker://"):
+	case strings.HasPrefix(uses, SelfPrefix):
+		_, ok := SelfPath(uses)
+		if !ok {
+			c.Errorf(n, codeValue, "write $/PATH, without a ref", "%q is not a directory of the repository", brief(uses))
+		}
 	case parts == nil:
-		c.Errorf(n, codeValue, "write OWNER/REPO@REF, ./PATH or docker://IMAGE", "%q is not an action", brief(uses))
+		c.Errorf(n, codeValue, "write OWNER/REPO@REF, ./PATH, $/PATH or docker://IMAGE", "%q is not an action", brief(uses))
 	case githubOnly[strings.ToLower(parts[1])] != "":
 		c.Warnf(n, CodeUnsupported, "", "%s needs GitHub's %s, which a job's token cannot reach", parts[1], githubOnly[strings.ToLower(parts[1])])
 	case strings.EqualFold(parts[1], "actions/download-artifact") && c.hasKey(m.at("with"), "github-token"):

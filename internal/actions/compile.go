@@ -88,7 +88,7 @@ func (c *compiler) file(f *sourceFile, root *yaml.Node, level int) {
 		c.Errorf(root, codeLimit, "", "with their aliases, the workflow's files have more than %d MiB of text", maxText>>20)
 		return
 	}
-	m := c.fields(root, "a workflow", "name run-name description on permissions env defaults concurrency jobs")
+	m := c.fields(root, "a workflow", "name run-name description on permissions env defaults concurrency cache-mode jobs")
 	f.Path, f.open, f.depth = f.ref.String(), true, 1
 	defer func() { f.open = false }()
 	f.Name = cmp.Or(brief(c.text(m.at("name"), "name")), f.Path)
@@ -114,6 +114,7 @@ func (c *compiler) file(f *sourceFile, root *yaml.Node, level int) {
 	}
 	f.Shared = encode(shared)
 	common := jobDefaults{secrets: namesRead("secrets", c.refs[before:]), permissions: c.permissions(m.at("permissions"))}
+	common.cacheMode = c.cacheMode(m.at("cache-mode"))
 	c.jobList(f, cmp.Or(m.at("jobs"), &yaml.Node{Kind: yaml.MappingNode, Line: root.Line, Column: root.Column}), common, level)
 }
 
@@ -131,7 +132,11 @@ func parseRemote(uses string) (Ref, bool) {
 func (c *compiler) called(from *sourceFile, n *yaml.Node, level int) int {
 	uses := strings.TrimSpace(c.text(n, "uses"))
 	ref, ok := parseRemote(uses)
-	if local, isLocal := strings.CutPrefix(uses, "./"); isLocal {
+	local, isLocal := strings.CutPrefix(uses, "./")
+	if strings.HasPrefix(uses, SelfPrefix) {
+		local, isLocal = SelfPath(uses)
+	}
+	if isLocal {
 		ref = Ref{from.ref.Repo, from.ref.Ref, path.Clean(local)}
 		ok = slices.Contains(Directories, path.Dir(ref.Path)) && !hasExpression(uses) && !strings.Contains(uses, "@")
 	}

@@ -51,12 +51,26 @@ func githubContext(r *ci.Run, params map[string]string) object {
 		"head_ref": textAt(event, "pull_request", "head", "ref"), "base_ref": textAt(event, "pull_request", "base", "ref"),
 		"run_id": runID, "run_number": number, "run_attempt": strconv.Itoa(max(r.Round, 1)),
 		"workflow": file.Name, "workflow_ref": path.Join(a.Repository, file.Path) + "@" + ref, "workflow_sha": r.Source.SHA,
-		"secret_source": "Actions",
+		"secret_source": "Actions", "repositoryUrl": "",
+	}
+	if _, host, ok := strings.Cut(a.ServerURL, "://"); ok {
+		github["repositoryUrl"] = "git://" + path.Join(host, a.Repository) + ".git"
 	}
 	if r.Trust == ci.TrustUntrusted {
 		github["secret_source"] = "None"
 	}
 	return github
+}
+
+// workflowIdentity returns the members of the job context that name the file which defines the job.
+func workflowIdentity(r *ci.Run, file *ci.ActionsFile) object {
+	ref, remote := parseRemote(file.Path)
+	commit := file.Commit
+	if !remote {
+		ref = Ref{Repo: r.Actions.Repository, Ref: refOf(r), Path: file.Path}
+		commit = r.Source.SHA
+	}
+	return object{"workflow_repository": ref.Repo, "workflow_file_path": ref.Path, "workflow_ref": ref.String(), "workflow_sha": commit}
 }
 
 // VirtualRef returns github.ref if it is one that only GitHub would create, and otherwise "".

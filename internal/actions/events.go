@@ -35,7 +35,7 @@ const (
 // otherEvents are GitHub's events that never start a run.
 var otherEvents = strings.Fields(`branch_protection_rule check_run check_suite create delete deployment deployment_status discussion
 	discussion_comment fork gollum image_version issue_comment issues label milestone page_build project project_card
-	project_column public pull_request_review pull_request_review_comment registry_package repository_dispatch status
+	project_column public pull_request_comment pull_request_review pull_request_review_comment registry_package repository_dispatch status
 	watch workflow_run`)
 
 var eventHints = map[string]string{
@@ -205,7 +205,7 @@ func (c *compiler) callInterface(f *sourceFile, n *yaml.Node) {
 	c.inputs(f, m.at("inputs"), false)
 	f.secrets = map[string]bool{}
 	for _, pair := range c.pairs(m.at("secrets"), "secrets") {
-		f.secrets[strings.ToUpper(pair.Key.Value)] = c.flag(c.fields(pair.Value, "a secret", "description required").at("required"))
+		f.secrets[strings.ToUpper(pair.Key.Value)] = c.flag(c.fields(pair.Value, "a secret", "description required"), "required")
 	}
 	for _, pair := range c.pairs(m.at("outputs"), "outputs") {
 		if f.Outputs == nil {
@@ -219,10 +219,11 @@ func (c *compiler) callInterface(f *sourceFile, n *yaml.Node) {
 	}
 }
 
-func (c *compiler) flag(n *yaml.Node) bool {
-	text := strings.ToLower(c.text(n, "required"))
+func (c *compiler) flag(m fields, key string) bool {
+	n := m.at(key)
+	text := strings.ToLower(c.text(n, key))
 	if text != "" && text != "true" && text != "false" {
-		c.Errorf(n, codeType, "", "required must be true or false")
+		c.Errorf(n, codeType, "", "%s must be true or false", key)
 	}
 	return text == "true"
 }
@@ -239,7 +240,7 @@ func (c *compiler) inputs(f *sourceFile, n *yaml.Node, own bool) {
 			return
 		}
 		m := c.fields(pair.Value, "an input", "description required default type options")
-		input := ci.ActionsInput{Name: pair.Key.Value, Type: ci.ParamString, Required: c.flag(m.at("required"))}
+		input := ci.ActionsInput{Name: pair.Key.Value, Type: ci.ParamString, Required: c.flag(m, "required")}
 		input.Default = c.template(m.at("default"), "default", "on.workflow_call.inputs.<inputs_id>.default")
 		param := ci.Param{Name: input.Name, Type: ci.ParamString, Description: ci.Cut(c.text(m.at("description"), "description"), spec.MaxDescription)}
 		switch kind := c.text(m.at("type"), "type"); kind {

@@ -1,6 +1,7 @@
 package actions
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -13,9 +14,10 @@ import (
 )
 
 const (
-	commonJobKeys = "name needs if permissions strategy concurrency "
+	commonJobKeys = "name needs if permissions strategy concurrency cache-mode "
 	callerKeys    = commonJobKeys + "uses with secrets"
-	runnerKeys    = commonJobKeys + "runs-on environment timeout-minutes continue-on-error env defaults container services steps outputs snapshot"
+	runnerKeys    = commonJobKeys + "runs-on environment timeout-minutes continue-on-error env defaults container services steps outputs " +
+		"snapshot cancel-timeout-minutes"
 )
 
 var identifier = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_-]{0,99}$`)
@@ -24,6 +26,7 @@ var identifier = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_-]{0,99}$`)
 type jobDefaults struct {
 	secrets     []string // that its env reads
 	permissions map[string]string
+	cacheMode   string
 }
 
 func (c *compiler) jobList(f *sourceFile, n *yaml.Node, common jobDefaults, level int) {
@@ -58,11 +61,12 @@ func (c *compiler) jobList(f *sourceFile, n *yaml.Node, common jobDefaults, leve
 		if job.Permissions = c.permissions(m.at("permissions")); job.Permissions == nil {
 			job.Permissions = common.permissions
 		}
+		job.CacheMode = cmp.Or(c.cacheMode(m.at("cache-mode")), common.cacheMode)
 		combinations := c.strategy(job, m.at("strategy"))
 		if m.at("uses") != nil {
 			c.caller(f, job, m, level)
 		} else {
-			c.runnerJob(job, m, combinations, common.secrets)
+			c.runnerJob(f, job, m, combinations, common.secrets)
 		}
 	}
 	c.checkCycles(&f.ActionsFile)
@@ -169,7 +173,11 @@ func (c *compiler) permissions(n *yaml.Node) map[string]string {
 		}
 		return granted
 	}
-	for name, pair := range c.fields(n, "permissions", strings.Join(permissionScopes, " ")) {
+	// GitHub keeps adding scopes. An unknown one grants nothing, so it need not stop the workflow.
+	for name, pair := range c.looseFields(n, "permissions", strings.Join(permissionScopes, " ")+" copilot-requests drives") {
+		if !slices.Contains(permissionScopes, name) {
+			c.Warnf(pair.Key, CodeUnsupported, "", "the permission %s has no effect: a job's token cannot reach that service", name)
+		}
 		if level := c.text(pair.Value, name); level == "read" || level == "write" {
 			granted[name] = level
 		} else if level != "none" {
@@ -227,7 +235,7 @@ func (c *compiler) caller(f *sourceFile, job *ci.ActionsJob, m fields, level int
 }
 
 // runnerJob reads a job that has steps. inherited has the secrets that the file's env reads.
-func (c *compiler) runnerJob(job *ci.ActionsJob, m fields, combinations frames, inherited []string) {
+func (c *compiler) runnerJob(f *sourceFile, job *ci.ActionsJob, m fields, combinations frames, inherited []string) {
 	c.machine = machine{container: m.at("container") != nil}
 	if m.at("runs-on") == nil {
 		c.Errorf(c.jobs[job], codeMissing, "as in runs-on: ubuntu-latest", "job %s has no runs-on", brief(job.ID))
@@ -242,8 +250,14 @@ func (c *compiler) runnerJob(job *ci.ActionsJob, m fields, combinations frames, 
 	if pair, ok := m["snapshot"]; ok {
 		c.Warnf(pair.Key, CodeUnsupported, "", "snapshot has no effect: no runner image is created")
 	}
+	if pair, ok := m["cancel-timeout-minutes"]; ok {
+		c.Warnf(pair.Key, CodeUnsupported, "", "cancel-timeout-minutes has no effect: a canceled job has five minutes")
+	}
 	before := len(c.refs)
-	c.body(job, m)
+	c.body(f, job, m)
+	if slices.ContainsFunc(c.refs[before:], readsIdentity) {
+		addFeature(job, featureIdentity)
+	}
 	job.Secrets = nameList(slices.Concat(inherited, namesRead("secrets", c.refs[before:])))
 }
 

@@ -211,6 +211,7 @@ func (r *reader) checkExpression(at *yaml.Node, src, key string) {
 		if !slices.Contains(contexts, ref.Context) {
 			r.Errorf(at, codeExpression, "it has "+strings.Join(contexts, ", "), "the context %s is not available here", brief(ref.Context))
 		}
+		r.checkMember(at, ref)
 	}
 	for _, name := range []string{"always", "cancelled", "failure", "success", "hashFiles"} {
 		lower := strings.ToLower(name)

@@ -129,6 +129,7 @@ func (e *Evaluator) jobsContext(s scope, parent frames, file *ci.ActionsFile, id
 }
 
 // outputs returns those of a finished job. Of several combinations, the last with a value wins.
+// As on GitHub, the combinations of a reusable workflow count only if they have succeeded.
 func (e *Evaluator) outputs(s scope, parent frames, file *ci.ActionsFile, job *ci.ActionsJob) (object, error) {
 	key := jobKey(parent, job.ID)
 	if known, ok := e.jobOutputs[key]; ok {
@@ -142,6 +143,10 @@ func (e *Evaluator) outputs(s scope, parent frames, file *ci.ActionsFile, job *c
 			continue
 		}
 		seen[pathKey(path)] = true
+		calledByMatrix := job.Calls != 0 && path[len(parent)].Total > 0
+		if o := e.outcomeOf(pathKey(path)); calledByMatrix && (o.failed != "" || o.canceled != "") {
+			continue
+		}
 		values := map[string]string{}
 		for _, name := range job.Outputs {
 			values[name] = result.Outputs[name]

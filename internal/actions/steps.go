@@ -192,6 +192,8 @@ func (l *layout) jobStep(path frames) ci.Step {
 	jobs, _ := jobsOn(l.w, path)
 	s := baseStep()
 	s.SetActions(&ci.ActionsStep{Path: path, Secrets: l.storedSecrets(jobs), Permissions: permissions(jobs)})
+	s.Actions.CacheMode = cacheModeOf(jobs)
+	s.Actions.Features = jobs[len(jobs)-1].Features
 	for _, name := range jobs[len(jobs)-1].Outputs {
 		if s.Outputs == nil {
 			s.Outputs = map[string]string{}

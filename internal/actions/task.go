@@ -18,11 +18,16 @@ func Task(r *ci.Run, step string, at *ci.Attempt) (*ci.ActionsTask, error) {
 	err := NewEvaluator(r).descend(i, new(int), func(l level) bool {
 		github, _ := l.scope.contexts["github"].(object)
 		github["job"] = l.job.ID
-		contexts := encode(l.scope.contexts)
 		if l.job.Calls == 0 {
+			// An older runner ignores a context that it does not know, but would refuse a new field of the task.
+			own := object{"job": workflowIdentity(r, l.file), "cache_mode": r.Workflow.Steps[i].Actions.CacheMode}
+			if ref, remote := parseRemote(l.file.Path); remote {
+				own["called_from"] = ref
+			}
+			contexts := encode(l.scope.with(own).contexts)
 			task.Job, task.Shared, task.Body, task.Contexts = l.job.ID, l.file.Shared, l.job.Body, contexts
 		} else if !l.job.Inherit {
-			task.Callers = append(task.Callers, ci.ActionsCaller{Passes: l.job.Passes, Contexts: contexts})
+			task.Callers = append(task.Callers, ci.ActionsCaller{Passes: l.job.Passes, Contexts: encode(l.scope.contexts)})
 		}
 		return true
 	})

@@ -24,6 +24,8 @@ const (
 	// SocketName is the socket in that directory.
 	SocketName = "job.sock"
 
+	// RunActionsPath serves the run's own commit, in the form of an action.
+	RunActionsPath = "/_slipway/run-actions"
 	// IDTokenPath issues ID tokens.
 	IDTokenPath = "/_slipway/id-token"
 	// TokenParameter carries the token in URLs for clients that send no Authorization header.

@@ -56,6 +56,10 @@ type ActionsJob struct {
 	Concurrency *ActionsConcurrency `json:",omitempty"`
 	// Permissions maps the scopes of GITHUB_TOKEN to read or write. It is nil if neither the job nor its file sets any.
 	Permissions map[string]string
+	// CacheMode is the cache-mode of the job or its file, if either sets one.
+	CacheMode string `json:",omitempty" level:"6"`
+	// Features is as in ActionsStep.
+	Features []string `json:",omitempty" level:"6"`
 
 	RunsOn          string `json:",omitempty"`           // JSON
 	Timeout         string `json:",omitempty"`           // template; minutes
@@ -89,6 +93,10 @@ type ActionsStep struct {
 	// Permissions maps the scopes that the workflow asks for, such as contents and id-token, to read or write.
 	// The run's trust level may allow less.
 	Permissions map[string]string `json:",omitempty"`
+	// CacheMode is what the job and its callers all allow: read, write, write-only or none. Empty means write.
+	CacheMode string `json:",omitempty" level:"6"`
+	// Features names the syntax of the job that needs CapActionsSyntax.
+	Features []string `json:",omitempty" level:"6"`
 	// Task is set in assignments only.
 	Task *ActionsTask `json:",omitempty"`
 }
@@ -126,7 +134,8 @@ type ActionsTask struct {
 	Body   string // as in ActionsJob
 	Labels []string
 	Image  string
-	// Contexts is a JSON object with the values of github, needs, inputs, matrix, strategy and vars.
+	// Contexts is a JSON object with the values of github, needs, inputs, matrix, strategy and vars, the
+	// members of job that name its workflow, cache_mode, and called_from for a file of another repository.
 	// It holds no templates: ${{ in a value is text.
 	Contexts string
 	// Callers has the jobs that pass secrets on to the task's reusable workflow by name, outermost first.

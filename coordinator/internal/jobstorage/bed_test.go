@@ -60,10 +60,13 @@ func (b *bed) must(op state.Op) {
 	}
 }
 
-// run creates a run with the Actions jobs one and two, and the step native.
-func (b *bed) run(r ci.Run) ci.RunID {
+// run creates a run with the Actions jobs one and two, the step native, and a job named after each cache-mode.
+func (b *bed) run(r ci.Run, modes ...string) ci.RunID {
 	b.t.Helper()
 	steps := []ci.Step{{ID: "one", Actions: &ci.ActionsStep{}}, {ID: "two", Actions: &ci.ActionsStep{}}, {ID: "native"}}
+	for _, mode := range modes {
+		steps = append(steps, ci.Step{ID: mode, Actions: &ci.ActionsStep{CacheMode: mode}})
+	}
 	hash, parts, err := state.PackWorkflow(&ci.Workflow{Name: "ci", Steps: steps})
 	if err != nil {
 		b.t.Fatal(err)

@@ -18,7 +18,7 @@ import (
 func (s session) createCache(ctx context.Context, in *actionspb.CreateCacheRequest) (*actionspb.CreateResponse, error) {
 	u, err := s.reserveCache(ctx, cacheKey{in.Key, in.Version}, 0)
 	switch {
-	case ci.KindOf(err) == ci.Exhausted: // the client shows only this message
+	case ci.KindOf(err) == ci.Exhausted, ci.KindOf(err) == ci.Forbidden: // the client shows only this message
 		return &actionspb.CreateResponse{Message: new(err.Error())}, nil
 	case err != nil:
 		return nil, err

@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/slipway-ci/slipway/internal/actions"
 	"github.com/slipway-ci/slipway/internal/caches"
 	"github.com/slipway-ci/slipway/internal/jobendpoint"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -70,8 +71,12 @@ func (s session) cacheScope() string {
 func (s session) environment() string { return s.Run.JobEnvironment(s.Step.ID) }
 
 // readableScopes returns the session, and for a branch or pull request of a linked repository also one
-// that finds the caches of protected runs. Nothing is saved through the second.
+// that finds the caches of protected runs. Nothing is saved through the second. A job whose cache-mode
+// forbids restoring has no scope, so each of its lookups is a miss, which all clients accept.
 func (s session) readableScopes() []session {
+	if !actions.CacheAccessOf(s.Step.Actions.CacheMode).Restore {
+		return nil
+	}
 	if s.Attempt.Trust != ci.TrustMember || s.Run.Trigger == nil || s.environment() != "" {
 		return []session{s}
 	}
@@ -108,6 +113,10 @@ func (s session) cacheExists(ctx context.Context, k cacheKey) (bool, error) {
 
 // reserveCache begins the upload of a cache. Its size is 0 if unknown.
 func (s session) reserveCache(ctx context.Context, k cacheKey, size int64) (*upload, error) {
+	mode := s.Step.Actions.CacheMode
+	if !actions.CacheAccessOf(mode).Save { // GitHub's client recognizes the start of this message
+		return nil, ci.Errorf(ci.Forbidden, "cache write denied: the job's cache-mode is %s", mode)
+	}
 	u := &upload{ID: k.uploadID(), Cache: &k}
 	if err := cmp.Or(k.check(), s.checkSize(u, size)); err != nil {
 		return nil, err
@@ -219,11 +228,12 @@ func (s session) markUse(ctx context.Context, cache objectstore.Object) {
 
 func (s session) downloadCache(w http.ResponseWriter, r *http.Request) error {
 	ctx, name := r.Context(), r.PathValue("name")
-	if strings.ContainsAny(name, "/.") {
+	scopes := s.readableScopes()
+	if len(scopes) == 0 || strings.ContainsAny(name, "/.") {
 		return ci.Errorf(ci.NotFound, "there is no such cache")
 	}
 	o, err := s.cfg.Bucket.Stat(ctx, s.cacheScope()+name)
-	if scopes := s.readableScopes(); ci.KindOf(err) == ci.NotFound && len(scopes) > 1 {
+	if ci.KindOf(err) == ci.NotFound && len(scopes) > 1 {
 		s = scopes[1]
 		o, err = s.cfg.Bucket.Stat(ctx, s.cacheScope()+name)
 	}

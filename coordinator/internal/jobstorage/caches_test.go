@@ -299,3 +299,39 @@ func TestCacheObjectsCanBeRemovedByKey(t *testing.T) {
 		}
 	}
 }
+
+func TestCacheMode(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		mode            string
+		restores, saves bool
+	}{{"read", true, false}, {"write", true, true}, {"write-only", false, true}, {"none", false, false}} {
+		t.Run(c.mode, func(t *testing.T) {
+			b := newBed(t)
+			run := b.run(ci.Run{}, c.mode)
+			other := b.start(run, "one")
+			job := b.start(run, c.mode)
+			other.saveCache("old", "text")
+			_, download := other.locate("old")
+			reads := []bool{
+				job.restore("old") != "", job.send("GET", download, "").Code == 200,
+				job.send("GET", "/_apis/artifactcache/cache?keys=old&version=v", "").Code == 200,
+			}
+			if slices.Contains(reads, !c.restores) {
+				t.Errorf("restored by version 2, by URL and by version 1: %v", reads)
+			}
+			if c.saves {
+				job.saveCache("new", "text")
+			} else {
+				request := object{"key": "new", "version": "v"}
+				b.want(job.call("CacheService/CreateCacheEntry", request), 200, "cache write denied")
+				b.want(job.send("POST", "/_apis/artifactcache/caches", `{"key": "new", "version": "v"}`), 403, "cache write denied")
+				upload := b.field(other.call("CacheService/CreateCacheEntry", request), "signed_upload_url")
+				b.want(job.send("PUT", upload, "text"), 404, "")
+			}
+			if saved := other.restore("new") != ""; saved != c.saves {
+				t.Errorf("saved = %v", saved)
+			}
+		})
+	}
+}

@@ -274,14 +274,14 @@ func (s *Service) serveTarball(r *request) error {
 	r.w.Header().Set("Content-Type", "application/gzip")
 	out := &response{w: r.w}
 	z, _ := gzip.NewWriterLevel(out, gzip.BestSpeed) // the level is valid
-	if err = s.archive(r, m, r.PathValue("ref"), z); err == nil {
+	if err = s.archive(r, m, r.PathValue("ref"), "source/", z); err == nil {
 		err = z.Close()
 	}
 	return out.finish(m.explain(r, err))
 }
 
-func (s *Service) archive(r *request, m remote, rev string, w io.Writer) error {
-	ctx, opt := r.Context(), forge.ArchiveOptions{Prefix: "source/", MaxBytes: maxTarballBytes, MaxFiles: maxTarballFiles}
+func (s *Service) archive(r *request, m remote, rev, prefix string, w io.Writer) error {
+	ctx, opt := r.Context(), forge.ArchiveOptions{Prefix: prefix, MaxBytes: maxTarballBytes, MaxFiles: maxTarballFiles}
 	names := []string{rev, forge.BranchPrefix + rev, forge.TagPrefix + rev}
 	if m.upload {
 		if !slices.Contains(names, uploadRef(r.job.Run)) {

@@ -96,6 +96,7 @@ func (s *Service) Mount(mux *jobs.Mux) {
 	const repo = jobendpoint.APIPath + "/repos/{owner}/{name}"
 	handle("/", s.serveGit)
 	handle("GET "+jobendpoint.GitPath, serveCheckout)
+	handle("GET "+jobendpoint.RunActionsPath, s.serveRunActions)
 	handle("GET "+repo, s.serveRepository)
 	handle("GET "+repo+"/tarball/{ref...}", s.serveTarball)
 	for _, rt := range routes {
