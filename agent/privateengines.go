@@ -145,6 +145,11 @@ func (p *privateEngines) Attach(ctx context.Context, e *supervisor.Entry, use su
 		attempt.Sockets, attempt.Mounts = use.Sockets, engineMounts(e.Workspace.Dir, use, e.Caches)
 	}
 	cgroupParent, err := p.manager.Attach(ctx, engineKey(a), attempt, use.Say)
+	if err == nil && use.JoinNetwork != nil {
+		var anchor string
+		anchor, err = p.manager.Anchor(ctx, engineKey(a), a.Attempt)
+		use.JoinNetwork(anchor)
+	}
 	if err != nil && ctx.Err() == nil {
 		p.health.EngineFailed()
 	}

@@ -83,6 +83,8 @@ type Spec struct {
 	Writable []string
 	// Replaced are mounts that start with the image's files at their targets. Their sources are below Writable.
 	Replaced []Mount
+	// NetworkOf is the ID of a container whose network and host names the step shares, or empty.
+	NetworkOf string
 	// Shared are such folders that steps of other users write as well: they are
 	// opened for all.
 	Shared []string

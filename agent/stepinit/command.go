@@ -52,6 +52,8 @@ func Command(args []string) int {
 	case len(args) == 1 && args[0] == PauseVerb:
 		Pause()
 		return 0
+	case len(args) == 2 && args[0] == AnchorVerb:
+		return failed(anchor(args[1]), 1)
 	case len(args) == 1 && args[0] == OpenFilesVerb:
 		return failed(printOpenFiles(), 1)
 	case len(args) == 2 && args[0] == DeleteVerb:

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/internal/actionsjob"
@@ -16,11 +18,14 @@ import (
 
 const (
 	actionsTarget = "/.slipway/actions"
-	// actionsWork is where every job finds its step's workspace, as on GitHub. Cached files depend on their absolute paths.
-	actionsWork = "/home/runner/work"
-	// The job's /tmp and home are in its workspace, so that its containers can mount them.
+	// These are GitHub's paths. Cached files depend on them.
+	actionsHomeTarget = "/home/runner"
+	actionsWorkTarget = actionsHomeTarget + "/work"
+	// The job's directories are in its step's workspace, so that its containers can mount them.
+	// The work directory is on the home's mount, because neither a rename nor a hard link can leave a mount.
 	actionsTemp = "_machine/tmp"
 	actionsHome = "_machine/home"
+	actionsWork = actionsHome + "/work"
 )
 
 // actionsPaths returns the paths that a GitHub Actions job's Docker socket translates, and nil for other steps.
@@ -29,10 +34,32 @@ func (w *worker) actionsPaths(e *Entry) map[string]string {
 		return nil
 	}
 	dir := e.Workspace.Dir
+	work := filepath.Join(dir, actionsWork)
+	if _, err := os.Lstat(filepath.Join(dir, "_runner")); err == nil {
+		work = dir // the previous release started the job, whose runner created that directory
+	}
 	return map[string]string{
-		actionsWork: dir, "/tmp": filepath.Join(dir, actionsTemp), "~": filepath.Join(dir, actionsHome),
+		actionsWorkTarget: work, actionsjob.ContainerDir: work,
+		"/tmp": filepath.Join(dir, actionsTemp), "~": filepath.Join(dir, actionsHome),
 		dir: dir, w.reportDir(): w.reportDir(), // these may be below the others
 	}
+}
+
+// jobVariables returns the part of a step's variables that a GitHub Actions job gets. Names such as LOG_PATH
+// and SHARD_INDEX would replace the defaults of a project that was written for GitHub.
+func jobVariables(in envInput, native map[string]string) map[string]string {
+	env := map[string]string{}
+	maps.Copy(env, in.StepEnv)
+	for name, value := range native {
+		// On the host's engine, concurrent jobs would otherwise share a Compose project.
+		forHostEngine := name == "COMPOSE_PROJECT_NAME" || name == "TESTCONTAINERS_HOST_OVERRIDE"
+		if strings.HasPrefix(name, "SLIPWAY") || (forHostEngine && in.UsesHostEngine()) {
+			env[name] = value
+		}
+	}
+	maps.Copy(env, in.SecretPaths)
+	env["SLIPWAY_WORKSPACE"] = filepath.Join(in.Workspace.Dir, actionsWork)
+	return env
 }
 
 // runActionsJob makes the spec of a GitHub Actions job start the runner in the job's image. Other specs stay unchanged.
@@ -63,21 +90,23 @@ func (w *worker) runActionsJob(e *Entry, creds *ci.Credentials, spec *runtime.Sp
 	data, _ := json.Marshal(actionsjob.Job{ // strings always encode
 		Task: *task, Attempt: a.Attempt, Secrets: jobSecrets(creds), Token: token,
 		IDToken: a.Step.Actions.Permissions["id-token"] == "write" && a.Trust != ci.TrustUntrusted,
-		Dir:     actionsWork, ReportDir: w.reportDir(), Socket: dockerSocket, HostEngine: hostEngine,
+		Home:    actionsHomeTarget, Dir: actionsWorkTarget, ResultsDir: e.Workspace.Dir,
+		ReportDir: w.reportDir(), Socket: dockerSocket, HostEngine: hostEngine,
 	})
 	dir := w.actionsDir()
 	if err := writePrivate(dir, map[string][]byte{"job.json": data}); err != nil {
 		return err
 	}
-	spec.Image, spec.WorkDir = task.Image, actionsWork
+	spec.Image, spec.WorkDir = task.Image, actionsWorkTarget
 	spec.Command = append(slices.Clone(program.Command), actionsjob.Verb, actionsTarget+"/job.json")
 	spec.Mounts = append(spec.Mounts, program.Mount, endpoint, runtime.Mount{Source: dir, Target: actionsTarget, ReadOnly: true})
-	spec.Mounts = append(spec.Mounts, runtime.Mount{Source: e.Workspace.Dir, Target: actionsWork})
 	spec.Writable = append(spec.Writable, dir)
 	temp := filepath.Join(e.Workspace.Dir, actionsTemp)
 	home := filepath.Join(e.Workspace.Dir, actionsHome)
-	spec.Replaced = []runtime.Mount{{Source: temp, Target: "/tmp"}, {Source: home, Target: runtime.HomePrefix}}
-	return errors.Join(os.MkdirAll(home, 0o755), os.MkdirAll(temp, 0o755), os.Chmod(temp, 0o777|fs.ModeSticky))
+	work := filepath.Join(e.Workspace.Dir, actionsWork)
+	// Programs such as ssh take the home from /etc/passwd, so it is at the image's path too.
+	spec.Replaced = []runtime.Mount{{Source: temp, Target: "/tmp"}, {Source: home, Target: actionsHomeTarget}, {Source: home, Target: runtime.HomePrefix}}
+	return errors.Join(os.MkdirAll(work, 0o755), os.MkdirAll(temp, 0o755), os.Chmod(temp, 0o777|fs.ModeSticky))
 }
 
 func (w *worker) actionsDir() string { return filepath.Join(string(w.secretsDir()), "actions") }

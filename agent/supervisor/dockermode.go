@@ -39,6 +39,8 @@ type EngineUse struct {
 	Sockets   string // the directory with the step's Docker socket
 	NoDevices bool   // the step cannot create device nodes
 	Say       func(string)
+	// JoinNetwork, if set, receives the ID of a container through which the step can share the engine's network.
+	JoinNetwork func(container string)
 }
 
 // chooseEngine decides the engine of a build step or a GitHub Actions job once, when its attempt arrives.
@@ -94,6 +96,9 @@ func (w *worker) attachEngine(ctx context.Context, e *Entry, doors Opened, spec 
 	}
 	spec.NoDevices = w.executor() == ci.ExecutorDocker // a process keeps the agent's privileges
 	use := EngineUse{Executor: w.executor(), ReportDir: w.reportDir(), Sockets: doors.Folder, NoDevices: spec.NoDevices, Say: spec.Say}
+	if e.Assignment.Step.Actions != nil {
+		use.JoinNetwork = func(container string) { spec.NetworkOf = container }
+	}
 	spec.DockerSocket = false // the step creates nothing on the host's engine
 	if spec.CgroupParent, err = engines.Attach(ctx, e, use); err != nil {
 		return because(ci.ReasonInfra, err)

@@ -55,6 +55,9 @@ func environment(in envInput) (env, refused []string) {
 		}
 	}
 	put(fixed)
+	if in.Step.Actions != nil {
+		all = jobVariables(in, all)
+	}
 	for _, name := range in.Step.Withheld {
 		delete(all, name)
 	}

@@ -9,6 +9,9 @@ const Verb = "actions-job"
 // CanceledFile appears beside the Job's file before the agent signals the runner to stop.
 const CanceledFile = "canceled"
 
+// ContainerDir is where a job's `container` has Job.Dir, as on GitHub.
+const ContainerDir = "/__w"
+
 // Job is one attempt of a job. Its paths are those inside the step's container.
 type Job struct {
 	Task    ci.ActionsTask
@@ -19,7 +22,11 @@ type Job struct {
 	Token   string
 	IDToken bool
 
-	// Dir is the step's empty workspace. The step's Docker socket translates it in the sources of bind mounts.
+	// Home is the job's home directory.
+	Home string
+	// ResultsDir is where the agent finds the job's summary and annotations.
+	ResultsDir string
+	// Dir is the job's empty work directory. The step's Docker socket translates it in the sources of bind mounts.
 	Dir       string
 	ReportDir string
 	// Socket leads to the job's engine, which is a private one unless HostEngine is set.

@@ -20,7 +20,7 @@ type Private struct {
 	// answer on the step's localhost.
 	Control   string `json:"control"`
 	PortsPath string `json:"ports_path"`
-	// PublishAddr replaces the address at which a container publishes a fixed port.
+	// PublishAddr, if set, replaces the address at which a container publishes a fixed port.
 	PublishAddr string `json:"publish_addr"`
 	// Paths maps directories of the step to their paths in the engine. A key may begin with ~/.
 	Paths map[string]string `json:"paths,omitempty"`
@@ -59,7 +59,7 @@ func (p *Proxy) enginePath(source string) string {
 
 // patchPorts moves a container's fixed ports to the attempt's own address.
 func (p *Proxy) patchPorts(host *object) error {
-	if p.cfg.Private == nil {
+	if p.cfg.Private == nil || p.cfg.Private.PublishAddr == "" {
 		return nil
 	}
 	ports, err := host.object("PortBindings")

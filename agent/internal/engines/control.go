@@ -91,7 +91,7 @@ func (k *keeper) serve(life context.Context) error {
 func (k *keeper) status() status {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return status{Attempts: slices.Sorted(maps.Keys(k.attempts)), IdleSince: k.idleSince}
+	return status{Attempts: slices.Sorted(maps.Keys(k.attempts)), IdleSince: k.idleSince, Network: k.networkPath()}
 }
 
 func (k *keeper) all() []*attached {

@@ -66,7 +66,7 @@ func startDaemon(tasks *lifecycle.Tasks, root int, p paths, socket *os.File, log
 			started <- err
 			return
 		}
-		err := cmd.Start()
+		err := asOwner(root, cmd.Start)
 		if started <- err; err == nil {
 			_ = cmd.Wait() // the log has the cause
 		}
@@ -102,6 +102,32 @@ func openOwnBinary(p paths) (*os.File, error) {
 	}
 	defer os.Remove(path)
 	return os.Open(path)
+}
+
+// asOwner calls create with uid as the effective user of the calling thread, which must be locked and keeps its
+// capabilities. The owner of a user namespace has every capability in it. If that were root, the iptables or tc
+// of a job that shares the engine's network would change that network for the following jobs.
+func asOwner(uid int, create func() error) error {
+	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+	var capabilities [2]unix.CapUserData
+	err := unix.Capget(&header, &capabilities[0])
+	if err != nil {
+		return err
+	}
+	become := func(uid int) error {
+		const unchanged = ^uintptr(0)
+		_, _, errno := unix.RawSyscall(unix.SYS_SETRESUID, unchanged, uintptr(uid), unchanged) // unix.Setresuid changes all threads
+		if errno != 0 {
+			return errno
+		}
+		return unix.Capset(&header, &capabilities[0])
+	}
+	err = become(uid)
+	if err == nil {
+		err = create()
+	}
+	// The change of user has restricted the keeper's files in /proc, through which an anchor gets the network.
+	return errors.Join(err, become(0), unix.Prctl(unix.PR_SET_DUMPABLE, 1, 0, 0, 0))
 }
 
 // withOwnKeyring keeps the agent's session keyring from the children of the calling thread.

@@ -53,6 +53,9 @@ type Config struct {
 type Uplinks interface {
 	// StartUplink replaces any container of that name.
 	StartUplink(ctx context.Context, name string) (id string, pid int, gateway netip.Addr, err error)
+	// StartAnchor does too. Its container enters a network namespace. The id is empty if the host cannot do that.
+	StartAnchor(ctx context.Context, name, namespace, nameServer string, hosts []string) (id string, pid int, err error)
+	// RemoveUplink removes a container of either kind.
 	RemoveUplink(ctx context.Context, name string) error
 }
 
@@ -94,7 +97,7 @@ type Endpoint struct {
 	Control string // the keeper's socket
 	// PortsPath is the request to Control that updates the attempt's published ports.
 	PortsPath string
-	// PublishAddr is the address in the engine at which the attempt publishes fixed ports.
+	// PublishAddr is the address in the engine at which the attempt publishes fixed ports. An exclusive attempt needs none.
 	PublishAddr string
 	// Cgroup is the parent of the attempt's containers in the engine.
 	Cgroup string
@@ -187,10 +190,11 @@ func attemptPath(id ci.AttemptID) string { return "/attempts/" + string(id) }
 func (m *Manager) Endpoint(key Key, id ci.AttemptID) Endpoint {
 	_ = m.reserve(key, id) // Attach reports a failure
 	p := m.pathsOf(key, id)
-	return Endpoint{
-		Socket: p.link(id), Control: p.control(), PortsPath: attemptPath(id) + "/ports",
-		PublishAddr: publishAddr(id).String(), Cgroup: "/" + shareName(id),
+	at := Endpoint{Socket: p.link(id), Control: p.control(), PortsPath: attemptPath(id) + "/ports", Cgroup: "/" + shareName(id)}
+	if !key.Exclusive {
+		at.PublishAddr = publishAddr(id).String()
 	}
+	return at
 }
 
 // Attach starts the engine unless it runs, and admits an attempt to it. It returns the control
@@ -234,7 +238,14 @@ func (m *Manager) Attach(ctx context.Context, key Key, a Attempt, say func(strin
 // Detach removes what an attempt has in its engine. The step's own container must be gone. An
 // attempt that is not attached is no error.
 func (m *Manager) Detach(ctx context.Context, key Key, id ci.AttemptID) error {
-	if err := m.detach(ctx, m.pathsOf(key, id), id); err != nil {
+	// Without its reservation, an attempt gets the paths of the shared engine, which has no anchor.
+	p := m.pathsOf(key, id)
+	if key.Exclusive {
+		if err := m.cfg.Uplinks.RemoveUplink(ctx, anchorName(p)); err != nil {
+			return err
+		}
+	}
+	if err := m.detach(ctx, p, id); err != nil {
 		return err
 	}
 	return os.RemoveAll(m.reservation(id))

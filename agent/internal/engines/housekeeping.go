@@ -96,6 +96,7 @@ func (m *Manager) afterStop(ctx context.Context, p paths, deleteData bool) error
 		nest, err := m.nest(ctx, p)
 		if err == nil {
 			err = errors.Join(m.cfg.Uplinks.RemoveUplink(ctx, uplinkName(p)), nest.Remove(ctx), os.RemoveAll(p.root()))
+			err = errors.Join(err, m.cfg.Uplinks.RemoveUplink(ctx, anchorName(p)))
 		}
 		if err == nil {
 			err = os.RemoveAll(p.Run)

@@ -297,7 +297,8 @@ func (k *keeper) tearDown(ctx context.Context) {
 		k.daemon.stop(k.nest.Thaw)
 	}
 	err = errors.Join(err, k.tasks.Stop(), k.nest.Clear(ctx), removeRoot(k.cfg.Paths))
-	err = errors.Join(err, deleteAll(ctx, k.cfg.HostSocket, []string{"/containers/" + k.cfg.Uplink.ID + "?force=1"}))
+	containers := []string{"/containers/" + k.cfg.Uplink.ID + "?force=1", "/containers/" + anchorName(k.cfg.Paths) + "?force=1"}
+	err = errors.Join(err, deleteAll(ctx, k.cfg.HostSocket, containers))
 	if k.cfg.Discard {
 		err = errors.Join(err, os.RemoveAll(k.cfg.Paths.data()))
 	}

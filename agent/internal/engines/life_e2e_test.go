@@ -44,6 +44,10 @@ func (u closedUplinks) StartUplink(context.Context, string) (string, int, netip.
 	return "uplink", number, netip.MustParseAddr("198.51.100.1"), err
 }
 
+func (closedUplinks) StartAnchor(context.Context, string, string, string, []string) (string, int, error) {
+	return "", 0, nil
+}
+
 func (closedUplinks) RemoveUplink(context.Context, string) error { return nil }
 
 // newManager returns a manager whose host engine reports a registry mirror.

@@ -101,6 +101,12 @@ func (n netns) do(f func() error) error {
 	return err
 }
 
+func (n netns) is(other netns) bool {
+	a, errA := n.file.Stat()
+	b, errB := other.file.Stat()
+	return errA == nil && errB == nil && os.SameFile(a, b)
+}
+
 func (n netns) close() {
 	if n.file != nil {
 		_ = n.file.Close()

@@ -108,6 +108,10 @@ func (f *forwarder) sync(ctx context.Context, toStep bool) error {
 		return fmt.Errorf("cannot find the step's network: %w", err)
 	}
 	defer step.close()
+	if step.is(f.k.net) {
+		f.closed = true // the ports are on the step's localhost already
+		return nil
+	}
 	for p, addr := range want {
 		if f.open[p] != nil {
 			continue

@@ -92,6 +92,8 @@ type Pressure struct {
 type status struct {
 	Attempts  []ci.AttemptID
 	IdleSince time.Time
+	// Network is the path of the engine's network namespace.
+	Network string
 }
 
 // paths locates an engine's files.

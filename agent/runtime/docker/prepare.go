@@ -236,7 +236,9 @@ func (r *Runtime) adopt(ctx context.Context, s runtime.Spec, env []string, confl
 		return runtime.Handle{}, infra(conflict, "use a container that is not ours")
 	}
 	stale := func(kv string) bool { return !slices.Contains(c.Config.Env, kv) }
-	if c.State != nil && c.State.Status == container.StateCreated && slices.ContainsFunc(env, stale) {
+	otherNetwork := s.NetworkOf != "" && c.HostConfig.NetworkMode.ConnectedContainer() != s.NetworkOf
+	outdated := otherNetwork || slices.ContainsFunc(env, stale)
+	if c.State != nil && c.State.Status == container.StateCreated && outdated {
 		if err := r.api().ContainerRemove(ctx, c.ID, container.RemoveOptions{Force: true, RemoveVolumes: true}); err != nil && !errdefs.IsNotFound(err) {
 			return runtime.Handle{}, infra(err, "remove the container of an earlier try of attempt %s", id)
 		}
@@ -304,6 +306,8 @@ func (r *Runtime) container(s runtime.Spec, img found, gateway, sandbox string) 
 		// The engine then sets up nothing in the empty network namespace, which is half of a start.
 		// That includes /etc/hosts, which a user's program may need for localhost.
 		cfg.NetworkDisabled = s.Builder
+	case s.NetworkOf != "":
+		host.NetworkMode = container.NetworkMode("container:" + s.NetworkOf)
 	case s.Join != nil:
 		// The source address identifies the service to the proxy, so it must not be forged.
 		host.NetworkMode, host.ExtraHosts, host.CapDrop = container.NetworkMode(s.Join.Name), s.Join.ExtraHosts, []string{"NET_RAW"}

@@ -17,18 +17,29 @@ const labelUplink = "io.slipway.uplink"
 // StartUplink starts an idle container on the steps' network, in place of any with that name. A
 // private engine routes its traffic through the container's network namespace.
 func (r *Runtime) StartUplink(ctx context.Context, name string) (id string, pid int, gateway netip.Addr, err error) {
+	id, pid, gateway, err = r.startIdle(ctx, name, func(*container.Config, *container.HostConfig) {})
+	if err != nil {
+		return "", 0, gateway, fmt.Errorf("cannot start the uplink container %s: %w", name, err)
+	}
+	return id, pid, gateway, nil
+}
+
+// adjustment changes the settings of a sandbox.
+type adjustment func(*container.Config, *container.HostConfig)
+
+func (r *Runtime) startIdle(ctx context.Context, name string, adjust adjustment) (id string, pid int, gateway netip.Addr, err error) {
 	// A second try recreates an image or network that was deleted since the first use.
 	for range 2 {
-		if id, pid, gateway, err = r.startUplink(ctx, name); err == nil {
+		if id, pid, gateway, err = r.startIdleOnce(ctx, name, adjust); err == nil {
 			return id, pid, gateway, nil
 		}
 		r.forgetNetwork()
 		r.forgetSandboxImage()
 	}
-	return "", 0, gateway, fmt.Errorf("cannot start the uplink container %s: %w", name, err)
+	return "", 0, gateway, err
 }
 
-func (r *Runtime) startUplink(ctx context.Context, name string) (id string, pid int, gateway netip.Addr, err error) {
+func (r *Runtime) startIdleOnce(ctx context.Context, name string, adjust adjustment) (id string, pid int, gateway netip.Addr, err error) {
 	if r.init() == "" {
 		return "", 0, gateway, ci.Errorf(ci.Unavailable, "the engine cannot run slipway-init")
 	}
@@ -44,6 +55,7 @@ func (r *Runtime) startUplink(ctx context.Context, name string) (id string, pid 
 	delete(cfg.Labels, LabelSandbox)
 	cfg.Labels[labelUplink] = name
 	host.AutoRemove = true // after a reboot, too
+	adjust(cfg, host)
 	long, cancel := linger(ctx)
 	defer cancel()
 	made, err := r.api().ContainerCreate(long, cfg, host, nil, nil, name)

@@ -85,6 +85,10 @@ func TestE2EActions(t *testing.T) {
 	}{
 		{"containers", actionsContainers},
 		{"machine", actionsMachine},
+		{"variables", actionsVariables},
+		{"network", actionsNetwork},
+		{"files", actionsFiles},
+		{"syntax", actionsSyntax},
 		{"results", actionsResults},
 		{"storage", actionsStorage},
 		{"sources", actionsSources},
@@ -105,7 +109,7 @@ const importBase = "docker image inspect base >/dev/null 2>&1 || " +
 	"tar -C / -c --no-recursion usr etc --recursion bin sbin usr/bin usr/sbin etc/passwd etc/group | docker import - base"
 
 // awaitSignal is a script that waits for fleet.signal. The agent may hold back the end of the last line for masking.
-const awaitSignal = `echo "waiting in $SLIPWAY_WORKSPACE${PWD#/home/runner/work}"; echo .; until [ -e go ]; do sleep 0.1; done`
+const awaitSignal = `echo "waiting in $SLIPWAY_WORKSPACE${PWD#${RUNNER_TEMP%/_temp}}"; echo .; until [ -e go ]; do sleep 0.1; done`
 
 // shopBase is BusyBox in the cluster's registry.
 const shopBase = ci.RegistryHost + "/shop/base:1"
@@ -138,12 +142,8 @@ func (f *actionsFleet) seed() {
 
 func actionsContainers(t *testing.T, f *actionsFleet) {
 	// host and boxed run concurrently, with different files at the same paths.
-	const (
-		workspace = "/home/runner/work/${GITHUB_REPOSITORY##*/}/${GITHUB_REPOSITORY##*/}"
-		paths     = `test "$PWD $GITHUB_WORKSPACE $RUNNER_TEMP" = "` + workspace + " " + workspace + ` /home/runner/work/_temp"`
-		mark      = `
-      - run: 'set -x; ` + paths + ` && echo $GITHUB_JOB | tee job $RUNNER_TEMP/job'`
-	)
+	const mark = `
+      - run: echo $GITHUB_JOB | tee job $RUNNER_TEMP/job`
 	const service = `
     services:
       web:
@@ -175,7 +175,7 @@ func actionsContainers(t *testing.T, f *actionsFleet) {
           docker run --rm -v "$PWD:/w" --mount "type=bind,src=$RUNNER_TEMP,dst=/t" $SLIPWAY_REGISTRY/base:1 cat /w/job /t/job >seen
           test "$(xargs <seen)" = "host host"
           cat >paths.sh <<'END'
-          `+paths+` && grep host $RUNNER_TEMP/job
+          grep host $RUNNER_TEMP/job
           END
       - { uses: "docker://`+shopBase+`", with: { args: sh paths.sh } }
   boxed:

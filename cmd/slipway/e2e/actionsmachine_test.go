@@ -3,9 +3,12 @@
 package e2e
 
 import (
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // actionsMachine: jobs share no image or container name, and their containers see their /tmp and home.
@@ -51,4 +54,86 @@ USER runner`)
 			t.Errorf("the log of %s lacks %q:\n%s", job, line, log)
 		}
 	}
+}
+
+// actionsNetwork: a job and its containers reach each other as on one machine. The job gains no privilege by that.
+func actionsNetwork(t *testing.T, f *actionsFleet) {
+	r := f.submit(actionsWorkflow(`
+  job:
+    strategy: { matrix: { name: [one, two] } }
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    env: { NAME: "${{ matrix.name }}", IMAGE: `+shopBase+` }
+    steps:
+      - run: echo $NAME >index.html; httpd -p 8081
+      - run: '`+awaitSignal+`'
+      - run: |
+          `+refusedFunc+`          docker run --rm --network host $IMAGE wget -qO- 127.0.0.1:8081 | grep -x $NAME
+          docker run --rm --add-host machine:host-gateway $IMAGE wget -qO- machine:8081 | grep -x $NAME
+          docker run -d --network host -v $PWD:/www $IMAGE httpd -f -p 8082 -h /www
+          docker run -d --name web -p 8083:80 -v $PWD:/www $IMAGE httpd -f -h /www
+          for address in localhost:8082 localhost:8083 $(hostname):8083 $(docker exec web hostname -i); do
+            until wget -qO- $address | grep -x $NAME; do sleep 0.1; done
+          done
+          wget -O- `+ci.RegistryHost+`/v2/ 2>&1 | grep 401
+          refused ip link set eth0 mtu 1300
+`), "--tenant", "shop")
+	f.awaitSignalPoint(r.ID, "job-one")
+	f.awaitSignalPoint(r.ID, "job-two")
+	anchors := f.containers("name=^slipway-engine-.*-job$")
+	if len(anchors) != 2 {
+		t.Errorf("the anchors are %q", anchors)
+	}
+	for _, anchor := range anchors {
+		pid := docker(t, "inspect", "--format", "{{.State.Pid}}", anchor)
+		status, err := os.ReadFile("/proc/" + pid + "/status")
+		if !strings.Contains(string(status), "CapPrm:\t0000000000000000") {
+			t.Errorf("an anchor has kept capabilities: %s %v", status, err)
+		}
+	}
+	f.signal(r.ID, "job-one")
+	f.signal(r.ID, "job-two")
+	f.awaitPass(r.ID)
+}
+
+// actionsFiles: an action moves a download to any directory and starts another Node.js, also in a container
+// without glibc. That container has the image's tool cache.
+func actionsFiles(t *testing.T, f *actionsFleet) {
+	const image = "slipway-test/actions-tools:latest"
+	build := exec.Command("docker", "build", "--quiet", "--network=none", "--tag", image, "-")
+	build.Stdin = strings.NewReader("FROM " + actionsImage + `
+RUN mkdir -p /opt/hostedtoolcache/tool && cd /opt/hostedtoolcache/tool && cp /bin/busybox . && ln -s busybox true`)
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	f.must("actions", "runner", "set", "tools", "--image", image, "--first")
+	f.publish("acme/install", map[string]string{"action.yml": "runs: { using: node20, main: main.mjs }", "main.mjs": `
+import fs, { renameSync } from "fs";
+import assert from "assert";
+import { promisify } from "util";
+import { execFileSync } from "child_process";
+const { HOME, RUNNER_TEMP, RUNNER_TOOL_CACHE } = process.env, download = RUNNER_TEMP + "/download";
+for (const dir of [HOME, "/tmp", RUNNER_TOOL_CACHE, "/usr/bin"]) {
+  for (const [i, move] of [renameSync, promisify(fs.rename), fs.promises.rename].entries()) {
+    fs.mkdirSync(download);
+    fs.writeFileSync(download + "/tool", "#!/bin/sh\necho ran", { mode: 0o755 });
+    fs.symlinkSync("tool", download + "/link");
+    if (i > 0) await assert.rejects(async () => move(download, dir + "/moved0"), /ENOTEMPTY|EEXIST/);
+    await move(download, dir + "/moved" + i);
+    assert.equal(execFileSync(dir + "/moved" + i + "/link"), "ran\n");
+  }
+}
+assert.equal(execFileSync(process.execPath, ["-p", "process.execPath"]), process.execPath + "\n");`}, "v1")
+	f.passes(actionsWorkflow(`
+  plain:
+    runs-on: tools
+    steps:
+      - uses: acme/install@v1
+      - run: touch ~/file; ln ~/file .; ln ~/file $RUNNER_TEMP; test -e ~root/file
+  boxed:
+    runs-on: tools
+    container: `+shopBase+`
+    steps:
+      - parallel: [uses: acme/install@v1, uses: acme/kinds/js@v1, run: $RUNNER_TOOL_CACHE/tool/true]
+`), "--tenant", "shop")
 }

@@ -3,8 +3,12 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/forge/github/githubtest"
 )
 
 // actionsSources: a run reads a remote workflow, records its commits and fetches an uploaded work tree with
@@ -42,5 +46,52 @@ jobs:
 	}
 	if audit := f.must("audit", "ls", "--action", "actions.settings", "-o", "json").stdout; !strings.Contains(audit, "allowed: !acme/denied") {
 		t.Errorf("the audit log lacks the change: %s", audit)
+	}
+}
+
+// actionsSyntax: $/PATH and job.workflow_* name the repository of their own file, without a checkout or a permission.
+func actionsSyntax(t *testing.T, f *actionsFleet) {
+	const say = `runs: { using: composite, steps: [{ shell: sh, run: 'echo "%s ${{ job.workflow_ref }} $ACTIONS_CACHE_MODE"' }] }`
+	f.publish("acme/library", map[string]string{
+		".github/workflows/outer.yml": "on: workflow_call\njobs: { call: { uses: $/.github/workflows/inner.yml } }",
+		".github/workflows/inner.yml": "on: workflow_call\njobs: { job: { runs-on: ubuntu-latest, steps: [uses: $/say] } }",
+		"say/action.yml":              fmt.Sprintf(say, "theirs"),
+	}, "v1")
+	server := githubtest.Start(t, githubtest.App)
+	p := &project{t: t, f: f.fleet, host: server, repo: server.CreateRepo(t, "own")}
+	p.url = server.Config().URL + "/" + p.repo
+	p.work = forgetest.NewClone(t, server.GitURL(p.repo, forgetest.Writer))
+	f.addForge(server.Config())
+	defer f.must("forge", "rm", "github", "--yes")
+	p.push("main", map[string]string{"say/action.yml": fmt.Sprintf(say, "main")})
+	f.must("repo", "link", p.url, "--actions", "--tenant", "shop")
+	defer f.must("repo", "unlink", p.url, "--tenant", "shop", "--yes")
+	p.push("topic", map[string]string{"say/action.yml": fmt.Sprintf(say, "ours"), ".github/workflows/syntax.yml": `on: push
+permissions: {}
+cache-mode: read
+jobs:
+  call: { uses: acme/library/.github/workflows/outer.yml@v1, cache-mode: none }
+  own:
+    runs-on: ubuntu-latest
+    steps:
+      - { id: server, run: exec sleep 6000, background: true }
+      - { id: say, uses: $/say, background: true }
+      - wait: say
+      - cancel: server
+      - wait-all:
+`})
+	var id string
+	f.eventually("the push has a run", func() bool {
+		id = strings.TrimSpace(f.must("runs", "ls", "--tenant", "shop", "--workflow", "syntax", "-o", "name").stdout)
+		return id != ""
+	})
+	f.awaitPass(id)
+	logs := f.allLogs(f.show(id))
+	for _, want := range []string{
+		"theirs acme/library/.github/workflows/inner.yml@v1 none", "ours " + p.repo + "/.github/workflows/syntax.yml@refs/heads/topic read",
+	} {
+		if !strings.Contains(logs, want) {
+			t.Errorf("the logs lack %q:\n%s", want, logs)
+		}
 	}
 }

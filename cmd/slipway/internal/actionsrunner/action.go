@@ -41,7 +41,8 @@ type action struct {
 		Args, Env         any
 	}
 
-	dir string
+	// root is the downloaded repository that contains dir. It is empty for a local action.
+	root, dir string
 	// repository and ref are empty for a local action and for an image.
 	repository, ref string
 	// frame has the state of a composite action, and is nil for other kinds.
@@ -72,14 +73,17 @@ func (s *step) has(at stage) bool {
 // prepare checks the steps of a frame, and downloads their remote actions at any depth. A local
 // action is read when its step starts, because an earlier step checks it out.
 func (j *job) prepare(ctx context.Context, f *frame) error {
-	j.stepCount += len(f.steps)
+	count := j.stepCount.Add(int64(len(f.steps)))
 	if f.depth > maxNesting {
 		return fmt.Errorf("composite actions are nested deeper than %d levels", maxNesting)
 	}
-	if j.stepCount > maxSteps {
+	if count > maxSteps {
 		return fmt.Errorf("the job has more than %d steps with those of its composite actions", maxSteps)
 	}
 	for i, s := range f.steps {
+		if s != nil && s.controls() {
+			continue
+		}
 		if s == nil || (s.Run == nil) == (s.Uses == "") {
 			return fmt.Errorf("step %d needs either run or uses", i+1)
 		}
@@ -112,6 +116,8 @@ func (j *job) load(ctx context.Context, f *frame, s *step) (err error) {
 		if errors.Is(err, errNoMetadata) {
 			err = fmt.Errorf("%w; an action of the repository needs actions/checkout first", err)
 		}
+	case strings.HasPrefix(uses, actions.SelfPrefix):
+		err = j.fetchSibling(ctx, a, f.action, uses)
 	default:
 		err = j.fetch(ctx, a, uses)
 	}
@@ -134,17 +140,43 @@ func (j *job) fetch(ctx context.Context, a *action, uses string) error {
 	}
 	m := remoteAction.FindStringSubmatch(uses)
 	if m == nil {
-		return fmt.Errorf("%q is not an action; write OWNER/REPO@REF, ./PATH or docker://IMAGE", uses)
+		return fmt.Errorf("%q is not an action; write OWNER/REPO@REF, ./PATH, $/PATH or docker://IMAGE", uses)
 	}
 	a.repository, a.ref = m[1], m[3]
-	root, err := j.actions.Fetch(ctx, a.repository, a.ref)
+	a.root, err = j.actions.Fetch(ctx, a.repository, a.ref)
 	if err != nil {
 		return fmt.Errorf("cannot fetch the action %s@%s: %w", a.repository, a.ref, err)
 	}
-	a.dir = filepath.Join(root, m[2])
-	err = a.read(uses)
+	return a.readBelowRoot(m[2], uses)
+}
+
+// fetchSibling resolves $/PATH in the repository of the composite action parent. As on GitHub, the steps of
+// the job and of a local action use the repository of the job's file.
+func (j *job) fetchSibling(ctx context.Context, a, parent *action, uses string) (err error) {
+	dir, ok := actions.SelfPath(uses)
+	switch {
+	case !ok:
+		return fmt.Errorf("%q is not a directory of the repository; write $/PATH, without a ref", uses)
+	case parent != nil && parent.root != "":
+		*a = action{repository: parent.repository, ref: parent.ref, root: parent.root}
+	case j.calledFrom.Repo != "":
+		*a = action{repository: j.calledFrom.Repo, ref: actionsexpr.Text(j.jobContext["workflow_sha"])}
+		a.root, err = j.actions.Fetch(ctx, a.repository, j.calledFrom.Ref) // the run has pinned the ref to that commit
+	default:
+		*a = action{repository: actionsexpr.Text(j.github["repository"]), ref: actionsexpr.Text(j.github["sha"])}
+		a.root, err = j.actions.FetchOwn(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot fetch the action %s of %s: %w", uses, a.repository, err)
+	}
+	return a.readBelowRoot(dir, uses)
+}
+
+func (a *action) readBelowRoot(dir, uses string) error {
+	a.dir = filepath.Join(a.root, dir)
+	err := a.read(uses)
 	if errors.Is(err, errNoMetadata) {
-		return fmt.Errorf("the action's repository has no action.yml, action.yaml or Dockerfile in %q", cmp.Or(m[2], "."))
+		return fmt.Errorf("the action's repository has no action.yml, action.yaml or Dockerfile in %q", cmp.Or(dir, "."))
 	}
 	return err
 }
@@ -211,7 +243,7 @@ func checkStepKeys(metadata any) error {
 // inputs evaluates the step's with, and the defaults of the action's other inputs.
 func (x *execution) inputs(ctx context.Context) (*actionsexpr.Object, error) {
 	a := x.step.action
-	scope := x.scope(ctx)
+	scope := x.processScope(ctx)
 	given, err := evaluateVariables(scope, "with", x.step.With)
 	if err != nil {
 		return nil, err

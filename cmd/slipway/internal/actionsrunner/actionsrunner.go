@@ -17,6 +17,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -70,9 +71,11 @@ func runFile(ctx context.Context, path string) error {
 
 func newJob(input *actionsjob.Job, variables []string, out io.Writer) *job {
 	host := newLocal(variables)
+	host.env["HOME"] = input.Home
 	return &job{
 		Job: input, log: newJobLog(out), local: host, executor: host, engine: jobdocker.New(input.Socket),
-		contexts: object{}, containerContexts: object{}, env: map[string]string{}, services: map[string]string{}, images: map[string]bool{},
+		contexts: object{}, jobContext: object{}, env: map[string]string{}, services: map[string]string{}, images: map[string]bool{},
+		stepCount: new(atomic.Int64), executions: new(atomic.Int64), slots: make(chan struct{}, maxBackground),
 	}
 }
 
@@ -107,7 +110,7 @@ func (j *job) run(ctx context.Context, connect connector) error {
 	if err == nil && invalid != nil {
 		err = j.failSetUp(invalid)
 	}
-	return cmp.Or(err, errors.Join(j.writeOutputs(outputs), j.log.writeResults(j.Dir)))
+	return cmp.Or(err, errors.Join(j.writeOutputs(outputs), j.log.writeResults(j.ResultsDir)))
 }
 
 func (j *job) writeOutputs(outputs map[string]string) error {

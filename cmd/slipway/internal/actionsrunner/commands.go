@@ -70,6 +70,9 @@ func (x *execution) store(kind, name, value string) {
 		x.job.log.say("Warning: as on GitHub, $GITHUB_ENV cannot set NODE_OPTIONS; use the key env")
 	default:
 		x.job.env[name] = value
+		if x.job.changes != nil {
+			x.job.changes.env[name] = value
+		}
 	}
 }
 
@@ -77,6 +80,9 @@ func (x *execution) store(kind, name, value string) {
 func (j *job) addPath(dir string) {
 	if dir == "" {
 		return
+	}
+	if j.changes != nil {
+		j.changes.paths = append(j.changes.paths, dir)
 	}
 	j.paths = slices.DeleteFunc(j.paths, func(other string) bool { return other == dir })
 	j.paths = slices.Insert(j.paths, 0, dir)

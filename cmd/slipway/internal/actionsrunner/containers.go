@@ -19,13 +19,6 @@ import (
 	"github.com/slipway-ci/slipway/internal/retry"
 )
 
-// The directories that GitHub gives containers.
-const (
-	actionWorkspace = "/github/workspace"
-	containerHome   = "/github/home"
-	dockerSocket    = "/var/run/docker.sock"
-)
-
 const healthInterval = 200 * time.Millisecond
 
 // containerSpec is the job's container or one of its services.
@@ -104,9 +97,9 @@ func (j *job) startContainers(ctx context.Context) error {
 		}
 		described[name] = j.describe(state)
 	}
-	j.containerContexts["services"] = described
+	j.jobContext["services"] = described
 	if main.Image == "" {
-		j.containerContexts["container"] = map[string]any{"network": j.network}
+		j.jobContext["container"] = map[string]any{"network": j.network}
 	}
 	return nil
 }
@@ -245,19 +238,9 @@ func (j *job) printServiceLogs(ctx context.Context) {
 	}
 }
 
-// binds returns the mounts of the job's container and of Docker actions.
-func (j *job) binds() []string {
-	binds := []string{j.Dir + ":" + j.Dir, dockerSocket + ":" + dockerSocket, j.path(homeDir) + ":" + containerHome}
-	binds = append(binds, j.path(eventDir)+":/github/workflow")
-	if dir := j.local.env["SLIPWAY_WORKSPACE"]; dir != "" && dir != j.Dir { // containers inherit the variable
-		binds = append(binds, j.Dir+":"+dir)
-	}
-	return binds
-}
-
 // containerVariables returns the variables that containers inherit from the step.
 func (j *job) containerVariables() map[string]string {
-	env := map[string]string{"HOME": containerHome, "RUNNER_TOOL_CACHE": j.path(toolDir)}
+	env := map[string]string{"HOME": containerHome}
 	for name, value := range j.local.env {
 		switch upper := strings.ToUpper(name); {
 		case slices.Contains([]string{"SLIPWAY_URL", "SLIPWAY_TOKEN", "SLIPWAY_REPORT_DIR", "SLIPWAY_TOOLS"}, name):

@@ -16,6 +16,7 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/jobdocker"
 	"github.com/slipway-ci/slipway/internal/actionsexpr"
+	"github.com/slipway-ci/slipway/internal/actionsjob"
 )
 
 // runDocker runs one stage of a Docker action in a new container.
@@ -27,7 +28,7 @@ func (x *execution) runDocker(ctx context.Context, inputs *actionsexpr.Object, o
 	if err != nil {
 		return err
 	}
-	c := &jobdocker.Container{Name: j.containerName("." + strconv.Itoa(j.executions)), Network: j.network}
+	c := &jobdocker.Container{Name: j.containerName("." + x.number), Network: j.network}
 	c.Entrypoint = splitArguments(cmp.Or(a.program(x.stage), memberText(inputs, "entrypoint")))
 	if a.Runs.Args == nil {
 		c.Cmd = splitArguments(memberText(inputs, "args"))
@@ -39,11 +40,12 @@ func (x *execution) runDocker(ctx context.Context, inputs *actionsexpr.Object, o
 	for _, arg := range args {
 		c.Cmd = append(c.Cmd, string(arg))
 	}
-	env := exemptEndpoint(merged(j.containerVariables(), defaults, x.variables(inputVariables(inputs))))
+	paths := j.actionPaths()
+	x.env = merged(defaults, j.env, x.env)
+	env := exemptEndpoint(merged(j.containerVariables(), paths.variables(x.variables(inputVariables(inputs)))))
 	env["HOME"] = containerHome
-	env["RUNNER_TOOL_CACHE"] = j.path(toolDir)
-	binds := append(j.binds(), j.workspace+":"+actionWorkspace, j.path(tempDir)+":/github/runner_temp", j.path(commandsDir)+":/github/file_commands")
-	err = c.ApplyOptions(slices.Concat(flags("--env", environ(env)), flags("--volume", binds), []string{"--workdir", j.workspace}))
+	binds := append(j.binds(paths), j.Dir+":"+actionsjob.ContainerDir) // the job's container may have put such paths into GITHUB_ENV
+	err = c.ApplyOptions(slices.Concat(flags("--env", environ(env)), flags("--volume", binds), []string{"--workdir", actionWorkspace}))
 	if err != nil {
 		return err
 	}

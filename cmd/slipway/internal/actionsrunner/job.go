@@ -3,6 +3,7 @@ package actionsrunner
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,24 +15,25 @@ import (
 	goruntime "runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/jobdocker"
+	"github.com/slipway-ci/slipway/internal/actions"
 	"github.com/slipway-ci/slipway/internal/actionsexpr"
 	"github.com/slipway-ci/slipway/internal/actionsjob"
-	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// The directories in the step's workspace. The job's own is REPOSITORY/REPOSITORY.
+// The directories in the work directory. The job's own is REPOSITORY/REPOSITORY.
 const (
-	tempDir = "_temp"
-	// These are outside tempDir, which steps may empty.
-	commandsDir    = "_runner/commands"
-	eventDir       = "_runner/workflow"
-	tokenGuardFile = "_runner/tokenguard.cjs"
+	// Workflows rely on these names of GitHub's, although its manual lacks them.
+	tempDir     = "_temp"
+	commandsDir = "_temp/_runner_file_commands"
+	eventDir    = "_temp/_github_workflow"
+	homeDir     = "_temp/_github_home" // of containers
+	toolDir     = "_tool"
 
-	toolDir = "_tool"
-	homeDir = "_home" // of containers
-	nodeDir = "_node"
+	preloadFile = "_runner/preload.cjs"
+	nodeDir     = "_node"
 )
 
 // hostedToolCache is the path that prebuilt tools such as Ruby and Python expect.
@@ -44,7 +46,8 @@ var githubVariables = []string{
 	"run_number", "server_url", "sha", "triggering_actor", "workflow", "workflow_ref", "workflow_sha", "workspace",
 }
 
-// job is the state of one running job, which its composite actions share at any depth. Only one goroutine uses it.
+// job is the state of one running job, which its composite actions share at any depth. Only one goroutine uses it:
+// a background step gets a copy.
 type job struct {
 	*actionsjob.Job
 	shared, body definition
@@ -58,10 +61,15 @@ type job struct {
 	workspace string
 	// forgeAPI is the URL of the forge's own API, or empty.
 	forgeAPI string
+	// calledFrom is the job's file if that is in another repository than the run's.
+	calledFrom actions.Ref
+	cacheMode  string
+	// mounted is the map of the job's `container`, or empty.
+	mounted pathMap
 
-	// contexts has those that never change. containerContexts has job.container and job.services.
-	contexts, github, containerContexts object
-	runner                              map[string]string
+	// contexts has those that never change. jobContext lacks only job.status.
+	contexts, github, jobContext object
+	runner                       map[string]string
 	// fixed holds the variables that a workflow cannot set, and defaults those that it can.
 	fixed, defaults map[string]string
 	// env holds the env of the workflow and the job, and what steps have written to GITHUB_ENV.
@@ -77,16 +85,21 @@ type job struct {
 	}
 
 	root                  frame
-	stepCount, executions int
-	network               string
-	services              map[string]string // container IDs by name
-	images                map[string]bool   // of Docker actions
+	stepCount, executions *atomic.Int64
+	background            []*backgroundStep
+	slots                 chan struct{} // one element for each background step that runs
+	// changes is set in the copy of a background step.
+	changes  *changes
+	network  string
+	services map[string]string // container IDs by name
+	images   map[string]bool   // of Docker actions
 }
 
 // actionSource is implemented by actioncache.Cache.
 type actionSource interface {
 	Uses(ctx context.Context, uses string) (string, error)
 	Fetch(ctx context.Context, repository, ref string) (dir string, err error)
+	FetchOwn(ctx context.Context) (dir string, err error)
 }
 
 // access is what the job gets from the cluster.
@@ -124,7 +137,15 @@ func (j *job) readTask() error {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	j.root = frame{steps: j.body.Steps, inputs: j.contexts["inputs"]}
+	for name, out := range map[string]any{"job": &j.jobContext, "called_from": &j.calledFrom, "cache_mode": &j.cacheMode} {
+		if given[name] == nil {
+			continue
+		}
+		if err := json.Unmarshal(given[name], out); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	j.root = frame{steps: ungroup(j.body.Steps), inputs: j.contexts["inputs"]}
 	return json.Unmarshal(given["github"], &j.github)
 }
 
@@ -145,16 +166,19 @@ func (j *job) setUp(connect connector) error {
 	j.log.debug = actionsexpr.Truthy(debug)
 
 	repository := path.Base(actionsexpr.Text(j.github["repository"]))
-	reserved := []string{ci.ActionsSummaryFile, ci.ActionsAnnotationsFile}
-	if !directoryName.MatchString(repository) || slices.Contains(reserved, repository) {
+	if !directoryName.MatchString(repository) {
 		repository = "repository"
 	}
 	j.workspace = filepath.Join(j.Dir, repository, repository)
 	j.log.workspace = j.workspace
-	eventPath := filepath.Join(j.path(eventDir), "event.json")
-	maps.Copy(j.github, object{"token": from.secrets["GITHUB_TOKEN"], "workspace": j.workspace, "event_path": eventPath})
+	j.log.paths = slices.Concat(j.actionPaths(), j.containerPaths())
+	maps.Copy(j.github, object{"token": from.secrets["GITHUB_TOKEN"], "workspace": j.workspace, "event_path": j.eventPath()})
 	j.defaults = merged(from.variables, map[string]string{"CI": "true"})
 	j.fixed = map[string]string{"GITHUB_ACTIONS": "true"}
+	if j.cacheMode != "" {
+		j.log.say("Cache mode: %s", j.cacheMode)
+		j.fixed["ACTIONS_CACHE_MODE"] = j.cacheMode
+	}
 	for _, name := range githubVariables {
 		variable := "GITHUB_" + strings.ToUpper(name)
 		if value, ok := from.variables[variable]; ok {
@@ -165,7 +189,21 @@ func (j *job) setUp(connect connector) error {
 	if err := j.setUpMachine(); err != nil {
 		return fmt.Errorf("cannot create the job's directories: %w", err)
 	}
-	return errors.Join(writeShared(eventPath, []byte(actionsexpr.ToJSON(j.github["event"]))), writeShared(j.path(tokenGuardFile), tokenGuard))
+	return errors.Join(j.provideTemp(), writeShared(j.path(preloadFile), slices.Concat(tokenGuard, renameFallback)))
+}
+
+//go:embed rename.cjs
+var renameFallback []byte
+
+func (j *job) eventPath() string { return filepath.Join(j.path(eventDir), "event.json") }
+
+// provideTemp creates the runner's files in RUNNER_TEMP, also after a step has emptied it.
+func (j *job) provideTemp() error {
+	if _, err := os.Stat(j.eventPath()); err == nil {
+		return nil
+	}
+	err := writeShared(j.eventPath(), []byte(actionsexpr.ToJSON(j.github["event"])))
+	return errors.Join(err, os.MkdirAll(j.path(homeDir), 0o777), os.Chmod(j.path(homeDir), 0o777))
 }
 
 func (j *job) setUpMachine() error {
@@ -186,7 +224,7 @@ func (j *job) setUpMachine() error {
 	if errors.Is(err, os.ErrPermission) {
 		err = nil // an agent without root keeps the directory, and has opened it for all users
 	}
-	for _, dir := range []string{parent, j.workspace, j.path(tempDir), j.path(toolDir), j.path(homeDir)} {
+	for _, dir := range []string{parent, j.workspace, j.path(tempDir), j.path(toolDir)} {
 		err = errors.Join(err, os.MkdirAll(dir, 0o777))
 		if dir != j.workspace {
 			err = errors.Join(err, os.Chmod(dir, 0o777))
@@ -219,9 +257,11 @@ func (j *job) execute(ctx context.Context) error {
 	if err := j.startContainers(ctx); err != nil {
 		return j.failSetUp(err)
 	}
-	for _, at := range []stage{stagePre, stageMain, stagePost} {
-		j.runStage(context.WithoutCancel(ctx), &j.root, at)
-	}
+	ctx = context.WithoutCancel(ctx)
+	j.runStage(ctx, &j.root, stagePre)
+	j.runStage(ctx, &j.root, stageMain)
+	j.finishBackground(ctx)
+	j.runStage(ctx, &j.root, stagePost)
 	return j.root.failure
 }
 

@@ -42,6 +42,8 @@ func (r *trial) Fetch(_ context.Context, repository, _ string) (dir string, err 
 	return dir, err
 }
 
+func (r *trial) FetchOwn(ctx context.Context) (string, error) { return r.Fetch(ctx, "shop/app", "") }
+
 // trial is a job without containers, which runs on the test's machine.
 type trial struct {
 	actions fakeActions
@@ -82,6 +84,7 @@ func (r *trial) run(t *testing.T, body string) *trial {
 	r.dir = t.TempDir()
 	input := &actionsjob.Job{
 		Attempt: "a1", Dir: r.dir, ReportDir: t.TempDir(), Socket: filepath.Join(r.dir, "no-engine"), Token: "job-token",
+		Home: t.TempDir(), ResultsDir: r.dir,
 		Task: ci.ActionsTask{
 			Job: "build", Image: "image", Body: toJSON(t, body),
 			Shared: toJSON(t, `{ env: { LEVEL: workflow, SHARED: "${{ vars.COLOR }}" }, defaults: { run: { shell: sh } } }`),

@@ -14,9 +14,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/jobdocker"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/dirsize"
 )
 
 // processMark is the variable by which the processes of a step are found in the job's container.
@@ -31,19 +34,25 @@ type jobContainer struct {
 	engine *jobdocker.Client
 	id     string
 	env    map[string]string
+	paths  pathMap
 	// imageNode is the Node.js of the runner's image, and nodeDir the place for its copy.
 	imageNode, nodeDir string
-	node               []string // the command, once an action has needed it
+
+	mu   sync.Mutex
+	node string // the program, once an action has needed it
 }
 
-// handOverScript gives the user $1 the workspace, and the job's registry logins in a directory where `docker login` works.
-const handOverScript = `mkdir -p "$2" && printf %s "$LOGINS" >"$2/config.json"; chown -R "$1" "$2" .`
+// handOverScript gives the user $1 the workspace, the tool cache, and the job's registry logins in a directory where `docker login` works.
+const handOverScript = `mkdir -p "$2" && printf %s "$LOGINS" >"$2/config.json"; chown -R "$1" "$2" . ` + containerTools
 
 func (j *job) startJobContainer(ctx context.Context, s containerSpec) error {
 	j.log.say("Starting the job's container from %s", s.Image)
 	const dockerConfig = "/github/docker"
-	args := []string{"--workdir", j.workspace, "--env", "DOCKER_CONFIG=" + dockerConfig}
-	args = slices.Concat(args, flags("--env", environ(j.containerVariables())), flags("--volume", j.binds()))
+	paths := j.containerPaths()
+	delete(s.Env, "HOME") // as on GitHub
+	j.shareToolCache()
+	args := []string{"--workdir", paths.toContainer(j.workspace), "--env", "DOCKER_CONFIG=" + dockerConfig}
+	args = slices.Concat(args, flags("--env", environ(j.containerVariables())), flags("--volume", j.binds(paths)))
 	id, err := j.startContainer(ctx, s, &jobdocker.Container{Name: j.containerName(""), Entrypoint: []string{"tail", "-f", "/dev/null"}}, args)
 	if err != nil {
 		return err
@@ -56,6 +65,7 @@ func (j *job) startJobContainer(ctx context.Context, s containerSpec) error {
 		return fmt.Errorf("it exited with code %d", described.State.ExitCode)
 	}
 	c := &jobContainer{engine: j.engine, id: id, env: parseEnviron(described.Config.Env), imageNode: j.local.node, nodeDir: j.path(nodeDir)}
+	c.paths = paths
 	logins, _ := os.ReadFile(filepath.Join(j.dockerConfig(), "config.json")) // the job may have none
 	user, err := c.capture(ctx, jobdocker.Command{Cmd: []string{"sh", "-c", "echo $(id -u):$(id -g)"}})
 	if err == nil {
@@ -67,10 +77,32 @@ func (j *job) startJobContainer(ctx context.Context, s containerSpec) error {
 	if err != nil {
 		j.log.say("Warning: cannot give the container's user the workspace and the registry logins: %v", err)
 	}
-	j.containerContexts["container"] = j.describe(described)
+	j.jobContext["container"] = j.describe(described)
 	j.runner["tool_cache"] = j.path(toolDir)
+	j.mounted = paths
 	j.executor = c
 	return nil
+}
+
+// maxSharedTools bounds the tool cache that each job with a container copies.
+const maxSharedTools = 2 << 30
+
+// shareToolCache copies the image's tool cache to where the engine can mount it. Without it, setup actions download their tools.
+func (j *job) shareToolCache() {
+	source := j.runner["tool_cache"]
+	if source == j.path(toolDir) {
+		return
+	}
+	size, err := dirsize.Of(source)
+	if size > maxSharedTools {
+		err = fmt.Errorf("it is larger than %s", ci.Size(maxSharedTools))
+	}
+	if err == nil {
+		err = os.CopyFS(j.path(toolDir), os.DirFS(source))
+	}
+	if err != nil {
+		j.log.say("Warning: the job's container does not get the tool cache of the runner's image: %v", err)
+	}
 }
 
 // capture runs a command of the runner's own, and returns its output.
@@ -89,14 +121,17 @@ func (c *jobContainer) run(ctx context.Context, p process, out *output) error {
 		if err := c.provideNode(ctx); err != nil {
 			return err
 		}
-		p.argv = slices.Concat(c.node, p.argv[1:])
+		p.argv[0] = c.node
+	}
+	for i, arg := range p.argv {
+		p.argv[i] = c.paths.toContainer(arg)
 	}
 	mark := rand.Text()
-	env := exemptEndpoint(merged(c.env, p.env))
+	env := exemptEndpoint(merged(c.env, c.paths.variables(p.env)))
 	env[processMark] = mark
 	lasting := context.WithoutCancel(ctx)
 	wait := func() error {
-		command := jobdocker.Command{Cmd: p.argv, Env: environ(env), WorkingDir: p.dir}
+		command := jobdocker.Command{Cmd: p.argv, Env: environ(env), WorkingDir: c.paths.toContainer(p.dir)}
 		return exitStatus(c.engine.Exec(lasting, c.id, command, &out.stdout, &out.stderr))
 	}
 	return supervise(ctx, wait, func(s syscall.Signal) {
@@ -110,15 +145,17 @@ var sharedLibrary = regexp.MustCompile(`(?m)^\s*(?:(\S+) => )?(/\S+) \(0x`)
 // provideNode gives the container the Node.js of the runner's image, as GitHub does. If the
 // container lacks its libraries, as Alpine does, it gets these and their loader too.
 func (c *jobContainer) provideNode(ctx context.Context) error {
-	if c.node != nil {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.node != "" {
 		return nil
 	}
-	works := func(command ...string) bool {
-		_, err := c.capture(ctx, jobdocker.Command{Cmd: slices.Concat(command, []string{"-e", ""}), WorkingDir: "/"})
+	works := func(program string) bool {
+		_, err := c.capture(ctx, jobdocker.Command{Cmd: []string{program, "-e", ""}, WorkingDir: "/"})
 		if err == nil {
-			c.node = command
+			c.node = program
 		}
-		return c.node != nil
+		return err == nil
 	}
 	if c.imageNode == "" {
 		if works("node") {
@@ -133,7 +170,7 @@ func (c *jobContainer) provideNode(ctx context.Context) error {
 	list := exec.CommandContext(ctx, c.imageNode, "--version")
 	list.Env = []string{"LD_TRACE_LOADED_OBJECTS=1"}
 	libraries, err := list.Output()
-	loader := filepath.Join(c.nodeDir, "loader")
+	loader := filepath.Join(c.nodeDir, "ld")
 	for _, m := range sharedLibrary.FindAllStringSubmatch(string(libraries), -1) {
 		target := loader
 		if m[1] != "" && !strings.HasPrefix(m[1], "/") {
@@ -141,7 +178,8 @@ func (c *jobContainer) provideNode(ctx context.Context) error {
 		}
 		err = errors.Join(err, copyProgram(m[2], target))
 	}
-	if err == nil && works(loader, "--library-path", c.nodeDir, node) || works("node") {
+	err = errors.Join(err, relink(node, c.paths.toContainer(loader)))
+	if (err == nil && works(node)) || works("node") {
 		return nil
 	}
 	return errors.Join(errors.New("the runner's Node.js does not start in the job's container; use an image with node on its PATH"), err)

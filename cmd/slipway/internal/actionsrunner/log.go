@@ -18,20 +18,32 @@ import (
 
 // jobLog writes the job's log, and collects its annotations and summary. It is safe for concurrent use.
 type jobLog struct {
+	*sharedLog
+	step *logStep
+	// background marks the log of a background step. Groups cannot overlap, so its lines go to the
+	// group that is open, and start with label.
+	background bool
+	label      string
+}
+
+// sharedLog is what the logs of the job and of its background steps have in common. Its lock guards them too.
+type sharedLog struct {
 	out       io.Writer
 	workspace string
-	debug     bool // print ::debug:: lines
+	paths     pathMap // of all containers
+	debug     bool    // print ::debug:: lines
 
 	mu       sync.Mutex
 	secrets  []string
 	masker   *mask.Masker // nil after a change of secrets
-	step     *logStep
-	echo     bool // print commands
+	echo     bool         // print commands
 	matchers []*matcher
 	results
 }
 
-func newJobLog(out io.Writer) *jobLog { return &jobLog{out: out} }
+func newJobLog(out io.Writer) *jobLog { return &jobLog{sharedLog: &sharedLog{out: out}} }
+
+func (l *jobLog) forBackground() *jobLog { return &jobLog{sharedLog: l.sharedLog, background: true} }
 
 // logStep is the open group of a step.
 type logStep struct {
@@ -49,7 +61,9 @@ func (l *jobLog) begin(title string, lazy bool) {
 	defer l.mu.Unlock()
 	l.endLocked()
 	l.step = &logStep{title: title, started: time.Now(), result: "passed"}
-	if !lazy {
+	if l.background {
+		l.label = ci.Cut(strings.Join(strings.Fields(l.maskLocked(title)), " "), 40)
+	} else if !lazy {
 		l.printTitle()
 	}
 }
@@ -62,6 +76,8 @@ func (l *jobLog) end() {
 
 func (l *jobLog) endLocked() {
 	switch s := l.step; {
+	case s != nil && l.background:
+		l.print(fmt.Sprintf("%s in %.1fs", s.result, time.Since(s.started).Seconds()))
 	case s == nil || !s.printed:
 	case s.result == "skipped":
 		fmt.Fprintln(l.out, "::endstep::skipped")
@@ -87,7 +103,14 @@ func (l *jobLog) printTitle() {
 }
 
 func (l *jobLog) print(line string) {
-	l.printTitle()
+	switch {
+	case !l.background:
+		l.printTitle()
+	case line == "::endgroup::":
+		return
+	default:
+		line = "[" + l.label + "] " + strings.TrimPrefix(line, "::group::")
+	}
 	fmt.Fprintln(l.out, l.maskLocked(line))
 }
 
@@ -106,7 +129,7 @@ func (e loggedError) Unwrap() error { return e.error }
 // failure prints an error once, however many composite actions pass it on. In the result, what the
 // process has reported replaces its exit code. It returns nil for nil.
 func (l *jobLog) failure(err error) error {
-	if _, logged := errors.AsType[loggedError](err); logged || err == nil {
+	if _, logged := errors.AsType[loggedError](err); logged || err == nil || errors.Is(err, errStepCanceled) {
 		return err
 	}
 	l.mu.Lock()

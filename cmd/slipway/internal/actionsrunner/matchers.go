@@ -36,10 +36,7 @@ type matcher struct {
 }
 
 func (l *jobLog) addMatchers(file string) error {
-	file = strings.TrimPrefix(file, actionWorkspace+"/")
-	if name, ok := strings.CutPrefix(file, containerHome+"/"); ok {
-		file = filepath.Join("../..", homeDir, name)
-	}
+	file = l.paths.toHost(file)
 	if !filepath.IsAbs(file) {
 		file = filepath.Join(l.workspace, file)
 	}

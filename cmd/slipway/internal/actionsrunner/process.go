@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/kballard/go-shellquote"
 
@@ -61,6 +61,9 @@ func (x *execution) withProcess(ctx context.Context, run func(context.Context, *
 	if !x.outlivesCancel(ctx) {
 		defer context.AfterFunc(x.job.stop, func() { cancel(errCanceled) })()
 	}
+	if err := x.job.provideTemp(); err != nil {
+		return err
+	}
 	for _, name := range commandFiles {
 		if err := writeShared(x.github[name], nil); err != nil {
 			return err
@@ -82,6 +85,9 @@ func writeShared(name string, data []byte) error {
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		return err
 	}
+	// A process that another step forks meanwhile would keep the file open for writing, and executing it would fail.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	if err := os.WriteFile(name, data, 0o600); err != nil {
 		return err
 	}
@@ -142,7 +148,7 @@ var shells = map[string]struct{ args, extension string }{
 
 func (x *execution) runScript(ctx context.Context, out *output) error {
 	j, s := x.job, x.step
-	keys, err := evaluateVariables(x.scope(ctx), "run", object{"script": string(*s.Run), "shell": string(s.Shell), "dir": string(s.Dir)})
+	keys, err := evaluateVariables(x.processScope(ctx), "run", object{"script": string(*s.Run), "shell": string(s.Shell), "dir": string(s.Dir)})
 	if err != nil {
 		return err
 	}
@@ -164,7 +170,7 @@ func (x *execution) runScript(ctx context.Context, out *output) error {
 	if known.extension == ".ps1" {
 		script = "$ErrorActionPreference = 'stop'\n" + script + "\nif (Test-Path variable:LASTEXITCODE) { exit $LASTEXITCODE }"
 	}
-	file := filepath.Join(j.path(tempDir), "script-"+strconv.Itoa(j.executions)+known.extension)
+	file := filepath.Join(j.path(tempDir), "script-"+x.number+known.extension)
 	if err := writeShared(file, []byte(script)); err != nil {
 		return err
 	}

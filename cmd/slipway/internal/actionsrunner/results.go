@@ -54,9 +54,7 @@ func (l *jobLog) annotate(level, message string, properties map[string]string) a
 	var a annotation
 	if file := properties["file"]; file != "" {
 		a.File = path.Clean(ci.Cut(file, maxAnnotationText))
-		for _, workspace := range []string{l.workspace, actionWorkspace} {
-			a.File = strings.TrimPrefix(a.File, workspace+"/")
-		}
+		a.File = strings.TrimPrefix(l.paths.toHost(a.File), l.workspace+"/")
 	}
 	a.Finding.Severity, a.Finding.Message = level, ci.Cut(message, maxAnnotationText)
 	a.Finding.Title = ci.Cut(properties["title"], maxAnnotationText)

@@ -69,6 +69,8 @@ type execution struct {
 	frame *frame
 	step  *step
 	stage stage
+	// number is unique in the job.
+	number string
 	// canceled is true if the job was canceled before the execution began.
 	canceled bool
 	// env has the variables of the step and of the steps that enclose it.
@@ -76,6 +78,8 @@ type execution struct {
 	// github has the members of that context which depend on the step.
 	github  map[string]string
 	outputs actionsexpr.Object
+	// queued is called when a background step has a slot or waits for one.
+	queued func()
 }
 
 // newExecution also serves the keys outside steps, with an empty step.
@@ -87,16 +91,16 @@ func (j *job) newExecution(f *frame, s *step, at stage) *execution {
 		maps.Copy(x.github, f.caller.github)
 		x.github["action_path"] = f.action.dir
 	}
-	j.executions++
+	x.number = strconv.FormatInt(j.executions.Add(1), 10)
 	for _, name := range commandFiles {
-		x.github[name] = filepath.Join(j.path(commandsDir), name+"_"+strconv.Itoa(j.executions))
+		x.github[name] = filepath.Join(j.path(commandsDir), name+"_"+x.number)
 	}
 	return x
 }
 
 func statusOf(failure error, canceled bool) string {
 	switch {
-	case canceled || errors.Is(failure, errCanceled):
+	case canceled || errors.Is(failure, errCanceled) || errors.Is(failure, errStepCanceled):
 		return statusCanceled
 	case failure != nil:
 		return statusFailure
@@ -113,7 +117,7 @@ func (x *execution) scope(ctx context.Context) actionsexpr.Scope {
 	}
 	status := statusOf(j.root.failure, x.canceled)
 	jobContext := object{"status": status}
-	maps.Copy(jobContext, j.containerContexts)
+	maps.Copy(jobContext, j.jobContext)
 	if f.caller != nil {
 		// A composite action starts with success, also in a job that has failed or was canceled.
 		own := statusOf(f.failure, x.canceled && !f.caller.canceled)
@@ -132,14 +136,38 @@ func (x *execution) scope(ctx context.Context) actionsexpr.Scope {
 		Status: map[string]bool{
 			"always": true, statusSuccess: status == statusSuccess, statusFailure: status == statusFailure, statusCanceled: x.canceled,
 		},
-		HashFiles: func(patterns []string) (string, error) { return hashFiles(ctx, j.workspace, patterns) },
+		HashFiles: func(patterns []string) (string, error) {
+			var onHost []string
+			for _, pattern := range patterns {
+				rest := strings.TrimLeft(pattern, "!")
+				onHost = append(onHost, strings.TrimSuffix(pattern, rest)+j.mounted.toHost(rest))
+			}
+			return hashFiles(ctx, j.workspace, onHost)
+		},
 	}
+}
+
+// processScope is the scope of run and with. As on GitHub, github and runner have the paths of the job's container there.
+func (x *execution) processScope(ctx context.Context) actionsexpr.Scope {
+	scope := x.scope(ctx)
+	github, _ := scope.Contexts["github"].(object)
+	for name, value := range github {
+		if text, ok := value.(string); ok {
+			github[name] = x.job.mounted.toContainer(text)
+		}
+	}
+	scope.Contexts["runner"] = contextOf(x.job.mounted.variables(x.job.runner), false)
+	return scope
 }
 
 // runStage executes one stage of a frame's steps. ctx ends with the timeout of an enclosing step,
 // but not with the job's cancellation.
 func (j *job) runStage(ctx context.Context, f *frame, at stage) {
 	for _, s := range f.stepsOf(at) {
+		if s.Background && at == stageMain {
+			j.startBackground(ctx, s)
+			continue
+		}
 		err := j.newExecution(f, s, at).run(ctx)
 		f.failure = cmp.Or(f.failure, err)
 	}
@@ -183,16 +211,18 @@ func (x *execution) run(ctx context.Context) error {
 	if x.frame.caller != nil {
 		return err
 	}
-	switch outcome {
-	case statusSkipped:
+	switch {
+	case errors.Is(err, errStepCanceled):
+		log.setResult("canceled")
+	case outcome == statusSkipped:
 		log.setResult("skipped")
-	case statusFailure, statusCanceled:
+	case outcome != statusSuccess:
 		log.setResult("failed")
 	}
-	if err != nil {
+	if err != nil && !x.step.controls() { // the error of a wait names the step that failed
 		return fmt.Errorf("step %q failed: %w", log.masks().String(title), err)
 	}
-	return nil
+	return err
 }
 
 func (x *execution) title(ctx context.Context) string {
@@ -200,6 +230,9 @@ func (x *execution) title(ctx context.Context) string {
 	title, err := x.scope(ctx).Text(string(s.Name))
 	if err != nil {
 		title = string(s.Name)
+	}
+	if s.controls() {
+		return cmp.Or(title, s.controlTitle())
 	}
 	subject := string(s.Uses)
 	if s.Run != nil { // it stays unevaluated, because a later add-mask could not hide its values
@@ -216,6 +249,9 @@ func (x *execution) title(ctx context.Context) string {
 }
 
 func (x *execution) condition(ctx context.Context) (bool, error) {
+	if x.step.controls() {
+		return true, nil
+	}
 	if x.stage == stageMain {
 		runs, err := x.scope(ctx).Condition(actionsexpr.Unwrap(string(x.step.If)))
 		if err != nil {
@@ -256,6 +292,16 @@ func (x *execution) outlivesCancel(ctx context.Context) bool {
 
 // perform runs the step's script or action within its timeout.
 func (x *execution) perform(ctx context.Context) error {
+	if x.step.controls() {
+		return x.job.control(x.step)
+	}
+	if x.step.Background && x.stage == stageMain {
+		release, err := x.takeSlot(ctx)
+		if err != nil {
+			return err
+		}
+		defer release()
+	}
 	timeout, err := x.scope(ctx).Text(string(x.step.Timeout))
 	if err != nil {
 		return fmt.Errorf("timeout-minutes: %w", err)
@@ -302,7 +348,7 @@ func (x *execution) runAction(ctx context.Context) error {
 			return x.runDocker(ctx, inputs, out)
 		}
 		script := filepath.Join(s.action.dir, s.action.program(x.stage))
-		argv := []string{nodeCommand, "--require", x.job.path(tokenGuardFile), script}
+		argv := []string{nodeCommand, "--require", x.job.path(preloadFile), script}
 		return x.start(ctx, process{argv: argv, env: inputVariables(inputs), dir: x.job.workspace}, out)
 	})
 }

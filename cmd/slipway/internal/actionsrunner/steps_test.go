@@ -151,3 +151,28 @@ func TestHashFiles(t *testing.T) {
 		})
 	}
 }
+
+func TestSelfRepositoryActions(t *testing.T) {
+	composite := func(step string) string { return "runs: { using: composite, steps: [{ " + step + " }] }" }
+	actions := fakeActions{
+		"shop/app": {"say/action.yml": composite("shell: sh, run: echo own >>seen")},
+		"acme/kit": {
+			"outer/action.yml": composite("uses: $/middle"), "middle/action.yml": composite("uses: $/say"),
+			"say/action.yml": composite("shell: sh, run: echo kit >>seen"), "out/action.yml": composite("uses: $/../../shop/app/say"),
+		},
+	}
+	r := (&trial{actions: actions}).passes(t, `
+steps:
+  - uses: $/say
+  - uses: acme/kit/outer@v1
+  - run: "echo '`+composite("uses: $/say")+`' >action.yml"
+  - uses: ./
+`)
+	if got := r.file("app/app/seen"); got != "own\nkit\nown\n" {
+		t.Errorf("the actions wrote %q", got)
+	}
+	r = (&trial{actions: actions}).run(t, "steps: [uses: acme/kit/out@v1]")
+	if r.err == nil || !strings.Contains(r.err.Error(), "is not a directory of the repository") {
+		t.Errorf("error = %v", r.err)
+	}
+}

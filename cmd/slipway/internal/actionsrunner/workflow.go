@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/slipway-ci/slipway/internal/actions"
 	"github.com/slipway-ci/slipway/internal/actionsexpr"
 )
 
@@ -49,6 +50,12 @@ type step struct {
 	Dir                       scalar `json:"working-directory"`
 	ContinueOnError           scalar `json:"continue-on-error"`
 	Timeout                   scalar `json:"timeout-minutes"`
+
+	Background bool
+	Parallel   []*step
+	Wait       []string
+	WaitAll    bool `json:"wait-all"`
+	Cancel     string
 
 	// contextName is github.action.
 	contextName string
@@ -121,13 +128,16 @@ var notInContextName = regexp.MustCompile(`[^\w-]`)
 func nameSteps(steps []*step) {
 	counts := map[string]int{}
 	for _, s := range steps {
+		if s.controls() {
+			continue
+		}
 		if s.ID != "" {
 			s.contextName = string(s.ID)
 			continue
 		}
 		name := "run"
 		switch {
-		case s.action != nil:
+		case s.action != nil && !strings.HasPrefix(string(s.Uses), actions.SelfPrefix):
 			name = cmp.Or(s.action.repository, strings.TrimPrefix(string(s.Uses), dockerScheme))
 		case s.Uses != "":
 			name = "self"
