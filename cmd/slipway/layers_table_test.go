@@ -158,7 +158,7 @@ var packages = map[string]row{
 	"coordinator/internal/jobtoken":     {layer: deliveryLayer, may: []string{"internal/actions", "shared/logpath", "shared/objectstore"}},
 	"coordinator/internal/jobs":         {layer: runsLayer, visible: "coordinator"},
 	"coordinator/internal/shardplan":    {layer: runsLayer, visible: "coordinator", may: []string{"internal/shardcheck", "shared/logpath", "shared/objectstore"}},
-	"coordinator/internal/jobstorage":   {layer: runsLayer, may: []string{"internal/jobartifact", "internal/proto/actionspb", "shared/logpath", "shared/objectstore"}},
+	"coordinator/internal/jobstorage":   {layer: runsLayer, may: []string{"internal/actions", "internal/jobartifact", "internal/proto/actionspb", "shared/logpath", "shared/objectstore"}},
 	"coordinator/internal/health":       {layer: deliveryLayer, visible: "coordinator"},
 	"coordinator/internal/traces":       {layer: deliveryLayer},
 	"coordinator/internal/databases":    {layer: deliveryLayer},

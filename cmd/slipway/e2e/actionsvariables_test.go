@@ -114,7 +114,9 @@ runs:
 			delete(got, cells[0])
 		}
 		for name := range got {
-			if !otherVariables.MatchString(name) {
+			// slipway dev passes its Go and proxy settings on as the agent's step_env.
+			fromAgent := strings.HasPrefix(name, "GO") || strings.HasSuffix(strings.ToUpper(name), "_PROXY")
+			if !fromAgent && !otherVariables.MatchString(name) {
 				t.Errorf("%s: %s is set, but not on GitHub", place, name)
 			}
 		}
