@@ -55,6 +55,8 @@ type bed struct {
 	forbidden atomic.Value
 	// drafts makes every pull request a draft, and onlyFirstPull denies access to all but number 1.
 	drafts, onlyFirstPull atomic.Bool
+	// cutDiffs makes each comparison of two commits incomplete.
+	cutDiffs atomic.Bool
 }
 
 // ruledForge is the bed's forge with its ruleset.
@@ -78,6 +80,13 @@ func (f ruledForge) PullRequest(ctx context.Context, repo string, number int) (f
 	pr, err := f.Memory.PullRequest(ctx, repo, number)
 	pr.Draft = pr.Draft || f.bed.drafts.Load()
 	return pr, err
+}
+
+func (f ruledForge) Changes(ctx context.Context, repo, base, head string) (forge.Changes, error) {
+	if f.bed.cutDiffs.Load() {
+		return forge.Changes{Incomplete: true}, nil
+	}
+	return f.Memory.Changes(ctx, repo, base, head)
 }
 
 // run runs a test in a bed whose repository has these files on main. ann, bob and cy may write to it.

@@ -92,3 +92,17 @@ func (c gateCase) run(b *bed, input string) {
 	}
 	gatetest.WantClosed(b.T, b.want(1, policy.PullWaiting, "").Verdict, c.gate, says)
 }
+
+func TestCodeOwnersNeedAllFilesOfTheTestedMerge(t *testing.T) {
+	run(t, files{"CODEOWNERS": "topic @bob\n"}, func(b *bed) {
+		approved("code_owners: true")(b)
+		b.cutDiffs.Store(true)
+		b.say(1, "/merge")
+		b.pass(time.Minute)
+		gatetest.WantClosed(b.T, b.want(1, policy.PullWaiting, "").Verdict, policy.GateCodeOwners, "tested merge")
+		b.cutDiffs.Store(false)
+		b.elect()
+		b.pass(time.Minute)
+		b.want(1, policy.PullMerged, "")
+	})
+}

@@ -221,6 +221,9 @@ func (w *pull) changedPaths(ctx context.Context, pr forge.PullRequest, p policy.
 		return changes.Paths, nil
 	}
 	tested, err := w.forge.Changes(ctx, w.link.Name, p.Test.BaseCommit, p.Test.Commit)
+	if err == nil && tested.Incomplete {
+		return nil, errors.New("the forge does not list all files that the tested merge changes; the author can push again, or split the pull request")
+	}
 	paths := slices.Concat(changes.Paths, tested.Paths)
 	slices.Sort(paths)
 	return slices.Compact(paths), err

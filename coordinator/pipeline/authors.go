@@ -47,7 +47,7 @@ func changeOf(v *state.View, r *service.Release, shipped changes) contributors.C
 }
 
 // RunContributors returns the users who have contributed to a run, for the decision of one of its block steps.
-// The values that an earlier approver gave to that step do not count.
+// The values that an earlier approver gave to that step do not count. It fails if some contributors may be unknown.
 func (s *Service) RunContributors(ctx context.Context, r *ci.Run, step string) ([]string, error) {
 	v := s.cfg.Store.View()
 	c := contributors.OfRun(v, r).Without(step)
@@ -60,14 +60,24 @@ func (s *Service) RunContributors(ctx context.Context, r *ci.Run, step string) (
 			}
 		}
 	}
+	const unknown = "cannot determine the authors of the commits of run %s: "
+	if c.Repo == nil && r.Trigger != nil && r.Trigger.Repo != "" {
+		return nil, ci.Errorf(ci.Conflict, unknown+"its repository was unlinked; a tenant admin can link it again, and a member can then start a new run", r.ID)
+	}
 	if c.Repo != nil && s.cfg.Client != nil {
 		sp := span{repo: c.Repo.ID, head: r.Source.SHA}
 		if base := v.Head(c.Repo.ID, forge.BranchPrefix+r.Trigger.BaseBranch); base.Open() {
 			sp.base = base.Commit
 		}
 		read := s.changes(ctx, sp)
-		if read.temporary {
-			return nil, ci.Errorf(ci.Unavailable, "cannot determine the authors of the commits of run %s: %s", r.ID, read.problem)
+		switch {
+		case read.temporary:
+			return nil, ci.Errorf(ci.Unavailable, unknown+"%s", r.ID, read.problem)
+		case read.unread != "":
+			return nil, ci.Errorf(ci.Conflict, unknown+"%s; a tenant admin can restore Slipway's access, or a member can start a new run if the commit is gone",
+				r.ID, read.unread)
+		case read.truncated:
+			return nil, ci.Errorf(ci.Conflict, unknown+"the forge lists at most %d; the author can squash or split the pull request", r.ID, forge.MaxLog)
 		}
 		c.Commits = slices.Concat(read.commits, read.head)
 	}

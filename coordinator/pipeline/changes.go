@@ -44,6 +44,8 @@ type changes struct {
 	temporary bool
 	// unread says why the repository of these commits, or of those behind an image, cannot be read.
 	unread string
+	// imageTruncated is set if the forge lists only some of the commits behind an image.
+	imageTruncated bool
 	// images are the changed images that the release was made from, and inherited are the changes behind them.
 	images    []promotion.ImageChange
 	inherited []contributors.Change

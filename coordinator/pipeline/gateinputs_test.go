@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"testing"
@@ -242,4 +243,75 @@ func TestApprovalOfARemovedUserSaysWhyItDoesNotCount(t *testing.T) {
 	b.must(&state.RemoveUser{User: "eve"})
 	p := b.view().Promotion(id)
 	b.contains(NotCounted(b.view(), p.Tenant, p.Decision.Revision, p.Approvals[0], b.now), "eve is no longer a member")
+}
+
+// cutLog is a forge that reports each log as incomplete.
+type cutLog struct {
+	forge.Forge
+	forge.History
+}
+
+func (f cutLog) Log(ctx context.Context, repo, base, head string) (forge.Log, error) {
+	log, err := f.History.Log(ctx, repo, base, head)
+	log.Incomplete = true
+	return log, err
+}
+
+func (b *bed) cutLogs() {
+	b.cfg.Client = func(context.Context, *ci.Repo) (forge.Forge, error) { return cutLog{b.forge, b.forge}, nil }
+}
+
+func TestUnlistedAuthorsNeedAnotherApproval(t *testing.T) {
+	t.Parallel()
+	approve := func(b *bed) { b.check(b.approve("bob", b.last(prod))) }
+	waive := func(b *bed) {
+		b.ask("bob", Request{Key: prod, Via: promotion.ViaPromote, WaiveUnreadable: true, Note: "rewritten"})
+	}
+	for name, tt := range map[string]struct {
+		policy string
+		act    func(*bed)
+		ships  bool
+	}{
+		"approved under the service file": {"promote: {}", approve, true},
+		"approved under a cluster policy": {"promote: {approvals: 1}", approve, true},
+		"waived under the service file":   {"promote: {}", waive, true},
+		"waived under a cluster policy":   {"promote: {approvals: 1}", waive, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := currentBed(t, guardedFile)
+			b.cutLogs()
+			b.policy(tt.policy)
+			b.ship(nil)
+			b.check(b.approve("eve", b.last(prod)))
+			b.settle()
+			b.expect(prod, "nothing", "r1 waiting")
+			gatetest.WantClosed(t, b.last(prod).Decision.Verdict, policy.GateApprovals, "lists only some commits")
+			tt.act(b)
+			b.settle()
+			shipped := serving(b.view(), prod) != nil
+			if shipped != tt.ships {
+				t.Errorf("the promotion is %s: %s", b.last(prod).State, b.last(prod).Message)
+			}
+		})
+	}
+}
+
+func TestBlockStepStaysClosedWithoutItsAuthors(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		remove func(*bed)
+		remedy string
+	}{
+		"denied":     {func(b *bed) { b.forge.Fail(func(string) error { return forge.ErrDenied }) }, "a tenant admin can restore"},
+		"unlinked":   {func(b *bed) { b.must(&state.UnlinkRepo{ID: link}) }, "a tenant admin can link"},
+		"incomplete": {(*bed).cutLogs, "the author can squash"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := currentBed(t, plainFile)
+			id := b.start("build", "main", b.commit("main", nil))
+			tt.remove(b)
+			_, err := b.RunContributors(t.Context(), b.view().Run(id), "ok")
+			b.refuses(err, tt.remedy)
+		})
+	}
 }

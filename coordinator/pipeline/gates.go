@@ -157,7 +157,7 @@ func facts(v *state.View, p *promotion.Promotion, r *service.Release, now time.T
 		Release: gates.Release{
 			ID: r.Name(), Image: cmp.Or(r.Digest, r.Image), SHA: r.Source.SHA, Ref: r.Source.Ref,
 			Built: r.Run != "", Protected: r.Trust == ci.TrustProtected, DefaultBranch: onDefaultBranch(v, spanOf(v, p.Key, r.ID).repo, r.Source),
-			AuthorsUnknown: shipped.unread, AuthorsIncomplete: shipped.truncated, Unlinked: unlinked(v, r),
+			AuthorsUnknown: shipped.unread, AuthorsIncomplete: shipped.truncated || shipped.imageTruncated, Unlinked: unlinked(v, r),
 			Authors: authors(v, r, shipped), Files: shipped.files, ChangesKnown: shipped.complete, Verified: map[string]gates.Verification{},
 		},
 	}

@@ -99,6 +99,7 @@ func (d decider) addImage(c *changes, tenant ci.TenantID, image ci.UsedImage, be
 			read := d.changes(sp)
 			behind.Commits = slices.Concat(behind.Commits, read.commits, read.head)
 			c.unread = cmp.Or(c.unread, read.unread)
+			c.imageTruncated = c.imageTruncated || read.truncated
 		}
 		merged := slices.ContainsFunc(behind.Commits, func(commit forge.LogCommit) bool { return commit.SHA == o.SHA && len(commit.Parents) > 1 })
 		provided := o.Run == "" && before.ID == "" && !image.Released // by an admin, before the first deployment

@@ -30,8 +30,7 @@ func (in *Promotion) independentApprovals(rule *policy.Approvals, ofCluster bool
 		return c
 	}
 	if in.Release.AuthorsIncomplete && in.Release.AuthorsUnknown == "" {
-		c.Warning = c.Met
-		c.Why += "; the forge lists only some commits, so some authors may be unknown"
+		return in.extraApproval(rule, c.Met && !ofCluster)
 	}
 	if !c.Met || in.Release.AuthorsUnknown == "" {
 		return c
@@ -42,5 +41,19 @@ func (in *Promotion) independentApprovals(rule *policy.Approvals, ofCluster bool
 	if ofCluster {
 		return c
 	}
+	return in.waivable(c)
+}
+
+// extraApproval asks for one approval more than a rule does, because an approver may be an author whom the forge does not list.
+// No repair makes the forge list more, so the team must be able to clear this itself, also under a rule of the cluster.
+func (in *Promotion) extraApproval(rule *policy.Approvals, canWaive bool) policy.Condition {
+	stricter := *rule
+	stricter.Count++
+	c := in.approvals(&stricter)
+	c.Why += "; one more than usual, because the forge lists only some commits and an approver may be an author"
+	if c.Met || !canWaive {
+		return c
+	}
+	c.Remedy += "; a tenant admin can add an approver"
 	return in.waivable(c)
 }

@@ -158,7 +158,7 @@ func TestE2EGitHubLimits(t *testing.T) {
 	}
 	head := x.work.Commit("Add many files", files)
 	x.work.Push("main")
-	if changes, err := x.forge.Changes(ctx, x.repo, x.commit, head); err != nil || !changes.Incomplete || len(changes.Paths) != 300 {
+	if changes, err := x.forge.Changes(ctx, x.repo, x.commit, head); err != nil || changes.Incomplete || len(changes.Paths) != 301 {
 		t.Errorf("Changes = %d paths, incomplete %v, %v", len(changes.Paths), changes.Incomplete, err)
 	}
 

@@ -248,7 +248,13 @@ func (c *client) Changes(ctx context.Context, repo, base, head string) (forge.Ch
 	if diff.GetBehindBy() > 0 {
 		return c.objects.Diff(ctx, repo, base, head)
 	}
-	return changes(diff.GetFiles(), len(diff.GetFiles()) >= maxComparedFiles), nil
+	listed := changes(diff.GetFiles(), len(diff.GetFiles()) >= maxComparedFiles)
+	if !listed.Incomplete {
+		return listed, nil
+	}
+	// Gates stay closed on an incomplete list, so the trees are worth their requests.
+	compared, err := c.objects.Diff(ctx, repo, base, head)
+	return hosted.NewChanges(append(compared.Paths, listed.Paths...), compared.Incomplete), err
 }
 
 func changes(files []*gh.CommitFile, incomplete bool) forge.Changes {
