@@ -88,6 +88,9 @@ func (s notificationService) RetryNotification(ctx context.Context, req *pb.Retr
 	if now := s.api.cfg.Store.View().Notification(n.ID); now != nil {
 		n = now
 	}
+	if n.Service != nil { // the retry may have corrected it
+		target = n.Service.To
+	}
 	return &pb.RetryNotificationResponse{Notification: s.renderTo(target, n)}, nil
 }
 

@@ -47,6 +47,7 @@ type bed struct {
 type received struct {
 	header http.Header
 	body   string
+	path   string
 }
 
 func newBed(t *testing.T) *bed {
@@ -57,7 +58,7 @@ func newBed(t *testing.T) *bed {
 		body, _ := io.ReadAll(r.Body)
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if b.got = append(b.got, received{r.Header, string(body)}); len(b.statuses) > 0 {
+		if b.got = append(b.got, received{r.Header, string(body), r.URL.Path}); len(b.statuses) > 0 {
 			w.Header().Set("Location", "/elsewhere")
 			if b.statuses[0] == http.StatusTooManyRequests {
 				w.Header().Set("Retry-After", "90")

@@ -78,3 +78,45 @@ func testServiceNotifications(t *testing.T, level int) {
 		}
 	}
 }
+
+func TestARetryGoesToTheCorrectedReceiver(t *testing.T) {
+	const other = "{webhook: 'URL/other'}"
+	for name, tt := range map[string]struct {
+		level        int
+		notify, want string
+	}{
+		"corrected":              {state.Level, "{webhook: 'URL/new'}, " + other, "/new"},
+		"corrected and moved":    {state.Level, other + ", {webhook: 'URL/new'}", "/new"},
+		"removed":                {state.Level, other, "/old"},
+		"kept beside a new one":  {state.Level, "{webhook: 'URL/new'}, {webhook: 'URL/old'}", "/old"},
+		"two candidates":         {state.Level, "{webhook: 'URL/a'}, {webhook: 'URL/b'}", "/old"},
+		"for other events":       {state.Level, "{webhook: 'URL/new', events: job.failed}", "/old"},
+		"beside an older member": {5, "{webhook: 'URL/new'}", "/old"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBed(t)
+			b.must(&state.RaiseLevel{Level: tt.level})
+			release := func(id, notify string) {
+				text := "service: api\ndeploy: {}\nnotify: [" + strings.ReplaceAll(notify, "URL", b.url) + "]"
+				file, _ := spec.ParseService([]byte(text), spec.Options{})
+				b.must(&state.CreateRelease{Release: service.Release{ID: id, Tenant: "shop", Image: id, File: *file}})
+				b.pass(0)
+			}
+			b.statuses = []int{http.StatusNotFound, http.StatusNotFound}
+			release("a", "{webhook: 'URL/old'}, "+other)
+			failed := state.AllServiceNotifications(b.store.View())[0].ID
+			release("b", tt.notify)
+			before := len(b.requests())
+			retry := &state.RetryNotification{ID: failed}
+			if state.Prefers(retry) < 6 {
+				t.Error("a cluster would stay at a level that keeps the old address")
+			}
+			b.must(retry)
+			b.pass(0)
+			got := b.requests()[before:]
+			if len(got) != 1 || got[0].path != tt.want || got[0].header.Get("Webhook-Id") != failed {
+				t.Errorf("got %v, want %s at %s", got, failed, tt.want)
+			}
+		})
+	}
+}

@@ -216,6 +216,9 @@ func (o *RetryNotification) apply(x *tx) error {
 	}
 	n := *old
 	n.State, n.Queued, n.Due = ci.NotificationPending, x.stamp.Cluster, x.stamp.Cluster
+	if n.Service != nil && x.t.level.Level >= operationEventLevel {
+		x.view().readdress(&n)
+	}
 	x.t.notifications.put(n.ID, &n)
 	x.record(ci.AuditEntry{Tenant: n.Tenant, Run: n.Run, Step: n.Step, Before: string(old.State), After: "notification " + n.ID}, false)
 	return nil

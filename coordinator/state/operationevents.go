@@ -26,6 +26,10 @@ func Prefers(op Op) int {
 		if o.Key.Resource() != "" {
 			return operationEventLevel
 		}
+	case *RetryNotification:
+		if strings.HasPrefix(o.ID, noticeMark) { // see readdress
+			return operationEventLevel
+		}
 	case *ScaleService, *ScaleProcess, *AutoscaleService, *ResumeAutoscaling, *StartJob, *CancelJob,
 		*RemoveService, *RetireService, *ReinstateService, *RemoveEnvironment,
 		*ApplyPolicy, *RemovePolicy, *ReserveDomain, *ReleaseDomain,
@@ -113,17 +117,26 @@ func (x *tx) announceJob(kind ci.NotifyEvent, k service.Key, job string, run int
 	x.announceOperation(serviceEvent{kind: kind, key: k, subject: job, message: fmt.Sprint("run ", run)})
 }
 
-// announceUndeployed announces an event at a key that has no deployment to name its receivers. They are those
-// of the newest release from a protected ref, or without one, of the newest that is not from a pull request.
+// announceUndeployed announces an event at a key that has no deployment to name its receivers.
 func (x *tx) announceUndeployed(kind ci.NotifyEvent, k service.Key, subject, message string) {
-	releases := x.view().Releases(k.Service)
+	r := x.view().notifyingRelease(k.Service)
+	if r != nil {
+		x.announceOperation(serviceEvent{kind: kind, key: k, release: r.ID, subject: subject, message: message})
+	}
+}
+
+// notifyingRelease returns the release that names a service's receivers where it is not deployed, or nil. That is
+// the newest from a protected ref, or without one, the newest that is not from a pull request.
+func (v *View) notifyingRelease(name string) *service.Release {
+	releases := v.Releases(name)
 	i := slices.IndexFunc(releases, func(r *service.Release) bool { return r.Trust == ci.TrustProtected })
 	if i < 0 {
 		i = slices.IndexFunc(releases, func(r *service.Release) bool { return ci.PullNumber(r.Source.Ref) == "" })
 	}
-	if i >= 0 {
-		x.announceOperation(serviceEvent{kind: kind, key: k, release: releases[i].ID, subject: subject, message: message})
+	if i < 0 {
+		return nil
 	}
+	return releases[i]
 }
 
 // network is what settings outside a service's file decide about its connections.

@@ -107,8 +107,7 @@ func (x *tx) sentRecently(prefix string, event ci.NotifyEvent, subject string) (
 // putNotices stores a copy of base for each target that wants its event. A target's index completes the ID.
 func (x *tx) putNotices(id string, targets []ci.NotifyTarget, base ci.Notification) {
 	for i, to := range targets {
-		byDefault := len(to.Events) == 0 && base.Event != ci.NotifyServiceAutoscaled // which would flood a channel
-		if !byDefault && !slices.Contains(to.Events, base.Event) {
+		if !wantsEvent(to, base.Event) {
 			continue
 		}
 		n := base
@@ -118,6 +117,53 @@ func (x *tx) putNotices(id string, targets []ci.NotifyTarget, base ci.Notificati
 		n.Service.To = to
 		x.t.notifications.put(n.ID, &n)
 	}
+}
+
+func wantsEvent(to ci.NotifyTarget, event ci.NotifyEvent) bool {
+	byDefault := len(to.Events) == 0 && event != ci.NotifyServiceAutoscaled // which would flood a channel
+	return byDefault || slices.Contains(to.Events, event)
+}
+
+// readdress gives a service's notification the corrected entry of its receiver, so that a retry does not go to a mistyped or revoked
+// address again. That is the entry with the same address, or else the only one of its kind for which the event was never queued.
+func (v *View) readdress(n *ci.Notification) {
+	r := v.notifyingRelease(n.Service.Service)
+	if r == nil || r.Tenant != n.Tenant {
+		return
+	}
+	targets, trust := v.receivers(service.Key{Environment: n.Service.Environment, Service: n.Service.Service}, r)
+	queued := v.addressesOf(n)
+	old := n.Service.To
+	remains := slices.ContainsFunc(targets, func(to ci.NotifyTarget) bool { return to.Address == old.Address })
+	var found []ci.NotifyTarget
+	for _, to := range targets {
+		replaces := !remains && to.Kind == old.Kind && !slices.Contains(queued, to.Address)
+		if wantsEvent(to, n.Event) && (replaces || to.Address == old.Address) {
+			found = append(found, to)
+		}
+	}
+	if len(found) != 1 {
+		return
+	}
+	n.Service = new(*n.Service)
+	n.Service.To = found[0]
+	// The entry gets no secret that its own release cannot read, and the event no signature that it could not have had.
+	if n.Trust == ci.TrustProtected || trust == ci.TrustUntrusted {
+		n.Trust = trust
+	}
+}
+
+// addressesOf returns all addresses for which the event of a service's notification is queued or was sent.
+func (v *View) addressesOf(n *ci.Notification) (addresses []string) {
+	event := strings.TrimSuffix(n.ID, fmt.Sprintf("%x", n.Target))
+	v.t.notifications.ascend(event, func(id string, other *ci.Notification) bool {
+		if !strings.HasPrefix(id, event) {
+			return false
+		}
+		addresses = append(addresses, other.Service.To.Address)
+		return true
+	})
+	return addresses
 }
 
 // queueLevel4Notices writes exactly the rows that a member of level 4 writes, which has only failures and no event stream for them.

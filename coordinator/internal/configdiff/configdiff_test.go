@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -84,6 +85,21 @@ func TestInvisibleTextIsQuoted(t *testing.T) {
 	} {
 		if got := visible(text); got != want {
 			t.Errorf("%q is shown as %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestAChangedWebhookIsShownWithoutItsToken(t *testing.T) {
+	with := func(address string) []Entry {
+		return Config(&service.Deployment{Config: service.Config{Notify: []ci.NotifyTarget{{Kind: ci.NotifyWebhook, Address: address}}}}, true)
+	}
+	changes := Diff(with("https://hooks.test/hush"), with("https://hooks.test/?key=hush"))
+	if len(changes) != 1 {
+		t.Fatalf("got %d changes", len(changes))
+	}
+	for _, shown := range []string{*changes[0].From, *changes[0].To} {
+		if strings.Contains(shown, "hush") || !strings.HasPrefix(shown, "https://hooks.test ") {
+			t.Errorf("the webhook is shown as %s", shown)
 		}
 	}
 }

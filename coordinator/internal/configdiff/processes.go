@@ -11,6 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -46,7 +47,7 @@ func (s *settings) processes(c *service.Config, secret func(string) string) {
 	}
 	for i, to := range c.Notify {
 		key := "notify." + strconv.Itoa(i+1) + "."
-		s.text(key+string(to.Kind), to.Address)
+		s.text(key+string(to.Kind), receiver(to))
 		s.text(key+"secret", to.Secret)
 		var events []string
 		for _, event := range to.Events {
@@ -54,6 +55,19 @@ func (s *settings) processes(c *service.Config, secret func(string) string) {
 		}
 		s.text(key+"events", strings.Join(events, ", "))
 	}
+}
+
+// receiver replaces all of a webhook's URL but its origin by a digest. The rest can hold a token, and settings appear in comments on the forge.
+func receiver(to ci.NotifyTarget) string {
+	if to.Kind != ci.NotifyWebhook {
+		return to.Address
+	}
+	scheme, host, _ := strings.Cut(to.Address, "://") // the parser has refused credentials before the host
+	end := strings.IndexAny(host, "/?#")
+	if end >= 0 {
+		host = host[:end]
+	}
+	return fmt.Sprintf("%s://%s (URL digest %.8x)", scheme, host, sha256.Sum256([]byte(to.Address)))
 }
 
 func (s *settings) process(section string, p *service.Process, secret func(string) string) {
