@@ -86,6 +86,10 @@ func fleetEnv(in envInput) map[string]string {
 	if in.Step.Docker == ci.DockerPrivate || in.Step.Actions != nil {
 		env["TESTCONTAINERS_HOST_OVERRIDE"] = "localhost" // in a container, it would try the bridge's gateway
 	}
+	hasJUnit := slices.ContainsFunc(in.Step.Artifacts, func(a ci.ArtifactSpec) bool { return a.Report() == ci.ReportJUnit })
+	if hasJUnit && in.Step.Env["SHARD_COUNT"] != "" {
+		env["JEST_JUNIT_ADD_FILE_ATTRIBUTE"] = "true" // by default its reports name no file, so a share could be neither timed nor confirmed
+	}
 	if in.Workspace.Mirror != "" {
 		// Mirror and workspace may belong to another user than the image's.
 		env["GIT_CONFIG_COUNT"] = "1"

@@ -3,6 +3,7 @@ package supervisor
 import (
 	"flag"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/spec"
 )
 
 var update = flag.Bool("update", false, "rewrite testdata")
@@ -154,5 +156,32 @@ func TestSpec(t *testing.T) {
 	}
 	if apiURL(ci.ExecutorProcess, "/run/api") != "unix:///run/api/api.sock" || apiURL(ci.ExecutorDocker, "/run/api") != "unix:///.slipway/api.sock" {
 		t.Error("the step API is elsewhere")
+	}
+}
+
+func TestJestNamesItsFilesInAShard(t *testing.T) {
+	t.Parallel()
+	const variable = "JEST_JUNIT_ADD_FILE_ATTRIBUTE"
+	w, problems := spec.Parse([]byte("steps: [{run: jest, executor: process, tests: junit.xml}]"), spec.Options{})
+	if w == nil {
+		t.Fatal(problems)
+	}
+	reports := w.Steps[0].Artifacts
+	shard := map[string]string{"SHARD_COUNT": "2"} // as the coordinator sends it
+	for name, tt := range map[string]struct {
+		step ci.Step
+		want bool
+	}{
+		"a shard with reports": {ci.Step{Env: shard, Artifacts: reports}, true},
+		"no reports":           {ci.Step{Env: shard}, false},
+		"no shards":            {ci.Step{Artifacts: reports}, false},
+		"turned off":           {ci.Step{Env: map[string]string{"SHARD_COUNT": "2", variable: "false"}, Artifacts: reports}, false},
+	} {
+		in := fullInput()
+		in.Step = tt.step
+		env, _ := environment(in)
+		if slices.Contains(env, variable+"=true") != tt.want {
+			t.Errorf("%s: the environment is %v", name, env)
+		}
 	}
 }

@@ -68,6 +68,9 @@ func (w *worker) sayAbsent(v shardcheck.Verdict) {
 	if len(v.Absent) > maxAbsentInLog {
 		w.log.Say("  and %d more, which `slipway tests --plan` lists", len(v.Absent)-maxAbsentInLog)
 	}
+	if v.Doubt == "" {
+		w.log.Say("if these are files with no selected test, let the runner list its tests with `slipway step split --list`")
+	}
 }
 
 // share returns the list and the plan of `slipway step split`.
