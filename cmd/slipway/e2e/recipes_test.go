@@ -92,7 +92,8 @@ func deployRecipe(t *testing.T, dir *repo, file string) {
 
 // checkStarterWorkflow requires the generated workflow to pass only if the project has a test, and that passes.
 func checkStarterWorkflow(t *testing.T, dir *repo, archive *txtar.Archive) {
-	userShell(t, dir, "git init -q -b main; git add -A; git commit -qm Start")
+	dir.git("init", "-q", "-b", "main")
+	dir.commit(nil)
 	for _, f := range archive.Files {
 		if strings.Contains(string(f.Data), "6*7") {
 			dir.f.in(dir.dir, "run", "workflow", "--local", "--follow").want(t, 0)
