@@ -2,7 +2,7 @@
 // @generated from file slipway/v1/notifications.proto (package slipway.v1, syntax proto3)
 /* eslint-disable */
 
-// Deliveries of the webhooks and Slack messages that a workflow lists under notify.
+// Deliveries of the webhooks and Slack messages that a workflow or a service file lists under notify.
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/notifications.proto.
  */
 export const file_slipway_v1_notifications: GenFile = /*@__PURE__*/
-  fileDesc("Ch5zbGlwd2F5L3YxL25vdGlmaWNhdGlvbnMucHJvdG8SCnNsaXB3YXkudjEiTgoYTGlzdE5vdGlmaWNhdGlvbnNSZXF1ZXN0EgsKA3J1bhgBIAEoCRIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJlChlMaXN0Tm90aWZpY2F0aW9uc1Jlc3BvbnNlEi8KDW5vdGlmaWNhdGlvbnMYASADKAsyGC5zbGlwd2F5LnYxLk5vdGlmaWNhdGlvbhIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkiJgoYUmV0cnlOb3RpZmljYXRpb25SZXF1ZXN0EgoKAmlkGAEgASgJIksKGVJldHJ5Tm90aWZpY2F0aW9uUmVzcG9uc2USLgoMbm90aWZpY2F0aW9uGAEgASgLMhguc2xpcHdheS52MS5Ob3RpZmljYXRpb24iugIKDE5vdGlmaWNhdGlvbhIKCgJpZBgBIAEoCRILCgNydW4YAiABKAkSDAoEc3RlcBgDIAEoCRINCgVldmVudBgEIAEoCRIMCgRraW5kGAUgASgJEg4KBnRhcmdldBgGIAEoCRINCgVzdGF0ZRgHIAEoCRIQCghhdHRlbXB0cxgIIAEoBRITCgtodHRwX3N0YXR1cxgJIAEoBRINCgVlcnJvchgKIAEoCRIuCgpjcmVhdGVkX2F0GAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCgh0cmllZF9hdBgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMwoPbmV4dF9hdHRlbXB0X2F0GA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcDLoAQoTTm90aWZpY2F0aW9uU2VydmljZRJpChFMaXN0Tm90aWZpY2F0aW9ucxIkLnNsaXB3YXkudjEuTGlzdE5vdGlmaWNhdGlvbnNSZXF1ZXN0GiUuc2xpcHdheS52MS5MaXN0Tm90aWZpY2F0aW9uc1Jlc3BvbnNlIgeQAgGo9CMDEmYKEVJldHJ5Tm90aWZpY2F0aW9uEiQuc2xpcHdheS52MS5SZXRyeU5vdGlmaWNhdGlvblJlcXVlc3QaJS5zbGlwd2F5LnYxLlJldHJ5Tm90aWZpY2F0aW9uUmVzcG9uc2UiBKj0IwRCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp, file_slipway_v1_options]);
+  fileDesc("Ch5zbGlwd2F5L3YxL25vdGlmaWNhdGlvbnMucHJvdG8SCnNsaXB3YXkudjEimQEKGExpc3ROb3RpZmljYXRpb25zUmVxdWVzdBILCgNydW4YASABKAkSDwoHc2VydmljZRgCIAEoCRITCgtlbnZpcm9ubWVudBgDIAEoCRIOCgZ0ZW5hbnQYBCABKAkSEwoLdW5kZWxpdmVyZWQYBSABKAgSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkiZQoZTGlzdE5vdGlmaWNhdGlvbnNSZXNwb25zZRIvCg1ub3RpZmljYXRpb25zGAEgAygLMhguc2xpcHdheS52MS5Ob3RpZmljYXRpb24SFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJIiYKGFJldHJ5Tm90aWZpY2F0aW9uUmVxdWVzdBIKCgJpZBgBIAEoCSJLChlSZXRyeU5vdGlmaWNhdGlvblJlc3BvbnNlEi4KDG5vdGlmaWNhdGlvbhgBIAEoCzIYLnNsaXB3YXkudjEuTm90aWZpY2F0aW9uIoEDCgxOb3RpZmljYXRpb24SCgoCaWQYASABKAkSCwoDcnVuGAIgASgJEgwKBHN0ZXAYAyABKAkSDQoFZXZlbnQYBCABKAkSDAoEa2luZBgFIAEoCRIOCgZ0YXJnZXQYBiABKAkSDQoFc3RhdGUYByABKAkSEAoIYXR0ZW1wdHMYCCABKAUSEwoLaHR0cF9zdGF0dXMYCSABKAUSDQoFZXJyb3IYCiABKAkSLgoKY3JlYXRlZF9hdBgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIdHJpZWRfYXQYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjMKD25leHRfYXR0ZW1wdF9hdBgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHc2VydmljZRgOIAEoCRITCgtlbnZpcm9ubWVudBgPIAEoCRIPCgdzdWJqZWN0GBAgASgJEg4KBnRlbmFudBgRIAEoCTLoAQoTTm90aWZpY2F0aW9uU2VydmljZRJpChFMaXN0Tm90aWZpY2F0aW9ucxIkLnNsaXB3YXkudjEuTGlzdE5vdGlmaWNhdGlvbnNSZXF1ZXN0GiUuc2xpcHdheS52MS5MaXN0Tm90aWZpY2F0aW9uc1Jlc3BvbnNlIgeQAgGo9CMDEmYKEVJldHJ5Tm90aWZpY2F0aW9uEiQuc2xpcHdheS52MS5SZXRyeU5vdGlmaWNhdGlvblJlcXVlc3QaJS5zbGlwd2F5LnYxLlJldHJ5Tm90aWZpY2F0aW9uUmVzcG9uc2UiBKj0IwRCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp, file_slipway_v1_options]);
 
 /**
  * @generated from message slipway.v1.ListNotificationsRequest
@@ -25,6 +25,32 @@ export type ListNotificationsRequest = Message<"slipway.v1.ListNotificationsRequ
    * @generated from field: string run = 1;
    */
   run: string;
+
+  /**
+   * The next three select the notifications of services, also of removed ones, and cannot be combined with run.
+   *
+   * @generated from field: string service = 2;
+   */
+  service: string;
+
+  /**
+   * @generated from field: string environment = 3;
+   */
+  environment: string;
+
+  /**
+   * default: all that the caller can see
+   *
+   * @generated from field: string tenant = 4;
+   */
+  tenant: string;
+
+  /**
+   * only those that have failed, or are pending after a failed attempt
+   *
+   * @generated from field: bool undelivered = 5;
+   */
+  undelivered: boolean;
 
   /**
    * @generated from field: int32 page_size = 100;
@@ -101,7 +127,7 @@ export const RetryNotificationResponseSchema: GenMessage<RetryNotificationRespon
   messageDesc(file_slipway_v1_notifications, 3);
 
 /**
- * Notification is one event of a run for one target.
+ * Notification is one event of a run or a service for one target.
  *
  * @generated from message slipway.v1.Notification
  */
@@ -184,6 +210,32 @@ export type Notification = Message<"slipway.v1.Notification"> & {
    * @generated from field: google.protobuf.Timestamp next_attempt_at = 13;
    */
   nextAttemptAt?: Timestamp | undefined;
+
+  /**
+   * set instead of run
+   *
+   * @generated from field: string service = 14;
+   */
+  service: string;
+
+  /**
+   * empty for an event of a release
+   *
+   * @generated from field: string environment = 15;
+   */
+  environment: string;
+
+  /**
+   * what a service's event happened to, such as a promotion or a job
+   *
+   * @generated from field: string subject = 16;
+   */
+  subject: string;
+
+  /**
+   * @generated from field: string tenant = 17;
+   */
+  tenant: string;
 };
 
 /**
@@ -200,7 +252,7 @@ export const NotificationSchema: GenMessage<Notification> = /*@__PURE__*/
  */
 export const NotificationService: GenService<{
   /**
-   * ListNotifications lists the notifications of a run, oldest first.
+   * ListNotifications lists the notifications of a run, or without a run those of services, oldest first.
    *
    * @generated from rpc slipway.v1.NotificationService.ListNotifications
    */

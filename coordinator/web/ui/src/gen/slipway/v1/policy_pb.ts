@@ -9,6 +9,8 @@ import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
 import { file_slipway_v1_options } from "./options_pb";
+import type { Dependent } from "./removal_pb";
+import { file_slipway_v1_removal } from "./removal_pb";
 import type { Problem } from "./types_pb";
 import { file_slipway_v1_types } from "./types_pb";
 import type { Message } from "@bufbuild/protobuf";
@@ -17,7 +19,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/policy.proto.
  */
 export const file_slipway_v1_policy: GenFile = /*@__PURE__*/
-  fileDesc("ChdzbGlwd2F5L3YxL3BvbGljeS5wcm90bxIKc2xpcHdheS52MSJiChJBcHBseVBvbGljeVJlcXVlc3QSDgoGdGVuYW50GAEgASgJEg8KB2NsdXN0ZXIYAiABKAgSDAoEdGV4dBgDIAEoCRIMCgRmaWxlGAQgASgJEg8KB2RyeV9ydW4YBSABKAgicQoTQXBwbHlQb2xpY3lSZXNwb25zZRIiCgZwb2xpY3kYASABKAsyEi5zbGlwd2F5LnYxLlBvbGljeRIPCgdjaGFuZ2VkGAIgASgIEiUKCHdhcm5pbmdzGAMgAygLMhMuc2xpcHdheS52MS5Qcm9ibGVtIkwKE0xpc3RQb2xpY2llc1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIlUKFExpc3RQb2xpY2llc1Jlc3BvbnNlEiQKCHBvbGljaWVzGAEgAygLMhIuc2xpcHdheS52MS5Qb2xpY3kSFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJIlIKEEdldFBvbGljeVJlcXVlc3QSDgoGdGVuYW50GAEgASgJEg8KB2NsdXN0ZXIYAiABKAgSDAoEbmFtZRgDIAEoCRIPCgd2ZXJzaW9uGAQgASgFIlwKEUdldFBvbGljeVJlc3BvbnNlEiIKBnBvbGljeRgBIAEoCzISLnNsaXB3YXkudjEuUG9saWN5EiMKB2hpc3RvcnkYAiADKAsyEi5zbGlwd2F5LnYxLlBvbGljeSJEChNSZW1vdmVQb2xpY3lSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIPCgdjbHVzdGVyGAIgASgIEgwKBG5hbWUYAyABKAkiFgoUUmVtb3ZlUG9saWN5UmVzcG9uc2Ui0gEKBlBvbGljeRIMCgRuYW1lGAEgASgJEg4KBnRlbmFudBgCIAEoCRIPCgd2ZXJzaW9uGAMgASgFEhMKC2Rlc2NyaXB0aW9uGAQgASgJEg8KB2FwcGxpZXMYBSABKAkSEAoIc2VjdGlvbnMYBiADKAkSDAoEdGV4dBgHIAEoCRISCgphcHBsaWVkX2J5GAggASgJEi4KCmFwcGxpZWRfYXQYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB3JlbW92ZWQYCiABKAgiVAoHVmVyZGljdBIMCgRvcGVuGAEgASgIEikKCmNvbmRpdGlvbnMYAiADKAsyFS5zbGlwd2F5LnYxLkNvbmRpdGlvbhIQCghwb2xpY2llcxgDIAMoCSKTAQoJQ29uZGl0aW9uEgwKBGdhdGUYASABKAkSCwoDbWV0GAIgASgIEg4KBndhaXZlZBgDIAEoCBILCgN3aHkYBCABKAkSDgoGc291cmNlGAUgASgJEg4KBnJlbWVkeRgGIAEoCRIuCgpjaGFuZ2VzX2F0GAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcDLtAgoNUG9saWN5U2VydmljZRJUCgtBcHBseVBvbGljeRIeLnNsaXB3YXkudjEuQXBwbHlQb2xpY3lSZXF1ZXN0Gh8uc2xpcHdheS52MS5BcHBseVBvbGljeVJlc3BvbnNlIgSo9CMFEloKDExpc3RQb2xpY2llcxIfLnNsaXB3YXkudjEuTGlzdFBvbGljaWVzUmVxdWVzdBogLnNsaXB3YXkudjEuTGlzdFBvbGljaWVzUmVzcG9uc2UiB5ACAaj0IwMSUQoJR2V0UG9saWN5Ehwuc2xpcHdheS52MS5HZXRQb2xpY3lSZXF1ZXN0Gh0uc2xpcHdheS52MS5HZXRQb2xpY3lSZXNwb25zZSIHkAIBqPQjAxJXCgxSZW1vdmVQb2xpY3kSHy5zbGlwd2F5LnYxLlJlbW92ZVBvbGljeVJlcXVlc3QaIC5zbGlwd2F5LnYxLlJlbW92ZVBvbGljeVJlc3BvbnNlIgSo9CMFQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_slipway_v1_options, file_slipway_v1_types]);
+  fileDesc("ChdzbGlwd2F5L3YxL3BvbGljeS5wcm90bxIKc2xpcHdheS52MSJiChJBcHBseVBvbGljeVJlcXVlc3QSDgoGdGVuYW50GAEgASgJEg8KB2NsdXN0ZXIYAiABKAgSDAoEdGV4dBgDIAEoCRIMCgRmaWxlGAQgASgJEg8KB2RyeV9ydW4YBSABKAgimQEKE0FwcGx5UG9saWN5UmVzcG9uc2USIgoGcG9saWN5GAEgASgLMhIuc2xpcHdheS52MS5Qb2xpY3kSDwoHY2hhbmdlZBgCIAEoCBIlCgh3YXJuaW5ncxgDIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRImCgdlZmZlY3RzGAQgAygLMhUuc2xpcHdheS52MS5EZXBlbmRlbnQiTAoTTGlzdFBvbGljaWVzUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkiVQoUTGlzdFBvbGljaWVzUmVzcG9uc2USJAoIcG9saWNpZXMYASADKAsyEi5zbGlwd2F5LnYxLlBvbGljeRIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkiUgoQR2V0UG9saWN5UmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDwoHY2x1c3RlchgCIAEoCBIMCgRuYW1lGAMgASgJEg8KB3ZlcnNpb24YBCABKAUiXAoRR2V0UG9saWN5UmVzcG9uc2USIgoGcG9saWN5GAEgASgLMhIuc2xpcHdheS52MS5Qb2xpY3kSIwoHaGlzdG9yeRgCIAMoCzISLnNsaXB3YXkudjEuUG9saWN5IkQKE1JlbW92ZVBvbGljeVJlcXVlc3QSDgoGdGVuYW50GAEgASgJEg8KB2NsdXN0ZXIYAiABKAgSDAoEbmFtZRgDIAEoCSIWChRSZW1vdmVQb2xpY3lSZXNwb25zZSLSAQoGUG9saWN5EgwKBG5hbWUYASABKAkSDgoGdGVuYW50GAIgASgJEg8KB3ZlcnNpb24YAyABKAUSEwoLZGVzY3JpcHRpb24YBCABKAkSDwoHYXBwbGllcxgFIAEoCRIQCghzZWN0aW9ucxgGIAMoCRIMCgR0ZXh0GAcgASgJEhIKCmFwcGxpZWRfYnkYCCABKAkSLgoKYXBwbGllZF9hdBgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHcmVtb3ZlZBgKIAEoCCJUCgdWZXJkaWN0EgwKBG9wZW4YASABKAgSKQoKY29uZGl0aW9ucxgCIAMoCzIVLnNsaXB3YXkudjEuQ29uZGl0aW9uEhAKCHBvbGljaWVzGAMgAygJIuIBCglDb25kaXRpb24SDAoEZ2F0ZRgBIAEoCRILCgNtZXQYAiABKAgSDgoGd2FpdmVkGAMgASgIEgsKA3doeRgEIAEoCRIOCgZzb3VyY2UYBSABKAkSDgoGcmVtZWR5GAYgASgJEi4KCmNoYW5nZXNfYXQYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB3dhcm5pbmcYCCABKAgSEgoKdW5yZWFkYWJsZRgJIAEoCBIoCgVsaW5rcxgKIAMoCzIZLnNsaXB3YXkudjEuQ29uZGl0aW9uTGluayIqCg1Db25kaXRpb25MaW5rEgwKBHRleHQYASABKAkSCwoDdXJsGAIgASgJMu0CCg1Qb2xpY3lTZXJ2aWNlElQKC0FwcGx5UG9saWN5Eh4uc2xpcHdheS52MS5BcHBseVBvbGljeVJlcXVlc3QaHy5zbGlwd2F5LnYxLkFwcGx5UG9saWN5UmVzcG9uc2UiBKj0IwUSWgoMTGlzdFBvbGljaWVzEh8uc2xpcHdheS52MS5MaXN0UG9saWNpZXNSZXF1ZXN0GiAuc2xpcHdheS52MS5MaXN0UG9saWNpZXNSZXNwb25zZSIHkAIBqPQjAxJRCglHZXRQb2xpY3kSHC5zbGlwd2F5LnYxLkdldFBvbGljeVJlcXVlc3QaHS5zbGlwd2F5LnYxLkdldFBvbGljeVJlc3BvbnNlIgeQAgGo9CMDElcKDFJlbW92ZVBvbGljeRIfLnNsaXB3YXkudjEuUmVtb3ZlUG9saWN5UmVxdWVzdBogLnNsaXB3YXkudjEuUmVtb3ZlUG9saWN5UmVzcG9uc2UiBKj0IwVCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp, file_slipway_v1_options, file_slipway_v1_removal, file_slipway_v1_types]);
 
 /**
  * @generated from message slipway.v1.ApplyPolicyRequest
@@ -50,7 +52,7 @@ export type ApplyPolicyRequest = Message<"slipway.v1.ApplyPolicyRequest"> & {
   file: string;
 
   /**
-   * validate only
+   * store nothing
    *
    * @generated from field: bool dry_run = 5;
    */
@@ -84,6 +86,13 @@ export type ApplyPolicyResponse = Message<"slipway.v1.ApplyPolicyResponse"> & {
    * @generated from field: repeated slipway.v1.Problem warnings = 3;
    */
   warnings: Problem[];
+
+  /**
+   * on services, promotions and queued pull requests
+   *
+   * @generated from field: repeated slipway.v1.Dependent effects = 4;
+   */
+  effects: Dependent[];
 };
 
 /**
@@ -395,6 +404,25 @@ export type Condition = Message<"slipway.v1.Condition"> & {
    * @generated from field: google.protobuf.Timestamp changes_at = 7;
    */
   changesAt?: Timestamp | undefined;
+
+  /**
+   * met, but Slipway has a doubt that an approver should read
+   *
+   * @generated from field: bool warning = 8;
+   */
+  warning: boolean;
+
+  /**
+   * closed because its input cannot be read; see PromoteRequest.waive_unreadable
+   *
+   * @generated from field: bool unreadable = 9;
+   */
+  unreadable: boolean;
+
+  /**
+   * @generated from field: repeated slipway.v1.ConditionLink links = 10;
+   */
+  links: ConditionLink[];
 };
 
 /**
@@ -403,6 +431,30 @@ export type Condition = Message<"slipway.v1.Condition"> & {
  */
 export const ConditionSchema: GenMessage<Condition> = /*@__PURE__*/
   messageDesc(file_slipway_v1_policy, 10);
+
+/**
+ * ConditionLink is a name in Condition.why, and the address of its page.
+ *
+ * @generated from message slipway.v1.ConditionLink
+ */
+export type ConditionLink = Message<"slipway.v1.ConditionLink"> & {
+  /**
+   * @generated from field: string text = 1;
+   */
+  text: string;
+
+  /**
+   * @generated from field: string url = 2;
+   */
+  url: string;
+};
+
+/**
+ * Describes the message slipway.v1.ConditionLink.
+ * Use `create(ConditionLinkSchema)` to create a new message.
+ */
+export const ConditionLinkSchema: GenMessage<ConditionLink> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_policy, 11);
 
 /**
  * PolicyService stores policies. A policy belongs to the cluster or to one tenant.

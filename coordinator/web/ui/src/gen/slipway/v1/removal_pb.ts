@@ -46,13 +46,14 @@ export const RemovalPlanSchema: GenMessage<RemovalPlan> = /*@__PURE__*/
   messageDesc(file_slipway_v1_removal, 0);
 
 /**
- * Dependent is something that a removal affects.
+ * Dependent is something that a removal or another change affects.
  *
  * @generated from message slipway.v1.Dependent
  */
 export type Dependent = Message<"slipway.v1.Dependent"> & {
   /**
-   * blocks: it prevents the removal. breaks: it stays, and stops working. ends: it is removed too. stays: it is kept.
+   * blocks: it prevents the removal. breaks: it stays, and stops working. ends: it is removed or canceled.
+   * proceeds: it has waited, and starts. waits: a gate closes on it. changes: it is affected in another way. stays: it is kept.
    *
    * @generated from field: string effect = 1;
    */

@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/results.proto.
  */
 export const file_slipway_v1_results: GenFile = /*@__PURE__*/
-  fileDesc("ChhzbGlwd2F5L3YxL3Jlc3VsdHMucHJvdG8SCnNsaXB3YXkudjEivgEKEExpc3RUZXN0c1JlcXVlc3QSCwoDcnVuGAEgASgJEgsKA3NoYRgCIAEoCRIOCgZ0ZW5hbnQYAyABKAkSDAoEc3RlcBgEIAEoCRIOCgZyZXN1bHQYBSABKAkSDAoEbmFtZRgGIAEoCRINCgVsaW1pdBgHIAEoBRIOCgZiZWZvcmUYCCABKAkSDgoGbGF0ZXN0GAkgASgIEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIvIBChFMaXN0VGVzdHNSZXNwb25zZRIlCgV0ZXN0cxgBIAMoCzIWLnNsaXB3YXkudjEuVGVzdFJlc3VsdBIpCghhdHRlbXB0cxgCIAMoCzIXLnNsaXB3YXkudjEuVGVzdEF0dGVtcHQSJgoGdG90YWxzGAMgASgLMhYuc2xpcHdheS52MS5UZXN0VG90YWxzEg8KB29taXR0ZWQYBCABKAUSKwoIcHJvYmxlbXMYBSADKAsyGS5zbGlwd2F5LnYxLlJlcG9ydFByb2JsZW0SDAoEbmV4dBgGIAEoCRIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkiwwEKClRlc3RSZXN1bHQSDQoFc3VpdGUYASABKAkSDAoEbmFtZRgCIAEoCRIOCgZyZXN1bHQYAyABKAkSDQoFZmxha3kYBCABKAgSDwoHc2Vjb25kcxgFIAEoARIPCgdtZXNzYWdlGAYgASgJEg8KB2RldGFpbHMYByABKAkSDAoEZmlsZRgIIAEoCRIMCgRsaW5lGAkgASgFEgsKA3J1bhgKIAEoCRIMCgRzdGVwGAsgASgJEg8KB2F0dGVtcHQYDCABKAUivgMKC1Rlc3RBdHRlbXB0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg8KB2F0dGVtcHQYAyABKAUSDgoGbGF0ZXN0GAQgASgIEg4KBnRlbmFudBgFIAEoCRIQCgh3b3JrZmxvdxgGIAEoCRILCgNzaGEYByABKAkSDQoFZGlydHkYCCABKAgSDQoFYWdlbnQYCSABKAkSMwoGcGFyYW1zGAogAygLMiMuc2xpcHdheS52MS5UZXN0QXR0ZW1wdC5QYXJhbXNFbnRyeRIYChBwYXJhbXNfdW5jZXJ0YWluGAsgASgIEjMKBm1hdHJpeBgMIAMoCzIjLnNsaXB3YXkudjEuVGVzdEF0dGVtcHQuTWF0cml4RW50cnkSLwoLZmluaXNoZWRfYXQYDSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC3RleHRfaGlkZGVuGA4gASgIGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLQoLTWF0cml4RW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJMCgpUZXN0VG90YWxzEg4KBnBhc3NlZBgBIAEoBRIOCgZmYWlsZWQYAiABKAUSDwoHc2tpcHBlZBgDIAEoBRINCgVmbGFreRgEIAEoBSJMCg1SZXBvcnRQcm9ibGVtEgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg8KB2F0dGVtcHQYAyABKAUSDwoHbWVzc2FnZRgEIAEoCSJpChZMaXN0QW5ub3RhdGlvbnNSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg0KBWxpbWl0GAMgASgFEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIp0BChdMaXN0QW5ub3RhdGlvbnNSZXNwb25zZRIrCgthbm5vdGF0aW9ucxgBIAMoCzIWLnNsaXB3YXkudjEuQW5ub3RhdGlvbhIPCgdvbWl0dGVkGAIgASgFEisKCHByb2JsZW1zGAMgAygLMhkuc2xpcHdheS52MS5SZXBvcnRQcm9ibGVtEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSKVAQoKQW5ub3RhdGlvbhIMCgRzdGVwGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDgoGZm9ybWF0GAMgASgJEg0KBWxldmVsGAQgASgJEgwKBGZpbGUYBSABKAkSDAoEbGluZRgGIAEoBRIOCgZjb2x1bW4YByABKAUSDAoEcnVsZRgIIAEoCRIPCgdtZXNzYWdlGAkgASgJMscBCg1SZXN1bHRTZXJ2aWNlElEKCUxpc3RUZXN0cxIcLnNsaXB3YXkudjEuTGlzdFRlc3RzUmVxdWVzdBodLnNsaXB3YXkudjEuTGlzdFRlc3RzUmVzcG9uc2UiB5ACAaj0IwMSYwoPTGlzdEFubm90YXRpb25zEiIuc2xpcHdheS52MS5MaXN0QW5ub3RhdGlvbnNSZXF1ZXN0GiMuc2xpcHdheS52MS5MaXN0QW5ub3RhdGlvbnNSZXNwb25zZSIHkAIBqPQjA0I6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_slipway_v1_options]);
+  fileDesc("ChhzbGlwd2F5L3YxL3Jlc3VsdHMucHJvdG8SCnNsaXB3YXkudjEizgEKEExpc3RUZXN0c1JlcXVlc3QSCwoDcnVuGAEgASgJEgsKA3NoYRgCIAEoCRIOCgZ0ZW5hbnQYAyABKAkSDAoEc3RlcBgEIAEoCRIOCgZyZXN1bHQYBSABKAkSDAoEbmFtZRgGIAEoCRINCgVsaW1pdBgHIAEoBRIOCgZiZWZvcmUYCCABKAkSDgoGbGF0ZXN0GAkgASgIEg4KBnNoYXJlcxgKIAEoCBIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSKYAgoRTGlzdFRlc3RzUmVzcG9uc2USJQoFdGVzdHMYASADKAsyFi5zbGlwd2F5LnYxLlRlc3RSZXN1bHQSKQoIYXR0ZW1wdHMYAiADKAsyFy5zbGlwd2F5LnYxLlRlc3RBdHRlbXB0EiYKBnRvdGFscxgDIAEoCzIWLnNsaXB3YXkudjEuVGVzdFRvdGFscxIPCgdvbWl0dGVkGAQgASgFEisKCHByb2JsZW1zGAUgAygLMhkuc2xpcHdheS52MS5SZXBvcnRQcm9ibGVtEgwKBG5leHQYBiABKAkSJAoFcGxhbnMYByADKAsyFS5zbGlwd2F5LnYxLlNoYXJkUGxhbhIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkiwwEKClRlc3RSZXN1bHQSDQoFc3VpdGUYASABKAkSDAoEbmFtZRgCIAEoCRIOCgZyZXN1bHQYAyABKAkSDQoFZmxha3kYBCABKAgSDwoHc2Vjb25kcxgFIAEoARIPCgdtZXNzYWdlGAYgASgJEg8KB2RldGFpbHMYByABKAkSDAoEZmlsZRgIIAEoCRIMCgRsaW5lGAkgASgFEgsKA3J1bhgKIAEoCRIMCgRzdGVwGAsgASgJEg8KB2F0dGVtcHQYDCABKAUivgMKC1Rlc3RBdHRlbXB0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg8KB2F0dGVtcHQYAyABKAUSDgoGbGF0ZXN0GAQgASgIEg4KBnRlbmFudBgFIAEoCRIQCgh3b3JrZmxvdxgGIAEoCRILCgNzaGEYByABKAkSDQoFZGlydHkYCCABKAgSDQoFYWdlbnQYCSABKAkSMwoGcGFyYW1zGAogAygLMiMuc2xpcHdheS52MS5UZXN0QXR0ZW1wdC5QYXJhbXNFbnRyeRIYChBwYXJhbXNfdW5jZXJ0YWluGAsgASgIEjMKBm1hdHJpeBgMIAMoCzIjLnNsaXB3YXkudjEuVGVzdEF0dGVtcHQuTWF0cml4RW50cnkSLwoLZmluaXNoZWRfYXQYDSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC3RleHRfaGlkZGVuGA4gASgIGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLQoLTWF0cml4RW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJdCgpUZXN0VG90YWxzEg4KBnBhc3NlZBgBIAEoBRIOCgZmYWlsZWQYAiABKAUSDwoHc2tpcHBlZBgDIAEoBRINCgVmbGFreRgEIAEoBRIPCgdtaXNzaW5nGAUgASgFIpQCCglTaGFyZFBsYW4SCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSMQoGbWF0cml4GAMgAygLMiEuc2xpcHdheS52MS5TaGFyZFBsYW4uTWF0cml4RW50cnkSEwoLdG90YWxfdGVzdHMYBCABKAUSEwoLdGltZWRfdGVzdHMYBSABKAUSFAoMaGlzdG9yeV9ydW5zGAYgAygJEgwKBG5vdGUYByABKAkSJgoGc2hhcmRzGAggAygLMhYuc2xpcHdheS52MS5TaGFyZFNoYXJlEhQKDG5hbWVzX2hpZGRlbhgJIAEoCBotCgtNYXRyaXhFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIpACCgpTaGFyZFNoYXJlEgwKBHN0ZXAYASABKAkSDQoFaW5kZXgYAiABKAUSDwoHb3V0Y29tZRgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEhIKCnRlc3RfY291bnQYBSABKAUSGAoQZXhwZWN0ZWRfc2Vjb25kcxgGIAEoARIYChByZXBvcnRlZF9zZWNvbmRzGAcgASgBEhQKDHN0ZXBfc2Vjb25kcxgIIAEoARIVCg1taXNzaW5nX2NvdW50GAkgASgFEhkKEXVuY29uZmlybWVkX2NvdW50GAogASgFEg8KB21pc3NpbmcYCyADKAkSEwoLdW5jb25maXJtZWQYDCADKAkSDQoFdGVzdHMYDSADKAkiTAoNUmVwb3J0UHJvYmxlbRILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIPCgdhdHRlbXB0GAMgASgFEg8KB21lc3NhZ2UYBCABKAkiaQoWTGlzdEFubm90YXRpb25zUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRINCgVsaW1pdBgDIAEoBRIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSKdAQoXTGlzdEFubm90YXRpb25zUmVzcG9uc2USKwoLYW5ub3RhdGlvbnMYASADKAsyFi5zbGlwd2F5LnYxLkFubm90YXRpb24SDwoHb21pdHRlZBgCIAEoBRIrCghwcm9ibGVtcxgDIAMoCzIZLnNsaXB3YXkudjEuUmVwb3J0UHJvYmxlbRIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkilQEKCkFubm90YXRpb24SDAoEc3RlcBgBIAEoCRIPCgdhdHRlbXB0GAIgASgFEg4KBmZvcm1hdBgDIAEoCRINCgVsZXZlbBgEIAEoCRIMCgRmaWxlGAUgASgJEgwKBGxpbmUYBiABKAUSDgoGY29sdW1uGAcgASgFEgwKBHJ1bGUYCCABKAkSDwoHbWVzc2FnZRgJIAEoCTLHAQoNUmVzdWx0U2VydmljZRJRCglMaXN0VGVzdHMSHC5zbGlwd2F5LnYxLkxpc3RUZXN0c1JlcXVlc3QaHS5zbGlwd2F5LnYxLkxpc3RUZXN0c1Jlc3BvbnNlIgeQAgGo9CMDEmMKD0xpc3RBbm5vdGF0aW9ucxIiLnNsaXB3YXkudjEuTGlzdEFubm90YXRpb25zUmVxdWVzdBojLnNsaXB3YXkudjEuTGlzdEFubm90YXRpb25zUmVzcG9uc2UiB5ACAaj0IwNCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp, file_slipway_v1_options]);
 
 /**
  * @generated from message slipway.v1.ListTestsRequest
@@ -48,7 +48,7 @@ export type ListTestsRequest = Message<"slipway.v1.ListTestsRequest"> & {
   step: string;
 
   /**
-   * passed, failed, skipped or flaky; empty is all
+   * passed, failed, skipped or flaky; empty is all; missing lists no result, and all missing tests in plans
    *
    * @generated from field: string result = 5;
    */
@@ -81,6 +81,13 @@ export type ListTestsRequest = Message<"slipway.v1.ListTestsRequest"> & {
    * @generated from field: bool latest = 9;
    */
   latest: boolean;
+
+  /**
+   * list every test of each shard in plans, up to 16 MiB of names
+   *
+   * @generated from field: bool shares = 10;
+   */
+  shares: boolean;
 
   /**
    * @generated from field: int32 page_size = 100;
@@ -141,6 +148,13 @@ export type ListTestsResponse = Message<"slipway.v1.ListTestsResponse"> & {
    * @generated from field: string next = 6;
    */
   next: string;
+
+  /**
+   * of the steps that have called `slipway step split`
+   *
+   * @generated from field: repeated slipway.v1.ShardPlan plans = 7;
+   */
+  plans: ShardPlan[];
 
   /**
    * @generated from field: string next_page_token = 100;
@@ -350,6 +364,13 @@ export type TestTotals = Message<"slipway.v1.TestTotals"> & {
    * @generated from field: int32 flaky = 4;
    */
   flaky: number;
+
+  /**
+   * tests that were given to a shard and are in no report; plans names them
+   *
+   * @generated from field: int32 missing = 5;
+   */
+  missing: number;
 };
 
 /**
@@ -358,6 +379,169 @@ export type TestTotals = Message<"slipway.v1.TestTotals"> & {
  */
 export const TestTotalsSchema: GenMessage<TestTotals> = /*@__PURE__*/
   messageDesc(file_slipway_v1_results, 4);
+
+/**
+ * ShardPlan is how a step's tests were divided among its shards, and what became of each share.
+ *
+ * @generated from message slipway.v1.ShardPlan
+ */
+export type ShardPlan = Message<"slipway.v1.ShardPlan"> & {
+  /**
+   * @generated from field: string run = 1;
+   */
+  run: string;
+
+  /**
+   * the id in the workflow file
+   *
+   * @generated from field: string step = 2;
+   */
+  step: string;
+
+  /**
+   * @generated from field: map<string, string> matrix = 3;
+   */
+  matrix: { [key: string]: string };
+
+  /**
+   * @generated from field: int32 total_tests = 4;
+   */
+  totalTests: number;
+
+  /**
+   * how many had a duration in history_runs
+   *
+   * @generated from field: int32 timed_tests = 5;
+   */
+  timedTests: number;
+
+  /**
+   * @generated from field: repeated string history_runs = 6;
+   */
+  historyRuns: string[];
+
+  /**
+   * why the tests were divided by count
+   *
+   * @generated from field: string note = 7;
+   */
+  note: string;
+
+  /**
+   * @generated from field: repeated slipway.v1.ShardShare shards = 8;
+   */
+  shards: ShardShare[];
+
+  /**
+   * the names may hold unmasked secrets and the caller is a viewer
+   *
+   * @generated from field: bool names_hidden = 9;
+   */
+  namesHidden: boolean;
+};
+
+/**
+ * Describes the message slipway.v1.ShardPlan.
+ * Use `create(ShardPlanSchema)` to create a new message.
+ */
+export const ShardPlanSchema: GenMessage<ShardPlan> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_results, 5);
+
+/**
+ * ShardShare compares one shard's share of the tests with the reports of the shards' latest attempts.
+ *
+ * @generated from message slipway.v1.ShardShare
+ */
+export type ShardShare = Message<"slipway.v1.ShardShare"> & {
+  /**
+   * @generated from field: string step = 1;
+   */
+  step: string;
+
+  /**
+   * @generated from field: int32 index = 2;
+   */
+  index: number;
+
+  /**
+   * One of pending, complete, missing (a test is in no report), unconfirmed (the reports cannot
+   * confirm a test), and unchecked (there is nothing to compare, as without the key tests).
+   *
+   * @generated from field: string outcome = 3;
+   */
+  outcome: string;
+
+  /**
+   * explains an outcome other than pending and complete
+   *
+   * @generated from field: string message = 4;
+   */
+  message: string;
+
+  /**
+   * @generated from field: int32 test_count = 5;
+   */
+  testCount: number;
+
+  /**
+   * 0 if the tests were divided by count
+   *
+   * @generated from field: double expected_seconds = 6;
+   */
+  expectedSeconds: number;
+
+  /**
+   * the sum of the durations in the shard's reports
+   *
+   * @generated from field: double reported_seconds = 7;
+   */
+  reportedSeconds: number;
+
+  /**
+   * the duration of the attempt, with its set-up
+   *
+   * @generated from field: double step_seconds = 8;
+   */
+  stepSeconds: number;
+
+  /**
+   * @generated from field: int32 missing_count = 9;
+   */
+  missingCount: number;
+
+  /**
+   * @generated from field: int32 unconfirmed_count = 10;
+   */
+  unconfirmedCount: number;
+
+  /**
+   * the first 100, or all with shares or the result missing
+   *
+   * @generated from field: repeated string missing = 11;
+   */
+  missing: string[];
+
+  /**
+   * the same
+   *
+   * @generated from field: repeated string unconfirmed = 12;
+   */
+  unconfirmed: string[];
+
+  /**
+   * only with shares
+   *
+   * @generated from field: repeated string tests = 13;
+   */
+  tests: string[];
+};
+
+/**
+ * Describes the message slipway.v1.ShardShare.
+ * Use `create(ShardShareSchema)` to create a new message.
+ */
+export const ShardShareSchema: GenMessage<ShardShare> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_results, 6);
 
 /**
  * ReportProblem explains why results are missing, such as a pattern without a match.
@@ -391,7 +575,7 @@ export type ReportProblem = Message<"slipway.v1.ReportProblem"> & {
  * Use `create(ReportProblemSchema)` to create a new message.
  */
 export const ReportProblemSchema: GenMessage<ReportProblem> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_results, 5);
+  messageDesc(file_slipway_v1_results, 7);
 
 /**
  * @generated from message slipway.v1.ListAnnotationsRequest
@@ -430,7 +614,7 @@ export type ListAnnotationsRequest = Message<"slipway.v1.ListAnnotationsRequest"
  * Use `create(ListAnnotationsRequestSchema)` to create a new message.
  */
 export const ListAnnotationsRequestSchema: GenMessage<ListAnnotationsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_results, 6);
+  messageDesc(file_slipway_v1_results, 8);
 
 /**
  * @generated from message slipway.v1.ListAnnotationsResponse
@@ -464,7 +648,7 @@ export type ListAnnotationsResponse = Message<"slipway.v1.ListAnnotationsRespons
  * Use `create(ListAnnotationsResponseSchema)` to create a new message.
  */
 export const ListAnnotationsResponseSchema: GenMessage<ListAnnotationsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_results, 7);
+  messageDesc(file_slipway_v1_results, 9);
 
 /**
  * Annotation is a linter's finding or a note. Treat its text as untrusted.
@@ -529,7 +713,7 @@ export type Annotation = Message<"slipway.v1.Annotation"> & {
  * Use `create(AnnotationSchema)` to create a new message.
  */
 export const AnnotationSchema: GenMessage<Annotation> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_results, 8);
+  messageDesc(file_slipway_v1_results, 10);
 
 /**
  * ResultService reads the files that steps name under tests and annotations. It covers

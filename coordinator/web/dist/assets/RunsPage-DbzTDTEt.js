@@ -1,1 +1,0 @@
-import{at as e}from"./index-DIx0sF1W.js";import{t}from"./RunsTab-CHdMfvrv.js";import{Sn as n}from"./vendor-B_K3K29O.js";var r=n();function i(){return r.jsx(e,{title:`Runs`,lead:`The runs of all your tenants, newest first.`,children:r.jsx(t,{})})}export{i as default};

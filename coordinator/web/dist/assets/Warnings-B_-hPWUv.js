@@ -1,1 +1,0 @@
-import{b as e,r,s as n}from"./Status-CK6_gyp7.js";import{Sn as t}from"./vendor-B_K3K29O.js";var i=t();function a({warnings:t}){return t.map(t=>i.jsx(r,{tone:`warning`,children:i.jsx(n,{text:e(t)})},t))}export{a as t};
