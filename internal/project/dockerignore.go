@@ -57,3 +57,17 @@ func registryFiles(s source, keepYarn bool) string {
 	}
 	return strings.Join(found, " ")
 }
+
+// WouldCopy reports whether the build would copy a file at the top of its context, if it received that file.
+func (p *Project) WouldCopy(name string) bool {
+	excluded := false
+	for line := range strings.Lines(p.source.read(p.source.first(p.Dockerfile+".dockerignore", ".dockerignore"))) {
+		pattern, exception := strings.CutPrefix(strings.TrimSpace(line), "!")
+		pattern = strings.TrimPrefix(path.Join("/", pattern), "/**/")
+		matches, _ := path.Match(strings.TrimPrefix(pattern, "/"), name) // the build reports an invalid pattern
+		if matches {
+			excluded = !exception
+		}
+	}
+	return !excluded && p.BuildsFrom(name)
+}

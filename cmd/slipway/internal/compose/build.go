@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/types"
+
 	"github.com/slipway-ci/slipway/internal/project"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -69,6 +71,7 @@ func (c *converter) convertBuild(u *unit) {
 	if u.project != nil && u.project.UsesLFS() {
 		b.Checkout.LFS = true
 	}
+	c.warnOfCopiedEnvFiles(u)
 	if u.Image != "" {
 		c.omit(u, "image", "the built image goes to the cluster's registry; build.push names others")
 	}
@@ -87,6 +90,26 @@ func (c *converter) convertBuild(u *unit) {
 		}
 		b.Secrets = append(b.Secrets, id)
 		c.result.Secrets[id] = "" // a build reads the tenant's secrets, which `up` does not set
+	}
+}
+
+// warnOfCopiedEnvFiles names the variable files that reach the service only because Compose builds from ignored files too.
+func (c *converter) warnOfCopiedEnvFiles(u *unit) {
+	if u.project == nil {
+		return
+	}
+	entries, _ := os.ReadDir(u.Build.Context) // the upload reports an unreadable directory
+	for _, entry := range entries {
+		name := path.Join(u.context, entry.Name())
+		if entry.IsDir() || !envFileName.MatchString(entry.Name()) || slices.Contains(c.Files, name) {
+			continue
+		}
+		loaded := slices.ContainsFunc(u.EnvFiles, func(f types.EnvFile) bool { return c.local(f.Path) == name })
+		mounted := slices.ContainsFunc(u.Volumes, func(v types.ServiceVolumeConfig) bool { return within(name, c.local(v.Source)) })
+		if !loaded && !mounted && u.project.WouldCopy(entry.Name()) {
+			c.warn(u, "Compose's build copies %s, which is not uploaded; if the service reads it, add `env_file: %[1]s` "+
+				"to the Compose file and run `slipway init --force`", relative(c.Dir, name))
+		}
 	}
 }
 

@@ -287,3 +287,27 @@ func TestPasswordsInCommands(t *testing.T) {
 		})
 	}
 }
+
+func TestLocalFiles(t *testing.T) {
+	const built = "\n  a: { build: api }"
+	const mounted = "\n  a: { image: a, volumes: ['./.env:/app/.env'] }"
+	env := []string{"api/.env", "A=hunter2"}
+	check(t, map[string]conversion{
+		"copied by the build": {services: built, files: env, want: []string{"add `env_file: api/.env`"}},
+		"also an env_file":    {services: "\n  a: { build: api, env_file: api/.env }", files: env, want: []string{"A: shop-a", "!build copies"}},
+		"in .dockerignore":    {services: built, files: append(env, "api/.dockerignore", "**/.env*"), want: []string{"shop-a", "!build copies"}},
+		"an exception":        {services: built, files: append(env, "api/.dockerignore", "*\n!/.env"), want: []string{"build copies"}},
+		"empty and writable":  {services: mounted, files: []string{".env", ""}, want: []string{"cannot convert", "fill it first"}},
+		"writable":            {services: mounted, files: []string{".env", "A=hunter2"}, want: []string{"cannot write to it"}},
+		"a directory of databases": {
+			services: "\n  a: { image: a, volumes: ['./state:/srv/state'] }",
+			files:    []string{"state/blank.sqlite", ""},
+			want:     []string{"- state:/srv/state", "!COPY"},
+		},
+		"a database among source files": {
+			services: "\n  a: { image: a, volumes: ['./site:/srv/site'] }",
+			files:    []string{"site/blank.sqlite", "", "site/index.php", ""},
+			want:     []string{`COPY ["site"`},
+		},
+	})
+}

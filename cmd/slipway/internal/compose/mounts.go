@@ -133,7 +133,9 @@ func (c *converter) convertBind(u *unit, v types.ServiceVolumeConfig) {
 	if name != "" {
 		shown = relative(c.Dir, name)
 	}
-	writesData := !isFile && !v.ReadOnly && (u.holdsData(v.Target) || dataDir.MatchString(v.Target))
+	onlyData := !slices.ContainsFunc(files, func(file string) bool { return !dataFile.MatchString(file) })
+	forData := onlyData || u.holdsData(v.Target) || dataDir.MatchString(v.Target)
+	writesData := !isFile && !v.ReadOnly && forData
 	switch {
 	case v.Target == "/etc/localtime" || v.Target == "/etc/timezone":
 		c.omit(u, "volumes", "%s: set TZ in env instead", v.Target)
@@ -211,6 +213,14 @@ func (u *unit) hasInImage(name, target string, isFile bool) bool {
 
 // addLocalFile makes a secret of a file that is not uploaded, such as a key or a .env.
 func (c *converter) addLocalFile(u *unit, v types.ServiceVolumeConfig, size int64) {
+	if size == 0 && !v.ReadOnly {
+		c.refuse(u, "volumes", "%s: the file is empty, so a container seems to fill it, but it would be a read-only secret; "+
+			"fill it first, mount a directory for it, or mark it :ro", v.Target)
+		return
+	}
+	if !v.ReadOnly {
+		c.omit(u, "volumes", "%s: the file is a secret, so the service cannot write to it", v.Target)
+	}
 	if size <= service.MaxContentSize {
 		text := c.content(types.FileObjectConfig{File: v.Source, Name: v.Target})
 		if !strings.Contains(text, "\x00") {
