@@ -234,3 +234,46 @@ func TestDetection(t *testing.T) {
 		})
 	}
 }
+
+func TestNeedsOutsideTheManifest(t *testing.T) {
+	t.Parallel()
+	const (
+		crate  = "[package]\nname = \"a\"\n"
+		locked = "name = \"django\"\nversion = \"3.2.1\""
+	)
+	rails := func(driver string) files {
+		return files{"Gemfile": "gem 'rails'\ngem '" + driver + "'", "config/application.rb": "", "config/database.yml": "", "Procfile": "web: puma"}
+	}
+	for name, c := range map[string]struct {
+		files files
+		want  string // in the notes or warnings; not there after a !
+	}{
+		"Rails with a server": {rails("pg"), "set deploy.before to `bundle exec rake db:migrate`"},
+		"Rails with a file":   {rails("sqlite3"), "does not create the database"},
+		"a schema script":     {files{"app.py": flaskApp, "init_db.py": ""}, "init_db.py seems to set up"},
+		"a script that runs":  {files{"app.py": flaskApp, "init_db.py": "", "Procfile": "release: python init_db.py"}, "!seems to set up"},
+		"migrations":          {files{"app.py": flaskApp, "alembic.ini": ""}, "alembic.ini seems to set up"},
+		"migrations that run": {files{"app.py": flaskApp, "alembic.ini": "", "Procfile": "release: flask db upgrade"}, "!seems to set up"},
+		"a pinned Django":     {files{"app.py": flaskApp, "requirements.txt": "Django==2.2.9"}, "Python 3.9,"},
+		"a pinned plugin":     {files{"app.py": flaskApp, "requirements.txt": "pytest-django==4.1.0"}, "Python 3.13,"},
+		"a locked Django":     {files{"app.py": flaskApp, "pyproject.toml": `python = "^3.8"`, "poetry.lock": locked}, "Python 3.10,"},
+		"a newer requirement": {files{"app.py": flaskApp, "pyproject.toml": `python = "~3.11"`, "poetry.lock": locked}, "Python 3.11,"},
+		"a data directory":    {files{"index.php": "", ".gitignore": "/uploads/\n"}, "unless /app/uploads is"},
+		"PORT in a help text": {files{"Cargo.toml": crate, "src/main.rs": `TcpListener; hint("PORT"); o.port.unwrap_or(81)`}, "port 81,"},
+		"PORT as a variable":  {files{"Cargo.toml": crate, "src/main.rs": `TcpListener; env::var("PORT")`}, "reads from PORT"},
+		"a daemon":            {files{"Cargo.toml": crate + "[dependencies]\ndaemonize = \"1\"", "src/main.rs": ""}, "foreground"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := inspect(c.files)
+			if p.Recipe == nil {
+				t.Fatal(p.Unbuildable)
+			}
+			_, got := configOf(t, p)
+			got += strings.Join(p.Recipe.Notes, "\n") + strings.Join(p.Warnings, "\n")
+			text, absent := strings.CutPrefix(c.want, "!")
+			if strings.Contains(got, text) == absent {
+				t.Errorf("want %q in:\n%s", c.want, got)
+			}
+		})
+	}
+}

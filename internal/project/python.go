@@ -88,9 +88,31 @@ func pythonRecipe(s source) (*Recipe, error) {
 	if manage := s.match("manage.py */manage.py"); djangoSettings.MatchString(s.read(manage)) {
 		r.django(manage, requires(s, manifest, "whitenoise"))
 	}
+	r.warnOfSchema(s)
 	r.values["Packages"] = pythonLibraries(s, manifest)
 	r.values["Src"] = s.hasDir("src")
 	return r, nil
+}
+
+var (
+	schemaScript  = lazyregexp.New(`(^|/)((create|init|setup)_?(db|database|tables)|db_?(create|init|setup))\.py$`)
+	schemaCommand = lazyregexp.New(`\b(alembic|db)\b.* upgrade\b`)
+)
+
+// warnOfSchema names migrations, or a script that creates the tables, if no process runs them.
+func (r *Recipe) warnOfSchema(s source) {
+	commands := s.withScripts(s.commands)
+	if schemaCommand.MatchString(commands) {
+		return
+	}
+	for _, name := range s.sources(".py", ".ini") {
+		definesSchema := path.Base(name) == "alembic.ini" || schemaScript.MatchString(name)
+		if definesSchema && s.inHome(name) && !strings.Contains(commands, strings.TrimSuffix(path.Base(name), ".py")) {
+			r.warn("%s seems to set up the database, and no command uses it; unless the application creates its tables, "+
+				"do that in deploy.before, or in the service's command if the database is a file", name)
+			return
+		}
+	}
 }
 
 func (r *Recipe) django(manage string, whiteNoise bool) {
@@ -322,6 +344,14 @@ func pythonModule(file string) string {
 	return strings.ReplaceAll(file, "/", ".")
 }
 
+var djangoPin = regexp.MustCompile(`(?im)^(?:name = "django"\nversion = "|[ \t"']*django *== *)(\d+\.\d+)`)
+
+// djangoPython has the newest Python for each release of Django before 4.2.
+var djangoPython = map[string]string{
+	"1.8": "3.5", "1.9": "3.5", "1.10": "3.5", "1.11": "3.7", "2.0": "3.7", "2.1": "3.7", "2.2": "3.9",
+	"3.0": "3.9", "3.1": "3.9", "3.2": "3.10", "4.0": "3.10", "4.1": "3.11",
+}
+
 func pythonVersion(s source, manifest string) (version, origin string) {
 	for _, file := range []string{".python-version", "runtime.txt"} {
 		if m := pythonPin.FindStringSubmatch(firstSetting(s.read(file))); m != nil {
@@ -331,9 +361,15 @@ func pythonVersion(s source, manifest string) (version, origin string) {
 	if pinned := s.toolVersion("python"); pinned != "" {
 		return pinned, "from the version manager's file"
 	}
-	if m := pythonRange.FindStringSubmatch(manifest); m != nil {
-		if version = pickVersion(m[1], pythonLines); version != "" {
-			return version, "for the requirement " + m[1]
+	required := submatch(pythonRange, manifest)
+	django := submatch(djangoPin, s.read(s.first("uv.lock", "poetry.lock", "pdm.lock"))+"\n"+manifest)
+	newest := djangoPython[django]
+	if newest != "" && pickVersion(cmp.Or(required, "*"), []string{newest}) == newest {
+		return newest, "the newest that Django " + django + " supports"
+	}
+	if required != "" {
+		if version = pickVersion(required, pythonLines); version != "" {
+			return version, "for the requirement " + required
 		}
 	}
 	return pythonLines[0], "because the project names no version"

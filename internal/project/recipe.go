@@ -66,6 +66,7 @@ var (
 	notInVariable = regexp.MustCompile(`\W`)
 	usesSQLite    = regexp.MustCompile(`(?m)^[^#\n]*sqlite`)
 	opensSQLite   = lazyregexp.New(`(?m)^[^#\n]*(?:sqlite3?(?:\+\w+)?:(?:/{3,}[^:/]|[\w."'$]|/\w)|sqlite3?\.connect\(|backends\.sqlite|(?:bun|node):sqlite|new \\?SQLite3\()`)
+	ignoredData   = regexp.MustCompile(`(?m)^/?(\.?data|(?:public/|static/)?uploads)/?\*?$`)
 	perRunValue   = regexp.MustCompile(`\$\{\{.*\brun\.`)
 )
 
@@ -113,6 +114,10 @@ func (r *Recipe) render(s source) error {
 	warned := slices.ContainsFunc(r.warnings, func(w string) bool { return strings.Contains(w, "SQLite") })
 	if name != "" && !r.auxiliary && !warned {
 		r.warn("%s names SQLite; each deployment loses such a database, unless its directory is in deploy.volumes", name)
+	}
+	data := submatch(ignoredData, s.read(".gitignore"))
+	if data != "" && !r.auxiliary {
+		r.warn(".gitignore lists %s; each deployment loses what the service writes there, unless /app/%[1]s is in deploy.volumes", data)
 	}
 	return nil
 }

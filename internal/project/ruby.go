@@ -127,6 +127,8 @@ func (r *Recipe) railsData(s source, server bool) {
 	}
 	if s.web == "" {
 		r.command = "bundle exec rake db:prepare && exec " + r.command
+	} else if !strings.Contains(s.withScripts(s.web), "db:") {
+		r.warn("the web command does not create the database; start it with `bundle exec rake db:prepare &&`")
 	}
 }
 

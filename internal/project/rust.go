@@ -35,9 +35,10 @@ var (
 	cargoDefault  = regexp.MustCompile(`(?m)^default-run\s*=\s*"([\w-]+)"`)
 	cargoBinary   = regexp.MustCompile(`^src/bin/([\w-]+)(?:/main)?\.rs$`)
 	rustRocket    = regexp.MustCompile(`(?m)^rocket\b`)
+	rustDaemon    = regexp.MustCompile(`(?m)^daemonize\b`)
 	rustServer    = regexp.MustCompile(`TcpListener|HttpServer|::serve\(|Server::|\.listen\(`)
-	rustReadsPort = regexp.MustCompile(`"PORT"`)
-	rustPort      = regexp.MustCompile(`(?:(?:0\.0\.0\.0|127\.0\.0\.1)(?::|",\s*)|, [01]\],\s*)(\d{2,5})\b`)
+	rustReadsPort = regexp.MustCompile(`(?i:var|env)\w*(?:::<\w+>)?\s*[(=]\s*"PORT"|str = "PORT"`)
+	rustPort      = regexp.MustCompile(`(?:(?:0\.0\.0\.0|127\.0\.0\.1)(?::|",\s*)|, [01]\],\s*|\bport\.unwrap_or\()(\d{2,5})\b`)
 )
 
 func rustRecipe(s source) (*Recipe, error) {
@@ -66,6 +67,9 @@ func rustRecipe(s source) (*Recipe, error) {
 		return nil, ambiguous("the binary", candidates)
 	case s.web == "":
 		r.command = command
+	}
+	if s.web == "" && rustDaemon.MatchString(s.read("Cargo.toml")) {
+		r.warn("the program can detach as a daemon, which ends its container; if it needs an option to stay in the foreground, set deploy.command")
 	}
 	text := s.text(".rs")
 	if rustRocket.MatchString(s.read("Cargo.toml")) {

@@ -68,6 +68,9 @@ func (p *Project) Service(opt ServiceOptions) (*Service, error) {
 	} else if recipe.before != "" && p.procfile.web == "" {
 		deploy.add("  before: %s", yamlString(recipe.before))
 		s.Notes = append(s.Notes, "`"+recipe.before+"` runs before each rollout")
+	} else if recipe.before != "" {
+		s.Notes = append(s.Notes, "the Procfile has no release process; unless its web process migrates the database, "+
+			"set deploy.before to `"+recipe.before+"`")
 	}
 	if len(recipe.secrets) > 0 {
 		deploy.add("  secrets:")

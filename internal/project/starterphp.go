@@ -1,6 +1,7 @@
 package project
 
 import (
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -9,6 +10,8 @@ import (
 var xmlComment = regexp.MustCompile(`(?s)<!--.*?-->`)
 
 var phpTestFile = regexp.MustCompile(`(^|/)[tT]ests?/.*(Test|Cest)\.php$`)
+
+var phpUnitFile = regexp.MustCompile(`\wTest\.php$`)
 
 // extensionInstaller is the script that the recipe copies from its image.
 const extensionInstaller = "https://github.com/mlocati/docker-php-extension-installer/releases/latest/download/install-php-extensions"
@@ -46,6 +49,13 @@ func phpStarter(s source) *Starter {
 	t.assets(s)
 
 	t.HasTests = len(s.testFiles(phpTestFile, nil)) > 0
+	nested := s.match("*/phpunit.xml */phpunit.xml.dist */phpunit.dist.xml")
+	if !plainPath.MatchString(nested) || s.has(path.Dir(nested)+"/composer.json") {
+		nested = ""
+	}
+	if nested != "" || s.match("phpunit*.xml*") != "" { // the configuration can name any directory
+		t.HasTests = t.HasTests || len(s.testFiles(phpUnitFile, nil)) > 0
+	}
 	switch {
 	case manifest.Dev["pestphp/pest"] != "":
 		t.Test = "vendor/bin/pest"
@@ -58,6 +68,8 @@ func phpStarter(s source) *Starter {
 	case manifest.Scripts["test"] != nil:
 		t.Test = "composer test"
 		t.HasTests = true
+	case nested != "":
+		t.Test = "cd " + path.Dir(nested) + " && ../vendor/bin/phpunit"
 	default:
 		t.Test = "vendor/bin/phpunit tests"
 	}

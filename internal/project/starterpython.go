@@ -44,6 +44,12 @@ func pythonStarter(s source) *Starter {
 	}
 	t.run("python -m pip install pytest")
 	t.Test = "python -m pytest"
+	if django && len(s.testFiles(pytestConfig, pytestSettings)) == 0 { // pytest-django skips Django's tests without settings
+		t.Test += " --ds=" + submatch(djangoModule, s.read(manage))
+		if path.Dir(manage) != "." {
+			t.Test = "PYTHONPATH=" + path.Dir(manage) + " " + t.Test
+		}
+	}
 	if !namesFiles && slices.ContainsFunc(files, func(name string) bool { return !pythonTest.MatchString(name) }) {
 		t.Test += " -o 'python_files=test*.py *_test.py *_tests.py'"
 	}
@@ -102,6 +108,9 @@ func (t *Starter) installPython(s source) {
 
 var (
 	djangoSettingsFile = regexp.MustCompile(`(^|/)settings(/\w+)?\.py$`)
+	djangoModule       = regexp.MustCompile(`DJANGO_SETTINGS_MODULE["'],\s*["']([\w.]+)`)
+	pytestConfig       = regexp.MustCompile(`^(pyproject\.toml|\.?pytest\.(ini|toml)|setup\.cfg|tox\.ini)$|conftest\.py$`)
+	pytestSettings     = regexp.MustCompile(`DJANGO_SETTINGS_MODULE|--ds\b|settings\.configure`)
 	readsDatabaseURL   = regexp.MustCompile(`DATABASE_URL|dj_database_url|env\.db(_url)?\(`)
 )
 

@@ -114,6 +114,7 @@ func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
 			return err
 		}
 	}
+	result.warnOfIgnored(ctx)
 	for _, warning := range result.Warnings {
 		fmt.Fprintln(env.Err, "warning:", warning)
 	}
@@ -143,6 +144,16 @@ func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
 		}
 		return env.Line("%s", text)()
 	})
+}
+
+// warnOfIgnored names the planned files that git ignores. A pattern for a binary can match the directory of its service.
+func (r *initResult) warnOfIgnored(ctx context.Context) {
+	for _, f := range r.Written {
+		_, err := worktree.Git(ctx, ".", "check-ignore", "--quiet", "--", f.Path) // it fails unless git ignores the file
+		if err == nil {
+			r.Warnings = append(r.Warnings, fmt.Sprintf("git ignores %s, so it is neither uploaded nor pushed; run `git add --force %[1]s`", f.Path))
+		}
+	}
 }
 
 // workflowIn returns the path of a directory's workflow.

@@ -41,6 +41,16 @@ func TestInitRunsOnlyTestsThatExist(t *testing.T) {
 		{map[string]string{"requirements.txt": ""}, ""},
 		{map[string]string{"requirements.txt": "", "tests/test_a.py": pythonCase}, "python -m pytest"},
 		{map[string]string{"requirements.txt": "", "manage.py": managePy, "Procfile": "web: a", "a/tests.py": pythonCase}, "python manage.py test"},
+		{map[string]string{"composer.json": "{}", "qa/phpunit.xml": "", "qa/CartTest.php": ""}, "cd qa && ../vendor/bin/phpunit"},
+		{map[string]string{"composer.json": "{}", "phpunit.xml": "", "src/CartTest.php": ""}, "vendor/bin/phpunit"},
+		{
+			map[string]string{"requirements.txt": "pytest-django", "web/manage.py": `("DJANGO_SETTINGS_MODULE", "a.dev")`, "test_a.py": pythonCase},
+			"PYTHONPATH=web python -m pytest --ds=a.dev",
+		},
+		{
+			map[string]string{"requirements.txt": "pytest-django", "manage.py": managePy, "pytest.ini": "addopts = --ds=b", "test_a.py": pythonCase},
+			"python -m pytest",
+		},
 		{map[string]string{"Makefile": "all:"}, ""},
 		{map[string]string{"Makefile": "check test: all"}, "make test"},
 		{map[string]string{"gradlew": ""}, ""},
@@ -75,5 +85,15 @@ func TestInitKeepsYMLFiles(t *testing.T) {
 		if exists(spec.ServicePath) != force || exists(workflowPath) || !strings.Contains(out, "rename .slipway/service.yml") {
 			t.Errorf("force %v:\n%s", force, out)
 		}
+	}
+}
+
+func TestInitNamesIgnoredFiles(t *testing.T) {
+	out := initIn(t, initOptions{}, map[string]string{
+		".git/HEAD": "ref: refs/heads/main\n", ".git/objects/.keep": "", ".git/refs/.keep": "",
+		".gitignore": "shop\n", "compose.yaml": "services: { shop: { image: a }, mailer: { image: b } }",
+	})
+	if !strings.Contains(out, "git add --force deploy/shop/.slipway/service.yaml") || strings.Contains(out, "ignores deploy/mailer") {
+		t.Error(out)
 	}
 }
