@@ -19,7 +19,7 @@ const (
 	maxCommand = 16 << 20
 	// lineOverlap is the end of an overlong line that waits for the rest, because it may begin a masked value.
 	lineOverlap = 4 << 10
-	// holdTime is how long a line waits for a mask on the other stream. maxHeld bounds the waiting bytes.
+	// holdTime is how long a line waits for a mask on the other stream, unless maxHeld bytes follow it sooner.
 	holdTime = 100 * time.Millisecond
 	maxHeld  = 256 << 10
 )
@@ -66,7 +66,7 @@ func (o *output) finish() []command {
 		w.catchUp()
 		w.flush()
 	}
-	o.release(time.Now())
+	o.release(time.Now(), 0)
 	o.finished = true
 	return o.commands
 }
@@ -98,7 +98,7 @@ func (o *output) accept(text string) {
 // schedule arranges for the held lines to be logged.
 func (o *output) schedule() {
 	if o.heldBytes > maxHeld {
-		o.release(time.Now())
+		o.release(time.Now(), maxHeld)
 	}
 	if o.scheduled || len(o.held) == 0 {
 		return
@@ -108,19 +108,23 @@ func (o *output) schedule() {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.scheduled = false
-		o.release(time.Now().Add(-holdTime))
+		o.release(time.Now().Add(-holdTime), 0)
 		o.schedule()
 	})
 }
 
-// release logs the lines that had arrived by a time.
-func (o *output) release(until time.Time) {
+// release logs the lines that had arrived by a time, and that at least keep bytes have followed.
+func (o *output) release(until time.Time, keep int) {
 	o.stdout.catchUp()
 	o.stderr.catchUp()
 	for len(o.held) > 0 && !o.held[0].arrived.After(until) {
 		l := o.held[0]
+		following := o.heldBytes - len(l.text) - 1
+		if following < keep {
+			return
+		}
 		o.held = o.held[1:]
-		o.heldBytes -= len(l.text) + 1
+		o.heldBytes = following
 		o.log.output(l)
 		if l.command != nil && l.command.changesState() && !o.finished {
 			o.commands = append(o.commands, *l.command)

@@ -29,6 +29,23 @@ func TestMaskIsNeverLost(t *testing.T) {
 	}
 }
 
+// The engine can deliver a container's value before its mask.
+func TestFullBufferKeepsItsNewestLines(t *testing.T) {
+	var text strings.Builder
+	out := newOutput(newJobLog(&text))
+	out.scheduled = true // no timer starts
+	noise := strings.Repeat("noise\n", maxHeld/3)
+	fmt.Fprintln(&out.stderr, noise+secret)
+	if waiting := len(noise) - text.Len(); waiting > maxHeld {
+		t.Errorf("%d bytes are waiting", waiting)
+	}
+	fmt.Fprintln(&out.stdout, "::add-mask::"+secret)
+	out.finish()
+	if got := text.String(); got != noise+"***\n" {
+		t.Errorf("the log has %d bytes, and ends with %q", len(got), got[max(len(got)-50, 0):])
+	}
+}
+
 func TestLinesOfAStream(t *testing.T) {
 	long := strings.Repeat("x", maxLine-lineOverlap)
 	rest := strings.Repeat("x", lineOverlap-4)
