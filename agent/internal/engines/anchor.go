@@ -20,6 +20,12 @@ func (k *keeper) networkPath() string {
 	return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), k.net.file.Fd())
 }
 
+// disableTimeWait makes the calling thread's network free a port when its connections close. The network outlives a job, so
+// for a minute, the next job's server could not otherwise listen on the same port without SO_REUSEADDR.
+func disableTimeWait() error {
+	return os.WriteFile("/proc/sys/net/ipv4/tcp_max_tw_buckets", []byte("0"), 0o600)
+}
+
 // Anchor starts a container of the host's engine in the network of an exclusive attempt's engine, and returns
 // its ID. Detach removes it. The ID is empty if the keeper is of an older version, or the host's engine
 // cannot do that. The keeper then forwards the attempt's published ports.
@@ -37,6 +43,10 @@ func (m *Manager) Anchor(ctx context.Context, key Key, id ci.AttemptID) (string,
 		return "", fmt.Errorf("cannot open the network of the private Docker engine: %w", err)
 	}
 	defer namespace.Close()
+	err = netns{file: namespace}.do(disableTimeWait)
+	if err != nil {
+		return "", fmt.Errorf("cannot configure the network of the private Docker engine: %w", err)
+	}
 	name := anchorName(p)
 	hosts := []string{name + ":" + engineAddr, jobendpoint.Host + ":" + localhost.String()}
 	container, pid, err := m.cfg.Uplinks.StartAnchor(ctx, name, s.Network, uplinkAddr, hosts)

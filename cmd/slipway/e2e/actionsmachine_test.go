@@ -77,6 +77,12 @@ func actionsNetwork(t *testing.T, f *actionsFleet) {
           done
           wget -O- `+ci.RegistryHost+`/v2/ 2>&1 | grep 401
           refused ip link set eth0 mtu 1300
+  later:
+    needs: job
+    runs-on: ubuntu-latest
+    steps:
+      - name: No socket of an earlier job occupies a port
+        run: netstat -tan >sockets; ! grep -E ':808[123] ' sockets
 `), "--tenant", "shop")
 	f.awaitSignalPoint(r.ID, "job-one")
 	f.awaitSignalPoint(r.ID, "job-two")
