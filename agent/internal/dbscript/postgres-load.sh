@@ -24,14 +24,25 @@ sed -n "s/^CREATE TABLESPACE .* LOCATION '\(.*\)';\$/\1/p" /tmp/head.sql |
 	while IFS= read -r directory; do create_tablespace_directory "$directory"; done
 start_restored "$@" "$trust"
 
+# From version 16, a role's grantor needs its ADMIN option. Like pg_upgrade, drop the grantors of an older server, which writes no INHERIT.
+grantors=
+if [ "$(cat "$PGDATA/PG_VERSION")" -ge 16 ]; then
+	grantors='/ INHERIT [A-Z]/!s/^\(GRANT .*\) GRANTED BY .*;$/\1;/'
+fi
+
 # The superuser already exists. The dump's empty search path breaks indexes on functions that call others without a schema.
+# A database's name must not be converted from that database's encoding. Event triggers must not see the dump's last statements.
 search_path="concat_ws(',', 'pg_catalog', nullif(reset_val, ''), 'public'), false) FROM pg_settings WHERE name = 'search_path'"
 : >/tmp/trailer
 {
-	LC_ALL=C sed -e '1,/^CREATE ROLE /{/^-- file /d;}' -e '/^DROP ROLE IF EXISTS postgres;$/d' -e '/^CREATE ROLE postgres;$/d' /tmp/head.sql
+	LC_ALL=C sed -e '1,/^CREATE ROLE /{/^-- file /d;}' -e '/^DROP ROLE IF EXISTS postgres;$/d' -e '/^CREATE ROLE postgres;$/d' -e "$grantors" /tmp/head.sql
 	LC_ALL=C sed -e '/^COPY .* FROM stdin;$/,/^\\\.$/b' -e '/^-- slipway-/w /tmp/trailer' \
+		-e "s/^-- Name: .*; Type: DATABASE; Schema: -; Owner: .*/SET client_encoding = 'SQL_ASCII';/" \
 		-e "s/^\(SELECT pg_catalog.set_config('search_path', \)'', false);\$/\1$search_path;/" || : >/tmp/incomplete
-} | sql >/dev/null
+} | (
+	PGOPTIONS="$PGOPTIONS -c session_replication_role=replica"
+	sql >/dev/null
+)
 [ ! -e /tmp/incomplete ]
 
 inventory >/tmp/found

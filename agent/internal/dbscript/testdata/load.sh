@@ -13,6 +13,7 @@ ALTER DATABASE postgres SET search_path = util, public;
 CREATE FUNCTION tidy(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower($1)';
 CREATE FUNCTION search_key(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT tidy($1)';
 SELECT 'CREATE INDEX ON customers (search_key(name))' WHERE current_setting('server_version_num')::int < 170000 \gexec
+CREATE MATERIALIZED VIEW names AS TABLE customers;
 CREATE FUNCTION frozen() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no DDL'; END $$;
 CREATE EVENT TRIGGER frozen ON ddl_command_start EXECUTE FUNCTION frozen();
 END
