@@ -66,7 +66,11 @@ func (t *transfer) killDump(ctx context.Context, variable string) {
 func (t *transfer) dump(ctx context.Context, w io.Writer) error {
 	e := t.m.engine
 	variable := "SLIPWAY_DUMP=" + rand.Text()
-	p, err := e.exec(ctx, t.job.Assignment.ID, container.ExecOptions{Cmd: t.job.Method.Dump, Env: []string{variable}})
+	command := t.job.Method.Dump
+	if t.job.Method.Format == service.FormatDump {
+		command = dbscript.WithPipefail(command)
+	}
+	p, err := e.exec(ctx, t.job.Assignment.ID, container.ExecOptions{Cmd: command, Env: []string{variable}})
 	if err != nil {
 		return fmt.Errorf("cannot start the dump command: %w", err)
 	}

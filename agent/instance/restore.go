@@ -72,7 +72,7 @@ func (t *transfer) fill(ctx context.Context) error {
 	case method.Format == string(service.Redis):
 		command, err = t.serverSidecar(ctx, dbscript.RedisLoad)
 	case len(method.Restore) > 0:
-		command, err = t.restoreSidecar(ctx, method.Restore, method.AppendImageCommand)
+		command, err = t.restoreSidecar(ctx, dbscript.WithPipefail(method.Restore), method.AppendImageCommand)
 	case t.job.Revision > 0:
 		return t.withVolumeTool(ctx, func(tool *volumesync.Client) error { return t.download(ctx, tool, t.job.Stored) })
 	}

@@ -53,6 +53,15 @@ func (s Script) Command(args ...string) []string {
 	return append([]string{"/bin/sh", "-ec", string(s), "sh"}, args...)
 }
 
+// WithPipefail returns a volume's own dump or restore command such that each part of a pipeline can fail it.
+func WithPipefail(command []string) []string {
+	isLine := len(command) == 3 && command[0] == "/bin/sh" && command[1] == "-ec"
+	if !isLine || !strings.Contains(command[2], "|") {
+		return command
+	}
+	return load("pipefail.sh").Command(command[2])
+}
+
 // Warnings returns the warnings in a script's output.
 func Warnings(output string) (warnings []string) {
 	for line := range strings.Lines(output) {
