@@ -125,7 +125,7 @@ var previewCases = []struct {
 	{
 		name:   "removing a volume",
 		change: `"remove_volume":{"environment":"beta","service":"shop-api","name":"data","confirm":"beta/shop-api/data"}`,
-		want:   []string{"ends volume beta/shop-api/data"},
+		want:   []string{"ends volume beta/shop-api/data...has no backup"},
 	},
 	{
 		name: "removing a certificate", change: `"remove_certificate":{"tenant":"default","environment":"test","name":"api.example.com"}`,

@@ -34,13 +34,25 @@ func (d *diff) hosts() {
 		switch {
 		case old.Deleting:
 		case volume == nil || volume.Deleting:
-			d.add(old.Tenant, state.EffectEnds, "volume", name, "its data is permanently deleted")
+			d.add(old.Tenant, state.EffectEnds, "volume", name, "its data is permanently deleted%s", d.unsaved(old))
 		case old.Current() && !volume.Current():
 			d.add(old.Tenant, state.EffectEnds, "volume", name, "it becomes a retained copy, and its service starts with an empty volume")
 		case removed(old.Agent):
 			d.add(old.Tenant, state.EffectBreaks, "volume", name, "its data stays on the removed host")
 		}
 	}
+}
+
+// unsaved says which writes to a volume are in no backup. Even a continuous one lacks the last seconds before its server has stopped.
+func (d *diff) unsaved(volume *service.Volume) string {
+	if !volume.Current() || volume.Key.Sandbox != "" {
+		return ""
+	}
+	backup, until := state.DataOf(d.before).Latest(volume.Tenant, service.VolumeRef{Key: volume.Key, Name: volume.Name})
+	if backup == nil {
+		return ", and has no backup"
+	}
+	return "; writes after " + until.UTC().Format("2006-01-02 15:04:05") + " UTC are in no backup until you run `slipway volume backup`"
 }
 
 func (d *diff) environments() {

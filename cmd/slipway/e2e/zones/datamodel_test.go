@@ -309,7 +309,9 @@ func (m *dataModel) rollBack() {
 
 func (m *dataModel) removeService() {
 	m.do(m.t, "", "service", "rm", "beta", "--service", "web", "--yes", "--wait")
-	until(m.t, "the database is removed", func() bool { return m.command("service", "show", "beta", "--service", "web--db") != nil })
+	if m.command("service", "show", "beta", "--service", "web--db") == nil {
+		m.t.Fatal("`service rm --wait` has returned before the database was removed")
+	}
 }
 
 // redeploy always asks for version 18, which can be an upgrade of a volume that nothing mounts.

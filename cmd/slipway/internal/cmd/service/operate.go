@@ -190,8 +190,7 @@ func remove(ctx context.Context, env *cli.Env, t target, environment string, wai
 	}
 	verb := "removing"
 	if wait {
-		redeployed := func(now *pb.Service) bool { return now.GetState() != "removing" }
-		if _, err := await(ctx, env, hosting, s, redeployed); err != nil && ci.KindOf(err) != ci.NotFound {
+		if err := awaitRemoval(ctx, env, hosting, s, res.GetVolumes()); err != nil {
 			return err
 		}
 		verb = "removed"
@@ -206,4 +205,25 @@ func remove(ctx context.Context, env *cli.Env, t target, environment string, wai
 		}
 		return nil
 	})
+}
+
+// awaitRemoval waits until a service and the databases that use its volumes have stopped, or it is deployed again.
+func awaitRemoval(ctx context.Context, env *cli.Env, hosting slipwayv1connect.HostingServiceClient, s *pb.Service, volumes []*pb.Volume) error {
+	redeployed := func(now *pb.Service) bool { return now.GetState() != "removing" }
+	_, err := await(ctx, env, hosting, s, redeployed)
+	if ci.KindOf(err) != ci.NotFound {
+		return err
+	}
+	// A database's removal starts later, so its own state does not show a new deployment.
+	ownerExists := func(*pb.Service) bool {
+		_, err := hosting.GetService(ctx, &pb.GetServiceRequest{Environment: s.GetEnvironment(), Service: s.GetName()})
+		return err == nil
+	}
+	for _, v := range volumes {
+		_, err := await(ctx, env, hosting, &pb.Service{Environment: s.GetEnvironment(), Name: v.GetService()}, ownerExists)
+		if ci.KindOf(err) != ci.NotFound {
+			return err
+		}
+	}
+	return nil
 }
