@@ -102,7 +102,7 @@ type Node struct {
 	levelRetry atomic.Pointer[time.Time]
 	// preferredRetry is the same for commands that prefer a higher level.
 	preferredRetry atomic.Pointer[time.Time]
-	older      atomic.Bool // of tests: the others take this program for one of level 0
+	older          atomic.Bool // of tests: the others take this program for one of level 0
 
 	entries, commands, largest atomic.Uint64
 	abandoned                  atomic.Bool

@@ -164,7 +164,9 @@ func TestOperationEvents(t *testing.T) {
 			"egress.changed beta: cluster policy net v1 allows 10.40.0.0/16, and cuts the egress rule 10.20.0.7:5432",
 		},
 		{
-			"the policy is removed", []Op{egressPolicy("10.20.0.0/16")}, &RemovePolicy{Policy: "net"},
+			"the policy is removed",
+			[]Op{egressPolicy("10.20.0.0/16")},
+			&RemovePolicy{Policy: "net"},
 			"egress.changed beta: no policy cuts the external peer pay any more",
 		},
 		{

@@ -109,7 +109,7 @@ const importBase = "docker image inspect base >/dev/null 2>&1 || " +
 	"tar -C / -c --no-recursion usr etc --recursion bin sbin usr/bin usr/sbin etc/passwd etc/group | docker import - base"
 
 // awaitSignal is a script that waits for fleet.signal. The agent may hold back the end of the last line for masking.
-const awaitSignal = `echo "waiting in $SLIPWAY_WORKSPACE${PWD#${RUNNER_TEMP%/_temp}}"; echo .; until [ -e go ]; do sleep 0.1; done`
+const awaitSignal = `echo "waiting in $SLIPWAY_WORKSPACE${PWD#$(dirname $RUNNER_TEMP)}"; echo .; until [ -e go ]; do sleep 0.1; done`
 
 // shopBase is BusyBox in the cluster's registry.
 const shopBase = ci.RegistryHost + "/shop/base:1"
