@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -257,7 +258,7 @@ func testJobs(a processApp) {
 		body, _ := io.ReadAll(r.Body)
 		mu.Lock()
 		defer mu.Unlock()
-		received += string(body)
+		received += string(body) + "\n"
 	}))
 	defer receiver.Close()
 	a.deploy(0, `deploy: { replicas: 0, secrets: [db-password] }
@@ -285,12 +286,15 @@ jobs:
 	a.awaitReplicas()
 	a.expect(0, "job logs beta silent")
 	a.expect(0, "job ls beta", "manual", "canceled by")
-	poll(a, "both failures are notified", func() bool {
+	notified := func(event, job string) bool {
+		return regexp.MustCompile(`"type":"` + event + `".*"subject":"` + job + `"`).MatchString(received)
+	}
+	poll(a, "both failures and the cancellation are notified", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
-		return strings.Contains(received, `"subject":"broken"`) && strings.Contains(received, `"subject":"hangs"`)
+		return notified("job.failed", "broken") && notified("job.failed", "hangs") && notified("job.canceled", "endless")
 	})
-	if strings.Contains(received, "p@ss") || strings.Contains(received, "endless") {
+	if strings.Contains(received, "p@ss") || notified("job.failed", "endless") {
 		a.Errorf("notifications: %s", received)
 	}
 }
