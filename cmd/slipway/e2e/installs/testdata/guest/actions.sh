@@ -1,4 +1,4 @@
-# A GitHub Actions job runs a JavaScript action and a container.
+# A GitHub Actions job runs a JavaScript action and a container, and shares its engine's network.
 source "$(dirname "$0")/lib.sh"
 
 admin actions runner set 'ubuntu-*' --image slipway-test/actions:latest
@@ -17,6 +17,7 @@ jobs:
       - uses: ./multiply
       - run: $import_box
       - run: docker run --rm -v "\$PWD:/work" box cat /work/product
+      - run: test "\$(docker run --rm --network host box busybox readlink /proc/self/ns/net)" = "\$(readlink /proc/self/ns/net)"
 END
 git add .
 git commit -q -m 'Add a workflow'
