@@ -121,14 +121,14 @@ cross-check:
 	@GOFLAGS="$$GOFLAGS '-gcflags=all=-N -l -dwarf=false'" $(FIRST_RUN) $(MAKE) cross
 
 .PHONY: docs
-docs: ## generate the command and configuration references, and the example settings in deploy
-	$(GOTEST) -count=1 -run '^Test(Config)?ReferenceIsCurrent$$' ./cmd/slipway -update-reference
+docs: ## generate the command and configuration references, the example settings in deploy and the tables of architecture.md
+	$(GOTEST) -count=1 -run '^Test((Config)?ReferenceIsCurrent|Layers)$$' ./cmd/slipway -update-reference
 
 .PHONY: proto
-proto: $(TOOLS)/buf $(TOOLS)/protoc-gens ## generate Go from proto and internal/proto, the OpenAPI document and the API reference
+proto: $(TOOLS)/buf $(TOOLS)/protoc-gens ## generate Go from the .proto files, the OpenAPI document and the API reference
 	cd proto && PATH="$(TOOLS):$$PATH" buf lint && PATH="$(TOOLS):$$PATH" buf generate
-	cd internal/proto && PATH="$(TOOLS):$$PATH" buf lint && PATH="$(TOOLS):$$PATH" buf generate
-	$(TOOLS)/buf build proto --as-file-descriptor-set -o - | go run ./cmd/slipway/internal/apidoc coordinator/api/openapi.json docs/reference/api-methods.md
+	cd internal && PATH="$(TOOLS):$$PATH" buf lint && PATH="$(TOOLS):$$PATH" buf generate
+	$(TOOLS)/buf build proto --as-file-descriptor-set -o - | go run ./cmd/slipway/internal/base/apidoc coordinator/api/openapi.json docs/reference/api-methods.md
 
 .PHONY: proto-check
 proto-check: $(TOOLS)/buf $(TOOLS)/protoc-gens ## fail when generated code is not fresh
@@ -174,7 +174,7 @@ E2ERUN  = SLIPWAY_BIN=$(CURDIR)/bin/slipway SLIPWAY_FAILPOINT_BIN=$(CURDIR)/bin/
 
 .PHONY: bin/testrun
 bin/testrun: $(EMBED)
-	@go build -ldflags=-s -o $@ ./cmd/slipway/internal/testrun
+	@go build -ldflags=-s -o $@ ./cmd/slipway/internal/base/testrun
 
 .PHONY: test
 test: bin/testrun ## the unit tests; they need no Docker (RUN=REGEX PKG=./DIR/... SEED=N V=1)
@@ -205,7 +205,7 @@ costs: bin/testrun ## update .ci/costs from the latest test results
 	@bin/testrun -refresh-costs
 
 # The tests have no network, so these targets download and build everything first.
-# A ranked run makes only those that its checks need; see catalog.go in cmd/slipway/internal/testrun.
+# A ranked run makes only those that its checks need; see catalog.go in cmd/slipway/internal/base/testrun.
 .PHONY: e2e-setup test-images e2e-tools e2e-binaries release-binary packager guest-disk
 e2e-setup: bin/testrun test-images e2e-tools e2e-binaries packager
 

@@ -24,14 +24,14 @@ import (
 	"github.com/slipway-ci/slipway/agent/gateway"
 	"github.com/slipway-ci/slipway/agent/host"
 	"github.com/slipway-ci/slipway/agent/instance"
-	"github.com/slipway-ci/slipway/agent/internal/registry"
+	"github.com/slipway-ci/slipway/agent/internal/builds/registryproxy"
 	"github.com/slipway-ci/slipway/agent/logship"
 	"github.com/slipway-ci/slipway/agent/notice"
 	"github.com/slipway-ci/slipway/agent/proxy"
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/agent/supervisor"
 	"github.com/slipway-ci/slipway/agent/upgrade"
-	"github.com/slipway-ci/slipway/internal/addressbook"
+	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/failpoint"
 	"github.com/slipway-ci/slipway/shared/gossip"
@@ -163,9 +163,9 @@ type agent struct {
 	link      *gateway.Links
 	wall      *firewall // nil where no containers run, or not in this host's network
 
-	registry *registry.Endpoint // nil if the engine cannot reach it
-	engines  *privateEngines    // nil without a Docker engine
-	wired    atomic.Bool        // wire has returned
+	registry *registryproxy.Endpoint // nil if the engine cannot reach it
+	engines  *privateEngines         // nil without a Docker engine
+	wired    atomic.Bool             // wire has returned
 
 	proxy     *proxy.Client
 	instances *instance.Manager

@@ -12,7 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/runtime/docker"
 	"github.com/slipway-ci/slipway/agent/supervisor"
-	"github.com/slipway-ci/slipway/internal/buildjob"
+	"github.com/slipway-ci/slipway/internal/builds/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

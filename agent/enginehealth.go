@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/slipway-ci/slipway/agent/internal/engines"
+	"github.com/slipway-ci/slipway/agent/internal/builds/engines"
 	"github.com/slipway-ci/slipway/agent/runtime/docker"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"

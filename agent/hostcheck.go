@@ -5,11 +5,11 @@ import (
 	"path/filepath"
 
 	"github.com/slipway-ci/slipway/agent/checkout"
-	"github.com/slipway-ci/slipway/agent/internal/health"
+	"github.com/slipway-ci/slipway/agent/internal/fleet/hostprobe"
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/agent/supervisor"
-	"github.com/slipway-ci/slipway/internal/hostfault"
+	"github.com/slipway-ci/slipway/internal/fleet/hostfault"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
@@ -25,7 +25,7 @@ func (a *agent) checkHost(ctx context.Context, order session.Order) error {
 		probes = append(probes, a.stepProbes(rejected, reason)...)
 	}
 	if involvesBucket(rejected, reason) {
-		probes = append(probes, health.Probe{Subject: "the bucket", Run: func(ctx context.Context) error {
+		probes = append(probes, hostprobe.Probe{Subject: "the bucket", Run: func(ctx context.Context) error {
 			return a.checkBucket(ctx, rejected)
 		}})
 	}
@@ -37,12 +37,12 @@ func (a *agent) checkHost(ctx context.Context, order session.Order) error {
 	return nil
 }
 
-func (a *agent) directoryProbes() []health.Probe {
-	probe := func(subject string, dirs ...string) health.Probe {
-		return health.Probe{Subject: subject, Run: func(context.Context) error { return checkDirectories(dirs) }}
+func (a *agent) directoryProbes() []hostprobe.Probe {
+	probe := func(subject string, dirs ...string) hostprobe.Probe {
+		return hostprobe.Probe{Subject: subject, Run: func(context.Context) error { return checkDirectories(dirs) }}
 	}
 	in := func(name string) string { return filepath.Join(a.cfg.Dir, name) }
-	return []health.Probe{
+	return []hostprobe.Probe{
 		probe("the data directory", a.cfg.Dir, in("journal"), in("attempts"), in("process"), in("mirrors")),
 		probe("the workspace directory", in("work")),
 		probe("the cache directory", in("cache")),
@@ -52,7 +52,7 @@ func (a *agent) directoryProbes() []health.Probe {
 
 func checkDirectories(dirs []string) error {
 	for _, dir := range dirs {
-		err := health.Directory(dir)
+		err := hostprobe.Directory(dir)
 		if err != nil {
 			return err
 		}
@@ -61,13 +61,13 @@ func checkDirectories(dirs []string) error {
 }
 
 // engineProbes tests the engine if the agent offers it, or if the rejected step needed it.
-func (a *agent) engineProbes(rejected *supervisor.Assignment) []health.Probe {
+func (a *agent) engineProbes(rejected *supervisor.Assignment) []hostprobe.Probe {
 	r := a.runtimes
 	needed := rejected != nil && rejected.NeedsEngine() && a.cfg.has(ci.ExecutorDocker)
 	if !needed && !r.offersContainers(a.cfg.Executors) {
 		return nil
 	}
-	return []health.Probe{{Subject: "the Docker engine", Run: func(ctx context.Context) error {
+	return []hostprobe.Probe{{Subject: "the Docker engine", Run: func(ctx context.Context) error {
 		if r.engine == nil {
 			return r.missing
 		}
@@ -75,14 +75,14 @@ func (a *agent) engineProbes(rejected *supervisor.Assignment) []health.Probe {
 	}}}
 }
 
-func (a *agent) stepProbes(rejected *supervisor.Assignment, reason ci.Reason) []health.Probe {
+func (a *agent) stepProbes(rejected *supervisor.Assignment, reason ci.Reason) []hostprobe.Probe {
 	switch reason {
 	case ci.ReasonCheckout:
 		return a.checkoutProbes(rejected)
 	case ci.ReasonImagePull:
 		return a.registryProbes(rejected)
 	case ci.ReasonCache:
-		return []health.Probe{{Subject: "the step's caches", Run: func(context.Context) error {
+		return []hostprobe.Probe{{Subject: "the step's caches", Run: func(context.Context) error {
 			return a.caches.Check(cacheRequest(rejected, rejected.Step.Caches))
 		}}}
 	default:
@@ -90,12 +90,12 @@ func (a *agent) stepProbes(rejected *supervisor.Assignment, reason ci.Reason) []
 	}
 }
 
-func (a *agent) checkoutProbes(rejected *supervisor.Assignment) []health.Probe {
+func (a *agent) checkoutProbes(rejected *supervisor.Assignment) []hostprobe.Probe {
 	req := checkout.Request{
 		Tenant: rejected.Tenant, Workflow: rejected.Workflow, Step: rejected.Step.ID, Source: rejected.Source,
 		Access: &checkout.Access{Restricted: rejected.Restricted},
 	}
-	probes := []health.Probe{{Subject: "the step's workspace and mirror", Run: func(context.Context) error {
+	probes := []hostprobe.Probe{{Subject: "the step's workspace and mirror", Run: func(context.Context) error {
 		return checkDirectories(a.work.Directories(req))
 	}}}
 	fetches := rejected.Source.Repo != "" && rejected.Source.Archive == "" && !rejected.Step.Checkout.Disabled
@@ -103,14 +103,14 @@ func (a *agent) checkoutProbes(rejected *supervisor.Assignment) []health.Probe {
 		return probes
 	}
 	repo, _ := ci.SplitRepoLogin(rejected.Source.Repo)
-	return append(probes, health.Probe{Subject: "the repository " + repo, Run: func(ctx context.Context) error {
+	return append(probes, hostprobe.Probe{Subject: "the repository " + repo, Run: func(ctx context.Context) error {
 		return unlessAnswered(a.work.Reach(ctx, req))
 	}})
 }
 
-func (a *agent) registryProbes(rejected *supervisor.Assignment) []health.Probe {
+func (a *agent) registryProbes(rejected *supervisor.Assignment) []hostprobe.Probe {
 	engine := a.runtimes.engine
-	var probes []health.Probe
+	var probes []hostprobe.Probe
 	add := func(image string, pull ci.PullPolicy) {
 		if engine == nil || image == "" {
 			return
@@ -119,7 +119,7 @@ func (a *agent) registryProbes(rejected *supervisor.Assignment) []health.Probe {
 			Tenant: rejected.Tenant, Image: image, Pull: pull, Restricted: rejected.Restricted, Fork: rejected.Fork,
 			Registry: a.attemptRegistry(rejected.Attempt),
 		}
-		probes = append(probes, health.Probe{Subject: "the registry of " + image, Run: func(ctx context.Context) error {
+		probes = append(probes, hostprobe.Probe{Subject: "the registry of " + image, Run: func(ctx context.Context) error {
 			return unlessAnswered(engine.ReachRegistry(ctx, spec))
 		}})
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/host"
-	"github.com/slipway-ci/slipway/agent/internal/health"
+	"github.com/slipway-ci/slipway/agent/internal/fleet/hostprobe"
 	"github.com/slipway-ci/slipway/agent/supervisor"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -19,9 +19,9 @@ const faultInterval = time.Second
 // hostHealth is what the agent finds out about its own host. It never depends on the bucket, a
 // forge or a registry: only a coordinator can tell their outage from a fault of the host.
 type hostHealth struct {
-	checker health.Checker
-	disk    *health.DiskWatch
-	command *health.Command
+	checker hostprobe.Checker
+	disk    *hostprobe.DiskWatch
+	command *hostprobe.Command
 }
 
 // newHostHealth precedes the supervisor, which exists by the time anything changes.
@@ -29,8 +29,8 @@ func (a *agent) newHostHealth() *hostHealth {
 	cfg := a.cfg
 	changed := func() { a.sup.Nudge() }
 	return &hostHealth{
-		disk: health.NewDiskWatch(cfg.Dir, func() float64 { return host.DiskFree(cfg.Dir) }, changed, cfg.Log),
-		command: health.NewCommand(health.CommandConfig{
+		disk: hostprobe.NewDiskWatch(cfg.Dir, func() float64 { return host.DiskFree(cfg.Dir) }, changed, cfg.Log),
+		command: hostprobe.NewCommand(hostprobe.CommandConfig{
 			Script: cfg.HealthCommand, Interval: cfg.HealthInterval, Timeout: cfg.HealthTimeout,
 			Env: append(os.Environ(), host.Mark(a.id())), Changed: changed, Log: cfg.Log,
 		}),
@@ -53,7 +53,7 @@ func (h *hostHealth) refuses() string {
 	}
 }
 
-func unhealthy(cause error) string { return ci.UnhealthyPrefix + health.Line(cause.Error()) }
+func unhealthy(cause error) string { return ci.UnhealthyPrefix + hostprobe.Line(cause.Error()) }
 
 // Admit implements supervisor.Health. An attempt can be assigned before the first heartbeat
 // has reported the health command, so it waits for the command's first result.

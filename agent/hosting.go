@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/instance"
-	"github.com/slipway-ci/slipway/agent/internal/logexport"
+	"github.com/slipway-ci/slipway/agent/internal/hosting/logexport"
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/session"
-	"github.com/slipway-ci/slipway/internal/otlp"
-	"github.com/slipway-ci/slipway/internal/pauseguard"
-	"github.com/slipway-ci/slipway/internal/retry"
+	"github.com/slipway-ci/slipway/internal/base/retry"
+	"github.com/slipway-ci/slipway/internal/data/pauseguard"
+	"github.com/slipway-ci/slipway/internal/runs/otlp"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )

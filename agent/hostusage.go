@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/session"
-	"github.com/slipway-ci/slipway/internal/hostusage"
+	"github.com/slipway-ci/slipway/internal/fleet/hostusage"
 )
 
 // cpuSample is the time over which CPU use is measured.

@@ -3,7 +3,7 @@ package agent
 import (
 	"testing"
 
-	"github.com/slipway-ci/slipway/internal/hostusage"
+	"github.com/slipway-ci/slipway/internal/fleet/hostusage"
 )
 
 func TestUsageOf(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/session"
-	"github.com/slipway-ci/slipway/internal/imagequery"
+	"github.com/slipway-ci/slipway/internal/runs/imagequery"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

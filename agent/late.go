@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/slipway-ci/slipway/agent/internal/health"
+	"github.com/slipway-ci/slipway/agent/internal/fleet/hostprobe"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
@@ -95,6 +95,6 @@ func (r *runtimes) declare(a *ci.Agent) {
 		cause = r.watch.cause()
 	}
 	if cause != nil && !slices.Contains(a.Executors, ci.ExecutorDocker) {
-		a.Tags[ci.TagDockerEngine] = health.Line(cause.Error())
+		a.Tags[ci.TagDockerEngine] = hostprobe.Line(cause.Error())
 	}
 }

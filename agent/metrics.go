@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/internal/metricstore"
+	"github.com/slipway-ci/slipway/agent/internal/hosting/metricstore"
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/internal/telemetry"
 	"github.com/slipway-ci/slipway/shared/ci"

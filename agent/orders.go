@@ -6,9 +6,9 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/disk"
 	"github.com/slipway-ci/slipway/agent/session"
-	"github.com/slipway-ci/slipway/internal/caches"
-	"github.com/slipway-ci/slipway/internal/hostusage"
-	"github.com/slipway-ci/slipway/internal/imagequery"
+	"github.com/slipway-ci/slipway/internal/fleet/hostusage"
+	"github.com/slipway-ci/slipway/internal/runs/caches"
+	"github.com/slipway-ci/slipway/internal/runs/imagequery"
 	"github.com/slipway-ci/slipway/internal/telemetry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"

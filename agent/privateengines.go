@@ -11,7 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/disk"
 	"github.com/slipway-ci/slipway/agent/gateway"
 	"github.com/slipway-ci/slipway/agent/gateway/dockerproxy"
-	"github.com/slipway-ci/slipway/agent/internal/engines"
+	"github.com/slipway-ci/slipway/agent/internal/builds/engines"
 	"github.com/slipway-ci/slipway/agent/runtime/docker"
 	"github.com/slipway-ci/slipway/agent/stepinit"
 	"github.com/slipway-ci/slipway/agent/supervisor"

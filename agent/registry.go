@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/internal/registry"
+	"github.com/slipway-ci/slipway/agent/internal/builds/registryproxy"
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/agent/supervisor"
@@ -27,7 +27,7 @@ func (a *agent) openRegistry(ctx context.Context) (stop func(), err error) {
 	if a.cannotHost() != nil {
 		return func() {}, nil
 	}
-	endpoint, err := registry.Open(registry.Config{
+	endpoint, err := registryproxy.Open(registryproxy.Config{
 		File: filepath.Join(a.cfg.Dir, "registry.json"), JobDir: a.jobEndpointDir(), Log: a.cfg.Log,
 		TLS:          func() *tls.Config { return a.cfg.Identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP) },
 		Coordinators: a.coordinatorAddrs,

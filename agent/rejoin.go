@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/session"
-	"github.com/slipway-ci/slipway/internal/retry"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/join"
 )

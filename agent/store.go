@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/retry"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/join"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )

@@ -6,8 +6,8 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/forge/drivers"
-	"github.com/slipway-ci/slipway/coordinator/internal/actionsource"
-	"github.com/slipway-ci/slipway/coordinator/internal/jobtoken"
+	"github.com/slipway-ci/slipway/coordinator/internal/actions/actionsource"
+	"github.com/slipway-ci/slipway/coordinator/internal/actions/jobtoken"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/internal/actions"
 	"github.com/slipway-ci/slipway/shared/ci"

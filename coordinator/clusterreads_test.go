@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 
-	"github.com/slipway-ci/slipway/internal/rpc"
+	"github.com/slipway-ci/slipway/internal/cluster/rpc"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

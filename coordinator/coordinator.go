@@ -24,14 +24,14 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/engine"
 	"github.com/slipway-ci/slipway/coordinator/events"
 	"github.com/slipway-ci/slipway/coordinator/install"
-	"github.com/slipway-ci/slipway/coordinator/internal/awsaccess"
+	"github.com/slipway-ci/slipway/coordinator/internal/actions/jobrouter"
+	"github.com/slipway-ci/slipway/coordinator/internal/actions/jobstorage"
+	"github.com/slipway-ci/slipway/coordinator/internal/aws/awsaccess"
 	"github.com/slipway-ci/slipway/coordinator/internal/awscheck"
-	"github.com/slipway-ci/slipway/coordinator/internal/jobs"
-	"github.com/slipway-ci/slipway/coordinator/internal/jobstorage"
-	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/hosting/servicemetrics"
 	"github.com/slipway-ci/slipway/coordinator/internal/registry"
-	"github.com/slipway-ci/slipway/coordinator/internal/servicemetrics"
-	"github.com/slipway-ci/slipway/coordinator/internal/traces"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/traces"
 	"github.com/slipway-ci/slipway/coordinator/join"
 	"github.com/slipway-ci/slipway/coordinator/keys"
 	"github.com/slipway-ci/slipway/coordinator/login"
@@ -45,7 +45,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/coordinator/web"
-	"github.com/slipway-ci/slipway/internal/addressbook"
+	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/gossip"
 	"github.com/slipway-ci/slipway/shared/id"
@@ -93,7 +93,7 @@ type coordinator struct {
 	pipelines      *pipeline.Service
 	pipelineConfig pipeline.Config
 	images         *registry.Registry
-	jobs           *jobs.Mux
+	jobs           *jobrouter.Mux
 	api            *api.API
 	metricSet      *metric.Set
 

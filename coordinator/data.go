@@ -3,8 +3,8 @@ package coordinator
 import (
 	"context"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/backups"
-	"github.com/slipway-ci/slipway/coordinator/internal/databases"
+	"github.com/slipway-ci/slipway/coordinator/internal/data/backups"
+	"github.com/slipway-ci/slipway/coordinator/internal/data/databases"
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
 

@@ -19,8 +19,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/slipway-ci/slipway/internal/caches"
-	"github.com/slipway-ci/slipway/internal/hostusage"
+	"github.com/slipway-ci/slipway/internal/fleet/hostusage"
+	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"

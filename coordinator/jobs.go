@@ -2,14 +2,14 @@ package coordinator
 
 import (
 	"github.com/slipway-ci/slipway/coordinator/dispatch"
-	"github.com/slipway-ci/slipway/coordinator/internal/jobs"
-	"github.com/slipway-ci/slipway/coordinator/internal/jobstorage"
+	"github.com/slipway-ci/slipway/coordinator/internal/actions/jobrouter"
+	"github.com/slipway-ci/slipway/coordinator/internal/actions/jobstorage"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // wireJobs serves the job endpoint of GitHub Actions jobs. It needs the repositories.
 func (c *coordinator) wireJobs() {
-	c.jobs = jobs.New(jobs.Config{View: c.store.View, Ready: c.begun, CatchUp: c.node.CatchUp, Agent: c.dispatch.AgentOf, Log: c.cfg.Log})
+	c.jobs = jobrouter.New(jobrouter.Config{View: c.store.View, Ready: c.begun, CatchUp: c.node.CatchUp, Agent: c.dispatch.AgentOf, Log: c.cfg.Log})
 	c.jobs.HandleIDTokens(c.releaser.Issuer.IssueToJob)
 	c.jobStorage = jobstorage.New(jobstorage.Config{
 		Bucket: c.bucket, Root: c.root, View: c.store.View, CacheQuota: c.cfg.Retention.WithDefaults().MaxCacheBytes, Log: c.cfg.Log,

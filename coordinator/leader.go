@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/slipway-ci/slipway/coordinator/hosting"
-	"github.com/slipway-ci/slipway/coordinator/internal/health"
-	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
-	"github.com/slipway-ci/slipway/coordinator/internal/servicemetrics"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/hosting/servicehealth"
+	"github.com/slipway-ci/slipway/coordinator/internal/hosting/servicemetrics"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
@@ -40,7 +40,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("merge queue", c.repos.merges.Run)
 	g.Add("reports", c.repos.reporter.Run)
 	g.Add("notifications", c.notifier().Run)
-	g.Add("health", (&health.Monitor{Store: c.store, Proposer: c.node, Now: c.node.Now}).Run)
+	g.Add("health", (&servicehealth.Monitor{Store: c.store, Proposer: c.node, Now: c.node.Now}).Run)
 	g.Add("traces", c.traces.Run)
 	g.Add("archive", c.archive.Run)
 	g.Add("remote caches", c.archive.PruneCaches)

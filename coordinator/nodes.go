@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/install"
-	"github.com/slipway-ci/slipway/coordinator/internal/shardplan"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )

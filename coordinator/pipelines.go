@@ -3,7 +3,7 @@ package coordinator
 import (
 	"context"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/lineage"
+	"github.com/slipway-ci/slipway/coordinator/internal/builds/lineage"
 	"github.com/slipway-ci/slipway/coordinator/pipeline"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/childrun"
 	"github.com/slipway-ci/slipway/coordinator/forge/drivers"
-	"github.com/slipway-ci/slipway/coordinator/internal/actionsource"
+	"github.com/slipway-ci/slipway/coordinator/internal/actions/actionsource"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/logs"
 	"github.com/slipway-ci/slipway/coordinator/merge"

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
-	"github.com/slipway-ci/slipway/coordinator/internal/reuse"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/reuse"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -5,7 +5,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/slipway-ci/slipway/internal/lfs"
+	"github.com/slipway-ci/slipway/internal/forges/lfs"
 )
 
 // The filters of Git LFS, with fallbacks for an image that lacks it. There, a file that still

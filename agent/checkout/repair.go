@@ -16,7 +16,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/slipway-ci/slipway/internal/lazyregexp"
+	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
 	"github.com/slipway-ci/slipway/shared/atomicfile"
 )
 

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slipway-ci/slipway/internal/glob"
-	"github.com/slipway-ci/slipway/internal/sources"
+	"github.com/slipway-ci/slipway/internal/base/glob"
+	"github.com/slipway-ci/slipway/internal/delivery/sources"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

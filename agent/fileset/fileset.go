@@ -16,7 +16,7 @@ import (
 
 	"github.com/bmatcuk/doublestar/v4"
 
-	"github.com/slipway-ci/slipway/internal/glob"
+	"github.com/slipway-ci/slipway/internal/base/glob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

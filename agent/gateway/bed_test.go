@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/gateway/stepapi"
-	"github.com/slipway-ci/slipway/internal/testkit"
+	"github.com/slipway-ci/slipway/internal/base/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/needs"

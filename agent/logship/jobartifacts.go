@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/slipway-ci/slipway/internal/jobartifact"
+	"github.com/slipway-ci/slipway/internal/actions/jobartifact"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 )

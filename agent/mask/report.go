@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/slipway-ci/slipway/internal/reporttext"
+	"github.com/slipway-ci/slipway/internal/runs/reporttext"
 )
 
 var (

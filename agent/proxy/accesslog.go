@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/internal/metricstore"
+	"github.com/slipway-ci/slipway/agent/internal/hosting/metricstore"
 	"github.com/slipway-ci/slipway/internal/telemetry"
 	"github.com/slipway-ci/slipway/shared/service"
 )

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/proxy/table"
-	"github.com/slipway-ci/slipway/internal/testkit"
+	"github.com/slipway-ci/slipway/internal/base/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/internal/metricstore"
+	"github.com/slipway-ci/slipway/agent/internal/hosting/metricstore"
 	"github.com/slipway-ci/slipway/agent/proxy/table"
 	"github.com/slipway-ci/slipway/internal/telemetry"
 	"github.com/slipway-ci/slipway/shared/service"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/proxy/table"
-	"github.com/slipway-ci/slipway/internal/retry"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/service"
 )

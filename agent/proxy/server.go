@@ -18,7 +18,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/slipway-ci/slipway/agent/proxy/table"
-	"github.com/slipway-ci/slipway/internal/retry"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/connlimit"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )

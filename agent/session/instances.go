@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/retry"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 	"github.com/slipway-ci/slipway/shared/wire"

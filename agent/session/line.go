@@ -12,8 +12,8 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/slipway-ci/slipway/internal/detach"
-	"github.com/slipway-ci/slipway/internal/retry"
+	"github.com/slipway-ci/slipway/internal/base/detach"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/internal/actionsjob"
+	"github.com/slipway-ci/slipway/internal/actions/actionsjob"
 )
 
 // The runner of a GitHub Actions job on the host's engine creates portsSocket in portsTarget.

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/internal/actionsjob"
+	"github.com/slipway-ci/slipway/internal/actions/actionsjob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/internal/buildjob"
-	"github.com/slipway-ci/slipway/internal/jobendpoint"
+	"github.com/slipway-ci/slipway/internal/actions/jobendpoint"
+	"github.com/slipway-ci/slipway/internal/builds/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/mask"
 	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/internal/jobendpoint"
+	"github.com/slipway-ci/slipway/internal/actions/jobendpoint"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

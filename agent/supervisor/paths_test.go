@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/internal/buildjob"
+	"github.com/slipway-ci/slipway/internal/builds/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/objectstore"

@@ -5,7 +5,7 @@ import (
 	"regexp"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/internal/lazyregexp"
+	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 )

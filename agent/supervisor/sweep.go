@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/internal/retry"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

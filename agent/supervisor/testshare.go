@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/agent/fileset"
-	"github.com/slipway-ci/slipway/internal/shardcheck"
-	"github.com/slipway-ci/slipway/internal/testreport"
+	"github.com/slipway-ci/slipway/internal/runs/shardcheck"
+	"github.com/slipway-ci/slipway/internal/runs/testreport"
 	"github.com/slipway-ci/slipway/internal/testsplit"
 	"github.com/slipway-ci/slipway/shared/ci"
 )

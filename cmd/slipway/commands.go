@@ -3,56 +3,56 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/alias"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/actionsettings"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/agent"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/artifact"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/audit"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/badge"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/cache"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/certificate"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/cluster"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/contexts"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/deploy"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/environment"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/events"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/forge"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/image"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/invitation"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/login"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/logs"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/member"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/notification"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/open"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/ownership"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/policy"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pool"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/pr"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/promotion"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/provider"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/queue"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/release"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/repo"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/resource"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/results"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/run"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/runs"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/sandbox"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/search"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/secret"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/service"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/status"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/step"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/tenant"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/token"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/trace"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/up"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/user"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/variable"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/version"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/volume"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cmd/workflow"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/actions/actionscmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/aws/resourcecmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/alias"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/opencmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/versioncmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/builds/imagecmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/clustercmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/data/volumecmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/delivery/ownershipcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/delivery/policycmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/delivery/prcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/delivery/promotioncmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/delivery/sandboxcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/fleet/agentcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/fleet/poolcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/fleet/queuecmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/forges/forgecmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/forges/repocmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/hosting/deploycmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/hosting/envcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/hosting/releasecmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/hosting/servicecmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/identity/auditcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/identity/contextcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/identity/invitationcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/identity/logincmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/identity/membercmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/identity/providercmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/identity/secretcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/identity/tenantcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/identity/tokencmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/identity/tracecmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/identity/usercmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/network/certificatecmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/onboarding/upcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/artifactcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/badgecmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/cachecmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/eventscmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/logscmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/notificationcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/resultscmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/runcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/runscmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/searchcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/statuscmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/stepcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/workflow/varcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/workflow/workflowcmd"
 )
 
 // serverCommands are the commands that need Linux. On other systems they are placeholders,
@@ -67,7 +67,7 @@ type serverCommands struct {
 // newRoot builds the command tree, in the groups that --help shows.
 func newRoot(env *cli.Env) *cobra.Command {
 	server := newServerCommands(env)
-	agents, clusters := agent.Command(env), cluster.Command(env)
+	agents, clusters := agentcmd.Command(env), clustercmd.Command(env)
 	agents.AddCommand(server.agentJoin, server.agentRun)
 	clusters.AddCommand(server.clusterRecover)
 
@@ -76,77 +76,77 @@ func newRoot(env *cli.Env) *cobra.Command {
 		server.demo,
 		server.dev,
 		server.doctor,
-		workflow.InitCommand(env),
-		workflow.LintCommand(env),
-		workflow.AffectedCommand(env),
-		workflow.SchemaCommand(env),
-		up.Command(env),
-		status.Command(env),
-		open.Command(env),
+		workflowcmd.InitCommand(env),
+		workflowcmd.LintCommand(env),
+		workflowcmd.AffectedCommand(env),
+		workflowcmd.SchemaCommand(env),
+		upcmd.Command(env),
+		statuscmd.Command(env),
+		opencmd.Command(env),
 	)
 	addGroup(root, "runs", "Run workflows:",
-		results.AnnotationsCommand(env),
-		artifact.Command(env),
-		badge.Command(env),
-		cache.Command(env),
-		forge.Command(env),
-		logs.Command(env),
-		notification.Command(env),
-		pr.Command(env),
-		repo.Command(env),
-		run.Command(env),
-		runs.Command(env),
-		search.Command(env),
-		step.Command(env),
-		results.TestsCommand(env),
-		trace.Command(env),
+		resultscmd.AnnotationsCommand(env),
+		artifactcmd.Command(env),
+		badgecmd.Command(env),
+		cachecmd.Command(env),
+		forgecmd.Command(env),
+		logscmd.Command(env),
+		notificationcmd.Command(env),
+		prcmd.Command(env),
+		repocmd.Command(env),
+		runcmd.Command(env),
+		runscmd.Command(env),
+		searchcmd.Command(env),
+		stepcmd.Command(env),
+		resultscmd.TestsCommand(env),
+		tracecmd.Command(env),
 	)
 	addGroup(root, "hosting", "Host services:",
-		certificate.Command(env),
-		deploy.Command(env),
-		environment.Command(env),
-		image.Command(env),
-		promotion.PipelineCommand(env),
-		promotion.PromoteCommand(env),
-		promotion.Command(env),
-		release.Command(env),
-		resource.Command(env),
-		deploy.RollbackCommand(env),
-		sandbox.Command(env),
-		service.Command(env),
-		service.JobCommand(env),
-		volume.Command(env),
+		certificatecmd.Command(env),
+		deploycmd.Command(env),
+		envcmd.Command(env),
+		imagecmd.Command(env),
+		promotioncmd.PipelineCommand(env),
+		promotioncmd.PromoteCommand(env),
+		promotioncmd.Command(env),
+		releasecmd.Command(env),
+		resourcecmd.Command(env),
+		deploycmd.RollbackCommand(env),
+		sandboxcmd.Command(env),
+		servicecmd.Command(env),
+		servicecmd.JobCommand(env),
+		volumecmd.Command(env),
 	)
 	addGroup(root, "access", "Manage access:",
-		audit.Command(env),
-		contexts.Command(env),
-		contexts.WhoamiCommand(env),
-		invitation.Command(env),
-		login.Command(env),
-		login.LogoutCommand(env),
-		member.Command(env),
-		policy.Command(env),
-		provider.Command(env),
-		secret.Command(env),
-		secret.CredentialCommand(env),
-		tenant.Command(env),
-		token.Command(env),
-		user.Command(env),
-		variable.Command(env),
-		ownership.Command(env),
+		auditcmd.Command(env),
+		contextcmd.Command(env),
+		contextcmd.WhoamiCommand(env),
+		invitationcmd.Command(env),
+		logincmd.Command(env),
+		logincmd.LogoutCommand(env),
+		membercmd.Command(env),
+		policycmd.Command(env),
+		providercmd.Command(env),
+		secretcmd.Command(env),
+		secretcmd.CredentialCommand(env),
+		tenantcmd.Command(env),
+		tokencmd.Command(env),
+		usercmd.Command(env),
+		varcmd.Command(env),
+		ownershipcmd.Command(env),
 	)
 	addGroup(root, "fleet", "Operate the fleet:",
-		certificate.ACMECommand(env),
-		actionsettings.Command(env),
+		certificatecmd.ACMECommand(env),
+		actionscmd.Command(env),
 		agents,
 		clusters,
-		events.Command(env),
-		pool.Command(env),
-		queue.Command(env),
+		eventscmd.Command(env),
+		poolcmd.Command(env),
+		queuecmd.Command(env),
 		server.coordinator,
 		server.s3dev,
 	)
-	root.AddCommand(version.Command(env), server.gate, server.proxy)
+	root.AddCommand(versioncmd.Command(env), server.gate, server.proxy)
 	return alias.Add(root)
 }
 

@@ -2,15 +2,15 @@ package main
 
 import (
 	"github.com/slipway-ci/slipway/agent/stepinit"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/actionsrunner"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/builder"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cli"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/agentd"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/coordinatord"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/hostcheck"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/installer"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/demo"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/dev"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/actions/actionsrunner"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/builds/builder"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/coordinatord"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/installer"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/fleet/agentd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/fleet/doctorcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/onboarding/demo"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/onboarding/dev"
 )
 
 // maybeStepInit takes over when the agent has started this binary as the init of a step, a builder, a runner,
@@ -31,7 +31,7 @@ func newServerCommands(env *cli.Env) serverCommands {
 		dev:            dev.Command(env),
 		s3dev:          dev.S3Command(env),
 		demo:           demo.Command(env),
-		doctor:         hostcheck.Command(env),
+		doctor:         doctorcmd.Command(env),
 		coordinator:    coordinator,
 		clusterRecover: coordinatord.RecoverCommand(env),
 		agentJoin:      agentd.JoinCommand(env),

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/agentd"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/daemon/coordinatord"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/coordinatord"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/fleet/agentd"
 	"github.com/slipway-ci/slipway/cmd/slipway/settings"
 )
 

@@ -5,6 +5,8 @@ import (
 	"go/parser"
 	"go/token"
 	"testing"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/features"
 )
 
 // A rule that forbids nothing is worse than none: each kind of import that must
@@ -22,11 +24,15 @@ func TestLayerRulesBite(t *testing.T) {
 		{"coordinator", false, module + "agent", false},
 		{"shared/spec", false, module + "agent/runtime", false},
 		{"shared/spec", false, module + "shared/expr", true},
-		{"shared/spec", false, module + "internal/glob", true},
-		{"shared/spec", false, module + "internal/batch", false},
-		{"internal/batch", false, module + "shared/lifecycle", true},
-		{"internal/batch", true, module + "agent/mask", false},
-		{"internal/glob", false, module + "shared/ci", false},
+		{"shared/spec", false, module + "internal/base/glob", true},
+		{"shared/spec", false, module + "internal/cluster/batch", false},
+		{"internal/cluster/batch", false, module + "shared/lifecycle", true},
+		{"internal/cluster/batch", true, module + "agent/mask", false},
+		{"internal/base/glob", false, module + "shared/ci", false},
+		{"shared/spec", false, module + "internal/base/unlisted", true},
+		{"shared/spec", false, module + "internal/workflow/unlisted", false},
+		{"agent/internal/data/unlisted", false, module + "internal/data/volumesync", true},
+		{"agent/internal/runs/unlisted", false, module + "internal/data/volumesync", false},
 		{"shared/ci", false, module + "shared/id", false},
 		{"shared/ci", false, "github.com/oklog/ulid/v2", false},
 		{"shared/id", false, "github.com/oklog/ulid/v2", true},
@@ -75,11 +81,7 @@ func TestLayerRulesBite(t *testing.T) {
 		{"cmd/slipway/demo", false, module + "coordinator", true},
 		{"cmd/slipway-init", false, module + "agent", false},
 	} {
-		r, ok := lookup(tt.folder)
-		if !ok {
-			t.Errorf("%s: no row", tt.folder)
-			continue
-		}
+		r := features.RulesOf(tt.folder)
 		why := banned(source{folder: tt.folder, test: tt.test}, r, tt.path)
 		if (why == "") != tt.ok {
 			t.Errorf("%s (test: %t) imports %s: %q; want allowed: %t", tt.folder, tt.test, tt.path, why, tt.ok)

@@ -5,6 +5,8 @@ import (
 	"go/token"
 	"strings"
 	"testing"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/features"
 )
 
 const (
@@ -15,7 +17,7 @@ const (
 // checkPure finds clocks and goroutines where there must be none.
 func checkPure(t *testing.T, tr *tree) {
 	for _, s := range tr.sources {
-		if r, _ := lookup(s.folder); !r.pure || s.test {
+		if !features.RulesOf(s.folder).Pure || s.test {
 			continue
 		}
 		clock := importName(s.file, "time")

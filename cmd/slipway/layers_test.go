@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/features"
 )
 
 const module = "github.com/slipway-ci/slipway/"
@@ -87,17 +89,14 @@ func parseTree(t *testing.T) *tree {
 	return tr
 }
 
-// lookup finds the row of a folder.
-func lookup(folder string) (row, bool) {
-	if r, ok := packages[folder]; ok {
-		return r, true
+// packages returns the sorted directories that have Go files.
+func (tr *tree) packages() []string {
+	var dirs []string
+	for _, s := range tr.sources {
+		dirs = append(dirs, s.folder)
 	}
-	for prefix, r := range prefixes {
-		if strings.HasPrefix(folder, prefix) {
-			return r, true
-		}
-	}
-	return row{}, false
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
 }
 
 // matches tells whether path is one of patterns: itself, or below "x/*".
@@ -130,15 +129,15 @@ func TestLayers(t *testing.T) {
 	t.Run("sleeps", func(t *testing.T) { checkSleeps(t, tr) })
 	t.Run("docs", func(t *testing.T) { checkDocs(t, tr) })
 	t.Run("sizes", func(t *testing.T) { checkSizes(t, tr) })
-	t.Run("table", checkTable)
+	t.Run("table", func(t *testing.T) { checkTable(t, tr) })
 	t.Run("architecture page", func(t *testing.T) { checkArchitecturePage(t, tr) })
-	t.Run("importable", checkImportable)
+	t.Run("importable", func(t *testing.T) { checkImportable(t, tr) })
 	t.Run("no gRPC", checkNoGRPC)
 }
 
 // checkNoGRPC keeps gRPC, with about 100 packages to compile, from returning through a dependency.
 func checkNoGRPC(t *testing.T) {
-	list := exec.CommandContext(t.Context(), "go", "list", "-deps", ".", module+"internal/otlp/otlptest")
+	list := exec.CommandContext(t.Context(), "go", "list", "-deps", ".", module+"internal/runs/otlp/otlptest")
 	list.Env = append(os.Environ(), "GOOS=linux")
 	out, err := list.CombinedOutput()
 	if err != nil {
@@ -152,20 +151,22 @@ func checkNoGRPC(t *testing.T) {
 }
 
 // checkTable finds rows that say what nothing can mean.
-func checkTable(t *testing.T) {
-	for name, r := range packages {
-		if r.layer == stateLayer && !r.pure && !r.helper {
-			t.Errorf("row %s: the layer %s has only pure packages", name, r.layer)
+func checkTable(t *testing.T, tr *tree) {
+	packages := tr.packages()
+	for _, name := range packages {
+		r := features.RulesOf(name)
+		if r.Layer == features.StateLayer && !r.Pure && !r.Helper {
+			t.Errorf("row %s: the layer %s has only pure packages", name, r.Layer)
 		}
-		if r.visible != "" && (server(name) == "" || !below(name, r.visible)) {
+		if r.Visible != "" && (server(name) == "" || !below(name, r.Visible)) {
 			t.Errorf("row %s: visible must be one of its parent directories in coordinator or agent", name)
 		}
-		for _, may := range r.may {
+		for _, may := range r.May {
 			if server(name) != "" && server(name) == server(may) {
 				t.Errorf("row %s: may lists %s, but layer and visible decide that import", name, may)
 			}
-			if _, ok := packages[may]; !ok && !strings.HasSuffix(may, "*") {
-				t.Errorf("row %s: may import %s, which has no row", name, may)
+			if !slices.Contains(packages, may) && !strings.HasSuffix(may, "*") {
+				t.Errorf("row %s: may import %s, which does not exist", name, may)
 			}
 		}
 	}
@@ -192,16 +193,13 @@ func checkFolders(t *testing.T, tr *tree) {
 			continue
 		}
 		seen[s.folder] = true
-		r, ok := lookup(s.folder)
-		if !ok {
-			t.Errorf("%s: no row in the table of layers_table_test.go: give its layer and what it may import", s.folder)
-		}
+		r := features.RulesOf(s.folder)
 		base := s.folder[strings.LastIndex(s.folder, "/")+1:]
 		if drawers[base] {
 			t.Errorf("%s: a drawer's name; name it by what it gives", s.folder)
 		}
 		name := strings.TrimSuffix(s.file.Name.Name, "_test")
-		if r.layer < commandLayer && !r.generated && name != base {
+		if r.Layer < features.CommandLayer && !r.Generated && name != base {
 			t.Errorf("%s: package %s; a package has the name of its folder", s.folder, name)
 		}
 	}
@@ -209,10 +207,7 @@ func checkFolders(t *testing.T, tr *tree) {
 
 func checkImports(t *testing.T, tr *tree) {
 	for _, s := range tr.sources {
-		r, ok := lookup(s.folder)
-		if !ok {
-			continue // checkFolders says so
-		}
+		r := features.RulesOf(s.folder)
 		for _, spec := range s.file.Imports {
 			path, err := strconv.Unquote(spec.Path.Value)
 			if err != nil {
@@ -227,12 +222,12 @@ func checkImports(t *testing.T, tr *tree) {
 }
 
 // banned gives the reason why a file must not import path, or "".
-func banned(s source, r row, path string) string {
+func banned(s source, r features.Rules, path string) string {
 	if inside, ok := strings.CutPrefix(path, module); ok {
 		return bannedInside(s, r, inside)
 	}
 	if first, _, _ := strings.Cut(path, "/"); !strings.Contains(first, ".") {
-		if s.test || !r.pure {
+		if s.test || !r.Pure {
 			return ""
 		}
 		for std, why := range pureStd {
@@ -245,47 +240,44 @@ func banned(s source, r row, path string) string {
 	return bannedLib(s, r, path)
 }
 
-func bannedInside(s source, r row, to string) string {
+func bannedInside(s source, r features.Rules, to string) string {
 	for _, n := range never {
 		if below(s.folder, n.from) && below(to, n.to) {
 			return n.why
 		}
 	}
-	target, ok := lookup(to)
-	if !ok {
-		return "no row in the table"
-	}
-	tests := s.test || r.helper
+	target := features.RulesOf(to)
+	tests := s.test || r.Helper
 	switch {
-	case target.helper && !tests:
+	case target.Helper && !tests:
 		return "a test helper, for tests alone"
 	case tests, to == s.folder:
 		return ""
-	case below(s.folder, "shared") && below(to, "internal") && !matches(to, foundation):
-		return "shared imports only the foundation packages of internal; the others are above it"
-	case matches(s.folder, foundation) && !matches(to, foundation):
-		return "a foundation package is below all others"
-	case target.layer > r.layer:
-		return fmt.Sprintf("the layer %s is above the layer %s", target.layer, r.layer)
-	case r.pure && !target.pure:
+	case below(s.folder, "shared") && below(to, "internal") && !below(to, "internal/base"):
+		return "shared imports only internal/base; the rest of internal is above it"
+	case below(s.folder, "internal/base") && !below(to, "internal/base"):
+		return "internal/base is below all other packages"
+	case target.Layer > r.Layer:
+		return fmt.Sprintf("the layer %s is above the layer %s", target.Layer, r.Layer)
+	case r.Pure && !target.Pure:
 		return "a pure package imports only pure packages"
 	case server(to) != "" && server(to) == server(s.folder):
-		if below(to, s.folder) || target.visible != "" && below(s.folder, target.visible) {
+		if below(to, s.folder) || target.Visible != "" && below(s.folder, target.Visible) {
 			return ""
 		}
 		return "it is not visible here; pass what both packages need through the parent that wires them"
-	case matches(to, r.may):
+	case matches(to, r.May):
 		return ""
-	case r.pure && matches(to, purest):
-		return ""
-	case !r.pure && r.layer > stdOnlyLayer && matches(to, everyone):
+	case r.Layer == features.StdLayer && !r.Pure:
+		return "its layer imports only what may= lists in features.txt"
+	case target.Common, below(to, "internal/"+features.Of(s.folder)):
 		return ""
 	default:
-		return "not in the package's row of the table"
+		return "add it to the package's may= in features.txt"
 	}
 }
 
-func bannedLib(s source, r row, path string) string {
+func bannedLib(s source, r features.Rules, path string) string {
 	best := -1
 	for i, l := range libs {
 		if below(path, l.path) && (best < 0 || len(l.path) > len(libs[best].path)) {
@@ -295,7 +287,7 @@ func bannedLib(s source, r row, path string) string {
 	if best < 0 {
 		return "not in the table of libraries: say where it may be used and why"
 	}
-	if s.test || r.helper {
+	if s.test || r.Helper {
 		return ""
 	}
 	l := libs[best]
@@ -303,9 +295,9 @@ func bannedLib(s source, r row, path string) string {
 		switch {
 		case slices.Contains(l.only, s.folder):
 			return ""
-		case r.pure:
+		case r.Pure:
 			return "the package is pure and this library is not in its words: " + l.why
-		case r.layer == stdOnlyLayer && !below(s.folder, "agent/stepinit"):
+		case r.Layer == features.StdLayer && !below(s.folder, "agent/stepinit"):
 			return "its layer uses only the standard library"
 		}
 		return ""

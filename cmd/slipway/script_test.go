@@ -6,7 +6,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/slipway-ci/slipway/agent/stepinit"
-	"github.com/slipway-ci/slipway/internal/testkit/script"
+	"github.com/slipway-ci/slipway/internal/base/testkit/script"
 )
 
 func TestMain(m *testing.M) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/jobendpoint"
+	"github.com/slipway-ci/slipway/internal/actions/jobendpoint"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/rpc"
+	"github.com/slipway-ci/slipway/internal/cluster/rpc"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

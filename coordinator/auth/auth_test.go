@@ -11,7 +11,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/descriptorpb"
 
-	"github.com/slipway-ci/slipway/internal/rpc"
+	"github.com/slipway-ci/slipway/internal/cluster/rpc"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/needs"

@@ -3,7 +3,7 @@ package auth
 import (
 	"net/http"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/backpressure"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/backpressure"
 )
 
 // Authenticate returns the holder of a token, for a handler that is not an RPC and authorizes

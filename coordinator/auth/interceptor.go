@@ -11,7 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/backpressure"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"

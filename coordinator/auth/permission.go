@@ -1,7 +1,7 @@
 package auth
 
 import (
-	"github.com/slipway-ci/slipway/internal/rpc"
+	"github.com/slipway-ci/slipway/internal/cluster/rpc"
 	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/evidence"
+	"github.com/slipway-ci/slipway/internal/delivery/evidence"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
 	"github.com/slipway-ci/slipway/shared/lifecycle"

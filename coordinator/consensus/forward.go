@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
-	"github.com/slipway-ci/slipway/coordinator/internal/backpressure"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/batch"
+	"github.com/slipway-ci/slipway/internal/cluster/batch"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/wire"

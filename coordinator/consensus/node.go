@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/batch"
+	"github.com/slipway-ci/slipway/internal/cluster/batch"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/pki"

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/retry"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 )
 
 const (

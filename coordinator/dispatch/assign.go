@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/reuse"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/reuse"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/ci"

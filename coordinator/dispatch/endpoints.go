@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/lazyregexp"
+	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 

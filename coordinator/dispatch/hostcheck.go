@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/hosthealth"
+	"github.com/slipway-ci/slipway/coordinator/internal/fleet/hosthealth"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 

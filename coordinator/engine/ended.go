@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/hostfault"
+	"github.com/slipway-ci/slipway/internal/fleet/hostfault"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/statetest"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/needs"

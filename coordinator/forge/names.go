@@ -5,7 +5,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/slipway-ci/slipway/internal/lazyregexp"
+	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
 )
 
 var (

@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/preflight"
+	"github.com/slipway-ci/slipway/internal/cluster/preflight"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/pki"
 

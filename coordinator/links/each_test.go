@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
-	"github.com/slipway-ci/slipway/coordinator/internal/statetest"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"

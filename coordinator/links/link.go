@@ -13,7 +13,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/glob"
+	"github.com/slipway-ci/slipway/internal/base/glob"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
 )

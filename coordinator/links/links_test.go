@@ -9,7 +9,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
-	"github.com/slipway-ci/slipway/coordinator/internal/statetest"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"

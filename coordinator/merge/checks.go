@@ -9,12 +9,12 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
-	"github.com/slipway-ci/slipway/coordinator/internal/branchpolicy"
-	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/delivery/branchpolicy"
 	evaluate "github.com/slipway-ci/slipway/coordinator/policy"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
-	"github.com/slipway-ci/slipway/internal/evidence"
+	"github.com/slipway-ci/slipway/internal/delivery/evidence"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/policy"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
-	"github.com/slipway-ci/slipway/coordinator/internal/gatetest"
+	"github.com/slipway-ci/slipway/coordinator/internal/delivery/gatetest"
 	"github.com/slipway-ci/slipway/shared/policy"
 )
 

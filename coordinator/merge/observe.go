@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
-	"github.com/slipway-ci/slipway/coordinator/internal/branchpolicy"
-	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/delivery/branchpolicy"
 	"github.com/slipway-ci/slipway/coordinator/merge/sequence"
 	evaluate "github.com/slipway-ci/slipway/coordinator/policy"
 	"github.com/slipway-ci/slipway/coordinator/state"

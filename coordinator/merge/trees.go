@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
-	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/merge/sequence"
 	"github.com/slipway-ci/slipway/shared/policy"
 )

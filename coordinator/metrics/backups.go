@@ -3,7 +3,7 @@ package metrics
 import (
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/backupstatus"
+	"github.com/slipway-ci/slipway/coordinator/internal/data/backupstatus"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/metric"
 )

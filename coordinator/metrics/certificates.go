@@ -3,7 +3,7 @@ package metrics
 import (
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/certificates"
+	"github.com/slipway-ci/slipway/coordinator/internal/network/certificates"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/metric"
 )

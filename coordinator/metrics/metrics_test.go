@@ -100,7 +100,7 @@ func ours(t *testing.T) map[string]bool {
 	names := map[string]bool{}
 	for _, file := range []string{
 		"certificates.go", "backups.go",
-		"metrics.go", "gauges.go", "forges.go", "services.go", "member.go", "../internal/reconcile/monitor.go", "../internal/registry/metrics.go",
+		"metrics.go", "gauges.go", "forges.go", "services.go", "member.go", "../internal/base/reconcile/monitor.go", "../internal/registry/metrics.go",
 	} {
 		src, err := os.ReadFile(file)
 		if err != nil {

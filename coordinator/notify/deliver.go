@@ -15,9 +15,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/retry"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
 	"github.com/slipway-ci/slipway/shared/version"

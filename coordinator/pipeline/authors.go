@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
-	"github.com/slipway-ci/slipway/coordinator/internal/contributors"
+	"github.com/slipway-ci/slipway/coordinator/internal/delivery/contributors"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"

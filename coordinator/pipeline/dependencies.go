@@ -9,8 +9,8 @@ import (
 	"strconv"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
-	"github.com/slipway-ci/slipway/coordinator/internal/presence"
-	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/delivery/presence"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	gates "github.com/slipway-ci/slipway/coordinator/policy"
 	"github.com/slipway-ci/slipway/coordinator/state"

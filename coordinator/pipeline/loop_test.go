@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/backpressure"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/shared/ci"

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
-	"github.com/slipway-ci/slipway/coordinator/internal/contributors"
+	"github.com/slipway-ci/slipway/coordinator/internal/delivery/contributors"
 	gates "github.com/slipway-ci/slipway/coordinator/policy"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"

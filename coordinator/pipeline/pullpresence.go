@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
-	"github.com/slipway-ci/slipway/coordinator/internal/presence"
+	"github.com/slipway-ci/slipway/coordinator/internal/delivery/presence"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )

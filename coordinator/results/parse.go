@@ -1,6 +1,6 @@
 package results
 
-import "github.com/slipway-ci/slipway/internal/testreport"
+import "github.com/slipway-ci/slipway/internal/runs/testreport"
 
 // parseJUnit is testreport.ParseJUnit with this package's released type.
 func parseJUnit(data []byte, add func(Test) error) (emptySuites []string, _ error) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/slipway-ci/slipway/internal/testreport"
+	"github.com/slipway-ci/slipway/internal/runs/testreport"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/slipway-ci/slipway/internal/glob"
-	"github.com/slipway-ci/slipway/internal/reporttext"
-	"github.com/slipway-ci/slipway/internal/testreport"
+	"github.com/slipway-ci/slipway/internal/base/glob"
+	"github.com/slipway-ci/slipway/internal/runs/reporttext"
+	"github.com/slipway-ci/slipway/internal/runs/testreport"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
 	"github.com/slipway-ci/slipway/shared/logpath"

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/testreport"
+	"github.com/slipway-ci/slipway/internal/runs/testreport"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
 	"github.com/slipway-ci/slipway/shared/logpath"

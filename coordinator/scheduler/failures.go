@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/hostfault"
+	"github.com/slipway-ci/slipway/internal/fleet/hostfault"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

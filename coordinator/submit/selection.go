@@ -3,8 +3,8 @@ package submit
 import (
 	"slices"
 
-	"github.com/slipway-ci/slipway/internal/evidence"
-	"github.com/slipway-ci/slipway/internal/sources"
+	"github.com/slipway-ci/slipway/internal/delivery/evidence"
+	"github.com/slipway-ci/slipway/internal/delivery/sources"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 )

@@ -7,7 +7,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/backpressure"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"

@@ -15,7 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
 	"github.com/slipway-ci/slipway/internal/actions"
-	"github.com/slipway-ci/slipway/internal/sources"
+	"github.com/slipway-ci/slipway/internal/delivery/sources"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 )

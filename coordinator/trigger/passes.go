@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
-	"github.com/slipway-ci/slipway/coordinator/internal/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
-	"github.com/slipway-ci/slipway/internal/evidence"
-	"github.com/slipway-ci/slipway/internal/sources"
+	"github.com/slipway-ci/slipway/internal/delivery/evidence"
+	"github.com/slipway-ci/slipway/internal/delivery/sources"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
-	"github.com/slipway-ci/slipway/internal/sources"
+	"github.com/slipway-ci/slipway/internal/delivery/sources"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 	"github.com/slipway-ci/slipway/shared/spec"

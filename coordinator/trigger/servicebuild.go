@@ -8,7 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
-	"github.com/slipway-ci/slipway/internal/sources"
+	"github.com/slipway-ci/slipway/internal/delivery/sources"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 	"github.com/slipway-ci/slipway/shared/spec"

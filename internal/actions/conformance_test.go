@@ -5,7 +5,7 @@ package actions
 import (
 	"testing"
 
-	"github.com/slipway-ci/slipway/internal/actionsexpr/exprtest"
+	"github.com/slipway-ci/slipway/internal/actions/actionsexpr/exprtest"
 )
 
 //test:suite actions-proof

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slipway-ci/slipway/internal/actionsexpr"
+	"github.com/slipway-ci/slipway/internal/actions/actionsexpr"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/slipway-ci/slipway/internal/actionsexpr"
+	"github.com/slipway-ci/slipway/internal/actions/actionsexpr"
 )
 
 // members lists, in lower case, what has a value in the contexts whose members GitHub defines.

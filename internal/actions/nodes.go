@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/slipway-ci/slipway/internal/actionsexpr"
+	"github.com/slipway-ci/slipway/internal/actions/actionsexpr"
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 

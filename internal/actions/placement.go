@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/actionsexpr"
+	"github.com/slipway-ci/slipway/internal/actions/actionsexpr"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -10,7 +10,7 @@ import (
 )
 
 // findFiles returns the files that match the pattern of --glob. Unlike a shell, it fails for a directory that it
-// cannot read. The init cannot afford internal/glob, so the syntax that only that package has is refused.
+// cannot read. The init cannot afford internal/base/glob, so the syntax that only that package has is refused.
 func findFiles(pattern string) ([]string, error) {
 	if strings.Contains(pattern, "{") || strings.HasPrefix(pattern, "!") {
 		return nil, errors.New("braces and exclusions are not supported; repeat --glob, or use --list with find")

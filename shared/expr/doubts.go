@@ -9,7 +9,7 @@ import (
 
 	"github.com/expr-lang/expr/ast"
 
-	"github.com/slipway-ci/slipway/internal/glob"
+	"github.com/slipway-ci/slipway/internal/base/glob"
 	"github.com/slipway-ci/slipway/shared/expr/suggest"
 )
 

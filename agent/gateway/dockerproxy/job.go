@@ -10,9 +10,9 @@ import (
 
 	"github.com/docker/docker/api/types/filters"
 
-	"github.com/slipway-ci/slipway/internal/actionsjob"
-	"github.com/slipway-ci/slipway/internal/jobendpoint"
-	"github.com/slipway-ci/slipway/internal/lazyregexp"
+	"github.com/slipway-ci/slipway/internal/actions/actionsjob"
+	"github.com/slipway-ci/slipway/internal/actions/jobendpoint"
+	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/network"
 
-	"github.com/slipway-ci/slipway/agent/internal/passwd"
+	"github.com/slipway-ci/slipway/agent/internal/runs/passwd"
 	"github.com/slipway-ci/slipway/agent/runtime"
 )
 

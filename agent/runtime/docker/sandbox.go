@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/retry"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/runtime/docker"
 	"github.com/slipway-ci/slipway/agent/runtime/runtimetest"
-	"github.com/slipway-ci/slipway/internal/testkit"
+	"github.com/slipway-ci/slipway/internal/base/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

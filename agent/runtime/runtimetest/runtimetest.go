@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/internal/testkit"
+	"github.com/slipway-ci/slipway/internal/base/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/needs"
 )

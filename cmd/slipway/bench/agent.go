@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/launch"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/launch"
 )
 
 // join starts another agent of the fleet, in a process of its own, and returns when it

@@ -14,7 +14,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/launch"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/launch"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/id"

@@ -11,7 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/testkit"
+	"github.com/slipway-ci/slipway/internal/base/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 )

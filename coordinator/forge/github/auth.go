@@ -14,7 +14,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/forge/internal/hosted"
-	"github.com/slipway-ci/slipway/internal/retry"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 )
 
 // endpoint creates API clients for one GitHub server.

@@ -13,7 +13,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/forge/internal/check"
 	"github.com/slipway-ci/slipway/coordinator/forge/internal/hosted"
-	"github.com/slipway-ci/slipway/internal/retry"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 )
 
 var _ interface {

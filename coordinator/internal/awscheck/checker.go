@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/awsaccess"
-	"github.com/slipway-ci/slipway/coordinator/internal/stacks"
+	"github.com/slipway-ci/slipway/coordinator/internal/aws/awsaccess"
+	"github.com/slipway-ci/slipway/coordinator/internal/aws/stacks"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"

@@ -5,8 +5,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/awsaccess"
-	"github.com/slipway-ci/slipway/coordinator/internal/stacks"
+	"github.com/slipway-ci/slipway/coordinator/internal/aws/awsaccess"
+	"github.com/slipway-ci/slipway/coordinator/internal/aws/stacks"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )

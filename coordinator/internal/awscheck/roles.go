@@ -3,7 +3,7 @@ package awscheck
 import (
 	"context"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/awsaccess"
+	"github.com/slipway-ci/slipway/coordinator/internal/aws/awsaccess"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 	"github.com/slipway-ci/slipway/shared/service"

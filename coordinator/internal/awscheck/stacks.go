@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/stacks"
-	"github.com/slipway-ci/slipway/internal/retry"
+	"github.com/slipway-ci/slipway/coordinator/internal/aws/stacks"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )

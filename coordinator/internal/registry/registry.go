@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/history"
+	"github.com/slipway-ci/slipway/internal/cluster/historylimit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/metric"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -129,7 +129,7 @@ func (c *cache) get(key string) any {
 func (c *cache) put(key string, value any, size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.values == nil || c.bytes > history.Bytes(maxCacheBytes) {
+	if c.values == nil || c.bytes > historylimit.Bytes(maxCacheBytes) {
 		c.values, c.bytes = map[string]any{}, 0
 	}
 	c.values[key] = value

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slipway-ci/slipway/internal/glob"
+	"github.com/slipway-ci/slipway/internal/base/glob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -3,7 +3,7 @@ package decide
 import (
 	"strings"
 
-	"github.com/slipway-ci/slipway/internal/lazyregexp"
+	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
 )
 
 const skipMarker = `\[(?:skip[ -]ci|ci[ -]skip|no ci|skip slipway|slipway skip)\]`

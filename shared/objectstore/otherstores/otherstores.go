@@ -15,7 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"github.com/slipway-ci/slipway/internal/freeport"
+	"github.com/slipway-ci/slipway/internal/base/freeport"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 

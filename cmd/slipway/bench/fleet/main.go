@@ -21,7 +21,7 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
-	"github.com/slipway-ci/slipway/internal/retry"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/freeport"
-	"github.com/slipway-ci/slipway/internal/retry"
+	"github.com/slipway-ci/slipway/internal/base/freeport"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/id"
 )
 

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/launch"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/launch"
 )
 
 // process is a server that can be killed and started again.

@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/freeport"
+	"github.com/slipway-ci/slipway/internal/base/freeport"
 )
 
 // chains are the ways to connect two Caddys. HTTP/2 is Caddy's default, and the faster chain is the baseline.

@@ -18,8 +18,8 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/proxy"
 	"github.com/slipway-ci/slipway/agent/proxy/table"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/launch"
-	"github.com/slipway-ci/slipway/internal/freeport"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/launch"
+	"github.com/slipway-ci/slipway/internal/base/freeport"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
-	"github.com/slipway-ci/slipway/internal/freeport"
+	"github.com/slipway-ci/slipway/internal/base/freeport"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
-	"github.com/slipway-ci/slipway/internal/lazyregexp"
+	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
 )
 
 var markerName = lazyregexp.New(`^[A-Za-z0-9._/:-]{1,400}$`)

@@ -1,0 +1,41 @@
+package agentd
+
+import (
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/agent/gateway"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/daemon"
+	"github.com/slipway-ci/slipway/shared/version"
+)
+
+// GateCommand is what an agent starts to serve the sockets of its steps. It is no
+// verb for people, who would only be in the agent's way.
+func GateCommand(env *cli.Env) *cobra.Command {
+	var dir, socket string
+	cmd := &cobra.Command{
+		Use:    "gate",
+		Short:  "Serve the step endpoints of an agent",
+		Hidden: true,
+		Args:   cli.AtMost(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if dir == "" || socket == "" {
+				return cli.Usagef("slipway gate is started by an agent, with --dir and --socket")
+			}
+			if err := gateway.Detach(); err != nil {
+				return err
+			}
+			daemon.UseProcessors(func(there int) int { return there / 2 }) // it only hands on: the steps need the others
+			log := gateway.NewLog()
+			defer daemon.LogStatsOnSignal(cmd.Context(), log)()
+			return gateway.RunProcess(cmd.Context(), gateway.Config{
+				Dir: dir, RuntimeDir: filepath.Dir(filepath.Dir(socket)), Build: version.String(), Log: log,
+			}, socket, gateway.Life{})
+		},
+	}
+	cmd.Flags().StringVar(&dir, "dir", "", "the agent's data directory")
+	cmd.Flags().StringVar(&socket, "socket", "", "path of the control socket that the agent connects to")
+	return cmd
+}

@@ -1,0 +1,334 @@
+package agentd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v4"
+
+	"github.com/slipway-ci/slipway/agent"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/localfile"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/daemon"
+	"github.com/slipway-ci/slipway/cmd/slipway/settings"
+	"github.com/slipway-ci/slipway/internal/base/retry"
+	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/dirlock"
+	"github.com/slipway-ci/slipway/shared/join"
+	"github.com/slipway-ci/slipway/shared/pki"
+)
+
+// joinOptions are the flags of `slipway agent join`.
+type joinOptions struct {
+	token, data, name, zone string
+	queues                  []string
+	tags                    map[string]string
+	force                   bool
+}
+
+// said reports whether the agent.yaml of a folder says all that the flags say.
+func (o *joinOptions) said(dir string) bool {
+	var s Settings
+	if err := settings.Load(settings.Source{File: filepath.Join(dir, agentFile), Optional: true}, &s); err != nil {
+		return false
+	}
+	return (o.name == "" || o.name == s.Name) && (o.zone == "" || o.zone == s.Zone) &&
+		(len(o.queues) == 0 || slices.Equal(o.queues, s.Queues)) && (len(o.tags) == 0 || maps.Equal(o.tags, s.Tags))
+}
+
+// JoinCommand returns `slipway agent join`.
+func JoinCommand(env *cli.Env) *cobra.Command {
+	var o joinOptions
+	cmd := &cobra.Command{
+		Use:   "join HOST:PORT",
+		Short: "Join this host to a cluster as an agent",
+		Long: `Join this host to a cluster. HOST:PORT is the node port of any coordinator. An admin
+creates the token with "slipway agent token create". Afterwards, start the agent with
+"slipway agent run"; see docs/operate/agent.md.
+
+The private key is generated on this host and never leaves it. The node credentials
+and an initial agent.yaml are saved in the data directory, so the token is needed only
+once.
+
+If the directory already belongs to a matching agent of that cluster, the command
+changes nothing and does not use up the token. If that agent's certificate has expired,
+it rejoins with the same identity, and becomes a new agent only if the cluster refuses.
+The command refuses to replace any other agent unless you pass --force.`,
+		Example: `  slipway agent join ci-1.example.com:7071 --token TOKEN --zone a --tag gpu=true`,
+		Args:    cli.Exactly(1, "the HOST:PORT of a coordinator's node port"),
+		RunE:    func(cmd *cobra.Command, args []string) error { return joinAgent(cmd.Context(), env, args[0], o) },
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.token, "token", "", "join `TOKEN` (default $SLIPWAY_JOIN_TOKEN, which keeps it out of the process list)")
+	f.StringVar(&o.data, "data", "", "use the data directory `DIR` (default /var/lib/slipway/agent for root, otherwise $XDG_STATE_HOME/slipway/agent)")
+	f.StringVar(&o.name, "name", "", "`NAME` of the agent (default the host name)")
+	f.StringVar(&o.zone, "zone", "", "`ZONE` of this host; the agent prefers coordinators in the same zone")
+	f.StringSliceVar(&o.queues, "queue", nil, "take steps from `QUEUE` (repeatable; default \"default\")")
+	f.StringToStringVar(&o.tags, "tag", nil, "add a `KEY=VALUE` tag that steps can require (repeatable)")
+	f.BoolVar(&o.force, "force", false, "join as a new agent even if the directory belongs to an existing one")
+	return cmd
+}
+
+func joinAgent(ctx context.Context, env *cli.Env, address string, o joinOptions) error {
+	if _, _, err := net.SplitHostPort(address); err != nil {
+		return cli.Usagef("cannot join at %q: it must be the HOST:PORT of a coordinator's node port", address)
+	}
+	token, err := pki.ParseJoinToken(cmp.Or(o.token, os.Getenv("SLIPWAY_JOIN_TOKEN")))
+	if err != nil {
+		return err
+	}
+	if token.Role != pki.RoleAgent {
+		return cli.Usagef("cannot join as an agent with a token for a %s: create an agent token with slipway agent token create", token.Role)
+	}
+	dir, err := filepath.Abs(cmp.Or(o.data, agentData()))
+	if err != nil {
+		return fmt.Errorf("cannot use the data directory: %w", err)
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return fmt.Errorf("cannot create the data directory: %w", err)
+	}
+	if kit := joined(dir, token, o); kit != nil { // an agent that runs has the lock
+		return showJoined(env, dir, kit, kit)
+	}
+	lock, err := dirlock.Take(filepath.Join(dir, "lock"))
+	if errors.Is(err, dirlock.ErrHeld) {
+		if _, err := mayJoin(dir, o); err != nil {
+			return err // to stop it would not help
+		}
+		return ci.Errorf(ci.Conflict, "cannot join over %s: an agent runs there; stop it first, or choose another directory with --data", dir)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot use the data directory: %w", err)
+	}
+	defer func() { _ = lock.Release() }() // the end of the process does the same
+	old, err := mayJoin(dir, o)
+	if err != nil {
+		return err
+	}
+	if mayRejoin(dir, old, token, o) {
+		kit, err := rejoin(ctx, env, dir, address, old)
+		if err == nil {
+			return showJoined(env, dir, kit, kit)
+		}
+		if k := ci.KindOf(err); k != ci.Forbidden && k != ci.Unsupported {
+			return fmt.Errorf("%w (--force joins as a new agent)", err)
+		}
+		fmt.Fprintf(env.Err, "joining as a new agent: %v\n", err)
+	}
+	kit, err := fetchKit(ctx, env, dir, address, token, o)
+	if err != nil {
+		return err
+	}
+	err = addressbook.Open(dir, kit.Cluster).SaveJoined(address)
+	if err != nil {
+		return err
+	}
+	if err := keepJoined(dir, kit, old, o); err != nil {
+		return err
+	}
+	return showJoined(env, dir, kit, old)
+}
+
+// joined returns the kit of a folder that is all that is asked for: an agent of the
+// token's cluster, whose certificate is good, with that configuration. Else it is nil.
+func joined(dir string, token pki.JoinToken, o joinOptions) *join.Kit {
+	kit, err := agentKit(dir)
+	if err != nil || o.force || !o.said(dir) {
+		return nil // mayJoin says what is wrong
+	}
+	if identity, err := pki.NewSource(kit.Bundle); err != nil || identity.Pin() != token.Pin {
+		return nil
+	}
+	return kit
+}
+
+// mayJoin refuses to overwrite what a folder is already, but for an agent whose
+// certificate has expired, which the cluster may refuse. It returns the kit that is to be
+// replaced, or nil.
+func mayJoin(dir string, o joinOptions) (*join.Kit, error) {
+	old, err := join.Load(filepath.Join(dir, CredentialsFile))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		old = nil
+	case err != nil && !o.force:
+		return nil, fmt.Errorf("%w (--force joins again)", err)
+	case err != nil:
+		old = &join.Kit{} // nobody can tell any more
+	case !o.force && !ended(old):
+		return nil, ci.Errorf(ci.Conflict, "cannot join over %s: it is agent %s of cluster %s already; run it with: slipway agent run --data %s; --force joins it as a new agent", dir, old.NodeID, old.Cluster, dir)
+	}
+	configured, err := localfile.Exists(filepath.Join(dir, agentFile))
+	if err == nil && configured && !o.said(dir) && !o.force {
+		err = ci.Errorf(ci.Conflict, "cannot write %s: it already exists; set name, zone, queues and tags in it and omit the flags, or replace it with --force", filepath.Join(dir, agentFile))
+	}
+	return old, err
+}
+
+func ended(k *join.Kit) bool {
+	identity, err := pki.NewSource(k.Bundle)
+	return err == nil && time.Now().After(identity.NotAfter())
+}
+
+// mayRejoin reports whether old, which mayJoin returned, is the requested agent except for its
+// expired certificate.
+func mayRejoin(dir string, old *join.Kit, token pki.JoinToken, o joinOptions) bool {
+	if old == nil || old.Role != pki.RoleAgent || o.force || !o.said(dir) {
+		return false
+	}
+	identity, err := pki.NewSource(old.Bundle)
+	return err == nil && identity.Pin() == token.Pin
+}
+
+// rejoin replaces and saves the expired node credentials in dir.
+func rejoin(ctx context.Context, env *cli.Env, dir, address string, old *join.Kit) (*join.Kit, error) {
+	identity, err := pki.NewSource(old.Bundle)
+	if err != nil {
+		return nil, err
+	}
+	kit, err := retryJoin(ctx, env, func() (*join.Kit, error) { return join.Rejoin(ctx, address, identity) })
+	if err == nil {
+		err = addressbook.Open(dir, kit.Cluster).SaveJoined(address)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := identity.Replace(kit.Bundle); err != nil {
+		return nil, err
+	}
+	if err := kit.Save(filepath.Join(dir, CredentialsFile)); err != nil {
+		return nil, err
+	}
+	if err := join.Confirm(ctx, address, identity); err != nil {
+		fmt.Fprintf(env.Err, "warning: the expired certificate can rejoin until the next renewal: %v\n", err)
+	}
+	return kit, nil
+}
+
+// joinTries bounds how often a coordinator that is away is asked.
+const joinTries = 5
+
+// fetchKit trades the token for a kit.
+func fetchKit(ctx context.Context, env *cli.Env, dir, address string, token pki.JoinToken, o joinOptions) (*join.Kit, error) {
+	req, err := daemon.JoinRequest(dir)
+	if err != nil {
+		return nil, err
+	}
+	name := o.name
+	if name == "" {
+		if name, err = os.Hostname(); err != nil {
+			return nil, fmt.Errorf("cannot read the host's name, give one with --name: %w", err)
+		}
+	}
+	return retryJoin(ctx, env, func() (*join.Kit, error) {
+		return join.Join(ctx, join.Ask{Address: address, Token: token, Request: req, Name: name})
+	})
+}
+
+// retryJoin repeats ask while the coordinator is unavailable.
+func retryJoin(ctx context.Context, env *cli.Env, ask func() (*join.Kit, error)) (*join.Kit, error) {
+	for try := 1; ; try++ {
+		kit, err := ask()
+		if err == nil {
+			return kit, nil
+		}
+		if ci.KindOf(err) != ci.Unavailable || try == joinTries {
+			return nil, err
+		}
+		if !env.Quiet {
+			fmt.Fprintf(env.Err, "trying again: %v\n", err)
+		}
+		if !retry.Pause(ctx, time.Duration(try)*time.Second) {
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// keepJoined writes what joining has brought. The kit comes last: with it the
+// folder is an agent's.
+func keepJoined(dir string, kit, old *join.Kit, o joinOptions) error {
+	if old != nil && old.NodeID != kit.NodeID {
+		// It tells of attempts of another agent, and of the log of another cluster.
+		journal := filepath.Join(dir, "journal")
+		if err := os.Rename(journal, journal+"."+cmp.Or(old.NodeID, "before")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("cannot put the old agent's journal aside: %w", err)
+		}
+	}
+	path := filepath.Join(dir, agentFile)
+	configured, err := localfile.Exists(path)
+	if err != nil {
+		return err
+	}
+	if !configured || !o.said(dir) {
+		text, err := agentYAML(dir, o)
+		if err != nil {
+			return err
+		}
+		if err := localfile.Write(path, text, 0o600); err != nil {
+			return err
+		}
+	}
+	if err := agent.ForgetStoreCredentials(dir); err != nil { // they may be of another pool
+		return err
+	}
+	if err := kit.Save(filepath.Join(dir, CredentialsFile)); err != nil {
+		return err
+	}
+	return os.Remove(filepath.Join(dir, daemon.JoinKey))
+}
+
+// agentYAML is a first configuration.
+func agentYAML(dir string, o joinOptions) ([]byte, error) {
+	body, err := yaml.Marshal(struct {
+		DataDir string            `yaml:"data_dir"`
+		Name    string            `yaml:"name,omitempty"`
+		Zone    string            `yaml:"zone,omitempty"`
+		Queues  []string          `yaml:"queues,omitempty"`
+		Tags    map[string]string `yaml:"tags,omitempty"`
+	}{dir, o.name, o.zone, o.queues, o.tags})
+	if err != nil {
+		return nil, fmt.Errorf("cannot write the configuration: %w", err)
+	}
+	return append([]byte("# The agent of this host; docs/reference/configuration.md describes every key.\n"), body...), nil
+}
+
+// showJoined tells what the folder is now, and before: the same kit when nothing was done.
+func showJoined(env *cli.Env, dir string, kit, old *join.Kit) error {
+	next := "slipway agent run --config " + filepath.Join(dir, agentFile)
+	switch env.Output {
+	case "table":
+		already := ""
+		if old == kit {
+			already = " already"
+		}
+		fmt.Fprintf(env.Out, "this host is agent %s of cluster %s%s, in the pool %s; its certificate ends %s and is renewed by then\n",
+			kit.NodeID, kit.Cluster, already, cmp.Or(kit.Pool.Name, "default"), kit.NotAfter.Local().Format(time.DateTime))
+		if old != nil && old != kit && old.NodeID != "" {
+			fmt.Fprintf(env.Out, "containers of the agent that it was, if any are left: docker ps -a --filter label=io.slipway.agent=%s\n", old.NodeID)
+		}
+		_, err := fmt.Fprintf(env.Out, "next:  %s\n", next)
+		return err
+	case "name":
+		_, err := fmt.Fprintln(env.Out, kit.NodeID)
+		return err
+	}
+	raw, err := json.Marshal(map[string]any{
+		"id": kit.NodeID, "cluster": kit.Cluster, "pool": kit.Pool.Name, "tenant": kit.Pool.Tenant,
+		"not_after": kit.NotAfter.UTC().Format(time.RFC3339), "data": dir, "config": filepath.Join(dir, agentFile), "next": next,
+	})
+	if err != nil {
+		return err
+	}
+	return env.PrintRaw(raw)
+}

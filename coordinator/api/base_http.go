@@ -1,0 +1,172 @@
+package api
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"connectrpc.com/grpcreflect"
+
+	"github.com/slipway-ci/slipway/internal/cluster/rpc"
+	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/wire"
+)
+
+const (
+	maxBody = 4 << 20 // bytes of a request
+	// smallBody is how much of a request is read without a look at its token. This member
+	// may be a moment behind the leader, who knows that of a small one.
+	smallBody  = 64 << 10
+	maxHeaders = 64 << 10
+	// maxWait bounds long polls; the write timeout must leave room for it.
+	maxWait      = 30 * time.Second
+	writeTimeout = 2 * time.Minute
+	// drain is how long calls in flight may take when the server stops.
+	drain = time.Second
+)
+
+// Handler serves people and their tools, on any member. See services.
+func (a *API) Handler() http.Handler {
+	// Tokens travel in a header that no form can set; this also keeps other
+	// sites' scripts out, whatever headers they manage to send.
+	return a.withRegistry(http.NewCrossOriginProtection().Handler(a.withWebhooks(withWriter(unhurried(limitBody(
+		a.stamped(a.fresh(a.withSignIn(a.awaitCredential(a.known(a.routed(a.services()))))))))))))
+}
+
+// unhurried gives calls that an agent answers the time that it may take, on the member
+// that is asked as on the one that leads.
+func unhurried(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if rpc.Lookup(r.URL.Path).WaitsForAgent {
+			late := time.Now().Add(measureWait + time.Minute)
+			if err := deadlines(r.Context(), late, late); err != nil {
+				http.Error(w, err.Error(), http.StatusInternalServerError)
+				return
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// serviceMux records the names of the mounted services for reflection.
+type serviceMux struct {
+	http.ServeMux
+	services []string
+}
+
+func (m *serviceMux) mount(path string, h http.Handler) {
+	m.Handle(path, h)
+	m.services = append(m.services, strings.Trim(path, "/"))
+}
+
+// services serves the services over Connect, gRPC and gRPC-Web, reflection, and
+// /healthz and /readyz, which need no token.
+func (a *API) services() http.Handler {
+	opts := append(wire.HandlerOptions(a.cfg.Log),
+		connect.WithInterceptors(staleGuard{a}, a.cfg.Auth, newShedder(), connect.UnaryInterceptorFunc(pageLists)),
+		connect.WithReadMaxBytes(maxBody))
+	opts = append(opts, jsonCodecs()...)
+	mux := &serviceMux{}
+	a.mountViews(mux, opts)
+	mux.mount(slipwayv1connect.NewRunServiceHandler(a, opts...))
+	mux.mount(slipwayv1connect.NewAdminServiceHandler(a, opts...))
+	mux.mount(slipwayv1connect.NewEventServiceHandler(a, opts...))
+	mux.mount(slipwayv1connect.NewClusterServiceHandler(clusterService{a}, opts...))
+	mux.mount(slipwayv1connect.NewIdentityServiceHandler(a, opts...))
+	mux.mount(slipwayv1connect.NewPolicyServiceHandler(policyService{a}, opts...))
+	mux.mount(slipwayv1connect.NewMergeServiceHandler(mergeService{a}, opts...))
+	mux.mount(slipwayv1connect.NewMergeQueueServiceHandler(mergeQueueService{a}, opts...))
+	mux.mount(slipwayv1connect.NewOwnershipServiceHandler(ownershipService{a}, opts...))
+	mux.mount(slipwayv1connect.NewServiceMapServiceHandler(serviceMapService{a}, opts...))
+	mux.mount(slipwayv1connect.NewRemovalServiceHandler(removalService{a}, opts...))
+	mux.mount(slipwayv1connect.NewPreviewServiceHandler(previewService{a}, opts...))
+	mux.mount(slipwayv1connect.NewFleetServiceHandler(fleetService{a}, opts...))
+	mux.mount(slipwayv1connect.NewVariableServiceHandler(variableService{a}, opts...))
+	mux.mount(slipwayv1connect.NewSecretServiceHandler(secretService{a}, opts...))
+	mux.mount(slipwayv1connect.NewApprovalServiceHandler(approvalService{a}, opts...))
+	mux.mount(slipwayv1connect.NewResultServiceHandler(resultService{a}, opts...))
+	mux.mount(slipwayv1connect.NewNotificationServiceHandler(notificationService{a}, opts...))
+	mux.mount(slipwayv1connect.NewGrantServiceHandler(grantService{a}, opts...))
+	if a.cfg.Audit != nil {
+		mux.mount(slipwayv1connect.NewAuditServiceHandler(auditService{a}, opts...))
+	}
+	if a.cfg.Links != nil {
+		mux.mount(slipwayv1connect.NewForgeServiceHandler(forgeService{a}, opts...))
+		mux.mount(slipwayv1connect.NewRepoServiceHandler(repoService{a}, opts...))
+	}
+	a.mountSignIn(mux, opts)
+	a.mountHosting(mux, opts)
+	reflector := grpcreflect.NewStaticReflector(mux.services...)
+	mux.Handle(grpcreflect.NewHandlerV1(reflector, opts...))
+	mux.Handle(grpcreflect.NewHandlerV1Alpha(reflector, opts...))
+	for _, path := range a.cfg.InstallPaths {
+		mux.Handle(path, a.cfg.Install)
+	}
+	for pattern, h := range a.cfg.Public {
+		mux.Handle(pattern, h)
+	}
+	mux.HandleFunc("GET /openapi.json", serveOpenAPI)
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { sayOK(w) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		if err := a.cfg.Ready(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		sayOK(w)
+	})
+	return a.withJSONErrors(mux)
+}
+
+// limitBody limits the body of a request, but for the one call that takes a whole
+// state; each of its messages is limited all the same.
+func limitBody(next http.Handler) http.Handler {
+	limited := http.MaxBytesHandler(next, maxBody)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == slipwayv1connect.ClusterServiceRestoreSnapshotProcedure {
+			next.ServeHTTP(w, r)
+			return
+		}
+		limited.ServeHTTP(w, r)
+	})
+}
+
+// known refuses what is not small and comes without a good token, before it is read.
+func (a *API) known(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.ContentLength < 0 || r.ContentLength > smallBody {
+			if err := a.cfg.Known(r); err != nil {
+				a.refuse(w, r, err)
+				return
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+func sayOK(w http.ResponseWriter) { _, _ = w.Write([]byte("ok\n")) } // the client may be gone
+
+// Serve answers on ln, HTTP/1.1 and h2c, until ctx ends. Calls in flight then
+// have a few seconds; long polls end at once if Run has ended before.
+func (a *API) Serve(ctx context.Context, ln net.Listener) error {
+	srv := &http.Server{
+		Handler:           a.Handler(),
+		ReadHeaderTimeout: 10 * time.Second,
+		ReadTimeout:       time.Minute,
+		WriteTimeout:      writeTimeout,
+		IdleTimeout:       2 * time.Minute,
+		MaxHeaderBytes:    maxHeaders,
+		Protocols:         new(http.Protocols),
+	}
+	srv.Protocols.SetHTTP1(true)
+	srv.Protocols.SetHTTP2(true) // where ln is one of TLS
+	srv.Protocols.SetUnencryptedHTTP2(true)
+	if err := lifecycle.Serve(ctx, srv, ln, drain); err != nil {
+		return ci.Errorf(ci.Unavailable, "cannot serve the API on %s: %w", ln.Addr(), err)
+	}
+	return nil
+}

@@ -1,0 +1,112 @@
+package api
+
+import (
+	"context"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// nameForm is that of tenants and pools: they stand in paths and labels.
+var nameForm = lazyregexp.New(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+
+func checkName(field, name string) error {
+	if !nameForm.MatchString(name) {
+		return ci.FieldErrorf(ci.Invalid, field, "cannot use %q as a name: it has 1 to 63 lower-case letters, digits and hyphens, and no hyphen at its ends", name)
+	}
+	return nil
+}
+
+// CreateTenant makes a tenant. One that is there already with the same grants and
+// quota is no error.
+func (a *API) CreateTenant(ctx context.Context, req *pb.CreateTenantRequest) (*pb.CreateTenantResponse, error) {
+	if err := checkName("id", req.GetId()); err != nil {
+		return nil, err
+	}
+	t := ci.Tenant{ID: ci.TenantID(req.GetId()), MaxQueued: int(req.GetMaxQueued()), Restricted: req.GetRestricted()}
+	for _, g := range req.GetGrants() {
+		switch err := checkGrant("grants", g); {
+		case err != nil:
+			return nil, err
+		case g != ci.GrantHostAccess:
+			t.Grants = append(t.Grants, g)
+		case t.Restricted:
+			return nil, ci.FieldErrorf(ci.Invalid, "grants", "a restricted tenant cannot hold the grant %s", g)
+		}
+	}
+	if err := a.propose(ctx, "", &state.CreateTenant{Tenant: t, New: true}); err != nil {
+		return nil, err
+	}
+	return &pb.CreateTenantResponse{Tenant: a.tenantMessage(t.ID)}, nil
+}
+
+func (a *API) tenantMessage(id ci.TenantID) *pb.Tenant {
+	v := a.cfg.Store.View()
+	if t := v.Tenant(id); t != nil {
+		return wire.Tenant(t, v.QueuedSteps(id))
+	}
+	return nil
+}
+
+// ListTenants lists the tenants that the caller sees.
+func (a *API) ListTenants(ctx context.Context, _ *pb.ListTenantsRequest) (*pb.ListTenantsResponse, error) {
+	who, res := a.cfg.Caller(ctx), &pb.ListTenantsResponse{}
+	for _, t := range a.cfg.Store.View().Tenants() {
+		if who.sees(t.ID) {
+			res.Tenants = append(res.Tenants, a.tenantMessage(t.ID))
+		}
+	}
+	return res, nil
+}
+
+// SetTenantQuota replaces a tenant's quota.
+func (a *API) SetTenantQuota(ctx context.Context, req *pb.SetTenantQuotaRequest) (*pb.SetTenantQuotaResponse, error) {
+	id := ci.TenantID(req.GetTenant())
+	if err := a.propose(ctx, "", &state.SetQuota{Tenant: id, MaxQueued: int(req.GetMaxQueued())}); err != nil {
+		return nil, err
+	}
+	return &pb.SetTenantQuotaResponse{Tenant: a.tenantMessage(id)}, nil
+}
+
+// CreatePool makes a pool.
+func (a *API) CreatePool(ctx context.Context, req *pb.CreatePoolRequest) (*pb.CreatePoolResponse, error) {
+	if err := checkName("name", req.GetName()); err != nil {
+		return nil, err
+	}
+	p := ci.Pool{Name: req.GetName(), Tenant: ci.TenantID(req.GetTenant()), Shared: req.GetShared()}
+	if err := a.propose(ctx, "", &state.CreatePool{Pool: p}); err != nil {
+		return nil, err
+	}
+	return &pb.CreatePoolResponse{Pool: wire.Pool(&p, a.agentsIn()[p.Name])}, nil
+}
+
+func (a *API) agentsIn() map[string]int {
+	n := map[string]int{}
+	v := a.cfg.Store.View()
+	for _, ag := range v.Agents() {
+		if p := v.Pool(ag.Pool); p != nil && ag.State != ci.AgentGone {
+			n[p.Name]++
+		}
+	}
+	return n
+}
+
+// ListPools lists the pools that run the caller's steps.
+func (a *API) ListPools(ctx context.Context, _ *pb.ListPoolsRequest) (*pb.ListPoolsResponse, error) {
+	who, in, res := a.cfg.Caller(ctx), a.agentsIn(), &pb.ListPoolsResponse{}
+	for _, p := range a.cfg.Store.View().Pools() {
+		if p.Shared || who.sees(p.Tenant) {
+			res.Pools = append(res.Pools, wire.Pool(p, in[p.Name]))
+		}
+	}
+	return res, nil
+}
+
+// RemovePool removes a pool that nobody is in.
+func (a *API) RemovePool(ctx context.Context, req *pb.RemovePoolRequest) (*pb.RemovePoolResponse, error) {
+	return &pb.RemovePoolResponse{}, a.propose(ctx, "", &state.RemovePool{Pool: req.GetName()})
+}

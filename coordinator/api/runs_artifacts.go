@@ -1,0 +1,305 @@
+package api
+
+import (
+	"context"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/slipway-ci/slipway/coordinator/results"
+	"github.com/slipway-ci/slipway/internal/cluster/paging"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/wire"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// artifactTTL is how long an artifact's URL is good.
+const artifactTTL = 10 * time.Minute
+
+// A page of URLs must be small enough to download before they expire.
+const (
+	urlPageFiles = 500
+	urlPageBytes = 64 << 20
+	// maxListedArtifacts keeps a list within the message size that clients accept.
+	maxListedArtifacts = 2 * logpath.MaxArtifacts
+)
+
+// ArtifactLogs are Logs that also read artifact manifests. Without them the API knows neither
+// modes nor the files of a long list.
+type ArtifactLogs interface {
+	// Manifest returns ci.NotFound for an attempt without one.
+	Manifest(ctx context.Context, p logpath.Path, digest string) (*logpath.Manifest, error)
+	PresignArtifact(ctx context.Context, p logpath.Path, name string, ttl time.Duration) (string, error)
+}
+
+// kept is an artifact and the attempt that kept it.
+type kept struct {
+	step *ci.StepRun
+	at   *ci.Attempt
+	file ci.Artifact
+	// index is the file's position in the attempt's list and in its manifest.
+	index int
+	// expires is zero for a file that is kept indefinitely.
+	expires time.Time
+	expired bool
+	// deleted is set with expired by markDeleted.
+	deleted bool
+	// hidden is set by hideReports.
+	hidden bool
+}
+
+func (k kept) proto() *pb.Artifact {
+	file := wire.Artifact(k.step.ID, k.at.Number, k.file)
+	if !k.expires.IsZero() {
+		file.ExpiresAt, file.Expired = timestamppb.New(k.expires), k.expired
+	}
+	return file
+}
+
+// artifacts lists what steps kept: of each step the latest attempt that kept
+// anything, or the one with the given number.
+func (a *API) artifacts(ctx context.Context, r *ci.Run, step string, number int) ([]kept, error) {
+	steps := r.Steps
+	if step != "" {
+		s, err := findStep(r, step)
+		if err != nil {
+			return nil, err
+		}
+		steps = []*ci.StepRun{s}
+	}
+	var out []kept
+	for _, s := range steps {
+		at, err := keeper(r, s, number)
+		if err != nil && step != "" {
+			return nil, err
+		}
+		if at == nil {
+			continue
+		}
+		files := at.Artifacts
+		if logpath.Summarized(files) {
+			m, err := a.manifest(ctx, r, s, at)
+			if err != nil {
+				return nil, err
+			}
+			files = m.Artifacts()
+		}
+		if len(out)+len(files) > maxListedArtifacts {
+			return nil, ci.FieldErrorf(ci.Invalid, "step", "run %s kept more than %d files: name a step", r.ID, maxListedArtifacts)
+		}
+		for i, f := range files {
+			out = append(out, kept{step: s, at: at, file: f, index: i})
+		}
+	}
+	return out, nil
+}
+
+func (a *API) manifest(ctx context.Context, r *ci.Run, s *ci.StepRun, at *ci.Attempt) (*logpath.Manifest, error) {
+	logs, ok := a.cfg.Logs.(ArtifactLogs)
+	if !ok {
+		return nil, ci.Errorf(ci.NotFound, "this server reads no artifact manifests")
+	}
+	return logs.Manifest(ctx, a.path(r, s.ID, at), logpath.ArtifactDigest(at.Artifacts))
+}
+
+// hideReports marks the files that a viewer may not download: the unmasked reports of steps
+// with secrets, and their copies under other names. all has every file of its attempts.
+func (a *API) hideReports(ctx context.Context, r *ci.Run, all []kept) error {
+	if a.cfg.Caller(ctx).roleIn(r.Tenant) != ci.RoleViewer {
+		return nil
+	}
+	unmasked, seen := map[string]bool{}, map[*ci.Attempt]bool{}
+	for _, k := range all {
+		def := r.Workflow.Step(k.step.ID)
+		if seen[k.at] || !def.ReceivesSecrets() || !results.HasReports(def) {
+			continue
+		}
+		seen[k.at] = true
+		m, err := a.manifest(ctx, r, k.step, k.at)
+		if ci.KindOf(err) == ci.NotFound { // of an older agent
+			m = &logpath.Manifest{}
+			for _, f := range k.at.Artifacts {
+				m.Files = append(m.Files, logpath.ManifestFile{Path: f.Path, SHA256: f.SHA256})
+			}
+		} else if err != nil {
+			return err
+		}
+		maps.Copy(unmasked, results.Unmasked(def, m.Files))
+	}
+	for i := range all {
+		all[i].hidden = unmasked[all[i].file.SHA256]
+	}
+	return nil
+}
+
+// withMode renders an artifact for a download. Older agents recorded no modes.
+func (a *API) withMode(ctx context.Context, r *ci.Run, k kept, manifests map[*ci.Attempt]*logpath.Manifest) (*pb.Artifact, error) {
+	m, ok := manifests[k.at]
+	if !ok {
+		var err error
+		if m, err = a.manifest(ctx, r, k.step, k.at); err != nil && ci.KindOf(err) != ci.NotFound {
+			return nil, err
+		}
+		manifests[k.at] = m
+	}
+	file := k.proto()
+	if m != nil {
+		file.Mode = uint32(m.Files[k.index].Mode.Perm())
+	}
+	return file, nil
+}
+
+func keeper(r *ci.Run, s *ci.StepRun, number int) (*ci.Attempt, error) {
+	if number != 0 {
+		return findAttempt(r, s, number)
+	}
+	for i := len(s.Attempts) - 1; i >= 0; i-- {
+		if len(s.Attempts[i].Artifacts) > 0 {
+			return s.Attempts[i], nil
+		}
+	}
+	return nil, nil
+}
+
+// ListArtifacts lists what a run's steps kept.
+func (a *API) ListArtifacts(ctx context.Context, req *pb.ListArtifactsRequest) (*pb.ListArtifactsResponse, error) {
+	r, err := a.find(ctx, a.cfg.Store.View(), req.GetRun())
+	if err != nil {
+		return nil, err
+	}
+	if req.GetLogPath() {
+		return a.listStepFiles(ctx, r, req)
+	}
+	all, err := a.artifacts(ctx, r, req.GetStep(), int(req.GetAttempt()))
+	if err != nil {
+		return nil, err
+	}
+	if err := a.hideReports(ctx, r, all); err != nil {
+		return nil, err
+	}
+	all = slices.DeleteFunc(all, func(k kept) bool { return k.hidden && req.GetWithUrls() })
+	if dir := path.Clean(req.GetDirectory()); dir != "." {
+		all = slices.DeleteFunc(all, func(k kept) bool { return !strings.HasPrefix(k.file.Path, dir+"/") })
+	}
+	if err := a.setExpiry(ctx, r, all); err != nil {
+		return nil, err
+	}
+	if req.GetWithUrls() {
+		if all, err = unexpired(all); err != nil {
+			return nil, err
+		}
+		return a.downloads(ctx, r, all, int(req.GetOffset()))
+	}
+	res := &pb.ListArtifactsResponse{}
+	for _, k := range all {
+		res.Artifacts = append(res.Artifacts, k.proto())
+	}
+	return res, nil
+}
+
+// downloads returns the page of all that starts at offset, with modes and URLs.
+func (a *API) downloads(ctx context.Context, r *ci.Run, all []kept, offset int) (*pb.ListArtifactsResponse, error) {
+	if offset < 0 || offset > len(all) {
+		return nil, ci.FieldErrorf(ci.Invalid, "offset", "offset %d is outside of the list of %d artifacts", offset, len(all))
+	}
+	first := make(map[string]kept, len(all))
+	for _, k := range all {
+		if other, ok := first[k.file.Path]; ok && other.file != k.file {
+			return nil, ci.FieldErrorf(ci.Invalid, "step", "steps %s and %s kept different files at %q: name one of them", other.step.ID, k.step.ID, k.file.Path)
+		}
+		first[k.file.Path] = k
+	}
+	presign := a.cfg.Logs.ArtifactURL
+	if logs, ok := a.cfg.Logs.(ArtifactLogs); ok {
+		presign = logs.PresignArtifact
+	}
+	res, manifests := &pb.ListArtifactsResponse{Total: int32(len(all))}, map[*ci.Attempt]*logpath.Manifest{}
+	var size int64
+	for _, k := range paging.Select(ctx, all[offset:], len(all), func(k kept) proto.Message { return k.proto() }) {
+		file, err := a.withMode(ctx, r, k, manifests)
+		if err != nil {
+			return nil, err
+		}
+		url, err := presign(ctx, a.path(r, k.step.ID, k.at), k.file.Path, artifactTTL)
+		if err != nil {
+			return nil, err
+		}
+		res.Artifacts, res.Urls = append(res.Artifacts, file), append(res.Urls, url)
+		if size += k.file.Size; size >= urlPageBytes || len(res.Urls) == urlPageFiles {
+			break
+		}
+	}
+	return res, nil
+}
+
+// GetArtifact returns a URL to fetch an artifact from.
+func (a *API) GetArtifact(ctx context.Context, req *pb.GetArtifactRequest) (*pb.GetArtifactResponse, error) {
+	r, err := a.find(ctx, a.cfg.Store.View(), req.GetRun())
+	if err != nil {
+		return nil, err
+	}
+	if req.GetLogPath() {
+		return a.getStepFile(ctx, r, req)
+	}
+	all, err := a.artifacts(ctx, r, req.GetStep(), int(req.GetAttempt()))
+	if err != nil {
+		return nil, err
+	}
+	if err := a.hideReports(ctx, r, all); err != nil {
+		return nil, err
+	}
+	if all, err = a.withoutOverwritten(ctx, r, all, req.GetPath()); err != nil {
+		return nil, err
+	}
+	found, err := pick(r, all, req.GetPath())
+	if err != nil {
+		return nil, err
+	}
+	if found.hidden {
+		return nil, ci.Errorf(ci.Forbidden, "step %s: %s, so downloading them needs the role member", found.step.ID, unmaskedReports)
+	}
+	one := []kept{found}
+	if err := a.setExpiry(ctx, r, one); err != nil {
+		return nil, err
+	}
+	if found = one[0]; found.expired {
+		return nil, found.expiredError()
+	}
+	expires := time.Now().Add(artifactTTL)
+	url, err := a.cfg.Logs.ArtifactURL(ctx, a.path(r, found.step.ID, found.at), found.file.Path, artifactTTL)
+	if err != nil {
+		return nil, err
+	}
+	file, err := a.withMode(ctx, r, found, map[*ci.Attempt]*logpath.Manifest{})
+	if err != nil {
+		return nil, err
+	}
+	return &pb.GetArtifactResponse{Url: url, Artifact: file, ExpiresAt: timestamppb.New(expires)}, nil
+}
+
+func pick(r *ci.Run, all []kept, path string) (kept, error) {
+	var found []kept
+	var have, steps []string
+	for _, k := range all {
+		have = append(have, k.file.Path)
+		if k.file.Path == path {
+			found = append(found, k)
+			steps = append(steps, k.step.ID)
+		}
+	}
+	switch len(found) {
+	case 0:
+		return kept{}, ci.FieldErrorf(ci.NotFound, "path", "run %s kept no artifact %q; it has %s", r.ID, path, names(have))
+	case 1:
+		return found[0], nil
+	default:
+		return kept{}, ci.FieldErrorf(ci.Invalid, "step", "several steps of run %s kept %q: name one of %s", r.ID, path, names(steps))
+	}
+}

@@ -1,0 +1,257 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/actions/jobendpoint"
+	"github.com/slipway-ci/slipway/internal/runs/caches"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/objectstore"
+	"github.com/slipway-ci/slipway/shared/version"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+const (
+	// cacheListWait and cacheRemoveWait are how long a host or the bucket may take.
+	cacheListWait   = 5 * time.Second
+	cacheRemoveWait = time.Minute
+	// cacheHostsAtOnce is how many hosts are asked concurrently.
+	cacheHostsAtOnce = 256
+	// maxCacheKey is the limit of a key in a request, in bytes.
+	maxCacheKey = 1024
+)
+
+// cacheSearch collects the matching copies of a tenant's caches.
+type cacheSearch struct {
+	a     *API
+	query caches.Query
+	hosts []*ci.Agent // that can have the tenant's caches
+
+	mu      sync.Mutex
+	copies  []*pb.CacheCopy
+	gaps    []*pb.CacheGap
+	objects []string // the matches in the bucket, including outdated ones
+}
+
+// searchCaches authorizes a request, and asks the hosts and the bucket for the caches that match covers.
+func (a *API) searchCaches(ctx context.Context, tenantName string, match ci.CacheRemoval) (*cacheSearch, error) {
+	tenant, err := a.tenant(ctx, tenantName)
+	if err != nil {
+		return nil, err
+	}
+	levels := []string{ci.TrustProtected.String(), ci.TrustMember.String(), ci.TrustUntrusted.String()}
+	switch {
+	case match.Trust != "" && !slices.Contains(levels, match.Trust):
+		return nil, ci.FieldErrorf(ci.Invalid, "trust", "there is no trust level %q; there are %s", match.Trust, strings.Join(levels, ", "))
+	case len(match.Key) > maxCacheKey:
+		return nil, ci.FieldErrorf(ci.Invalid, "key", "the key has %d bytes, the limit is %d; use a prefix", len(match.Key), maxCacheKey)
+	}
+	v := a.cfg.Store.View()
+	s := &cacheSearch{a: a, query: caches.Query{Tenant: tenant.ID, Removals: state.CacheRemovalsOf(v, tenant.ID), Match: match}}
+	for _, ag := range v.Agents() {
+		serves := ag.Tenant == "" || ag.Tenant == tenant.ID
+		if serves && ag.State != ci.AgentGone {
+			s.hosts = append(s.hosts, ag)
+		}
+	}
+	s.everywhere(ctx, s.listBucket, s.listHost)
+	slices.SortFunc(s.copies, func(x, y *pb.CacheCopy) int {
+		return cmp.Or(cmp.Compare(x.GetKey(), y.GetKey()), cmp.Compare(x.GetTrust(), y.GetTrust()), cmp.Compare(x.GetAgent(), y.GetAgent()), cmp.Compare(x.GetId(), y.GetId()))
+	})
+	return s, nil
+}
+
+// everywhere runs one function for the bucket and another for each host, and collects the gaps that they return.
+func (s *cacheSearch) everywhere(ctx context.Context, bucket func(context.Context) *pb.CacheGap, host func(context.Context, *ci.Agent) *pb.CacheGap) {
+	gaps := make([]*pb.CacheGap, len(s.hosts)+1)
+	var g errgroup.Group
+	g.SetLimit(cacheHostsAtOnce)
+	g.Go(func() error {
+		gaps[0] = bucket(ctx)
+		return nil
+	})
+	for i, ag := range s.hosts {
+		g.Go(func() error {
+			gaps[i+1] = host(ctx, ag)
+			return nil
+		})
+	}
+	_ = g.Wait() // failures are gaps
+	s.gaps = slices.DeleteFunc(gaps, func(gap *pb.CacheGap) bool { return gap == nil })
+	slices.SortStableFunc(s.gaps, func(x, y *pb.CacheGap) int { return cmp.Compare(x.GetAgent(), y.GetAgent()) })
+}
+
+// ask sends the query to a host, and returns nil if the host has answered.
+func (s *cacheSearch) ask(ctx context.Context, ag *ci.Agent, kind string, wait time.Duration, answer any) *pb.CacheGap {
+	query, err := json.Marshal(s.query)
+	if err != nil {
+		return &pb.CacheGap{Agent: ag.Name, Problem: err.Error()}
+	}
+	problem := s.a.askAgent(ctx, ag, &pb.AgentOrder{Kind: kind, Console: query}, wait, answer)
+	if problem == "" {
+		return nil
+	}
+	return &pb.CacheGap{Agent: ag.Name, Problem: problem, Deferred: appliesRemovals(ag)}
+}
+
+// appliesRemovals reports whether an agent reads the removals in its assignments. A new cluster has not
+// recorded any capabilities yet.
+func appliesRemovals(ag *ci.Agent) bool {
+	if len(ag.Capabilities) == 0 {
+		return ag.Version == version.Version
+	}
+	return slices.Contains(ag.Capabilities, ci.CapCacheRemoval)
+}
+
+func (s *cacheSearch) listHost(ctx context.Context, ag *ci.Agent) *pb.CacheGap {
+	var listing caches.Listing
+	gap := s.ask(ctx, ag, caches.ListOrder, cacheListWait, &listing)
+	if gap != nil {
+		return gap
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range listing.Copies {
+		m := &pb.CacheCopy{
+			Id: string(ag.ID) + "/" + c.ID, Key: c.Key, Trust: c.Trust, Scope: c.Scope, Agent: ag.Name, UsedAt: timestamppb.New(c.Used), InUse: c.InUse,
+		}
+		if c.Bytes != nil {
+			m.Bytes = new(float64(*c.Bytes))
+		}
+		s.copies = append(s.copies, m)
+	}
+	if listing.More {
+		return &pb.CacheGap{Agent: ag.Name, Problem: fmt.Sprintf("only its %d most recently used caches are listed", caches.MaxListed), Deferred: true}
+	}
+	return nil
+}
+
+func (s *cacheSearch) listBucket(ctx context.Context) *pb.CacheGap {
+	ctx, cancel := context.WithTimeout(ctx, cacheListWait*3)
+	defer cancel()
+	if s.a.cfg.Caches == nil {
+		return nil
+	}
+	prefix := logpath.Caches(s.a.cfg.Root, s.query.Tenant)
+	after := ""
+	for {
+		page, err := s.a.cfg.Caches.List(ctx, prefix, after)
+		if err != nil {
+			return s.bucketGap(ctx, err)
+		}
+		for _, o := range page {
+			s.addObject(o)
+			after = o.Key
+		}
+		if len(page) < objectstore.ListPage {
+			return nil
+		}
+	}
+}
+
+// bucketGap keeps the cause in the log, because it can name the cluster's endpoint and credentials.
+func (s *cacheSearch) bucketGap(ctx context.Context, err error) *pb.CacheGap {
+	s.a.cfg.Log.WarnContext(ctx, "cannot reach a tenant's caches in the bucket", "tenant", s.query.Tenant, "error", err)
+	return &pb.CacheGap{Problem: "the bucket is unavailable; see `slipway cluster status`"}
+}
+
+func (s *cacheSearch) addObject(o objectstore.Object) {
+	cache, ok := caches.ParseObject(o.Key)
+	if !ok || !cache.CoveredBy(s.query.Match) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.objects = append(s.objects, o.Key)
+	if cache.Actions {
+		s.objects = append(s.objects, o.Key+jobendpoint.CacheUseSuffix)
+	}
+	if cache.Outdated(s.query.Removals) && !cache.Truncated {
+		return
+	}
+	m := &pb.CacheCopy{Id: path.Base(o.Key), Key: strings.ToValidUTF8(cache.Key, ""), Trust: cache.Trust, Bytes: new(float64(o.Size)), UsedAt: timestamppb.New(o.ModTime)}
+	if cache.Actions {
+		m.Scope = "actions"
+	}
+	s.copies = append(s.copies, m)
+}
+
+// ListCaches lists a tenant's caches.
+func (s fleetService) ListCaches(ctx context.Context, req *pb.ListCachesRequest) (*pb.ListCachesResponse, error) {
+	found, err := s.a.searchCaches(ctx, req.GetTenant(), ci.CacheRemoval{Key: req.GetPrefix(), Prefix: true, Trust: req.GetTrust()})
+	if err != nil {
+		return nil, err
+	}
+	for _, gap := range found.gaps {
+		gap.Deferred = false
+	}
+	return &pb.ListCachesResponse{Caches: found.copies, Gaps: found.gaps}, nil
+}
+
+// RemoveCaches commits a removal, which keeps the copies from later steps, and then deletes them.
+// A member may remove protected caches too: a removal cannot put anything into a cache.
+func (s fleetService) RemoveCaches(ctx context.Context, req *pb.RemoveCachesRequest) (*pb.RemoveCachesResponse, error) {
+	if req.GetKey() == "" {
+		return nil, ci.FieldErrorf(ci.Invalid, "key", "name the key of a cache; `slipway cache ls` lists them")
+	}
+	found, err := s.a.searchCaches(ctx, req.GetTenant(), ci.CacheRemoval{Key: req.GetKey(), Prefix: req.GetPrefix(), Trust: req.GetTrust()})
+	if err != nil {
+		return nil, err
+	}
+	tenant := found.query.Tenant
+	if len(found.copies) == 0 && len(found.objects) == 0 && len(found.gaps) == 0 {
+		return nil, ci.FieldErrorf(ci.NotFound, "key", "no cache of tenant %s matches %q; `slipway cache ls` lists their keys", tenant, req.GetKey())
+	}
+	if req.GetDryRun() {
+		return &pb.RemoveCachesResponse{Removed: found.copies, Gaps: found.gaps}, nil
+	}
+	err = s.a.propose(ctx, "", &state.RemoveCaches{Tenant: tenant, Key: req.GetKey(), Prefix: req.GetPrefix(), Trust: req.GetTrust()})
+	if err != nil {
+		return nil, err
+	}
+	found.query.Removals = state.CacheRemovalsOf(s.a.cfg.Store.View(), tenant)
+	found.deleteCopies(ctx)
+	return &pb.RemoveCachesResponse{Removed: found.copies, Gaps: found.gaps}, nil
+}
+
+// deleteCopies deletes what the search has found. Its gaps replace those of the search.
+func (s *cacheSearch) deleteCopies(ctx context.Context) {
+	unreached := map[string]*pb.CacheGap{}
+	for _, gap := range s.gaps {
+		unreached[gap.GetAgent()] = gap
+	}
+	fromBucket := func(ctx context.Context) *pb.CacheGap {
+		if len(s.objects) == 0 {
+			return unreached[""]
+		}
+		ctx, cancel := context.WithTimeout(ctx, cacheRemoveWait)
+		defer cancel()
+		err := s.a.cfg.Caches.Delete(ctx, s.objects...)
+		if err != nil {
+			return s.bucketGap(ctx, err)
+		}
+		return unreached[""]
+	}
+	fromHost := func(ctx context.Context, ag *ci.Agent) *pb.CacheGap {
+		wait := cacheRemoveWait
+		if unreached[ag.Name] != nil {
+			wait = cacheListWait
+		}
+		return s.ask(ctx, ag, caches.RemoveOrder, wait, nil)
+	}
+	s.everywhere(ctx, fromBucket, fromHost)
+}

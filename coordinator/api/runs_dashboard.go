@@ -1,0 +1,290 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/slipway-ci/slipway/coordinator/internal/delivery/contributors"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/cluster/paging"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/expr"
+	"github.com/slipway-ci/slipway/shared/wire"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+const (
+	homeRuns = 20 // in each list of GetHome
+	// branchDepth is how many runs of a default branch are checked for broken workflows.
+	branchDepth = 200
+
+	defaultStatsDays = 14
+	maxStatsDays     = 90
+	maxSuggestions   = 100
+
+	defaultQueued = 100
+	maxQueued     = 1000
+)
+
+// dashboardService serves DashboardService.
+type dashboardService struct{ a *API }
+
+// GetHome returns the caller's runs, broken default branches and pending approvals.
+func (s dashboardService) GetHome(ctx context.Context, _ *pb.GetHomeRequest) (*pb.GetHomeResponse, error) {
+	v, who := s.a.cfg.Store.View(), s.a.cfg.Caller(ctx)
+	var user *ci.User // nil for an API token
+	if who.Access != nil && who.Access.Session != nil {
+		user = v.User(who.Access.User)
+	}
+	res := &pb.GetHomeResponse{Mine: ownRuns(v, who, user)}
+	v.ActiveRuns(func(r *ci.Run) bool {
+		if who.sees(r.Tenant) && who.roleIn(r.Tenant).Covers(ci.RoleMember) && awaitsApproval(v, r, who, user) {
+			res.Blocked = append(res.Blocked, summaryRow(r))
+		}
+		return len(res.GetBlocked()) < homeRuns
+	})
+	for _, t := range v.Tenants() {
+		if !who.sees(t.ID) {
+			continue
+		}
+		for _, branch := range defaultBranches(v, t.ID) {
+			res.Broken = append(res.Broken, brokenOn(v, t.ID, branch)...)
+		}
+	}
+	slices.SortFunc(res.GetBroken(), func(a, b *pb.BrokenBranch) int { return cmp.Compare(b.GetRun().GetId(), a.GetRun().GetId()) })
+	res.Broken = res.GetBroken()[:min(len(res.GetBroken()), homeRuns)]
+	return res, nil
+}
+
+// ownRuns returns the caller's latest runs, including those that a push from a linked
+// forge account started. Those name their creator FORGE/LOGIN.
+func ownRuns(v *state.View, who Caller, user *ci.User) (rows []*pb.Run) {
+	creators := []string{who.Actor.Name}
+	if user != nil {
+		for _, f := range v.Forges() {
+			for _, account := range user.Accounts {
+				if strings.EqualFold(strings.TrimRight(account.URL, "/"), strings.TrimRight(f.URL, "/")) {
+					creators = append(creators, f.Name+"/"+account.Login)
+				}
+			}
+		}
+	}
+	for _, name := range creators {
+		limit := len(rows) + homeRuns
+		v.MatchingRuns(who.sees, state.RunFilter{CreatedBy: name}, "", func(r *ci.Run) bool {
+			rows = append(rows, summaryRow(r))
+			return len(rows) < limit
+		})
+	}
+	slices.SortFunc(rows, func(a, b *pb.Run) int { return cmp.Compare(b.GetId(), a.GetId()) })
+	return rows[:min(len(rows), homeRuns)]
+}
+
+// awaitsApproval reports whether a run has a block step that the caller may still approve.
+func awaitsApproval(v *state.View, r *ci.Run, who Caller, user *ci.User) bool {
+	for i, step := range r.Steps {
+		block := r.Workflow.Steps[i].Block
+		if step.State == ci.StepBlocked && block != nil && block.Allow.Check(r, user, time.Now()) == nil &&
+			!slices.ContainsFunc(step.Approvals, func(a ci.Approval) bool { return a.By == who.Actor }) &&
+			(block.Allow == nil || !block.Allow.NotAuthor ||
+				!slices.Contains(contributors.Of(v, contributors.OfRun(v, r).Without(step.ID)).Users, user.Name)) {
+			return true
+		}
+	}
+	return false
+}
+
+// summaryRow is a run without its steps and its parameters, which may be large.
+func summaryRow(r *ci.Run) *pb.Run {
+	row := wire.RunRow(r)
+	row.Params = nil
+	return row
+}
+
+func onlyTenant(id ci.TenantID) func(ci.TenantID) bool {
+	return func(t ci.TenantID) bool { return t == id }
+}
+
+// defaultBranches returns the names that the default branches of a tenant may have.
+func defaultBranches(v *state.View, tenant ci.TenantID) []string {
+	names := []string{"main", "master"}
+	for _, repo := range v.ReposOf(tenant) {
+		if repo.DefaultBranch != "" && !slices.Contains(names, repo.DefaultBranch) {
+			names = append(names, repo.DefaultBranch)
+		}
+	}
+	return names
+}
+
+// onDefaultBranch reports whether a run built a commit of its repository's default branch.
+// Without a link that branch is unknown, and taken to be main or master.
+func onDefaultBranch(v *state.View, r *ci.Run) bool {
+	if r.Trigger == nil {
+		return r.Source.Archive == "" && (r.Source.Branch == "main" || r.Source.Branch == "master")
+	}
+	repo := v.Repo(r.Trigger.Repo)
+	return repo != nil && r.Event() != ci.OnPullRequest && r.Source.Branch == repo.DefaultBranch
+}
+
+func runFailed(r *ci.Run) bool {
+	return r.State == ci.RunFailed || r.State == ci.RunTimedOut || r.State == ci.RunExpired
+}
+
+// brokenOn returns the workflows whose latest result on a default branch is a failure.
+// Canceled and unfinished runs are not results.
+func brokenOn(v *state.View, tenant ci.TenantID, branch string) (broken []*pb.BrokenBranch) {
+	streaks, passed, seen := map[ci.WorkflowID]*pb.BrokenBranch{}, map[ci.WorkflowID]bool{}, 0
+	v.MatchingRuns(onlyTenant(tenant), state.RunFilter{Branch: branch}, "", func(r *ci.Run) bool {
+		w := r.WorkflowID()
+		switch {
+		case passed[w] || !onDefaultBranch(v, r):
+		case r.State == ci.RunPassed:
+			passed[w] = true
+		case runFailed(r):
+			if streaks[w] == nil {
+				streaks[w] = &pb.BrokenBranch{Run: summaryRow(r)}
+				broken = append(broken, streaks[w])
+			}
+			streaks[w].Failures++
+			streaks[w].Since = timestamppb.New(r.CreatedAt)
+		}
+		seen++
+		return seen < branchDepth
+	})
+	return broken
+}
+
+// GetRunStats returns pass rates and durations by day.
+func (s dashboardService) GetRunStats(ctx context.Context, req *pb.GetRunStatsRequest) (*pb.GetRunStatsResponse, error) {
+	const day = 24 * time.Hour
+	tenant, err := s.a.tenant(ctx, req.GetTenant())
+	if err != nil {
+		return nil, err
+	}
+	n, offset := int(cmp.Or(req.GetDays(), defaultStatsDays)), time.Duration(req.GetUtcOffsetMinutes())*time.Minute
+	if n < 1 || n > maxStatsDays {
+		return nil, ci.FieldErrorf(ci.Invalid, "days", "days is %d; it must be between 1 and %d", n, maxStatsDays)
+	}
+	if offset.Abs() >= day {
+		return nil, ci.FieldErrorf(ci.Invalid, "utc_offset_minutes", "the UTC offset of %d minutes is a day or more", req.GetUtcOffsetMinutes())
+	}
+	start := time.Now().Add(offset).Truncate(day).Add(-offset - time.Duration(n-1)*day)
+	filter := state.RunFilter{Workflow: req.GetWorkflow(), Branch: req.GetBranch()}
+	res, days, total := &pb.GetRunStatsResponse{}, make([]runTally, n), runTally{}
+	s.a.cfg.Store.View().MatchingRuns(onlyTenant(tenant.ID), state.RunFilter{}, "", func(r *ci.Run) bool {
+		if r.CreatedAt.Before(start) {
+			return false
+		}
+		res.Workflows, res.Branches = suggest(res.GetWorkflows(), r.Workflow.Name), suggest(res.GetBranches(), r.Source.Branch)
+		if filter.Matches(r) {
+			days[min(int(r.CreatedAt.Sub(start)/day), n-1)].add(r) // the leader's clock may be ahead
+			total.add(r)
+		}
+		return true
+	})
+	res.Total = total.stats(start)
+	for i := range days {
+		res.Days = append(res.Days, days[i].stats(start.Add(time.Duration(i)*day)))
+	}
+	return res, nil
+}
+
+func suggest(names []string, name string) []string {
+	if name == "" || len(names) == maxSuggestions || slices.Contains(names, name) {
+		return names
+	}
+	return append(names, name)
+}
+
+type runTally struct {
+	passed, failed, other int32
+	seconds               []float64
+}
+
+func (t *runTally) add(r *ci.Run) {
+	switch {
+	case r.State == ci.RunPassed:
+		t.passed++
+	case runFailed(r):
+		t.failed++
+	default:
+		t.other++
+		return
+	}
+	// The duration of a retried run includes the time until a user retried it.
+	if r.Round <= 1 && !r.StartedAt.IsZero() {
+		t.seconds = append(t.seconds, r.FinishedAt.Sub(r.StartedAt).Seconds())
+	}
+}
+
+func (t *runTally) stats(start time.Time) *pb.RunStats {
+	s := &pb.RunStats{Start: timestamppb.New(start), Passed: t.passed, Failed: t.failed, Other: t.other}
+	if len(t.seconds) > 0 {
+		slices.Sort(t.seconds)
+		rank := func(p float64) float64 { return t.seconds[int(math.Ceil(p*float64(len(t.seconds))))-1] }
+		s.MedianSeconds, s.P95Seconds = rank(0.5), rank(0.95)
+	}
+	return s
+}
+
+// ListQueue lists queued steps. The leader answers it, since only its scheduler has the reasons.
+func (s dashboardService) ListQueue(ctx context.Context, req *pb.ListQueueRequest) (*pb.ListQueueResponse, error) {
+	limit, err := bounded(req.GetLimit(), defaultQueued, maxQueued)
+	if err != nil {
+		return nil, err
+	}
+	visible := s.a.cfg.Caller(ctx).sees
+	if req.GetTenant() != "" {
+		tenant, err := s.a.tenant(ctx, req.GetTenant())
+		if err != nil {
+			return nil, err
+		}
+		visible = onlyTenant(tenant.ID)
+	}
+	res, why := &pb.ListQueueResponse{Reasons: map[string]int32{}}, s.a.whys(ctx)
+	v := s.a.cfg.Store.View()
+	v.ActiveRuns(func(r *ci.Run) bool {
+		if !visible(r.Tenant) {
+			return true
+		}
+		for _, step := range r.Steps {
+			if step.State != ci.StepQueued || step.Last() == nil {
+				continue
+			}
+			reason := s.a.wait(r, step, nil, why)
+			res.Reasons[string(reason.Code)]++
+			res.Steps = append(res.Steps, &pb.QueuedStep{
+				Tenant: string(r.Tenant), Run: string(r.ID), Workflow: r.Workflow.Name, Step: step.ID,
+				QueuedAt: timestamppb.New(step.Last().QueuedAt), Reason: wire.WaitReason(reason),
+			})
+		}
+		return true
+	})
+	slices.SortStableFunc(res.GetSteps(), func(a, b *pb.QueuedStep) int { return a.GetQueuedAt().AsTime().Compare(b.GetQueuedAt().AsTime()) })
+	res.Total = int32(len(res.GetSteps()))
+	res.Steps = res.GetSteps()[:min(paging.Limit(ctx, limit), len(res.GetSteps()))]
+	for _, step := range res.GetSteps() {
+		describeRequest(v.Run(ci.RunID(step.GetRun())), step)
+	}
+	return res, nil
+}
+
+// describeRequest adds what a queued step asks of its host.
+func describeRequest(r *ci.Run, m *pb.QueuedStep) {
+	m.RunName = ci.RunName(r.Workflow.Name, r.Number)
+	m.Resources = wire.Resources(r.Step(m.GetStep()).Last().Resources)
+	rendered, err := expr.RenderPlace(r, r.Workflow.Step(m.GetStep()))
+	if err != nil {
+		return // the engine ends such a step
+	}
+	m.Queue = rendered.Queue
+	m.Tags = rendered.Tags
+	m.Executor = rendered.Executor
+}

@@ -1,0 +1,256 @@
+package api
+
+import (
+	"context"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
+	"github.com/slipway-ci/slipway/internal/cluster/paging"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/objectstore"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+// stepsAtOnce is the number of steps whose LOG_PATH is searched concurrently.
+const stepsAtOnce = 8
+
+// agentObject matches what the agent writes below LOG_PATH. Logs and artifacts have their own
+// calls, which apply expiry and hide unmasked reports.
+var agentObject = lazyregexp.New(`^(status\.json|state\.json|artifacts\.json|log/index\.json|log/[0-9]+\.ndjson\.zst|artifacts/.*)$`)
+
+// stepFile is an object that a step wrote to its LOG_PATH.
+type stepFile struct {
+	step    string
+	attempt int
+	name    string
+	object  objectstore.Object
+}
+
+func (f stepFile) proto() *pb.Artifact {
+	return &pb.Artifact{Step: f.step, Attempt: int32(f.attempt), Path: f.name, Size: float64(f.object.Size)}
+}
+
+// plainName reports whether a name is a relative path that every store reads in the same way.
+func plainName(name string) bool {
+	return fs.ValidPath(name) && !strings.ContainsFunc(name, func(c rune) bool { return c == '\\' || (c < unicode.MaxASCII && unicode.IsControl(c)) })
+}
+
+func isStepFile(name string) bool {
+	return name != "." && plainName(name) && !agentObject.MatchString(name)
+}
+
+func checkStepFilePath(field, name string) error {
+	if !plainName(name) {
+		return ci.FieldErrorf(ci.Invalid, field, "%q is not a path below LOG_PATH: it must be relative, without .., backslashes or control characters", name)
+	}
+	return nil
+}
+
+// checkStepFileAccess refuses a viewer the files of a step with secrets. Nothing in LOG_PATH is
+// masked, so they may be the very reports that hideReports keeps back.
+func (a *API) checkStepFileAccess(ctx context.Context, r *ci.Run, step string) error {
+	if a.cfg.Caller(ctx).roleIn(r.Tenant) == ci.RoleViewer && r.Workflow.Step(step).ReceivesSecrets() {
+		return ci.Errorf(ci.Forbidden, "step %s receives secrets and its files in LOG_PATH are not masked, so downloading them needs the role member", step)
+	}
+	return nil
+}
+
+// listStepFiles is ListArtifacts with log_path.
+func (a *API) listStepFiles(ctx context.Context, r *ci.Run, req *pb.ListArtifactsRequest) (*pb.ListArtifactsResponse, error) {
+	dir := path.Clean(req.GetDirectory())
+	err := checkStepFilePath("directory", dir)
+	if err != nil {
+		return nil, err
+	}
+	if req.GetWithUrls() && req.GetStep() != "" && r.Step(req.GetStep()) != nil {
+		err = a.checkStepFileAccess(ctx, r, req.GetStep())
+		if err != nil {
+			return nil, err
+		}
+	}
+	all, err := a.searchSteps(ctx, r, req.GetStep(), int(req.GetAttempt()), func(ctx context.Context, step string, at *ci.Attempt) ([]stepFile, error) {
+		return a.filesBelow(ctx, r, step, at, dir, maxListedArtifacts+1)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if req.GetWithUrls() {
+		all = slices.DeleteFunc(all, func(f stepFile) bool { return a.checkStepFileAccess(ctx, r, f.step) != nil })
+		return a.stepFileDownloads(ctx, all, int(req.GetOffset()))
+	}
+	res := &pb.ListArtifactsResponse{}
+	for _, f := range all {
+		res.Artifacts = append(res.Artifacts, f.proto())
+	}
+	return res, nil
+}
+
+// stepFileDownloads returns the page of all that starts at offset, with URLs.
+func (a *API) stepFileDownloads(ctx context.Context, all []stepFile, offset int) (*pb.ListArtifactsResponse, error) {
+	if offset < 0 || offset > len(all) {
+		return nil, ci.FieldErrorf(ci.Invalid, "offset", "offset %d is outside of the list of %d files", offset, len(all))
+	}
+	writer := make(map[string]string, len(all))
+	for _, f := range all {
+		if other, taken := writer[f.name]; taken {
+			return nil, ci.FieldErrorf(ci.Invalid, "step", "steps %s and %s both wrote %q to LOG_PATH: name one of them", other, f.step, f.name)
+		}
+		writer[f.name] = f.step
+	}
+	res := &pb.ListArtifactsResponse{Total: int32(len(all))}
+	var size int64
+	for _, f := range paging.Select(ctx, all[offset:], len(all), func(f stepFile) proto.Message { return f.proto() }) {
+		url, err := a.cfg.StepFiles.URL(ctx, f.object.Key, artifactTTL)
+		if err != nil {
+			return nil, err
+		}
+		res.Artifacts = append(res.Artifacts, f.proto())
+		res.Urls = append(res.Urls, url)
+		size += f.object.Size
+		if size >= urlPageBytes || len(res.Urls) == urlPageFiles {
+			break
+		}
+	}
+	return res, nil
+}
+
+// getStepFile is GetArtifact with log_path.
+func (a *API) getStepFile(ctx context.Context, r *ci.Run, req *pb.GetArtifactRequest) (*pb.GetArtifactResponse, error) {
+	name := req.GetPath()
+	err := checkStepFilePath("path", name)
+	if err != nil {
+		return nil, err
+	}
+	found, err := a.searchSteps(ctx, r, req.GetStep(), int(req.GetAttempt()), func(ctx context.Context, step string, at *ci.Attempt) ([]stepFile, error) {
+		if !isStepFile(name) {
+			return nil, nil
+		}
+		object, err := a.cfg.StepFiles.Stat(ctx, a.path(r, step, at).Key(name))
+		if ci.KindOf(err) == ci.NotFound {
+			return nil, nil
+		}
+		return []stepFile{{step: step, attempt: at.Number, name: name, object: object}}, err
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case len(found) == 0:
+		return nil, ci.FieldErrorf(ci.NotFound, "path", "run %s has no file %q in LOG_PATH; `slipway artifact ls --log-path` lists what its steps wrote", r.ID, name)
+	case len(found) > 1:
+		return nil, ci.FieldErrorf(ci.Invalid, "step", "steps %s and %s both wrote %q to LOG_PATH: name one of them", found[0].step, found[1].step, name)
+	}
+	err = a.checkStepFileAccess(ctx, r, found[0].step)
+	if err != nil {
+		return nil, err
+	}
+	expires := time.Now().Add(artifactTTL)
+	url, err := a.cfg.StepFiles.URL(ctx, found[0].object.Key, artifactTTL)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.GetArtifactResponse{Url: url, Artifact: found[0].proto(), ExpiresAt: timestamppb.New(expires)}, nil
+}
+
+// searchSteps collects what search finds in the chosen attempt of one step, or of all steps.
+func (a *API) searchSteps(ctx context.Context, r *ci.Run, step string, number int, search func(context.Context, string, *ci.Attempt) ([]stepFile, error)) ([]stepFile, error) {
+	if a.cfg.StepFiles == nil {
+		return nil, ci.Errorf(ci.Unsupported, "this server cannot read LOG_PATH")
+	}
+	steps := r.Steps
+	if step != "" {
+		s, err := findStep(r, step)
+		if err == nil && number != 0 {
+			_, err = findAttempt(r, s, number)
+		}
+		if err != nil {
+			return nil, err
+		}
+		steps = []*ci.StepRun{s}
+	}
+	var all []stepFile
+	for batch := range slices.Chunk(steps, stepsAtOnce) {
+		found := make([][]stepFile, len(batch))
+		g, ctx := errgroup.WithContext(ctx)
+		for i, s := range batch {
+			g.Go(func() error {
+				at, err := a.fileWriter(ctx, r, s, number)
+				if at != nil {
+					found[i], err = search(ctx, s.ID, at)
+				}
+				return err
+			})
+		}
+		err := g.Wait()
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, slices.Concat(found...)...)
+		if len(all) > maxListedArtifacts {
+			return nil, ci.FieldErrorf(ci.Invalid, "step", "run %s has more than %d files in LOG_PATH: name a step or a directory", r.ID, maxListedArtifacts)
+		}
+	}
+	return all, nil
+}
+
+// fileWriter returns the attempt with that number or, for 0, the latest that wrote a file. It is nil if no attempt can have any.
+func (a *API) fileWriter(ctx context.Context, r *ci.Run, s *ci.StepRun, number int) (*ci.Attempt, error) {
+	candidates := slices.DeleteFunc(slices.Clone(s.Attempts), func(at *ci.Attempt) bool {
+		hasPath := at.Fence != 0 || at.Reused != nil
+		return !hasPath || (number != 0 && at.Number != number)
+	})
+	for i, at := range slices.Backward(candidates) {
+		if i == 0 {
+			return at, nil
+		}
+		files, err := a.filesBelow(ctx, r, s.ID, at, ".", 1)
+		if err != nil {
+			return nil, err
+		}
+		if len(files) > 0 {
+			return at, nil
+		}
+	}
+	return nil, nil
+}
+
+// filesBelow lists an attempt's files in a directory, by name. It stops once it has at least enough.
+func (a *API) filesBelow(ctx context.Context, r *ci.Run, step string, at *ci.Attempt, dir string, enough int) ([]stepFile, error) {
+	location := a.path(r, step, at)
+	root := location.Key("")
+	prefix := root
+	if dir != "." {
+		prefix += dir + "/"
+	}
+	var files []stepFile
+	for after := ""; ; {
+		objects, err := a.cfg.StepFiles.List(ctx, prefix, after)
+		if err != nil {
+			return nil, err
+		}
+		for _, object := range objects {
+			name := strings.TrimPrefix(object.Key, root)
+			if isStepFile(name) {
+				files = append(files, stepFile{step: step, attempt: at.Number, name: name, object: object})
+			}
+		}
+		if len(objects) < objectstore.ListPage || len(files) >= enough {
+			break
+		}
+		after = objects[len(objects)-1].Key
+		if strings.HasPrefix(after, location.Artifact("")) {
+			after = max(after, location.Artifact(string(unicode.MaxRune))) // skips the remaining artifacts
+		}
+	}
+	slices.SortFunc(files, func(x, y stepFile) int { return strings.Compare(x.name, y.name) })
+	return files, nil
+}

@@ -1,0 +1,160 @@
+package state
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// restoredFences is what the fence grows by at a restore, so that none that was
+// given out after the snapshot is ever given out again.
+const restoredFences = 1 << 32
+
+// Rebased says what a snapshot was, and what became of it.
+type Rebased struct {
+	Cluster string
+	Index   uint64 // that it was taken at
+	Epoch   uint64 // the new one
+	Lost    int    // attempts that agents held in it
+}
+
+// Rebase reads a snapshot of this cluster, taken earlier, and returns it as the
+// state that comes after that of v: epoch, fence and index go on from the higher
+// of both, and what is known of nodes and their pools stays. Attempts that agents held
+// are lost: they may have ended since, and the state that knew is gone, so nobody may
+// take them up again. Errors are ci.Invalid.
+func (v *View) Rebase(r io.Reader, by ci.Actor, stamp Stamp) (Snapshot, Rebased, error) {
+	s := New()
+	if err := s.Restore(r); err != nil {
+		return Snapshot{}, Rebased{}, ci.Errorf(ci.Invalid, "cannot restore: %w", err)
+	}
+	now, old := v.t.meta, &s.t.meta
+	info := Rebased{Cluster: old.Cluster.ID, Index: old.Index, Epoch: max(now.Cluster.Epoch, old.Cluster.Epoch) + 1}
+	if old.Cluster.ID != now.Cluster.ID {
+		return Snapshot{}, info, ci.Errorf(ci.Invalid,
+			"cannot restore: the snapshot is of cluster %s, and this is %s; start coordinators with the secret file of that cluster", old.Cluster.ID, now.Cluster.ID)
+	}
+	old.Cluster.Epoch = info.Epoch
+	old.Fence = max(now.Fence, old.Fence) + restoredFences
+	s.t.clusterKeys = v.t.clusterKeys // nodes have the keys of now
+	old.Upgrade = now.Upgrade         // and run the program of now
+	if v.t.level.Level > s.t.level.Level {
+		s.t.level = v.t.level
+	}
+	// Cluster time goes on from the snapshot's: deadlines in it are measured in it.
+	e := Entry{Stamp: Stamp{Wall: stamp.Wall, Cluster: old.Stamp.Cluster}}
+	s.View().runsHeld(func(ref AttemptRef, fence uint64) {
+		e.Commands = append(e.Commands, Command{Actor: ci.System, Op: &LoseAttempt{
+			Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Fence: fence,
+			Reason: ci.ReasonAgentLost, Message: "the state was restored from a snapshot by " + by.Name + ": what has become of this attempt since is not known",
+		}})
+	})
+	info.Lost = len(e.Commands)
+	e.Commands = append(e.Commands, Command{Actor: by, Op: &rebased{
+		before: fmt.Sprintf("epoch %d, index %d", now.Cluster.Epoch, now.Index),
+		after:  fmt.Sprintf("epoch %d, of index %d", info.Epoch, info.Index),
+		from:   v,
+	}})
+	index := max(now.Index, old.Index) + 1
+	for _, err := range s.Apply(index, e) {
+		if err != nil {
+			return Snapshot{}, info, ci.Errorf(ci.Internal, "cannot restore: %w", err)
+		}
+	}
+	return s.Snapshot(), info, nil
+}
+
+// runsHeld calls f for each attempt that an agent holds.
+func (v *View) runsHeld(f func(ref AttemptRef, fence uint64)) {
+	v.t.runs.scan(func(_ ci.RunID, r *ci.Run) bool {
+		for _, s := range r.Steps {
+			for _, a := range s.Attempts {
+				if held(a) {
+					f(AttemptRef{Run: r.ID, Step: s.ID, Attempt: a.ID}, a.Fence)
+				}
+			}
+		}
+		return true
+	})
+}
+
+// rebased is the part of a restore that is applied like an op. It is never in the
+// log: the snapshot holds what it did.
+type rebased struct {
+	before, after string
+	from          *View
+}
+
+// Name returns "cluster.restore".
+func (*rebased) Name() string { return "cluster.restore" }
+
+// apply keeps what is known of nodes now, and says who restored. An agent that joined
+// since belongs to its pool alone, and one that was removed stays out.
+func (o *rebased) apply(x *tx) error {
+	for _, r := range tableSpecs {
+		r.carryOver(x.t, &o.from.t)
+	}
+	// A new cluster has the ID of the lost one, but another seed.
+	sameCluster := bytes.Equal(x.t.meta.Cluster.Seed, o.from.Cluster().Seed)
+	x.keepJoinTokens(o.from, sameCluster)
+	x.rewindSessions(o.from)
+	x.markRestoredNodes(o.from)
+	x.keepAuditSigningKey(o.from)
+	x.t.keepRunCounters(&o.from.t)
+	x.t.keepSignIn(&o.from.t)
+	x.t.keepTombstones(&o.from.t, sameCluster)
+	if now := &o.from.t; now.services.len() > 0 || sameCluster && now.environments.len() > 0 {
+		x.t.keepHosting(now)
+	} else {
+		x.doubtHosting()
+	}
+	o.from.t.nodes.scan(func(id string, n *ci.Node) bool {
+		x.t.nodes.put(id, n)
+		if old, ok := x.t.agents.get(ci.AgentID(id)); ok && n.Removed != nil {
+			gone := *old
+			gone.State = ci.AgentGone
+			x.t.agents.put(gone.ID, &gone)
+		}
+		return true
+	})
+	x.record(ci.AuditEntry{Before: o.before, After: o.after}, true)
+	return nil
+}
+
+// rewindSessions keeps each agent's session number at or below the one that the agent has. A new
+// cluster counts from 1 again, and an agent that finds a later session exits as superseded.
+func (x *tx) rewindSessions(now *View) {
+	for _, saved := range rowsOf(x.t.agents) {
+		a := *saved
+		a.Incarnation = 1
+		if current := now.Agent(a.ID); current != nil {
+			a.Incarnation = min(saved.Incarnation, current.Incarnation)
+		}
+		x.t.agents.put(a.ID, &a)
+	}
+}
+
+// keepJoinTokens gives the snapshot's join tokens their current remaining uses and lifetime,
+// and deletes those that no longer exist. A new cluster cannot know which were used up or
+// revoked, so it expires all of them. They stay listed, for the operator who replaces them.
+func (x *tx) keepJoinTokens(now *View, sameCluster bool) {
+	for _, saved := range rowsOf(x.t.joins) {
+		current := now.JoinToken(saved.ID)
+		if current == nil {
+			if sameCluster || saved.Owner != "" {
+				x.t.joins.delete(saved.ID)
+			} else if saved.Expires > x.stamp.Cluster {
+				expired := *saved
+				expired.Expires, expired.ExpiresAt = x.stamp.Cluster, x.stamp.Wall
+				x.t.joins.put(expired.ID, &expired)
+			}
+			continue
+		}
+		kept := *current
+		// Cluster time returns to the snapshot's.
+		kept.Expires = x.stamp.Cluster.Add(max(0, current.Expires.Sub(now.Stamp().Cluster)))
+		x.t.joins.put(kept.ID, &kept)
+	}
+}

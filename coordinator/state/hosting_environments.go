@@ -1,0 +1,171 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/service"
+)
+
+func init() {
+	addOp[PutEnvironment](3)
+	addOp[RemoveEnvironment](3)
+}
+
+// MaxEnvironments is the maximum number of environments in a cluster.
+const MaxEnvironments = 100
+
+// PutEnvironment creates an environment or replaces its settings. An empty
+// tier, pool list or domain gets its default.
+type PutEnvironment struct {
+	Environment service.Environment
+	Create      bool
+	// LeaveBuckets allows a change of the AWS account or region although unused buckets stay behind.
+	LeaveBuckets bool `json:",omitempty" level:"5"`
+}
+
+// Name returns "environment.put".
+func (*PutEnvironment) Name() string { return "environment.put" }
+
+var domainName = lazyregexp.New(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.){0,10}[a-z]([a-z0-9-]{0,61}[a-z0-9])?$`)
+
+func (o *PutEnvironment) apply(x *tx) error {
+	e := o.Environment
+	e.Tier, e.Domain = cmp.Or(e.Tier, service.TierDevelopment), cmp.Or(strings.ToLower(e.Domain), e.Name+".localhost")
+	if e.Pools = slices.Compact(slices.Sorted(slices.Values(e.Pools))); len(e.Pools) == 0 {
+		e.Pools = []string{ci.DefaultPool}
+	}
+	if err := x.checkEnvironment(&e); err != nil {
+		return err
+	}
+	err := x.checkAWS(&e, o.LeaveBuckets)
+	if err != nil {
+		return err
+	}
+	entry := ci.AuditEntry{Action: "environment.create", After: describeEnvironment(&e)}
+	old, exists := x.t.environments.get(e.Name)
+	switch {
+	case exists && o.Create && describeEnvironment(old) == entry.After:
+		return nil
+	case exists && o.Create:
+		return ci.FieldErrorf(ci.Conflict, "environment", "environment %s already exists; change it with `slipway env set %[1]s`", e.Name)
+	case exists:
+		e.CreatedAt, entry.Action, entry.Before = old.CreatedAt, "environment.set", describeEnvironment(old)
+	case !o.Create:
+		return noEnvironment(e.Name)
+	case x.t.environments.len() >= MaxEnvironments:
+		return ci.Errorf(ci.Exhausted, "the cluster has reached the limit of %d environments", MaxEnvironments)
+	default:
+		e.CreatedAt = x.stamp.Wall
+	}
+	x.announceNetworks(func() { x.t.environments.put(e.Name, &e) })
+	x.record(entry, false)
+	return nil
+}
+
+func noEnvironment(name string) error {
+	return ci.FieldErrorf(ci.NotFound, "environment", "there is no environment %q; an administrator can create it with `slipway env create`", name)
+}
+
+func (x *tx) checkEnvironment(e *service.Environment) error {
+	if err := service.CheckName("environment", e.Name); err != nil {
+		return err
+	}
+	if !slices.Contains([]service.Tier{service.TierDevelopment, service.TierStaging, service.TierProduction}, e.Tier) {
+		return ci.FieldErrorf(ci.Invalid, "tier", "unknown tier %q; use development, staging or production", e.Tier)
+	}
+	if !domainName.MatchString(e.Domain) {
+		return ci.FieldErrorf(ci.Invalid, "domain", "%q is not a domain name such as beta.example.com", e.Domain)
+	}
+	if e.Reserved && e.HasPool(ci.DefaultPool) {
+		return ci.FieldErrorf(ci.Invalid, "pools", "cannot reserve the default pool, which runs the builds; create another with `slipway pool create`")
+	}
+	for _, name := range e.Pools {
+		switch p := x.t.pool(name); {
+		case p == nil:
+			return ci.FieldErrorf(ci.NotFound, "pools", "there is no pool %q", name)
+		case p.Isolated:
+			return ci.FieldErrorf(ci.Invalid, "pools", "pool %s belongs to a self-service tenant, whose hosts must not carry other tenants' traffic", name)
+		}
+	}
+	for _, other := range x.view().Environments() {
+		if other.Name == e.Name {
+			continue
+		}
+		if other.Domain == e.Domain {
+			return ci.FieldErrorf(ci.Conflict, "domain", "environment %s already uses the domain %s", other.Name, e.Domain)
+		}
+		if i := slices.IndexFunc(e.Pools, other.HasPool); i >= 0 && (e.Reserved || other.Reserved) {
+			return ci.FieldErrorf(ci.Conflict, "pools", "environment %s uses pool %s, and a reserved pool serves only one environment", other.Name, e.Pools[i])
+		}
+	}
+	for _, volume := range x.view().volumesAt(e.Name + "/") {
+		if a, ok := x.t.agents.get(volume.Agent); ok && !e.HasPool(a.Pool) {
+			return ci.FieldErrorf(ci.Conflict, "pools", "pool %s must stay in environment %s: agent %s holds volume %s of service %s",
+				cmp.Or(a.Pool, ci.DefaultPool), e.Name, a.Name, volume.Name, volume.Key.Service)
+		}
+	}
+	return nil
+}
+
+func describeEnvironment(e *service.Environment) string {
+	text := fmt.Sprintf("%s: tier %s, domain %s, pools %s", e.Name, e.Tier, e.Domain, strings.Join(e.Pools, " "))
+	if e.Reserved {
+		text += " (reserved)"
+	}
+	if e.ExternalTLS {
+		text += ", external TLS"
+	}
+	if c := e.Certificate; c != nil {
+		text += fmt.Sprintf(", certificate for %s until %s", strings.Join(c.Names, " "), c.NotAfter.UTC().Format("2006-01-02"))
+	}
+	for _, tenant := range slices.Sorted(maps.Keys(e.Roles)) {
+		text += fmt.Sprintf(", role %s for %s", e.Roles[tenant], tenant)
+	}
+	return text + describeAWS(e)
+}
+
+// RemoveEnvironment removes an environment that has no services and no volumes,
+// and its secrets.
+type RemoveEnvironment struct{ Environment string }
+
+// Name returns "environment.remove".
+func (*RemoveEnvironment) Name() string { return "environment.remove" }
+
+func (o *RemoveEnvironment) apply(x *tx) error {
+	v := x.view()
+	e := v.Environment(o.Environment)
+	if e == nil {
+		return noEnvironment(o.Environment)
+	}
+	var user *service.Service
+	x.t.services.ascend(service.Key{Environment: e.Name}, func(_ service.Key, s *service.Service) bool { user = s; return false })
+	if user != nil && user.Key.Environment == e.Name {
+		return ci.Errorf(ci.Conflict, "cannot remove environment %s: service %s of tenant %s is deployed there; remove it with `slipway service rm`",
+			e.Name, user.Key.Service, user.Tenant)
+	}
+	if volumes := v.volumesAt(e.Name + "/"); len(volumes) > 0 {
+		return ci.Errorf(ci.Conflict, "cannot remove environment %s: it holds volume %s of service %s; delete it with `slipway volume rm`",
+			e.Name, volumes[0].Name, volumes[0].Key.Service)
+	}
+	err := checkAccountUnused(v, e)
+	if err != nil {
+		return err
+	}
+	for _, t := range v.Tenants() {
+		for _, s := range v.Secrets(t.ID, ci.EnvironmentSecret(e.Name)) {
+			x.retire(s)
+		}
+	}
+	x.forgetStages(e.Name)
+	x.forgetHoldings(func(k service.Key) bool { return k.Environment == e.Name })
+	x.forgetCertificates(e.Name)
+	x.t.environments.delete(e.Name)
+	x.record(ci.AuditEntry{Before: describeEnvironment(e)}, false)
+	return nil
+}
