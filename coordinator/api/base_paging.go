@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"path"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -13,7 +12,7 @@ import (
 // pageLists is the interceptor that pages the responses of all List methods.
 func pageLists(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
-		ctx, page, err := paging.Begin(ctx, path.Base(req.Spec().Procedure), req.Any().(proto.Message))
+		ctx, page, err := paging.Begin(ctx, req.Spec().Procedure, req.Any().(proto.Message))
 		if err != nil {
 			return nil, err
 		}

@@ -6,13 +6,11 @@ import (
 	"io"
 	"maps"
 	"net/http"
-	"path"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/cluster/paging"
 	"github.com/slipway-ci/slipway/internal/cluster/rpc"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/promotion"
@@ -24,7 +22,7 @@ import (
 // listRows returns the rows of all pages as JSON texts. A size of 0 makes one call without paging.
 func (b *bed) listRows(method, filters string, size int) (rows []string) {
 	b.t.Helper()
-	list, _ := paging.Lookup(path.Base(method))
+	list := rpc.Lookup("/slipway.v1." + method).Paging
 	request := map[string]any{}
 	if err := json.Unmarshal([]byte(filters), &request); err != nil {
 		b.t.Fatal(err)

@@ -1,14 +1,16 @@
 package paging
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// order is a parsed List.Order.
+// order is the parsed order of a pb.Paging.
 type order []column
 
 type column struct {
@@ -65,4 +67,37 @@ func (o order) compare(a, b key) int {
 		}
 	}
 	return 0
+}
+
+type keyedRow struct {
+	key   key
+	index int
+}
+
+// smallest collects the first rows in an order, in memory for twice its limit.
+type smallest struct {
+	order order
+	limit int
+	rows  []keyedRow
+	// bound is the last key of a full result. A later row with that key or a greater one cannot be part of it.
+	bound key
+}
+
+func (s *smallest) add(row keyedRow) {
+	if s.bound != nil && s.order.compare(row.key, s.bound) >= 0 {
+		return
+	}
+	s.rows = append(s.rows, row)
+	if len(s.rows) == 2*s.limit {
+		s.trim()
+	}
+}
+
+// trim sorts the rows, and drops those beyond the limit.
+func (s *smallest) trim() {
+	slices.SortFunc(s.rows, func(a, b keyedRow) int { return cmp.Or(s.order.compare(a.key, b.key), a.index-b.index) })
+	if len(s.rows) >= s.limit {
+		s.rows = s.rows[:s.limit]
+		s.bound = s.rows[s.limit-1].key
+	}
 }

@@ -1,7 +1,8 @@
-// Package paging implements page_size, page_token and next_page_token for every List method.
+// Package paging implements page_size, page_token and next_page_token for every List method, as its
+// (paging) option declares.
 //
-// The server calls Begin before a handler and Page.Finish after it. The handler returns all rows, and Finish sorts
-// them and keeps one page. A token holds the sort key of the last row that was returned, so rows that are added or
+// The server calls Begin before a handler and Page.Finish after it. The handler returns all rows, and Finish
+// selects one page. A token holds the sort key of the last row that was returned, so rows that are added or
 // removed between two pages shift nothing. Tokens need no server state, and any coordinator accepts them.
 //
 // A handler that caps its rows asks Limit for the cap. One whose rows are expensive to render calls Select first.
@@ -11,11 +12,13 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"path"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/slipway-ci/slipway/internal/cluster/rpc"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -28,12 +31,12 @@ const (
 
 // Page is one paged call.
 type Page struct {
-	list  List
+	rows  protoreflect.Name
 	order order
 	size  int
 	from  token
 
-	// remaining has the keys of the rows from this page on, once selected is set.
+	// remaining has the keys of the page's rows and of the next row, if any, once selected is set.
 	remaining []key
 	selected  bool
 }
@@ -42,9 +45,9 @@ type contextKey struct{}
 
 // Begin returns the page that a request asks for, and a context for its handler.
 // The page is nil if the request is not paged. Begin may change the request.
-func Begin(ctx context.Context, method string, req proto.Message) (context.Context, *Page, error) {
-	list, ok := lists[method]
-	if !ok {
+func Begin(ctx context.Context, procedure string, req proto.Message) (context.Context, *Page, error) {
+	list := rpc.Lookup(procedure).Paging
+	if list == nil {
 		return ctx, nil, nil
 	}
 	paged := req.(interface {
@@ -52,7 +55,7 @@ func Begin(ctx context.Context, method string, req proto.Message) (context.Conte
 		GetPageToken() string
 	})
 	size, text := int(paged.GetPageSize()), paged.GetPageToken()
-	if size == 0 && text == "" && !list.Always {
+	if size == 0 && text == "" && !list.GetAlways() {
 		return ctx, nil, nil
 	}
 	if size < 0 {
@@ -65,13 +68,14 @@ func Begin(ctx context.Context, method string, req proto.Message) (context.Conte
 			return nil, nil, ci.FieldErrorf(ci.Invalid, string(name), "%s cannot be combined with page_size or page_token; leave it out", name)
 		}
 	}
-	p := &Page{list: list, order: parseOrder(list.Order), size: min(cmp.Or(size, DefaultSize), MaxSize)}
+	p := &Page{rows: protoreflect.Name(list.GetRows()), order: parseOrder(list.GetOrder()), size: min(cmp.Or(size, DefaultSize), MaxSize)}
 	var err error
-	p.from, err = readToken(text, method, req, len(p.order))
+	p.from, err = readToken(text, path.Base(procedure), req, len(p.order))
 	if err != nil {
 		return nil, nil, err
 	}
-	if list.seek != nil && list.seek(req, p.from.Cursor, int32(p.size)) != nil {
+	err = seek(req, p.from.Cursor, int32(p.size))
+	if err != nil {
 		return nil, nil, malformedToken()
 	}
 	return context.WithValue(ctx, contextKey{}, p), p, nil
@@ -89,7 +93,7 @@ func Limit[N int | int32](ctx context.Context, limit N) N {
 }
 
 // Select returns the rows of the call's page in their order, or the first limit rows if the call is not paged.
-// stub returns a row's message with only the fields of List.Order. The handler may leave out rows at the end.
+// stub returns a row's message with only the fields of its order. The handler may leave out rows at the end.
 func Select[T any](ctx context.Context, rows []T, limit int, stub func(T) proto.Message) []T {
 	p, ok := ctx.Value(contextKey{}).(*Page)
 	if !ok {
@@ -102,30 +106,30 @@ func Select[T any](ctx context.Context, rows []T, limit int, stub func(T) proto.
 	return page
 }
 
-// pick returns the indexes of the page's rows among n.
+// pick returns the indexes of the page's rows among n. It reads each row's key once, and keeps
+// only the keys of one page. Rows with equal keys keep the handler's order.
 func (p *Page) pick(n int, row func(int) protoreflect.Value) []int {
-	keys := make([]key, n)
-	var indexes []int
+	first := smallest{order: p.order, limit: p.size + 1}
 	seen := p.from.Seen
 	for i := range n {
-		keys[i] = p.order.keyOf(row(i))
+		k := p.order.keyOf(row(i))
 		position := 1
 		if p.from.After != nil {
-			position = p.order.compare(keys[i], p.from.After)
+			position = p.order.compare(k, p.from.After)
 		}
-		switch {
-		case position < 0:
-		case position == 0 && seen > 0:
+		if position == 0 && seen > 0 {
 			seen--
-		default:
-			indexes = append(indexes, i)
+		} else if position >= 0 {
+			first.add(keyedRow{key: k, index: i})
 		}
 	}
-	slices.SortStableFunc(indexes, func(a, b int) int { return p.order.compare(keys[a], keys[b]) })
+	first.trim()
 	p.selected = true
 	p.remaining = nil
-	for _, i := range indexes {
-		p.remaining = append(p.remaining, keys[i])
+	var indexes []int
+	for _, r := range first.rows {
+		p.remaining = append(p.remaining, r.key)
+		indexes = append(indexes, r.index)
 	}
 	return indexes[:min(p.size, len(indexes))]
 }
@@ -134,7 +138,7 @@ func (p *Page) pick(n int, row func(int) protoreflect.Value) []int {
 func (p *Page) Finish(res proto.Message) error {
 	m := res.ProtoReflect()
 	fields := m.Descriptor().Fields()
-	field := fields.ByName(protoreflect.Name(p.list.Rows))
+	field := fields.ByName(p.rows)
 	if len(p.order) > 0 && !p.selected {
 		all, page := m.Get(field).List(), m.NewField(field)
 		for _, i := range p.pick(all.Len(), all.Get) {
@@ -152,10 +156,7 @@ func (p *Page) Finish(res proto.Message) error {
 		next.Seen++
 	}
 	if returned == len(p.remaining) {
-		if p.list.next == nil {
-			return nil
-		}
-		next.Cursor = p.list.next(res)
+		next.Cursor = nextCursor(res)
 		if next.Cursor == "" {
 			return nil
 		}

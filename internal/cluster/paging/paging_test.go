@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/slipway-ci/slipway/internal/base/testkit"
+	"github.com/slipway-ci/slipway/internal/cluster/rpc"
 	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -32,6 +33,15 @@ func listMethods() (methods []protoreflect.MethodDescriptor) {
 		return true
 	})
 	return methods
+}
+
+func procedure(method string) string {
+	for name := range rpc.All() {
+		if strings.HasSuffix(name, "/"+method) {
+			return name
+		}
+	}
+	return ""
 }
 
 func newMessage(t *testing.T, d protoreflect.MessageDescriptor) protoreflect.Message {
@@ -78,15 +88,11 @@ func numbered(t *testing.T, rows protoreflect.List, o order, n int) protoreflect
 
 func TestEveryListMethodPages(t *testing.T) {
 	t.Parallel()
-	methods := listMethods()
-	if len(methods) != len(lists) {
-		t.Errorf("there are %d List methods, and %d declarations in lists.go", len(methods), len(lists))
-	}
-	for _, method := range methods {
+	for _, method := range listMethods() {
 		t.Run(string(method.Name()), func(t *testing.T) {
-			list, ok := Lookup(string(method.Name()))
-			if !ok {
-				t.Fatal("declare the method in lists.go")
+			list := rpc.Lookup(procedure(string(method.Name()))).Paging
+			if list == nil {
+				t.Fatal("declare the method's (paging) option")
 			}
 			req, res := newMessage(t, method.Input()), newMessage(t, method.Output())
 			req.Set(field(t, req, "page_size"), protoreflect.ValueOfInt32(3))
@@ -97,7 +103,10 @@ func TestEveryListMethodPages(t *testing.T) {
 			}
 			if list.Order != "" {
 				pageWhileChanging(t, method, list, req)
-			} else if list.seek == nil || list.next == nil || list.Sequence == "" {
+				return
+			}
+			err := seek(req.Interface(), "", 3)
+			if err != nil || !req.Has(field(t, req, "limit")) || list.Sequence == "" {
 				t.Error("the list has neither an order nor a cursor")
 			}
 		})
@@ -105,14 +114,14 @@ func TestEveryListMethodPages(t *testing.T) {
 }
 
 // pageWhileChanging adds and removes rows between the pages. Each row that lasts must come once, in order.
-func pageWhileChanging(t *testing.T, method protoreflect.MethodDescriptor, list List, req protoreflect.Message) {
+func pageWhileChanging(t *testing.T, method protoreflect.MethodDescriptor, list *pb.Paging, req protoreflect.Message) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 	o, unused := parseOrder(list.Order), random.Perm(200)
 	present, lasting := slices.Clone(unused[:30]), slices.Clone(unused[:30])
 	var got []int
 	for next := 30; ; next++ {
-		ctx, page, err := Begin(t.Context(), string(method.Name()), req.Interface())
+		ctx, page, err := Begin(t.Context(), procedure(string(method.Name())), req.Interface())
 		if err != nil || !Paged(ctx) {
 			t.Fatalf("the call is not paged: %v", err)
 		}
@@ -178,7 +187,7 @@ func TestSelectWithinBatches(t *testing.T) {
 	var got, token string
 	for first := true; first || token != ""; first = false {
 		req := &pb.ListTestsRequest{Sha: "abcd", PageSize: 3, PageToken: token}
-		ctx, page, err := Begin(t.Context(), "ListTests", req)
+		ctx, page, err := Begin(t.Context(), procedure("ListTests"), req)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -199,7 +208,7 @@ func TestSelectWithinBatches(t *testing.T) {
 
 func TestRequests(t *testing.T) {
 	t.Parallel()
-	_, page, _ := Begin(t.Context(), "ListPromotions", &pb.ListPromotionsRequest{Service: "api", PageSize: 1})
+	_, page, _ := Begin(t.Context(), procedure("ListPromotions"), &pb.ListPromotionsRequest{Service: "api", PageSize: 1})
 	first := &pb.ListPromotionsResponse{Promotions: []*pb.Promotion{{Id: "a"}, {Id: "b"}}}
 	if err := page.Finish(first); err != nil {
 		t.Fatal(err)
@@ -219,7 +228,7 @@ func TestRequests(t *testing.T) {
 		"another filter":       {req: &pb.ListPromotionsRequest{Service: "web", PageToken: token}, err: "other filters"},
 		"a truncated token":    {req: &pb.ListPromotionsRequest{Service: "api", PageToken: token[:20]}, err: "not from an earlier response"},
 	} {
-		_, page, err := Begin(t.Context(), "ListPromotions", c.req)
+		_, page, err := Begin(t.Context(), procedure("ListPromotions"), c.req)
 		size := 0
 		if page != nil {
 			size = page.size

@@ -23,6 +23,7 @@ type Method struct {
 	WaitsForAgent  bool
 	Slow           bool
 	ExportAction   string
+	Paging         *pb.Paging // nil unless the RPC is a list
 }
 
 // Lookup returns the declaration of a procedure such as "/slipway.v1.RunService/GetRun", or the zero Method.
@@ -55,6 +56,7 @@ func declaration(method protoreflect.MethodDescriptor) Method {
 		WaitsForAgent: proto.GetExtension(options, pb.E_WaitsForAgent).(bool),
 		Slow:          proto.GetExtension(options, pb.E_Slow).(bool),
 		ExportAction:  proto.GetExtension(options, pb.E_ExportAction).(string),
+		Paging:        proto.GetExtension(options, pb.E_Paging).(*pb.Paging),
 	}
 	routing := proto.GetExtension(options, pb.E_Routing).(pb.Routing)
 	m.AnyCoordinator = routing == pb.Routing_ROUTING_ANY

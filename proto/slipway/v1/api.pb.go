@@ -3601,12 +3601,13 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x14CancelUpgradeRequest\x12'\n" +
 	"\x0fidempotency_key\x18\x01 \x01(\tR\x0eidempotencyKey\"F\n" +
 	"\x15CancelUpgradeResponse\x12-\n" +
-	"\aupgrade\x18\x01 \x01(\v2\x13.slipway.v1.UpgradeR\aupgrade2\xbe\b\n" +
+	"\aupgrade\x18\x01 \x01(\v2\x13.slipway.v1.UpgradeR\aupgrade2\xf8\b\n" +
 	"\n" +
 	"RunService\x12N\n" +
 	"\tSubmitRun\x12\x1c.slipway.v1.SubmitRunRequest\x1a\x1d.slipway.v1.SubmitRunResponse\"\x04\xa8\xf4#\x04\x12H\n" +
-	"\x06GetRun\x12\x19.slipway.v1.GetRunRequest\x1a\x1a.slipway.v1.GetRunResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12N\n" +
-	"\bListRuns\x12\x1b.slipway.v1.ListRunsRequest\x1a\x1c.slipway.v1.ListRunsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12N\n" +
+	"\x06GetRun\x12\x19.slipway.v1.GetRunRequest\x1a\x1a.slipway.v1.GetRunResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12f\n" +
+	"\bListRuns\x12\x1b.slipway.v1.ListRunsRequest\x1a\x1c.slipway.v1.ListRunsResponse\"\x1f\xa8\xf4#\x03\xd2\xf4#\x14\n" +
+	"\x04runs\x1a\fnewest first\x90\x02\x01\x12N\n" +
 	"\bWatchRun\x12\x1b.slipway.v1.WatchRunRequest\x1a\x1c.slipway.v1.WatchRunResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12N\n" +
 	"\tCancelRun\x12\x1c.slipway.v1.CancelRunRequest\x1a\x1d.slipway.v1.CancelRunResponse\"\x04\xa8\xf4#\x04\x12K\n" +
 	"\bRetryRun\x12\x1b.slipway.v1.RetryRunRequest\x1a\x1c.slipway.v1.RetryRunResponse\"\x04\xa8\xf4#\x04\x12K\n" +
@@ -3614,16 +3615,19 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"CancelStep\x12\x1d.slipway.v1.CancelStepRequest\x1a\x1e.slipway.v1.CancelStepResponse\"\x04\xa8\xf4#\x04\x12W\n" +
 	"\vExplainStep\x12\x1e.slipway.v1.ExplainStepRequest\x1a\x1f.slipway.v1.ExplainStepResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12K\n" +
-	"\aReadLog\x12\x1a.slipway.v1.ReadLogRequest\x1a\x1b.slipway.v1.ReadLogResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12]\n" +
-	"\rListArtifacts\x12 .slipway.v1.ListArtifactsRequest\x1a!.slipway.v1.ListArtifactsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12W\n" +
+	"\aReadLog\x12\x1a.slipway.v1.ReadLogRequest\x1a\x1b.slipway.v1.ReadLogResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12\x7f\n" +
+	"\rListArtifacts\x12 .slipway.v1.ListArtifactsRequest\x1a!.slipway.v1.ListArtifactsResponse\")\xa8\xf4#\x03\xd2\xf4#\x1e\n" +
+	"\tartifacts\x12\x11step attempt path\x90\x02\x01\x12W\n" +
 	"\vGetArtifact\x12\x1e.slipway.v1.GetArtifactRequest\x1a\x1f.slipway.v1.GetArtifactResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12[\n" +
-	"\fCreateUpload\x12\x1f.slipway.v1.CreateUploadRequest\x1a .slipway.v1.CreateUploadResponse\"\b\xa8\xf4#\x04\xb0\xf4#\x022\x9c\b\n" +
+	"\fCreateUpload\x12\x1f.slipway.v1.CreateUploadRequest\x1a .slipway.v1.CreateUploadResponse\"\b\xa8\xf4#\x04\xb0\xf4#\x022\xc7\b\n" +
 	"\fAdminService\x12K\n" +
-	"\aGetInfo\x12\x1a.slipway.v1.GetInfoRequest\x1a\x1b.slipway.v1.GetInfoResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12T\n" +
+	"\aGetInfo\x12\x1a.slipway.v1.GetInfoRequest\x1a\x1b.slipway.v1.GetInfoResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12d\n" +
 	"\n" +
-	"ListAgents\x12\x1d.slipway.v1.ListAgentsRequest\x1a\x1e.slipway.v1.ListAgentsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12N\n" +
-	"\bGetAgent\x12\x1b.slipway.v1.GetAgentRequest\x1a\x1c.slipway.v1.GetAgentResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Q\n" +
-	"\tListAudit\x12\x1c.slipway.v1.ListAuditRequest\x1a\x1d.slipway.v1.ListAuditResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Q\n" +
+	"ListAgents\x12\x1d.slipway.v1.ListAgentsRequest\x1a\x1e.slipway.v1.ListAgentsResponse\"\x17\xa8\xf4#\x03\xd2\xf4#\f\n" +
+	"\x06agents\x12\x02id\x90\x02\x01\x12N\n" +
+	"\bGetAgent\x12\x1b.slipway.v1.GetAgentRequest\x1a\x1c.slipway.v1.GetAgentResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12l\n" +
+	"\tListAudit\x12\x1c.slipway.v1.ListAuditRequest\x1a\x1d.slipway.v1.ListAuditResponse\"\"\xa8\xf4#\x03\xd2\xf4#\x17\n" +
+	"\aentries\x1a\fnewest first\x90\x02\x01\x12Q\n" +
 	"\n" +
 	"DrainAgent\x12\x1d.slipway.v1.DrainAgentRequest\x1a\x1e.slipway.v1.DrainAgentResponse\"\x04\xa8\xf4#\x05\x12T\n" +
 	"\vResumeAgent\x12\x1e.slipway.v1.ResumeAgentRequest\x1a\x1f.slipway.v1.ResumeAgentResponse\"\x04\xa8\xf4#\x05\x12N\n" +

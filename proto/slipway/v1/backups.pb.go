@@ -2074,9 +2074,10 @@ const file_slipway_v1_backups_proto_rawDesc = "" +
 	"\bretained\x18\x03 \x01(\bR\bretained\"9\n" +
 	"\x16SetBackupQuotaResponse\x12\x1f\n" +
 	"\vquota_bytes\x18\x01 \x01(\x03R\n" +
-	"quotaBytes2\x83\x05\n" +
-	"\rBackupService\x12W\n" +
-	"\vListBackups\x12\x1e.slipway.v1.ListBackupsRequest\x1a\x1f.slipway.v1.ListBackupsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Q\n" +
+	"quotaBytes2\xa0\x05\n" +
+	"\rBackupService\x12t\n" +
+	"\vListBackups\x12\x1e.slipway.v1.ListBackupsRequest\x1a\x1f.slipway.v1.ListBackupsResponse\"$\xa8\xf4#\x03\xd2\xf4#\x19\n" +
+	"\abackups\x12\x0e-started_at id\x90\x02\x01\x12Q\n" +
 	"\tGetBackup\x12\x1c.slipway.v1.GetBackupRequest\x1a\x1d.slipway.v1.GetBackupResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12T\n" +
 	"\vStartBackup\x12\x1e.slipway.v1.StartBackupRequest\x1a\x1f.slipway.v1.StartBackupResponse\"\x04\xa8\xf4#\x04\x12W\n" +
 	"\fStartRestore\x12\x1f.slipway.v1.StartRestoreRequest\x1a .slipway.v1.StartRestoreResponse\"\x04\xa8\xf4#\x04\x12W\n" +

@@ -388,10 +388,11 @@ const file_slipway_v1_badges_proto_rawDesc = "" +
 	"\bworkflow\x18\x03 \x01(\tR\bworkflow\x12\x18\n" +
 	"\aenabled\x18\x04 \x01(\bR\aenabled\";\n" +
 	"\x10SetBadgeResponse\x12'\n" +
-	"\x05badge\x18\x01 \x01(\v2\x11.slipway.v1.BadgeR\x05badge2\xb1\x01\n" +
-	"\fBadgeService\x12T\n" +
+	"\x05badge\x18\x01 \x01(\v2\x11.slipway.v1.BadgeR\x05badge2\xc8\x01\n" +
+	"\fBadgeService\x12k\n" +
 	"\n" +
-	"ListBadges\x12\x1d.slipway.v1.ListBadgesRequest\x1a\x1e.slipway.v1.ListBadgesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12K\n" +
+	"ListBadges\x12\x1d.slipway.v1.ListBadgesRequest\x1a\x1e.slipway.v1.ListBadgesResponse\"\x1e\xa8\xf4#\x03\xd2\xf4#\x13\n" +
+	"\x06badges\x12\trepo file\x90\x02\x01\x12K\n" +
 	"\bSetBadge\x12\x1b.slipway.v1.SetBadgeRequest\x1a\x1c.slipway.v1.SetBadgeResponse\"\x04\xa8\xf4#\x05B\xa0\x01\n" +
 	"\x0ecom.slipway.v1B\vBadgesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +

@@ -1253,9 +1253,10 @@ const file_slipway_v1_certificates_proto_rawDesc = "" +
 	"\x0fSetAcmeResponse\x12$\n" +
 	"\x04acme\x18\x01 \x01(\v2\x10.slipway.v1.AcmeR\x04acme\"\x13\n" +
 	"\x11RemoveAcmeRequest\"\x14\n" +
-	"\x12RemoveAcmeResponse2\x9b\x05\n" +
-	"\x12CertificateService\x12f\n" +
-	"\x10ListCertificates\x12#.slipway.v1.ListCertificatesRequest\x1a$.slipway.v1.ListCertificatesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12f\n" +
+	"\x12RemoveAcmeResponse2\xc7\x05\n" +
+	"\x12CertificateService\x12\x91\x01\n" +
+	"\x10ListCertificates\x12#.slipway.v1.ListCertificatesRequest\x1a$.slipway.v1.ListCertificatesResponse\"2\xa8\xf4#\x03\xd2\xf4#'\n" +
+	"\fcertificates\x12\x17environment name source\x90\x02\x01\x12f\n" +
 	"\x11UploadCertificate\x12$.slipway.v1.UploadCertificateRequest\x1a%.slipway.v1.UploadCertificateResponse\"\x04\xa8\xf4#\x05\x12f\n" +
 	"\x11RemoveCertificate\x12$.slipway.v1.RemoveCertificateRequest\x1a%.slipway.v1.RemoveCertificateResponse\"\x04\xa8\xf4#\x05\x12c\n" +
 	"\x10RetryCertificate\x12#.slipway.v1.RetryCertificateRequest\x1a$.slipway.v1.RetryCertificateResponse\"\x04\xa8\xf4#\x04\x12K\n" +

@@ -1241,15 +1241,16 @@ const file_slipway_v1_cluster_proto_rawDesc = "" +
 	"\x17RestoreSnapshotResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04lost\x18\x03 \x01(\x05R\x04lost2\x9a\x05\n" +
+	"\x04lost\x18\x03 \x01(\x05R\x04lost2\xb5\x05\n" +
 	"\x0eClusterService\x12X\n" +
 	"\n" +
 	"GetCluster\x12\x1d.slipway.v1.GetClusterRequest\x1a\x1e.slipway.v1.GetClusterResponse\"\v\xa8\xf4#\x03\xc8\xf4#\x01\x90\x02\x01\x12a\n" +
 	"\x0eTransferLeader\x12!.slipway.v1.TransferLeaderRequest\x1a\".slipway.v1.TransferLeaderResponse\"\b\xa8\xf4#\x06\xb0\xf4#\x02\x12[\n" +
 	"\fRemoveMember\x12\x1f.slipway.v1.RemoveMemberRequest\x1a .slipway.v1.RemoveMemberResponse\"\b\xa8\xf4#\x06\xb0\xf4#\x02\x12Q\n" +
 	"\n" +
-	"RotateKeys\x12\x1d.slipway.v1.RotateKeysRequest\x1a\x1e.slipway.v1.RotateKeysResponse\"\x04\xa8\xf4#\x06\x12K\n" +
-	"\aListLog\x12\x1a.slipway.v1.ListLogRequest\x1a\x1b.slipway.v1.ListLogResponse\"\a\xa8\xf4#\x06\x90\x02\x01\x12j\n" +
+	"RotateKeys\x12\x1d.slipway.v1.RotateKeysRequest\x1a\x1e.slipway.v1.RotateKeysResponse\"\x04\xa8\xf4#\x06\x12f\n" +
+	"\aListLog\x12\x1a.slipway.v1.ListLogRequest\x1a\x1b.slipway.v1.ListLogResponse\"\"\xa8\xf4#\x06\xd2\xf4#\x17\n" +
+	"\aentries\x1a\foldest first\x90\x02\x01\x12j\n" +
 	"\fSaveSnapshot\x12\x1f.slipway.v1.SaveSnapshotRequest\x1a .slipway.v1.SaveSnapshotResponse\"\x15\xa8\xf4#\x06\xc2\xf4#\rsnapshot.save0\x01\x12b\n" +
 	"\x0fRestoreSnapshot\x12\".slipway.v1.RestoreSnapshotRequest\x1a#.slipway.v1.RestoreSnapshotResponse\"\x04\xa8\xf4#\x06(\x01B\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fClusterProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +

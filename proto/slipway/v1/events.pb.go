@@ -621,10 +621,11 @@ const file_slipway_v1_events_proto_rawDesc = "" +
 	"\asandbox\x18\x13 \x01(\tR\asandbox\x12\x18\n" +
 	"\arelease\x18\x14 \x01(\tR\arelease\x12\x16\n" +
 	"\x06commit\x18\x15 \x01(\tR\x06commit\x12\x1c\n" +
-	"\tpromotion\x18\x16 \x01(\tR\tpromotion2\xbf\x01\n" +
-	"\fEventService\x12T\n" +
+	"\tpromotion\x18\x16 \x01(\tR\tpromotion2\xd9\x01\n" +
+	"\fEventService\x12n\n" +
 	"\n" +
-	"ListEvents\x12\x1d.slipway.v1.ListEventsRequest\x1a\x1e.slipway.v1.ListEventsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Y\n" +
+	"ListEvents\x12\x1d.slipway.v1.ListEventsRequest\x1a\x1e.slipway.v1.ListEventsResponse\"!\xa8\xf4#\x03\xd2\xf4#\x16\n" +
+	"\x06events\x1a\foldest first\x90\x02\x01\x12Y\n" +
 	"\vWatchEvents\x12\x1e.slipway.v1.WatchEventsRequest\x1a\x1f.slipway.v1.WatchEventsResponse\"\a\xa8\xf4#\x03\x90\x02\x010\x01B\xa0\x01\n" +
 	"\x0ecom.slipway.v1B\vEventsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +

@@ -1636,14 +1636,15 @@ const file_slipway_v1_fleet_proto_rawDesc = "" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"q\n" +
 	"\x14RemoveCachesResponse\x12/\n" +
 	"\aremoved\x18\x01 \x03(\v2\x15.slipway.v1.CacheCopyR\aremoved\x12(\n" +
-	"\x04gaps\x18\x02 \x03(\v2\x14.slipway.v1.CacheGapR\x04gaps2\xb3\x04\n" +
+	"\x04gaps\x18\x02 \x03(\v2\x14.slipway.v1.CacheGapR\x04gaps2\xd3\x04\n" +
 	"\fFleetService\x12Z\n" +
 	"\fInspectAgent\x12\x1f.slipway.v1.InspectAgentRequest\x1a .slipway.v1.InspectAgentResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12a\n" +
 	"\rGetAgentUsage\x12 .slipway.v1.GetAgentUsageRequest\x1a!.slipway.v1.GetAgentUsageResponse\"\v\xa8\xf4#\x03\xc8\xf4#\x01\x90\x02\x01\x12T\n" +
 	"\vDrainAgents\x12\x1e.slipway.v1.DrainAgentsRequest\x1a\x1f.slipway.v1.DrainAgentsResponse\"\x04\xa8\xf4#\x05\x12W\n" +
-	"\fResumeAgents\x12\x1f.slipway.v1.ResumeAgentsRequest\x1a .slipway.v1.ResumeAgentsResponse\"\x04\xa8\xf4#\x05\x12X\n" +
+	"\fResumeAgents\x12\x1f.slipway.v1.ResumeAgentsRequest\x1a .slipway.v1.ResumeAgentsResponse\"\x04\xa8\xf4#\x05\x12x\n" +
 	"\n" +
-	"ListCaches\x12\x1d.slipway.v1.ListCachesRequest\x1a\x1e.slipway.v1.ListCachesResponse\"\v\xa8\xf4#\x03\xc8\xf4#\x01\x90\x02\x01\x12[\n" +
+	"ListCaches\x12\x1d.slipway.v1.ListCachesRequest\x1a\x1e.slipway.v1.ListCachesResponse\"+\xa8\xf4#\x03\xc8\xf4#\x01\xd2\xf4#\x1c\n" +
+	"\x06caches\x12\x12key trust agent id\x90\x02\x01\x12[\n" +
 	"\fRemoveCaches\x12\x1f.slipway.v1.RemoveCachesRequest\x1a .slipway.v1.RemoveCachesResponse\"\b\xa8\xf4#\x04\xb8\xf4#\x01B\x9f\x01\n" +
 	"\x0ecom.slipway.v1B\n" +
 	"FleetProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +

@@ -4819,28 +4819,34 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\arelease\x18\x03 \x01(\tR\arelease\"}\n" +
 	"\x12GetReleaseResponse\x12-\n" +
 	"\arelease\x18\x01 \x01(\v2\x13.slipway.v1.ReleaseR\arelease\x128\n" +
-	"\vdeployments\x18\x02 \x03(\v2\x16.slipway.v1.DeploymentR\vdeployments2\xfe\x04\n" +
+	"\vdeployments\x18\x02 \x03(\v2\x16.slipway.v1.DeploymentR\vdeployments2\x96\x05\n" +
 	"\x12EnvironmentService\x12f\n" +
 	"\x11CreateEnvironment\x12$.slipway.v1.CreateEnvironmentRequest\x1a%.slipway.v1.CreateEnvironmentResponse\"\x04\xa8\xf4#\x06\x12f\n" +
-	"\x11UpdateEnvironment\x12$.slipway.v1.UpdateEnvironmentRequest\x1a%.slipway.v1.UpdateEnvironmentResponse\"\x04\xa8\xf4#\x06\x12f\n" +
-	"\x10ListEnvironments\x12#.slipway.v1.ListEnvironmentsRequest\x1a$.slipway.v1.ListEnvironmentsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12`\n" +
+	"\x11UpdateEnvironment\x12$.slipway.v1.UpdateEnvironmentRequest\x1a%.slipway.v1.UpdateEnvironmentResponse\"\x04\xa8\xf4#\x06\x12~\n" +
+	"\x10ListEnvironments\x12#.slipway.v1.ListEnvironmentsRequest\x1a$.slipway.v1.ListEnvironmentsResponse\"\x1f\xa8\xf4#\x03\xd2\xf4#\x14\n" +
+	"\fenvironments\x12\x04name\x90\x02\x01\x12`\n" +
 	"\x0eGetEnvironment\x12!.slipway.v1.GetEnvironmentRequest\x1a\".slipway.v1.GetEnvironmentResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12f\n" +
 	"\x10DiffEnvironments\x12#.slipway.v1.DiffEnvironmentsRequest\x1a$.slipway.v1.DiffEnvironmentsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12f\n" +
-	"\x11RemoveEnvironment\x12$.slipway.v1.RemoveEnvironmentRequest\x1a%.slipway.v1.RemoveEnvironmentResponse\"\x04\xa8\xf4#\x062\xc8\t\n" +
-	"\x0eHostingService\x12Z\n" +
-	"\fListServices\x12\x1f.slipway.v1.ListServicesRequest\x1a .slipway.v1.ListServicesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12T\n" +
+	"\x11RemoveEnvironment\x12$.slipway.v1.RemoveEnvironmentRequest\x1a%.slipway.v1.RemoveEnvironmentResponse\"\x04\xa8\xf4#\x062\xba\n" +
 	"\n" +
-	"GetService\x12\x1d.slipway.v1.GetServiceRequest\x1a\x1e.slipway.v1.GetServiceResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12c\n" +
-	"\x0fListDeployments\x12\".slipway.v1.ListDeploymentsRequest\x1a#.slipway.v1.ListDeploymentsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12]\n" +
+	"\x0eHostingService\x12\x82\x01\n" +
+	"\fListServices\x12\x1f.slipway.v1.ListServicesRequest\x1a .slipway.v1.ListServicesResponse\"/\xa8\xf4#\x03\xd2\xf4#$\n" +
+	"\bservices\x12\x18name environment sandbox\x90\x02\x01\x12T\n" +
+	"\n" +
+	"GetService\x12\x1d.slipway.v1.GetServiceRequest\x1a\x1e.slipway.v1.GetServiceResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12}\n" +
+	"\x0fListDeployments\x12\".slipway.v1.ListDeploymentsRequest\x1a#.slipway.v1.ListDeploymentsResponse\"!\xa8\xf4#\x03\xd2\xf4#\x16\n" +
+	"\vdeployments\x12\a-number\x90\x02\x01\x12]\n" +
 	"\rGetDeployment\x12 .slipway.v1.GetDeploymentRequest\x1a!.slipway.v1.GetDeploymentResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12c\n" +
 	"\x0fDiffDeployments\x12\".slipway.v1.DiffDeploymentsRequest\x1a#.slipway.v1.DiffDeploymentsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12W\n" +
 	"\fScaleService\x12\x1f.slipway.v1.ScaleServiceRequest\x1a .slipway.v1.ScaleServiceResponse\"\x04\xa8\xf4#\x04\x12]\n" +
 	"\x0eRestartService\x12!.slipway.v1.RestartServiceRequest\x1a\".slipway.v1.RestartServiceResponse\"\x04\xa8\xf4#\x04\x12c\n" +
 	"\x10CancelDeployment\x12#.slipway.v1.CancelDeploymentRequest\x1a$.slipway.v1.CancelDeploymentResponse\"\x04\xa8\xf4#\x04\x12Z\n" +
-	"\rRemoveService\x12 .slipway.v1.RemoveServiceRequest\x1a!.slipway.v1.RemoveServiceResponse\"\x04\xa8\xf4#\x05\x12W\n" +
-	"\vListVolumes\x12\x1e.slipway.v1.ListVolumesRequest\x1a\x1f.slipway.v1.ListVolumesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12W\n" +
-	"\fRemoveVolume\x12\x1f.slipway.v1.RemoveVolumeRequest\x1a .slipway.v1.RemoveVolumeResponse\"\x04\xa8\xf4#\x05\x12Z\n" +
-	"\fListReleases\x12\x1f.slipway.v1.ListReleasesRequest\x1a .slipway.v1.ListReleasesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12T\n" +
+	"\rRemoveService\x12 .slipway.v1.RemoveServiceRequest\x1a!.slipway.v1.RemoveServiceResponse\"\x04\xa8\xf4#\x05\x12h\n" +
+	"\vListVolumes\x12\x1e.slipway.v1.ListVolumesRequest\x1a\x1f.slipway.v1.ListVolumesResponse\"\x18\xa8\xf4#\x03\xd2\xf4#\r\n" +
+	"\avolumes\x12\x02id\x90\x02\x01\x12W\n" +
+	"\fRemoveVolume\x12\x1f.slipway.v1.RemoveVolumeRequest\x1a .slipway.v1.RemoveVolumeResponse\"\x04\xa8\xf4#\x05\x12x\n" +
+	"\fListReleases\x12\x1f.slipway.v1.ListReleasesRequest\x1a .slipway.v1.ListReleasesResponse\"%\xa8\xf4#\x03\xd2\xf4#\x1a\n" +
+	"\breleases\x12\x0e-created_at id\x90\x02\x01\x12T\n" +
 	"\n" +
 	"GetRelease\x12\x1d.slipway.v1.GetReleaseRequest\x1a\x1e.slipway.v1.GetReleaseResponse\"\a\xa8\xf4#\x03\x90\x02\x01B\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fHostingProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +

@@ -1983,22 +1983,26 @@ const file_slipway_v1_identity_proto_rawDesc = "" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\">\n" +
 	"\x13RemoveAgentResponse\x12'\n" +
-	"\x05agent\x18\x01 \x01(\v2\x11.slipway.v1.AgentR\x05agent2\x99\t\n" +
+	"\x05agent\x18\x01 \x01(\v2\x11.slipway.v1.AgentR\x05agent2\xe0\t\n" +
 	"\x0fIdentityService\x12T\n" +
-	"\vCreateToken\x12\x1e.slipway.v1.CreateTokenRequest\x1a\x1f.slipway.v1.CreateTokenResponse\"\x04\xa8\xf4#\x05\x12T\n" +
+	"\vCreateToken\x12\x1e.slipway.v1.CreateTokenRequest\x1a\x1f.slipway.v1.CreateTokenResponse\"\x04\xa8\xf4#\x05\x12d\n" +
 	"\n" +
-	"ListTokens\x12\x1d.slipway.v1.ListTokensRequest\x1a\x1e.slipway.v1.ListTokensResponse\"\a\xa8\xf4#\x05\x90\x02\x01\x12T\n" +
+	"ListTokens\x12\x1d.slipway.v1.ListTokensRequest\x1a\x1e.slipway.v1.ListTokensResponse\"\x17\xa8\xf4#\x05\xd2\xf4#\f\n" +
+	"\x06tokens\x12\x02id\x90\x02\x01\x12T\n" +
 	"\vRevokeToken\x12\x1e.slipway.v1.RevokeTokenRequest\x1a\x1f.slipway.v1.RevokeTokenResponse\"\x04\xa8\xf4#\x05\x12W\n" +
-	"\fCreateTenant\x12\x1f.slipway.v1.CreateTenantRequest\x1a .slipway.v1.CreateTenantResponse\"\x04\xa8\xf4#\x06\x12W\n" +
-	"\vListTenants\x12\x1e.slipway.v1.ListTenantsRequest\x1a\x1f.slipway.v1.ListTenantsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12]\n" +
+	"\fCreateTenant\x12\x1f.slipway.v1.CreateTenantRequest\x1a .slipway.v1.CreateTenantResponse\"\x04\xa8\xf4#\x06\x12h\n" +
+	"\vListTenants\x12\x1e.slipway.v1.ListTenantsRequest\x1a\x1f.slipway.v1.ListTenantsResponse\"\x18\xa8\xf4#\x03\xd2\xf4#\r\n" +
+	"\atenants\x12\x02id\x90\x02\x01\x12]\n" +
 	"\x0eSetTenantQuota\x12!.slipway.v1.SetTenantQuotaRequest\x1a\".slipway.v1.SetTenantQuotaResponse\"\x04\xa8\xf4#\x06\x12Q\n" +
 	"\n" +
-	"CreatePool\x12\x1d.slipway.v1.CreatePoolRequest\x1a\x1e.slipway.v1.CreatePoolResponse\"\x04\xa8\xf4#\x06\x12Q\n" +
-	"\tListPools\x12\x1c.slipway.v1.ListPoolsRequest\x1a\x1d.slipway.v1.ListPoolsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Q\n" +
+	"CreatePool\x12\x1d.slipway.v1.CreatePoolRequest\x1a\x1e.slipway.v1.CreatePoolResponse\"\x04\xa8\xf4#\x06\x12b\n" +
+	"\tListPools\x12\x1c.slipway.v1.ListPoolsRequest\x1a\x1d.slipway.v1.ListPoolsResponse\"\x18\xa8\xf4#\x03\xd2\xf4#\r\n" +
+	"\x05pools\x12\x04name\x90\x02\x01\x12Q\n" +
 	"\n" +
 	"RemovePool\x12\x1d.slipway.v1.RemovePoolRequest\x1a\x1e.slipway.v1.RemovePoolResponse\"\x04\xa8\xf4#\x06\x12`\n" +
-	"\x0fCreateJoinToken\x12\".slipway.v1.CreateJoinTokenRequest\x1a#.slipway.v1.CreateJoinTokenResponse\"\x04\xa8\xf4#\x05\x12`\n" +
-	"\x0eListJoinTokens\x12!.slipway.v1.ListJoinTokensRequest\x1a\".slipway.v1.ListJoinTokensResponse\"\a\xa8\xf4#\x05\x90\x02\x01\x12`\n" +
+	"\x0fCreateJoinToken\x12\".slipway.v1.CreateJoinTokenRequest\x1a#.slipway.v1.CreateJoinTokenResponse\"\x04\xa8\xf4#\x05\x12u\n" +
+	"\x0eListJoinTokens\x12!.slipway.v1.ListJoinTokensRequest\x1a\".slipway.v1.ListJoinTokensResponse\"\x1c\xa8\xf4#\x05\xd2\xf4#\x11\n" +
+	"\vjoin_tokens\x12\x02id\x90\x02\x01\x12`\n" +
 	"\x0fRevokeJoinToken\x12\".slipway.v1.RevokeJoinTokenRequest\x1a#.slipway.v1.RevokeJoinTokenResponse\"\x04\xa8\xf4#\x05\x12T\n" +
 	"\vRemoveAgent\x12\x1e.slipway.v1.RemoveAgentRequest\x1a\x1f.slipway.v1.RemoveAgentResponse\"\x04\xa8\xf4#\x05B\xa2\x01\n" +
 	"\x0ecom.slipway.v1B\rIdentityProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +

@@ -793,10 +793,11 @@ const file_slipway_v1_images_proto_rawDesc = "" +
 	"\benvelope\x18\x01 \x01(\tR\benvelope\x12\x1c\n" +
 	"\tstatement\x18\x02 \x01(\tR\tstatement\x12\x1d\n" +
 	"\n" +
-	"public_key\x18\x03 \x01(\tR\tpublicKey2\xd5\x03\n" +
-	"\fImageService\x12T\n" +
+	"public_key\x18\x03 \x01(\tR\tpublicKey2\x82\x04\n" +
+	"\fImageService\x12\x80\x01\n" +
 	"\n" +
-	"ListImages\x12\x1d.slipway.v1.ListImagesRequest\x1a\x1e.slipway.v1.ListImagesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12T\n" +
+	"ListImages\x12\x1d.slipway.v1.ListImagesRequest\x1a\x1e.slipway.v1.ListImagesResponse\"3\xa8\xf4#\x03\xd2\xf4#(\n" +
+	"\x06images\x12\x1crepository -pushed_at digest \x01\x90\x02\x01\x12T\n" +
 	"\vDeleteImage\x12\x1e.slipway.v1.DeleteImageRequest\x1a\x1f.slipway.v1.DeleteImageResponse\"\x04\xa8\xf4#\x04\x12Z\n" +
 	"\rCollectImages\x12 .slipway.v1.CollectImagesRequest\x1a!.slipway.v1.CollectImagesResponse\"\x04\xa8\xf4#\x05\x12Z\n" +
 	"\rSetImageQuota\x12 .slipway.v1.SetImageQuotaRequest\x1a!.slipway.v1.SetImageQuotaResponse\"\x04\xa8\xf4#\x06\x12a\n" +

@@ -1196,9 +1196,10 @@ const file_slipway_v1_merge_proto_rawDesc = "" +
 	"\fMergeTestRun\x12\x1a\n" +
 	"\bworkflow\x18\x01 \x01(\tR\bworkflow\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\tR\x03run\x12\x14\n" +
-	"\x05state\x18\x03 \x01(\tR\x05state2\xc3\x02\n" +
-	"\fMergeService\x12f\n" +
-	"\x10ListPullRequests\x12#.slipway.v1.ListPullRequestsRequest\x1a$.slipway.v1.ListPullRequestsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12`\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state2\xe7\x02\n" +
+	"\fMergeService\x12\x89\x01\n" +
+	"\x10ListPullRequests\x12#.slipway.v1.ListPullRequestsRequest\x1a$.slipway.v1.ListPullRequestsResponse\"*\xa8\xf4#\x03\xd2\xf4#\x1f\n" +
+	"\rpull_requests\x12\x0erepo_id number\x90\x02\x01\x12`\n" +
 	"\x0eGetPullRequest\x12!.slipway.v1.GetPullRequestRequest\x1a\".slipway.v1.GetPullRequestResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12i\n" +
 	"\x12DequeuePullRequest\x12%.slipway.v1.DequeuePullRequestRequest\x1a&.slipway.v1.DequeuePullRequestResponse\"\x04\xa8\xf4#\x042\xbf\x02\n" +
 	"\x11MergeQueueService\x12c\n" +

@@ -472,9 +472,10 @@ const file_slipway_v1_notifications_proto_rawDesc = "" +
 	"\aservice\x18\x0e \x01(\tR\aservice\x12 \n" +
 	"\venvironment\x18\x0f \x01(\tR\venvironment\x12\x18\n" +
 	"\asubject\x18\x10 \x01(\tR\asubject\x12\x16\n" +
-	"\x06tenant\x18\x11 \x01(\tR\x06tenant2\xe8\x01\n" +
-	"\x13NotificationService\x12i\n" +
-	"\x11ListNotifications\x12$.slipway.v1.ListNotificationsRequest\x1a%.slipway.v1.ListNotificationsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12f\n" +
+	"\x06tenant\x18\x11 \x01(\tR\x06tenant2\x8b\x02\n" +
+	"\x13NotificationService\x12\x8b\x01\n" +
+	"\x11ListNotifications\x12$.slipway.v1.ListNotificationsRequest\x1a%.slipway.v1.ListNotificationsResponse\")\xa8\xf4#\x03\xd2\xf4#\x1e\n" +
+	"\rnotifications\x12\rcreated_at id\x90\x02\x01\x12f\n" +
 	"\x11RetryNotification\x12$.slipway.v1.RetryNotificationRequest\x1a%.slipway.v1.RetryNotificationResponse\"\x04\xa8\xf4#\x04B\xa7\x01\n" +
 	"\x0ecom.slipway.v1B\x12NotificationsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +

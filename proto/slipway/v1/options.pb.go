@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: slipway/v1/options.proto
 
-// The options with which each RPC declares how it is authorized and routed.
+// The options with which each RPC declares how it is authorized, routed and paged.
 
 package slipwayv1
 
@@ -139,6 +139,80 @@ func (Routing) EnumDescriptor() ([]byte, []int) {
 	return file_slipway_v1_options_proto_rawDescGZIP(), []int{1}
 }
 
+// Paging declares how page_size and page_token divide a list.
+type Paging struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The repeated field of the response that is paged.
+	Rows string `protobuf:"bytes,1,opt,name=rows,proto3" json:"rows,omitempty"`
+	// Fields of a row, separated by spaces, each with "-" for descending. They must not change while
+	// the row exists, and should identify it. "." is the row itself.
+	Order string `protobuf:"bytes,2,opt,name=order,proto3" json:"order,omitempty"`
+	// Describes the order of a list that is paged by its handler's own cursor instead.
+	Sequence string `protobuf:"bytes,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// Pages a request without page_size and page_token too.
+	Always        bool `protobuf:"varint,4,opt,name=always,proto3" json:"always,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Paging) Reset() {
+	*x = Paging{}
+	mi := &file_slipway_v1_options_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Paging) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Paging) ProtoMessage() {}
+
+func (x *Paging) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_options_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Paging.ProtoReflect.Descriptor instead.
+func (*Paging) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_options_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *Paging) GetRows() string {
+	if x != nil {
+		return x.Rows
+	}
+	return ""
+}
+
+func (x *Paging) GetOrder() string {
+	if x != nil {
+		return x.Order
+	}
+	return ""
+}
+
+func (x *Paging) GetSequence() string {
+	if x != nil {
+		return x.Sequence
+	}
+	return ""
+}
+
+func (x *Paging) GetAlways() bool {
+	if x != nil {
+		return x.Always
+	}
+	return false
+}
+
 var file_slipway_v1_options_proto_extTypes = []protoimpl.ExtensionInfo{
 	{
 		ExtendedType:  (*descriptorpb.MethodOptions)(nil),
@@ -180,6 +254,14 @@ var file_slipway_v1_options_proto_extTypes = []protoimpl.ExtensionInfo{
 		Tag:           "varint,73545,opt,name=slow",
 		Filename:      "slipway/v1/options.proto",
 	},
+	{
+		ExtendedType:  (*descriptorpb.MethodOptions)(nil),
+		ExtensionType: (*Paging)(nil),
+		Field:         73546,
+		Name:          "slipway.v1.paging",
+		Tag:           "bytes,73546,opt,name=paging",
+		Filename:      "slipway/v1/options.proto",
+	},
 }
 
 // Extension fields to descriptorpb.MethodOptions.
@@ -204,6 +286,10 @@ var (
 	//
 	// optional bool slow = 73545;
 	E_Slow = &file_slipway_v1_options_proto_extTypes[4]
+	// Required for an RPC whose name starts with List.
+	//
+	// optional slipway.v1.Paging paging = 73546;
+	E_Paging = &file_slipway_v1_options_proto_extTypes[5]
 )
 
 var File_slipway_v1_options_proto protoreflect.FileDescriptor
@@ -211,7 +297,12 @@ var File_slipway_v1_options_proto protoreflect.FileDescriptor
 const file_slipway_v1_options_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/options.proto\x12\n" +
-	"slipway.v1\x1a google/protobuf/descriptor.proto*\xc4\x01\n" +
+	"slipway.v1\x1a google/protobuf/descriptor.proto\"f\n" +
+	"\x06Paging\x12\x12\n" +
+	"\x04rows\x18\x01 \x01(\tR\x04rows\x12\x14\n" +
+	"\x05order\x18\x02 \x01(\tR\x05order\x12\x1a\n" +
+	"\bsequence\x18\x03 \x01(\tR\bsequence\x12\x16\n" +
+	"\x06always\x18\x04 \x01(\bR\x06always*\xc4\x01\n" +
 	"\n" +
 	"Permission\x12\x1a\n" +
 	"\x16PERMISSION_UNSPECIFIED\x10\x00\x12\x15\n" +
@@ -232,7 +323,8 @@ const file_slipway_v1_options_proto_rawDesc = "" +
 	"\arouting\x12\x1e.google.protobuf.MethodOptions\x18ƾ\x04 \x01(\x0e2\x13.slipway.v1.RoutingR\arouting:H\n" +
 	"\x0fwaits_for_agent\x12\x1e.google.protobuf.MethodOptions\x18Ǿ\x04 \x01(\bR\rwaitsForAgent:E\n" +
 	"\rexport_action\x12\x1e.google.protobuf.MethodOptions\x18Ⱦ\x04 \x01(\tR\fexportAction:4\n" +
-	"\x04slow\x12\x1e.google.protobuf.MethodOptions\x18ɾ\x04 \x01(\bR\x04slowB\xa1\x01\n" +
+	"\x04slow\x12\x1e.google.protobuf.MethodOptions\x18ɾ\x04 \x01(\bR\x04slow:L\n" +
+	"\x06paging\x12\x1e.google.protobuf.MethodOptions\x18ʾ\x04 \x01(\v2\x12.slipway.v1.PagingR\x06pagingB\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fOptionsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -250,23 +342,27 @@ func file_slipway_v1_options_proto_rawDescGZIP() []byte {
 }
 
 var file_slipway_v1_options_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_slipway_v1_options_proto_msgTypes = make([]protoimpl.MessageInfo, 1)
 var file_slipway_v1_options_proto_goTypes = []any{
 	(Permission)(0),                    // 0: slipway.v1.Permission
 	(Routing)(0),                       // 1: slipway.v1.Routing
-	(*descriptorpb.MethodOptions)(nil), // 2: google.protobuf.MethodOptions
+	(*Paging)(nil),                     // 2: slipway.v1.Paging
+	(*descriptorpb.MethodOptions)(nil), // 3: google.protobuf.MethodOptions
 }
 var file_slipway_v1_options_proto_depIdxs = []int32{
-	2, // 0: slipway.v1.permission:extendee -> google.protobuf.MethodOptions
-	2, // 1: slipway.v1.routing:extendee -> google.protobuf.MethodOptions
-	2, // 2: slipway.v1.waits_for_agent:extendee -> google.protobuf.MethodOptions
-	2, // 3: slipway.v1.export_action:extendee -> google.protobuf.MethodOptions
-	2, // 4: slipway.v1.slow:extendee -> google.protobuf.MethodOptions
-	0, // 5: slipway.v1.permission:type_name -> slipway.v1.Permission
-	1, // 6: slipway.v1.routing:type_name -> slipway.v1.Routing
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	5, // [5:7] is the sub-list for extension type_name
-	0, // [0:5] is the sub-list for extension extendee
+	3, // 0: slipway.v1.permission:extendee -> google.protobuf.MethodOptions
+	3, // 1: slipway.v1.routing:extendee -> google.protobuf.MethodOptions
+	3, // 2: slipway.v1.waits_for_agent:extendee -> google.protobuf.MethodOptions
+	3, // 3: slipway.v1.export_action:extendee -> google.protobuf.MethodOptions
+	3, // 4: slipway.v1.slow:extendee -> google.protobuf.MethodOptions
+	3, // 5: slipway.v1.paging:extendee -> google.protobuf.MethodOptions
+	0, // 6: slipway.v1.permission:type_name -> slipway.v1.Permission
+	1, // 7: slipway.v1.routing:type_name -> slipway.v1.Routing
+	2, // 8: slipway.v1.paging:type_name -> slipway.v1.Paging
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	6, // [6:9] is the sub-list for extension type_name
+	0, // [0:6] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
 }
 
@@ -281,13 +377,14 @@ func file_slipway_v1_options_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_options_proto_rawDesc), len(file_slipway_v1_options_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   0,
-			NumExtensions: 5,
+			NumMessages:   1,
+			NumExtensions: 6,
 			NumServices:   0,
 		},
 		GoTypes:           file_slipway_v1_options_proto_goTypes,
 		DependencyIndexes: file_slipway_v1_options_proto_depIdxs,
 		EnumInfos:         file_slipway_v1_options_proto_enumTypes,
+		MessageInfos:      file_slipway_v1_options_proto_msgTypes,
 		ExtensionInfos:    file_slipway_v1_options_proto_extTypes,
 	}.Build()
 	File_slipway_v1_options_proto = out.File

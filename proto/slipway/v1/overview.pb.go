@@ -1235,9 +1235,10 @@ const file_slipway_v1_overview_proto_rawDesc = "" +
 	"\x16GetRunDeliveryResponse\x12/\n" +
 	"\breleases\x18\x01 \x03(\v2\x13.slipway.v1.ReleaseR\breleases\x123\n" +
 	"\tpromotion\x18\x02 \x01(\v2\x15.slipway.v1.PromotionR\tpromotion\x12#\n" +
-	"\rretry_refusal\x18\x03 \x01(\tR\fretryRefusal2\x9c\x03\n" +
-	"\x0fOverviewService\x12]\n" +
-	"\rListAttention\x12 .slipway.v1.ListAttentionRequest\x1a!.slipway.v1.ListAttentionResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12l\n" +
+	"\rretry_refusal\x18\x03 \x01(\tR\fretryRefusal2\xca\x03\n" +
+	"\x0fOverviewService\x12\x8a\x01\n" +
+	"\rListAttention\x12 .slipway.v1.ListAttentionRequest\x1a!.slipway.v1.ListAttentionResponse\"4\xa8\xf4#\x03\xd2\xf4#)\n" +
+	"\x05items\x12 service environment kind release\x90\x02\x01\x12l\n" +
 	"\x12GetServiceOverview\x12%.slipway.v1.GetServiceOverviewRequest\x1a&.slipway.v1.GetServiceOverviewResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Z\n" +
 	"\fPlanRollback\x12\x1f.slipway.v1.PlanRollbackRequest\x1a .slipway.v1.PlanRollbackResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12`\n" +
 	"\x0eGetRunDelivery\x12!.slipway.v1.GetRunDeliveryRequest\x1a\".slipway.v1.GetRunDeliveryResponse\"\a\xa8\xf4#\x03\x90\x02\x01B\xa2\x01\n" +

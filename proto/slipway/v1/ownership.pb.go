@@ -487,9 +487,10 @@ const file_slipway_v1_ownership_proto_rawDesc = "" +
 	"\x04path\x18\x04 \x01(\tR\x04path\"9\n" +
 	"\x11AssignTagResponse\x12\x10\n" +
 	"\x03tag\x18\x01 \x01(\tR\x03tag\x12\x12\n" +
-	"\x04repo\x18\x02 \x01(\tR\x04repo2\x8e\x02\n" +
-	"\x10OwnershipService\x12Q\n" +
-	"\tListOwned\x12\x1c.slipway.v1.ListOwnedRequest\x1a\x1d.slipway.v1.ListOwnedResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12W\n" +
+	"\x04repo\x18\x02 \x01(\tR\x04repo2\xb8\x02\n" +
+	"\x10OwnershipService\x12{\n" +
+	"\tListOwned\x12\x1c.slipway.v1.ListOwnedRequest\x1a\x1d.slipway.v1.ListOwnedResponse\"1\xa8\xf4#\x03\xd2\xf4#&\n" +
+	"\x05owned\x12\x1dservice environment kind name\x90\x02\x01\x12W\n" +
 	"\fReleaseOwned\x12\x1f.slipway.v1.ReleaseOwnedRequest\x1a .slipway.v1.ReleaseOwnedResponse\"\x04\xa8\xf4#\x05\x12N\n" +
 	"\tAssignTag\x12\x1c.slipway.v1.AssignTagRequest\x1a\x1d.slipway.v1.AssignTagResponse\"\x04\xa8\xf4#\x05B\xa3\x01\n" +
 	"\x0ecom.slipway.v1B\x0eOwnershipProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +

@@ -919,10 +919,11 @@ const file_slipway_v1_policy_proto_rawDesc = "" +
 	" \x03(\v2\x19.slipway.v1.ConditionLinkR\x05links\"5\n" +
 	"\rConditionLink\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x10\n" +
-	"\x03url\x18\x02 \x01(\tR\x03url2\xed\x02\n" +
+	"\x03url\x18\x02 \x01(\tR\x03url2\x88\x03\n" +
 	"\rPolicyService\x12T\n" +
-	"\vApplyPolicy\x12\x1e.slipway.v1.ApplyPolicyRequest\x1a\x1f.slipway.v1.ApplyPolicyResponse\"\x04\xa8\xf4#\x05\x12Z\n" +
-	"\fListPolicies\x12\x1f.slipway.v1.ListPoliciesRequest\x1a .slipway.v1.ListPoliciesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Q\n" +
+	"\vApplyPolicy\x12\x1e.slipway.v1.ApplyPolicyRequest\x1a\x1f.slipway.v1.ApplyPolicyResponse\"\x04\xa8\xf4#\x05\x12u\n" +
+	"\fListPolicies\x12\x1f.slipway.v1.ListPoliciesRequest\x1a .slipway.v1.ListPoliciesResponse\"\"\xa8\xf4#\x03\xd2\xf4#\x17\n" +
+	"\bpolicies\x12\vtenant name\x90\x02\x01\x12Q\n" +
 	"\tGetPolicy\x12\x1c.slipway.v1.GetPolicyRequest\x1a\x1d.slipway.v1.GetPolicyResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12W\n" +
 	"\fRemovePolicy\x12\x1f.slipway.v1.RemovePolicyRequest\x1a .slipway.v1.RemovePolicyResponse\"\x04\xa8\xf4#\x05B\xa0\x01\n" +
 	"\x0ecom.slipway.v1B\vPolicyProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +

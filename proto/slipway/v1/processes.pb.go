@@ -1344,11 +1344,13 @@ const file_slipway_v1_processes_proto_rawDesc = "" +
 	"\bterminal\x18\x06 \x01(\v2\x18.slipway.v1.TerminalSizeR\bterminal\"V\n" +
 	"\x14AttachOneOffResponse\x12$\n" +
 	"\x03run\x18\x01 \x01(\v2\x12.slipway.v1.JobRunR\x03run\x12\x18\n" +
-	"\asession\x18\x02 \x01(\tR\asession2\xde\x04\n" +
+	"\asession\x18\x02 \x01(\tR\asession2\x81\x05\n" +
 	"\x0eProcessService\x12W\n" +
-	"\fScaleProcess\x12\x1f.slipway.v1.ScaleProcessRequest\x1a .slipway.v1.ScaleProcessResponse\"\x04\xa8\xf4#\x04\x12N\n" +
-	"\bListJobs\x12\x1b.slipway.v1.ListJobsRequest\x1a\x1c.slipway.v1.ListJobsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12W\n" +
-	"\vListJobRuns\x12\x1e.slipway.v1.ListJobRunsRequest\x1a\x1f.slipway.v1.ListJobRunsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12K\n" +
+	"\fScaleProcess\x12\x1f.slipway.v1.ScaleProcessRequest\x1a .slipway.v1.ScaleProcessResponse\"\x04\xa8\xf4#\x04\x12^\n" +
+	"\bListJobs\x12\x1b.slipway.v1.ListJobsRequest\x1a\x1c.slipway.v1.ListJobsResponse\"\x17\xa8\xf4#\x03\xd2\xf4#\f\n" +
+	"\x04jobs\x12\x04name\x90\x02\x01\x12j\n" +
+	"\vListJobRuns\x12\x1e.slipway.v1.ListJobRunsRequest\x1a\x1f.slipway.v1.ListJobRunsResponse\"\x1a\xa8\xf4#\x03\xd2\xf4#\x0f\n" +
+	"\x04runs\x12\a-number\x90\x02\x01\x12K\n" +
 	"\bStartJob\x12\x1b.slipway.v1.StartJobRequest\x1a\x1c.slipway.v1.StartJobResponse\"\x04\xa8\xf4#\x04\x12N\n" +
 	"\tCancelJob\x12\x1c.slipway.v1.CancelJobRequest\x1a\x1d.slipway.v1.CancelJobResponse\"\x04\xa8\xf4#\x04\x12T\n" +
 	"\vStartOneOff\x12\x1e.slipway.v1.StartOneOffRequest\x1a\x1f.slipway.v1.StartOneOffResponse\"\x04\xa8\xf4#\x04\x12W\n" +

@@ -3098,19 +3098,22 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\x10recovery_seconds\x18\t \x01(\x01H\x02R\x0frecoverySeconds\x88\x01\x01B\x14\n" +
 	"\x12_lead_time_secondsB\x16\n" +
 	"\x14_change_failure_rateB\x13\n" +
-	"\x11_recovery_seconds2\x89\t\n" +
+	"\x11_recovery_seconds2\xc2\t\n" +
 	"\x10PromotionService\x12]\n" +
 	"\rPlanPromotion\x12 .slipway.v1.PlanPromotionRequest\x1a!.slipway.v1.PlanPromotionResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12H\n" +
-	"\aPromote\x12\x1a.slipway.v1.PromoteRequest\x1a\x1b.slipway.v1.PromoteResponse\"\x04\xa8\xf4#\x04\x12`\n" +
-	"\x0eListPromotions\x12!.slipway.v1.ListPromotionsRequest\x1a\".slipway.v1.ListPromotionsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Z\n" +
+	"\aPromote\x12\x1a.slipway.v1.PromoteRequest\x1a\x1b.slipway.v1.PromoteResponse\"\x04\xa8\xf4#\x04\x12\x80\x01\n" +
+	"\x0eListPromotions\x12!.slipway.v1.ListPromotionsRequest\x1a\".slipway.v1.ListPromotionsResponse\"'\xa8\xf4#\x03\xd2\xf4#\x1c\n" +
+	"\n" +
+	"promotions\x12\x0e-created_at id\x90\x02\x01\x12Z\n" +
 	"\fGetPromotion\x12\x1f.slipway.v1.GetPromotionRequest\x1a .slipway.v1.GetPromotionResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12c\n" +
 	"\x10ApprovePromotion\x12#.slipway.v1.ApprovePromotionRequest\x1a$.slipway.v1.ApprovePromotionResponse\"\x04\xa8\xf4#\x04\x12`\n" +
 	"\x0fRejectPromotion\x12\".slipway.v1.RejectPromotionRequest\x1a#.slipway.v1.RejectPromotionResponse\"\x04\xa8\xf4#\x04\x12`\n" +
 	"\x0fCancelPromotion\x12\".slipway.v1.CancelPromotionRequest\x1a#.slipway.v1.CancelPromotionResponse\"\x04\xa8\xf4#\x04\x12`\n" +
 	"\x0fReviewPromotion\x12\".slipway.v1.ReviewPromotionRequest\x1a#.slipway.v1.ReviewPromotionResponse\"\x04\xa8\xf4#\x05\x12W\n" +
 	"\fBlockRelease\x12\x1f.slipway.v1.BlockReleaseRequest\x1a .slipway.v1.BlockReleaseResponse\"\x04\xa8\xf4#\x04\x12]\n" +
-	"\x0eUnblockRelease\x12!.slipway.v1.UnblockReleaseRequest\x1a\".slipway.v1.UnblockReleaseResponse\"\x04\xa8\xf4#\x04\x12]\n" +
-	"\rListPipelines\x12 .slipway.v1.ListPipelinesRequest\x1a!.slipway.v1.ListPipelinesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12l\n" +
+	"\x0eUnblockRelease\x12!.slipway.v1.UnblockReleaseRequest\x1a\".slipway.v1.UnblockReleaseResponse\"\x04\xa8\xf4#\x04\x12u\n" +
+	"\rListPipelines\x12 .slipway.v1.ListPipelinesRequest\x1a!.slipway.v1.ListPipelinesResponse\"\x1f\xa8\xf4#\x03\xd2\xf4#\x14\n" +
+	"\tpipelines\x12\aservice\x90\x02\x01\x12l\n" +
 	"\x12GetDeliveryMetrics\x12%.slipway.v1.GetDeliveryMetricsRequest\x1a&.slipway.v1.GetDeliveryMetricsResponse\"\a\xa8\xf4#\x03\x90\x02\x01B\xa4\x01\n" +
 	"\x0ecom.slipway.v1B\x0fPromotionsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +

@@ -762,12 +762,13 @@ const file_slipway_v1_removal_proto_rawDesc = "" +
 	"\x13DeleteTenantRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\aconfirm\x18\x02 \x01(\tR\aconfirm\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason2\xaf\x05\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason2\xcb\x05\n" +
 	"\x0eRemovalService\x12c\n" +
 	"\x15GetServiceRemovalPlan\x12(.slipway.v1.GetServiceRemovalPlanRequest\x1a\x17.slipway.v1.RemovalPlan\"\a\xa8\xf4#\x05\x90\x02\x01\x12P\n" +
 	"\rRetireService\x12 .slipway.v1.RetireServiceRequest\x1a\x17.slipway.v1.RemovalPlan\"\x04\xa8\xf4#\x05\x12c\n" +
-	"\x10ReinstateService\x12#.slipway.v1.ReinstateServiceRequest\x1a$.slipway.v1.ReinstateServiceResponse\"\x04\xa8\xf4#\x05\x12o\n" +
-	"\x13ListRetiredServices\x12&.slipway.v1.ListRetiredServicesRequest\x1a'.slipway.v1.ListRetiredServicesResponse\"\a\xa8\xf4#\x05\x90\x02\x01\x12]\n" +
+	"\x10ReinstateService\x12#.slipway.v1.ReinstateServiceRequest\x1a$.slipway.v1.ReinstateServiceResponse\"\x04\xa8\xf4#\x05\x12\x8a\x01\n" +
+	"\x13ListRetiredServices\x12&.slipway.v1.ListRetiredServicesRequest\x1a'.slipway.v1.ListRetiredServicesResponse\"\"\xa8\xf4#\x05\xd2\xf4#\x17\n" +
+	"\bservices\x12\vname tenant\x90\x02\x01\x12]\n" +
 	"\x12GetUserRemovalPlan\x12%.slipway.v1.GetUserRemovalPlanRequest\x1a\x17.slipway.v1.RemovalPlan\"\a\xa8\xf4#\x06\x90\x02\x01\x12a\n" +
 	"\x14GetTenantRemovalPlan\x12'.slipway.v1.GetTenantRemovalPlanRequest\x1a\x17.slipway.v1.RemovalPlan\"\a\xa8\xf4#\x06\x90\x02\x01\x12N\n" +
 	"\fDeleteTenant\x12\x1f.slipway.v1.DeleteTenantRequest\x1a\x17.slipway.v1.RemovalPlan\"\x04\xa8\xf4#\x06B\xa1\x01\n" +

@@ -1663,18 +1663,22 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\bno_cache\x18\f \x01(\bR\anoCache\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\x87\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\x99\x02\n" +
 	"\fForgeService\x12K\n" +
-	"\bAddForge\x12\x1b.slipway.v1.AddForgeRequest\x1a\x1c.slipway.v1.AddForgeResponse\"\x04\xa8\xf4#\x06\x12T\n" +
+	"\bAddForge\x12\x1b.slipway.v1.AddForgeRequest\x1a\x1c.slipway.v1.AddForgeResponse\"\x04\xa8\xf4#\x06\x12f\n" +
 	"\n" +
-	"ListForges\x12\x1d.slipway.v1.ListForgesRequest\x1a\x1e.slipway.v1.ListForgesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12T\n" +
-	"\vRemoveForge\x12\x1e.slipway.v1.RemoveForgeRequest\x1a\x1f.slipway.v1.RemoveForgeResponse\"\x04\xa8\xf4#\x062\xae\x03\n" +
+	"ListForges\x12\x1d.slipway.v1.ListForgesRequest\x1a\x1e.slipway.v1.ListForgesResponse\"\x19\xa8\xf4#\x03\xd2\xf4#\x0e\n" +
+	"\x06forges\x12\x04name\x90\x02\x01\x12T\n" +
+	"\vRemoveForge\x12\x1e.slipway.v1.RemoveForgeRequest\x1a\x1f.slipway.v1.RemoveForgeResponse\"\x04\xa8\xf4#\x062\xe4\x03\n" +
 	"\vRepoService\x12K\n" +
-	"\bLinkRepo\x12\x1b.slipway.v1.LinkRepoRequest\x1a\x1c.slipway.v1.LinkRepoResponse\"\x04\xa8\xf4#\x05\x12Q\n" +
-	"\tListRepos\x12\x1c.slipway.v1.ListReposRequest\x1a\x1d.slipway.v1.ListReposResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Q\n" +
+	"\bLinkRepo\x12\x1b.slipway.v1.LinkRepoRequest\x1a\x1c.slipway.v1.LinkRepoResponse\"\x04\xa8\xf4#\x05\x12`\n" +
+	"\tListRepos\x12\x1c.slipway.v1.ListReposRequest\x1a\x1d.slipway.v1.ListReposResponse\"\x16\xa8\xf4#\x03\xd2\xf4#\v\n" +
+	"\x05repos\x12\x02id\x90\x02\x01\x12Q\n" +
 	"\n" +
-	"UnlinkRepo\x12\x1d.slipway.v1.UnlinkRepoRequest\x1a\x1e.slipway.v1.UnlinkRepoResponse\"\x04\xa8\xf4#\x05\x12`\n" +
-	"\x0eListDeliveries\x12!.slipway.v1.ListDeliveriesRequest\x1a\".slipway.v1.ListDeliveriesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12J\n" +
+	"UnlinkRepo\x12\x1d.slipway.v1.UnlinkRepoRequest\x1a\x1e.slipway.v1.UnlinkRepoResponse\"\x04\xa8\xf4#\x05\x12\x86\x01\n" +
+	"\x0eListDeliveries\x12!.slipway.v1.ListDeliveriesRequest\x1a\".slipway.v1.ListDeliveriesResponse\"-\xa8\xf4#\x03\xd2\xf4#\"\n" +
+	"\n" +
+	"deliveries\x12\x14-received_at repo id\x90\x02\x01\x12J\n" +
 	"\aRunRepo\x12\x1a.slipway.v1.RunRepoRequest\x1a\x1d.slipway.v1.SubmitRunResponse\"\x04\xa8\xf4#\x04B\x9f\x01\n" +
 	"\x0ecom.slipway.v1B\n" +
 	"ReposProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +

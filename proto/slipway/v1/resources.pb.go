@@ -1020,12 +1020,14 @@ const file_slipway_v1_resources_proto_rawDesc = "" +
 	"\x15RemoveResourceRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\"\x18\n" +
-	"\x16RemoveResourceResponse2\x93\x04\n" +
+	"\x16RemoveResourceResponse2\xb9\x04\n" +
 	"\x0fResourceService\x12l\n" +
 	"\x13PublishResourceType\x12&.slipway.v1.PublishResourceTypeRequest\x1a'.slipway.v1.PublishResourceTypeResponse\"\x04\xa8\xf4#\x06\x12i\n" +
-	"\x12RemoveResourceType\x12%.slipway.v1.RemoveResourceTypeRequest\x1a&.slipway.v1.RemoveResourceTypeResponse\"\x04\xa8\xf4#\x06\x12i\n" +
-	"\x11ListResourceTypes\x12$.slipway.v1.ListResourceTypesRequest\x1a%.slipway.v1.ListResourceTypesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12]\n" +
-	"\rListResources\x12 .slipway.v1.ListResourcesRequest\x1a!.slipway.v1.ListResourcesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12]\n" +
+	"\x12RemoveResourceType\x12%.slipway.v1.RemoveResourceTypeRequest\x1a&.slipway.v1.RemoveResourceTypeResponse\"\x04\xa8\xf4#\x06\x12z\n" +
+	"\x11ListResourceTypes\x12$.slipway.v1.ListResourceTypesRequest\x1a%.slipway.v1.ListResourceTypesResponse\"\x18\xa8\xf4#\x03\xd2\xf4#\r\n" +
+	"\x05types\x12\x04name\x90\x02\x01\x12r\n" +
+	"\rListResources\x12 .slipway.v1.ListResourcesRequest\x1a!.slipway.v1.ListResourcesResponse\"\x1c\xa8\xf4#\x03\xd2\xf4#\x11\n" +
+	"\tresources\x12\x04path\x90\x02\x01\x12]\n" +
 	"\x0eRemoveResource\x12!.slipway.v1.RemoveResourceRequest\x1a\".slipway.v1.RemoveResourceResponse\"\x04\xa8\xf4#\x06B\xa3\x01\n" +
 	"\x0ecom.slipway.v1B\x0eResourcesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +

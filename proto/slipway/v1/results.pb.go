@@ -1326,10 +1326,12 @@ const file_slipway_v1_results_proto_rawDesc = "" +
 	"\x04line\x18\x06 \x01(\x05R\x04line\x12\x16\n" +
 	"\x06column\x18\a \x01(\x05R\x06column\x12\x12\n" +
 	"\x04rule\x18\b \x01(\tR\x04rule\x12\x18\n" +
-	"\amessage\x18\t \x01(\tR\amessage2\xc7\x01\n" +
-	"\rResultService\x12Q\n" +
-	"\tListTests\x12\x1c.slipway.v1.ListTestsRequest\x1a\x1d.slipway.v1.ListTestsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12c\n" +
-	"\x0fListAnnotations\x12\".slipway.v1.ListAnnotationsRequest\x1a#.slipway.v1.ListAnnotationsResponse\"\a\xa8\xf4#\x03\x90\x02\x01B\xa1\x01\n" +
+	"\amessage\x18\t \x01(\tR\amessage2\xa6\x02\n" +
+	"\rResultService\x12z\n" +
+	"\tListTests\x12\x1c.slipway.v1.ListTestsRequest\x1a\x1d.slipway.v1.ListTestsResponse\"0\xa8\xf4#\x03\xd2\xf4#%\n" +
+	"\x05tests\x12\x1c-run step attempt suite name\x90\x02\x01\x12\x98\x01\n" +
+	"\x0fListAnnotations\x12\".slipway.v1.ListAnnotationsRequest\x1a#.slipway.v1.ListAnnotationsResponse\"<\xa8\xf4#\x03\xd2\xf4#1\n" +
+	"\vannotations\x12\"step attempt file line column rule\x90\x02\x01B\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fResultsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"

@@ -503,9 +503,10 @@ const file_slipway_v1_sandboxes_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
 	"\x06tenant\x18\x03 \x01(\tR\x06tenant\"\x17\n" +
-	"\x15RemoveSandboxResponse2\xcb\x01\n" +
-	"\x0eSandboxService\x12]\n" +
-	"\rListSandboxes\x12 .slipway.v1.ListSandboxesRequest\x1a!.slipway.v1.ListSandboxesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12Z\n" +
+	"\x15RemoveSandboxResponse2\xf6\x01\n" +
+	"\x0eSandboxService\x12\x87\x01\n" +
+	"\rListSandboxes\x12 .slipway.v1.ListSandboxesRequest\x1a!.slipway.v1.ListSandboxesResponse\"1\xa8\xf4#\x03\xd2\xf4#&\n" +
+	"\tsandboxes\x12\x19service repo pull_request\x90\x02\x01\x12Z\n" +
 	"\rRemoveSandbox\x12 .slipway.v1.RemoveSandboxRequest\x1a!.slipway.v1.RemoveSandboxResponse\"\x04\xa8\xf4#\x04B\xa3\x01\n" +
 	"\x0ecom.slipway.v1B\x0eSandboxesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +

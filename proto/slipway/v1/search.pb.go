@@ -412,10 +412,12 @@ const file_slipway_v1_search_proto_rawDesc = "" +
 	"page_token\x18e \x01(\tR\tpageToken\"[\n" +
 	"\x1bListRepositoryNamesResponse\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12&\n" +
-	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken2\xca\x01\n" +
+	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken2\xd8\x01\n" +
 	"\rSearchService\x12H\n" +
-	"\x06Search\x12\x19.slipway.v1.SearchRequest\x1a\x1a.slipway.v1.SearchResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12o\n" +
-	"\x13ListRepositoryNames\x12&.slipway.v1.ListRepositoryNamesRequest\x1a'.slipway.v1.ListRepositoryNamesResponse\"\a\xa8\xf4#\x03\x90\x02\x01B\xa0\x01\n" +
+	"\x06Search\x12\x19.slipway.v1.SearchRequest\x1a\x1a.slipway.v1.SearchResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12}\n" +
+	"\x13ListRepositoryNames\x12&.slipway.v1.ListRepositoryNamesRequest\x1a'.slipway.v1.ListRepositoryNamesResponse\"\x15\xa8\xf4#\x03\xd2\xf4#\n" +
+	"\n" +
+	"\x05names\x12\x01.\x90\x02\x01B\xa0\x01\n" +
 	"\x0ecom.slipway.v1B\vSearchProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"

@@ -868,10 +868,11 @@ const file_slipway_v1_secrets_proto_rawDesc = "" +
 	"\x05grant\x18\x02 \x01(\tR\x05grant\x12\x12\n" +
 	"\x04held\x18\x03 \x01(\bR\x04held\">\n" +
 	"\x10SetGrantResponse\x12*\n" +
-	"\x06tenant\x18\x01 \x01(\v2\x12.slipway.v1.TenantR\x06tenant2\xf6\x02\n" +
+	"\x06tenant\x18\x01 \x01(\v2\x12.slipway.v1.TenantR\x06tenant2\xa0\x03\n" +
 	"\rSecretService\x12N\n" +
-	"\tSetSecret\x12\x1c.slipway.v1.SetSecretRequest\x1a\x1d.slipway.v1.SetSecretResponse\"\x04\xa8\xf4#\x05\x12W\n" +
-	"\vListSecrets\x12\x1e.slipway.v1.ListSecretsRequest\x1a\x1f.slipway.v1.ListSecretsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12W\n" +
+	"\tSetSecret\x12\x1c.slipway.v1.SetSecretRequest\x1a\x1d.slipway.v1.SetSecretResponse\"\x04\xa8\xf4#\x05\x12\x80\x01\n" +
+	"\vListSecrets\x12\x1e.slipway.v1.ListSecretsRequest\x1a\x1f.slipway.v1.ListSecretsResponse\"0\xa8\xf4#\x03\xd2\xf4#%\n" +
+	"\asecrets\x12\x1akind name environment repo\x90\x02\x01\x12W\n" +
 	"\fRemoveSecret\x12\x1f.slipway.v1.RemoveSecretRequest\x1a .slipway.v1.RemoveSecretResponse\"\x04\xa8\xf4#\x05\x12c\n" +
 	"\x10RotateSecretsKey\x12#.slipway.v1.RotateSecretsKeyRequest\x1a$.slipway.v1.RotateSecretsKeyResponse\"\x04\xa8\xf4#\x062[\n" +
 	"\fGrantService\x12K\n" +

@@ -1061,11 +1061,12 @@ const file_slipway_v1_selfservice_proto_rawDesc = "" +
 	"\x11GetTenantTemplate\x12$.slipway.v1.GetTenantTemplateRequest\x1a%.slipway.v1.GetTenantTemplateResponse\"\a\xa8\xf4#\x02\x90\x02\x01\x12f\n" +
 	"\x11SetTenantTemplate\x12$.slipway.v1.SetTenantTemplateRequest\x1a%.slipway.v1.SetTenantTemplateResponse\"\x04\xa8\xf4#\x06\x12N\n" +
 	"\bGetQuota\x12\x1b.slipway.v1.GetQuotaRequest\x1a\x1c.slipway.v1.GetQuotaResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12K\n" +
-	"\bSetQuota\x12\x1b.slipway.v1.SetQuotaRequest\x1a\x1c.slipway.v1.SetQuotaResponse\"\x04\xa8\xf4#\x062\xa0\x02\n" +
+	"\bSetQuota\x12\x1b.slipway.v1.SetQuotaRequest\x1a\x1c.slipway.v1.SetQuotaResponse\"\x04\xa8\xf4#\x062\xb5\x02\n" +
 	"\rDomainService\x12Z\n" +
 	"\rReserveDomain\x12 .slipway.v1.ReserveDomainRequest\x1a!.slipway.v1.ReserveDomainResponse\"\x04\xa8\xf4#\x06\x12Z\n" +
-	"\rReleaseDomain\x12 .slipway.v1.ReleaseDomainRequest\x1a!.slipway.v1.ReleaseDomainResponse\"\x04\xa8\xf4#\x06\x12W\n" +
-	"\vListDomains\x12\x1e.slipway.v1.ListDomainsRequest\x1a\x1f.slipway.v1.ListDomainsResponse\"\a\xa8\xf4#\x03\x90\x02\x01B\xa5\x01\n" +
+	"\rReleaseDomain\x12 .slipway.v1.ReleaseDomainRequest\x1a!.slipway.v1.ReleaseDomainResponse\"\x04\xa8\xf4#\x06\x12l\n" +
+	"\vListDomains\x12\x1e.slipway.v1.ListDomainsRequest\x1a\x1f.slipway.v1.ListDomainsResponse\"\x1c\xa8\xf4#\x03\xd2\xf4#\x11\n" +
+	"\adomains\x12\x06domain\x90\x02\x01B\xa5\x01\n" +
 	"\x0ecom.slipway.v1B\x10SelfserviceProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"

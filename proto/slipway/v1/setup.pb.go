@@ -2065,15 +2065,17 @@ const file_slipway_v1_setup_proto_rawDesc = "" +
 	"\achoices\x18\x01 \x01(\v2\x1d.slipway.v1.NewServiceChoicesR\achoices\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\tR\x03run\"O\n" +
 	"\x18DeployNewServiceResponse\x123\n" +
-	"\tpromotion\x18\x01 \x01(\v2\x15.slipway.v1.PromotionR\tpromotion2\x87\x03\n" +
+	"\tpromotion\x18\x01 \x01(\v2\x15.slipway.v1.PromotionR\tpromotion2\xa0\x03\n" +
 	"\fSetupService\x12N\n" +
-	"\bGetSetup\x12\x1b.slipway.v1.GetSetupRequest\x1a\x1c.slipway.v1.GetSetupResponse\"\a\xa8\xf4#\x06\x90\x02\x01\x12f\n" +
-	"\x10ListRepoProblems\x12#.slipway.v1.ListRepoProblemsRequest\x1a$.slipway.v1.ListRepoProblemsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12]\n" +
+	"\bGetSetup\x12\x1b.slipway.v1.GetSetupRequest\x1a\x1c.slipway.v1.GetSetupResponse\"\a\xa8\xf4#\x06\x90\x02\x01\x12\x7f\n" +
+	"\x10ListRepoProblems\x12#.slipway.v1.ListRepoProblemsRequest\x1a$.slipway.v1.ListRepoProblemsResponse\" \xa8\xf4#\x03\xd2\xf4#\x15\n" +
+	"\bproblems\x12\trepo file\x90\x02\x01\x12]\n" +
 	"\x0eStartGitHubApp\x12!.slipway.v1.StartGitHubAppRequest\x1a\".slipway.v1.StartGitHubAppResponse\"\x04\xa8\xf4#\x06\x12`\n" +
-	"\x0fFinishGitHubApp\x12\".slipway.v1.FinishGitHubAppRequest\x1a#.slipway.v1.FinishGitHubAppResponse\"\x04\xa8\xf4#\x062\xb5\x05\n" +
+	"\x0fFinishGitHubApp\x12\".slipway.v1.FinishGitHubAppRequest\x1a#.slipway.v1.FinishGitHubAppResponse\"\x04\xa8\xf4#\x062\xca\x05\n" +
 	"\x11InvitationService\x12c\n" +
-	"\x10CreateInvitation\x12#.slipway.v1.CreateInvitationRequest\x1a$.slipway.v1.CreateInvitationResponse\"\x04\xa8\xf4#\x05\x12c\n" +
-	"\x0fListInvitations\x12\".slipway.v1.ListInvitationsRequest\x1a#.slipway.v1.ListInvitationsResponse\"\a\xa8\xf4#\x05\x90\x02\x01\x12c\n" +
+	"\x10CreateInvitation\x12#.slipway.v1.CreateInvitationRequest\x1a$.slipway.v1.CreateInvitationResponse\"\x04\xa8\xf4#\x05\x12x\n" +
+	"\x0fListInvitations\x12\".slipway.v1.ListInvitationsRequest\x1a#.slipway.v1.ListInvitationsResponse\"\x1c\xa8\xf4#\x05\xd2\xf4#\x11\n" +
+	"\vinvitations\x12\x02id\x90\x02\x01\x12c\n" +
 	"\x10RevokeInvitation\x12#.slipway.v1.RevokeInvitationRequest\x1a$.slipway.v1.RevokeInvitationResponse\"\x04\xa8\xf4#\x05\x12]\n" +
 	"\rGetInvitation\x12 .slipway.v1.GetInvitationRequest\x1a!.slipway.v1.GetInvitationResponse\"\a\xa8\xf4#\x01\x90\x02\x02\x12c\n" +
 	"\x10AcceptInvitation\x12#.slipway.v1.AcceptInvitationRequest\x1a$.slipway.v1.AcceptInvitationResponse\"\x04\xa8\xf4#\x02\x12T\n" +

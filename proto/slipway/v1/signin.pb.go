@@ -2716,30 +2716,35 @@ const file_slipway_v1_signin_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"+\n" +
 	"\x15RemoveProviderRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x18\n" +
-	"\x16RemoveProviderResponse2\xd6\x03\n" +
-	"\x0eSessionService\x12i\n" +
-	"\x11ListSignInOptions\x12$.slipway.v1.ListSignInOptionsRequest\x1a%.slipway.v1.ListSignInOptionsResponse\"\a\xa8\xf4#\x01\x90\x02\x01\x12`\n" +
+	"\x16RemoveProviderResponse2\xe9\x03\n" +
+	"\x0eSessionService\x12|\n" +
+	"\x11ListSignInOptions\x12$.slipway.v1.ListSignInOptionsRequest\x1a%.slipway.v1.ListSignInOptionsResponse\"\x1a\xa8\xf4#\x01\xd2\xf4#\x0f\n" +
+	"\aoptions\x12\x04name\x90\x02\x01\x12`\n" +
 	"\x0eGetCurrentUser\x12!.slipway.v1.GetCurrentUserRequest\x1a\".slipway.v1.GetCurrentUserResponse\"\a\xa8\xf4#\x02\x90\x02\x01\x12H\n" +
 	"\aSignOut\x12\x1a.slipway.v1.SignOutRequest\x1a\x1b.slipway.v1.SignOutResponse\"\x04\xa8\xf4#\x02\x12W\n" +
 	"\fApproveLogin\x12\x1f.slipway.v1.ApproveLoginRequest\x1a .slipway.v1.ApproveLoginResponse\"\x04\xa8\xf4#\x02\x12T\n" +
-	"\vRedeemLogin\x12\x1e.slipway.v1.RedeemLoginRequest\x1a\x1f.slipway.v1.RedeemLoginResponse\"\x04\xa8\xf4#\x012\xe0\x02\n" +
+	"\vRedeemLogin\x12\x1e.slipway.v1.RedeemLoginRequest\x1a\x1f.slipway.v1.RedeemLoginResponse\"\x04\xa8\xf4#\x012\xf0\x02\n" +
 	"\x14PersonalTokenService\x12l\n" +
-	"\x13CreatePersonalToken\x12&.slipway.v1.CreatePersonalTokenRequest\x1a'.slipway.v1.CreatePersonalTokenResponse\"\x04\xa8\xf4#\x02\x12l\n" +
-	"\x12ListPersonalTokens\x12%.slipway.v1.ListPersonalTokensRequest\x1a&.slipway.v1.ListPersonalTokensResponse\"\a\xa8\xf4#\x02\x90\x02\x01\x12l\n" +
-	"\x13RevokePersonalToken\x12&.slipway.v1.RevokePersonalTokenRequest\x1a'.slipway.v1.RevokePersonalTokenResponse\"\x04\xa8\xf4#\x022\xbe\x02\n" +
-	"\rMemberService\x12f\n" +
-	"\x10ListRoleBindings\x12#.slipway.v1.ListRoleBindingsRequest\x1a$.slipway.v1.ListRoleBindingsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12]\n" +
+	"\x13CreatePersonalToken\x12&.slipway.v1.CreatePersonalTokenRequest\x1a'.slipway.v1.CreatePersonalTokenResponse\"\x04\xa8\xf4#\x02\x12|\n" +
+	"\x12ListPersonalTokens\x12%.slipway.v1.ListPersonalTokensRequest\x1a&.slipway.v1.ListPersonalTokensResponse\"\x17\xa8\xf4#\x02\xd2\xf4#\f\n" +
+	"\x06tokens\x12\x02id\x90\x02\x01\x12l\n" +
+	"\x13RevokePersonalToken\x12&.slipway.v1.RevokePersonalTokenRequest\x1a'.slipway.v1.RevokePersonalTokenResponse\"\x04\xa8\xf4#\x022\xe0\x02\n" +
+	"\rMemberService\x12\x87\x01\n" +
+	"\x10ListRoleBindings\x12#.slipway.v1.ListRoleBindingsRequest\x1a$.slipway.v1.ListRoleBindingsResponse\"(\xa8\xf4#\x03\xd2\xf4#\x1d\n" +
+	"\bbindings\x12\x11tenant group user\x90\x02\x01\x12]\n" +
 	"\x0eSetRoleBinding\x12!.slipway.v1.SetRoleBindingRequest\x1a\".slipway.v1.SetRoleBindingResponse\"\x04\xa8\xf4#\x05\x12f\n" +
-	"\x11RemoveRoleBinding\x12$.slipway.v1.RemoveRoleBindingRequest\x1a%.slipway.v1.RemoveRoleBindingResponse\"\x04\xa8\xf4#\x052\xf4\x02\n" +
-	"\vUserService\x12Q\n" +
-	"\tListUsers\x12\x1c.slipway.v1.ListUsersRequest\x1a\x1d.slipway.v1.ListUsersResponse\"\a\xa8\xf4#\x06\x90\x02\x01\x12Q\n" +
+	"\x11RemoveRoleBinding\x12$.slipway.v1.RemoveRoleBindingRequest\x1a%.slipway.v1.RemoveRoleBindingResponse\"\x04\xa8\xf4#\x052\x85\x03\n" +
+	"\vUserService\x12b\n" +
+	"\tListUsers\x12\x1c.slipway.v1.ListUsersRequest\x1a\x1d.slipway.v1.ListUsersResponse\"\x18\xa8\xf4#\x06\xd2\xf4#\r\n" +
+	"\x05users\x12\x04name\x90\x02\x01\x12Q\n" +
 	"\n" +
 	"RemoveUser\x12\x1d.slipway.v1.RemoveUserRequest\x1a\x1e.slipway.v1.RemoveUserResponse\"\x04\xa8\xf4#\x06\x12Z\n" +
 	"\rReinstateUser\x12 .slipway.v1.ReinstateUserRequest\x1a!.slipway.v1.ReinstateUserResponse\"\x04\xa8\xf4#\x06\x12c\n" +
-	"\x10CreateSignInLink\x12#.slipway.v1.CreateSignInLinkRequest\x1a$.slipway.v1.CreateSignInLinkResponse\"\x04\xa8\xf4#\x062\xa5\x02\n" +
+	"\x10CreateSignInLink\x12#.slipway.v1.CreateSignInLinkRequest\x1a$.slipway.v1.CreateSignInLinkResponse\"\x04\xa8\xf4#\x062\xba\x02\n" +
 	"\x0fProviderService\x12T\n" +
-	"\vSetProvider\x12\x1e.slipway.v1.SetProviderRequest\x1a\x1f.slipway.v1.SetProviderResponse\"\x04\xa8\xf4#\x06\x12]\n" +
-	"\rListProviders\x12 .slipway.v1.ListProvidersRequest\x1a!.slipway.v1.ListProvidersResponse\"\a\xa8\xf4#\x06\x90\x02\x01\x12]\n" +
+	"\vSetProvider\x12\x1e.slipway.v1.SetProviderRequest\x1a\x1f.slipway.v1.SetProviderResponse\"\x04\xa8\xf4#\x06\x12r\n" +
+	"\rListProviders\x12 .slipway.v1.ListProvidersRequest\x1a!.slipway.v1.ListProvidersResponse\"\x1c\xa8\xf4#\x06\xd2\xf4#\x11\n" +
+	"\tproviders\x12\x04name\x90\x02\x01\x12]\n" +
 	"\x0eRemoveProvider\x12!.slipway.v1.RemoveProviderRequest\x1a\".slipway.v1.RemoveProviderResponse\"\x04\xa8\xf4#\x06B\xa0\x01\n" +
 	"\x0ecom.slipway.v1B\vSigninProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +

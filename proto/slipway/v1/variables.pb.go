@@ -479,10 +479,11 @@ const file_slipway_v1_variables_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04repo\x18\x03 \x01(\tR\x04repo\x12\x12\n" +
 	"\x04path\x18\x04 \x01(\tR\x04path\"\x18\n" +
-	"\x16RemoveVariableResponse2\xa5\x02\n" +
+	"\x16RemoveVariableResponse2\xbf\x02\n" +
 	"\x0fVariableService\x12T\n" +
-	"\vSetVariable\x12\x1e.slipway.v1.SetVariableRequest\x1a\x1f.slipway.v1.SetVariableResponse\"\x04\xa8\xf4#\x05\x12]\n" +
-	"\rListVariables\x12 .slipway.v1.ListVariablesRequest\x1a!.slipway.v1.ListVariablesResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12]\n" +
+	"\vSetVariable\x12\x1e.slipway.v1.SetVariableRequest\x1a\x1f.slipway.v1.SetVariableResponse\"\x04\xa8\xf4#\x05\x12w\n" +
+	"\rListVariables\x12 .slipway.v1.ListVariablesRequest\x1a!.slipway.v1.ListVariablesResponse\"!\xa8\xf4#\x03\xd2\xf4#\x16\n" +
+	"\tvariables\x12\tname repo\x90\x02\x01\x12]\n" +
 	"\x0eRemoveVariable\x12!.slipway.v1.RemoveVariableRequest\x1a\".slipway.v1.RemoveVariableResponse\"\x04\xa8\xf4#\x05B\xa3\x01\n" +
 	"\x0ecom.slipway.v1B\x0eVariablesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +

@@ -1948,16 +1948,18 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\n" +
 	"LogService\x12Q\n" +
 	"\tSearchLog\x12\x1c.slipway.v1.SearchLogRequest\x1a\x1d.slipway.v1.SearchLogResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12`\n" +
-	"\x0eGetLogDownload\x12!.slipway.v1.GetLogDownloadRequest\x1a\".slipway.v1.GetLogDownloadResponse\"\a\xa8\xf4#\x03\x90\x02\x012\x9f\x03\n" +
+	"\x0eGetLogDownload\x12!.slipway.v1.GetLogDownloadRequest\x1a\".slipway.v1.GetLogDownloadResponse\"\a\xa8\xf4#\x03\x90\x02\x012\xb5\x03\n" +
 	"\x0fWorkflowService\x12`\n" +
 	"\x0eGetRunWorkflow\x12!.slipway.v1.GetRunWorkflowRequest\x1a\".slipway.v1.GetRunWorkflowResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12k\n" +
-	"\x0fInspectWorkflow\x12\".slipway.v1.InspectWorkflowRequest\x1a#.slipway.v1.InspectWorkflowResponse\"\x0f\xa8\xf4#\x04\xb0\xf4#\x02\xc8\xf4#\x01\x90\x02\x02\x12m\n" +
-	"\x11ListRepoWorkflows\x12$.slipway.v1.ListRepoWorkflowsRequest\x1a%.slipway.v1.ListRepoWorkflowsResponse\"\v\xa8\xf4#\x04\xc8\xf4#\x01\x90\x02\x02\x12N\n" +
-	"\tRepeatRun\x12\x1c.slipway.v1.RepeatRunRequest\x1a\x1d.slipway.v1.RepeatRunResponse\"\x04\xa8\xf4#\x042\x8f\x02\n" +
+	"\x0fInspectWorkflow\x12\".slipway.v1.InspectWorkflowRequest\x1a#.slipway.v1.InspectWorkflowResponse\"\x0f\xa8\xf4#\x04\xb0\xf4#\x02\xc8\xf4#\x01\x90\x02\x02\x12\x82\x01\n" +
+	"\x11ListRepoWorkflows\x12$.slipway.v1.ListRepoWorkflowsRequest\x1a%.slipway.v1.ListRepoWorkflowsResponse\" \xa8\xf4#\x04\xc8\xf4#\x01\xd2\xf4#\x11\n" +
+	"\tworkflows\x12\x04file\x90\x02\x02\x12N\n" +
+	"\tRepeatRun\x12\x1c.slipway.v1.RepeatRunRequest\x1a\x1d.slipway.v1.RepeatRunResponse\"\x04\xa8\xf4#\x042\xae\x02\n" +
 	"\x10DashboardService\x12K\n" +
 	"\aGetHome\x12\x1a.slipway.v1.GetHomeRequest\x1a\x1b.slipway.v1.GetHomeResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12W\n" +
-	"\vGetRunStats\x12\x1e.slipway.v1.GetRunStatsRequest\x1a\x1f.slipway.v1.GetRunStatsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12U\n" +
-	"\tListQueue\x12\x1c.slipway.v1.ListQueueRequest\x1a\x1d.slipway.v1.ListQueueResponse\"\v\xa8\xf4#\x03\xb0\xf4#\x01\x90\x02\x01B\x9f\x01\n" +
+	"\vGetRunStats\x12\x1e.slipway.v1.GetRunStatsRequest\x1a\x1f.slipway.v1.GetRunStatsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12t\n" +
+	"\tListQueue\x12\x1c.slipway.v1.ListQueueRequest\x1a\x1d.slipway.v1.ListQueueResponse\"*\xa8\xf4#\x03\xb0\xf4#\x01\xd2\xf4#\x1b\n" +
+	"\x05steps\x12\x12queued_at run step\x90\x02\x01B\x9f\x01\n" +
 	"\x0ecom.slipway.v1B\n" +
 	"ViewsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +

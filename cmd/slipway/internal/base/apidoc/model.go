@@ -149,13 +149,13 @@ func (m method) describe() string {
 	if m.Streams {
 		sentences = append(sentences, "A Connect stream: each message follows a flag byte and its length in four bytes.")
 	}
-	if list, ok := paging.Lookup(string(m.Name())); ok {
-		sentences = append(sentences, fmt.Sprintf("Pages `%s`, %s.", list.Rows, describeOrder(list)))
+	if m.Paging != nil {
+		sentences = append(sentences, fmt.Sprintf("Pages `%s`, %s.", m.Paging.GetRows(), describeOrder(m.Paging)))
 	}
 	return strings.TrimSpace(strings.Join(sentences, " "))
 }
 
-func describeOrder(list paging.List) string {
+func describeOrder(list *pb.Paging) string {
 	switch list.Order {
 	case "":
 		return list.Sequence
