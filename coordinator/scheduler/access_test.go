@@ -38,7 +38,7 @@ func TestPlaceByCapabilityAndHostAccess(t *testing.T) {
 func TestGrantAppliesToWaitingSteps(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
+		b := newFixture(t)
 		b.agent("a", 4)
 		b.must(&state.SetGrant{Tenant: "t", Grant: ci.GrantHostAccess})
 		b.run("r", 1, 0)

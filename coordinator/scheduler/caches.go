@@ -12,8 +12,9 @@ import (
 const (
 	// maxCacheHolders is how many agents are remembered for each cache.
 	maxCacheHolders = 16
-	// recallRuns is how many recent runs a member reads at its start to learn where caches are.
-	recallRuns = 500
+	// cacheHistoryRuns is how many recent runs a member reads at startup to find out which agents have
+	// caches.
+	cacheHistoryRuns = 500
 )
 
 // cacheName identifies a cache as far as a coordinator can. Only agents resolve hash(), so keys
@@ -23,10 +24,10 @@ type cacheName struct {
 	trust    ci.Trust
 	fork     string // the pull request of an untrusted run, or the service and environment of a promotion
 	workflow ci.WorkflowID
-	step     string // as far as the cache's scope includes them
+	step     string // set, like workflow, only if the cache's scope includes it
 	key      string
 	prefix   bool // key is a restore prefix
-	engine   bool // the layer cache of a private engine; key is the run that has it alone
+	engine   bool // the layer cache of a private engine; key is the run ID if the run has its own engine
 }
 
 // cacheIndex lists the agents on which steps with a cache have passed, the latest first. It is
@@ -59,7 +60,7 @@ func cachesOf(r *ci.Run, step *ci.Step, a *ci.Attempt) []cacheUse {
 	}
 	trust := a.Trust
 	if a.State == ci.AttemptQueued {
-		trust = r.Trust // an attempt gets it with its assignment
+		trust = r.Trust // an attempt's trust is set when it is assigned
 	}
 	for _, c := range specs {
 		use := cacheUse{name: cacheName{tenant: r.Tenant, trust: trust, key: c.Key}, exclusive: isExclusive(c)}
@@ -87,7 +88,7 @@ func cachesOf(r *ci.Run, step *ci.Step, a *ci.Attempt) []cacheUse {
 
 // add records that an agent has these caches.
 func (x cacheIndex) add(uses []cacheUse, agent ci.AgentID) {
-	if len(x) >= maxWarm {
+	if len(x) >= maxIndexEntries {
 		clear(x)
 	}
 	for _, use := range uses {
@@ -129,12 +130,12 @@ func (x cacheIndex) scores(uses []cacheUse) map[ci.AgentID]int {
 	return total
 }
 
-// recall reads the latest runs, so that the preference survives a restart.
-func (x cacheIndex) recall(v *state.View) {
+// loadRecent indexes the latest runs, so that the preference survives a restart.
+func (x cacheIndex) loadRecent(v *state.View) {
 	var runs []*ci.Run
 	v.RunsDesc("", func(r *ci.Run) bool {
 		runs = append(runs, r)
-		return len(runs) < recallRuns
+		return len(runs) < cacheHistoryRuns
 	})
 	for _, r := range slices.Backward(runs) {
 		for i, s := range r.Steps {

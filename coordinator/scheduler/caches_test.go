@@ -11,7 +11,7 @@ import (
 )
 
 // queueCached queues the only step of a workflow that is named after the run.
-func (b *bed) queueCached(id string, cache ci.CacheSpec) {
+func (b *fixture) queueCached(id string, cache ci.CacheSpec) {
 	hash, parts, err := state.PackWorkflow(&ci.Workflow{Version: 1, Name: id, Steps: []ci.Step{
 		{ID: "s", Executor: "process", Queue: "default", Run: "x", Caches: []ci.CacheSpec{cache}},
 	}})
@@ -26,7 +26,7 @@ func (b *bed) queueCached(id string, cache ci.CacheSpec) {
 
 func TestStepsFollowTheirCaches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
+		b := newFixture(t)
 		cache := ci.CacheSpec{Path: "c", Key: "go-${{ hash('go.sum') }}", Scope: "tenant"}
 		place := func(run string, cache ci.CacheSpec, want ci.AgentID) *ci.Attempt {
 			t.Helper()
@@ -52,7 +52,7 @@ func TestStepsFollowTheirCaches(t *testing.T) {
 	})
 }
 
-func (b *bed) finish(run ci.RunID, a *ci.Attempt) {
+func (b *fixture) finish(run ci.RunID, a *ci.Attempt) {
 	b.must(&state.AcceptAttempt{Run: run, Step: "s", Attempt: a.ID, Fence: a.Fence, Agent: a.Agent, Incarnation: b.store.View().Agent(a.Agent).Incarnation})
 	b.must(&state.ReportAttempt{Run: run, Step: "s", Attempt: a.ID, Fence: a.Fence, Agent: a.Agent, Phase: state.PhaseFinal, Outcome: ci.AttemptSucceeded, Exited: true})
 	synctest.Wait()

@@ -51,7 +51,7 @@ func (h *Host) excludedBy(n *Need) *service.Environment {
 	return nil
 }
 
-func excluded(e *service.Environment, pool string) WhyNot {
+func explainExcluded(e *service.Environment, pool string) WhyNot {
 	if e.Reserved {
 		return WhyNot{Code: ci.WaitPool, Message: fmt.Sprintf("the matching agents are in pool %s, which is reserved for environment %s", pool, e.Name)}
 	}

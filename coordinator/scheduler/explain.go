@@ -9,16 +9,16 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// survey is the fleet's hosts, by what keeps each from taking one step.
+// survey groups the fleet's hosts by the obstacle that keeps each from taking one step.
 type survey struct {
 	need  *Need
 	hosts map[obstacle][]*Host
 }
 
-// explain says for people why no agent takes the step.
+// explain returns the reason, for display to users, why no agent takes the step.
 func (f *Fleet) explain(need Need) WhyNot {
 	n := &need
-	f.narrow(n)
+	f.setExclusion(n)
 	s := survey{need: n, hosts: map[obstacle][]*Host{}}
 	for _, h := range f.hosts {
 		outside := n.Environment != "" && !h.hosts(n.Environment)
@@ -26,15 +26,15 @@ func (f *Fleet) explain(need Need) WhyNot {
 			continue
 		}
 		o := f.obstacle(n, h)
-		if o == otherTenant && h.misses(n, quietly) != "" {
+		if o == otherTenant && h.mismatch(n, skipFormat) != "" {
 			continue
 		}
 		s.hosts[o] = append(s.hosts[o], h)
 	}
-	if s.count(noObstacle, noCapacity, keptForOther, cacheInUse) > 0 {
+	if s.count(noObstacle, noCapacity, reservedForOther, cacheInUse) > 0 {
 		return s.explainBusy()
 	}
-	if s.count(unanswering, refusingWork, unhealthyHost, unavailable) > 0 {
+	if s.count(unresponsive, refusingWork, unhealthyHost, unavailable) > 0 {
 		return s.explainUnavailable()
 	}
 	return s.explainUnsuitable()
@@ -67,10 +67,10 @@ func (s survey) explainBusy() WhyNot {
 	}
 	var slots int
 	var cpu, memory int64
-	kept := ""
+	reserved := ""
 	for _, h := range slices.Concat(s.hosts[noObstacle], s.hosts[noCapacity]) {
 		if h.Kept != "" {
-			kept = fmt.Sprintf("; agent %s accepts no other steps until it has capacity for this one", h.Agent.Name)
+			reserved = fmt.Sprintf("; agent %s accepts no other steps until it has capacity for this one", h.Agent.Name)
 		}
 		slots = max(slots, h.Slots)
 		cpu = max(cpu, h.Free.MilliCPU)
@@ -78,9 +78,9 @@ func (s survey) explainBusy() WhyNot {
 	}
 	why := WhyNot{
 		Code:    ci.WaitAgentsFull,
-		Message: crowded(s.count(noObstacle, noCapacity, keptForOther)),
+		Message: describeFull(s.count(noObstacle, noCapacity, reservedForOther)),
 		Detail: fmt.Sprintf("needs %.1f cores and %d MiB; free at best: %d slots, %.1f cores, %d MiB",
-			float64(n.Resources.MilliCPU)/1000, n.Resources.Memory>>20, slots, float64(cpu)/1000, memory>>20) + kept,
+			float64(n.Resources.MilliCPU)/1000, n.Resources.Memory>>20, slots, float64(cpu)/1000, memory>>20) + reserved,
 	}
 	if a := s.example(unhealthyHost); a != nil {
 		why.Detail += fmt.Sprintf("; agent %s is unhealthy: %s", a.Name, a.HealthCause())
@@ -92,7 +92,7 @@ func (s survey) explainBusy() WhyNot {
 	return why
 }
 
-// failure says where the step has failed.
+// failure describes where the step has failed.
 func (s survey) failure() string {
 	failed := s.need.failed
 	if len(failed.platforms) > 0 {
@@ -108,11 +108,11 @@ func (s survey) failure() string {
 
 // explainUnavailable explains a step whose matching hosts take no steps now.
 func (s survey) explainUnavailable() WhyNot {
-	if a := s.example(unanswering); a != nil {
+	if a := s.example(unresponsive); a != nil {
 		return WhyNot{
 			Code:    ci.WaitUnanswered,
 			Message: fmt.Sprintf("agent %s is connected, but does not respond to the assignment: check its log, and restart it", a.Name),
-			Detail:  s.share(unanswering) + " do not answer",
+			Detail:  s.share(unresponsive) + " do not answer",
 		}
 	}
 	if a := s.example(refusingWork); a != nil {
@@ -121,31 +121,31 @@ func (s survey) explainUnavailable() WhyNot {
 	if a := s.example(unhealthyHost); a != nil {
 		return WhyNot{Code: ci.WaitUnhealthy, Message: fmt.Sprintf("agent %s is unhealthy: %s", a.Name, a.HealthCause()), Detail: s.share(unhealthyHost) + " are unhealthy"}
 	}
-	return WhyNot{Code: ci.WaitDraining, Message: "every matching agent is draining or silent", Detail: resting(s.example(unavailable))}
+	return WhyNot{Code: ci.WaitDraining, Message: "every matching agent is draining or silent", Detail: describeUnavailable(s.example(unavailable))}
 }
 
 func (s survey) share(o obstacle) string {
-	return fmt.Sprintf("%d of %d matching agents", s.count(o), s.count(unanswering, refusingWork, unhealthyHost, unavailable))
+	return fmt.Sprintf("%d of %d matching agents", s.count(o), s.count(unresponsive, refusingWork, unhealthyHost, unavailable))
 }
 
 // explainUnsuitable explains a step that no host can run.
 func (s survey) explainUnsuitable() WhyNot {
 	n := s.need
-	var barred WhyNot
+	var denial WhyNot
 	for _, h := range s.hosts[notAllowed] {
-		if barred.Code != ci.WaitUpgrade { // an upgrade is the nearer remedy
-			barred, _ = h.barred(n)
+		if denial.Code != ci.WaitUpgrade { // prefer to suggest an upgrade, which is the simpler remedy
+			denial, _ = h.explainNotAllowed(n)
 		}
 	}
 	engineless := s.lostEngine()
 	switch {
 	case engineless != nil:
 		return WhyNot{
-			Code: ci.WaitNoAgent, Detail: n.wish(),
+			Code: ci.WaitNoAgent, Detail: n.describe(),
 			Message: fmt.Sprintf("no agent can run it: agent %s: it offers no containers; its Docker engine is unavailable: %s", engineless.Name, engineless.Tags[ci.TagDockerEngine]),
 		}
-	case barred.Code != "":
-		return barred
+	case denial.Code != "":
+		return denial
 	case s.count(otherTenant) > 0: // another tenant's agents are counted, never named
 		return WhyNot{
 			Code: ci.WaitPool, Message: fmt.Sprintf("no agent that fits serves tenant %s", n.Tenant),
@@ -153,14 +153,14 @@ func (s survey) explainUnsuitable() WhyNot {
 		}
 	case s.count(mismatched) > 0:
 		h := s.hosts[mismatched][0]
-		return WhyNot{Code: ci.WaitNoAgent, Message: fmt.Sprintf("no agent can run it: agent %s: %s", h.Agent.Name, h.misses(n, fmt.Sprintf)), Detail: n.wish()}
+		return WhyNot{Code: ci.WaitNoAgent, Message: fmt.Sprintf("no agent can run it: agent %s: %s", h.Agent.Name, h.mismatch(n, fmt.Sprintf)), Detail: n.describe()}
 	case n.Environment != "":
 		return WhyNot{
 			Code: ci.WaitNoAgent, Message: fmt.Sprintf("environment %s has no host for tenant %s", n.Environment, n.Tenant),
 			Detail: fmt.Sprintf("join an agent to one of the pools that `slipway env show %s` lists", n.Environment),
 		}
 	}
-	return WhyNot{Code: ci.WaitNoAgent, Message: "no agent has joined the fleet", Detail: n.wish()}
+	return WhyNot{Code: ci.WaitNoAgent, Message: "no agent has joined the fleet", Detail: n.describe()}
 }
 
 // lostEngine returns an agent that would match the step if its Docker engine worked, or nil.
@@ -172,15 +172,15 @@ func (s survey) lostEngine() *ci.Agent {
 		repaired := *h
 		repaired.Agent = new(*h.Agent)
 		repaired.Agent.Executors = append(slices.Clone(h.Agent.Executors), ci.ExecutorDocker)
-		if repaired.misses(s.need, quietly) == "" {
+		if repaired.mismatch(s.need, skipFormat) == "" {
 			return h.Agent
 		}
 	}
 	return nil
 }
 
-// resting says why an agent that could run the step gets none.
-func resting(a *ci.Agent) string {
+// describeUnavailable describes the status of a draining, silent or stopping agent.
+func describeUnavailable(a *ci.Agent) string {
 	text := fmt.Sprintf("agent %s is %s", a.Name, a.Status())
 	if a.Stopping {
 		text = fmt.Sprintf("agent %s is %s", a.Name, ci.AgentStopped)
@@ -194,15 +194,15 @@ func resting(a *ci.Agent) string {
 	return text
 }
 
-func crowded(agents int) string {
+func describeFull(agents int) string {
 	if agents == 1 {
 		return "the only matching agent is full"
 	}
 	return fmt.Sprintf("all %d matching agents are full", agents)
 }
 
-// wish says in words what the step asks for.
-func (n Need) wish() string {
+// describe lists the step's requirements for display to users.
+func (n Need) describe() string {
 	text := fmt.Sprintf("wants queue %s, executor %s", n.Queue, n.Executor)
 	if n.anyQueue() {
 		text = "wants executor " + n.Executor
@@ -216,17 +216,17 @@ func (n Need) wish() string {
 	return text
 }
 
-// barred explains why an agent that otherwise matches may not run the step.
-func (h *Host) barred(n *Need) (WhyNot, bool) {
+// explainNotAllowed explains why an agent that otherwise matches may not run the step.
+func (h *Host) explainNotAllowed(n *Need) (WhyNot, bool) {
 	if e := h.excludedBy(n); e != nil {
-		return excluded(e, h.Pool.Name), true
+		return explainExcluded(e, h.Pool.Name), true
 	}
 	hint := ""
 	if n.Docker && n.Executor == ci.ExecutorDocker {
 		hint = "; " + ci.PrivateEngineHint
 	}
 	problem := h.Agent.Tags[ci.TagPrivateEngines]
-	switch c := h.lacks(n); {
+	switch c := h.missingCapability(n); {
 	case n.Host && n.Untrusted:
 		return WhyNot{Code: ci.WaitHostAccess, Message: "the step needs host access, which pull requests from forks never have" + hint}, true
 	case n.Host && h.restricts(n):

@@ -16,36 +16,37 @@ const (
 	// secondChanceAfter is how long a step waits for other hosts before one that has failed it may try
 	// once more. The fault may have been brief, and the other hosts may be busy for hours.
 	secondChanceAfter = 5 * time.Minute
-	// platformMemory is how long an image is known not to run on a platform. Its tag can move.
-	platformMemory = time.Hour
+	// platformFailureTTL is how long the scheduler remembers that an image does not run on a platform. The
+	// record expires because the image's tag can move.
+	platformFailureTTL = time.Hour
 )
 
-// failures is where a step has failed in ways that another host might not.
+// failures records where a step has failed for reasons that may be specific to the host.
 type failures struct {
 	agents    []ci.AgentID   // sorted
 	platforms []string       // on which its image does not run; sorted
 	until     ci.ClusterTime // when agents get their second chance; 0 is never
 }
 
-// shunning is which hosts a step keeps away from.
-type shunning int
+// exclusion selects the hosts that a step must not be placed on after failures.
+type exclusion int
 
 const (
-	shunNone   shunning = iota
-	shunFailed          // the hosts in its failures
-	// shunDoubted adds the hosts whose latest result with any step is such a failure. Otherwise a
-	// step would use up its attempts on the idle hosts of a broken zone.
-	shunDoubted
+	excludeNone   exclusion = iota
+	excludeFailed           // the hosts in its failures
+	// excludeSuspect also excludes hosts whose latest attempt of any step failed by a likely host fault.
+	// Otherwise a step would use up its attempts on the idle hosts of a broken zone.
+	excludeSuspect
 )
 
-// narrow makes the step shun as many hosts as leaves it one to wait for.
-func (f *Fleet) narrow(n *Need) {
-	n.shunning = shunNone
+// setExclusion sets the strictest exclusion that still leaves the step a host to wait for.
+func (f *Fleet) setExclusion(n *Need) {
+	n.exclusion = excludeNone
 	if len(n.failed.agents) == 0 && len(n.failed.platforms) == 0 {
 		return
 	}
 	if n.failed.until > f.now {
-		f.wake(n.failed.until)
+		f.wakeAt(n.failed.until)
 	}
 	for _, h := range f.hosts {
 		// Hosted services can leave too little capacity even on a host without steps.
@@ -53,23 +54,23 @@ func (f *Fleet) narrow(n *Need) {
 		if neverFits || f.hasFailed(n, h) || f.availability(n, h) != noObstacle {
 			continue
 		}
-		n.shunning = shunFailed
+		n.exclusion = excludeFailed
 		if len(n.failed.agents) < 2 {
 			return
 		}
-		if !f.results.doubted(h.Agent.ID) {
-			n.shunning = shunDoubted
+		if !f.results.suspect(h.Agent.ID) {
+			n.exclusion = excludeSuspect
 			return
 		}
 	}
 }
 
-func (f *Fleet) shuns(n *Need, h *Host) bool {
-	switch n.shunning {
-	case shunFailed:
+func (f *Fleet) excludes(n *Need, h *Host) bool {
+	switch n.exclusion {
+	case excludeFailed:
 		return f.hasFailed(n, h)
-	case shunDoubted:
-		return f.hasFailed(n, h) || f.results.doubted(h.Agent.ID)
+	case excludeSuspect:
+		return f.hasFailed(n, h) || f.results.suspect(h.Agent.ID)
 	default:
 		return false
 	}
@@ -79,16 +80,16 @@ func (f *Fleet) hasFailed(n *Need, h *Host) bool {
 	if len(n.failed.platforms) > 0 && slices.Contains(n.failed.platforms, platformOf(h.Agent)) {
 		return true
 	}
-	return !n.failed.forgiven(f.now) && slices.Contains(n.failed.agents, h.Agent.ID)
+	return !n.failed.expired(f.now) && slices.Contains(n.failed.agents, h.Agent.ID)
 }
 
-func (x failures) forgiven(now ci.ClusterTime) bool { return x.until > 0 && now >= x.until }
+func (x failures) expired(now ci.ClusterTime) bool { return x.until > 0 && now >= x.until }
 
 func platformOf(a *ci.Agent) string { return a.Tags["os"] + "/" + a.Tags["arch"] }
 
-// learnFailures returns the failures of a step whose last attempt is queued, and when the step
-// began to wait: a host's fault does not cost the step its place in the queue.
-func (t *term) learnFailures(v *state.View, s *ci.StepRun, image imageName) (failed failures, since ci.ClusterTime) {
+// syncFailures records and returns the failures of a step whose last attempt is queued. It also returns when
+// the step began to wait: a host fault does not cost the step its place in the queue.
+func (t *planner) syncFailures(v *state.View, s *ci.StepRun, image imageName) (failed failures, since ci.ClusterTime) {
 	next := s.Last()
 	repeated := false
 	for _, a := range s.Attempts {
@@ -109,22 +110,22 @@ func (t *term) learnFailures(v *state.View, s *ci.StepRun, image imageName) (fai
 		}
 		repeated = repeated || slices.Contains(failed.agents, a.Agent)
 		failed.agents = append(failed.agents, a.Agent)
-		t.learnFailure(v, a, image)
+		t.recordFailure(v, a, image)
 	}
 	slices.Sort(failed.agents)
 	failed.agents = slices.Compact(failed.agents)
-	failed.platforms = t.platforms.wrongFor(image, next.QueuedSince)
+	failed.platforms = t.platforms.unsupported(image, next.QueuedSince)
 	if len(failed.agents) > 0 && !repeated {
-		// Whole minutes, so that steps share lanes.
+		// Round to minutes, so that steps share lanes.
 		due := time.Duration(next.QueuedSince.Add(secondChanceAfter + time.Minute))
 		failed.until = ci.ClusterTime(due.Truncate(time.Minute))
 	}
 	return failed, since
 }
 
-func (t *term) learnFailure(v *state.View, a *ci.Attempt, image imageName) {
+func (t *planner) recordFailure(v *state.View, a *ci.Attempt, image imageName) {
 	if hostfault.Likely(a) {
-		t.learnResult(a, false)
+		t.recordResult(a, false)
 	}
 	agent := v.Agent(a.Agent)
 	if a.Reason == ci.ReasonImagePlatform && agent != nil {
@@ -132,11 +133,11 @@ func (t *term) learnFailure(v *state.View, a *ci.Attempt, image imageName) {
 	}
 }
 
-func (t *term) learnResult(a *ci.Attempt, started bool) {
-	was := t.results.doubted(a.Agent)
+func (t *planner) recordResult(a *ci.Attempt, started bool) {
+	was := t.results.suspect(a.Agent)
 	t.results.add(a, started)
-	if was != t.results.doubted(a.Agent) {
-		t.fleet.improve(a.Agent)
+	if was != t.results.suspect(a.Agent) {
+		t.fleet.markImproved(a.Agent)
 	}
 }
 
@@ -153,13 +154,13 @@ func (x resultIndex) add(a *ci.Attempt, started bool) {
 	if a.Fence < old.fence || (a.Fence == old.fence && started) {
 		return
 	}
-	if len(x) >= maxWarm {
+	if len(x) >= maxIndexEntries {
 		clear(x)
 	}
 	x[a.Agent] = result{fence: a.Fence, started: started}
 }
 
-func (x resultIndex) doubted(id ci.AgentID) bool {
+func (x resultIndex) suspect(id ci.AgentID) bool {
 	r, known := x[id]
 	return known && !r.started
 }
@@ -174,7 +175,7 @@ type imageName struct {
 type platformIndex map[imageName]map[string]ci.ClusterTime
 
 func (x platformIndex) add(image imageName, platform string, at ci.ClusterTime) {
-	if len(x) >= maxWarm {
+	if len(x) >= maxIndexEntries {
 		clear(x)
 	}
 	if x[image] == nil {
@@ -183,9 +184,9 @@ func (x platformIndex) add(image imageName, platform string, at ci.ClusterTime) 
 	x[image][platform] = max(x[image][platform], at)
 }
 
-func (x platformIndex) wrongFor(image imageName, now ci.ClusterTime) (platforms []string) {
+func (x platformIndex) unsupported(image imageName, now ci.ClusterTime) (platforms []string) {
 	for platform, at := range x[image] {
-		if now.Sub(at) < platformMemory {
+		if now.Sub(at) < platformFailureTTL {
 			platforms = append(platforms, platform)
 		}
 	}

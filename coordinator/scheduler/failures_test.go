@@ -11,8 +11,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// single makes a run of one step, named s, and queues it.
-func (b *bed) single(run ci.RunID, commit string, edit func(*ci.Step)) {
+// single creates a run of one step, named s, and queues it.
+func (b *fixture) single(run ci.RunID, commit string, edit func(*ci.Step)) {
 	step := ci.Step{ID: "s", Executor: "process", Queue: "default", Run: "x"}
 	if edit != nil {
 		edit(&step)
@@ -26,10 +26,10 @@ func (b *bed) single(run ci.RunID, commit string, edit func(*ci.Step)) {
 	b.must(&state.QueueAttempt{Run: run, Step: "s", Attempt: ci.AttemptID(run)})
 }
 
-func (b *bed) last(run ci.RunID) *ci.Attempt { return b.store.View().Run(run).Steps[0].Last() }
+func (b *fixture) last(run ci.RunID) *ci.Attempt { return b.store.View().Run(run).Steps[0].Last() }
 
 // reject makes the agent reject a run's attempt, and queues the next.
-func (b *bed) reject(run ci.RunID, reason ci.Reason) {
+func (b *fixture) reject(run ci.RunID, reason ci.Reason) {
 	a := b.last(run)
 	b.must(&state.ReportAttempt{
 		Run: run, Step: "s", Attempt: a.ID, Fence: a.Fence, Agent: a.Agent, Phase: state.PhaseRejected, Outcome: ci.AttemptRejected, Reason: reason,
@@ -38,13 +38,13 @@ func (b *bed) reject(run ci.RunID, reason ci.Reason) {
 }
 
 // free ends a run's attempt.
-func (b *bed) free(run ci.RunID) {
+func (b *fixture) free(run ci.RunID) {
 	a := b.last(run)
 	b.must(&state.LoseAttempt{Run: run, Step: "s", Attempt: a.ID, Fence: a.Fence, Reason: ci.ReasonAgentLost})
 }
 
 // placed checks a run's agent once the scheduler is idle. "" means that the run waits.
-func (b *bed) placed(run ci.RunID, want ci.AgentID) {
+func (b *fixture) placed(run ci.RunID, want ci.AgentID) {
 	b.t.Helper()
 	synctest.Wait()
 	if got := b.last(run).Agent; got != want {
@@ -52,7 +52,7 @@ func (b *bed) placed(run ci.RunID, want ci.AgentID) {
 	}
 }
 
-func (b *bed) waits(s *Scheduler, run ci.RunID, want ci.WaitCode) {
+func (b *fixture) waits(s *Scheduler, run ci.RunID, want ci.WaitCode) {
 	b.t.Helper()
 	b.placed(run, "")
 	why, _ := s.Why(run, "s")
@@ -66,17 +66,17 @@ func later(d time.Duration) { <-time.After(d) }
 func TestFailedStepWaitsForAnotherHost(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		then func(*bed)
+		then func(*fixture)
 		want ci.AgentID
 	}{
-		"its slot becomes free": {func(b *bed) { b.free("busy") }, "good"},
-		"it is drained":         {func(b *bed) { b.must(&state.DrainAgent{ID: "good"}) }, "bad"},
-		"it stays busy":         {func(*bed) { later(secondChanceAfter + time.Minute) }, "bad"},
+		"its slot becomes free": {func(b *fixture) { b.free("busy") }, "good"},
+		"it is drained":         {func(b *fixture) { b.must(&state.DrainAgent{ID: "good"}) }, "bad"},
+		"it stays busy":         {func(*fixture) { later(secondChanceAfter + time.Minute) }, "bad"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				b := newBed(t)
+				b := newFixture(t)
 				b.agent("good", 1)
 				b.schedule(func(s *Scheduler) {
 					b.single("busy", "", nil)
@@ -100,7 +100,7 @@ func TestFailedStepWaitsForAnotherHost(t *testing.T) {
 func TestRejectedStepKeepsItsPlace(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
+		b := newFixture(t)
 		b.agent("bad", 1)
 		b.schedule(func(*Scheduler) {
 			later(time.Second)
@@ -119,7 +119,7 @@ func TestRejectedStepKeepsItsPlace(t *testing.T) {
 func TestStepAvoidsTheRestOfABrokenZone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
+		b := newFixture(t)
 		b.agent("good", 1)
 		b.schedule(func(s *Scheduler) {
 			b.single("busy", "", nil)
@@ -147,7 +147,7 @@ func TestStepAvoidsTheRestOfABrokenZone(t *testing.T) {
 func TestImageGoesToItsPlatform(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
+		b := newFixture(t)
 		for id, arch := range map[ci.AgentID]string{"amd1": "amd64", "amd2": "amd64", "arm": "arm64"} {
 			b.must(&state.RegisterAgent{Agent: ci.Agent{
 				ID: id, Name: string(id), Queues: []string{"default"}, Executors: []string{"process"}, Slots: 1, Tags: map[string]string{"os": "linux", "arch": arch},
@@ -161,7 +161,7 @@ func TestImageGoesToItsPlatform(t *testing.T) {
 			b.placed("first", "arm")
 			b.single("second", "", image)
 			b.waits(s, "second", ci.WaitOtherHost)
-			later(platformMemory)
+			later(platformFailureTTL)
 			b.single("third", "", image)
 			b.placed("third", "amd1")
 		})
@@ -171,7 +171,7 @@ func TestImageGoesToItsPlatform(t *testing.T) {
 func TestWithdrawnHostTakesNoSteps(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
+		b := newFixture(t)
 		b.agent("bad", 4)
 		b.agent("good", 1)
 		b.must(&state.WithdrawAgent{ID: "bad"})
@@ -192,7 +192,7 @@ func exclusive(key string) func(*ci.Step) {
 func TestExclusiveCacheHasOneStepOnEachHost(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
+		b := newFixture(t)
 		b.agent("a", 8)
 		b.agent("b", 4)
 		for _, run := range []ci.RunID{"r1", "r2", "r3"} {
@@ -213,7 +213,7 @@ func TestExclusiveCacheHasOneStepOnEachHost(t *testing.T) {
 func TestHashedKeysMayDifferBetweenCommits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
+		b := newFixture(t)
 		b.agent("a", 8)
 		hashed := exclusive(`k-${{ hash("lock") }}`)
 		b.schedule(func(s *Scheduler) {

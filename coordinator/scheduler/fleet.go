@@ -8,13 +8,13 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Host is an agent and what of it is free.
+// Host is an agent and its free capacity.
 type Host struct {
 	Agent *ci.Agent
-	Pool  ci.Pool // whose steps it runs
+	Pool  ci.Pool // determines which tenants the agent serves
 	Free  ci.Resources
 	Slots int
-	Kept  ci.AttemptID // takes no other until this one fits; empty for none
+	Kept  ci.AttemptID // the attempt that the host is reserved for; empty if it is not reserved
 
 	hosting *hosting // nil if its pool is in no environment
 	proxy   bool     // it has reported its proxy
@@ -24,23 +24,23 @@ type Host struct {
 // Fleet is the agents and their free capacity, from which placements are subtracted. The
 // scheduler keeps one for its term and reads only the agents that change.
 type Fleet struct {
-	hosts  []*Host // by id, so that equal inputs give equal places
+	hosts  []*Host // sorted by ID, so that placement is deterministic
 	hosted map[string]*hosting
 	now    ci.ClusterTime
-	next   ci.ClusterTime // when some agent may be asked that may not now; 0 is never
+	next   ci.ClusterTime // when the next pass is due even if nothing changes; 0 is never
 
-	improved []*Host      // those that may take a step which they refused in the last pass
-	charged  []ci.AgentID // those with placements that the state may not have accepted
-	kept     []*Host
+	improved []*Host      // hosts that may now take a step that they refused in the last pass
+	charged  []ci.AgentID // agents with placements that may not have been committed
+	reserved []*Host
 
 	reachable func(ci.AgentID) bool // optional; see Deps.Reachable
 
-	// The term's indexes, for the needs that it builds.
+	// Indexes shared with the planner. Only needs built by the planner use them.
 	locks   *lockIndex
 	results resultIndex
 }
 
-// NewFleet reads the agents and what they carry.
+// NewFleet reads the agents and their load from the state.
 func NewFleet(v *state.View, now ci.ClusterTime) *Fleet {
 	f := &Fleet{now: now, hosted: hostingByPool(v)}
 	for _, a := range v.Agents() {
@@ -66,7 +66,7 @@ func (f *Fleet) refresh(v *state.View, ids []ci.AgentID) {
 		i, known := f.find(id)
 		switch {
 		case a == nil && known:
-			f.hosts[i].Agent = &ci.Agent{ID: id, State: ci.AgentGone} // improved and kept may list it
+			f.hosts[i].Agent = &ci.Agent{ID: id, State: ci.AgentGone} // improved and reserved may still list the host
 			f.improved = append(f.improved, f.hosts[i])               // a step that waited for it may now go elsewhere
 			f.hosts = slices.Delete(f.hosts, i, i+1)
 		case a == nil:
@@ -84,8 +84,8 @@ func (f *Fleet) refresh(v *state.View, ids []ci.AgentID) {
 	f.charged = f.charged[:0]
 }
 
-// improve makes the next pass try a host again, although its row and its load are the same.
-func (f *Fleet) improve(id ci.AgentID) {
+// markImproved makes the next pass try a host again, although its row and its load are unchanged.
+func (f *Fleet) markImproved(id ci.AgentID) {
 	i, known := f.find(id)
 	if known {
 		f.improved = append(f.improved, f.hosts[i])
@@ -101,34 +101,34 @@ func (f *Fleet) refreshAll(v *state.View) {
 	f.refresh(v, ids)
 }
 
-// beginPass releases the kept hosts, and returns the hosts that may have improved since the last pass.
+// beginPass releases the reserved hosts, and returns the hosts that may have improved since the last pass.
 func (f *Fleet) beginPass(now ci.ClusterTime) []*Host {
-	for _, h := range f.kept {
+	for _, h := range f.reserved {
 		h.Kept = ""
 	}
-	improved := slices.Concat(f.improved, f.kept)
+	improved := slices.Concat(f.improved, f.reserved)
 	slices.SortFunc(improved, func(a, b *Host) int { return cmp.Compare(a.Agent.ID, b.Agent.ID) })
-	f.now, f.next, f.improved, f.kept = now, 0, nil, nil
+	f.now, f.next, f.improved, f.reserved = now, 0, nil, nil
 	return slices.Compact(improved)
 }
 
-// keep reserves a host for one attempt until the next pass.
-func (f *Fleet) keep(h *Host, id ci.AttemptID) {
-	h.Kept, f.kept = id, append(f.kept, h)
+// reserve holds a host for one attempt until the next pass.
+func (f *Fleet) reserve(h *Host, id ci.AttemptID) {
+	h.Kept, f.reserved = id, append(f.reserved, h)
 }
 
 func (f *Fleet) find(id ci.AgentID) (int, bool) {
 	return slices.BinarySearchFunc(f.hosts, id, func(h *Host, id ci.AgentID) int { return cmp.Compare(h.Agent.ID, id) })
 }
 
-// host returns a host that the fleet has.
+// host returns the host with this ID, which must be in the fleet.
 func (f *Fleet) host(id ci.AgentID) *Host {
 	i, _ := f.find(id)
 	return f.hosts[i]
 }
 
-// wake asks for another pass at t.
-func (f *Fleet) wake(t ci.ClusterTime) {
+// wakeAt requests another pass no later than t.
+func (f *Fleet) wakeAt(t ci.ClusterTime) {
 	if f.next == 0 || t < f.next {
 		f.next = t
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
-// index describes what waits: each attempt's lane, place in the lane and need.
-func (t *term) index() map[ci.AttemptID]string {
+// index describes each waiting attempt: its lane, its position in the lane and its need.
+func (t *planner) index() map[ci.AttemptID]string {
 	all := map[ci.AttemptID]string{}
 	for id, w := range t.waiting {
 		item, queued := t.fair.Item(id)
@@ -34,9 +34,9 @@ func TestFollowedIndexMatchesRebuiltOne(t *testing.T) {
 	t.Parallel()
 	var compared, placements int
 	for seed := range uint64(10) {
-		b, random := newBed(t), rand.New(rand.NewPCG(seed, 1))
+		b, random := newFixture(t), rand.New(rand.NewPCG(seed, 1))
 		b.must(&state.CreateTenant{Tenant: ci.Tenant{ID: "u"}})
-		watch, member := b.store.Watch(), newTerm()
+		watch, member := b.store.Watch(), newPlanner()
 		for turn := range 150 {
 			for i := range random.IntN(6) {
 				b.randomChange(random, fmt.Sprintf("r%03d-%d", turn, i))
@@ -53,12 +53,12 @@ func TestFollowedIndexMatchesRebuiltOne(t *testing.T) {
 			case 1, 2, 3:
 				changes, v := watch.Changed(), b.store.View()
 				member.lead(v, slog.New(slog.DiscardHandler), nil)
-				member.learn(v, changes)
-				member.ready(b.now())
+				member.sync(v, changes)
+				member.enqueueReady(b.now())
 				placed, _ := member.pass(v, b.now())
 				for _, op := range placed {
 					if random.IntN(4) == 0 {
-						member.relearn(v, op.Run) // the proposal was lost
+						member.resync(v, op.Run) // the proposal was lost
 						continue
 					}
 					b.must(op)
@@ -66,7 +66,7 @@ func TestFollowedIndexMatchesRebuiltOne(t *testing.T) {
 				}
 				member.resign()
 			}
-			changes, v, rebuilt := watch.Changed(), b.store.View(), newTerm()
+			changes, v, rebuilt := watch.Changed(), b.store.View(), newPlanner()
 			member.follow(v, changes)
 			rebuilt.follow(v, state.Changes{All: true})
 			if got, want := member.index(), rebuilt.index(); !maps.Equal(got, want) || len(member.lanes) != len(rebuilt.lanes) {
@@ -84,7 +84,7 @@ func TestFollowedIndexMatchesRebuiltOne(t *testing.T) {
 func TestNewLeaderUsesItsIndexAndPrefersReachableAgents(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
+		b := newFixture(t)
 		b.agent("a", 4) // the freer agent would be chosen otherwise
 		b.agent("b", 1)
 		s := New(Deps{
@@ -102,14 +102,14 @@ func TestNewLeaderUsesItsIndexAndPrefersReachableAgents(t *testing.T) {
 		}
 		start(s.Follow)
 		b.run("r", 6, 0)
-		time.Sleep(followEvery)
+		time.Sleep(followInterval)
 		synctest.Wait()
 		if _, explains := s.Why("r", "s5"); explains || b.assigned("r") > 0 {
 			t.Error("a follower explains or places steps")
 		}
-		indexed := s.term.waiting["r-5"]
+		indexed := s.planner.waiting["r-5"]
 		start(s.Run)
-		if indexed == nil || s.term.waiting["r-5"] != indexed {
+		if indexed == nil || s.planner.waiting["r-5"] != indexed {
 			t.Error("the leader did not take over the follower's index")
 		}
 		if first := b.store.View().Run("r").Steps[0].Last().Agent; first != "b" || b.assigned("r") != 5 {

@@ -78,8 +78,8 @@ func (x *lockIndex) hold(step stepKey, h *holder) {
 	}
 }
 
-// release ends the holds of a step, and makes the next pass try their host again.
-func (t *term) release(step stepKey) {
+// release drops a step's cache locks, and makes the next pass try their host again.
+func (t *planner) release(step stepKey) {
 	x := t.locks
 	h := x.byStep[step]
 	if h == nil {
@@ -93,11 +93,12 @@ func (t *term) release(step stepKey) {
 			delete(x.holders, lock)
 		}
 	}
-	t.fleet.improve(h.agent)
+	t.fleet.markImproved(h.agent)
 }
 
-// learnLocks records whether a step's last attempt holds exclusive caches: from its assignment until its process exits.
-func (t *term) learnLocks(r *ci.Run, def *ci.Step, a *ci.Attempt) {
+// syncLocks records whether a step's last attempt holds exclusive caches. It holds them from its assignment
+// until its process exits.
+func (t *planner) syncLocks(r *ci.Run, def *ci.Step, a *ci.Attempt) {
 	if !slices.ContainsFunc(def.Caches, isExclusive) {
 		return
 	}

@@ -4,7 +4,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// obstacle is why a host does not take a step. A lower one is nearer to none.
+// obstacle is the reason why a host does not take a step. Values are ordered from least to most severe.
 type obstacle int
 
 const (
@@ -12,33 +12,33 @@ const (
 
 	// The host takes the step once another step has ended.
 	noCapacity
-	keptForOther
+	reservedForOther
 	cacheInUse
 
 	// The host does not take the step now.
 	failedStep // it has failed the step, and another host can be waited for
-	unanswering
+	unresponsive
 	refusingWork
 	unhealthyHost
 	unavailable // draining, silent or stopping
 
 	// The host cannot run the step.
-	notAllowed // for want of host access or a capability, or because its pool is reserved
+	notAllowed // host access or a capability is missing, or the pool is reserved
 	mismatched
 	otherTenant
 )
 
-// obstacle decides whether a host takes a step now. Placement, its explanation and the metrics
-// all use it. The need must have passed through Fleet.narrow.
+// obstacle decides whether a host takes a step now. Placement, its explanation and the metrics all use it.
+// The caller must first call Fleet.setExclusion on the need.
 func (f *Fleet) obstacle(n *Need, h *Host) obstacle {
 	lasting := f.availability(n, h)
 	switch {
 	case lasting != noObstacle:
 		return lasting
-	case f.shuns(n, h):
+	case f.excludes(n, h):
 		return failedStep
 	case h.Kept != "" && h.Kept != n.Attempt:
-		return keptForOther
+		return reservedForOther
 	case !h.fits(n):
 		return noCapacity
 	case f.locks.blocks(n, h.Agent.ID):
@@ -57,8 +57,8 @@ func (f *Fleet) availability(n *Need, h *Host) obstacle {
 		return suitability
 	case a.State != ci.AgentReady || a.Stopping:
 		return unavailable
-	case a.TakesWork() && f.passed(n, h):
-		return unanswering
+	case a.TakesWork() && f.inBackoff(n, h):
+		return unresponsive
 	case a.TakesWork():
 		return noObstacle
 	case a.HealthCause() != "":
@@ -73,19 +73,19 @@ func (h *Host) suitability(n *Need) obstacle {
 	switch {
 	case !h.Pool.Serves(n.Tenant):
 		return otherTenant
-	case h.misses(n, quietly) != "":
+	case h.mismatch(n, skipFormat) != "":
 		return mismatched
-	case (n.Host && h.restricts(n)) || h.lacks(n) != "" || h.excludedBy(n) != nil:
+	case (n.Host && h.restricts(n)) || h.missingCapability(n) != "" || h.excludedBy(n) != nil:
 		return notAllowed
 	default:
 		return noObstacle
 	}
 }
 
-// matches reports whether the agent could ever run the step, were it empty.
+// matches reports whether the agent could run the step if it were idle and healthy.
 func (h *Host) matches(n *Need) bool { return h.suitability(n) == noObstacle }
 
-// open reports whether capacity is all that the host may lack for the step.
-func (f *Fleet) open(n *Need, h *Host) bool {
+// eligible reports whether the host would take the step if it had enough free capacity.
+func (f *Fleet) eligible(n *Need, h *Host) bool {
 	return f.obstacle(n, h) <= noCapacity && !f.locks.blocks(n, h.Agent.ID)
 }

@@ -13,30 +13,30 @@ type laneKey struct {
 	class  string
 }
 
-// lane is the attempts of one tenant that ask the same of an agent, and the last result for them.
+// lane groups one tenant's attempts that have the same requirements, and caches their last placement result.
 type lane struct {
 	laneKey
 	need Need
 	size int
 
-	// blocked means that no host took a step with these resources in pass number refused.
-	// The next pass therefore tries only the hosts that have improved since.
-	blocked   bool
-	resources ci.Resources
-	refused   uint64
-	shunning  shunning
-	forgiven  bool    // of failures
-	commit    string  // of the step that was refused
-	never     bool    // no host could run the step even if it were empty
-	why       *WhyNot // set for a quota; otherwise computed when a caller asks
+	// blocked means that no host took a step with these resources in pass number refusedPass. The next pass
+	// therefore tries only the hosts that have improved since.
+	blocked         bool
+	resources       ci.Resources
+	refusedPass     uint64
+	exclusion       exclusion
+	failuresExpired bool    // the result of failures.expired at the refusal
+	commit          string  // of the step that was refused
+	unsatisfiable   bool    // no host could run the step even if it were empty
+	why             *WhyNot // set for a quota; otherwise computed when a caller asks
 }
 
-// pass places what can be placed and records why the rest waits. Next is when it must be
-// called again although nothing changes; 0 is never.
+// pass places as many waiting steps as possible and records why the others wait. It returns the assignments
+// to propose, and the time when another pass is due even if nothing changes (0 for never).
 //
-// Its cost grows with the lanes and the improved hosts, not with the queue or the fleet. Only
-// a lane that was not blocked searches all hosts.
-func (t *term) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAttempt, next ci.ClusterTime) {
+// Its cost grows with the lanes and the improved hosts, not with the queue or the fleet. Only a lane that was
+// not blocked searches all hosts.
+func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAttempt, next ci.ClusterTime) {
 	f := t.fleet
 	if t.settled && len(f.improved) == 0 && (f.next == 0 || now < f.next) {
 		return nil, f.next
@@ -45,59 +45,59 @@ func (t *term) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAt
 	f.locks = t.locks
 	f.results = t.results
 	improved := f.beginPass(now)
-	t.honor(f)
+	t.applyReservations(f)
 	t.passes, t.settled = t.passes+1, true
 	quota := &quotas{view: v}
 	t.fair.Pass(func(item queue.Item) bool {
 		w := t.waiting[item.Attempt]
 		l, n := w.lane, w.request(quota)
-		f.narrow(&n)
-		known := l.blocked && l.refused == t.passes-1 && l.refusedSame(&n, now)
-		if why, over := quota.exceeded(n); over {
-			l.blocked, l.refused, l.why, t.settled = false, t.passes, &why, false
-			delete(t.keeps, item.Attempt) // a free agent would not help
+		f.setExclusion(&n)
+		known := l.blocked && l.refusedPass == t.passes-1 && l.refusedSame(&n, now)
+		if why, exceeded := quota.exceeded(n); exceeded {
+			l.blocked, l.refusedPass, l.why, t.settled = false, t.passes, &why, false
+			delete(t.reservations, item.Attempt) // a free agent would not help
 			return false
 		}
-		among := f.hosts
+		candidates := f.hosts
 		if known {
-			among = improved
+			candidates = improved
 		}
 		n.Warm, n.Cached = t.warm[stepName{l.tenant, w.identity, w.step}], t.caches.scores(w.caches)
-		agent, ok := f.place(&n, among)
+		agent, ok := f.place(&n, candidates)
 		if !ok {
-			if !known || l.never {
-				l.never = !slices.ContainsFunc(among, func(h *Host) bool { return h.matches(&n) })
+			if !known || l.unsatisfiable {
+				l.unsatisfiable = !slices.ContainsFunc(candidates, func(h *Host) bool { return h.matches(&n) })
 			}
-			l.blocked, l.resources, l.refused, l.why = true, n.Resources, t.passes, nil
-			l.shunning = n.shunning
-			l.forgiven = n.failed.forgiven(now)
+			l.blocked, l.resources, l.refusedPass, l.why = true, n.Resources, t.passes, nil
+			l.exclusion = n.exclusion
+			l.failuresExpired = n.failed.expired(now)
 			l.commit = n.commit
-			if !l.never {
-				t.keepFree(w, n, f)
+			if !l.unsatisfiable {
+				t.maybeReserve(w, n, f)
 			}
 			return false
 		}
-		l.never = false
+		l.unsatisfiable = false
 		quota.charge(n)
 		placed = append(placed, assignment(w, f.host(agent).Agent, n.Resources))
 		t.locks.hold(w.stepKey, &holder{agent: agent, caches: n.exclusive, commit: n.commit})
-		t.forget(w)
+		t.unindex(w)
 		return true
 	})
 	if t.searched {
-		t.searched, t.nextKeep = false, now.Add(keepEvery)
+		t.searched, t.nextSearch = false, now.Add(reservationSearchInterval)
 	}
-	t.settled = t.settled && len(t.keeps) == 0
+	t.settled = t.settled && len(t.reservations) == 0
 	return placed, f.next
 }
 
 // refusedSame reports whether every host that refused the lane's last step refuses this one too, unless it has improved.
 func (l *lane) refusedSame(n *Need, now ci.ClusterTime) bool {
-	// Time alone can make a host take a step for which it was passed over.
+	// An agent's backoff expires without any change to the host.
 	if len(n.Passes) > 0 {
 		return false
 	}
-	return l.resources == n.Resources && l.shunning == n.shunning && l.forgiven == n.failed.forgiven(now) && l.commit == n.commit
+	return l.resources == n.Resources && l.exclusion == n.exclusion && l.failuresExpired == n.failed.expired(now) && l.commit == n.commit
 }
 
 // maxZone bounds the zone in an attempt, in bytes.
@@ -118,13 +118,13 @@ func (w *waiting) request(quota *quotas) Need {
 	return n
 }
 
-func (t *term) reason(v *state.View, w *waiting) ci.WaitReason {
+func (t *planner) reason(v *state.View, w *waiting) ci.WaitReason {
 	out, l := ci.WaitReason{Since: w.attempt.QueuedAt}, w.lane
 	switch {
 	case t.paused[w.attempt.ID]:
 		out.Code, out.Message = ci.WaitBackoff, "pausing before it is tried again"
 		out.Detail = "until cluster time " + w.attempt.NotBefore.String()
-	case l.refused == t.passes:
+	case l.refusedPass == t.passes:
 		if l.why == nil {
 			l.why = new(t.fleet.explain(w.request(&quotas{view: v})))
 		}
@@ -136,7 +136,7 @@ func (t *term) reason(v *state.View, w *waiting) ci.WaitReason {
 }
 
 // backlog counts the waiting steps by their queue and the reason for their wait.
-func (t *term) backlog(v *state.View) map[Wait]int {
+func (t *planner) backlog(v *state.View) map[Wait]int {
 	counts := map[Wait]int{}
 	paused := map[*lane]int{}
 	for id := range t.paused {

@@ -14,8 +14,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// A term that skips passes and searches only improved hosts must place exactly what a
-// term does that reads the whole fleet for every pass.
+// A planner that skips passes and searches only improved hosts must place exactly what a
+// planner does that reads the whole fleet for every pass.
 //
 //test:suite integration
 //test:norace // slow, and without goroutines
@@ -23,10 +23,10 @@ func TestIncrementalPassesMatchFullOnes(t *testing.T) {
 	t.Parallel()
 	var placements, keeps int
 	for seed := range uint64(20) {
-		b, random := newBed(t), rand.New(rand.NewPCG(seed, 0))
+		b, random := newFixture(t), rand.New(rand.NewPCG(seed, 0))
 		b.must(&state.CreateTenant{Tenant: ci.Tenant{ID: "u"}})
 		watch := b.store.Watch()
-		fast, full := newTerm(), newTerm()
+		fast, full := newPlanner(), newPlanner()
 		var now ci.ClusterTime
 		for turn := range 300 {
 			for i := range random.IntN(3) {
@@ -35,15 +35,15 @@ func TestIncrementalPassesMatchFullOnes(t *testing.T) {
 			now = now.Add(time.Duration(2+random.IntN(8)) * time.Second)
 			changes, v := watch.Changed(), b.store.View()
 			var placed [2][]*state.AssignAttempt
-			for i, term := range []*term{fast, full} {
+			for i, term := range []*planner{fast, full} {
 				term.session, term.log = func(ci.AgentID) uint64 { return 1 }, slog.New(slog.DiscardHandler)
-				if term.learn(v, changes); term == full {
+				if term.sync(v, changes); term == full {
 					term.fleet, term.settled = NewFleet(v, now), false
 					for _, l := range term.lanes {
 						l.blocked = false
 					}
 				}
-				term.ready(now)
+				term.enqueueReady(now)
 				placed[i], _ = term.pass(v, now)
 			}
 			if !reflect.DeepEqual(placed[0], placed[1]) {
@@ -54,10 +54,10 @@ func TestIncrementalPassesMatchFullOnes(t *testing.T) {
 					b.must(op)
 					continue
 				}
-				fast.relearn(v, op.Run) // the proposal was lost
-				full.relearn(v, op.Run)
+				fast.resync(v, op.Run) // the proposal was lost
+				full.resync(v, op.Run)
 			}
-			placements, keeps = placements+len(placed[0]), keeps+len(fast.keeps)
+			placements, keeps = placements+len(placed[0]), keeps+len(fast.reservations)
 		}
 		watch.Close()
 		if !slices.Equal(slices.Sorted(maps.Keys(fast.waiting)), slices.Sorted(maps.Keys(full.waiting))) {
@@ -70,7 +70,7 @@ func TestIncrementalPassesMatchFullOnes(t *testing.T) {
 }
 
 // randomChange applies one change that may matter to the scheduler. The state may refuse it.
-func (b *bed) randomChange(random *rand.Rand, run string) {
+func (b *fixture) randomChange(random *rand.Rand, run string) {
 	try := func(op state.Op) { _, _ = b.Propose(b.t.Context(), state.Command{Actor: ci.System, Op: op}) }
 	v := b.store.View()
 	agent, tenant := ci.AgentID(fmt.Sprint("a", random.IntN(5))), []ci.TenantID{"t", "u"}[random.IntN(2)]

@@ -1,5 +1,4 @@
-// Package scheduler decides which agent takes a waiting step, and says why one
-// waits.
+// Package scheduler assigns waiting steps to agents, and explains why a step is still waiting.
 package scheduler
 
 import (
@@ -11,7 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Need is what a step asks of an agent.
+// Need holds a step's placement requirements and preferences.
 type Need struct {
 	Attempt   ci.AttemptID
 	Tenant    ci.TenantID
@@ -29,8 +28,8 @@ type Need struct {
 	Requires  []ci.Capability
 	Host      bool // the step runs on the host or reaches its engine
 	Untrusted bool // the run has no host access in any pool
-	// Restricted says that the tenant has host access in its own pools only. It
-	// can change while the step waits.
+	// Restricted means that the tenant has host access only in its own pools. It can change while the step
+	// waits.
 	Restricted bool
 	// Build marks a build step, which needs a private engine or host access.
 	Build bool
@@ -40,9 +39,9 @@ type Need struct {
 	Environment string
 
 	failed    failures
-	shunning  shunning    // set by Fleet.narrow
+	exclusion exclusion   // set by Fleet.setExclusion
 	exclusive []cacheName // its exclusive caches
-	commit    string      // of commitOf
+	commit    string      // see commitOf
 }
 
 func (n *Need) fallback() ci.Capability {
@@ -52,7 +51,7 @@ func (n *Need) fallback() ci.Capability {
 	return n.Fallback
 }
 
-// class names the needs that are alike to Place but for their preferences.
+// class returns a key that is equal for needs with the same requirements. It ignores preferences.
 func (n Need) class() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s|%v|%s|%d|%d|%d", n.Executor, n.Docker, n.Queue, n.Resources.MilliCPU, n.Resources.Memory, n.Resources.Disk)
@@ -79,20 +78,24 @@ type WhyNot struct {
 	Detail  string
 }
 
-// Place returns the agent that takes a step with this need; false when none does.
-// Of those that can, it prefers one not to be avoided, then a reachable one, then one on which no step
-// may hold its exclusive caches, then for a build or an Actions job
-// one with private engines, then one with the step's caches and engine, then the warm one, then the one with the
-// most free slots and memory.
+// Place chooses an agent for a step and subtracts the step from the agent's free capacity. It returns false
+// if no agent can take the step. In order of priority, it prefers an agent that:
+//   - is not in n.Avoid
+//   - is reachable
+//   - runs no step that may hold this step's exclusive caches
+//   - has private engines, for a build or an Actions job
+//   - has the step's caches and engine
+//   - ran the step last
+//   - has the most free slots, then the most free memory
 func Place(n Need, f *Fleet) (agent ci.AgentID, ok bool) {
-	f.narrow(&n)
+	f.setExclusion(&n)
 	return f.place(&n, f.hosts)
 }
 
 // place is Place among some of the fleet's hosts.
-func (f *Fleet) place(n *Need, among []*Host) (agent ci.AgentID, ok bool) {
+func (f *Fleet) place(n *Need, candidates []*Host) (agent ci.AgentID, ok bool) {
 	var best *Host
-	for _, h := range among {
+	for _, h := range candidates {
 		// The cheapest checks come first.
 		if !h.fits(n) {
 			continue
@@ -143,9 +146,8 @@ func (h *Host) restricts(n *Need) bool {
 	return n.Untrusted || n.Restricted && h.Pool.Tenant != n.Tenant
 }
 
-// lacks returns a capability that the step requires and the agent has not
-// declared, or "".
-func (h *Host) lacks(n *Need) ci.Capability {
+// missingCapability returns a capability that the step requires and the agent has not declared, or "".
+func (h *Host) missingCapability(n *Need) ci.Capability {
 	for _, c := range n.Requires {
 		if !slices.Contains(h.Agent.Capabilities, c) {
 			return c
@@ -165,42 +167,42 @@ func (h *Host) privateEngines() bool {
 	return slices.Contains(h.Agent.Capabilities, ci.CapPrivateEngine)
 }
 
-// misses says what keeps the agent from ever running the step.
-// Asked quietly, it only says that there is something: most answers nobody reads.
-func (h *Host) misses(n *Need, say func(format string, args ...any) string) string {
+// mismatch returns the reason why the agent can never run the step, or "" if it matches. Callers that do not
+// need the text pass skipFormat to avoid the cost of formatting.
+func (h *Host) mismatch(n *Need, sprintf func(format string, args ...any) string) string {
 	a := h.Agent
 	switch {
 	case a.State == ci.AgentGone:
-		return say("it is gone")
+		return sprintf("it is gone")
 	case !a.Has(n.Executor) && n.Executor == ci.ExecutorDocker:
-		return say("it offers no containers; its Docker engine is unavailable, or its configuration disables them")
+		return sprintf("it offers no containers; its Docker engine is unavailable, or its configuration disables them")
 	case !a.Has(n.Executor):
-		return say("it has no executor %s", n.Executor)
+		return sprintf("it has no executor %s", n.Executor)
 	case n.Docker && !a.Has(ci.ExecutorDocker):
-		return say("it does not offer the executor docker, which the step's Docker socket needs")
+		return sprintf("it does not offer the executor docker, which the step's Docker socket needs")
 	case n.Environment != "" && !h.hosts(n.Environment):
-		return say("it is not a host of environment %s", n.Environment)
+		return sprintf("it is not a host of environment %s", n.Environment)
 	case n.Environment != "" && !h.proxy && slices.Contains(a.Capabilities, ci.CapRunsIn):
-		return say("its service proxy does not run; see the agent's log")
+		return sprintf("its service proxy does not run; see the agent's log")
 	case !slices.Contains(a.Queues, n.Queue) && !n.anyQueue():
-		return say("it serves queue %s", strings.Join(a.Queues, ", "))
+		return sprintf("it serves queue %s", strings.Join(a.Queues, ", "))
 	}
 	if k, differs := firstDifference(n.Tags, a.Tags); differs {
-		return say("its tag %s is %q, not %q", k, a.Tags[k], n.Tags[k])
+		return sprintf("its tag %s is %q, not %q", k, a.Tags[k], n.Tags[k])
 	}
 	c := a.Capacity
 	switch r := n.Resources; {
 	case r.MilliCPU > c.MilliCPU:
-		return say("it has %.1f cores, the step wants %.1f", float64(c.MilliCPU)/1000, float64(r.MilliCPU)/1000)
+		return sprintf("it has %.1f cores, the step wants %.1f", float64(c.MilliCPU)/1000, float64(r.MilliCPU)/1000)
 	case r.Memory > c.Memory:
-		return say("it has %d MiB of memory, the step wants %d", c.Memory>>20, r.Memory>>20)
+		return sprintf("it has %d MiB of memory, the step wants %d", c.Memory>>20, r.Memory>>20)
 	case r.Disk > c.Disk && c.Disk > 0:
-		return say("it has %d MiB of disk, the step wants %d", c.Disk>>20, r.Disk>>20)
+		return sprintf("it has %d MiB of disk, the step wants %d", c.Disk>>20, r.Disk>>20)
 	}
 	return ""
 }
 
-// firstDifference returns the least key of want whose value has does not have.
+// firstDifference returns the smallest key of want that is missing from has or has another value there.
 func firstDifference(want, has map[string]string) (first string, differs bool) {
 	for k, value := range want {
 		if got, ok := has[k]; (!ok || got != value) && (!differs || k < first) {
@@ -210,10 +212,10 @@ func firstDifference(want, has map[string]string) (first string, differs bool) {
 	return first, differs
 }
 
-// quietly is for misses.
-func quietly(string, ...any) string { return "something" }
+// skipFormat is a formatter for mismatch that returns a non-empty placeholder.
+func skipFormat(string, ...any) string { return "something" }
 
-// fits reports whether the agent has room now.
+// fits reports whether the agent has enough free capacity for the step.
 func (h *Host) fits(n *Need) bool {
 	r := n.Resources
 	return h.Slots > 0 && r.MilliCPU <= max(h.Free.MilliCPU, 0) && r.Memory <= max(h.Free.Memory, 0) &&

@@ -8,7 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// host makes an agent with 4 cores, 8 GiB and 4 slots.
+// host returns an agent with 4 cores, 8 GiB and 4 slots.
 func host(id string, edit func(*Host)) *Host {
 	h := &Host{Pool: ci.Pool{Name: ci.DefaultPool, Shared: true}, Agent: &ci.Agent{
 		ID: ci.AgentID(id), Name: id, State: ci.AgentReady, Queues: []string{"default"}, Slots: 4,
@@ -22,7 +22,7 @@ func host(id string, edit func(*Host)) *Host {
 	return h
 }
 
-// place is Place, with the reason where there is no place.
+// place calls Place, and returns the explanation if no agent takes the step.
 func place(n Need, f *Fleet) (ci.AgentID, WhyNot) {
 	agent, ok := Place(n, f)
 	if !ok {
@@ -90,7 +90,7 @@ func TestPlaceTakesWhatItGives(t *testing.T) {
 	}
 }
 
-// Who waits reads which agent keeps it waiting, and why.
+// The wait reason names the agent and the cause.
 func TestPlaceSaysWhy(t *testing.T) {
 	t.Parallel()
 	n := Need{Executor: "docker", Queue: "default"}
@@ -123,17 +123,17 @@ func BenchmarkPass(b *testing.B) {
 			b.Fatal(i, err)
 		}
 	}
-	t := newTerm()
-	t.learn(store.View(), state.Changes{All: true})
+	t := newPlanner()
+	t.sync(store.View(), state.Changes{All: true})
 	for i := range 2000 {
 		id := fmt.Sprintf("w%04d", i)
 		a := &ci.Attempt{ID: ci.AttemptID(id), State: ci.AttemptQueued, Resources: ci.Resources{MilliCPU: 9000 + int64(i)}}
-		t.learnRun(store.View(), ci.RunID(id), &ci.Run{
+		t.syncRun(store.View(), ci.RunID(id), &ci.Run{
 			ID: ci.RunID(id), Tenant: ci.TenantID(fmt.Sprintf("t%d", i%300)), Steps: []*ci.StepRun{{ID: "s", Attempts: []*ci.Attempt{a}}},
 			Workflow: &ci.Workflow{Steps: []ci.Step{{ID: "s", Executor: "process", Queue: "default"}}},
 		})
 	}
-	t.ready(0)
+	t.enqueueReady(0)
 	for b.Loop() {
 		t.settled = false
 		if placed, _ := t.pass(store.View(), 0); len(placed) > 0 {

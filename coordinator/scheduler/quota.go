@@ -7,8 +7,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// A step that sets no CPU or memory has no limit, and would escape a quota on
-// it. Under such a quota it gets these, or what its services leave of the quota if that is less.
+// A step that sets no CPU or memory is unlimited and would escape a quota on that resource. Under such a
+// quota it gets these defaults, capped at the quota minus the share of the step's services.
 const (
 	defaultMilliCPU = 1000
 	defaultMemory   = 1 << 30

@@ -24,7 +24,7 @@ func TestQuota(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				b := newBed(t)
+				b := newFixture(t)
 				b.agent("a", 8)
 				b.must(&state.SetLimits{Tenant: "t", Quota: c.quota})
 				b.run("r", 4, 0)
@@ -52,10 +52,10 @@ func TestQuota(t *testing.T) {
 
 func TestStepLargerThanQuota(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.must(&state.SetLimits{Tenant: "t", Quota: ci.Quota{MilliCPU: 2000, Memory: 1 << 30}})
 	for want, r := range map[string]ci.Resources{"resources.cpu": {MilliCPU: 2001}, "resources.memory": {Memory: 2 << 30}} {
-		if why, over := (&quotas{view: b.store.View()}).exceeded(Need{Tenant: "t", Resources: r}); !over || !strings.Contains(why.Detail, want) {
+		if why, exceeded := (&quotas{view: b.store.View()}).exceeded(Need{Tenant: "t", Resources: r}); !exceeded || !strings.Contains(why.Detail, want) {
 			t.Errorf("%+v: %+v", r, why)
 		}
 	}
@@ -75,7 +75,7 @@ func TestServicesCountTowardQuota(t *testing.T) {
 		"small quota": {quota: ci.Quota{MilliCPU: 1000}, own: ci.Resources{MilliCPU: 250}, reserve: ci.Resources{MilliCPU: 1000, Memory: 100 * mi}},
 		"too small":   {quota: ci.Quota{MilliCPU: 750}, own: ci.Resources{MilliCPU: 750}, reserve: ci.Resources{MilliCPU: 1500, Memory: 100 * mi}},
 	} {
-		b := newBed(t)
+		b := newFixture(t)
 		b.must(&state.SetLimits{Tenant: "t", Quota: c.quota})
 		got := (&quotas{view: b.store.View()}).request("t", step, step.Reservation(c.asked))
 		if own := step.OwnResources(got); got != c.reserve || own != c.own {

@@ -18,7 +18,7 @@ type Store interface {
 	Watch() *state.Watcher
 }
 
-// Deps is what a Scheduler works with.
+// Deps holds the dependencies of a Scheduler.
 type Deps struct {
 	Store    Store
 	Proposer state.Proposer
@@ -29,15 +29,15 @@ type Deps struct {
 	Reachable func(ci.AgentID) bool
 }
 
-// Scheduler gives waiting steps to agents. Every member keeps the index of waiting steps
-// (Follow), and the leader places them (Run). Only the leader knows why a step waits.
+// Scheduler assigns waiting steps to agents. Every member maintains the index of waiting steps (Follow), and
+// the leader places them (Run). Only the leader knows why a step waits.
 type Scheduler struct {
 	deps Deps
 
 	mu      sync.Mutex
-	term    *term
-	watch   *state.Watcher // the changes that term has not read; nil unless Follow or Run is active
-	users   int            // of watch
+	planner *planner
+	watch   *state.Watcher // the changes that planner has not read; nil unless Follow or Run is active
+	refs    int            // reference count of planner and watch
 	leading bool
 }
 
@@ -45,28 +45,28 @@ type Scheduler struct {
 func New(deps Deps) *Scheduler { return &Scheduler{deps: deps} }
 
 const (
-	// maxInFlight bounds the assignments proposed at once; they share log entries.
+	// maxInFlight limits concurrent assignment proposals, which are batched into log entries.
 	maxInFlight = 256
-	// followEvery is how often a follower updates its index. It never reads an attempt that was
-	// queued and placed in between.
-	followEvery = 250 * time.Millisecond
+	// followInterval is how often a follower updates its index. It never reads an attempt that was queued and
+	// placed in between.
+	followInterval = 250 * time.Millisecond
 )
 
-// open creates the index unless it exists. The last release discards it.
-func (s *Scheduler) open() (w *state.Watcher, release func()) {
+// acquire takes a reference to the planner, and creates it if necessary. The last release discards it.
+func (s *Scheduler) acquire() (w *state.Watcher, release func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.users++; s.users == 1 {
-		s.term, s.watch = newTerm(), s.deps.Store.Watch()
-		s.term.session = s.session
-		s.term.caches.recall(s.deps.Store.View())
+	if s.refs++; s.refs == 1 {
+		s.planner, s.watch = newPlanner(), s.deps.Store.Watch()
+		s.planner.session = s.session
+		s.planner.caches.loadRecent(s.deps.Store.View())
 	}
 	return s.watch, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.users--; s.users == 0 {
+		if s.refs--; s.refs == 0 {
 			s.watch.Close()
-			s.term, s.watch = nil, nil
+			s.planner, s.watch = nil, nil
 		}
 	}
 }
@@ -74,15 +74,15 @@ func (s *Scheduler) open() (w *state.Watcher, release func()) {
 // Follow keeps the index of waiting steps current until ctx ends, so that Run does not have to
 // read the queue when this member becomes the leader.
 func (s *Scheduler) Follow(ctx context.Context) error {
-	w, release := s.open()
+	w, release := s.acquire()
 	defer release()
-	tick := time.NewTicker(followEvery)
+	tick := time.NewTicker(followInterval)
 	defer tick.Stop()
 	for {
 		s.mu.Lock()
 		if !s.leading {
 			changed := w.Changed()
-			s.term.follow(s.deps.Store.View(), changed)
+			s.planner.follow(s.deps.Store.View(), changed)
 		}
 		s.mu.Unlock()
 		select {
@@ -93,20 +93,20 @@ func (s *Scheduler) Follow(ctx context.Context) error {
 	}
 }
 
-// Run schedules until ctx ends. It wakes when the state changes and when a
-// pause of a retry is over; it never polls. Without Follow, it first reads all active runs.
+// Run schedules until ctx ends. It wakes when the state changes or a backoff expires; it never polls. Without
+// Follow, it first reads all active runs.
 func (s *Scheduler) Run(ctx context.Context) error {
-	w, release := s.open()
+	w, release := s.acquire()
 	defer release()
 	s.mu.Lock()
 	s.leading = true
-	s.term.lead(s.deps.Store.View(), s.deps.Log, s.deps.Reachable)
+	s.planner.lead(s.deps.Store.View(), s.deps.Log, s.deps.Reachable)
 	s.mu.Unlock()
 	defer func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.leading = false
-		s.term.resign()
+		s.planner.resign()
 	}()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -120,10 +120,10 @@ func (s *Scheduler) Run(ctx context.Context) error {
 		changed := w.Changed()
 		view := s.deps.Store.View()
 		s.mu.Lock()
-		t := s.term
-		t.learn(view, changed)
+		t := s.planner
+		t.sync(view, changed)
 		now := s.deps.Now()
-		wait := t.ready(now)
+		wait := t.enqueueReady(now)
 		placed, next := t.pass(view, now)
 		s.mu.Unlock()
 		if next > 0 {
@@ -146,9 +146,8 @@ func (s *Scheduler) session(id ci.AgentID) uint64 {
 // retryAfter is the pause after an assignment whose outcome is unknown.
 const retryAfter = 200 * time.Millisecond
 
-// assign proposes the placements and reports whether each was answered. One
-// that the state refuses has changed meanwhile, and one whose outcome is unknown
-// may have been applied: either way its run is looked at anew.
+// assign proposes the placements and reports whether all succeeded. After an error it reads the run again: a
+// rejected attempt has changed since the pass, and a proposal with an unknown outcome may have been applied.
 func (s *Scheduler) assign(ctx context.Context, placed []*state.AssignAttempt) bool {
 	var g errgroup.Group
 	g.SetLimit(maxInFlight)
@@ -160,7 +159,7 @@ func (s *Scheduler) assign(ctx context.Context, placed []*state.AssignAttempt) b
 			}
 			s.deps.Log.Debug("an assignment did not go through", "run", op.Run, "step", op.Step, "error", err)
 			s.mu.Lock()
-			s.term.relearn(s.deps.Store.View(), op.Run)
+			s.planner.resync(s.deps.Store.View(), op.Run)
 			s.mu.Unlock()
 			return err
 		})
@@ -168,19 +167,19 @@ func (s *Scheduler) assign(ctx context.Context, placed []*state.AssignAttempt) b
 	return g.Wait() == nil
 }
 
-// Why says why a queued step has no agent yet; false when it is not waiting for
-// one, or this member does not lead.
+// Why returns the reason why a queued step has no agent yet. It returns false if the step is not waiting for
+// an agent or this member is not the leader.
 func (s *Scheduler) Why(run ci.RunID, step string) (ci.WaitReason, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.leading {
 		return ci.WaitReason{}, false
 	}
-	w := s.term.byStep[stepKey{run, step}]
+	w := s.planner.byStep[stepKey{run, step}]
 	if w == nil {
 		return ci.WaitReason{}, false
 	}
-	return s.term.reason(s.deps.Store.View(), w), true
+	return s.planner.reason(s.deps.Store.View(), w), true
 }
 
 // Wait is a queue and a reason for which steps wait in it.
@@ -196,5 +195,5 @@ func (s *Scheduler) Backlog() map[Wait]int {
 	if !s.leading {
 		return nil
 	}
-	return s.term.backlog(s.deps.Store.View())
+	return s.planner.backlog(s.deps.Store.View())
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// mute plays the engine beside an agent that never answers: what it was given is taken
-// back after 15 s and queued again. It returns how often that was.
-func (b *bed) mute(run string, for_ time.Duration) (times int) {
-	for end := b.now().Add(for_); b.now() < end; time.Sleep(time.Second) {
+// requeueUnanswered simulates the engine for an agent that never responds: it withdraws each assignment after
+// 15 s and queues the step again. It returns the number of assignments.
+func (b *fixture) requeueUnanswered(run string, duration time.Duration) (times int) {
+	for end := b.now().Add(duration); b.now() < end; time.Sleep(time.Second) {
 		synctest.Wait()
 		a := b.store.View().Run(ci.RunID(run)).Step("s0").Last()
 		if a.State != ci.AttemptAssigned || b.now().Sub(a.AssignedAt) < 15*time.Second {
@@ -27,15 +27,15 @@ func (b *bed) mute(run string, for_ time.Duration) (times int) {
 	return times
 }
 
-// An agent that is heard and never accepts a step is asked ever more seldom, the wait
-// says so, and a new session of it counts anew.
+// A connected agent that never accepts a step gets an increasing backoff, which the wait reason reports. A
+// new session resets the backoff.
 func TestMuteAgentIsPassedOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
+		b := newFixture(t)
 		b.agent("a", 2)
 		b.run("r", 1, 0)
 		b.schedule(func(s *Scheduler) {
-			if n := b.mute("r", 2*time.Hour); n < 4 || n > 8 {
+			if n := b.requeueUnanswered("r", 2*time.Hour); n < 4 || n > 8 {
 				t.Errorf("the same agent was asked %d times in two hours", n)
 			}
 			if why, _ := s.Why("r", "s0"); why.Code != ci.WaitUnanswered || !strings.Contains(why.Message, "agent a is connected") {
@@ -50,8 +50,8 @@ func TestMuteAgentIsPassedOver(t *testing.T) {
 	})
 }
 
-// ask makes a run of one step that wants so many cores.
-func (b *bed) ask(id string, tenant ci.TenantID, cores int64) {
+// queueWithCores creates a run of one step that requests this many cores.
+func (b *fixture) queueWithCores(id string, tenant ci.TenantID, cores int64) {
 	hash, parts, err := state.PackWorkflow(&ci.Workflow{Version: 1, Name: "w", Steps: []ci.Step{{ID: "s0", Executor: "process", Queue: "default", Run: "x"}}})
 	if err != nil {
 		b.t.Fatal(err)
@@ -63,11 +63,11 @@ func (b *bed) ask(id string, tenant ci.TenantID, cores int64) {
 	b.must(&state.QueueAttempt{Run: ci.RunID(id), Step: "s0", Attempt: ci.AttemptID(id), Resources: ci.Resources{MilliCPU: cores * 1000}})
 }
 
-// A step that wants a whole agent gets one though there are always small ones that wait,
-// and the others go on elsewhere meanwhile.
+// A step that needs an entire agent gets one although small steps are always waiting. Meanwhile the small
+// steps run on other agents.
 func TestLargeStepGetsItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
+		b := newFixture(t)
 		b.must(&state.CreateTenant{Tenant: ci.Tenant{ID: "u"}})
 		b.agent("a", 8)
 		b.agent("b", 8)
@@ -75,14 +75,14 @@ func TestLargeStepGetsItsTurn(t *testing.T) {
 			small := 0
 			more := func() {
 				small++
-				b.ask(fmt.Sprintf("small%04d", small), "t", 1)
+				b.queueWithCores(fmt.Sprintf("small%04d", small), "t", 1)
 			}
 			for range 40 {
 				more()
 			}
 			synctest.Wait()
-			b.ask("large", "u", 8)
-			waited, least := time.Duration(0), 16
+			b.queueWithCores("large", "u", 8)
+			waited, minShortfall := time.Duration(0), 16
 			for b.assigned("large") == 0 && waited < time.Hour {
 				busy := 0
 				b.store.View().ActiveRuns(func(r *ci.Run) bool {
@@ -98,16 +98,16 @@ func TestLargeStepGetsItsTurn(t *testing.T) {
 					}
 					return true
 				})
-				least = min(least, busy)
+				minShortfall = min(minShortfall, busy)
 				time.Sleep(time.Second)
 				waited += time.Second
 				synctest.Wait()
 			}
-			if waited < patience || waited > patience+5*time.Minute {
+			if waited < reserveAfter || waited > reserveAfter+5*time.Minute {
 				t.Errorf("the large step waited %s", waited)
 			}
-			if least < 7 {
-				t.Errorf("others had %d places at times", least)
+			if minShortfall < 7 {
+				t.Errorf("others had %d places at times", minShortfall)
 			}
 		})
 	})
@@ -133,7 +133,7 @@ func TestNearestHost(t *testing.T) {
 		"kept for another":       {need(4), []*Host{host("a", func(h *Host) { h.Kept = "x"; h.Free.MilliCPU = 0; h.Slots = 0 })}, ""},
 	} {
 		got := ""
-		if h := (&Fleet{hosts: c.hosts}).nearest(c.need); h != nil {
+		if h := (&Fleet{hosts: c.hosts}).closestFit(c.need); h != nil {
 			got = h.Agent.Name
 		}
 		if got != c.want {

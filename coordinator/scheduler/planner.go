@@ -12,38 +12,39 @@ import (
 	"github.com/slipway-ci/slipway/shared/expr"
 )
 
-// term is what the scheduler derives from the state. The waiting steps and the preferences are
-// kept on every member; the fleet, the keeps and the results of passes last one term of leadership.
-type term struct {
-	fleet     *Fleet
-	fair      *queue.Fair
-	lanes     map[laneKey]*lane
-	waiting   map[ci.AttemptID]*waiting
-	byStep    map[stepKey]*waiting
-	seen      map[ci.RunID][]*ci.StepRun // steps as they were last read; a change replaces a step
-	tenants   map[ci.TenantID]*ci.Tenant // likewise
-	paused    map[ci.AttemptID]bool      // not in the queue yet
-	warm      map[stepName]ci.AgentID
-	caches    cacheIndex
-	locks     *lockIndex
-	results   resultIndex
-	platforms platformIndex
-	keeps     map[ci.AttemptID]*keep
-	// searched is set when the current pass looks for an agent to keep; none does before nextKeep.
-	searched bool
-	nextKeep ci.ClusterTime
-	passes   uint64
+// planner holds the indexes that the scheduler derives from the state. Every member maintains the waiting
+// steps and the preferences. The fleet, the reservations and the results of passes last for one leadership
+// term.
+type planner struct {
+	fleet        *Fleet
+	fair         *queue.Fair
+	lanes        map[laneKey]*lane
+	waiting      map[ci.AttemptID]*waiting
+	byStep       map[stepKey]*waiting
+	seen         map[ci.RunID][]*ci.StepRun // steps as they were last read; a change replaces a step
+	tenants      map[ci.TenantID]*ci.Tenant // likewise
+	paused       map[ci.AttemptID]bool      // not in the queue yet
+	warm         map[stepName]ci.AgentID
+	caches       cacheIndex
+	locks        *lockIndex
+	results      resultIndex
+	platforms    platformIndex
+	reservations map[ci.AttemptID]*reservation
+	// searched is set when the current pass searches for an agent to reserve. No later pass searches before
+	// nextSearch.
+	searched   bool
+	nextSearch ci.ClusterTime
+	passes     uint64
 	// settled means that another pass would place nothing unless a host improves or time passes.
 	settled bool
 
-	session func(ci.AgentID) uint64 // that an agent has now
+	session func(ci.AgentID) uint64 // returns an agent's current incarnation
 	log     *slog.Logger            // discards on a follower
 	// reachable is Deps.Reachable.
 	reachable func(ci.AgentID) bool
 }
 
-// waiting is a queued attempt. What it shares with others is in its lane, because there
-// can be hundreds of thousands.
+// waiting is a queued attempt. There can be hundreds of thousands, so shared data is stored in the lane.
 type waiting struct {
 	stepKey
 	lane     *lane
@@ -63,26 +64,26 @@ type stepKey struct {
 	step string
 }
 
-// stepName is what a step is called in every run of its workflow.
+// stepName identifies a step across the runs of its workflow.
 type stepName struct {
 	tenant   ci.TenantID
 	workflow ci.WorkflowID
 	step     string
 }
 
-// maxWarm bounds what is remembered of where steps ran.
-const maxWarm = 100_000
+// maxIndexEntries limits each index of placement history. A full index is cleared.
+const maxIndexEntries = 100_000
 
-func newTerm() *term {
-	return &term{
+func newPlanner() *planner {
+	return &planner{
 		fleet: &Fleet{}, fair: queue.NewFair(), lanes: map[laneKey]*lane{}, waiting: map[ci.AttemptID]*waiting{}, byStep: map[stepKey]*waiting{},
 		seen: map[ci.RunID][]*ci.StepRun{}, tenants: map[ci.TenantID]*ci.Tenant{}, paused: map[ci.AttemptID]bool{},
-		warm: map[stepName]ci.AgentID{}, keeps: map[ci.AttemptID]*keep{}, caches: cacheIndex{}, log: slog.New(slog.DiscardHandler),
+		warm: map[stepName]ci.AgentID{}, reservations: map[ci.AttemptID]*reservation{}, caches: cacheIndex{}, log: slog.New(slog.DiscardHandler),
 		locks: newLockIndex(), results: resultIndex{}, platforms: platformIndex{},
 	}
 }
 
-// need returns what the attempt asks of an agent, before its tenant's quota and grants apply.
+// need returns the attempt's requirements, before its tenant's quota and grants apply.
 func (w *waiting) need() Need {
 	n := w.lane.need
 	n.Attempt, n.Resources, n.Avoid = w.attempt.ID, w.attempt.Resources, w.avoid
@@ -91,7 +92,7 @@ func (w *waiting) need() Need {
 }
 
 // lead begins a term of leadership. Its cost grows with the agents and lanes, not with the queue.
-func (t *term) lead(v *state.View, log *slog.Logger, reachable func(ci.AgentID) bool) {
+func (t *planner) lead(v *state.View, log *slog.Logger, reachable func(ci.AgentID) bool) {
 	t.log, t.reachable = log, reachable
 	t.fleet, t.settled = NewFleet(v, 0), false
 	t.passes++ // no lane was refused in this term
@@ -100,26 +101,26 @@ func (t *term) lead(v *state.View, log *slog.Logger, reachable func(ci.AgentID) 
 	}
 }
 
-// resign discards what only a leader knows.
-func (t *term) resign() {
-	t.log, t.fleet, t.nextKeep = slog.New(slog.DiscardHandler), &Fleet{}, 0
-	clear(t.keeps)
+// resign discards the leader-only state.
+func (t *planner) resign() {
+	t.log, t.fleet, t.nextSearch = slog.New(slog.DiscardHandler), &Fleet{}, 0
+	clear(t.reservations)
 }
 
-// follow is learn for a follower. The state's time is never ahead of the next leader's, so no
-// backoff ends early.
-func (t *term) follow(v *state.View, c state.Changes) {
-	t.learnRuns(v, c)
-	t.ready(v.Stamp().Cluster)
+// follow is sync for a follower. The state's time is never ahead of the next leader's, so no backoff ends
+// early.
+func (t *planner) follow(v *state.View, c state.Changes) {
+	t.syncRuns(v, c)
+	t.enqueueReady(v.Stamp().Cluster)
 }
 
-// learn reads what changed.
-func (t *term) learn(v *state.View, c state.Changes) {
-	t.learnFleet(v, c)
-	t.learnRuns(v, c)
+// sync updates the fleet and the waiting steps from a set of state changes.
+func (t *planner) sync(v *state.View, c state.Changes) {
+	t.syncFleet(v, c)
+	t.syncRuns(v, c)
 }
 
-func (t *term) learnRuns(v *state.View, c state.Changes) {
+func (t *planner) syncRuns(v *state.View, c state.Changes) {
 	if c.All {
 		clear(t.seen)
 		for key := range t.byStep {
@@ -128,11 +129,11 @@ func (t *term) learnRuns(v *state.View, c state.Changes) {
 		for key := range t.locks.byStep {
 			t.release(key)
 		}
-		v.ActiveRuns(func(r *ci.Run) bool { t.learnRun(v, r.ID, r); return true })
+		v.ActiveRuns(func(r *ci.Run) bool { t.syncRun(v, r.ID, r); return true })
 		return
 	}
 	for _, id := range c.Runs {
-		t.learnRun(v, id, v.Run(id))
+		t.syncRun(v, id, v.Run(id))
 	}
 	for _, id := range c.Tenants {
 		if row := v.Tenant(id); row != t.tenants[id] { // its grants or quota may have changed
@@ -144,7 +145,7 @@ func (t *term) learnRuns(v *state.View, c state.Changes) {
 	}
 }
 
-func (t *term) learnFleet(v *state.View, c state.Changes) {
+func (t *planner) syncFleet(v *state.View, c state.Changes) {
 	switch {
 	case c.All || slices.Contains(c.Tables, state.EnvironmentsTable) || slices.Contains(c.Tables, state.PoolsTable):
 		t.fleet, t.settled = NewFleet(v, t.fleet.now), false
@@ -157,17 +158,17 @@ func (t *term) learnFleet(v *state.View, c state.Changes) {
 	}
 }
 
-// relearn reads all steps of a run again, because a placement may not have been committed.
-func (t *term) relearn(v *state.View, id ci.RunID) {
+// resync reads all steps of a run again, because a placement may not have been committed.
+func (t *planner) resync(v *state.View, id ci.RunID) {
 	if r := v.Run(id); r != nil {
 		delete(t.seen, id)
-		t.learnRun(v, id, r)
+		t.syncRun(v, id, r)
 	}
 }
 
-// learnRun reads the steps of a run that have changed; r is nil if the run is gone.
-// A large run changes often, and most of it waits.
-func (t *term) learnRun(v *state.View, id ci.RunID, r *ci.Run) {
+// syncRun updates the indexes for a run; r is nil if the run was deleted. It reads only the changed steps,
+// because a large run changes often while most of its steps wait.
+func (t *planner) syncRun(v *state.View, id ci.RunID, r *ci.Run) {
 	seen := t.seen[id]
 	if r == nil {
 		for _, s := range seen {
@@ -179,7 +180,7 @@ func (t *term) learnRun(v *state.View, id ci.RunID, r *ci.Run) {
 	}
 	for i, s := range r.Steps {
 		if i >= len(seen) || seen[i] != s {
-			t.learnStep(v, r, i)
+			t.syncStep(v, r, i)
 		}
 	}
 	if t.seen[r.ID] = r.Steps; r.State.Terminal() {
@@ -188,15 +189,15 @@ func (t *term) learnRun(v *state.View, id ci.RunID, r *ci.Run) {
 }
 
 // drop removes a step's attempt, if it waits.
-func (t *term) drop(key stepKey) {
+func (t *planner) drop(key stepKey) {
 	if w := t.byStep[key]; w != nil {
 		t.fair.Remove(w.attempt.ID)
-		t.forget(w)
+		t.unindex(w)
 		t.settled = false
 	}
 }
 
-func (t *term) forget(w *waiting) {
+func (t *planner) unindex(w *waiting) {
 	delete(t.waiting, w.attempt.ID)
 	delete(t.paused, w.attempt.ID)
 	delete(t.byStep, w.stepKey)
@@ -209,23 +210,23 @@ func queued(a *ci.Attempt) bool {
 	return a != nil && a.State == ci.AttemptQueued && a.Want == ci.WantRun
 }
 
-// learnStep drops an attempt that no longer waits and adds one that does. What an attempt
-// needs never changes, so one that still waits stays as it is.
-func (t *term) learnStep(v *state.View, r *ci.Run, i int) {
+// syncStep removes an attempt that no longer waits and adds a newly queued one. An attempt's requirements
+// never change, so an attempt that still waits is not read again.
+func (t *planner) syncStep(v *state.View, r *ci.Run, i int) {
 	s, def := r.Steps[i], &r.Workflow.Steps[i]
 	a, key := s.Last(), stepKey{r.ID, s.ID}
 	if old := t.byStep[key]; old != nil && !(queued(a) && a.ID == old.attempt.ID) {
 		t.drop(key)
 	}
-	t.learnLocks(r, def, a)
+	t.syncLocks(r, def, a)
 	if a == nil || a.Reused != nil {
 		return
 	}
 	if hostfault.Started(a) {
-		t.learnResult(a, true)
+		t.recordResult(a, true)
 	}
 	if a.State == ci.AttemptSucceeded {
-		if len(t.warm) >= maxWarm {
+		if len(t.warm) >= maxIndexEntries {
 			clear(t.warm) // it is a preference only
 		}
 		t.warm[stepName{r.Tenant, r.WorkflowID(), s.ID}] = a.Agent
@@ -237,7 +238,7 @@ func (t *term) learnStep(v *state.View, r *ci.Run, i int) {
 }
 
 // addWaiting adds the queued attempt of a step.
-func (t *term) addWaiting(v *state.View, r *ci.Run, i int) {
+func (t *planner) addWaiting(v *state.View, r *ci.Run, i int) {
 	s := r.Steps[i]
 	def := &r.Workflow.Steps[i]
 	a := s.Last()
@@ -251,7 +252,7 @@ func (t *term) addWaiting(v *state.View, r *ci.Run, i int) {
 		Tenant: r.Tenant, Executor: rendered.Executor, Queue: rendered.Queue, Tags: rendered.Tags,
 		Docker: def.Docker.Reaches() || def.Docker == ci.DockerPrivate, Build: def.Build != nil, Resources: a.Resources,
 		Requires: v.Requires(r, &rendered), Host: rendered.NeedsHost(), Untrusted: r.Trust == ci.TrustUntrusted,
-		Passes: passes(s, t.session), Fallback: def.EngineFallback(),
+		Passes: agentBackoffs(s, t.session), Fallback: def.EngineFallback(),
 	}
 	if a.Target != nil {
 		n.Environment = a.Target.Environment
@@ -263,12 +264,12 @@ func (t *term) addWaiting(v *state.View, r *ci.Run, i int) {
 		t.log.Warn("an agent is connected and does not answer when it is given a step; it is passed over for a while", "agent", p.Agent, "run", r.ID, "step", s.ID)
 	}
 	w := &waiting{stepKey: key, attempt: a, workflow: r.Workflow, def: def, priority: rendered.Priority, caches: cachesOf(r, def, a)}
-	n.failed, w.since = t.learnFailures(v, s, imageOf(r, &rendered))
+	n.failed, w.since = t.syncFailures(v, s, imageOf(r, &rendered))
 	n.exclusive = exclusiveOf(w.caches)
 	if len(n.exclusive) > 0 {
 		w.commit = commitOf(r)
 	}
-	w.lane = t.join(n)
+	w.lane = t.joinLane(n)
 	w.identity = r.WorkflowID()
 	for _, old := range s.Attempts {
 		if a.PreferOther && old.Agent != "" {
@@ -278,8 +279,8 @@ func (t *term) addWaiting(v *state.View, r *ci.Run, i int) {
 	t.waiting[a.ID], t.byStep[key], t.paused[a.ID] = w, w, true
 }
 
-// join adds an attempt to the lane of its need.
-func (t *term) join(n Need) *lane {
+// joinLane counts an attempt in the lane of its need, and returns the lane.
+func (t *planner) joinLane(n Need) *lane {
 	key := laneKey{n.Tenant, n.class()}
 	l := t.lanes[key]
 	if l == nil {
@@ -290,8 +291,8 @@ func (t *term) join(n Need) *lane {
 	return l
 }
 
-// ready queues the attempts whose backoff has ended, and returns the time until the next one ends.
-func (t *term) ready(now ci.ClusterTime) time.Duration {
+// enqueueReady queues the attempts whose backoff has ended, and returns the time until the next one ends.
+func (t *planner) enqueueReady(now ci.ClusterTime) time.Duration {
 	wait, paused := time.Hour, map[ci.AttemptID]bool{} // a map that was once large stays slow to iterate
 	for id := range t.paused {
 		w := t.waiting[id]
