@@ -73,7 +73,7 @@ func (w *worker) runActionsJob(e *Entry, creds *ci.Credentials, spec *runtime.Sp
 	case w.sup.deps.Builder == nil:
 		return ci.Errorf(ci.Unsupported, "this agent cannot run GitHub Actions jobs")
 	case task == nil || task.Image == "":
-		return because(ci.ReasonImagePull, errors.New("the job has no image; an administrator must map its runs-on labels to one"))
+		return withReason(ci.ReasonImagePull, errors.New("the job has no image; an administrator must map its runs-on labels to one"))
 	}
 	program, err := w.sup.deps.Builder()
 	if err != nil {
@@ -118,7 +118,7 @@ func (w *worker) markActionsJobCanceled() {
 	}
 	err := os.WriteFile(filepath.Join(w.actionsDir(), actionsjob.CanceledFile), nil, 0o600)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		w.rlog.Warn("cannot mark a job as canceled", "error", err)
+		w.logger.Warn("cannot mark a job as canceled", "error", err)
 	}
 }
 

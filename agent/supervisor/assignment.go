@@ -6,8 +6,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Index is the age of a coordinator's set of assignments. The epoch grows when
-// the state is restored or recovered.
+// Index is the version of a coordinator's set of assignments. The epoch increases when the cluster's state is
+// restored or recovered.
 type Index struct{ Epoch, Applied uint64 }
 
 // Before reports whether i is older than o.
@@ -15,8 +15,8 @@ func (i Index) Before(o Index) bool {
 	return i.Epoch < o.Epoch || i.Epoch == o.Epoch && i.Applied < o.Applied
 }
 
-// Assignment is everything that running one attempt takes. It has the fields
-// of wire.Assignment in their order, so that one converts to the other.
+// Assignment holds everything needed to run one attempt. Its fields match those of wire.Assignment, in order,
+// so that the two types are convertible.
 type Assignment struct {
 	Attempt    ci.AttemptID
 	Fence      uint64
@@ -24,19 +24,19 @@ type Assignment struct {
 	Generation int
 	Tenant     ci.TenantID
 	Run        ci.RunID
-	RunState   ci.RunState // what a finally step sees of its run
+	RunState   ci.RunState // the run's state as a finally step sees it
 	RunReason  ci.Reason
 	Workflow   string
 	Step       ci.Step // rendered; its Env holds the workflow's too
 	Source     ci.Source
 	Params     map[string]string
-	Outputs    map[string]string // STEP_<ID>_<OUTPUT> of the steps before
+	Outputs    map[string]string // STEP_<ID>_<OUTPUT> of earlier steps
 	LogPath    string            // s3://..., no trailing slash
-	CacheSeed  string            // secret of the tenant that names its caches
+	CacheSeed  string            // the tenant's secret from which cache names are derived
 	Fork       bool
 	Want       ci.Want
 	WantReason ci.Reason
-	State      ci.AttemptState // as the coordinator sees it when it is sent; 0 from an older one
+	State      ci.AttemptState // the coordinator's view when it sent the assignment; 0 from older versions
 
 	Trust       ci.Trust        `json:",omitempty"`
 	Restricted  bool            `json:",omitempty"` // no host access
@@ -52,12 +52,12 @@ type Assignment struct {
 // Phases of a report.
 const (
 	PhaseRejected = "rejected" // an infrastructure error before the user's process
-	PhaseExited   = "exited"   // the outcome is known, logs and artifacts are not whole yet
+	PhaseExited   = "exited"   // the outcome is known, but the log and artifacts are still uploading
 	PhaseFinal    = "final"    // everything is in the bucket
 )
 
-// Report is news of an attempt that the coordinator commits. It has the fields
-// of wire.Report in their order.
+// Report is a result of an attempt, which the coordinator commits. Its fields match those of wire.Report, in
+// order.
 type Report struct {
 	Attempt     ci.AttemptID
 	Fence       uint64
@@ -78,14 +78,14 @@ type Report struct {
 	ServiceDigests []string
 }
 
-// Progress is news that may be lost: the next heartbeat says it again. It has
-// the fields of wire.Progress in their order.
+// Progress is the live status of an attempt. Every heartbeat repeats it, so delivery may fail. Its fields
+// match those of wire.Progress, in order.
 type Progress struct {
 	Attempt     ci.AttemptID
 	Fence       uint64
 	State       ci.AttemptState // preparing, running or reporting
 	StartedAt   time.Time
-	Progress    float64 // 0..1, the step's own word
+	Progress    float64 // 0..1, as reported by the step
 	Note        string
 	ImageDigest string
 	Usage       ci.Usage

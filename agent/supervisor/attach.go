@@ -16,7 +16,7 @@ func (w *worker) attach(ctx context.Context, step *ci.Step, spec *runtime.Spec) 
 	case step.RunsIn == "":
 		return func() {}, nil
 	case at == nil || step.Docker.Reaches() || executorOf(step) != ci.ExecutorDocker:
-		return nil, because(ci.ReasonPolicy, ci.Errorf(ci.Forbidden, "a step with runs_in needs a target, and has no host access"))
+		return nil, withReason(ci.ReasonPolicy, ci.Errorf(ci.Forbidden, "a step with runs_in needs a target, and has no host access"))
 	case w.sup.deps.Attach == nil:
 		return nil, ci.Errorf(ci.Unsupported, "this agent does not host services")
 	}

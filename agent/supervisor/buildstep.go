@@ -73,8 +73,9 @@ func (w *worker) runBuilder(e *Entry, creds *ci.Credentials, spec *runtime.Spec)
 	return nil
 }
 
-// blameBase gives a build that could not reach the registry of a base the reason of a failed pull, so that it moves to another host.
-func blameBase(step *ci.Step, o *Outcome) {
+// attributeToBaseImage reclassifies a build that could not reach its base image's registry as a failed pull,
+// so that it is retried on another host.
+func attributeToBaseImage(step *ci.Step, o *Outcome) {
 	if step.Build != nil && o.Reason == ci.ReasonReportedFailure && o.ExitCode == buildjob.ExitBaseUnavailable {
 		o.Reason = ci.ReasonImagePull
 	}

@@ -18,17 +18,15 @@ import (
 
 type contextT = context.Context
 
-// The agent is killed at every single call it makes, before the call has its
-// effect and after, and started again over the same disk. Whatever the path:
-// user code runs once at most, the coordinator hears the same result, and
-// nothing remains.
+// The agent is killed before and after each call that it makes, and restarted on the same disk. In every
+// scenario, the step runs at most once, the coordinator receives the same result, and no resources remain.
 func TestKilledAnywhere(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{
 		"passes", "fails", "reports success and hangs", "reports failure and hangs", "step timeout", "step timeout, deaf",
 		"canceled", "canceled before it starts", "image missing", "bad repository", "report through S3",
 	} {
-		c := find(t, name)
+		c := findScenario(t, name)
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			calls := c.calls(t)
@@ -44,38 +42,38 @@ func TestKilledAnywhere(t *testing.T) {
 	}
 }
 
-func find(t *testing.T, name string) path {
+func findScenario(t *testing.T, name string) scenario {
 	t.Helper()
-	for _, c := range paths {
+	for _, c := range scenarios {
 		if c.name == name {
-			c.says = ""
+			c.text = ""
 			return c
 		}
 	}
 	t.Fatalf("no path %s", name)
-	return path{}
+	return scenario{}
 }
 
-// calls lists the calls of a life without a kill.
-func (c path) calls(t *testing.T) (calls []string) {
+// calls returns the calls that an agent makes if it is not killed.
+func (c scenario) calls(t *testing.T) (calls []string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := c.start(t)
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		calls = w.calls
 	})
 	return calls
 }
 
-func (c path) killed(t *testing.T, n int, after bool, name string) {
+func (c scenario) killed(t *testing.T, n int, after bool, name string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := c.start(t)
 		w.killAt, w.after = n, after
-		lives := 1
-		for w.agent() {
-			if lives++; lives > 3 {
+		starts := 1
+		for w.runAgent() {
+			if starts++; starts > 3 {
 				t.Fatal("the agent dies again and again")
 			}
 		}
@@ -89,16 +87,15 @@ func (c path) killed(t *testing.T, n int, after bool, name string) {
 	})
 }
 
-// An agent that is away for a while finds the exit, the whole log and the time
-// that has passed.
+// A restarted agent recovers the exit and the complete log, and counts its downtime toward the timeout.
 func TestAwayWhileTheStepEnds(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		name string
-		away time.Duration
-		stop time.Duration
-		busy time.Duration
-		want ci.AttemptState
+		name     string
+		downtime time.Duration
+		stop     time.Duration
+		busy     time.Duration
+		want     ci.AttemptState
 	}{
 		{"it ended meanwhile", time.Hour, 0, 0, ci.AttemptSucceeded},
 		{"its time ran out meanwhile", time.Second, time.Second / 2, 0, ci.AttemptTimedOut},
@@ -108,7 +105,7 @@ func TestAwayWhileTheStepEnds(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, func(p *proc) {
+				w := newFixture(t, func(p *proc) {
 					for i := range 100 {
 						p.print("line %d", i)
 						if !p.sleep(100 * time.Millisecond) {
@@ -117,7 +114,7 @@ func TestAwayWhileTheStepEnds(t *testing.T) {
 					}
 					exits(0)(p)
 				})
-				w.rt.busy = c.busy
+				w.rt.waitDelay = c.busy
 				w.set = []Assignment{assignment(func(a *Assignment) { a.Step.Timeout = c.stop })}
 				w.programs.Go("kill", func(contextT) {
 					time.Sleep(300 * time.Millisecond)
@@ -125,14 +122,14 @@ func TestAwayWhileTheStepEnds(t *testing.T) {
 					defer w.mu.Unlock()
 					w.kill()
 				})
-				if !w.agent() {
+				if !w.runAgent() {
 					t.Fatal("the agent was not killed")
 				}
-				time.Sleep(c.away)
-				if w.agent() {
+				time.Sleep(c.downtime)
+				if w.runAgent() {
 					t.Fatal("the agent died")
 				}
-				w.clean()
+				w.checkClean()
 				if r := w.final(PhaseFinal); r.Outcome != c.want || w.rt.runs != 1 {
 					t.Errorf("%v after %d starts", r.Outcome, w.rt.runs)
 				}
@@ -144,17 +141,17 @@ func TestAwayWhileTheStepEnds(t *testing.T) {
 	}
 }
 
-// The end of a step is told at once also by an agent that came back while the store is
-// away: it knows from the gateway that there is no report to wait for.
+// An adopted step's outcome is reported immediately even if the store is unavailable, because the gateway
+// confirms that there is no report to wait for.
 func TestAdoptedWhileTheStoreIsAway(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(p *proc) {
+		w := newFixture(t, func(p *proc) {
 			p.sleep(10 * time.Second)
 			p.end(runtime.Exit{})
 		})
 		w.set = []Assignment{assignment()}
-		w.mute = true
+		w.storeHangs = true
 		w.programs.Go("kill", func(contextT) {
 			time.Sleep(3 * time.Second)
 			w.mu.Lock()
@@ -165,20 +162,20 @@ func TestAdoptedWhileTheStoreIsAway(t *testing.T) {
 			if w.report("01attempt", PhaseExited) == nil {
 				t.Error("the end is not told a second after it")
 			}
-			w.mute = false
+			w.storeHangs = false
 			w.mu.Unlock()
 		})
-		w.agent()
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.runAgent()
+		w.checkClean()
 	})
 }
 
-// After a restart of the host nothing runs any more, and the agent says so.
+// After a reboot of the host, the agent reports its running attempt as lost.
 func TestHostRestarted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, obeys)
+		w := newFixture(t, exitsOnSignal)
 		w.set = []Assignment{assignment()}
 		w.programs.Go("power", func(contextT) {
 			time.Sleep(3 * time.Second)
@@ -187,9 +184,9 @@ func TestHostRestarted(t *testing.T) {
 			w.kill()
 			w.boot = "boot-2"
 		})
-		w.agent()
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.runAgent()
+		w.checkClean()
 		if r := w.final(PhaseExited); r.Outcome != ci.AttemptLost || r.Reason != ci.ReasonAgentLost {
 			t.Errorf("%+v", r)
 		}
@@ -199,8 +196,8 @@ func TestHostRestarted(t *testing.T) {
 	})
 }
 
-// log returns the text of the log as the bucket has it.
-func (w *world) log(t *testing.T) string {
+// log returns the text of the uploaded log.
+func (w *fixture) log(t *testing.T) string {
 	t.Helper()
 	p, err := logpath.Parse(assignment().LogPath)
 	if err != nil {

@@ -45,7 +45,7 @@ func (w *worker) secretsDir() secretsDir { return secretsDir(w.sup.deps.SecretsP
 
 func (d secretsDir) git() string { return filepath.Join(string(d), "git") }
 
-// delivery is how a step finds its credentials.
+// delivery holds the variables and mounts through which a step receives its credentials.
 type delivery struct {
 	paths    map[string]string // variables that hold the path of a file or directory
 	envFile  string
@@ -56,11 +56,11 @@ type delivery struct {
 // deliver writes the credentials of a step into the directory.
 func (d secretsDir) deliver(step *ci.Step, creds *ci.Credentials) (delivery, error) {
 	out := delivery{paths: map[string]string{}}
-	env, files, err := sortValues(step, creds)
+	env, files, err := splitValues(step, creds)
 	if err != nil {
 		return out, err
 	}
-	// share writes files into a subdirectory and returns where the step sees that.
+	// share writes files into a subdirectory and returns its path as the step sees it.
 	share := func(name, target string, readOnly bool, files map[string][]byte) (string, error) {
 		dir := filepath.Join(string(d), name)
 		if err := writePrivate(dir, files); err != nil || executorOf(step) != ci.ExecutorDocker {
@@ -96,8 +96,8 @@ func (d secretsDir) deliver(step *ci.Step, creds *ci.Credentials) (delivery, err
 	return out, err
 }
 
-// sortValues separates a step's values into variables (NAME=value) and files by variable name.
-func sortValues(step *ci.Step, creds *ci.Credentials) (env []string, files map[string][]byte, err error) {
+// splitValues separates a step's values into variables (NAME=value) and files by variable name.
+func splitValues(step *ci.Step, creds *ci.Credentials) (env []string, files map[string][]byte, err error) {
 	files = map[string][]byte{}
 	add := func(what, name string, value []byte, file bool) {
 		var why string
@@ -123,7 +123,7 @@ func sortValues(step *ci.Step, creds *ci.Credentials) (env []string, files map[s
 	for _, token := range step.IDTokens {
 		add("an ID token", token.Env, []byte(creds.IDTokens[token.Env]), token.File)
 	}
-	return env, files, because(ci.ReasonSecretMissing, err)
+	return env, files, withReason(ci.ReasonSecretMissing, err)
 }
 
 func writePrivate(dir string, files map[string][]byte) error {
@@ -153,7 +153,7 @@ func dockerConfig(logins []ci.RegistryLogin) []byte {
 	return data
 }
 
-// apply adds the delivery to what a runtime runs.
+// apply adds the delivery to a runtime spec.
 func (d delivery) apply(s *runtime.Spec) {
 	s.EnvFile = d.envFile
 	s.Mounts = append(s.Mounts, d.mounts...)

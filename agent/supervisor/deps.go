@@ -11,10 +11,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
-// Deps is what a Supervisor works with.
+// Deps holds the dependencies and settings of a Supervisor.
 type Deps struct {
-	Dir        string                     // the agent's own; holds journal/ and attempts/
-	BootID     string                     // of the kernel: what ran before another one is lost
+	Dir        string                     // the agent's directory; holds journal/ and attempts/
+	BootID     string                     // the kernel's boot ID; steps that were running under another are lost
 	Runtimes   map[string]runtime.Runtime // by executor
 	Session    Session
 	Workspaces Workspaces
@@ -34,10 +34,10 @@ type Deps struct {
 	UploadSteps func(ctx context.Context, attempt ci.AttemptID, fence uint64, text []byte) ([]string, error)
 	// Inputs restores the artifacts of other steps into a workspace. A ci.Invalid error is a
 	// mistake in the workflow. Nil rejects attempts with inputs.
-	Inputs func(ctx context.Context, inputs []ci.Input, workspace string, say func(string)) error
+	Inputs func(ctx context.Context, inputs []ci.Input, workspace string, logLine func(string)) error
 	// InputsWithin replaces Inputs if it is set. It waits at most for patience while the bucket is unavailable,
 	// and returns the restored paths.
-	InputsWithin func(ctx context.Context, patience time.Duration, inputs []ci.Input, workspace string, say func(string)) ([]string, error)
+	InputsWithin func(ctx context.Context, timeout time.Duration, inputs []ci.Input, workspace string, logLine func(string)) ([]string, error)
 	// Attach returns the network of a hosted service, which stays until release is called and no
 	// container uses it. Nil rejects attempts with runs_in.
 	Attach func(ctx context.Context, to *ci.Attachment) (network runtime.Network, release func(), err error)
@@ -53,72 +53,71 @@ type Deps struct {
 	// SecretsPrefix, followed by an attempt's id, is the directory for its plaintext. It should
 	// be on a file system in memory; default Dir/secrets-.
 	SecretsPrefix string
-	// Serves says why steps of a tenant do not run here, or returns nil; nil is
-	// allowed. It is asked of each attempt before anything is made for it, whatever a
-	// coordinator has assigned.
+	// Serves returns an error if this agent must not run the tenant's steps. It is called before anything is
+	// created for an attempt, regardless of what the coordinator assigned. Nil allows all tenants.
 	Serves func(ci.TenantID) error
-	// RemoveAll deletes what steps have left; default os.RemoveAll.
+	// RemoveAll deletes files that steps created. The default is os.RemoveAll.
 	RemoveAll func(path string) error
-	// TakeOver lets the agent read all that steps in containers have left in folders; nil
-	// where it may do so anyway.
+	// TakeOver makes the files that a step's container wrote in dirs readable by the agent. It is nil if the
+	// agent can read them anyway.
 	TakeOver func(ctx context.Context, dirs ...string) error
-	Sweeps   []Sweep // beside those of the runtimes, at the start and every minute
-	// Trouble says why uploads wait for the bucket right now; nil, or an answer of
-	// nil, when none does. People see it with the steps that wait.
+	Sweeps   []Sweep // additional cleanups, run at startup and every minute
+	// Trouble returns the error that currently blocks uploads, or nil. Users see it in the progress of the
+	// waiting steps. The field may be nil.
 	Trouble func() error
-	StepEnv map[string]string // added to every step, below everything else
-	// MaxAttempts is how many attempts are taken, ever; 0 for any number.
+	StepEnv map[string]string // added to every step, with the lowest precedence
+	// MaxAttempts limits the total number of attempts that the supervisor takes. Zero means no limit.
 	MaxAttempts int
-	// UploadDeadline is how long after its end an attempt waits for the bucket; then it
-	// is over with what is there. 0 for ever.
+	// UploadDeadline is how long an attempt waits for the bucket after its step ends. It then finishes with
+	// an incomplete upload. Zero means no deadline.
 	UploadDeadline time.Duration
-	// Refused is for how long the bucket has refused everything; 0 when it does not.
-	// Needed with UploadDeadline.
+	// Refused returns how long all uploads have been failing, or 0 if they are not. It is required with
+	// UploadDeadline.
 	Refused func() time.Duration
-	// Boottime is time since the host's boot, suspensions included. It keeps a
-	// step's timeout true over a restart of the agent.
+	// Boottime returns the time since the host booted, including suspensions. It keeps a step's timeout
+	// accurate across a restart of the agent.
 	Boottime func() time.Duration
 	Log      *slog.Logger
 }
 
-// Disk knows how full the host's disks are.
+// Disk reports on the free space of the host's disks.
 type Disk interface {
-	// Refuses says why no new attempt is taken, or "".
+	// Refuses returns the reason to reject new attempts, or "".
 	Refuses() string
-	// Full says which disk has nothing left and what to do, or "".
+	// Full returns a message that names a full disk and a remedy, or "".
 	Full() string
-	// Filled says which disk had next to nothing left at some time since, or "".
+	// Filled returns a message that names a disk that was nearly full at some point after since, or "".
 	Filled(since time.Time) string
-	// Relieve makes a little room for the agent itself; false when there is none.
+	// Relieve frees a little reserved space for the agent's own writes, and reports whether it could.
 	Relieve() bool
-	// Ended tells that an attempt is over.
+	// Ended is called when an attempt has finished.
 	Ended()
 }
 
-// Session speaks to the coordinators. ci.Conflict and ci.NotFound mean that
-// the attempt is not, or no longer, this agent's; every other error is retried.
+// Session is the agent's connection to the coordinators. ci.Conflict and ci.NotFound mean that the attempt is
+// not, or no longer, assigned to this agent, and ci.Invalid that the request is malformed. The supervisor
+// retries all other errors.
 type Session interface {
-	// Accept returns once it is committed that this agent runs the attempt, or
-	// with run false when it must not.
+	// Accept returns once the coordinators have committed that this agent runs the attempt. If run is false,
+	// the agent must not run it.
 	Accept(ctx context.Context, attempt ci.AttemptID, fence uint64) (run bool, want ci.Want, err error)
-	// Report returns once the report is committed, or with accepted false when
-	// another result stands.
+	// Report returns once the report is committed. If accepted is false, the attempt already has another
+	// result.
 	Report(ctx context.Context, r Report) (accepted bool, err error)
 }
 
-// Workspace is where a step works.
+// Workspace is a step's working directory.
 type Workspace struct {
 	Dir    string // same path inside and outside of containers
-	Mirror string // when not empty: to be visible, read-only, at its own path
+	Mirror string // the git mirror, if any; mounted read-only at the same path
 }
 
-// Workspaces hands out workspaces with the run's code in them. All is
-// idempotent by attempt.
+// Workspaces provides workspaces with the run's code checked out. All methods are idempotent by attempt.
 type Workspaces interface {
-	Prepare(ctx context.Context, a *Assignment, tell func(string)) (Workspace, error)
-	// Date makes the files of a workspace newer than what lies in the step's caches.
+	Prepare(ctx context.Context, a *Assignment, logLine func(string)) (Workspace, error)
+	// Date sets the modification times of a workspace's files so that they are newer than the step's caches.
 	Date(ctx context.Context, attempt ci.AttemptID) error
-	// Adopt holds a workspace that an earlier agent handed out.
+	// Adopt reserves a workspace that an earlier agent process gave to the attempt.
 	Adopt(attempt ci.AttemptID, w Workspace)
 	Release(attempt ci.AttemptID) error
 }
@@ -127,19 +126,19 @@ type Workspaces interface {
 type CredentialWorkspaces interface {
 	// PrepareWith is Prepare with git credentials. It may create keyDir for key files, and
 	// deletes it before it returns.
-	PrepareWith(ctx context.Context, a *Assignment, git []ci.GitCredential, keyDir string, tell func(string)) (Workspace, error)
+	PrepareWith(ctx context.Context, a *Assignment, git []ci.GitCredential, keyDir string, logLine func(string)) (Workspace, error)
 }
 
 // CacheLease is one cache volume in use.
 type CacheLease struct {
-	Spec   ci.CacheSpec // its key resolved
-	Source string       // folder on the host
-	Target string       // as the step names it: absolute, or below the workspace
+	Spec   ci.CacheSpec // with its key resolved
+	Source string       // directory on the host
+	Target string       // as written in the step: absolute, or relative to the workspace
 }
 
-// Caches hands out cache volumes. All is idempotent by attempt.
+// Caches provides cache volumes. All methods are idempotent by attempt.
 type Caches interface {
-	Acquire(ctx context.Context, a *Assignment, workspace string, tell func(string)) ([]CacheLease, error)
+	Acquire(ctx context.Context, a *Assignment, workspace string, logLine func(string)) ([]CacheLease, error)
 	Adopt(a *Assignment, leases []CacheLease)
 	Release(attempt ci.AttemptID, passed bool)
 }
@@ -147,18 +146,18 @@ type Caches interface {
 // S3Grant lets one attempt reach its own LOG_PATH and nothing else.
 type S3Grant struct {
 	AccessKey, SecretKey string
-	Endpoint, Region     string // filled by the doors
+	Endpoint, Region     string // set by Doors.Open
 }
 
-// Entrance is what a step's doors are opened with.
+// Entrance is the configuration of a step's endpoints.
 type Entrance struct {
 	Executor  string
 	Path      logpath.Path
 	Token     string // of the step API
 	ReportDir string
 	S3        S3Grant // zero: no S3 endpoint for this step
-	Docker    bool    // the host's engine through a socket of the step's own
-	Lease     string  // folder of the step's lease; empty without one
+	Docker    bool    // give the step its own socket to the host's engine
+	Lease     string  // directory of the step's lease; empty without one
 	// Private is set if the step gets a socket to its private engine.
 	Private *PrivateSocket
 	// Job is set, with Docker, for a GitHub Actions job on the host's engine.
@@ -180,53 +179,53 @@ type PrivateSocket struct {
 	Paths map[string]string
 }
 
-// Opened is what a step needs to find its doors.
+// Opened holds the addresses of a step's open endpoints.
 type Opened struct {
-	Folder string  // on the host; holds api.sock
-	S3     S3Grant // with region, and endpoint where the step can reach one
-	NoS3   string  // why it cannot
+	Folder string  // directory on the host that holds api.sock
+	S3     S3Grant // has a region and an endpoint if the step can reach one
+	NoS3   string  // the reason why the step has no S3 endpoint
 	Docker string  // path of the Docker socket on the host; empty without one
 }
 
-// Doors are the sockets that steps hold: the step API, the S3 endpoint, the
-// Docker socket. They may outlive the agent.
+// Doors manages step endpoints: the step API, the S3 endpoint and the Docker socket. The gateway serves them,
+// so they can outlive the agent process.
 type Doors interface {
-	// Open opens what the attempt shall have. Opening it again, also by a later
-	// agent, keeps what is open.
+	// Open opens the attempt's endpoints. A repeated call, even from a later agent process, keeps those that
+	// are already open.
 	Open(ctx context.Context, a *Assignment, e Entrance) (Opened, error)
-	// Puts returns the reports that the attempt has put below its LOG_PATH, by name; nil
-	// for one that only the store has.
+	// Puts returns the reports that the step has uploaded to its LOG_PATH, by name. A nil body must be read
+	// from the store.
 	Puts(ctx context.Context, attempt ci.AttemptID) (map[string][]byte, error)
-	// EngineLost tells whether the Docker engine has gone away under what the attempt did
-	// through its Docker socket.
+	// EngineLost reports whether the Docker engine became unavailable while the attempt was using its Docker
+	// socket.
 	EngineLost(ctx context.Context, attempt ci.AttemptID) (bool, error)
-	// Close ends everything that goes through the doors. What is not open is no error.
+	// Close closes the endpoints and their connections. It succeeds if they are not open.
 	Close(ctx context.Context, a *Assignment) error
 }
 
-// Logs opens an attempt's log in a folder, or takes up the one that is there.
+// Logs creates an attempt's log in a directory, or reopens the existing one.
 type Logs interface {
 	Open(attempt ci.AttemptID, dir string, path logpath.Path) (Log, error)
 }
 
-// Log is an attempt's log on the agent's disk and on its way to the bucket. It
-// is wide because it is one thing from the first record to the last chunk.
+// Log is an attempt's log, which is spooled on the agent's disk and uploaded to the bucket. The interface is
+// large because one object covers the log from its first record to its last chunk.
 type Log interface {
 	runtime.Sink
-	Room(ctx context.Context) error                     // waits while a store that is slow must first take what is there
-	Ending()                                            // the step is over: no more than what the runtime has by now will come
-	Cursor() runtime.Cursor                             // just behind the last record taken
-	Say(format string, args ...any)                     // a line of the agent's own
-	Lacks(format string, args ...any)                   // likewise, on what is missing here: the log is marked as cut
-	Last(n int) []logpath.Record                        // its end
-	Manifest() (ci.LogManifest, error)                  // of what there is; all of it is on disk then
-	Run(ctx context.Context) error                      // ships until everything is in the bucket
+	Room(ctx context.Context) error                     // blocks until a slow store has caught up with the spool
+	Ending()                                            // signals that the step has ended; only buffered output follows
+	Cursor() runtime.Cursor                             // the position after the last record written
+	Say(format string, args ...any)                     // appends a line from the agent
+	Lacks(format string, args ...any)                   // is like Say, and marks the log as truncated
+	Last(n int) []logpath.Record                        // returns the last n records
+	Manifest() (ci.LogManifest, error)                  // flushes the log to disk and describes it
+	Run(ctx context.Context) error                      // uploads until the complete log is in the bucket
 	Finish(ctx context.Context) (ci.LogManifest, error) // ends the log and waits for Run
 	Close() error
 }
 
-// Store takes what an attempt leaves behind. Put calls but PutState wait for
-// a bucket that is away.
+// Store saves an attempt's results in the bucket. The Put methods, except PutState, wait while the bucket is
+// unavailable.
 type Store interface {
 	Artifacts(ctx context.Context, at logpath.Path, workspace string, specs []ci.ArtifactSpec, warn func(format string, args ...any)) ([]ci.Artifact, error)
 	PutStatus(ctx context.Context, at logpath.Path, s logpath.Status) error

@@ -12,16 +12,16 @@ import (
 type Engines interface {
 	// Available reports whether new attempts can get an engine.
 	Available() bool
-	// Attach starts the attempt's engine if necessary, and shows it the step's directories. It
+	// Attach starts the attempt's engine if necessary, and makes the step's directories visible to it. It
 	// returns the control group for the step's own container.
 	Attach(ctx context.Context, e *Entry, use EngineUse) (cgroupParent string, err error)
-	// Detach removes what the attempt has in its engine, after the step's own container is gone.
+	// Detach removes the attempt's resources from its engine, after the step's own container is gone.
 	Detach(ctx context.Context, a *Assignment) error
 	// Lost reports whether the engine has stopped since Attach.
 	Lost(ctx context.Context, a *Assignment) bool
 	// Written returns the bytes that the attempt has added to the engine's data.
 	Written(ctx context.Context, a *Assignment) (int64, error)
-	// Pressure returns what the attempt has met in its engine since Attach.
+	// Pressure returns the limits that the attempt has reached in its engine since Attach.
 	Pressure(ctx context.Context, a *Assignment) (EnginePressure, error)
 }
 
@@ -32,7 +32,7 @@ type EnginePressure struct {
 	Shared bool // with a concurrent attempt, which may be the cause
 }
 
-// EngineUse is what Engines.Attach needs beside the journal entry.
+// EngineUse holds the arguments of Engines.Attach that are not in the journal entry.
 type EngineUse struct {
 	Executor  string
 	ReportDir string
@@ -44,7 +44,7 @@ type EngineUse struct {
 }
 
 // chooseEngine decides the engine of a build step or a GitHub Actions job once, when its attempt arrives.
-// The choice is journalled with the assignment, so it holds if the agent gains or loses private engines.
+// The choice is journaled with the assignment, so it holds if the agent gains or loses private engines.
 // An attempt without host access always chooses a private engine, and is retried if there is none.
 func (d *Deps) chooseEngine(a *Assignment) {
 	fallback := a.Step.EngineFallback()
@@ -86,22 +86,22 @@ func (w *worker) engines(a *Assignment) Engines {
 }
 
 // attachEngine connects a step to its private engine, if it uses one.
-func (w *worker) attachEngine(ctx context.Context, e *Entry, doors Opened, spec *runtime.Spec) (err error) {
+func (w *worker) attachEngine(ctx context.Context, e *Entry, endpoints Opened, spec *runtime.Spec) (err error) {
 	if dockerMode(&e.Assignment) != ci.DockerPrivate {
 		return nil
 	}
 	engines := w.sup.deps.Engines
 	if engines == nil || !engines.Available() {
-		return because(ci.ReasonInfra, errors.New("this agent has no private engines; run `slipway doctor` on its host"))
+		return withReason(ci.ReasonInfra, errors.New("this agent has no private engines; run `slipway doctor` on its host"))
 	}
 	spec.NoDevices = w.executor() == ci.ExecutorDocker // a process keeps the agent's privileges
-	use := EngineUse{Executor: w.executor(), ReportDir: w.reportDir(), Sockets: doors.Folder, NoDevices: spec.NoDevices, Say: spec.Say}
+	use := EngineUse{Executor: w.executor(), ReportDir: w.reportDir(), Sockets: endpoints.Folder, NoDevices: spec.NoDevices, Say: spec.Say}
 	if e.Assignment.Step.Actions != nil {
 		use.JoinNetwork = func(container string) { spec.NetworkOf = container }
 	}
 	spec.DockerSocket = false // the step creates nothing on the host's engine
 	if spec.CgroupParent, err = engines.Attach(ctx, e, use); err != nil {
-		return because(ci.ReasonInfra, err)
+		return withReason(ci.ReasonInfra, err)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func (w *worker) linkTools() error {
 
 // uploadSteps sends the dynamic steps of a successful attempt to the coordinators,
 // and fails the attempt if they are refused. It comes before the outcome is
-// journalled, so the steps are in the run before anything can act on that outcome.
+// journaled, so the steps are in the run before anything can act on that outcome.
 func (w *worker) uploadSteps(ctx context.Context, o *Outcome, files *reportDir) error {
 	if o.State != ci.AttemptSucceeded {
 		return nil
@@ -65,9 +65,9 @@ func (w *worker) uploadSteps(ctx context.Context, o *Outcome, files *reportDir) 
 	case masker.Data(string(text)) != string(text):
 		refusal = errors.New("they contain the value of a secret; name it under secrets instead")
 	default:
-		err := w.sup.forever(ctx, "upload the steps of attempt "+string(w.id), func() (err error) {
+		err := w.sup.retryForever(ctx, "upload the steps of attempt "+string(w.id), func() (err error) {
 			added, err = upload(ctx, w.id, w.entry.Assignment.Fence, text)
-			if refused(err) || ci.KindOf(err) == ci.Forbidden {
+			if isRefusal(err) || ci.KindOf(err) == ci.Forbidden {
 				refusal, err = err, nil
 			}
 			return err

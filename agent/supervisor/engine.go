@@ -8,19 +8,19 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// blameEngine says of an outcome what the Docker engine has to do with it: a command whose
-// `docker build` was cut ends with a code of its own, which says nothing of the step.
-func (w *worker) blameEngine(ctx context.Context, o *Outcome) {
-	a, doors := &w.entry.Assignment, w.sup.deps.Doors
+// attributeToEngine turns a non-zero exit into a lost attempt if the step's Docker engine went down. A
+// command whose `docker build` was interrupted exits with an error that is not the step's fault.
+func (w *worker) attributeToEngine(ctx context.Context, o *Outcome) {
+	a, endpoints := &w.entry.Assignment, w.sup.deps.Doors
 	engines := w.engines(a)
-	if o.Reason != ci.ReasonExitCode || !a.UsesHostEngine() && engines == nil || doors == nil {
+	if o.Reason != ci.ReasonExitCode || !a.UsesHostEngine() && engines == nil || endpoints == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, doorsWait)
+	ctx, cancel := context.WithTimeout(ctx, gatewayTimeout)
 	defer cancel()
-	lost, err := doors.EngineLost(ctx, w.id)
+	lost, err := endpoints.EngineLost(ctx, w.id)
 	if err != nil {
-		w.rlog.Info("cannot determine whether a step has lost its Docker engine; using its exit code", "error", err)
+		w.logger.Info("cannot determine whether a step has lost its Docker engine; using its exit code", "error", err)
 	}
 	if lost || engines != nil && engines.Lost(ctx, a) {
 		*o = Outcome{State: ci.AttemptLost, Reason: ci.ReasonDockerRestarted, Message: fmt.Sprintf(
@@ -29,7 +29,7 @@ func (w *worker) blameEngine(ctx context.Context, o *Outcome) {
 	}
 }
 
-// resultCounter is an optional method of Engines, with which they detect that they run no containers.
+// resultCounter is optionally implemented by Engines, to detect that they cannot run containers.
 type resultCounter interface{ StepFinished(passed bool) }
 
 // countResult reports the outcome of a step to its private engine, if it has one.
@@ -40,13 +40,13 @@ func (w *worker) countResult(o *Outcome) {
 	}
 }
 
-// engineMemory begins the message about memory that ran out in the engine, which the step's own usage does not show.
+// engineMemory begins the message for an OOM kill in the engine, which the step's own usage does not show.
 const engineMemory = "the private Docker engine reached the step's memory limit of "
 
 // sharedEngine qualifies a message about a limit that a concurrent step may have reached.
 const sharedEngine = " (the private Docker engine is shared with concurrent steps, which may be the cause)"
 
-// enginePressure returns what the attempt has met in its private engine, as far as that is known.
+// enginePressure returns the limits that the attempt is known to have reached in its private engine.
 func (w *worker) enginePressure(ctx context.Context, a *Assignment) EnginePressure {
 	engines := w.engines(a)
 	if engines == nil {
@@ -54,14 +54,14 @@ func (w *worker) enginePressure(ctx context.Context, a *Assignment) EnginePressu
 	}
 	p, err := engines.Pressure(ctx, a)
 	if err != nil {
-		w.rlog.Debug("cannot read the limits that a step reached in its private engine", "error", err)
+		w.logger.Debug("cannot read the limits that a step reached in its private engine", "error", err)
 	}
 	return p
 }
 
-// blameEngineLimits names the limits that the step's containers or builds have reached. The step
-// itself sees only an exit code.
-func (w *worker) blameEngineLimits(ctx context.Context, o *Outcome) {
+// attributeToEngineLimits names the limits that the step's containers or builds have reached. The step itself
+// sees only an exit code.
+func (w *worker) attributeToEngineLimits(ctx context.Context, o *Outcome) {
 	a := &w.entry.Assignment
 	if note := w.enginePressure(ctx, a).explain(o, a.Step.Resources); note != "" {
 		w.log.Say("%s", note)

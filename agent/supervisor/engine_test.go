@@ -39,7 +39,7 @@ func TestEnginePressureExplainsOutcome(t *testing.T) {
 func TestDiskLimitNamesSharedEngine(t *testing.T) {
 	t.Parallel()
 	for _, shared := range []bool{false, true} {
-		if o := ofDisk(2<<20, 1<<20, shared); strings.Contains(o.Message, "shared with concurrent steps") != shared {
+		if o := diskLimitOutcome(2<<20, 1<<20, shared); strings.Contains(o.Message, "shared with concurrent steps") != shared {
 			t.Errorf("shared is %t: %s", shared, o.Message)
 		}
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/stepupload"
 )
 
-// envInput is what a step's environment is made of.
+// envInput holds the inputs of a step's environment.
 type envInput struct {
 	*Assignment
-	StepEnv   map[string]string // the agent's own
+	StepEnv   map[string]string // the agent's step_env
 	URL       string            // of the step API
 	Token     string
 	ReportDir string
@@ -28,11 +28,9 @@ type envInput struct {
 	SecretPaths map[string]string
 }
 
-// environment returns the whole environment of a step, sorted, and the names
-// that the workflow sets in vain. Where two layers name a variable the later
-// one counts:
-//
-//	agent's step_env < the fleet's < parameters and outputs < workflow and step < secret files < SLIPWAY_* and LOG_PATH
+// environment returns a step's sorted environment, and the reserved variables that the workflow tried to
+// override. The layers, from lowest to highest precedence, are the agent's step_env, defaultEnv, parameters
+// and outputs, the workflow and step, the paths of secret files, and fixedEnv.
 func environment(in envInput) (env, refused []string) {
 	all := map[string]string{}
 	put := func(vars map[string]string) {
@@ -41,7 +39,7 @@ func environment(in envInput) (env, refused []string) {
 		}
 	}
 	put(in.StepEnv)
-	put(fleetEnv(in))
+	put(defaultEnv(in))
 	for name, value := range in.Params {
 		all[ci.ParamEnv(name)] = value
 	}
@@ -70,8 +68,8 @@ func environment(in envInput) (env, refused []string) {
 	return env, refused
 }
 
-// fleetEnv is what a workflow may set otherwise.
-func fleetEnv(in envInput) map[string]string {
+// defaultEnv returns the built-in variables that a workflow may override.
+func defaultEnv(in envInput) map[string]string {
 	env := map[string]string{
 		"CI": "true", "SLIPWAY": "true",
 		"SHARD_INDEX": "0", "SHARD_COUNT": "1",
@@ -91,7 +89,7 @@ func fleetEnv(in envInput) map[string]string {
 		env["JEST_JUNIT_ADD_FILE_ATTRIBUTE"] = "true" // by default its reports name no file, so a share could be neither timed nor confirmed
 	}
 	if in.Workspace.Mirror != "" {
-		// Mirror and workspace may belong to another user than the image's.
+		// The mirror and the workspace may be owned by a user other than the image's.
 		env["GIT_CONFIG_COUNT"] = "1"
 		env["GIT_CONFIG_KEY_0"] = "safe.directory"
 		env["GIT_CONFIG_VALUE_0"] = "*"
@@ -101,22 +99,22 @@ func fleetEnv(in envInput) map[string]string {
 		env["AWS_SECRET_ACCESS_KEY"] = in.S3.SecretKey
 		env["AWS_REGION"] = in.S3.Region
 		env["AWS_DEFAULT_REGION"] = in.S3.Region
-		env["AWS_ENDPOINT_URL_S3"] = in.S3.Endpoint // alone: other services are elsewhere
+		env["AWS_ENDPOINT_URL_S3"] = in.S3.Endpoint // S3 only: other AWS services keep their endpoints
 	}
 	return env
 }
 
-// composeProject is one for each workspace of the host, and the same in every run. Compose
-// takes the name of the folder, which is the step's, and steps of one name would take down
+// composeProject returns a Compose project name that is unique per workspace and stable across runs. By
+// default Compose uses the directory's name, which is the step's ID, so steps with the same ID would remove
 // each other's containers.
 func composeProject(step, workspace string) string {
 	sum := sha256.Sum256([]byte(workspace))
-	return strings.ReplaceAll(strings.ToLower(step), ".", "-") + "-" + hex.EncodeToString(sum[:4]) // Compose takes no dots
+	return strings.ReplaceAll(strings.ToLower(step), ".", "-") + "-" + hex.EncodeToString(sum[:4]) // Compose rejects dots
 }
 
-// ownAWS names the variable by which a step is somebody of its own at AWS, or "". What the
-// fleet sets would send it elsewhere, or with keys that do not belong together.
-func ownAWS(s *ci.Step) string {
+// awsIdentityVar returns the variable that gives a step its own AWS identity, or "". Such a step must not get
+// the default AWS variables, which would redirect its requests or mix two sets of keys.
+func awsIdentityVar(s *ci.Step) string {
 	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_PROFILE", "AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE"} {
 		_, set := s.Env[name]
 		if set || slices.ContainsFunc(s.Secrets, func(r ci.SecretRef) bool { return r.Env == name }) ||
@@ -127,7 +125,7 @@ func ownAWS(s *ci.Step) string {
 	return ""
 }
 
-// fixedEnv says who and where the step is; nothing may say otherwise.
+// fixedEnv returns the variables that identify and locate the step. They cannot be overridden.
 func fixedEnv(in envInput) map[string]string {
 	env := map[string]string{
 		"LOG_PATH":           in.LogPath,
@@ -161,8 +159,8 @@ func fixedEnv(in envInput) map[string]string {
 	return env
 }
 
-// noProxy keeps a proxy out of the way to the agent's host: it would look for these addresses
-// on its own. Some tools read one spelling, some the other, some both.
+// noProxy exempts the agent's host and the peers from a configured proxy, which would resolve those addresses
+// on its own host. It sets both NO_PROXY and no_proxy, because tools differ in which they read.
 func noProxy(env map[string]string, endpoint string, peers ...string) {
 	if cmp.Or(env["HTTP_PROXY"], env["http_proxy"], env["HTTPS_PROXY"], env["https_proxy"], env["ALL_PROXY"], env["all_proxy"]) == "" {
 		return
@@ -177,9 +175,9 @@ func noProxy(env map[string]string, endpoint string, peers ...string) {
 	env["no_proxy"] = withHosts(cmp.Or(lower, upper), hosts...)
 }
 
-// withHosts adds to the hosts of a NO_PROXY those that it lacks.
+// withHosts adds the missing hosts to a NO_PROXY list.
 func withHosts(list string, hosts ...string) string {
-	if list == "*" { // which means every host only where it stands alone
+	if list == "*" { // the wildcard matches every host only if it is the sole entry
 		return list
 	}
 	all := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
@@ -191,5 +189,5 @@ func withHosts(list string, hosts ...string) string {
 	return strings.Join(all, ",")
 }
 
-// names lists the variables of an environment, for log lines.
-func names(vars []string) string { return strings.Join(vars, ", ") }
+// joinNames formats variable names for a log line.
+func joinNames(vars []string) string { return strings.Join(vars, ", ") }

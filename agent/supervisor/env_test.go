@@ -70,7 +70,7 @@ func TestEnvironmentLeavesOut(t *testing.T) {
 	}
 }
 
-// Two steps of one name, in two places of a host, do not share what docker-compose makes.
+// Steps with the same ID in different workspaces get different Compose projects.
 func TestComposeProject(t *testing.T) {
 	t.Parallel()
 	project := func(dir string, mode ci.DockerMode) string {

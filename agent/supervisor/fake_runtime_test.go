@@ -15,38 +15,37 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// fakeRuntime is an engine whose programs are functions. Like a real engine it
-// outlives the agents that speak to it.
+// fakeRuntime is an engine whose programs are functions. Like a real engine, it outlives the agent.
 type fakeRuntime struct {
-	w       *world
+	w       *fixture
 	program func(p *proc)
 
 	prepareErr, startErr error
-	slow                 time.Duration // Prepare takes this long
-	lag                  time.Duration // and each record of a log
-	busy                 time.Duration // Wait tells an end so late
-	hangs                bool          // Start never comes back
-	record               string        // of handles: where an init would leave its record
-	stuck                bool          // nothing can be removed
-	mired                ci.AttemptID  // the removal of which does not come back
+	prepareDelay         time.Duration
+	logDelay             time.Duration // per log record
+	waitDelay            time.Duration // between an exit and the return of Wait
+	hangs                bool          // Start blocks until it is canceled
+	record               string        // Handle.Record; set if the step has an init
+	stuck                bool          // every Remove fails
+	hungRemoval          ci.AttemptID  // Remove blocks for this attempt
 
-	mu    sync.Mutex
-	procs map[ci.AttemptID]*proc
-	gone  int // removed
-	runs  int // programs started
+	mu      sync.Mutex
+	procs   map[ci.AttemptID]*proc
+	removed int // containers removed
+	runs    int // programs started
 }
 
 // proc is one container.
 type proc struct {
-	rt   *fakeRuntime
-	spec runtime.Spec
-	term chan string // receives the stop signal
-	over chan struct{}
+	rt     *fakeRuntime
+	spec   runtime.Spec
+	term   chan string // receives the stop signal
+	exited chan struct{}
 
 	mu      sync.Mutex
 	started bool
 	exit    *runtime.Exit
-	used    ci.Usage // what Sample answers
+	used    ci.Usage // returned by Sample
 	log     []runtime.Record
 	more    chan struct{} // closed and replaced with each line
 }
@@ -66,7 +65,7 @@ func (p *proc) end(e runtime.Exit) {
 	if p.exit == nil {
 		e.At = time.Now()
 		p.exit = &e
-		close(p.over)
+		close(p.exited)
 		close(p.more)
 		p.more = make(chan struct{})
 	}
@@ -79,7 +78,7 @@ func (p *proc) sleep(d time.Duration) bool {
 	select {
 	case <-t.C:
 		return true
-	case <-p.over:
+	case <-p.exited:
 		return false
 	}
 }
@@ -94,7 +93,7 @@ func (p *proc) env(name string) string {
 	return ""
 }
 
-// report writes a file into the report folder, by rename.
+// report atomically writes a file into the report directory.
 func (p *proc) report(name, text string) {
 	dir := p.env("SLIPWAY_REPORT_DIR")
 	err := os.WriteFile(filepath.Join(dir, "."+name), []byte(text), 0o600)
@@ -106,7 +105,7 @@ func (p *proc) report(name, text string) {
 func (f *fakeRuntime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, error) {
 	h := runtime.Handle{Attempt: s.Attempt, Runtime: "fake", ID: "c-" + string(s.Attempt), ImageDigest: "img@sha256:1", Record: f.record}
 	return h, f.w.call(ctx, "Prepare", func() error {
-		if !retry.Pause(ctx, f.slow) {
+		if !retry.Pause(ctx, f.prepareDelay) {
 			return ctx.Err()
 		}
 		f.mu.Lock()
@@ -118,7 +117,7 @@ func (f *fakeRuntime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Hand
 			if f.w.prepared != nil {
 				f.w.prepared()
 			}
-			f.procs[s.Attempt] = &proc{rt: f, spec: s, term: make(chan string, 1), over: make(chan struct{}), more: make(chan struct{})}
+			f.procs[s.Attempt] = &proc{rt: f, spec: s, term: make(chan string, 1), exited: make(chan struct{}), more: make(chan struct{})}
 		}
 		return nil
 	})
@@ -174,14 +173,14 @@ func (f *fakeRuntime) Wait(ctx context.Context, h runtime.Handle) (runtime.Exit,
 			return err
 		}
 		p.mu.Lock()
-		never := !p.started && p.exit == nil
+		notStarted := !p.started && p.exit == nil
 		p.mu.Unlock()
-		if never || f.hangs {
+		if notStarted || f.hangs {
 			return ci.Errorf(ci.Conflict, "it was not started")
 		}
 		select {
-		case <-p.over:
-			if !retry.Pause(ctx, f.busy) {
+		case <-p.exited:
+			if !retry.Pause(ctx, f.waitDelay) {
 				return ctx.Err()
 			}
 			exit = *p.exit
@@ -193,7 +192,7 @@ func (f *fakeRuntime) Wait(ctx context.Context, h runtime.Handle) (runtime.Exit,
 	return exit, err
 }
 
-// Sample is no call at which agents are killed: nothing hangs on it.
+// Sample is not a kill point, because no transition depends on it.
 func (f *fakeRuntime) Sample(_ context.Context, h runtime.Handle) (ci.Usage, error) {
 	p, err := f.find(h)
 	if err != nil {
@@ -222,10 +221,10 @@ func (f *fakeRuntime) Logs(ctx context.Context, h runtime.Handle, since runtime.
 		at, _ := strconv.Atoi(string(since))
 		for {
 			p.mu.Lock()
-			lines, more, over := p.log[at:], p.more, p.exit != nil
+			lines, more, exited := p.log[at:], p.more, p.exit != nil
 			p.mu.Unlock()
 			for _, r := range lines {
-				if !retry.Pause(ctx, f.lag) {
+				if !retry.Pause(ctx, f.logDelay) {
 					return ctx.Err()
 				}
 				if err := sink.Write(r); err != nil {
@@ -233,7 +232,7 @@ func (f *fakeRuntime) Logs(ctx context.Context, h runtime.Handle, since runtime.
 				}
 				at++
 			}
-			if over {
+			if exited {
 				return nil
 			}
 			select {
@@ -256,10 +255,10 @@ func (f *fakeRuntime) Stop(ctx context.Context, h runtime.Handle, signal string,
 		}
 		select {
 		case p.term <- signal:
-		default: // it was told before
+		default: // already signaled
 		}
 		select {
-		case <-p.over:
+		case <-p.exited:
 		case <-time.After(grace):
 			p.end(runtime.Exit{Code: 137})
 		case <-ctx.Done():
@@ -272,7 +271,7 @@ func (f *fakeRuntime) Stop(ctx context.Context, h runtime.Handle, signal string,
 func (f *fakeRuntime) Remove(ctx context.Context, h runtime.Handle) error {
 	return f.w.call(ctx, "Remove", func() error {
 		h.ID = "c-" + string(h.Attempt) // the name is enough
-		if h.Attempt == f.mired {
+		if h.Attempt == f.hungRemoval {
 			<-ctx.Done()
 			return ctx.Err()
 		}
@@ -287,7 +286,7 @@ func (f *fakeRuntime) Remove(ctx context.Context, h runtime.Handle) error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		delete(f.procs, h.Attempt)
-		f.gone++
+		f.removed++
 		return nil
 	})
 }

@@ -13,40 +13,40 @@ import (
 
 // prepareFiles restores the step's inputs into the checked-out workspace, and checks what its
 // caches would cover. It precedes the caches so that hash() sees the inputs.
-func (w *worker) prepareFiles(ctx context.Context, e *Entry, say func(string)) error {
+func (w *worker) prepareFiles(ctx context.Context, e *Entry, logLine func(string)) error {
 	step := &e.Assignment.Step
 	if len(step.Inputs) > 0 {
-		err := w.restoreInputs(ctx, e, say)
+		err := w.restoreInputs(ctx, e, logLine)
 		if err != nil {
-			return because(reasonOfFiles(err, ci.ReasonInfra), err)
+			return withReason(fileErrorReason(err, ci.ReasonInfra), err)
 		}
 	}
 	for _, c := range step.Caches {
-		if err := checkCachePath(e.Workspace.Dir, c.Path, executorOf(step), say); err != nil {
-			return because(ci.ReasonInvalidPath, err)
+		if err := checkCachePath(e.Workspace.Dir, c.Path, executorOf(step), logLine); err != nil {
+			return withReason(ci.ReasonInvalidPath, err)
 		}
 	}
 	return nil
 }
 
-func (w *worker) restoreInputs(ctx context.Context, e *Entry, say func(string)) error {
+func (w *worker) restoreInputs(ctx context.Context, e *Entry, logLine func(string)) error {
 	d := &w.sup.deps
 	inputs := e.Assignment.Step.Inputs
 	switch {
 	case d.InputsWithin != nil:
-		restored, err := d.InputsWithin(ctx, inputPatience(&e.Assignment), inputs, e.Workspace.Dir, say)
+		restored, err := d.InputsWithin(ctx, inputTimeout(&e.Assignment), inputs, e.Workspace.Dir, logLine)
 		w.restored = restored
 		return err
 	case d.Inputs != nil:
-		return d.Inputs(ctx, inputs, e.Workspace.Dir, say)
+		return d.Inputs(ctx, inputs, e.Workspace.Dir, logLine)
 	default:
 		return ci.Errorf(ci.Unsupported, "this agent cannot restore inputs")
 	}
 }
 
-// inputPatience is how long an attempt waits for an unavailable bucket. The first attempts leave
-// soon, because only this host may have lost its route. The later ones outlast an outage.
-func inputPatience(a *Assignment) time.Duration {
+// inputTimeout returns how long an attempt waits for an unavailable bucket. Early attempts give up quickly,
+// because the fault may be local to this host. Later ones wait long enough to outlast an outage.
+func inputTimeout(a *Assignment) time.Duration {
 	switch {
 	case len(a.Step.Retry) == 0 || a.Number > 2:
 		return 10 * time.Minute
@@ -58,7 +58,7 @@ func inputPatience(a *Assignment) time.Duration {
 }
 
 // checkCachePath warns of files that a cache hides, and refuses a cache that cannot be mounted.
-func checkCachePath(workspace, name, executor string, say func(string)) error {
+func checkCachePath(workspace, name, executor string, logLine func(string)) error {
 	if _, home := ci.HomePath(name); home || filepath.IsAbs(name) {
 		return nil
 	}
@@ -76,7 +76,7 @@ func checkCachePath(workspace, name, executor string, say func(string)) error {
 	case executor == ci.ExecutorProcess:
 		return fmt.Errorf("cannot mount the cache at %s: the workspace has files there, such as %s; cache a directory without committed files or inputs", name, hidden[0])
 	default:
-		say(fmt.Sprintf("warning: the cache at %s hides the workspace's files there, such as %s; cache a directory without committed files or inputs", name, hidden[0]))
+		logLine(fmt.Sprintf("warning: the cache at %s hides the workspace's files there, such as %s; cache a directory without committed files or inputs", name, hidden[0]))
 	}
 	return nil
 }
@@ -90,10 +90,11 @@ func openIn(dir, name string) (*os.File, error) {
 	return root.OpenFile(filepath.Clean(name), os.O_RDONLY|syscall.O_NONBLOCK, 0)
 }
 
-// reasonOfFiles separates a mistake in the workflow's paths from a failure of the fleet.
-func reasonOfFiles(err error, fleet ci.Reason) ci.Reason {
+// fileErrorReason returns ReasonInvalidPath for a mistake in the workflow's paths, and fallback for an
+// infrastructure failure.
+func fileErrorReason(err error, fallback ci.Reason) ci.Reason {
 	if kind := ci.KindOf(err); kind == ci.Invalid || kind == ci.Exhausted {
 		return ci.ReasonInvalidPath
 	}
-	return fleet
+	return fallback
 }

@@ -38,13 +38,13 @@ func TestOutputOf100kB(t *testing.T) {
 	t.Parallel()
 	value := strings.Repeat("x", 100_000)
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(p *proc) {
+		w := newFixture(t, func(p *proc) {
 			p.report("outputs", "v="+value)
 			p.end(runtime.Exit{})
 		})
 		w.set = []Assignment{assignment()}
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		if got := w.status(t).Outputs["v"]; got != value {
 			t.Errorf("the output has %d bytes", len(got))
 		}

@@ -31,7 +31,7 @@ type Health interface {
 	StepFailed()
 }
 
-// startPreventer is a runtime that can call off a start that is under way.
+// startPreventer is a runtime that can abort a start in progress.
 type startPreventer interface {
 	// PreventStart returns true if the step's command has not run, and now never will.
 	PreventStart(h runtime.Handle) bool
@@ -40,7 +40,7 @@ type startPreventer interface {
 // launch decides between the start of a step and its interruption.
 type launch struct {
 	mu sync.Mutex
-	// prevent is nil until the start begins. It then reports whether that could be called off.
+	// prevent is nil until the start begins. It then tries to abort the start, and reports whether it did.
 	prevent   func() bool
 	rejection *Outcome // set by an interruption
 }
@@ -56,7 +56,7 @@ func (l *launch) begin(prevent func() bool) bool {
 	return true
 }
 
-// commit ends the time in which the step can be interrupted. It returns false if it was.
+// commit disallows further interruptions. It returns false if the step was already interrupted.
 func (l *launch) commit() bool { return l.begin(func() bool { return false }) }
 
 // reject reports whether o is now the attempt's outcome.
@@ -103,16 +103,16 @@ func (s *Supervisor) RejectUnstarted(fault func(*Assignment) error) {
 
 // interrupt rejects the attempt in a new task, unless its step may have started.
 func (w *worker) interrupt(spawn func(string, func(context.Context)) bool, cause error) {
-	want, _ := w.unwanted()
+	want, _ := w.currentWant()
 	if want != ci.WantRun || w.interrupted.Swap(true) {
 		return
 	}
 	spawn("interrupt attempt "+string(w.id), func(ctx context.Context) {
-		o := Outcome{State: ci.AttemptRejected, Reason: ci.ReasonInfra, Message: words(cause.Error(), maxMessage), FinishedAt: time.Now()}
+		o := Outcome{State: ci.AttemptRejected, Reason: ci.ReasonInfra, Message: truncateText(cause.Error(), maxMessage), FinishedAt: time.Now()}
 		if !w.launch.reject(o) {
 			return
 		}
-		w.want(ci.WantCancel, ci.ReasonInfra)
+		w.setWant(ci.WantCancel, ci.ReasonInfra)
 		select {
 		case <-w.reported:
 		case <-ctx.Done():
@@ -138,11 +138,11 @@ func (w *worker) beginStart(rt runtime.Runtime) (done func(), ok bool) {
 	return func() { timer.Stop() }, true
 }
 
-// unstarted returns the outcome of an attempt that was stopped before its step started.
-func (w *worker) unstarted() Outcome {
+// unstartedOutcome returns the outcome of an attempt that was stopped before its step started.
+func (w *worker) unstartedOutcome() Outcome {
 	rejection := w.launch.rejected()
 	if rejection == nil {
-		return ofWant(w.unwanted())
+		return canceledOutcome(w.currentWant())
 	}
 	w.log.Say("cannot start: %s", rejection.Message)
 	return *rejection
@@ -160,8 +160,8 @@ func (w *worker) admit(ctx context.Context) error {
 	return nil
 }
 
-// blameFaultyDisk charges a command's failure to a disk that has stopped taking writes.
-func (w *worker) blameFaultyDisk(o *Outcome) {
+// attributeToFaultyDisk turns a non-zero exit into a lost attempt if the disk no longer accepts writes.
+func (w *worker) attributeToFaultyDisk(o *Outcome) {
 	if w.sup.deps.Health == nil || o.Reason != ci.ReasonExitCode {
 		return
 	}

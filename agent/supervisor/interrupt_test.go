@@ -13,7 +13,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// preventable is a runtime whose start can be called off if its command has not run.
+// preventable is a runtime whose start can be aborted if its command has not run.
 type preventable struct {
 	*fakeRuntime
 	ran bool
@@ -21,12 +21,12 @@ type preventable struct {
 
 func (p preventable) PreventStart(runtime.Handle) bool { return !p.ran }
 
-// uninterruptible is a disk on which a checkout blocks for an hour, whatever its context says.
+// uninterruptible simulates a disk on which a checkout blocks for an hour and ignores its context.
 type uninterruptible struct{ Workspaces }
 
-func (u uninterruptible) Prepare(ctx context.Context, a *Assignment, tell func(string)) (Workspace, error) {
+func (u uninterruptible) Prepare(ctx context.Context, a *Assignment, logLine func(string)) (Workspace, error) {
 	time.Sleep(time.Hour)
-	return u.Workspaces.Prepare(ctx, a, tell)
+	return u.Workspaces.Prepare(ctx, a, logLine)
 }
 
 type fakeHealth struct {
@@ -38,8 +38,8 @@ func (h *fakeHealth) Admit(context.Context) error { return h.admit }
 func (h *fakeHealth) ProbeDisk() error            { return h.disk }
 func (h *fakeHealth) StepFailed()                 { h.failures.Add(1) }
 
-// faultAfter reports a fault of the host after d, and tells whether the attempt was rejected 5 s later.
-func (w *world) faultAfter(d time.Duration) (rejected *atomic.Bool) {
+// faultAfter reports a fault of the host after d, and records whether the attempt was rejected 5 s later.
+func (w *fixture) faultAfter(d time.Duration) (rejected *atomic.Bool) {
 	rejected = new(atomic.Bool)
 	time.AfterFunc(d, func() {
 		w.mu.Lock()
@@ -56,12 +56,12 @@ func (w *world) faultAfter(d time.Duration) (rejected *atomic.Bool) {
 
 func TestFaultRejectsWhatHasNotStarted(t *testing.T) {
 	t.Parallel()
-	for name, block := range map[string]func(*world){
-		"in the engine's preparation": func(w *world) { w.rt.slow = time.Hour },
-		"in a call that ignores its context": func(w *world) {
+	for name, block := range map[string]func(*fixture){
+		"in the engine's preparation": func(w *fixture) { w.rt.prepareDelay = time.Hour },
+		"in a call that ignores its context": func(w *fixture) {
 			w.adjust = func(d *Deps) { d.Workspaces = uninterruptible{d.Workspaces} }
 		},
-		"in the start": func(w *world) {
+		"in the start": func(w *fixture) {
 			w.rt.hangs = true
 			w.adjust = func(d *Deps) { d.Runtimes["fake"] = preventable{fakeRuntime: w.rt} }
 		},
@@ -69,14 +69,14 @@ func TestFaultRejectsWhatHasNotStarted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, func(*proc) { t.Error("user code ran") })
+				w := newFixture(t, func(*proc) { t.Error("user code ran") })
 				w.set = []Assignment{assignment()}
 				w.lateReports = true
 				block(w)
 				rejected := w.faultAfter(time.Minute)
-				w.agent()
+				w.runAgent()
 				time.Sleep(time.Minute)
-				w.clean()
+				w.checkClean()
 				r := w.final(PhaseRejected)
 				if !rejected.Load() || r.Reason != ci.ReasonInfra || r.Message != "it hangs" || len(w.reports) != 1 {
 					t.Errorf("rejected in time: %v; reports: %+v", rejected.Load(), w.reports)
@@ -92,14 +92,14 @@ func TestFaultSparesWhatMayHaveStarted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, func(p *proc) { p.sleep(time.Hour) })
+				w := newFixture(t, func(p *proc) { p.sleep(time.Hour) })
 				w.set = []Assignment{assignment()}
 				w.rt.hangs = startHangs
 				w.adjust = func(d *Deps) { d.Runtimes["fake"] = preventable{w.rt, startHangs} }
 				w.faultAfter(time.Minute)
-				time.AfterFunc(2*startTimeout, func() { w.wish(ci.WantCancel, ci.ReasonCanceledUser) })
-				w.agent()
-				w.clean()
+				time.AfterFunc(2*startTimeout, func() { w.setWant(ci.WantCancel, ci.ReasonCanceledUser) })
+				w.runAgent()
+				w.checkClean()
 				if r := w.final(PhaseFinal); r.Reason != ci.ReasonCanceledUser || w.report("01attempt", PhaseRejected) != nil {
 					t.Errorf("%+v", w.reports)
 				}
@@ -111,12 +111,12 @@ func TestFaultSparesWhatMayHaveStarted(t *testing.T) {
 func TestStartThatNeverReturnsIsRejected(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(*proc) { t.Error("user code ran") })
+		w := newFixture(t, func(*proc) { t.Error("user code ran") })
 		w.set = []Assignment{assignment()}
 		w.rt.hangs = true
 		w.adjust = func(d *Deps) { d.Runtimes["fake"] = preventable{fakeRuntime: w.rt} }
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		if r := w.final(PhaseRejected); r.Reason != ci.ReasonInfra {
 			t.Errorf("%+v", r)
 		}
@@ -140,12 +140,12 @@ func TestHostHealthAndOutcomes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, func(p *proc) { p.end(runtime.Exit{Code: c.code}) })
+				w := newFixture(t, func(p *proc) { p.end(runtime.Exit{Code: c.code}) })
 				w.set = []Assignment{assignment()}
 				health := &fakeHealth{admit: c.admit, disk: c.disk}
 				w.adjust = func(d *Deps) { d.Health = health }
-				w.agent()
-				w.clean()
+				w.runAgent()
+				w.checkClean()
 				if r := w.final(c.phase); r.Reason != c.reason || health.failures.Load() != c.failures {
 					t.Errorf("%+v, with %d failures", r, health.failures.Load())
 				}

@@ -23,7 +23,7 @@ func (w *worker) jobEndpoint() (token string, mount runtime.Mount, err error) {
 	return token, runtime.Mount{Source: dir, Target: jobendpoint.SocketDir, ReadOnly: true}, nil
 }
 
-// jobHosts leads a job to the runner's relay for the job endpoint.
+// jobHosts returns the hosts entry that points a job at the runner's relay for the job endpoint.
 func jobHosts(s *ci.Step) []string {
 	if s.Actions == nil {
 		return nil

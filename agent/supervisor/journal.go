@@ -21,20 +21,20 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Stage is where a worker stands; it is what the journal keeps. See worker.go
-// for the diagram.
+// Stage is the state of an attempt's state machine, as stored in the journal. See worker for the transitions.
 type Stage string
 
 // The stages, in order.
 const (
-	StageTaken    Stage = "taken"    // journalled; things may have been made, no user code ran
-	StageStarted  Stage = "started"  // user code may be running, or have ended
-	StageStopping Stage = "stopping" // it is over, and why is settled; user code may still be running
-	StageEnded    Stage = "ended"    // the outcome is settled, nothing runs, the log is whole on disk
-	StageShipped  Stage = "shipped"  // the bucket has everything
+	StageTaken    Stage = "taken"    // resources may exist, but the step's command has not run
+	StageStarted  Stage = "started"  // the step may be about to start, running, or exited
+	StageStopping Stage = "stopping" // the verdict is decided; the step may still be running
+	StageEnded    Stage = "ended"    // the outcome is decided, the step has stopped, and its log is on disk
+	StageShipped  Stage = "shipped"  // the upload has finished or was abandoned
 )
 
-// Entry is all that a later agent needs to go on with an attempt.
+// Entry is the journaled state of an attempt: everything that a restarted agent needs to adopt it. Its field
+// names are the stored format.
 type Entry struct {
 	Assignment Assignment
 	Stage      Stage
@@ -43,18 +43,18 @@ type Entry struct {
 	S3         S3Grant
 	Workspace  Workspace
 	Caches     []CacheLease
-	Handle     runtime.Handle // zero until Prepare has answered
-	StartedAt  time.Time      // wall, for people
-	StartedFor time.Duration  // boot time at the start
-	EndedFor   time.Duration  // boot time when the outcome was settled
-	Verdict    *Outcome       // why it is being stopped
+	Handle     runtime.Handle // identifies the container or process; zero until Runtime.Prepare returns
+	StartedAt  time.Time      // wall clock, for display
+	StartedFor time.Duration  // Deps.Boottime at the start; the timeout counts from it
+	EndedFor   time.Duration  // Deps.Boottime at StageEnded; the upload deadline counts from it
+	Verdict    *Outcome       // the outcome that was decided before the step was stopped
 	Outcome    *Outcome
-	Report     *FileReport // the step's last word in its report folder
+	Report     *FileReport // the step's final report from its report directory
 	Manifest   ci.LogManifest
 	Artifacts  []ci.Artifact
 	Usage      ci.Usage
-	Told       bool // the coordinators know the outcome, with its outputs
-	// RepoLoginOmitted: the repository URL was assigned with a password, which is not journalled.
+	Told       bool // the exited report, with the outputs, was sent
+	// RepoLoginOmitted: the repository URL was assigned with a password, which is not journaled.
 	RepoLoginOmitted bool `json:",omitempty"`
 }
 
@@ -63,28 +63,28 @@ type Outcome struct {
 	State      ci.AttemptState // terminal
 	Reason     ci.Reason
 	Message    string
-	Exited     bool // the user's code ended, with ExitCode
+	Exited     bool // the step exited, with ExitCode
 	ExitCode   int
 	Outputs    map[string]string
 	FinishedAt time.Time
-	// Dropped: nobody waits for a report, since the attempt was never ours.
+	// Dropped means that the coordinator refused the accept, so nothing is reported or uploaded.
 	Dropped bool
 }
 
-// Journal keeps one file per attempt, from before anything is made for the
-// attempt until its final report is acknowledged. Each move of the machine
-// appends a line: the last whole one counts, and what a crash tore is not there.
+// Journal stores one file per attempt, from before any resource is created for the attempt until its final
+// report is acknowledged. Each transition appends an Entry as a line of JSON. The last complete line is the
+// current state; a line torn by a crash is ignored.
 type Journal struct {
 	dir string
 	log *slog.Logger
-	// relieve makes a little room on a full disk; nil is allowed.
-	relieve func() bool
+	// freeSpace frees a little space on a full disk. It may be nil.
+	freeSpace func() bool
 
 	indexMu sync.Mutex
-	index   Index // the highest kept
+	index   Index // the highest index stored
 }
 
-// OpenJournal opens the journal in dir, which it makes when it is not there.
+// OpenJournal opens the journal in dir, and creates the directory if necessary.
 func OpenJournal(dir string, log *slog.Logger) (*Journal, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("cannot open the agent's journal: %w", err)
@@ -94,15 +94,15 @@ func OpenJournal(dir string, log *slog.Logger) (*Journal, error) {
 
 const (
 	entryExt  = ".json"
-	brokenExt = ".broken" // of entries that are set aside, for people to look at
-	// brokenFor is how long they are kept.
-	brokenFor = 30 * 24 * time.Hour
+	brokenExt = ".broken" // marks corrupt files, which are kept for inspection
+	// brokenRetention is how long corrupt files are kept.
+	brokenRetention = 30 * 24 * time.Hour
 )
 
 func (j *Journal) name(id ci.AttemptID) string { return filepath.Join(j.dir, string(id)+entryExt) }
 
-// Load returns every entry. A file that cannot be read as one is set aside, so
-// that one bad entry does not keep an agent from its other steps.
+// Load returns the current entry of every attempt. It renames and skips a corrupt file, so that one bad entry
+// does not prevent the adoption of the other steps.
 func (j *Journal) Load() ([]Entry, error) {
 	files, err := os.ReadDir(j.dir)
 	if err != nil {
@@ -111,8 +111,8 @@ func (j *Journal) Load() ([]Entry, error) {
 	var all []Entry
 	for _, f := range files {
 		name := filepath.Join(j.dir, f.Name())
-		if info, err := f.Info(); err == nil && strings.HasSuffix(name, brokenExt) && time.Since(info.ModTime()) > brokenFor {
-			_ = os.Remove(name) // or at the next start
+		if info, err := f.Info(); err == nil && strings.HasSuffix(name, brokenExt) && time.Since(info.ModTime()) > brokenRetention {
+			_ = os.Remove(name) // retried at the next start
 		}
 		if !strings.HasSuffix(f.Name(), entryExt) || f.Name() == indexFile {
 			continue
@@ -121,14 +121,14 @@ func (j *Journal) Load() ([]Entry, error) {
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the agent's journal: %w", err)
 		}
-		if len(bytes.Trim(data, "\x00\n")) == 0 { // killed, or without power, before the first line
+		if len(bytes.Trim(data, "\x00\n")) == 0 { // a crash or power loss preceded the first line
 			if err := os.Remove(name); err != nil {
 				return nil, fmt.Errorf("cannot remove an empty entry of the journal: %w", err)
 			}
 			continue
 		}
 		e, err := lastEntry(data, ci.AttemptID(strings.TrimSuffix(f.Name(), entryExt)))
-		if errors.Is(err, errOther) {
+		if errors.Is(err, errOtherAttempt) {
 			if err := os.Remove(name); err != nil {
 				return nil, fmt.Errorf("cannot remove an old entry of the journal: %w", err)
 			}
@@ -146,12 +146,11 @@ func (j *Journal) Load() ([]Entry, error) {
 	return all, nil
 }
 
-// errOther says that a file has nothing of its attempt, but of one that had it before.
-var errOther = errors.New("it is of another attempt")
+// errOtherAttempt means that a reused file only has lines of an earlier attempt.
+var errOtherAttempt = errors.New("it is of another attempt")
 
-// lastEntry reads the newest line of an attempt that is whole; an older one is as good a
-// place to resume from. Older agents reused files, so lines of another
-// attempt may be there too.
+// lastEntry returns the attempt's newest complete line. Skipping a torn line is safe, because transitions can
+// be repeated. Older versions reused files, so data may also have lines of another attempt.
 func lastEntry(data []byte, id ci.AttemptID) (Entry, error) {
 	missing := errors.New("it has no complete line")
 	for _, line := range slices.Backward(bytes.Split(data, []byte("\n"))) {
@@ -165,25 +164,25 @@ func lastEntry(data []byte, id ci.AttemptID) (Entry, error) {
 		case "":
 			missing = errors.New("a line of it names no attempt")
 		default:
-			missing = errOther
+			missing = errOtherAttempt
 		}
 	}
 	return Entry{}, missing
 }
 
-// Put appends an entry; when it returns nil the entry survives the process. It need
-// not survive a loss of power, so nothing waits for the disk: an agent that registers
-// from another boot is first of all relieved of whatever it had.
+// Put appends an entry. On success the entry survives a crash of the process. Put does not fsync, because the
+// entry need not survive a power loss: when an agent registers with a new boot ID, the coordinator first
+// takes back its attempts.
 //
-// On a full disk it asks for a little room: a journal that cannot be written would
-// keep even the step that fills the disk from being stopped.
+// On a full disk, Put frees reserved space and retries. Otherwise the agent could not even stop the step that
+// is filling the disk.
 func (j *Journal) Put(e *Entry) error {
 	data, err := json.Marshal(e)
-	add := func() error { return j.add(e.Assignment.Attempt, data) }
+	add := func() error { return j.appendLine(e.Assignment.Attempt, data) }
 	if err == nil {
 		err = add()
 	}
-	if errors.Is(err, syscall.ENOSPC) && j.relieve != nil && j.relieve() {
+	if errors.Is(err, syscall.ENOSPC) && j.freeSpace != nil && j.freeSpace() {
 		err = add()
 	}
 	if err != nil {
@@ -192,9 +191,8 @@ func (j *Journal) Put(e *Entry) error {
 	return nil
 }
 
-// add appends a line, which the newlines around it keep apart from whatever an
-// earlier write that failed has left.
-func (j *Journal) add(id ci.AttemptID, data []byte) error {
+// appendLine appends data between two newlines, which separate it from the remains of a failed write.
+func (j *Journal) appendLine(id ci.AttemptID, data []byte) error {
 	f, err := os.OpenFile(j.name(id), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
@@ -202,7 +200,7 @@ func (j *Journal) add(id ci.AttemptID, data []byte) error {
 	line := slices.Concat([]byte("\n"), data, []byte("\n"))
 	info, err := f.Stat()
 	if err == nil && info.Size() == 0 {
-		err = reserve(f, len(line))
+		err = preallocate(f, len(line))
 	}
 	if err == nil {
 		_, err = f.Write(line)
@@ -210,24 +208,24 @@ func (j *Journal) add(id ci.AttemptID, data []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// reserve takes the room on disk for all lines that will follow a first one of n
-// bytes, so that no disk, however full by then, keeps an attempt from its end: four
-// stages, which repeat the first, and the return of its workspace, with what may come in between.
-func reserve(f *os.File, n int) error {
+// preallocate reserves disk space for all lines that follow a first line of n bytes, so that the attempt can
+// finish even if the disk fills up. The size covers four more stages and the early release of the workspace,
+// each of which repeats the first line, plus a margin.
+func preallocate(f *os.File, n int) error {
 	err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, 8*int64(n)+maxGrowth)
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENODEV) || errors.Is(err, unix.ESPIPE) {
-		return nil // this file system has no such thing
+		return nil // the file system does not support preallocation
 	}
 	if err != nil {
-		err = errors.Join(err, os.Remove(f.Name())) // or the next try would find it there
+		err = errors.Join(err, os.Remove(f.Name())) // leave no empty file for the next try
 	}
 	return err
 }
 
-// maxGrowth is what outputs and a report may add to an entry, in all lines together.
+// maxGrowth is the space reserved for outputs and a report, across all lines of an attempt.
 const maxGrowth = 320 << 10
 
-// Remove forgets an attempt. One that is not there is no error.
+// Remove deletes an attempt's file. It succeeds if there is none.
 func (j *Journal) Remove(id ci.AttemptID) error {
 	err := os.Remove(j.name(id))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -238,11 +236,11 @@ func (j *Journal) Remove(id ci.AttemptID) error {
 
 const indexFile = "index.json"
 
-// LoadIndex returns the highest index kept. One that cannot be read is forgotten: all
-// it does is to spare an agent the set of a coordinator that lags.
+// LoadIndex returns the highest index stored. It ignores a corrupt one, because the index only protects
+// against stale assignments from a lagging coordinator.
 func (j *Journal) LoadIndex() (Index, error) {
 	data, err := os.ReadFile(filepath.Join(j.dir, indexFile))
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(data) == 0 { // killed while it was made
+	if errors.Is(err, fs.ErrNotExist) || err == nil && len(data) == 0 { // empty after a crash during its creation
 		return Index{}, nil
 	}
 	if err != nil {
@@ -257,9 +255,9 @@ func (j *Journal) LoadIndex() (Index, error) {
 	return at, nil
 }
 
-// PutIndex keeps an index unless a higher one is kept. It is called before an attempt of
-// that set is taken: no older set can then stop what runs. One write of one length takes
-// the place of the last: to put a new file there by rename has the kernel write it out.
+// PutIndex stores an index unless a higher one is stored. A worker calls it before it takes an attempt, so
+// that an older set of assignments cannot stop the attempt after a restart. The file is overwritten in place
+// with one fixed-length write, because replacing it by rename makes the kernel flush it.
 func (j *Journal) PutIndex(at Index) error {
 	j.indexMu.Lock()
 	defer j.indexMu.Unlock()
@@ -281,5 +279,5 @@ func (j *Journal) PutIndex(at Index) error {
 	return nil
 }
 
-// indexSize is more than an index takes as JSON.
+// indexSize exceeds the length of any Index in JSON.
 const indexSize = 80

@@ -43,7 +43,7 @@ func TestJournal(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// So does a crash in the middle of an append, after which it goes on.
+	// A crash during an append leaves a torn line, which later appends must tolerate.
 	torn, err := os.OpenFile(filepath.Join(dir, "01attempt.json"), os.O_APPEND|os.O_WRONLY, 0)
 	if err == nil {
 		_, err = torn.WriteString("\n{\"Stage\":\"ended\",")
@@ -51,7 +51,7 @@ func TestJournal(t *testing.T) {
 	if err = errors.Join(err, torn.Close()); err != nil {
 		t.Fatal(err)
 	}
-	old := time.Now().Add(-brokenFor - time.Hour)
+	old := time.Now().Add(-brokenRetention - time.Hour)
 	for name, at := range map[string]time.Time{"old.json.broken": old, "new.json.broken": time.Now()} {
 		path := filepath.Join(dir, name)
 		if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Chtimes(path, at, at)); err != nil {
@@ -94,7 +94,7 @@ func TestReportDirTrustsNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := newReportDir(filepath.Join(t.TempDir(), "report"), newMasking())
-	if err := d.make(); err != nil {
+	if err := d.create(); err != nil {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(d.path); err != nil || info.Mode().Perm() != 0o777 || info.Mode()&os.ModeSticky == 0 {
@@ -130,11 +130,11 @@ func TestReportDirTrustsNothing(t *testing.T) {
 	}
 }
 
-// A set that is older than one seen stops nothing, in this life and the next.
+// A stale set of assignments is ignored, even after a restart.
 func TestOldSetsAreIgnored(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, exits(0))
+		w := newFixture(t, exits(0))
 		w.index = 10
 		w.set = []Assignment{assignment()}
 		w.programs.Go("old", func(contextT) {
@@ -149,8 +149,8 @@ func TestOldSetsAreIgnored(t *testing.T) {
 				t.Errorf("seen %v", sup.Seen())
 			}
 		})
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded {
 			t.Errorf("%+v", r)
 		}
@@ -164,25 +164,25 @@ func TestOldSetsAreIgnored(t *testing.T) {
 	})
 }
 
-// What is over stays over, also when a set that does not know yet names it.
+// A stale set of assignments does not restart a finished attempt.
 func TestOverStaysOver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, exits(0))
+		w := newFixture(t, exits(0))
 		w.set = []Assignment{assignment()}
-		w.agent()
+		w.runAgent()
 		w.reports = nil // the coordinator has forgotten
-		if w.agent() {
+		if w.runAgent() {
 			t.Fatal("the agent died")
 		}
 		if w.rt.runs != 2 {
-			t.Errorf("%d runs", w.rt.runs) // a new agent knows nothing: the accept decides there
+			t.Errorf("%d runs", w.rt.runs) // a new process has no record of the attempt, and relies on the accept
 		}
 		sup, err := New(w.deps())
 		if err != nil {
 			t.Fatal(err)
 		}
-		sup.over.add("01attempt")
+		sup.finished.add("01attempt")
 		sup.Set(Index{Epoch: 1, Applied: 99}, true, []Assignment{assignment()}, nil)
 		if len(sup.workers) != 0 {
 			t.Error("it begins again")
@@ -193,11 +193,11 @@ func TestOverStaysOver(t *testing.T) {
 func TestRefusedAttemptLeavesNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, exits(0))
+		w := newFixture(t, exits(0))
 		w.refuse = true
 		w.set = []Assignment{assignment()}
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		if len(w.reports) != 0 || w.rt.runs != 0 || len(w.bucket.Keys()) != 0 {
 			t.Errorf("reports %v, %d runs, objects %v", w.reports, w.rt.runs, w.bucket.Keys())
 		}
@@ -207,7 +207,7 @@ func TestRefusedAttemptLeavesNothing(t *testing.T) {
 func TestLeftoversAreSwept(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, exits(0))
+		w := newFixture(t, exits(0))
 		if _, err := w.rt.Prepare(t.Context(), runtime.Spec{Attempt: "stranger"}); err != nil {
 			t.Fatal(err)
 		}
@@ -215,15 +215,15 @@ func TestLeftoversAreSwept(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.set = []Assignment{assignment()}
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 	})
 }
 
 func TestCancelAll(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, obeys)
+		w := newFixture(t, exitsOnSignal)
 		w.set = []Assignment{assignment()}
 		w.programs.Go("shutdown", func(contextT) {
 			time.Sleep(time.Second)
@@ -232,15 +232,15 @@ func TestCancelAll(t *testing.T) {
 			w.mu.Unlock()
 			sup.CancelAll(ci.ReasonAgentShutdown)
 		})
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptCanceled || r.Reason != ci.ReasonAgentShutdown {
 			t.Errorf("%+v", r)
 		}
 	})
 }
 
-// On a full disk the journal asks for a little room, once, and writes.
+// On a full disk, Put tries once to free space, then repeats the write.
 func TestJournalOnFullDisk(t *testing.T) {
 	t.Parallel()
 	full := needs.Device(t, "/dev/full")
@@ -255,7 +255,7 @@ func TestJournalOnFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	asked := 0
-	j.relieve = func() bool { asked++; return asked > 1 && os.Remove(stuck) == nil }
+	j.freeSpace = func() bool { asked++; return asked > 1 && os.Remove(stuck) == nil }
 	if err := j.Put(&e); !errors.Is(err, syscall.ENOSPC) || asked != 1 {
 		t.Errorf("no room: %v, asked %d times", err, asked)
 	}
@@ -267,7 +267,7 @@ func TestJournalOnFullDisk(t *testing.T) {
 	}
 }
 
-// A disk that hangs holds up what runs on it, and no heartbeat.
+// A hung disk does not block heartbeats.
 func TestNoHeartbeatWaitsForTheDisk(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -275,7 +275,7 @@ func TestNoHeartbeatWaitsForTheDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Whoever opens a pipe for writing waits until somebody reads.
+	// Opening a pipe for writing blocks until it has a reader.
 	if err := syscall.Mkfifo(filepath.Join(dir, "journal", indexFile), 0o600); err != nil {
 		t.Fatal(err)
 	}

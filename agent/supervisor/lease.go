@@ -12,31 +12,29 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Steps with on_disconnect: stop have a lease: a file with the moment at which
-// their init ends them, whatever has become of the agent. The agent moves it on
-// with every acknowledged heartbeat:
+// A step with on_disconnect: stop has a lease: a file with the deadline at which the step's init stops it,
+// even if the agent is down. Each acknowledged heartbeat extends the deadline to the heartbeat's send time
+// plus Fencing.SelfFence. When the lease expires:
 //
-//	start ────> lease until (acknowledged heartbeat sent) + F ──acknowledged──> moved on
-//	                │ over
-//	                ├── the init: SIGTERM, grace, SIGKILL; exit record `fenced`
-//	                └── the agent, if it lives: waits for that exit, else stops the step
+//   - The init sends SIGTERM, then SIGKILL after the grace period, and records the exit as `fenced`.
+//   - The agent, if it is running, waits for that exit, and stops the step itself if none comes.
 //
-// All of it goes by the clock of the host's boot, which no one can set.
+// All times use the host's boot clock, which cannot be set.
 
-// leases is the supervisor's part of it.
+// leases holds the state that the leases of all attempts share.
 type leases struct {
 	mu      sync.Mutex
 	fencing ci.Fencing
-	acked   time.Duration // of the clock of the boot; 0 before the first
-	poke    chan struct{} // capacity 1
+	acked   time.Duration // send time of the last acknowledged heartbeat; 0 before the first
+	wakeup  chan struct{} // capacity 1
 }
 
 func newLeases() *leases {
-	return &leases{fencing: ci.Fencing{}.WithDefaults(), poke: make(chan struct{}, 1)}
+	return &leases{fencing: ci.Fencing{}.WithDefaults(), wakeup: make(chan struct{}, 1)}
 }
 
-// over is when steps may not run on, as far as is known now; 0 when nothing is.
-func (l *leases) over() (deadline, grace time.Duration) {
+// expiry returns the deadline that the last acknowledged heartbeat allows, or 0 if there was none.
+func (l *leases) expiry() (deadline, grace time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.acked == 0 {
@@ -45,15 +43,15 @@ func (l *leases) over() (deadline, grace time.Duration) {
 	return l.acked + l.fencing.SelfFence, l.fencing.Grace
 }
 
-func (l *leases) look() {
+func (l *leases) wake() {
 	select {
-	case l.poke <- struct{}{}:
-	default: // it is about to look
+	case l.wakeup <- struct{}{}:
+	default: // a wakeup is already pending
 	}
 }
 
-// Fencing takes the times that the coordinators give for steps with
-// on_disconnect: stop; zero leaves what there is.
+// Fencing sets the lease duration and the grace period, as given by the coordinators, for steps with
+// on_disconnect: stop. It changes nothing unless both are positive.
 func (s *Supervisor) Fencing(after, grace time.Duration) {
 	s.leases.mu.Lock()
 	defer s.leases.mu.Unlock()
@@ -62,17 +60,17 @@ func (s *Supervisor) Fencing(after, grace time.Duration) {
 	}
 }
 
-// Acked takes when, by Deps.Boottime, a heartbeat was sent that a coordinator has
-// acknowledged.
+// Acked records that a coordinator has acknowledged a heartbeat. sent is the heartbeat's send time by
+// Deps.Boottime.
 func (s *Supervisor) Acked(sent time.Duration) {
 	s.leases.mu.Lock()
 	s.leases.acked = max(s.leases.acked, sent)
 	s.leases.mu.Unlock()
-	s.leases.look()
+	s.leases.wake()
 }
 
-// keepLeases moves the leases on, and notices when one is over.
-func (s *Supervisor) keepLeases(ctx context.Context) {
+// maintainLeases renews leases and detects their expiry until ctx ends.
+func (s *Supervisor) maintainLeases(ctx context.Context) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
@@ -84,7 +82,7 @@ func (s *Supervisor) keepLeases(ctx context.Context) {
 		}
 		s.mu.Unlock()
 		for _, w := range workers {
-			if left, ok := w.keepLease(); ok {
+			if left, ok := w.maintainLease(); ok {
 				wait = min(wait, max(left, 0))
 			}
 		}
@@ -92,28 +90,28 @@ func (s *Supervisor) keepLeases(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.leases.poke:
+		case <-s.leases.wakeup:
 		case <-timer.C:
-		case s.round <- struct{}{}:
+		case s.pulse <- struct{}{}:
 		}
 	}
 }
 
-// Pulse returns once every attempt has been looked after, which is the proof that
-// the supervisor does not hang; or when ctx ends.
+// Pulse is a liveness check. It returns once the lease loop has visited every attempt, which shows that the
+// supervisor is not hung, or when ctx ends.
 func (s *Supervisor) Pulse(ctx context.Context) {
 	select {
-	case <-s.round:
+	case <-s.pulse:
 	case <-ctx.Done():
 	}
 }
 
-// lease is a worker's part of it.
+// lease is the lease of one attempt.
 type lease struct {
 	mu       sync.Mutex
 	held     bool
 	deadline time.Duration
-	cut      chan struct{} // closed when the lease is over; nil unless user code may run
+	expired  chan struct{} // closed on expiry; nil unless the step may be running
 }
 
 func (w *worker) leased() bool {
@@ -122,21 +120,21 @@ func (w *worker) leased() bool {
 
 func (w *worker) leaseDir() string { return filepath.Join(w.dir(), "lease") }
 
-// takeLease makes the lease, or takes up the one that an earlier process left.
-func (w *worker) takeLease() error {
+// acquireLease creates the lease, or adopts the one that an earlier agent process wrote.
+func (w *worker) acquireLease() error {
 	old, _, err := stepinit.ReadLease(w.leaseDir())
 	if err != nil {
-		w.rlog.Warn("cannot read a step's lease; recreating it", "error", err)
+		w.logger.Warn("cannot read a step's lease; recreating it", "error", err)
 	}
 	w.lease.mu.Lock()
 	w.lease.held, w.lease.deadline = true, old.Deadline
 	w.lease.mu.Unlock()
-	return w.renew()
+	return w.renewLease()
 }
 
-// renew moves the lease on to what the last acknowledged heartbeat allows.
-func (w *worker) renew() error {
-	deadline, grace := w.sup.leases.over()
+// renewLease extends the lease to the deadline that the last acknowledged heartbeat allows.
+func (w *worker) renewLease() error {
+	deadline, grace := w.sup.leases.expiry()
 	w.lease.mu.Lock()
 	defer w.lease.mu.Unlock()
 	if !w.lease.held || deadline <= w.lease.deadline && w.lease.deadline > 0 {
@@ -149,43 +147,43 @@ func (w *worker) renew() error {
 	return nil
 }
 
-// leaveLease ends the keeping: nothing of the step's runs any more.
-func (w *worker) leaveLease() {
+// releaseLease stops renewing and watching the lease.
+func (w *worker) releaseLease() {
 	w.lease.mu.Lock()
 	defer w.lease.mu.Unlock()
-	w.lease.held, w.lease.cut = false, nil
+	w.lease.held, w.lease.expired = false, nil
 }
 
-// keepLease renews the lease, or tells the machine that it is over. It returns what
-// is left of it, while it is to be watched.
-func (w *worker) keepLease() (left time.Duration, ok bool) {
-	if err := w.renew(); err != nil {
-		// The lease stands as it is, for the init as for us.
-		w.rlog.Warn("a lease is not renewed", "error", err)
+// maintainLease renews the lease, and notifies the worker if it has expired. It returns the remaining time,
+// or false if the lease has expired or is not being watched.
+func (w *worker) maintainLease() (left time.Duration, ok bool) {
+	if err := w.renewLease(); err != nil {
+		// The previous deadline still applies, for both the init and the agent.
+		w.logger.Warn("a lease is not renewed", "error", err)
 	}
 	w.lease.mu.Lock()
 	defer w.lease.mu.Unlock()
-	if w.lease.cut == nil {
+	if w.lease.expired == nil {
 		return 0, false
 	}
 	left = w.lease.deadline - w.sup.deps.Boottime()
 	if left <= 0 {
-		close(w.lease.cut)
-		w.lease.cut = nil
+		close(w.lease.expired)
+		w.lease.expired = nil
 		return 0, false
 	}
 	return left, true
 }
 
-// beginLease gives a step that is about to start its lease, once a coordinator has lately
-// acknowledged a heartbeat. One that is over tells the gateway that the step is, and that
-// nothing may go through its Docker socket any more: so there is none while it is prepared.
+// beginLease waits for a recently acknowledged heartbeat, then creates the lease of a step that is about to
+// start. The lease must not exist during preparation: if it expired there, the gateway would consider the
+// step ended and block its Docker socket.
 func (w *worker) beginLease(ctx context.Context) error {
 	if !w.leased() {
 		return nil
 	}
-	err := w.sup.forever(ctx, "begin the lease of attempt "+string(w.id), func() error {
-		if deadline, _ := w.sup.leases.over(); deadline <= w.sup.deps.Boottime() {
+	err := w.sup.retryForever(ctx, "begin the lease of attempt "+string(w.id), func() error {
+		if deadline, _ := w.sup.leases.expiry(); deadline <= w.sup.deps.Boottime() {
 			return ci.Errorf(ci.Unavailable, "no coordinator has acknowledged a heartbeat lately")
 		}
 		return nil
@@ -193,35 +191,34 @@ func (w *worker) beginLease(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return w.takeLease()
+	return w.acquireLease()
 }
 
-// underLease returns a channel that closes when the lease of user code that may be
-// running is over; nil without a lease.
-func (w *worker) underLease() <-chan struct{} {
+// watchLease returns a channel that is closed when the lease expires, or nil for a step without one.
+func (w *worker) watchLease() <-chan struct{} {
 	if !w.leased() {
 		return nil
 	}
-	cut := make(chan struct{})
+	expired := make(chan struct{})
 	w.lease.mu.Lock()
-	w.lease.cut = cut
+	w.lease.expired = expired
 	w.lease.mu.Unlock()
-	w.sup.leases.look()
-	return cut
+	w.sup.leases.wake()
+	return expired
 }
 
-// fenced waits for the end that the init makes of a step whose lease is over, and
-// decides it where no init does. A step that had ended by itself before has a
-// better end than that.
-func (s *stretch) fenced(ctx context.Context) (*Outcome, *runtime.Exit) {
-	w := s.w
-	_, grace := w.sup.leases.over()
-	w.rlog.Warn("a step is stopped: no coordinator has acknowledged a heartbeat for too long")
+// awaitFenced waits for the init to stop a step whose lease has expired, and returns the exit. A step that
+// had already exited thus keeps its own result. If there is no init or it does not act in time, awaitFenced
+// returns a verdict, and the agent stops the step.
+func (m *monitor) awaitFenced(ctx context.Context) (*Outcome, *runtime.Exit) {
+	w := m.w
+	_, grace := w.sup.leases.expiry()
+	w.logger.Warn("a step is stopped: no coordinator has acknowledged a heartbeat for too long")
 	if w.executor() == ci.ExecutorProcess || w.entry.Handle.Record != "" {
-		timer := time.NewTimer(grace + initPatience)
+		timer := time.NewTimer(grace + initStopMargin)
 		defer timer.Stop()
 		select {
-		case exit := <-s.exit:
+		case exit := <-m.exit:
 			return nil, &exit
 		case <-timer.C:
 		case <-ctx.Done():
@@ -230,5 +227,5 @@ func (s *stretch) fenced(ctx context.Context) (*Outcome, *runtime.Exit) {
 	return &Outcome{State: ci.AttemptLost, Reason: ci.ReasonSelfFenced, Message: runtime.FencedText}, nil
 }
 
-// initPatience is what an init may take beyond the grace to end a step.
-const initPatience = time.Second
+// initStopMargin is how long an init may take to stop a step, beyond the grace period.
+const initStopMargin = time.Second

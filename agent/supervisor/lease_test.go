@@ -11,14 +11,14 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// acks acknowledges a heartbeat every three seconds, for so long.
-func acks(w *world, span time.Duration) {
+// ackHeartbeats acknowledges a heartbeat every three seconds for the given span.
+func ackHeartbeats(w *fixture, span time.Duration) {
 	supervisor := func() *Supervisor {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		return w.sup
 	}
-	for supervisor() == nil { // of an agent that is just starting
+	for supervisor() == nil { // the agent is still starting
 		time.Sleep(time.Millisecond)
 	}
 	for end := time.Now().Add(span); ; time.Sleep(3 * time.Second) {
@@ -32,9 +32,9 @@ func acks(w *world, span time.Duration) {
 	}
 }
 
-func stopsAlone(a *Assignment) { a.Step.OnDisconnect = ci.DisconnectStop }
+func stopOnDisconnect(a *Assignment) { a.Step.OnDisconnect = ci.DisconnectStop }
 
-// leased is a program with an init that keeps the lease.
+// leased is a program with an init that enforces the lease.
 func leased(p *proc) {
 	for p.sleep(time.Second) {
 		l, ok, err := stepinit.ReadLease(p.spec.Lease)
@@ -51,36 +51,36 @@ func leased(p *proc) {
 func TestLeases(t *testing.T) {
 	t.Parallel()
 	fenced := Outcome{State: ci.AttemptLost, Reason: ci.ReasonSelfFenced}
-	for _, c := range []path{
+	for _, c := range []scenario{
 		{
-			name: "cut off, without an init", program: func(p *proc) { p.sleep(1000 * time.Hour) }, step: stopsAlone,
-			during: func(w *world) { acks(w, time.Minute) },
-			want:   Outcome{State: ci.AttemptLost, Reason: ci.ReasonSelfFenced, Exited: true, ExitCode: 137}, within: 131 * time.Second, says: "had not heard a coordinator",
+			name: "cut off, without an init", program: func(p *proc) { p.sleep(1000 * time.Hour) }, step: stopOnDisconnect,
+			during: func(w *fixture) { ackHeartbeats(w, time.Minute) },
+			want:   Outcome{State: ci.AttemptLost, Reason: ci.ReasonSelfFenced, Exited: true, ExitCode: 137}, within: 131 * time.Second, text: "had not heard a coordinator",
 		},
 		{
-			name: "cut off, with an init", program: leased, step: stopsAlone, world: func(w *world) { w.rt.record = "there" },
-			during: func(w *world) { acks(w, time.Minute) }, want: fenced, within: 133 * time.Second,
+			name: "cut off, with an init", program: leased, step: stopOnDisconnect, setup: func(w *fixture) { w.rt.record = "there" },
+			during: func(w *fixture) { ackHeartbeats(w, time.Minute) }, want: fenced, within: 133 * time.Second,
 		},
 		{
-			name: "heard all the time", step: stopsAlone,
+			name: "heard all the time", step: stopOnDisconnect,
 			program: func(p *proc) { p.sleep(10 * time.Minute); p.end(runtime.Exit{}) },
-			during:  func(w *world) { acks(w, 11*time.Minute) },
+			during:  func(w *fixture) { ackHeartbeats(w, 11*time.Minute) },
 			want:    Outcome{State: ci.AttemptSucceeded, Exited: true}, within: 11*time.Minute + time.Second,
 		},
 		{
-			name: "never heard", step: stopsAlone, program: exits(0),
-			during: func(w *world) { time.Sleep(time.Hour); acks(w, time.Minute) },
+			name: "never heard", step: stopOnDisconnect, program: exits(0),
+			during: func(w *fixture) { time.Sleep(time.Hour); ackHeartbeats(w, time.Minute) },
 			want:   Outcome{State: ci.AttemptSucceeded, Exited: true}, within: time.Hour + time.Minute + 5*time.Second,
 		},
 		{
 			name: "keep", program: func(p *proc) { p.sleep(2 * time.Hour); p.end(runtime.Exit{}) },
-			during: func(w *world) { acks(w, time.Second) },
+			during: func(w *fixture) { ackHeartbeats(w, time.Second) },
 			want:   Outcome{State: ci.AttemptSucceeded, Exited: true}, within: 2*time.Hour + time.Second,
 		},
 		{
-			name: "canceled with a long grace, then cut off", step: func(a *Assignment) { stopsAlone(a); a.Step.CancelGrace = time.Hour },
-			program: leased, world: func(w *world) { w.rt.record = "there" },
-			during: func(w *world) { acks(w, time.Second); w.wish(ci.WantCancel, ci.ReasonCanceledUser) },
+			name: "canceled with a long grace, then cut off", step: func(a *Assignment) { stopOnDisconnect(a); a.Step.CancelGrace = time.Hour },
+			program: leased, setup: func(w *fixture) { w.rt.record = "there" },
+			during: func(w *fixture) { ackHeartbeats(w, time.Second); w.setWant(ci.WantCancel, ci.ReasonCanceledUser) },
 			want:   Outcome{State: ci.AttemptCanceled, Reason: ci.ReasonCanceledUser, Exited: true, ExitCode: 137}, within: 80 * time.Second,
 		},
 	} {
@@ -88,7 +88,7 @@ func TestLeases(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				w := c.start(t)
-				if w.agent() {
+				if w.runAgent() {
 					t.Fatal("the agent died")
 				}
 				if took := time.Since(w.began); took > c.within {
@@ -100,8 +100,8 @@ func TestLeases(t *testing.T) {
 	}
 }
 
-// A step that ended by itself while no agent was there ended well, though its lease
-// was over when one came back; one that ran on did not.
+// A step that exited while the agent was down keeps its result, although its lease has since expired. A step
+// that kept running is fenced.
 func TestLeaseOverARestart(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -114,20 +114,20 @@ func TestLeaseOverARestart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				p := path{program: c.program, step: stopsAlone, world: func(w *world) { w.rt.record = "there" }, want: c.want}
-				p.during = func(w *world) {
-					acks(w, 5*time.Second)
+				p := scenario{program: c.program, step: stopOnDisconnect, setup: func(w *fixture) { w.rt.record = "there" }, want: c.want}
+				p.during = func(w *fixture) {
+					ackHeartbeats(w, 5*time.Second)
 					w.mu.Lock()
 					kill := w.kill
 					w.mu.Unlock()
 					kill()
 				}
 				w := p.start(t)
-				if !w.agent() {
+				if !w.runAgent() {
 					t.Fatal("the agent lives")
 				}
 				time.Sleep(2 * time.Minute)
-				if w.agent() {
+				if w.runAgent() {
 					t.Fatal("the second agent died")
 				}
 				p.check(t, w)
@@ -139,23 +139,22 @@ func TestLeaseOverARestart(t *testing.T) {
 	}
 }
 
-// A lease that runs out before its step starts would end the step's Docker socket: there
-// is none while the step is prepared.
+// A step has no lease during preparation, because an expiry there would close its Docker socket.
 func TestLeaseBeginsWithTheStep(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		p := path{program: exits(0), step: stopsAlone, want: Outcome{State: ci.AttemptSucceeded, Exited: true}}
-		p.world = func(w *world) { w.rt.slow = 2 * time.Minute }
-		p.during = func(w *world) {
-			acks(w, time.Second)
+		p := scenario{program: exits(0), step: stopOnDisconnect, want: Outcome{State: ci.AttemptSucceeded, Exited: true}}
+		p.setup = func(w *fixture) { w.rt.prepareDelay = 2 * time.Minute }
+		p.during = func(w *fixture) {
+			ackHeartbeats(w, time.Second)
 			time.Sleep(90 * time.Second)
 			if l, ok, err := stepinit.ReadLease(filepath.Join(w.dir, "agent", "attempts", "01attempt", "lease")); ok || err != nil {
 				t.Errorf("before the start: a lease until %s, %v; it is %s", l.Deadline, err, w.boottime())
 			}
-			acks(w, time.Minute)
+			ackHeartbeats(w, time.Minute)
 		}
 		w := p.start(t)
-		if w.agent() {
+		if w.runAgent() {
 			t.Fatal("the agent died")
 		}
 		p.check(t, w)

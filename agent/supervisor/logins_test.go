@@ -18,8 +18,8 @@ func TestTemporaryLoginIsMaskedWhereverTheAgentIsKilled(t *testing.T) {
 	}
 	for n, calls := -1, 0; n < calls; n++ {
 		synctest.Test(t, func(t *testing.T) {
-			var w *world
-			w = newWorld(t, func(p *proc) {
+			var w *fixture
+			w = newFixture(t, func(p *proc) {
 				w.mu.Lock()
 				w.creds = login("a-newer-password")
 				w.mu.Unlock()
@@ -30,10 +30,10 @@ func TestTemporaryLoginIsMaskedWhereverTheAgentIsKilled(t *testing.T) {
 			w.creds = login(canary)
 			w.set = []Assignment{assignment(func(a *Assignment) { a.Credentials, a.Step.RegistryAuth = true, []string{"ecr"} })}
 			w.killAt = n
-			for w.agent() {
+			for w.runAgent() {
 				w.noCanary(t)
 			}
-			w.clean()
+			w.checkClean()
 			calls = max(calls, len(w.calls))
 			if log := w.log(t); !strings.Contains(log, "password=***;") {
 				t.Errorf("killed at call %d: the log is %q", n, log)

@@ -17,7 +17,7 @@ import (
 // masking filters all text that comes from a step before the agent stores or sends it. Its
 // values are in memory only, so after a restart they are unknown until they are fetched again.
 type masking struct {
-	known chan struct{} // closed by set or lose
+	known chan struct{} // closed by set or fail
 
 	mu     sync.Mutex
 	masker *mask.Masker // nil: nothing to mask
@@ -26,13 +26,13 @@ type masking struct {
 
 func newMasking() *masking { return &masking{known: make(chan struct{})} }
 
-func (m *masking) set(masker *mask.Masker) { m.settle(masker, nil) }
+func (m *masking) set(masker *mask.Masker) { m.resolve(masker, nil) }
 
-func (m *masking) lose(why error) {
-	m.settle(nil, fmt.Errorf("the agent restarted and cannot mask the step's secrets: %w", why))
+func (m *masking) fail(cause error) {
+	m.resolve(nil, fmt.Errorf("the agent restarted and cannot mask the step's secrets: %w", cause))
 }
 
-func (m *masking) settle(masker *mask.Masker, lost error) {
+func (m *masking) resolve(masker *mask.Masker, lost error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.masker, m.lost = masker, lost
@@ -50,7 +50,7 @@ func (m *masking) isKnown() bool {
 	}
 }
 
-// await returns once set or lose was called, or with the error of ctx.
+// await returns once set or fail was called, or with the error of ctx.
 func (m *masking) await(ctx context.Context) error {
 	if m.isKnown() {
 		return nil

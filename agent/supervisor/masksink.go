@@ -18,7 +18,7 @@ type maskSink struct {
 	to      runtime.Sink
 	masker  *mask.Masker
 	streams [2]*mask.Stream // stdout, stderr
-	at      runtime.Cursor  // the runtime's, behind the last record taken
+	at      runtime.Cursor  // the runtime's cursor after the last record received
 	last    time.Time       // of that record
 
 	text  []byte // holds the data of batch

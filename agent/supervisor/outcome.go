@@ -13,22 +13,21 @@ import (
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
-// ofExit decides how an attempt ended whose user code has ended by itself. The
-// step's own final report counts as the first of the two where the step
-// completes by reports at all; a reported failure beats exit 0.
-func ofExit(e runtime.Exit, c ci.Completion, r *logpath.Report) Outcome {
+// exitOutcome returns the outcome of a step that exited by itself. Unless the step completes by exit only,
+// its final report takes precedence over the exit code, so a reported failure overrides exit 0.
+func exitOutcome(e runtime.Exit, c ci.Completion, r *logpath.Report) Outcome {
 	o := Outcome{Exited: true, ExitCode: e.Code}
 	switch {
 	case e.Reason == ci.ReasonDockerRestarted || e.Reason == ci.ReasonInfra || e.Reason == ci.ReasonSelfFenced:
-		// What the code would have said is not known, and no fault of its.
+		// The step's own result is unknown, and the step is not at fault.
 		o = Outcome{State: ci.AttemptLost, Reason: e.Reason, Message: e.Message}
 	case c != ci.CompletionExit && r != nil && r.State.Final():
-		o.State, o.Reason, o.Message = ofReport(*r)
+		o.State, o.Reason, o.Message = reportedResult(*r)
 	case e.Reason != ci.ReasonNone:
 		o.State, o.Reason, o.Message = ci.AttemptFailed, e.Reason, e.Message
 	case e.Code != 0:
 		o.State, o.Reason, o.Message = ci.AttemptFailed, ci.ReasonExitCode, fmt.Sprintf("exit code %d", e.Code)
-		if e.Message != "" { // the runtime knows why: nothing to execute
+		if e.Message != "" { // the runtime knows the cause, such as a missing executable
 			o.Message += ": " + e.Message
 		}
 	case c == ci.CompletionReport:
@@ -40,8 +39,8 @@ func ofExit(e runtime.Exit, c ci.Completion, r *logpath.Report) Outcome {
 	return o
 }
 
-// ofReport is what a final report says.
-func ofReport(r logpath.Report) (ci.AttemptState, ci.Reason, string) {
+// reportedResult returns the state, reason and message for a step's final report.
+func reportedResult(r logpath.Report) (ci.AttemptState, ci.Reason, string) {
 	if r.State == logpath.ReportFailed {
 		message := r.Message
 		if message == "" {
@@ -52,8 +51,8 @@ func ofReport(r logpath.Report) (ci.AttemptState, ci.Reason, string) {
 	return ci.AttemptSucceeded, ci.ReasonNone, r.Message
 }
 
-// ofWant is how an attempt ends that the coordinator does not want any more.
-func ofWant(w ci.Want, reason ci.Reason) Outcome {
+// canceledOutcome returns the outcome of an attempt that the coordinator has canceled or timed out.
+func canceledOutcome(w ci.Want, reason ci.Reason) Outcome {
 	if w == ci.WantTimeout {
 		if reason == ci.ReasonNone {
 			reason = ci.ReasonTimeout
@@ -66,13 +65,13 @@ func ofWant(w ci.Want, reason ci.Reason) Outcome {
 	return Outcome{State: ci.AttemptCanceled, Reason: reason, Message: "canceled"}
 }
 
-// ofPrepare is how an attempt ends whose preparation failed: no user code ran.
-func ofPrepare(err error) Outcome {
-	return Outcome{State: ci.AttemptRejected, Reason: reasonOf(err), Message: words(err.Error(), maxMessage)}
+// rejectedOutcome returns the outcome of an attempt that failed before its command ran.
+func rejectedOutcome(err error) Outcome {
+	return Outcome{State: ci.AttemptRejected, Reason: reasonOf(err), Message: truncateText(err.Error(), maxMessage)}
 }
 
-// because marks an error with the reason that users see, unless it has one.
-func because(reason ci.Reason, err error) error {
+// withReason attaches the reason that users see to an error, unless it already has one.
+func withReason(reason ci.Reason, err error) error {
 	var p *runtime.Problem
 	if err == nil || errors.As(err, &p) {
 		return err
@@ -80,8 +79,8 @@ func because(reason ci.Reason, err error) error {
 	return &runtime.Problem{Reason: reason, Err: err}
 }
 
-// reasonOf returns the reason that an error is marked with. A full disk is
-// one wherever it shows.
+// reasonOf returns the reason attached to an error, by default ReasonInfra. A full disk overrides any other
+// reason.
 func reasonOf(err error) ci.Reason {
 	var p *runtime.Problem
 	switch {
@@ -94,10 +93,10 @@ func reasonOf(err error) ci.Reason {
 	}
 }
 
-// settle completes an outcome by what the step left in its report folder and
-// in its reports. Outputs that nobody can read, or carry, fail a step that passed:
-// what follows would run without them. It masks the outputs, and returns the lines for the step's log.
-func (o *Outcome) settle(masker *mask.Masker, files map[string]string, unreadable error, r *logpath.Report) (notes []string) {
+// mergeOutputs sets the masked outputs from the step's outputs file and its last report, and returns lines
+// for the step's log. Unreadable or oversized outputs fail a step that passed, because later steps would run
+// without them.
+func (o *Outcome) mergeOutputs(masker *mask.Masker, files map[string]string, unreadable error, r *logpath.Report) (notes []string) {
 	o.Outputs = map[string]string{}
 	maps.Copy(o.Outputs, files)
 	if r != nil {

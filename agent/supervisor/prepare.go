@@ -16,78 +16,79 @@ import (
 	"github.com/slipway-ci/slipway/shared/id"
 )
 
-// errNotOurs means that the coordinator does not want this agent to run it.
-var errNotOurs = errors.New("the attempt is not this agent's")
+// errNotAssigned means that the coordinator refused to let this agent run the attempt.
+var errNotAssigned = errors.New("the attempt is not this agent's")
 
-// prepare leads from taken to started. Everything up to the container is made
-// while the accept is being committed; user code starts only after both.
-func (w *worker) prepare(ctx, wantCtx context.Context) (over bool, err error) {
+// prepare moves the attempt from taken to started, or to ended if it cannot run. It creates the step's
+// resources while the coordinator commits the accept. User code starts only after both have succeeded.
+func (w *worker) prepare(ctx, wantCtx context.Context) (finished bool, err error) {
 	next := w.entry
 	if next.Token == "" {
 		next.Token = id.Secret(32)
 		next.S3.AccessKey, next.S3.SecretKey = id.New(), id.Secret(32)
 	}
-	var accept error // of the coordinator; decides over what the preparation met
+	var acceptErr error // a refusal takes precedence over provisionErr
 	g, gctx := errgroup.WithContext(wantCtx)
 	g.Go(func() error {
-		accept = w.accept(gctx)
-		return accept
+		acceptErr = w.accept(gctx)
+		return acceptErr
 	})
-	var build error
+	var provisionErr error
 	g.Go(func() error {
-		build = w.build(gctx, &next)
-		return build
+		provisionErr = w.provision(gctx, &next)
+		return provisionErr
 	})
-	_ = g.Wait() // both errors are looked at below
-	if accept == nil && build == nil {
-		build = w.startServices(ctx, wantCtx)
+	_ = g.Wait() // both errors are handled below
+	if acceptErr == nil && provisionErr == nil {
+		provisionErr = w.startServices(ctx, wantCtx)
 	}
-	if accept == nil && build == nil {
-		build = w.beginLease(wantCtx)
+	if acceptErr == nil && provisionErr == nil {
+		provisionErr = w.beginLease(wantCtx)
 	}
 	switch {
 	case ctx.Err() != nil:
 		return false, ctx.Err()
-	case errors.Is(accept, errNotOurs):
-		return false, w.end(Outcome{State: ci.AttemptCanceled, Dropped: true}, next)
+	case errors.Is(acceptErr, errNotAssigned):
+		return false, w.endUnstarted(Outcome{State: ci.AttemptCanceled, Dropped: true}, next)
 	case wantCtx.Err() != nil:
-		return false, w.end(w.unstarted(), next)
-	case build != nil && !errors.Is(build, context.Canceled):
-		o := ofPrepare(w.secrets.error(build))
+		return false, w.endUnstarted(w.unstartedOutcome(), next)
+	case provisionErr != nil && !errors.Is(provisionErr, context.Canceled):
+		o := rejectedOutcome(w.secrets.error(provisionErr))
 		w.log.Say("cannot start: %s", o.Message)
-		w.blameDisk(&o)
-		return false, w.end(o, next)
-	case accept != nil || build != nil:
-		return false, errors.Join(accept, build)
+		w.attributeToFullDisk(&o)
+		return false, w.endUnstarted(o, next)
+	case acceptErr != nil || provisionErr != nil:
+		return false, errors.Join(acceptErr, provisionErr)
 	}
-	err = w.move(StageStarted, func(e *Entry) {
+	err = w.transition(StageStarted, func(e *Entry) {
 		*e = next
 		e.Stage = StageStarted
 		e.StartedAt, e.StartedFor = time.Now(), w.sup.deps.Boottime()
 	})
-	if err != nil && w.journalLost() {
-		o := ofPrepare(fmt.Errorf("cannot start without a note in the agent's journal: %w", err))
-		w.blameDisk(&o)
-		return false, w.end(o, next)
+	if err != nil && w.journalTimedOut() {
+		o := rejectedOutcome(fmt.Errorf("cannot start without a note in the agent's journal: %w", err))
+		w.attributeToFullDisk(&o)
+		return false, w.endUnstarted(o, next)
 	}
 	return false, err
 }
 
-// accept returns nil once it is committed that this agent runs the attempt.
+// accept asks the coordinator to commit that this agent runs the attempt. It returns errNotAssigned on a
+// refusal. If the attempt was canceled in the meantime, it records that with setWant and returns nil.
 func (w *worker) accept(ctx context.Context) error {
 	var run bool
-	err := w.sup.forever(ctx, "accept attempt "+string(w.id), func() error {
+	err := w.sup.retryForever(ctx, "accept attempt "+string(w.id), func() error {
 		failpoint.Hit("before accept")
 		ok, want, err := w.sup.deps.Session.Accept(ctx, w.id, w.entry.Assignment.Fence)
 		failpoint.Hit("after accept")
 		switch {
-		case refused(err):
-			w.rlog.Info("the attempt was taken back", "error", err)
+		case isRefusal(err):
+			w.logger.Info("the attempt was taken back", "error", err)
 			return nil
 		case err != nil:
 			return err
 		case want != ci.WantRun:
-			w.want(want, ci.ReasonNone)
+			w.setWant(want, ci.ReasonNone)
 		}
 		run = ok
 		return nil
@@ -95,17 +96,17 @@ func (w *worker) accept(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if want, _ := w.unwanted(); !run && want == ci.WantRun {
-		return errNotOurs
+	if want, _ := w.currentWant(); !run && want == ci.WantRun {
+		return errNotAssigned
 	}
 	if run {
-		w.tell(func(p *Progress) { p.State = ci.AttemptPreparing })
+		w.updateProgress(func(p *Progress) { p.State = ci.AttemptPreparing })
 	}
 	return nil
 }
 
-// build makes everything that user code will need, and notes it in e.
-func (w *worker) build(ctx context.Context, e *Entry) error {
+// provision creates everything that the step needs, up to its unstarted container, and records it in e.
+func (w *worker) provision(ctx context.Context, e *Entry) error {
 	rt, err := w.runtime()
 	if err == nil {
 		err = w.admit(ctx)
@@ -113,17 +114,17 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 	if err != nil {
 		return err
 	}
-	if w.tried {
-		// What an earlier try made has the keys and folders of that one, which may be
-		// another attempt's by now. No user code has run in it.
+	if w.maybePrepared {
+		// A container from an earlier try has that try's keys and directories, which may now belong to
+		// another attempt. The step has not run in it, so it can be recreated.
 		if err := rt.Remove(ctx, runtime.Handle{Attempt: w.id, Services: len(e.Assignment.Step.Services) > 0}); err != nil {
-			return because(ci.ReasonInfra, fmt.Errorf("cannot prepare the step again: %w", err))
+			return withReason(ci.ReasonInfra, fmt.Errorf("cannot prepare the step again: %w", err))
 		}
 	}
-	w.tried = true
+	w.maybePrepared = true
 	d, a := w.sup.deps, &e.Assignment
-	say := func(line string) { w.log.Say("%s", line) }
-	if err := w.dropSecrets(); err != nil { // an earlier try may have given them to the image's user
+	logLine := func(line string) { w.log.Say("%s", line) }
+	if err := w.dropSecrets(); err != nil { // an earlier try may have made the image's user their owner
 		return err
 	}
 	creds, err := w.fetchCredentials(ctx, a)
@@ -131,58 +132,57 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 		return err
 	}
 	w.secrets.set(w.maskerFor(a, creds))
-	e.Workspace, err = w.checkout(ctx, e, creds.Git, say)
+	e.Workspace, err = w.checkout(ctx, e, creds.Git, logLine)
 	if err != nil {
-		return because(ci.ReasonCheckout, fmt.Errorf("cannot check out: %w", err))
+		return withReason(ci.ReasonCheckout, fmt.Errorf("cannot check out: %w", err))
 	}
-	if err := w.prepareFiles(ctx, e, say); err != nil {
+	if err := w.prepareFiles(ctx, e, logLine); err != nil {
 		return err
 	}
 	if len(a.Step.Caches) > 0 {
-		// An exclusive volume that a failed try of this process still holds
-		// would be waited for without end.
+		// Acquire would block forever on an exclusive volume that a failed try still holds.
 		d.Caches.Release(w.id, false)
-		if e.Caches, err = d.Caches.Acquire(ctx, a, e.Workspace.Dir, say); err != nil {
-			return because(ci.ReasonCache, err)
+		if e.Caches, err = d.Caches.Acquire(ctx, a, e.Workspace.Dir, logLine); err != nil {
+			return withReason(ci.ReasonCache, err)
 		}
 	}
 	if slices.ContainsFunc(e.Caches, func(c CacheLease) bool { return c.Spec.Mode == "exclusive" }) {
 		if err := d.Workspaces.Date(ctx, w.id); err != nil {
-			return because(ci.ReasonCheckout, err)
+			return withReason(ci.ReasonCheckout, err)
 		}
 	}
-	if err := newReportDir(w.reportDir(), w.secrets).make(); err != nil {
+	if err := newReportDir(w.reportDir(), w.secrets).create(); err != nil {
 		return err
 	}
 	if err := w.linkTools(); err != nil {
 		return err
 	}
-	doors, err := w.open(ctx, e)
+	endpoints, err := w.openEndpoints(ctx, e)
 	if err != nil {
 		return err
 	}
-	if name := ownAWS(&a.Step); a.Step.S3 && name != "" {
+	if name := awsIdentityVar(&a.Step); a.Step.S3 && name != "" {
 		w.log.Say("env: %s is set, so that all AWS_* are the step's own: it gets no credentials for LOG_PATH", name)
-	} else if reachesS3(&a.Step) && doors.S3.Endpoint == "" {
-		w.log.Say("%s: the step gets no S3 endpoint, and no credentials for LOG_PATH", doors.NoS3)
+	} else if reachesS3(&a.Step) && endpoints.S3.Endpoint == "" {
+		w.log.Say("%s: the step gets no S3 endpoint, and no credentials for LOG_PATH", endpoints.NoS3)
 	}
 	secrets, err := w.deliverAll(a, creds)
 	if err != nil {
 		return err
 	}
 	env, refused := environment(envInput{
-		Assignment: a, StepEnv: d.StepEnv, URL: apiURL(w.executor(), doors.Folder), Token: e.Token,
-		ReportDir: w.reportDir(), Workspace: e.Workspace, S3: doors.S3, Docker: dockerURL(w.executor(), doors.Docker),
+		Assignment: a, StepEnv: d.StepEnv, URL: apiURL(w.executor(), endpoints.Folder), Token: e.Token,
+		ReportDir: w.reportDir(), Workspace: e.Workspace, S3: endpoints.S3, Docker: dockerURL(w.executor(), endpoints.Docker),
 		SecretPaths: secrets.paths,
 	})
 	if len(refused) > 0 {
-		w.log.Say("env: %s cannot be set by a workflow; the values of the fleet are used", names(refused))
+		w.log.Say("env: %s cannot be set by a workflow; the values of the fleet are used", joinNames(refused))
 	}
 	if len(a.Step.Withheld) > 0 {
 		w.log.Say("env: with skip_if_passed, variables such as SLIPWAY_SHA and SLIPWAY_BRANCH are set only if the step names them")
 	}
-	spec := specOf(e, w.dir(), w.reportDir(), doors, env)
-	spec.Say, spec.Registries, spec.Registry = say, creds.Registries, w.registryAccess()
+	spec := specOf(e, w.dir(), w.reportDir(), endpoints, env)
+	spec.Say, spec.Registries, spec.Registry = logLine, creds.Registries, w.registryAccess()
 	secrets.apply(&spec)
 	if err := enterWorkdir(e, &spec); err != nil {
 		return err
@@ -196,7 +196,7 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 	if spec.Services, err = servicesOf(&a.Step, creds); err != nil {
 		return err
 	}
-	if err := w.attachEngine(ctx, e, doors, &spec); err != nil {
+	if err := w.attachEngine(ctx, e, endpoints, &spec); err != nil {
 		return err
 	}
 	if w.leased() {
@@ -214,15 +214,15 @@ func (w *worker) build(ctx context.Context, e *Entry) error {
 	e.Handle, err = rt.Prepare(ctx, spec)
 	failpoint.Hit("after prepare")
 	if err != nil {
-		return because(ci.ReasonInfra, err)
+		return withReason(ci.ReasonInfra, err)
 	}
-	w.tell(func(p *Progress) { p.ImageDigest = e.Handle.ImageDigest })
+	w.updateProgress(func(p *Progress) { p.ImageDigest = e.Handle.ImageDigest })
 	return nil
 }
 
-// open opens the doors of the step. Opening them again, also in a later
-// process, opens the same ones.
-func (w *worker) open(ctx context.Context, e *Entry) (Opened, error) {
+// openEndpoints opens the step's endpoints with the credentials in e. A repeated call, even in a later agent
+// process, yields the same endpoints.
+func (w *worker) openEndpoints(ctx context.Context, e *Entry) (Opened, error) {
 	d, step := w.sup.deps, &e.Assignment.Step
 	if d.Doors == nil {
 		return Opened{}, nil
@@ -247,29 +247,31 @@ func (w *worker) open(ctx context.Context, e *Entry) (Opened, error) {
 	return opened, err
 }
 
-// end leads to ended from before user code ran.
-func (w *worker) end(o Outcome, next Entry) error {
+// endUnstarted moves the attempt from taken to ended. next records the resources created so far.
+func (w *worker) endUnstarted(o Outcome, next Entry) error {
 	o.FinishedAt = time.Now()
 	manifest, err := w.log.Manifest()
 	if err != nil {
-		w.rlog.Warn("cannot write out a log", "error", err)
+		w.logger.Warn("cannot write out a log", "error", err)
 	}
-	return w.move(StageEnded, func(e *Entry) {
+	return w.transition(StageEnded, func(e *Entry) {
 		*e = next
 		e.Stage, e.Outcome, e.Manifest = StageEnded, &o, manifest
 	})
 }
 
-// startWait is what a start gets that is under way when the attempt is not wanted any
-// more. An engine that is away may take hours.
+// startWait is how long a start in progress may continue after the attempt is canceled. An unavailable engine
+// could otherwise block it for hours.
 const startWait = 5 * time.Second
 
-// errCutShort means that a start was given up: it may still happen, unless it is stopped.
-var errCutShort = errors.New("the start was given up")
+// errStartAbandoned means that the worker stopped waiting for a start. The step may still start, so it must
+// be stopped.
+var errStartAbandoned = errors.New("the start was given up")
 
-// start lets user code run. An outcome is final: nothing runs.
+// start starts the step. Runtime.Start has no effect on a step that is running or has exited, so start is
+// also safe for an adopted step. A non-nil outcome means that the start failed and the attempt must end.
 func (w *worker) start(ctx, wantCtx context.Context, rt runtime.Runtime) (*Outcome, error) {
-	ran := w.mayRun
+	ran := w.maybeStarted
 	if !ran {
 		done, ok := w.beginStart(rt)
 		if !ok {
@@ -277,8 +279,8 @@ func (w *worker) start(ctx, wantCtx context.Context, rt runtime.Runtime) (*Outco
 		}
 		defer done()
 	}
-	w.mayRun = true
-	within, cancel := context.WithCancel(ctx)
+	w.maybeStarted = true
+	startCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(wantCtx, func() {
 		if w.launch.rejected() != nil {
@@ -288,28 +290,28 @@ func (w *worker) start(ctx, wantCtx context.Context, rt runtime.Runtime) (*Outco
 		time.AfterFunc(startWait, cancel)
 	})()
 	failpoint.Hit("before start")
-	err := rt.Start(within, w.entry.Handle)
+	err := rt.Start(startCtx, w.entry.Handle)
 	failpoint.Hit("after start")
 	if !w.launch.commit() {
 		return w.launch.rejected(), nil
 	}
 	switch {
 	case err == nil:
-		w.tell(func(p *Progress) {
+		w.updateProgress(func(p *Progress) {
 			p.State, p.StartedAt, p.ImageDigest = ci.AttemptRunning, w.entry.StartedAt, w.entry.Handle.ImageDigest
 		})
 		return nil, nil
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
-	case within.Err() != nil:
-		return nil, errCutShort
+	case startCtx.Err() != nil:
+		return nil, errStartAbandoned
 	}
 	err = w.secrets.error(err)
-	w.log.Say("cannot start: %s", words(err.Error(), maxMessage))
+	w.log.Say("cannot start: %s", truncateText(err.Error(), maxMessage))
 	if ran {
-		// It may have run before; what became of it nobody knows.
+		// The step may have run before with an unknown result, so it is lost rather than rejected.
 		return &Outcome{State: ci.AttemptLost, Reason: reasonOf(err), Message: err.Error()}, nil
 	}
-	o := ofPrepare(err)
+	o := rejectedOutcome(err)
 	return &o, nil
 }

@@ -12,55 +12,55 @@ import (
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
-// outputsName is the file of outputs in a step's report folder.
+// outputsName is the outputs file in a step's report directory.
 const outputsName = "outputs"
 
-// FileReport is a report as it was read: it is kept in the bucket as well.
+// FileReport is a report file from the report directory. The agent also uploads it to the bucket.
 type FileReport struct {
 	Name string
 	Data []byte
 }
 
-// reportDir reads a step's report folder. The step owns the folder, so nothing
-// in it is trusted: links out of it, pipes and large files are not read.
+// reportDir reads a step's report directory. The step controls its contents, so links that leave the
+// directory, pipes and oversized files are refused.
 type reportDir struct {
 	path    string
 	secrets *masking
-	seen    map[string]stamp
-	bad     map[string]error // files that do not parse, yet
+	seen    map[string]fileStamp
+	bad     map[string]error // files that could not be read or parsed so far
 }
 
-type stamp struct {
+type fileStamp struct {
 	at   time.Time
 	size int64
 }
 
 func newReportDir(path string, secrets *masking) *reportDir {
-	return &reportDir{path: path, secrets: secrets, seen: map[string]stamp{}, bad: map[string]error{}}
+	return &reportDir{path: path, secrets: secrets, seen: map[string]fileStamp{}, bad: map[string]error{}}
 }
 
-// make makes the folder; every user of an image may write into it.
-func (d *reportDir) make() error {
+// create creates the directory, writable by any user of the step's image.
+func (d *reportDir) create() error {
 	if err := os.MkdirAll(d.path, 0o755); err != nil {
 		return fmt.Errorf("cannot create the report directory: %w", err)
 	}
-	// The umask has its say in MkdirAll.
+	// MkdirAll is subject to the umask.
 	if err := os.Chmod(d.path, 0o777|os.ModeSticky); err != nil {
 		return fmt.Errorf("cannot open the report directory to the step: %w", err)
 	}
 	return nil
 }
 
-// poll returns the reports that are new since the last poll and parse. A file
-// that does not parse is being written, and is looked at again once it changes.
-func (d *reportDir) poll() []parsed {
-	var found []parsed
+// poll returns the valid reports that have changed since the last poll. A file that does not parse may be
+// partly written, and is read again when it changes.
+func (d *reportDir) poll() []parsedReport {
+	var found []parsedReport
 	for _, name := range logpath.ReportNames {
 		info, err := os.Lstat(d.path + "/" + name)
 		if err != nil {
 			continue
 		}
-		now := stamp{info.ModTime(), info.Size()}
+		now := fileStamp{info.ModTime(), info.Size()}
 		if d.seen[name] == now {
 			continue
 		}
@@ -68,10 +68,10 @@ func (d *reportDir) poll() []parsed {
 		if err == nil {
 			var r logpath.Report
 			if r, data, err = d.secrets.report(data); err == nil {
-				found = append(found, parsed{r, FileReport{name, data}})
+				found = append(found, parsedReport{r, FileReport{name, data}})
 			}
 		}
-		if !errors.Is(err, fs.ErrPermission) { // which comes without a change of the file
+		if !errors.Is(err, fs.ErrPermission) { // access can be granted without changing the size or time
 			d.seen[name] = now
 		}
 		if d.bad[name] = err; err == nil {
@@ -81,7 +81,7 @@ func (d *reportDir) poll() []parsed {
 	return found
 }
 
-type parsed struct {
+type parsedReport struct {
 	logpath.Report
 	file FileReport
 }
@@ -95,7 +95,7 @@ func (d *reportDir) problems() []error {
 	return all
 }
 
-// outputs reads the file of outputs; none is no error.
+// outputs parses the outputs file. It returns nil if there is none.
 func (d *reportDir) outputs() (map[string]string, error) {
 	data, err := d.readUpTo(outputsName, logpath.MaxOutputs)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -127,5 +127,5 @@ func (d *reportDir) readUpTo(name string, limit int64) ([]byte, error) {
 	if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file", name)
 	}
-	return io.ReadAll(io.LimitReader(f, limit+1)) // the parser says that more is too much
+	return io.ReadAll(io.LimitReader(f, limit+1)) // the extra byte lets the parser detect an oversized file
 }

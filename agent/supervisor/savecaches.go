@@ -10,7 +10,7 @@ import (
 // RemoteCaches are Caches that can keep a copy in the bucket.
 type RemoteCaches interface {
 	// Save uploads the attempt's remote caches and reports failures to say.
-	Save(ctx context.Context, attempt ci.AttemptID, say func(string))
+	Save(ctx context.Context, attempt ci.AttemptID, logLine func(string))
 }
 
 // EarlyCaches are Caches that can offer an attempt's caches to later steps before Release.
@@ -22,19 +22,19 @@ type EarlyCaches interface {
 // offerCaches precedes the report of an outcome, because the next step may start while this
 // one's container is still being removed.
 func (w *worker) offerCaches(o *Outcome) {
-	if caches, ok := w.sup.deps.Caches.(EarlyCaches); ok && fillsCaches(&w.entry.Assignment.Step, o) {
+	if caches, ok := w.sup.deps.Caches.(EarlyCaches); ok && shouldKeepCaches(&w.entry.Assignment.Step, o) {
 		caches.MarkPassed(w.id)
 	}
 }
 
-// fillsCaches reports whether what the step left in its caches is worth keeping.
-func fillsCaches(s *ci.Step, o *Outcome) bool {
-	return o.State == ci.AttemptSucceeded || endedSoftly(s, o)
+// shouldKeepCaches reports whether the contents of the step's caches are fit for reuse.
+func shouldKeepCaches(s *ci.Step, o *Outcome) bool {
+	return o.State == ci.AttemptSucceeded || isSoftFailure(s, o)
 }
 
 // savesCaches is false once the attempt has shipped, because its log is complete by then.
 func savesCaches(e *Entry, o *Outcome) bool {
-	return !o.Dropped && e.Stage != StageShipped && fillsCaches(&e.Assignment.Step, o) &&
+	return !o.Dropped && e.Stage != StageShipped && shouldKeepCaches(&e.Assignment.Step, o) &&
 		slices.ContainsFunc(e.Caches, func(c CacheLease) bool { return c.Spec.Remote })
 }
 
@@ -44,7 +44,7 @@ func (w *worker) releaseCaches(ctx context.Context, e *Entry, o *Outcome) {
 	if remote, ok := caches.(RemoteCaches); ok && savesCaches(e, o) {
 		remote.Save(ctx, w.id, func(line string) { w.log.Say("%s", line) })
 	}
-	caches.Release(w.id, fillsCaches(&e.Assignment.Step, o))
+	caches.Release(w.id, shouldKeepCaches(&e.Assignment.Step, o))
 }
 
 // awaitSavedCaches keeps the log open for the result of releaseCaches. The attempt stays open
@@ -54,7 +54,7 @@ func (w *worker) awaitSavedCaches(ctx context.Context) {
 		return
 	}
 	select {
-	case <-w.cleared:
+	case <-w.cleanedUp:
 	case <-ctx.Done():
 	}
 }

@@ -21,7 +21,7 @@ import (
 
 const canary = "canary-5f1d8c0e7b3a9246-d41f0b6c8e2a7395-0c7e4b1a9d3f8265-6a2e9c4f"
 
-func (w *world) credentials(ctx context.Context, _ ci.AttemptID, _ uint64) (creds *ci.Credentials, err error) {
+func (w *fixture) credentials(ctx context.Context, _ ci.AttemptID, _ uint64) (creds *ci.Credentials, err error) {
 	err = w.call(ctx, "Credentials", func() error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -35,9 +35,9 @@ func (w *world) credentials(ctx context.Context, _ ci.AttemptID, _ uint64) (cred
 }
 
 // secretWorld has a step with the secret canary in the variable TOKEN.
-func secretWorld(t *testing.T, program func(p *proc)) *world {
+func newSecretFixture(t *testing.T, program func(p *proc)) *fixture {
 	t.Helper()
-	w := newWorld(t, program)
+	w := newFixture(t, program)
 	w.creds = &ci.Credentials{Secrets: map[string][]byte{"token": []byte(canary)}}
 	w.set = []Assignment{assignment(func(a *Assignment) {
 		a.Credentials, a.Step.Secrets = true, []ci.SecretRef{{Name: "token", Env: "TOKEN"}}
@@ -55,7 +55,7 @@ func (p *proc) printPart(text string) {
 }
 
 // noCanary checks what the agent has stored and sent for either end of the canary.
-func (w *world) noCanary(t *testing.T) {
+func (w *fixture) noCanary(t *testing.T) {
 	t.Helper()
 	w.mu.Lock()
 	reports, _ := json.Marshal(w.reports)
@@ -81,7 +81,7 @@ func TestSecretsAreMaskedWhereverTheAgentIsKilled(t *testing.T) {
 	for n, calls := -1, 0; n < calls; n++ {
 		for _, after := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
-				w := secretWorld(t, func(p *proc) {
+				w := newSecretFixture(t, func(p *proc) {
 					p.printPart("key=" + canary[:20])
 					p.sleep(time.Second)
 					p.print("%s;", canary[20:])
@@ -91,10 +91,10 @@ func TestSecretsAreMaskedWhereverTheAgentIsKilled(t *testing.T) {
 					p.end(runtime.Exit{Code: 1})
 				})
 				w.killAt, w.after = n, after
-				for w.agent() {
+				for w.runAgent() {
 					w.noCanary(t)
 				}
-				w.clean()
+				w.checkClean()
 				w.noCanary(t)
 				calls = max(calls, len(w.calls))
 				r := w.final(PhaseFinal)
@@ -125,8 +125,8 @@ func TestOutputWaitsUntilItCanBeMasked(t *testing.T) {
 		"the attempt has ended":   {ci.Errorf(ci.Conflict, "it has ended"), "key=\nthe rest of the output is withheld"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			var w *world
-			w = secretWorld(t, func(p *proc) {
+			var w *fixture
+			w = newSecretFixture(t, func(p *proc) {
 				p.printPart("key=" + canary[:20])
 				p.sleep(time.Second)
 				w.mu.Lock()
@@ -150,10 +150,10 @@ func TestOutputWaitsUntilItCanBeMasked(t *testing.T) {
 				}
 				w.setDown(false)
 			})
-			for w.agent() {
+			for w.runAgent() {
 				w.noCanary(t)
 			}
-			w.clean()
+			w.checkClean()
 			w.noCanary(t)
 			if log := w.log(t); !strings.Contains(log, c.want) || strings.Contains(log, "canary") {
 				t.Errorf("%s: the log is %q", name, log)
@@ -170,14 +170,14 @@ func TestSecretsInOutputsAreAnnounced(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const secret = `{"project":"shop-prod","password":"sesame"}`
-		w := secretWorld(t, func(p *proc) {
+		w := newSecretFixture(t, func(p *proc) {
 			p.print("shop-prod sesame")
 			p.report(outputsName, "file="+secret+"\nproject=shop-prod\nhost=sesame.example\n")
 			p.report("report.json", fmt.Sprintf(`{"state":"running","outputs":{"report":%q}}`, secret))
 			p.end(runtime.Exit{})
 		})
 		w.creds.Secrets["token"] = []byte(secret)
-		w.agent()
+		w.runAgent()
 		status, log := w.status(t), w.log(t)
 		if got := fmt.Sprint(status.Outputs); got != "map[file:*** host:sesame.example project:shop-prod report:***]" {
 			t.Errorf("the outputs are %s", got)
@@ -196,11 +196,11 @@ func TestSecretsInOutputsAreAnnounced(t *testing.T) {
 func TestMalformedOutputNamesItsLine(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := secretWorld(t, func(p *proc) {
+		w := newSecretFixture(t, func(p *proc) {
 			p.report(outputsName, "a="+canary+"\nb<<E\nx\nE\nstray\n")
 			p.end(runtime.Exit{})
 		})
-		w.agent()
+		w.runAgent()
 		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptFailed || !strings.Contains(r.Message, `line 5, "stray"`) {
 			t.Errorf("%+v", r)
 		}
@@ -211,12 +211,12 @@ func TestMalformedOutputNamesItsLine(t *testing.T) {
 func TestParseErrorsDoNotQuoteSecrets(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := secretWorld(t, func(p *proc) {
+		w := newSecretFixture(t, func(p *proc) {
 			p.report("complete", canary)
 			p.report(outputsName, canary+"\n")
 			p.end(runtime.Exit{})
 		})
-		w.agent()
+		w.runAgent()
 		w.noCanary(t)
 		if log := w.log(t); strings.Contains(log, "canary") || !strings.Contains(log, `cannot use report "***"`) {
 			t.Errorf("the log is %q", log)
@@ -227,25 +227,25 @@ func TestParseErrorsDoNotQuoteSecrets(t *testing.T) {
 func TestStepsThatMustNotStart(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		change func(w *world, a *Assignment)
+		change func(w *fixture, a *Assignment)
 		reason ci.Reason
-		says   string
+		text   string
 	}{
-		"refused secret": {func(w *world, _ *Assignment) {
+		"refused secret": {func(w *fixture, _ *Assignment) {
 			w.credsErr = ci.FieldErrorf(ci.NotFound, ci.FieldSecret, "there is no secret token")
 		}, ci.ReasonSecretMissing, "no secret token"},
-		"omitted secret": {func(w *world, _ *Assignment) { clear(w.creds.Secrets) }, ci.ReasonSecretMissing, "secret token is not available"},
-		"binary secret":  {func(w *world, _ *Assignment) { w.creds.Secrets["token"] = []byte{0} }, ci.ReasonSecretMissing, "as a file"},
-		"docker: host":   {func(_ *world, a *Assignment) { a.Restricted, a.Step.Docker = true, ci.DockerHost }, ci.ReasonPolicy, "docker: host needs host access"},
-		"docker: raw":    {func(_ *world, a *Assignment) { a.Restricted, a.Step.Docker = true, ci.DockerRaw }, ci.ReasonPolicy, "docker: raw needs host access"},
-		"process":        {func(_ *world, a *Assignment) { a.Restricted, a.Step.Executor = true, "" }, ci.ReasonPolicy, "without an image needs host access"},
+		"omitted secret": {func(w *fixture, _ *Assignment) { clear(w.creds.Secrets) }, ci.ReasonSecretMissing, "secret token is not available"},
+		"binary secret":  {func(w *fixture, _ *Assignment) { w.creds.Secrets["token"] = []byte{0} }, ci.ReasonSecretMissing, "as a file"},
+		"docker: host":   {func(_ *fixture, a *Assignment) { a.Restricted, a.Step.Docker = true, ci.DockerHost }, ci.ReasonPolicy, "docker: host needs host access"},
+		"docker: raw":    {func(_ *fixture, a *Assignment) { a.Restricted, a.Step.Docker = true, ci.DockerRaw }, ci.ReasonPolicy, "docker: raw needs host access"},
+		"process":        {func(_ *fixture, a *Assignment) { a.Restricted, a.Step.Executor = true, "" }, ci.ReasonPolicy, "without an image needs host access"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := secretWorld(t, func(*proc) { t.Errorf("%s: user code ran", name) })
+			w := newSecretFixture(t, func(*proc) { t.Errorf("%s: user code ran", name) })
 			c.change(w, &w.set[0])
-			w.agent()
-			w.clean()
-			if r := w.final(PhaseRejected); r.Reason != c.reason || !strings.Contains(r.Message, c.says) {
+			w.runAgent()
+			w.checkClean()
+			if r := w.final(PhaseRejected); r.Reason != c.reason || !strings.Contains(r.Message, c.text) {
 				t.Errorf("%s: %+v", name, r)
 			}
 		})
@@ -289,7 +289,7 @@ func TestDelivery(t *testing.T) {
 	if info, err := os.Stat(string(dir)); err != nil || info.Mode().Perm() != 0o700 {
 		t.Errorf("other users may enter the directory: %v, %v", info, err)
 	}
-	if ownAWS(step) == "" {
+	if awsIdentityVar(step) == "" {
 		t.Error("the step's own AWS identity would be mixed with the keys for LOG_PATH")
 	}
 }
@@ -300,8 +300,8 @@ func TestPasswordInRepositoryURL(t *testing.T) {
 	const repo = "https://user:" + canary + "@git.example/r.git"
 	for _, killAt := range []int{-1, 1, 2} {
 		synctest.Test(t, func(t *testing.T) {
-			var w *world
-			w = newWorld(t, func(p *proc) {
+			var w *fixture
+			w = newFixture(t, func(p *proc) {
 				if got := p.env("SLIPWAY_REPO"); got != "https://git.example/r.git" {
 					t.Errorf("SLIPWAY_REPO is %s", got)
 				}
@@ -309,7 +309,7 @@ func TestPasswordInRepositoryURL(t *testing.T) {
 				p.end(runtime.Exit{})
 			})
 			w.killAt, w.set = killAt, []Assignment{assignment(func(a *Assignment) { a.Source.Repo = repo })}
-			for w.agent() {
+			for w.runAgent() {
 				w.noCanary(t)
 			}
 			if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded || w.checkedOut != repo {

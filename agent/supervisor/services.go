@@ -24,7 +24,7 @@ const (
 func servicesOf(step *ci.Step, creds *ci.Credentials) ([]runtime.Service, error) {
 	var all []runtime.Service
 	for _, s := range step.Services {
-		env, _, err := sortValues(&ci.Step{Secrets: s.Secrets}, creds)
+		env, _, err := splitValues(&ci.Step{Secrets: s.Secrets}, creds)
 		if err != nil {
 			return nil, err
 		}
@@ -51,9 +51,9 @@ func (w *worker) startServices(ctx, wantCtx context.Context) error {
 	if !ok {
 		return ci.Errorf(ci.Unsupported, "the %s executor cannot run services", w.executor())
 	}
-	defer w.tell(func(p *Progress) { p.Note = "" })
+	defer w.updateProgress(func(p *Progress) { p.Note = "" })
 	for _, s := range services {
-		w.tell(func(p *Progress) { p.Note = "waiting for service " + s.ID })
+		w.updateProgress(func(p *Progress) { p.Note = "waiting for service " + s.ID })
 		w.log.Say("starting service %s (%s)", s.ID, s.Image)
 		began := time.Now()
 		if err := runner.StartService(wantCtx, w.id, runtime.Service{ID: s.ID, Ready: s.Ready}); err != nil {

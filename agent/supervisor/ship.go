@@ -16,95 +16,93 @@ import (
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
-// ship leads from ended to shipped. Three things go on beside each other: the
-// coordinator hears the outcome, so that what follows can start; the bucket gets the
-// rest; and the container goes, for which nobody waits here. Where the bucket takes its
-// time, the workspace goes too.
+// ship moves the attempt from ended to shipped. It concurrently reports the outcome, so that dependent steps
+// can start, and uploads the results. It also starts the container's removal in the background. If the upload
+// is slow, it releases the workspace early.
 func (w *worker) ship(ctx context.Context) error {
-	w.leaveLease()
+	w.releaseLease()
 	o := *w.entry.Outcome
 	w.offerCaches(&o)
-	w.clear(o)
-	w.tell(func(p *Progress) {
-		// What has never run goes from nothing to rejected: a word of reporting in between
-		// would make that come too late.
+	w.startCleanup(o)
+	w.updateProgress(func(p *Progress) {
+		// A rejected attempt must skip the reporting state: the coordinator would refuse the rejection after
+		// a heartbeat with that state.
 		if p.State != 0 && o.State != ci.AttemptRejected {
 			p.State = ci.AttemptReporting
 		}
 	})
 	if o.Dropped {
-		return w.move(StageShipped, func(*Entry) {})
+		return w.transition(StageShipped, func(*Entry) {})
 	}
 	w.awaitDetach(ctx)
-	shipped, told := w.entry, false
-	up, near := make(chan struct{}), w.sup.bucket.near()
-	kept := make(chan Entry, 1)
-	var vacated *Entry
+	shipped, exitReported := w.entry, false
+	uploaded, fast := make(chan struct{}), w.sup.uploads.isFast()
+	artifactsDone := make(chan Entry, 1)
+	var released *Entry
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		if o.State == ci.AttemptRejected {
-			within(up, rejectWait) // it is the last report: who hears of it may look for the log
+			closedWithin(uploaded, rejectWait) // this is the last report, so the log should be readable by then
 			return w.report(gctx, PhaseRejected, o)
 		}
-		if near && within(up, nearBucket) {
-			return nil // the final report says it all, at once
+		if fast && closedWithin(uploaded, fastUpload) {
+			return nil // the final report follows immediately and carries the outcome
 		}
-		told = true
+		exitReported = true
 		return w.report(gctx, PhaseExited, o)
 	})
-	uploading, over := w.uploadTime(gctx)
+	uploading, cancelUpload := w.uploadContext(gctx)
 	g.Go(func() error {
-		defer over()
+		defer cancelUpload()
 		began := time.Now()
-		switch err := w.upload(uploading, &shipped, kept); {
+		switch err := w.upload(uploading, &shipped, artifactsDone); {
 		case err != nil && overdue(uploading):
-			w.forgo(uploading, &shipped, err)
+			w.abandonUpload(uploading, &shipped, err)
 			return nil
 		case err != nil:
 			return err
 		}
-		close(up)
-		w.sup.bucket.took(time.Since(began))
+		close(uploaded)
+		w.sup.uploads.record(time.Since(began))
 		return nil
 	})
 	g.Go(func() error {
-		vacated = w.vacate(uploading, kept)
+		released = w.releaseWorkspaceEarly(uploading, artifactsDone)
 		return nil
 	})
 	err := g.Wait()
-	if vacated != nil {
-		w.entry = *vacated // also for another try: the workspace may be another's by then
-		shipped.giveBack()
+	if released != nil {
+		w.entry = *released // a retry of ship must not use the workspace, which may have a new owner
+		shipped.markReleased()
 	}
 	if err != nil {
 		return err
 	}
-	return w.move(StageShipped, func(e *Entry) {
+	return w.transition(StageShipped, func(e *Entry) {
 		*e = shipped
-		e.Stage, e.Told = StageShipped, told
+		e.Stage, e.Told = StageShipped, exitReported
 	})
 }
 
-// nearness is how long the bucket took for what the last attempt left. Where it is about
-// to have all of the next one, one report does for two.
-type nearness struct{ last atomic.Int64 }
+// uploadLatency holds the duration of the last attempt's upload. If uploads are fast, a worker skips the
+// exited report and sends only the final one.
+type uploadLatency struct{ last atomic.Int64 }
 
-// rejectWait is the most that an attempt which could not start waits for the bucket before
-// it goes to another agent.
+// rejectWait bounds how long a rejection, and thus the retry on another agent, waits for the upload.
 const rejectWait = 2 * time.Second
 
-// nearBucket is the most that an outcome waits for the bucket: what follows waits with it.
-const nearBucket = 10 * time.Millisecond
+// fastUpload bounds how long the report of an outcome, and thus any dependent step, waits for the upload.
+const fastUpload = 10 * time.Millisecond
 
-func (n *nearness) took(d time.Duration) { n.last.Store(int64(max(d, 1))) }
+func (n *uploadLatency) record(d time.Duration) { n.last.Store(int64(max(d, 1))) }
 
-func (n *nearness) near() bool {
+func (n *uploadLatency) isFast() bool {
 	last := time.Duration(n.last.Load())
-	return last > 0 && last <= nearBucket
+	return last > 0 && last <= fastUpload
 }
 
-// within waits for done to close, at most for d, and tells whether it has.
-func within(done <-chan struct{}, d time.Duration) bool {
+// closedWithin waits up to d for done to be closed, and reports whether it was.
+func closedWithin(done <-chan struct{}, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -115,83 +113,83 @@ func within(done <-chan struct{}, d time.Duration) bool {
 	}
 }
 
-// clear begins to take the step off the host, unless that is under way.
-func (w *worker) clear(o Outcome) {
-	if w.cleared != nil {
+// startCleanup runs remove in the background, once per agent process, and closes w.cleanedUp on success.
+func (w *worker) startCleanup(o Outcome) {
+	if w.cleanedUp != nil {
 		return
 	}
-	cleared, left := make(chan struct{}), w.entry // the worker goes on to write there
-	w.cleared = cleared
+	cleanedUp, entry := make(chan struct{}), w.entry // a copy, because the worker keeps changing w.entry
+	w.cleanedUp = cleanedUp
 	w.tasks.Go("remove", func(ctx context.Context) {
-		if w.remove(ctx, &left, o) == nil {
-			close(cleared)
+		if w.remove(ctx, &entry, o) == nil {
+			close(cleanedUp)
 		}
 	})
 }
 
-// removeWait bounds how long an attempt, and with it its run, waits for a container that
-// cannot be removed: nothing of the step runs any more, and sweeps go on trying.
+// removeWait bounds how long an attempt, and thus its run, waits for a container that cannot be removed. The
+// step has stopped by then, and the sweeps keep trying.
 const removeWait = 2 * time.Minute
 
-// lateLook is when is looked again for what a step's Docker socket may have let through
-// while it could not be closed.
-const lateLook = 5 * time.Second
+// secondRemoveDelay is the pause before a second removal, which catches resources that were created through a
+// Docker socket that failed to close.
+const secondRemoveDelay = 5 * time.Second
 
-// remove takes the step off the host: its doors, its container, its caches. The
-// doors go first: what comes through them later would be made after the sweep.
-func (w *worker) remove(ctx context.Context, left *Entry, o Outcome) error {
-	d, late := w.sup.deps, false
+// remove closes the step's endpoints, deletes its secrets and container, and releases its caches. The
+// endpoints are closed first, so that nothing is created through them after the removal.
+func (w *worker) remove(ctx context.Context, entry *Entry, o Outcome) error {
+	d, removeTwice := w.sup.deps, false
 	if d.Doors != nil {
-		if err := d.Doors.Close(ctx, &left.Assignment); err != nil && ctx.Err() == nil {
-			w.rlog.Warn("cannot close a step's endpoints", "error", err)
-			late = dockerMode(&left.Assignment) == ci.DockerHost
+		if err := d.Doors.Close(ctx, &entry.Assignment); err != nil && ctx.Err() == nil {
+			w.logger.Warn("cannot close a step's endpoints", "error", err)
+			removeTwice = dockerMode(&entry.Assignment) == ci.DockerHost
 		}
 	}
-	w.closeOnce.Do(func() { close(w.closed) })
+	w.closeOnce.Do(func() { close(w.endpointsClosed) })
 	if err := w.dropSecrets(); err != nil { // before the container, whose engine may hang
-		w.rlog.Warn("cannot delete a step's secrets now; they are swept", "error", err)
+		w.logger.Warn("cannot delete a step's secrets now; they are swept", "error", err)
 	}
-	within, cancel := context.WithTimeout(ctx, removeWait)
+	removeCtx, cancel := context.WithTimeout(ctx, removeWait)
 	defer cancel()
-	again := func() error { return w.removeOnce(within, left) }
-	err := w.sup.forever(within, "remove attempt "+string(w.id), again)
-	if err == nil && late && retry.Pause(within, lateLook) {
-		err = w.sup.forever(within, "remove what attempt "+string(w.id)+" made last", again)
+	try := func() error { return w.removeOnce(removeCtx, entry) }
+	err := w.sup.retryForever(removeCtx, "remove attempt "+string(w.id), try)
+	if err == nil && removeTwice && retry.Pause(removeCtx, secondRemoveDelay) {
+		err = w.sup.retryForever(removeCtx, "remove what attempt "+string(w.id)+" made last", try)
 	}
 	w.removedOnce.Do(func() { close(w.removed) })
 	switch {
 	case ctx.Err() != nil:
 		return err
 	case err != nil:
-		w.rlog.Error("what an attempt left cannot be removed now; it is swept once it can", "error", err)
+		w.logger.Error("what an attempt left cannot be removed now; it is swept once it can", "error", err)
 	}
-	if hasSecrets(&left.Assignment.Step) { // unmasked, and no reason to wait for the bucket
+	if hasSecrets(&entry.Assignment.Step) { // the files are unmasked, and the upload does not need them
 		if err := d.RemoveAll(w.reportDir()); err != nil {
-			w.rlog.Warn("cannot delete a step's report directory now", "error", err)
+			w.logger.Warn("cannot delete a step's report directory now", "error", err)
 		}
 	}
-	w.releaseCaches(ctx, left, &o)
+	w.releaseCaches(ctx, entry, &o)
 	return nil
 }
 
-// endedSoftly tells a step that has ended by itself with a failure that is none. One that was
-// canceled, say, or ran out of memory, may have left half of what belongs in its caches.
-func endedSoftly(s *ci.Step, o *Outcome) bool {
+// isSoftFailure reports whether the step exited by itself with a code that soft_fail allows. A step that was
+// canceled or ran out of memory does not qualify, because its caches may be partly written.
+func isSoftFailure(s *ci.Step, o *Outcome) bool {
 	return o.State == ci.AttemptFailed && o.Reason == ci.ReasonExitCode && s.SoftFail.Covers(o.ExitCode, true)
 }
 
-func (w *worker) removeOnce(ctx context.Context, left *Entry) error {
-	step, handle := &left.Assignment.Step, left.Handle
-	// Where Prepare did not come back, it may have made something all the same.
-	handle.Attempt, handle.DockerSocket, handle.Services = w.id, dockerMode(&left.Assignment) == ci.DockerHost, len(step.Services) > 0
+func (w *worker) removeOnce(ctx context.Context, entry *Entry) error {
+	step, handle := &entry.Assignment.Step, entry.Handle
+	// Even if Prepare never returned a handle, it may have created resources.
+	handle.Attempt, handle.DockerSocket, handle.Services = w.id, dockerMode(&entry.Assignment) == ci.DockerHost, len(step.Services) > 0
 	failpoint.Hit("before remove")
 	err := w.removeFrom(ctx, executorOf(step), handle)
 	if handle.DockerSocket && executorOf(step) != ci.ExecutorDocker {
-		// What a process has made through its socket is the engine's.
+		// Resources that a process step created through its socket are in the Docker engine.
 		err = errors.Join(err, w.removeFrom(ctx, ci.ExecutorDocker, runtime.Handle{Attempt: w.id, DockerSocket: true}))
 	}
-	if engines := w.engines(&left.Assignment); engines != nil && err == nil {
-		err = engines.Detach(ctx, &left.Assignment)
+	if engines := w.engines(&entry.Assignment); engines != nil && err == nil {
+		err = engines.Detach(ctx, &entry.Assignment)
 	}
 	failpoint.Hit("after remove")
 	return err
@@ -200,20 +198,20 @@ func (w *worker) removeOnce(ctx context.Context, left *Entry) error {
 func (w *worker) removeFrom(ctx context.Context, executor string, handle runtime.Handle) error {
 	rt := w.sup.deps.Runtimes[executor]
 	if rt == nil {
-		return nil // what an earlier agent has made is swept by one with the executor
+		return nil // a later agent process that has the executor sweeps the leftovers
 	}
 	return rt.Remove(ctx, handle)
 }
 
-// upload brings what the attempt leaves to the bucket, status.json last: once
-// it is there, everything else is. kept gets the entry when the workspace is done with.
-func (w *worker) upload(ctx context.Context, e *Entry, kept chan<- Entry) error {
+// upload stores the attempt's results in the bucket. It writes status.json last, so that file marks a
+// complete upload. It sends the entry to artifactsDone once it no longer needs the workspace.
+func (w *worker) upload(ctx context.Context, e *Entry, artifactsDone chan<- Entry) error {
 	d := w.sup.deps
 	failpoint.Hit("before upload")
-	if err := w.artifacts(ctx, e); err != nil {
+	if err := w.uploadArtifacts(ctx, e); err != nil {
 		return err
 	}
-	kept <- *e
+	artifactsDone <- *e
 	if e.Report != nil {
 		if err := d.Store.PutReport(ctx, w.path.Key(e.Report.Name), e.Report.Data); err != nil {
 			return err
@@ -231,13 +229,13 @@ func (w *worker) upload(ctx context.Context, e *Entry, kept chan<- Entry) error 
 	return err
 }
 
-// artifacts collects what the step wants kept. Artifacts that cannot be kept
-// fail a step that passed: what follows would miss them.
-func (w *worker) artifacts(ctx context.Context, e *Entry) error {
+// uploadArtifacts uploads the step's artifacts and records them in e. A failed upload fails a step that
+// passed, because later steps may need the files.
+func (w *worker) uploadArtifacts(ctx context.Context, e *Entry) error {
 	o := *e.Outcome
 	var specs []ci.ArtifactSpec
 	for _, spec := range e.Assignment.Step.Artifacts {
-		if wants(spec.When, o.State == ci.AttemptSucceeded) && !unwrittenReport(e, spec) {
+		if whenMatches(spec.When, o.State == ci.AttemptSucceeded) && !unwrittenReport(e, spec) {
 			specs = append(specs, spec)
 		}
 	}
@@ -246,7 +244,7 @@ func (w *worker) artifacts(ctx context.Context, e *Entry) error {
 		return nil
 	}
 	select {
-	case <-w.closed: // from here on, the step's S3 keys cannot replace an artifact
+	case <-w.endpointsClosed: // from here on, the step's S3 keys cannot replace an artifact
 	case <-ctx.Done():
 	}
 	found, err := w.putArtifacts(ctx, e, specs)
@@ -260,15 +258,15 @@ func (w *worker) artifacts(ctx context.Context, e *Entry) error {
 	if err != nil {
 		w.log.Say("%v", err)
 		if o.State == ci.AttemptSucceeded {
-			o.State, o.Reason, o.Message = ci.AttemptFailed, reasonOfFiles(err, ci.ReasonArtifactUpload), err.Error()
+			o.State, o.Reason, o.Message = ci.AttemptFailed, fileErrorReason(err, ci.ReasonArtifactUpload), err.Error()
 			e.Outcome = &o
 		}
 	}
 	return nil
 }
 
-// wants reports whether artifacts kept "when" are kept now.
-func wants(when string, passed bool) bool {
+// whenMatches reports whether an artifact's "when" condition holds for the step's result.
+func whenMatches(when string, passed bool) bool {
 	switch when {
 	case "always":
 		return true
@@ -304,46 +302,45 @@ func statusOf(e *Entry) logpath.Status {
 	return s
 }
 
-// conclude leads from shipped to the end: once the final report is committed,
-// nothing of the attempt remains on the host.
-func (w *worker) conclude(ctx context.Context) error {
+// finalize sends the final report of a shipped attempt, then deletes its workspace, its directory and, last,
+// its journal entry.
+func (w *worker) finalize(ctx context.Context) error {
 	o := *w.entry.Outcome
 	if !o.Dropped && o.State != ci.AttemptRejected {
 		if err := w.report(ctx, PhaseFinal, o); err != nil {
 			return err
 		}
 	}
-	w.clear(o) // an earlier process may have done so: what it held was adopted
+	w.startCleanup(o) // needed again after a restart, because New has adopted the caches
 	select {
-	case <-w.cleared:
+	case <-w.cleanedUp:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	if err := w.tasks.Stop(); err != nil {
-		w.rlog.Error("an attempt's task failed", "error", err)
+		w.logger.Error("an attempt's task failed", "error", err)
 	}
 	w.closeLog()
-	b := patience()
+	b := newBackoff()
 	for n := 1; ; n++ {
 		err := errors.Join(w.sup.deps.Workspaces.Release(w.id), w.sup.deps.RemoveAll(w.dir()))
 		if err == nil {
 			break
 		}
 		if n == 3 {
-			// Its folder is swept when the agent starts; the attempt must not
-			// stay for that.
-			w.rlog.Warn("cannot delete what an attempt left", "error", err)
+			// The sweeps delete the directory later, so the attempt can finish.
+			w.logger.Warn("cannot delete what an attempt left", "error", err)
 			break
 		}
 		if !retry.Pause(ctx, b.Next()) {
 			return fmt.Errorf("cannot clean up attempt %s: %w", w.id, context.Cause(ctx))
 		}
 	}
-	over := []any{"outcome", o.State, "reason", o.Reason}
+	attrs := []any{"outcome", o.State, "reason", o.Reason}
 	if w.entry.StartedFor > 0 && w.entry.BootID == w.sup.deps.BootID {
-		over = append(over, "took", (w.sup.deps.Boottime() - w.entry.StartedFor).Round(time.Millisecond))
+		attrs = append(attrs, "took", (w.sup.deps.Boottime() - w.entry.StartedFor).Round(time.Millisecond))
 	}
-	w.rlog.Info("attempt over", over...)
+	w.logger.Info("attempt over", attrs...)
 	failpoint.Hit("before journal removed")
 	err := w.sup.journal.Remove(w.id)
 	failpoint.Hit("after journal removed")

@@ -11,12 +11,11 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Where the bucket has everything in a moment, one report says how a step ended and that
-// nothing is missing.
+// If uploads are fast, the worker sends only the final report.
 func TestOneReportWhereTheBucketIsNear(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(p *proc) {
+		w := newFixture(t, func(p *proc) {
 			p.report("outputs", "a=b")
 			p.end(runtime.Exit{})
 		})
@@ -29,9 +28,9 @@ func TestOneReportWhereTheBucketIsNear(t *testing.T) {
 			w.mu.Unlock()
 			w.send()
 		})
-		w.rt.slow = 2 * time.Second
-		w.agent()
-		w.clean()
+		w.rt.prepareDelay = 2 * time.Second
+		w.runAgent()
+		w.checkClean()
 		if r := w.report("02next", PhaseFinal); r == nil || r.Outcome != ci.AttemptSucceeded || r.Outputs["a"] != "b" {
 			t.Errorf("the second: %+v", r)
 		}
@@ -41,39 +40,39 @@ func TestOneReportWhereTheBucketIsNear(t *testing.T) {
 	})
 }
 
-// Who hears that a step could not start finds why in its log; a bucket that is away does
-// not keep the step from another agent for long.
+// The log is uploaded before a rejection is reported, but an unavailable bucket delays the rejection only
+// briefly.
 func TestRejectedWithItsLog(t *testing.T) {
 	t.Parallel()
-	for name, away := range map[string]bool{"near": false, "away": true} {
+	for name, outage := range map[string]bool{"near": false, "away": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, exits(0))
-				w.rt.prepareErr, w.rt.slow = errors.New("no such image"), time.Millisecond // it is accepted before
+				w := newFixture(t, exits(0))
+				w.rt.prepareErr, w.rt.prepareDelay = errors.New("no such image"), time.Millisecond // lets the accept finish first
 				w.set = []Assignment{assignment()}
-				w.bucket.Down(away)
+				w.bucket.Down(outage)
 				w.programs.Go("heal", func(contextT) {
 					time.Sleep(rejectWait / 2)
 					w.mu.Lock()
 					sup := w.sup
 					w.mu.Unlock()
-					// A heartbeat that tells of reporting would make the rejection come too late.
+					// The coordinator would refuse the rejection after a heartbeat with the reporting state.
 					if sup != nil && slices.ContainsFunc(sup.Progress(), func(p Progress) bool { return p.State > ci.AttemptRunning }) {
 						t.Errorf("what was never started is %+v", sup.Progress())
 					}
 					time.Sleep(rejectWait/2 + time.Second)
 					w.mu.Lock()
-					told := w.report("01attempt", PhaseRejected) != nil
+					reported := w.report("01attempt", PhaseRejected) != nil
 					w.mu.Unlock()
-					if !told {
+					if !reported {
 						t.Error("it is not rejected yet")
 					}
 					w.bucket.Down(false)
 				})
-				w.agent()
-				w.clean()
-				if log, report := slices.Index(w.calls, "PutStatus"), slices.Index(w.calls, "Report "+PhaseRejected); !away && log > report {
+				w.runAgent()
+				w.checkClean()
+				if log, report := slices.Index(w.calls, "PutStatus"), slices.Index(w.calls, "Report "+PhaseRejected); !outage && log > report {
 					t.Errorf("calls %v", w.calls)
 				}
 			})
@@ -81,7 +80,7 @@ func TestRejectedWithItsLog(t *testing.T) {
 	}
 }
 
-// Caches are kept of a failure that the workflow expects, not of what was cut short.
+// Caches are kept after a failure that the workflow allows, but not after an interrupted step.
 func TestEndedSoftly(t *testing.T) {
 	t.Parallel()
 	lint, any := &ci.Step{SoftFail: ci.SoftFail{ExitCodes: []int{2}}}, &ci.Step{SoftFail: ci.SoftFail{Any: true}}
@@ -97,7 +96,7 @@ func TestEndedSoftly(t *testing.T) {
 		{any, Outcome{State: ci.AttemptFailed, Reason: ci.ReasonOOM, Exited: true, ExitCode: 137}, false},
 		{any, Outcome{State: ci.AttemptLost}, false},
 	} {
-		if got := endedSoftly(tt.step, &tt.end); got != tt.want {
+		if got := isSoftFailure(tt.step, &tt.end); got != tt.want {
 			t.Errorf("%+v of %+v: %v", tt.end, tt.step.SoftFail, got)
 		}
 	}
@@ -107,9 +106,9 @@ func TestCachesAreOfferedBeforeTheOutcomeIsReported(t *testing.T) {
 	t.Parallel()
 	for _, code := range []int{0, 1} {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, func(p *proc) { p.end(runtime.Exit{Code: code}) })
+			w := newFixture(t, func(p *proc) { p.end(runtime.Exit{Code: code}) })
 			w.set = []Assignment{assignment()}
-			w.agent()
+			w.runAgent()
 			if w.offered != (code == 0) {
 				t.Errorf("exit code %d: offered is %v", code, w.offered)
 			}

@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	// A container finds the step API in this folder, whatever its host path.
+	// apiTarget is the directory of the step API's socket inside a container.
 	apiTarget    = "/.slipway"
 	apiSocket    = "api.sock"
 	dockerSocket = "/var/run/docker.sock"
 )
 
-// executorOf returns what runs the step: what it says, else docker for a step
-// with an image.
+// executorOf returns the step's executor. The default is docker for a step with an image, and process
+// otherwise.
 func executorOf(s *ci.Step) string {
 	switch {
 	case s.Executor != "":
@@ -28,21 +28,23 @@ func executorOf(s *ci.Step) string {
 }
 
 // reachesS3 reports whether the step gets an S3 endpoint.
-func reachesS3(s *ci.Step) bool { return s.S3 && s.Network != ci.NetworkNone && ownAWS(s) == "" }
+func reachesS3(s *ci.Step) bool {
+	return s.S3 && s.Network != ci.NetworkNone && awsIdentityVar(s) == ""
+}
 
-// apiURL is SLIPWAY_URL of a step whose API socket lies in folder.
-func apiURL(executor, folder string) string {
-	if folder == "" {
+// apiURL returns SLIPWAY_URL for a step whose API socket is in the host directory dir.
+func apiURL(executor, dir string) string {
+	if dir == "" {
 		return ""
 	}
 	if executor == ci.ExecutorDocker {
-		folder = apiTarget
+		dir = apiTarget
 	}
-	return "unix://" + filepath.Join(folder, apiSocket)
+	return "unix://" + filepath.Join(dir, apiSocket)
 }
 
-// dockerURL is DOCKER_HOST of a step with the socket: a process finds it at its
-// path on the host, a container where every client looks first.
+// dockerURL returns DOCKER_HOST for a process step with a Docker socket. A container needs none, because its
+// socket is mounted at the default path.
 func dockerURL(executor, socket string) string {
 	if socket == "" || executor == ci.ExecutorDocker {
 		return ""
@@ -50,9 +52,9 @@ func dockerURL(executor, socket string) string {
 	return "unix://" + socket
 }
 
-// specOf says what a runtime shall run. Workspace and report folder have the
-// same path inside and outside, so that sibling containers can mount them too.
-func specOf(e *Entry, dir, reportDir string, doors Opened, env []string) runtime.Spec {
+// specOf returns the runtime spec of an attempt. The workspace and the report directory have the same paths
+// in the container and on the host, so that sibling containers can mount them too.
+func specOf(e *Entry, dir, reportDir string, endpoints Opened, env []string) runtime.Spec {
 	a, step := &e.Assignment, &e.Assignment.Step
 	docker := executorOf(step) == ci.ExecutorDocker
 	s := runtime.Spec{
@@ -61,17 +63,17 @@ func specOf(e *Entry, dir, reportDir string, doors Opened, env []string) runtime
 		Script: step.Run, Shell: step.Shell, Command: step.Command,
 		Env: env, WorkDir: e.Workspace.Dir, Resources: step.Resources, StopSignal: step.CancelSignal, Network: step.Network,
 		Dir:      dir,
-		Mounts:   []runtime.Mount{same(e.Workspace.Dir, false), same(reportDir, false)},
+		Mounts:   []runtime.Mount{samePathMount(e.Workspace.Dir, false), samePathMount(reportDir, false)},
 		Writable: []string{e.Workspace.Dir},
 
 		Restricted: a.Restricted, OwnNetwork: a.Trust == ci.TrustUntrusted, Fork: a.Trust == ci.TrustUntrusted,
 		ExtraHosts: jobHosts(&a.Step),
 	}
 	if docker && step.Run == "" && len(step.Command) == 0 {
-		s.WorkDir = "" // the image's own entry point expects the image's own folder
+		s.WorkDir = "" // the image's entry point expects the image's working directory
 	}
 	if e.Workspace.Mirror != "" {
-		s.Mounts = append(s.Mounts, same(e.Workspace.Mirror, true))
+		s.Mounts = append(s.Mounts, samePathMount(e.Workspace.Mirror, true))
 	}
 	for _, c := range e.Caches {
 		target := c.Target
@@ -83,21 +85,21 @@ func specOf(e *Entry, dir, reportDir string, doors Opened, env []string) runtime
 		s.Mounts = append(s.Mounts, runtime.Mount{Source: c.Source, Target: target})
 		s.Shared = append(s.Shared, c.Source)
 	}
-	if doors.Folder != "" && docker {
-		// It lies where the host keeps what all its services need in memory.
-		s.Mounts = append(s.Mounts, runtime.Mount{Source: doors.Folder, Target: apiTarget, ReadOnly: true})
+	if endpoints.Folder != "" && docker {
+		// Read-only, because the directory is on an in-memory file system that the host's services share.
+		s.Mounts = append(s.Mounts, runtime.Mount{Source: endpoints.Folder, Target: apiTarget, ReadOnly: true})
 	}
-	if doors.Docker != "" && docker {
-		s.Mounts = append(s.Mounts, runtime.Mount{Source: doors.Docker, Target: dockerSocket})
+	if endpoints.Docker != "" && docker {
+		s.Mounts = append(s.Mounts, runtime.Mount{Source: endpoints.Docker, Target: dockerSocket})
 		s.DockerSocket = true
 	}
 	if docker && step.Docker == ci.DockerRaw {
 		// The coordinator assigns such a step only to a tenant with the grant.
-		s.Mounts = append(s.Mounts, same(dockerSocket, false))
+		s.Mounts = append(s.Mounts, samePathMount(dockerSocket, false))
 	}
 	return s
 }
 
-func same(path string, readOnly bool) runtime.Mount {
+func samePathMount(path string, readOnly bool) runtime.Mount {
 	return runtime.Mount{Source: path, Target: path, ReadOnly: readOnly}
 }

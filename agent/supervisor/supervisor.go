@@ -1,7 +1,30 @@
-// Package supervisor makes what runs on a host equal to what is assigned to
-// it: one worker per attempt, each a machine that moves by one journalled
-// transition at a time, so that an agent that stops anywhere goes on there.
-// DESIGN.md has the diagram and the reasons.
+// Package supervisor runs the attempts that are assigned to an agent. Each attempt has a worker: a state
+// machine that records every transition in an on-disk journal. DESIGN.md explains the design.
+//
+// # Adoption after a restart
+//
+// A step does not depend on the agent process. While the agent is down, the step keeps running, its runtime
+// retains its output and exit status, and the gateway serves its endpoints. The next agent process adopts it
+// as follows:
+//
+//  1. New loads each attempt's last Entry from the journal, reserves its workspace and caches again, and
+//     creates its worker. Run starts the workers without waiting for a coordinator.
+//  2. The worker reopens the attempt's log (ensureLog). If the host's boot ID has changed, the step cannot
+//     have survived, and an attempt without an outcome ends as lost.
+//  3. The worker repeats the transition for the journaled Stage (advance). Transitions are idempotent, so it
+//     does not matter how far the previous process got.
+//  4. For a started step, that transition is watch. It resumes renewing the lease and reopens the endpoints
+//     with the journaled credentials (reattach). It then calls Runtime.Start with the journaled handle, which
+//     has no effect if the step is running or has exited.
+//  5. The worker reads output from the cursor stored with the log, so no line is lost or repeated. Secrets
+//     are never journaled, so it first fetches them again for masking (restoreMasking). It also asks the
+//     gateway for reports that it missed (mergeGatewayReports).
+//  6. The worker waits for the exit, which may already have happened, and finishes as usual. The timeout
+//     still counts from the original start.
+//
+// Once a coordinator is connected, Set cancels the adopted attempts that are no longer assigned. An accepted
+// attempt that is missing from the journal is reported as lost and never run again (abandonUnjournaled).
+// Containers and directories that belong to no worker are swept.
 package supervisor
 
 import (
@@ -24,28 +47,28 @@ type Supervisor struct {
 	deps    Deps
 	journal *Journal
 	leases  *leases
-	bucket  nearness
+	uploads uploadLatency
 
-	// folders keeps the sweep from taking a folder away that a worker has just found.
-	folders sync.RWMutex
+	// dirsMu keeps a sweep from renaming a directory that a new worker has just begun to use.
+	dirsMu sync.RWMutex
 
-	// mu is never held over a disk or a call: heartbeats need it, and one disk that
-	// hangs would have all that runs here declared lost.
-	mu      sync.Mutex
-	tasks   *lifecycle.Tasks // nil before Run
-	seen    Index
-	workers map[ci.AttemptID]*worker
-	over    *recent       // attempts that ended here, against sets that are behind
-	undone  *recent       // likewise, before the coordinators' state was recovered: it may not know
-	closing bool          // nothing new is taken
-	taken   int           // attempts, since the start and those adopted then
-	idle    chan struct{} // closed and replaced whenever a worker ends
-	round   chan struct{} // given once a round of keepLeases, to whoever waits; see Pulse
-	changed chan struct{} // capacity 1: progress that a heartbeat should tell
+	// mu is never held during disk I/O or an RPC. Heartbeats need it, so one hung disk would otherwise cause
+	// every attempt on the host to be declared lost.
+	mu           sync.Mutex
+	tasks        *lifecycle.Tasks // nil before Run
+	seen         Index
+	workers      map[ci.AttemptID]*worker
+	finished     *recentSet    // attempts that ended here, which a stale set must not restart
+	prevFinished *recentSet    // the same for the previous epoch; a recovered state may lack their results
+	closing      bool          // no new attempts are taken
+	taken        int           // number of attempts since startup, including adopted ones
+	idle         chan struct{} // closed and replaced whenever a worker ends
+	pulse        chan struct{} // maintainLeases offers a value after each pass; see Pulse
+	changed      chan struct{} // capacity 1; see Changed
 }
 
-// New reads the journal and adopts what an earlier agent left: workspaces and
-// caches are held again when it returns. Run then goes on with the attempts.
+// New loads the journal and creates a worker for each attempt of the previous agent process. When it returns,
+// their workspaces and caches are reserved again. Run resumes the attempts.
 func New(d Deps) (*Supervisor, error) {
 	journal, err := OpenJournal(filepath.Join(d.Dir, "journal"), d.Log)
 	if err != nil {
@@ -58,7 +81,7 @@ func New(d Deps) (*Supervisor, error) {
 		d.SecretsPrefix = filepath.Join(d.Dir, "secrets-")
 	}
 	if d.Disk != nil {
-		journal.relieve = d.Disk.Relieve
+		journal.freeSpace = d.Disk.Relieve
 	}
 	seen, err := journal.LoadIndex()
 	if err != nil {
@@ -70,9 +93,10 @@ func New(d Deps) (*Supervisor, error) {
 	}
 	s := &Supervisor{
 		deps: d, journal: journal, leases: newLeases(), seen: seen, workers: map[ci.AttemptID]*worker{},
-		over: newRecent(4096), undone: newRecent(1), idle: make(chan struct{}), round: make(chan struct{}), changed: make(chan struct{}, 1),
+		finished: newRecentSet(4096), prevFinished: newRecentSet(1), idle: make(chan struct{}), pulse: make(chan struct{}), changed: make(chan struct{}, 1),
 	}
-	// One that is shipped may have given its workspace to another already, who is to have it.
+	// A shipped attempt may already have released its workspace to another attempt. Adopt shipped attempts
+	// first, so that the newer owner wins.
 	sort.SliceStable(entries, func(i, j int) bool { return entries[i].Stage == StageShipped && entries[j].Stage != StageShipped })
 	for i := range entries {
 		e := entries[i]
@@ -83,7 +107,7 @@ func New(d Deps) (*Supervisor, error) {
 			d.Caches.Adopt(&e.Assignment, e.Caches)
 		}
 		w := newWorker(s, e)
-		w.mayRun = e.Stage == StageStarted
+		w.maybeStarted = e.Stage == StageStarted
 		s.workers[e.Assignment.Attempt] = w
 	}
 	s.taken = len(entries)
@@ -93,7 +117,7 @@ func New(d Deps) (*Supervisor, error) {
 	return s, nil
 }
 
-// Run works until ctx ends. Steps run on then, and a later agent adopts them.
+// Run supervises attempts until ctx ends. It leaves their steps running for the next agent process to adopt.
 func (s *Supervisor) Run(ctx context.Context) error {
 	tasks := lifecycle.NewTasks(ctx)
 	s.mu.Lock()
@@ -102,8 +126,8 @@ func (s *Supervisor) Run(ctx context.Context) error {
 		s.start(w)
 	}
 	s.mu.Unlock()
-	tasks.Go("leases", s.keepLeases)
-	s.sweeps()
+	tasks.Go("leases", s.maintainLeases)
+	s.startSweeps()
 	return tasks.Run(ctx)
 }
 
@@ -111,27 +135,26 @@ func (s *Supervisor) Run(ctx context.Context) error {
 func (s *Supervisor) start(w *worker) {
 	s.tasks.Go("attempt "+string(w.id), func(ctx context.Context) {
 		if w.run(ctx) {
-			s.ended(w)
+			s.removeWorker(w)
 		}
 	})
 }
 
-func (s *Supervisor) ended(w *worker) {
+func (s *Supervisor) removeWorker(w *worker) {
 	if s.deps.Disk != nil {
 		defer s.deps.Disk.Ended()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.workers, w.id)
-	s.over.add(w.id)
+	s.finished.add(w.id)
 	close(s.idle)
 	s.idle = make(chan struct{})
 }
 
-// Set takes a coordinator's set of assignments, the full one or a delta, of
-// the given age; one older than the last is ignored and answered with false.
-// What is assigned and unknown begins; what is not assigned any more is
-// stopped and cleaned up.
+// Set applies a coordinator's set of assignments, either full or a delta, at the given index. It starts new
+// attempts and cancels those that are no longer assigned, without waiting for either. It ignores a set that
+// is older than the last one, and then returns false.
 func (s *Supervisor) Set(at Index, full bool, assigned []Assignment, removed []ci.AttemptID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,48 +163,48 @@ func (s *Supervisor) Set(at Index, full bool, assigned []Assignment, removed []c
 		return false
 	}
 	if at.Epoch > s.seen.Epoch {
-		s.undone, s.over = s.over, newRecent(4096)
+		s.prevFinished, s.finished = s.finished, newRecentSet(4096)
 	}
 	s.seen = at
 	named := map[ci.AttemptID]bool{}
 	for _, a := range assigned {
 		named[a.Attempt] = true
-		s.take(a)
+		s.assign(a)
 	}
 	for _, id := range removed {
 		if w := s.workers[id]; w != nil {
-			w.drop()
+			w.unassign()
 		}
 	}
 	if full {
 		for id, w := range s.workers {
 			if !named[id] {
-				w.drop()
+				w.unassign()
 			}
 		}
 	}
 	return true
 }
 
-// take makes or updates the worker of an assignment; the caller holds mu.
-func (s *Supervisor) take(a Assignment) {
+// assign creates or updates the worker of an assignment. The caller holds mu.
+func (s *Supervisor) assign(a Assignment) {
 	w := s.workers[a.Attempt]
 	switch {
 	case w != nil:
-		w.learnRepo(a.Source.Repo)
+		w.setRepoURL(a.Source.Repo)
 	case a.Attempt == "" || filepath.Base(string(a.Attempt)) != string(a.Attempt):
 		s.deps.Log.Error("an assignment is ignored: its id cannot be a file's name", "attempt", a.Attempt)
 		return
-	case s.over.has(a.Attempt):
-		return // the coordinator does not know yet
+	case s.finished.has(a.Attempt):
+		return // the set predates the attempt's final report
 	case s.closing, s.deps.MaxAttempts > 0 && s.taken >= s.deps.MaxAttempts:
-		return // not accepted, it goes to another agent
+		return // without an accept, the coordinator reassigns the step
 	default:
 		s.taken++
 		s.deps.chooseEngine(&a)
 		w = newWorker(s, Entry{Assignment: a, BootID: s.deps.BootID})
-		w.forgotten = a.State >= ci.AttemptAccepted || s.undone.has(a.Attempt)
-		if w.forgotten {
+		w.unjournaled = a.State >= ci.AttemptAccepted || s.prevFinished.has(a.Attempt)
+		if w.unjournaled {
 			w.launch.commit() // it may have run
 		}
 		s.workers[a.Attempt] = w
@@ -190,33 +213,32 @@ func (s *Supervisor) take(a Assignment) {
 		}
 	}
 	if a.Want != ci.WantRun {
-		w.want(a.Want, a.WantReason)
+		w.setWant(a.Want, a.WantReason)
 	}
 }
 
-// Attempts names the attempts in hand.
+// Attempts returns the IDs of the attempts that have a worker.
 func (s *Supervisor) Attempts() []ci.AttemptID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.workers))
 }
 
-// Taken returns how many attempts were taken since the start, those of an earlier agent
-// included that were taken up then.
+// Taken returns the number of attempts taken since startup, including adopted ones.
 func (s *Supervisor) Taken() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.taken
 }
 
-// Seen returns the highest index taken.
+// Seen returns the index of the newest set of assignments applied.
 func (s *Supervisor) Seen() Index {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.seen
 }
 
-// Progress returns what there is to tell of every attempt that was accepted.
+// Progress returns the status of every accepted attempt, for a heartbeat.
 func (s *Supervisor) Progress() []Progress {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -228,7 +250,7 @@ func (s *Supervisor) Progress() []Progress {
 	for _, w := range s.workers {
 		if p := w.progress(); p.State != 0 {
 			if trouble != nil && p.State == ci.AttemptReporting {
-				p.Note = words("waiting for S3: "+trouble.Error(), maxNote)
+				p.Note = truncateText("waiting for S3: "+trouble.Error(), maxNote)
 			}
 			all = append(all, p)
 		}
@@ -236,53 +258,53 @@ func (s *Supervisor) Progress() []Progress {
 	return all
 }
 
-// Changed receives when Progress has news that should not wait for the next
-// heartbeat.
+// Changed returns a channel that receives when Progress has a change that should not wait for the next
+// regular heartbeat.
 func (s *Supervisor) Changed() <-chan struct{} { return s.changed }
 
-// Nudge makes Changed receive: something beside progress has news.
-func (s *Supervisor) Nudge() { s.change() }
+// Nudge signals Changed, for callers that need an early heartbeat for another reason.
+func (s *Supervisor) Nudge() { s.notifyChanged() }
 
-// Knows reports whether the attempt is not over here.
+// Knows reports whether the attempt has a worker.
 func (s *Supervisor) Knows(id ci.AttemptID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.workers[id] != nil
 }
 
-func (s *Supervisor) change() {
+func (s *Supervisor) notifyChanged() {
 	select {
 	case s.changed <- struct{}{}:
-	default: // it is known already
+	default: // a signal is already pending
 	}
 }
 
-// Hint tells that a step has put a report below its LOG_PATH, with its body; nil for
-// one that only the store has.
+// Hint notifies the attempt's worker that the step has uploaded a report to its LOG_PATH. If body is nil, the
+// worker reads the report from the store.
 func (s *Supervisor) Hint(attempt ci.AttemptID, name string, body []byte) {
 	s.mu.Lock()
 	w := s.workers[attempt]
 	s.mu.Unlock()
 	if w != nil {
-		w.hint(name, body)
+		w.addHint(name, body)
 	}
 }
 
-// CloseDoor takes no more attempts; what runs goes on.
+// CloseDoor stops taking new attempts. Current attempts continue, and their endpoints stay open.
 func (s *Supervisor) CloseDoor() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closing = true
 }
 
-// CancelAll cancels every attempt, as at the end of a fleet of one machine, and
-// takes no more. It returns the longest time that one of them may take to end by itself.
+// CancelAll cancels every attempt and stops taking new ones, as when a single-machine cluster shuts down. It
+// returns the longest grace period of the attempts.
 func (s *Supervisor) CancelAll(reason ci.Reason) (grace time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closing = true
 	for _, w := range s.workers {
-		w.want(ci.WantCancel, reason)
+		w.setWant(ci.WantCancel, reason)
 		grace = max(grace, w.grace)
 	}
 	return grace

@@ -15,52 +15,52 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// sweepEvery is how often is looked for what nobody knows any more. What ends as
-// it should takes everything along; this is for what did not.
-const sweepEvery = time.Minute
+// sweepInterval is the time between sweeps. An attempt normally removes its own resources; sweeps remove
+// those left by a crash or a failed cleanup.
+const sweepInterval = time.Minute
 
-// Sweep looks for what attempts have left that are not live, and removes it. Live
-// may be asked at any time, but for one that is about to be made known.
+// Sweep removes one kind of resource of attempts that are no longer live. Run may call live at any time, but
+// an attempt that is being assigned can become live right after live returned false.
 type Sweep struct {
 	Name string // for logs: "workspaces"
 	Run  func(live func(ci.AttemptID) bool) error
 }
 
-// sweeps begins to sweep, now and every minute, each place beside the others: an
-// engine that is away must not keep the disk from being swept.
-func (s *Supervisor) sweeps() {
-	every := func(name string, sweep func(ctx context.Context) error) {
-		s.tasks.Go("sweep "+name, func(ctx context.Context) { s.sweepOn(ctx, name, sweep) })
+// startSweeps runs each sweep now and then every sweepInterval. Each has its own goroutine, so that an
+// unavailable engine does not block the cleanup of the disk.
+func (s *Supervisor) startSweeps() {
+	start := func(name string, sweep func(ctx context.Context) error) {
+		s.tasks.Go("sweep "+name, func(ctx context.Context) { s.sweepLoop(ctx, name, sweep) })
 	}
 	for name, rt := range s.deps.Runtimes {
-		every("what ran in "+name, func(ctx context.Context) error { return s.sweepRuntime(ctx, name, rt) })
+		start("what ran in "+name, func(ctx context.Context) error { return s.sweepRuntime(ctx, name, rt) })
 	}
-	every("directories of attempts", func(context.Context) error { return s.sweepFolders() })
-	every("secrets of attempts", func(context.Context) error { return s.sweepSecrets() })
+	start("directories of attempts", func(context.Context) error { return s.sweepDirs() })
+	start("secrets of attempts", func(context.Context) error { return s.sweepSecrets() })
 	for _, sweep := range s.deps.Sweeps {
-		every(sweep.Name, func(context.Context) error { return sweep.Run(s.live) })
+		start(sweep.Name, func(context.Context) error { return sweep.Run(s.live) })
 	}
 }
 
-// sweepOn sweeps one place until ctx ends; after a failure sooner, but less and
-// less so, since some do not go away.
-func (s *Supervisor) sweepOn(ctx context.Context, name string, sweep func(ctx context.Context) error) {
-	said := ""
-	delays := retry.Backoff{Initial: time.Second, Max: sweepEvery}
+// sweepLoop repeats one sweep until ctx ends. It retries a failure early, with a growing delay because some
+// failures are permanent.
+func (s *Supervisor) sweepLoop(ctx context.Context, name string, sweep func(ctx context.Context) error) {
+	lastLogged := ""
+	delays := retry.Backoff{Initial: time.Second, Max: sweepInterval}
 	for {
 		err := sweep(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err == nil:
-			said = ""
+			lastLogged = ""
 			delays.Reset()
-			if !retry.Pause(ctx, sweepEvery) {
+			if !retry.Pause(ctx, sweepInterval) {
 				return
 			}
 			continue
-		case err.Error() != said:
-			said = err.Error()
+		case err.Error() != lastLogged:
+			lastLogged = err.Error()
 			s.deps.Log.Warn("cannot sweep "+name+"; retrying", "error", err)
 		}
 		if !retry.Pause(ctx, delays.Next()) {
@@ -69,18 +69,18 @@ func (s *Supervisor) sweepOn(ctx context.Context, name string, sweep func(ctx co
 	}
 }
 
-// live reports whether an attempt is known. It is from before anything is made
-// for it until after everything is removed.
+// live reports whether the attempt has a worker. A worker exists from before the attempt's first resource is
+// created until its cleanup ends.
 func (s *Supervisor) live(id ci.AttemptID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.workers[id] != nil
 }
 
-// sweepRuntime removes what a runtime has of attempts that nobody knows. They are
-// asked for first: whoever is unknown after that was so all the time.
+// sweepRuntime removes a runtime's resources of attempts that have no worker. It needs no lock because it
+// lists first and checks afterwards: a worker exists before any of its resources do.
 func (s *Supervisor) sweepRuntime(ctx context.Context, name string, rt runtime.Runtime) error {
-	before := s.Attempts() // those that end just now take their things along
+	before := s.Attempts() // attempts that finish during List clean up after themselves
 	found, err := rt.List(ctx)
 	if err != nil {
 		return err
@@ -90,34 +90,34 @@ func (s *Supervisor) sweepRuntime(ctx context.Context, name string, rt runtime.R
 			continue
 		}
 		s.deps.Log.Warn("removing what an unknown attempt left", "attempt", id, "runtime", name)
-		within, cancel := context.WithTimeout(ctx, removeWait) // one that cannot go does not keep the others
-		err = errors.Join(err, rt.Remove(within, h))
+		removeCtx, cancel := context.WithTimeout(ctx, removeWait) // one hung removal must not block the others
+		err = errors.Join(err, rt.Remove(removeCtx, h))
 		cancel()
 	}
-	if own, ok := rt.(runtime.Sweeper); ok {
-		err = errors.Join(err, own.Sweep(ctx))
+	if sweeper, ok := rt.(runtime.Sweeper); ok {
+		err = errors.Join(err, sweeper.Sweep(ctx))
 	}
 	return err
 }
 
-// sweptPrefix begins the name of an attempt's folder on its way out.
+// sweptPrefix marks an attempt directory that is being deleted.
 const sweptPrefix = ".swept-"
 
-// sweepFolders deletes the folders of attempts that nobody knows.
-func (s *Supervisor) sweepFolders() error {
+// sweepDirs deletes the directories of attempts that have no worker.
+func (s *Supervisor) sweepDirs() error {
 	dir := filepath.Join(s.deps.Dir, attemptsDir)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("cannot create the directory of attempts: %w", err)
 	}
-	there, err := os.ReadDir(dir)
+	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return fmt.Errorf("cannot read the directory of attempts: %w", err)
 	}
 	var errs []error
-	for _, d := range there {
-		gone, err := s.outOfReach(dir, d.Name())
-		if err == nil && gone != "" {
-			err = s.deps.RemoveAll(gone)
+	for _, d := range entries {
+		renamed, err := s.renameForDeletion(dir, d.Name())
+		if err == nil && renamed != "" {
+			err = s.deps.RemoveAll(renamed)
 		}
 		errs = append(errs, err)
 	}
@@ -127,21 +127,21 @@ func (s *Supervisor) sweepFolders() error {
 	return nil
 }
 
-// outOfReach renames the folder of an attempt, unless the attempt is live: one
-// that is assigned just now finds no folder, instead of one that is being deleted.
-func (s *Supervisor) outOfReach(dir, name string) (string, error) {
+// renameForDeletion renames an attempt's directory and returns the new path, or "" if the attempt is live or
+// the directory is gone. An attempt that is assigned concurrently thus never uses a partly deleted directory.
+func (s *Supervisor) renameForDeletion(dir, name string) (string, error) {
 	if strings.HasPrefix(name, sweptPrefix) {
-		return filepath.Join(dir, name), nil // a sweep was cut short
+		return filepath.Join(dir, name), nil // left by an interrupted sweep
 	}
-	s.folders.Lock()
-	defer s.folders.Unlock()
+	s.dirsMu.Lock()
+	defer s.dirsMu.Unlock()
 	if s.live(ci.AttemptID(name)) {
 		return "", nil
 	}
-	gone := filepath.Join(dir, sweptPrefix+name)
-	err := os.Rename(filepath.Join(dir, name), gone)
+	renamed := filepath.Join(dir, sweptPrefix+name)
+	err := os.Rename(filepath.Join(dir, name), renamed)
 	if errors.Is(err, os.ErrNotExist) {
 		return "", nil
 	}
-	return gone, err
+	return renamed, err
 }

@@ -15,60 +15,59 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// leftover puts a container and a folder of an attempt that nobody knows into the
-// world.
-func (w *world) leftover(id ci.AttemptID) {
+// leftover creates a container and a directory for an attempt that has no worker.
+func (w *fixture) leftover(id ci.AttemptID) {
 	w.rt.mu.Lock()
-	w.rt.procs[id] = &proc{rt: w.rt, term: make(chan string, 1), over: make(chan struct{}), more: make(chan struct{})}
+	w.rt.procs[id] = &proc{rt: w.rt, term: make(chan string, 1), exited: make(chan struct{}), more: make(chan struct{})}
 	w.rt.mu.Unlock()
 	if err := os.MkdirAll(filepath.Join(w.dir, "agent", "attempts", string(id), "log"), 0o755); err != nil {
 		w.t.Error(err)
 	}
 }
 
-// left tells whether anything of the attempt is there.
-func (w *world) left(id ci.AttemptID) bool {
+// hasLeftovers reports whether the attempt's container or directory exists.
+func (w *fixture) hasLeftovers(id ci.AttemptID) bool {
 	w.rt.mu.Lock()
 	defer w.rt.mu.Unlock()
 	_, err := os.Stat(filepath.Join(w.dir, "agent", "attempts", string(id)))
 	return w.rt.procs[id] != nil || err == nil
 }
 
-// What an earlier crash left goes at the start, and what appears later within a
-// minute; an attempt that is being prepared for minutes is not touched.
+// Leftovers of a crash are removed at startup, and later ones within a minute. An attempt with a slow
+// preparation is not affected.
 func TestSweep(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, exits(0))
-		w.rt.slow = 5 * time.Minute
+		w := newFixture(t, exits(0))
+		w.rt.prepareDelay = 5 * time.Minute
 		w.set = []Assignment{assignment()}
 		w.leftover("01earlier")
 		w.programs.Go("leave", func(contextT) {
 			time.Sleep(14 * time.Second)
-			if w.left("01earlier") {
+			if w.hasLeftovers("01earlier") {
 				t.Error("after 14 s the leftovers of an earlier agent are there")
 			}
 			time.Sleep(76 * time.Second)
 			w.leftover("01later")
 			time.Sleep(61 * time.Second)
-			if w.left("01later") {
+			if w.hasLeftovers("01later") {
 				t.Error("after a minute the leftovers are there")
 			}
 			if _, err := os.Stat(filepath.Join(w.dir, "agent", "attempts", "01attempt")); err != nil {
 				t.Errorf("the folder of the attempt that is being prepared: %v", err)
 			}
 		})
-		if w.agent() {
+		if w.runAgent() {
 			t.Fatal("the agent died")
 		}
-		w.clean()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded || w.rt.runs != 1 || w.rt.gone != 3 {
-			t.Errorf("%v after %d starts, %d removals", r.Outcome, w.rt.runs, w.rt.gone)
+		w.checkClean()
+		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded || w.rt.runs != 1 || w.rt.removed != 3 {
+			t.Errorf("%v after %d starts, %d removals", r.Outcome, w.rt.runs, w.rt.removed)
 		}
 	})
 }
 
-// listing is a runtime that does something while it lists.
+// listing is a runtime that calls a hook during List.
 type listing struct {
 	runtime.Runtime
 	found   map[ci.AttemptID]runtime.Handle
@@ -86,7 +85,7 @@ func (l *listing) Remove(_ context.Context, h runtime.Handle) error {
 	return nil
 }
 
-// An attempt that ends while a sweep looks takes its things along itself.
+// A sweep skips an attempt that finishes while the runtime is being listed.
 func TestSweepBesideAnEnd(t *testing.T) {
 	t.Parallel()
 	s := &Supervisor{deps: Deps{Log: slog.New(slog.DiscardHandler)}, workers: map[ci.AttemptID]*worker{"ends": {}}}
@@ -99,12 +98,12 @@ func TestSweepBesideAnEnd(t *testing.T) {
 	}
 }
 
-// A sweep that fails does not keep the others, and is tried again.
+// A failed sweep is retried, and does not block the others.
 func TestSweepFails(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, exits(0))
-		w.rt.slow = 70 * time.Second
+		w := newFixture(t, exits(0))
+		w.rt.prepareDelay = 70 * time.Second
 		w.set = []Assignment{assignment()}
 		tries, live := 0, false
 		w.sweeps = []Sweep{{Name: "a place", Run: func(known func(ci.AttemptID) bool) error {
@@ -119,66 +118,66 @@ func TestSweepFails(t *testing.T) {
 			return nil
 		}}}
 		w.leftover("01earlier")
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		if tries != 4 || !live { // at 0, 1, 3 and 63 s
 			t.Errorf("%d tries, live %t", tries, live)
 		}
 	})
 }
 
-// A container that cannot be removed does not keep a run from its end, and goes later.
+// A container that cannot be removed does not block its run, and is swept later.
 func TestStuckContainer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, exits(0))
+		w := newFixture(t, exits(0))
 		w.rt.stuck = true
 		w.set = []Assignment{assignment()}
-		if w.agent() {
+		if w.runAgent() {
 			t.Fatal("the agent died")
 		}
 		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded || time.Since(w.began) > 5*time.Minute {
 			t.Errorf("%v after %s", r.Outcome, time.Since(w.began))
 		}
-		w.rt.stuck, w.rt.slow = false, time.Minute
+		w.rt.stuck, w.rt.prepareDelay = false, time.Minute
 		w.set = []Assignment{assignment(func(a *Assignment) { a.Attempt = "01next" })}
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 	})
 }
 
-// What hangs does not keep the leftovers of others.
+// A hung removal does not block the removal of other leftovers.
 func TestSweepGetsPastWhatHangs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, exits(0))
-		w.rt.slow, w.rt.mired = 10*time.Minute, "01hangs"
+		w := newFixture(t, exits(0))
+		w.rt.prepareDelay, w.rt.hungRemoval = 10*time.Minute, "01hangs"
 		w.set = []Assignment{assignment()}
-		others := []ci.AttemptID{"02", "03", "04", "05"} // the order is by chance
-		for _, id := range append(others, w.rt.mired) {
+		others := []ci.AttemptID{"02", "03", "04", "05"} // the sweep's order is random
+		for _, id := range append(others, w.rt.hungRemoval) {
 			w.leftover(id)
 		}
 		w.programs.Go("look", func(contextT) {
 			time.Sleep(removeWait + 15*time.Second)
-			if slices.ContainsFunc(others, w.left) {
+			if slices.ContainsFunc(others, w.hasLeftovers) {
 				t.Error("the leftovers of others are there")
 			}
 		})
-		if w.agent() {
+		if w.runAgent() {
 			t.Fatal("the agent died")
 		}
 	})
 }
 
-// A folder on its way out that a crash left is no attempt.
+// A directory left by an interrupted sweep is deleted.
 func TestSweepCutShort(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, exits(0))
+		w := newFixture(t, exits(0))
 		w.set = []Assignment{assignment()}
 		w.leftover(sweptPrefix + "01earlier")
 		delete(w.rt.procs, sweptPrefix+"01earlier")
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 	})
 }

@@ -50,13 +50,13 @@ func (w *worker) checkShare(ctx context.Context, o *Outcome, files *reportDir) e
 	}
 	verdict := shardcheck.NewMatcher(req.Tests).Compare(answer.Shards, answer.Index, reports)
 	if len(verdict.Absent) > 0 {
-		w.sayAbsent(verdict)
+		w.logAbsentTests(verdict)
 		fail(verdict.Summary() + "; the end of the log has the names")
 	}
 	return nil
 }
 
-func (w *worker) sayAbsent(v shardcheck.Verdict) {
+func (w *worker) logAbsentTests(v shardcheck.Verdict) {
 	level := "warning"
 	if v.Doubt != "" {
 		level = "note"

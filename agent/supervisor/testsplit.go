@@ -15,20 +15,20 @@ import (
 
 // serveSplit starts to answer the request of `slipway step split` once the step has left one.
 // A restarted agent answers it again, with the same plan.
-func (s *stretch) serveSplit() {
-	if s.splitting {
+func (m *monitor) serveSplit() {
+	if m.splitting {
 		return
 	}
-	_, err := os.Lstat(filepath.Join(s.files.path, testsplit.RequestFile))
+	_, err := os.Lstat(filepath.Join(m.files.path, testsplit.RequestFile))
 	if err != nil {
 		return
 	}
-	s.splitting = true
-	w, files := s.w, s.files
+	m.splitting = true
+	w, files := m.w, m.files
 	mask := hasSecrets(&w.entry.Assignment.Step)
-	s.tasks.Go("test split", func(ctx context.Context) {
-		_ = w.sup.forever(ctx, "split the tests of attempt "+string(w.id), func() error { // it fails only when the step has ended
-			answer, err := w.askSplit(ctx, files, mask)
+	m.tasks.Go("test split", func(ctx context.Context) {
+		_ = w.sup.retryForever(ctx, "split the tests of attempt "+string(w.id), func() error { // it fails only when the step has ended
+			answer, err := w.requestSplit(ctx, files, mask)
 			if err != nil {
 				return err
 			}
@@ -37,8 +37,8 @@ func (s *stretch) serveSplit() {
 	})
 }
 
-// askSplit returns an error only if another try may succeed.
-func (w *worker) askSplit(ctx context.Context, files *reportDir, mask bool) (testsplit.Answer, error) {
+// requestSplit forwards the step's request to a coordinator. It returns an error only if a retry may succeed.
+func (w *worker) requestSplit(ctx context.Context, files *reportDir, mask bool) (testsplit.Answer, error) {
 	request, err := files.readUpTo(testsplit.RequestFile, testsplit.MaxBytes)
 	switch {
 	case err != nil:

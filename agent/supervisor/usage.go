@@ -11,18 +11,18 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// How often a step is measured: soon at first, since most steps are short, then
-// at most so often. Heartbeats carry a new figure every tellUsage.
+// Sampling starts early, because most steps are short, and slows down to maxSampleInterval. The figure in
+// heartbeats is updated every usagePublishInterval.
 const (
-	sampleFirst = 250 * time.Millisecond
-	sampleMost  = 2 * time.Second
-	tellUsage   = 5 * time.Second
+	firstSampleDelay     = 250 * time.Millisecond
+	maxSampleInterval    = 2 * time.Second
+	usagePublishInterval = 5 * time.Second
 )
 
-// meter keeps what an attempt has used.
+// meter tracks an attempt's resource usage.
 type meter struct {
 	w       *worker
-	sampler runtime.Sampler // nil: the runtime cannot tell
+	sampler runtime.Sampler // nil if the runtime cannot measure usage
 	handle  runtime.Handle
 
 	mu  sync.Mutex
@@ -37,34 +37,34 @@ func newMeter(w *worker, rt runtime.Runtime) *meter {
 
 // run measures until ctx ends, or there is nothing to measure.
 func (m *meter) run(ctx context.Context) {
-	told := time.Now()
-	delays := retry.Backoff{Initial: sampleFirst, Max: sampleMost}
+	published := time.Now()
+	delays := retry.Backoff{Initial: firstSampleDelay, Max: maxSampleInterval}
 	for retry.Pause(ctx, delays.Next()) {
 		if !m.sample(ctx) {
 			return
 		}
-		if time.Since(told) >= tellUsage {
-			told = time.Now()
-			m.w.mention(m.total())
+		if time.Since(published) >= usagePublishInterval {
+			published = time.Now()
+			m.w.publishUsage(m.total())
 		}
 	}
 }
 
-// sample measures once, and tells whether it pays to do so again.
+// sample measures once, and reports whether sampling should continue.
 func (m *meter) sample(ctx context.Context) bool {
 	if m.sampler == nil {
 		return false
 	}
 	u, err := m.sampler.Sample(ctx, m.handle)
 	if err != nil {
-		m.w.rlog.Debug("cannot measure a step", "error", err)
+		m.w.logger.Debug("cannot measure a step", "error", err)
 		return ci.KindOf(err) != ci.NotFound
 	}
-	m.take(u)
+	m.record(u)
 	return true
 }
 
-func (m *meter) take(u ci.Usage) {
+func (m *meter) record(u ci.Usage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.sum = m.sum.Max(u)
@@ -76,16 +76,16 @@ func (m *meter) total() ci.Usage {
 	return m.sum
 }
 
-// mention changes what the next heartbeat says, without one for this alone.
-func (w *worker) mention(u ci.Usage) {
+// publishUsage sets the usage for the next heartbeat, without triggering one.
+func (w *worker) publishUsage(u ci.Usage) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.news.Usage = u
+	w.status.Usage = u
 }
 
-// sayMemory tells of memory that came close to its limit, and puts the figures
-// to a step that ran out of it.
-func (w *worker) sayMemory(o *Outcome, used ci.Usage) {
+// explainMemory adds the limit and the peak to an out-of-memory outcome, or logs a peak that came close to
+// the limit.
+func (w *worker) explainMemory(o *Outcome, used ci.Usage) {
 	limit := w.entry.Assignment.Step.Resources.Memory
 	switch {
 	case o.Reason == ci.ReasonOOM && limit > 0 && !strings.HasPrefix(o.Message, engineMemory):

@@ -10,12 +10,12 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// What a step uses is seen while it runs, and the most of it is kept: with the
-// report, in status.json, and as a warning in the log.
+// Usage appears in heartbeats while the step runs. Its peak appears in the reports, in status.json and as a
+// warning in the log.
 func TestUsageTravels(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(p *proc) {
+		w := newFixture(t, func(p *proc) {
 			p.use(ci.Usage{CPU: time.Second, MaxMemory: 95 << 20, ReadBytes: 5})
 			p.sleep(9 * time.Second)
 			p.use(ci.Usage{CPU: 3 * time.Second, MaxMemory: 10 << 20, ReadBytes: 7, WriteBytes: 9})
@@ -31,8 +31,8 @@ func TestUsageTravels(t *testing.T) {
 			w.mu.Unlock()
 			live = sup.Progress()
 		})
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		if len(live) != 1 || live[0].Usage != (ci.Usage{CPU: time.Second, MaxMemory: 95 << 20, ReadBytes: 5}) {
 			t.Errorf("while it runs heartbeats say %+v", live)
 		}
@@ -51,18 +51,18 @@ func TestUsageTravels(t *testing.T) {
 	})
 }
 
-// A step that ran out of memory is told how much it had.
+// The message of an out-of-memory failure includes the limit.
 func TestOOMTellsTheLimit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(p *proc) {
+		w := newFixture(t, func(p *proc) {
 			p.use(ci.Usage{MaxMemory: 60 << 20})
 			p.sleep(time.Second)
 			p.end(runtime.Exit{Code: 137, Reason: ci.ReasonOOM, Message: "the step used more memory than its limit"})
 		})
 		w.set = []Assignment{assignment(func(a *Assignment) { a.Step.Resources.Memory = 64 << 20 })}
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		want := "the step used more memory than its limit of 64.0 MiB (60.0 MiB were seen in use)"
 		if r := w.final(PhaseFinal); r.Reason != ci.ReasonOOM || r.Message != want {
 			t.Errorf("got %s: %q, want %q", r.Reason, r.Message, want)

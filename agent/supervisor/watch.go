@@ -18,45 +18,45 @@ import (
 
 const (
 	reportPoll = 250 * time.Millisecond
-	// state.json follows a step no faster than this, and not at all while the
-	// step is younger.
-	statePace = 2 * time.Second
-	// A step that has reported its end may go by itself for settleTime, then
-	// has reportGrace after the signal: all in all it is gone within 2 s.
-	settleTime  = 400 * time.Millisecond
-	reportGrace = 300 * time.Millisecond
-	// readOn bounds how long the end of a log may stand still while it is read once the
-	// step is over, while its engine is away.
-	readOn = time.Minute
-	// exitWait bounds how long a stopped step's exit code is asked for.
+	// stateInterval is the minimum time before the first write of state.json, and between writes.
+	stateInterval = 2 * time.Second
+	// After its final report, a step has selfExitWait to exit by itself, then reportGrace after the stop
+	// signal. In total it stops within 2 s.
+	selfExitWait = 400 * time.Millisecond
+	reportGrace  = 300 * time.Millisecond
+	// logStallTimeout bounds how long reading an exited step's log may make no progress, as when its engine
+	// is unavailable.
+	logStallTimeout = time.Minute
+	// exitWait bounds the wait for a stopped step's exit code.
 	exitWait = 10 * time.Second
-	// doorsWait bounds how long nobody watches a step because its doors do not open, and
-	// beganWait how long the runtime may take to say that it has not begun.
-	doorsWait = 5 * time.Second
-	beganWait = time.Second
-	// lateWait is how long an agent that comes back after a step's timeout waits to hear
-	// whether it has ended: an engine that is asked about all of them at once takes its time.
-	lateWait  = 10 * time.Second
-	hintFetch = 2 * time.Second
-	// reportWait bounds how long the outcome of a step that is over waits for a report that
-	// only the store has.
+	// gatewayTimeout bounds a call to the gateway, during which the step is not monitored. startProbeTimeout
+	// is how long the runtime has to report that a step never started.
+	gatewayTimeout    = 5 * time.Second
+	startProbeTimeout = time.Second
+	// adoptedExitWait is how long an agent that restarts after a step's timeout waits to learn whether the
+	// step has already exited. An engine is slow when all adopted steps are queried concurrently.
+	adoptedExitWait    = 10 * time.Second
+	reportFetchTimeout = 2 * time.Second
+	// reportWait bounds how long an exited step's outcome waits for a report that must be read from the
+	// store.
 	reportWait = time.Minute
 )
 
-// stretch is the time during which this process watches user code.
-type stretch struct {
+// monitor follows a started step's output, reports, usage and exit. It lasts for one call of watch or
+// stopStep.
+type monitor struct {
 	w       *worker
 	rt      runtime.Runtime
 	tasks   *lifecycle.Tasks
 	exit    chan runtime.Exit
-	read    chan error // the log is read, or cannot be written
-	drained bool       // read has given its one value
+	logDone chan error // receives the result of readLog
+	drained bool       // logDone has delivered its only value
 	files   *reportDir
 	last    *logpath.Report // newest report of the step
-	final   *logpath.Report // its final word; a failure beats a success
+	final   *logpath.Report // its final report; a failure overrides a success
 	file    *FileReport
 	stateAt time.Time
-	stale   bool // state.json is behind
+	stale   bool // state.json is out of date
 	used    *meter
 	// overDisk receives the verdict of limitDisk.
 	overDisk chan Outcome
@@ -64,41 +64,41 @@ type stretch struct {
 	splitting bool
 }
 
-func (w *worker) newStretch(ctx context.Context, rt runtime.Runtime) *stretch {
-	s := &stretch{
+func (w *worker) newMonitor(ctx context.Context, rt runtime.Runtime) *monitor {
+	m := &monitor{
 		w: w, rt: rt, tasks: lifecycle.NewTasks(ctx),
-		exit: make(chan runtime.Exit, 1), read: make(chan error, 1),
+		exit: make(chan runtime.Exit, 1), logDone: make(chan error, 1),
 		files: newReportDir(w.reportDir(), w.secrets), stateAt: time.Now(), stale: true,
 		used: newMeter(w, rt), overDisk: make(chan Outcome, 1),
 	}
-	// The tasks outlast moves of the machine, which replace w.entry.
+	// Copy these values, because a transition replaces w.entry while the tasks still run.
 	handle, log := w.entry.Handle, w.log
-	s.tasks.Go("logs", func(ctx context.Context) { s.read <- w.readLog(ctx, rt, handle, log) })
-	s.tasks.Go("usage", s.used.run)
-	return s
+	m.tasks.Go("logs", func(ctx context.Context) { m.logDone <- w.readLog(ctx, rt, handle, log) })
+	m.tasks.Go("usage", m.used.run)
+	return m
 }
 
-// await has the exit arrive when it is known.
-func (s *stretch) await() {
-	w, handle := s.w, s.w.entry.Handle
-	s.tasks.Go("wait", func(ctx context.Context) {
-		err := w.sup.forever(ctx, "wait for attempt "+string(w.id), func() error {
-			exit, err := s.rt.Wait(ctx, handle)
+// watchExit starts a task that sends the step's exit to m.exit.
+func (m *monitor) watchExit() {
+	w, handle := m.w, m.w.entry.Handle
+	m.tasks.Go("wait", func(ctx context.Context) {
+		err := w.sup.retryForever(ctx, "wait for attempt "+string(w.id), func() error {
+			exit, err := m.rt.Wait(ctx, handle)
 			if err == nil {
-				s.exit <- exit
+				m.exit <- exit
 			}
 			return err
 		})
 		if err != nil {
-			return // the agent stops, or has seen enough
+			return // the agent or the monitor is stopping
 		}
 	})
 }
 
-// end stops what watches; user code is not touched.
-func (s *stretch) end() {
-	if err := s.tasks.Stop(); err != nil {
-		s.w.rlog.Error("a watcher failed", "error", err)
+// close stops the monitor's tasks. It does not affect the step.
+func (m *monitor) close() {
+	if err := m.tasks.Stop(); err != nil {
+		m.w.logger.Error("a watcher failed", "error", err)
 	}
 }
 
@@ -107,8 +107,8 @@ type spoolError struct{ error }
 
 func (e *spoolError) Unwrap() error { return e.error }
 
-// spool tells failures of the log from those of the runtime, and lets the
-// runtime wait while the log has no room.
+// spool is the sink for a step's output. It wraps write errors in spoolError, to distinguish them from the
+// runtime's errors, and blocks the runtime while the log's buffer is full.
 type spool struct {
 	Log
 	ctx context.Context
@@ -124,7 +124,8 @@ func (s spool) Write(batch ...runtime.Record) error {
 	return nil
 }
 
-// readLog reads the runtime's log to its end, through failures of the runtime.
+// readLog copies the step's output to the log until it ends, and retries errors of the runtime. It starts at
+// the log's cursor, so a retry or a restarted agent continues after the last stored record.
 func (w *worker) readLog(ctx context.Context, rt runtime.Runtime, handle runtime.Handle, log Log) error {
 	if err := w.secrets.await(ctx); err != nil {
 		return err
@@ -144,139 +145,143 @@ func (w *worker) readLog(ctx context.Context, rt runtime.Runtime, handle runtime
 		}
 		return sink.flush()
 	}
-	var bad *spoolError
-	err := w.sup.forever(ctx, "read the log of attempt "+string(w.id), func() error {
+	var spoolErr *spoolError
+	err := w.sup.retryForever(ctx, "read the log of attempt "+string(w.id), func() error {
 		err := read()
-		if errors.As(err, &bad) {
-			return nil // no repetition helps
+		if errors.As(err, &spoolErr) {
+			return nil // a retry would not help
 		}
 		return err
 	})
-	if bad != nil {
-		return bad
+	if spoolErr != nil {
+		return spoolErr
 	}
 	return err
 }
 
-// watch leads from started to stopping or ended.
+// watch moves the attempt from started to stopping or ended. It starts the step, or reattaches to an adopted
+// one, and monitors it until it exits or must be stopped.
 func (w *worker) watch(ctx, wantCtx context.Context) error {
 	rt, err := w.runtime()
 	if err != nil {
-		return w.absent(ctx, wantCtx, err)
+		return w.awaitExecutor(ctx, wantCtx, err)
 	}
-	if !w.mayRun && wantCtx.Err() != nil && ctx.Err() == nil {
-		return w.finish(w.unstarted(), nil) // just before it would have started
+	if !w.maybeStarted && wantCtx.Err() != nil && ctx.Err() == nil {
+		return w.finish(w.unstartedOutcome(), nil) // canceled just before the start
 	}
-	again, shut := w.mayRun, false
-	if again {
-		if shut, err = w.resume(ctx, wantCtx, rt); err != nil {
+	resuming, endpointsPending := w.maybeStarted, false
+	if resuming {
+		if endpointsPending, err = w.reattach(ctx, wantCtx, rt); err != nil {
 			return err
 		}
 	}
 	switch o, err := w.start(ctx, wantCtx, rt); {
-	case errors.Is(err, errCutShort):
-		o := ofWant(w.unwanted())
-		return w.move(StageStopping, func(e *Entry) { e.Verdict = &o })
+	case errors.Is(err, errStartAbandoned):
+		o := canceledOutcome(w.currentWant())
+		return w.transition(StageStopping, func(e *Entry) { e.Verdict = &o })
 	case err != nil:
 		return err
 	case o != nil:
 		return w.finish(*o, nil)
 	}
-	s := w.newStretch(ctx, rt)
-	defer s.end()
-	s.await()
-	s.limitDisk()
-	if shut {
-		s.openDoors()
+	m := w.newMonitor(ctx, rt)
+	defer m.close()
+	m.watchExit()
+	m.limitDisk()
+	if endpointsPending {
+		m.retryEndpoints()
 	}
-	if again {
-		w.remind(w.recall(ctx, map[string][]byte{})) // what was put while no agent was there to see it
+	if resuming {
+		w.requeueHints(w.mergeGatewayReports(ctx, map[string][]byte{})) // reports uploaded while the agent was down
 	}
-	verdict, exit, err := s.loop(ctx, wantCtx)
+	verdict, exit, err := m.loop(ctx, wantCtx)
 	switch {
 	case err != nil:
 		return err
 	case exit == nil:
-		return w.move(StageStopping, func(e *Entry) { e.Verdict, e.Report = verdict, s.file })
+		return w.transition(StageStopping, func(e *Entry) { e.Verdict, e.Report = verdict, m.file })
 	}
-	return s.exited(ctx, verdict, *exit)
+	return m.handleExit(ctx, verdict, *exit)
 }
 
-// resume makes ready for user code that may be running already. Doors that cannot be
-// opened now keep it from its start, but nobody from watching or stopping it.
-func (w *worker) resume(ctx, wantCtx context.Context, rt runtime.Runtime) (shut bool, err error) {
+// reattach restores the lease and the endpoints of a step that may already be running. If the endpoints
+// cannot be opened, a step that has not started must wait for them, so reattach returns an error. A step that
+// has started must still be monitored and stopped, so reattach returns endpointsPending instead.
+func (w *worker) reattach(ctx, wantCtx context.Context, rt runtime.Runtime) (endpointsPending bool, err error) {
 	if w.leased() {
-		if err := w.takeLease(); err != nil {
-			w.rlog.Warn("a lease is not renewed", "error", err)
+		if err := w.acquireLease(); err != nil {
+			w.logger.Warn("a lease is not renewed", "error", err)
 		}
 	}
-	short, cancel := context.WithTimeout(wantCtx, doorsWait)
+	callCtx, cancel := context.WithTimeout(wantCtx, gatewayTimeout)
 	defer cancel()
-	if _, err = w.open(short, &w.entry); err == nil || wantCtx.Err() != nil {
+	if _, err = w.openEndpoints(callCtx, &w.entry); err == nil || wantCtx.Err() != nil {
 		return false, nil
 	}
-	short, cancel = context.WithTimeout(ctx, beganWait)
+	callCtx, cancel = context.WithTimeout(ctx, startProbeTimeout)
 	defer cancel()
-	if _, never := rt.Wait(short, w.entry.Handle); never != nil && short.Err() == nil {
+	// Wait fails immediately for a step that never started, and blocks for a running one.
+	if _, notStarted := rt.Wait(callCtx, w.entry.Handle); notStarted != nil && callCtx.Err() == nil {
 		return false, err
 	}
 	return true, nil
 }
 
-// openDoors opens the doors of user code that runs once that is possible.
-func (s *stretch) openDoors() {
-	w, e := s.w, s.w.entry
-	s.tasks.Go("doors", func(ctx context.Context) {
-		_ = w.sup.forever(ctx, "open the endpoints of attempt "+string(w.id), func() error { // it fails when nobody needs them
-			_, err := w.open(ctx, &e)
+// retryEndpoints opens a running step's endpoints in the background, once the gateway is available.
+func (m *monitor) retryEndpoints() {
+	w, e := m.w, m.w.entry
+	m.tasks.Go("doors", func(ctx context.Context) {
+		_ = w.sup.retryForever(ctx, "open the endpoints of attempt "+string(w.id), func() error { // fails only when the monitor closes
+			_, err := w.openEndpoints(ctx, &e)
 			return err
 		})
 	})
 }
 
-// loop waits for the first thing that ends the step: its exit, or a verdict.
-func (s *stretch) loop(ctx, wantCtx context.Context) (*Outcome, *runtime.Exit, error) {
-	w := s.w
+// loop waits until the step exits or there is a verdict: an outcome for which the step must be stopped. It
+// returns both if the step exits right after its final report.
+func (m *monitor) loop(ctx, wantCtx context.Context) (*Outcome, *runtime.Exit, error) {
+	w := m.w
 	limit, done := w.timeout()
 	defer done()
 	poll := time.NewTicker(reportPoll)
 	defer poll.Stop()
-	cut := w.underLease()
+	expired := w.watchLease()
 	for {
-		poke := w.poke
+		wakeup := w.wakeup
 		if !w.secrets.isKnown() {
-			poke = nil // reports wait until they can be masked
+			wakeup = nil // reports wait until they can be masked
 		}
 		select {
 		case <-ctx.Done():
 			return nil, nil, ctx.Err()
-		case exit := <-s.exit:
+		case exit := <-m.exit:
 			return nil, &exit, nil
-		case err := <-s.read:
+		case err := <-m.logDone:
 			if ctx.Err() != nil {
-				return nil, nil, ctx.Err() // which is all that err says
+				return nil, nil, ctx.Err() // err only repeats the cancellation
 			}
-			if s.drained = true; err != nil {
+			if m.drained = true; err != nil {
 				o := Outcome{State: ci.AttemptFailed, Reason: reasonOf(err), Message: err.Error()}
-				w.blameDisk(&o)
+				w.attributeToFullDisk(&o)
 				return &o, nil, nil
 			}
-			continue // the exit is about to be known
+			continue // the exit follows shortly
 		case <-wantCtx.Done():
 			if ctx.Err() != nil {
 				return nil, nil, ctx.Err()
 			}
-			o := ofWant(w.unwanted())
+			o := canceledOutcome(w.currentWant())
 			return &o, nil, nil
-		case <-cut:
-			o, exit := s.fenced(ctx)
+		case <-expired:
+			o, exit := m.awaitFenced(ctx)
 			return o, exit, ctx.Err()
-		case o := <-s.overDisk:
+		case o := <-m.overDisk:
 			w.log.Say("%s", o.Message)
 			return &o, nil, nil
 		case <-limit:
 			select {
-			case exit := <-s.exit: // it came while something else was waited for
+			case exit := <-m.exit: // an exit that is also pending takes precedence
 				return nil, &exit, nil
 			default:
 			}
@@ -284,79 +289,79 @@ func (s *stretch) loop(ctx, wantCtx context.Context) (*Outcome, *runtime.Exit, e
 			w.log.Say("stopped: the step's timeout of %s expired", step.Timeout)
 			return &Outcome{State: ci.AttemptTimedOut, Reason: ci.ReasonTimeout, Message: fmt.Sprintf("stopped after its timeout of %s", step.Timeout)}, nil, nil
 		case <-poll.C:
-			s.look()
-			s.serveSplit()
-			s.state(ctx)
-		case <-poke:
-			if missing := s.fetch(ctx, w.heard()); len(missing) > 0 {
-				w.later(missing)
+			m.pollReports()
+			m.serveSplit()
+			m.publishState(ctx)
+		case <-wakeup:
+			if missing := m.fetchReports(ctx, w.takeHints()); len(missing) > 0 {
+				w.retryReportsLater(missing)
 			}
 		}
-		if o, exit := s.reported(ctx); o != nil {
+		if o, exit := m.reportedVerdict(ctx); o != nil {
 			return o, exit, nil
 		}
 	}
 }
 
-// timeout returns a channel that receives when the step's time is up. Time
-// counts from the start, whoever was there to watch; but an agent that comes back
-// late hears first how the step has ended meanwhile.
+// timeout returns a channel that receives when the step's timeout expires, and a function that stops the
+// timer. The timeout counts from the journaled start, across agent restarts. A restarted agent allows up to
+// adoptedExitWait more, so that a step that exited in the meantime keeps its result.
 func (w *worker) timeout() (<-chan time.Time, func()) {
 	limit := w.entry.Assignment.Step.Timeout
 	if limit <= 0 {
 		return nil, func() {}
 	}
 	left := limit - (w.sup.deps.Boottime() - w.entry.StartedFor)
-	t := time.NewTimer(max(left, min(lateWait, limit)))
+	t := time.NewTimer(max(left, min(adoptedExitWait, limit)))
 	return t.C, func() { t.Stop() }
 }
 
-// reported returns a verdict when the step has said that it is over and that
-// counts. The step gets a moment to go by itself.
-func (s *stretch) reported(ctx context.Context) (*Outcome, *runtime.Exit) {
-	if s.final == nil || s.w.entry.Assignment.Step.Completion == ci.CompletionExit {
+// reportedVerdict returns a verdict if the step has written a final report and may complete by report. It
+// also returns the exit if the step exits within selfExitWait.
+func (m *monitor) reportedVerdict(ctx context.Context) (*Outcome, *runtime.Exit) {
+	if m.final == nil || m.w.entry.Assignment.Step.Completion == ci.CompletionExit {
 		return nil, nil
 	}
 	o := Outcome{}
-	o.State, o.Reason, o.Message = ofReport(*s.final)
-	timer := time.NewTimer(settleTime)
+	o.State, o.Reason, o.Message = reportedResult(*m.final)
+	timer := time.NewTimer(selfExitWait)
 	defer timer.Stop()
 	select {
-	case exit := <-s.exit:
+	case exit := <-m.exit:
 		return &o, &exit
 	case <-timer.C:
 	case <-ctx.Done():
 	}
-	return &o, nil // the verdict stands also when the agent stops here
+	return &o, nil // the verdict applies even if the agent is stopping
 }
 
-// look reads what is new in the report folder.
-func (s *stretch) look() {
-	if !s.w.secrets.isKnown() {
+// pollReports applies new reports from the report directory, once they can be masked.
+func (m *monitor) pollReports() {
+	if !m.w.secrets.isKnown() {
 		return
 	}
-	for _, p := range s.files.poll() {
-		s.take(p.Report, &p.file)
+	for _, p := range m.files.poll() {
+		m.applyReport(p.Report, &p.file)
 	}
 }
 
-// fetch takes the reports that the step put through S3, and returns those that only the
-// store has and does not give now.
-func (s *stretch) fetch(ctx context.Context, puts map[string][]byte) (missing map[string][]byte) {
-	w := s.w
+// fetchReports applies the reports that the step uploaded through S3. It reads nil bodies from the store, and
+// returns the reports for which that failed.
+func (m *monitor) fetchReports(ctx context.Context, puts map[string][]byte) (missing map[string][]byte) {
+	w := m.w
 	missing = map[string][]byte{}
-	for _, name := range logpath.ReportNames { // in this order: the map has none
+	for _, name := range logpath.ReportNames { // a fixed order, unlike the map's
 		body, put := puts[name]
 		if !put {
 			continue
 		}
 		if body == nil {
 			var err error
-			if body, err = w.ask(ctx, name); ci.KindOf(err) == ci.NotFound {
+			if body, err = w.getStoredReport(ctx, name); ci.KindOf(err) == ci.NotFound {
 				continue
 			}
 			if err != nil {
-				w.rlog.Debug("cannot read a report from the store yet", "name", name, "error", err)
+				w.logger.Debug("cannot read a report from the store yet", "name", name, "error", err)
 				missing[name] = nil
 				continue
 			}
@@ -366,31 +371,31 @@ func (s *stretch) fetch(ctx context.Context, puts map[string][]byte) (missing ma
 			w.log.Say("$LOG_PATH/%s is not used: %v", name, err)
 			continue
 		}
-		s.take(r, nil)
+		m.applyReport(r, nil)
 	}
 	return missing
 }
 
-// ask reads a report from the store.
-func (w *worker) ask(ctx context.Context, name string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, hintFetch)
+// getStoredReport reads a report from the store.
+func (w *worker) getStoredReport(ctx context.Context, name string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, reportFetchTimeout)
 	defer cancel()
 	return w.sup.deps.Store.GetReport(ctx, w.path.Key(name))
 }
 
-// fetchAll takes what the step has put by its end, which may decide how it ended: a store
-// that stumbles is asked for a while.
-func (s *stretch) fetchAll(ctx context.Context) {
-	missing := s.w.recall(ctx, s.w.heard())
-	b := patience()
+// fetchAllReports applies every report that an exited step has uploaded. They may decide the outcome, so it
+// retries an unavailable store for up to reportWait.
+func (m *monitor) fetchAllReports(ctx context.Context) {
+	missing := m.w.mergeGatewayReports(ctx, m.w.takeHints())
+	b := newBackoff()
 	for end := time.Now().Add(reportWait); ; {
-		missing = s.fetch(ctx, missing)
+		missing = m.fetchReports(ctx, missing)
 		if len(missing) == 0 {
 			return
 		}
 		if time.Now().After(end) {
 			names := strings.Join(slices.Sorted(maps.Keys(missing)), " and ")
-			s.w.log.Say("$LOG_PATH/%s is not used: the store did not give it for %s", names, reportWait)
+			m.w.log.Say("$LOG_PATH/%s is not used: the store did not give it for %s", names, reportWait)
 			return
 		}
 		if !retry.Pause(ctx, b.Next()) {
@@ -399,70 +404,71 @@ func (s *stretch) fetchAll(ctx context.Context) {
 	}
 }
 
-// recall adds the reports that the step has put to those that were heard of: at its exit,
-// the word of them may still be on its way, and who comes back has not heard it.
-func (w *worker) recall(ctx context.Context, heard map[string][]byte) map[string][]byte {
+// mergeGatewayReports adds the uploaded reports that the gateway has recorded to hints, and returns hints.
+// Hints alone are not enough: one may be in flight when the step exits, and a restarted agent has missed the
+// earlier ones.
+func (w *worker) mergeGatewayReports(ctx context.Context, hints map[string][]byte) map[string][]byte {
 	if w.sup.deps.Doors == nil || !reachesS3(&w.entry.Assignment.Step) {
-		return heard
+		return hints
 	}
-	short, cancel := context.WithTimeout(ctx, doorsWait)
+	callCtx, cancel := context.WithTimeout(ctx, gatewayTimeout)
 	defer cancel()
-	puts, err := w.sup.deps.Doors.Puts(short, w.id)
+	puts, err := w.sup.deps.Doors.Puts(callCtx, w.id)
 	if err != nil && ctx.Err() == nil {
-		w.rlog.Warn("cannot ask what reports a step has put; the store is asked for them", "error", err)
+		w.logger.Warn("cannot ask what reports a step has put; the store is asked for them", "error", err)
 		for _, name := range logpath.ReportNames {
-			if _, known := heard[name]; !known {
-				heard[name] = nil
+			if _, known := hints[name]; !known {
+				hints[name] = nil
 			}
 		}
-		return heard
+		return hints
 	}
-	maps.Copy(heard, puts)
-	return heard
+	maps.Copy(hints, puts)
+	return hints
 }
 
-// later asks for reports again, after a pause.
-func (w *worker) later(missing map[string][]byte) {
+// retryReportsLater queues the reports again after a pause.
+func (w *worker) retryReportsLater(missing map[string][]byte) {
 	w.tasks.Go("report", func(ctx context.Context) {
 		if retry.Pause(ctx, time.Second) {
-			w.remind(missing)
+			w.requeueHints(missing)
 		}
 	})
 }
 
-// take notes a report. What a step hands on stays with its last word where only another
-// report has it, and no progress comes after that.
-func (s *stretch) take(r logpath.Report, file *FileReport) {
-	if s.last != nil {
-		if s.last.State.Final() && !r.State.Final() {
-			return // they are read again at the end, through two ways
+// applyReport records a report. A report without outputs inherits those of the previous one. A progress
+// report that follows a final report is ignored.
+func (m *monitor) applyReport(r logpath.Report, file *FileReport) {
+	if m.last != nil {
+		if m.last.State.Final() && !r.State.Final() {
+			return // at the exit, old reports are read again from the directory and from S3
 		}
 		if len(r.Outputs) == 0 {
-			r.Outputs = s.last.Outputs
+			r.Outputs = m.last.Outputs
 		}
 	}
-	if r.State.Final() && (s.final == nil || r.State == logpath.ReportFailed) {
-		s.final, s.file = &r, file
+	if r.State.Final() && (m.final == nil || r.State == logpath.ReportFailed) {
+		m.final, m.file = &r, file
 	}
-	s.last, s.stale = &r, true
-	s.w.tell(func(p *Progress) { p.Progress, p.Note = r.Progress, r.Message })
+	m.last, m.stale = &r, true
+	m.w.updateProgress(func(p *Progress) { p.Progress, p.Note = r.Progress, r.Message })
 }
 
-// state puts state.json now and then, beside everything else.
-func (s *stretch) state(ctx context.Context) {
-	if !s.stale || time.Since(s.stateAt) < statePace {
+// publishState writes state.json in the background if it is out of date, at most once per stateInterval.
+func (m *monitor) publishState(ctx context.Context) {
+	if !m.stale || time.Since(m.stateAt) < stateInterval {
 		return
 	}
-	s.stateAt, s.stale = time.Now(), false
-	w := s.w
+	m.stateAt, m.stale = time.Now(), false
+	w := m.w
 	started := w.entry.StartedAt
-	state := logpath.State{Attempt: w.id, Fence: w.entry.Assignment.Fence, State: ci.AttemptRunning.String(), StartedAt: &started, At: s.stateAt, Usage: logpath.NewUsageStatus(s.used.total())}
-	if s.last != nil {
-		state.Progress, state.Message = s.last.Progress, s.last.Message
+	state := logpath.State{Attempt: w.id, Fence: w.entry.Assignment.Fence, State: ci.AttemptRunning.String(), StartedAt: &started, At: m.stateAt, Usage: logpath.NewUsageStatus(m.used.total())}
+	if m.last != nil {
+		state.Progress, state.Message = m.last.Progress, m.last.Message
 	}
-	s.tasks.Go("state", func(ctx context.Context) {
+	m.tasks.Go("state", func(ctx context.Context) {
 		if err := w.sup.deps.Store.PutState(ctx, w.path, state); err != nil {
-			w.rlog.Debug("cannot put the live state", "error", err)
+			w.logger.Debug("cannot put the live state", "error", err)
 		}
 	})
 }

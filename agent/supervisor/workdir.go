@@ -25,11 +25,11 @@ func enterWorkdir(e *Entry, spec *runtime.Spec) error {
 	defer root.Close()
 	switch info, err := root.Stat(dir); {
 	case errors.Is(err, fs.ErrNotExist):
-		return because(ci.ReasonInvalidPath, fmt.Errorf("workdir %s does not exist in the workspace", dir))
+		return withReason(ci.ReasonInvalidPath, fmt.Errorf("workdir %s does not exist in the workspace", dir))
 	case err != nil:
-		return because(ci.ReasonInvalidPath, fmt.Errorf("cannot use workdir %s: %w", dir, err))
+		return withReason(ci.ReasonInvalidPath, fmt.Errorf("cannot use workdir %s: %w", dir, err))
 	case !info.IsDir():
-		return because(ci.ReasonInvalidPath, fmt.Errorf("workdir %s is not a directory", dir))
+		return withReason(ci.ReasonInvalidPath, fmt.Errorf("workdir %s is not a directory", dir))
 	}
 	spec.WorkDir = filepath.Join(e.Workspace.Dir, dir)
 	return nil

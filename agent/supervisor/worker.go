@@ -21,46 +21,37 @@ import (
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
-// A worker is the machine of one attempt. Each call of step makes one
-// transition and journals where it leads, so that a crash anywhere means to
-// call step again, in a new process: every transition is idempotent.
+// A worker is the state machine of one attempt. Each call of advance performs one transition and journals the
+// new stage. Transitions are idempotent, so after a crash at any point, the next agent process calls advance
+// again. The stages and their transitions are:
 //
-//	       assigned
-//	          |  journalled before anything is made
-//	          v
-//	   +--- taken  prepare (code, caches, image, container) | accept
-//	   |      |                both done, want is still run
-//	   |      v
-//	   |   started  Start; then wait for the first of these
-//	   |    |   |
-//	   |    |   +-- report, timeout, want, full disk --> stopping  Stop, read on
-//	   |    | exit, log read                               |
-//	   |    v                                              v
-//	   +-> ended  the outcome stands | report it, remove the container | ship
-//	refused   |                         log, artifacts, status.json
-//	rejected  v
-//	canceled shipped  report final, give everything back
-//	          |
-//	          v
-//	       not in the journal
+//   - No stage: begin journals the attempt as taken, before any resource is created.
+//   - taken: prepare accepts the attempt and creates its workspace, caches and container. The next stage is
+//     started, or ended if the attempt is refused, rejected or canceled.
+//   - started: watch starts and monitors the step. The next stage is ended if the step exits, or stopping
+//     after a final report, a timeout, a cancellation, an expired lease or a full disk.
+//   - stopping: stopStep stops the step and reads its remaining output. The next stage is ended.
+//   - ended: ship reports the outcome, removes the container, and uploads the artifacts, the log and
+//     status.json. The next stage is shipped.
+//   - shipped: finalize sends the final report, releases everything and deletes the journal entry.
 type worker struct {
-	sup   *Supervisor
-	id    ci.AttemptID
-	path  logpath.Path
-	rlog  *slog.Logger
-	entry Entry         // of the goroutine that runs the machine
-	grace time.Duration // of the step, from a cancel to its SIGKILL
+	sup    *Supervisor
+	id     ci.AttemptID
+	path   logpath.Path
+	logger *slog.Logger
+	entry  Entry         // owned by the goroutine that calls run
+	grace  time.Duration // the time between the step's stop signal and SIGKILL
 
-	mayRun  bool            // user code may have been started, here or by an earlier process
-	tried   bool            // it may have been prepared before, here or by an earlier process
-	cleared <-chan struct{} // closed when nothing of the runtime is left; nil before this process sees to it
-	badPath error           // the assignment names no place for the log
-	log     Log
-	tasks   *lifecycle.Tasks
-	lease   lease
-	unkept  time.Time // since when the journal takes nothing of it; zero while it does
+	maybeStarted    bool            // this or an earlier process may have started the step
+	maybePrepared   bool            // this or an earlier process may have created resources
+	cleanedUp       <-chan struct{} // closed when remove has finished; nil before startCleanup
+	pathErr         error           // set if the assignment's LogPath is invalid
+	log             Log
+	tasks           *lifecycle.Tasks
+	lease           lease
+	journalFailedAt time.Time // zero while journal writes succeed
 
-	forgotten bool // it was accepted once, and the journal does not know it
+	unjournaled bool // the attempt was accepted earlier, but is missing from the journal
 
 	assigned     Assignment // never changes, so that other goroutines may read it
 	launch       launch
@@ -68,50 +59,50 @@ type worker struct {
 	reported     chan struct{} // closed once a report has been answered
 	reportedOnce sync.Once
 
-	secrets   *masking
-	services  liveServices
-	repo      string        // the repository URL as assigned; valid once repoKnown is closed
-	repoKnown chan struct{} // see learnRepo
-	closed    chan struct{} // closed once the step's endpoints are
-	closeOnce sync.Once
+	secrets         *masking
+	services        liveServices
+	repo            string        // the repository URL as assigned; valid once repoKnown is closed
+	repoKnown       chan struct{} // see setRepoURL
+	endpointsClosed chan struct{} // closed after the call that closes the step's endpoints
+	closeOnce       sync.Once
 	// removed is closed when the step's container is gone and the attempt has left its private engine.
 	removed     chan struct{}
 	removedOnce sync.Once
 
-	mu     sync.Mutex
-	wanted ci.Want
-	why    ci.Reason
-	stop   context.CancelCauseFunc // ends what an unwanted attempt must not go on with
-	hints  map[string][]byte       // reports put below LOG_PATH, not read yet; nil: the store has it
-	poke   chan struct{}           // capacity 1: hints
-	news   Progress
+	mu         sync.Mutex
+	wanted     ci.Want
+	wantReason ci.Reason
+	cancelWant context.CancelCauseFunc // cancels wantCtx; see advance
+	hints      map[string][]byte       // unread reports uploaded to LOG_PATH; a nil body is in the store
+	wakeup     chan struct{}           // capacity 1; signals new hints
+	status     Progress
 
 	// restored has the paths of the inputs. It is not journaled, because a restart repeats the preparation.
 	restored []string
 }
 
-// errUnwanted is why a wanted context ends.
+// errUnwanted is the cause of wantCtx when the attempt is canceled or timed out.
 var errUnwanted = errors.New("the attempt is not wanted any more")
 
 func newWorker(s *Supervisor, e Entry) *worker {
 	path, err := logpath.Parse(e.Assignment.LogPath)
 	w := &worker{
 		sup: s, id: e.Assignment.Attempt, path: path, entry: e,
-		rlog:  s.deps.Log.With("attempt", e.Assignment.Attempt, "step", e.Assignment.Step.ID, "run", e.Assignment.Run),
-		hints: map[string][]byte{}, poke: make(chan struct{}, 1),
-		news:  Progress{Attempt: e.Assignment.Attempt, Fence: e.Assignment.Fence},
-		tried: e.Stage == StageTaken,
-		grace: cmp.Or(max(0, e.Assignment.Step.CancelGrace), defaultGrace),
+		logger: s.deps.Log.With("attempt", e.Assignment.Attempt, "step", e.Assignment.Step.ID, "run", e.Assignment.Run),
+		hints:  map[string][]byte{}, wakeup: make(chan struct{}, 1),
+		status:        Progress{Attempt: e.Assignment.Attempt, Fence: e.Assignment.Fence},
+		maybePrepared: e.Stage == StageTaken,
+		grace:         cmp.Or(max(0, e.Assignment.Step.CancelGrace), defaultGrace),
 	}
-	w.badPath = err
-	w.secrets, w.repoKnown, w.closed = newMasking(), make(chan struct{}), make(chan struct{})
+	w.pathErr = err
+	w.secrets, w.repoKnown, w.endpointsClosed = newMasking(), make(chan struct{}), make(chan struct{})
 	w.removed = make(chan struct{})
 	if !hasSecrets(&e.Assignment.Step) {
 		w.secrets.set(w.localMasker(&e.Assignment))
 	}
 	// Coordinators that are not upgraded yet assign URLs with passwords.
 	if url, login := ci.SplitRepoLogin(e.Assignment.Source.Repo); login != "" {
-		w.learnRepo(e.Assignment.Source.Repo)
+		w.setRepoURL(e.Assignment.Source.Repo)
 		w.entry.Assignment.Source.Repo, w.entry.RepoLoginOmitted = url, true
 	}
 	w.assigned = w.entry.Assignment
@@ -122,40 +113,41 @@ func newWorker(s *Supervisor, e Entry) *worker {
 	return w
 }
 
-// want takes the coordinator's wish; it only moves forward.
-func (w *worker) want(want ci.Want, why ci.Reason) {
+// setWant records that the attempt must be canceled or timed out, and cancels wantCtx. The desired state only
+// advances, so a stale assignment cannot undo a cancellation.
+func (w *worker) setWant(want ci.Want, reason ci.Reason) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if want <= w.wanted {
 		return
 	}
-	w.wanted, w.why = want, why
-	if w.stop != nil {
-		w.stop(errUnwanted)
+	w.wanted, w.wantReason = want, reason
+	if w.cancelWant != nil {
+		w.cancelWant(errUnwanted)
 	}
 }
 
-// drop takes note that the attempt is not this agent's any more.
-func (w *worker) drop() {
-	w.want(ci.WantCancel, ci.ReasonSuperseded)
+// unassign cancels an attempt that is no longer assigned to this agent.
+func (w *worker) unassign() {
+	w.setWant(ci.WantCancel, ci.ReasonSuperseded)
 }
 
-func (w *worker) unwanted() (ci.Want, ci.Reason) {
+func (w *worker) currentWant() (ci.Want, ci.Reason) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.wanted, w.why
+	return w.wanted, w.wantReason
 }
 
-// hint takes the newest word of a report.
-func (w *worker) hint(name string, body []byte) {
+// addHint queues an uploaded report, replacing any older one with the same name.
+func (w *worker) addHint(name string, body []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.hints[name] = body
 	w.wake()
 }
 
-// remind takes word of reports that may be older than a hint.
-func (w *worker) remind(puts map[string][]byte) {
+// requeueHints queues uploaded reports without replacing queued ones, which may be newer.
+func (w *worker) requeueHints(puts map[string][]byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for name, body := range puts {
@@ -168,13 +160,13 @@ func (w *worker) remind(puts map[string][]byte) {
 
 func (w *worker) wake() {
 	select {
-	case w.poke <- struct{}{}:
-	default: // it looks at all hints anyway
+	case w.wakeup <- struct{}{}:
+	default: // the pending wakeup covers all hints
 	}
 }
 
-// heard returns the hints since the last call.
-func (w *worker) heard() map[string][]byte {
+// takeHints returns and clears the queued reports.
+func (w *worker) takeHints() map[string][]byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	hints := w.hints
@@ -185,36 +177,36 @@ func (w *worker) heard() map[string][]byte {
 func (w *worker) progress() Progress {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.news
+	return w.status
 }
 
-// tell changes what heartbeats say.
-func (w *worker) tell(change func(p *Progress)) {
+// updateProgress changes the attempt's status and requests an early heartbeat.
+func (w *worker) updateProgress(change func(p *Progress)) {
 	w.mu.Lock()
-	change(&w.news)
-	w.news.Note = words(w.news.Note, maxNote)
+	change(&w.status)
+	w.status.Note = truncateText(w.status.Note, maxNote)
 	w.mu.Unlock()
-	w.sup.change()
+	w.sup.notifyChanged()
 }
 
-// run moves the machine until the attempt is over, which it answers with true,
-// or ctx ends.
+// run advances the state machine, and retries failed transitions. It returns true when the attempt has
+// finished, or false if ctx ends first.
 func (w *worker) run(ctx context.Context) bool {
 	w.tasks = lifecycle.NewTasks(ctx)
-	defer w.leave()
+	defer w.close()
 	wantCtx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	w.mu.Lock()
-	w.stop = stop
+	w.cancelWant = stop
 	if w.wanted != ci.WantRun {
 		stop(errUnwanted)
 	}
 	w.mu.Unlock()
-	b := patience()
+	b := newBackoff()
 	for {
-		over, err := w.step(ctx, wantCtx)
+		finished, err := w.advance(ctx, wantCtx)
 		switch {
-		case over:
+		case finished:
 			return true
 		case ctx.Err() != nil:
 			return false
@@ -222,17 +214,17 @@ func (w *worker) run(ctx context.Context) bool {
 			b.Reset()
 			continue
 		}
-		w.rlog.Warn("an attempt is not making progress; retrying", "stage", w.entry.Stage, "error", err)
+		w.logger.Warn("an attempt is not making progress; retrying", "stage", w.entry.Stage, "error", err)
 		if !retry.Pause(ctx, b.Next()) {
 			return false
 		}
 	}
 }
 
-// leave lets go of everything that belongs to this process.
-func (w *worker) leave() {
+// close stops the worker's tasks and closes its log. It leaves the step and the journal entry in place.
+func (w *worker) close() {
 	if err := w.tasks.Stop(); err != nil {
-		w.rlog.Error("an attempt's task failed", "error", err)
+		w.logger.Error("an attempt's task failed", "error", err)
 	}
 	w.closeLog()
 }
@@ -242,18 +234,18 @@ func (w *worker) closeLog() {
 		return
 	}
 	if err := w.log.Close(); err != nil {
-		w.rlog.Warn("cannot close a log", "error", err)
+		w.logger.Warn("cannot close a log", "error", err)
 	}
 	w.log = nil
 }
 
-// step makes one transition. wantCtx ends with ctx or when the attempt is not
-// wanted any more.
-func (w *worker) step(ctx, wantCtx context.Context) (over bool, err error) {
+// advance performs one transition, and reports whether the attempt has finished. ctx ends when the agent
+// stops, which must not affect the step. wantCtx ends with ctx, and also when the attempt is canceled.
+func (w *worker) advance(ctx, wantCtx context.Context) (finished bool, err error) {
 	if w.entry.Stage == "" {
 		return w.begin(ctx)
 	}
-	if err := w.reopen(); err != nil {
+	if err := w.ensureLog(); err != nil {
 		return false, err
 	}
 	switch w.entry.Stage {
@@ -262,20 +254,20 @@ func (w *worker) step(ctx, wantCtx context.Context) (over bool, err error) {
 	case StageStarted:
 		return false, w.watch(ctx, wantCtx)
 	case StageStopping:
-		return false, w.halt(ctx)
+		return false, w.stopStep(ctx)
 	case StageEnded:
 		return false, w.ship(ctx)
 	case StageShipped:
-		err := w.conclude(ctx)
+		err := w.finalize(ctx)
 		return err == nil, err
 	default:
-		// A newer agent wrote it. Nothing is touched, so that it can go on.
+		// A newer version wrote the entry. Leave everything in place, so that it can resume the attempt.
 		return false, fmt.Errorf("cannot resume from unknown stage %q of the journal", w.entry.Stage)
 	}
 }
 
-// move journals the entry at a stage.
-func (w *worker) move(to Stage, change func(e *Entry)) error {
+// transition journals the entry with a new stage and the given change. On an error, w.entry is unchanged.
+func (w *worker) transition(to Stage, change func(e *Entry)) error {
 	next := w.entry
 	next.Stage = to
 	change(&next)
@@ -285,69 +277,69 @@ func (w *worker) move(to Stage, change func(e *Entry)) error {
 	}
 	failpoint.Hit("before journal " + string(to))
 	if err := w.sup.journal.Put(&next); err != nil {
-		if !w.goesOn(to, err) {
+		if !w.continueWithoutJournal(to, err) {
 			return err
 		}
 	} else {
-		w.unkept = time.Time{}
+		w.journalFailedAt = time.Time{}
 	}
 	failpoint.Hit("after journal " + string(to))
-	w.rlog.Debug("attempt moves", "from", w.entry.Stage, "to", to)
+	w.logger.Debug("attempt moves", "from", w.entry.Stage, "to", to)
 	w.entry = next
 	return nil
 }
 
-// begin takes the attempt. What cannot even be journalled is sent away at once.
-func (w *worker) begin(ctx context.Context) (over bool, err error) {
-	if w.forgotten {
-		return w.giveUp(ctx)
+// begin journals a new attempt as taken. It immediately rejects one that cannot be admitted or journaled.
+func (w *worker) begin(ctx context.Context) (finished bool, err error) {
+	if w.unjournaled {
+		return w.abandonUnjournaled(ctx)
 	}
-	if err = w.badPath; err == nil {
-		err = w.room()
+	if err = w.pathErr; err == nil {
+		err = w.checkAdmission()
 	}
 	if err == nil {
 		if err := w.sup.journal.PutIndex(w.sup.Seen()); err != nil {
-			w.rlog.Warn("cannot save the index of the set", "error", err)
+			w.logger.Warn("cannot save the index of the set", "error", err)
 		}
-		err = w.move(StageTaken, func(*Entry) {})
+		err = w.transition(StageTaken, func(*Entry) {})
 	}
 	if err == nil {
-		if err = w.reopen(); err == nil {
+		if err = w.ensureLog(); err == nil {
 			return false, nil
 		}
 	}
 	if ctx.Err() != nil {
 		return false, err
 	}
-	o := ofPrepare(fmt.Errorf("cannot take the attempt: %w", err))
+	o := rejectedOutcome(fmt.Errorf("cannot take the attempt: %w", err))
 	if err := w.report(ctx, PhaseRejected, o); err != nil {
 		return false, err
 	}
 	if err := w.tasks.Stop(); err != nil {
-		w.rlog.Error("an attempt's task failed", "error", err)
+		w.logger.Error("an attempt's task failed", "error", err)
 	}
 	w.closeLog()
 	// On a read-only disk, this fails even if nothing was created. A leftover is swept, or dropped
 	// by the next agent process.
 	err = errors.Join(w.sup.deps.RemoveAll(w.dir()), w.sup.journal.Remove(w.id))
 	if err != nil {
-		w.rlog.Warn("cannot clean up after a rejected attempt", "error", err)
+		w.logger.Warn("cannot clean up after a rejected attempt", "error", err)
 	}
 	return true, nil
 }
 
-// giveUp ends an attempt that this agent has accepted, and of which its journal knows
-// nothing: it may have run, so it must not begin again, and nobody else would end it.
-// What is left of it goes first, since the next one may start once it is lost.
-func (w *worker) giveUp(ctx context.Context) (over bool, err error) {
+// abandonUnjournaled reports an attempt as lost that this agent accepted earlier but has no journal entry
+// for. The step may have run, so it must not start again, and no other node would end the attempt. Its
+// resources are removed first, because a retry can start as soon as the loss is reported.
+func (w *worker) abandonUnjournaled(ctx context.Context) (finished bool, err error) {
 	if _, err := w.runtime(); err != nil {
-		return false, w.absent(ctx, ctx, err)
+		return false, w.awaitExecutor(ctx, ctx, err)
 	}
 	o := Outcome{
 		State: ci.AttemptLost, Reason: ci.ReasonAgentLost, FinishedAt: time.Now(),
 		Message: "the agent has lost its record of this attempt: what has become of it is not known",
 	}
-	w.rlog.Error("an attempt that is not in the journal was accepted before; it is given up")
+	w.logger.Error("an attempt that is not in the journal was accepted before; it is given up")
 	if err := w.remove(ctx, &w.entry, o); err != nil {
 		return false, err
 	}
@@ -358,24 +350,25 @@ func (w *worker) giveUp(ctx context.Context) (over bool, err error) {
 	return err == nil, err
 }
 
-// reopen takes up what a machine past its beginning needs in this process: the
-// attempt's folder and its log.
-func (w *worker) reopen() error {
+// ensureLog opens the attempt's directory and log and starts the log's upload, once per agent process. It is
+// also the first action for an adopted attempt. If the host has rebooted, it ends an attempt without an
+// outcome as lost. Otherwise it fetches the secrets of a started step again.
+func (w *worker) ensureLog() error {
 	if w.log != nil {
 		return nil
 	}
 	ran := w.entry.Stage == StageStarted || w.entry.Stage == StageStopping
-	restarted := w.entry.BootID != w.sup.deps.BootID && (w.entry.Stage == StageTaken || ran)
-	if restarted {
+	rebooted := w.entry.BootID != w.sup.deps.BootID && (w.entry.Stage == StageTaken || ran)
+	if rebooted {
 		o := Outcome{State: ci.AttemptLost, Reason: ci.ReasonAgentLost, Message: "the host was restarted", FinishedAt: time.Now()}
-		if err := w.move(StageEnded, func(e *Entry) { e.Outcome = &o }); err != nil {
+		if err := w.transition(StageEnded, func(e *Entry) { e.Outcome = &o }); err != nil {
 			return err
 		}
 	}
-	// Containers of other users pass through it to the report folder.
-	w.sup.folders.RLock()
+	// Containers that run as other users must traverse this directory to reach the report directory.
+	w.sup.dirsMu.RLock()
 	err := os.MkdirAll(w.dir(), 0o755)
-	w.sup.folders.RUnlock()
+	w.sup.dirsMu.RUnlock()
 	if err != nil {
 		return fmt.Errorf("cannot create the attempt's directory: %w", err)
 	}
@@ -384,15 +377,15 @@ func (w *worker) reopen() error {
 		return err
 	}
 	w.log = maskedLog{log, w.secrets}
-	if ran && !restarted && !w.secrets.isKnown() {
+	if ran && !rebooted && !w.secrets.isKnown() {
 		w.restoreMasking()
 	}
-	if restarted && ran {
+	if rebooted && ran {
 		log.Lacks("the host was restarted: what the step printed last may be missing")
 	}
 	w.tasks.Go("log", func(ctx context.Context) {
 		if err := log.Run(ctx); err != nil && ctx.Err() == nil {
-			w.rlog.Error("a log cannot be shipped", "error", err)
+			w.logger.Error("a log cannot be shipped", "error", err)
 		}
 	})
 	return nil
@@ -418,27 +411,27 @@ func (w *worker) report(ctx context.Context, phase string, o Outcome) error {
 	return w.send(ctx, w.reportOf(phase, o))
 }
 
-// send is report for any goroutine.
+// send is like report, but does not read w.entry, so any goroutine may call it.
 func (w *worker) send(ctx context.Context, r Report) error {
 	phase := r.Phase
 	defer w.reportedOnce.Do(func() { close(w.reported) })
-	return w.sup.forever(ctx, fmt.Sprintf("report attempt %s %s", w.id, phase), func() error {
+	return w.sup.retryForever(ctx, fmt.Sprintf("report attempt %s %s", w.id, phase), func() error {
 		failpoint.Hit("before report " + phase)
 		accepted, err := w.sup.deps.Session.Report(ctx, r)
 		failpoint.Hit("after report " + phase)
 		switch {
 		case ci.KindOf(err) == ci.Invalid && r.Outcome != ci.AttemptLost:
-			// No repetition makes it right, and without any report the attempt is never over.
+			// Resending cannot succeed, and the attempt never finishes without a report, so report a loss.
 			r = Report{
 				Attempt: r.Attempt, Fence: r.Fence, Phase: PhaseFinal, Outcome: ci.AttemptLost, Reason: ci.ReasonInfra,
-				Message: words("the coordinators do not take the agent's report: "+err.Error(), maxMessage),
+				Message: truncateText("the coordinators do not take the agent's report: "+err.Error(), maxMessage),
 			}
 			return err
-		case refused(err):
-			w.rlog.Warn("a report was refused", "phase", phase, "error", err)
+		case isRefusal(err):
+			w.logger.Warn("a report was refused", "phase", phase, "error", err)
 			return nil
 		case err == nil && !accepted:
-			w.rlog.Info("a report came late: another result stands", "phase", phase)
+			w.logger.Info("a report came late: another result stands", "phase", phase)
 		}
 		return err
 	})
@@ -459,9 +452,9 @@ func (w *worker) reportOf(phase string, o Outcome) Report {
 	case phase == PhaseRejected:
 		r.Outcome = 0
 	case phase == PhaseExited:
-		r.Artifacts = nil // an earlier try may have them; the final report tells
+		r.Artifacts = nil // an earlier try may have set them, but only the final report lists them
 	case phase == PhaseFinal && e.Told:
-		r.Outputs = nil // with a long list of artifacts they would be too much for one entry of the log
+		r.Outputs = nil // already sent; with many artifacts they could exceed the size of a Raft entry
 	}
 	return r
 }

@@ -14,12 +14,12 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// What a step has kept to its own user is taken over before it is read, and deleted by who
-// may: its outputs count, its artifacts are there, and its folder goes.
+// Files that only the step's user can access go through Deps.TakeOver and Deps.RemoveAll, so the outputs and
+// artifacts are read and the directory is deleted.
 func TestFoldersOfAnotherUser(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(p *proc) {
+		w := newFixture(t, func(p *proc) {
 			p.report("shut", "a=b")
 			p.end(runtime.Exit{})
 		})
@@ -40,8 +40,8 @@ func TestFoldersOfAnotherUser(t *testing.T) {
 			removed = append(removed, path)
 			return os.RemoveAll(path)
 		}
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded || len(r.Artifacts) != 1 || w.final(PhaseExited).Outputs["a"] != "b" {
 			t.Errorf("%+v", r)
 		}

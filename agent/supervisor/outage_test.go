@@ -16,28 +16,27 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// The engine goes away while it starts a step: a cancel does not wait for it longer than
-// for any other step, and what was begun is stopped once it is back.
+// If the engine hangs while it starts a step, a cancellation abandons the start and stops the step.
 func TestCanceledWhileItStarts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(*proc) { t.Error("user code ran") })
+		w := newFixture(t, func(*proc) { t.Error("user code ran") })
 		w.rt.hangs = true
 		w.set = []Assignment{assignment()}
 		w.programs.Go("cancel", func(contextT) {
 			time.Sleep(3 * time.Second)
-			w.wish(ci.WantCancel, ci.ReasonCanceledUser)
+			w.setWant(ci.WantCancel, ci.ReasonCanceledUser)
 		})
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptCanceled || r.Exited || time.Since(w.began) > 10*time.Second {
 			t.Errorf("after %s: %+v", time.Since(w.began), r)
 		}
 	})
 }
 
-// The agent comes back to a step whose gateway is away: its time and its end count all the
-// same, and it gets its doors back when they are there.
+// An adopted step's timeout and exit are handled while the gateway is unavailable, and its endpoints are
+// reopened when the gateway returns.
 func TestWatchedWithoutDoors(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -52,7 +51,7 @@ func TestWatchedWithoutDoors(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				var open bool
-				w := newWorld(t, func(p *proc) {
+				w := newFixture(t, func(p *proc) {
 					if p.sleep(c.runs) {
 						p.rt.w.mu.Lock()
 						open = p.rt.w.held["api"]
@@ -66,11 +65,11 @@ func TestWatchedWithoutDoors(t *testing.T) {
 					w.mu.Lock()
 					defer w.mu.Unlock()
 					w.kill()
-					w.shut, w.held["api"] = w.began.Add(time.Minute), false
+					w.gatewayUpAt, w.held["api"] = w.began.Add(time.Minute), false
 				})
-				w.agent()
-				w.agent()
-				w.clean()
+				w.runAgent()
+				w.runAgent()
+				w.checkClean()
 				took := time.Since(w.began)
 				if r := w.final(PhaseFinal); r.Outcome != c.outcome || took < c.want || took > c.want+5*time.Second {
 					t.Errorf("%s after %s", r.Outcome, took)
@@ -83,12 +82,12 @@ func TestWatchedWithoutDoors(t *testing.T) {
 	}
 }
 
-// The agent died just before it would have let user code run, which must find its doors.
+// If the agent was killed just before the start, the next one does not start the step without endpoints.
 func TestNotStartedWithoutDoors(t *testing.T) {
 	t.Parallel()
-	start := slices.Index(find(t, "passes").calls(t), "Start")
+	start := slices.Index(findScenario(t, "passes").calls(t), "Start")
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(p *proc) {
+		w := newFixture(t, func(p *proc) {
 			p.rt.w.mu.Lock()
 			defer p.rt.w.mu.Unlock()
 			if !p.rt.w.held["api"] {
@@ -98,30 +97,29 @@ func TestNotStartedWithoutDoors(t *testing.T) {
 		})
 		w.set = []Assignment{assignment()}
 		w.killAt = start
-		if !w.agent() {
+		if !w.runAgent() {
 			t.Fatal("the agent was not killed")
 		}
-		w.shut, w.held["api"] = time.Now().Add(time.Minute), false
-		w.agent()
-		w.clean()
+		w.gatewayUpAt, w.held["api"] = time.Now().Add(time.Minute), false
+		w.runAgent()
+		w.checkClean()
 		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded {
 			t.Errorf("%+v", r)
 		}
 	})
 }
 
-// A step has put its word through S3, which then goes away: how the step has ended is
-// known all the same, and what follows does not wait.
+// If the store fails after a step has uploaded its report, the outcome is still reported without delay.
 func TestEndIsKnownWithoutTheStore(t *testing.T) {
 	t.Parallel()
-	for word, want := range map[string]ci.AttemptState{"running": ci.AttemptSucceeded, "failed": ci.AttemptFailed} {
-		t.Run(word, func(t *testing.T) {
+	for state, want := range map[string]ci.AttemptState{"running": ci.AttemptSucceeded, "failed": ci.AttemptFailed} {
+		t.Run(state, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, func(p *proc) {
+				w := newFixture(t, func(p *proc) {
 					p.rt.w.put("report.json", `{"state":"running"}`)
 					p.sleep(time.Second)
-					p.rt.w.putUnheard("report.json", `{"state":"`+word+`"}`)
+					p.rt.w.putWithoutHint("report.json", `{"state":"`+state+`"}`)
 					p.rt.w.bucket.Down(true)
 					p.end(runtime.Exit{})
 				})
@@ -135,19 +133,18 @@ func TestEndIsKnownWithoutTheStore(t *testing.T) {
 					w.mu.Unlock()
 					w.bucket.Down(false)
 				})
-				w.agent()
-				w.clean()
+				w.runAgent()
+				w.checkClean()
 			})
 		})
 	}
 }
 
-// What a step hands on with its last word counts, whatever it has said beside that, and also
-// where it goes on sleeping.
+// The outputs of a final report are kept regardless of other reports, even if the step keeps running.
 func TestOutputsOfTheLastWord(t *testing.T) {
 	t.Parallel()
 	const progress, last = `{"state":"running","progress":0.5}`, `{"state":"succeeded","outputs":{"digest":"x"}}`
-	for name, say := range map[string]func(p *proc){
+	for name, logLine := range map[string]func(p *proc){
 		"one report":                func(p *proc) { p.rt.w.put("report.json", last) },
 		"progress, then the end":    func(p *proc) { p.rt.w.put("report.json", progress); p.rt.w.put("complete", last) },
 		"outputs, then the end":     func(p *proc) { p.rt.w.put("report.json", last); p.rt.w.put("complete", "SUCCESS") },
@@ -157,14 +154,14 @@ func TestOutputsOfTheLastWord(t *testing.T) {
 			t.Run(fmt.Sprintf("%s, and sleeps %s", name, sleeps), func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
-					w := newWorld(t, func(p *proc) {
-						say(p)
+					w := newFixture(t, func(p *proc) {
+						logLine(p)
 						p.sleep(sleeps)
 						p.end(runtime.Exit{})
 					})
 					w.set = []Assignment{assignment()}
-					w.agent()
-					w.clean()
+					w.runAgent()
+					w.checkClean()
 					if r := w.final(PhaseExited); r.Outcome != ci.AttemptSucceeded || r.Outputs["digest"] != "x" {
 						t.Errorf("%+v", r)
 					}
@@ -174,39 +171,37 @@ func TestOutputsOfTheLastWord(t *testing.T) {
 	}
 }
 
-// deafDoors belong to a gateway that is away.
-type deafDoors struct{ Doors }
+// unavailableEndpoints simulates a gateway that is down.
+type unavailableEndpoints struct{ Doors }
 
-func (deafDoors) Puts(context.Context, ci.AttemptID) (map[string][]byte, error) {
+func (unavailableEndpoints) Puts(context.Context, ci.AttemptID) (map[string][]byte, error) {
 	return nil, errors.New("no gateway")
 }
 
-// A step's word has just come when it ends and its gateway is away: the store is asked for
-// what else there may be.
+// If the gateway is unavailable, received hints are kept and the other reports are read from the store.
 func TestWordThatWasHeard(t *testing.T) {
 	t.Parallel()
-	w := &worker{sup: &Supervisor{deps: Deps{Doors: deafDoors{}}}, rlog: slog.New(slog.DiscardHandler), entry: Entry{Assignment: assignment()}}
-	all := w.recall(t.Context(), map[string][]byte{"complete": []byte("FAILURE")})
+	w := &worker{sup: &Supervisor{deps: Deps{Doors: unavailableEndpoints{}}}, logger: slog.New(slog.DiscardHandler), entry: Entry{Assignment: assignment()}}
+	all := w.mergeGatewayReports(t.Context(), map[string][]byte{"complete": []byte("FAILURE")})
 	if diff := cmp.Diff(map[string][]byte{"complete": []byte("FAILURE"), "report.json": nil}, all); diff != "" {
 		t.Error(diff)
 	}
 }
 
-// The store stumbles just when a step has put its word there and ends, and only the store
-// has that.
+// A report that only the store has still decides the outcome after a short outage of the store.
 func TestReportThatTheStoreGivesLate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(p *proc) {
-			p.rt.w.putUnheard("complete", "SUCCESS")
+		w := newFixture(t, func(p *proc) {
+			p.rt.w.putWithoutHint("complete", "SUCCESS")
 			p.rt.w.bucket.Down(true)
 			time.AfterFunc(10*time.Second, func() { p.rt.w.bucket.Down(false) })
 			p.end(runtime.Exit{})
 		})
-		w.old = true
+		w.oldGateway = true
 		w.set = []Assignment{assignment(func(a *Assignment) { a.Step.Completion = ci.CompletionReport })}
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded {
 			t.Errorf("%+v", r)
 		}

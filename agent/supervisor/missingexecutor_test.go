@@ -10,9 +10,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// An agent that lacks the executor of a step that runs neither calls it lost nor over; the
-// next one with it goes on. A lease is kept meanwhile, while the step is wanted: the init
-// ends one that is not.
+// An agent that lacks a running step's executor reports no outcome, and the next agent with the executor
+// adopts the step. The lease is renewed in the meantime, unless the step is canceled; its init then stops it.
 func TestExecutorThatIsMissing(t *testing.T) {
 	t.Parallel()
 	for name, cancel := range map[string]bool{"wanted": false, "canceled": true} {
@@ -20,7 +19,7 @@ func TestExecutorThatIsMissing(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				var ended time.Duration
-				w := path{step: stopsAlone, world: func(w *world) { w.rt.record = "there" }}.start(t)
+				w := scenario{step: stopOnDisconnect, setup: func(w *fixture) { w.rt.record = "there" }}.start(t)
 				w.rt.program = func(p *proc) {
 					defer func() { ended = time.Since(w.began) }()
 					for time.Since(w.began) < 10*time.Minute {
@@ -35,9 +34,9 @@ func TestExecutorThatIsMissing(t *testing.T) {
 					p.end(runtime.Exit{})
 				}
 				w.programs.Go("lives", func(contextT) {
-					acks(w, 2*time.Minute)
-					w.next(true)
-					acks(w, 2*time.Minute)
+					ackHeartbeats(w, 2*time.Minute)
+					w.restartAgent(true)
+					ackHeartbeats(w, 2*time.Minute)
 					w.mu.Lock()
 					sup := w.sup
 					if len(w.reports) > 0 {
@@ -47,22 +46,22 @@ func TestExecutorThatIsMissing(t *testing.T) {
 					if now := sup.Progress(); len(now) != 1 || now[0].State != ci.AttemptRunning {
 						t.Errorf("without the executor it tells %+v", now)
 					}
-					if !left(w, "fake") || left(w, ci.ExecutorDocker) {
+					if !needsExecutor(w, "fake") || needsExecutor(w, ci.ExecutorDocker) {
 						t.Error("nobody knows that the next agent needs the executor")
 					}
 					if cancel {
-						w.wish(ci.WantCancel, ci.ReasonCanceledUser)
+						w.setWant(ci.WantCancel, ci.ReasonCanceledUser)
 					}
-					acks(w, 2*time.Minute)
-					w.next(false)
+					ackHeartbeats(w, 2*time.Minute)
+					w.restartAgent(false)
 					if !cancel {
-						acks(w, 5*time.Minute)
+						ackHeartbeats(w, 5*time.Minute)
 					}
 				})
-				for w.agent() {
+				for w.runAgent() {
 				}
-				w.clean()
-				if left(w, "fake") {
+				w.checkClean()
+				if needsExecutor(w, "fake") {
 					t.Error("the next agent needs the executor for nothing")
 				}
 				if r := w.final(PhaseFinal); (r.Outcome == ci.AttemptSucceeded) == cancel || cancel != (ended < 6*time.Minute) {
@@ -73,15 +72,15 @@ func TestExecutorThatIsMissing(t *testing.T) {
 	}
 }
 
-// next has another agent take the place of this one, with or without its executor.
-func (w *world) next(without bool) {
+// restartAgent kills the agent, and sets whether the next one lacks the executor.
+func (w *fixture) restartAgent(noExecutor bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.without, w.sup = without, nil
+	w.noExecutor, w.sup = noExecutor, nil
 	w.kill()
 }
 
-func left(w *world, executor string) bool {
+func needsExecutor(w *fixture, executor string) bool {
 	w.t.Helper()
 	d := w.deps()
 	left, err := Left(d.Dir, executor, d.Log)

@@ -12,7 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// fixedDisk says what a test wants.
+// fixedDisk is a Disk with fixed answers.
 type fixedDisk struct{ refuses, full, filled string }
 
 func (d fixedDisk) Refuses() string         { return d.refuses }
@@ -21,14 +21,14 @@ func (d fixedDisk) Filled(time.Time) string { return d.filled }
 func (fixedDisk) Relieve() bool             { return false }
 func (fixedDisk) Ended()                    {}
 
-// What comes while the agent refuses is sent away before anything is made for it.
+// While disk space is low, an attempt is rejected before any resource is created.
 func TestRefusedForLackOfRoom(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, exits(0))
+		w := newFixture(t, exits(0))
 		w.set = []Assignment{assignment()}
 		w.disk = fixedDisk{refuses: "the disk of /data is 91 % full (limit 90 %)"}
-		w.agent()
+		w.runAgent()
 		r := w.report("01attempt", PhaseRejected)
 		if r == nil || r.Reason != ci.ReasonDiskFull || !strings.Contains(r.Message, "91 % full") {
 			t.Errorf("report %+v", r)
@@ -39,11 +39,11 @@ func TestRefusedForLackOfRoom(t *testing.T) {
 	})
 }
 
-// An agent of one tenant's runs nothing of another's, whatever is assigned to it.
+// An agent dedicated to one tenant rejects another tenant's attempts.
 func TestRefusedForTheTenant(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, exits(0))
+		w := newFixture(t, exits(0))
 		own := assignment(func(a *Assignment) { a.Attempt, a.LogPath = "02own", "s3://b/c/t/pay/r/02run/unit/1-8" })
 		other := assignment(func(a *Assignment) { a.Tenant, a.LogPath = "shop", "s3://b/c/t/shop/r/01run/unit/1-7" })
 		w.set = []Assignment{other, own}
@@ -53,7 +53,7 @@ func TestRefusedForTheTenant(t *testing.T) {
 			}
 			return errors.New("this agent serves pay alone")
 		}
-		w.agent()
+		w.runAgent()
 		r := w.report("01attempt", PhaseRejected)
 		if r == nil || r.Reason != ci.ReasonPolicy || !strings.Contains(r.Message, "serves pay alone") {
 			t.Errorf("report %+v", r)
@@ -64,11 +64,11 @@ func TestRefusedForTheTenant(t *testing.T) {
 	})
 }
 
-// A program that finds the disk full and cleans up is blamed by its own word.
+// If a program frees its disk space before it exits, its output still identifies the full disk.
 func TestBlameDiskThatWasFull(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		says, filled string
+		text, filled string
 		gap          bool
 		want         ci.Reason
 	}{
@@ -82,15 +82,15 @@ func TestBlameDiskThatWasFull(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, func(p *proc) {
+				w := newFixture(t, func(p *proc) {
 					p.mu.Lock()
-					p.log = append(p.log, runtime.Record{Time: time.Now(), Gap: c.gap, Data: []byte(c.says), Cursor: "1"})
+					p.log = append(p.log, runtime.Record{Time: time.Now(), Gap: c.gap, Data: []byte(c.text), Cursor: "1"})
 					p.mu.Unlock()
 					p.print("make: *** [all] Error 1")
 					p.end(runtime.Exit{Code: 2})
 				})
 				w.set, w.disk = []Assignment{assignment()}, fixedDisk{filled: c.filled}
-				w.agent()
+				w.runAgent()
 				if r := w.final(PhaseFinal); r.Reason != c.want || strings.Contains(r.Message, "was full") != (c.want == ci.ReasonDiskFull) {
 					t.Errorf("%+v", r)
 				}
@@ -117,7 +117,7 @@ func TestBlameDisk(t *testing.T) {
 	} {
 		w := &worker{sup: &Supervisor{deps: Deps{Disk: c.disk}}}
 		got := c.in
-		w.blameDisk(&got)
+		w.attributeToFullDisk(&got)
 		if got.State != c.want.State || got.Reason != c.want.Reason || got.Message != c.want.Message {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}

@@ -14,12 +14,12 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// worldSession is the coordinator: it commits, answers replays alike, and
-// refuses what differs.
-type worldSession world
+// fakeSession simulates the coordinator. It commits reports, accepts identical replays, and fails the test if
+// a replay differs.
+type fakeSession fixture
 
-func (s *worldSession) Accept(ctx context.Context, id ci.AttemptID, fence uint64) (bool, ci.Want, error) {
-	w, run, want := (*world)(s), false, ci.WantRun
+func (s *fakeSession) Accept(ctx context.Context, id ci.AttemptID, fence uint64) (bool, ci.Want, error) {
+	w, run, want := (*fixture)(s), false, ci.WantRun
 	err := w.call(ctx, "Accept", func() error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -42,8 +42,8 @@ func (s *worldSession) Accept(ctx context.Context, id ci.AttemptID, fence uint64
 	return run, want, err
 }
 
-func (s *worldSession) Report(ctx context.Context, r Report) (bool, error) {
-	w, accepted := (*world)(s), false
+func (s *fakeSession) Report(ctx context.Context, r Report) (bool, error) {
+	w, accepted := (*fixture)(s), false
 	err := w.call(ctx, "Report "+r.Phase, func() error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -54,7 +54,7 @@ func (s *worldSession) Report(ctx context.Context, r Report) (bool, error) {
 			return ci.Errorf(ci.Invalid, "it has too many bytes")
 		}
 		if old := w.report(r.Attempt, r.Phase); old != nil {
-			if !reflect.DeepEqual(*old, r) && !sameNews(*old, r) && !w.lateReports {
+			if !reflect.DeepEqual(*old, r) && !equivalentReports(*old, r) && !w.lateReports {
 				w.t.Errorf("report %s is repeated differently:\n%+v\n%+v", r.Phase, *old, r)
 			}
 			accepted = true
@@ -67,9 +67,9 @@ func (s *worldSession) Report(ctx context.Context, r Report) (bool, error) {
 	return accepted, err
 }
 
-// sameNews compares what a coordinator would: a log grows chunk by chunk, and
-// the times of what had to be decided once more differ.
-func sameNews(a, b Report) bool {
+// equivalentReports compares reports as a coordinator would. It ignores the log's upload progress, and
+// timestamps, which change when a transition is repeated.
+func equivalentReports(a, b Report) bool {
 	a.Log.Chunks, b.Log.Chunks = 0, 0
 	if a.Phase == PhaseExited {
 		a.Log, b.Log = ci.LogManifest{}, ci.LogManifest{}
@@ -78,12 +78,12 @@ func sameNews(a, b Report) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-type worldWork world
+type fakeWorkspaces fixture
 
-func (s *worldWork) Date(context.Context, ci.AttemptID) error { return nil }
+func (s *fakeWorkspaces) Date(context.Context, ci.AttemptID) error { return nil }
 
-func (s *worldWork) Prepare(ctx context.Context, a *Assignment, tell func(string)) (Workspace, error) {
-	w := (*world)(s)
+func (s *fakeWorkspaces) Prepare(ctx context.Context, a *Assignment, logLine func(string)) (Workspace, error) {
+	w := (*fixture)(s)
 	ws := Workspace{Dir: filepath.Join(w.dir, "work", string(a.Attempt)), Mirror: filepath.Join(w.dir, "mirror")}
 	return ws, w.call(ctx, "Checkout", func() error {
 		w.mu.Lock()
@@ -92,22 +92,22 @@ func (s *worldWork) Prepare(ctx context.Context, a *Assignment, tell func(string
 			return ci.Errorf(ci.Invalid, "no such repository")
 		}
 		w.checkedOut = a.Source.Repo
-		tell("checked out")
+		logLine("checked out")
 		w.held["workspace "+string(a.Attempt)] = true
 		return os.MkdirAll(ws.Dir, 0o755)
 	})
 }
 
-func (s *worldWork) Adopt(id ci.AttemptID, _ Workspace) {
-	w := (*world)(s)
+func (s *fakeWorkspaces) Adopt(id ci.AttemptID, _ Workspace) {
+	w := (*fixture)(s)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.held["workspace "+string(id)] = true
 }
 
-func (s *worldWork) Release(id ci.AttemptID) error {
-	w := (*world)(s)
-	return w.call(w.life, "Release", func() error {
+func (s *fakeWorkspaces) Release(id ci.AttemptID) error {
+	w := (*fixture)(s)
+	return w.call(w.agentCtx, "Release", func() error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.held["workspace "+string(id)] {
@@ -118,8 +118,8 @@ func (s *worldWork) Release(id ci.AttemptID) error {
 	})
 }
 
-// forget is what the death of an agent does.
-func (s *worldWork) forget() {
+// forget drops all reservations, as a restart of the agent does.
+func (s *fakeWorkspaces) forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name := range s.held {
@@ -129,8 +129,8 @@ func (s *worldWork) forget() {
 	}
 }
 
-// sweep deletes the workspaces that nobody has adopted.
-func (s *worldWork) sweep() {
+// sweep deletes the workspaces that were not adopted.
+func (s *fakeWorkspaces) sweep() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name, held := range s.held {
@@ -142,10 +142,10 @@ func (s *worldWork) sweep() {
 	}
 }
 
-type worldCaches world
+type fakeCaches fixture
 
-func (s *worldCaches) Acquire(ctx context.Context, a *Assignment, _ string, _ func(string)) ([]CacheLease, error) {
-	w := (*world)(s)
+func (s *fakeCaches) Acquire(ctx context.Context, a *Assignment, _ string, _ func(string)) ([]CacheLease, error) {
+	w := (*fixture)(s)
 	return []CacheLease{{Spec: a.Step.Caches[0], Source: "/host/cache", Target: "/c"}}, w.call(ctx, "Acquire", func() error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -154,36 +154,36 @@ func (s *worldCaches) Acquire(ctx context.Context, a *Assignment, _ string, _ fu
 	})
 }
 
-func (s *worldCaches) Adopt(*Assignment, []CacheLease) {
-	w := (*world)(s)
+func (s *fakeCaches) Adopt(*Assignment, []CacheLease) {
+	w := (*fixture)(s)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.held["cache"] = true
 }
 
-func (s *worldCaches) MarkPassed(ci.AttemptID) {
-	w := (*world)(s)
+func (s *fakeCaches) MarkPassed(ci.AttemptID) {
+	w := (*fixture)(s)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.offered = w.offered || len(w.reports) == 0
 }
 
-func (s *worldCaches) Release(_ ci.AttemptID, passed bool) {
-	w := (*world)(s)
+func (s *fakeCaches) Release(_ ci.AttemptID, passed bool) {
+	w := (*fixture)(s)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.held["cache"] = false
 	w.passed = &passed
 }
 
-type worldDoors world
+type fakeEndpoints fixture
 
-func (s *worldDoors) Open(ctx context.Context, a *Assignment, e Entrance) (Opened, error) {
-	w := (*world)(s)
+func (s *fakeEndpoints) Open(ctx context.Context, a *Assignment, e Entrance) (Opened, error) {
+	w := (*fixture)(s)
 	w.mu.Lock()
-	shut := w.shut
+	upAt := w.gatewayUpAt
 	w.mu.Unlock()
-	if time.Until(shut) > 0 && !retry.Pause(ctx, time.Until(shut)) {
+	if time.Until(upAt) > 0 && !retry.Pause(ctx, time.Until(upAt)) {
 		return Opened{}, ctx.Err()
 	}
 	w.mu.Lock()
@@ -199,22 +199,22 @@ func (s *worldDoors) Open(ctx context.Context, a *Assignment, e Entrance) (Opene
 	return Opened{Folder: "/host/api", S3: e.S3}, nil
 }
 
-func (s *worldDoors) Puts(context.Context, ci.AttemptID) (map[string][]byte, error) {
-	w := (*world)(s)
+func (s *fakeEndpoints) Puts(context.Context, ci.AttemptID) (map[string][]byte, error) {
+	w := (*fixture)(s)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return maps.Clone(w.puts), nil
 }
 
-func (s *worldDoors) EngineLost(context.Context, ci.AttemptID) (bool, error) {
-	if s.old {
+func (s *fakeEndpoints) EngineLost(context.Context, ci.AttemptID) (bool, error) {
+	if s.oldGateway {
 		return false, errors.New("it does not know the question")
 	}
 	return s.engineLost, nil
 }
 
-func (s *worldDoors) Close(context.Context, *Assignment) error {
-	w := (*world)(s)
+func (s *fakeEndpoints) Close(context.Context, *Assignment) error {
+	w := (*fixture)(s)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for name := range w.held {

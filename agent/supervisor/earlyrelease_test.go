@@ -12,38 +12,39 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// makes is a program that leaves an artifact.
-func makes(p *proc) {
+// writesArtifact is a program that creates the file "out".
+func writesArtifact(p *proc) {
 	if err := os.WriteFile(filepath.Join(p.rt.w.dir, "work", "01attempt", "out"), []byte("made"), 0o600); err != nil {
 		p.rt.w.t.Error(err)
 	}
 	p.end(runtime.Exit{})
 }
 
-func keepsOut(a *Assignment) { a.Step.Artifacts = []ci.ArtifactSpec{{Paths: []string{"out"}}} }
+func withArtifact(a *Assignment) { a.Step.Artifacts = []ci.ArtifactSpec{{Paths: []string{"out"}}} }
 
-// A workspace does not wait for a bucket that is away, but for the artifacts and the container.
+// While the bucket is unavailable, the workspace is released once the artifacts are uploaded and the
+// container is removed.
 func TestVacate(t *testing.T) {
 	t.Parallel()
-	const away = time.Hour
+	const outage = time.Hour
 	for name, tt := range map[string]struct {
 		step  func(a *Assignment)
-		world func(w *world)
+		world func(w *fixture)
 		freed time.Duration
 	}{
-		"nothing to keep":        {world: func(w *world) { w.bucket.Down(true) }, freed: slowBucket},
-		"artifacts are kept":     {step: keepsOut, world: func(w *world) { w.fades = true }, freed: slowBucket},
-		"artifacts are not kept": {step: keepsOut, world: func(w *world) { w.bucket.Down(true) }, freed: away},
-		"the container stays":    {world: func(w *world) { w.bucket.Down(true); w.rt.stuck = true }, freed: removeWait},
+		"nothing to keep":        {world: func(w *fixture) { w.bucket.Down(true) }, freed: earlyReleaseDelay},
+		"artifacts are kept":     {step: withArtifact, world: func(w *fixture) { w.failsLater = true }, freed: earlyReleaseDelay},
+		"artifacts are not kept": {step: withArtifact, world: func(w *fixture) { w.bucket.Down(true) }, freed: outage},
+		"the container stays":    {world: func(w *fixture) { w.bucket.Down(true); w.rt.stuck = true }, freed: removeWait},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := path{program: makes, step: tt.step, world: tt.world, during: func(w *world) {
-					time.Sleep(away)
+				w := scenario{program: writesArtifact, step: tt.step, setup: tt.world, during: func(w *fixture) {
+					time.Sleep(outage)
 					w.bucket.Down(false)
 				}}.start(t)
-				if w.agent() {
+				if w.runAgent() {
 					t.Fatal("the agent died")
 				}
 				if freed := w.freed.Sub(w.began); freed < tt.freed || freed > tt.freed+time.Minute {
@@ -57,13 +58,12 @@ func TestVacate(t *testing.T) {
 	}
 }
 
-// An agent that dies while it gives a workspace back neither loses the artifacts nor looks
-// for them again.
+// An agent that is killed during an early release neither loses the artifacts nor collects them again.
 func TestKilledWhileVacating(t *testing.T) {
 	t.Parallel()
-	c := path{
-		program: makes, step: keepsOut, world: func(w *world) { w.fades = true },
-		during: func(w *world) { time.Sleep(3 * slowBucket); w.bucket.Down(false) },
+	c := scenario{
+		program: writesArtifact, step: withArtifact, setup: func(w *fixture) { w.failsLater = true },
+		during: func(w *fixture) { time.Sleep(3 * earlyReleaseDelay); w.bucket.Down(false) },
 		want:   Outcome{State: ci.AttemptSucceeded, Exited: true},
 	}
 	calls := c.calls(t)
@@ -77,19 +77,19 @@ func TestKilledWhileVacating(t *testing.T) {
 	}
 }
 
-// adopting notes the order in which workspaces are taken back.
-type adopting struct {
+// adoptionRecorder records the order in which workspaces are adopted.
+type adoptionRecorder struct {
 	Workspaces
 	ids []ci.AttemptID
 }
 
-func (a *adopting) Adopt(id ci.AttemptID, _ Workspace) { a.ids = append(a.ids, id) }
+func (a *adoptionRecorder) Adopt(id ci.AttemptID, _ Workspace) { a.ids = append(a.ids, id) }
 
-// Where an agent died after one attempt had given its workspace to the next, that one has it.
+// If a shipped attempt and a newer one have the same workspace in the journal, the newer one gets it.
 func TestAdoptedByTheNext(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, exits(0))
-	d, work := w.deps(), &adopting{}
+	w := newFixture(t, exits(0))
+	d, work := w.deps(), &adoptionRecorder{}
 	d.Workspaces = work
 	j, err := OpenJournal(filepath.Join(d.Dir, "journal"), d.Log)
 	if err != nil {

@@ -42,17 +42,17 @@ func hangs(name, text string) func(p *proc) {
 	}
 }
 
-// obeys is a program that runs until it is told to end.
-func obeys(p *proc) {
+// exitsOnSignal is a program that runs until it receives the stop signal.
+func exitsOnSignal(p *proc) {
 	select {
 	case s := <-p.term:
 		p.print("told %s", s)
 		p.end(runtime.Exit{Code: 143})
-	case <-p.over:
+	case <-p.exited:
 	}
 }
 
-// withoutKeys is a program that must not find anything of the fleet's S3 endpoint.
+// withoutKeys is a program that checks that it has no variables for the agent's S3 endpoint.
 func withoutKeys(p *proc) {
 	for _, kv := range p.spec.Env {
 		if strings.HasPrefix(kv, "AWS_") && kv != "AWS_PROFILE=deploy" {
@@ -63,7 +63,7 @@ func withoutKeys(p *proc) {
 }
 
 func dockerHost(a *Assignment) { a.Step.Docker = ci.DockerHost }
-func loseEngine(w *world)      { w.engineLost = true }
+func loseEngine(w *fixture)    { w.engineLost = true }
 
 type loopbackRegistry struct{ runtime.Registry }
 
@@ -72,7 +72,7 @@ func (loopbackRegistry) Login() ci.RegistryLogin {
 }
 
 // withBuilder gives the agent what a build step needs.
-func withBuilder(w *world) {
+func withBuilder(w *fixture) {
 	w.adjust = func(d *Deps) {
 		d.Builder = func() (Builder, error) { return Builder{}, nil }
 		d.Registry = func(ci.AttemptID) runtime.Registry { return loopbackRegistry{} }
@@ -80,7 +80,7 @@ func withBuilder(w *world) {
 	}
 }
 
-// reportBuild writes the report where the builder's job says.
+// reportBuild writes a report to the path in the builder's job file.
 func reportBuild(p *proc, text string) {
 	mount := slices.IndexFunc(p.spec.Mounts, func(m runtime.Mount) bool { return m.Target == jobTarget })
 	data, readErr := os.ReadFile(filepath.Join(p.spec.Mounts[mount].Source, "job.json"))
@@ -93,23 +93,23 @@ func reportBuild(p *proc, text string) {
 	}
 }
 
-type path struct {
+type scenario struct {
 	name    string
 	program func(p *proc)
 	step    func(a *Assignment)
-	world   func(w *world)
-	during  func(w *world) // runs beside the agent
-	want    Outcome        // Outputs, FinishedAt and Message left out
-	within  time.Duration  // of virtual time
-	says    string         // in the log
+	setup   func(w *fixture)
+	during  func(w *fixture) // runs concurrently with the agent
+	want    Outcome          // Outputs, FinishedAt and Message left out
+	within  time.Duration    // of virtual time
+	text    string           // expected in the log
 }
 
-var paths = []path{
+var scenarios = []scenario{
 	{name: "passes", program: exits(0), want: Outcome{State: ci.AttemptSucceeded, Exited: true}, within: 2 * time.Second},
-	{name: "fails", program: exits(3), want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonExitCode, Exited: true, ExitCode: 3}, within: 2 * time.Second, says: "exit code 3"},
+	{name: "fails", program: exits(3), want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonExitCode, Exited: true, ExitCode: 3}, within: 2 * time.Second, text: "exit code 3"},
 	{
 		name: "cannot start its command", program: func(p *proc) { p.end(runtime.Exit{Code: 127, Message: "cannot start it"}) },
-		want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonExitCode, Exited: true, ExitCode: 127}, within: 2 * time.Second, says: "exit code 127: cannot start it",
+		want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonExitCode, Exited: true, ExitCode: 127}, within: 2 * time.Second, text: "exit code 127: cannot start it",
 	},
 	{
 		name: "out of memory", program: func(p *proc) { p.end(runtime.Exit{Code: 137, Reason: ci.ReasonOOM, Message: "out of memory"}) },
@@ -120,19 +120,19 @@ var paths = []path{
 		want: Outcome{State: ci.AttemptLost, Reason: ci.ReasonDockerRestarted}, within: time.Second,
 	},
 	{
-		name: "engine restarted under its Docker requests", program: exits(1), step: dockerHost, world: loseEngine,
-		want: Outcome{State: ci.AttemptLost, Reason: ci.ReasonDockerRestarted}, within: 2 * time.Second, says: "the Docker engine was restarted",
+		name: "engine restarted under its Docker requests", program: exits(1), step: dockerHost, setup: loseEngine,
+		want: Outcome{State: ci.AttemptLost, Reason: ci.ReasonDockerRestarted}, within: 2 * time.Second, text: "the Docker engine was restarted",
 	},
 	{
-		name: "engine restarted under its Docker requests, which it has done again", program: exits(0), step: dockerHost, world: loseEngine,
+		name: "engine restarted under its Docker requests, which it has done again", program: exits(0), step: dockerHost, setup: loseEngine,
 		want: Outcome{State: ci.AttemptSucceeded, Exited: true}, within: 2 * time.Second,
 	},
 	{
 		name: "engine restarted under its Docker requests, and it reports a failure", program: func(p *proc) { p.report("complete", "FAILURE"); p.end(runtime.Exit{Code: 1}) },
-		step: dockerHost, world: loseEngine, want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonReportedFailure, Exited: true, ExitCode: 1}, within: time.Second,
+		step: dockerHost, setup: loseEngine, want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonReportedFailure, Exited: true, ExitCode: 1}, within: time.Second,
 	},
 	{
-		name: "fails, with doors of an older build to its engine", program: exits(1), step: dockerHost, world: func(w *world) { w.old = true },
+		name: "fails, with doors of an older build to its engine", program: exits(1), step: dockerHost, setup: func(w *fixture) { w.oldGateway = true },
 		want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonExitCode, Exited: true, ExitCode: 1}, within: 2 * time.Second,
 	},
 	{
@@ -144,14 +144,14 @@ var paths = []path{
 		want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonReportedFailure, Exited: true, ExitCode: 137}, within: 3 * time.Second,
 	},
 	{
-		name: "reports an unreachable base, and is stopped before its exit is seen", world: withBuilder,
+		name: "reports an unreachable base, and is stopped before its exit is seen", setup: withBuilder,
 		step: func(a *Assignment) { a.Step.Build = &ci.Build{}; a.Step.S3 = false },
 		program: func(p *proc) {
 			reportBuild(p, `{"state":"failed","message":"connection refused"}`)
 			select {
 			case <-p.term:
 				p.end(runtime.Exit{Code: buildjob.ExitBaseUnavailable})
-			case <-p.over:
+			case <-p.exited:
 			}
 		},
 		want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonImagePull, Exited: true, ExitCode: buildjob.ExitBaseUnavailable}, within: 2 * time.Second,
@@ -173,12 +173,12 @@ var paths = []path{
 		want: Outcome{State: ci.AttemptSucceeded, Exited: true, ExitCode: 137}, within: 3 * time.Second,
 	},
 	{
-		name: "step timeout", program: obeys, step: func(a *Assignment) { a.Step.Timeout = 5 * time.Second; a.Step.CancelSignal = "SIGINT" },
-		want: Outcome{State: ci.AttemptTimedOut, Reason: ci.ReasonTimeout, Exited: true, ExitCode: 143}, within: 6 * time.Second, says: "timeout of 5s expired",
+		name: "step timeout", program: exitsOnSignal, step: func(a *Assignment) { a.Step.Timeout = 5 * time.Second; a.Step.CancelSignal = "SIGINT" },
+		want: Outcome{State: ci.AttemptTimedOut, Reason: ci.ReasonTimeout, Exited: true, ExitCode: 143}, within: 6 * time.Second, text: "timeout of 5s expired",
 	},
 	{
-		name: "over the disk limit", program: func(p *proc) { p.fill(8 << 10); obeys(p) },
-		step: func(a *Assignment) { a.Step.Resources.Disk = 4 << 10 }, says: "resources.disk",
+		name: "over the disk limit", program: func(p *proc) { p.fill(8 << 10); exitsOnSignal(p) },
+		step: func(a *Assignment) { a.Step.Resources.Disk = 4 << 10 }, text: "resources.disk",
 		want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonQuota, Exited: true, ExitCode: 143}, within: 3 * time.Second,
 	},
 	{
@@ -191,51 +191,51 @@ var paths = []path{
 		want: Outcome{State: ci.AttemptTimedOut, Reason: ci.ReasonTimeout, Exited: true, ExitCode: 137}, within: 9 * time.Second,
 	},
 	{
-		name: "canceled", program: obeys, during: func(w *world) { time.Sleep(3 * time.Second); w.wish(ci.WantCancel, ci.ReasonCanceledUser) },
+		name: "canceled", program: exitsOnSignal, during: func(w *fixture) { time.Sleep(3 * time.Second); w.setWant(ci.WantCancel, ci.ReasonCanceledUser) },
 		want: Outcome{State: ci.AttemptCanceled, Reason: ci.ReasonCanceledUser, Exited: true, ExitCode: 143}, within: 4 * time.Second,
 	},
 	{
-		name: "run timeout", program: obeys, during: func(w *world) { time.Sleep(3 * time.Second); w.wish(ci.WantTimeout, ci.ReasonTimeout) },
+		name: "run timeout", program: exitsOnSignal, during: func(w *fixture) { time.Sleep(3 * time.Second); w.setWant(ci.WantTimeout, ci.ReasonTimeout) },
 		want: Outcome{State: ci.AttemptTimedOut, Reason: ci.ReasonTimeout, Exited: true, ExitCode: 143}, within: 4 * time.Second,
 	},
 	{
-		name: "canceled before it starts", program: exits(0), world: func(w *world) { w.rt.slow = time.Hour },
-		during: func(w *world) { time.Sleep(3 * time.Second); w.wish(ci.WantCancel, ci.ReasonCanceledUser) },
+		name: "canceled before it starts", program: exits(0), setup: func(w *fixture) { w.rt.prepareDelay = time.Hour },
+		during: func(w *fixture) { time.Sleep(3 * time.Second); w.setWant(ci.WantCancel, ci.ReasonCanceledUser) },
 		want:   Outcome{State: ci.AttemptCanceled, Reason: ci.ReasonCanceledUser}, within: 4 * time.Second,
 	},
 	{
 		name: "canceled when it comes", program: exits(0), step: func(a *Assignment) { a.Want = ci.WantCancel; a.WantReason = ci.ReasonFailFast },
 		want: Outcome{State: ci.AttemptCanceled, Reason: ci.ReasonFailFast}, within: time.Second,
 	},
-	{name: "taken back", program: obeys, during: func(w *world) {
+	{name: "taken back", program: exitsOnSignal, during: func(w *fixture) {
 		time.Sleep(3 * time.Second)
 		w.mu.Lock()
 		w.set = nil
 		w.mu.Unlock()
 		w.send()
 	}, want: Outcome{State: ci.AttemptCanceled, Reason: ci.ReasonSuperseded, Exited: true, ExitCode: 143}, within: 4 * time.Second},
-	{name: "image missing", program: exits(0), world: func(w *world) {
+	{name: "image missing", program: exits(0), setup: func(w *fixture) {
 		w.rt.prepareErr = &runtime.Problem{Reason: ci.ReasonImagePull, Err: fmt.Errorf("no such image")}
-	}, want: Outcome{State: ci.AttemptRejected, Reason: ci.ReasonImagePull}, within: time.Second, says: "no such image"},
+	}, want: Outcome{State: ci.AttemptRejected, Reason: ci.ReasonImagePull}, within: time.Second, text: "no such image"},
 	{
 		name: "bad repository", program: exits(0), step: func(a *Assignment) { a.Source.Repo = "bad" },
-		want: Outcome{State: ci.AttemptRejected, Reason: ci.ReasonCheckout}, within: time.Second, says: "no such repository",
+		want: Outcome{State: ci.AttemptRejected, Reason: ci.ReasonCheckout}, within: time.Second, text: "no such repository",
 	},
 	{
-		name: "cannot start", program: exits(0), world: func(w *world) { w.rt.startErr = fmt.Errorf("no such file") },
-		want: Outcome{State: ci.AttemptRejected, Reason: ci.ReasonInfra}, within: time.Second, says: "no such file",
+		name: "cannot start", program: exits(0), setup: func(w *fixture) { w.rt.startErr = fmt.Errorf("no such file") },
+		want: Outcome{State: ci.AttemptRejected, Reason: ci.ReasonInfra}, within: time.Second, text: "no such file",
 	},
 	{
 		name: "no executor", program: exits(0), step: func(a *Assignment) { a.Step.Executor = "vm" },
-		want: Outcome{State: ci.AttemptRejected, Reason: ci.ReasonInfra}, within: time.Second, says: `no executor "vm"`,
+		want: Outcome{State: ci.AttemptRejected, Reason: ci.ReasonInfra}, within: time.Second, text: `no executor "vm"`,
 	},
-	{name: "coordinator away in the middle", program: exits(0), during: func(w *world) {
+	{name: "coordinator away in the middle", program: exits(0), during: func(w *fixture) {
 		time.Sleep(500 * time.Millisecond)
 		w.setDown(true)
 		time.Sleep(10 * time.Minute)
 		w.setDown(false)
 	}, want: Outcome{State: ci.AttemptSucceeded, Exited: true}, within: 11 * time.Minute},
-	{name: "store away", program: exits(0), world: func(w *world) { w.bucket.Down(true) }, during: func(w *world) {
+	{name: "store away", program: exits(0), setup: func(w *fixture) { w.bucket.Down(true) }, during: func(w *fixture) {
 		time.Sleep(10 * time.Minute)
 		w.bucket.Down(false)
 	}, want: Outcome{State: ci.AttemptSucceeded, Exited: true}, within: 11 * time.Minute},
@@ -248,43 +248,43 @@ var paths = []path{
 		p.sleep(time.Second)
 		p.rt.w.put("complete", "SUCCESS")
 		p.sleep(1000 * time.Hour)
-	}, world: func(w *world) { w.mute = true }, want: Outcome{State: ci.AttemptSucceeded, Exited: true, ExitCode: 137}, within: 3 * time.Second},
+	}, setup: func(w *fixture) { w.storeHangs = true }, want: Outcome{State: ci.AttemptSucceeded, Exited: true, ExitCode: 137}, within: 3 * time.Second},
 	{name: "report through S3 and doors of an older build", program: func(p *proc) {
 		p.sleep(time.Second)
 		p.rt.w.put("complete", "SUCCESS")
 		p.sleep(1000 * time.Hour)
-	}, world: func(w *world) { w.old = true }, want: Outcome{State: ci.AttemptSucceeded, Exited: true, ExitCode: 137}, within: 3 * time.Second},
+	}, setup: func(w *fixture) { w.oldGateway = true }, want: Outcome{State: ci.AttemptSucceeded, Exited: true, ExitCode: 137}, within: 3 * time.Second},
 	{
-		name: "on a network of another host", program: withoutKeys, world: func(w *world) { w.remote = true },
-		want: Outcome{State: ci.AttemptSucceeded, Exited: true}, within: time.Second, says: "no S3 endpoint",
+		name: "on a network of another host", program: withoutKeys, setup: func(w *fixture) { w.remote = true },
+		want: Outcome{State: ci.AttemptSucceeded, Exited: true}, within: time.Second, text: "no S3 endpoint",
 	},
 	{
 		name: "somebody of its own at AWS", program: withoutKeys, step: func(a *Assignment) { a.Step.Env = map[string]string{"AWS_PROFILE": "deploy"} },
-		want: Outcome{State: ci.AttemptSucceeded, Exited: true}, within: time.Second, says: "AWS_PROFILE is set",
+		want: Outcome{State: ci.AttemptSucceeded, Exited: true}, within: time.Second, text: "AWS_PROFILE is set",
 	},
 	{name: "failure through S3, exit 0", program: func(p *proc) {
 		p.rt.w.put("report.json", `{"state":"failed"}`)
 		p.end(runtime.Exit{})
 	}, want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonReportedFailure, Exited: true}, within: time.Second},
 	{name: "failure through S3, the hint is late", program: func(p *proc) {
-		p.rt.w.putUnheard("complete", "FAILURE")
+		p.rt.w.putWithoutHint("complete", "FAILURE")
 		p.end(runtime.Exit{})
 	}, want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonReportedFailure, Exited: true}, within: time.Second},
 	{
 		name: "bad outputs", program: func(p *proc) { p.report("outputs", "nonsense"); p.end(runtime.Exit{}) },
-		want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonReportedFailure, Exited: true}, within: time.Second, says: "nonsense",
+		want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonReportedFailure, Exited: true}, within: time.Second, text: "nonsense",
 	},
 }
 
-func (w *world) setDown(down bool) {
+func (w *fixture) setDown(down bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.down = down
 }
 
-// put is the step's own put through the S3 endpoint.
-func (w *world) put(name, text string) {
-	w.putUnheard(name, text)
+// put simulates the step's upload of a report through the S3 endpoint.
+func (w *fixture) put(name, text string) {
+	w.putWithoutHint(name, text)
 	w.mu.Lock()
 	sup, body := w.sup, w.puts[name]
 	w.mu.Unlock()
@@ -293,8 +293,8 @@ func (w *world) put(name, text string) {
 	}
 }
 
-// putUnheard is a put of which nobody has told the agent yet.
-func (w *world) putUnheard(name, text string) {
+// putWithoutHint is like put, but does not notify the agent.
+func (w *fixture) putWithoutHint(name, text string) {
 	p, err := logpath.Parse(assignment().LogPath)
 	if err == nil {
 		_, err = w.bucket.Put(w.t.Context(), p.Key(name), strings.NewReader(text), -1, objectstore.PutOptions{})
@@ -304,20 +304,20 @@ func (w *world) putUnheard(name, text string) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.puts[name] = []byte(text); w.old {
+	if w.puts[name] = []byte(text); w.oldGateway {
 		w.puts[name] = nil
 	}
 }
 
-func (c path) start(t *testing.T) *world {
+func (c scenario) start(t *testing.T) *fixture {
 	t.Helper()
-	w := newWorld(t, c.program)
+	w := newFixture(t, c.program)
 	a := assignment()
 	if c.step != nil {
 		c.step(&a)
 	}
-	if c.world != nil {
-		c.world(w)
+	if c.setup != nil {
+		c.setup(w)
 	}
 	w.set = []Assignment{a}
 	if c.during != nil {
@@ -328,12 +328,12 @@ func (c path) start(t *testing.T) *world {
 
 func TestPaths(t *testing.T) {
 	t.Parallel()
-	for _, c := range paths {
+	for _, c := range scenarios {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				w := c.start(t)
-				if w.agent() {
+				if w.runAgent() {
 					t.Fatal("the agent died")
 				}
 				if took := time.Since(w.began); took > c.within {
@@ -345,10 +345,10 @@ func TestPaths(t *testing.T) {
 	}
 }
 
-// check compares what the coordinator and the bucket know with the path.
-func (c path) check(t *testing.T, w *world) {
+// check compares the coordinator's reports and the bucket's contents with the scenario's expectations.
+func (c scenario) check(t *testing.T, w *fixture) {
 	t.Helper()
-	w.clean()
+	w.checkClean()
 	phase := PhaseFinal
 	if c.want.State == ci.AttemptRejected {
 		phase = PhaseRejected
@@ -375,15 +375,15 @@ func (c path) check(t *testing.T, w *world) {
 			t.Errorf("log of status.json %+v, of the report %+v", status.Log, r.Log)
 		}
 	}
-	if log := w.log(t); !strings.Contains(log, c.says) {
-		t.Errorf("the log does not say %q:\n%s", c.says, log)
+	if log := w.log(t); !strings.Contains(log, c.text) {
+		t.Errorf("the log does not say %q:\n%s", c.text, log)
 	}
 	if w.passed != nil && *w.passed != (c.want.State == ci.AttemptSucceeded) {
 		t.Errorf("caches are told passed=%v", *w.passed)
 	}
 }
 
-func (w *world) object(t *testing.T, key string) []byte {
+func (w *fixture) object(t *testing.T, key string) []byte {
 	t.Helper()
 	r, err := w.bucket.Get(t.Context(), key, 0, -1)
 	if err != nil {
@@ -396,7 +396,7 @@ func (w *world) object(t *testing.T, key string) []byte {
 	return buf.Bytes()
 }
 
-func (w *world) status(t *testing.T) logpath.Status {
+func (w *fixture) status(t *testing.T) logpath.Status {
 	t.Helper()
 	p, err := logpath.Parse(assignment().LogPath)
 	if err != nil {
@@ -412,7 +412,7 @@ func (w *world) status(t *testing.T) logpath.Status {
 func TestEverythingTravels(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(p *proc) {
+		w := newFixture(t, func(p *proc) {
 			if got := p.spec.WorkDir; got != p.env("SLIPWAY_WORKSPACE") {
 				p.print("work dir %s", got)
 			}
@@ -441,8 +441,8 @@ func TestEverythingTravels(t *testing.T) {
 				t.Errorf("live state %+v, %v", s, err)
 			}
 		})
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		r := w.final(PhaseFinal)
 		if diff := cmp.Diff(map[string]string{"digest": "x", "size": "3"}, w.final(PhaseExited).Outputs); diff != "" || r.Outputs != nil {
 			t.Errorf("%s; said again: %v", diff, r.Outputs)

@@ -12,14 +12,14 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// ajar are doors through which something may still come.
-type ajar struct{ Doors }
+// unclosableEndpoints fail to close, so requests may still pass through them.
+type unclosableEndpoints struct{ Doors }
 
-func (ajar) Close(context.Context, *Assignment) error {
+func (unclosableEndpoints) Close(context.Context, *Assignment) error {
 	return errors.New("the engine is still creating something")
 }
 
-// lateEngine has something new after a while.
+// lateEngine creates a resource at the time from. An earlier Remove misses it.
 type lateEngine struct {
 	runtime.Runtime
 	from time.Time
@@ -35,7 +35,7 @@ type noCaches struct{ Caches }
 
 func (noCaches) Release(ci.AttemptID, bool) {}
 
-// What appears after the end of a step goes too, and not only with the next sweep.
+// A resource that appears after the step has ended is removed without waiting for a sweep.
 func TestWhatAppearsLate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -43,7 +43,7 @@ func TestWhatAppearsLate(t *testing.T) {
 		engine := &lateEngine{from: began.Add(3 * time.Second)}
 		w := newWorker(&Supervisor{deps: Deps{
 			Log:   slog.New(slog.DiscardHandler),
-			Doors: ajar{}, Caches: noCaches{}, Runtimes: map[string]runtime.Runtime{ci.ExecutorDocker: engine},
+			Doors: unclosableEndpoints{}, Caches: noCaches{}, Runtimes: map[string]runtime.Runtime{ci.ExecutorDocker: engine},
 		}}, Entry{})
 		left := &Entry{Assignment: assignment(func(a *Assignment) { a.Step.Executor, a.Step.Docker = ci.ExecutorDocker, ci.DockerHost })}
 		if err := w.remove(t.Context(), left, Outcome{}); err != nil || engine.left {

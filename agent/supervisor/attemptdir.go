@@ -8,7 +8,7 @@ import (
 
 const (
 	attemptsDir = "attempts"
-	logDir      = "log" // of an attempt's folder: what the bucket does not have yet
+	logDir      = "log" // in an attempt's directory; spools the log until it is uploaded
 )
 
 func (s *Supervisor) attemptDir(id ci.AttemptID) string {

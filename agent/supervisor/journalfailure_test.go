@@ -16,31 +16,31 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// fills makes the journal's file of the attempt one that takes nothing.
-func (w *world) fills() {
+// breakJournal makes writes to the attempt's journal file fail with ENOSPC.
+func (w *fixture) breakJournal() {
 	name := filepath.Join(w.dir, "agent", "journal", "01attempt.json")
 	if err := errors.Join(os.Remove(name), os.Symlink("/dev/full", name)); err != nil {
 		w.t.Error(err)
 	}
 }
 
-// A disk that stays full keeps no attempt from its end: the verdict waits for it
-// for half a minute, and people see why.
+// An attempt finishes even if the disk stays full. It retries for journalRetryTimeout, and its progress shows
+// the cause.
 func TestVerdictWithoutAJournal(t *testing.T) {
 	t.Parallel()
 	full := needs.Device(t, "/dev/full")
 	_ = full.Close()
 	synctest.Test(t, func(t *testing.T) {
-		var w *world
-		w = newWorld(t, func(p *proc) {
-			w.fills()
+		var w *fixture
+		w = newFixture(t, func(p *proc) {
+			w.breakJournal()
 			p.end(runtime.Exit{Code: 3})
 		})
 		w.disk = fixedDisk{full: "the disk of /data is full"}
 		w.set = []Assignment{assignment()}
 		noted := false
 		began := time.Now()
-		watch := time.AfterFunc(keepTrying/2, func() {
+		watch := time.AfterFunc(journalRetryTimeout/2, func() {
 			w.mu.Lock()
 			sup := w.sup
 			w.mu.Unlock()
@@ -49,35 +49,35 @@ func TestVerdictWithoutAJournal(t *testing.T) {
 			}
 		})
 		defer watch.Stop()
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptFailed || r.Reason != ci.ReasonDiskFull || r.ExitCode != 3 {
 			t.Errorf("%+v", r)
 		}
-		if took := time.Since(began); !noted || took < keepTrying || took > 4*keepTrying {
+		if took := time.Since(began); !noted || took < journalRetryTimeout || took > 4*journalRetryTimeout {
 			t.Errorf("it took %s, and people were told: %v", took, noted)
 		}
 	})
 }
 
-// What cannot be noted before it starts does not start.
+// A step does not start unless its start can be journaled.
 func TestNoStartWithoutAJournal(t *testing.T) {
 	t.Parallel()
 	full := needs.Device(t, "/dev/full")
 	_ = full.Close()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(*proc) { t.Error("user code ran") })
+		w := newFixture(t, func(*proc) { t.Error("user code ran") })
 		w.set = []Assignment{assignment()}
-		w.prepared = w.fills
-		w.agent()
-		w.clean()
+		w.prepared = w.breakJournal
+		w.runAgent()
+		w.checkClean()
 		if r := w.report("01attempt", PhaseRejected); r == nil || r.Reason != ci.ReasonDiskFull {
 			t.Errorf("%+v", w.reports)
 		}
 	})
 }
 
-// An attempt that was taken has its room in the journal, whatever happens to the disk.
+// A taken attempt can write all its stages on a full disk, because their space is preallocated.
 func TestJournalHasItsRoom(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -107,15 +107,15 @@ func TestJournalHasItsRoom(t *testing.T) {
 	}
 }
 
-// What others do to the agent's disk for some seconds costs a step nothing.
+// A step is unaffected if another process fills the agent's disk for a few seconds.
 func TestNeighbourFillsTheDisk(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)
 	synctest.Test(t, func(t *testing.T) {
-		const lines = 300 // more than the disk's last page takes
-		var w *world
-		w = newWorld(t, func(p *proc) {
-			filler := filepath.Join(w.dir, "agent", "attempts", "01attempt", "filler") // where no sweep takes it
+		const lines = 300 // more than fit in the last allocated page
+		var w *fixture
+		w = newFixture(t, func(p *proc) {
+			filler := filepath.Join(w.dir, "agent", "attempts", "01attempt", "filler") // safe from sweeps
 			fill(t, filler)
 			for n := range lines {
 				p.print("line %d", n)
@@ -134,15 +134,15 @@ func TestNeighbourFillsTheDisk(t *testing.T) {
 		}
 		smallDisk(t, attempts)
 		w.set = []Assignment{assignment()}
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded || r.Log.Lines < lines+1 || r.Log.Truncated {
 			t.Errorf("%+v", r)
 		}
 	})
 }
 
-// smallDisk makes a folder a disk of 2 MiB.
+// smallDisk mounts a file system of 2 MiB at dir.
 func smallDisk(t *testing.T, dir string) {
 	t.Helper()
 	needs.Root(t)
@@ -156,7 +156,7 @@ func smallDisk(t *testing.T, dir string) {
 	})
 }
 
-// fill has a file take all that is left of a disk.
+// fill writes a file that uses all remaining space of a smallDisk.
 func fill(t *testing.T, name string) {
 	t.Helper()
 	if err := os.WriteFile(name, make([]byte, 3<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {

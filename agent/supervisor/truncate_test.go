@@ -17,18 +17,18 @@ func TestWords(t *testing.T) {
 	for in, want := range map[string]string{
 		"short": "short", "\xff\xfe!": "?!", "twelvebytes": "twelveb...", "éééééé": "ééé...", "": "",
 	} {
-		if got := words(in, 10); got != want {
+		if got := truncateText(in, 10); got != want {
 			t.Errorf("%q becomes %q, want %q", in, got, want)
 		}
 	}
 }
 
-// Whatever a step says of itself, its news and its end get through, and its log.
+// Oversized messages from a step do not block its progress, its outcome or its log.
 func TestStepWithTooManyWords(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("\\u0001", logpath.MaxReport/6-20)
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(p *proc) {
+		w := newFixture(t, func(p *proc) {
 			p.print("hello")
 			p.report("report.json", `{"state":"running","message":"`+long+`"}`)
 			p.sleep(time.Second)
@@ -43,8 +43,8 @@ func TestStepWithTooManyWords(t *testing.T) {
 			p.end(runtime.Exit{Code: 1})
 		})
 		w.set = []Assignment{assignment()}
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptFailed || len(r.Message) > maxMessage || !utf8.ValidString(r.Message) {
 			t.Errorf("%v with %d bytes of message", r.Outcome, len(r.Message))
 		}
@@ -54,34 +54,34 @@ func TestStepWithTooManyWords(t *testing.T) {
 	})
 }
 
-// Outputs have a limit together, wherever they come from.
+// The size limit applies to the outputs of the file and the report combined.
 func TestTooManyOutputs(t *testing.T) {
 	t.Parallel()
 	half := strings.Repeat("x", logpath.MaxReport/2)
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(p *proc) {
+		w := newFixture(t, func(p *proc) {
 			p.report("report.json", `{"state":"succeeded","outputs":{"a":"`+half+`"}}`)
 			p.report("outputs", "b="+half+half+half)
 			p.end(runtime.Exit{})
 		})
 		w.set = []Assignment{assignment()}
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptFailed || len(r.Outputs) != 0 || !strings.Contains(r.Message, "at most 130048") {
 			t.Errorf("%v, %d outputs, %q", r.Outcome, len(r.Outputs), r.Message)
 		}
 	})
 }
 
-// An attempt whose report nobody can take is over all the same.
+// An attempt whose report is refused as invalid finishes as lost.
 func TestReportThatIsNotTaken(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, exits(0))
+		w := newFixture(t, exits(0))
 		w.invalid = ci.AttemptSucceeded
 		w.set = []Assignment{assignment()}
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptLost || r.Reason != ci.ReasonInfra || r.Fence != 7 {
 			t.Errorf("%+v", r)
 		}

@@ -11,64 +11,64 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// A bucket that takes nothing keeps no run from its end: after the deadline, which goes on
-// while no agent is there, an attempt is over with what is there.
+// An unavailable bucket does not block a run forever. The attempt finishes with an incomplete upload after
+// the deadline, which includes the agent's downtime.
 func TestUploadDeadline(t *testing.T) {
 	t.Parallel()
 	const limit = 24 * time.Hour
 	keep := func(a *Assignment) { a.Step.Artifacts = []ci.ArtifactSpec{{Paths: []string{"out"}}} }
 	for name, tt := range map[string]struct {
-		step   func(a *Assignment)
-		away   time.Duration // an agent is killed after an hour, and the next one comes so much later
-		reboot bool
-		heals  bool // the bucket, while no agent is there
-		picky  bool // the bucket takes other things
-		want   ci.AttemptState
-		reason ci.Reason
-		took   time.Duration // from the end of the step
+		step          func(a *Assignment)
+		downtime      time.Duration // the agent is killed after an hour, and restarted this much later
+		reboot        bool
+		heals         bool // the bucket recovers while the agent is down
+		partialOutage bool // the bucket accepts other uploads
+		want          ci.AttemptState
+		reason        ci.Reason
+		took          time.Duration // from the end of the step
 	}{
 		"the log is missing":         {want: ci.AttemptSucceeded, took: limit},
 		"artifacts are missing":      {step: keep, want: ci.AttemptFailed, reason: ci.ReasonArtifactUpload, took: limit},
-		"refused among others":       {picky: true, want: ci.AttemptSucceeded, took: 2 * limit},
-		"over a restart":             {away: time.Hour, want: ci.AttemptSucceeded, took: limit},
-		"back after it":              {away: 2 * limit, want: ci.AttemptSucceeded, took: time.Hour + 2*limit + lastUpload},
-		"back after it, bucket well": {step: keep, away: 2 * limit, heals: true, want: ci.AttemptSucceeded, took: time.Hour + 2*limit},
-		"from another boot on":       {away: time.Hour, reboot: true, want: ci.AttemptSucceeded, took: 2*time.Hour + limit - time.Hour},
+		"refused among others":       {partialOutage: true, want: ci.AttemptSucceeded, took: 2 * limit},
+		"over a restart":             {downtime: time.Hour, want: ci.AttemptSucceeded, took: limit},
+		"back after it":              {downtime: 2 * limit, want: ci.AttemptSucceeded, took: time.Hour + 2*limit + minUploadOutage},
+		"back after it, bucket well": {step: keep, downtime: 2 * limit, heals: true, want: ci.AttemptSucceeded, took: time.Hour + 2*limit},
+		"from another boot on":       {downtime: time.Hour, reboot: true, want: ci.AttemptSucceeded, took: 2*time.Hour + limit - time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, func(p *proc) {
+				w := newFixture(t, func(p *proc) {
 					if err := os.WriteFile(filepath.Join(p.rt.w.dir, "work", "01attempt", "out"), []byte("made"), 0o600); err != nil {
 						t.Error(err)
 					}
 					exits(0)(p)
 				})
-				w.deadline, w.picky = limit, tt.picky
+				w.deadline, w.partialOutage = limit, tt.partialOutage
 				a := assignment()
 				if tt.step != nil {
 					tt.step(&a)
 				}
 				w.set = []Assignment{a}
 				w.bucket.Down(true)
-				if tt.away > 0 {
+				if tt.downtime > 0 {
 					w.programs.Go("kill", func(contextT) {
 						time.Sleep(time.Hour)
 						w.mu.Lock()
 						defer w.mu.Unlock()
 						w.kill()
 					})
-					if !w.agent() {
+					if !w.runAgent() {
 						t.Fatal("the agent was not killed")
 					}
-					time.Sleep(tt.away)
+					time.Sleep(tt.downtime)
 					w.bucket.Down(!tt.heals)
 					if tt.reboot {
 						w.boot, w.booted = "boot-2", time.Now()
 					}
 				}
-				w.agent()
-				w.clean()
+				w.runAgent()
+				w.checkClean()
 				r := w.final(PhaseFinal)
 				if r.Outcome != tt.want || r.Reason != tt.reason || r.Log.Truncated == tt.heals || !tt.heals && r.Log.Chunks != 0 {
 					t.Errorf("%+v", r)

@@ -10,21 +10,20 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 )
 
-// A step that prints faster than its log is read has ended long before the log
-// is read to its end: all of it is kept, however long that takes.
+// The complete log is kept even if reading it takes much longer than the step ran.
 func TestLogIsReadOnWhileItGrows(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(p *proc) {
+		w := newFixture(t, func(p *proc) {
 			for i := range 20 {
 				p.print("line %d", i)
 			}
 			p.end(runtime.Exit{})
 		})
-		w.rt.lag = 50 * time.Second // below what is taken for a silence
+		w.rt.logDelay = 50 * time.Second // less than logStallTimeout
 		w.set = []Assignment{assignment()}
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		log := w.log(t)
 		for i := range 20 {
 			if !strings.Contains(log, fmt.Sprintf("line %d\n", i)) {
@@ -37,19 +36,18 @@ func TestLogIsReadOnWhileItGrows(t *testing.T) {
 	})
 }
 
-// A log whose end never comes is given up, and says that it lacks something: in
-// its text, and in the manifest.
+// A stalled log is abandoned, and marked as truncated in both its text and its manifest.
 func TestLogThatIsGivenUpIsMarked(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(p *proc) {
+		w := newFixture(t, func(p *proc) {
 			p.print("never seen")
 			p.end(runtime.Exit{})
 		})
-		w.rt.lag = time.Hour
+		w.rt.logDelay = time.Hour
 		w.set = []Assignment{assignment()}
-		w.agent()
-		w.clean()
+		w.runAgent()
+		w.checkClean()
 		if log := w.log(t); !strings.Contains(log, "the end of the log could not be read") {
 			t.Errorf("the log does not say so:\n%s", log)
 		}

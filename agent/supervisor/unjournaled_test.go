@@ -9,26 +9,25 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// An attempt that was accepted and is not in the journal does not run a second time,
-// and is not left open: neither where the journal was lost, nor where the coordinators
-// have forgotten how it ended.
+// An accepted attempt that is missing from the journal is reported as lost and does not run again, whether
+// the agent lost its journal or the coordinators lost the result.
 func TestForgottenAttempts(t *testing.T) {
 	t.Parallel()
-	lost := func(t *testing.T, w *world) {
+	lost := func(t *testing.T, w *fixture) {
 		t.Helper()
 		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptLost || r.Reason != ci.ReasonAgentLost {
 			t.Errorf("%+v", r)
 		}
-		w.clean()
+		w.checkClean()
 	}
 	t.Run("by the journal", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, exits(0))
-			w.disk = fixedDisk{refuses: "it is full"} // nor does a rejection end it, which comes too late
+			w := newFixture(t, exits(0))
+			w.disk = fixedDisk{refuses: "it is full"} // must not cause a rejection, which the coordinator would refuse
 			w.leftover("01attempt")
 			w.set = []Assignment{assignment(func(a *Assignment) { a.State = ci.AttemptRunning })}
-			w.agent()
+			w.runAgent()
 			lost(t, w)
 			if w.rt.runs != 0 {
 				t.Errorf("it ran %d times more", w.rt.runs)
@@ -38,7 +37,7 @@ func TestForgottenAttempts(t *testing.T) {
 	t.Run("by the coordinators", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, exits(0))
+			w := newFixture(t, exits(0))
 			first := assignment()
 			w.set = []Assignment{first, assignment(func(a *Assignment) { a.Attempt, a.LogPath = "02long", "s3://b/c/t/pay/r/01run/unit/2-8" })}
 			w.programs.Go("recover", func(contextT) {
@@ -53,7 +52,7 @@ func TestForgottenAttempts(t *testing.T) {
 				w.mu.Unlock()
 				sup.Set(Index{Epoch: 2, Applied: 1}, false, []Assignment{first}, nil)
 			})
-			w.agent()
+			w.runAgent()
 			lost(t, w)
 			if w.rt.runs != 2 {
 				t.Errorf("%d runs of two attempts", w.rt.runs)

@@ -23,69 +23,68 @@ func TestMain(m *testing.M) { needs.NoLeaks(m) }
 
 var errKilled = errors.New("the agent is killed")
 
-// world is everything around a supervisor, and outlives it: an engine, a
-// coordinator, a bucket, a disk. Every call into it is a point at which the
-// agent can be killed, before the call has its effect or after.
-type world struct {
-	disk     Disk // nil: never full
-	serves   func(ci.TenantID) error
-	prepared func() // called when a container is made
-	t        *testing.T
-	dir      string
-	boot     string
-	without  bool // the agent has no executor
-	remote   bool // steps do not reach the S3 endpoint
-	bucket   *objectstoretest.Fake
-	rt       *fakeRuntime
-	programs *lifecycle.Tasks
-	began    time.Time
-	booted   time.Time     // the host, an hour before
-	deadline time.Duration // of uploads
-	picky    bool          // the bucket refuses what there is, and takes other things
+// fixture simulates everything that outlives a supervisor: an engine, a coordinator, a bucket and a disk. The
+// agent can be killed before or after each call into it.
+type fixture struct {
+	disk          Disk // nil: never full
+	serves        func(ci.TenantID) error
+	prepared      func() // called when a container is created
+	t             *testing.T
+	dir           string
+	boot          string
+	noExecutor    bool // the agent has no executor
+	remote        bool // steps do not reach the S3 endpoint
+	bucket        *objectstoretest.Fake
+	rt            *fakeRuntime
+	programs      *lifecycle.Tasks
+	began         time.Time
+	booted        time.Time     // the host booted an hour before this time
+	deadline      time.Duration // of uploads
+	partialOutage bool          // the bucket rejects this attempt's uploads, but accepts others
 
-	mu       sync.Mutex
-	set      []Assignment // what the coordinator has assigned
-	index    uint64
-	down     bool            // the coordinator is away
-	refuse   bool            // it does not let this agent run anything
-	invalid  ci.AttemptState // it cannot take reports of this outcome
-	accepted map[ci.AttemptID]bool
-	reports  []Report
-	puts     map[string][]byte       // reports that the step has put through S3
-	old      bool                    // the doors are of a build that only names them
-	offered  bool                    // the caches were marked as passed before any report
-	held     map[string]bool         // workspaces, caches, doors
-	shut     time.Time               // no doors open before
-	keys     map[ci.AttemptID]string // of S3, for which they opened last
-	mute     bool                    // the store answers nobody who asks for a report
-	passed   *bool                   // of the cache's release
-	fades    bool                    // the bucket goes away once it has artifacts
-	freed    time.Time               // when a workspace was given back last
-	sup      *Supervisor
-	life     context.Context // of the agent
-	kill     context.CancelFunc
-	sweeps   []Sweep
-	calls    []string
-	killAt   int // the call at which the agent dies; -1 never
-	after    bool
+	mu          sync.Mutex
+	set         []Assignment // the coordinator's assignments
+	index       uint64
+	down        bool            // the coordinator is unavailable
+	refuse      bool            // the coordinator refuses every accept
+	invalid     ci.AttemptState // the coordinator refuses reports with this outcome
+	accepted    map[ci.AttemptID]bool
+	reports     []Report
+	puts        map[string][]byte       // reports that the step has put through S3
+	oldGateway  bool                    // the gateway is an older version that returns no report bodies
+	offered     bool                    // the caches were marked as passed before any report
+	held        map[string]bool         // workspaces, caches, endpoints
+	gatewayUpAt time.Time               // Open blocks until this time
+	keys        map[ci.AttemptID]string // the S3 access key of the last Open
+	storeHangs  bool                    // GetReport blocks
+	passed      *bool                   // the argument of Caches.Release
+	failsLater  bool                    // the bucket fails after the upload of artifacts
+	freed       time.Time               // when a workspace was last released
+	sup         *Supervisor
+	agentCtx    context.Context // ends when the agent is killed
+	kill        context.CancelFunc
+	sweeps      []Sweep
+	calls       []string
+	killAt      int // the call at which the agent dies; -1 never
+	after       bool
 
 	creds      *ci.Credentials // nil: the coordinator refuses with credsErr
 	credsErr   error
 	checkedOut string // the URL of the last checkout
 
-	adjust      func(*Deps) // nil leaves them as they are
+	adjust      func(*Deps) // may be nil
 	lateReports bool        // a repeated report may differ from the first
 
-	engineLost bool // under the step's Docker requests
+	engineLost bool // the result of Doors.EngineLost
 
-	// What is done in folders of steps by an agent that is not root; nil for one that is.
+	// These simulate an agent that is not root, and are nil otherwise.
 	takeOver  func(ctx context.Context, dirs ...string) error
 	removeAll func(path string) error
 }
 
-func newWorld(t *testing.T, program func(p *proc)) *world {
+func newFixture(t *testing.T, program func(p *proc)) *fixture {
 	t.Helper()
-	w := &world{
+	w := &fixture{
 		t: t, dir: t.TempDir(), boot: "boot-1", bucket: objectstoretest.Memory(), began: time.Now(), booted: time.Now(),
 		accepted: map[ci.AttemptID]bool{}, held: map[string]bool{}, keys: map[ci.AttemptID]string{}, puts: map[string][]byte{}, killAt: -1,
 		programs: lifecycle.NewTasks(t.Context()),
@@ -94,7 +93,7 @@ func newWorld(t *testing.T, program func(p *proc)) *world {
 	return w
 }
 
-// assignment is one of an ordinary step.
+// assignment returns the assignment of an ordinary step, with the given changes.
 func assignment(change ...func(a *Assignment)) Assignment {
 	a := Assignment{
 		Attempt: "01attempt", Fence: 7, Number: 1, Generation: 1, Tenant: "pay", Run: "01run", Workflow: "build",
@@ -108,7 +107,7 @@ func assignment(change ...func(a *Assignment)) Assignment {
 }
 
 // call is a point at which the agent can die.
-func (w *world) call(ctx context.Context, name string, effect func() error) error {
+func (w *fixture) call(ctx context.Context, name string, effect func() error) error {
 	w.mu.Lock()
 	n := len(w.calls)
 	w.calls = append(w.calls, name)
@@ -129,20 +128,20 @@ func (w *world) call(ctx context.Context, name string, effect func() error) erro
 	return err
 }
 
-func (w *world) deps() Deps {
+func (w *fixture) deps() Deps {
 	log := slog.New(slog.DiscardHandler)
 	if testing.Verbose() {
 		log = slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
 	ship := logship.New(logship.Config{Bucket: w.bucket, Log: log})
 	executors := map[string]runtime.Runtime{"fake": w.rt}
-	if w.without {
+	if w.noExecutor {
 		clear(executors)
 	}
 	d := Deps{
 		Dir: filepath.Join(w.dir, "agent"), BootID: w.boot, Runtimes: executors,
-		Credentials: w.credentials, Session: (*worldSession)(w), Workspaces: (*worldWork)(w), Caches: (*worldCaches)(w),
-		Doors: (*worldDoors)(w), Logs: worldLogs{ship}, Store: &worldStore{ship, w}, Disk: w.disk, Serves: w.serves,
+		Credentials: w.credentials, Session: (*fakeSession)(w), Workspaces: (*fakeWorkspaces)(w), Caches: (*fakeCaches)(w),
+		Doors: (*fakeEndpoints)(w), Logs: fakeLogs{ship}, Store: &fakeStore{ship, w}, Disk: w.disk, Serves: w.serves,
 		Boottime: w.boottime, UploadDeadline: w.deadline, Refused: w.refused(ship), Sweeps: w.sweeps, TakeOver: w.takeOver, RemoveAll: w.removeAll, Log: log,
 	}
 	if w.adjust != nil {
@@ -151,39 +150,39 @@ func (w *world) deps() Deps {
 	return d
 }
 
-func (w *world) refused(s *logship.Shipper) func() time.Duration {
-	if w.picky {
+func (w *fixture) refused(s *logship.Shipper) func() time.Duration {
+	if w.partialOutage {
 		return func() time.Duration { return 0 }
 	}
 	return s.Refused
 }
 
-// boottime is not 0 when the world begins: its host has booted before.
-func (w *world) boottime() time.Duration { return time.Hour + time.Since(w.booted) }
+// boottime starts at one hour, because a host boots before its agent starts.
+func (w *fixture) boottime() time.Duration { return time.Hour + time.Since(w.booted) }
 
-type worldLogs struct{ s *logship.Shipper }
+type fakeLogs struct{ s *logship.Shipper }
 
-func (l worldLogs) Open(id ci.AttemptID, dir string, path logpath.Path) (Log, error) {
+func (l fakeLogs) Open(id ci.AttemptID, dir string, path logpath.Path) (Log, error) {
 	return l.s.Open(id, dir, path)
 }
 
-// worldStore makes the last put a point of death too.
-type worldStore struct {
+// fakeStore adds kill points and faults to the real store.
+type fakeStore struct {
 	*logship.Shipper
-	w *world
+	w *fixture
 }
 
-func (s *worldStore) PutStatus(ctx context.Context, at logpath.Path, st logpath.Status) error {
+func (s *fakeStore) PutStatus(ctx context.Context, at logpath.Path, st logpath.Status) error {
 	return s.w.call(ctx, "PutStatus", func() error { return s.Shipper.PutStatus(ctx, at, st) })
 }
 
-func (s *worldStore) Artifacts(ctx context.Context, at logpath.Path, dir string, specs []ci.ArtifactSpec, warn func(string, ...any)) (found []ci.Artifact, err error) {
+func (s *fakeStore) Artifacts(ctx context.Context, at logpath.Path, dir string, specs []ci.ArtifactSpec, warn func(string, ...any)) (found []ci.Artifact, err error) {
 	err = s.w.call(ctx, "Artifacts", func() error {
 		found, err = s.Shipper.Artifacts(ctx, at, dir, specs, warn)
 		s.w.mu.Lock()
 		defer s.w.mu.Unlock()
-		if s.w.fades {
-			s.w.fades = false
+		if s.w.failsLater {
+			s.w.failsLater = false
 			s.w.bucket.Down(true)
 		}
 		return err
@@ -191,9 +190,9 @@ func (s *worldStore) Artifacts(ctx context.Context, at logpath.Path, dir string,
 	return found, err
 }
 
-func (s *worldStore) GetReport(ctx context.Context, key string) ([]byte, error) {
+func (s *fakeStore) GetReport(ctx context.Context, key string) ([]byte, error) {
 	s.w.mu.Lock()
-	mute := s.w.mute
+	mute := s.w.storeHangs
 	s.w.mu.Unlock()
 	if mute {
 		<-ctx.Done()
@@ -202,8 +201,8 @@ func (s *worldStore) GetReport(ctx context.Context, key string) ([]byte, error) 
 	return s.Shipper.GetReport(ctx, key)
 }
 
-// wish changes what the coordinator wants of all attempts.
-func (w *world) wish(want ci.Want, why ci.Reason) {
+// setWant changes the desired state of all attempts.
+func (w *fixture) setWant(want ci.Want, why ci.Reason) {
 	w.mu.Lock()
 	for i := range w.set {
 		w.set[i].Want, w.set[i].WantReason = want, why
@@ -212,8 +211,8 @@ func (w *world) wish(want ci.Want, why ci.Reason) {
 	w.send()
 }
 
-// send sends the full set, less what is over, to the agent that lives.
-func (w *world) send() {
+// send sends the full set of unfinished assignments to the running agent, if any.
+func (w *fixture) send() {
 	w.mu.Lock()
 	var live []Assignment
 	for _, a := range w.set {
@@ -230,7 +229,7 @@ func (w *world) send() {
 }
 
 // report finds a report; the caller holds mu.
-func (w *world) report(id ci.AttemptID, phase string) *Report {
+func (w *fixture) report(id ci.AttemptID, phase string) *Report {
 	for i := range w.reports {
 		if w.reports[i].Attempt == id && w.reports[i].Phase == phase {
 			return &w.reports[i]
@@ -240,7 +239,7 @@ func (w *world) report(id ci.AttemptID, phase string) *Report {
 }
 
 // final returns the committed report of a phase.
-func (w *world) final(phase string) Report {
+func (w *fixture) final(phase string) Report {
 	w.t.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -251,26 +250,26 @@ func (w *world) final(phase string) Report {
 	return *r
 }
 
-func (w *world) isAccepted(id ci.AttemptID) bool {
+func (w *fixture) isAccepted(id ci.AttemptID) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.accepted[id]
 }
 
-// agent starts an agent, and returns when it has died or has nothing to do.
-func (w *world) agent() (died bool) {
+// runAgent runs an agent until it is killed or idle.
+func (w *fixture) runAgent() (died bool) {
 	w.t.Helper()
 	ctx, kill := context.WithCancel(w.t.Context())
 	defer kill()
 	w.mu.Lock()
-	w.life, w.kill = ctx, kill
+	w.agentCtx, w.kill = ctx, kill
 	w.mu.Unlock()
-	(*worldWork)(w).forget()
+	(*fakeWorkspaces)(w).forget()
 	sup, err := New(w.deps())
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	(*worldWork)(w).sweep()
+	(*fakeWorkspaces)(w).sweep()
 	tasks := lifecycle.NewTasks(ctx)
 	tasks.Go("supervisor", func(ctx context.Context) {
 		if err := sup.Run(ctx); err != nil {
@@ -291,8 +290,8 @@ func (w *world) agent() (died bool) {
 	return idle != nil
 }
 
-// clean checks that nothing of any attempt remains.
-func (w *world) clean() {
+// checkClean checks that no resources of any attempt remain.
+func (w *fixture) checkClean() {
 	w.t.Helper()
 	if err := w.programs.Wait(); err != nil {
 		w.t.Error(err)
