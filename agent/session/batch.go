@@ -63,7 +63,7 @@ func (b *batcher) send(connected context.Context, calls []*pb.AgentCall) []callR
 	}
 	res, err := b.combined.CallBatch(ctx, &pb.CallBatchRequest{Calls: calls})
 	if kind := ci.KindOf(err); kind == ci.Forbidden || kind == ci.NotFound || kind == ci.Unsupported {
-		b.refused.Store(true) // how releases answer an unknown path; any other failure may pass
+		b.refused.Store(true) // released versions return these for an unknown path; other errors may be transient
 	}
 	if len(res.GetResults()) == len(calls) {
 		for i, r := range res.GetResults() {

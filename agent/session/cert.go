@@ -2,14 +2,14 @@ package session
 
 import "strings"
 
-// certHint is what to do about a certificate that is not good at this time, which
-// mostly is the time's fault, or whose authority is not the one that this agent knows;
-// empty for every other error. The way through the RPC's layers leaves only the text.
+// certHint returns a remedy to append to a certificate error, or "" for other errors. It covers certificates
+// outside their validity period, usually due to clock skew, and unknown CAs. It matches text because the RPC
+// layers discard the error type.
 func certHint(err error) string {
 	if strings.Contains(err.Error(), "certificate has expired or is not yet valid") {
 		return "; compare the clocks of this host and of the coordinator's"
 	}
-	if strings.Contains(err.Error(), "expired certificate") { // the coordinator's alert about this agent's
+	if strings.Contains(err.Error(), "expired certificate") { // the coordinator rejected the agent's certificate
 		return "; an agent whose certificate has expired rejoins by itself, or logs why the cluster refuses it;" +
 			" if it does neither, compare the clocks of both hosts"
 	}

@@ -13,15 +13,15 @@ import (
 // CloudCredentials fetches temporary AWS credentials of a service of which this agent
 // runs an instance or a step. It waits for a coordinator.
 func (s *Session) CloudCredentials(ctx context.Context, key service.Key) (*service.CloudCredentials, error) {
-	l, err := s.wait(ctx)
+	conn, err := s.awaitConnection(ctx)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	res, err := l.instances.FetchCloudCredentials(ctx, &pb.FetchCloudCredentialsRequest{Incarnation: l.incarnation, Service: key.String()})
+	res, err := conn.instances.FetchCloudCredentials(ctx, &pb.FetchCloudCredentialsRequest{Incarnation: conn.incarnation, Service: key.String()})
 	if err != nil {
-		return nil, l.checked(err)
+		return nil, conn.checkError(err)
 	}
 	var c service.CloudCredentials
 	if err := json.Unmarshal(res.GetCredentials(), &c); err != nil {

@@ -35,32 +35,32 @@ type Instances interface {
 
 // watchInstances follows the desired state until ctx ends. Its errors do not end the
 // connection, since steps work without it.
-func (s *Session) watchInstances(ctx context.Context, l *line) error {
-	for pauses := newPauses(); ; {
-		received, err := s.streamInstances(ctx, l)
+func (s *Session) watchInstances(ctx context.Context, conn *connection) error {
+	for backoff := newBackoff(); ; {
+		received, err := s.streamInstances(ctx, conn)
 		if ctx.Err() != nil {
 			return nil
 		}
 		if received {
-			pauses.Reset()
+			backoff.Reset()
 		}
-		pause := pauses.Next()
+		pause := backoff.Next()
 		if kind := ci.KindOf(err); !received && (kind == ci.Unsupported || kind == ci.Forbidden || kind == ci.NotFound) {
 			pause = unsupportedPause
 		}
-		s.cfg.Log.Debug("no stream of service instances", "coordinator", l.addr, "error", l.checked(err))
+		s.cfg.Log.Debug("no stream of service instances", "coordinator", conn.addr, "error", conn.checkError(err))
 		if !retry.Pause(ctx, pause) {
 			return nil
 		}
 	}
 }
 
-func (s *Session) streamInstances(ctx context.Context, l *line) (received bool, err error) {
+func (s *Session) streamInstances(ctx context.Context, conn *connection) (received bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	seen := &s.instancesSeen
-	stream, err := l.instances.WatchInstances(ctx, &pb.WatchInstancesRequest{
-		Incarnation: l.incarnation, Seen: &pb.SetIndex{Epoch: seen.Epoch, Applied: seen.Applied},
+	stream, err := conn.instances.WatchInstances(ctx, &pb.WatchInstancesRequest{
+		Incarnation: conn.incarnation, Seen: &pb.SetIndex{Epoch: seen.Epoch, Applied: seen.Applied},
 	})
 	if err != nil {
 		return false, err
@@ -80,16 +80,16 @@ func (s *Session) streamInstances(ctx context.Context, l *line) (received bool, 
 	return received, stream.Err()
 }
 
-// reportInstances sends the host's report at once, on each change and periodically.
-func (s *Session) reportInstances(ctx context.Context, l *line) error {
-	for pauses := newPauses(); ; {
+// reportInstances sends the host's report immediately, on each change and periodically.
+func (s *Session) reportInstances(ctx context.Context, conn *connection) error {
+	for backoff := newBackoff(); ; {
 		var again <-chan time.Time
 		changed := s.cfg.Instances.Changed()
 		if r := s.cfg.Instances.Report(); r != nil {
-			if err := s.sendInstances(ctx, l, r); err != nil {
-				s.cfg.Log.Debug("cannot report service instances", "coordinator", l.addr, "error", l.checked(err))
-				again, changed = time.After(pauses.Next()), nil
-			} else if pauses.Reset(); r.Host != nil || len(r.Instances)+len(r.Volumes) > 0 {
+			if err := s.sendInstances(ctx, conn, r); err != nil {
+				s.cfg.Log.Debug("cannot report service instances", "coordinator", conn.addr, "error", conn.checkError(err))
+				again, changed = time.After(backoff.Next()), nil
+			} else if backoff.Reset(); r.Host != nil || len(r.Instances)+len(r.Volumes) > 0 {
 				again = time.After(reportInterval)
 			}
 		}
@@ -102,14 +102,14 @@ func (s *Session) reportInstances(ctx context.Context, l *line) error {
 	}
 }
 
-func (s *Session) sendInstances(ctx context.Context, l *line, r *service.Report) error {
+func (s *Session) sendInstances(ctx context.Context, conn *connection, r *service.Report) error {
 	data, err := json.Marshal(r)
 	if err != nil {
 		return fmt.Errorf("cannot encode the report: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	res, err := l.instances.ReportInstances(ctx, &pb.ReportInstancesRequest{Incarnation: l.incarnation, Report: data})
+	res, err := conn.instances.ReportInstances(ctx, &pb.ReportInstancesRequest{Incarnation: conn.incarnation, Report: data})
 	var stop []service.InstanceID
 	for _, id := range res.GetStop() {
 		stop = append(stop, service.InstanceID(id))
@@ -121,15 +121,15 @@ func (s *Session) sendInstances(ctx context.Context, l *line, r *service.Report)
 // InstanceCredentials fetches the secrets and registry logins of an instance that is
 // assigned to this agent. It waits for a coordinator.
 func (s *Session) InstanceCredentials(ctx context.Context, key service.Key, id service.InstanceID) (*ci.Credentials, error) {
-	l, err := s.wait(ctx)
+	conn, err := s.awaitConnection(ctx)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	res, err := l.instances.FetchInstanceCredentials(ctx, &pb.FetchInstanceCredentialsRequest{Incarnation: l.incarnation, Service: key.String(), Instance: string(id)})
+	res, err := conn.instances.FetchInstanceCredentials(ctx, &pb.FetchInstanceCredentialsRequest{Incarnation: conn.incarnation, Service: key.String(), Instance: string(id)})
 	if err != nil {
-		return nil, l.checked(err)
+		return nil, conn.checkError(err)
 	}
 	return wire.CredentialsFrom(res.GetCredentials()), nil
 }

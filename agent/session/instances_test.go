@@ -24,7 +24,7 @@ func (h oneHost) Report() *service.Report {
 // The test's coordinator lacks InstanceService, as one of an older version does.
 func TestCoordinatorWithoutInstances(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	host := oneHost{make(chan struct{})}
 	b.instances = host
 	c := b.coordinator()

@@ -9,10 +9,10 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// order does one order about the agent itself and answers it.
-func (s *Session) order(ctx context.Context, l *line, o *pb.AgentOrder) {
+// handleOrder executes an order and sends the answer.
+func (s *Session) handleOrder(ctx context.Context, conn *connection, o *pb.AgentOrder) {
 	answer := &pb.AnswerRequest{Id: o.GetId()}
-	got, err := s.obey(ctx, o)
+	got, err := s.executeOrder(ctx, o)
 	if got.Then != nil {
 		defer got.Then()
 	}
@@ -24,14 +24,14 @@ func (s *Session) order(ctx context.Context, l *line, o *pb.AgentOrder) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if _, err := l.client.Answer(ctx, answer); err != nil && o.GetKind() != "console" { // those are long polls, which are repeated
+	if _, err := conn.client.Answer(ctx, answer); err != nil && o.GetKind() != "console" { // console orders are long polls, which are retried
 		s.cfg.Log.Warn("cannot answer an order", "order", o.GetKind(), "error", err)
 	}
 }
 
-func (s *Session) obey(ctx context.Context, o *pb.AgentOrder) (Answer, error) {
+func (s *Session) executeOrder(ctx context.Context, o *pb.AgentOrder) (Answer, error) {
 	if o.GetKind() == "probe" {
-		return Answer{}, nil // the answer is all that was asked for
+		return Answer{}, nil // a probe only needs a response
 	}
 	if s.cfg.Orders == nil {
 		return Answer{}, ci.Errorf(ci.Unsupported, "this agent takes no orders")

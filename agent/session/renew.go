@@ -9,14 +9,13 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// Renew trades a new key for a kit with a certificate for it. It waits for a
-// coordinator.
+// Renew requests node credentials with a certificate for the new key in req. It waits for a connection.
 func (s *Session) Renew(ctx context.Context, req *pki.Request) (*join.Kit, error) {
-	l, err := s.wait(ctx)
+	conn, err := s.awaitConnection(ctx)
 	if err != nil {
 		return nil, err
 	}
-	res, err := l.client.Renew(ctx, &pb.RenewRequest{Csr: req.CSR()})
+	res, err := conn.client.Renew(ctx, &pb.RenewRequest{Csr: req.CSR()})
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,6 @@
-// Package session is an agent's line to the coordinators: it finds one,
-// registers, takes assignments, sends heartbeats and answers requests for live
-// log records. When the line breaks it looks for another, for ever.
+// Package session maintains an agent's connection to the coordinators. It selects a coordinator, registers,
+// receives assignments, sends heartbeats and serves live log records. When the connection fails, it
+// reconnects indefinitely.
 package session
 
 import (
@@ -24,96 +24,94 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// Index is the age of a set of assignments.
+// Index is the version of a set of assignments.
 type Index struct{ Epoch, Applied uint64 }
 
-// Work is what the assignments go to and progress comes from.
+// Work receives assignments and reports their progress.
 type Work interface {
-	// Set takes the full set or a delta; it must not block.
+	// Set applies the full set or a delta. It must not block.
 	Set(at Index, full bool, assigned []wire.Assignment, removed []ci.AttemptID)
-	// Seen returns the highest index taken.
+	// Seen returns the highest index applied.
 	Seen() Index
-	// Progress returns what heartbeats carry.
+	// Progress returns the attempt states to send in a heartbeat.
 	Progress() []wire.Progress
-	// Fencing takes how long steps that must not outlive the line may run on
-	// without an acknowledged heartbeat, and what grace they get then.
+	// Fencing sets how long steps with on_disconnect: stop may run without an acknowledged heartbeat, and
+	// their grace period after that.
 	Fencing(after, grace time.Duration)
-	// Acked takes when, by the clock of Config.Boottime, a heartbeat was sent that
-	// has been acknowledged: the coordinators count from no earlier moment. It
-	// must not block.
+	// Acked receives the send time, by Config.Boottime, of an acknowledged heartbeat. The coordinators start
+	// their timeout no earlier than that. It must not block.
 	Acked(sent time.Duration)
 }
 
-// Tailer reads live log records: at most limit from record number from on (a
-// negative one counts back from the end), waiting for the first at most wait.
+// Tailer reads live log records. Tail returns up to limit records starting at from, and waits up to wait for
+// the first one. A negative from counts back from the end.
 type Tailer interface {
 	Tail(ctx context.Context, attempt ci.AttemptID, from int64, limit int, wait time.Duration) (records []logpath.Record, next int64, end bool, err error)
 }
 
-// Order asks something of the agent itself.
+// Order is a coordinator's request to the agent itself, as opposed to an assignment.
 type Order struct {
-	Kind        string // disk, collect, stop, upgrade, console
+	Kind        string // for example disk, collect, stop, upgrade or console
 	DryRun, All bool
 	Kinds       []string
 	Force       bool
 	Reason      string
-	Upgrade     string // its id
-	Program     string // hex sha256 of the program to run
+	Upgrade     string // upgrade ID
+	Program     string // hex SHA-256 of the binary to run
 	Console     []byte // a service.ConsoleRequest in JSON
 	// Assignment is the rejected attempt that a check is about; nil without one.
 	Assignment *wire.Assignment
 }
 
-// Answer is what an order brought.
+// Answer is the result of an order.
 type Answer struct {
 	Disk    *ci.DiskReport
 	Evicted []ci.DiskEviction
-	Program string // hex sha256 of the one that runs
+	Program string // hex SHA-256 of the running binary
 	Console []byte // a service.ConsoleResponse in JSON
-	// Then is done once the answer is out, or could not be given; nil is allowed.
+	// Then, if set, is called after the answer is sent, even if sending fails.
 	Then func()
 }
 
-// Orders does what is asked of the agent itself. An error goes to who asked.
+// Orders executes orders. Errors are returned to the requester.
 type Orders interface {
 	Do(ctx context.Context, o Order) (Answer, error)
 }
 
-// Config is what a Session needs.
+// Config configures a Session.
 type Config struct {
 	Agent   ci.Agent // name, boot id, version, queues, tags, capacity, slots, executors
-	Cluster string   // its id
-	// Coordinators returns those that may be called.
+	Cluster string   // cluster ID
+	// Coordinators returns the coordinators to choose from.
 	Coordinators func() []Coordinator
-	// Found is a channel that closes when Coordinators may have changed; nil
-	// is allowed, the session then looks every second.
+	// Found returns a channel that is closed when Coordinators may have changed. If Found is nil, the session
+	// polls every second.
 	Found func() <-chan struct{}
-	// Registered takes the pool that a registration was answered with; nil is allowed.
+	// Registered, if set, receives the pool from each new session's registration.
 	Registered func(ci.Pool)
-	// Again says that this process has had a session before.
+	// Again is true if this process has had a session before.
 	Again bool
-	// Keys returns the revision of the keys in the agent's kit; nil for one without
-	// a kit, whose keys are nobody's to renew.
+	// Keys returns the revision of the keys in the node credentials. It is nil for an agent without node
+	// credentials, whose keys are not renewed.
 	Keys func() uint64
-	// Store takes the mark of the bucket that new kits have, from each coordinator that
-	// this agent comes to. It must not block; nil is allowed.
+	// Store, if set, receives the bucket fingerprint of each coordinator that the agent connects to. It must
+	// not block.
 	Store func(mark string)
 	// TLS returns the configuration for a dial to a coordinator.
 	TLS func() *tls.Config
-	// Dial makes the connections below it; nil is the network of the host. For
-	// simulations.
+	// Dial, if set, replaces the host's network below TLS. Simulations use it.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	Work Work
-	// News receives when Progress should not wait for the next heartbeat.
+	// News signals a change in Progress that should be sent before the next regular heartbeat.
 	News <-chan struct{}
 	Tail Tailer
-	// DiskFree returns the free part of the agent's disk, 0..1; nil is allowed.
+	// DiskFree, if set, returns the free fraction of the agent's disk, from 0 to 1.
 	DiskFree func() float64
-	// Boottime is time since the host's boot, suspensions included.
+	// Boottime returns the time since the host booted, including time spent suspended.
 	Boottime func() time.Duration
-	// Refuses returns why the agent takes no new steps, or ""; nil is allowed.
+	// Refuses, if set, returns why the agent refuses new steps, or "".
 	Refuses func() string
-	// Orders does what is asked of the agent itself; nil refuses everything.
+	// Orders executes orders. If it is nil, they are refused.
 	Orders Orders
 	// Instances runs service instances; nil is allowed.
 	Instances Instances
@@ -123,31 +121,31 @@ type Config struct {
 const (
 	defaultHeartbeat = 3 * time.Second
 	callTimeout      = 15 * time.Second
-	// What runs here with on_disconnect: stop has a minute without an acknowledged
-	// heartbeat: a coordinator that hangs, and another that is cut off, must not use
-	// it up before a third is tried.
-	dialTimeout = 5 * time.Second
-	beatTimeout = 5 * time.Second
-	// lastBeatTimeout lets the agent exit within 2 s of a signal.
-	lastBeatTimeout = time.Second
-	// newsPause keeps a burst of changes from becoming as many heartbeats.
-	newsPause = 50 * time.Millisecond
+	// Steps with on_disconnect: stop survive for a minute without an acknowledged heartbeat. These timeouts
+	// leave time to try a third coordinator after a hung one and an unreachable one.
+	dialTimeout      = 5 * time.Second
+	heartbeatTimeout = 5 * time.Second
+	// finalHeartbeatTimeout lets the agent exit within 2 s of a signal.
+	finalHeartbeatTimeout = time.Second
+	// heartbeatDebounce coalesces a burst of changes into one heartbeat.
+	heartbeatDebounce = 50 * time.Millisecond
 	// maxMisses is how many heartbeats may fail before another coordinator is tried.
 	maxMisses = 3
 )
 
-// Session is the line of one agent. It is safe for concurrent use.
+// Session is an agent's session with the coordinators, which spans connections. It is safe for concurrent
+// use.
 type Session struct {
 	cfg Config // mu guards the capabilities and tags of its Agent
 
 	updating sync.Mutex // keeps an older registration from overtaking a newer one
 
 	mu          sync.Mutex
-	line        *line
-	up          chan struct{} // closed while there is a line, replaced when it breaks
-	incarnation uint64        // 0: to be registered
-	registered  bool          // once, by this process
-	executors   []string      // what is offered
+	conn        *connection
+	up          chan struct{} // closed while connected; replaced on disconnect
+	incarnation uint64        // 0 if the agent must register
+	registered  bool          // this process has registered at least once
+	executors   []string      // currently offered
 	root        string
 	heartbeat   time.Duration
 	lastAck     time.Duration
@@ -157,70 +155,70 @@ type Session struct {
 	// reconnectWindow is from the latest heartbeat's response; see pause.
 	reconnectWindow time.Duration
 
-	shut   shut  // only Run's goroutine
-	route  route // likewise, and those that it waits for
-	homing homing
+	rejections certRejections // used only by Run's goroutine
+	selector   selector       // used only by Run's goroutine and those it waits for
+	failback   failbackTiming
 	// instancesSeen is the latest state of instances received; only watchInstances uses it.
 	instancesSeen Index
-	leaves        atomic.Bool
+	leaving       atomic.Bool
 	stopping      func() bool // see AnnounceStop
 }
 
-// New returns a session without a line; Run makes one.
+// New returns a disconnected session. Call Run to connect it.
 func New(cfg Config) *Session {
 	cfg.Agent.Instance = id.New()
-	return &Session{cfg: cfg, executors: cfg.Agent.Executors, registered: cfg.Again, up: make(chan struct{}), heartbeat: defaultHeartbeat, homing: homing{}.withDefaults()}
+	return &Session{cfg: cfg, executors: cfg.Agent.Executors, registered: cfg.Again, up: make(chan struct{}), heartbeat: defaultHeartbeat, failback: failbackTiming{}.withDefaults()}
 }
 
-// Root returns where the cluster's objects lie; empty before the first registration.
+// Root returns the S3 URL prefix of the cluster's objects, or "" before the first registration.
 func (s *Session) Root() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.root
 }
 
-// LastAck returns when the last heartbeat was sent that was acknowledged, by the
-// clock of Config.Boottime. It is zero before the first.
+// LastAck returns the send time, by Config.Boottime, of the latest acknowledged heartbeat, or zero if there
+// is none.
 func (s *Session) LastAck() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.lastAck
 }
 
-// Connected waits until the session has a line, or ctx ends.
+// Connected waits until the session has a connection or ctx ends.
 func (s *Session) Connected(ctx context.Context) error {
-	_, err := s.wait(ctx)
+	_, err := s.awaitConnection(ctx)
 	return err
 }
 
-// Run keeps the line up until ctx ends. It fails only with an End: this agent may
-// not go on.
+// Run maintains a connection until ctx ends. The only error it returns is an *End, after which the agent must
+// exit.
 func (s *Session) Run(ctx context.Context) error {
-	wait := newPauses()
+	wait := newBackoff()
 	for ctx.Err() == nil {
-		to, ok := s.route.pick(s.cfg.Coordinators(), time.Now())
+		to, ok := s.selector.pick(s.cfg.Coordinators(), time.Now())
 		if !ok {
 			s.pause(ctx, time.Second)
 			continue
 		}
 		began := time.Now()
-		err := s.hold(ctx, to.Addr)
+		err := s.runConnection(ctx, to.Addr)
 		if ctx.Err() != nil {
 			return nil
 		}
-		if end := s.ended(err); end != nil {
+		if end := s.fatalError(err); end != nil {
 			return end
 		}
-		if end := s.shut.out(err, time.Now()); end != nil {
+		if end := s.rejections.observe(err, time.Now()); end != nil {
 			return end
 		}
-		if errors.Is(err, errHome) {
+		if errors.Is(err, errFailback) {
 			s.cfg.Log.Info("moving to a coordinator of this zone", "from", to.Addr)
 			continue
 		}
-		lived := time.Since(began)
-		s.route.broke(to.Addr, lived, time.Now())
-		if lived > goodLine {
+		uptime := time.Since(began)
+		s.selector.recordFailure(to.Addr, uptime, time.Now())
+		if uptime > stableAfter {
 			wait.Reset()
 		}
 		s.cfg.Log.Warn("no connection to a coordinator; reconnecting", "coordinator", to.Addr, "error", err)
@@ -229,8 +227,8 @@ func (s *Session) Run(ctx context.Context) error {
 	return nil
 }
 
-// look waits for d, or less when there may be other coordinators.
-func (s *Session) look(ctx context.Context, d time.Duration) {
+// awaitDiscovery waits for d, or until the set of coordinators may have changed.
+func (s *Session) awaitDiscovery(ctx context.Context, d time.Duration) {
 	var found <-chan struct{}
 	if s.cfg.Found != nil {
 		found = s.cfg.Found()
@@ -244,86 +242,85 @@ func (s *Session) look(ctx context.Context, d time.Duration) {
 	}
 }
 
-// hold makes a line and keeps it until something on it fails.
-func (s *Session) hold(ctx context.Context, addr string) error {
-	l := s.dial(addr)
-	defer l.close()
-	if err := s.register(ctx, l); err != nil {
+// runConnection connects to addr and serves the connection until it fails or ctx ends.
+func (s *Session) runConnection(ctx context.Context, addr string) error {
+	conn := s.newConnection(addr)
+	defer conn.close()
+	if err := s.register(ctx, conn); err != nil {
 		return err
 	}
-	l.tails = lifecycle.NewTasks(context.WithoutCancel(ctx)) // stopped by the group, in its turn
-	l.calls.start(l.tails)
-	s.set(l)
-	defer s.set(nil)
+	conn.tasks = lifecycle.NewTasks(context.WithoutCancel(ctx)) // the group below stops them in order
+	conn.calls.start(conn.tasks)
+	s.setConnection(conn)
+	defer s.setConnection(nil)
 	var g lifecycle.Group
-	g.Add("tails", l.runTails)
-	g.Add("heartbeat", func(ctx context.Context) error { return s.beat(ctx, l) })
-	g.Add("assignments", func(ctx context.Context) error { return s.listen(ctx, l) })
-	g.Add("home", func(ctx context.Context) error { return s.home(ctx, l) })
+	g.Add("tails", conn.runTasks)
+	g.Add("heartbeat", func(ctx context.Context) error { return s.runHeartbeats(ctx, conn) })
+	g.Add("assignments", func(ctx context.Context) error { return s.receiveAssignments(ctx, conn) })
+	g.Add("home", func(ctx context.Context) error { return s.watchFailback(ctx, conn) })
 	if s.cfg.Instances != nil {
-		g.Add("instances", func(ctx context.Context) error { return s.watchInstances(ctx, l) })
-		g.Add("instance reports", func(ctx context.Context) error { return s.reportInstances(ctx, l) })
+		g.Add("instances", func(ctx context.Context) error { return s.watchInstances(ctx, conn) })
+		g.Add("instance reports", func(ctx context.Context) error { return s.reportInstances(ctx, conn) })
 	}
-	g.Add("fate", l.watch)
-	err := s.judge(g.Run(ctx))
+	g.Add("fate", conn.watch)
+	err := s.resetIfUnknown(g.Run(ctx))
 	switch {
 	case ctx.Err() == nil:
-	case s.leaves.Load():
-		s.leave(ctx, l)
+	case s.leaving.Load():
+		s.leave(ctx, conn)
 	case s.stopping != nil && s.stopping():
-		s.lastBeat(ctx, l)
+		s.sendFinalHeartbeat(ctx, conn)
 	}
 	return err
 }
 
-// Leave has Run, when it ends, tell the coordinators that this agent is not coming
-// back.
-func (s *Session) Leave() { s.leaves.Store(true) }
+// Leave makes Run notify the coordinators on exit that this agent will not return.
+func (s *Session) Leave() { s.leaving.Store(true) }
 
-// leave comes after the last heartbeat, which would open the session again.
-func (s *Session) leave(ctx context.Context, l *line) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), beatTimeout)
+// leave sends the Leave RPC. Heartbeats must have stopped, because one would reopen the session.
+func (s *Session) leave(ctx context.Context, conn *connection) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), heartbeatTimeout)
 	defer cancel()
-	if _, err := l.client.Leave(ctx, &pb.LeaveRequest{Incarnation: l.incarnation}); err != nil {
+	if _, err := conn.client.Leave(ctx, &pb.LeaveRequest{Incarnation: conn.incarnation}); err != nil {
 		s.cfg.Log.Warn("cannot notify the coordinators of the shutdown: this agent will be listed as silent", "error", err)
 	}
 }
 
-// AnnounceStop has Run, if stopping returns true when it ends, tell the coordinators that the
-// agent was stopped on purpose. Call it before Run.
+// AnnounceStop makes Run notify the coordinators on exit that the agent was stopped deliberately, provided
+// that stopping then returns true. Call it before Run.
 func (s *Session) AnnounceStop(stopping func() bool) { s.stopping = stopping }
 
-// lastBeat sends the heartbeat that announces the stop.
-func (s *Session) lastBeat(ctx context.Context, l *line) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastBeatTimeout)
+// sendFinalHeartbeat sends the heartbeat that announces the stop.
+func (s *Session) sendFinalHeartbeat(ctx context.Context, conn *connection) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalHeartbeatTimeout)
 	defer cancel()
-	req := s.heartbeatRequest(l)
+	req := s.heartbeatRequest(conn)
 	req.Stopping = true
-	_, err := l.client.Heartbeat(ctx, req)
+	_, err := conn.client.Heartbeat(ctx, req)
 	if err != nil {
 		s.cfg.Log.Warn("cannot notify the coordinators of the shutdown: this agent may be listed as silent", "error", err)
 	}
 }
 
-// set makes l the line that calls use, or none.
-func (s *Session) set(l *line) {
+// setConnection sets the connection that calls use. Nil means disconnected.
+func (s *Session) setConnection(conn *connection) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.line = l; l != nil {
+	if s.conn = conn; conn != nil {
 		close(s.up)
 	} else {
 		s.up = make(chan struct{})
 	}
 }
 
-// wait returns the line, as soon as there is one.
-func (s *Session) wait(ctx context.Context) (*line, error) {
+// awaitConnection returns the current connection, waiting for one if necessary.
+func (s *Session) awaitConnection(ctx context.Context) (*connection, error) {
 	for {
 		s.mu.Lock()
-		l, up := s.line, s.up
+		conn, up := s.conn, s.up
 		s.mu.Unlock()
-		if l != nil {
-			return l, nil
+		if conn != nil {
+			return conn, nil
 		}
 		select {
 		case <-up:
@@ -333,24 +330,24 @@ func (s *Session) wait(ctx context.Context) (*line, error) {
 	}
 }
 
-// register opens a session, unless this process has one that still stands.
-func (s *Session) register(ctx context.Context, l *line) error {
+// register opens a session, unless this process already has a valid one.
+func (s *Session) register(ctx context.Context, conn *connection) error {
 	s.mu.Lock()
-	l.incarnation = s.incarnation
+	conn.incarnation = s.incarnation
 	s.mu.Unlock()
-	if l.incarnation != 0 {
+	if conn.incarnation != 0 {
 		return nil
 	}
-	short, cancel := context.WithTimeout(ctx, callTimeout)
+	callCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	req := s.about()
-	req.Started = !s.registered // only Run's goroutine comes here
+	req := s.registerRequest()
+	req.Started = !s.registered // only Run's goroutine accesses the field
 	sent := s.cfg.Boottime()
-	resp, err := l.client.Register(short, req)
+	resp, err := conn.client.Register(callCtx, req)
 	if err != nil {
-		return fmt.Errorf("cannot register with %s: %w%s", l.addr, err, certHint(err))
+		return fmt.Errorf("cannot register with %s: %w%s", conn.addr, err, certHint(err))
 	}
-	l.incarnation = resp.GetIncarnation()
+	conn.incarnation = resp.GetIncarnation()
 	if s.cfg.Registered != nil {
 		s.cfg.Registered(join.PoolFrom(resp.GetPool()))
 	}
@@ -364,12 +361,12 @@ func (s *Session) register(ctx context.Context, l *line) error {
 	s.selfFence = seconds(resp.GetSelfFenceSeconds())
 	s.leaseEnd = sent + s.selfFence
 	s.cfg.Work.Fencing(s.selfFence, seconds(resp.GetFenceGraceSeconds()))
-	s.cfg.Work.Acked(sent) // it is committed, which proves what a heartbeat proves
+	s.cfg.Work.Acked(sent) // a committed registration counts as a heartbeat
 	return nil
 }
 
-// about is what registrations say of the agent.
-func (s *Session) about() *pb.RegisterRequest {
+// registerRequest builds a registration from the agent's current description.
+func (s *Session) registerRequest() *pb.RegisterRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a := s.cfg.Agent
@@ -377,13 +374,12 @@ func (s *Session) about() *pb.RegisterRequest {
 	return wire.RegisterRequest(s.cfg.Cluster, &a)
 }
 
-// Offer tells the coordinators of other executors than before. The session stays, and all
-// that runs in it.
+// Offer replaces the agent's executors. The session and its attempts are unaffected.
 func (s *Session) Offer(ctx context.Context, executors []string) error {
 	return s.update(ctx, func() { s.executors = executors })
 }
 
-// Declare replaces the agent's capabilities and tags. The session stays, and all that runs in it.
+// Declare replaces the agent's capabilities and tags. The session and its attempts are unaffected.
 func (s *Session) Declare(ctx context.Context, capabilities []ci.Capability, tags map[string]string) error {
 	return s.update(ctx, func() {
 		s.cfg.Agent.Capabilities = capabilities
@@ -412,7 +408,7 @@ func (s *Session) capabilities() []ci.Capability {
 func (s *Session) update(ctx context.Context, change func()) error {
 	s.updating.Lock()
 	defer s.updating.Unlock()
-	l, err := s.wait(ctx)
+	conn, err := s.awaitConnection(ctx)
 	if err != nil {
 		return err
 	}
@@ -421,16 +417,16 @@ func (s *Session) update(ctx context.Context, change func()) error {
 	s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if _, err = l.client.Register(ctx, s.about()); err != nil {
-		return fmt.Errorf("cannot report this agent's capabilities to %s: %w", l.addr, err)
+	if _, err = conn.client.Register(ctx, s.registerRequest()); err != nil {
+		return fmt.Errorf("cannot report this agent's capabilities to %s: %w", conn.addr, err)
 	}
 	return nil
 }
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// judge looks whether an error of a line says that the session is not known.
-func (s *Session) judge(err error) error {
+// resetIfUnknown forces a new registration if err means that the session is unknown. It returns err.
+func (s *Session) resetIfUnknown(err error) error {
 	if fieldOf(err) == fieldSession {
 		s.mu.Lock()
 		s.incarnation = 0

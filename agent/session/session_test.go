@@ -19,13 +19,13 @@ import (
 
 func TestLife(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	c := b.coordinator()
 	w := &work{news: make(chan struct{}, 1), seen: Index{1, 4}, progress: []wire.Progress{{Attempt: "a1", Fence: 7, State: ci.AttemptRunning, Progress: 0.5}}}
 	s := b.session(w, c)
 
 	reg := <-c.registers
-	if reg.GetName() != "host-1" || reg.GetBootId() != "b1" || reg.GetCluster() != b.authority.Cluster() || reg.GetSlots() != 4 {
+	if reg.GetName() != "host-1" || reg.GetBootId() != "b1" || reg.GetCluster() != b.ca.Cluster() || reg.GetSlots() != 4 {
 		t.Errorf("registration %v", reg)
 	}
 	if got := <-c.opens; got.GetIncarnation() != 1 || got.GetSeen().GetApplied() != 4 {
@@ -38,7 +38,7 @@ func TestLife(t *testing.T) {
 	}
 	c.send <- &pb.AssignmentsResponse{Index: &pb.SetIndex{Epoch: 1, Applied: 5}, Full: true, Assignments: []*pb.Assignment{m}}
 	c.send <- &pb.AssignmentsResponse{Index: &pb.SetIndex{Epoch: 1, Applied: 6}, Removed: []string{"a0"}}
-	// A newer coordinator's word for something that runs here must not stop it.
+	// An assignment from a newer coordinator that cannot be decoded must not stop a running attempt.
 	c.send <- &pb.AssignmentsResponse{Index: &pb.SetIndex{Epoch: 1, Applied: 7}, Full: true, Assignments: []*pb.Assignment{m, {Attempt: "unreadable", Want: "fly"}}}
 	b.eventually("all sets are taken", func() bool { return len(w.sets()) == 3 })
 	want := []set{
@@ -68,7 +68,7 @@ func TestLife(t *testing.T) {
 
 func TestNewsDoNotWait(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	c := b.coordinator()
 	c.heartbeat = 1000 * time.Hour
 	w := &work{news: make(chan struct{}, 1)}
@@ -77,14 +77,14 @@ func TestNewsDoNotWait(t *testing.T) {
 	w.news <- struct{}{}
 	select {
 	case <-c.beats:
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Error("news wait for the next heartbeat")
 	}
 }
 
 func TestTails(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	c := b.coordinator()
 	b.session(&work{}, c)
 	<-c.opens
@@ -105,18 +105,17 @@ func TestTails(t *testing.T) {
 	}
 }
 
-// When a coordinator goes, the session goes to another with the session that it
-// has, and calls that wait get through.
+// When a coordinator fails, the agent resumes its session with another one, and waiting calls succeed.
 func TestMovesOn(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	first, second := b.coordinator(), b.coordinator()
 	s := b.session(&work{}, first)
 	<-first.opens
-	second.incarnation = 1 // they have one log
-	b.know(second)
+	second.incarnation = 1 // coordinators share the Raft log
+	b.setCoordinators(second)
 	first.stop()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	for {
 		run, _, err := s.Accept(ctx, "a1", 7)
@@ -135,12 +134,12 @@ func TestMovesOn(t *testing.T) {
 	}
 }
 
-// A line that is cut swallows a dial for minutes; the next coordinator is tried long before.
+// A dial across a partition can hang for minutes. The agent tries the next coordinator much sooner.
 //
 //test:suite integration
 func TestACutLineIsLeft(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	const cut = "192.0.2.1:7071"
 	b.dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if addr != cut {
@@ -153,18 +152,18 @@ func TestACutLineIsLeft(t *testing.T) {
 	b.session(&work{}, first)
 	<-first.opens
 	second.incarnation, second.distance = 1, OtherZone
-	b.know(&coordinator{addr: cut}, second)
+	b.setCoordinators(&coordinator{addr: cut}, second)
 	first.stop()
 	select {
 	case <-second.opens:
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Errorf("it still waits for %s", cut)
 	}
 }
 
 func TestNobodyThere(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	s := b.session(&work{})
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
@@ -172,16 +171,16 @@ func TestNobodyThere(t *testing.T) {
 		t.Errorf("accept: %v", err)
 	}
 	c := b.coordinator()
-	b.know(c)
+	b.setCoordinators(c)
 	if err := s.Connected(t.Context()); err != nil {
 		t.Error(err)
 	}
 }
 
-// A coordinator with another authority's certificate is not spoken to.
+// The agent rejects a coordinator whose certificate is from another CA.
 func TestStrangersAreRefused(t *testing.T) {
 	t.Parallel()
-	b, other := newBed(t), newBed(t)
+	b, other := newFixture(t), newFixture(t)
 	c := other.coordinator()
 	s := b.session(&work{}, c)
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
@@ -194,17 +193,17 @@ func TestStrangersAreRefused(t *testing.T) {
 func TestRecordsSurvive(t *testing.T) {
 	t.Parallel()
 	at := time.Unix(5, 6)
-	got := messages([]logpath.Record{{Time: at, Stream: logpath.System, Data: []byte{0}, Partial: true}})
+	got := recordMessages([]logpath.Record{{Time: at, Stream: logpath.System, Data: []byte{0}, Partial: true}})
 	if len(got) != 1 || !got[0].GetAt().AsTime().Equal(at) || got[0].GetStream() != "system" || !got[0].GetPartial() {
 		t.Errorf("%v", got)
 	}
 }
 
-// A session that stands opens its streams concurrently. A fleet that reconnects must not
-// cost a handshake for each of them.
+// A resumed session opens its streams concurrently. They must share one handshake, to limit the load when a
+// fleet reconnects.
 func TestReconnectDialsOnce(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	first, second := b.coordinator(), b.coordinator()
 	second.incarnation = 1
 	var dials atomic.Int32
@@ -216,7 +215,7 @@ func TestReconnectDialsOnce(t *testing.T) {
 	}
 	b.session(&work{}, first)
 	<-first.opens
-	b.know(second)
+	b.setCoordinators(second)
 	first.stop()
 	<-second.opens
 	if n := dials.Load(); n != 1 {

@@ -10,15 +10,15 @@ import (
 
 // StoreCredentials fetches temporary credentials for the cluster's bucket. It waits for a coordinator.
 func (s *Session) StoreCredentials(ctx context.Context) (objectstore.Credentials, error) {
-	l, err := s.wait(ctx)
+	conn, err := s.awaitConnection(ctx)
 	if err != nil {
 		return objectstore.Credentials{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	res, err := l.store.FetchStoreCredentials(ctx, &pb.FetchStoreCredentialsRequest{Incarnation: l.incarnation})
+	res, err := conn.store.FetchStoreCredentials(ctx, &pb.FetchStoreCredentialsRequest{Incarnation: conn.incarnation})
 	if err != nil {
-		return objectstore.Credentials{}, l.checked(err)
+		return objectstore.Credentials{}, conn.checkError(err)
 	}
 	return objectstore.Credentials{
 		AccessKeyID: res.GetAccessKeyId(), SecretAccessKey: res.GetSecretAccessKey(), SessionToken: res.GetSessionToken(),

@@ -18,18 +18,18 @@ const splitTimeout = 2 * time.Minute
 // SplitTests returns the answer to an attempt's encoded testsplit.Request. It waits for a
 // coordinator. After an error, the caller should repeat it.
 func (s *Session) SplitTests(ctx context.Context, attempt ci.AttemptID, request []byte) (answer testsplit.Answer, _ error) {
-	l, err := s.wait(ctx)
+	conn, err := s.awaitConnection(ctx)
 	if err != nil {
 		return answer, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, splitTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+l.addr+testsplit.Path, bytes.NewReader(request))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+conn.addr+testsplit.Path, bytes.NewReader(request))
 	if err != nil {
 		return answer, err
 	}
 	req.Header.Set(testsplit.HeaderAttempt, string(attempt))
-	res, err := l.http.Do(req)
+	res, err := conn.http.Do(req)
 	if err != nil {
 		return answer, err
 	}
@@ -42,8 +42,8 @@ func (s *Session) SplitTests(ctx context.Context, attempt ci.AttemptID, request 
 		err = json.Unmarshal(body, &answer)
 		return answer, err
 	case res.StatusCode >= http.StatusInternalServerError:
-		return answer, ci.Errorf(ci.Unavailable, "coordinator %s answered %s: %s", l.addr, res.Status, ci.Cut(string(body), 300))
+		return answer, ci.Errorf(ci.Unavailable, "coordinator %s answered %s: %s", conn.addr, res.Status, ci.Cut(string(body), 300))
 	}
-	answer.Error = "coordinator " + l.addr + " cannot split tests (" + res.Status + "): upgrade it"
+	answer.Error = "coordinator " + conn.addr + " cannot split tests (" + res.Status + "): upgrade it"
 	return answer, nil
 }

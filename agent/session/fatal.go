@@ -9,45 +9,44 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// The fields of the conflicts that say something of the session, as coordinators
-// give them.
+// Values of ci.Error.Field in a coordinator's errors about the session.
 const (
-	fieldIncarnation = "incarnation" // another process has opened one since
-	fieldSession     = "session"     // it is not known, as after a restore
+	fieldIncarnation = "incarnation" // another process has opened a newer session
+	fieldSession     = "session"     // the session is unknown, for example after a restore
 	fieldIdentity    = "identity"    // another process with this identity is alive
 	fieldName        = "name"        // another agent has the name
-	fieldRemoved     = "removed"     // somebody has removed this agent
-	// fieldKnown is of a heartbeat, whose answer only says that something is wrong:
-	// who opens the stream anew is told what.
+	fieldRemoved     = "removed"     // the agent was removed from the cluster
+	// fieldKnown marks a rejected heartbeat. The response gives no cause; the agent learns it by reopening
+	// the assignment stream.
 	fieldKnown = "known"
 )
 
-// End is why an agent may not go on. No coordinator will say otherwise, so it does
-// not ask again: of two with one identity exactly one goes on.
+// End is a fatal session error. Every coordinator would give the same answer, so the agent does not retry.
+// This ensures that exactly one of two processes with the same identity continues.
 type End struct {
-	// Gone means that nothing which runs here counts any more: it was given to
-	// others, or belongs to nobody.
+	// Gone means that results from this agent are no longer accepted: its attempts were reassigned or
+	// abandoned.
 	Gone bool
 	err  error
 }
 
-// Error says why, and what to do.
+// Error returns the cause and the remedy.
 func (e *End) Error() string { return e.err.Error() }
 
 // Unwrap returns the coordinator's own error.
 func (e *End) Unwrap() error { return e.err }
 
-// ended returns the end that an error of a coordinator means, or nil.
-func (s *Session) ended(err error) *End {
+// fatalError converts a coordinator's error to an End, or returns nil if it is not fatal.
+func (s *Session) fatalError(err error) *End {
 	field := fieldOf(err)
 	var cause *ci.Error
 	if errors.As(err, &cause) {
-		err = cause // without what it was that ended with it
+		err = cause // drop the prefix that names the failed task
 	}
 	switch field {
 	case fieldIncarnation:
-		// One on this very host and boot has taken the steps over; elsewhere they
-		// were declared lost when it registered.
+		// A successor with the same boot ID has adopted the steps. Otherwise they were declared lost when the
+		// successor registered.
 		gone := !strings.Contains(err.Error(), s.cfg.Agent.BootID)
 		return &End{Gone: gone, err: ci.Errorf(ci.Conflict,
 			"another process has taken over the identity of this agent: %w; an identity is for one data directory on one host: stop one of the two, and give its host a new identity with an empty data directory and `slipway agent join`", err)}
@@ -60,8 +59,8 @@ func (s *Session) ended(err error) *End {
 	}
 }
 
-// sessionOver reports whether the session does not stand, for now at least.
-func sessionOver(err error) bool {
+// isSessionInvalid reports whether err means that the session is invalid, at least temporarily.
+func isSessionInvalid(err error) bool {
 	switch fieldOf(err) {
 	case fieldIncarnation, fieldSession, fieldKnown, fieldRemoved:
 		return true
@@ -70,7 +69,7 @@ func sessionOver(err error) bool {
 	}
 }
 
-// fieldOf returns the field of a refusal that will stand, or "".
+// fieldOf returns the field of a ci.Conflict or ci.Forbidden error, or "".
 func fieldOf(err error) string {
 	var e *ci.Error
 	if errors.As(err, &e) && (e.Kind == ci.Conflict || e.Kind == ci.Forbidden) {
@@ -79,35 +78,35 @@ func fieldOf(err error) string {
 	return ""
 }
 
-// shut counts the handshakes that coordinators end because of whom the agent's
-// certificate names: one that is removed is not even let in to be told so.
-type shut struct {
-	times int
+// certRejections counts consecutive handshakes in which a coordinator rejected the agent's identity. A
+// removed agent fails the handshake, so it never receives an RPC error that says so.
+type certRejections struct {
+	count int
 	since time.Time
 }
 
-// An agent gives up after so many in a row, over so long.
+// The agent gives up once both this count and this duration are reached.
 const (
-	shutTimes = 6
-	shutFor   = 10 * time.Second
+	rejectionLimit  = 6
+	rejectionPeriod = 10 * time.Second
 )
 
-// out returns the End of an agent that is shut out, or nil.
-func (s *shut) out(err error, now time.Time) *End {
-	// The library has no type for it. A certificate that is too old, or of a
-	// stranger, is refused in other words.
+// observe records a connection error. It returns an End once the agent should give up, and otherwise nil.
+func (s *certRejections) observe(err error, now time.Time) *End {
+	// crypto/tls exports no type for this alert. An expired certificate or an unknown CA causes a different
+	// one.
 	switch text := fmt.Sprint(err); {
 	case strings.Contains(text, "remote error: tls: bad certificate"):
-	case s.times > 0 && closedByPeer(text):
-		// Most likely the same: the connection was gone before its last word was read.
+	case s.count > 0 && closedByPeer(text):
+		// Probably another rejection, where the connection closed before the alert was read.
 	default:
-		*s = shut{}
+		*s = certRejections{}
 		return nil
 	}
-	if s.times == 0 {
+	if s.count == 0 {
 		s.since = now
 	}
-	if s.times++; s.times < shutTimes || now.Sub(s.since) < shutFor {
+	if s.count++; s.count < rejectionLimit || now.Sub(s.since) < rejectionPeriod {
 		return nil
 	}
 	return &End{Gone: true, err: ci.Errorf(ci.Forbidden,

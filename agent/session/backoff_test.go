@@ -37,7 +37,7 @@ func (o outage) dials(t *testing.T, n int) (times []time.Duration) {
 			w, attempts := &work{}, 0
 			ctx, stop := context.WithCancel(t.Context())
 			if o.busy {
-				w.runs(wire.Progress{Attempt: "a1"})
+				w.setProgress(wire.Progress{Attempt: "a1"})
 			}
 			s := New(Config{
 				Coordinators: func() []Coordinator {
@@ -86,12 +86,12 @@ func (o outage) dials(t *testing.T, n int) (times []time.Duration) {
 }
 
 // peak returns the largest number of the sorted times within any span.
-func peak(times []time.Duration, span time.Duration) (most int) {
+func peak(times []time.Duration, span time.Duration) (highest int) {
 	for i, from := range times {
 		end, _ := slices.BinarySearch(times, from+span)
-		most = max(most, end-i)
+		highest = max(highest, end-i)
 	}
-	return most
+	return highest
 }
 
 func TestALargeFleetReconnectsGradually(t *testing.T) {
@@ -126,20 +126,20 @@ func TestTheReconnectionDelayIsBounded(t *testing.T) {
 	const firstBackoff = 76 * time.Millisecond // 50 ms and its jitter
 	for name, c := range map[string]struct {
 		outage outage
-		most   time.Duration
+		limit  time.Duration
 	}{
 		"a small fleet":        {outage{window: 60 * time.Millisecond}, firstBackoff},
 		"an older coordinator": {outage{}, firstBackoff},
 		"a negative window":    {outage{window: -time.Hour}, firstBackoff},
 		"an excessive window":  {outage{window: time.Hour}, maxPause},
-		"a short lease":        {outage{window: maxPause, busy: true, lease: beatTimeout + 2*time.Second}, 500 * time.Millisecond},
-		"an expiring lease":    {outage{window: maxPause, busy: true, lease: beatTimeout}, firstBackoff},
+		"a short lease":        {outage{window: maxPause, busy: true, lease: heartbeatTimeout + 2*time.Second}, 500 * time.Millisecond},
+		"an expiring lease":    {outage{window: maxPause, busy: true, lease: heartbeatTimeout}, firstBackoff},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c.outage.agents = 50
-			if last := slices.Max(c.outage.dials(t, 2)); last > c.most {
-				t.Errorf("the last agent waited %s, want at most %s", last, c.most)
+			if last := slices.Max(c.outage.dials(t, 2)); last > c.limit {
+				t.Errorf("the last agent waited %s, want at most %s", last, c.limit)
 			}
 		})
 	}
@@ -147,7 +147,7 @@ func TestTheReconnectionDelayIsBounded(t *testing.T) {
 
 func TestAHeartbeatSetsTheWindowAndTheLease(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	c := b.coordinator()
 	c.set(func() { c.window, c.selfFence = 2*time.Second, time.Hour })
 	s := b.session(&work{}, c)

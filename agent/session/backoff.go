@@ -15,7 +15,7 @@ const maxPause = 3 * time.Second
 // part, because all agents see that change at the same time.
 func (s *Session) pause(ctx context.Context, backoff time.Duration) {
 	delay := time.Duration(rand.Float64() * float64(s.window()))
-	s.look(ctx, backoff-delay)
+	s.awaitDiscovery(ctx, backoff-delay)
 	select {
 	case <-ctx.Done():
 	case <-time.After(min(delay, s.window())): // the lease is shorter by now
@@ -29,7 +29,7 @@ func (s *Session) window() time.Duration {
 	window, left := s.reconnectWindow, s.leaseEnd-s.cfg.Boottime()
 	s.mu.Unlock()
 	if left > 0 && len(s.cfg.Work.Progress()) > 0 {
-		window = min(window, (left-beatTimeout)/4)
+		window = min(window, (left-heartbeatTimeout)/4)
 	}
 	return min(max(window, 0), maxPause)
 }

@@ -23,11 +23,11 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// maxMessage bounds what a coordinator may send at once, in bytes.
+// maxMessage is the maximum size of a message from a coordinator, in bytes.
 const maxMessage = 64 << 20
 
-// line is one connection to one coordinator.
-type line struct {
+// connection is a connection to one coordinator.
+type connection struct {
 	addr        string
 	incarnation uint64
 	client      slipwayv1connect.AgentServiceClient
@@ -37,26 +37,26 @@ type line struct {
 	store       slipwayv1connect.StoreCredentialServiceClient
 	http        *http.Client // for requests that are not RPCs
 	calls       batcher
-	tails       *lifecycle.Tasks
+	tasks       *lifecycle.Tasks
 	close       func()
-	broken      chan error // capacity 1: a call found that the session is over
+	broken      chan error // capacity 1; receives when a call finds the session invalid
 }
 
-// dial makes a line; nothing is sent yet.
-func (s *Session) dial(addr string) *line {
+// newConnection creates the clients for a coordinator. The first call dials it.
+func (s *Session) newConnection(addr string) *connection {
 	t := &http.Transport{
-		DialContext:         s.connect,
+		DialContext:         s.dial,
 		TLSClientConfig:     s.cfg.TLS(),
 		ForceAttemptHTTP2:   true,
 		TLSHandshakeTimeout: dialTimeout,
 		IdleConnTimeout:     time.Minute,
 		MaxConnsPerHost:     1, // concurrent first calls share one handshake
-		// A coordinator that has vanished without a word is noticed by this.
+		// Pings detect a coordinator that disappears without closing the connection.
 		HTTP2: &http.HTTP2Config{SendPingTimeout: 3 * time.Second, PingTimeout: 3 * time.Second},
 	}
 	client := &http.Client{Transport: t}
 	options := connect.WithClientOptions(connect.WithInterceptors(wire.ClientErrors()), connect.WithReadMaxBytes(maxMessage))
-	l := &line{
+	conn := &connection{
 		addr:        addr,
 		client:      slipwayv1connect.NewAgentServiceClient(client, "https://"+addr, options),
 		uploads:     slipwayv1connect.NewStepUploadServiceClient(client, "https://"+addr, options),
@@ -67,13 +67,13 @@ func (s *Session) dial(addr string) *line {
 		close:       t.CloseIdleConnections,
 		broken:      make(chan error, 1),
 	}
-	l.calls.single, l.calls.combined = l.client, slipwayv1connect.NewAgentBatchServiceClient(client, "https://"+addr, options)
-	return l
+	conn.calls.single, conn.calls.combined = conn.client, slipwayv1connect.NewAgentBatchServiceClient(client, "https://"+addr, options)
+	return conn
 }
 
-// connect makes a connection, or gives up soon: the kernel goes on for two minutes
-// where a cut line swallows everything, and others may be reached meanwhile.
-func (s *Session) connect(ctx context.Context, network, addr string) (net.Conn, error) {
+// dial opens a network connection within dialTimeout. If packets are dropped, the kernel would retry for two
+// minutes, while other coordinators may be reachable.
+func (s *Session) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	if s.cfg.Dial != nil {
@@ -82,11 +82,11 @@ func (s *Session) connect(ctx context.Context, network, addr string) (net.Conn, 
 	return new(net.Dialer).DialContext(ctx, network, addr)
 }
 
-// runTails is l.tails.Run, but does not wait long for the tasks to end. One that is blocked on
-// a hung disk would keep the agent from connecting again.
-func (l *line) runTails(ctx context.Context) error {
+// runTasks calls conn.tasks.Run, but waits only briefly for the tasks to stop. A task blocked on a hung disk
+// would otherwise prevent reconnection.
+func (conn *connection) runTasks(ctx context.Context) error {
 	done := make(chan error, 1)
-	detach.Go(func() { done <- l.tails.Run(ctx) })
+	detach.Go(func() { done <- conn.tasks.Run(ctx) })
 	select {
 	case err := <-done:
 		return err
@@ -95,66 +95,67 @@ func (l *line) runTails(ctx context.Context) error {
 	select {
 	case err := <-done:
 		return err
-	case <-time.After(beatTimeout):
+	case <-time.After(heartbeatTimeout):
 		return nil
 	}
 }
 
-// watch fails when a call on the line has found its session over.
-func (l *line) watch(ctx context.Context) error {
+// watch returns an error once a call on the connection finds the session invalid.
+func (conn *connection) watch(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return nil
-	case err := <-l.broken:
+	case err := <-conn.broken:
 		return err
 	}
 }
 
-// checked gives an error of a call the meaning that it has for an attempt: a
-// session that is over says nothing of the attempt, and the next one asks again.
-func (l *line) checked(err error) error {
-	if !sessionOver(err) {
+// checkError closes the connection if err means that the session is invalid, and converts err to
+// ci.Unavailable. Such an error says nothing about the attempt, so the caller should retry in the next
+// session. Other errors are returned unchanged.
+func (conn *connection) checkError(err error) error {
+	if !isSessionInvalid(err) {
 		return err
 	}
 	select {
-	case l.broken <- err:
-	default: // it is known
+	case conn.broken <- err:
+	default: // already signaled
 	}
 	return ci.Errorf(ci.Unavailable, "the session does not stand: %w", err)
 }
 
-// listen takes assignments until the stream ends.
-func (s *Session) listen(ctx context.Context, l *line) error {
+// receiveAssignments handles the assignment stream until it ends.
+func (s *Session) receiveAssignments(ctx context.Context, conn *connection) error {
 	seen, keys := s.cfg.Work.Seen(), uint64(math.MaxUint64)
 	if s.cfg.Keys != nil {
 		keys = s.cfg.Keys()
 	}
-	stream, err := l.client.Assignments(ctx, &pb.AssignmentsRequest{
-		Incarnation: l.incarnation, Seen: &pb.SetIndex{Epoch: seen.Epoch, Applied: seen.Applied}, Keys: keys,
+	stream, err := conn.client.Assignments(ctx, &pb.AssignmentsRequest{
+		Incarnation: conn.incarnation, Seen: &pb.SetIndex{Epoch: seen.Epoch, Applied: seen.Applied}, Keys: keys,
 	})
 	if err != nil {
 		return err
 	}
 	defer func() { _ = stream.Close() }()
 	for stream.Receive() {
-		s.take(l, stream.Msg())
+		s.handleAssignments(conn, stream.Msg())
 	}
 	if err := stream.Err(); err != nil {
 		return err
 	}
-	return ci.Errorf(ci.Unavailable, "coordinator %s has ended the stream", l.addr)
+	return ci.Errorf(ci.Unavailable, "coordinator %s has ended the stream", conn.addr)
 }
 
-func (s *Session) take(l *line, m *pb.AssignmentsResponse) {
+func (s *Session) handleAssignments(conn *connection, m *pb.AssignmentsResponse) {
 	var assigned []wire.Assignment
-	whole := m.GetFull()
+	full := m.GetFull()
 	for _, a := range m.GetAssignments() {
 		got, err := wire.AssignmentFrom(a)
 		if err != nil {
-			// Not accepted, it goes to another agent. It may run here already, though, and
-			// what a full set does not name is stopped.
+			// An attempt that is not accepted gets reassigned. It may already be running here, though, so
+			// treat the set as a delta: a full set stops every attempt that it omits.
 			s.cfg.Log.Error("an assignment cannot be read", "error", err)
-			whole = false
+			full = false
 			continue
 		}
 		assigned = append(assigned, *got)
@@ -167,32 +168,32 @@ func (s *Session) take(l *line, m *pb.AssignmentsResponse) {
 		s.cfg.Store(mark)
 	}
 	if m.GetFull() || len(assigned)+len(removed) > 0 {
-		s.cfg.Work.Set(index(m.GetIndex()), whole, assigned, removed)
+		s.cfg.Work.Set(index(m.GetIndex()), full, assigned, removed)
 	}
 	for _, o := range m.GetTails() {
-		l.tails.Go("tail", func(ctx context.Context) { s.tail(ctx, l, o) })
+		conn.tasks.Go("tail", func(ctx context.Context) { s.tail(ctx, conn, o) })
 	}
 	for _, o := range m.GetOrders() {
-		l.tails.Go("order", func(ctx context.Context) { s.order(ctx, l, o) })
+		conn.tasks.Go("order", func(ctx context.Context) { s.handleOrder(ctx, conn, o) })
 	}
 }
 
 // tail answers one request for live records.
-func (s *Session) tail(ctx context.Context, l *line, o *pb.TailOrder) {
+func (s *Session) tail(ctx context.Context, conn *connection, o *pb.TailOrder) {
 	wait := time.Duration(o.GetWaitSeconds() * float64(time.Second))
 	records, next, end, err := s.cfg.Tail.Tail(ctx, ci.AttemptID(o.GetAttempt()), o.GetFrom(), int(o.GetLimit()), wait)
-	answer := &pb.TailRequest{Id: o.GetId(), Attempt: o.GetAttempt(), Records: messages(records), Next: next, End: end}
+	answer := &pb.TailRequest{Id: o.GetId(), Attempt: o.GetAttempt(), Records: recordMessages(records), Next: next, End: end}
 	if err != nil {
 		answer.Problem = err.Error()
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if _, err := l.client.Tail(ctx, answer); err != nil {
+	if _, err := conn.client.Tail(ctx, answer); err != nil {
 		s.cfg.Log.Debug("nobody took live log records", "attempt", o.GetAttempt(), "error", err)
 	}
 }
 
-func messages(records []logpath.Record) []*pb.LogRecord {
+func recordMessages(records []logpath.Record) []*pb.LogRecord {
 	out := make([]*pb.LogRecord, 0, len(records))
 	for _, r := range records {
 		out = append(out, &pb.LogRecord{At: timestamppb.New(r.Time), Stream: r.Stream.String(), Data: r.Data, Partial: r.Partial})
@@ -200,24 +201,24 @@ func messages(records []logpath.Record) []*pb.LogRecord {
 	return out
 }
 
-// beat sends heartbeats until too many of them fail.
-func (s *Session) beat(ctx context.Context, l *line) error {
+// runHeartbeats sends heartbeats until the session is invalid or maxMisses fail in a row.
+func (s *Session) runHeartbeats(ctx context.Context, conn *connection) error {
 	misses, connected := 0, false
 	for {
 		sent := s.cfg.Boottime()
-		err := s.beatOnce(ctx, l)
+		err := s.sendHeartbeat(ctx, conn)
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case sessionOver(err):
+		case isSessionInvalid(err):
 			return err
 		case err != nil:
 			if misses++; misses == maxMisses {
-				return fmt.Errorf("coordinator %s acknowledges no heartbeat: %w", l.addr, err)
+				return fmt.Errorf("coordinator %s acknowledges no heartbeat: %w", conn.addr, err)
 			}
 		default:
 			if !connected { // a resumed session sends nothing before its first heartbeat
-				s.cfg.Log.Info("connected to a coordinator", "coordinator", l.addr, "session", l.incarnation)
+				s.cfg.Log.Info("connected to a coordinator", "coordinator", conn.addr, "session", conn.incarnation)
 			}
 			misses, connected = 0, true
 			s.mu.Lock()
@@ -228,14 +229,14 @@ func (s *Session) beat(ctx context.Context, l *line) error {
 		s.mu.Lock()
 		every := s.heartbeat
 		s.mu.Unlock()
-		// Agents that were cut off together must not come back in step.
+		// Jitter keeps agents that reconnected together from sending in lockstep.
 		timer := time.NewTimer(time.Duration(float64(every) * (0.8 + 0.4*rand.Float64())))
 		select {
 		case <-ctx.Done():
 		case <-timer.C:
 		case <-s.cfg.News:
-			select { // a burst is told at once
-			case <-time.After(newsPause):
+			select { // coalesce a burst of changes
+			case <-time.After(heartbeatDebounce):
 			case <-ctx.Done():
 			}
 		}
@@ -243,8 +244,8 @@ func (s *Session) beat(ctx context.Context, l *line) error {
 	}
 }
 
-func (s *Session) heartbeatRequest(l *line) *pb.HeartbeatRequest {
-	req := &pb.HeartbeatRequest{Incarnation: l.incarnation, Capabilities: wire.CapabilityNames(s.capabilities())}
+func (s *Session) heartbeatRequest(conn *connection) *pb.HeartbeatRequest {
+	req := &pb.HeartbeatRequest{Incarnation: conn.incarnation, Capabilities: wire.CapabilityNames(s.capabilities())}
 	for _, p := range s.cfg.Work.Progress() {
 		req.Attempts = append(req.Attempts, wire.ProgressMessage(&p))
 	}
@@ -257,15 +258,15 @@ func (s *Session) heartbeatRequest(l *line) *pb.HeartbeatRequest {
 	return req
 }
 
-func (s *Session) beatOnce(ctx context.Context, l *line) error {
-	ctx, cancel := context.WithTimeout(ctx, beatTimeout)
+func (s *Session) sendHeartbeat(ctx context.Context, conn *connection) error {
+	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 	defer cancel()
-	resp, err := l.client.Heartbeat(ctx, s.heartbeatRequest(l))
+	resp, err := conn.client.Heartbeat(ctx, s.heartbeatRequest(conn))
 	if err != nil {
 		return err
 	}
 	if !resp.GetKnown() {
-		return ci.FieldErrorf(ci.Conflict, fieldKnown, "coordinator %s does not know the session of this agent", l.addr)
+		return ci.FieldErrorf(ci.Conflict, fieldKnown, "coordinator %s does not know the session of this agent", conn.addr)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -273,41 +274,41 @@ func (s *Session) beatOnce(ctx context.Context, l *line) error {
 	return nil
 }
 
-// Accept commits that this agent takes the attempt. It waits for a coordinator.
+// Accept records at the coordinator that this agent accepts the attempt. It waits for a connection.
 func (s *Session) Accept(ctx context.Context, attempt ci.AttemptID, fence uint64) (run bool, want ci.Want, err error) {
-	l, err := s.wait(ctx)
+	conn, err := s.awaitConnection(ctx)
 	if err != nil {
 		return false, 0, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	req := &pb.AcceptRequest{Incarnation: l.incarnation, Attempt: string(attempt), Fence: fence}
-	res, err := l.calls.do(ctx, &pb.AgentCall{Request: &pb.AgentCall_Accept{Accept: req}})
+	req := &pb.AcceptRequest{Incarnation: conn.incarnation, Attempt: string(attempt), Fence: fence}
+	res, err := conn.calls.do(ctx, &pb.AgentCall{Request: &pb.AgentCall_Accept{Accept: req}})
 	if err != nil {
-		return false, 0, l.checked(err)
+		return false, 0, conn.checkError(err)
 	}
 	resp := res.GetAccept()
 	want, ok := ci.ParseWant(resp.GetWant())
 	if !ok && resp.GetRun() {
-		return false, 0, ci.Errorf(ci.Internal, "coordinator %s wants %q of attempt %s, which this agent does not know", l.addr, resp.GetWant(), attempt)
+		return false, 0, ci.Errorf(ci.Internal, "coordinator %s wants %q of attempt %s, which this agent does not know", conn.addr, resp.GetWant(), attempt)
 	}
 	return resp.GetRun(), want, nil
 }
 
-// Report commits news of an attempt. It waits for a coordinator. Accepted false
-// means that another result stands.
+// Report commits an attempt's status report. It waits for a connection. accepted is false if a different
+// result has already been recorded.
 func (s *Session) Report(ctx context.Context, r wire.Report) (accepted bool, err error) {
-	l, err := s.wait(ctx)
+	conn, err := s.awaitConnection(ctx)
 	if err != nil {
 		return false, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	res, err := l.calls.do(ctx, &pb.AgentCall{Request: &pb.AgentCall_Report{Report: wire.ReportMessage(l.incarnation, &r)}})
+	res, err := conn.calls.do(ctx, &pb.AgentCall{Request: &pb.AgentCall_Report{Report: wire.ReportMessage(conn.incarnation, &r)}})
 	if err != nil {
-		return false, l.checked(err)
+		return false, conn.checkError(err)
 	}
 	return res.GetReport().GetAccepted(), nil
 }
 
-func newPauses() retry.Backoff { return retry.Spread(50*time.Millisecond, maxPause) }
+func newBackoff() retry.Backoff { return retry.Spread(50*time.Millisecond, maxPause) }

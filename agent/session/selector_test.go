@@ -11,7 +11,7 @@ import (
 func TestRoute(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	var r route
+	var r selector
 	if _, ok := r.pick(nil, now); ok {
 		t.Error("one of none")
 	}
@@ -23,26 +23,26 @@ func TestRoute(t *testing.T) {
 		}
 	}
 	want("at first", "near")
-	r.broke("near", 0, now)
+	r.recordFailure("near", 0, now)
 	want("after a failure", "far")
-	r.broke("far", 0, now.Add(time.Second))
+	r.recordFailure("far", 0, now.Add(time.Second))
 	want("after two", "list")
-	r.broke("list", 0, now.Add(2*time.Second))
+	r.recordFailure("list", 0, now.Add(2*time.Second))
 	want("all have failed", "near")
-	now = now.Add(firstRest + 3*time.Second)
+	now = now.Add(initialCooldown + 3*time.Second)
 	want("all have rested", "near")
-	// Each failure makes the rest longer, to a bound; a good line ends that.
+	// Each failure lengthens the cooldown, up to a limit. A stable connection resets it.
 	for range 20 {
-		r.broke("near", 0, now)
+		r.recordFailure("near", 0, now)
 	}
-	if f := r.failed["near"]; !f.rests(now.Add(longRest-time.Second)) || f.rests(now.Add(longRest)) {
+	if f := r.failed["near"]; !f.inCooldown(now.Add(maxCooldown-time.Second)) || f.inCooldown(now.Add(maxCooldown)) {
 		t.Errorf("rest of %+v", f)
 	}
-	r.broke("near", goodLine, now)
-	if f := r.failed["near"]; f.rests(now.Add(firstRest)) {
+	r.recordFailure("near", stableAfter, now)
+	if f := r.failed["near"]; f.inCooldown(now.Add(initialCooldown)) {
 		t.Errorf("rest of %+v", f)
 	}
-	now = now.Add(firstRest)
+	now = now.Add(initialCooldown)
 	if c, ok := r.nearer(all, "far", now); !ok || c.Addr != "near" {
 		t.Errorf("nearer than far: %v", c)
 	}
@@ -51,26 +51,26 @@ func TestRoute(t *testing.T) {
 	}
 }
 
-// The nearest is called first; when it goes, another; and when it is back, the
-// agent goes back, with the same session, once nothing runs.
+// When a coordinator in its own zone appears, the agent moves to it with the same session once no step is
+// running.
 func TestGoesHome(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.homing = homing{look: 5 * time.Millisecond, idle: 20 * time.Millisecond, busy: time.Hour}
+	b := newFixture(t)
+	b.failback = failbackTiming{poll: 5 * time.Millisecond, idle: 20 * time.Millisecond, busy: time.Hour}
 	near, far := b.coordinator(), b.coordinator()
 	far.distance = OtherZone
 	w := &work{}
-	w.runs(wire.Progress{Attempt: "a1", Fence: 7, State: ci.AttemptRunning})
+	w.setProgress(wire.Progress{Attempt: "a1", Fence: 7, State: ci.AttemptRunning})
 	b.session(w, far)
 	<-far.opens
 	near.set(func() { near.incarnation = 1 })
-	b.know(far, near)
+	b.setCoordinators(far, near)
 	select {
 	case <-near.opens:
 		t.Fatal("it moves while a step runs")
 	case <-time.After(200 * time.Millisecond):
 	}
-	w.runs()
+	w.setProgress()
 	if open := <-near.opens; open.GetIncarnation() != 1 {
 		t.Errorf("it moves with session %d", open.GetIncarnation())
 	}
@@ -84,17 +84,17 @@ func TestGoesHome(t *testing.T) {
 	}
 }
 
-// One that is announced and does not answer costs the line that there is nothing.
+// An announced but unreachable coordinator does not interrupt the current connection.
 func TestStaysWhenHomeIsNotReached(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.homing = homing{look: 5 * time.Millisecond, idle: 10 * time.Millisecond, busy: 10 * time.Millisecond}
+	b := newFixture(t)
+	b.failback = failbackTiming{poll: 5 * time.Millisecond, idle: 10 * time.Millisecond, busy: 10 * time.Millisecond}
 	near, far := b.coordinator(), b.coordinator()
 	far.distance = OtherZone
 	near.stop()
 	b.session(&work{}, far)
 	<-far.opens
-	b.know(far, near)
+	b.setCoordinators(far, near)
 	select {
 	case <-far.opens:
 		t.Error("it gave up a line for one that there is not")
@@ -105,7 +105,7 @@ func TestStaysWhenHomeIsNotReached(t *testing.T) {
 // The fence counts from the last heartbeat that any coordinator acknowledged.
 func TestAcksGoOnAcrossCoordinators(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	first, second := b.coordinator(), b.coordinator()
 	second.incarnation, second.distance = 1, Listed
 	w := &work{}

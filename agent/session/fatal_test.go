@@ -10,8 +10,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// end waits for the session's own end.
-func (b *bed) end() *End {
+// end waits for Run to return an End.
+func (b *fixture) end() *End {
 	b.t.Helper()
 	select {
 	case err := <-b.ended:
@@ -20,17 +20,17 @@ func (b *bed) end() *End {
 			b.t.Fatalf("ended with %v", err)
 		}
 		return end
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		b.t.Fatal("it goes on")
 	}
 	return nil
 }
 
-// Of two processes with one identity the one that was replaced ends: it does not
-// register again. What it was told of an attempt in that session counts for nothing.
+// A process that was replaced by another with the same identity exits and does not register again. The
+// session error is not treated as an answer about an attempt.
 func TestReplacedSessionEnds(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	c := b.coordinator()
 	s := b.session(&work{}, c)
 	if r := <-c.registers; r.GetInstance() == "" || !r.GetStarted() {
@@ -50,10 +50,10 @@ func TestReplacedSessionEnds(t *testing.T) {
 	}
 }
 
-// A heartbeat that is not known only says that something is wrong.
+// A rejected heartbeat gives no cause, so the agent reconnects to learn it.
 func TestHeartbeatFindsTheEnd(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	c := b.coordinator()
 	b.session(&work{}, c)
 	<-c.opens
@@ -69,7 +69,7 @@ func TestRefusals(t *testing.T) {
 		kind ci.Kind
 		gone bool
 	}{"identity": {ci.Conflict, false}, "name": {ci.Conflict, false}, "removed": {ci.Forbidden, true}} {
-		b := newBed(t)
+		b := newFixture(t)
 		co := b.coordinator()
 		co.refusal = ci.FieldErrorf(c.kind, field, "no, because of %s", field)
 		b.session(&work{}, co)
@@ -83,10 +83,10 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// One that is removed while it is connected ends too.
+// An agent that is removed while connected exits too.
 func TestRemovedWhileConnected(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	c := b.coordinator()
 	b.session(&work{}, c)
 	<-c.opens
@@ -96,11 +96,11 @@ func TestRemovedWhileConnected(t *testing.T) {
 	}
 }
 
-// Coordinators that were restored from an older state know nothing of the session:
-// the agent opens another, and is no new process for that.
+// Coordinators restored from an older state do not know the session. The agent registers again as the same
+// process.
 func TestForgottenSessionIsOpenedAgain(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	c := b.coordinator()
 	s := b.session(&work{}, c)
 	first := <-c.registers
@@ -116,10 +116,10 @@ func TestForgottenSessionIsOpenedAgain(t *testing.T) {
 	}
 }
 
-// What an agent offers changes within its session, and stays so in the next one.
+// A change of executors keeps the session valid and carries over to the next session.
 func TestOffer(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	c := b.coordinator()
 	s := b.session(&work{}, c)
 	<-c.registers
@@ -140,14 +140,14 @@ func TestOffer(t *testing.T) {
 	}
 }
 
-// An agent that is not let in at all gives up, but not at the first word.
+// An agent whose certificate is rejected gives up, but only after repeated rejections.
 func TestShutOut(t *testing.T) {
 	t.Parallel()
 	refused := errors.New("cannot register with c: remote error: tls: bad certificate")
 	now := time.Now()
-	var s shut
-	for i := range 3 * shutTimes {
-		if end := s.out(refused, now.Add(time.Duration(i)*time.Second)); end != nil {
+	var s certRejections
+	for i := range 3 * rejectionLimit {
+		if end := s.observe(refused, now.Add(time.Duration(i)*time.Second)); end != nil {
 			if i < 10 {
 				t.Errorf("gave up after %d", i)
 			}
@@ -155,30 +155,30 @@ func TestShutOut(t *testing.T) {
 				t.Errorf("end %+v", end)
 			}
 			break
-		} else if i == 3*shutTimes-1 {
+		} else if i == 3*rejectionLimit-1 {
 			t.Error("it goes on")
 		}
 	}
-	s = shut{}
+	s = certRejections{}
 	cut := errors.New("write: broken pipe")
-	for i := range 2 * shutTimes {
-		if end := s.out(cut, now.Add(time.Duration(i)*time.Minute)); end != nil {
+	for i := range 2 * rejectionLimit {
+		if end := s.observe(cut, now.Add(time.Duration(i)*time.Minute)); end != nil {
 			t.Errorf("gave up without a word: %v", end)
 		}
 	}
-	// Behind a refusal a connection that breaks is most likely another.
-	_ = s.out(refused, now)
-	for i := 1; i < shutTimes; i++ {
-		if end := s.out(cut, now.Add(time.Duration(i)*time.Minute)); (end != nil) != (i == shutTimes-1) {
+	// After a rejection, a broken connection counts as another rejection.
+	_ = s.observe(refused, now)
+	for i := 1; i < rejectionLimit; i++ {
+		if end := s.observe(cut, now.Add(time.Duration(i)*time.Minute)); (end != nil) != (i == rejectionLimit-1) {
 			t.Errorf("after %d: %v", i, end)
 		}
 	}
-	s = shut{}
-	for i := range 3 * shutTimes {
+	s = certRejections{}
+	for i := range 3 * rejectionLimit {
 		if i%5 == 0 {
-			_ = s.out(errors.New("connection refused"), now)
+			_ = s.observe(errors.New("connection refused"), now)
 		}
-		if end := s.out(refused, now.Add(time.Duration(i)*time.Minute)); end != nil {
+		if end := s.observe(refused, now.Add(time.Duration(i)*time.Minute)); end != nil {
 			t.Errorf("gave up although others answer: %v", end)
 		}
 	}
@@ -193,12 +193,12 @@ func TestRemovedAgentExitsHoweverTheConnectionCloses(t *testing.T) {
 		"write: use of closed network connection",
 	} {
 		t.Run(text, func(t *testing.T) {
-			var s shut
+			var s certRejections
 			now := time.Unix(0, 0)
-			end := s.out(errors.New("remote error: tls: bad certificate"), now)
-			for range shutTimes - 1 {
-				now = now.Add(shutFor)
-				end = s.out(errors.New(text), now)
+			end := s.observe(errors.New("remote error: tls: bad certificate"), now)
+			for range rejectionLimit - 1 {
+				now = now.Add(rejectionPeriod)
+				end = s.observe(errors.New(text), now)
 			}
 			if end == nil {
 				t.Error("the agent keeps reconnecting")

@@ -28,35 +28,35 @@ import (
 
 func TestMain(m *testing.M) { needs.NoLeaks(m) }
 
-const patience = 30 * time.Second
+const testTimeout = 30 * time.Second
 
 var began = time.Now()
 
-// bed is a cluster's authority, and the addresses that gossip would give.
-type bed struct {
+// fixture holds a cluster CA and the addresses that gossip would provide.
+type fixture struct {
 	instances Instances
 	t         *testing.T
-	authority *pki.Authority
+	ca        *pki.Authority
 	addrs     atomic.Value // []Coordinator
 	ended     chan error
-	homing    homing
+	failback  failbackTiming
 	dial      func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-func newBed(t *testing.T) *bed {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	a, err := pki.OpenAuthority(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &bed{t: t, authority: a, ended: make(chan error, 1)}
+	b := &fixture{t: t, ca: a, ended: make(chan error, 1)}
 	b.addrs.Store([]Coordinator(nil))
 	return b
 }
 
-func (b *bed) identity(role pki.Role, id string) *pki.Source {
+func (b *fixture) identity(role pki.Role, id string) *pki.Source {
 	b.t.Helper()
-	bundle, err := b.authority.Issue(role, id, []string{"127.0.0.1"}, time.Hour)
+	bundle, err := b.ca.Issue(role, id, []string{"127.0.0.1"}, time.Hour)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -68,13 +68,13 @@ func (b *bed) identity(role pki.Role, id string) *pki.Source {
 }
 
 // session runs a session that knows the given coordinators.
-func (b *bed) session(w *work, known ...*coordinator) *Session {
+func (b *fixture) session(w *work, known ...*coordinator) *Session {
 	b.t.Helper()
-	b.know(known...)
+	b.setCoordinators(known...)
 	me := b.identity(pki.RoleAgent, "agent1")
 	found := make(chan struct{})
 	s := New(Config{
-		Agent: ci.Agent{Name: "host-1", BootID: "b1", Slots: 4}, Cluster: b.authority.Cluster(),
+		Agent: ci.Agent{Name: "host-1", BootID: "b1", Slots: 4}, Cluster: b.ca.Cluster(),
 		Coordinators: func() []Coordinator { return b.addrs.Load().([]Coordinator) },
 		Found:        func() <-chan struct{} { return found },
 		TLS:          func() *tls.Config { return me.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP) },
@@ -82,7 +82,7 @@ func (b *bed) session(w *work, known ...*coordinator) *Session {
 		Boottime: func() time.Duration { return time.Since(began) + time.Second },
 		Log:      slog.New(slog.DiscardHandler), Dial: b.dial, Instances: b.instances,
 	})
-	s.homing = b.homing.withDefaults()
+	s.failback = b.failback.withDefaults()
 	tasks := lifecycle.NewTasks(context.Background())
 	tasks.Go("session", func(ctx context.Context) { b.ended <- s.Run(ctx) })
 	b.t.Cleanup(func() {
@@ -93,8 +93,8 @@ func (b *bed) session(w *work, known ...*coordinator) *Session {
 	return s
 }
 
-// know is what gossip tells from now on.
-func (b *bed) know(known ...*coordinator) {
+// setCoordinators replaces the coordinators that gossip reports.
+func (b *fixture) setCoordinators(known ...*coordinator) {
 	var all []Coordinator
 	for _, c := range known {
 		all = append(all, Coordinator{Addr: c.addr, Distance: c.distance})
@@ -102,9 +102,9 @@ func (b *bed) know(known ...*coordinator) {
 	b.addrs.Store(all)
 }
 
-func (b *bed) eventually(what string, ok func() bool) {
+func (b *fixture) eventually(what string, ok func() bool) {
 	b.t.Helper()
-	testkit.Within(b.t, patience, what, ok)
+	testkit.Within(b.t, testTimeout, what, ok)
 }
 
 type set struct {
@@ -152,8 +152,8 @@ func (w *work) Progress() []wire.Progress {
 	return w.progress
 }
 
-// runs is what runs from now on.
-func (w *work) runs(p ...wire.Progress) {
+// setProgress replaces the running attempts.
+func (w *work) setProgress(p ...wire.Progress) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.progress = p
@@ -169,7 +169,7 @@ func (tailer) Tail(_ context.Context, attempt ci.AttemptID, from int64, limit in
 	return []logpath.Record{{Time: time.Unix(1, 2), Stream: logpath.Stderr, Data: []byte(text)}}, from + 1, true, nil
 }
 
-// coordinator is one that remembers what it was asked.
+// coordinator is a fake that records its requests.
 type coordinator struct {
 	slipwayv1connect.UnimplementedAgentServiceHandler
 	addr      string
@@ -185,7 +185,7 @@ type coordinator struct {
 	mu          sync.Mutex
 	incarnation uint64
 	instance    string
-	refusal     error // of everything
+	refusal     error // if set, rejects every session call
 	window      time.Duration
 	selfFence   time.Duration
 }
@@ -196,26 +196,26 @@ func (c *coordinator) set(edit func()) {
 	edit()
 }
 
-// coordinator serves on a node port of its own.
-func (b *bed) coordinator() *coordinator {
+// coordinator starts a fake coordinator on its own port.
+func (b *fixture) coordinator() *coordinator {
 	b.t.Helper()
 	c := &coordinator{
 		heartbeat: 50 * time.Millisecond, registers: make(chan *pb.RegisterRequest, 100), opens: make(chan *pb.AssignmentsRequest, 100),
 		send: make(chan *pb.AssignmentsResponse, 100), beats: make(chan *pb.HeartbeatRequest, 10_000), tails: make(chan *pb.TailRequest, 100),
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	c.addr = l.Addr().String()
+	c.addr = listener.Addr().String()
 	mux := http.NewServeMux()
 	mux.Handle(slipwayv1connect.NewAgentServiceHandler(c, connect.WithInterceptors(wire.ServerErrors(slog.New(slog.DiscardHandler)))))
 	server := &http.Server{
 		Handler: mux, TLSConfig: b.identity(pki.RoleCoordinator, "c1").ServerConfig(pki.NodeRules()...),
-		ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError), ReadHeaderTimeout: patience,
+		ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError), ReadHeaderTimeout: testTimeout,
 	}
 	tasks := lifecycle.NewTasks(context.Background())
-	tasks.Go("serve", func(context.Context) { _ = server.ServeTLS(l, "", "") })
+	tasks.Go("serve", func(context.Context) { _ = server.ServeTLS(listener, "", "") })
 	var once sync.Once
 	c.stop = func() {
 		once.Do(func() {
