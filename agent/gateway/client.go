@@ -14,10 +14,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// callWait bounds every call but Hints: the other end is on this host.
-const callWait = 20 * time.Second
+// callTimeout limits every call except Hints. The gateway is on the same host.
+const callTimeout = 20 * time.Second
 
-// Client is Control over a gateway's control socket.
+// Client implements Control over a gateway's control socket.
 type Client struct {
 	socket string
 	http   *http.Client
@@ -28,11 +28,10 @@ var (
 	_ Control = (*Server)(nil)
 )
 
-// errLost marks a call that may not have reached the gateway, or whose answer
-// is lost.
-var errLost = errors.New("the step gateway does not respond")
+// errNoResponse marks a call that may not have reached the gateway, or whose response was lost.
+var errNoResponse = errors.New("the step gateway does not respond")
 
-// NewClient returns a client of the gateway at a socket. It does not call it.
+// NewClient returns a client for the gateway at socket. It does not connect yet.
 func NewClient(socket string) *Client {
 	return &Client{socket, &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -72,10 +71,10 @@ func (c *Client) Keep(ctx context.Context, attempts []ci.AttemptID) error {
 	return err
 }
 
-// Puts implements Control. A gateway of an older build only names the reports.
+// Puts implements Control. Older gateways return only the report names.
 func (c *Client) Puts(ctx context.Context, attempt ci.AttemptID) (map[string][]byte, error) {
 	puts, err := call[map[string][]byte](ctx, c, "reports", attempt)
-	if err == nil || errors.Is(err, errLost) {
+	if err == nil || errors.Is(err, errNoResponse) {
 		return puts, err
 	}
 	names, err := call[[]string](ctx, c, "puts", attempt)
@@ -91,14 +90,14 @@ func (c *Client) Images(ctx context.Context) (map[ci.AttemptID]dockerproxy.Image
 	return call[map[ci.AttemptID]dockerproxy.Images](ctx, c, "images", struct{}{})
 }
 
-// EngineLost implements Control. A gateway of an older build does not know the question.
+// EngineLost implements Control. Older gateways do not support this call.
 func (c *Client) EngineLost(ctx context.Context, attempt ci.AttemptID) (bool, error) {
 	return call[bool](ctx, c, "engine-lost", attempt)
 }
 
 // Hints implements Control.
 func (c *Client) Hints(ctx context.Context, since Mark) (Hints, error) {
-	ctx, cancel := context.WithTimeout(ctx, hintWait+callWait)
+	ctx, cancel := context.WithTimeout(ctx, hintPollTimeout+callTimeout)
 	defer cancel()
 	return post[Hints](ctx, c, "hints", since)
 }
@@ -110,7 +109,7 @@ func (c *Client) Stop(ctx context.Context) error {
 }
 
 func call[Out any](ctx context.Context, c *Client, name string, in any) (Out, error) {
-	ctx, cancel := context.WithTimeout(ctx, callWait)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return post[Out](ctx, c, name, in)
 }
@@ -124,17 +123,17 @@ func post[Out any](ctx context.Context, c *Client, name string, in any) (out Out
 	if err != nil {
 		return out, fmt.Errorf("cannot call the gateway: %w", err)
 	}
-	// All calls are idempotent: one that met a connection just closed goes again.
+	// All calls are idempotent, so let net/http retry on a connection that has just closed.
 	req.Header["Idempotency-Key"] = nil
 	res, err := c.http.Do(req)
 	if err != nil {
-		return out, fmt.Errorf("%w: %w", errLost, err)
+		return out, fmt.Errorf("%w: %w", errNoResponse, err)
 	}
 	defer res.Body.Close()
 	answer := json.NewDecoder(res.Body)
 	if res.StatusCode == http.StatusOK {
 		if err := answer.Decode(&out); err != nil {
-			return out, fmt.Errorf("%w: %w", errLost, err)
+			return out, fmt.Errorf("%w: %w", errNoResponse, err)
 		}
 		return out, nil
 	}

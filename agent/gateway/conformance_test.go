@@ -21,8 +21,8 @@ import (
 //test:suite integration
 func TestControl(t *testing.T) {
 	t.Parallel()
-	for name, open := range map[string]func(t *testing.T, p *place) Control{
-		"in the process": func(t *testing.T, p *place) Control {
+	for name, open := range map[string]func(t *testing.T, p *fixture) Control{
+		"in the process": func(t *testing.T, p *fixture) Control {
 			s, err := NewServer(p.Config)
 			if err != nil {
 				t.Fatal(err)
@@ -34,19 +34,19 @@ func TestControl(t *testing.T) {
 			})
 			return s
 		},
-		"as a process": func(t *testing.T, p *place) Control {
-			c, _ := p.started(t)
+		"as a process": func(t *testing.T, p *fixture) Control {
+			c, _ := p.startGateway(t)
 			return c
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for name, test := range map[string]func(t *testing.T, p *place, c Control){
-				"doors": controlDoors, "hints": controlHints, "bodies": controlBodies, "images": controlImages,
+			for name, test := range map[string]func(t *testing.T, p *fixture, c Control){
+				"doors": controlEndpoints, "hints": controlHints, "bodies": controlBodies, "images": controlImages,
 				"engine lost": controlEngineLost, "keep": controlKeep, "credentials": controlCredentials, "stop": controlStop,
 			} {
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
-					p := newPlace(t)
+					p := newFixture(t)
 					test(t, p, open(t, p))
 				})
 			}
@@ -54,14 +54,14 @@ func TestControl(t *testing.T) {
 	}
 }
 
-func configured(t *testing.T, p *place, c Control) {
+func mustConfigure(t *testing.T, p *fixture, c Control) {
 	t.Helper()
 	if _, err := c.Configure(t.Context(), p.setup()); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func opened(t *testing.T, c Control, a Attempt) Opened {
+func mustOpen(t *testing.T, c Control, a Attempt) Opened {
 	t.Helper()
 	o, err := c.Open(t.Context(), a)
 	if err != nil {
@@ -70,7 +70,7 @@ func opened(t *testing.T, c Control, a Attempt) Opened {
 	return o
 }
 
-func controlDoors(t *testing.T, p *place, c Control) {
+func controlEndpoints(t *testing.T, p *fixture, c Control) {
 	ctx, a := t.Context(), p.attempt(t, "a")
 	if _, err := c.Open(ctx, a); ci.KindOf(err) != ci.Unavailable {
 		t.Errorf("before Configure: %v", err)
@@ -79,18 +79,18 @@ func controlDoors(t *testing.T, p *place, c Control) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := opened(t, c, a)
+	o := mustOpen(t, c, a)
 	again, err := c.Configure(ctx, p.setup())
 	if diff := cmp.Diff(first, again); err != nil || diff != "" {
 		t.Errorf("a second Configure (%v): %s", err, diff)
 	}
-	if diff := cmp.Diff(o, opened(t, c, a)); diff != "" {
+	if diff := cmp.Diff(o, mustOpen(t, c, a)); diff != "" {
 		t.Errorf("a second Open: %s", diff)
 	}
 	if want := "http://" + first[ci.ExecutorProcess]; o.Endpoint != want {
 		t.Errorf("endpoint %s, want %s", o.Endpoint, want)
 	}
-	if code := ask(t, o, "token-a"); code != 200 {
+	if code := callStepAPI(t, o, "token-a"); code != 200 {
 		t.Errorf("the step API: %d", code)
 	}
 	if err := p.put(t, a, o, "x", "text"); err != nil || p.store.object("/b/c/a/x") != "text" {
@@ -104,7 +104,7 @@ func controlDoors(t *testing.T, p *place, c Control) {
 			t.Error(err)
 		}
 	}
-	if code := ask(t, o, "token-a"); code != 0 {
+	if code := callStepAPI(t, o, "token-a"); code != 0 {
 		t.Errorf("the step API after Close: %d", code)
 	}
 	if err := p.put(t, a, o, "y", "text"); ci.KindOf(err) != ci.Forbidden {
@@ -115,11 +115,11 @@ func controlDoors(t *testing.T, p *place, c Control) {
 	}
 }
 
-func controlHints(t *testing.T, p *place, c Control) {
+func controlHints(t *testing.T, p *fixture, c Control) {
 	ctx := t.Context()
-	configured(t, p, c)
+	mustConfigure(t, p, c)
 	a := p.attempt(t, "a")
-	o := opened(t, c, a)
+	o := mustOpen(t, c, a)
 	var got Hints
 	tasks := lifecycle.NewTasks(ctx)
 	tasks.Go("waits", func(ctx context.Context) {
@@ -143,7 +143,7 @@ func controlHints(t *testing.T, p *place, c Control) {
 	if diff := cmp.Diff(want, got.New); diff != "" {
 		t.Error(diff)
 	}
-	// An agent that was away asks from the beginning, one of another gateway too.
+	// A restarted agent gets all hints, as does one whose mark is from another gateway process.
 	for _, since := range []Mark{{}, {Epoch: "another", Seq: 99}} {
 		if late, err := c.Hints(ctx, since); err != nil || !cmp.Equal(late.New, want) {
 			t.Errorf("since %v: %v, %v", since, late, err)
@@ -163,11 +163,11 @@ func controlHints(t *testing.T, p *place, c Control) {
 	}
 }
 
-// A report travels as it was put last. One that is too long, and so no report, does not.
-func controlBodies(t *testing.T, p *place, c Control) {
-	configured(t, p, c)
+// The latest body of a report is returned, unless it exceeds the size limit.
+func controlBodies(t *testing.T, p *fixture, c Control) {
+	mustConfigure(t, p, c)
 	a := p.attempt(t, "a")
-	o := opened(t, c, a)
+	o := mustOpen(t, c, a)
 	var since Mark
 	long := strings.Repeat("x", logpath.MaxReport)
 	for _, text := range []string{"FAILURE", "", "\xff", long, long + "x", "SUCCESS"} {
@@ -197,13 +197,13 @@ func controlBodies(t *testing.T, p *place, c Control) {
 	}
 }
 
-func controlImages(t *testing.T, p *place, c Control) {
+func controlImages(t *testing.T, p *fixture, c Control) {
 	ctx := t.Context()
 	p.Engine = p.engine(t)
-	configured(t, p, c)
+	mustConfigure(t, p, c)
 	a := p.attempt(t, "a")
 	a.Docker = &Docker{}
-	res, err := throughSocket(opened(t, c, a).Docker, http.MethodPost, "/build?t=app:1")
+	res, err := throughSocket(mustOpen(t, c, a).Docker, http.MethodPost, "/build?t=app:1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -212,21 +212,21 @@ func controlImages(t *testing.T, p *place, c Control) {
 	}
 	b := p.attempt(t, "b")
 	b.Docker = &Docker{}
-	opened(t, c, b)
-	opened(t, c, p.attempt(t, "without a Docker socket"))
+	mustOpen(t, c, b)
+	mustOpen(t, c, p.attempt(t, "without a Docker socket"))
 	all, err := c.Images(ctx)
 	if diff := cmp.Diff(map[ci.AttemptID]dockerproxy.Images{"a": {"app:1": ""}, "b": {}}, all); err != nil || diff != "" {
 		t.Errorf("after a build (%v): %s", err, diff)
 	}
 }
 
-func controlEngineLost(t *testing.T, p *place, c Control) {
+func controlEngineLost(t *testing.T, p *fixture, c Control) {
 	p.Engine = "unix://" + p.Dir + "/none.sock"
-	configured(t, p, c)
+	mustConfigure(t, p, c)
 	a, b := p.attempt(t, "a"), p.attempt(t, "b")
 	a.Docker, b.Docker = &Docker{}, &Docker{}
-	opened(t, c, b)
-	res, err := throughSocket(opened(t, c, a).Docker, http.MethodGet, "/info")
+	mustOpen(t, c, b)
+	res, err := throughSocket(mustOpen(t, c, a).Docker, http.MethodGet, "/info")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -240,29 +240,29 @@ func controlEngineLost(t *testing.T, p *place, c Control) {
 	}
 }
 
-func controlKeep(t *testing.T, p *place, c Control) {
-	configured(t, p, c)
-	a, b := opened(t, c, p.attempt(t, "a")), opened(t, c, p.attempt(t, "b"))
+func controlKeep(t *testing.T, p *fixture, c Control) {
+	mustConfigure(t, p, c)
+	a, b := mustOpen(t, c, p.attempt(t, "a")), mustOpen(t, c, p.attempt(t, "b"))
 	if err := c.Keep(t.Context(), []ci.AttemptID{"b", "c"}); err != nil {
 		t.Fatal(err)
 	}
-	if code := ask(t, a, "token-a"); code != 0 {
+	if code := callStepAPI(t, a, "token-a"); code != 0 {
 		t.Errorf("the attempt that nobody knows: %d", code)
 	}
-	if code := ask(t, b, "token-b"); code != 200 {
+	if code := callStepAPI(t, b, "token-b"); code != 200 {
 		t.Errorf("the one that is kept: %d", code)
 	}
 }
 
-// An agent that is killed before it has journalled the credentials makes others.
-func controlCredentials(t *testing.T, p *place, c Control) {
-	configured(t, p, c)
+// An agent that is killed before it has journaled the credentials generates new ones.
+func controlCredentials(t *testing.T, p *fixture, c Control) {
+	mustConfigure(t, p, c)
 	old := p.attempt(t, "a")
-	opened(t, c, old)
+	mustOpen(t, c, old)
 	renewed := p.attempt(t, "a")
 	renewed.API.Token, renewed.S3 = "another", &S3{AccessKey: "OTHER", SecretKey: "other", Bucket: "b", Prefix: "c/a"}
-	o := opened(t, c, renewed)
-	if now, before := ask(t, o, "another"), ask(t, o, "token-a"); now != 200 || before != 401 {
+	o := mustOpen(t, c, renewed)
+	if now, before := callStepAPI(t, o, "another"), callStepAPI(t, o, "token-a"); now != 200 || before != 401 {
 		t.Errorf("the new token: %d, the old one: %d", now, before)
 	}
 	if err := p.put(t, renewed, o, "x", "new"); err != nil {
@@ -273,10 +273,10 @@ func controlCredentials(t *testing.T, p *place, c Control) {
 	}
 }
 
-func controlStop(t *testing.T, p *place, c Control) {
+func controlStop(t *testing.T, p *fixture, c Control) {
 	ctx := t.Context()
-	configured(t, p, c)
-	opened(t, c, p.attempt(t, "a"))
+	mustConfigure(t, p, c)
+	mustOpen(t, c, p.attempt(t, "a"))
 	if err := c.Stop(ctx); ci.KindOf(err) != ci.Conflict {
 		t.Errorf("with an attempt: %v", err)
 	}

@@ -16,13 +16,13 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// maxSilent is how many greetings in a row a gateway may leave without an answer. It
-// takes a minute: a host that was paused or swaps needs a while, too.
-const maxSilent = 3
+// maxHelloTimeouts is the number of consecutive Hello timeouts after which a gateway is killed. They add up
+// to a minute, to allow for a host that was paused or is swapping.
+const maxHelloTimeouts = 3
 
-// connect comes up, and returns which attempts it has opened again.
+// connect finds or starts the gateway and restores its state. It returns the attempts that it reopened.
 func (l *Link) connect(ctx context.Context) (Control, []ci.AttemptID, error) {
-	c, err := l.reach(ctx)
+	c, err := l.ensureGateway(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -33,7 +33,7 @@ func (l *Link) connect(ctx context.Context) (Control, []ci.AttemptID, error) {
 	return c, opened, err
 }
 
-// restore has a gateway serve what this link holds.
+// restore configures the gateway, closes unknown attempts and reopens those that the link holds.
 func (l *Link) restore(ctx context.Context, c Control) (opened []ci.AttemptID, err error) {
 	l.mu.Lock()
 	setup, known, again := l.setup, slices.Collect(maps.Keys(l.held)), []Attempt{}
@@ -59,7 +59,7 @@ func (l *Link) restore(ctx context.Context, c Control) (opened []ci.AttemptID, e
 		}
 	}
 	if err := c.Keep(ctx, known); err != nil {
-		if errors.Is(err, errLost) {
+		if errors.Is(err, errNoResponse) {
 			return nil, err
 		}
 		l.cfg.Log.Warn("cannot clean up earlier attempts at the step gateway", "error", err)
@@ -69,7 +69,7 @@ func (l *Link) restore(ctx context.Context, c Control) (opened []ci.AttemptID, e
 			return nil, err
 		}
 		switch _, err := c.Open(ctx, a); {
-		case errors.Is(err, errLost):
+		case errors.Is(err, errNoResponse):
 			return nil, err
 		case err != nil:
 			l.cfg.Log.Error("cannot reopen the endpoints of a running step", "attempt", a.ID(), "error", err)
@@ -79,7 +79,7 @@ func (l *Link) restore(ctx context.Context, c Control) (opened []ci.AttemptID, e
 	return opened, nil
 }
 
-// lend gives a new gateway the Docker socket that the old one had.
+// lend passes an attempt's Docker listener from the previous gateway to the new one.
 func (l *Link) lend(ctx context.Context, c Control, attempt ci.AttemptID) error {
 	client, ok := c.(*Client)
 	if !ok {
@@ -94,8 +94,8 @@ func (l *Link) lend(ctx context.Context, c Control, attempt ci.AttemptID) error 
 	return client.Lend(ctx, attempt, fd)
 }
 
-// reach finds or starts a gateway that speaks as this program does.
-func (l *Link) reach(ctx context.Context) (Control, error) {
+// ensureGateway finds or starts a gateway with this binary's protocol version.
+func (l *Link) ensureGateway(ctx context.Context) (Control, error) {
 	if l.cfg.Command == nil {
 		if l.server != nil {
 			return l.server, nil
@@ -105,11 +105,11 @@ func (l *Link) reach(ctx context.Context) (Control, error) {
 		return l.server, err
 	}
 	c := NewClient(l.socket)
-	hello, err := l.greet(ctx, c)
+	hello, err := l.handshake(ctx, c)
 	if err == nil && hello.Protocol != Protocol {
 		err = ci.Errorf(ci.Conflict, "cannot use the gateway at %s: it uses protocol %d, and this binary uses %d", l.socket, hello.Protocol, Protocol)
-		if l.spent() { // which it cannot be told
-			err = errors.Join(err, l.evict(ctx))
+		if l.drained() { // the protocol mismatch rules out calling Stop
+			err = errors.Join(err, l.kill(ctx))
 		}
 	}
 	if err != nil {
@@ -119,30 +119,30 @@ func (l *Link) reach(ctx context.Context) (Control, error) {
 	return c, nil
 }
 
-// greet asks a gateway who it is. It starts one where none listens, and ends one that
-// listens and says nothing: it would stay so, and no step could start here any more.
-func (l *Link) greet(ctx context.Context, c *Client) (Hello, error) {
-	short, cancel := context.WithTimeout(ctx, l.greetWait)
-	hello, err := c.Hello(short)
+// handshake calls Hello, starting a gateway if none is listening. It replaces a gateway that accepts
+// connections but never responds, which would otherwise block all new steps on this host.
+func (l *Link) handshake(ctx context.Context, c *Client) (Hello, error) {
+	helloCtx, cancel := context.WithTimeout(ctx, l.helloTimeout)
+	hello, err := c.Hello(helloCtx)
 	cancel()
 	switch {
-	case !errors.Is(err, errLost) || ctx.Err() != nil:
-		l.silent = 0
+	case !errors.Is(err, errNoResponse) || ctx.Err() != nil:
+		l.missedHellos = 0
 		return hello, err
 	case errors.Is(err, context.DeadlineExceeded):
-		if l.silent++; l.silent < maxSilent {
+		if l.missedHellos++; l.missedHellos < maxHelloTimeouts {
 			return Hello{}, err
 		}
 		l.cfg.Log.Error("killing the unresponsive step gateway: requests in flight are lost, and step endpoints are reopened")
-		if err := l.evict(ctx); err != nil {
+		if err := l.kill(ctx); err != nil {
 			return Hello{}, err
 		}
 	}
-	l.silent = 0
+	l.missedHellos = 0
 	for launched := false; ; launched = true {
-		err := until(ctx, startWait, func() bool { return answers(l.socket) || l.child.ended() })
-		// One that has ended may have met another gateway, which then answers.
-		if err == nil && answers(l.socket) {
+		err := pollUntil(ctx, startTimeout, func() bool { return isListening(l.socket) || l.child.exited() })
+		// The child may have exited because another gateway is already serving the socket.
+		if err == nil && isListening(l.socket) {
 			return c.Hello(ctx)
 		}
 		if err != nil || launched {
@@ -155,9 +155,9 @@ func (l *Link) greet(ctx context.Context, c *Client) (Hello, error) {
 	return Hello{}, ci.Errorf(ci.Unavailable, "the step gateway did not start; see %s", filepath.Join(l.cfg.Dir, logName))
 }
 
-// evict kills the process that listens on the control socket.
-func (l *Link) evict(ctx context.Context) error {
-	pid, err := listener(l.socket)
+// kill kills the process that listens on the control socket.
+func (l *Link) kill(ctx context.Context) error {
+	pid, err := listenerPID(l.socket)
 	if pid == 0 || err != nil {
 		return err
 	}
@@ -166,37 +166,37 @@ func (l *Link) evict(ctx context.Context) error {
 		return fmt.Errorf("cannot stop the step gateway: %w", err)
 	}
 	defer func() { _ = p.Release() }()
-	// Now that it is held, the number cannot have gone to another process.
-	if again, err := listener(l.socket); again != pid || err != nil {
+	// Check again while holding the process handle, in case the PID was reused.
+	if again, err := listenerPID(l.socket); again != pid || err != nil {
 		return err
 	}
 	if err := p.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("cannot stop the step gateway: %w", err)
 	}
-	if err := until(ctx, endWait, func() bool { return !answers(l.socket) }); err != nil {
+	if err := pollUntil(ctx, exitTimeout, func() bool { return !isListening(l.socket) }); err != nil {
 		return ci.Errorf(ci.Unavailable, "cannot stop the step gateway: process %d is still running after SIGKILL", pid)
 	}
 	return nil
 }
 
-// listener finds the process that listens on a socket, 0 without one.
-func listener(socket string) (pid int, err error) {
+// listenerPID returns the PID of the process that listens on socket, or 0 if there is none.
+func listenerPID(socket string) (pid int, err error) {
 	c, err := net.DialTimeout("unix", socket, time.Second)
 	if err != nil {
-		return 0, nil //nolint:nilerr // nobody listens
+		return 0, nil //nolint:nilerr // no process is listening
 	}
 	defer c.Close()
 	raw, err := c.(*net.UnixConn).SyscallConn()
 	if err != nil {
 		return 0, err
 	}
-	var who *unix.Ucred
-	ctl := raw.Control(func(fd uintptr) { who, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
+	var peer *unix.Ucred
+	ctl := raw.Control(func(fd uintptr) { peer, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
 	switch {
 	case ctl != nil || err != nil:
 		return 0, errors.Join(ctl, err)
-	case who.Pid <= 1 || int(who.Pid) == os.Getpid(): // 0 is one of another PID namespace
+	case peer.Pid <= 1 || int(peer.Pid) == os.Getpid(): // 0 means another PID namespace
 		return 0, ci.Errorf(ci.Internal, "cannot tell which process listens on %s", socket)
 	}
-	return int(who.Pid), nil
+	return int(peer.Pid), nil
 }

@@ -8,25 +8,24 @@ import (
 	"github.com/slipway-ci/slipway/agent/stepinit"
 )
 
-// A step with on_disconnect: stop ends with its lease, whatever has become of the agent:
-// its init sees to that. What the step has started through its Docker socket are the
-// engine's processes, which no init reaches, and would run on until an agent comes. So
-// the gateway, which is there without one, looks at the same lease.
+// A step with on_disconnect: stop is stopped by its init when its lease expires, even if the agent is dead.
+// The init cannot stop containers that the step started through its Docker socket, so they would run until an
+// agent returns. The gateway outlives the agent, so it watches the same lease and stops them.
 
 const (
-	// fenceLag is how much later than the init that is: a lease that is renewed in the
-	// last moment is so for both.
+	// fenceLag is how long after the init the gateway acts, so that it sees any last-moment renewal that the
+	// init saw.
 	fenceLag = 100 * time.Millisecond
-	// fenceLook is the longest pause: a timer stands still while the host sleeps.
-	fenceLook = time.Second
+	// fencePollInterval is the longest time between checks. Timers stop while the host is suspended.
+	fencePollInterval = time.Second
 )
 
-// fence ends what was started through a Docker socket once the step's lease is over,
-// unless the socket is closed before. It stays open, and refuses: an agent that comes back
-// finds it as it was.
+// fence stops the containers started through a Docker socket when the step's lease expires, unless the socket
+// is closed first. The socket then rejects requests but stays open, so that a returning agent can adopt it as
+// usual.
 func (s *Server) fence(ctx context.Context, closed <-chan struct{}, p *dockerproxy.Proxy, lease string) {
-	grace, over := untilOver(closed, lease)
-	if !over {
+	grace, expired := awaitLeaseExpiry(closed, lease)
+	if !expired {
 		return
 	}
 	s.cfg.Log.Warn("a step's lease expired: stopping the containers that it started", "lease", lease)
@@ -35,10 +34,10 @@ func (s *Server) fence(ctx context.Context, closed <-chan struct{}, p *dockerpro
 	}
 }
 
-// untilOver waits for the end of a lease, and returns what is left of its grace; over is
-// false where the socket closes first. A lease that is not there yet, or has no end, is of a
-// step that has not started; one that cannot be read any more is not renewed.
-func untilOver(closed <-chan struct{}, dir string) (grace time.Duration, over bool) {
+// awaitLeaseExpiry waits for the lease in dir to expire and returns the remaining grace period. expired is
+// false if the socket closes first. A lease that does not exist yet or has no deadline belongs to a step that
+// has not started. A lease that becomes unreadable keeps its last deadline.
+func awaitLeaseExpiry(closed <-chan struct{}, dir string) (grace time.Duration, expired bool) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for l := (stepinit.Lease{}); ; {
@@ -50,13 +49,13 @@ func untilOver(closed <-chan struct{}, dir string) (grace time.Duration, over bo
 		if next, ok, err := stepinit.ReadLease(dir); err == nil && ok {
 			l = next
 		}
-		left := fenceLook
+		left := fencePollInterval
 		if l.Deadline > 0 {
 			left = l.Deadline + fenceLag - stepinit.Boottime()
 		}
 		if left <= 0 {
 			return max(0, l.Deadline+l.Grace-stepinit.Boottime()), true
 		}
-		timer.Reset(min(left, fenceLook))
+		timer.Reset(min(left, fencePollInterval))
 	}
 }

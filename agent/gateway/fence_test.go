@@ -16,14 +16,14 @@ import (
 	"github.com/slipway-ci/slipway/agent/stepinit"
 )
 
-// herd is an engine that knows containers by their ids, and how they went.
-type herd struct {
+// fakeEngine tracks containers by ID and records stop and remove requests.
+type fakeEngine struct {
 	mu   sync.Mutex
 	runs map[string]bool
 	log  []string
 }
 
-func (h *herd) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (h *fakeEngine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	_, path, _ := strings.Cut(r.URL.Path, "/containers/")
@@ -49,8 +49,8 @@ func (h *herd) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// asked returns what it was asked to end, once nothing runs.
-func (h *herd) asked() string {
+// requests returns the recorded requests, or "" while any container remains.
+func (h *fakeEngine) requests() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.runs) > 0 {
@@ -59,14 +59,14 @@ func (h *herd) asked() string {
 	return strings.Join(h.log, ", ")
 }
 
-// What a step has started through its Docker socket ends with the step's lease, also
-// where the agent is dead; and not before.
+// Containers started through a step's Docker socket are stopped when its lease expires and no earlier, even
+// without an agent.
 func TestLeaseEndsWhatAStepStarted(t *testing.T) {
 	t.Parallel()
-	p, h := newPlace(t), &herd{runs: map[string]bool{"one": true}}
+	p, h := newFixture(t), &fakeEngine{runs: map[string]bool{"one": true}}
 	srv := httptest.NewServer(h)
 	t.Cleanup(srv.Close)
-	c, _ := p.started(t)
+	c, _ := p.startGateway(t)
 	p.Engine = "tcp://" + strings.TrimPrefix(srv.URL, "http://")
 	if _, err := c.Configure(t.Context(), p.setup()); err != nil {
 		t.Fatal(err)
@@ -87,19 +87,19 @@ func TestLeaseEndsWhatAStepStarted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The agent renews it, and is heard of no more.
+	// The agent renews the lease once and then disappears.
 	end := give(3 * time.Second)
-	eventually(t, "nothing runs", func() bool { return h.asked() != "" })
+	eventually(t, "nothing runs", func() bool { return h.requests() != "" })
 	if at := stepinit.Boottime(); at < end {
 		t.Errorf("ended %s before the lease was over", end-at)
 	}
-	if got := h.asked(); got != "stop one, remove one" {
+	if got := h.requests(); got != "stop one, remove one" {
 		t.Errorf("the engine was asked: %s", got)
 	}
 	if got := ping(t, filepath.Join(o.Folder, dockerName)); got == "OK" {
 		t.Error("the engine answers after the end of the lease")
 	}
-	// As an agent does that comes back.
+	// Simulate a returning agent.
 	if _, err := c.Open(t.Context(), a); err != nil {
 		t.Error(err)
 	}
@@ -112,7 +112,7 @@ func TestLeaseEndsWhatAStepStarted(t *testing.T) {
 	}
 }
 
-// An attempt that ends before its lease leaves no watch behind.
+// The lease watcher exits when its attempt finishes first.
 func TestLeaseOfAnAttemptThatIsOver(t *testing.T) {
 	t.Parallel()
 	done := make(chan struct{})
@@ -122,7 +122,7 @@ func TestLeaseOfAnAttemptThatIsOver(t *testing.T) {
 		if err := stepinit.WriteLease(dir, l); err != nil {
 			t.Fatal(err)
 		}
-		if _, over := untilOver(done, dir); over {
+		if _, expired := awaitLeaseExpiry(done, dir); expired {
 			t.Errorf("the lease %+v is over", l)
 		}
 	}

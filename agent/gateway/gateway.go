@@ -1,6 +1,5 @@
-// Package gateway owns the sockets that steps hold: their S3 endpoint, the step
-// API and the Docker sockets. As a process of its own it outlives the agent, so
-// that what goes through them does too. DESIGN.md has the reasons.
+// Package gateway serves the step endpoints: the S3 endpoint, the step API and the Docker sockets. It runs as
+// a separate process, so that connections survive an agent restart. See DESIGN.md.
 package gateway
 
 import (
@@ -14,61 +13,58 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
-// Protocol is the version of Control's form on the wire. Fields may be added to
-// it; whatever else changes needs another number.
+// Protocol is the version of Control's wire format. Any change other than a new field requires a new version.
 const Protocol = 1
 
-// Control is what an agent asks of its gateway: of a Server in its own process, or
-// through a Client. It is wide because it is one protocol with two ends.
+// Control is the protocol between an agent and its gateway. Server implements it in-process, and Client over
+// the control socket.
 type Control interface {
 	Hello(ctx context.Context) (Hello, error)
-	// Configure says what stands behind the doors, and returns the addresses of
-	// the S3 endpoint by executor, empty where the host is none of this machine. A host that
-	// is the same keeps its listener.
+	// Configure sets the upstreams and returns the S3 endpoint's address for each executor. An address is
+	// empty if its host is not local. An unchanged host keeps its listener.
 	Configure(ctx context.Context, s Setup) (map[string]string, error)
-	// Open opens an attempt's doors. What is open already stays as it is; of
-	// credentials the last ones count.
+	// Open opens an attempt's endpoints. Endpoints that are already open are kept, and their credentials are
+	// replaced.
 	Open(ctx context.Context, a Attempt) (Opened, error)
-	// Close cuts all that goes through an attempt's doors. An unknown attempt is no error.
+	// Close closes an attempt's endpoints and their connections. An unknown attempt is not an error.
 	Close(ctx context.Context, attempt ci.AttemptID) error
-	// Keep closes the doors of every other attempt, those of earlier processes too.
+	// Keep closes the endpoints of all other attempts, including those left by earlier gateway processes.
 	Keep(ctx context.Context, attempts []ci.AttemptID) error
-	// Puts returns the reports that an attempt has put since its doors are open, by name,
-	// with the body that a Hint has too.
+	// Puts returns the reports that an attempt has uploaded since Open, by name. The values are as in
+	// Hint.Body.
 	Puts(ctx context.Context, attempt ci.AttemptID) (map[string][]byte, error)
-	// Images says what the attempts with a Docker socket have made or used through it: nil
-	// where it does not know all, since another gateway had the attempt before.
+	// Images returns the images that each attempt created or used through its Docker socket. An entry is nil
+	// if it may be incomplete because another gateway served the attempt before.
 	Images(ctx context.Context) (map[ci.AttemptID]dockerproxy.Images, error)
-	// EngineLost tells whether the Docker engine has gone away under a request of the attempt,
-	// as far as this gateway has seen, or an earlier gateway has just died while it served the attempt.
+	// EngineLost reports whether this gateway saw the Docker engine fail during one of the attempt's
+	// requests, or an earlier gateway has just died while serving the attempt.
 	EngineLost(ctx context.Context, attempt ci.AttemptID) (bool, error)
-	// Hints waits for reports put after since. None, after a while, is no error.
+	// Hints waits for reports uploaded after since. On timeout it returns no hints and no error.
 	Hints(ctx context.Context, since Mark) (Hints, error)
-	// Stop ends a gateway without attempts; with some it is a ci.Conflict.
+	// Stop stops the gateway. It returns a ci.Conflict error if any attempt is open.
 	Stop(ctx context.Context) error
 }
 
-// Hello is who a gateway is.
+// Hello identifies a gateway.
 type Hello struct {
 	Protocol int            `json:"protocol"`
 	Build    string         `json:"build"`
 	PID      int            `json:"pid"`
-	Attempts []ci.AttemptID `json:"attempts"` // whose doors are open
+	Attempts []ci.AttemptID `json:"attempts"` // attempts with open endpoints
 }
 
-// Setup is what stands behind the doors. It has secrets, and is kept in memory only.
+// Setup configures the gateway's upstreams and listeners. It contains secrets and is kept only in memory.
 type Setup struct {
 	Bucket objectstore.Config `json:"bucket"`
-	Engine string             `json:"engine"` // address of the Docker engine; empty: the usual one
-	// Hosts are the addresses without port at which steps of each executor find
-	// the S3 endpoint.
+	Engine string             `json:"engine"` // address of the Docker engine; empty for the default
+	// Hosts maps each executor to the address, without a port, at which its steps reach the S3 endpoint.
 	Hosts map[string]string `json:"hosts"`
-	// Env has the agent's AWS_ variables, for a bucket without keys: those that a
-	// gateway was started with may be of an agent before this one.
+	// Env holds the agent's AWS_ variables, for a bucket without keys. The gateway's own environment may come
+	// from an earlier agent.
 	Env map[string]string `json:"env"`
 }
 
-// Attempt says which doors an attempt shall have. The step API is always one.
+// Attempt specifies the endpoints to open for an attempt. The step API is always opened.
 type Attempt struct {
 	Executor string        `json:"executor"`
 	API      stepapi.Grant `json:"api"`
@@ -76,7 +72,7 @@ type Attempt struct {
 	Docker   *Docker       `json:"docker,omitempty"`
 }
 
-// ID is the attempt's.
+// ID returns the attempt's ID.
 func (a Attempt) ID() ci.AttemptID { return a.API.Step.Attempt }
 
 // S3 lets an attempt use one prefix of the bucket.
@@ -89,9 +85,9 @@ type S3 struct {
 
 // Docker asks for a socket to an engine.
 type Docker struct {
-	Labels map[string]string `json:"labels"`           // of all that is made through it
+	Labels map[string]string `json:"labels"`           // added to everything created through the socket
 	Cgroup string            `json:"cgroup,omitempty"` // parent of all containers; empty: the engine's default
-	Lease  string            `json:"lease,omitempty"`  // folder of the step's lease, after which nothing made through the socket runs
+	Lease  string            `json:"lease,omitempty"`  // directory of the step's lease; its expiry stops the step's containers
 
 	// Engine is the address of a private engine, which Private describes. Both are empty for the host's.
 	Engine  string               `json:"engine,omitempty"`
@@ -100,38 +96,38 @@ type Docker struct {
 	Job *dockerproxy.Job `json:"job,omitempty"`
 }
 
-// Opened is where an attempt's doors are.
+// Opened holds the locations of an attempt's endpoints.
 type Opened struct {
-	Folder   string `json:"folder"`             // holds api.sock
+	Folder   string `json:"folder"`             // directory that holds api.sock
 	Endpoint string `json:"endpoint,omitempty"` // URL of the S3 endpoint; empty where the step cannot reach one
 	Docker   string `json:"docker,omitempty"`   // path of the Docker socket
 	// Private confirms that the socket leads to a private engine. An older gateway would ignore the request.
 	Private bool `json:"private,omitempty"`
 }
 
-// Mark is a place in a gateway's hints; the zero value is before all of them.
+// Mark is a cursor into a gateway's hints. The zero value is the beginning.
 type Mark struct {
-	Epoch string `json:"epoch"` // of one process
+	Epoch string `json:"epoch"` // identifies the gateway process
 	Seq   uint64 `json:"seq"`
 }
 
-// Hint is a report that an attempt has put through the S3 endpoint.
+// Hint notifies the agent of a report that an attempt uploaded through the S3 endpoint.
 type Hint struct {
 	Attempt ci.AttemptID `json:"attempt"`
 	Name    string       `json:"name"`
-	// Body is the report itself. Only the store has one that is too long, that was put in
-	// parts or as a copy, or that went through a gateway of an older build: it is nil.
+	// Body is the report's content. It is nil if the report was too large, was a multipart upload or a copy,
+	// or went through an older gateway. The report must then be read from the store.
 	Body []byte `json:"body"`
 }
 
-// Hints are the first ones after a mark, in the order of their puts, and the next mark.
+// Hints is a page of hints in upload order, with the cursor for the next page.
 type Hints struct {
 	New  []Hint `json:"new"`
 	Mark Mark   `json:"mark"`
 }
 
-// short is a name of 8 characters: sockets' paths have 108 bytes in all.
-func short(text string) string {
+// shortHash returns an 8-character name for text. Socket paths are limited to 108 bytes.
+func shortHash(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:4])
 }

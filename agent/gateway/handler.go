@@ -13,8 +13,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// maxCall bounds a call's body, in bytes: an attempt is a few hundred.
-const maxCall = 1 << 20
+// maxRequestBytes limits a request body. An Attempt needs a few hundred bytes.
+const maxRequestBytes = 1 << 20
 
 // callError is an error on the wire.
 type callError struct {
@@ -22,7 +22,7 @@ type callError struct {
 	Error string  `json:"error"`
 }
 
-// handler answers calls of Control and knows since when there were none.
+// handler serves Control over HTTP and tracks how long it has been idle.
 type handler struct {
 	server *Server
 	mux    *http.ServeMux
@@ -56,11 +56,11 @@ func newHandler(s *Server) *handler {
 	return h
 }
 
-// route makes POST /v1/NAME a call.
+// route registers call as the handler of POST /v1/NAME.
 func route[In, Out any](mux *http.ServeMux, name string, call func(ctx context.Context, in In) (Out, error)) {
 	mux.HandleFunc("POST /v1/"+name, func(w http.ResponseWriter, r *http.Request) {
 		var in In
-		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxCall)).Decode(&in); err != nil {
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(&in); err != nil {
 			reply(w, http.StatusBadRequest, callError{ci.Invalid, "cannot read the call: " + err.Error()})
 			return
 		}
@@ -76,7 +76,7 @@ func route[In, Out any](mux *http.ServeMux, name string, call func(ctx context.C
 func reply(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(v) // who asked is gone: nobody is left to tell
+	_ = json.NewEncoder(w).Encode(v) // fails only if the client has disconnected
 }
 
 // ServeHTTP implements http.Handler.
@@ -93,8 +93,8 @@ func (h *handler) count(n int) {
 	h.last = time.Now()
 }
 
-// alone is how long no agent has been in touch.
-func (h *handler) alone() time.Duration {
+// idleTime returns the time since the last call ended, or 0 during a call.
+func (h *handler) idleTime() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.calls > 0 {

@@ -12,15 +12,14 @@ import (
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
-// hintWait is how long a question for hints stays open.
-const hintWait = time.Minute
+// hintPollTimeout is how long a Hints long poll waits.
+const hintPollTimeout = time.Minute
 
-// maxHints bounds an answer: each hint may have logpath.MaxReport bytes.
+// maxHints limits the size of a response. Each hint can have logpath.MaxReport bytes.
 const maxHints = 32
 
-// hints remembers the last reports that the open attempts have put. Nothing is taken
-// out by being read: an agent that was away asks from its mark, or from the
-// beginning, and misses nothing.
+// hints stores the latest reports uploaded by open attempts. Reading does not consume them, so a reconnecting
+// agent can resume from its mark or from the beginning without missing any.
 type hints struct {
 	epoch string
 
@@ -30,7 +29,7 @@ type hints struct {
 	changed chan struct{}                   // closed and replaced by each put
 }
 
-// put is the last one of its name.
+// put is the latest upload of one report.
 type put struct {
 	Hint
 	seq uint64
@@ -69,8 +68,8 @@ func (h *hints) put(p Hint) {
 	h.changed = make(chan struct{})
 }
 
-// of returns the bodies of what an attempt has put, by name.
-func (h *hints) of(attempt ci.AttemptID) map[string][]byte {
+// bodies returns the contents of an attempt's reports, by name.
+func (h *hints) bodies(attempt ci.AttemptID) map[string][]byte {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	bodies := map[string][]byte{}
@@ -80,10 +79,9 @@ func (h *hints) of(attempt ci.AttemptID) map[string][]byte {
 	return bodies
 }
 
-// wait returns what was put after the mark, once there is something, or nothing
-// after a while.
+// wait blocks until there are hints after since and returns them. It returns none after hintPollTimeout.
 func (h *hints) wait(ctx context.Context, since Mark) (Hints, error) {
-	timer := time.NewTimer(hintWait)
+	timer := time.NewTimer(hintPollTimeout)
 	defer timer.Stop()
 	for {
 		found, changed := h.after(since)
@@ -106,21 +104,21 @@ func (h *hints) after(since Mark) (Hints, <-chan struct{}) {
 	if since.Epoch != h.epoch {
 		since.Seq = 0
 	}
-	var late []put
+	var newer []put
 	for _, puts := range h.puts {
 		for _, p := range puts {
 			if p.seq > since.Seq {
-				late = append(late, p)
+				newer = append(newer, p)
 			}
 		}
 	}
-	slices.SortFunc(late, func(a, b put) int { return cmp.Compare(a.seq, b.seq) })
+	slices.SortFunc(newer, func(a, b put) int { return cmp.Compare(a.seq, b.seq) })
 	found := Hints{Mark: Mark{h.epoch, h.seq}}
-	if len(late) > maxHints {
-		late = late[:maxHints]
-		found.Mark.Seq = late[maxHints-1].seq
+	if len(newer) > maxHints {
+		newer = newer[:maxHints]
+		found.Mark.Seq = newer[maxHints-1].seq
 	}
-	for _, p := range late {
+	for _, p := range newer {
 		found.New = append(found.New, p.Hint)
 	}
 	return found, h.changed

@@ -8,8 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// An agent that comes back to many attempts hears of all that they have put, a little at
-// a time.
+// A reconnecting agent with many attempts receives all their hints, in pages.
 func TestHintsComeInPortions(t *testing.T) {
 	t.Parallel()
 	h := newHints()

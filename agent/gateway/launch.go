@@ -18,12 +18,12 @@ import (
 
 const (
 	logName = "gate.log"
-	// maxLog bounds the gateway's log, in bytes; it is begun anew above that.
+	// maxLog is the size in bytes above which the gateway's log is truncated.
 	maxLog = 4 << 20
-	// startWait is how long a process may take until it answers.
-	startWait = 20 * time.Second
-	startPoll = 3 * time.Millisecond
-	endWait   = 5 * time.Second
+	// startTimeout is how long a new gateway may take to start listening.
+	startTimeout = 20 * time.Second
+	startPoll    = 3 * time.Millisecond
+	exitTimeout  = 5 * time.Second
 )
 
 // process is a gateway that this agent has started.
@@ -31,8 +31,8 @@ type process struct {
 	os *os.Process
 }
 
-// launch starts the command as a gateway in a session of its own. It outlives
-// who starts it, and so has none of its files.
+// launch starts command as a gateway in its own session. The gateway outlives the agent, so it shares none of
+// the agent's open files.
 func launch(command []string, agentDir, socket string) (*process, error) {
 	log, err := os.OpenFile(filepath.Join(agentDir, logName), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
@@ -57,7 +57,7 @@ func launch(command []string, agentDir, socket string) (*process, error) {
 	return &process{p}, nil
 }
 
-// gateEnv is the agent's environment with a limit of its own for memory.
+// gateEnv returns the agent's environment with the gateway's own memory limit.
 func gateEnv() []string {
 	env := []string{"GOMEMLIMIT=128MiB"}
 	for _, kv := range os.Environ() {
@@ -68,8 +68,8 @@ func gateEnv() []string {
 	return env
 }
 
-// ended tells whether the process is over, and takes its remains away.
-func (p *process) ended() bool {
+// exited reports whether the process has exited, and reaps it if so.
+func (p *process) exited() bool {
 	if p == nil || p.os == nil {
 		return true
 	}
@@ -82,13 +82,13 @@ func (p *process) ended() bool {
 	return true
 }
 
-// awaitEnd waits a moment for the process to end.
-func (p *process) awaitEnd(ctx context.Context) {
-	_ = until(ctx, endWait, p.ended)
+// awaitExit waits up to exitTimeout for the process to exit.
+func (p *process) awaitExit(ctx context.Context) {
+	_ = pollUntil(ctx, exitTimeout, p.exited)
 }
 
-// until polls until ok, or ctx or the time is over.
-func until(ctx context.Context, limit time.Duration, ok func() bool) error {
+// pollUntil polls until ok returns true. It fails if ctx ends or limit elapses first.
+func pollUntil(ctx context.Context, limit time.Duration, ok func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	tick := time.NewTicker(startPoll)
@@ -103,8 +103,8 @@ func until(ctx context.Context, limit time.Duration, ok func() bool) error {
 	return nil
 }
 
-// BoundedLog is a log file that other writers append to as well, begun anew when
-// it becomes too large.
+// BoundedLog writes to a log file and truncates it when it grows too large. Other writers may append to the
+// same file.
 type BoundedLog struct{ File *os.File }
 
 // Write implements io.Writer.
@@ -117,7 +117,7 @@ func (b BoundedLog) Write(p []byte) (int, error) {
 	return b.File.Write(p)
 }
 
-// NewLog returns the log of a gateway's process, which goes to its standard error.
+// NewLog returns the logger of a gateway process, which writes to standard error.
 func NewLog() *slog.Logger {
 	return slog.New(slog.NewTextHandler(BoundedLog{os.Stderr}, nil))
 }

@@ -16,20 +16,19 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// A container has the Docker socket's file mounted, not its folder: a socket bound
-// anew at the same path is another file, which it never sees. So the agent borrows
-// each Docker listener from the gateway, and lends it to the next one when that is
-// killed; who connects in between waits.
+// A container mounts the Docker socket file, not its directory, so it never sees a new socket bound
+// at the same path. The agent therefore borrows each Docker listener from the gateway, and lends it to
+// the next gateway after a crash. Clients that connect in between wait in the backlog.
 //
 //	agent                         gateway
 //	POST /v1/borrow?attempt=ID -> 101, a byte with the listener
 //	POST /v1/lend?attempt=ID   -> 101
 //	a byte with the listener   -> a byte
 
-// lendWait bounds one hand-over.
-const lendWait = 5 * time.Second
+// handoverTimeout limits one descriptor transfer.
+const handoverTimeout = 5 * time.Second
 
-var errNothing = ci.Errorf(ci.NotFound, "the attempt has no Docker socket")
+var errNoDockerSocket = ci.Errorf(ci.NotFound, "the attempt has no Docker socket")
 
 // Borrow returns a descriptor of an attempt's Docker listener, which the caller closes.
 func (c *Client) Borrow(ctx context.Context, attempt ci.AttemptID) (fd int, err error) {
@@ -38,7 +37,7 @@ func (c *Client) Borrow(ctx context.Context, attempt ci.AttemptID) (fd int, err 
 		return -1, err
 	}
 	defer conn.Close()
-	return receive(conn)
+	return receiveFD(conn)
 }
 
 // Lend gives a gateway the listener for an attempt that it is about to open.
@@ -52,20 +51,20 @@ func (c *Client) Lend(ctx context.Context, attempt ci.AttemptID, fd int) error {
 		_, err = conn.Read(make([]byte, 1))
 	}
 	if err != nil {
-		return fmt.Errorf("%w: cannot lend a socket: %w", errLost, err)
+		return fmt.Errorf("%w: cannot lend a socket: %w", errNoResponse, err)
 	}
 	return nil
 }
 
-// upgrade asks for a hand-over. It reads the answer by the byte: what follows
-// carries a descriptor, and must not be read along.
+// upgrade opens a connection for a descriptor transfer. It reads the response one byte at a time, because
+// reading past the header would discard the descriptor that follows.
 func (c *Client) upgrade(ctx context.Context, name string, attempt ci.AttemptID) (*net.UnixConn, error) {
-	any, err := new(net.Dialer).DialContext(ctx, "unix", c.socket)
+	raw, err := new(net.Dialer).DialContext(ctx, "unix", c.socket)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errLost, err)
+		return nil, fmt.Errorf("%w: %w", errNoResponse, err)
 	}
-	conn := any.(*net.UnixConn)
-	_ = conn.SetDeadline(time.Now().Add(lendWait))
+	conn := raw.(*net.UnixConn)
+	_ = conn.SetDeadline(time.Now().Add(handoverTimeout))
 	_, err = fmt.Fprintf(conn, "POST /v1/%s?attempt=%s HTTP/1.1\r\nHost: gate\r\nContent-Length: 0\r\n\r\n", name, url.QueryEscape(string(attempt)))
 	var head strings.Builder
 	for one := make([]byte, 1); err == nil && !strings.HasSuffix(head.String(), "\r\n\r\n") && head.Len() < 4096; {
@@ -76,9 +75,9 @@ func (c *Client) upgrade(ctx context.Context, name string, attempt ci.AttemptID)
 	status, _, _ := strings.Cut(head.String(), "\r\n")
 	switch {
 	case err != nil:
-		err = fmt.Errorf("%w: %w", errLost, err)
+		err = fmt.Errorf("%w: %w", errNoResponse, err)
 	case strings.Contains(status, " 404 "):
-		err = errNothing
+		err = errNoDockerSocket
 	case !strings.Contains(status, " 101 "):
 		err = ci.Errorf(ci.Internal, "cannot %s a socket: the gateway says %s", name, status)
 	default:
@@ -87,12 +86,12 @@ func (c *Client) upgrade(ctx context.Context, name string, attempt ci.AttemptID)
 	return nil, errors.Join(err, conn.Close())
 }
 
-// receive takes a descriptor.
-func receive(conn *net.UnixConn) (int, error) {
+// receiveFD reads a file descriptor from conn.
+func receiveFD(conn *net.UnixConn) (int, error) {
 	one, rights := make([]byte, 1), make([]byte, unix.CmsgSpace(4))
 	_, n, _, _, err := conn.ReadMsgUnix(one, rights)
 	if err != nil {
-		return -1, fmt.Errorf("%w: cannot receive a socket: %w", errLost, err)
+		return -1, fmt.Errorf("%w: cannot receive a socket: %w", errNoResponse, err)
 	}
 	messages, err := unix.ParseSocketControlMessage(rights[:n])
 	if err != nil || len(messages) != 1 {
@@ -109,7 +108,7 @@ func receive(conn *net.UnixConn) (int, error) {
 func (h *handler) borrow(w http.ResponseWriter, r *http.Request) {
 	l := h.server.dockerListener(ci.AttemptID(r.URL.Query().Get("attempt")))
 	if l == nil {
-		reply(w, http.StatusNotFound, callError{ci.NotFound, errNothing.Error()})
+		reply(w, http.StatusNotFound, callError{ci.NotFound, errNoDockerSocket.Error()})
 		return
 	}
 	raw, err := l.SyscallConn()
@@ -117,12 +116,12 @@ func (h *handler) borrow(w http.ResponseWriter, r *http.Request) {
 		reply(w, http.StatusInternalServerError, callError{ci.Internal, err.Error()})
 		return
 	}
-	conn := switchOver(w)
+	conn := hijack(w)
 	if conn == nil {
 		return
 	}
 	defer conn.Close()
-	// Not File().Fd(): that would make the listener itself a blocking one.
+	// File().Fd() would put the listener itself into blocking mode.
 	_ = raw.Control(func(fd uintptr) {
 		_, _, err = conn.WriteMsgUnix([]byte{1}, unix.UnixRights(int(fd)), nil)
 	})
@@ -133,12 +132,12 @@ func (h *handler) borrow(w http.ResponseWriter, r *http.Request) {
 
 // lend is the gateway's side of Lend.
 func (h *handler) lend(w http.ResponseWriter, r *http.Request) {
-	conn := switchOver(w)
+	conn := hijack(w)
 	if conn == nil {
 		return
 	}
 	defer conn.Close()
-	fd, err := receive(conn)
+	fd, err := receiveFD(conn)
 	if err == nil {
 		f := os.NewFile(uintptr(fd), "lent")
 		var l net.Listener
@@ -155,14 +154,14 @@ func (h *handler) lend(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// switchOver takes the connection out of HTTP.
-func switchOver(w http.ResponseWriter) *net.UnixConn {
+// hijack takes over the HTTP connection and sends status 101. It returns nil on failure.
+func hijack(w http.ResponseWriter) *net.UnixConn {
 	conn, _, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		reply(w, http.StatusInternalServerError, callError{ci.Internal, err.Error()})
 		return nil
 	}
-	_ = conn.SetDeadline(time.Now().Add(lendWait))
+	_ = conn.SetDeadline(time.Now().Add(handoverTimeout))
 	if _, err := conn.Write([]byte("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: slipway-socket\r\n\r\n")); err != nil {
 		_ = conn.Close()
 		return nil
@@ -170,11 +169,11 @@ func switchOver(w http.ResponseWriter) *net.UnixConn {
 	return conn.(*net.UnixConn)
 }
 
-// dockerListener finds the listener of an attempt, nil without one.
+// dockerListener returns an attempt's Docker listener, or nil.
 func (s *Server) dockerListener(attempt ci.AttemptID) *net.UnixListener {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if d := s.doors[attempt]; d != nil && d.docker != nil {
+	if d := s.attempts[attempt]; d != nil && d.docker != nil {
 		return d.docker.listener
 	}
 	return nil
@@ -185,14 +184,14 @@ func (s *Server) lend(attempt ci.AttemptID, l *net.UnixListener) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dropLent(attempt)
-	if d := s.doors[attempt]; s.stopping || d != nil && d.docker != nil {
+	if d := s.attempts[attempt]; s.stopping || d != nil && d.docker != nil {
 		_ = l.Close() // it is served already
 		return
 	}
 	s.lent[attempt] = l
 }
 
-// dropLent closes what was lent for an attempt and not taken; the caller holds mu.
+// dropLent closes an attempt's lent listener if it was never used. The caller holds mu.
 func (s *Server) dropLent(attempt ci.AttemptID) {
 	if l := s.lent[attempt]; l != nil {
 		_ = l.Close()

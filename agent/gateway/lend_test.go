@@ -18,8 +18,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// engine is a Docker engine of few words.
-func (p *place) engine(t *testing.T) string {
+// engine starts a minimal fake Docker engine and returns its address.
+func (p *fixture) engine(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("unix", filepath.Join(p.RuntimeDir, "engine.sock"))
 	if err != nil {
@@ -48,7 +48,7 @@ func (p *place) engine(t *testing.T) string {
 	return "unix://" + l.Addr().String()
 }
 
-// throughSocket asks the engine through a Docker socket.
+// throughSocket sends a request to the engine through a Docker socket.
 func throughSocket(socket, method, path string) (*http.Response, error) {
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", socket)
@@ -78,13 +78,13 @@ func ping(t *testing.T, socket string) string {
 // file must answer.
 func TestDockerSocketOutlivesTheGateway(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
+	p := newFixture(t)
 	p.Engine = p.engine(t)
 	a := p.attempt(t, "a")
 	a.Docker = &Docker{Labels: map[string]string{"io.slipway.attempt": "a"}}
-	l, _ := p.linked(t, command(t, "one"))
-	o := linkOpened(t, l, a)
-	// As a mount does, a second name stays with the file.
+	l, _ := p.startLinks(t, command(t, "one"))
+	o := mustOpenLink(t, l, a)
+	// A hard link pins the inode, as a bind mount does.
 	mounted := filepath.Join(p.RuntimeDir, "mounted.sock")
 	if err := os.Link(o.Docker, mounted); err != nil {
 		t.Fatal(err)
@@ -93,10 +93,10 @@ func TestDockerSocketOutlivesTheGateway(t *testing.T) {
 		if got := ping(t, mounted); got != "OK" {
 			t.Fatalf("the engine: %s", got)
 		}
-		if err := syscall.Kill(p.whois(t).PID, syscall.SIGKILL); err != nil {
+		if err := syscall.Kill(p.hello(t).PID, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the step API is open again", func() bool { return ask(t, o, "token-a") == 200 })
+		eventually(t, "the step API is open again", func() bool { return callStepAPI(t, o, "token-a") == 200 })
 	}
 	if got := ping(t, mounted); got != "OK" {
 		t.Errorf("in the end: %s", got)
@@ -114,13 +114,13 @@ func TestDockerSocketOutlivesTheGateway(t *testing.T) {
 
 func TestCrashCountsAsLostEngine(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
+	p := newFixture(t)
 	p.Engine = p.engine(t)
-	l, _ := p.linked(t, command(t, "one"))
+	l, _ := p.startLinks(t, command(t, "one"))
 	open := func(name string, docker *Docker) {
 		a := p.attempt(t, name)
 		a.Docker = docker
-		linkOpened(t, l, a)
+		mustOpenLink(t, l, a)
 	}
 	check := func(when string, want map[ci.AttemptID]bool) {
 		for id, wantLost := range want {
@@ -134,7 +134,7 @@ func TestCrashCountsAsLostEngine(t *testing.T) {
 	open("plain", nil)
 	check("before", map[ci.AttemptID]bool{"docker": false, "plain": false})
 
-	crashed := p.whois(t).PID
+	crashed := p.hello(t).PID
 	err := syscall.Kill(crashed, syscall.SIGKILL)
 	if err != nil {
 		t.Fatal(err)
@@ -144,10 +144,10 @@ func TestCrashCountsAsLostEngine(t *testing.T) {
 	check("after", map[ci.AttemptID]bool{"docker": true, "plain": false, "later": false})
 }
 
-// One that ends as it should leaves the file as well.
+// A clean shutdown also leaves the socket file in place.
 func TestDockerSocketStaysWhenItIsClosed(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(newPlace(t).RuntimeDir, "d.sock")
+	path := filepath.Join(newFixture(t).RuntimeDir, "d.sock")
 	l, err := unixListener(path)
 	if err != nil {
 		t.Fatal(err)
@@ -160,10 +160,10 @@ func TestDockerSocketStaysWhenItIsClosed(t *testing.T) {
 	}
 }
 
-// Who opens a socket that was there before does not know what has gone through it.
+// A gateway that reopens an existing socket does not know which images were used through it.
 func TestImagesOfAnEarlierGateway(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
+	p := newFixture(t)
 	a := p.attempt(t, "a")
 	a.Docker = &Docker{}
 	for _, want := range []dockerproxy.Images{{}, nil} {
@@ -171,8 +171,8 @@ func TestImagesOfAnEarlierGateway(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		configured(t, p, s)
-		opened(t, s, a)
+		mustConfigure(t, p, s)
+		mustOpen(t, s, a)
 		if all, err := s.Images(t.Context()); err != nil || !cmp.Equal(all, map[ci.AttemptID]dockerproxy.Images{"a": want}) {
 			t.Errorf("%#v, %v; want %#v", all, err, want)
 		}

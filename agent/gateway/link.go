@@ -13,79 +13,71 @@ import (
 	"github.com/slipway-ci/slipway/shared/dirlock"
 )
 
-// openWait bounds how long a call waits for a gateway that is away.
-const openWait = 30 * time.Second
+// openTimeout limits how long a call waits for an unavailable gateway.
+const openTimeout = 30 * time.Second
 
-// closeWait bounds how long doors wait to be closed for it: one that does not come
-// back has no doors.
-const closeWait = 10 * time.Second
+// closeTimeout is the shorter limit for closing endpoints. A gateway that does not return has none left to
+// close.
+const closeTimeout = 10 * time.Second
 
-// LinkConfig is what a Link needs.
+// LinkConfig configures a Link.
 type LinkConfig struct {
 	Config
-	// Command starts a gateway's process; --dir and --socket are added. Nil: the
-	// gateway is part of this process and dies with it.
+	// Command starts a gateway process; --dir and --socket are appended. If it is nil, the gateway runs in
+	// this process and exits with it.
 	Command []string
-	// OnHint is told of each report that a step has put. It must return soon, and
-	// may be told of the same one again.
+	// OnHint is called at least once for each report that a step uploads. It must return quickly.
 	OnHint func(Hint)
 }
 
-// Link is an agent's side of one gateway: it finds or starts it, watches it, and
-// opens again what a gateway that is gone had open.
+// Link is an agent's connection to one gateway.
 //
-//	       run
-//	        |
-//	        v     adopt what answers, else start one;
-//	+---> down    configure; keep; open what is held
-//	|       |
-//	|       v
-//	|      up     waits for hints; the answer to them is the sign of life
-//	|       |
-//	+-------+     it does not answer
+// While down, the link adopts a running gateway or starts one, configures it, closes unknown attempts and
+// reopens those it holds. While up, it long-polls for hints. The poll doubles as a liveness check: when it
+// fails, the link is down again.
 //
-// At the end of run a gateway without attempts is stopped; others stay. A former one is
-// of another build: it gets no new attempts, and its link ends after the last that it has.
+// When run returns, it stops the gateway unless attempts remain. A former gateway is one from another build.
+// It gets no new attempts, and its link ends with its last attempt.
 type Link struct {
-	cfg     LinkConfig
-	folders folders
-	socket  string
-	former  bool
+	cfg    LinkConfig
+	layout layout
+	socket string
+	former bool
 
-	child     *process      // started by this process, not known to be over
-	server    *Server       // of this process
-	greetWait time.Duration // how long it may take to say who it is
-	silent    int           // greetings in a row that it left without an answer
+	child        *process      // started by this process and not yet reaped
+	server       *Server       // set for an in-process gateway
+	helloTimeout time.Duration // limits one Hello call
+	missedHellos int           // consecutive Hello timeouts
 
 	mu      sync.Mutex
 	setup   Setup
-	held    map[ci.AttemptID]*Attempt // nil: of an earlier agent, not opened by this one
-	sockets map[ci.AttemptID]int      // descriptors of Docker listeners that are borrowed
-	addrs   map[string]string         // of the S3 endpoint, by executor
-	now     *contact                  // nil: down
+	held    map[ci.AttemptID]*Attempt // a nil entry is from an earlier agent and not yet reopened
+	sockets map[ci.AttemptID]int      // borrowed Docker listener descriptors
+	addrs   map[string]string         // S3 endpoint addresses by executor
+	conn    *connection               // nil while down
 	up      chan struct{}             // closed while up
-	closing int                       // calls of close
-	failed  error                     // the last try to come up
+	closing int                       // close calls in progress
+	lastErr error                     // from the latest connection attempt
 }
 
-// contact is one time of being up.
-type contact struct {
+// connection represents one period during which the link is up.
+type connection struct {
 	Control
-	over  context.Context // ends when it is given up
-	leave context.CancelFunc
-	done  chan struct{} // closed when the link is down again
+	ctx    context.Context // canceled when the connection is abandoned
+	cancel context.CancelFunc
+	done   chan struct{} // closed when the link is down again
 }
 
-// newLink returns a link that is down, to the gateway with those folders.
-func newLink(cfg LinkConfig, f folders) *Link {
+// newLink returns a disconnected link to the gateway with the given layout.
+func newLink(cfg LinkConfig, f layout) *Link {
 	return &Link{
-		cfg: cfg, folders: f, socket: f.socket(), greetWait: callWait,
+		cfg: cfg, layout: f, socket: f.socket(), helloTimeout: callTimeout,
 		held: map[ci.AttemptID]*Attempt{}, sockets: map[ci.AttemptID]int{}, up: make(chan struct{}),
 	}
 }
 
 func (l *Link) launch() error {
-	if l.cfg.Command == nil || answers(l.socket) {
+	if l.cfg.Command == nil || isListening(l.socket) {
 		return nil
 	}
 	var err error
@@ -109,15 +101,15 @@ func (l *Link) holds(attempt ci.AttemptID) bool {
 	return ok
 }
 
-// run keeps the link up until ctx ends, or it is spent.
+// run keeps the link up until ctx ends or the link is drained.
 func (l *Link) run(ctx context.Context) error {
 	pause := startPoll
 	for ctx.Err() == nil {
 		control, opened, err := l.connect(ctx)
 		if err == nil {
 			pause = startPoll
-			l.stay(ctx, control, opened)
-			if l.spent() {
+			l.serve(ctx, control, opened)
+			if l.drained() {
 				break
 			}
 			continue
@@ -126,7 +118,7 @@ func (l *Link) run(ctx context.Context) error {
 			break
 		}
 		l.mu.Lock()
-		l.failed = err
+		l.lastErr = err
 		l.mu.Unlock()
 		l.cfg.Log.Error("the step gateway does not start; retrying", "error", err)
 		timer := time.NewTimer(pause)
@@ -137,24 +129,24 @@ func (l *Link) run(ctx context.Context) error {
 		}
 		pause = min(4*pause, 5*time.Second)
 	}
-	return l.part(ctx)
+	return l.shutdown(ctx)
 }
 
-// spent tells whether a former gateway has no attempts any more.
-func (l *Link) spent() bool {
+// drained reports whether this is a former gateway with no attempts left.
+func (l *Link) drained() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.former && len(l.held) == 0 && l.closing == 0
 }
 
-// stay is up, and hands on hints, until the gateway is gone or spent.
-func (l *Link) stay(ctx context.Context, control Control, opened []ci.AttemptID) {
-	over, leave := context.WithCancel(ctx)
-	c := &contact{Control: control, over: over, leave: leave, done: make(chan struct{})}
+// serve marks the link as up and forwards hints until the gateway fails or is drained.
+func (l *Link) serve(ctx context.Context, control Control, opened []ci.AttemptID) {
+	connCtx, cancel := context.WithCancel(ctx)
+	c := &connection{Control: control, ctx: connCtx, cancel: cancel, done: make(chan struct{})}
 	defer close(c.done)
-	defer leave()
+	defer cancel()
 	l.mu.Lock()
-	l.now, l.failed = c, nil
+	l.conn, l.lastErr = c, nil
 	close(l.up)
 	var gone []ci.AttemptID // closed while the link was not up yet
 	for _, id := range opened {
@@ -164,29 +156,29 @@ func (l *Link) stay(ctx context.Context, control Control, opened []ci.AttemptID)
 	}
 	l.mu.Unlock()
 	for _, id := range gone {
-		if err := control.Close(over, id); err != nil {
+		if err := control.Close(connCtx, id); err != nil {
 			l.cfg.Log.Warn("cannot close a step's endpoints", "attempt", id, "error", err)
 		}
 	}
-	if l.spent() {
-		leave()
+	if l.drained() {
+		cancel()
 	}
-	err := l.listen(c)
-	if over.Err() == nil {
+	err := l.forwardHints(c)
+	if connCtx.Err() == nil {
 		l.cfg.Log.Warn("the step gateway exited: requests in flight are lost, and step endpoints are reopened", "error", err)
 	}
 	l.mu.Lock()
-	l.now, l.up = nil, make(chan struct{})
+	l.conn, l.up = nil, make(chan struct{})
 	l.mu.Unlock()
 	if client, ok := control.(*Client); ok {
 		client.Disconnect()
 	}
 }
 
-// listen hands on hints until there is no answer.
-func (l *Link) listen(c *contact) error {
+// forwardHints passes hints to OnHint until a poll fails.
+func (l *Link) forwardHints(c *connection) error {
 	for mark := (Mark{}); ; {
-		found, err := c.Hints(c.over, mark)
+		found, err := c.Hints(c.ctx, mark)
 		if err != nil {
 			return err
 		}
@@ -197,61 +189,62 @@ func (l *Link) listen(c *contact) error {
 	}
 }
 
-// part leaves the gateway: to its attempts, or to its end when it has none.
-func (l *Link) part(ctx context.Context) error {
+// shutdown releases the link's resources. It stops a gateway process only if it has no attempts.
+func (l *Link) shutdown(ctx context.Context) error {
 	if l.server != nil {
 		return l.server.Shutdown()
 	}
 	l.mu.Lock()
 	for id := range l.sockets {
-		l.giveBack(id)
+		l.closeBorrowed(id)
 	}
 	idle := len(l.held) == 0
 	l.mu.Unlock()
 	if !idle || l.cfg.Command == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWait)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), exitTimeout)
 	defer cancel()
 	return l.stop(ctx, NewClient(l.socket))
 }
 
-// stop ends a gateway without attempts and waits until it has left nothing.
+// stop stops an idle gateway, waits for it to exit and removes its files.
 func (l *Link) stop(ctx context.Context, c *Client) error {
 	defer c.Disconnect()
-	if err := c.Stop(ctx); err != nil && !errors.Is(err, errLost) {
+	if err := c.Stop(ctx); err != nil && !errors.Is(err, errNoResponse) {
 		return err
 	}
-	err := until(ctx, endWait, func() bool { return !answers(l.socket) })
+	err := pollUntil(ctx, exitTimeout, func() bool { return !isListening(l.socket) })
 	if err != nil {
-		return ci.Errorf(ci.Unavailable, "cannot stop the step gateway: it is still running after %s", endWait)
+		return ci.Errorf(ci.Unavailable, "cannot stop the step gateway: it is still running after %s", exitTimeout)
 	}
-	// Its lock is the last thing that it lets go of.
-	lock, err := dirlock.Take(l.folders.lock())
+	// The gateway releases its lock last.
+	lock, err := dirlock.Take(l.layout.lockPath())
 	if err != nil {
 		return ci.Errorf(ci.Unavailable, "cannot wait for the step gateway to exit: %w", err)
 	}
-	l.child.awaitEnd(ctx)
-	l.folders.leave() // it may have crashed
+	l.child.awaitExit(ctx)
+	l.layout.removeHome() // it may have crashed
 	return lock.Delete()
 }
 
-// on calls the gateway, and again when it was lost meanwhile.
-func on[T any](ctx context.Context, l *Link, call func(c Control) (T, error)) (out T, err error) {
-	ctx, cancel := context.WithTimeout(ctx, openWait)
+// withGateway calls the gateway. If the connection fails, it retries after reconnection, for up to
+// openTimeout.
+func withGateway[T any](ctx context.Context, l *Link, call func(c Control) (T, error)) (out T, err error) {
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
 	for {
 		l.mu.Lock()
-		c, wait, failed := l.now, l.up, l.failed
+		c, wait, failed := l.conn, l.up, l.lastErr
 		l.mu.Unlock()
 		if c != nil {
 			out, err = call(c.Control)
-			if !errors.Is(err, errLost) {
+			if !errors.Is(err, errNoResponse) {
 				return out, err
 			}
 			failed, wait = err, c.done
-			if !errors.Is(ctx.Err(), context.Canceled) { // else it was the caller who gave up
-				c.leave()
+			if !errors.Is(ctx.Err(), context.Canceled) { // cancellation by the caller is not a gateway failure
+				c.cancel()
 			}
 		}
 		select {
@@ -266,7 +259,7 @@ func (l *Link) open(ctx context.Context, a Attempt) (Opened, error) {
 	l.mu.Lock()
 	l.held[a.ID()] = &a
 	l.mu.Unlock()
-	return on(ctx, l, func(c Control) (Opened, error) {
+	return withGateway(ctx, l, func(c Control) (Opened, error) {
 		o, err := c.Open(ctx, a)
 		if err == nil && a.Docker != nil {
 			err = l.borrow(ctx, c, a.ID())
@@ -275,7 +268,7 @@ func (l *Link) open(ctx context.Context, a Attempt) (Opened, error) {
 	})
 }
 
-// borrow holds an attempt's Docker socket too, so that it outlives the gateway.
+// borrow keeps a descriptor of an attempt's Docker listener, so that the socket outlives the gateway.
 func (l *Link) borrow(ctx context.Context, c Control, attempt ci.AttemptID) error {
 	client, ok := c.(*Client)
 	l.mu.Lock()
@@ -297,8 +290,8 @@ func (l *Link) borrow(ctx context.Context, c Control, attempt ci.AttemptID) erro
 	return nil
 }
 
-// giveBack closes what is borrowed of an attempt; the caller holds mu.
-func (l *Link) giveBack(attempt ci.AttemptID) {
+// closeBorrowed closes an attempt's borrowed descriptor. The caller holds mu.
+func (l *Link) closeBorrowed(attempt ci.AttemptID) {
 	if fd, ok := l.sockets[attempt]; ok {
 		_ = unix.Close(fd)
 		delete(l.sockets, attempt)
@@ -306,28 +299,28 @@ func (l *Link) giveBack(attempt ci.AttemptID) {
 }
 
 func (l *Link) puts(ctx context.Context, attempt ci.AttemptID) (map[string][]byte, error) {
-	return on(ctx, l, func(c Control) (map[string][]byte, error) { return c.Puts(ctx, attempt) })
+	return withGateway(ctx, l, func(c Control) (map[string][]byte, error) { return c.Puts(ctx, attempt) })
 }
 
 func (l *Link) engineLost(ctx context.Context, attempt ci.AttemptID) (bool, error) {
-	return on(ctx, l, func(c Control) (bool, error) { return c.EngineLost(ctx, attempt) })
+	return withGateway(ctx, l, func(c Control) (bool, error) { return c.EngineLost(ctx, attempt) })
 }
 
 func (l *Link) images(ctx context.Context) (map[ci.AttemptID]dockerproxy.Images, error) {
-	if l.spent() {
-		return nil, nil // it has ended, or is about to
+	if l.drained() {
+		return nil, nil // the gateway has exited or is about to
 	}
-	ctx, cancel := context.WithTimeout(ctx, closeWait) // whoever asks can do without
+	ctx, cancel := context.WithTimeout(ctx, closeTimeout) // callers can proceed without the result
 	defer cancel()
-	return on(ctx, l, func(c Control) (map[ci.AttemptID]dockerproxy.Images, error) { return c.Images(ctx) })
+	return withGateway(ctx, l, func(c Control) (map[ci.AttemptID]dockerproxy.Images, error) { return c.Images(ctx) })
 }
 
-// liveImages is images for who makes room, and does not wait until a gateway is back.
+// liveImages is like images, but fails immediately while the link is down. Disk cleanup uses it.
 func (l *Link) liveImages(ctx context.Context) (map[ci.AttemptID]dockerproxy.Images, error) {
 	l.mu.Lock()
-	down, failed := l.now == nil, l.failed
+	down, failed := l.conn == nil, l.lastErr
 	l.mu.Unlock()
-	if down && !l.spent() {
+	if down && !l.drained() {
 		return nil, errors.Join(ci.Errorf(ci.Unavailable, "step gateway is unavailable"), failed)
 	}
 	return l.images(ctx)
@@ -336,18 +329,18 @@ func (l *Link) liveImages(ctx context.Context) (map[ci.AttemptID]dockerproxy.Ima
 func (l *Link) close(ctx context.Context, attempt ci.AttemptID) error {
 	l.mu.Lock()
 	delete(l.held, attempt)
-	l.giveBack(attempt)
+	l.closeBorrowed(attempt)
 	l.closing++
 	l.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, closeWait)
+	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
-	_, err := on(ctx, l, func(c Control) (struct{}, error) { return struct{}{}, c.Close(ctx, attempt) })
+	_, err := withGateway(ctx, l, func(c Control) (struct{}, error) { return struct{}{}, c.Close(ctx, attempt) })
 	l.mu.Lock()
 	l.closing--
-	up := l.now
+	up := l.conn
 	l.mu.Unlock()
-	if up != nil && l.spent() {
-		up.leave()
+	if up != nil && l.drained() {
+		up.cancel()
 	}
 	return err
 }

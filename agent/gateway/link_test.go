@@ -20,8 +20,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
-// whois asks the gateway that serves a place.
-func (p *place) whois(t *testing.T) Hello {
+// hello calls Hello on the fixture's gateway.
+func (p *fixture) hello(t *testing.T) Hello {
 	t.Helper()
 	c := NewClient(p.socket())
 	defer c.Disconnect()
@@ -32,7 +32,7 @@ func (p *place) whois(t *testing.T) Hello {
 	return hello
 }
 
-func linkOpened(t *testing.T, l *Links, a Attempt) Opened {
+func mustOpenLink(t *testing.T, l *Links, a Attempt) Opened {
 	t.Helper()
 	o, err := l.Open(t.Context(), a)
 	if err != nil {
@@ -43,27 +43,27 @@ func linkOpened(t *testing.T, l *Links, a Attempt) Opened {
 
 func TestLinkAdopts(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
+	p := newFixture(t)
 	a := p.attempt(t, "a")
-	l, stop := p.linked(t, command(t, "one"))
-	o := linkOpened(t, l, a)
-	pid := p.whois(t).PID
+	l, stop := p.startLinks(t, command(t, "one"))
+	o := mustOpenLink(t, l, a)
+	pid := p.hello(t).PID
 	stop()
-	if code := ask(t, o, "token-a"); code != 200 {
+	if code := callStepAPI(t, o, "token-a"); code != 200 {
 		t.Errorf("without an agent: %d", code)
 	}
-	l, stop = p.linked(t, command(t, "one"), "a")
-	if diff := cmp.Diff(o, linkOpened(t, l, a)); diff != "" {
+	l, stop = p.startLinks(t, command(t, "one"), "a")
+	if diff := cmp.Diff(o, mustOpenLink(t, l, a)); diff != "" {
 		t.Errorf("opened by the next agent: %s", diff)
 	}
-	if now := p.whois(t).PID; now != pid {
+	if now := p.hello(t).PID; now != pid {
 		t.Errorf("gateway %d before, %d now", pid, now)
 	}
 	if err := l.Close(t.Context(), "a"); err != nil {
 		t.Error(err)
 	}
 	stop()
-	if answers(p.socket()) {
+	if isListening(p.socket()) {
 		t.Error("a gateway without attempts outlives its agent")
 	}
 	if left, err := os.ReadDir(p.RuntimeDir); err == nil {
@@ -71,21 +71,21 @@ func TestLinkAdopts(t *testing.T) {
 	}
 }
 
-// A step that is canceled while it asks says nothing of the gateway.
+// A call canceled by its step does not count as a gateway failure.
 func TestLinkStaysWhenACallerGivesUp(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
-	l, _ := p.linked(t, command(t, "one"))
-	linkOpened(t, l, p.attempt(t, "a"))
+	p := newFixture(t)
+	l, _ := p.startLinks(t, command(t, "one"))
+	mustOpenLink(t, l, p.attempt(t, "a"))
 	l.own.mu.Lock()
-	up := l.own.now
+	up := l.own.conn
 	l.own.mu.Unlock()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := l.Puts(ctx, "a"); err == nil {
 		t.Error("an answer without a question")
 	}
-	if up.over.Err() != nil {
+	if up.ctx.Err() != nil {
 		t.Error("the link was given up")
 	}
 	if err := l.Close(t.Context(), "a"); err != nil {
@@ -95,36 +95,36 @@ func TestLinkStaysWhenACallerGivesUp(t *testing.T) {
 
 func TestLinkForgetsUnknown(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
-	l, stop := p.linked(t, command(t, "one"))
-	o := linkOpened(t, l, p.attempt(t, "a"))
+	p := newFixture(t)
+	l, stop := p.startLinks(t, command(t, "one"))
+	o := mustOpenLink(t, l, p.attempt(t, "a"))
 	stop()
-	l, _ = p.linked(t, command(t, "one")) // its journal has no attempt
-	linkOpened(t, l, p.attempt(t, "b"))
-	if code := ask(t, o, "token-a"); code != 0 {
+	l, _ = p.startLinks(t, command(t, "one")) // its journal has no attempt
+	mustOpenLink(t, l, p.attempt(t, "b"))
+	if code := callStepAPI(t, o, "token-a"); code != 0 {
 		t.Errorf("an attempt that is in no journal: %d", code)
 	}
 }
 
 func TestLinkAfterACrash(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
+	p := newFixture(t)
 	a := p.attempt(t, "a")
-	l, _ := p.linked(t, command(t, "one"))
-	o := linkOpened(t, l, a)
-	linkOpened(t, l, p.attempt(t, "b"))
-	dead := p.whois(t).PID
+	l, _ := p.startLinks(t, command(t, "one"))
+	o := mustOpenLink(t, l, a)
+	mustOpenLink(t, l, p.attempt(t, "b"))
+	dead := p.hello(t).PID
 	if err := syscall.Kill(dead, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the doors are open again", func() bool { return ask(t, o, "token-a") == 200 })
+	eventually(t, "the doors are open again", func() bool { return callStepAPI(t, o, "token-a") == 200 })
 	if err := p.put(t, a, o, "x", "after"); err != nil || p.store.object("/b/c/a/x") != "after" {
 		t.Errorf("at the same address: %v", err)
 	}
-	if diff := cmp.Diff(o, linkOpened(t, l, a)); diff != "" {
+	if diff := cmp.Diff(o, mustOpenLink(t, l, a)); diff != "" {
 		t.Error(diff)
 	}
-	if pid := p.whois(t).PID; pid == dead {
+	if pid := p.hello(t).PID; pid == dead {
 		t.Error("the process is the same")
 	}
 	for _, id := range []ci.AttemptID{"a", "b"} {
@@ -134,27 +134,27 @@ func TestLinkAfterACrash(t *testing.T) {
 	}
 }
 
-// One that hangs is ended, or no step could start on this host any more.
+// A hung gateway is killed, because it would block all new steps on the host.
 func TestLinkEndsASilentGateway(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
-	l, stop := p.linked(t, command(t, "one"))
+	p := newFixture(t)
+	l, stop := p.startLinks(t, command(t, "one"))
 	a := p.attempt(t, "a")
-	o := linkOpened(t, l, a)
-	hung := p.whois(t).PID
+	o := mustOpenLink(t, l, a)
+	hung := p.hello(t).PID
 	stop()
 	if err := syscall.Kill(hung, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	p.greetWait = 100 * time.Millisecond
-	l, _ = p.linked(t, command(t, "one"), "a")
-	if diff := cmp.Diff(o, linkOpened(t, l, a)); diff != "" {
+	p.helloTimeout = 100 * time.Millisecond
+	l, _ = p.startLinks(t, command(t, "one"), "a")
+	if diff := cmp.Diff(o, mustOpenLink(t, l, a)); diff != "" {
 		t.Error(diff)
 	}
-	if code := ask(t, o, "token-a"); code != 200 {
+	if code := callStepAPI(t, o, "token-a"); code != 200 {
 		t.Errorf("the step that runs: %d", code)
 	}
-	if now := p.whois(t).PID; now == hung {
+	if now := p.hello(t).PID; now == hung {
 		t.Error("the process is the same")
 	}
 	if err := l.Close(t.Context(), "a"); err != nil {
@@ -162,16 +162,16 @@ func TestLinkEndsASilentGateway(t *testing.T) {
 	}
 }
 
-// What an agent before this one left open is closed, however early that is wanted.
+// Endpoints left open by an earlier agent can be closed even before the link is up.
 func TestLinkClosesBeforeItIsUp(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
-	l, stop := p.linked(t, command(t, "one"))
-	linkOpened(t, l, p.attempt(t, "a"))
+	p := newFixture(t)
+	l, stop := p.startLinks(t, command(t, "one"))
+	mustOpenLink(t, l, p.attempt(t, "a"))
 	for range 5 {
-		opened := linkOpened(t, l, p.attempt(t, "b"))
+		opened := mustOpenLink(t, l, p.attempt(t, "b"))
 		stop()
-		l, stop = p.linked(t, command(t, "one"), "a", "b")
+		l, stop = p.startLinks(t, command(t, "one"), "a", "b")
 		if err := l.Close(t.Context(), "b"); err != nil {
 			t.Fatal(err)
 		}
@@ -184,12 +184,12 @@ func TestLinkClosesBeforeItIsUp(t *testing.T) {
 	}
 }
 
-// A gateway of another protocol keeps its attempts; it cannot be asked for anything.
+// A gateway with another protocol version keeps its attempts and receives no calls but Hello.
 func TestLinksBesideAnotherProtocol(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
-	f := folders{p.RuntimeDir, filepath.Join(p.RuntimeDir, "another"), p.Dir}
-	if err := errors.Join(f.open(), f.note("old")); err != nil {
+	p := newFixture(t)
+	f := layout{p.RuntimeDir, filepath.Join(p.RuntimeDir, "another"), p.Dir}
+	if err := errors.Join(f.open(), f.addRecord("old")); err != nil {
 		t.Fatal(err)
 	}
 	socket := filepath.Join(f.home, socketName)
@@ -209,37 +209,37 @@ func TestLinksBesideAnotherProtocol(t *testing.T) {
 		_ = alien.Close()
 		_ = tasks.Wait()
 	}()
-	l, stop := p.linked(t, command(t, "one"), "old")
-	o := linkOpened(t, l, p.attempt(t, "a"))
-	if code := ask(t, o, "token-a"); code != 200 {
+	l, stop := p.startLinks(t, command(t, "one"), "old")
+	o := mustOpenLink(t, l, p.attempt(t, "a"))
+	if code := callStepAPI(t, o, "token-a"); code != 200 {
 		t.Errorf("a new attempt: %d", code)
 	}
 	if err := l.Close(t.Context(), "a"); err != nil {
 		t.Error(err)
 	}
 	stop()
-	if !answers(socket) {
+	if !isListening(socket) {
 		t.Error("the other one does not answer any more")
 	}
 }
 
 func TestLinkSaysWhyItIsDown(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
+	p := newFixture(t)
 	if _, err := launch([]string{"/no/such/program"}, p.Dir, p.socket()); ci.KindOf(err) != ci.Unavailable {
 		t.Errorf("no program: %v", err)
 	}
-	l := newLink(LinkConfig{Config: p.Config, Command: []string{"/bin/false"}}, p.folders())
-	if _, err := l.greet(t.Context(), NewClient(l.socket)); ci.KindOf(err) != ci.Unavailable {
+	l := newLink(LinkConfig{Config: p.Config, Command: []string{"/bin/false"}}, p.layout())
+	if _, err := l.handshake(t.Context(), NewClient(l.socket)); ci.KindOf(err) != ci.Unavailable {
 		t.Errorf("a program that ends: %v", err)
 	}
 }
 
-// One that cannot be set up is asked again and again: no connection is left of a try.
+// A failed Configure is retried indefinitely, so it must not leak a connection.
 func TestLinkLeavesNoConnection(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
-	if err := p.folders().open(); err != nil {
+	p := newFixture(t)
+	if err := p.layout().open(); err != nil {
 		t.Fatal(err)
 	}
 	listener, err := net.Listen("unix", p.socket())
@@ -271,7 +271,7 @@ func TestLinkLeavesNoConnection(t *testing.T) {
 		_ = broken.Close()
 		_ = tasks.Wait()
 	}()
-	l := newLink(LinkConfig{Config: p.Config, Command: []string{"/bin/false"}}, p.folders())
+	l := newLink(LinkConfig{Config: p.Config, Command: []string{"/bin/false"}}, p.layout())
 	if _, _, err := l.connect(t.Context()); ci.KindOf(err) != ci.Unavailable {
 		t.Errorf("it came up: %v", err)
 	}

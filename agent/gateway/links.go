@@ -11,47 +11,42 @@ import (
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
-// Links is an agent's side of its gateways. New attempts go to that of the agent's
-// own build. One of another build, which an upgrade has left, serves the attempts that
-// it has, and ends with the last of them:
-//
-//	build 1   ──a────a──a──|
-//	build 2        ──b──────b────b──>
-//	               ^ the upgrade
+// Links manages an agent's connections to its gateways. New attempts go to the gateway of the agent's own
+// build. A gateway from before an upgrade keeps serving its attempts and exits after the last one.
 type Links struct {
 	cfg    LinkConfig
 	own    *Link
-	former []*Link // since Hold
+	former []*Link // set by Hold
 }
 
 // NewLinks returns links that are down.
 func NewLinks(cfg LinkConfig) *Links {
-	return &Links{cfg: cfg, own: newLink(cfg, cfg.folders())}
+	return &Links{cfg: cfg, own: newLink(cfg, cfg.layout())}
 }
 
-// Launch starts the gateway of this build where none answers, and does not wait for it:
-// the agent has other things to begin with.
+// Launch starts this build's gateway unless it is already running. It does not wait, so that the agent's
+// startup can proceed concurrently.
 func (l *Links) Launch() error { return l.own.launch() }
 
-// Hold says what stands behind the doors, and which attempts an earlier agent has
-// left. It is called once, before Run.
+// Hold sets the gateway configuration and the attempts adopted from an earlier agent. Call it once, before
+// Run.
 func (l *Links) Hold(setup Setup, attempts []ci.AttemptID) {
 	if l.cfg.Command != nil {
-		for _, f := range foldersIn(l.cfg.RuntimeDir) {
-			if f.owner != l.cfg.Dir || f == l.own.folders {
+		for _, f := range findLayouts(l.cfg.RuntimeDir) {
+			if f.owner != l.cfg.Dir || f == l.own.layout {
 				continue
 			}
 			old := newLink(l.cfg, f)
 			old.former = true
-			old.hold(setup, pick(attempts, f.has))
-			attempts = pick(attempts, func(id ci.AttemptID) bool { return !old.holds(id) })
+			old.hold(setup, filterAttempts(attempts, f.hasRecord))
+			attempts = filterAttempts(attempts, func(id ci.AttemptID) bool { return !old.holds(id) })
 			l.former = append(l.former, old)
 		}
 	}
 	l.own.hold(setup, attempts)
 }
 
-func pick(attempts []ci.AttemptID, wanted func(ci.AttemptID) bool) (picked []ci.AttemptID) {
+func filterAttempts(attempts []ci.AttemptID, wanted func(ci.AttemptID) bool) (picked []ci.AttemptID) {
 	for _, id := range attempts {
 		if wanted(id) {
 			picked = append(picked, id)
@@ -60,8 +55,7 @@ func pick(attempts []ci.AttemptID, wanted func(ci.AttemptID) bool) (picked []ci.
 	return picked
 }
 
-// Run keeps the links up until ctx ends; those to gateways of other builds until these
-// have no attempts.
+// Run keeps the links up until ctx ends. A link to another build's gateway ends with its last attempt.
 func (l *Links) Run(ctx context.Context) error {
 	var g lifecycle.Group
 	g.Add("own", l.own.run)
@@ -76,8 +70,8 @@ func (l *Links) Run(ctx context.Context) error {
 	return g.Run(ctx)
 }
 
-// of is the link to the gateway that has an attempt, or shall have it.
-func (l *Links) of(attempt ci.AttemptID) *Link {
+// linkFor returns the link that holds the attempt, or this build's link for a new attempt.
+func (l *Links) linkFor(attempt ci.AttemptID) *Link {
 	for _, old := range l.former {
 		if old.holds(attempt) {
 			return old
@@ -86,39 +80,38 @@ func (l *Links) of(attempt ci.AttemptID) *Link {
 	return l.own
 }
 
-// Open opens an attempt's doors.
+// Open opens an attempt's endpoints.
 func (l *Links) Open(ctx context.Context, a Attempt) (Opened, error) {
-	return l.of(a.ID()).open(ctx, a)
+	return l.linkFor(a.ID()).open(ctx, a)
 }
 
-// Endpoint is the address at which steps of an executor find S3; empty where there is
-// none, and while the gateway comes up.
+// Endpoint returns the S3 endpoint's address for an executor. It returns "" if there is none or the gateway
+// is still starting.
 func (l *Links) Endpoint(executor string) string {
 	l.own.mu.Lock()
 	defer l.own.mu.Unlock()
 	return l.own.addrs[executor]
 }
 
-// Puts returns the reports that an attempt has put, as Control does.
+// Puts returns the reports that an attempt has uploaded; see Control.
 func (l *Links) Puts(ctx context.Context, attempt ci.AttemptID) (map[string][]byte, error) {
-	return l.of(attempt).puts(ctx, attempt)
+	return l.linkFor(attempt).puts(ctx, attempt)
 }
 
-// EngineLost tells whether the Docker engine has gone away under a request of an attempt, as
-// Control does.
+// EngineLost reports whether the Docker engine failed during one of the attempt's requests; see Control.
 func (l *Links) EngineLost(ctx context.Context, attempt ci.AttemptID) (bool, error) {
-	return l.of(attempt).engineLost(ctx, attempt)
+	return l.linkFor(attempt).engineLost(ctx, attempt)
 }
 
-// Images says what an attempt has made or used through its Docker socket, as far as its
-// gateway knows: one of an older build, or that came in the place of another, does not.
+// Images returns the images that an attempt created or used through its Docker socket. They are unknown if
+// its gateway is too old or has replaced a crashed one.
 func (l *Links) Images(ctx context.Context, attempt ci.AttemptID) (dockerproxy.Images, error) {
-	all, err := l.of(attempt).images(ctx)
+	all, err := l.linkFor(attempt).images(ctx)
 	return all[attempt], err
 }
 
-// LiveImages names the images that any attempt has made or used through its Docker socket.
-// With an error there may be more.
+// LiveImages returns the images that open attempts created or used through their Docker sockets. If it also
+// returns an error, the list may be incomplete.
 func (l *Links) LiveImages(ctx context.Context) (names []string, err error) {
 	for _, link := range slices.Concat(l.former, []*Link{l.own}) {
 		all, lerr := link.liveImages(ctx)
@@ -133,9 +126,8 @@ func (l *Links) LiveImages(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
-// Close closes an attempt's doors, also those that a gateway has kept open for an
-// agent before this one. A gateway that comes in the place of one that is gone does
-// not open them again.
+// Close closes an attempt's endpoints, even if an earlier agent opened them. A replacement gateway does not
+// reopen them.
 func (l *Links) Close(ctx context.Context, attempt ci.AttemptID) error {
-	return l.of(attempt).close(ctx, attempt)
+	return l.linkFor(attempt).close(ctx, attempt)
 }

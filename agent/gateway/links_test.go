@@ -21,18 +21,17 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// After an upgrade the steps that run keep their gateway and what streams through it,
-// later ones are served by the new program at once, and the old one ends with its last
-// step. An agent that restarts in between finds both.
+// After an upgrade, running steps keep their gateway and their streams, while new steps use the new build
+// immediately. The old gateway exits after its last step. An agent that restarts in between finds both.
 func TestLinksThroughAnUpgrade(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
+	p := newFixture(t)
 	p.Engine = p.engine(t)
 	a, b := p.attempt(t, "a"), p.attempt(t, "b")
 	a.Docker = &Docker{Labels: map[string]string{"io.slipway.attempt": "a"}}
-	l, stop := p.linked(t, command(t, "one"))
-	atOld := linkOpened(t, l, a)
-	old, oldHome := p.whois(t), p.home()
+	l, stop := p.startLinks(t, command(t, "one"))
+	atOld := mustOpenLink(t, l, a)
+	old, oldHome := p.hello(t), p.home()
 	stream, err := throughSocket(atOld.Docker, http.MethodGet, "/events")
 	if err != nil {
 		t.Fatal(err)
@@ -41,19 +40,19 @@ func TestLinksThroughAnUpgrade(t *testing.T) {
 	stop()
 
 	p.Build = "two"
-	l, stop = p.linked(t, command(t, "two"), "a")
-	atNew := linkOpened(t, l, b)
-	now := p.whois(t)
+	l, stop = p.startLinks(t, command(t, "two"), "a")
+	atNew := mustOpenLink(t, l, b)
+	now := p.hello(t)
 	if now.PID == old.PID || now.Build != "two" || !slices.Equal(now.Attempts, []ci.AttemptID{"b"}) {
 		t.Errorf("the next attempt is served by %+v, the one before by %+v", now, old)
 	}
 	stop()
-	l, stop = p.linked(t, command(t, "two"), "a", "b")
+	l, stop = p.startLinks(t, command(t, "two"), "a", "b")
 	for want, of := range map[Opened]Attempt{atOld: a, atNew: b} {
-		if diff := cmp.Diff(want, linkOpened(t, l, of)); diff != "" {
+		if diff := cmp.Diff(want, mustOpenLink(t, l, of)); diff != "" {
 			t.Errorf("%s after a restart: %s", of.ID(), diff)
 		}
-		if code := ask(t, want, "token-"+string(of.ID())); code != 200 {
+		if code := callStepAPI(t, want, "token-"+string(of.ID())); code != 200 {
 			t.Errorf("the API of %s: %d", of.ID(), code)
 		}
 		if err := p.put(t, of, want, "complete", "SUCCESS"); err != nil {
@@ -63,7 +62,7 @@ func TestLinksThroughAnUpgrade(t *testing.T) {
 			t.Errorf("reports of %s: %q, %v", of.ID(), puts, err)
 		}
 	}
-	if again := p.whois(t); again.PID != now.PID {
+	if again := p.hello(t); again.PID != now.PID {
 		t.Errorf("gateway %d before the restart, %d after", now.PID, again.PID)
 	}
 	close(p.events)
@@ -75,7 +74,7 @@ func TestLinksThroughAnUpgrade(t *testing.T) {
 		t.Error(err)
 	}
 	eventually(t, "the old one is gone after its last attempt", func() bool { return missing(oldHome) })
-	if code := ask(t, atNew, "token-b"); code != 200 {
+	if code := callStepAPI(t, atNew, "token-b"); code != 200 {
 		t.Errorf("the new one after that: %d", code)
 	}
 	if err := l.Close(t.Context(), "b"); err != nil {
@@ -87,23 +86,23 @@ func TestLinksThroughAnUpgrade(t *testing.T) {
 	}
 }
 
-// What was killed together with its agent, and then upgraded, opens again where it was.
+// If the gateway and the agent are both killed and then upgraded, the endpoints reopen at the same addresses.
 func TestLinksAfterACrashAndAnUpgrade(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
-	l, stop := p.linked(t, command(t, "one"))
+	p := newFixture(t)
+	l, stop := p.startLinks(t, command(t, "one"))
 	a := p.attempt(t, "a")
-	o := linkOpened(t, l, a)
-	linkOpened(t, l, p.attempt(t, "over"))
-	dead, oldHome := p.whois(t).PID, p.home()
+	o := mustOpenLink(t, l, a)
+	mustOpenLink(t, l, p.attempt(t, "over"))
+	dead, oldHome := p.hello(t).PID, p.home()
 	stop()
 	if err := syscall.Kill(dead, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it is dead", func() bool { return !answers(p.socket()) })
+	eventually(t, "it is dead", func() bool { return !isListening(p.socket()) })
 	p.Build = "two"
-	l, _ = p.linked(t, command(t, "two"), "a")
-	if diff := cmp.Diff(o, linkOpened(t, l, a)); diff != "" {
+	l, _ = p.startLinks(t, command(t, "two"), "a")
+	if diff := cmp.Diff(o, mustOpenLink(t, l, a)); diff != "" {
 		t.Error(diff)
 	}
 	if err := p.put(t, a, o, "x", "after"); err != nil {
@@ -115,15 +114,15 @@ func TestLinksAfterACrashAndAnUpgrade(t *testing.T) {
 	eventually(t, "nothing of it is left", func() bool { return missing(oldHome) && missing(o.Folder) })
 }
 
-// The first programs had one home for all builds, and more files in the agent's folder.
+// The earliest versions shared one home between builds and kept more files in the agent's data directory.
 func TestLinksAfterAnUpgradeFromTheFirstPrograms(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
-	home := filepath.Join(p.RuntimeDir, short(p.Dir))
-	c, child := p.startedAt(t, filepath.Join(home, "control.sock"))
-	configured(t, p, c)
+	p := newFixture(t)
+	home := filepath.Join(p.RuntimeDir, shortHash(p.Dir))
+	c, child := p.startGatewayAt(t, filepath.Join(home, "control.sock"))
+	mustConfigure(t, p, c)
 	a, b := p.attempt(t, "a"), p.attempt(t, "b")
-	o := opened(t, c, a)
+	o := mustOpen(t, c, a)
 	files := []string{filepath.Join(p.Dir, "control.sock.lock"), filepath.Join(p.Dir, "s3-endpoints.json")}
 	for _, name := range files {
 		if _, err := os.Stat(name); err != nil {
@@ -131,18 +130,18 @@ func TestLinksAfterAnUpgradeFromTheFirstPrograms(t *testing.T) {
 		}
 	}
 	p.Build = "two"
-	l, _ := p.linked(t, command(t, "two"), "a")
-	if diff := cmp.Diff(o, linkOpened(t, l, a)); diff != "" {
+	l, _ := p.startLinks(t, command(t, "two"), "a")
+	if diff := cmp.Diff(o, mustOpenLink(t, l, a)); diff != "" {
 		t.Errorf("after the upgrade: %s", diff)
 	}
-	linkOpened(t, l, b)
-	if now := p.whois(t); !slices.Equal(now.Attempts, []ci.AttemptID{"b"}) || child.ended() {
+	mustOpenLink(t, l, b)
+	if now := p.hello(t); !slices.Equal(now.Attempts, []ci.AttemptID{"b"}) || child.exited() {
 		t.Errorf("the new gateway has %q", now.Attempts)
 	}
 	if err := child.os.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "its step has the API again", func() bool { return child.ended() && ask(t, o, "token-a") == 200 })
+	eventually(t, "its step has the API again", func() bool { return child.exited() && callStepAPI(t, o, "token-a") == 200 })
 	if err := p.put(t, a, o, "x", "after"); err != nil {
 		t.Errorf("at the same address: %v", err)
 	}
@@ -154,11 +153,11 @@ func TestLinksAfterAnUpgradeFromTheFirstPrograms(t *testing.T) {
 	eventually(t, "nothing of it is left", func() bool { return missing(home) && missing(files[0]) && missing(files[1]) })
 }
 
-// A gateway of an older build knows only the names of reports, and no images: to ask for them
-// is an error, but none for which the link to it would be given up.
+// An older gateway returns only report names and does not support Images. That error must not bring the link
+// down.
 func TestOlderGateways(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
+	p := newFixture(t)
 	l, err := net.Listen("unix", filepath.Join(p.RuntimeDir, "old.sock"))
 	if err != nil {
 		t.Fatal(err)
@@ -179,19 +178,19 @@ func TestOlderGateways(t *testing.T) {
 	if hints, err := c.Hints(t.Context(), Mark{}); err != nil || !cmp.Equal(hints.New, []Hint{{"a", "complete", nil}}) {
 		t.Errorf("hints %+v, %v", hints, err)
 	}
-	if images, err := c.Images(t.Context()); err == nil || errors.Is(err, errLost) {
+	if images, err := c.Images(t.Context()); err == nil || errors.Is(err, errNoResponse) {
 		t.Errorf("images %v, %v", images, err)
 	}
 }
 
-// An agent that has gone back to an older build asks for the names of reports alone.
+// A downgraded agent requests only the report names.
 func TestOlderAgents(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
-	c, _ := p.started(t)
-	configured(t, p, c)
+	p := newFixture(t)
+	c, _ := p.startGateway(t)
+	mustConfigure(t, p, c)
 	a := p.attempt(t, "a")
-	if err := p.put(t, a, opened(t, c, a), "complete", "SUCCESS"); err != nil {
+	if err := p.put(t, a, mustOpen(t, c, a), "complete", "SUCCESS"); err != nil {
 		t.Fatal(err)
 	}
 	if names, err := call[[]string](t.Context(), c, "puts", "a"); err != nil || !slices.Equal(names, []string{"complete"}) {
@@ -202,33 +201,33 @@ func TestOlderAgents(t *testing.T) {
 	}
 }
 
-// The images of steps that run are known from all gateways. One that has crashed takes its
-// knowledge along, until the steps end that it had.
+// LiveImages combines all gateways. After a gateway crash, the list is incomplete until that gateway's steps
+// finish.
 func TestLiveImages(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
+	p := newFixture(t)
 	p.Engine = p.engine(t)
 	build := func(l *Links, id string) {
 		t.Helper()
 		a := p.attempt(t, id)
 		a.Docker = &Docker{}
-		res, err := throughSocket(linkOpened(t, l, a).Docker, http.MethodPost, "/build?t=of-"+id)
+		res, err := throughSocket(mustOpenLink(t, l, a).Docker, http.MethodPost, "/build?t=of-"+id)
 		if err != nil {
 			t.Fatal(err)
 		}
 		_ = res.Body.Close()
 	}
-	l, stop := p.linked(t, command(t, "one"))
+	l, stop := p.startLinks(t, command(t, "one"))
 	build(l, "a")
 	stop()
 	p.Build = "two"
-	l, _ = p.linked(t, command(t, "two"), "a")
+	l, _ = p.startLinks(t, command(t, "two"), "a")
 	build(l, "b")
 	eventually(t, "both are there", func() bool { _, err := l.LiveImages(t.Context()); return err == nil })
 	if names, err := l.LiveImages(t.Context()); err != nil || !slices.Equal(names, []string{"of-a", "of-b"}) {
 		t.Errorf("of two gateways: %q, %v", names, err)
 	}
-	if err := syscall.Kill(p.whois(t).PID, syscall.SIGKILL); err != nil {
+	if err := syscall.Kill(p.hello(t).PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	build(l, "c")
@@ -248,7 +247,7 @@ func TestLiveImages(t *testing.T) {
 	}
 }
 
-// Who makes room asks for each image, and waits for no gateway.
+// Disk cleanup calls LiveImages for each image, so it must not wait for a gateway.
 func TestLiveImagesWithoutAGateway(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

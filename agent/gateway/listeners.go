@@ -27,14 +27,14 @@ const (
 // endpoint is one address of the S3 endpoint.
 type endpoint struct {
 	host string
-	addr string // empty: the host is none of this machine, and nobody listens
+	addr string // empty if host is not a local address; nothing listens then
 	stop context.CancelFunc
 }
 
-// listen makes the S3 endpoint answer at the hosts of a setup; the caller holds mu.
-// A listener whose host has changed goes on: steps that run know its address.
+// listen serves the S3 endpoint on each host in setup. If a host has changed, its old listener stays open for
+// the running steps. The caller holds mu.
 func (s *Server) listen(ctx context.Context, setup Setup) (map[string]string, error) {
-	before, err := s.folders.endpoints()
+	previous, err := s.layout.loadEndpoints()
 	if err != nil {
 		s.cfg.Log.Warn("the old addresses of the S3 endpoint for steps are lost", "error", err)
 	}
@@ -43,7 +43,7 @@ func (s *Server) listen(ctx context.Context, setup Setup) (map[string]string, er
 		if old != nil && old.host == host && old.addr != "" {
 			continue
 		}
-		e, err := s.bind(ctx, executor, host, before[executor])
+		e, err := s.bind(ctx, executor, host, previous[executor])
 		if err != nil {
 			return nil, ci.Errorf(ci.Unavailable, "cannot open the S3 endpoint for %s steps on %s: %w", executor, host, err)
 		}
@@ -53,36 +53,36 @@ func (s *Server) listen(ctx context.Context, setup Setup) (map[string]string, er
 		s.endpoints[executor] = e
 	}
 	addrs := map[string]string{}
-	maps.Copy(addrs, before) // an executor may be missing for now, while its steps run
+	maps.Copy(addrs, previous) // an executor may be missing for now, while its steps run
 	for executor, e := range s.endpoints {
 		addrs[executor] = e.addr
 	}
-	if maps.Equal(addrs, before) {
+	if maps.Equal(addrs, previous) {
 		return addrs, nil
 	}
-	return addrs, s.folders.keepEndpoints(addrs)
+	return addrs, s.layout.saveEndpoints(addrs)
 }
 
-// bind serves at a host, at the address from before where that is free.
-func (s *Server) bind(ctx context.Context, executor, host, before string) (*endpoint, error) {
-	l, err := s.listenAt(ctx, host, before)
+// bind serves the S3 endpoint on host, at the previous address if it is free.
+func (s *Server) bind(ctx context.Context, executor, host, previous string) (*endpoint, error) {
+	l, err := s.listenAt(ctx, host, previous)
 	if errors.Is(err, unix.EADDRNOTAVAIL) {
 		return &endpoint{host: host, stop: func() {}}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	ctx, stop := context.WithCancel(context.Background()) //nolint:forbidigo // a listener lives until its attempts are over, beyond the call that opens it
+	ctx, stop := context.WithCancel(context.Background()) //nolint:forbidigo // the listener outlives this call and closes after its attempts
 	e := &endpoint{host: host, addr: l.Addr().String(), stop: stop}
 	s3 := s.s3
 	limited := connquota.Listener(l, connquota.Config{
-		Most: maxConns, Peer: container, Type: "application/xml", Text: "<Error><Code>SlowDown</Code><Message>The step has too many connections open.</Message></Error>", Log: s.cfg.Log,
+		Most: maxConns, Peer: containerIP, Type: "application/xml", Text: "<Error><Code>SlowDown</Code><Message>The step has too many connections open.</Message></Error>", Log: s.cfg.Log,
 	})
-	ok := s.tasks.Go("S3 endpoint "+e.addr, func(own context.Context) {
-		defer context.AfterFunc(own, stop)()
+	ok := s.tasks.Go("S3 endpoint "+e.addr, func(taskCtx context.Context) {
+		defer context.AfterFunc(taskCtx, stop)()
 		if err := s3.Serve(ctx, limited); err != nil {
 			s.cfg.Log.Error("the S3 endpoint for steps ended", "error", err)
-			s.lost(executor, e)
+			s.forgetEndpoint(executor, e)
 		}
 	})
 	if !ok {
@@ -93,9 +93,9 @@ func (s *Server) bind(ctx context.Context, executor, host, before string) (*endp
 	return e, nil
 }
 
-// container tells by its address which container a connection is from. Processes of
-// the host cannot be told apart.
-func container(c net.Conn) string {
+// containerIP identifies the container that a connection comes from. It returns "" for host processes, which
+// cannot be distinguished.
+func containerIP(c net.Conn) string {
 	from, ok := c.RemoteAddr().(*net.TCPAddr)
 	if !ok || from.IP.IsLoopback() {
 		return ""
@@ -104,18 +104,18 @@ func container(c net.Conn) string {
 }
 
 // listenAt listens at the previous address, which running steps know, or else at a free port.
-func (s *Server) listenAt(ctx context.Context, host, before string) (l net.Listener, err error) {
+func (s *Server) listenAt(ctx context.Context, host, previous string) (l net.Listener, err error) {
 	try := func(address string) bool {
 		l, err = net.Listen("tcp", address)
 		return !errors.Is(err, unix.EADDRINUSE)
 	}
-	if h, _, splitErr := net.SplitHostPort(before); splitErr == nil && h == host {
+	if h, _, splitErr := net.SplitHostPort(previous); splitErr == nil && h == host {
 		// A caller that gives up must not move the endpoint.
-		_ = until(context.WithoutCancel(ctx), rebindWait, func() bool { return try(before) })
+		_ = pollUntil(context.WithoutCancel(ctx), rebindWait, func() bool { return try(previous) })
 		if err == nil {
 			return l, nil
 		}
-		s.cfg.Log.Warn("the S3 endpoint for steps moves to another port: running steps lose it", "from", before, "error", err)
+		s.cfg.Log.Warn("the S3 endpoint for steps moves to another port: running steps lose it", "from", previous, "error", err)
 	}
 	for range portTries {
 		if try(net.JoinHostPort(host, strconv.Itoa(firstPort+rand.IntN(portCount)))) {
@@ -125,8 +125,8 @@ func (s *Server) listenAt(ctx context.Context, host, before string) (l net.Liste
 	return net.Listen("tcp", net.JoinHostPort(host, "0"))
 }
 
-// lost forgets an endpoint that has ended, so that Configure opens it again.
-func (s *Server) lost(executor string, e *endpoint) {
+// forgetEndpoint removes a failed endpoint, so that Configure reopens it.
+func (s *Server) forgetEndpoint(executor string, e *endpoint) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.endpoints[executor] == e {
@@ -134,10 +134,9 @@ func (s *Server) lost(executor string, e *endpoint) {
 	}
 }
 
-// retire closes the listeners of earlier hosts once nobody knows them; the
-// caller holds mu.
-func (s *Server) retire() {
-	if len(s.doors) > 0 {
+// closeRetired closes the listeners of previous hosts once no attempt is open. The caller holds mu.
+func (s *Server) closeRetired() {
+	if len(s.attempts) > 0 {
 		return
 	}
 	for _, e := range s.retired {

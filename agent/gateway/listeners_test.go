@@ -14,11 +14,11 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Steps in containers that outlive their engine know the address of their S3 endpoint, also
-// where their gateway was killed and came back while the engine was away.
+// Container steps that outlive their engine keep their S3 address, even if the gateway restarts while the
+// engine is unavailable.
 func TestEndpointOfAMissingExecutor(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
+	p := newFixture(t)
 	both, one := p.setup(), p.setup()
 	both.Hosts[ci.ExecutorDocker] = p.loopback
 	var addrs []string
@@ -32,7 +32,7 @@ func TestEndpointOfAMissingExecutor(t *testing.T) {
 			t.Fatal(err)
 		}
 		addrs = append(addrs, found[ci.ExecutorDocker])
-		opened(t, s, p.attempt(t, "a")) // which keeps the gateway's folder
+		mustOpen(t, s, p.attempt(t, "a")) // an open attempt preserves the gateway's home
 		if err := s.Shutdown(); err != nil {
 			t.Fatal(err)
 		}
@@ -42,21 +42,20 @@ func TestEndpointOfAMissingExecutor(t *testing.T) {
 	}
 }
 
-// The network of a rootless engine, or of one in a virtual machine, has addresses that this
-// host has not.
+// A rootless engine, or one in a virtual machine, has network addresses that this host cannot bind.
 func TestNetworkOfAnotherHost(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
+	p := newFixture(t)
 	var log bytes.Buffer
 	p.Log = slog.New(slog.NewTextHandler(&log, nil))
-	p.network = "192.0.2.1" // nobody's, by RFC 5737
-	l, stop := p.linked(t, nil)
+	p.network = "192.0.2.1" // reserved by RFC 5737
+	l, stop := p.startLinks(t, nil)
 	process, container := p.attempt(t, "a"), p.attempt(t, "b")
 	container.Executor = ci.ExecutorDocker
-	if o := linkOpened(t, l, process); o.Endpoint == "" || p.put(t, process, o, "x", "1") != nil {
+	if o := mustOpenLink(t, l, process); o.Endpoint == "" || p.put(t, process, o, "x", "1") != nil {
 		t.Errorf("a process has %+v", o)
 	}
-	if o := linkOpened(t, l, container); o.Endpoint != "" || ask(t, o, "token-b") != 200 {
+	if o := mustOpenLink(t, l, container); o.Endpoint != "" || callStepAPI(t, o, "token-b") != 200 {
 		t.Errorf("a container has %+v", o)
 	}
 	stop()
@@ -67,7 +66,7 @@ func TestNetworkOfAnotherHost(t *testing.T) {
 
 func TestEndpointWaitsForItsPort(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
+	p := newFixture(t)
 	for busy, returns := range map[time.Duration]bool{rebindWait / 2: true, 2 * rebindWait: false} {
 		synctest.Test(t, func(t *testing.T) {
 			s := &Server{cfg: p.Config}

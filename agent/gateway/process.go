@@ -20,29 +20,27 @@ import (
 
 const socketName = "control.sock"
 
-// Life is how long a gateway's process waits before it ends by itself. The zero
-// value has the usual times.
+// Life configures when a gateway process exits by itself. Zero fields use the defaults.
 type Life struct {
-	Alone time.Duration // without an agent and without attempts; default 60 s
-	Look  time.Duration // between two looks at the agent's folder; default 2 s
+	Alone time.Duration // idle timeout without an agent or attempts; default 60 s
+	Look  time.Duration // interval between checks of the exit conditions; default 2 s
 }
 
-// RunProcess is the gateway's process: it serves control at a socket until it is
-// asked to stop, ctx ends, or nobody needs it any more:
+// RunProcess runs a gateway process. It serves Control on socket until one of these happens:
 //
-//	no attempts, and no agent in touch for Alone  -> ends
-//	the agent's folder, or the socket, is gone
-//	at two looks                                  -> ends, whatever is open
-//	attempts and no agent                         -> stays
+//   - Stop is called or ctx ends.
+//   - No attempt is open, and no agent has called for life.Alone.
+//   - The agent's data directory or the socket is missing in two consecutive checks, even if attempts are
+//     open.
 //
-// The socket lies in the gateway's own folder below cfg.RuntimeDir, and both are this
-// user's alone.
+// The socket must be in the gateway's home, directly under cfg.RuntimeDir. Both directories are private to
+// the current user.
 func RunProcess(ctx context.Context, cfg Config, socket string, life Life) error {
-	f := folders{cfg.RuntimeDir, filepath.Dir(socket), cfg.Dir}
+	f := layout{cfg.RuntimeDir, filepath.Dir(socket), cfg.Dir}
 	if filepath.Dir(f.home) != f.runtime || socket != f.socket() {
 		return ci.Errorf(ci.Invalid, "cannot serve at %s: it is not in a subdirectory of %s", socket, cfg.RuntimeDir)
 	}
-	lock, err := dirlock.Take(f.lock())
+	lock, err := dirlock.Take(f.lockPath())
 	if err != nil {
 		return ci.Errorf(ci.Conflict, "cannot start a gateway for %s: %w", cfg.Dir, err)
 	}
@@ -56,36 +54,36 @@ func RunProcess(ctx context.Context, cfg Config, socket string, life Life) error
 		return errors.Join(err, server.Shutdown())
 	}
 	h := newHandler(server)
-	front := &http.Server{Handler: h, ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 16 << 10}
+	httpServer := &http.Server{Handler: h, ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 16 << 10}
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	var g lifecycle.Group
-	g.Add("control", func(own context.Context) error {
-		defer context.AfterFunc(own, func() { _ = front.Close() })()
-		if err := front.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+	g.Add("control", func(taskCtx context.Context) error {
+		defer context.AfterFunc(taskCtx, func() { _ = httpServer.Close() })()
+		if err := httpServer.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 			return err
 		}
 		return nil
 	})
-	g.Add("life", func(own context.Context) error {
+	g.Add("life", func(taskCtx context.Context) error {
 		defer end()
-		watchLife(own, cfg, socket, life, h)
-		answerLast(own, front)
+		awaitExitCondition(taskCtx, cfg, socket, life, h)
+		finishResponses(taskCtx, httpServer)
 		return nil
 	})
 	err = g.Run(ctx)
 	return errors.Join(err, server.Shutdown())
 }
 
-// answerLast lets the answer to Stop out.
-func answerLast(ctx context.Context, front *http.Server) {
+// finishResponses gives the response to Stop time to be sent.
+func finishResponses(ctx context.Context, httpServer *http.Server) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	_ = front.Shutdown(ctx) // it is closed afterwards in any case
+	_ = httpServer.Shutdown(ctx) // it is closed afterwards in any case
 }
 
-// watchLife returns once the process has no reason to go on.
-func watchLife(ctx context.Context, cfg Config, socket string, life Life, h *handler) {
+// awaitExitCondition returns when the process should exit; see RunProcess.
+func awaitExitCondition(ctx context.Context, cfg Config, socket string, life Life, h *handler) {
 	if life.Alone == 0 {
 		life.Alone = time.Minute
 	}
@@ -108,7 +106,7 @@ func watchLife(ctx context.Context, cfg Config, socket string, life Life, h *han
 			cfg.Log.Info("the gateway exits: the agent's directory or the control socket was removed")
 			return
 		}
-		if h.alone() >= life.Alone && h.server.Stop(ctx) == nil {
+		if h.idleTime() >= life.Alone && h.server.Stop(ctx) == nil {
 			cfg.Log.Info("the gateway ends: there is no agent and no attempt")
 			return
 		}
@@ -134,8 +132,8 @@ func controlListener(socket string) (net.Listener, error) {
 	return l, nil
 }
 
-// answers tells whether a process listens on a socket.
-func answers(socket string) bool {
+// isListening reports whether a process is listening on socket.
+func isListening(socket string) bool {
 	c, err := net.DialTimeout("unix", socket, time.Second)
 	if err != nil {
 		return false
@@ -144,16 +142,15 @@ func answers(socket string) bool {
 	return true
 }
 
-// processName is not the program's: who ends an agent by `killall slipway` does not mean the
-// gateway, without which steps lose the engine.
+// processName differs from the binary's name, so that `killall slipway` spares the gateway. Running steps
+// would otherwise lose access to the engine.
 const processName = "gate"
 
-// Detach closes what the process has inherited beside its standard streams: what
-// outlives its starter must not hold its starter's files and locks. What the
-// process has opened itself is marked to be closed by exec; what came through
-// exec cannot be.
+// Detach closes all inherited descriptors except the standard streams, so that the gateway does not hold its
+// parent's files and locks. Inherited descriptors are those without FD_CLOEXEC, which Go sets on everything
+// it opens.
 func Detach() error {
-	_ = os.WriteFile("/proc/self/comm", []byte(processName), 0) // it is called exe otherwise
+	_ = os.WriteFile("/proc/self/comm", []byte(processName), 0) // the name would otherwise be "exe"
 	open, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
 		return fmt.Errorf("cannot look for inherited files: %w", err)

@@ -16,7 +16,7 @@ import (
 
 func TestProcessIsPrivate(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
+	p := newFixture(t)
 	held, err := os.Create(filepath.Join(p.Dir, "held")) // as a shell leaves its files open
 	if err != nil {
 		t.Fatal(err)
@@ -25,8 +25,8 @@ func TestProcessIsPrivate(t *testing.T) {
 	if _, err := unix.FcntlInt(held.Fd(), unix.F_SETFD, 0); err != nil {
 		t.Fatal(err)
 	}
-	c, child := p.started(t)
-	configured(t, p, c)
+	c, child := p.startGateway(t)
+	mustConfigure(t, p, c)
 	socket := p.socket()
 	for name, want := range map[string]fs.FileMode{socket: 0o600, filepath.Dir(socket): 0o700} {
 		if info, err := os.Stat(name); err != nil || info.Mode().Perm() != want {
@@ -59,24 +59,24 @@ func TestProcessIsPrivate(t *testing.T) {
 
 func TestProcessEndsAlone(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
+	p := newFixture(t)
 	p.Build = shortLived
-	c, child := p.started(t)
-	configured(t, p, c)
-	opened(t, c, p.attempt(t, "a"))
+	c, child := p.startGateway(t)
+	mustConfigure(t, p, c)
+	mustOpen(t, c, p.attempt(t, "a"))
 	// With an attempt, it outlives its idle limit.
-	lock := p.folders().lock()
+	lock := p.layout().lockPath()
 	if l, err := dirlock.Take(lock); err == nil { // waits two seconds
 		t.Errorf("the gateway holds no lock: %v", l.Release())
 	}
-	if child.ended() {
+	if child.exited() {
 		t.Fatal("it has ended, with an attempt")
 	}
 	if err := c.Close(t.Context(), "a"); err != nil {
 		t.Fatal(err)
 	}
 	c.Disconnect()
-	eventually(t, "it ends without attempts and agent", child.ended)
+	eventually(t, "it ends without attempts and agent", child.exited)
 	if left, err := os.ReadDir(p.RuntimeDir); err == nil {
 		t.Errorf("it left %v", left)
 	}
@@ -87,10 +87,10 @@ func TestProcessEndsWithTheFolder(t *testing.T) {
 	for name, killed := range map[string]bool{"by itself": false, "killed": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := newPlace(t)
-			c, child := p.started(t)
-			configured(t, p, c)
-			o := opened(t, c, p.attempt(t, "a"))
+			p := newFixture(t)
+			c, child := p.startGateway(t)
+			mustConfigure(t, p, c)
+			o := mustOpen(t, c, p.attempt(t, "a"))
 			if killed {
 				if err := child.os.Kill(); err != nil {
 					t.Fatal(err)
@@ -99,14 +99,14 @@ func TestProcessEndsWithTheFolder(t *testing.T) {
 			if err := os.RemoveAll(p.Dir); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "it ends when the agent's folder is gone", child.ended)
+			eventually(t, "it ends when the agent's folder is gone", child.exited)
 			// The next gateway of another agent sweeps what it has left.
-			other := &place{Config: p.Config, store: p.store}
+			other := &fixture{Config: p.Config, store: p.store}
 			other.Dir += "-other"
 			if err := os.Mkdir(other.Dir, 0o700); err != nil {
 				t.Fatal(err)
 			}
-			other.started(t)
+			other.startGateway(t)
 			if _, err := os.Stat(o.Folder); !os.IsNotExist(err) {
 				t.Errorf("the folder of the attempt: %v", err)
 			}
@@ -117,25 +117,25 @@ func TestProcessEndsWithTheFolder(t *testing.T) {
 	}
 }
 
-// Nobody can reach it any more, and another one can take its place.
+// A gateway without its socket is unreachable, so it exits to allow a replacement.
 func TestProcessEndsWithItsSocket(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
-	c, child := p.started(t)
-	configured(t, p, c)
-	opened(t, c, p.attempt(t, "a"))
+	p := newFixture(t)
+	c, child := p.startGateway(t)
+	mustConfigure(t, p, c)
+	mustOpen(t, c, p.attempt(t, "a"))
 	if err := os.Remove(p.socket()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it ends when its socket is gone", child.ended)
+	eventually(t, "it ends when its socket is gone", child.exited)
 }
 
 func TestProcessOnlyOnce(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
-	c, _ := p.started(t)
-	configured(t, p, c)
-	opened(t, c, p.attempt(t, "a")) // so that it stays
+	p := newFixture(t)
+	c, _ := p.startGateway(t)
+	mustConfigure(t, p, c)
+	mustOpen(t, c, p.attempt(t, "a")) // keeps the gateway running
 	err := RunProcess(t.Context(), p.Config, p.socket(), Life{})
 	if ci.KindOf(err) != ci.Conflict {
 		t.Errorf("a second one: %v", err)
@@ -148,11 +148,11 @@ func TestProcessOnlyOnce(t *testing.T) {
 	}
 }
 
-// A gateway that outlives its agent goes by the keys that the next agent has.
+// A gateway that outlives its agent uses the next agent's keys.
 func TestProcessTakesNewKeys(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
-	c, _ := p.started(t)
+	p := newFixture(t)
+	c, _ := p.startGateway(t)
 	setup, a := p.setup(), p.attempt(t, "a")
 	setup.Bucket.AccessKey, setup.Bucket.SecretKey = "", ""
 	for _, key := range []string{"FIRST", "SECOND"} {
@@ -160,12 +160,12 @@ func TestProcessTakesNewKeys(t *testing.T) {
 		if _, err := c.Configure(t.Context(), setup); err != nil {
 			t.Fatal(err)
 		}
-		if err := p.put(t, a, opened(t, c, a), "x", key); err != nil {
+		if err := p.put(t, a, mustOpen(t, c, a), "x", key); err != nil {
 			t.Fatal(err)
 		}
 		p.store.mu.Lock()
-		if !strings.Contains(p.store.as, "Credential="+key+"/") {
-			t.Errorf("with the key %s the store is asked as %q", key, p.store.as)
+		if !strings.Contains(p.store.authorization, "Credential="+key+"/") {
+			t.Errorf("with the key %s the store is asked as %q", key, p.store.authorization)
 		}
 		p.store.mu.Unlock()
 	}

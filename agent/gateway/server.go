@@ -20,28 +20,28 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
-// dockerName is the Docker socket's name in an attempt's folder.
+// dockerName is the name of the Docker socket in an attempt's directory.
 const dockerName = "docker.sock"
 
-// storePatience is how long a step's request waits for a store that does not
-// answer: less than the 60 s after which common clients give up.
-const storePatience = 45 * time.Second
+// storeRetryTimeout is how long a step's request waits for an unavailable store. It is below the 60 s timeout
+// of common clients.
+const storeRetryTimeout = 45 * time.Second
 
 var errStopping = ci.Errorf(ci.Unavailable, "the step gateway is stopping")
 
-// Config is what a Server needs.
+// Config configures a Server.
 type Config struct {
-	Dir        string // the agent's own folder
+	Dir        string // the agent's data directory
 	RuntimeDir string // for sockets
-	Build      string // of the program
+	Build      string // version of the binary
 	Log        *slog.Logger
 }
 
-// Server owns the doors of one agent's attempts. It is Control in the same
-// process, and safe for concurrent use.
+// Server serves the endpoints of one agent's attempts. It implements Control in-process and is safe for
+// concurrent use.
 type Server struct {
 	cfg     Config
-	folders folders
+	layout  layout
 	tasks   *lifecycle.Tasks
 	hints   *hints
 	api     *stepapi.Server
@@ -54,30 +54,30 @@ type Server struct {
 	store     store
 	endpoints map[string]*endpoint // by executor
 	retired   []*endpoint
-	doors     map[ci.AttemptID]*doors
-	lent      map[ci.AttemptID]*net.UnixListener // of Docker sockets, by an agent
+	attempts  map[ci.AttemptID]*attemptEndpoints
+	lent      map[ci.AttemptID]*net.UnixListener // Docker listeners received from the agent
 }
 
-// doors are what is open for one attempt beside the step API.
-type doors struct {
+// attemptEndpoints holds an attempt's open endpoints, other than the step API.
+type attemptEndpoints struct {
 	executor string
 	s3       *endpoint // nil without a grant
-	docker   *dockerDoor
+	docker   *dockerEndpoint
 }
 
-// NewServer returns a server without attempts. Shutdown ends it.
-func NewServer(cfg Config) (*Server, error) { return newServer(cfg, cfg.folders()) }
+// NewServer returns a server without attempts. Call Shutdown to stop it.
+func NewServer(cfg Config) (*Server, error) { return newServer(cfg, cfg.layout()) }
 
-func newServer(cfg Config, f folders) (*Server, error) {
+func newServer(cfg Config, f layout) (*Server, error) {
 	if err := f.open(); err != nil {
 		return nil, err
 	}
 	f.sweepOrphans(cfg.Log)
 	s := &Server{
-		cfg: cfg, folders: f, hints: newHints(), stopped: make(chan struct{}),
-		tasks:     lifecycle.NewTasks(context.Background()), //nolint:forbidigo // doors live until Shutdown
+		cfg: cfg, layout: f, hints: newHints(), stopped: make(chan struct{}),
+		tasks:     lifecycle.NewTasks(context.Background()), //nolint:forbidigo // endpoints stay open until Shutdown
 		api:       stepapi.New(cfg.RuntimeDir, cfg.Log),
-		endpoints: map[string]*endpoint{}, doors: map[ci.AttemptID]*doors{}, lent: map[ci.AttemptID]*net.UnixListener{},
+		endpoints: map[string]*endpoint{}, attempts: map[ci.AttemptID]*attemptEndpoints{}, lent: map[ci.AttemptID]*net.UnixListener{},
 	}
 	s.tasks.Go("step API", func(ctx context.Context) {
 		if err := s.api.Run(ctx); err != nil {
@@ -87,7 +87,7 @@ func newServer(cfg Config, f folders) (*Server, error) {
 	return s, nil
 }
 
-// Shutdown closes every door. Folders of attempts stay: who comes next takes them up.
+// Shutdown closes all endpoints. It leaves the attempt directories for the next gateway to adopt.
 func (s *Server) Shutdown() error {
 	s.mu.Lock()
 	s.stopping = true
@@ -97,7 +97,7 @@ func (s *Server) Shutdown() error {
 	s.mu.Unlock()
 	err := s.tasks.Stop()
 	s.store.close()
-	s.folders.leave()
+	s.layout.removeHome()
 	return err
 }
 
@@ -105,7 +105,7 @@ func (s *Server) Shutdown() error {
 func (s *Server) Hello(context.Context) (Hello, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return Hello{Protocol: Protocol, Build: s.cfg.Build, PID: os.Getpid(), Attempts: slices.Sorted(maps.Keys(s.doors))}, nil
+	return Hello{Protocol: Protocol, Build: s.cfg.Build, PID: os.Getpid(), Attempts: slices.Sorted(maps.Keys(s.attempts))}, nil
 }
 
 // Configure implements Control.
@@ -115,10 +115,10 @@ func (s *Server) Configure(ctx context.Context, setup Setup) (map[string]string,
 	if s.stopping {
 		return nil, errStopping
 	}
-	if err := adoptEnv(setup.Env); err != nil {
+	if err := setAWSEnv(setup.Env); err != nil {
 		return nil, err
 	}
-	// Without keys they may come from a file that has changed.
+	// Without explicit keys, always reopen the bucket: its credentials may come from a file that has changed.
 	if s.s3 == nil || s.setup.Bucket != setup.Bucket || setup.Bucket.AccessKey == "" {
 		bucket, err := objectstore.Open(context.WithoutCancel(ctx), setup.Bucket)
 		if err != nil {
@@ -128,7 +128,7 @@ func (s *Server) Configure(ctx context.Context, setup Setup) (map[string]string,
 	}
 	if s.s3 == nil {
 		s.s3 = s3gate.New(s3gate.Config{
-			Upstream: &s.store, Region: setup.Bucket.Region, Log: s.cfg.Log, Patience: storePatience, Spool: s.cfg.Dir,
+			Upstream: &s.store, Region: setup.Bucket.Region, Log: s.cfg.Log, Patience: storeRetryTimeout, Spool: s.cfg.Dir,
 			OnPut: func(attempt, name string, body []byte) { s.hints.put(Hint{ci.AttemptID(attempt), name, body}) },
 		})
 	}
@@ -146,13 +146,13 @@ func (s *Server) Open(_ context.Context, a Attempt) (Opened, error) {
 	case s.s3 == nil:
 		return Opened{}, ci.Errorf(ci.Unavailable, "the step gateway is not configured yet")
 	}
-	if err := s.folders.note(a.ID()); err != nil {
+	if err := s.layout.addRecord(a.ID()); err != nil {
 		return Opened{}, err
 	}
-	d := s.doors[a.ID()]
+	d := s.attempts[a.ID()]
 	if d == nil {
-		d = &doors{executor: a.Executor}
-		s.doors[a.ID()] = d
+		d = &attemptEndpoints{executor: a.Executor}
+		s.attempts[a.ID()] = d
 		s.hints.open(a.ID())
 	}
 	opened, err := s.open(d, a)
@@ -162,8 +162,8 @@ func (s *Server) Open(_ context.Context, a Attempt) (Opened, error) {
 	return opened, nil
 }
 
-// open opens what is not open yet; the caller holds mu.
-func (s *Server) open(d *doors, a Attempt) (o Opened, err error) {
+// open opens those of the attempt's endpoints that are not open yet. The caller holds mu.
+func (s *Server) open(d *attemptEndpoints, a Attempt) (o Opened, err error) {
 	if o.Folder, err = s.api.Add(a.API); err != nil {
 		return o, err
 	}
@@ -197,13 +197,13 @@ func (s *Server) open(d *doors, a Attempt) (o Opened, err error) {
 // Close implements Control.
 func (s *Server) Close(_ context.Context, attempt ci.AttemptID) error {
 	s.mu.Lock()
-	d := s.doors[attempt]
-	delete(s.doors, attempt)
+	d := s.attempts[attempt]
+	delete(s.attempts, attempt)
 	s.dropLent(attempt)
 	if s.s3 != nil {
 		s.s3.Remove(string(attempt))
 	}
-	s.retire()
+	s.closeRetired()
 	s.mu.Unlock()
 	s.hints.close(attempt)
 	var err error
@@ -211,7 +211,7 @@ func (s *Server) Close(_ context.Context, attempt ci.AttemptID) error {
 		err = d.docker.close()
 	}
 	s.api.Remove(attempt)
-	return errors.Join(err, s.folders.drop(short(string(attempt))))
+	return errors.Join(err, s.layout.removeAttempt(shortHash(string(attempt))))
 }
 
 // Keep implements Control.
@@ -221,7 +221,7 @@ func (s *Server) Keep(ctx context.Context, attempts []ci.AttemptID) error {
 		wanted[id] = true
 	}
 	s.mu.Lock()
-	open := slices.Sorted(maps.Keys(s.doors))
+	open := slices.Sorted(maps.Keys(s.attempts))
 	s.mu.Unlock()
 	var errs []error
 	for _, id := range open {
@@ -230,12 +230,12 @@ func (s *Server) Keep(ctx context.Context, attempts []ci.AttemptID) error {
 			errs = append(errs, s.Close(ctx, id))
 		}
 	}
-	return errors.Join(append(errs, s.folders.keep(wanted))...)
+	return errors.Join(append(errs, s.layout.removeExcept(wanted))...)
 }
 
 // Puts implements Control.
 func (s *Server) Puts(_ context.Context, attempt ci.AttemptID) (map[string][]byte, error) {
-	return s.hints.of(attempt), nil
+	return s.hints.bodies(attempt), nil
 }
 
 // Images implements Control.
@@ -243,7 +243,7 @@ func (s *Server) Images(context.Context) (map[ci.AttemptID]dockerproxy.Images, e
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := map[ci.AttemptID]dockerproxy.Images{}
-	for id, d := range s.doors {
+	for id, d := range s.attempts {
 		if d.docker != nil && !d.docker.private {
 			all[id] = d.docker.images()
 		}
@@ -254,7 +254,7 @@ func (s *Server) Images(context.Context) (map[ci.AttemptID]dockerproxy.Images, e
 // EngineLost implements Control.
 func (s *Server) EngineLost(ctx context.Context, attempt ci.AttemptID) (bool, error) {
 	s.mu.Lock()
-	d := s.doors[attempt]
+	d := s.attempts[attempt]
 	s.mu.Unlock()
 	return d != nil && d.docker != nil && d.docker.proxy.EngineLost(ctx), nil
 }
@@ -264,13 +264,12 @@ func (s *Server) Hints(ctx context.Context, since Mark) (Hints, error) {
 	return s.hints.wait(ctx, since)
 }
 
-// Stop implements Control. Nothing is closed by it; the owner of the server hears
-// of it by Stopped.
+// Stop implements Control. It only signals Stopped; the server's owner then calls Shutdown.
 func (s *Server) Stop(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.doors) > 0 {
-		return ci.Errorf(ci.Conflict, "cannot stop the gateway: %d attempts still have open endpoints", len(s.doors))
+	if len(s.attempts) > 0 {
+		return ci.Errorf(ci.Conflict, "cannot stop the gateway: %d attempts still have open endpoints", len(s.attempts))
 	}
 	if !s.stopping {
 		s.stopping = true
@@ -279,5 +278,5 @@ func (s *Server) Stop(context.Context) error {
 	return nil
 }
 
-// Stopped is closed once the server is asked to stop.
+// Stopped returns a channel that is closed once Stop has succeeded.
 func (s *Server) Stopped() <-chan struct{} { return s.stopped }

@@ -12,10 +12,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
-// awsPrefix begins the variables that say how to reach AWS, and as whom.
+// awsPrefix is the prefix of the environment variables for AWS endpoints and credentials.
 const awsPrefix = "AWS_"
 
-// awsEnv returns this process' variables for AWS.
+// awsEnv returns the AWS variables of this process.
 func awsEnv() map[string]string {
 	env := map[string]string{}
 	for _, kv := range os.Environ() {
@@ -26,8 +26,8 @@ func awsEnv() map[string]string {
 	return env
 }
 
-// adoptEnv makes this process' variables for AWS those; nil leaves them alone.
-func adoptEnv(want map[string]string) error {
+// setAWSEnv replaces the AWS variables of this process with want. Nil leaves them unchanged.
+func setAWSEnv(want map[string]string) error {
 	have := awsEnv()
 	if want == nil || maps.Equal(have, want) {
 		return nil
@@ -48,7 +48,7 @@ func adoptEnv(want map[string]string) error {
 	return nil
 }
 
-// store is the upstream of the S3 endpoint; it may move under requests that wait.
+// store is the S3 endpoint's upstream. Its bucket can be replaced while requests are waiting.
 type store struct {
 	mu     sync.RWMutex
 	bucket *objectstore.S3

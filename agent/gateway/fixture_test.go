@@ -25,13 +25,13 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
-const patience = 30 * time.Second
+const testTimeout = 30 * time.Second
 
 // shortLived is the build whose gateway soon exits when it is idle. The others wait for the default
 // time, so that they outlast a test's pauses on a busy machine.
 const shortLived = "short-lived"
 
-// TestMain is also the gateway's process of these tests.
+// TestMain also serves as the gateway process in these tests.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 6 && os.Args[1] == "gate-process" {
 		os.Exit(gateProcess(os.Args[2], os.Args[4], os.Args[6]))
@@ -66,13 +66,13 @@ func command(t *testing.T, build string) []string {
 	return []string{self, "gate-process", build}
 }
 
-// fakeStore is a store that takes every signature.
+// fakeStore is an object store that accepts any signature.
 type fakeStore struct {
 	*httptest.Server
-	mu      sync.Mutex
-	objects map[string]string
-	as      string // whose signature the last request had
-	refuses bool   // whatever comes
+	mu            sync.Mutex
+	objects       map[string]string
+	authorization string // Authorization header of the last request
+	refuses       bool   // reject every request
 }
 
 func newFakeStore(t *testing.T) *fakeStore {
@@ -84,7 +84,7 @@ func newFakeStore(t *testing.T) *fakeStore {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.as = r.Header.Get("Authorization")
+		s.authorization = r.Header.Get("Authorization")
 		switch {
 		case s.refuses:
 			w.WriteHeader(http.StatusForbidden)
@@ -111,28 +111,28 @@ func (s *fakeStore) object(path string) string {
 	return s.objects[path]
 }
 
-// place is an agent's folder and one for sockets.
-type place struct {
+// fixture holds an agent's data directory and runtime directory.
+type fixture struct {
 	Config
-	Engine    string
-	store     *fakeStore
-	events    chan struct{} // closed to let the engine's /events end
-	greetWait time.Duration // of links; 0 is the usual one
-	loopback  string        // its own, so that no parallel test takes the port of a gateway that restarts
-	network   string        // the host's address as containers see it; empty: there are none
+	Engine       string
+	store        *fakeStore
+	events       chan struct{} // closed to let the engine's /events end
+	helloTimeout time.Duration // for links; 0 means the default
+	loopback     string        // unique, so that no parallel test takes the port of a restarting gateway
+	network      string        // the host's address as containers see it; empty without containers
 }
 
-func (p *place) home() string   { return p.folders().home }
-func (p *place) socket() string { return p.folders().socket() }
+func (p *fixture) home() string   { return p.layout().home }
+func (p *fixture) socket() string { return p.layout().socket() }
 
-func newPlace(t *testing.T) *place {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	root, err := os.MkdirTemp("/tmp", "gw") // other temporary folders may be too long for a socket
+	root, err := os.MkdirTemp("/tmp", "gw") // t.TempDir may be too long for a socket path
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(root) })
-	p := &place{Config: Config{Dir: root + "/agent", RuntimeDir: root + "/run", Build: "one", Log: slog.New(slog.NewTextHandler(t.Output(), nil))}, store: newFakeStore(t)}
+	p := &fixture{Config: Config{Dir: root + "/agent", RuntimeDir: root + "/run", Build: "one", Log: slog.New(slog.NewTextHandler(t.Output(), nil))}, store: newFakeStore(t)}
 	p.loopback = fmt.Sprintf("127.%d.%d.1", 1+rand.IntN(250), rand.IntN(256))
 	for _, dir := range []string{p.Dir, p.RuntimeDir} {
 		if err := os.Mkdir(dir, 0o700); err != nil {
@@ -142,7 +142,7 @@ func newPlace(t *testing.T) *place {
 	return p
 }
 
-func (p *place) setup() Setup {
+func (p *fixture) setup() Setup {
 	hosts := map[string]string{ci.ExecutorProcess: p.loopback}
 	if p.network != "" {
 		hosts[ci.ExecutorDocker] = p.network
@@ -154,8 +154,8 @@ func (p *place) setup() Setup {
 	}
 }
 
-// attempt is one with the step API and S3.
-func (p *place) attempt(t *testing.T, id string) Attempt {
+// attempt returns an attempt with step API and S3 access.
+func (p *fixture) attempt(t *testing.T, id string) Attempt {
 	t.Helper()
 	return Attempt{
 		Executor: ci.ExecutorProcess,
@@ -165,7 +165,7 @@ func (p *place) attempt(t *testing.T, id string) Attempt {
 }
 
 // put puts an object as the attempt would.
-func (p *place) put(t *testing.T, a Attempt, o Opened, name, text string) error {
+func (p *fixture) put(t *testing.T, a Attempt, o Opened, name, text string) error {
 	t.Helper()
 	b, err := objectstore.Open(t.Context(), objectstore.Config{
 		Endpoint: o.Endpoint, Bucket: "b", AccessKey: a.S3.AccessKey, SecretKey: a.S3.SecretKey, PathStyle: true,
@@ -178,8 +178,8 @@ func (p *place) put(t *testing.T, a Attempt, o Opened, name, text string) error 
 	return err
 }
 
-// ask calls the step API of an attempt and returns the status, 0 without an answer.
-func ask(t *testing.T, o Opened, token string) int {
+// callStepAPI calls an attempt's step API and returns the HTTP status, or 0 if the request fails.
+func callStepAPI(t *testing.T, o Opened, token string) int {
 	t.Helper()
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(o.Folder, stepapi.SocketName))
@@ -202,16 +202,16 @@ func ask(t *testing.T, o Opened, token string) int {
 
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	testkit.Within(t, patience, what, ok)
+	testkit.Within(t, testTimeout, what, ok)
 }
 
-// started starts a gateway's process, which ends with the test.
-func (p *place) started(t *testing.T) (*Client, *process) {
+// startGateway starts a gateway process that is killed when the test ends.
+func (p *fixture) startGateway(t *testing.T) (*Client, *process) {
 	t.Helper()
-	return p.startedAt(t, p.socket())
+	return p.startGatewayAt(t, p.socket())
 }
 
-func (p *place) startedAt(t *testing.T, socket string) (*Client, *process) {
+func (p *fixture) startGatewayAt(t *testing.T, socket string) (*Client, *process) {
 	t.Helper()
 	child, err := launch(command(t, p.Build), p.Dir, socket)
 	if err != nil {
@@ -220,30 +220,30 @@ func (p *place) startedAt(t *testing.T, socket string) (*Client, *process) {
 	c := NewClient(socket)
 	t.Cleanup(func() {
 		c.Disconnect()
-		if !child.ended() {
+		if !child.exited() {
 			_ = child.os.Kill()
-			eventually(t, "the process is over", child.ended)
+			eventually(t, "the process is over", child.exited)
 		}
 		if text, err := os.ReadFile(filepath.Join(p.Dir, logName)); t.Failed() && err == nil {
 			t.Logf("log of the gateway\n%s", text)
 		}
 	})
 	eventually(t, "the gateway answers", func() bool {
-		if child.ended() {
+		if child.exited() {
 			text, _ := os.ReadFile(filepath.Join(p.Dir, logName))
 			t.Fatalf("it has ended\n%s", text)
 		}
-		return answers(socket)
+		return isListening(socket)
 	})
 	return c, child
 }
 
-// linked runs a link until the returned function is called.
-func (p *place) linked(t *testing.T, command []string, hold ...ci.AttemptID) (*Links, func()) {
+// startLinks runs the links until the returned function is called.
+func (p *fixture) startLinks(t *testing.T, command []string, hold ...ci.AttemptID) (*Links, func()) {
 	t.Helper()
 	l := NewLinks(LinkConfig{Config: p.Config, Command: command, OnHint: func(Hint) {}})
-	if p.greetWait > 0 {
-		l.own.greetWait = p.greetWait
+	if p.helloTimeout > 0 {
+		l.own.helloTimeout = p.helloTimeout
 	}
 	if err := l.Launch(); err != nil {
 		t.Fatal(err)

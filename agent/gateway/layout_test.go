@@ -8,24 +8,24 @@ import (
 	"testing"
 )
 
-// What a cleaner of /tmp has deleted is made anew, but not the folder that keeps others out.
+// A home deleted by a /tmp cleaner is recreated. The runtime directory, which controls access, is not.
 func TestNoteAfterACleaner(t *testing.T) {
 	t.Parallel()
 	top := t.TempDir()
-	f := folders{runtime: filepath.Join(top, "run"), home: filepath.Join(top, "run", "home"), owner: top}
+	f := layout{runtime: filepath.Join(top, "run"), home: filepath.Join(top, "run", "home"), owner: top}
 	if err := f.open(); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.RemoveAll(f.home); err != nil {
 		t.Fatal(err)
 	}
-	if err := f.note("a1"); err != nil || !f.has("a1") {
+	if err := f.addRecord("a1"); err != nil || !f.hasRecord("a1") {
 		t.Errorf("after a cleaner: %v", err)
 	}
 	if err := os.RemoveAll(f.runtime); err != nil {
 		t.Fatal(err)
 	}
-	if err := f.note("a2"); err == nil {
+	if err := f.addRecord("a2"); err == nil {
 		t.Error("the folder for sockets was made by who does not look whose it is")
 	}
 }
@@ -34,20 +34,20 @@ func TestSweepRemovesOnlyOrphans(t *testing.T) {
 	t.Parallel()
 	top := t.TempDir()
 	run := filepath.Join(top, "run")
-	sweeper := folders{run, filepath.Join(run, "sweeper"), top}
+	sweeper := layout{run, filepath.Join(run, "sweeper"), top}
 	for name, c := range map[string]struct {
 		owner string
 		stays bool
 	}{"alive": {top, true}, "truncated by an older build": {"", true}, "orphan": {filepath.Join(top, "gone"), false}} {
-		f := folders{run, filepath.Join(run, name), c.owner}
+		f := layout{run, filepath.Join(run, name), c.owner}
 		if err := f.open(); err != nil {
 			t.Fatal(err)
 		}
-		if err := f.note("a"); err != nil {
+		if err := f.addRecord("a"); err != nil {
 			t.Fatal(err)
 		}
 		sweeper.sweepOrphans(slog.New(slog.DiscardHandler))
-		if f.has("a") != c.stays {
+		if f.hasRecord("a") != c.stays {
 			t.Errorf("%s: the attempt is recorded: %t", name, !c.stays)
 		}
 	}
@@ -57,7 +57,7 @@ func TestSweepRemovesOnlyOrphans(t *testing.T) {
 func TestOwnerFileIsNeverPartial(t *testing.T) {
 	t.Parallel()
 	top := t.TempDir()
-	f := folders{top, filepath.Join(top, "home"), top}
+	f := layout{top, filepath.Join(top, "home"), top}
 	if err := f.open(); err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func TestOwnerFileIsNeverPartial(t *testing.T) {
 		}
 	})
 	for range 1000 {
-		if found := foldersIn(top); len(found) != 1 || found[0] != f {
+		if found := findLayouts(top); len(found) != 1 || found[0] != f {
 			t.Fatalf("found %+v", found)
 		}
 	}
