@@ -20,33 +20,32 @@ import (
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 
-// The parts of an agent do not know each other; what one needs of another is
-// bridged here, and nothing is decided.
+// The agent's components do not import each other. The adapters in this file connect them and hold no policy.
 
-// sessionLine is supervisor.Session; s is set once both sides are made.
-type sessionLine struct{ s *session.Session }
+// sessionAdapter implements supervisor.Session. s is set once both the supervisor and the session exist.
+type sessionAdapter struct{ s *session.Session }
 
-func (l *sessionLine) Accept(ctx context.Context, attempt ci.AttemptID, fence uint64) (bool, ci.Want, error) {
+func (l *sessionAdapter) Accept(ctx context.Context, attempt ci.AttemptID, fence uint64) (bool, ci.Want, error) {
 	return l.s.Accept(ctx, attempt, fence)
 }
 
-func (l *sessionLine) Report(ctx context.Context, r supervisor.Report) (bool, error) {
+func (l *sessionAdapter) Report(ctx context.Context, r supervisor.Report) (bool, error) {
 	return l.s.Report(ctx, wire.Report(r))
 }
 
-func (l *sessionLine) Credentials(ctx context.Context, attempt ci.AttemptID, fence uint64) (*ci.Credentials, error) {
+func (l *sessionAdapter) Credentials(ctx context.Context, attempt ci.AttemptID, fence uint64) (*ci.Credentials, error) {
 	return l.s.Credentials(ctx, attempt, fence)
 }
 
-func (l *sessionLine) UploadSteps(ctx context.Context, attempt ci.AttemptID, fence uint64, text []byte) ([]string, error) {
+func (l *sessionAdapter) UploadSteps(ctx context.Context, attempt ci.AttemptID, fence uint64, text []byte) ([]string, error) {
 	return l.s.UploadSteps(ctx, attempt, fence, text)
 }
 
-func (l *sessionLine) SplitTests(ctx context.Context, attempt ci.AttemptID, request []byte) (testsplit.Answer, error) {
+func (l *sessionAdapter) SplitTests(ctx context.Context, attempt ci.AttemptID, request []byte) (testsplit.Answer, error) {
 	return l.s.SplitTests(ctx, attempt, request)
 }
 
-// sessionWork is session.Work.
+// sessionWork implements session.Work.
 type sessionWork struct{ s *supervisor.Supervisor }
 
 func (w sessionWork) Set(at session.Index, full bool, assigned []wire.Assignment, removed []ci.AttemptID) {
@@ -71,14 +70,14 @@ func (w sessionWork) Progress() []wire.Progress {
 	return all
 }
 
-// workspaces is supervisor.Workspaces.
+// workspaces implements supervisor.Workspaces.
 type workspaces struct{ m *checkout.Manager }
 
-func (w workspaces) Prepare(ctx context.Context, a *supervisor.Assignment, tell func(string)) (supervisor.Workspace, error) {
-	return w.PrepareWith(ctx, a, nil, "", tell)
+func (w workspaces) Prepare(ctx context.Context, a *supervisor.Assignment, logLine func(string)) (supervisor.Workspace, error) {
+	return w.PrepareWith(ctx, a, nil, "", logLine)
 }
 
-func (w workspaces) PrepareWith(ctx context.Context, a *supervisor.Assignment, git []ci.GitCredential, keyDir string, tell func(string)) (supervisor.Workspace, error) {
+func (w workspaces) PrepareWith(ctx context.Context, a *supervisor.Assignment, git []ci.GitCredential, keyDir string, logLine func(string)) (supervisor.Workspace, error) {
 	var limit *checkout.Limit
 	if len(a.Step.Sources) > 0 || a.Step.SkipIfPassed {
 		limit = &checkout.Limit{Sources: a.Step.Sources}
@@ -87,8 +86,8 @@ func (w workspaces) PrepareWith(ctx context.Context, a *supervisor.Assignment, g
 		Attempt: a.Attempt, Tenant: a.Tenant, Run: a.Run, Workflow: a.Workflow, Step: a.Step.ID,
 		Source: a.Source, Checkout: a.Step.Checkout, Shown: a.Step.Docker.Reaches() || a.Step.Docker == ci.DockerPrivate,
 		Access: &checkout.Access{Restricted: a.Restricted, Credentials: git, KeyDir: keyDir}, Limit: limit,
-	}, tell)
-	if errors.Is(err, checkout.ErrNoSources) { // another try would fail too
+	}, logLine)
+	if errors.Is(err, checkout.ErrNoSources) { // a retry would fail too
 		err = &runtime.Problem{Reason: ci.ReasonInvalidPath, Err: err}
 	}
 	return supervisor.Workspace(ws), err
@@ -104,19 +103,19 @@ func (w workspaces) Date(ctx context.Context, attempt ci.AttemptID) error {
 
 func (w workspaces) Release(attempt ci.AttemptID) error { return w.m.Release(attempt) }
 
-// cacheLeases is supervisor.Caches.
+// cacheLeases implements supervisor.Caches.
 type cacheLeases struct{ m *cache.Manager }
 
-func (c cacheLeases) Acquire(ctx context.Context, a *supervisor.Assignment, workspace string, tell func(string)) ([]supervisor.CacheLease, error) {
+func (c cacheLeases) Acquire(ctx context.Context, a *supervisor.Assignment, workspace string, logLine func(string)) ([]supervisor.CacheLease, error) {
 	specs := make([]ci.CacheSpec, 0, len(a.Step.Caches))
 	for _, spec := range a.Step.Caches {
-		spec, err := resolveKeys(ctx, spec, workspace, tell)
+		spec, err := resolveKeys(ctx, spec, workspace, logLine)
 		if err != nil {
 			return nil, err
 		}
 		specs = append(specs, spec)
 	}
-	mounts, err := c.m.Acquire(ctx, cacheRequest(a, specs), tell)
+	mounts, err := c.m.Acquire(ctx, cacheRequest(a, specs), logLine)
 	if err != nil {
 		return nil, err
 	}
@@ -141,8 +140,8 @@ func (c cacheLeases) Release(attempt ci.AttemptID, passed bool) { c.m.Release(at
 func (c cacheLeases) MarkPassed(attempt ci.AttemptID) { c.m.MarkPassed(attempt) }
 
 // Save implements supervisor.RemoteCaches.
-func (c cacheLeases) Save(ctx context.Context, attempt ci.AttemptID, say func(string)) {
-	c.m.Save(ctx, attempt, say)
+func (c cacheLeases) Save(ctx context.Context, attempt ci.AttemptID, logLine func(string)) {
+	c.m.Save(ctx, attempt, logLine)
 }
 
 // rootOf reads the cluster's place in the bucket from LOG_PATH, because a restarted agent
@@ -171,7 +170,7 @@ func cachePartition(a *supervisor.Assignment) string {
 	return string(a.Trust)
 }
 
-// logs is supervisor.Logs.
+// logs implements supervisor.Logs.
 type logs struct{ s *logship.Shipper }
 
 func (l logs) Open(attempt ci.AttemptID, dir string, path logpath.Path) (supervisor.Log, error) {
@@ -182,7 +181,8 @@ func (l logs) Open(attempt ci.AttemptID, dir string, path logpath.Path) (supervi
 	return log, nil
 }
 
-// sweeps are what is looked after every minute beside the runtimes.
+// sweeps returns the cleanup tasks that the supervisor runs every minute, in addition to those of the
+// runtimes.
 func sweeps(work *checkout.Manager, caches *cache.Manager, log *slog.Logger) []supervisor.Sweep {
 	return []supervisor.Sweep{
 		{Name: "workspaces", Run: work.Reclaim},

@@ -1,5 +1,5 @@
-// Package agent is the build host's side of the fleet: it wires what runs
-// steps, what keeps their logs and files, and the line to the coordinators.
+// Package agent runs on each build host. It wires together the components that run steps, store their logs
+// and files, and maintain the connection to the coordinators.
 package agent
 
 import (
@@ -43,20 +43,21 @@ import (
 	"github.com/slipway-ci/slipway/shared/version"
 )
 
-// stopWait bounds how long an agent that ends waits for steps that it cancels, and for
-// the Docker engine to remove what it keeps there.
-const stopWait = 20 * time.Second
+// stopTimeout limits how long an exiting agent waits for the steps it has canceled, and for the Docker engine
+// to remove the agent's resources.
+const stopTimeout = 20 * time.Second
 
-// ErrReplaced is returned by Run once another program has taken the place of this
-// one, and the agent has ended for it: upgrade.Again goes on as that.
+// ErrReplaced is returned by Run when the agent has stopped because an upgrade replaced its binary. Call
+// upgrade.Again to execute the new binary.
 var ErrReplaced = errors.New("the agent restarts with a new binary")
 
 // Run runs an agent until ctx ends.
 func Run(ctx context.Context, cfg Config) error {
-	// Any user of an image must reach what is mounted for its step, whatever shell has started
-	// the agent. The gateway and the steps inherit it; what is private has a mode that says so.
+	// A step's mounts must be accessible to any user in its image, regardless of the umask the agent was
+	// started with. The gateway and the steps inherit this umask. Private files set a stricter mode
+	// explicitly.
 	unix.Umask(0o022)
-	findHome()
+	ensureHome()
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return err
@@ -65,21 +66,21 @@ func Run(ctx context.Context, cfg Config) error {
 		var once sync.Once
 		cfg.Ready = func(i Info) { once.Do(func() { ready(i) }) }
 	}
-	for before := (past{born: time.Now()}); ; {
+	for previous := (restartState{startedAt: time.Now()}); ; {
 		if cfg.Kit != nil {
 			cfg.Bucket.CredentialsFile = StoreCredentialsFile(cfg.Dir, cfg.Kit.Store)
 		}
-		a := &agent{cfg: cfg, member: newMembership(cfg), past: before}
-		a.told.Store(before.told)
-		err := a.begin(ctx)
-		if !errors.Is(err, errAnew) {
+		a := &agent{cfg: cfg, member: newMembership(cfg), previous: previous}
+		a.stopRequested.Store(previous.stopRequested)
+		err := a.runIncarnation(ctx)
+		if !errors.Is(err, errRestart) {
 			return err
 		}
 		if ctx.Err() != nil || a.forced.Load() {
-			return nil // it was told to end just then
+			return nil // a stop coincided with the restart
 		}
-		before = a.past
-		before.known, before.told = before.known || a.known.Load(), a.told.Load()
+		previous = a.previous
+		previous.hasRegistered, previous.stopRequested = previous.hasRegistered || a.hasRegistered.Load(), a.stopRequested.Load()
 		if cfg.Kit = a.member.current(); cfg.Kit != nil {
 			cfg.Bucket = Bucket(cfg.Kit.Store)
 		}
@@ -91,27 +92,28 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 }
 
-// begin runs an agent with the executors that it finds.
-func (a *agent) begin(ctx context.Context) error {
+// runIncarnation runs the agent with the executors that are currently available, until it exits or needs a
+// restart.
+func (a *agent) runIncarnation(ctx context.Context) error {
 	cfg := a.cfg
-	// Users of containers pass through it to their workspaces.
+	// Container users must be able to traverse this directory to reach their workspaces.
 	if err := os.MkdirAll(cfg.Dir, 0o755); err != nil {
 		return ci.Errorf(ci.Invalid, "cannot create the agent's directory: %w", err)
 	}
-	if err := private(cfg.RuntimeDir); err != nil {
+	if err := createRuntimeDir(cfg.RuntimeDir); err != nil {
 		return err
 	}
-	defer os.Remove(cfg.RuntimeDir) // it stays while another agent has sockets there
-	unlock, err := lock(filepath.Join(cfg.Dir, "lock"))
+	defer os.Remove(cfg.RuntimeDir) // fails while another agent has sockets there
+	unlock, err := lockDataDir(filepath.Join(cfg.Dir, "lock"))
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	alone, err := onlyHere(cfg.Identity.Identity())
+	unlockIdentity, err := lockIdentity(cfg.Identity.Identity())
 	if err != nil {
 		return err
 	}
-	defer alone()
+	defer unlockIdentity()
 	if a.link, err = newLink(cfg, version.String(), func(h gateway.Hint) { a.sup.Hint(h.Attempt, h.Name, h.Body) }); err != nil {
 		return err
 	}
@@ -122,8 +124,8 @@ func (a *agent) begin(ctx context.Context) error {
 	if err := host.EndStrays(ctx, a.id()); err != nil {
 		cfg.Log.Warn("cannot stop processes left by an earlier agent; they may interfere with steps", "error", err)
 	}
-	if why := failpoint.Value("BROKEN"); why != "" {
-		return ci.Errorf(ci.Invalid, "%s", why) // a program that does not come up
+	if reason := failpoint.Value("BROKEN"); reason != "" {
+		return ci.Errorf(ci.Invalid, "%s", reason) // simulates a binary that fails to start
 	}
 	machine.BootID = cmp.Or(failpoint.Value("BOOT_ID"), machine.BootID)
 	rts, err := openRuntimes(ctx, cfg, a.liveImages, func() { a.sup.Nudge() })
@@ -136,10 +138,10 @@ func (a *agent) begin(ctx context.Context) error {
 		return err
 	}
 	defer bucket.Close()
-	a.host, a.bucket, a.runtimes, a.stopped = machine, bucket, rts, make(chan struct{}, 1)
-	a.notices, a.moved = make(chan notice.Notice, 1), make(chan struct{}, 1)
-	a.here, a.gone = context.WithCancel(context.WithoutCancel(ctx))
-	defer a.gone()
+	a.host, a.bucket, a.runtimes, a.stopSignal = machine, bucket, rts, make(chan struct{}, 1)
+	a.notices, a.storeChanged = make(chan notice.Notice, 1), make(chan struct{}, 1)
+	a.hostCtx, a.cancelHost = context.WithCancel(context.WithoutCancel(ctx))
+	defer a.cancelHost()
 	stopRegistry, err := a.openRegistry(ctx)
 	if err != nil {
 		return err
@@ -152,7 +154,7 @@ func (a *agent) begin(ctx context.Context) error {
 	return a.run(ctx)
 }
 
-// agent is the parts of a running agent.
+// agent holds the components and state of one incarnation of the agent.
 type agent struct {
 	cfg       Config
 	member    *membership
@@ -161,7 +163,7 @@ type agent struct {
 	bucket    *objectstore.S3
 	runtimes  *runtimes
 	link      *gateway.Links
-	wall      *firewall // nil where no containers run, or not in this host's network
+	firewall  *firewall // nil without an engine, or if containers are outside this host's network
 
 	registry *registryproxy.Endpoint // nil if the engine cannot reach it
 	engines  *privateEngines         // nil without a Docker engine
@@ -171,58 +173,58 @@ type agent struct {
 	instances *instance.Manager
 	binary    *builderFiles
 	refresher *refresher
-	measuring singleflight.Group // of hostUsage
+	measuring singleflight.Group // deduplicates hostUsage calls
 
-	gossip  *gossip.Gossip
-	sup     *supervisor.Supervisor
-	session *session.Session
-	disk    *disk.Keeper
-	work    *checkout.Manager
-	caches  *cache.Manager
-	health  *hostHealth
-	quit    func()        // ends the agent
-	told    atomic.Bool   // somebody has told the agent to end once nothing runs
-	stopped chan struct{} // capacity 1: it is to look whether anything does
-	forced  atomic.Bool   // it was told to end, and to cancel what runs
-	upgrade *upgrade.Upgrader
-	notices chan notice.Notice // capacity 1: this host goes
-	moved   chan struct{}      // capacity 1: the cluster has another store, or other keys for it
-	past    past
-	known   atomic.Bool     // a coordinator has a session with it
-	anew    atomic.Bool     // this life ends for the next one
-	here    context.Context // ends shortly before the host goes, by gone
-	gone    context.CancelFunc
-	leaving atomic.Pointer[string] // why no more steps are taken before the end
+	gossip        *gossip.Gossip
+	sup           *supervisor.Supervisor
+	session       *session.Session
+	disk          *disk.Keeper
+	work          *checkout.Manager
+	caches        *cache.Manager
+	health        *hostHealth
+	quit          func()        // stops the agent
+	stopRequested atomic.Bool   // a stop order told the agent to exit once idle
+	stopSignal    chan struct{} // capacity 1; wakes exitWhenDrained
+	forced        atomic.Bool   // a stop order told the agent to cancel its steps and exit
+	upgrade       *upgrade.Upgrader
+	notices       chan notice.Notice // capacity 1; the host will be terminated
+	storeChanged  chan struct{}      // capacity 1; the cluster's bucket or its keys changed
+	previous      restartState
+	hasRegistered atomic.Bool     // the agent has registered with a coordinator
+	restarting    atomic.Bool     // another incarnation follows this one
+	hostCtx       context.Context // canceled shortly before the host is terminated
+	cancelHost    context.CancelFunc
+	drainReason   atomic.Pointer[string] // why the agent refuses new steps before it exits
 }
 
 func (a *agent) id() ci.AgentID { return ci.AgentID(a.cfg.Identity.Identity().NodeID) }
 
-// wire makes the parts; nothing runs yet, but gossip, which has its sockets.
+// wire creates the agent's components. Only gossip is started here; run starts the others.
 func (a *agent) wire(ctx context.Context) error {
-	cfg, me := a.cfg, a.cfg.Identity.Identity()
-	helps := host.Mark(a.id())
+	cfg, self := a.cfg, a.cfg.Identity.Identity()
+	helperEnv := host.Mark(a.id())
 	work := checkout.New(checkout.Config{
-		Dir: cfg.Dir, Env: append(assignments(cfg.StepEnv), helps), Archive: a.archive, RemoveAll: a.removeAll(ctx), Log: cfg.Log,
-		Paths: cfg.has(ci.ExecutorProcess), // whose steps read what the agent may read
+		Dir: cfg.Dir, Env: append(envList(cfg.StepEnv), helperEnv), Archive: a.archive, RemoveAll: a.removeAll(ctx), Log: cfg.Log,
+		Paths: cfg.hasExecutor(ci.ExecutorProcess), // process steps can read the agent's files anyway
 	})
 	ship := logship.New(logship.Config{
 		Bucket: a.bucket, Log: cfg.Log, MaxLog: cfg.LogLimit, Quota: cfg.logSpool(host.DiskSize(cfg.Dir), host.DiskFree(cfg.Dir)),
-		Relieve: func() bool { return a.disk.Relieve() }, // which is made below
+		Relieve: func() bool { return a.disk.Relieve() }, // a.disk is created below
 	})
-	takeOver := a.takeOver
+	takeOver := a.takeOwnership
 	if os.Geteuid() == 0 {
 		takeOver = nil // root reads everything
 	}
 	caches := cache.New(cache.Config{
-		Dir: filepath.Join(cfg.Dir, "cache"), Env: []string{helps}, RemoveAll: a.removeAll(ctx), Log: cfg.Log, Bucket: a.bucket, TakeOver: takeOver,
+		Dir: filepath.Join(cfg.Dir, "cache"), Env: []string{helperEnv}, RemoveAll: a.removeAll(ctx), Log: cfg.Log, Bucket: a.bucket, TakeOver: takeOver,
 	})
-	if e := a.runtimes.engine; e != nil && a.runtimes.gateway != nowhere {
-		a.wall = newFirewall(filepath.Join(cfg.Dir, "firewall"), e.Reach, func() string { return a.link.Endpoint(ci.ExecutorDocker) }, cfg.Log)
+	if e := a.runtimes.engine; e != nil && a.runtimes.gateway != unroutableAddr {
+		a.firewall = newFirewall(filepath.Join(cfg.Dir, "firewall"), e.Reach, func() string { return a.link.Endpoint(ci.ExecutorDocker) }, cfg.Log)
 	}
 	a.engines = a.newPrivateEngines()
-	line := &sessionLine{}
+	adapter := &sessionAdapter{}
 	var err error
-	if a.disk, err = a.housekeeping(work, caches); err != nil {
+	if a.disk, err = a.newDiskKeeper(work, caches); err != nil {
 		return err
 	}
 	a.work = work
@@ -230,9 +232,9 @@ func (a *agent) wire(ctx context.Context) error {
 	a.health = a.newHostHealth()
 	deps := supervisor.Deps{
 		Dir: cfg.Dir, BootID: a.host.BootID, Runtimes: a.runtimes.byExecutor,
-		Credentials: line.Credentials, UploadSteps: line.UploadSteps, SplitTests: line.SplitTests, Attach: a.attach, SecretsPrefix: cfg.secretsPrefix(),
-		Session: line, Workspaces: workspaces{work}, Caches: cacheLeases{caches},
-		Doors: doors{a.link, cfg.Bucket.Region, me.Cluster, a.id(), a.runtimes.engine, a.wall, a.engines}, Logs: logs{ship}, Store: ship, InputsWithin: ship.InputsWithin, Disk: a.disk, Health: a.health, Trouble: ship.Trouble, Refused: ship.Refused, Serves: a.member.serves,
+		Credentials: adapter.Credentials, UploadSteps: adapter.UploadSteps, SplitTests: adapter.SplitTests, Attach: a.attach, SecretsPrefix: cfg.secretsPrefix(),
+		Session: adapter, Workspaces: workspaces{work}, Caches: cacheLeases{caches},
+		Doors: stepEndpoints{a.link, cfg.Bucket.Region, self.Cluster, a.id(), a.runtimes.engine, a.firewall, a.engines}, Logs: logs{ship}, Store: ship, InputsWithin: ship.InputsWithin, Disk: a.disk, Health: a.health, Trouble: ship.Trouble, Refused: ship.Refused, Serves: a.member.checkTenant,
 		Sweeps: sweeps(work, caches, cfg.Log), RemoveAll: a.removeAll(ctx), TakeOver: takeOver,
 		Registry: a.attemptRegistry, JobEndpoint: a.jobEndpoint, Builder: a.builder(),
 		StepEnv: cfg.StepEnv, MaxAttempts: cfg.Life.Steps, UploadDeadline: cfg.UploadDeadline, Boottime: host.Boottime, Log: cfg.Log,
@@ -241,16 +243,16 @@ func (a *agent) wire(ctx context.Context) error {
 	if a.sup, err = supervisor.New(deps); err != nil {
 		return err
 	}
-	a.link.Hold(setup(cfg, a.runtimes.gateway), a.sup.Attempts())
-	// What was adopted is held by now; all else is of attempts that are over.
+	a.link.Hold(gatewaySetup(cfg, a.runtimes.gateway), a.sup.Attempts())
+	// Adopted attempts hold their workspaces and caches by now. Any others belong to finished attempts.
 	if err := errors.Join(work.Sweep(), caches.Sweep()); err != nil {
 		cfg.Log.Warn("cannot clean up after earlier attempts", "error", err)
 	}
-	a.addresses = addressbook.Open(cfg.Dir, me.Cluster)
+	a.addresses = addressbook.Open(cfg.Dir, self.Cluster)
 	a.gossip, err = gossip.Start(gossip.Config{
-		NodeName: me.NodeID, Bind: cfg.GossipBind, Advertise: cfg.GossipAdvertise, Key: cfg.GossipKey, Cluster: me.Cluster, Log: cfg.Log,
+		NodeName: self.NodeID, Bind: cfg.GossipBind, Advertise: cfg.GossipAdvertise, Key: cfg.GossipKey, Cluster: self.Cluster, Log: cfg.Log,
 		Seeds: func() []string { return a.seeds(a.gossip.Members()) },
-		Meta:  gossip.Meta{Version: cfg.Version, Role: string(pki.RoleAgent), NodeID: me.NodeID, Zone: cfg.Zone},
+		Meta:  gossip.Meta{Version: cfg.Version, Role: string(pki.RoleAgent), NodeID: self.NodeID, Zone: cfg.Zone},
 	})
 	if err != nil {
 		return err
@@ -266,21 +268,21 @@ func (a *agent) wire(ctx context.Context) error {
 		}
 	}
 	a.session = session.New(session.Config{
-		Agent: a.describe(), Cluster: me.Cluster,
-		Coordinators: a.nearFirst, Found: a.gossip.Changed, Registered: a.registered,
-		Again: a.past.known, Keys: keys, Store: func(mark string) { a.storeIs(mark); a.refresher.connected() },
+		Agent: a.describe(), Cluster: self.Cluster,
+		Coordinators: a.knownCoordinators, Found: a.gossip.Changed, Registered: a.onRegistered,
+		Again: a.previous.hasRegistered, Keys: keys, Store: func(mark string) { a.observeStore(mark); a.refresher.connected() },
 		TLS:  func() *tls.Config { return cfg.Identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP) },
 		Work: sessionWork{a.sup}, News: a.sup.Changed(), Tail: ship, Instances: a.instances,
-		DiskFree: a.health.disk.Free, Boottime: host.Boottime, Refuses: a.refuses, Orders: orders{a}, Log: cfg.Log,
+		DiskFree: a.health.disk.Free, Boottime: host.Boottime, Refuses: a.refusalReason, Orders: orders{a}, Log: cfg.Log,
 	})
-	line.s = a.session
+	adapter.s = a.session
 	a.refresher = newRefresher(cfg, a.session.StoreCredentials, ship.Refused, a.disk.Relieve)
 	a.upgrade = upgrade.New(upgrade.Config{
 		Dir: cfg.Dir, Check: cfg.CheckProgram, Log: cfg.Log,
 		TLS: func() *tls.Config { return cfg.Identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP) },
 		Coordinators: func() []string {
 			var addrs []string
-			for _, c := range a.nearFirst() {
+			for _, c := range a.knownCoordinators() {
 				addrs = append(addrs, c.Addr)
 			}
 			return addrs
@@ -289,16 +291,16 @@ func (a *agent) wire(ctx context.Context) error {
 	return nil
 }
 
-// registered takes what a coordinator says of where this agent belongs.
-func (a *agent) registered(p ci.Pool) {
-	a.known.Store(true)
-	if err := a.member.registered(p); err != nil {
+// onRegistered records the pool that a coordinator returned at registration.
+func (a *agent) onRegistered(p ci.Pool) {
+	a.hasRegistered.Store(true)
+	if err := a.member.setPool(p); err != nil {
 		a.cfg.Log.Warn("cannot save this agent's pool: the next start uses the previous one", "pool", p.Name, "error", err)
 	}
 }
 
-// describe says what the agent is and has. Tags of the join token stand above its
-// own: they are the cluster's word, not the host's.
+// describe returns the agent's registration details. Tags from the join token override the host's own,
+// because the cluster assigned them.
 func (a *agent) describe() ci.Agent {
 	name := a.cfg.Name
 	if name == "" {
@@ -314,7 +316,7 @@ func (a *agent) describe() ci.Agent {
 	described := ci.Agent{
 		ID: a.id(), Name: name, BootID: a.host.BootID, Version: a.cfg.Version, Queues: a.cfg.Queues,
 		Tags: tags, Capacity: capacity(a.host.Capacity, a.cfg.Capacity),
-		Slots: a.cfg.Slots, Executors: a.runtimes.offers(a.cfg.Executors), Temporary: a.cfg.Temporary,
+		Slots: a.cfg.Slots, Executors: a.runtimes.offeredExecutors(a.cfg.Executors), Temporary: a.cfg.Temporary,
 		Capabilities: append([]ci.Capability{
 			ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs,
 			ci.CapCacheRemoval,
@@ -336,16 +338,16 @@ func (a *agent) archive(ctx context.Context, tenant ci.TenantID, sha256 string) 
 	return a.bucket.Get(ctx, logpath.Source(a.session.Root(), tenant, sha256), 0, -1)
 }
 
-// run starts everything, what others lean on first, and stops it in reverse.
+// run starts the components in dependency order and stops them in reverse order.
 func (a *agent) run(ctx context.Context) error {
 	ctx, quit := context.WithCancel(ctx)
 	defer quit()
 	a.quit = quit
-	if a.past.told {
-		why := "it was asked to stop, and exits when its steps have finished"
-		a.leaving.Store(&why)
+	if a.previous.stopRequested {
+		reason := "it was asked to stop, and exits when its steps have finished"
+		a.drainReason.Store(&reason)
 		a.sup.CloseDoor()
-		a.stopped <- struct{}{}
+		a.stopSignal <- struct{}{}
 	}
 	orphans := upgrade.Orphans()
 	var g lifecycle.Group
@@ -356,8 +358,8 @@ func (a *agent) run(ctx context.Context) error {
 	switch {
 	case a.runtimes.watch != nil:
 		g.Add("engine", a.runtimes.watch.run)
-		g.Add("offers", a.offer)
-		g.Add("same engine", a.sameEngine)
+		g.Add("offers", a.reportExecutors)
+		g.Add("same engine", a.watchEngineChange)
 		if a.engines.Available() {
 			g.Add("private engine probes", a.probeEngines)
 			g.Add("private engine reports", a.reportEngines)
@@ -365,33 +367,34 @@ func (a *agent) run(ctx context.Context) error {
 	case a.runtimes.missing != nil:
 		g.Add("engine", a.awaitEngine)
 	}
-	if a.wall != nil {
-		g.Add("firewall", a.wall.run)
+	if a.firewall != nil {
+		g.Add("firewall", a.firewall.run)
 	}
-	// Until steps have ended, which may take their grace: else this agent counts as hung.
-	g.Add("systemd", systemd.Service{Pulse: a.pulse, Stays: true, Log: a.cfg.Log}.Run)
+	// The watchdog must be fed until steps have exited, which may take their whole grace period. Otherwise
+	// systemd considers the agent hung.
+	g.Add("systemd", systemd.Service{Pulse: a.checkLiveness, Stays: true, Log: a.cfg.Log}.Run)
 	g.Add("proxy", a.proxy.Run)
 	g.Add("instances", a.instances.Run)
-	// Workers report over the session, but live on without it: it goes first.
+	// Workers report through the session but can outlive it, so the session stops before the supervisor.
 	g.Add("supervisor", a.sup.Run)
 	g.Add("disk", a.disk.Run)
 	g.Add("health", a.watchHealth)
 	g.Add("mirrors", a.work.Run)
 	// An agent that restarts by itself, or fails, has not stopped.
-	a.session.AnnounceStop(func() bool { return ctx.Err() != nil && !a.anew.Load() && !a.upgrade.Replaced() })
-	g.Add("session", a.hold)
+	a.session.AnnounceStop(func() bool { return ctx.Err() != nil && !a.restarting.Load() && !a.upgrade.Replaced() })
+	g.Add("session", a.runSession)
 	g.Add("renewal", a.renew)
 	g.Add("store", a.followStore)
 	g.Add("store credentials", a.refresher.run)
-	g.Add("ready", a.ready)
+	g.Add("ready", a.notifyReady)
 	g.Add("notices", a.watchNotices)
-	g.Add("life", func(ctx context.Context) error { return a.live(ctx, quit) })
-	g.Add("stop", func(ctx context.Context) error { return a.end(ctx, quit) })
+	g.Add("life", func(ctx context.Context) error { return a.enforceLifetime(ctx, quit) })
+	g.Add("stop", func(ctx context.Context) error { return a.exitWhenDrained(ctx, quit) })
 	g.Add("upgrade", func(ctx context.Context) error {
 		defer quit()
 		return a.upgrade.Run(ctx)
 	})
-	g.Add("shutdown", a.shutdown) // goes while all else still works
+	g.Add("shutdown", a.shutdown) // stops first, while the other components still run
 	err := g.Run(ctx)
 	a.stopEngines(ctx)
 	if err == nil && a.upgrade.Replaced() {
@@ -400,9 +403,9 @@ func (a *agent) run(ctx context.Context) error {
 	return err
 }
 
-// hold keeps the line to the coordinators. When this agent may not go on and its
-// steps were given to others, they go first.
-func (a *agent) hold(ctx context.Context) error {
+// runSession maintains the connection to the coordinators. If the session ends permanently and the agent's
+// steps were reassigned, it stops them before returning.
+func (a *agent) runSession(ctx context.Context) error {
 	err := a.session.Run(ctx)
 	var end *session.End
 	if !errors.As(err, &end) || !end.Gone {
@@ -410,17 +413,16 @@ func (a *agent) hold(ctx context.Context) error {
 	}
 	a.cfg.Log.Error("this agent cannot continue; stopping its steps, whose results are no longer accepted", "error", err)
 	a.sup.Set(a.sup.Seen(), true, nil, nil)
-	a.silence(ctx, a.sup.CancelAll(ci.ReasonAgentShutdown))
+	a.awaitStepsStopped(ctx, a.sup.CancelAll(ci.ReasonAgentShutdown))
 	return err
 }
 
-// silence waits until nothing runs here any more, and nothing of it is left to
-// the runtimes. Nobody takes what there is to report, so that the attempts
-// themselves would never be over.
-func (a *agent) silence(ctx context.Context, grace time.Duration) {
+// awaitStepsStopped waits until no step is running and the runtimes have removed them all. It cannot wait for
+// the attempts to finish, because no coordinator accepts their reports.
+func (a *agent) awaitStepsStopped(ctx context.Context, grace time.Duration) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	late := time.After(max(stopWait, grace+stopWait/2))
+	timeout := time.After(max(stopTimeout, grace+stopTimeout/2))
 	for {
 		running := 0
 		for _, p := range a.sup.Progress() {
@@ -443,33 +445,34 @@ func (a *agent) silence(ctx context.Context, grace time.Duration) {
 		case <-tick.C:
 		case <-ctx.Done():
 			return
-		case <-late:
+		case <-timeout:
 			a.cfg.Log.Warn("steps are left behind", "steps", running)
 			return
 		}
 	}
 }
 
-// pulse goes through what must not hang, whether or not a coordinator answers.
-func (a *agent) pulse(ctx context.Context) {
+// checkLiveness blocks if the supervisor or the session is hung. It does not need a reachable coordinator.
+func (a *agent) checkLiveness(ctx context.Context) {
 	a.sup.Pulse(ctx)
 	a.session.LastAck()
 }
 
-// ready tells when the agent has registered.
-func (a *agent) ready(ctx context.Context) error {
+// notifyReady calls Config.Ready once the agent has registered.
+func (a *agent) notifyReady(ctx context.Context) error {
 	if err := a.session.Connected(ctx); err != nil || a.cfg.Ready == nil {
-		return nil //nolint:nilerr // it was stopped before
+		return nil //nolint:nilerr // the agent stopped before it connected
 	}
 	d := a.describe()
 	a.cfg.Ready(Info{ID: d.ID, Name: d.Name, Executors: d.Executors, Docker: a.runtimes.info.Version, Gossip: a.gossip.Addr()})
 	return nil
 }
 
-// shutdown ends the steps of an agent that does not leave them running.
+// shutdown waits for ctx to end, and then cancels the running steps if the stop was forced or
+// Config.CancelOnStop asks for it.
 func (a *agent) shutdown(ctx context.Context) error {
 	<-ctx.Done()
-	if a.anew.Load() {
+	if a.restarting.Load() {
 		return nil
 	}
 	cancels := a.forced.Load() || a.cfg.CancelOnStop != nil && a.cfg.CancelOnStop()
@@ -477,8 +480,8 @@ func (a *agent) shutdown(ctx context.Context) error {
 		return nil
 	}
 	grace := a.sup.CancelAll(ci.ReasonAgentShutdown)
-	// Who leaves before a step's grace is over leaves it running.
-	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(stopWait, grace+stopWait/2))
+	// Exiting before a step's grace period has elapsed would leave the step running.
+	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(stopTimeout, grace+stopTimeout/2))
 	defer cancel()
 	if err := a.sup.Idle(wait); err != nil {
 		a.cfg.Log.Warn("steps are still running; the next agent process adopts them", "error", err)
@@ -486,8 +489,8 @@ func (a *agent) shutdown(ctx context.Context) error {
 	return nil
 }
 
-// assignments renders variables as KEY=VALUE.
-func assignments(vars map[string]string) []string {
+// envList formats variables as KEY=VALUE.
+func envList(vars map[string]string) []string {
 	out := make([]string, 0, len(vars))
 	for k, v := range vars {
 		out = append(out, k+"="+v)

@@ -20,30 +20,30 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// A whole agent over a real store, real gossip, mutual TLS and real processes.
-// One test, since a program can only have one embedded store.
+// TestAgent runs a complete agent with a real store, gossip, mutual TLS and real processes. It is a single
+// test because a process can have only one embedded store.
 //
 //test:suite integration
 //test:long
 func TestAgent(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	stop := b.agent()
 	for _, c := range []struct {
 		name string
-		run  func(t *testing.T, b *bed)
+		run  func(t *testing.T, b *fixture)
 	}{
-		{"a step travels", aStepTravels},
-		{"caches stay", cachesStay},
+		{"a step travels", runsAStep},
+		{"caches stay", keepsCaches},
 		{"a report through S3", aReportThroughS3},
 		{"a missing image", aMissingImage},
 		{"live tail", liveTail},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.run(t, b) })
 	}
-	b.nothingRemains(t)
+	b.wantNoLeftovers(t)
 	t.Run("restart", func(t *testing.T) { stop = restart(t, b, stop) })
-	b.nothingRemains(t)
+	b.wantNoLeftovers(t)
 	stop()
 	t.Run("containers", func(t *testing.T) { containers(t, b) })
 	t.Run("an engine that comes late", func(t *testing.T) { engineComesLate(t, b) })
@@ -54,11 +54,11 @@ func TestAgent(t *testing.T) {
 	t.Run("read-only disk", func(t *testing.T) { survivesAReadOnlyDisk(t, b) })
 	t.Run("stops its steps", func(t *testing.T) { stopsItsSteps(t, b) })
 	t.Run("stop by order", func(t *testing.T) { stopsByOrder(t, b) })
-	b.nothingRemains(t)
+	b.wantNoLeftovers(t)
 }
 
 // The node credentials name no coordinator, and the second start has no seeds either.
-func findsItsCoordinatorAgain(t *testing.T, b *bed) {
+func findsItsCoordinatorAgain(t *testing.T, b *fixture) {
 	joined := func(c *Config) {
 		c.Kit = &join.Kit{GossipKey: gossipKey}
 		c.KeepKit = func(*join.Kit) error { return nil }
@@ -69,10 +69,10 @@ func findsItsCoordinatorAgain(t *testing.T, b *bed) {
 	if r := b.report("09a", wire.PhaseFinal); r.Outcome != ci.AttemptSucceeded {
 		t.Errorf("%+v", r)
 	}
-	b.nothingRemains(t)
+	b.wantNoLeftovers(t)
 }
 
-func aStepTravels(t *testing.T, b *bed) {
+func runsAStep(t *testing.T, b *fixture) {
 	b.assign("01a", `
 echo "hello $PARAM_WHO from $SLIPWAY_STEP, $FROM_AGENT"
 echo oops >&2
@@ -102,7 +102,7 @@ exit 3
 	}
 }
 
-func cachesStay(t *testing.T, b *bed) {
+func keepsCaches(t *testing.T, b *fixture) {
 	cached := func(a *wire.Assignment) {
 		a.Step.Caches = []ci.CacheSpec{{Path: "cache", Key: "k-{{hash:no/such/*}}", Mode: "exclusive"}}
 	}
@@ -120,9 +120,9 @@ func cachesStay(t *testing.T, b *bed) {
 	}
 }
 
-// A step that reports through S3 with the credentials of its environment, and
-// sleeps for ever, is over.
-func aReportThroughS3(t *testing.T, b *bed) {
+// A step finishes when it reports completion through S3 with the credentials from its environment, even if it
+// never exits.
+func aReportThroughS3(t *testing.T, b *fixture) {
 	creds := filepath.Join(b.dir, "creds")
 	b.assign("01e", `env > `+creds+`.new; mv `+creds+`.new `+creds+`; trap "" TERM; while :; do sleep 1; done`)
 	b.eventually("the step is running", func() bool { return b.states["01e"] == "running" })
@@ -161,23 +161,23 @@ func aReportThroughS3(t *testing.T, b *bed) {
 	}
 }
 
-func aMissingImage(t *testing.T, b *bed) {
+func aMissingImage(t *testing.T, b *fixture) {
 	b.assign("01f", "true", func(a *wire.Assignment) { a.Step.Image = "golang" })
 	if r := b.report("01f", wire.PhaseRejected); r.Reason != ci.ReasonInfra || !strings.Contains(r.Message, "needs an agent with Docker") {
 		t.Errorf("%+v", r)
 	}
 }
 
-func liveTail(t *testing.T, b *bed) {
+func liveTail(t *testing.T, b *fixture) {
 	b.assign("01g", `echo first; while [ ! -e go ]; do sleep 0.05; done; echo last`)
 	b.eventually("the step is running", func() bool { return b.states["01g"] == "running" })
-	b.update(func() { b.orders = []*pb.TailOrder{{Id: "t", Attempt: "01g", Limit: 10, WaitSeconds: 30}} })
+	b.update(func() { b.tailOrders = []*pb.TailOrder{{Id: "t", Attempt: "01g", Limit: 10, WaitSeconds: 30}} })
 	select {
 	case m := <-b.tails:
 		if len(m.GetRecords()) < 1 || m.GetEnd() || m.GetProblem() != "" {
 			t.Errorf("answer %v", m)
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("no answer")
 	}
 	found, err := filepath.Glob(filepath.Join(b.dir, "data", "work", "pay", "build", "unit*"))
@@ -192,8 +192,8 @@ func liveTail(t *testing.T, b *bed) {
 	}
 }
 
-// A step runs on while its agent restarts: one start, its whole log, its doors.
-func restart(t *testing.T, b *bed, stop func()) func() {
+// A step survives an agent restart: it starts only once, and keeps its full log and its endpoints.
+func restart(t *testing.T, b *fixture, stop func()) func() {
 	b.assign("01h", `echo x >> `+b.dir+`/starts; for i in 1 2 3 4 5 6 7 8 9 10; do echo "line $i"; sleep 0.2; done; test -S "${SLIPWAY_URL#unix://}"`)
 	b.eventually("the step is running", func() bool { return b.states["01h"] == "running" })
 	stop()
@@ -212,7 +212,7 @@ func restart(t *testing.T, b *bed, stop func()) func() {
 	return stop
 }
 
-func stopsItsSteps(t *testing.T, b *bed) {
+func stopsItsSteps(t *testing.T, b *fixture) {
 	stop := b.agent(func(c *Config) { c.CancelOnStop = func() bool { return true } })
 	b.assign("01i", "sleep 1000")
 	b.eventually("the step is running", func() bool { return b.states["01i"] == "running" })
@@ -222,14 +222,13 @@ func stopsItsSteps(t *testing.T, b *bed) {
 	}
 }
 
-// An order to stop ends the agent once nothing runs, or with force at once; an
-// agent that is a part of something else refuses.
-func stopsByOrder(t *testing.T, b *bed) {
+// A stop order makes the agent exit once idle, or immediately if forced. An embedded agent refuses the order.
+func stopsByOrder(t *testing.T, b *fixture) {
 	stop := b.agent(func(c *Config) { c.NoStop = "press Ctrl-C there" })
-	if r := b.ask(&pb.AgentOrder{Id: "o1", Kind: "stop"}); r.GetId() != "o1" || !strings.Contains(r.GetProblem(), "press Ctrl-C") || r.GetProblemKind() != "conflict" {
+	if r := b.sendOrder(&pb.AgentOrder{Id: "o1", Kind: "stop"}); r.GetId() != "o1" || !strings.Contains(r.GetProblem(), "press Ctrl-C") || r.GetProblemKind() != "conflict" {
 		t.Errorf("answer %v", r)
 	}
-	if r := b.ask(&pb.AgentOrder{Kind: "dance"}); r.GetProblemKind() != "unsupported" {
+	if r := b.sendOrder(&pb.AgentOrder{Kind: "dance"}); r.GetProblemKind() != "unsupported" {
 		t.Errorf("answer %v", r)
 	}
 	stop()
@@ -239,7 +238,7 @@ func stopsByOrder(t *testing.T, b *bed) {
 		script := "until test -e go; do sleep 0.05; done"
 		b.assign(id, script)
 		b.eventually("the step is running", func() bool { return b.states[string(id)] == "running" })
-		if r := b.ask(&pb.AgentOrder{Kind: "stop", Force: force}); r.GetProblem() != "" {
+		if r := b.sendOrder(&pb.AgentOrder{Kind: "stop", Force: force}); r.GetProblem() != "" {
 			t.Errorf("answer %v", r)
 		}
 		if !force {
@@ -252,7 +251,7 @@ func stopsByOrder(t *testing.T, b *bed) {
 		}
 		select {
 		case <-b.ended:
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatal("the agent does not end")
 		}
 		r := b.report(id, wire.PhaseFinal)
@@ -263,11 +262,11 @@ func stopsByOrder(t *testing.T, b *bed) {
 	}
 }
 
-// nothingRemains checks the agent's folders once it has ended its attempts.
-func (b *bed) nothingRemains(t *testing.T) {
+// wantNoLeftovers waits until the agent has cleaned up the directories of its attempts.
+func (b *fixture) wantNoLeftovers(t *testing.T) {
 	t.Helper()
 	b.eventually("folders are empty", func() bool {
-		// What has a dot in front waits for the next step.
+		// Names that start with a dot are spares for the next step.
 		for _, pattern := range []string{"attempts/[^.]*", "journal/0*", "process/[^.]*", "work/*/*/*", "../run/*/api.sock", "../run/*/attempts/*"} {
 			if found, err := filepath.Glob(filepath.Join(b.dir, "data", pattern)); err != nil || len(found) > 0 {
 				return false
@@ -277,7 +276,7 @@ func (b *bed) nothingRemains(t *testing.T) {
 	})
 }
 
-func (b *bed) get(t *testing.T, attempt, name string) []byte {
+func (b *fixture) get(t *testing.T, attempt, name string) []byte {
 	t.Helper()
 	store, err := objectstore.Open(t.Context(), b.store)
 	if err != nil {
@@ -296,7 +295,7 @@ func (b *bed) get(t *testing.T, attempt, name string) []byte {
 	return buf.Bytes()
 }
 
-func (b *bed) log(t *testing.T, attempt string, chunks int) string {
+func (b *fixture) log(t *testing.T, attempt string, chunks int) string {
 	t.Helper()
 	z, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1))
 	if err != nil {

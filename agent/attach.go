@@ -8,7 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
-// attach is supervisor.Deps.Attach.
+// attach implements supervisor.Deps.Attach.
 func (a *agent) attach(ctx context.Context, to *ci.Attachment) (runtime.Network, func(), error) {
 	peers := make([]service.Peer, len(to.Peers))
 	for i, name := range to.Peers {

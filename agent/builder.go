@@ -20,8 +20,8 @@ const (
 	runningBinary = "/proc/self/exe"
 )
 
-// builderFiles keeps a copy of the running binary for build steps and the volume tool. The original may be replaced by
-// an upgrade, or lie where the engine does not see it.
+// builderFiles keeps a copy of the running binary for build steps and the volume tool. The original may be
+// replaced by an upgrade, or be in a location that the engine cannot mount.
 type builderFiles struct {
 	dir string
 
@@ -49,16 +49,16 @@ func (b *builderFiles) copyAll() ([]string, error) {
 		return nil, err
 	}
 	command := []string{builderTarget + "/slipway"}
-	if err := copyProgram(runningBinary, filepath.Join(b.dir, "slipway")); err != nil {
+	if err := copyBinary(runningBinary, filepath.Join(b.dir, "slipway")); err != nil {
 		return nil, err
 	}
 	loader, libraries, err := sharedLibraries()
 	if err != nil || loader == "" {
 		return command, err
 	}
-	err = copyProgram(loader, filepath.Join(b.dir, "loader"))
+	err = copyBinary(loader, filepath.Join(b.dir, "loader"))
 	for name, file := range libraries {
-		err = errors.Join(err, copyProgram(file, filepath.Join(b.dir, name)))
+		err = errors.Join(err, copyBinary(file, filepath.Join(b.dir, name)))
 	}
 	return append([]string{builderTarget + "/loader", "--library-path", builderTarget}, command...), err
 }
@@ -98,8 +98,9 @@ func sharedLibraries() (loader string, libraries map[string]string, err error) {
 	return loader, libraries, err
 }
 
-// copyProgram replaces target unless it has the size and time of source. Running builders keep the old file.
-func copyProgram(source, target string) error {
+// copyBinary replaces target unless its size and modification time match source. Running builders keep the
+// old file.
+func copyBinary(source, target string) error {
 	in, err := os.Open(source)
 	if err != nil {
 		return err

@@ -25,41 +25,40 @@ import (
 	"github.com/slipway-ci/slipway/shared/pki"
 )
 
-// Config is what an agent is made of.
+// Config configures an agent.
 type Config struct {
-	// Dir is the agent's own folder: journal, logs, mirrors, workspaces,
-	// caches. Its path is seen inside of containers too. Required.
+	// Dir is the data directory, which holds the journal, logs, mirrors, workspaces and caches. Its path is
+	// also visible inside containers. Required.
 	Dir string
-	// RuntimeDir holds sockets, so its path is short, and the secrets of running
-	// steps, so it should be in memory; default /run/slipway for
-	// root, $XDG_RUNTIME_DIR/slipway, or a folder of the user's below /tmp.
+	// RuntimeDir holds sockets and the secrets of running steps, so it needs a short path and should be in
+	// memory. It defaults to /run/slipway for root, and otherwise to $XDG_RUNTIME_DIR/slipway or a per-user
+	// directory under /tmp.
 	RuntimeDir string
-	// Identity is the agent's certificate; it names agent and cluster. Required.
+	// Identity is the certificate that identifies the agent and its cluster. Required.
 	Identity *pki.Source
-	Name     string // for people; default the host's name
+	Name     string // display name; defaults to the hostname
 	Version  string
 
 	Queues    []string          // default "default"
-	Tags      map[string]string // beside os, arch, hostname and docker
-	Slots     int               // steps at once; default the number of cores, at least 2
-	Capacity  ci.Resources      // what steps may reserve; zero fields are the host's
+	Tags      map[string]string // in addition to os, arch, hostname and docker
+	Slots     int               // concurrent steps; defaults to the CPU count, at least 2
+	Capacity  ci.Resources      // resources that steps may reserve; zero fields default to the host's
 	Executors []string          // docker, process; default docker
-	StepEnv   map[string]string // added to every step: proxies and the like
-	// WarmNetworks is how many idle networks are kept for steps in containers, at
-	// most one for each of Slots; default 8, less than 0 for none.
+	StepEnv   map[string]string // added to every step, for example proxy settings
+	// WarmNetworks is the number of idle networks kept for container steps, capped at Slots. The default is
+	// 8. A negative value disables them.
 	WarmNetworks int
 
-	// Disk says from how full a disk on room is made and steps are refused.
+	// Disk sets the disk usage thresholds at which the agent frees space and refuses steps.
 	Disk DiskMarks
-	// Reclaim says what of the Docker engine's may be deleted when room is needed:
-	// pulled (images that the agent pulled itself), used (and those that steps used,
-	// those without a name, and the build cache; the default) or all.
+	// Reclaim selects the Docker data that may be deleted to free space: "pulled" (images the agent pulled),
+	// "used" (the default; also images that steps used, dangling images and the build cache) or "all".
 	Reclaim string
 
-	DockerHost  string   // default what DOCKER_HOST says, or the usual socket
-	ProcessInit []string // command line of stepinit; default the embedded one, else the program itself
-	// Gate is the command line that starts the gateway of steps' sockets, which
-	// outlives the agent; nil: they are served by the agent and end with it.
+	DockerHost  string   // defaults to DOCKER_HOST, then to the standard socket
+	ProcessInit []string // stepinit command line; defaults to the embedded init, then to this binary
+	// Gate is the command line of the step gateway, a process that outlives the agent. If nil, the agent
+	// serves the step endpoints itself, and they close when it exits.
 	Gate []string
 	// EngineKeeper is the command line of a process that calls RunEngineKeeper. Without it, or
 	// with NoPrivateEngines, the agent starts no private engines.
@@ -82,30 +81,30 @@ type Config struct {
 
 	Bucket objectstore.Config
 
-	// LogLimit is how much of one attempt's log is kept, in bytes of text; of a
-	// longer one the first half of it and the end. Default 1 GiB.
+	// LogLimit is the maximum log size of an attempt, in bytes of text. A longer log keeps its first
+	// LogLimit/2 bytes and its end. The default is 1 GiB.
 	LogLimit int64
-	// LogSpool is how much of the disk logs may take until the bucket has them, in
-	// bytes. Default the smaller of 8 GiB and a tenth of the disk, or more: a whole log for
-	// each of Slots, as far as a quarter of what is free has room for them.
+	// LogSpool is the disk space, in bytes, for logs that are waiting for upload. It defaults to the smaller
+	// of 8 GiB and a tenth of the disk. The default is raised to fit a full log for each slot, up to a
+	// quarter of the free space.
 	LogSpool int64
-	// UploadDeadline is how long after its end a step waits for a bucket that does not
-	// take its log and artifacts; default 24 h.
+	// UploadDeadline is how long a finished step retries the upload of its log and artifacts. The default is
+	// 24 hours.
 	UploadDeadline time.Duration
 
-	// Zone is where the host stands; coordinators of the same one are called first.
+	// Zone is the host's zone. The agent prefers coordinators in the same zone.
 	Zone string
-	// Coordinators are node addresses to call, beside those of the kit, while gossip
-	// tells of none.
+	// Coordinators are fallback node addresses for when gossip finds no coordinator. They supplement those in
+	// Kit.
 	Coordinators []string
 
-	// Kit is what the agent got when it joined; nil for one whose certificate comes
-	// from elsewhere, which is not renewed. KeepKit keeps a newer one on disk.
+	// Kit holds the node credentials that the agent received when it joined. It is nil if the certificate
+	// comes from elsewhere, in which case it is not renewed. KeepKit saves updated credentials to disk.
 	Kit     *join.Kit
 	KeepKit func(*join.Kit) error
 
 	GossipBind string // IP:port, port 0 for any free one
-	// GossipAdvertise is what others are told to use instead; see gossip.Config.
+	// GossipAdvertise is the address advertised to other nodes instead of GossipBind; see gossip.Config.
 	GossipAdvertise string
 	GossipKey       []byte          // required
 	Seeds           func() []string // gossip addresses to join through
@@ -116,9 +115,9 @@ type Config struct {
 	HealthInterval time.Duration
 	HealthTimeout  time.Duration
 
-	// Life says when the agent ends by itself.
+	// Life sets the limits after which the agent exits by itself.
 	Life Life
-	// Notice says where the word comes from that this host will be taken away.
+	// Notice configures the source of host termination notices.
 	Notice notice.Config
 	// Temporary marks a host that can be terminated at any time. It gets no new volume.
 	Temporary bool
@@ -126,22 +125,22 @@ type Config struct {
 	OTLPEndpoint string
 	OTLPHeaders  map[string]string
 
-	// CancelOnStop is asked when the agent is stopped: true cancels the steps
-	// with reason agent_shutdown and waits for them; false, or nil, lets them run
-	// on, and the next agent over the same Dir takes them up.
+	// CancelOnStop is called when the agent stops. If it returns true, the agent cancels its steps with
+	// reason agent_shutdown and waits for them. If it is nil or returns false, the steps keep running, and
+	// the next agent with the same Dir adopts them.
 	CancelOnStop func() bool
-	// NoStop says why somebody's order to stop is refused, and what to do instead;
-	// empty obeys it: Run then returns nil.
+	// NoStop, if set, makes the agent refuse stop orders. It gives the reason and the alternative. If it is
+	// empty, a stop order makes Run return nil.
 	NoStop string
-	// CheckProgram tries out a program that is to take the place of this one; nil
-	// refuses upgrades, for the reason of NoStop.
+	// CheckProgram tests a new binary before it replaces the running one. If it is nil, the agent refuses
+	// upgrades and gives NoStop as the reason.
 	CheckProgram func(ctx context.Context, path string) error
 	// Ready is called once the agent has registered with a coordinator; nil is allowed.
 	Ready func(Info)
 	Log   *slog.Logger
 }
 
-// Info is what an agent found out about itself.
+// Info describes a started agent.
 type Info struct {
 	ID        ci.AgentID
 	Name      string
@@ -150,7 +149,7 @@ type Info struct {
 	Gossip    string // address
 }
 
-// Check says why Run would refuse the configuration.
+// Check validates the configuration as Run would.
 func (c Config) Check() error {
 	c, err := c.withDefaults()
 	if err != nil {
@@ -159,7 +158,7 @@ func (c Config) Check() error {
 	return c.Disk.Check()
 }
 
-// withDefaults fills what may be left out and refuses what must not.
+// withDefaults validates the configuration and fills in defaults.
 func (c Config) withDefaults() (Config, error) {
 	switch {
 	case c.Dir == "":
@@ -207,7 +206,7 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	c.WarmNetworks = max(cmp.Or(c.WarmNetworks, warmNetworks), 0)
 	c.UploadDeadline = cmp.Or(c.UploadDeadline, 24*time.Hour)
-	c.Bucket.Region = cmp.Or(c.Bucket.Region, usualRegion)
+	c.Bucket.Region = cmp.Or(c.Bucket.Region, defaultRegion)
 	c.Slots = cmp.Or(c.Slots, max(2, runtime.NumCPU()))
 	if c.Life.Steps > 0 {
 		c.Slots = min(c.Slots, c.Life.Steps)
@@ -215,27 +214,26 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// has reports whether the agent shall have the executor.
-func (c Config) has(executor string) bool { return slices.Contains(c.Executors, executor) }
+// hasExecutor reports whether the executor is configured.
+func (c Config) hasExecutor(executor string) bool { return slices.Contains(c.Executors, executor) }
 
-// logSpool is how much logs may take, in bytes, of a disk of that size of which a part is
-// free. The second half of a log waits there until its step ends, however well the bucket is.
+// logSpool returns the log spool quota in bytes, given the disk's size and its free fraction. The second half
+// of a log stays in the spool until its step ends, even if the bucket is healthy.
 func (c Config) logSpool(disk int64, free float64) int64 {
 	if c.LogSpool > 0 || disk <= 0 {
 		return c.LogSpool
 	}
-	whole := int64(c.Slots) * cmp.Or(c.LogLimit, 1<<30)
-	return max(min(8<<30, disk/10), min(whole, int64(free*float64(disk))/4))
+	total := int64(c.Slots) * cmp.Or(c.LogLimit, 1<<30)
+	return max(min(8<<30, disk/10), min(total, int64(free*float64(disk))/4))
 }
 
-// findHome sets HOME where a service manager has not: git, the logins at registries and
-// the steps that run as processes need it.
-func findHome() {
+// ensureHome sets HOME if the service manager has not. Git, registry logins and process steps need it.
+func ensureHome() {
 	if os.Getenv("HOME") != "" {
 		return
 	}
-	if me, err := user.Current(); err == nil { // else the user has none, as in a bare container
-		_ = os.Setenv("HOME", me.HomeDir)
+	if self, err := user.Current(); err == nil { // fails without a passwd entry, as in a minimal container
+		_ = os.Setenv("HOME", self.HomeDir)
 	}
 }
 
@@ -250,13 +248,13 @@ func runtimeDir(uid int, xdg string) string {
 	}
 }
 
-// private makes the folder for sockets: this user's alone, since who connects to
-// a step's Docker socket has the host. The engine mounts from it all the same.
-func private(dir string) error {
+// createRuntimeDir creates the socket directory and restricts it to the current user, because access to a
+// step's Docker socket gives control of the host. The engine can still mount from it.
+func createRuntimeDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return ci.Errorf(ci.Invalid, "cannot create the directory for sockets: %w", err)
 	}
-	if err := owned(dir); err != nil {
+	if err := checkOwner(dir); err != nil {
 		return err
 	}
 	if err := os.Chmod(dir, 0o700); err != nil {
@@ -265,9 +263,9 @@ func private(dir string) error {
 	return nil
 }
 
-// owned refuses a folder for sockets that another user made first, as anybody
-// can below /tmp: who owns it could put a socket of theirs in a step's way.
-func owned(dir string) error {
+// checkOwner rejects a socket directory owned by another non-root user. Any user can create it first under
+// /tmp, and could then replace a step's socket.
+func checkOwner(dir string) error {
 	info, err := os.Lstat(dir)
 	if err != nil {
 		return ci.Errorf(ci.Invalid, "cannot use %s for sockets: %w", dir, err)
@@ -279,7 +277,7 @@ func owned(dir string) error {
 	return nil
 }
 
-// capacity lays what is configured over what the host has.
+// capacity returns the host's resources, overridden by the nonzero configured values.
 func capacity(host, configured ci.Resources) ci.Resources {
 	return ci.Resources{
 		MilliCPU: cmp.Or(configured.MilliCPU, host.MilliCPU),
@@ -289,8 +287,9 @@ func capacity(host, configured ci.Resources) ci.Resources {
 	}
 }
 
-// secretsPrefix begins the path of each attempt's plaintext. Several agents may share the
-// runtime directory, and one that has joined again must still find what it left there.
+// secretsPrefix returns the path prefix for the plaintext secrets of attempts. It is derived from Dir,
+// because several agents may share the runtime directory, and an agent that joins again must still find its
+// files.
 func (c Config) secretsPrefix() string {
 	sum := sha256.Sum256([]byte(c.Dir))
 	return filepath.Join(c.RuntimeDir, fmt.Sprintf("secrets-%x-", sum[:4]))

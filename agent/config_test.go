@@ -31,11 +31,11 @@ func TestConfigRefuses(t *testing.T) {
 }
 
 func TestHomeOfAService(t *testing.T) {
-	me, err := user.Current()
+	self, err := user.Current()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range []struct{ given, want string }{{"", me.HomeDir}, {"/elsewhere", "/elsewhere"}} {
+	for _, c := range []struct{ given, want string }{{"", self.HomeDir}, {"/elsewhere", "/elsewhere"}} {
 		t.Setenv("HOME", c.given)
 		if err := Run(t.Context(), Config{}); err == nil {
 			t.Error("it runs without a folder")
@@ -62,15 +62,15 @@ func TestRuntimeDir(t *testing.T) {
 func TestOneAgentPerFolder(t *testing.T) {
 	t.Parallel()
 	name := filepath.Join(t.TempDir(), "lock")
-	unlock, err := lock(name)
+	unlock, err := lockDataDir(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := lock(name); ci.KindOf(err) != ci.Conflict {
+	if _, err := lockDataDir(name); ci.KindOf(err) != ci.Conflict {
 		t.Errorf("a second agent gets in: %v", err)
 	}
 	unlock()
-	unlock, err = lock(name)
+	unlock, err = lockDataDir(name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,19 +119,19 @@ func TestHashFiles(t *testing.T) {
 func TestFolderForSocketsOfAnother(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	if err := owned(dir); err != nil {
+	if err := checkOwner(dir); err != nil {
 		t.Error(err)
 	}
 	needs.Root(t)
 	if err := os.Chown(dir, 4711, -1); err != nil {
 		t.Fatal(err)
 	}
-	if err := owned(dir); err == nil || !strings.Contains(err.Error(), "user 4711") {
+	if err := checkOwner(dir); err == nil || !strings.Contains(err.Error(), "user 4711") {
 		t.Errorf("another user's folder: %v", err)
 	}
 }
 
-// Logs have room for the second half of one for each slot where the disk has it.
+// If the disk is large enough, the spool fits the second half of a log for each slot.
 func TestLogSpool(t *testing.T) {
 	t.Parallel()
 	const gib = 1 << 30

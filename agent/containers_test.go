@@ -19,7 +19,7 @@ import (
 )
 
 // containers runs steps in containers of a real engine.
-func containers(t *testing.T, b *bed) {
+func containers(t *testing.T, b *fixture) {
 	needs.Image(t, runtimetest.Image)
 	stop := b.agent(func(c *Config) { c.Executors = []string{ci.ExecutorDocker, ci.ExecutorProcess} })
 	image := func(a *wire.Assignment) {
@@ -92,7 +92,7 @@ wget -q -O- "$AWS_ENDPOINT_URL_S3/" 2>&1 | grep 403
 		}
 		b.eventually("its control groups are gone", func() bool {
 			var left []string
-			for _, root := range []string{"/sys/fs/cgroup/", "/sys/fs/cgroup/*/"} { // of version 2, and of 1
+			for _, root := range []string{"/sys/fs/cgroup/", "/sys/fs/cgroup/*/"} { // cgroup v2 and v1
 				found, err := filepath.Glob(root + "slipway*/" + filepath.Base(group))
 				if err != nil {
 					t.Fatal(err)
@@ -113,9 +113,9 @@ until wget -q -O- "$AWS_ENDPOINT_URL_S3/" 2>&1 | grep 403; do sleep 0.2; done`, 
 			t.Errorf("%+v\n%s", r, log)
 		}
 	})
-	b.nothingRemains(t)
+	b.wantNoLeftovers(t)
 	stop()
-	d, err := docker.New(docker.Config{Cluster: b.authority.Cluster(), Agent: b.me, Log: slog.New(slog.DiscardHandler)})
+	d, err := docker.New(docker.Config{Cluster: b.ca.Cluster(), Agent: b.agentID, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,91 +12,91 @@ import (
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
-// An engine that is restarted, or dies, is no fault of the steps that come meanwhile:
-//
-//	answers ──does not──> away: new steps go elsewhere ──answers──> as before
-//	                       └─ those that are here wait for it, at most engineWait, or engineHung
-//	                          if it hangs; then they are rejected, and go elsewhere too
+// Steps should not fail because the Docker engine restarts or crashes. While it is unavailable, new steps go
+// to other agents. Steps already assigned here wait for up to engineOutageTimeout, or engineHangTimeout if
+// the engine hangs. After that they are rejected and rescheduled.
 const (
-	engineLook = 5 * time.Second
-	// engineSame is how often it is looked whether the engine is the same.
-	engineSame = time.Minute
-	// engineSlow is what a busy engine may take to answer.
-	engineSlow = 15 * time.Second
-	engineWait = 2 * time.Minute
-	// engineRest is how long a restart of the engine may take before an agent that has
-	// processes, too, offers no containers: else it would draw the steps that others can run.
-	engineRest = 30 * time.Second
-	// engineHung is how long every request must have timed out before steps leave. It exceeds
-	// engineRest by enough for the coordinators to know by then, so that no retry returns here.
-	engineHung = engineRest + 2*engineLook
+	enginePollInterval = 5 * time.Second
+	// engineChangeInterval is how often the agent checks the engine's version and data directories.
+	engineChangeInterval = time.Minute
+	// enginePingTimeout is how long a busy engine may take to respond.
+	enginePingTimeout   = 15 * time.Second
+	engineOutageTimeout = 2 * time.Minute
+	// engineRestartGrace is how long the engine may be down before an agent that also runs processes
+	// withdraws its Docker executor. Otherwise it would attract steps that other agents could run.
+	engineRestartGrace = 30 * time.Second
+	// engineHangTimeout is how long all requests must time out before waiting steps are rejected. It exceeds
+	// engineRestartGrace by enough for the coordinators to learn of the outage, so that no retry returns
+	// here.
+	engineHangTimeout = engineRestartGrace + 2*enginePollInterval
 )
 
-// engineWatch knows whether the Docker engine answers.
+// engineWatch tracks the availability of the Docker engine.
 type engineWatch struct {
-	ask     func(ctx context.Context) error
+	ping    func(ctx context.Context) error
 	changed func()
 	log     *slog.Logger
 
-	mu   sync.Mutex
-	away error         // nil while it answers
-	left time.Time     // when it went away
-	back chan struct{} // closed when it answers again; nil while it does
-	hung time.Time     // since when requests time out; zero if the latest did not
+	mu        sync.Mutex
+	downErr   error         // nil while the engine is available
+	downSince time.Time     // start of the outage
+	recovered chan struct{} // closed on recovery; nil while the engine is available
+	hungSince time.Time     // when requests began to time out; zero if the latest did not
 }
 
-// run looks at the engine until ctx ends.
+// run polls the engine until ctx ends.
 func (e *engineWatch) run(ctx context.Context) error {
-	return lifecycle.Every(ctx, engineLook, func() { e.answers(ctx) })
+	return lifecycle.Every(ctx, enginePollInterval, func() { e.check(ctx) })
 }
 
-// answers asks the engine now; where it does not answer, back closes when it does.
-func (e *engineWatch) answers(ctx context.Context) (back <-chan struct{}, ok bool) {
-	within, cancel := context.WithTimeout(ctx, engineSlow)
+// check pings the engine and reports whether it is available. If it is not, the channel is closed when it
+// recovers.
+func (e *engineWatch) check(ctx context.Context) (recovered <-chan struct{}, ok bool) {
+	callCtx, cancel := context.WithTimeout(ctx, enginePingTimeout)
 	defer cancel()
-	asked := time.Now()
-	err := e.ask(within)
-	// The host may have been suspended meanwhile, which is no silence of the engine.
-	asked = time.Now().Add(-min(time.Since(asked), engineSlow))
-	timedOut := err != nil && within.Err() != nil
+	start := time.Now()
+	err := e.ping(callCtx)
+	// Do not count time during which the host was suspended as part of the outage.
+	start = time.Now().Add(-min(time.Since(start), enginePingTimeout))
+	timedOut := err != nil && callCtx.Err() != nil
 	if timedOut {
-		err = fmt.Errorf("%w (no response within %s)", err, engineSlow)
+		err = fmt.Errorf("%w (no response within %s)", err, enginePingTimeout)
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
 	case ctx.Err() != nil:
 	case !timedOut:
-		e.hung = time.Time{}
-	case e.hung.IsZero():
-		e.hung = asked
+		e.hungSince = time.Time{}
+	case e.hungSince.IsZero():
+		e.hungSince = start
 	}
 	switch {
 	case ctx.Err() != nil:
-	case err == nil && e.away != nil:
+	case err == nil && e.downErr != nil:
 		e.log.Info("the Docker engine answers again")
-		close(e.back)
-		e.away, e.back = nil, nil
+		close(e.recovered)
+		e.downErr, e.recovered = nil, nil
 		e.changed()
-	case err != nil && e.away == nil:
+	case err != nil && e.downErr == nil:
 		e.log.Error("the Docker engine is unavailable: container steps wait for it", "error", err)
-		e.away, e.left, e.back = err, asked, make(chan struct{})
+		e.downErr, e.downSince, e.recovered = err, start, make(chan struct{})
 		e.changed()
 	}
-	return e.back, e.away == nil
+	return e.recovered, e.downErr == nil
 }
 
-// refuses says why no steps that need the engine should come, or "".
-func (e *engineWatch) refuses() string {
+// refusalReason returns why the agent refuses steps that need the engine, or "".
+func (e *engineWatch) refusalReason() string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
-	case e.away == nil:
+	case e.downErr == nil:
 		return ""
-	case time.Since(e.left) >= engineRest:
-		return unhealthy(e.away)
+	case time.Since(e.downSince) >= engineRestartGrace:
+		return unhealthy(e.downErr)
 	default:
-		return e.away.Error()
+		return e.downErr.Error()
 	}
 }
 
@@ -104,48 +104,49 @@ func (e *engineWatch) refuses() string {
 func (e *engineWatch) cause() error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.away
+	return e.downErr
 }
 
 // fault returns the cause once steps should stop waiting for the engine, and nil before.
 func (e *engineWatch) fault() error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	hangs := !e.hung.IsZero() && time.Since(e.hung) >= engineHung
-	if hangs || time.Since(e.left) >= engineWait {
-		return e.away
+	hangs := !e.hungSince.IsZero() && time.Since(e.hungSince) >= engineHangTimeout
+	if hangs || time.Since(e.downSince) >= engineOutageTimeout {
+		return e.downErr
 	}
 	return nil
 }
 
-// lost reports whether the engine is away for longer than a restart takes.
+// lost reports whether the engine has been unavailable for at least engineRestartGrace.
 func (e *engineWatch) lost() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.away != nil && time.Since(e.left) >= engineRest
+	return e.downErr != nil && time.Since(e.downSince) >= engineRestartGrace
 }
 
-// through calls try, and again where it failed because the engine was away.
-func (e *engineWatch) through(ctx context.Context, say func(line string), try func() error) error {
-	var late <-chan time.Time // from when it was found away
+// withRetry calls try. If try fails while the engine is unavailable, withRetry waits for the engine and calls
+// it again, for up to engineOutageTimeout.
+func (e *engineWatch) withRetry(ctx context.Context, logLine func(line string), try func() error) error {
+	var timeout <-chan time.Time // starts when the outage is detected
 	for {
 		err := try()
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		back, ok := e.answers(ctx)
+		recovered, ok := e.check(ctx)
 		if ok {
 			return err
 		}
-		if late == nil {
-			late = time.After(engineWait)
-			if say != nil {
-				say("the Docker engine does not answer; waiting for it")
+		if timeout == nil {
+			timeout = time.After(engineOutageTimeout)
+			if logLine != nil {
+				logLine("the Docker engine does not answer; waiting for it")
 			}
 		}
 		select {
-		case <-back:
-		case <-late:
+		case <-recovered:
+		case <-timeout:
 			return err
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -153,15 +154,15 @@ func (e *engineWatch) through(ctx context.Context, say func(line string), try fu
 	}
 }
 
-// dockerRuntime is one whose engine may go away for a while.
+// dockerRuntime is a Docker runtime that tolerates short engine outages.
 type dockerRuntime struct {
 	*docker.Runtime
 	engine *engineWatch
 }
 
-// Prepare waits for an engine that is away.
+// Prepare prepares a container, waiting for the engine if it is unavailable.
 func (c dockerRuntime) Prepare(ctx context.Context, s runtime.Spec) (h runtime.Handle, err error) {
-	err = c.engine.through(ctx, s.Say, func() error {
+	err = c.engine.withRetry(ctx, s.Say, func() error {
 		h, err = c.Runtime.Prepare(ctx, s)
 		return err
 	})

@@ -28,7 +28,7 @@ func ProbePrivateEngines(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(private(cfg.RuntimeDir), os.Mkdir(dir, 0o755))
+	err = errors.Join(createRuntimeDir(cfg.RuntimeDir), os.Mkdir(dir, 0o755))
 	defer os.RemoveAll(dir)
 	if err != nil {
 		return err
@@ -70,7 +70,7 @@ func (a *agent) probeEngines(ctx context.Context) error {
 	}
 	a.engines.health.Run(ctx, func(ctx context.Context) error {
 		// An outage of the host's engine is handled elsewhere, and says nothing about private ones.
-		err := a.runtimes.watch.through(ctx, nil, func() error { return engines.Probe(ctx, cfg) })
+		err := a.runtimes.watch.withRetry(ctx, nil, func() error { return engines.Probe(ctx, cfg) })
 		if err != nil && ctx.Err() == nil {
 			a.cfg.Log.Error("a test of the private engines failed; run `slipway doctor` after a fix", "error", err)
 		}
@@ -83,7 +83,7 @@ func (a *agent) probeEngines(ctx context.Context) error {
 func (a *agent) reportEngines(ctx context.Context) error {
 	reported := true
 	confirmed := true
-	return lifecycle.Every(ctx, engineLook, func() {
+	return lifecycle.Every(ctx, enginePollInterval, func() {
 		available := a.engines.Available()
 		if confirmed && available == reported {
 			return

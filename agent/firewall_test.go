@@ -15,12 +15,12 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// A wall is noticed, when it is made and when it opens, and known to the next agent. What is
-// not known keeps no step from its endpoint.
+// Firewall changes are detected in both directions and survive a restart. An inconclusive probe changes
+// nothing.
 func TestFirewall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		const unknown, shut, open = 0, 1, 2
+		const unknown, blocked, open = 0, 1, 2
 		var wall atomic.Int32
 		reach := func(context.Context, string) (bool, error) {
 			if wall.Load() == unknown {
@@ -38,22 +38,22 @@ func TestFirewall(t *testing.T) {
 			t.Helper()
 			time.Sleep(wait)
 			synctest.Wait()
-			if f.shut() != want {
-				t.Errorf("%s later it counts as shut: %v", wait, f.shut())
+			if f.isBlocked() != want {
+				t.Errorf("%s later it counts as shut: %v", wait, f.isBlocked())
 			}
-			if next := newFirewall(mark, reach, endpoint, f.log); next.shut() != want {
-				t.Errorf("%s later the next agent takes it for shut: %v", wait, next.shut())
+			if next := newFirewall(mark, reach, endpoint, f.log); next.isBlocked() != want {
+				t.Errorf("%s later the next agent takes it for shut: %v", wait, next.isBlocked())
 			}
 		}
-		after(wallFirst, false)
-		wall.Store(shut)
-		after(wallShut, true)
+		after(firewallInitialDelay, false)
+		wall.Store(blocked)
+		after(firewallBlockedInterval, true)
 		wall.Store(unknown)
-		after(wallShut, true)
+		after(firewallBlockedInterval, true)
 		wall.Store(open)
-		after(wallShut, false)
-		wall.Store(shut)
-		after(wallOpen, true)
+		after(firewallBlockedInterval, false)
+		wall.Store(blocked)
+		after(firewallOpenInterval, true)
 		stop()
 		if err := g.Wait(); err != nil {
 			t.Error(err)
@@ -63,21 +63,21 @@ func TestFirewall(t *testing.T) {
 
 func TestStepsEndpoint(t *testing.T) {
 	t.Parallel()
-	shut := &firewall{}
-	shut.closed.Store(true)
+	blocked := &firewall{}
+	blocked.blocked.Store(true)
 	for _, tt := range []struct {
-		wall          *firewall
+		firewall      *firewall
 		executor, url string
 		want          bool
 	}{
 		{nil, ci.ExecutorProcess, "http://a", true},
 		{&firewall{}, ci.ExecutorDocker, "http://a", true},
 		{&firewall{}, ci.ExecutorDocker, "", false},
-		{shut, ci.ExecutorDocker, "http://a", false},
-		{shut, ci.ExecutorProcess, "http://a", true},
+		{blocked, ci.ExecutorDocker, "http://a", false},
+		{blocked, ci.ExecutorProcess, "http://a", true},
 	} {
-		if url, why := (doors{wall: tt.wall}).endpoint(tt.executor, tt.url); (url != "") != tt.want || (why == "") != tt.want {
-			t.Errorf("a %s step behind %+v gets %q of %q: %s", tt.executor, tt.wall, url, tt.url, why)
+		if url, reason := (stepEndpoints{firewall: tt.firewall}).s3Endpoint(tt.executor, tt.url); (url != "") != tt.want || (reason == "") != tt.want {
+			t.Errorf("a %s step behind %+v gets %q of %q: %s", tt.executor, tt.firewall, url, tt.url, reason)
 		}
 	}
 }

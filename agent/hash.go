@@ -17,12 +17,12 @@ import (
 )
 
 // resolveKeys returns spec with the values of hash() in its key and its restore prefixes.
-func resolveKeys(ctx context.Context, spec ci.CacheSpec, workspace string, say func(string)) (ci.CacheSpec, error) {
+func resolveKeys(ctx context.Context, spec ci.CacheSpec, workspace string, logLine func(string)) (ci.CacheSpec, error) {
 	keys := slices.Concat([]string{spec.Key}, spec.Restore)
 	for i, key := range keys {
 		var err error
 		keys[i], err = expr.ResolveHashes(key, func(globs []string) (string, error) {
-			return hashFiles(ctx, workspace, globs, func(line string) { say("cache " + spec.Path + ": hash(): " + line) })
+			return hashFiles(ctx, workspace, globs, func(line string) { logLine("cache " + spec.Path + ": hash(): " + line) })
 		})
 		if err != nil {
 			return spec, err

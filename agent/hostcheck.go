@@ -63,7 +63,7 @@ func checkDirectories(dirs []string) error {
 // engineProbes tests the engine if the agent offers it, or if the rejected step needed it.
 func (a *agent) engineProbes(rejected *supervisor.Assignment) []hostprobe.Probe {
 	r := a.runtimes
-	needed := rejected != nil && rejected.NeedsEngine() && a.cfg.has(ci.ExecutorDocker)
+	needed := rejected != nil && rejected.NeedsEngine() && a.cfg.hasExecutor(ci.ExecutorDocker)
 	if !needed && !r.offersContainers(a.cfg.Executors) {
 		return nil
 	}

@@ -16,15 +16,15 @@ import (
 // faultInterval is how often a fault is applied to the attempts that have not started.
 const faultInterval = time.Second
 
-// hostHealth is what the agent finds out about its own host. It never depends on the bucket, a
-// forge or a registry: only a coordinator can tell their outage from a fault of the host.
+// hostHealth holds the agent's checks of its own host. They never depend on the bucket, a forge or a
+// registry, because only a coordinator can distinguish such an outage from a host fault.
 type hostHealth struct {
 	checker hostprobe.Checker
 	disk    *hostprobe.DiskWatch
 	command *hostprobe.Command
 }
 
-// newHostHealth precedes the supervisor, which exists by the time anything changes.
+// newHostHealth is called before the supervisor is created. The callbacks use a.sup only later.
 func (a *agent) newHostHealth() *hostHealth {
 	cfg := a.cfg
 	changed := func() { a.sup.Nudge() }
@@ -37,8 +37,8 @@ func (a *agent) newHostHealth() *hostHealth {
 	}
 }
 
-// refuses says why the host is not fit for steps, or "".
-func (h *hostHealth) refuses() string {
+// refusalReason returns why the host cannot run steps, or "".
+func (h *hostHealth) refusalReason() string {
 	pending, commandFault := h.command.Status()
 	diskFault := h.disk.Fault()
 	switch {

@@ -30,7 +30,7 @@ func TestEngineFault(t *testing.T) {
 	}
 	refuses := func(context.Context) error { return errors.New("cannot connect") }
 	slow := func(context.Context) error {
-		time.Sleep(engineSlow - time.Second)
+		time.Sleep(enginePingTimeout - time.Second)
 		return nil
 	}
 	for name, c := range map[string]struct {
@@ -39,7 +39,7 @@ func TestEngineFault(t *testing.T) {
 		within time.Duration // steps must leave; 0 for never
 	}{
 		"hung":                              {hangs, 5 * time.Minute, 50 * time.Second},
-		"stopped":                           {refuses, 5 * time.Minute, engineWait + 2*engineLook},
+		"stopped":                           {refuses, 5 * time.Minute, engineOutageTimeout + 2*enginePollInterval},
 		"restarted":                         {refuses, time.Minute, 0},
 		"restarted behind a systemd socket": {hangs, 25 * time.Second, 0},
 		"busy, so that each answer is late": {slow, 5 * time.Minute, 0},
@@ -48,7 +48,7 @@ func TestEngineFault(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
-				e := &engineWatch{changed: func() {}, log: slog.New(slog.DiscardHandler), ask: func(ctx context.Context) error {
+				e := &engineWatch{changed: func() {}, log: slog.New(slog.DiscardHandler), ping: func(ctx context.Context) error {
 					if time.Since(began) < c.lasts {
 						return c.ask(ctx)
 					}
@@ -67,8 +67,8 @@ func TestEngineFault(t *testing.T) {
 					wantUnhealthyEngine(t, e)
 				}
 				time.Sleep(c.lasts)
-				if e.fault() != nil || e.refuses() != "" {
-					t.Errorf("after the repair: %v, %q", e.fault(), e.refuses())
+				if e.fault() != nil || e.refusalReason() != "" {
+					t.Errorf("after the repair: %v, %q", e.fault(), e.refusalReason())
 				}
 			})
 		})
@@ -77,19 +77,19 @@ func TestEngineFault(t *testing.T) {
 
 func wantUnhealthyEngine(t *testing.T, e *engineWatch) {
 	t.Helper()
-	if !strings.HasPrefix(e.refuses(), ci.UnhealthyPrefix) {
-		t.Errorf("an agent for containers refuses with %q", e.refuses())
+	if !strings.HasPrefix(e.refusalReason(), ci.UnhealthyPrefix) {
+		t.Errorf("an agent for containers refuses with %q", e.refusalReason())
 	}
 	r := &runtimes{watch: e, byExecutor: map[string]runtime.Runtime{ci.ExecutorDocker: nil, ci.ExecutorProcess: nil}}
-	described := ci.Agent{Tags: map[string]string{}, Executors: r.offers([]string{ci.ExecutorDocker, ci.ExecutorProcess})}
+	described := ci.Agent{Tags: map[string]string{}, Executors: r.offeredExecutors([]string{ci.ExecutorDocker, ci.ExecutorProcess})}
 	r.declare(&described)
-	if r.refuses() != "" || described.Tags[ci.TagDockerEngine] == "" {
-		t.Errorf("an agent for both refuses with %q, and has the tags %v", r.refuses(), described.Tags)
+	if r.refusalReason() != "" || described.Tags[ci.TagDockerEngine] == "" {
+		t.Errorf("an agent for both refuses with %q, and has the tags %v", r.refusalReason(), described.Tags)
 	}
 }
 
 // check sends the order "check" for a rejected step, and returns the answer's problem.
-func (b *bed) check(reason ci.Reason, change func(a *wire.Assignment)) string {
+func (b *fixture) check(reason ci.Reason, change func(a *wire.Assignment)) string {
 	b.t.Helper()
 	order := &pb.AgentOrder{Id: "check", Kind: "check", Reason: string(reason)}
 	if change != nil {
@@ -101,10 +101,10 @@ func (b *bed) check(reason ci.Reason, change func(a *wire.Assignment)) string {
 			b.t.Fatal(err)
 		}
 	}
-	return b.ask(order).GetProblem()
+	return b.sendOrder(order).GetProblem()
 }
 
-func checksItsHost(t *testing.T, b *bed) {
+func checksItsHost(t *testing.T, b *fixture) {
 	needs.Image(t, runtimetest.Image)
 	defer b.agent(func(c *Config) { c.Executors = []string{ci.ExecutorDocker, ci.ExecutorProcess} })()
 	repo := func(url string) func(*wire.Assignment) { return func(a *wire.Assignment) { a.Source.Repo = url } }
@@ -129,14 +129,14 @@ func checksItsHost(t *testing.T, b *bed) {
 	}
 }
 
-func (b *bed) refusesWith(text string) {
+func (b *fixture) refusesWith(text string) {
 	b.t.Helper()
 	b.eventually("the agent refuses with "+text, func() bool {
-		return strings.HasPrefix(b.refuses, text) && (text == "") == (b.refuses == "")
+		return strings.HasPrefix(b.refusalReason, text) && (text == "") == (b.refusalReason == "")
 	})
 }
 
-func followsItsHealthCommand(t *testing.T, b *bed) {
+func followsItsHealthCommand(t *testing.T, b *fixture) {
 	broken := b.dir + "/broken"
 	defer b.agent(func(c *Config) {
 		c.HealthCommand = "! cat " + broken
@@ -158,10 +158,10 @@ func followsItsHealthCommand(t *testing.T, b *bed) {
 		t.Errorf("the running step did not reach its own end: %+v", r)
 	}
 	b.refusesWith("")
-	b.nothingRemains(t)
+	b.wantNoLeftovers(t)
 }
 
-func survivesAReadOnlyDisk(t *testing.T, b *bed) {
+func survivesAReadOnlyDisk(t *testing.T, b *fixture) {
 	needs.Root(t)
 	dir := filepath.Join(b.dir, "disk")
 	mount := func(flags uintptr) {

@@ -52,7 +52,7 @@ func (a *agent) wireHosting(ctx context.Context) (err error) {
 	}
 	if a.cfg.ContainServices {
 		cfg.VolumeDir, cfg.RemoveAll = filepath.Join(cfg.Dir, "volumes"), a.removeAll(ctx)
-		cfg.RemoveOnExit = func() bool { return !a.anew.Load() }
+		cfg.RemoveOnExit = func() bool { return !a.restarting.Load() }
 	}
 	if a.cfg.OTLPEndpoint != "" {
 		host, _ := os.Hostname() // without one, the attribute is left out
@@ -81,7 +81,7 @@ func (a *agent) cannotHost() error {
 
 func (a *agent) pullForInstance(ctx context.Context, in *service.Assignment, logins []ci.RegistryLogin) (image instance.Image, err error) {
 	spec := runtime.Spec{Image: in.Image, Tenant: in.Tenant, Registries: logins, Restricted: in.Restricted, Registry: a.tenantRegistry(in.Tenant)}
-	err = a.runtimes.watch.through(ctx, nil, func() (err error) {
+	err = a.runtimes.watch.withRetry(ctx, nil, func() (err error) {
 		image.ID, image.Digest, image.Release, err = a.runtimes.engine.ResolveImage(ctx, spec)
 		return err
 	})
@@ -114,6 +114,6 @@ func (a *agent) awaitMoves(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, moveWait)
 	defer cancel()
 	for a.instances.Movable() && ctx.Err() == nil {
-		retry.Pause(ctx, lifeLook)
+		retry.Pause(ctx, lifetimePollInterval)
 	}
 }

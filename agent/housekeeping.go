@@ -21,32 +21,31 @@ import (
 	"github.com/slipway-ci/slipway/shared/rmtree"
 )
 
-// DiskMarks say from how full a disk on something is done; zero fields get the
-// defaults of agent/disk.
+// DiskMarks are the disk usage thresholds. Zero fields use the defaults of agent/disk.
 type DiskMarks = disk.Marks
 
-// The places whose disks count.
+// Names of the locations whose disks are monitored.
 const (
 	placeAgent  = "agent"
 	placeDocker = "docker"
 	placeImages = "docker images"
 )
 
-// housekeeping makes the keeper of the agent's disks. The supervisor is made
-// after it: what needs one looks it up.
-func (a *agent) housekeeping(work *checkout.Manager, caches *cache.Manager) (*disk.Keeper, error) {
+// newDiskKeeper creates the disk space manager. The supervisor does not exist yet, so callbacks read a.sup
+// when they run.
+func (a *agent) newDiskKeeper(work *checkout.Manager, caches *cache.Manager) (*disk.Keeper, error) {
 	places := []disk.Place{{Name: placeAgent, Path: a.cfg.Dir}}
 	owners := []disk.Owner{cacheOwner{caches}, treeOwner{work}, attemptOwner{a}}
 	if root := a.runtimes.root; root != "" {
 		places = append(places, disk.Place{Name: placeDocker, Path: root})
 	}
-	keeps := placeDocker
+	imagePlace := placeDocker
 	if images := a.runtimes.images; images != "" {
-		keeps = placeImages
+		imagePlace = placeImages
 		places = append(places, disk.Place{Name: placeImages, Path: images})
 	}
 	if rt := a.runtimes.engine; rt != nil {
-		owners = append(owners, engineOwner{rt, keeps})
+		owners = append(owners, engineOwner{rt, imagePlace})
 	}
 	if a.engines != nil {
 		owners = append(owners, a.engines)
@@ -54,44 +53,45 @@ func (a *agent) housekeeping(work *checkout.Manager, caches *cache.Manager) (*di
 	return disk.New(disk.Config{
 		Dir: a.cfg.Dir, Places: places, Owners: owners, Marks: a.cfg.Disk, Log: a.cfg.Log,
 		Changed: func() {
-			if a.sup != nil { // else it has not even registered
+			if a.sup != nil { // nil during startup, before registration
 				a.sup.Nudge()
 			}
 		},
 	})
 }
 
-// asRootWithin bounds how long a container may take for what its agent may not do.
-const asRootWithin = time.Minute
+// rootHelperTimeout limits a helper container that changes files as root on the agent's behalf.
+const rootHelperTimeout = time.Minute
 
-// removeAll returns what deletes a folder in which steps have worked. What containers have
-// left there as root, an agent of another user has a container delete, also when it ends.
+// removeAll returns a function that deletes a directory used by steps. A non-root agent uses a helper
+// container to delete files that containers created as root. The function still works after ctx ends.
 func (a *agent) removeAll(ctx context.Context) func(path string) error {
 	return func(path string) error {
 		err := rmtree.RemoveAll(path)
 		if !errors.Is(err, fs.ErrPermission) || a.runtimes.engine == nil {
 			return err
 		}
-		within, cancel := context.WithTimeout(context.WithoutCancel(ctx), asRootWithin)
+		callCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rootHelperTimeout)
 		defer cancel()
-		return a.runtimes.engine.Delete(within, path)
+		return a.runtimes.engine.Delete(callCtx, path)
 	}
 }
 
-// takeOver has a container give the agent folders in which steps have left what it cannot read.
-func (a *agent) takeOver(ctx context.Context, dirs ...string) error {
-	if a.runtimes.engine == nil || !slices.ContainsFunc(dirs, closed) {
+// takeOwnership uses a helper container to make the agent the owner of dirs, if steps left unreadable files
+// there.
+func (a *agent) takeOwnership(ctx context.Context, dirs ...string) error {
+	if a.runtimes.engine == nil || !slices.ContainsFunc(dirs, hasUnreadable) {
 		return nil
 	}
-	return a.runtimes.watch.through(ctx, nil, func() error {
-		within, cancel := context.WithTimeout(ctx, asRootWithin)
+	return a.runtimes.watch.withRetry(ctx, nil, func() error {
+		callCtx, cancel := context.WithTimeout(ctx, rootHelperTimeout)
 		defer cancel()
-		return a.runtimes.engine.Give(within, dirs...)
+		return a.runtimes.engine.Give(callCtx, dirs...)
 	})
 }
 
-// closed reports whether there is anything in a folder that the agent cannot read.
-func closed(dir string) bool {
+// hasUnreadable reports whether dir contains anything that the agent lacks permission to read.
+func hasUnreadable(dir string) bool {
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() {
 			err = unix.Faccessat(unix.AT_FDCWD, path, unix.R_OK, unix.AT_EACCESS|unix.AT_SYMLINK_NOFOLLOW)
@@ -99,12 +99,12 @@ func closed(dir string) bool {
 		if errors.Is(err, fs.ErrPermission) {
 			return err
 		}
-		return nil // what is no question of rights shows where it is read
+		return nil // other errors surface when the file is read
 	})
 	return err != nil
 }
 
-// cacheOwner is disk.Owner of cache volumes.
+// cacheOwner implements disk.Owner for cache volumes.
 type cacheOwner struct{ m *cache.Manager }
 
 func (o cacheOwner) Items(context.Context) ([]disk.Item, error) {
@@ -119,10 +119,10 @@ func (o cacheOwner) Items(context.Context) ([]disk.Item, error) {
 }
 
 func (o cacheOwner) Evict(_ context.Context, i disk.Item) error {
-	return inUse(o.m.Evict(i.ID), cache.ErrInUse)
+	return translateInUse(o.m.Evict(i.ID), cache.ErrInUse)
 }
 
-// treeOwner is disk.Owner of mirrors and workspaces.
+// treeOwner implements disk.Owner for mirrors and workspaces.
 type treeOwner struct{ m *checkout.Manager }
 
 func (o treeOwner) Items(context.Context) ([]disk.Item, error) {
@@ -135,7 +135,7 @@ func (o treeOwner) Items(context.Context) ([]disk.Item, error) {
 			i.Kind = disk.Mirror
 		case t.InUse:
 			i.Kind = disk.Workspace
-		default: // half made, half deleted, or not given back
+		default: // partly created, partly deleted, or never released
 			i.Kind = disk.Leftover
 		}
 		items = append(items, i)
@@ -144,13 +144,13 @@ func (o treeOwner) Items(context.Context) ([]disk.Item, error) {
 }
 
 func (o treeOwner) Evict(_ context.Context, i disk.Item) error {
-	return inUse(o.m.Evict(i.ID), checkout.ErrInUse)
+	return translateInUse(o.m.Evict(i.ID), checkout.ErrInUse)
 }
 
-// engineOwner is disk.Owner of what the engine keeps.
+// engineOwner implements disk.Owner for the Docker engine's images and build cache.
 type engineOwner struct {
 	r     runtime.Reclaimer
-	place string // that it keeps them in
+	place string // name of the location that stores them
 }
 
 var engineKinds = map[runtime.KeptKind]disk.Kind{
@@ -171,14 +171,14 @@ func (o engineOwner) Items(ctx context.Context) ([]disk.Item, error) {
 func (o engineOwner) Evict(ctx context.Context, i disk.Item) error {
 	for kept, kind := range engineKinds {
 		if kind == i.Kind {
-			return inUse(o.r.Reclaim(ctx, runtime.Kept{Kind: kept, ID: i.ID, Name: i.Name}), runtime.ErrInUse)
+			return translateInUse(o.r.Reclaim(ctx, runtime.Kept{Kind: kept, ID: i.ID, Name: i.Name}), runtime.ErrInUse)
 		}
 	}
 	return ci.Errorf(ci.Internal, "the engine keeps no %s", i.Kind)
 }
 
-// attemptOwner is disk.Owner of the folders of attempts: their logs and reports,
-// and what processes of theirs keep.
+// attemptOwner implements disk.Owner for attempt directories, which hold logs, reports and the state of
+// process steps.
 type attemptOwner struct{ a *agent }
 
 func (o attemptOwner) Items(context.Context) ([]disk.Item, error) {
@@ -190,7 +190,7 @@ func (o attemptOwner) Items(context.Context) ([]disk.Item, error) {
 		for _, dir := range found {
 			info, err := os.Lstat(dir)
 			if err != nil {
-				continue // it went just now
+				continue // deleted concurrently
 			}
 			bytes, err := dirsize.Of(dir)
 			errs = append(errs, err)
@@ -207,7 +207,8 @@ func (o attemptOwner) Items(context.Context) ([]disk.Item, error) {
 	return items, errors.Join(errs...)
 }
 
-// Evict deletes the folder of an attempt that is over; ids are never used twice.
+// Evict deletes the directory of a finished attempt. This cannot race with a new attempt, because IDs are
+// never reused.
 func (o attemptOwner) Evict(ctx context.Context, i disk.Item) error {
 	if o.a.sup.Knows(ci.AttemptID(filepath.Base(i.ID))) {
 		return disk.ErrInUse
@@ -219,9 +220,9 @@ func (o attemptOwner) Evict(ctx context.Context, i disk.Item) error {
 	return err
 }
 
-// inUse translates an owner's word for it.
-func inUse(err, theirs error) error {
-	if errors.Is(err, theirs) {
+// translateInUse maps an owner's own "in use" error to disk.ErrInUse.
+func translateInUse(err, ownerErr error) error {
+	if errors.Is(err, ownerErr) {
 		return disk.ErrInUse
 	}
 	return err

@@ -38,17 +38,17 @@ func TestLeftovers(t *testing.T) {
 	}
 }
 
-// keeping is an engine that keeps one image.
-type keeping struct{ runtime.Reclaimer }
+// oneImageEngine is a fake engine with a single image.
+type oneImageEngine struct{ runtime.Reclaimer }
 
-func (keeping) Usage(context.Context) ([]runtime.Kept, error) {
+func (oneImageEngine) Usage(context.Context) ([]runtime.Kept, error) {
 	return []runtime.Kept{{Kind: runtime.KeptImage, ID: "old"}}, nil
 }
 
-// An image makes room on the disk that it lies on, which need not be that of the engine's data.
+// Evicting an image frees space on the image disk, which may differ from the engine's data disk.
 func TestImagesGoFromTheirDisk(t *testing.T) {
 	t.Parallel()
-	items, err := engineOwner{keeping{}, placeImages}.Items(t.Context())
+	items, err := engineOwner{oneImageEngine{}, placeImages}.Items(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,12 +60,12 @@ func TestImagesGoFromTheirDisk(t *testing.T) {
 
 const nobody = 65534
 
-// asNobody has do work as an agent that is not root would, in a folder of its own.
+// asNobody calls do as a non-root agent, with a directory that it owns.
 func asNobody(t *testing.T, do func(a *agent, dir string) error) {
 	t.Helper()
 	needs.Root(t)
 	needs.Image(t, runtimetest.Image)
-	dir, err := os.MkdirTemp("/tmp", "agent-") // whose parents everybody passes
+	dir, err := os.MkdirTemp("/tmp", "agent-") // every user can traverse its parents
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,10 +81,10 @@ func asNobody(t *testing.T, do func(a *agent, dir string) error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &agent{runtimes: &runtimes{engine: engine, watch: &engineWatch{ask: engine.Answers, log: slog.New(slog.DiscardHandler)}}}
+	a := &agent{runtimes: &runtimes{engine: engine, watch: &engineWatch{ping: engine.Answers, log: slog.New(slog.DiscardHandler)}}}
 	var g errgroup.Group
 	g.Go(func() error {
-		goruntime.LockOSThread() // which ends with it
+		goruntime.LockOSThread() // the thread exits with the goroutine
 		if err := unix.Setfsuid(nobody); err != nil {
 			return err
 		}
@@ -95,7 +95,7 @@ func asNobody(t *testing.T, do func(a *agent, dir string) error) {
 	}
 }
 
-// What a step in a container has left as root goes also where the agent is somebody else.
+// A non-root agent can delete files that a container step created as root.
 //
 //test:suite integration
 func TestRemoveAllOfRoot(t *testing.T) {
@@ -115,7 +115,7 @@ func TestRemoveAllOfRoot(t *testing.T) {
 	})
 }
 
-// What a step in a container has kept to root is read also where the agent is somebody else.
+// A non-root agent can read files that a container step restricted to root.
 //
 //test:suite integration
 func TestTakeOverOfRoot(t *testing.T) {
@@ -131,22 +131,22 @@ func TestTakeOverOfRoot(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if !closed(report) || !closed(work) {
+		if !hasUnreadable(report) || !hasUnreadable(work) {
 			t.Error("nobody may read them")
 		}
-		err = a.takeOver(t.Context(), report, work)
+		err = a.takeOwnership(t.Context(), report, work)
 		for _, name := range files {
 			_, unread := os.ReadFile(name)
 			err = errors.Join(err, unread)
 		}
-		if closed(report) || closed(work) {
+		if hasUnreadable(report) || hasUnreadable(work) {
 			t.Error("the next look would take them over again")
 		}
 		return errors.Join(err, os.RemoveAll(work))
 	})
 }
 
-// asRoot does what a step in a container would.
+// asRoot calls do as root, like a container step.
 func asRoot(do func() error) error {
 	var g errgroup.Group
 	g.Go(do) // on another thread, whose user is still root

@@ -14,7 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
-// orders is session.Orders: what people ask of the agent itself.
+// orders implements session.Orders. An order is a coordinator's request to the agent itself.
 type orders struct{ *agent }
 
 func (o orders) Do(ctx context.Context, order session.Order) (session.Answer, error) {
@@ -74,33 +74,33 @@ func (o orders) cacheOrder(ctx context.Context, order session.Order) (session.An
 	return session.Answer{Console: listing}, err
 }
 
-// stop makes the agent end once nothing runs, or by force, with what runs canceled. It
-// answers before the end: who asked would else hear that the agent went away.
+// stop makes the agent exit once idle or, if forced, after canceling its steps. The answer is sent first;
+// otherwise the caller would only see the agent disconnect.
 func (o orders) stop(order session.Order) (session.Answer, error) {
 	if o.cfg.NoStop != "" {
 		return session.Answer{}, ci.Errorf(ci.Conflict, "it does not stop alone: %s", o.cfg.NoStop)
 	}
 	o.cfg.Log.Warn("received an order to stop this agent", "reason", order.Reason, "force", order.Force)
 	if order.Force {
-		// What S3 or the engine keeps from ending here is taken up by the next start.
+		// The next agent process adopts any attempts that cannot finish because S3 or the engine is down.
 		return session.Answer{Then: func() { o.forced.Store(true); o.quit() }}, nil
 	}
-	o.told.Store(true)
+	o.stopRequested.Store(true)
 	o.sup.CloseDoor()
 	return session.Answer{Then: func() {
 		select {
-		case o.stopped <- struct{}{}:
-		default: // it knows
+		case o.stopSignal <- struct{}{}:
+		default: // already signaled
 		}
 	}}, nil
 }
 
-// end ends the agent after it was told to stop: once nothing runs.
-func (a *agent) end(ctx context.Context, quit func()) error {
+// exitWhenDrained waits for a stop order, and then stops the agent once no step is running.
+func (a *agent) exitWhenDrained(ctx context.Context, quit func()) error {
 	select {
 	case <-ctx.Done():
 		return nil
-	case <-a.stopped:
+	case <-a.stopSignal:
 	}
 	if err := a.sup.Idle(ctx); err != nil {
 		return nil //nolint:nilerr // something else stops the agent first

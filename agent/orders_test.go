@@ -12,7 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/upgrade"
 )
 
-// An attempt that cannot end, as while S3 is away, does not hold up a stop by force.
+// An attempt that cannot finish, for example during an S3 outage, does not block a forced stop.
 func TestStopByForce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -34,7 +34,7 @@ func TestStopByForce(t *testing.T) {
 			t.Fatal("the agent goes on")
 		}
 		began := time.Now()
-		if err := a.shutdown(ctx); err != nil || time.Since(began) != stopWait || len(sup.Attempts()) != 1 {
+		if err := a.shutdown(ctx); err != nil || time.Since(began) != stopTimeout || len(sup.Attempts()) != 1 {
 			t.Errorf("after %s: %v", time.Since(began), err)
 		}
 	})

@@ -42,8 +42,8 @@ func CheckPrivateEngines(dir, dockerHost string) (problem, remedy string) {
 	return "", ""
 }
 
-// privateEngines is supervisor.Engines and disk.Owner. It exists also while private engines are
-// turned off, to clean up after earlier ones.
+// privateEngines implements supervisor.Engines and disk.Owner. It exists even if private engines are
+// disabled, to clean up earlier ones.
 type privateEngines struct {
 	manager  *engines.Manager
 	health   *engines.Health
@@ -204,7 +204,7 @@ func (p *privateEngines) Items(context.Context) ([]disk.Item, error) {
 }
 
 func (p *privateEngines) Evict(ctx context.Context, i disk.Item) error {
-	return inUse(p.manager.Evict(ctx, i.ID), engines.ErrInUse)
+	return translateInUse(p.manager.Evict(ctx, i.ID), engines.ErrInUse)
 }
 
 // addTo gives the supervisor the engines and their sweep.
@@ -222,11 +222,11 @@ func (p *privateEngines) addTo(ctx context.Context, d *supervisor.Deps) {
 
 // stopEngines stops the idle engines of an agent that will not return to them.
 func (a *agent) stopEngines(ctx context.Context) {
-	final := a.cfg.ContainServices || a.forced.Load() || a.leaving.Load() != nil || a.cfg.CancelOnStop != nil && a.cfg.CancelOnStop()
-	if a.engines == nil || !final || a.anew.Load() || a.upgrade.Replaced() {
+	final := a.cfg.ContainServices || a.forced.Load() || a.drainReason.Load() != nil || a.cfg.CancelOnStop != nil && a.cfg.CancelOnStop()
+	if a.engines == nil || !final || a.restarting.Load() || a.upgrade.Replaced() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopWait)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	if err := a.engines.manager.StopIdle(ctx); err != nil {
 		a.cfg.Log.Warn("cannot stop the private engines; they stop when their idle time has passed", "error", err)

@@ -47,7 +47,7 @@ func (a *agent) openRegistry(ctx context.Context) (stop func(), err error) {
 	}
 	probe, cancel := context.WithTimeout(ctx, registryProbeTimeout)
 	defer cancel()
-	// A busy engine's silence proves nothing.
+	// A timeout is inconclusive, because the engine may just be busy.
 	if err := a.runtimes.engine.CheckLogin(probe, endpoint.ForAttempt("probe").Login()); err != nil && probe.Err() == nil {
 		a.cfg.Log.Warn("the Docker engine cannot reach this agent on loopback: no build steps and no images of the cluster's registry",
 			"endpoint", endpoint.Addr(), "error", err)
@@ -63,7 +63,7 @@ func (a *agent) coordinatorAddrs() (addrs []string) {
 	if !a.wired.Load() {
 		return nil // an adopted step may call before gossip has started
 	}
-	all := a.nearFirst()
+	all := a.knownCoordinators()
 	// Agents spread their transfers over equally near coordinators.
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	slices.SortStableFunc(all, func(x, y session.Coordinator) int { return cmp.Compare(x.Distance, y.Distance) })
@@ -73,7 +73,7 @@ func (a *agent) coordinatorAddrs() (addrs []string) {
 	return addrs
 }
 
-// attemptRegistry is supervisor.Deps.Registry.
+// attemptRegistry implements supervisor.Deps.Registry.
 func (a *agent) attemptRegistry(id ci.AttemptID) runtime.Registry {
 	if a.registry == nil {
 		return nil
@@ -83,7 +83,7 @@ func (a *agent) attemptRegistry(id ci.AttemptID) runtime.Registry {
 
 func (a *agent) jobEndpointDir() string { return filepath.Join(a.cfg.Dir, "endpoint") }
 
-// jobEndpoint is supervisor.Deps.JobEndpoint.
+// jobEndpoint implements supervisor.Deps.JobEndpoint.
 func (a *agent) jobEndpoint(id ci.AttemptID) (token, dir string) {
 	if a.registry == nil || !a.registry.ServesJobs() {
 		return "", ""
@@ -99,7 +99,7 @@ func (a *agent) tenantRegistry(id ci.TenantID) runtime.Registry {
 	return a.registry.ForTenant(id)
 }
 
-// builder is supervisor.Deps.Builder.
+// builder returns the function for supervisor.Deps.Builder, or nil if builds are disabled.
 func (a *agent) builder() func() (supervisor.Builder, error) {
 	if !a.cfg.Builds {
 		return nil

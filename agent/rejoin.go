@@ -23,7 +23,7 @@ const (
 	confirmTimeout = 5 * time.Second
 )
 
-func (a *agent) expired() bool { return wall().After(a.cfg.Identity.NotAfter()) }
+func (a *agent) expired() bool { return wallNow().After(a.cfg.Identity.NotAfter()) }
 
 // rejoin replaces an expired certificate, and returns once there is a valid one or ctx has
 // ended. A refusal is returned only if nothing runs on the host: steps and services need
@@ -46,7 +46,7 @@ func (a *agent) rejoin(ctx context.Context) error {
 			a.cfg.Log.Error("the cluster refuses this agent, which keeps running for its steps and services", "error", err)
 			pause = refusedPause
 		}
-		if !awake(ctx, wall().Add(pause/2+rand.N(pause/2))) {
+		if !sleepUntil(ctx, wallNow().Add(pause/2+rand.N(pause/2))) {
 			return nil
 		}
 	}
@@ -54,15 +54,15 @@ func (a *agent) rejoin(ctx context.Context) error {
 }
 
 func (a *agent) rejoinOnce(ctx context.Context) error {
-	var kit *join.Kit
-	err := askCoordinators(a.nearFirst(), func(address string) (err error) {
-		kit, err = join.Rejoin(ctx, address, a.cfg.Identity)
+	var creds *join.Kit
+	err := askCoordinators(a.knownCoordinators(), func(address string) (err error) {
+		creds, err = join.Rejoin(ctx, address, a.cfg.Identity)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return a.install(ctx, kit)
+	return a.install(ctx, creds)
 }
 
 // confirm keeps copies of this agent's older certificates from rejoining. The next renewal makes
@@ -70,7 +70,7 @@ func (a *agent) rejoinOnce(ctx context.Context) error {
 func (a *agent) confirm(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	err := askCoordinators(a.nearFirst(), func(address string) error { return join.Confirm(ctx, address, a.cfg.Identity) })
+	err := askCoordinators(a.knownCoordinators(), func(address string) error { return join.Confirm(ctx, address, a.cfg.Identity) })
 	if err != nil && ci.KindOf(err) != ci.Unsupported {
 		a.cfg.Log.Info("cannot confirm the new certificate; the previous one can rejoin until the next renewal", "error", err)
 	}

@@ -11,51 +11,48 @@ import (
 	"github.com/slipway-ci/slipway/shared/pki"
 )
 
-// renewal keeps the agent's certificate good:
-//
-//	half of its life, and a little ──> Renew ──ok──> kept on disk, shown from the next handshake on
-//	        ^                            └─fails──> again soon, told from a quarter of its life on
-//	        └──────────────────────────────────────┘
-//	its end ──> rejoin
+// The agent renews its certificate shortly after half of its lifetime, saves it, and presents it from the
+// next handshake on. Failures are retried with backoff, and logged as warnings in the last quarter of the
+// lifetime. If the certificate expires, the agent rejoins.
 
-// renewWithin bounds one try.
-const renewWithin = 30 * time.Second
+// renewTimeout limits one renewal request.
+const renewTimeout = 30 * time.Second
 
-// Expired is the error of an agent whose certificate has ended, and what to do.
+// Expired returns the error for an expired agent certificate, including the remedy.
 func Expired(end time.Time) error {
 	return ci.Errorf(ci.Unauthenticated,
 		"this agent's certificate expired at %s: start the agent, which then rejoins; if the cluster refuses it, use `slipway agent join` with a new token",
 		end.UTC().Format(time.RFC3339))
 }
 
-// due is how long to wait until the next try to renew a certificate.
-func due(began, end, now time.Time, tries int) time.Duration {
-	life := end.Sub(began)
+// renewalDelay returns the time until the next renewal, given the number of failed tries.
+func renewalDelay(began, end, now time.Time, tries int) time.Duration {
+	lifetime := end.Sub(began)
 	if tries > 0 {
-		// Soon at first, so that a leader that changes costs nothing; a coordinator
-		// that has a day to come back is not asked by everyone every second.
-		return retry.Backoff{Initial: time.Second, Max: min(life/100+time.Second, time.Second<<16)}.Delay(tries - 1)
+		// Retry quickly at first to ride out a leader change, then back off so that the fleet does not flood
+		// the coordinators during a long outage.
+		return retry.Backoff{Initial: time.Second, Max: min(lifetime/100+time.Second, time.Second<<16)}.Delay(tries - 1)
 	}
-	half := began.Add(life/2 + time.Duration(rand.Int64N(int64(life/20)+1)))
+	half := began.Add(lifetime/2 + time.Duration(rand.Int64N(int64(lifetime/20)+1)))
 	return max(half.Sub(now), 0)
 }
 
-// renew runs until ctx ends. An agent without a kit has nobody to renew it.
+// renew keeps the certificate valid until ctx ends. It does nothing for an agent without node credentials.
 func (a *agent) renew(ctx context.Context) error {
 	if a.cfg.Kit == nil {
 		return nil
 	}
 	began, tries := a.cfg.Identity.NotBefore(), 0
 	for {
-		end, now := a.cfg.Identity.NotAfter(), wall()
-		if !awake(ctx, now.Add(min(due(began, end, now, tries), end.Sub(now)))) {
+		end, now := a.cfg.Identity.NotAfter(), wallNow()
+		if !sleepUntil(ctx, now.Add(min(renewalDelay(began, end, now, tries), end.Sub(now)))) {
 			return nil
 		}
 		if a.expired() {
 			if err := a.rejoin(ctx); err != nil {
 				return err
 			}
-			began, tries = wall(), 0
+			began, tries = wallNow(), 0
 			continue
 		}
 		// A renewal waits for a session, which cannot be opened after the expiry.
@@ -67,7 +64,7 @@ func (a *agent) renew(ctx context.Context) error {
 			return nil
 		case err == nil:
 			a.cfg.Log.Info("the certificate was renewed", "until", a.cfg.Identity.NotAfter())
-			began, tries = wall(), 0
+			began, tries = wallNow(), 0
 			continue
 		}
 		tries++
@@ -79,56 +76,55 @@ func (a *agent) renew(ctx context.Context) error {
 	}
 }
 
-// wall is the time by the clock that certificates go by. What time.Now returns is compared
-// by another one, which stands still while the host sleeps.
-func wall() time.Time { return time.Now().Round(0) }
+// wallNow returns the current time without a monotonic reading. Certificates expire by the wall clock,
+// whereas the monotonic clock stops while the host is suspended.
+func wallNow() time.Time { return time.Now().Round(0) }
 
-// wakeLook is the longest that a certificate may wait for its renewal once the host wakes.
-const wakeLook = time.Minute
+// wallClockPoll is the longest delay of an overdue renewal after the host resumes.
+const wallClockPoll = time.Minute
 
-// awake waits until a moment of the wall clock, or returns false when ctx ends: timers
-// stand still while the host sleeps, too. A clock that is put back, after it was wrong for a
-// while, makes it no longer than it seemed at first.
-func awake(ctx context.Context, until time.Time) bool {
-	began, whole := time.Now(), until.Sub(wall())
+// sleepUntil waits until a wall clock time, and returns false if ctx ends first. It polls because timers stop
+// while the host is suspended. Setting the clock back does not extend the wait.
+func sleepUntil(ctx context.Context, until time.Time) bool {
+	began, total := time.Now(), until.Sub(wallNow())
 	for {
-		left := min(until.Sub(wall()), whole-time.Since(began))
-		if !retry.Pause(ctx, min(left, wakeLook)) {
+		left := min(until.Sub(wallNow()), total-time.Since(began))
+		if !retry.Pause(ctx, min(left, wallClockPoll)) {
 			return false
 		}
-		if left <= wakeLook {
+		if left <= wallClockPoll {
 			return true
 		}
 	}
 }
 
-// renewOnce asks for a certificate for a new key.
+// renewOnce requests a certificate for a new key and installs it.
 func (a *agent) renewOnce(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, renewWithin)
+	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
 	req, err := pki.NewRequest()
 	if err != nil {
 		return err
 	}
-	kit, err := a.session.Renew(ctx, req)
+	creds, err := a.session.Renew(ctx, req)
 	if err != nil {
 		return err
 	}
-	return a.install(ctx, kit)
+	return a.install(ctx, creds)
 }
 
 // install starts using new node credentials, and saves them.
-func (a *agent) install(ctx context.Context, kit *join.Kit) error {
-	if err := a.cfg.Identity.Replace(kit.Bundle); err != nil {
+func (a *agent) install(ctx context.Context, creds *join.Kit) error {
+	if err := a.cfg.Identity.Replace(creds.Bundle); err != nil {
 		return err
 	}
-	if err := a.gossip.UseKeys(kit.GossipKey, kit.OtherKey); err != nil {
+	if err := a.gossip.UseKeys(creds.GossipKey, creds.OtherKey); err != nil {
 		return err
 	}
-	if err := a.member.renewed(kit); err != nil {
+	if err := a.member.setCredentials(creds); err != nil {
 		return err
 	}
 	a.confirm(ctx) // first, because a change of store restarts the agent
-	a.storeIs(kit.Store.Mark())
+	a.observeStore(creds.Store.Mark())
 	return nil
 }

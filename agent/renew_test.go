@@ -7,18 +7,18 @@ import (
 	"time"
 )
 
-// A long wait ends in time, and with its context.
+// A long wait ends on time, or when its context is canceled.
 func TestAwake(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		wait := 100*time.Minute + time.Second
-		if !awake(t.Context(), wall().Add(wait)) || time.Since(began) != wait {
+		if !sleepUntil(t.Context(), wallNow().Add(wait)) || time.Since(began) != wait {
 			t.Errorf("it took %s of %s", time.Since(began), wait)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		if awake(ctx, wall().Add(2*time.Hour)) {
+		if sleepUntil(ctx, wallNow().Add(2*time.Hour)) {
 			t.Error("it outlives its context")
 		}
 	})

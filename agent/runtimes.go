@@ -21,39 +21,38 @@ import (
 	"github.com/slipway-ci/slipway/shared/dirlock"
 )
 
-// dockerWait is how long an engine may refuse to answer when the agent starts, before the
-// agent begins without it: both may start with the host. One that is busy has engineSlow,
-// as when it is looked for later: the agent would begin anew for it again and again.
-const dockerWait = 5 * time.Second
+// engineStartupWait is how long a starting agent retries a failing engine before it continues without one.
+// Both may be starting at boot. Each ping still gets enginePingTimeout, as in awaitEngine; otherwise a busy
+// engine would cause a restart loop.
+const engineStartupWait = 5 * time.Second
 
 // warmNetworks bounds the idle network sandboxes: each takes some 3 MB.
 const warmNetworks = 8
 
-// nowhere is an address for documentation, which no host has. That of a rootless engine's
-// network may be another network's on this host.
-const nowhere = "192.0.2.1"
+// unroutableAddr is a documentation address (RFC 5737) that no host has. It replaces the gateway address of a
+// rootless engine, which may belong to a different network on this host.
+const unroutableAddr = "192.0.2.1"
 
 // runtimes are the executors of an agent.
 type runtimes struct {
-	byExecutor map[string]runtime.Runtime
-	info       docker.Info // zero without an engine
-	gateway    string      // the host's address as containers see it
-	root       string      // the engine's data folder, when it is on this host
-	images     string      // the folder of its images, where it is another one
-	engine     *docker.Runtime
-	watch      *engineWatch // nil without an engine
-	missing    error        // why there is no engine yet; nil where one is not wanted, too
-	late       *docker.Runtime
-	missed     time.Time // when the engine was found missing
+	byExecutor    map[string]runtime.Runtime
+	info          docker.Info // zero without an engine
+	gateway       string      // the host's address as containers see it
+	root          string      // the engine's data directory, if it is on this host
+	images        string      // the engine's image directory, if it differs from root
+	engine        *docker.Runtime
+	watch         *engineWatch // nil without an engine
+	missing       error        // why the engine was unavailable at startup; nil if none is configured
+	pendingEngine *docker.Runtime
+	missingSince  time.Time // when the engine was found missing
 }
 
-// openRuntimes makes the executors that are configured. One that is configured
-// and does not work is an error: the agent would take work that it cannot do. An engine
-// that does not answer is missing; see late.go. Live is that of docker.Config; changed is
-// called when refuses has news.
+// openRuntimes creates the configured executors. It fails if one of them is broken, because the agent would
+// accept work it cannot run. An unresponsive engine is only recorded as missing; see enginechange.go. live
+// becomes docker.Config.Live. changed is called when refusalReason may have changed.
 func openRuntimes(ctx context.Context, cfg Config, live func(context.Context) ([]string, error), changed func()) (*runtimes, error) {
 	r := &runtimes{byExecutor: map[string]runtime.Runtime{}}
-	if cfg.has(ci.ExecutorProcess) {
+	if cfg.hasExecutor(ci.ExecutorProcess) {
 		p, err := process.New(process.Config{Root: filepath.Join(cfg.Dir, "process"), Init: processInit(ctx, cfg), InitLog: filepath.Join(cfg.Dir, "init.log"), Log: cfg.Log})
 		if err != nil {
 			return nil, err
@@ -63,7 +62,7 @@ func openRuntimes(ctx context.Context, cfg Config, live func(context.Context) ([
 			cfg.Log.Info("not all limits of steps that run as processes are kept", "kept", i.Limits, "why", i.Reason)
 		}
 	}
-	if !cfg.has(ci.ExecutorDocker) {
+	if !cfg.hasExecutor(ci.ExecutorDocker) {
 		return r, nil
 	}
 	pid1, err := containerInit(ctx, cfg.Dir)
@@ -72,19 +71,19 @@ func openRuntimes(ctx context.Context, cfg Config, live func(context.Context) ([
 		pid1, problem = "", err.Error()
 		cfg.Log.Warn("container steps run without an init: a busy shell ignores SIGTERM, so they are stopped with SIGKILL after the grace period", "error", err)
 	}
-	me := cfg.Identity.Identity()
+	self := cfg.Identity.Identity()
 	d, err := docker.New(docker.Config{
-		Host: cfg.DockerHost, Cluster: me.Cluster, Agent: ci.AgentID(me.NodeID), Init: pid1, InitProblem: problem, Sandboxes: min(cfg.Slots, cfg.WarmNetworks),
+		Host: cfg.DockerHost, Cluster: self.Cluster, Agent: ci.AgentID(self.NodeID), Init: pid1, InitProblem: problem, Sandboxes: min(cfg.Slots, cfg.WarmNetworks),
 		Reclaim: docker.Reclaim(cfg.Reclaim), Records: filepath.Join(cfg.Dir, "images.json"), Live: live, Log: cfg.Log,
 	})
 	if err != nil {
 		return nil, err
 	}
-	info, err := ping(ctx, d.Ping)
+	info, err := pingAtStartup(ctx, d.Ping)
 	if err != nil {
 		cfg.Log.Error("the Docker engine is unavailable: this agent runs no containers until it responds", "error", err)
-		r.missing, r.late = err, d
-		r.missed = time.Now()
+		r.missing, r.pendingEngine = err, d
+		r.missingSince = time.Now()
 		return r, nil
 	}
 	r.info = info
@@ -96,9 +95,9 @@ func openRuntimes(ctx context.Context, cfg Config, live func(context.Context) ([
 		return nil, errors.Join(err, d.Close(ctx))
 	}
 	if info.Rootless {
-		r.gateway = nowhere
+		r.gateway = unroutableAddr
 	}
-	r.engine, r.watch = d, &engineWatch{ask: d.Answers, changed: changed, log: cfg.Log}
+	r.engine, r.watch = d, &engineWatch{ping: d.Answers, changed: changed, log: cfg.Log}
 	r.byExecutor[ci.ExecutorDocker] = dockerRuntime{d, r.watch}
 	return r, nil
 }
@@ -115,7 +114,7 @@ func processInit(ctx context.Context, cfg Config) []string {
 	}
 	path, err := embedded.Extract(dir)
 	if err == nil && path != "" {
-		if err = works(ctx, path); err == nil {
+		if err = checkInit(ctx, path); err == nil {
 			return []string{path}
 		}
 	}
@@ -125,8 +124,8 @@ func processInit(ctx context.Context, cfg Config) []string {
 	return nil
 }
 
-// containerInit puts slipway-init into the agent's folder, for the engine to mount:
-// see embedded.Load. The error says why there is none that works.
+// containerInit installs slipway-init in dir for the engine to mount, and returns its path; see
+// embedded.Load. It fails if no working init is available.
 func containerInit(ctx context.Context, dir string) (string, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -140,12 +139,12 @@ func containerInit(ctx context.Context, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return path, works(ctx, path)
+	return path, checkInit(ctx, path)
 }
 
-// works tells why an init is none: it may be of another version, or lie on a file
-// system without programs.
-func works(ctx context.Context, path string) error {
+// checkInit returns an error if the init at path is unusable, for example because it has a different version
+// or is on a noexec file system.
+func checkInit(ctx context.Context, path string) error {
 	for try := 0; ; try++ {
 		cmd := exec.CommandContext(ctx, path, stepinit.Pid1{Record: os.DevNull}.Args()...)
 		err := cmd.Run()
@@ -156,7 +155,7 @@ func works(ctx context.Context, path string) error {
 			}
 			return nil
 		case errors.Is(err, syscall.ETXTBSY) && try < 20:
-			// Forked while it was written: until its exec, that process has it open too.
+			// A child that was forked while the file was being written holds it open until its exec.
 			time.Sleep(50 * time.Millisecond)
 		default:
 			return errors.Join(fmt.Errorf("%s does not work here", path), err)
@@ -164,17 +163,17 @@ func works(ctx context.Context, path string) error {
 	}
 }
 
-// ping waits for the engine.
-func ping(ctx context.Context, ask func(ctx context.Context) (docker.Info, error)) (docker.Info, error) {
-	for late := time.After(dockerWait); ; {
-		within, cancel := context.WithTimeout(ctx, engineSlow)
-		info, err := ask(within)
+// pingAtStartup pings the engine until it responds or engineStartupWait has passed.
+func pingAtStartup(ctx context.Context, ping func(ctx context.Context) (docker.Info, error)) (docker.Info, error) {
+	for timeout := time.After(engineStartupWait); ; {
+		callCtx, cancel := context.WithTimeout(ctx, enginePingTimeout)
+		info, err := ping(callCtx)
 		cancel()
 		if err == nil {
 			return info, nil
 		}
 		select {
-		case <-late:
+		case <-timeout:
 			return docker.Info{}, err
 		case <-ctx.Done():
 			return docker.Info{}, err
@@ -183,8 +182,8 @@ func ping(ctx context.Context, ask func(ctx context.Context) (docker.Info, error
 	}
 }
 
-// localRoot is the folder of the engine's data, unless it is on another host or
-// cannot be looked at: then its disk is not watched.
+// localRoot returns the engine directory root, or "" if it is on another host or inaccessible. In that case
+// its disk is not monitored.
 func localRoot(cfg Config, root string) string {
 	host := cmp.Or(cfg.DockerHost, os.Getenv("DOCKER_HOST"))
 	if host != "" && !strings.HasPrefix(host, "unix://") {
@@ -198,37 +197,36 @@ func localRoot(cfg Config, root string) string {
 	return root
 }
 
-// refuses says why no step can run here for now, or "". Where there are processes too,
-// those that need the engine wait for it here.
-func (r *runtimes) refuses() string {
+// refusalReason returns why no step can currently run, or "". An agent that also runs processes does not
+// refuse; its container steps wait for the engine.
+func (r *runtimes) refusalReason() string {
 	switch {
 	case r.missing != nil && len(r.byExecutor) == 0:
-		if time.Since(r.missed) >= engineRest {
+		if time.Since(r.missingSince) >= engineRestartGrace {
 			return unhealthy(r.missing)
 		}
 		return r.missing.Error()
 	case r.watch == nil || len(r.byExecutor) > 1:
 		return ""
 	}
-	return r.watch.refuses()
+	return r.watch.refusalReason()
 }
 
-// close lets go of the engine, and takes the steps' network away when no step
-// is on it.
+// close closes the engine client, and removes the step network if no step uses it.
 func (r *runtimes) close(ctx context.Context, cfg Config) {
-	engine := cmp.Or(r.engine, r.late)
+	engine := cmp.Or(r.engine, r.pendingEngine)
 	if engine == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopWait)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	if err := engine.Close(ctx); err != nil && r.missing == nil {
 		cfg.Log.Warn("cannot clean up at the Docker engine", "error", err)
 	}
 }
 
-// lock keeps a second agent out of the folder.
-func lock(name string) (unlock func(), err error) {
+// lockDataDir prevents a second agent from using the data directory.
+func lockDataDir(name string) (unlock func(), err error) {
 	l, err := dirlock.Take(name)
 	switch {
 	case errors.Is(err, dirlock.ErrHeld):
@@ -236,5 +234,5 @@ func lock(name string) (unlock func(), err error) {
 	case err != nil:
 		return nil, ci.Errorf(ci.Invalid, "cannot use the agent's directory: %w", err)
 	}
-	return func() { _ = l.Release() }, nil // the end of the process does the same
+	return func() { _ = l.Release() }, nil // process exit releases it too
 }

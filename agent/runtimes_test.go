@@ -19,15 +19,15 @@ func TestProcessStepsUseTheEmbeddedInit(t *testing.T) {
 	}
 }
 
-// What is not a slipway-init of this version cannot be pid 1 of a step.
+// Only a slipway-init of this version is accepted as a step's PID 1.
 func TestInitThatDoesNotWork(t *testing.T) {
-	// Not beside an agent, which reaps the children that it finds when it starts.
+	// Not parallel, because a starting agent reaps any existing child processes.
 	path := t.TempDir() + "/init"
 	for program, want := range map[string]string{"#!/bin/sh\nexit 2\n": "exit status 2", "no program": "exec format error", "#!/bin/sh\n[ $1 = speaks ] || exit 126\n": "", "#!/bin/sh\nexit 126\n": "another version"} {
 		if err := os.WriteFile(path, []byte(program), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		err := works(t.Context(), path)
+		err := checkInit(t.Context(), path)
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%q: %v, want %q", program, err, want)
 		}

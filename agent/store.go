@@ -10,51 +10,49 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
-// The bucket's keys are in the agent's kit. Once operators have given the coordinators
-// others, this agent follows:
-//
-//	a coordinator says its mark ──another──> Renew ──ok──> a kit with another store: begin anew
-//	                                          ^  └─fails──> storePause
-//	                                          └──────────────────┘
+// The bucket's keys are part of the node credentials. Each coordinator sends a fingerprint (join.Store.Mark)
+// of its bucket configuration. If that differs from the agent's, the agent renews its credentials, retrying
+// every storeRetryInterval, and restarts if the new ones have a different bucket or keys.
 
 const (
-	// storePause is between two tries to get the keys of the bucket.
-	storePause = 10 * time.Second
-	// storeRest is the least between the first two changes of store, and doubles with each up
-	// to storeRestMost: where the coordinators' own configurations differ, an agent that meets
-	// one and then another would do nothing else.
-	storeRest     = time.Minute
-	storeRestMost = time.Hour
-	// usualRegion is what stores are in that name none.
-	usualRegion = "us-east-1"
+	// storeRetryInterval is the delay between requests for the new bucket keys.
+	storeRetryInterval = 10 * time.Second
+	// storeChangeBackoff is the minimum time between the first two bucket changes. It doubles with each
+	// change, up to maxStoreChangeBackoff. Without it, an agent that alternates between differently
+	// configured coordinators would restart constantly.
+	storeChangeBackoff    = time.Minute
+	maxStoreChangeBackoff = time.Hour
+	// defaultRegion applies to stores that specify no region.
+	defaultRegion = "us-east-1"
 )
 
-// rest is when another store may be taken.
-func (p past) rest() time.Time {
-	return p.moved.Add(retry.Backoff{Initial: storeRest, Max: storeRestMost}.Delay(p.stores - 1))
+// nextStoreChange returns the earliest time at which the agent may switch buckets again.
+func (p restartState) nextStoreChange() time.Time {
+	return p.storeChangedAt.Add(retry.Backoff{Initial: storeChangeBackoff, Max: maxStoreChangeBackoff}.Delay(p.storeChanges - 1))
 }
 
-// storeIs takes the mark of the store that new kits have.
-func (a *agent) storeIs(mark string) {
+// observeStore wakes followStore if the cluster's bucket fingerprint differs from the agent's.
+func (a *agent) observeStore(mark string) {
 	if a.cfg.Kit == nil || mark == a.cfg.Kit.Store.Mark() {
 		return
 	}
 	select {
-	case a.moved <- struct{}{}:
-	default: // it is known
+	case a.storeChanged <- struct{}{}:
+	default: // already signaled
 	}
 }
 
-// followStore ends this life of the agent once its kit has another store than it began with.
+// followStore returns errRestart once the bucket or keys in the node credentials differ from those at
+// startup.
 func (a *agent) followStore(ctx context.Context) error {
 	same := func() bool { return a.member.current().Store == a.cfg.Kit.Store }
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-a.moved:
+		case <-a.storeChanged:
 		}
-		if !awake(ctx, a.past.rest()) {
+		if !sleepUntil(ctx, a.previous.nextStoreChange()) {
 			return nil
 		}
 		for same() {
@@ -63,26 +61,26 @@ func (a *agent) followStore(ctx context.Context) error {
 				break
 			}
 			a.cfg.Log.Warn("the cluster has another bucket or other keys for it, and does not give them; trying again", "error", err)
-			if !awake(ctx, wall().Add(storePause)) {
+			if !sleepUntil(ctx, wallNow().Add(storeRetryInterval)) {
 				return nil
 			}
 		}
 		if !same() {
 			a.cfg.Log.Warn("the cluster's bucket or its keys changed: the agent restarts to use them")
-			if wall().Sub(a.past.moved) > storeRestMost {
-				a.past.stores = 0
+			if wallNow().Sub(a.previous.storeChangedAt) > maxStoreChangeBackoff {
+				a.previous.storeChanges = 0
 			}
-			a.past.stores, a.past.moved = a.past.stores+1, wall()
-			return a.beginAnew()
+			a.previous.storeChanges, a.previous.storeChangedAt = a.previous.storeChanges+1, wallNow()
+			return a.requestRestart()
 		}
 	}
 }
 
-// Bucket is the store as an agent opens it. Without keys of the cluster's the usual
-// credentials of the host are used.
+// Bucket converts the cluster's store settings to an object store configuration. If they contain no keys, the
+// host's default credentials are used.
 func Bucket(s join.Store) objectstore.Config {
 	return objectstore.Config{
-		Endpoint: s.Endpoint, Region: cmp.Or(s.Region, usualRegion), Bucket: s.Bucket, PathStyle: s.PathStyle,
+		Endpoint: s.Endpoint, Region: cmp.Or(s.Region, defaultRegion), Bucket: s.Bucket, PathStyle: s.PathStyle,
 		AccessKey: s.AccessKey, SecretKey: s.SecretKey,
 	}
 }

@@ -47,15 +47,15 @@ type refresher struct {
 	dir, file string
 	fetch     func(context.Context) (objectstore.Credentials, error)
 	refused   func() time.Duration // for how long all uploads have failed
-	relieve   func() bool          // frees a little disk space
+	freeSpace func() bool          // frees a little disk space
 	wake      chan struct{}        // capacity 1
 	poll      time.Duration
 	log       *slog.Logger
 }
 
-func newRefresher(cfg Config, fetch func(context.Context) (objectstore.Credentials, error), refused func() time.Duration, relieve func() bool) *refresher {
+func newRefresher(cfg Config, fetch func(context.Context) (objectstore.Credentials, error), refused func() time.Duration, freeSpace func() bool) *refresher {
 	return &refresher{
-		dir: cfg.Dir, file: cfg.Bucket.CredentialsFile, fetch: fetch, refused: refused, relieve: relieve,
+		dir: cfg.Dir, file: cfg.Bucket.CredentialsFile, fetch: fetch, refused: refused, freeSpace: freeSpace,
 		wake: make(chan struct{}, 1), poll: refreshPoll, log: cfg.Log,
 	}
 }
@@ -109,12 +109,12 @@ func (r *refresher) refresh(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	left := c.Expiration.Sub(wall())
+	left := c.Expiration.Sub(wallNow())
 	if left <= 0 {
 		return 0, fmt.Errorf("the new credentials expired at %s: check this host's clock", c.Expiration.UTC().Format(time.RFC3339))
 	}
 	// Logs that wait for these credentials may have filled the disk.
-	if err = c.Save(r.file); err != nil && r.relieve() {
+	if err = c.Save(r.file); err != nil && r.freeSpace() {
 		err = c.Save(r.file)
 	}
 	return left, err
@@ -122,7 +122,7 @@ func (r *refresher) refresh(ctx context.Context) (time.Duration, error) {
 
 // sleep returns early while uploads fail, in case the store has revoked the credentials.
 func (r *refresher) sleep(ctx context.Context, d time.Duration) {
-	for end := wall().Add(d); d > 0; {
+	for end := wallNow().Add(d); d > 0; {
 		step := min(d, r.poll)
 		select {
 		case <-ctx.Done():
@@ -134,6 +134,6 @@ func (r *refresher) sleep(ctx context.Context, d time.Duration) {
 		if r.refused() > 0 {
 			return
 		}
-		d = min(d-step, end.Sub(wall()))
+		d = min(d-step, end.Sub(wallNow()))
 	}
 }

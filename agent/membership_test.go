@@ -15,8 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/pki"
 )
 
-// What the cluster says of the agent's pool is kept on disk, and decides whose
-// steps run.
+// The assigned pool is saved to disk and determines which tenants' steps may run.
 func TestMembership(t *testing.T) {
 	t.Parallel()
 	authority, err := pki.OpenAuthority(t.TempDir())
@@ -28,24 +27,24 @@ func TestMembership(t *testing.T) {
 		t.Fatal(err)
 	}
 	path := filepath.Join(t.TempDir(), "kit.json")
-	kit := &join.Kit{
+	creds := &join.Kit{
 		Cluster: authority.Cluster(), NodeID: "a1", Role: pki.RoleAgent, Bundle: bundle, Seeds: []string{"s:1"}, GossipKey: []byte("k"),
 		Pool: ci.Pool{Name: "pay", Tenant: "pay"}, Coordinators: []join.Address{{Address: "c:1", Zone: "z"}}, Store: join.Store{SecretKey: "x"},
 	}
 	if _, err := join.Load(path); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("no kit: %v", err)
 	}
-	m := newMembership(Config{Kit: kit, KeepKit: func(k *join.Kit) error { return k.Save(path) }})
-	if err := m.serves("pay"); err != nil {
+	m := newMembership(Config{Kit: creds, KeepKit: func(k *join.Kit) error { return k.Save(path) }})
+	if err := m.checkTenant("pay"); err != nil {
 		t.Error(err)
 	}
-	if err := m.serves("shop"); ci.KindOf(err) != ci.Forbidden || !strings.Contains(err.Error(), "pay alone") {
+	if err := m.checkTenant("shop"); ci.KindOf(err) != ci.Forbidden || !strings.Contains(err.Error(), "pay alone") {
 		t.Errorf("another tenant: %v", err)
 	}
-	if err := m.registered(ci.Pool{Name: "all", Shared: true}); err != nil {
+	if err := m.setPool(ci.Pool{Name: "all", Shared: true}); err != nil {
 		t.Error(err)
 	}
-	if err := m.serves("shop"); err != nil {
+	if err := m.checkTenant("shop"); err != nil {
 		t.Error(err)
 	}
 	back, err := join.Load(path)
@@ -54,7 +53,7 @@ func TestMembership(t *testing.T) {
 	}
 	a := &agent{member: m, cfg: Config{Coordinators: []string{"d:1"}, Seeds: func() []string { return []string{"t:1"} }}}
 	a.addresses = addressbook.Open(t.TempDir(), "cluster")
-	if got := a.listed(); len(got) != 2 || got[0] != (join.Address{Address: "d:1"}) || got[1] != (join.Address{Address: "c:1", Zone: "z"}) {
+	if got := a.fallbackAddresses(); len(got) != 2 || got[0] != (join.Address{Address: "d:1"}) || got[1] != (join.Address{Address: "c:1", Zone: "z"}) {
 		t.Errorf("coordinators %v", got)
 	}
 	if got := strings.Join(a.seeds(nil), " "); got != "t:1 s:1" {
@@ -66,7 +65,7 @@ func TestMembership(t *testing.T) {
 	if _, err := join.Load(path); err == nil || !strings.Contains(err.Error(), "chmod 600") {
 		t.Errorf("others can read it: %v", err)
 	}
-	if newMembership(Config{}).serves("shop") != nil {
+	if newMembership(Config{}).checkTenant("shop") != nil {
 		t.Error("an agent that nobody put into a pool serves nobody")
 	}
 }
@@ -76,33 +75,33 @@ func TestDue(t *testing.T) {
 	began := time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
 	end := began.Add(24 * time.Hour)
 	for range 50 {
-		if d := due(began, end, began.Add(2*time.Hour), 0); d < 10*time.Hour || d > 10*time.Hour+72*time.Minute+time.Second {
+		if d := renewalDelay(began, end, began.Add(2*time.Hour), 0); d < 10*time.Hour || d > 10*time.Hour+72*time.Minute+time.Second {
 			t.Fatalf("half of its life is in %s", d)
 		}
 	}
-	if d := due(began, end, began.Add(20*time.Hour), 0); d != 0 {
+	if d := renewalDelay(began, end, began.Add(20*time.Hour), 0); d != 0 {
 		t.Errorf("an agent that slept waits %s", d)
 	}
-	if d := due(began, end, began, 1); d != time.Second {
+	if d := renewalDelay(began, end, began, 1); d != time.Second {
 		t.Errorf("the first failure waits %s", d)
 	}
-	if d := due(began, end, began, 1000); d > 15*time.Minute {
+	if d := renewalDelay(began, end, began, 1000); d > 15*time.Minute {
 		t.Errorf("after many failures it waits %s", d)
 	}
 }
 
 func TestOneIdentityOneProcess(t *testing.T) {
 	t.Parallel()
-	who := pki.Identity{Cluster: "c-alone-" + strings.ToLower(t.Name()), NodeID: "a1"}
-	release, err := onlyHere(who)
+	identity := pki.Identity{Cluster: "c-alone-" + strings.ToLower(t.Name()), NodeID: "a1"}
+	release, err := lockIdentity(identity)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := onlyHere(who); ci.KindOf(err) != ci.Conflict || !strings.Contains(err.Error(), "another data directory") {
+	if _, err := lockIdentity(identity); ci.KindOf(err) != ci.Conflict || !strings.Contains(err.Error(), "another data directory") {
 		t.Errorf("a second: %v", err)
 	}
 	release()
-	again, err := onlyHere(who)
+	again, err := lockIdentity(identity)
 	if err != nil {
 		t.Fatal(err)
 	}

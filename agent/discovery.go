@@ -7,10 +7,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/pki"
 )
 
-// coordinators merges what gossip tells now with the list from earlier days: the
-// list alone is enough to find one while gossip tells of nobody, as at the start.
-// Neither proves anything; the certificate at the other end does.
-func coordinators(zone string, members []gossip.Member, listed []join.Address) []session.Coordinator {
+// rankCoordinators merges the current gossip members with the configured and saved addresses, and assigns
+// each a distance. The list suffices while gossip knows no coordinator, as at startup. Neither source is
+// trusted: the coordinator's certificate authenticates it.
+func rankCoordinators(zone string, members []gossip.Member, listed []join.Address) []session.Coordinator {
 	var all []session.Coordinator
 	seen := map[string]bool{}
 	for _, m := range members {
@@ -25,15 +25,15 @@ func coordinators(zone string, members []gossip.Member, listed []join.Address) [
 		}
 		all = append(all, c)
 	}
-	// Of those that gossip does not know while it knows others, most are gone.
-	alone := len(all) == 0
+	// If gossip knows any coordinator, those missing from it are probably gone.
+	noGossip := len(all) == 0
 	for _, l := range listed {
 		if l.Address == "" || seen[l.Address] {
 			continue
 		}
 		seen[l.Address] = true
 		c := session.Coordinator{Addr: l.Address, Distance: session.Listed}
-		if alone && zone != "" && l.Zone == zone {
+		if noGossip && zone != "" && l.Zone == zone {
 			c.Distance = session.SameZone
 		}
 		all = append(all, c)
@@ -41,7 +41,8 @@ func coordinators(zone string, members []gossip.Member, listed []join.Address) [
 	return all
 }
 
-// nearFirst is where this agent may call now.
-func (a *agent) nearFirst() []session.Coordinator {
-	return coordinators(a.cfg.Zone, a.gossip.Members(), a.listed())
+// knownCoordinators returns the coordinators that the agent can try, with their distances. The result is not
+// sorted.
+func (a *agent) knownCoordinators() []session.Coordinator {
+	return rankCoordinators(a.cfg.Zone, a.gossip.Members(), a.fallbackAddresses())
 }

@@ -36,47 +36,47 @@ import (
 
 func TestMain(m *testing.M) {
 	stepinit.MaybeMain()
-	unix.Umask(0o077) // as the shell of many a careful user has it
+	unix.Umask(0o077) // a strict umask is common in users' shells
 	needs.NoLeaks(m, s3devtest.Leaks()...)
 }
 
-const patience = 60 * time.Second
+const testTimeout = 60 * time.Second
 
 var gossipKey = []byte("0123456789abcdef")
 
-// bed is a cluster with one coordinator that assigns what a test tells it to.
-type bed struct {
-	t         *testing.T
-	me        ci.AgentID // its own: networks of containers are named after it
-	authority *pki.Authority
-	root      string
-	store     objectstore.Config
-	gossip    string
-	dir       string
+// fixture is a cluster with one fake coordinator, whose assignments the test controls.
+type fixture struct {
+	t       *testing.T
+	agentID ci.AgentID // unique, because container networks are named after it
+	ca      *pki.Authority
+	root    string
+	store   objectstore.Config
+	gossip  string
+	dir     string
 
-	mu      sync.Mutex
-	index   uint64
-	work    []wire.Assignment
-	changed chan struct{}
-	reports []wire.Report
-	states  map[string]string // of heartbeats
-	refuses string            // of the latest heartbeat
-	stops   int               // heartbeats that announced one
-	tails   chan *pb.TailRequest
-	orders  []*pb.TailOrder
-	asked   []*pb.AgentOrder
-	offers  []string // executors of the agent that registered last
-	answers chan *pb.AnswerRequest
-	ended   chan struct{} // closed once the last agent's Run has returned
+	mu            sync.Mutex
+	index         uint64
+	work          []wire.Assignment
+	changed       chan struct{}
+	reports       []wire.Report
+	states        map[string]string // attempt states from heartbeats
+	refusalReason string            // from the latest heartbeat
+	stops         int               // number of heartbeats that announced a stop
+	tails         chan *pb.TailRequest
+	tailOrders    []*pb.TailOrder
+	agentOrders   []*pb.AgentOrder
+	offers        []string // executors of the agent that registered last
+	answers       chan *pb.AnswerRequest
+	ended         chan struct{} // closed once the last agent's Run has returned
 }
 
-func newBed(t *testing.T) *bed {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	authority, err := pki.OpenAuthority(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Not the test's own folder: inits of steps may write until they are gone.
+	// Avoid t.TempDir, because the steps' init processes may write here until they exit.
 	dir, err := os.MkdirTemp("/tmp", "slipway-agent-")
 	if err != nil {
 		t.Fatal(err)
@@ -86,8 +86,8 @@ func newBed(t *testing.T) *bed {
 			t.Error(err)
 		}
 	})
-	b := &bed{
-		t: t, me: ci.AgentID(id.New()), authority: authority, store: s3devtest.Start(t), dir: dir,
+	b := &fixture{
+		t: t, agentID: ci.AgentID(id.New()), ca: authority, store: s3devtest.Start(t), dir: dir,
 		changed: make(chan struct{}), states: map[string]string{}, tails: make(chan *pb.TailRequest, 100),
 		answers: make(chan *pb.AnswerRequest, 100),
 	}
@@ -105,8 +105,8 @@ func newBed(t *testing.T) *bed {
 	return b
 }
 
-// background runs f until the test ends; the returned function ends it before.
-func (b *bed) background(name string, f func(ctx context.Context) error) (stop func()) {
+// background runs f until the test ends or stop is called.
+func (b *fixture) background(name string, f func(ctx context.Context) error) (stop func()) {
 	tasks := lifecycle.NewTasks(context.Background())
 	tasks.Go(name, func(ctx context.Context) {
 		if err := f(ctx); err != nil {
@@ -122,9 +122,9 @@ func (b *bed) background(name string, f func(ctx context.Context) error) (stop f
 	return stop
 }
 
-func (b *bed) identity(role pki.Role, id string) *pki.Source {
+func (b *fixture) identity(role pki.Role, id string) *pki.Source {
 	b.t.Helper()
-	bundle, err := b.authority.Issue(role, id, []string{"127.0.0.1"}, time.Hour)
+	bundle, err := b.ca.Issue(role, id, []string{"127.0.0.1"}, time.Hour)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func (b *bed) identity(role pki.Role, id string) *pki.Source {
 }
 
 // agent runs an agent until the returned function is called.
-func (b *bed) agent(change ...func(c *Config)) (stop func()) {
+func (b *fixture) agent(change ...func(c *Config)) (stop func()) {
 	b.t.Helper()
 	log := slog.New(slog.DiscardHandler)
 	if testing.Verbose() {
@@ -144,7 +144,7 @@ func (b *bed) agent(change ...func(c *Config)) (stop func()) {
 	}
 	ready := make(chan Info, 1)
 	cfg := Config{
-		Dir: b.dir + "/data", RuntimeDir: b.dir + "/run", Identity: b.identity(pki.RoleAgent, string(b.me)), Executors: []string{ci.ExecutorProcess},
+		Dir: b.dir + "/data", RuntimeDir: b.dir + "/run", Identity: b.identity(pki.RoleAgent, string(b.agentID)), Executors: []string{ci.ExecutorProcess},
 		Bucket: b.store, GossipBind: "127.0.0.1:0", GossipKey: gossipKey, Seeds: func() []string { return []string{b.gossip} },
 		StepEnv: map[string]string{"FROM_AGENT": "yes"}, Log: log,
 		Ready: func(i Info) { ready <- i },
@@ -157,17 +157,17 @@ func (b *bed) agent(change ...func(c *Config)) (stop func()) {
 	stop = b.background("agent", func(ctx context.Context) error { defer close(ended); return Run(ctx, cfg) })
 	select {
 	case i := <-ready:
-		if i.ID != b.me || i.Name == "" {
+		if i.ID != b.agentID || i.Name == "" {
 			b.t.Errorf("agent %+v", i)
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		b.t.Fatal("the agent does not register")
 	}
 	return stop
 }
 
 // assign gives the agent an attempt of a process step.
-func (b *bed) assign(id ci.AttemptID, script string, change ...func(a *wire.Assignment)) {
+func (b *fixture) assign(id ci.AttemptID, script string, change ...func(a *wire.Assignment)) {
 	a := wire.Assignment{
 		Attempt: id, Fence: 7, Number: 1, Generation: 1, Tenant: "pay", Run: "01run", Workflow: "build", CacheSeed: "seed",
 		Step:    ci.Step{ID: "unit", Executor: ci.ExecutorProcess, Run: script, S3: true},
@@ -179,8 +179,8 @@ func (b *bed) assign(id ci.AttemptID, script string, change ...func(a *wire.Assi
 	b.update(func() { b.work = append(b.work, a) })
 }
 
-// touch makes a file in each workspace, of which there are n.
-func (b *bed) touch(name string, n int) {
+// touch expects n workspaces and creates a file in each.
+func (b *fixture) touch(name string, n int) {
 	b.t.Helper()
 	found, err := filepath.Glob(filepath.Join(b.dir, "data", "work", "*", "*", "*"))
 	if err != nil || len(found) != n {
@@ -193,8 +193,8 @@ func (b *bed) touch(name string, n int) {
 	}
 }
 
-// update changes what the coordinator knows and tells the agent.
-func (b *bed) update(f func()) {
+// update changes the coordinator's state and notifies the agent.
+func (b *fixture) update(f func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f()
@@ -203,8 +203,8 @@ func (b *bed) update(f func()) {
 	b.changed = make(chan struct{})
 }
 
-// outputs returns what an attempt that is over has told of its outputs.
-func (b *bed) outputs(id ci.AttemptID) map[string]string {
+// outputs returns the outputs that a finished attempt reported.
+func (b *fixture) outputs(id ci.AttemptID) map[string]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	all := map[string]string{}
@@ -217,7 +217,7 @@ func (b *bed) outputs(id ci.AttemptID) map[string]string {
 }
 
 // report waits for a committed report.
-func (b *bed) report(id ci.AttemptID, phase string) wire.Report {
+func (b *fixture) report(id ci.AttemptID, phase string) wire.Report {
 	b.t.Helper()
 	var r wire.Report
 	b.eventually("report "+phase+" of "+string(id), func() bool {
@@ -231,10 +231,10 @@ func (b *bed) report(id ci.AttemptID, phase string) wire.Report {
 }
 
 // eventually waits until the condition, called with mu held, is true.
-func (b *bed) eventually(what string, ok func() bool) {
+func (b *fixture) eventually(what string, ok func() bool) {
 	b.t.Helper()
 	var reports any
-	testkit.Within(b.t, patience, what, func() bool {
+	testkit.Within(b.t, testTimeout, what, func() bool {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		reports = fmt.Sprintf("reports: %+v", b.reports)
@@ -243,7 +243,7 @@ func (b *bed) eventually(what string, ok func() bool) {
 }
 
 // serve serves AgentService on a node port.
-func (b *bed) serve() string {
+func (b *fixture) serve() string {
 	b.t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -252,7 +252,7 @@ func (b *bed) serve() string {
 	mux := http.NewServeMux()
 	mux.Handle(slipwayv1connect.NewAgentServiceHandler(coordinator{b: b}, connect.WithInterceptors(wire.ServerErrors(slog.New(slog.DiscardHandler)))))
 	server := &http.Server{
-		Handler: mux, TLSConfig: b.identity(pki.RoleCoordinator, "c1").ServerConfig(pki.NodeRules()...), ReadHeaderTimeout: patience,
+		Handler: mux, TLSConfig: b.identity(pki.RoleCoordinator, "c1").ServerConfig(pki.NodeRules()...), ReadHeaderTimeout: testTimeout,
 		ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError),
 	}
 	b.background("coordinator", func(ctx context.Context) error {
@@ -265,7 +265,7 @@ func (b *bed) serve() string {
 
 type coordinator struct {
 	slipwayv1connect.UnimplementedAgentServiceHandler
-	b *bed
+	b *fixture
 }
 
 func (c coordinator) Register(_ context.Context, r *pb.RegisterRequest) (*pb.RegisterResponse, error) {
@@ -276,11 +276,11 @@ func (c coordinator) Register(_ context.Context, r *pb.RegisterRequest) (*pb.Reg
 func (c coordinator) Assignments(ctx context.Context, _ *pb.AssignmentsRequest, out *connect.ServerStream[pb.AssignmentsResponse]) error {
 	for {
 		c.b.mu.Lock()
-		m := &pb.AssignmentsResponse{Index: &pb.SetIndex{Epoch: 1, Applied: c.b.index}, Full: true, Tails: c.b.orders, Orders: c.b.asked}
-		c.b.orders, c.b.asked = nil, nil
+		m := &pb.AssignmentsResponse{Index: &pb.SetIndex{Epoch: 1, Applied: c.b.index}, Full: true, Tails: c.b.tailOrders, Orders: c.b.agentOrders}
+		c.b.tailOrders, c.b.agentOrders = nil, nil
 		changed := c.b.changed
 		for i := range c.b.work {
-			if a, err := wire.AssignmentMessage(&c.b.work[i]); err == nil && !c.over(c.b.work[i].Attempt) {
+			if a, err := wire.AssignmentMessage(&c.b.work[i]); err == nil && !c.finished(c.b.work[i].Attempt) {
 				m.Assignments = append(m.Assignments, a)
 			}
 		}
@@ -296,15 +296,15 @@ func (c coordinator) Assignments(ctx context.Context, _ *pb.AssignmentsRequest, 
 	}
 }
 
-// over reports whether an attempt has its last report; the caller holds mu.
-func (c coordinator) over(id ci.AttemptID) bool {
+// finished reports whether an attempt has sent its last report. The caller holds mu.
+func (c coordinator) finished(id ci.AttemptID) bool {
 	return slices.ContainsFunc(c.b.reports, func(r wire.Report) bool { return r.Attempt == id && r.Phase != wire.PhaseExited })
 }
 
 func (c coordinator) Heartbeat(_ context.Context, r *pb.HeartbeatRequest) (*pb.HeartbeatResponse, error) {
 	c.b.mu.Lock()
 	defer c.b.mu.Unlock()
-	c.b.refuses = r.GetRefuses()
+	c.b.refusalReason = r.GetRefuses()
 	if r.GetStopping() {
 		c.b.stops++
 	}
@@ -341,14 +341,14 @@ func (c coordinator) Answer(_ context.Context, r *pb.AnswerRequest) (*pb.AnswerR
 	return &pb.AnswerResponse{}, nil
 }
 
-// ask gives the agent an order and returns its answer.
-func (b *bed) ask(o *pb.AgentOrder) *pb.AnswerRequest {
+// sendOrder sends an order to the agent and returns its answer.
+func (b *fixture) sendOrder(o *pb.AgentOrder) *pb.AnswerRequest {
 	b.t.Helper()
-	b.update(func() { b.asked = append(b.asked, o) })
+	b.update(func() { b.agentOrders = append(b.agentOrders, o) })
 	select {
 	case r := <-b.answers:
 		return r
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		b.t.Fatalf("no answer to %v", o)
 		return nil
 	}

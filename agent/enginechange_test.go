@@ -18,9 +18,9 @@ import (
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 
-// An agent whose engine is away when it starts runs processes, and keeps what runs in
-// containers; once the engine is there it runs containers as well.
-func engineComesLate(t *testing.T, b *bed) {
+// An agent that starts without its engine runs process steps and keeps its existing container steps. It runs
+// new containers once the engine is available.
+func engineComesLate(t *testing.T, b *fixture) {
 	needs.Image(t, runtimetest.Image)
 	image := func(a *wire.Assignment) {
 		a.Step.Image, a.Step.Executor, a.Step.Pull = runtimetest.Image, "", ci.PullNever
@@ -59,7 +59,7 @@ func engineComesLate(t *testing.T, b *bed) {
 	if r := b.report("05c", wire.PhaseFinal); r.Outcome != ci.AttemptSucceeded {
 		t.Errorf("with its engine: %+v", r)
 	}
-	b.nothingRemains(t) // nor a container, whose name the next run of this test needs
+	b.wantNoLeftovers(t) // the next run of this test reuses the container names
 	b.update(func() {
 		if b.stops > 0 {
 			t.Error("the agent announced a stop when it restarted for its engine")
@@ -69,9 +69,8 @@ func engineComesLate(t *testing.T, b *bed) {
 	b.eventually("the agent has announced its stop", func() bool { return b.stops > 0 })
 }
 
-// An agent that was told to stop ends once nothing runs, also where it began anew for its
-// engine meanwhile.
-func stopsAfterItsEngineCame(t *testing.T, b *bed) {
+// A stop order still applies after the agent has restarted for its engine.
+func stopsAfterItsEngineCame(t *testing.T, b *fixture) {
 	needs.Image(t, runtimetest.Image)
 	engine := b.dir + "/late.sock"
 	stop := b.agent(func(c *Config) {
@@ -80,7 +79,7 @@ func stopsAfterItsEngineCame(t *testing.T, b *bed) {
 	defer stop()
 	b.assign("06a", `until test -e end; do sleep 0.1; done`)
 	b.eventually("the process is running", func() bool { return b.states["06a"] == "running" })
-	if r := b.ask(&pb.AgentOrder{Kind: "stop"}); r.GetProblem() != "" {
+	if r := b.sendOrder(&pb.AgentOrder{Kind: "stop"}); r.GetProblem() != "" {
 		t.Errorf("answer %v", r)
 	}
 	if err := os.Symlink("/var/run/docker.sock", engine); err != nil {
@@ -90,7 +89,7 @@ func stopsAfterItsEngineCame(t *testing.T, b *bed) {
 	b.touch("end", 1)
 	select {
 	case <-b.ended:
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("the agent does not end")
 	}
 }
@@ -99,30 +98,29 @@ func stopsAfterItsEngineCame(t *testing.T, b *bed) {
 func TestMissingEngine(t *testing.T) {
 	t.Parallel()
 	both := []string{ci.ExecutorDocker, ci.ExecutorProcess}
-	r := &runtimes{missing: errors.New("it is away"), missed: time.Now(), byExecutor: map[string]runtime.Runtime{}}
-	if why, offers := r.refuses(), r.offers(both[:1]); why != "it is away" || !slices.Equal(offers, both[:1]) {
-		t.Errorf("an agent for containers refuses with %q, and offers %v", why, offers)
+	r := &runtimes{missing: errors.New("it is away"), missingSince: time.Now(), byExecutor: map[string]runtime.Runtime{}}
+	if reason, offers := r.refusalReason(), r.offeredExecutors(both[:1]); reason != "it is away" || !slices.Equal(offers, both[:1]) {
+		t.Errorf("an agent for containers refuses with %q, and offers %v", reason, offers)
 	}
 	r.byExecutor[ci.ExecutorProcess] = nil
-	if why, offers := r.refuses(), r.offers(both); why != "" || !slices.Equal(offers, both[1:]) {
-		t.Errorf("an agent for both refuses with %q, and offers %v", why, offers)
+	if reason, offers := r.refusalReason(), r.offeredExecutors(both); reason != "" || !slices.Equal(offers, both[1:]) {
+		t.Errorf("an agent for both refuses with %q, and offers %v", reason, offers)
 	}
 }
 
-// An engine that is found later is found by the agent that begins anew for it, too, however
-// busy it is; one that is not there keeps nobody for long.
+// Startup waits for a busy engine as long as awaitEngine does, but gives up quickly on an absent one.
 func TestEngineThatIsSlow(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ takes, within time.Duration }{
-		"busy":      {engineSlow - time.Second, engineSlow},
-		"not there": {0, dockerWait + time.Second},
-		"hangs":     {time.Hour, engineSlow + time.Second},
+		"busy":      {enginePingTimeout - time.Second, enginePingTimeout},
+		"not there": {0, engineStartupWait + time.Second},
+		"hangs":     {time.Hour, enginePingTimeout + time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
-				_, err := ping(t.Context(), func(ctx context.Context) (docker.Info, error) {
+				_, err := pingAtStartup(t.Context(), func(ctx context.Context) (docker.Info, error) {
 					select {
 					case <-ctx.Done():
 						return docker.Info{}, ctx.Err()

@@ -9,57 +9,57 @@ import (
 	"github.com/slipway-ci/slipway/shared/join"
 )
 
-// membership is what the cluster has told this agent of itself: its kit, where it
-// has one, and its pool. It changes with renewals and registrations.
+// membership holds the node credentials and the pool that the cluster has assigned to this agent. Renewals
+// and registrations update it.
 type membership struct {
-	mu   sync.Mutex
-	kit  *join.Kit // nil without one
-	pool ci.Pool   // zero while nobody has said
-	keep func(*join.Kit) error
+	mu    sync.Mutex
+	creds *join.Kit // nil if the agent did not join
+	pool  ci.Pool   // zero until assigned
+	save  func(*join.Kit) error
 }
 
 func newMembership(cfg Config) *membership {
-	m := &membership{kit: cfg.Kit, keep: cfg.KeepKit}
-	if m.kit != nil {
-		m.pool = m.kit.Pool
+	m := &membership{creds: cfg.Kit, save: cfg.KeepKit}
+	if m.creds != nil {
+		m.pool = m.creds.Pool
 	}
 	return m
 }
 
-// current returns the kit; nil without one.
+// current returns the node credentials, or nil.
 func (m *membership) current() *join.Kit {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.kit
+	return m.creds
 }
 
-// renewed takes a new kit, and keeps it on disk.
-func (m *membership) renewed(k *join.Kit) error {
+// setCredentials replaces the node credentials and saves them.
+func (m *membership) setCredentials(k *join.Kit) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.kit, m.pool = k, k.Pool
-	return m.keep(k)
+	m.creds, m.pool = k, k.Pool
+	return m.save(k)
 }
 
-// registered takes the pool that a registration was answered with.
-func (m *membership) registered(p ci.Pool) error {
+// setPool records the pool from a registration response.
+func (m *membership) setPool(p ci.Pool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if p == (ci.Pool{}) || p == m.pool {
 		return nil
 	}
 	m.pool = p
-	if m.kit == nil {
+	if m.creds == nil {
 		return nil
 	}
-	k := *m.kit
+	k := *m.creds
 	k.Pool = p
-	m.kit = &k
-	return m.keep(&k) // it holds over a restart without a coordinator
+	m.creds = &k
+	return m.save(&k) // so that it applies after a restart without a coordinator
 }
 
-// serves says why steps of the tenant do not run here, or returns nil.
-func (m *membership) serves(t ci.TenantID) error {
+// checkTenant returns a ci.Forbidden error if the agent's pool does not serve the tenant.
+func (m *membership) checkTenant(t ci.TenantID) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.pool == (ci.Pool{}) || m.pool.Serves(t) {
@@ -71,7 +71,7 @@ func (m *membership) serves(t ci.TenantID) error {
 	return ci.Errorf(ci.Forbidden, "this agent is of the pool %s, which serves the tenant %s alone: it runs no step of %s", m.pool.Name, m.pool.Tenant, t)
 }
 
-// seeds are the gossip addresses to join through, given the current members.
+// seeds returns the gossip addresses to join through, given the current members.
 func (a *agent) seeds(members []gossip.Member) []string {
 	var all []string
 	if a.cfg.Seeds != nil {
@@ -92,8 +92,8 @@ func (a *agent) saveAddresses(ctx context.Context) error {
 	return a.addresses.Follow(ctx, a.gossip, "", a.cfg.Log)
 }
 
-// listed are the coordinators to call while gossip tells of none.
-func (a *agent) listed() []join.Address {
+// fallbackAddresses returns the coordinators to try when gossip knows none.
+func (a *agent) fallbackAddresses() []join.Address {
 	var all []join.Address
 	for _, addr := range a.cfg.Coordinators {
 		all = append(all, join.Address{Address: addr})

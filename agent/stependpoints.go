@@ -16,19 +16,19 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// doors is supervisor.Doors: the gateway of the steps' sockets.
-type doors struct {
-	link    *gateway.Links
-	region  string
-	cluster string
-	agent   ci.AgentID
-	engine  *docker.Runtime // nil without
-	wall    *firewall       // nil without an engine
-	private *privateEngines // likewise
+// stepEndpoints implements supervisor.Doors using the step gateway.
+type stepEndpoints struct {
+	link     *gateway.Links
+	region   string
+	cluster  string
+	agent    ci.AgentID
+	engine   *docker.Runtime // nil without an engine
+	firewall *firewall       // nil without an engine
+	private  *privateEngines // nil without an engine
 }
 
-// newLink makes the agent's side of its gateways, and starts the gateway where it
-// is a process of its own.
+// newLink creates the agent's connections to its gateways, and starts the gateway if it runs as a separate
+// process.
 func newLink(cfg Config, build string, hint func(gateway.Hint)) (*gateway.Links, error) {
 	link := gateway.NewLinks(gateway.LinkConfig{
 		Config:  gateway.Config{Dir: cfg.Dir, RuntimeDir: cfg.RuntimeDir, Build: build, Log: cfg.Log},
@@ -37,11 +37,11 @@ func newLink(cfg Config, build string, hint func(gateway.Hint)) (*gateway.Links,
 	return link, link.Launch()
 }
 
-// setup says what stands behind the doors: processes reach them on loopback,
-// containers on the steps' network, where there is one.
-func setup(cfg Config, hostInNetwork string) gateway.Setup {
+// gatewaySetup returns the gateway's upstreams and listen addresses. Process steps connect over loopback, and
+// container steps through hostInNetwork, if it is set.
+func gatewaySetup(cfg Config, hostInNetwork string) gateway.Setup {
 	hosts := map[string]string{}
-	if cfg.has(ci.ExecutorProcess) {
+	if cfg.hasExecutor(ci.ExecutorProcess) {
 		hosts[ci.ExecutorProcess] = "127.0.0.1"
 	}
 	if hostInNetwork != "" {
@@ -50,7 +50,7 @@ func setup(cfg Config, hostInNetwork string) gateway.Setup {
 	return gateway.Setup{Bucket: cfg.Bucket, Engine: cfg.DockerHost, Hosts: hosts}
 }
 
-func (d doors) Open(ctx context.Context, a *supervisor.Assignment, e supervisor.Entrance) (supervisor.Opened, error) {
+func (d stepEndpoints) Open(ctx context.Context, a *supervisor.Assignment, e supervisor.Entrance) (supervisor.Opened, error) {
 	want := gateway.Attempt{
 		Executor: e.Executor,
 		API: stepapi.Grant{
@@ -67,7 +67,7 @@ func (d doors) Open(ctx context.Context, a *supervisor.Assignment, e supervisor.
 	if e.Docker || e.Private != nil {
 		var parent string
 		if d.engine != nil {
-			// For a step that runs as a process it has no limits, and only tells whose things are.
+			// For a process step, this cgroup sets no limits and only identifies the containers' owner.
 			parent = d.engine.CgroupParent(a.Attempt)
 		}
 		want.Docker = &gateway.Docker{Cgroup: parent, Lease: e.Lease, Labels: map[string]string{
@@ -91,8 +91,8 @@ func (d doors) Open(ctx context.Context, a *supervisor.Assignment, e supervisor.
 		return supervisor.Opened{}, ci.Errorf(ci.Unavailable, "the running step gateway is too old for private engines")
 	}
 	if a.Restricted && d.engine != nil {
-		// What other steps have built so far must be known before this one gets its image.
-		if err := d.noteNamedImages(ctx); err != nil {
+		// Record the images that other steps have built before this step resolves its image.
+		if err := d.recordNamedImages(ctx); err != nil {
 			return supervisor.Opened{}, err
 		}
 	}
@@ -100,34 +100,34 @@ func (d doors) Open(ctx context.Context, a *supervisor.Assignment, e supervisor.
 	if want.S3 != nil {
 		opened.S3 = e.S3
 		opened.S3.Region = d.region
-		opened.S3.Endpoint, opened.NoS3 = d.endpoint(e.Executor, got.Endpoint)
+		opened.S3.Endpoint, opened.NoS3 = d.s3Endpoint(e.Executor, got.Endpoint)
 	}
 	return opened, nil
 }
 
-// endpoint is what a step can use of the gateway's, or why it is nothing.
-func (d doors) endpoint(executor, url string) (usable, why string) {
+// s3Endpoint returns url if steps of the executor can reach it, and otherwise the reason why they cannot.
+func (d stepEndpoints) s3Endpoint(executor, url string) (usable, reason string) {
 	switch {
 	case url == "":
 		return "", "the network of containers is not this host's"
-	case executor == ci.ExecutorDocker && d.wall.shut():
+	case executor == ci.ExecutorDocker && d.firewall.isBlocked():
 		return "", "a firewall of this host keeps out what comes from containers"
 	}
 	return url, ""
 }
 
-func (d doors) Puts(ctx context.Context, attempt ci.AttemptID) (map[string][]byte, error) {
+func (d stepEndpoints) Puts(ctx context.Context, attempt ci.AttemptID) (map[string][]byte, error) {
 	return d.link.Puts(ctx, attempt)
 }
 
-func (d doors) EngineLost(ctx context.Context, attempt ci.AttemptID) (bool, error) {
+func (d stepEndpoints) EngineLost(ctx context.Context, attempt ci.AttemptID) (bool, error) {
 	return d.link.EngineLost(ctx, attempt)
 }
 
-func (d doors) Close(ctx context.Context, a *supervisor.Assignment) error {
+func (d stepEndpoints) Close(ctx context.Context, a *supervisor.Assignment) error {
 	if a.UsesHostEngine() && d.engine != nil {
-		// The gateway forgets them with the doors. Where it does not know, they count as
-		// before, or as somebody else's.
+		// The gateway forgets an attempt's images when its endpoints close, so record them first. If that
+		// fails, each image keeps its previous record or is treated as foreign.
 		if images, err := d.link.Images(ctx, a.Attempt); err == nil {
 			d.engine.Used(ctx, images)
 			if a.Step.Build != nil {
@@ -136,12 +136,12 @@ func (d doors) Close(ctx context.Context, a *supervisor.Assignment) error {
 				d.engine.Built(ctx, images)
 			}
 		}
-		_ = d.noteNamedImages(ctx) // best effort too
+		_ = d.recordNamedImages(ctx) // best effort too
 	}
 	return d.link.Close(ctx, a.Attempt)
 }
 
-func (d doors) noteNamedImages(ctx context.Context) error {
+func (d stepEndpoints) recordNamedImages(ctx context.Context) error {
 	all, err := d.link.NamedImages(ctx)
 	for _, named := range all {
 		err = errors.Join(err, d.engine.Named(ctx, named))

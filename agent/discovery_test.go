@@ -21,22 +21,22 @@ func TestCoordinatorsByDistance(t *testing.T) {
 	want := []session.Coordinator{
 		{Addr: "a:1", Distance: session.OtherZone}, {Addr: "b:1", Distance: session.SameZone}, {Addr: "c:1", Distance: session.Listed},
 	}
-	if diff := cmp.Diff(want, coordinators("z2", members, listed("b:1", "c:1", "c:1", ""))); diff != "" {
+	if diff := cmp.Diff(want, rankCoordinators("z2", members, listed("b:1", "c:1", "c:1", ""))); diff != "" {
 		t.Error(diff)
 	}
-	for _, c := range coordinators("", members, nil) {
+	for _, c := range rankCoordinators("", members, nil) {
 		if c.Distance != session.OtherZone {
 			t.Errorf("without a zone: %+v", c)
 		}
 	}
-	kit := []join.Address{{Address: "c:1"}, {Address: "d:1", Zone: "z2"}, {Address: "e:1", Zone: "z1"}}
+	creds := []join.Address{{Address: "c:1"}, {Address: "d:1", Zone: "z2"}, {Address: "e:1", Zone: "z1"}}
 	want = []session.Coordinator{
 		{Addr: "c:1", Distance: session.Listed}, {Addr: "d:1", Distance: session.Listed}, {Addr: "e:1", Distance: session.SameZone},
 	}
-	if diff := cmp.Diff(want, coordinators("z1", nil, kit)); diff != "" {
+	if diff := cmp.Diff(want, rankCoordinators("z1", nil, creds)); diff != "" {
 		t.Errorf("gossip tells of nobody: %s", diff)
 	}
-	if got := coordinators("z1", members[1:2], kit[2:]); got[1].Distance != session.Listed {
+	if got := rankCoordinators("z1", members[1:2], creds[2:]); got[1].Distance != session.Listed {
 		t.Errorf("gossip knows others, not this one: %+v", got)
 	}
 }

@@ -22,7 +22,7 @@ func TestLifeIsOver(t *testing.T) {
 		"idle for a moment": {Life{Idle: time.Minute}, time.Hour, time.Second, 9, ""},
 		"idle":              {Life{Idle: time.Minute}, time.Hour, time.Minute, 0, "exit_when_idle"},
 	} {
-		if got := tc.life.over(tc.up, tc.idle, tc.steps); (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
+		if got := tc.life.exitReason(tc.up, tc.idle, tc.steps); (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
