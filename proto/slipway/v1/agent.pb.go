@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: slipway/v1/agent.proto
 
-// What agents and coordinators say to each other over mutual TLS.
+// The protocol between agents and coordinators, over mutual TLS.
 
 package slipwayv1
 
@@ -35,8 +35,8 @@ type RegisterRequest struct {
 	Slots         int32                  `protobuf:"varint,7,opt,name=slots,proto3" json:"slots,omitempty"`
 	Executors     []string               `protobuf:"bytes,8,rep,name=executors,proto3" json:"executors,omitempty"`
 	Cluster       string                 `protobuf:"bytes,9,opt,name=cluster,proto3" json:"cluster,omitempty"`            // must equal the coordinator's
-	Started       bool                   `protobuf:"varint,10,opt,name=started,proto3" json:"started,omitempty"`          // the process is new: a stop asked of the one before is done
-	Instance      string                 `protobuf:"bytes,11,opt,name=instance,proto3" json:"instance,omitempty"`         // of the process; drawn at its start
+	Started       bool                   `protobuf:"varint,10,opt,name=started,proto3" json:"started,omitempty"`          // this is a new process, so any stop requested of the previous one is complete
+	Instance      string                 `protobuf:"bytes,11,opt,name=instance,proto3" json:"instance,omitempty"`         // random ID of the process, generated at startup
 	Capabilities  []string               `protobuf:"bytes,12,rep,name=capabilities,proto3" json:"capabilities,omitempty"` // features that this agent implements
 	Temporary     bool                   `protobuf:"varint,18,opt,name=temporary,proto3" json:"temporary,omitempty"`      // the host must get no new volume
 	unknownFields protoimpl.UnknownFields
@@ -239,9 +239,9 @@ type RegisterResponse struct {
 	Cluster           string                 `protobuf:"bytes,3,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Store             *StoreInfo             `protobuf:"bytes,4,opt,name=store,proto3" json:"store,omitempty"`
 	HeartbeatSeconds  float64                `protobuf:"fixed64,5,opt,name=heartbeat_seconds,json=heartbeatSeconds,proto3" json:"heartbeat_seconds,omitempty"`
-	SelfFenceSeconds  float64                `protobuf:"fixed64,6,opt,name=self_fence_seconds,json=selfFenceSeconds,proto3" json:"self_fence_seconds,omitempty"`    // without an acknowledged heartbeat for so long, steps with on_disconnect: stop are stopped
-	FenceGraceSeconds float64                `protobuf:"fixed64,7,opt,name=fence_grace_seconds,json=fenceGraceSeconds,proto3" json:"fence_grace_seconds,omitempty"` // what they get between SIGTERM and SIGKILL
-	Pool              *PoolInfo              `protobuf:"bytes,8,opt,name=pool,proto3" json:"pool,omitempty"`                                                        // where the state says that the agent belongs
+	SelfFenceSeconds  float64                `protobuf:"fixed64,6,opt,name=self_fence_seconds,json=selfFenceSeconds,proto3" json:"self_fence_seconds,omitempty"`    // steps with on_disconnect: stop are stopped after this long without an acknowledged heartbeat
+	FenceGraceSeconds float64                `protobuf:"fixed64,7,opt,name=fence_grace_seconds,json=fenceGraceSeconds,proto3" json:"fence_grace_seconds,omitempty"` // time between SIGTERM and SIGKILL for those steps
+	Pool              *PoolInfo              `protobuf:"bytes,8,opt,name=pool,proto3" json:"pool,omitempty"`                                                        // the agent's assigned pool
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -332,7 +332,7 @@ func (x *RegisterResponse) GetPool() *PoolInfo {
 	return nil
 }
 
-// StoreInfo says where logs and artifacts go.
+// StoreInfo is the location of logs and artifacts.
 type StoreInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Root          string                 `protobuf:"bytes,1,opt,name=root,proto3" json:"root,omitempty"`
@@ -433,7 +433,7 @@ type AssignmentsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Incarnation   uint64                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Seen          *SetIndex              `protobuf:"bytes,2,opt,name=seen,proto3" json:"seen,omitempty"`
-	Keys          uint64                 `protobuf:"varint,3,opt,name=keys,proto3" json:"keys,omitempty"` // revision of the keys in the agent's kit
+	Keys          uint64                 `protobuf:"varint,3,opt,name=keys,proto3" json:"keys,omitempty"` // revision of the keys in the agent's node credentials
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -492,12 +492,12 @@ func (x *AssignmentsRequest) GetKeys() uint64 {
 type AssignmentsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         *SetIndex              `protobuf:"bytes,1,opt,name=index,proto3" json:"index,omitempty"`
-	Full          bool                   `protobuf:"varint,2,opt,name=full,proto3" json:"full,omitempty"`              // assignments is the whole set
+	Full          bool                   `protobuf:"varint,2,opt,name=full,proto3" json:"full,omitempty"`              // assignments is the full set, not a delta
 	Assignments   []*Assignment          `protobuf:"bytes,3,rep,name=assignments,proto3" json:"assignments,omitempty"` // new or changed
-	Removed       []string               `protobuf:"bytes,4,rep,name=removed,proto3" json:"removed,omitempty"`         // attempt ids the agent has to forget: stop and clean
+	Removed       []string               `protobuf:"bytes,4,rep,name=removed,proto3" json:"removed,omitempty"`         // IDs of the attempts that the agent must stop and clean up
 	Tails         []*TailOrder           `protobuf:"bytes,5,rep,name=tails,proto3" json:"tails,omitempty"`
 	Orders        []*AgentOrder          `protobuf:"bytes,6,rep,name=orders,proto3" json:"orders,omitempty"`
-	Store         string                 `protobuf:"bytes,7,opt,name=store,proto3" json:"store,omitempty"` // with the whole set: the mark of the bucket and its keys in new kits
+	Store         string                 `protobuf:"bytes,7,opt,name=store,proto3" json:"store,omitempty"` // fingerprint of the current bucket and its keys; sent with the full set
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -581,19 +581,20 @@ func (x *AssignmentsResponse) GetStore() string {
 	return ""
 }
 
-// AgentOrder asks something of the agent itself; Answer has what comes back.
+// AgentOrder is a coordinator's request to the agent itself. The agent returns the result with Answer.
 type AgentOrder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Kind  string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"` // disk: what takes room; collect: make room; stop: end; probe: say that you are there; renew: get a new kit;
-	// upgrade: run another program; check: test the host, and answer with a problem if it is broken
-	DryRun        bool        `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // collect: only tell
-	All           bool        `protobuf:"varint,4,opt,name=all,proto3" json:"all,omitempty"`                     // collect: everything that is not in use, whatever room there is
+	// disk: report disk usage; collect: free disk space; stop: exit; probe: confirm liveness; renew: renew node credentials;
+	// upgrade: switch to another binary; check: test the host, and answer with a problem if it is broken
+	Kind          string      `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	DryRun        bool        `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // collect: report without deleting
+	All           bool        `protobuf:"varint,4,opt,name=all,proto3" json:"all,omitempty"`                     // collect: delete everything unused, regardless of free space
 	Kinds         []string    `protobuf:"bytes,5,rep,name=kinds,proto3" json:"kinds,omitempty"`                  // collect: only these kinds
-	Force         bool        `protobuf:"varint,6,opt,name=force,proto3" json:"force,omitempty"`                 // stop: cancel what runs
-	Reason        string      `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`                // stop: why; check: the reason of the attempt
-	Program       string      `protobuf:"bytes,8,opt,name=program,proto3" json:"program,omitempty"`              // upgrade: hex sha256 of the program, which some coordinator serves
-	Upgrade       string      `protobuf:"bytes,9,opt,name=upgrade,proto3" json:"upgrade,omitempty"`              // upgrade: its id; a program that failed is tried again for another one alone
+	Force         bool        `protobuf:"varint,6,opt,name=force,proto3" json:"force,omitempty"`                 // stop: cancel running steps
+	Reason        string      `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`                // stop: the operator's reason; check: the attempt's failure reason
+	Program       string      `protobuf:"bytes,8,opt,name=program,proto3" json:"program,omitempty"`              // upgrade: hex SHA-256 of the binary, which a coordinator serves
+	Upgrade       string      `protobuf:"bytes,9,opt,name=upgrade,proto3" json:"upgrade,omitempty"`              // upgrade: its ID; a binary that failed is retried only under a new ID
 	Console       []byte      `protobuf:"bytes,10,opt,name=console,proto3" json:"console,omitempty"`             // console: a service.ConsoleRequest in JSON
 	Assignment    *Assignment `protobuf:"bytes,11,opt,name=assignment,proto3" json:"assignment,omitempty"`       // check: a finished attempt that failed on this host; absent once its run is archived
 	unknownFields protoimpl.UnknownFields
@@ -710,11 +711,11 @@ func (x *AgentOrder) GetAssignment() *Assignment {
 type AnswerRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Problem       string                 `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`                            // why the order was not done
+	Problem       string                 `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`                            // why the order failed
 	ProblemKind   string                 `protobuf:"bytes,3,opt,name=problem_kind,json=problemKind,proto3" json:"problem_kind,omitempty"` // invalid, conflict, ...
 	Disk          *DiskReport            `protobuf:"bytes,4,opt,name=disk,proto3" json:"disk,omitempty"`
 	Evicted       []*DiskEviction        `protobuf:"bytes,5,rep,name=evicted,proto3" json:"evicted,omitempty"`
-	Program       string                 `protobuf:"bytes,6,opt,name=program,proto3" json:"program,omitempty"` // hex sha256 of the program that runs
+	Program       string                 `protobuf:"bytes,6,opt,name=program,proto3" json:"program,omitempty"` // hex SHA-256 of the running binary
 	Console       []byte                 `protobuf:"bytes,7,opt,name=console,proto3" json:"console,omitempty"` // a service.ConsoleResponse in JSON
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -926,14 +927,14 @@ type Assignment struct {
 	StepCbor      []byte                 `protobuf:"bytes,10,opt,name=step_cbor,json=stepCbor,proto3" json:"step_cbor,omitempty"`                                                         // ci.Step, rendered
 	SourceCbor    []byte                 `protobuf:"bytes,11,opt,name=source_cbor,json=sourceCbor,proto3" json:"source_cbor,omitempty"`                                                   // ci.Source
 	Params        map[string]string      `protobuf:"bytes,12,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`   // effective
-	Outputs       map[string]string      `protobuf:"bytes,13,rep,name=outputs,proto3" json:"outputs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // STEP_<ID>_<OUTPUT> of the steps before
+	Outputs       map[string]string      `protobuf:"bytes,13,rep,name=outputs,proto3" json:"outputs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // STEP_<ID>_<OUTPUT> of upstream steps
 	LogPath       string                 `protobuf:"bytes,14,opt,name=log_path,json=logPath,proto3" json:"log_path,omitempty"`                                                            // s3://.../
 	RunState      string                 `protobuf:"bytes,15,opt,name=run_state,json=runState,proto3" json:"run_state,omitempty"`                                                         // RUN_STATE of finally steps
 	Generation    int32                  `protobuf:"varint,16,opt,name=generation,proto3" json:"generation,omitempty"`
-	CacheSeed     string                 `protobuf:"bytes,17,opt,name=cache_seed,json=cacheSeed,proto3" json:"cache_seed,omitempty"` // secret of the tenant that names its caches
+	CacheSeed     string                 `protobuf:"bytes,17,opt,name=cache_seed,json=cacheSeed,proto3" json:"cache_seed,omitempty"` // per-tenant secret from which cache names are derived
 	Fork          bool                   `protobuf:"varint,18,opt,name=fork,proto3" json:"fork,omitempty"`
 	RunReason     string                 `protobuf:"bytes,19,opt,name=run_reason,json=runReason,proto3" json:"run_reason,omitempty"`
-	State         string                 `protobuf:"bytes,20,opt,name=state,proto3" json:"state,omitempty"`                                      // of the attempt when this is sent: an agent that hears of one for the first time, and it is accepted, has lost its journal
+	State         string                 `protobuf:"bytes,20,opt,name=state,proto3" json:"state,omitempty"`                                      // the attempt's current state; an accepted attempt that the agent does not know means that it lost its journal
 	Trust         string                 `protobuf:"bytes,21,opt,name=trust,proto3" json:"trust,omitempty"`                                      // protected, untrusted; empty is member
 	Restricted    bool                   `protobuf:"varint,22,opt,name=restricted,proto3" json:"restricted,omitempty"`                           // the attempt has no host access
 	Credentials   bool                   `protobuf:"varint,23,opt,name=credentials,proto3" json:"credentials,omitempty"`                         // the agent must call FetchCredentials
@@ -1325,7 +1326,7 @@ func (x *HeartbeatRequest) GetStopping() bool {
 	return false
 }
 
-// AttemptProgress is what may travel with a heartbeat.
+// AttemptProgress is the status of an attempt in a heartbeat.
 type AttemptProgress struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Attempt       string                 `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
@@ -1843,7 +1844,7 @@ func (x *ReportRequest) GetServiceDigests() []string {
 	return nil
 }
 
-// WireUsage is what an attempt has used of its host by now.
+// WireUsage is an attempt's resource usage so far.
 type WireUsage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CpuNanos      int64                  `protobuf:"varint,1,opt,name=cpu_nanos,json=cpuNanos,proto3" json:"cpu_nanos,omitempty"`

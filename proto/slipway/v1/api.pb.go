@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: slipway/v1/api.proto
 
-// The API of Slipway: every verb of the command line is one of these calls.
-// Each needs "Authorization: Bearer TOKEN". Step references are RUN/STEP[#NUMBER].
+// The Slipway API, which the CLI is built on. Each call needs "Authorization: Bearer TOKEN". Step references
+// are RUN/STEP[#NUMBER].
 
 package slipwayv1
 
@@ -45,7 +45,7 @@ type SubmitRunRequest struct {
 	// The text of each included file, by its path or by REPO@REF:PATH.
 	Includes map[string]string `protobuf:"bytes,21,rep,name=includes,proto3" json:"includes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Changes  *ChangedFiles     `protobuf:"bytes,22,opt,name=changes,proto3" json:"changes,omitempty"` // for if_changed; if absent, every step runs
-	// These describe the commit for people, and the run shows them as unverified. Long texts are shortened.
+	// Commit details for display, which the run marks as unverified. Long values are truncated.
 	CommitSubject  string `protobuf:"bytes,70,opt,name=commit_subject,json=commitSubject,proto3" json:"commit_subject,omitempty"`
 	CommitAuthor   string `protobuf:"bytes,71,opt,name=commit_author,json=commitAuthor,proto3" json:"commit_author,omitempty"`
 	RepositoryName string `protobuf:"bytes,72,opt,name=repository_name,json=repositoryName,proto3" json:"repository_name,omitempty"` // such as acme/shop; only for a run without repo
@@ -282,7 +282,7 @@ type SubmitRunResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           *Run                   `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Warnings      []*Problem             `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	Existed       bool                   `protobuf:"varint,3,opt,name=existed,proto3" json:"existed,omitempty"` // the key was known: this is the earlier run
+	Existed       bool                   `protobuf:"varint,3,opt,name=existed,proto3" json:"existed,omitempty"` // the idempotency key was already used, and run is the earlier run
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -437,7 +437,7 @@ func (x *GetRunResponse) GetIndex() string {
 type ListRunsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Limit         int32                  `protobuf:"varint,1,opt,name=limit,proto3" json:"limit,omitempty"`  // default 20, at most 500
-	Before        string                 `protobuf:"bytes,2,opt,name=before,proto3" json:"before,omitempty"` // run id of the last row of the page before
+	Before        string                 `protobuf:"bytes,2,opt,name=before,proto3" json:"before,omitempty"` // ID of the last run on the previous page
 	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
 	Workflow      string                 `protobuf:"bytes,4,opt,name=workflow,proto3" json:"workflow,omitempty"`
 	Branch        string                 `protobuf:"bytes,5,opt,name=branch,proto3" json:"branch,omitempty"`
@@ -885,9 +885,9 @@ func (x *CancelRunResponse) GetRun() *Run {
 type RetryRunRequest struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Run            string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
-	Failed         bool                   `protobuf:"varint,2,opt,name=failed,proto3" json:"failed,omitempty"` // the default: what did not pass, and what did not run because of it
-	From           string                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`      // this step and all that follows it
-	Steps          []string               `protobuf:"bytes,4,rep,name=steps,proto3" json:"steps,omitempty"`    // just these (and what did not run because of them)
+	Failed         bool                   `protobuf:"varint,2,opt,name=failed,proto3" json:"failed,omitempty"` // the default: retry the steps that did not pass, and those that they blocked
+	From           string                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`      // retry this step and all steps downstream of it
+	Steps          []string               `protobuf:"bytes,4,rep,name=steps,proto3" json:"steps,omitempty"`    // retry only these steps, and those that they blocked
 	Params         map[string]string      `protobuf:"bytes,5,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Env            map[string]string      `protobuf:"bytes,6,rep,name=env,proto3" json:"env,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	IdempotencyKey string                 `protobuf:"bytes,7,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
@@ -1451,7 +1451,7 @@ type ReadLogResponse struct {
 	Records       []*LogRecord           `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
 	Cursor        string                 `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`     // for the next call; keep its leading zeros, which name the attempt
 	End           bool                   `protobuf:"varint,3,opt,name=end,proto3" json:"end,omitempty"`          // no more records will come: of the requested attempt, or else of any
-	Attempt       int32                  `protobuf:"varint,4,opt,name=attempt,proto3" json:"attempt,omitempty"`  // the number read
+	Attempt       int32                  `protobuf:"varint,4,opt,name=attempt,proto3" json:"attempt,omitempty"`  // number of the attempt that was read
 	Missing       float64                `protobuf:"fixed64,5,opt,name=missing,proto3" json:"missing,omitempty"` // the number of records before cursor that are omitted because the bucket is unavailable; a record says so
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1526,7 +1526,7 @@ type ListArtifactsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Step          string                 `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
-	Attempt       int32                  `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`                   // default: the latest that kept anything
+	Attempt       int32                  `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`                   // default: the latest attempt with artifacts
 	Directory     string                 `protobuf:"bytes,4,opt,name=directory,proto3" json:"directory,omitempty"`                // only the artifacts below it
 	WithUrls      bool                   `protobuf:"varint,5,opt,name=with_urls,json=withUrls,proto3" json:"with_urls,omitempty"` // return one page, with modes and download URLs
 	Offset        int32                  `protobuf:"varint,6,opt,name=offset,proto3" json:"offset,omitempty"`                     // with_urls: the number of artifacts on earlier pages
@@ -1995,7 +1995,7 @@ type GetInfoResponse struct {
 	S3Endpoint    string                 `protobuf:"bytes,9,opt,name=s3_endpoint,json=s3Endpoint,proto3" json:"s3_endpoint,omitempty"`
 	Registry      string                 `protobuf:"bytes,10,opt,name=registry,proto3" json:"registry,omitempty"`
 	Node          string                 `protobuf:"bytes,11,opt,name=node,proto3" json:"node,omitempty"`
-	Members       []string               `protobuf:"bytes,12,rep,name=members,proto3" json:"members,omitempty"` // URLs of the API of every member that is up, as the answering one knows them
+	Members       []string               `protobuf:"bytes,12,rep,name=members,proto3" json:"members,omitempty"` // API URLs of the coordinators that the responding one knows to be up
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2494,7 +2494,7 @@ type DrainAgentRequest struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Agent           string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"` // id or name
 	Reason          string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	DeadlineSeconds float64                `protobuf:"fixed64,3,opt,name=deadline_seconds,json=deadlineSeconds,proto3" json:"deadline_seconds,omitempty"` // cancel what still runs then, with reason agent_shutdown; 0: never
+	DeadlineSeconds float64                `protobuf:"fixed64,3,opt,name=deadline_seconds,json=deadlineSeconds,proto3" json:"deadline_seconds,omitempty"` // cancel the remaining steps after this time, with reason agent_shutdown; 0: never
 	IdempotencyKey  string                 `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	MoveData        bool                   `protobuf:"varint,5,opt,name=move_data,json=moveData,proto3" json:"move_data,omitempty"` // move the host's volumes to other hosts
 	unknownFields   protoimpl.UnknownFields
@@ -2918,8 +2918,8 @@ type CollectAgentRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Agent         string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
 	DryRun        bool                   `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	All           bool                   `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`    // everything that is not in use, however much room there is
-	Kinds         []string               `protobuf:"bytes,4,rep,name=kinds,proto3" json:"kinds,omitempty"` // only these; implies all of them
+	All           bool                   `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`    // delete everything unused, regardless of free space
+	Kinds         []string               `protobuf:"bytes,4,rep,name=kinds,proto3" json:"kinds,omitempty"` // delete all unused items of these kinds only
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3044,11 +3044,11 @@ func (x *CollectAgentResponse) GetDisk() *DiskReport {
 
 type UpgradeAgentsRequest struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
-	Pool           string                 `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`                                   // only its agents
-	Agents         []string               `protobuf:"bytes,2,rep,name=agents,proto3" json:"agents,omitempty"`                               // only these, ids or names; empty: all
-	MaxParallel    string                 `protobuf:"bytes,3,opt,name=max_parallel,json=maxParallel,proto3" json:"max_parallel,omitempty"`  // how many at once: 5, or 10% of them (the default)
-	MaxFailures    int32                  `protobuf:"varint,4,opt,name=max_failures,json=maxFailures,proto3" json:"max_failures,omitempty"` // halt at so many; default 1
-	Version        string                 `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`                             // refuse unless this is the version that they would get
+	Pool           string                 `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`                                   // upgrade only the agents in this pool
+	Agents         []string               `protobuf:"bytes,2,rep,name=agents,proto3" json:"agents,omitempty"`                               // IDs or names of the agents to upgrade; empty: all
+	MaxParallel    string                 `protobuf:"bytes,3,opt,name=max_parallel,json=maxParallel,proto3" json:"max_parallel,omitempty"`  // concurrent upgrades, as a count such as 5 or a percentage; default 10%
+	MaxFailures    int32                  `protobuf:"varint,4,opt,name=max_failures,json=maxFailures,proto3" json:"max_failures,omitempty"` // halt after this many failures; default 1
+	Version        string                 `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`                             // fail unless the target binary has this version
 	IdempotencyKey string                 `protobuf:"bytes,6,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

@@ -28,7 +28,7 @@ type AWSFinding struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Scope         string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`       // such as "environment prod" or "registry credential shop/ecr"
 	Check         string                 `protobuf:"bytes,2,opt,name=check,proto3" json:"check,omitempty"`       // the feature that needs the permission
-	Identity      string                 `protobuf:"bytes,3,opt,name=identity,proto3" json:"identity,omitempty"` // who needs it
+	Identity      string                 `protobuf:"bytes,3,opt,name=identity,proto3" json:"identity,omitempty"` // the identity that needs the permission
 	Action        string                 `protobuf:"bytes,4,opt,name=action,proto3" json:"action,omitempty"`     // an IAM action; for a failure, the one that AWS names as missing
 	State         string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`       // ok, warn, fail or untried
 	Found         string                 `protobuf:"bytes,6,opt,name=found,proto3" json:"found,omitempty"`

@@ -35,7 +35,7 @@ type Backup struct {
 	Done        bool                   `protobuf:"varint,6,opt,name=done,proto3" json:"done,omitempty"`
 	Error       string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
 	Format      string                 `protobuf:"bytes,8,opt,name=format,proto3" json:"format,omitempty"`                                // files, dump, postgres, postgres-base or redis
-	Release     string                 `protobuf:"bytes,9,opt,name=release,proto3" json:"release,omitempty"`                              // that served when the backup was taken
+	Release     string                 `protobuf:"bytes,9,opt,name=release,proto3" json:"release,omitempty"`                              // the release that was serving when the backup was taken
 	Agent       string                 `protobuf:"bytes,10,opt,name=agent,proto3" json:"agent,omitempty"`                                 // name
 	DataBytes   int64                  `protobuf:"varint,11,opt,name=data_bytes,json=dataBytes,proto3" json:"data_bytes,omitempty"`       // so far
 	StoredBytes int64                  `protobuf:"varint,12,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"` // so far, after compression
@@ -421,7 +421,7 @@ type ServiceDatabase struct {
 	State         string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`     // as in Service, or removed if only its volume is left
 	Message       string                 `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
 	Image         string                 `protobuf:"bytes,6,opt,name=image,proto3" json:"image,omitempty"`
-	Variable      string                 `protobuf:"bytes,7,opt,name=variable,proto3" json:"variable,omitempty"` // that holds its URL
+	Variable      string                 `protobuf:"bytes,7,opt,name=variable,proto3" json:"variable,omitempty"` // the environment variable that holds its URL
 	Volume        string                 `protobuf:"bytes,8,opt,name=volume,proto3" json:"volume,omitempty"`
 	Agent         string                 `protobuf:"bytes,9,opt,name=agent,proto3" json:"agent,omitempty"` // name
 	unknownFields protoimpl.UnknownFields

@@ -38,7 +38,7 @@ type TlsCertificate struct {
 	NextOrder     *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=next_order,json=nextOrder,proto3" json:"next_order,omitempty"`
 	Attempts      int32                  `protobuf:"varint,10,opt,name=attempts,proto3" json:"attempts,omitempty"` // orders since the last success
 	CanRetry      bool                   `protobuf:"varint,11,opt,name=can_retry,json=canRetry,proto3" json:"can_retry,omitempty"`
-	Services      []string               `protobuf:"bytes,12,rep,name=services,proto3" json:"services,omitempty"` // that use it or wait for it
+	Services      []string               `protobuf:"bytes,12,rep,name=services,proto3" json:"services,omitempty"` // the services that use it or wait for it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: slipway/v1/cluster.proto
 
-// What people ask about the coordinators' cluster.
+// Status and administration of the coordinator cluster.
 
 package slipwayv1
 
@@ -65,12 +65,12 @@ type GetClusterResponse struct {
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Leader        string                 `protobuf:"bytes,2,opt,name=leader,proto3" json:"leader,omitempty"` // node id; empty for none
 	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"` // grows when a state is restored
+	Epoch         uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"` // increases when a snapshot is restored
 	Members       []*ClusterMember       `protobuf:"bytes,5,rep,name=members,proto3" json:"members,omitempty"`
 	Warnings      []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	Tolerates     int32                  `protobuf:"varint,7,opt,name=tolerates,proto3" json:"tolerates,omitempty"`                    // how many voters may fail before no quorum is left
+	Tolerates     int32                  `protobuf:"varint,7,opt,name=tolerates,proto3" json:"tolerates,omitempty"`                    // number of voters that can fail without loss of quorum
 	AnsweredBy    string                 `protobuf:"bytes,8,opt,name=answered_by,json=answeredBy,proto3" json:"answered_by,omitempty"` // node id
-	Rotation      *Rotation              `protobuf:"bytes,9,opt,name=rotation,proto3" json:"rotation,omitempty"`                       // of keys; none while nothing is replaced
+	Rotation      *Rotation              `protobuf:"bytes,9,opt,name=rotation,proto3" json:"rotation,omitempty"`                       // unset unless a key rotation is in progress
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -168,11 +168,11 @@ func (x *GetClusterResponse) GetRotation() *Rotation {
 	return nil
 }
 
-// Rotation is how far the replacement of a key has come.
+// Rotation is the progress of a key rotation.
 type Rotation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Phase         string                 `protobuf:"bytes,1,opt,name=phase,proto3" json:"phase,omitempty"`                       // install: all nodes get the new key; use: they use it; remove: they forget the old one
-	WaitsFor      []string               `protobuf:"bytes,2,rep,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"` // nodes that are not so far, a few of them
+	Phase         string                 `protobuf:"bytes,1,opt,name=phase,proto3" json:"phase,omitempty"`                       // install: nodes receive the new key; use: they switch to it; remove: they delete the old one
+	WaitsFor      []string               `protobuf:"bytes,2,rep,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"` // a sample of the nodes that have not completed this phase
 	What          string                 `protobuf:"bytes,3,opt,name=what,proto3" json:"what,omitempty"`                         // gossip key, or certificate authority
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -236,13 +236,13 @@ type ClusterMember struct {
 	Zone          string                 `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
 	Voter         bool                   `protobuf:"varint,4,opt,name=voter,proto3" json:"voter,omitempty"`
 	Leader        bool                   `protobuf:"varint,5,opt,name=leader,proto3" json:"leader,omitempty"`
-	Answers       bool                   `protobuf:"varint,6,opt,name=answers,proto3" json:"answers,omitempty"` // it was asked just now, and the following is its own word
+	Answers       bool                   `protobuf:"varint,6,opt,name=answers,proto3" json:"answers,omitempty"` // the member responded to this status check, and reported its state and indexes itself
 	State         string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`      // leader, follower, candidate
 	Version       string                 `protobuf:"bytes,8,opt,name=version,proto3" json:"version,omitempty"`
-	Applied       uint64                 `protobuf:"varint,9,opt,name=applied,proto3" json:"applied,omitempty"` // index of the last entry that its state holds
+	Applied       uint64                 `protobuf:"varint,9,opt,name=applied,proto3" json:"applied,omitempty"` // index of the last applied log entry
 	Last          uint64                 `protobuf:"varint,10,opt,name=last,proto3" json:"last,omitempty"`      // index of the last entry of its log
 	Api           string                 `protobuf:"bytes,11,opt,name=api,proto3" json:"api,omitempty"`         // URL
-	Problem       string                 `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"` // why it does not answer
+	Problem       string                 `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"` // why the member did not respond
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -451,8 +451,8 @@ func (x *TransferLeaderResponse) GetLeader() string {
 
 type RemoveMemberRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`    // id, or a part of it that is clear
-	Force         bool                   `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"` // also where the voters that are left and answer make no quorum
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`    // node ID or a unique part of it
+	Force         bool                   `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"` // remove it even if the remaining reachable voters do not form a quorum
 	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -556,7 +556,7 @@ func (x *RemoveMemberResponse) GetNode() string {
 type RotateKeysRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	What          string                 `protobuf:"bytes,1,opt,name=what,proto3" json:"what,omitempty"`    // gossip-key, ca (the certificate authority), or audit (the audit signing key)
-	Force         bool                   `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"` // begin the next phase of what is replaced already, without the nodes that it waits for
+	Force         bool                   `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"` // advance the current rotation to its next phase without waiting for the remaining nodes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -643,7 +643,7 @@ func (*RotateKeysResponse) Descriptor() ([]byte, []int) {
 
 type ListLogRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	From          uint64                 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`   // index; 0 for the last ones
+	From          uint64                 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`   // first index to return; 0 for the latest entries
 	Limit         int32                  `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"` // at most 1000, default 100
 	PageSize      int32                  `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string                 `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
@@ -712,9 +712,9 @@ func (x *ListLogRequest) GetPageToken() string {
 type ListLogResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Entries       []*LogEntry            `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
-	First         uint64                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"` // what the log of this member holds
+	First         uint64                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"` // first index in this member's log
 	Last          uint64                 `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`
-	Next          uint64                 `protobuf:"varint,4,opt,name=next,proto3" json:"next,omitempty"` // index to go on from
+	Next          uint64                 `protobuf:"varint,4,opt,name=next,proto3" json:"next,omitempty"` // pass as from to continue
 	NextPageToken string                 `protobuf:"bytes,100,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -984,7 +984,7 @@ func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
 type SaveSnapshotResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
-	// The first message alone has these.
+	// Snapshot metadata is set only in the first message.
 	Cluster       string `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Epoch         uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Index         uint64 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
@@ -1096,9 +1096,9 @@ func (x *RestoreSnapshotRequest) GetData() []byte {
 
 type RestoreSnapshotResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"` // the new one
-	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"` // that the snapshot was taken at
-	Lost          int32                  `protobuf:"varint,3,opt,name=lost,proto3" json:"lost,omitempty"`   // attempts that ran in it
+	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"` // the new epoch
+	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"` // log index at which the snapshot was taken
+	Lost          int32                  `protobuf:"varint,3,opt,name=lost,proto3" json:"lost,omitempty"`   // number of attempts that were running in the snapshot
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: slipway/v1/clusterpeer.proto
 
-// What coordinators ask each other while a cluster comes to be, and to keep it.
+// The protocol with which coordinators bootstrap and maintain a cluster.
 
 package slipwayv1
 
@@ -71,15 +71,15 @@ type HelloResponse struct {
 	Api           string                 `protobuf:"bytes,8,opt,name=api,proto3" json:"api,omitempty"`
 	State         string                 `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`
 	Term          uint64                 `protobuf:"varint,10,opt,name=term,proto3" json:"term,omitempty"`
-	Applied       uint64                 `protobuf:"varint,11,opt,name=applied,proto3" json:"applied,omitempty"` // index of raft's
+	Applied       uint64                 `protobuf:"varint,11,opt,name=applied,proto3" json:"applied,omitempty"` // Raft's applied index
 	Last          uint64                 `protobuf:"varint,12,opt,name=last,proto3" json:"last,omitempty"`
-	StateIndex    uint64                 `protobuf:"varint,13,opt,name=state_index,json=stateIndex,proto3" json:"state_index,omitempty"` // index of the last entry that the state holds
+	StateIndex    uint64                 `protobuf:"varint,13,opt,name=state_index,json=stateIndex,proto3" json:"state_index,omitempty"` // index of the last entry applied to the state
 	Leader        string                 `protobuf:"bytes,14,opt,name=leader,proto3" json:"leader,omitempty"`                            // node id
-	Level         int32                  `protobuf:"varint,15,opt,name=level,proto3" json:"level,omitempty"`                             // the newest of what the program can read in the log
-	Sums          []*StateSum            `protobuf:"bytes,16,rep,name=sums,proto3" json:"sums,omitempty"`                                // the last ones
+	Level         int32                  `protobuf:"varint,15,opt,name=level,proto3" json:"level,omitempty"`                             // highest log format level that this binary can read
+	Sums          []*StateSum            `protobuf:"bytes,16,rep,name=sums,proto3" json:"sums,omitempty"`                                // the most recent checksums
 	Keys          uint64                 `protobuf:"varint,17,opt,name=keys,proto3" json:"keys,omitempty"`                               // revision of the keys that the node uses
-	Behind        []string               `protobuf:"bytes,18,rep,name=behind,proto3" json:"behind,omitempty"`                            // agents connected to it that do not have these keys yet; a few of them
-	Build         string                 `protobuf:"bytes,19,opt,name=build,proto3" json:"build,omitempty"`                              // release and commit: only members of one build compare their sums
+	Behind        []string               `protobuf:"bytes,18,rep,name=behind,proto3" json:"behind,omitempty"`                            // a sample of its connected agents that do not have these keys yet
+	Build         string                 `protobuf:"bytes,19,opt,name=build,proto3" json:"build,omitempty"`                              // release and commit; only members of the same build compare checksums
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -347,7 +347,7 @@ func (x *PromiseRequest) GetCandidate() string {
 type PromiseResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Granted       bool                   `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
-	Promised      string                 `protobuf:"bytes,2,opt,name=promised,proto3" json:"promised,omitempty"` // to whom, when it is another one
+	Promised      string                 `protobuf:"bytes,2,opt,name=promised,proto3" json:"promised,omitempty"` // the other candidate that holds this node's promise, if any
 	Why           string                 `protobuf:"bytes,3,opt,name=why,proto3" json:"why,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -487,7 +487,7 @@ func (*TransferResponse) Descriptor() ([]byte, []int) {
 type RestoreRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
-	// The first message alone has these: who restores.
+	// The actor who requested the restore is set only in the first message.
 	ActorKind     string `protobuf:"bytes,2,opt,name=actor_kind,json=actorKind,proto3" json:"actor_kind,omitempty"`
 	ActorName     string `protobuf:"bytes,3,opt,name=actor_name,json=actorName,proto3" json:"actor_name,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: slipway/v1/credentials.proto
 
-// How credentials travel between nodes, over mutual TLS.
+// Transfer of credentials between nodes, over mutual TLS.
 
 package slipwayv1
 

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: slipway/v1/events.proto
 
-// What happens in the cluster, in order, from any moment on.
+// The ordered, resumable stream of cluster events.
 
 package slipwayv1
 
@@ -26,8 +26,8 @@ const (
 
 type ListEventsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	From          string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`                                    // cursor: the answer begins behind it. "" is now, "0" before the oldest event that is kept
-	Run           string                 `protobuf:"bytes,2,opt,name=run,proto3" json:"run,omitempty"`                                      // only events of this run: id, or a unique beginning or end of it
+	From          string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`                                    // return events after this cursor; "" starts now, and "0" starts at the oldest retained event
+	Run           string                 `protobuf:"bytes,2,opt,name=run,proto3" json:"run,omitempty"`                                      // only events of this run: its ID, or a unique prefix or suffix of it
 	Tenant        string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`                                // only events of this tenant
 	Kinds         []string               `protobuf:"bytes,4,rep,name=kinds,proto3" json:"kinds,omitempty"`                                  // only these: a kind like run.finished, or a noun like run for all of its kinds
 	Limit         int32                  `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`                                 // default 500, at most 5000
@@ -143,8 +143,8 @@ func (x *ListEventsRequest) GetPageToken() string {
 type ListEventsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Events        []*Event               `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
-	Cursor        string                 `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"` // from of the next call; it moves on also where no event was for the caller
-	More          bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`    // there are more already, or it looked only as far as cursor: ask again at once
+	Cursor        string                 `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"` // pass as from in the next call; it advances even if no event matched
+	More          bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`    // more events exist, or the scan stopped at cursor; call again immediately
 	NextPageToken string                 `protobuf:"bytes,100,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -214,7 +214,7 @@ type WatchEventsRequest struct {
 	Run              string                 `protobuf:"bytes,2,opt,name=run,proto3" json:"run,omitempty"`
 	Tenant           string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Kinds            []string               `protobuf:"bytes,4,rep,name=kinds,proto3" json:"kinds,omitempty"`
-	KeepAliveSeconds float64                `protobuf:"fixed64,5,opt,name=keep_alive_seconds,json=keepAliveSeconds,proto3" json:"keep_alive_seconds,omitempty"` // how long the stream is silent at most: 1 to 30, default 10
+	KeepAliveSeconds float64                `protobuf:"fixed64,5,opt,name=keep_alive_seconds,json=keepAliveSeconds,proto3" json:"keep_alive_seconds,omitempty"` // maximum time between messages: 1 to 30, default 10
 	Service          string                 `protobuf:"bytes,11,opt,name=service,proto3" json:"service,omitempty"`
 	Environment      string                 `protobuf:"bytes,12,opt,name=environment,proto3" json:"environment,omitempty"`
 	unknownFields    protoimpl.UnknownFields
@@ -303,7 +303,7 @@ func (x *WatchEventsRequest) GetEnvironment() string {
 type WatchEventsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Events        []*Event               `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
-	Cursor        string                 `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"` // go on from here
+	Cursor        string                 `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"` // pass as from to resume
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -357,7 +357,7 @@ type Event struct {
 	Cursor        string                 `protobuf:"bytes,1,opt,name=cursor,proto3" json:"cursor,omitempty"` // INDEX.N
 	At            *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
 	Kind          string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`     // run.queued, step.running, attempt.finished, agent.silent, ...
-	Tenant        string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"` // empty: the whole cluster's
+	Tenant        string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"` // empty for a cluster-wide event
 	Run           string                 `protobuf:"bytes,5,opt,name=run,proto3" json:"run,omitempty"`
 	Step          string                 `protobuf:"bytes,6,opt,name=step,proto3" json:"step,omitempty"`
 	Attempt       string                 `protobuf:"bytes,7,opt,name=attempt,proto3" json:"attempt,omitempty"` // id
@@ -365,11 +365,11 @@ type Event struct {
 	Agent         string                 `protobuf:"bytes,9,opt,name=agent,proto3" json:"agent,omitempty"`     // id
 	Object        string                 `protobuf:"bytes,10,opt,name=object,proto3" json:"object,omitempty"`  // id of a tenant, token or member; for a service, the subject, such as a deployment's number or a job
 	Name          string                 `protobuf:"bytes,11,opt,name=name,proto3" json:"name,omitempty"`      // of the workflow, agent or user
-	State         string                 `protobuf:"bytes,12,opt,name=state,proto3" json:"state,omitempty"`    // that it came to
+	State         string                 `protobuf:"bytes,12,opt,name=state,proto3" json:"state,omitempty"`    // the new state
 	Reason        string                 `protobuf:"bytes,13,opt,name=reason,proto3" json:"reason,omitempty"`
 	Message       string                 `protobuf:"bytes,14,opt,name=message,proto3" json:"message,omitempty"` // at most 512 bytes
-	Round         int32                  `protobuf:"varint,15,opt,name=round,proto3" json:"round,omitempty"`    // of a run: how often it has begun; of a step or attempt: its generation
-	Actor         string                 `protobuf:"bytes,16,opt,name=actor,proto3" json:"actor,omitempty"`     // who asked for it; empty: the cluster itself
+	Round         int32                  `protobuf:"varint,15,opt,name=round,proto3" json:"round,omitempty"`    // for a run, the number of times it has started; for a step or attempt, its generation
+	Actor         string                 `protobuf:"bytes,16,opt,name=actor,proto3" json:"actor,omitempty"`     // the user or token that caused the event; empty for the cluster itself
 	Service       string                 `protobuf:"bytes,17,opt,name=service,proto3" json:"service,omitempty"`
 	Environment   string                 `protobuf:"bytes,18,opt,name=environment,proto3" json:"environment,omitempty"` // empty for a release
 	Sandbox       string                 `protobuf:"bytes,19,opt,name=sandbox,proto3" json:"sandbox,omitempty"`

@@ -72,7 +72,7 @@ type InspectAgentResponse struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Agent          *Agent                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
 	Zone           string                 `protobuf:"bytes,2,opt,name=zone,proto3" json:"zone,omitempty"`
-	Steps          []*AgentAttempt        `protobuf:"bytes,3,rep,name=steps,proto3" json:"steps,omitempty"`                              // that it runs now
+	Steps          []*AgentAttempt        `protobuf:"bytes,3,rep,name=steps,proto3" json:"steps,omitempty"`                              // the attempts currently running on the agent
 	OtherSteps     int32                  `protobuf:"varint,4,opt,name=other_steps,json=otherSteps,proto3" json:"other_steps,omitempty"` // of other tenants
 	Instances      []*AgentInstance       `protobuf:"bytes,5,rep,name=instances,proto3" json:"instances,omitempty"`
 	OtherInstances int32                  `protobuf:"varint,6,opt,name=other_instances,json=otherInstances,proto3" json:"other_instances,omitempty"` // of other tenants
@@ -399,7 +399,7 @@ type AttemptCounts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Finished      int32                  `protobuf:"varint,1,opt,name=finished,proto3" json:"finished,omitempty"`
 	Failed        int32                  `protobuf:"varint,2,opt,name=failed,proto3" json:"failed,omitempty"`                           // for any reason
-	NotStarted    int32                  `protobuf:"varint,3,opt,name=not_started,json=notStarted,proto3" json:"not_started,omitempty"` // those of failed whose command never started
+	NotStarted    int32                  `protobuf:"varint,3,opt,name=not_started,json=notStarted,proto3" json:"not_started,omitempty"` // the failed attempts whose command never started
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -41,7 +41,7 @@ type Environment struct {
 	Certificate   *EnvironmentCertificate `protobuf:"bytes,6,opt,name=certificate,proto3" json:"certificate,omitempty"`
 	Roles         map[string]string       `protobuf:"bytes,7,rep,name=roles,proto3" json:"roles,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // IAM role ARN by tenant, for the tenants that the caller can see
 	Hosts         []*EnvironmentHost      `protobuf:"bytes,8,rep,name=hosts,proto3" json:"hosts,omitempty"`
-	Services      int32                   `protobuf:"varint,9,opt,name=services,proto3" json:"services,omitempty"` // that the caller can see, without sandboxes
+	Services      int32                   `protobuf:"varint,9,opt,name=services,proto3" json:"services,omitempty"` // number of services that the caller can see, without sandboxes
 	CreatedAt     *timestamppb.Timestamp  `protobuf:"bytes,10,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	Aws           *EnvironmentAccount     `protobuf:"bytes,11,opt,name=aws,proto3" json:"aws,omitempty"`                                                                                                                 // unset: the account and region of the cluster's store
 	ServiceRoles  map[string]string       `protobuf:"bytes,12,rep,name=service_roles,json=serviceRoles,proto3" json:"service_roles,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // IAM role ARN by TENANT/SERVICE, for the tenants that the caller can see
@@ -177,7 +177,7 @@ type EnvironmentAccount struct {
 	Account       string                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
 	Region        string                 `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
 	Role          string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`                               // ARN of the role that coordinators assume there
-	ExternalId    string                 `protobuf:"bytes,4,opt,name=external_id,json=externalId,proto3" json:"external_id,omitempty"` // that they send
+	ExternalId    string                 `protobuf:"bytes,4,opt,name=external_id,json=externalId,proto3" json:"external_id,omitempty"` // the external ID that coordinators send when they assume the role
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1199,7 +1199,7 @@ type Service struct {
 	State          string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
 	Message        string                 `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"` // why the service is not healthy
 	Url            string                 `protobuf:"bytes,7,opt,name=url,proto3" json:"url,omitempty"`         // empty unless the service is public
-	Release        string                 `protobuf:"bytes,8,opt,name=release,proto3" json:"release,omitempty"` // that serves, such as r12
+	Release        string                 `protobuf:"bytes,8,opt,name=release,proto3" json:"release,omitempty"` // the serving release, such as r12
 	Image          string                 `protobuf:"bytes,9,opt,name=image,proto3" json:"image,omitempty"`
 	Commit         string                 `protobuf:"bytes,10,opt,name=commit,proto3" json:"commit,omitempty"`
 	Replicas       int32                  `protobuf:"varint,11,opt,name=replicas,proto3" json:"replicas,omitempty"` // desired
@@ -1434,7 +1434,8 @@ func (x *Service) GetEgress() *ServiceEgress {
 	return nil
 }
 
-// ServiceEgress is what a service may connect to beside its peers and resources, and what was blocked.
+// ServiceEgress lists a service's allowed destinations other than its peers and resources, and its blocked
+// connections.
 type ServiceEgress struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Limits        []*EgressLimit         `protobuf:"bytes,1,rep,name=limits,proto3" json:"limits,omitempty"`   // a connection must be allowed by each
@@ -2238,13 +2239,13 @@ type Release struct {
 	Commit        string                 `protobuf:"bytes,7,opt,name=commit,proto3" json:"commit,omitempty"`
 	Branch        string                 `protobuf:"bytes,8,opt,name=branch,proto3" json:"branch,omitempty"`
 	Repo          string                 `protobuf:"bytes,9,opt,name=repo,proto3" json:"repo,omitempty"`
-	Run           string                 `protobuf:"bytes,10,opt,name=run,proto3" json:"run,omitempty"`                   // that built it
+	Run           string                 `protobuf:"bytes,10,opt,name=run,proto3" json:"run,omitempty"`                   // the run that built it
 	Trust         string                 `protobuf:"bytes,11,opt,name=trust,proto3" json:"trust,omitempty"`               // protected or member
 	Environments  []string               `protobuf:"bytes,12,rep,name=environments,proto3" json:"environments,omitempty"` // where it serves: ENVIRONMENT or ENVIRONMENT/SANDBOX
 	Pipeline      []string               `protobuf:"bytes,13,rep,name=pipeline,proto3" json:"pipeline,omitempty"`
 	CreatedBy     string                 `protobuf:"bytes,14,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	ManualInputs  []string               `protobuf:"bytes,30,rep,name=manual_inputs,json=manualInputs,proto3" json:"manual_inputs,omitempty"` // what people supplied to the run that built it
+	ManualInputs  []string               `protobuf:"bytes,30,rep,name=manual_inputs,json=manualInputs,proto3" json:"manual_inputs,omitempty"` // manual inputs to the run that built it
 	Change        *ChangeSummary         `protobuf:"bytes,90,opt,name=change,proto3" json:"change,omitempty"`
 	RunName       string                 `protobuf:"bytes,91,opt,name=run_name,json=runName,proto3" json:"run_name,omitempty"`       // such as ci#12
 	Results       []*ReleaseResult       `protobuf:"bytes,70,rep,name=results,proto3" json:"results,omitempty"`                      // in the environments that it has reached, without sandboxes; only from ListReleases and GetRelease
@@ -2439,7 +2440,7 @@ func (x *Release) GetDeletedBy() string {
 	return ""
 }
 
-// ReleaseResult is how a release has last fared in an environment.
+// ReleaseResult is a release's latest outcome in an environment.
 type ReleaseResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Environment   string                 `protobuf:"bytes,1,opt,name=environment,proto3" json:"environment,omitempty"`
@@ -3879,8 +3880,8 @@ func (x *RemoveServiceRequest) GetTenant() string {
 
 type RemoveServiceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Volumes       []*Volume              `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"` // that remain
-	Owned         []string               `protobuf:"bytes,2,rep,name=owned,proto3" json:"owned,omitempty"`     // what stays behind the service's gates, such as "secret db-url"
+	Volumes       []*Volume              `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"` // the volumes that remain
+	Owned         []string               `protobuf:"bytes,2,rep,name=owned,proto3" json:"owned,omitempty"`     // items still protected by the service's gates, such as "secret db-url"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

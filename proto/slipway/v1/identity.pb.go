@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: slipway/v1/identity.proto
 
-// Who may do what: people's tokens, tenants, pools, and which hosts belong.
+// Access control: API tokens, tenants, pools and node membership.
 
 package slipwayv1
 
@@ -138,9 +138,9 @@ type CreateTokenRequest struct {
 	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	Team          string                 `protobuf:"bytes,2,opt,name=team,proto3" json:"team,omitempty"`
 	Role          string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`                                 // default member
-	Tenant        string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`                             // default the caller's, else default
+	Tenant        string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`                             // default: the caller's tenant, or else "default"
 	TtlSeconds    float64                `protobuf:"fixed64,5,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"` // 0: no expiry
-	AllTenants    bool                   `protobuf:"varint,6,opt,name=all_tenants,json=allTenants,proto3" json:"all_tenants,omitempty"`  // of the whole cluster
+	AllTenants    bool                   `protobuf:"varint,6,opt,name=all_tenants,json=allTenants,proto3" json:"all_tenants,omitempty"`  // create a cluster-wide token
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -473,8 +473,8 @@ type Tenant struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Grants        []string               `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"`
-	MaxQueued     int32                  `protobuf:"varint,3,opt,name=max_queued,json=maxQueued,proto3" json:"max_queued,omitempty"` // steps that may wait at once
-	Queued        int32                  `protobuf:"varint,4,opt,name=queued,proto3" json:"queued,omitempty"`                        // that wait now
+	MaxQueued     int32                  `protobuf:"varint,3,opt,name=max_queued,json=maxQueued,proto3" json:"max_queued,omitempty"` // maximum number of queued steps
+	Queued        int32                  `protobuf:"varint,4,opt,name=queued,proto3" json:"queued,omitempty"`                        // current number of queued steps
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	HostAccess    bool                   `protobuf:"varint,6,opt,name=host_access,json=hostAccess,proto3" json:"host_access,omitempty"` // holds the grant host_access, which grants does not list
 	unknownFields protoimpl.UnknownFields
@@ -868,9 +868,9 @@ func (x *SetTenantQuotaResponse) GetTenant() *Tenant {
 type Pool struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"` // the only one it serves; empty: shared
+	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"` // the only tenant that the pool serves; empty for a shared pool
 	Shared        bool                   `protobuf:"varint,3,opt,name=shared,proto3" json:"shared,omitempty"`
-	Agents        int32                  `protobuf:"varint,4,opt,name=agents,proto3" json:"agents,omitempty"` // that are in it
+	Agents        int32                  `protobuf:"varint,4,opt,name=agents,proto3" json:"agents,omitempty"` // number of agents in the pool
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1226,8 +1226,8 @@ type JoinToken struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Role          string                 `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`  // agent, coordinator
-	Uses          int32                  `protobuf:"varint,3,opt,name=uses,proto3" json:"uses,omitempty"` // how many nodes it lets in
-	Left          int32                  `protobuf:"varint,4,opt,name=left,proto3" json:"left,omitempty"` // how many more
+	Uses          int32                  `protobuf:"varint,3,opt,name=uses,proto3" json:"uses,omitempty"` // total number of nodes that may join with it
+	Left          int32                  `protobuf:"varint,4,opt,name=left,proto3" json:"left,omitempty"` // remaining uses
 	Pool          string                 `protobuf:"bytes,5,opt,name=pool,proto3" json:"pool,omitempty"`
 	Tags          map[string]string      `protobuf:"bytes,6,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Note          string                 `protobuf:"bytes,7,opt,name=note,proto3" json:"note,omitempty"`
@@ -1350,9 +1350,9 @@ type CreateJoinTokenRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Role          string                 `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`                                                                           // default agent
 	Uses          int32                  `protobuf:"varint,2,opt,name=uses,proto3" json:"uses,omitempty"`                                                                          // default 1
-	TtlSeconds    float64                `protobuf:"fixed64,3,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"`                                           // default a day, at most 30
-	Pool          string                 `protobuf:"bytes,4,opt,name=pool,proto3" json:"pool,omitempty"`                                                                           // of agents; default the shared one
-	Tags          map[string]string      `protobuf:"bytes,5,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of agents; they stand above what an agent says of itself
+	TtlSeconds    float64                `protobuf:"fixed64,3,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"`                                           // default 1 day, maximum 30 days
+	Pool          string                 `protobuf:"bytes,4,opt,name=pool,proto3" json:"pool,omitempty"`                                                                           // the pool that agents join; default: the default pool
+	Tags          map[string]string      `protobuf:"bytes,5,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // tags for the agents that join; they override an agent's own tags
 	Note          string                 `protobuf:"bytes,6,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1434,8 +1434,8 @@ type CreateJoinTokenResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JoinToken     *JoinToken             `protobuf:"bytes,1,opt,name=join_token,json=joinToken,proto3" json:"join_token,omitempty"`
 	Secret        string                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`       // SWJ1....
-	Addresses     []string               `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"` // node ports of coordinators, to join at
-	Install       *InstallScript         `protobuf:"bytes,4,opt,name=install,proto3" json:"install,omitempty"`     // for hosts without the program; unset where none is served
+	Addresses     []string               `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"` // coordinator node addresses to join through
+	Install       *InstallScript         `protobuf:"bytes,4,opt,name=install,proto3" json:"install,omitempty"`     // for hosts without the binary; unset if no install script is served
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1498,11 +1498,11 @@ func (x *CreateJoinTokenResponse) GetInstall() *InstallScript {
 	return nil
 }
 
-// InstallScript is where a host gets the script that installs an agent or a coordinator.
+// InstallScript locates the script that installs an agent or a coordinator.
 type InstallScript struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
-	Sha256        string                 `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"` // hex; whoever fetches it checks this first
+	Sha256        string                 `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"` // hex checksum; verify it before running the script
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -34,9 +34,9 @@ type Image struct {
 	SizeBytes     int64                  `protobuf:"varint,5,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"` // compressed; layers that images share count in each
 	PushedAt      *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=pushed_at,json=pushedAt,proto3" json:"pushed_at,omitempty"`
 	PushedBy      string                 `protobuf:"bytes,7,opt,name=pushed_by,json=pushedBy,proto3" json:"pushed_by,omitempty"`
-	Run           string                 `protobuf:"bytes,8,opt,name=run,proto3" json:"run,omitempty"`            // that pushed it
+	Run           string                 `protobuf:"bytes,8,opt,name=run,proto3" json:"run,omitempty"`            // the run that pushed it
 	Trust         string                 `protobuf:"bytes,9,opt,name=trust,proto3" json:"trust,omitempty"`        // protected or member
-	Releases      []string               `protobuf:"bytes,10,rep,name=releases,proto3" json:"releases,omitempty"` // that keep it, as SERVICE/r12
+	Releases      []string               `protobuf:"bytes,10,rep,name=releases,proto3" json:"releases,omitempty"` // the releases that retain it, as SERVICE/r12
 	MediaType     string                 `protobuf:"bytes,11,opt,name=media_type,json=mediaType,proto3" json:"media_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

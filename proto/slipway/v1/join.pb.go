@@ -187,10 +187,10 @@ func (*ConfirmCertificateResponse) Descriptor() ([]byte, []int) {
 type JoinRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`                 // SWJ1.agent.<hash>.<secret>
-	Csr           []byte                 `protobuf:"bytes,2,opt,name=csr,proto3" json:"csr,omitempty"`                     // PKCS#10 in DER; only its public key counts
+	Csr           []byte                 `protobuf:"bytes,2,opt,name=csr,proto3" json:"csr,omitempty"`                     // PKCS#10 in DER; only its public key is used
 	Role          string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`                   // agent, coordinator
-	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`                   // for people
-	NodeId        string                 `protobuf:"bytes,5,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"` // of a coordinator, which has one on disk; agents get theirs here
+	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`                   // display name
+	NodeId        string                 `protobuf:"bytes,5,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"` // set by a coordinator, which stores its ID on disk; agents are assigned one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -304,24 +304,24 @@ func (x *JoinResponse) GetKit() *Kit {
 	return nil
 }
 
-// Kit is what makes a node a member.
+// Kit holds the node credentials and settings of a cluster member.
 type Kit struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Cluster        string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	NodeId         string                 `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Role           string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
 	Certificate    []byte                 `protobuf:"bytes,4,opt,name=certificate,proto3" json:"certificate,omitempty"`           // PEM, for the key of the request
-	Roots          []byte                 `protobuf:"bytes,5,opt,name=roots,proto3" json:"roots,omitempty"`                       // PEM of the authorities to trust
+	Roots          []byte                 `protobuf:"bytes,5,opt,name=roots,proto3" json:"roots,omitempty"`                       // trusted CA certificates, in PEM
 	NotAfter       *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=not_after,json=notAfter,proto3" json:"not_after,omitempty"` // of the certificate
 	GossipKey      []byte                 `protobuf:"bytes,7,opt,name=gossip_key,json=gossipKey,proto3" json:"gossip_key,omitempty"`
 	Seeds          []string               `protobuf:"bytes,8,rep,name=seeds,proto3" json:"seeds,omitempty"`               // gossip addresses
-	Coordinators   []*NodeAddress         `protobuf:"bytes,9,rep,name=coordinators,proto3" json:"coordinators,omitempty"` // as far as they are known now
+	Coordinators   []*NodeAddress         `protobuf:"bytes,9,rep,name=coordinators,proto3" json:"coordinators,omitempty"` // the currently known coordinators
 	Store          *KitStore              `protobuf:"bytes,10,opt,name=store,proto3" json:"store,omitempty"`
-	Pool           *PoolInfo              `protobuf:"bytes,11,opt,name=pool,proto3" json:"pool,omitempty"`                                                                           // agents: where they belong
-	Tags           map[string]string      `protobuf:"bytes,12,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // agents: those of the token, which stand above their own
+	Pool           *PoolInfo              `protobuf:"bytes,11,opt,name=pool,proto3" json:"pool,omitempty"`                                                                           // agents: the assigned pool
+	Tags           map[string]string      `protobuf:"bytes,12,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // agents: the join token's tags, which override the agent's own
 	Secret         []byte                 `protobuf:"bytes,13,opt,name=secret,proto3" json:"secret,omitempty"`                                                                       // coordinators: the secret of the cluster
-	OtherGossipKey []byte                 `protobuf:"bytes,14,opt,name=other_gossip_key,json=otherGossipKey,proto3" json:"other_gossip_key,omitempty"`                               // while one replaces the other: also good
-	Keys           uint64                 `protobuf:"varint,15,opt,name=keys,proto3" json:"keys,omitempty"`                                                                          // revision of the keys, which grows with each change of them
+	OtherGossipKey []byte                 `protobuf:"bytes,14,opt,name=other_gossip_key,json=otherGossipKey,proto3" json:"other_gossip_key,omitempty"`                               // a second key that is accepted during a rotation
+	Keys           uint64                 `protobuf:"varint,15,opt,name=keys,proto3" json:"keys,omitempty"`                                                                          // revision of the keys; it increases with each change
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -461,7 +461,7 @@ func (x *Kit) GetKeys() uint64 {
 	return 0
 }
 
-// NodeAddress is where a coordinator's node port is.
+// NodeAddress is the address of a coordinator's node port.
 type NodeAddress struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -522,11 +522,11 @@ func (x *NodeAddress) GetZone() string {
 	return ""
 }
 
-// PoolInfo says whose steps an agent may run.
+// PoolInfo determines which tenants' steps an agent may run.
 type PoolInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"` // the only one; empty for a shared pool
+	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"` // the only tenant served; empty for a shared pool
 	Shared        bool                   `protobuf:"varint,3,opt,name=shared,proto3" json:"shared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -583,7 +583,7 @@ func (x *PoolInfo) GetShared() bool {
 	return false
 }
 
-// KitStore is the bucket. Without keys a node uses credentials of its own.
+// KitStore describes the bucket. Without keys, a node uses its own credentials.
 type KitStore struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Endpoint      string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`

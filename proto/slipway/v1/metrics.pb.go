@@ -114,7 +114,7 @@ type GetServiceMetricsResponse struct {
 	To            *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
 	StepSeconds   int32                  `protobuf:"varint,3,opt,name=step_seconds,json=stepSeconds,proto3" json:"step_seconds,omitempty"` // the length of a point
 	Processes     []*ProcessMetrics      `protobuf:"bytes,4,rep,name=processes,proto3" json:"processes,omitempty"`                         // deploy first
-	Deployments   []*DeploymentMark      `protobuf:"bytes,5,rep,name=deployments,proto3" json:"deployments,omitempty"`                     // that started in the range, oldest first
+	Deployments   []*DeploymentMark      `protobuf:"bytes,5,rep,name=deployments,proto3" json:"deployments,omitempty"`                     // deployments that started in the range, oldest first
 	Warnings      []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`                           // hosts whose figures are missing, and why
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -181,14 +181,14 @@ type Attention struct {
 	Tenant        string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Service       string                 `protobuf:"bytes,4,opt,name=service,proto3" json:"service,omitempty"`
 	Environment   string                 `protobuf:"bytes,5,opt,name=environment,proto3" json:"environment,omitempty"` // empty for no_release
-	Release       string                 `protobuf:"bytes,6,opt,name=release,proto3" json:"release,omitempty"`         // that it is about, if any
+	Release       string                 `protobuf:"bytes,6,opt,name=release,proto3" json:"release,omitempty"`         // the affected release, if any
 	Title         string                 `protobuf:"bytes,7,opt,name=title,proto3" json:"title,omitempty"`             // such as: r3 needs approval for prod
 	Detail        string                 `protobuf:"bytes,8,opt,name=detail,proto3" json:"detail,omitempty"`           // why; it may quote commands in backticks
 	Remedy        string                 `protobuf:"bytes,9,opt,name=remedy,proto3" json:"remedy,omitempty"`           // who or what clears it
 	Since         *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=since,proto3" json:"since,omitempty"`
 	Until         *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"` // when it clears without any action, if that is known
 	Promotion     *Promotion             `protobuf:"bytes,12,opt,name=promotion,proto3" json:"promotion,omitempty"`
-	Run           string                 `protobuf:"bytes,13,opt,name=run,proto3" json:"run,omitempty"` // whose log explains a failure
+	Run           string                 `protobuf:"bytes,13,opt,name=run,proto3" json:"run,omitempty"` // the run whose log explains a failure
 	Actions       []*AttentionAction     `protobuf:"bytes,14,rep,name=actions,proto3" json:"actions,omitempty"`
 	Mine          bool                   `protobuf:"varint,15,opt,name=mine,proto3" json:"mine,omitempty"` // the caller can take a recommended action
 	unknownFields protoimpl.UnknownFields
@@ -336,11 +336,11 @@ type AttentionAction struct {
 	// approve, reject, cancel, review (of Attention.promotion); promote, resume (a promotion that lifts the hold), retry (a promotion
 	// that is repeated), break_glass (a promotion with it); rollback, cancel_rollout, unblock, set_secret
 	Kind          string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	Release       string `protobuf:"bytes,2,opt,name=release,proto3" json:"release,omitempty"`          // that it deploys, restores, stops or unblocks
+	Release       string `protobuf:"bytes,2,opt,name=release,proto3" json:"release,omitempty"`          // the release that the action deploys, restores, stops or unblocks
 	Secret        string `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`            // the name, for set_secret
 	Recommended   bool   `protobuf:"varint,4,opt,name=recommended,proto3" json:"recommended,omitempty"` // it clears the state; never set if it would deploy a release that has failed
 	Refusal       string `protobuf:"bytes,5,opt,name=refusal,proto3" json:"refusal,omitempty"`
-	Command       string `protobuf:"bytes,6,opt,name=command,proto3" json:"command,omitempty"` // the same in the CLI
+	Command       string `protobuf:"bytes,6,opt,name=command,proto3" json:"command,omitempty"` // the equivalent CLI command
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -525,7 +525,7 @@ func (x *GetServiceOverviewResponse) GetEnvironments() []*EnvironmentOverview {
 type ServiceBuild struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           *Run                   `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`         // without steps
-	Release       string                 `protobuf:"bytes,2,opt,name=release,proto3" json:"release,omitempty"` // that it built
+	Release       string                 `protobuf:"bytes,2,opt,name=release,proto3" json:"release,omitempty"` // the release that it built
 	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`     // why it passed without a release
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -681,7 +681,7 @@ type ServiceSecret struct {
 	Name            string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Scope           string                 `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`                                             // environment, tenant or registry; empty if it is missing
 	Version         int32                  `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`                                        // the current one
-	DeployedVersion int32                  `protobuf:"varint,4,opt,name=deployed_version,json=deployedVersion,proto3" json:"deployed_version,omitempty"` // that the serving deployment uses, or 0
+	DeployedVersion int32                  `protobuf:"varint,4,opt,name=deployed_version,json=deployedVersion,proto3" json:"deployed_version,omitempty"` // the version that the serving deployment uses, or 0
 	Registry        bool                   `protobuf:"varint,5,opt,name=registry,proto3" json:"registry,omitempty"`                                      // it is a registry credential
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -755,7 +755,7 @@ func (x *ServiceSecret) GetRegistry() bool {
 // ServicePeer is one side of a call between services.
 type ServicePeer struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
-	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`       // as the service file has it
+	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`       // as written in the service file
 	Kind        string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`       // service, database or external
 	Service     string                 `protobuf:"bytes,3,opt,name=service,proto3" json:"service,omitempty"` // set if the caller can see it
 	Environment string                 `protobuf:"bytes,4,opt,name=environment,proto3" json:"environment,omitempty"`
@@ -765,7 +765,7 @@ type ServicePeer struct {
 	// A caller of such a tenant is allowed, whether or not it exists.
 	State         string `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
 	Host          string `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`     // of an external peer
-	Policy        string `protobuf:"bytes,7,opt,name=policy,proto3" json:"policy,omitempty"` // that refuses or restricts an external peer
+	Policy        string `protobuf:"bytes,7,opt,name=policy,proto3" json:"policy,omitempty"` // the policy that refuses or restricts an external peer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -937,7 +937,7 @@ type PlanRollbackResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Choices       []*Deployment          `protobuf:"bytes,1,rep,name=choices,proto3" json:"choices,omitempty"`          // the earlier successful deployments, newest first
 	Recommended   int32                  `protobuf:"varint,2,opt,name=recommended,proto3" json:"recommended,omitempty"` // the default of to, or 0 if there is no good deployment
-	To            int32                  `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`                   // that the rest describes, or 0
+	To            int32                  `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`                   // the deployment that the remaining fields describe, or 0
 	Verdict       *Verdict               `protobuf:"bytes,4,opt,name=verdict,proto3" json:"verdict,omitempty"`
 	Changes       *ShippedChanges        `protobuf:"bytes,5,opt,name=changes,proto3" json:"changes,omitempty"`
 	Refusal       string                 `protobuf:"bytes,6,opt,name=refusal,proto3" json:"refusal,omitempty"`
@@ -1080,7 +1080,7 @@ func (x *GetRunDeliveryRequest) GetRun() string {
 type GetRunDeliveryResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Releases      []*Release             `protobuf:"bytes,1,rep,name=releases,proto3" json:"releases,omitempty"`
-	Promotion     *Promotion             `protobuf:"bytes,2,opt,name=promotion,proto3" json:"promotion,omitempty"`                           // that the run deploys or verifies, while it is retained
+	Promotion     *Promotion             `protobuf:"bytes,2,opt,name=promotion,proto3" json:"promotion,omitempty"`                           // the promotion that the run deploys or verifies, while it is retained
 	RetryRefusal  string                 `protobuf:"bytes,3,opt,name=retry_refusal,json=retryRefusal,proto3" json:"retry_refusal,omitempty"` // set for every run of a promotion
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,8 +4,7 @@
 // 	protoc        (unknown)
 // source: slipway/v1/peer.proto
 
-// What coordinators say to each other over mutual TLS. None of it is served to
-// anybody else.
+// The protocol between coordinators, over mutual TLS. Only coordinators may call it.
 
 package slipwayv1
 
@@ -112,11 +111,11 @@ func (x *PeerProposeResponse) GetOutcomes() []*PeerOutcome {
 	return nil
 }
 
-// PeerOutcome is what became of a command.
+// PeerOutcome is the result of a command.
 type PeerOutcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // of its entry; 0 when it is in none
-	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`    // of the error; empty for none
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // index of its log entry; 0 if it has none
+	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`    // error kind; empty on success
 	Field         string                 `protobuf:"bytes,3,opt,name=field,proto3" json:"field,omitempty"`
 	Message       string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields

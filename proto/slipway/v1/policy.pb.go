@@ -684,7 +684,7 @@ type Condition struct {
 	Source        string                 `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`                        // a policy with its version, "service file" or "built-in"
 	Remedy        string                 `protobuf:"bytes,6,opt,name=remedy,proto3" json:"remedy,omitempty"`                        // who can clear it; empty if it is met, or if only time can
 	ChangesAt     *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=changes_at,json=changesAt,proto3" json:"changes_at,omitempty"` // when the result changes without any action
-	Warning       bool                   `protobuf:"varint,8,opt,name=warning,proto3" json:"warning,omitempty"`                     // met, but Slipway has a doubt that an approver should read
+	Warning       bool                   `protobuf:"varint,8,opt,name=warning,proto3" json:"warning,omitempty"`                     // met, but with a warning that an approver should read
 	Unreadable    bool                   `protobuf:"varint,9,opt,name=unreadable,proto3" json:"unreadable,omitempty"`               // closed because its input cannot be read; see PromoteRequest.waive_unreadable
 	Links         []*ConditionLink       `protobuf:"bytes,10,rep,name=links,proto3" json:"links,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -50,7 +50,7 @@ type Promotion struct {
 	Approvals          []*PromotionApproval   `protobuf:"bytes,18,rep,name=approvals,proto3" json:"approvals,omitempty"`
 	Changes            *ShippedChanges        `protobuf:"bytes,19,opt,name=changes,proto3" json:"changes,omitempty"`
 	Deployment         int32                  `protobuf:"varint,20,opt,name=deployment,proto3" json:"deployment,omitempty"`                                           // for HostingService.GetDeployment; 0 until it starts
-	RollbackDeployment int32                  `protobuf:"varint,21,opt,name=rollback_deployment,json=rollbackDeployment,proto3" json:"rollback_deployment,omitempty"` // that followed a failed verification
+	RollbackDeployment int32                  `protobuf:"varint,21,opt,name=rollback_deployment,json=rollbackDeployment,proto3" json:"rollback_deployment,omitempty"` // the deployment that followed a failed verification
 	BuildRun           string                 `protobuf:"bytes,22,opt,name=build_run,json=buildRun,proto3" json:"build_run,omitempty"`
 	DeployRun          string                 `protobuf:"bytes,23,opt,name=deploy_run,json=deployRun,proto3" json:"deploy_run,omitempty"` // of an environment that deploys by a workflow
 	VerifyRun          string                 `protobuf:"bytes,24,opt,name=verify_run,json=verifyRun,proto3" json:"verify_run,omitempty"`
@@ -1367,7 +1367,7 @@ func (x *GetPromotionResponse) GetVersion() string {
 type ApprovePromotionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Revision      string                 `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"` // that the user saw; if set, another current revision refuses the approval
+	Revision      string                 `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"` // the revision that the user reviewed; if set, it must match the current one
 	Note          string                 `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1828,7 +1828,7 @@ type BlockReleaseResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
 	Release       string                 `protobuf:"bytes,2,opt,name=release,proto3" json:"release,omitempty"`
-	Environments  []string               `protobuf:"bytes,3,rep,name=environments,proto3" json:"environments,omitempty"` // that still run it; a block does not roll back
+	Environments  []string               `protobuf:"bytes,3,rep,name=environments,proto3" json:"environments,omitempty"` // the environments that still run it; a block does not roll back
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2653,7 +2653,7 @@ type ServiceDeliveryMetrics struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
 	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Environments  []string               `protobuf:"bytes,3,rep,name=environments,proto3" json:"environments,omitempty"` // that were counted
+	Environments  []string               `protobuf:"bytes,3,rep,name=environments,proto3" json:"environments,omitempty"` // the environments that were counted
 	Total         *DeliveryPeriod        `protobuf:"bytes,4,opt,name=total,proto3" json:"total,omitempty"`
 	Periods       []*DeliveryPeriod      `protobuf:"bytes,5,rep,name=periods,proto3" json:"periods,omitempty"` // oldest first, without gaps
 	unknownFields protoimpl.UnknownFields

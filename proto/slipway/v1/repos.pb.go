@@ -889,10 +889,9 @@ func (x *LinkRepoResponse) GetWarnings() []string {
 	return nil
 }
 
-// default: all that the caller sees
 type ListReposRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"` // default: all that the caller sees
 	PageSize      int32                  `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string                 `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1128,7 +1127,7 @@ type Delivery struct {
 	ReceivedAt    *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=received_at,json=receivedAt,proto3" json:"received_at,omitempty"`
 	Done          bool                   `protobuf:"varint,10,opt,name=done,proto3" json:"done,omitempty"`
 	Outcome       []string               `protobuf:"bytes,11,rep,name=outcome,proto3" json:"outcome,omitempty"` // why each workflow did or did not start
-	Runs          []string               `protobuf:"bytes,12,rep,name=runs,proto3" json:"runs,omitempty"`       // that it started
+	Runs          []string               `protobuf:"bytes,12,rep,name=runs,proto3" json:"runs,omitempty"`       // the runs that it started
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

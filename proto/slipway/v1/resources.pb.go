@@ -28,10 +28,10 @@ type ResourceType struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Description string                 `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
-	Params      []*ResourceParameter   `protobuf:"bytes,3,rep,name=params,proto3" json:"params,omitempty"` // that a service file may set
+	Params      []*ResourceParameter   `protobuf:"bytes,3,rep,name=params,proto3" json:"params,omitempty"` // the parameters that a service file may set
 	Outputs     []string               `protobuf:"bytes,4,rep,name=outputs,proto3" json:"outputs,omitempty"`
-	Actions     []string               `protobuf:"bytes,5,rep,name=actions,proto3" json:"actions,omitempty"` // that a service may call on its resource
-	Limit       int32                  `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`    // of one tenant
+	Actions     []string               `protobuf:"bytes,5,rep,name=actions,proto3" json:"actions,omitempty"` // the actions that a service may call on its resource
+	Limit       int32                  `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`    // maximum number of resources per tenant
 	PublishedAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=published_at,json=publishedAt,proto3" json:"published_at,omitempty"`
 	// Only cluster administrators see these.
 	Tenants       []string          `protobuf:"bytes,8,rep,name=tenants,proto3" json:"tenants,omitempty"` // empty: all

@@ -617,7 +617,7 @@ func (x *TestTotals) GetMissing() int32 {
 	return 0
 }
 
-// ShardPlan is how a step's tests were divided among its shards, and what became of each share.
+// ShardPlan describes how a step's tests were divided among its shards, and each shard's outcome.
 type ShardPlan struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
@@ -742,7 +742,7 @@ type ShardShare struct {
 	MissingCount     int32    `protobuf:"varint,9,opt,name=missing_count,json=missingCount,proto3" json:"missing_count,omitempty"`
 	UnconfirmedCount int32    `protobuf:"varint,10,opt,name=unconfirmed_count,json=unconfirmedCount,proto3" json:"unconfirmed_count,omitempty"`
 	Missing          []string `protobuf:"bytes,11,rep,name=missing,proto3" json:"missing,omitempty"`         // the first 100, or all with shares or the result missing
-	Unconfirmed      []string `protobuf:"bytes,12,rep,name=unconfirmed,proto3" json:"unconfirmed,omitempty"` // the same
+	Unconfirmed      []string `protobuf:"bytes,12,rep,name=unconfirmed,proto3" json:"unconfirmed,omitempty"` // limited in the same way as missing
 	Tests            []string `protobuf:"bytes,13,rep,name=tests,proto3" json:"tests,omitempty"`             // only with shares
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache

@@ -39,7 +39,7 @@ type Sandbox struct {
 	Commit      string                 `protobuf:"bytes,10,opt,name=commit,proto3" json:"commit,omitempty"`
 	Release     string                 `protobuf:"bytes,11,opt,name=release,proto3" json:"release,omitempty"`
 	Deployment  int32                  `protobuf:"varint,12,opt,name=deployment,proto3" json:"deployment,omitempty"`
-	Run         string                 `protobuf:"bytes,13,opt,name=run,proto3" json:"run,omitempty"` // that built the release
+	Run         string                 `protobuf:"bytes,13,opt,name=run,proto3" json:"run,omitempty"` // the run that built the release
 	VerifyRun   string                 `protobuf:"bytes,14,opt,name=verify_run,json=verifyRun,proto3" json:"verify_run,omitempty"`
 	UpdatedAt   *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
 	ExpiresAt   *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`

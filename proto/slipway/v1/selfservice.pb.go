@@ -434,7 +434,7 @@ func (x *Quota) GetQueuedSteps() int32 {
 	return 0
 }
 
-// TenantTemplate says who can create tenants, and what those tenants get.
+// TenantTemplate defines who can create tenants, and the initial settings of those tenants.
 type TenantTemplate struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Groups         []string               `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"` // PROVIDER:GROUP; empty turns self-service off

@@ -166,7 +166,7 @@ type MappedService struct {
 	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`     // as in Service
 	Message       string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"` // why it is not healthy
-	Release       string                 `protobuf:"bytes,5,opt,name=release,proto3" json:"release,omitempty"` // that serves, such as r12
+	Release       string                 `protobuf:"bytes,5,opt,name=release,proto3" json:"release,omitempty"` // the serving release, such as r12
 	Commit        string                 `protobuf:"bytes,6,opt,name=commit,proto3" json:"commit,omitempty"`
 	Replicas      int32                  `protobuf:"varint,7,opt,name=replicas,proto3" json:"replicas,omitempty"` // desired
 	Healthy       int32                  `protobuf:"varint,8,opt,name=healthy,proto3" json:"healthy,omitempty"`

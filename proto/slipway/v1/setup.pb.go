@@ -390,7 +390,7 @@ type StartGitHubAppRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                // of the forge; default github
 	Url           string                 `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"`                                  // default https://github.com
-	Organization  string                 `protobuf:"bytes,3,opt,name=organization,proto3" json:"organization,omitempty"`                // that owns the App; empty is the user's own account
+	Organization  string                 `protobuf:"bytes,3,opt,name=organization,proto3" json:"organization,omitempty"`                // the organization that owns the App; empty for the user's own account
 	MergeQueue    bool                   `protobuf:"varint,4,opt,name=merge_queue,json=mergeQueue,proto3" json:"merge_queue,omitempty"` // also ask for the permissions that the merge queue needs
 	Actions       bool                   `protobuf:"varint,60,opt,name=actions,proto3" json:"actions,omitempty"`                        // also ask for the permissions and events that GitHub Actions jobs need
 	unknownFields protoimpl.UnknownFields

@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: slipway/v1/types.proto
 
-// The messages that the API and the agents' protocol share. States and
-// reasons are strings, exactly as the command line prints them.
+// Messages shared by the API and the agent protocol. States and reasons are strings, exactly as the CLI
+// prints them.
 
 package slipwayv1
 
@@ -46,11 +46,11 @@ type Run struct {
 	StartedAt        *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	FinishedAt       *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
 	Round            int32                  `protobuf:"varint,18,opt,name=round,proto3" json:"round,omitempty"`
-	ExitCode         uint32                 `protobuf:"varint,19,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"` // what a client that follows the run exits with, once final
+	ExitCode         uint32                 `protobuf:"varint,19,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"` // exit code for a client that follows the run; valid once final is set
 	Final            bool                   `protobuf:"varint,20,opt,name=final,proto3" json:"final,omitempty"`                       // terminal and every log, artifact and status is in the bucket
 	Steps            []*Step                `protobuf:"bytes,21,rep,name=steps,proto3" json:"steps,omitempty"`
 	Description      string                 `protobuf:"bytes,22,opt,name=description,proto3" json:"description,omitempty"`
-	Hint             string                 `protobuf:"bytes,23,opt,name=hint,proto3" json:"hint,omitempty"`                                   // what its reason means and what to do; empty without a reason
+	Hint             string                 `protobuf:"bytes,23,opt,name=hint,proto3" json:"hint,omitempty"`                                   // explanation of the reason, with a remedy; empty without a reason
 	Trust            string                 `protobuf:"bytes,24,opt,name=trust,proto3" json:"trust,omitempty"`                                 // protected, member or untrusted
 	Event            string                 `protobuf:"bytes,25,opt,name=event,proto3" json:"event,omitempty"`                                 // push, tag, pull_request, schedule, workflow or dispatch
 	PullRequest      int32                  `protobuf:"varint,26,opt,name=pull_request,json=pullRequest,proto3" json:"pull_request,omitempty"` // its number, for that event
@@ -66,7 +66,7 @@ type Run struct {
 	Actions          *ActionsRun            `protobuf:"bytes,101,opt,name=actions,proto3" json:"actions,omitempty"`                                                                     // set for a run of a GitHub Actions workflow; not in lists
 	NoCache          bool                   `protobuf:"varint,102,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`                                                     // its build steps skip the layer cache, and its steps reuse no results
 	Directory        string                 `protobuf:"bytes,103,opt,name=directory,proto3" json:"directory,omitempty"`                                                                 // the linked directory of a monorepo that its workflow belongs to
-	Service          string                 `protobuf:"bytes,104,opt,name=service,proto3" json:"service,omitempty"`                                                                     // that it deploys or verifies; in ListRuns, also the service of its linked directory
+	Service          string                 `protobuf:"bytes,104,opt,name=service,proto3" json:"service,omitempty"`                                                                     // the service that it deploys or verifies; in ListRuns, also the service of its linked directory
 	SavedSeconds     float64                `protobuf:"fixed64,105,opt,name=saved_seconds,json=savedSeconds,proto3" json:"saved_seconds,omitempty"`                                     // the total duration of the attempts whose results it has reused
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -439,7 +439,7 @@ func (x *ActionsRun) GetPins() []*ActionPin {
 type ActionPin struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Repo          string                 `protobuf:"bytes,1,opt,name=repo,proto3" json:"repo,omitempty"` // such as actions/checkout
-	Ref           string                 `protobuf:"bytes,2,opt,name=ref,proto3" json:"ref,omitempty"`   // as the workflow has it
+	Ref           string                 `protobuf:"bytes,2,opt,name=ref,proto3" json:"ref,omitempty"`   // as written in the workflow
 	Commit        string                 `protobuf:"bytes,3,opt,name=commit,proto3" json:"commit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -496,7 +496,7 @@ func (x *ActionPin) GetCommit() string {
 	return ""
 }
 
-// ChangeSummary describes a commit for people. Each text is one printable line, and may be empty.
+// ChangeSummary describes a commit for display. Each text is one printable line, and may be empty.
 type ChangeSummary struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Subject          string                 `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
@@ -651,7 +651,7 @@ func (x *ManualInput) GetAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// Step is a step of a run, in its present generation.
+// Step is a step of a run, in its current generation.
 type Step struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -668,19 +668,19 @@ type Step struct {
 	FinishedAt    *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
 	Attempts      []*Attempt             `protobuf:"bytes,13,rep,name=attempts,proto3" json:"attempts,omitempty"`
 	SkippedBy     string                 `protobuf:"bytes,14,opt,name=skipped_by,json=skippedBy,proto3" json:"skipped_by,omitempty"`
-	Progress      float64                `protobuf:"fixed64,15,opt,name=progress,proto3" json:"progress,omitempty"`                                                                     // 0..1, the step's own word
-	Note          string                 `protobuf:"bytes,16,opt,name=note,proto3" json:"note,omitempty"`                                                                               // the step's own word
-	Uploading     bool                   `protobuf:"varint,17,opt,name=uploading,proto3" json:"uploading,omitempty"`                                                                    // the outcome is known, logs or artifacts are still on their way
-	Hint          string                 `protobuf:"bytes,18,opt,name=hint,proto3" json:"hint,omitempty"`                                                                               // what its reason means and what to do; empty without a reason
+	Progress      float64                `protobuf:"fixed64,15,opt,name=progress,proto3" json:"progress,omitempty"`                                                                     // 0 to 1, as reported by the step
+	Note          string                 `protobuf:"bytes,16,opt,name=note,proto3" json:"note,omitempty"`                                                                               // status text reported by the step
+	Uploading     bool                   `protobuf:"varint,17,opt,name=uploading,proto3" json:"uploading,omitempty"`                                                                    // the outcome is known, but logs or artifacts are still uploading
+	Hint          string                 `protobuf:"bytes,18,opt,name=hint,proto3" json:"hint,omitempty"`                                                                               // explanation of the reason, with a remedy; empty without a reason
 	Group         string                 `protobuf:"bytes,40,opt,name=group,proto3" json:"group,omitempty"`                                                                             // the id of the matrix or sharded step that this step came from
 	Matrix        map[string]string      `protobuf:"bytes,41,rep,name=matrix,proto3" json:"matrix,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // its combination
 	ShardIndex    int32                  `protobuf:"varint,42,opt,name=shard_index,json=shardIndex,proto3" json:"shard_index,omitempty"`
 	ShardCount    int32                  `protobuf:"varint,43,opt,name=shard_count,json=shardCount,proto3" json:"shard_count,omitempty"`           // 0 if it is not sharded
 	Block         *Block                 `protobuf:"bytes,30,opt,name=block,proto3" json:"block,omitempty"`                                        // set for a block step; while it is blocked, message is its prompt
 	ChildRun      string                 `protobuf:"bytes,31,opt,name=child_run,json=childRun,proto3" json:"child_run,omitempty"`                  // the run that a trigger step has started
-	Promotion     string                 `protobuf:"bytes,50,opt,name=promotion,proto3" json:"promotion,omitempty"`                                // that a deploy step has requested
+	Promotion     string                 `protobuf:"bytes,50,opt,name=promotion,proto3" json:"promotion,omitempty"`                                // the promotion that a deploy step has requested
 	NoManualRetry string                 `protobuf:"bytes,32,opt,name=no_manual_retry,json=noManualRetry,proto3" json:"no_manual_retry,omitempty"` // why the step may not be retried once it has run
-	Deploy        string                 `protobuf:"bytes,51,opt,name=deploy,proto3" json:"deploy,omitempty"`                                      // the environment of a deploy step, as the workflow has it
+	Deploy        string                 `protobuf:"bytes,51,opt,name=deploy,proto3" json:"deploy,omitempty"`                                      // the environment of a deploy step, as written in the workflow
 	RunsIn        string                 `protobuf:"bytes,52,opt,name=runs_in,json=runsIn,proto3" json:"runs_in,omitempty"`                        // "environment", or empty for a build host
 	Services      []*StepService         `protobuf:"bytes,53,rep,name=services,proto3" json:"services,omitempty"`
 	Expands       bool                   `protobuf:"varint,60,opt,name=expands,proto3" json:"expands,omitempty"` // it runs on no agent, and adds the steps of a job whose matrix is computed
@@ -936,7 +936,7 @@ func (x *Step) GetReuse() *StepReuse {
 	return nil
 }
 
-// StepReuse says whether a step has reused an earlier result.
+// StepReuse reports whether a step has reused an earlier result.
 type StepReuse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	From          *ReusedAttempt         `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`                         // absent if the step executes
@@ -1066,12 +1066,12 @@ func (x *ReusedAttempt) GetSeconds() float64 {
 	return 0
 }
 
-// StepService is a container that runs beside a step.
+// StepService is a container that runs alongside a step.
 type StepService struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`               // its host name
-	Image         string                 `protobuf:"bytes,2,opt,name=image,proto3" json:"image,omitempty"`         // as the workflow has it
-	Condition     string                 `protobuf:"bytes,3,opt,name=condition,proto3" json:"condition,omitempty"` // under which it starts; empty for always
+	Image         string                 `protobuf:"bytes,2,opt,name=image,proto3" json:"image,omitempty"`         // as written in the workflow
+	Condition     string                 `protobuf:"bytes,3,opt,name=condition,proto3" json:"condition,omitempty"` // the condition for starting it; empty for always
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1364,7 +1364,7 @@ func (x *BlockApproval) GetFields() map[string]string {
 	return nil
 }
 
-// Attempt is one try of a step on one agent.
+// Attempt is one execution of a step on one agent.
 type Attempt struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1384,8 +1384,8 @@ type Attempt struct {
 	Log           *LogManifest           `protobuf:"bytes,15,opt,name=log,proto3" json:"log,omitempty"`
 	Artifacts     []*Artifact            `protobuf:"bytes,16,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
 	Fence         float64                `protobuf:"fixed64,17,opt,name=fence,proto3" json:"fence,omitempty"`
-	Usage         *Usage                 `protobuf:"bytes,18,opt,name=usage,proto3" json:"usage,omitempty"`   // absent until something is known
-	Hint          string                 `protobuf:"bytes,19,opt,name=hint,proto3" json:"hint,omitempty"`     // what its reason means and what to do; empty without a reason
+	Usage         *Usage                 `protobuf:"bytes,18,opt,name=usage,proto3" json:"usage,omitempty"`   // absent until the first measurement
+	Hint          string                 `protobuf:"bytes,19,opt,name=hint,proto3" json:"hint,omitempty"`     // explanation of the reason, with a remedy; empty without a reason
 	Reused        *ReusedAttempt         `protobuf:"bytes,20,opt,name=reused,proto3" json:"reused,omitempty"` // set if it ran on no agent; its log and artifacts are those of that attempt
 	Zone          string                 `protobuf:"bytes,21,opt,name=zone,proto3" json:"zone,omitempty"`     // of its host
 	unknownFields protoimpl.UnknownFields
@@ -1569,15 +1569,15 @@ func (x *Attempt) GetZone() string {
 	return ""
 }
 
-// Usage is what an attempt used of its host, by samples; it only grows.
+// Usage is an attempt's sampled resource usage. Its values never decrease.
 type Usage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	CpuSeconds    float64                `protobuf:"fixed64,1,opt,name=cpu_seconds,json=cpuSeconds,proto3" json:"cpu_seconds,omitempty"`    // on all cores together
-	MaxMemory     float64                `protobuf:"fixed64,2,opt,name=max_memory,json=maxMemory,proto3" json:"max_memory,omitempty"`       // bytes, without what the kernel can drop
+	CpuSeconds    float64                `protobuf:"fixed64,1,opt,name=cpu_seconds,json=cpuSeconds,proto3" json:"cpu_seconds,omitempty"`    // summed over all cores
+	MaxMemory     float64                `protobuf:"fixed64,2,opt,name=max_memory,json=maxMemory,proto3" json:"max_memory,omitempty"`       // peak bytes, excluding memory that the kernel can reclaim
 	MemoryLimit   float64                `protobuf:"fixed64,3,opt,name=memory_limit,json=memoryLimit,proto3" json:"memory_limit,omitempty"` // bytes, 0: none
 	ReadBytes     float64                `protobuf:"fixed64,4,opt,name=read_bytes,json=readBytes,proto3" json:"read_bytes,omitempty"`       // from disks
 	WriteBytes    float64                `protobuf:"fixed64,5,opt,name=write_bytes,json=writeBytes,proto3" json:"write_bytes,omitempty"`    // to disks
-	Warning       string                 `protobuf:"bytes,6,opt,name=warning,proto3" json:"warning,omitempty"`                              // memory that came close to its limit
+	Warning       string                 `protobuf:"bytes,6,opt,name=warning,proto3" json:"warning,omitempty"`                              // set if memory usage came close to its limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1654,7 +1654,7 @@ func (x *Usage) GetWarning() string {
 	return ""
 }
 
-// LogManifest sums up a whole log.
+// LogManifest summarizes a complete log.
 type LogManifest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lines         float64                `protobuf:"fixed64,1,opt,name=lines,proto3" json:"lines,omitempty"`
@@ -1731,7 +1731,7 @@ func (x *LogManifest) GetTruncated() bool {
 	return false
 }
 
-// Artifact is a file kept of an attempt.
+// Artifact is a file saved from an attempt.
 type Artifact struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Path    string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -1739,7 +1739,7 @@ type Artifact struct {
 	Sha256  string                 `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	Step    string                 `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
 	Attempt int32                  `protobuf:"varint,5,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Mode    uint32                 `protobuf:"varint,6,opt,name=mode,proto3" json:"mode,omitempty"` // permission bits; set only beside a URL, and 0 if unknown
+	Mode    uint32                 `protobuf:"varint,6,opt,name=mode,proto3" json:"mode,omitempty"` // permission bits; set only when a URL is returned, and 0 if unknown
 	// Set only by ListArtifacts and GetArtifact, and absent for a file that is kept indefinitely.
 	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	Expired       bool                   `protobuf:"varint,8,opt,name=expired,proto3" json:"expired,omitempty"` // it can no longer be downloaded
@@ -1833,7 +1833,7 @@ func (x *Artifact) GetExpired() bool {
 	return false
 }
 
-// WaitReason says why a step does not run yet.
+// WaitReason explains why a step is not running yet.
 type WaitReason struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"` // no_agent_matches, agents_full, tenant_quota, waiting_for, backoff, all_matching_agents_draining, fair_share, no_quorum
@@ -1918,15 +1918,15 @@ type Agent struct {
 	Executors     []string               `protobuf:"bytes,11,rep,name=executors,proto3" json:"executors,omitempty"`
 	JoinedAt      *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=joined_at,json=joinedAt,proto3" json:"joined_at,omitempty"`
 	SeenAt        *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=seen_at,json=seenAt,proto3" json:"seen_at,omitempty"`
-	Attempts      []string               `protobuf:"bytes,14,rep,name=attempts,proto3" json:"attempts,omitempty"` // RUN/STEP#NUMBER of what it runs
-	Refuses       string                 `protobuf:"bytes,15,opt,name=refuses,proto3" json:"refuses,omitempty"`   // why it takes no new steps by itself: its disk is full
-	Drain         *AgentDrain            `protobuf:"bytes,16,opt,name=drain,proto3" json:"drain,omitempty"`       // set while it takes no new steps because somebody said so
+	Attempts      []string               `protobuf:"bytes,14,rep,name=attempts,proto3" json:"attempts,omitempty"` // its running attempts, as RUN/STEP#NUMBER
+	Refuses       string                 `protobuf:"bytes,15,opt,name=refuses,proto3" json:"refuses,omitempty"`   // why the agent itself refuses new steps, such as a full disk
+	Drain         *AgentDrain            `protobuf:"bytes,16,opt,name=drain,proto3" json:"drain,omitempty"`       // set while the agent is drained
 	Pool          string                 `protobuf:"bytes,17,opt,name=pool,proto3" json:"pool,omitempty"`
-	Tenant        string                 `protobuf:"bytes,18,opt,name=tenant,proto3" json:"tenant,omitempty"`             // whose its pool is; empty for a shared one
+	Tenant        string                 `protobuf:"bytes,18,opt,name=tenant,proto3" json:"tenant,omitempty"`             // the tenant that owns its pool; empty for a shared pool
 	Capabilities  []string               `protobuf:"bytes,19,rep,name=capabilities,proto3" json:"capabilities,omitempty"` // empty until the cluster first uses a feature that needs one
 	Temporary     bool                   `protobuf:"varint,25,opt,name=temporary,proto3" json:"temporary,omitempty"`      // its host can be terminated at any time, and gets no new volume
 	Health        *AgentHealth           `protobuf:"bytes,26,opt,name=health,proto3" json:"health,omitempty"`             // set while its host is unhealthy
-	Warnings      []string               `protobuf:"bytes,27,rep,name=warnings,proto3" json:"warnings,omitempty"`         // problems that do not keep steps from it
+	Warnings      []string               `protobuf:"bytes,27,rep,name=warnings,proto3" json:"warnings,omitempty"`         // problems that do not prevent it from receiving steps
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2115,7 +2115,7 @@ func (x *Agent) GetWarnings() []string {
 	return nil
 }
 
-// AgentHealth says why a host is unhealthy.
+// AgentHealth explains why a host is unhealthy.
 type AgentHealth struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Source        string                 `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"` // agent: it reports the fault itself; blame: the coordinators have withdrawn it
@@ -2192,14 +2192,14 @@ func (x *AgentHealth) GetNextCheck() *timestamppb.Timestamp {
 	return nil
 }
 
-// AgentDrain says who keeps an agent from new steps, and why.
+// AgentDrain records who drained an agent, and why.
 type AgentDrain struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	By            string                 `protobuf:"bytes,1,opt,name=by,proto3" json:"by,omitempty"`
 	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	Since         *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
-	Deadline      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=deadline,proto3" json:"deadline,omitempty"` // what still runs then is canceled; unset: never
-	Stop          bool                   `protobuf:"varint,5,opt,name=stop,proto3" json:"stop,omitempty"`        // the agent ends once nothing runs
+	Deadline      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=deadline,proto3" json:"deadline,omitempty"` // steps still running at this time are canceled; unset: never
+	Stop          bool                   `protobuf:"varint,5,opt,name=stop,proto3" json:"stop,omitempty"`        // the agent exits once it is idle
 	MoveData      bool                   `protobuf:"varint,6,opt,name=move_data,json=moveData,proto3" json:"move_data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2277,17 +2277,17 @@ func (x *AgentDrain) GetMoveData() bool {
 	return false
 }
 
-// Upgrade is one roll of a new program through agents.
+// Upgrade is a rolling upgrade of agents to a new binary.
 type Upgrade struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Version       string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	Sha256        string                 `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"` // of the program
+	Sha256        string                 `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"` // checksum of the binary
 	State         string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`   // running, done, halted, canceled
 	Reason        string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"` // why it halted
 	MaxParallel   int32                  `protobuf:"varint,6,opt,name=max_parallel,json=maxParallel,proto3" json:"max_parallel,omitempty"`
 	MaxFailures   int32                  `protobuf:"varint,7,opt,name=max_failures,json=maxFailures,proto3" json:"max_failures,omitempty"`
-	Agents        []*AgentUpgrade        `protobuf:"bytes,8,rep,name=agents,proto3" json:"agents,omitempty"` // in their order
+	Agents        []*AgentUpgrade        `protobuf:"bytes,8,rep,name=agents,proto3" json:"agents,omitempty"` // in upgrade order
 	StartedBy     string                 `protobuf:"bytes,9,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
 	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2394,14 +2394,14 @@ func (x *Upgrade) GetStartedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// AgentUpgrade is how far one agent is.
+// AgentUpgrade is the upgrade status of one agent.
 type AgentUpgrade struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"` // waiting, upgrading, upgraded, failed, away
 	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	From          string                 `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"` // its version before
+	From          string                 `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"` // its previous version
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2471,13 +2471,13 @@ func (x *AgentUpgrade) GetFrom() string {
 	return ""
 }
 
-// DiskReport is what takes room on an agent's disks.
+// DiskReport describes an agent's disk usage.
 type DiskReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	FileSystems   []*FileSystem          `protobuf:"bytes,1,rep,name=file_systems,json=fileSystems,proto3" json:"file_systems,omitempty"`
 	Kinds         []*DiskKind            `protobuf:"bytes,2,rep,name=kinds,proto3" json:"kinds,omitempty"`
 	Refuses       string                 `protobuf:"bytes,3,opt,name=refuses,proto3" json:"refuses,omitempty"`
-	Problems      []string               `protobuf:"bytes,4,rep,name=problems,proto3" json:"problems,omitempty"` // what could not be looked at
+	Problems      []string               `protobuf:"bytes,4,rep,name=problems,proto3" json:"problems,omitempty"` // errors that occurred during measurement
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2540,7 +2540,7 @@ func (x *DiskReport) GetProblems() []string {
 	return nil
 }
 
-// FileSystem is one disk that the agent's things lie on.
+// FileSystem is a disk that holds agent or Docker data.
 type FileSystem struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	Path              string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -2549,10 +2549,10 @@ type FileSystem struct {
 	Free              float64                `protobuf:"fixed64,4,opt,name=free,proto3" json:"free,omitempty"` // bytes
 	UsedPercent       float64                `protobuf:"fixed64,5,opt,name=used_percent,json=usedPercent,proto3" json:"used_percent,omitempty"`
 	InodesUsedPercent float64                `protobuf:"fixed64,6,opt,name=inodes_used_percent,json=inodesUsedPercent,proto3" json:"inodes_used_percent,omitempty"`
-	StartPercent      float64                `protobuf:"fixed64,7,opt,name=start_percent,json=startPercent,proto3" json:"start_percent,omitempty"`    // from here on room is made
-	HardPercent       float64                `protobuf:"fixed64,8,opt,name=hard_percent,json=hardPercent,proto3" json:"hard_percent,omitempty"`       // from here on also of what was used lately
-	RefusePercent     float64                `protobuf:"fixed64,9,opt,name=refuse_percent,json=refusePercent,proto3" json:"refuse_percent,omitempty"` // from here on no new step is taken
-	MinFree           float64                `protobuf:"fixed64,10,opt,name=min_free,json=minFree,proto3" json:"min_free,omitempty"`                  // bytes; with less no new step is taken
+	StartPercent      float64                `protobuf:"fixed64,7,opt,name=start_percent,json=startPercent,proto3" json:"start_percent,omitempty"`    // usage at which cleanup starts
+	HardPercent       float64                `protobuf:"fixed64,8,opt,name=hard_percent,json=hardPercent,proto3" json:"hard_percent,omitempty"`       // usage at which cleanup also deletes recently used items
+	RefusePercent     float64                `protobuf:"fixed64,9,opt,name=refuse_percent,json=refusePercent,proto3" json:"refuse_percent,omitempty"` // usage at which the agent refuses new steps
+	MinFree           float64                `protobuf:"fixed64,10,opt,name=min_free,json=minFree,proto3" json:"min_free,omitempty"`                  // free bytes below which the agent refuses new steps
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -2657,13 +2657,13 @@ func (x *FileSystem) GetMinFree() float64 {
 	return 0
 }
 
-// DiskKind sums up things of one kind.
+// DiskKind totals the items of one kind.
 type DiskKind struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Items         int32                  `protobuf:"varint,2,opt,name=items,proto3" json:"items,omitempty"`
 	Bytes         float64                `protobuf:"fixed64,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	Reclaimable   float64                `protobuf:"fixed64,4,opt,name=reclaimable,proto3" json:"reclaimable,omitempty"` // bytes that may go
+	Reclaimable   float64                `protobuf:"fixed64,4,opt,name=reclaimable,proto3" json:"reclaimable,omitempty"` // bytes that cleanup can free
 	OldestUse     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=oldest_use,json=oldestUse,proto3" json:"oldest_use,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2734,14 +2734,14 @@ func (x *DiskKind) GetOldestUse() *timestamppb.Timestamp {
 	return nil
 }
 
-// DiskEviction is one thing that went, or would go.
+// DiskEviction is an item that cleanup deleted, or would delete in a dry run.
 type DiskEviction struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Bytes         float64                `protobuf:"fixed64,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	LastUsed      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=last_used,json=lastUsed,proto3" json:"last_used,omitempty"`
-	Problem       string                 `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"` // why it did not go
+	Problem       string                 `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"` // why it could not be deleted
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2811,7 +2811,7 @@ func (x *DiskEviction) GetProblem() string {
 	return ""
 }
 
-// Resources in cores, bytes and processes.
+// Resources are amounts of CPU in cores, memory and disk in bytes, and processes.
 type Resources struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cpu           float64                `protobuf:"fixed64,1,opt,name=cpu,proto3" json:"cpu,omitempty"`
@@ -2880,7 +2880,7 @@ func (x *Resources) GetPids() float64 {
 	return 0
 }
 
-// AuditEntry is one change by a person or a token.
+// AuditEntry is one change made by a user or a token.
 type AuditEntry struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         string                 `protobuf:"bytes,1,opt,name=index,proto3" json:"index,omitempty"`
@@ -3009,9 +3009,9 @@ func (x *AuditEntry) GetAfter() string {
 type LogRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	At            *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
-	Stream        string                 `protobuf:"bytes,2,opt,name=stream,proto3" json:"stream,omitempty"`    // stdout, stderr, or system for the agent's own words
+	Stream        string                 `protobuf:"bytes,2,opt,name=stream,proto3" json:"stream,omitempty"`    // stdout, stderr, or system for messages from the agent
 	Data          []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`        // without the newline
-	Partial       bool                   `protobuf:"varint,4,opt,name=partial,proto3" json:"partial,omitempty"` // the line goes on in the next record of the stream
+	Partial       bool                   `protobuf:"varint,4,opt,name=partial,proto3" json:"partial,omitempty"` // the line continues in the stream's next record
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3074,7 +3074,7 @@ func (x *LogRecord) GetPartial() bool {
 	return false
 }
 
-// ErrorDetail travels with every error.
+// ErrorDetail is attached to every error.
 type ErrorDetail struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // invalid, not_found, conflict, ...
@@ -3135,7 +3135,7 @@ func (x *ErrorDetail) GetProblems() []*Problem {
 	return nil
 }
 
-// Problem is a fault of a workflow file.
+// Problem is an error or warning in a workflow file.
 type Problem struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	File          string                 `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`

@@ -1369,7 +1369,7 @@ type GetRunStatsResponse struct {
 	Total         *RunStats              `protobuf:"bytes,1,opt,name=total,proto3" json:"total,omitempty"`
 	Days          []*RunStats            `protobuf:"bytes,2,rep,name=days,proto3" json:"days,omitempty"`           // oldest first, including days without runs
 	Workflows     []string               `protobuf:"bytes,3,rep,name=workflows,proto3" json:"workflows,omitempty"` // of the period's runs, regardless of the filters; most recent first, at most 100
-	Branches      []string               `protobuf:"bytes,4,rep,name=branches,proto3" json:"branches,omitempty"`   // likewise
+	Branches      []string               `protobuf:"bytes,4,rep,name=branches,proto3" json:"branches,omitempty"`   // the branches of the period's runs, selected in the same way as workflows
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1663,9 +1663,9 @@ type QueuedStep struct {
 	Reason        *WaitReason            `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
 	RunName       string                 `protobuf:"bytes,7,opt,name=run_name,json=runName,proto3" json:"run_name,omitempty"` // such as ci#12
 	Queue         string                 `protobuf:"bytes,8,opt,name=queue,proto3" json:"queue,omitempty"`
-	Tags          map[string]string      `protobuf:"bytes,9,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // that its host must have
+	Tags          map[string]string      `protobuf:"bytes,9,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // the tags that its host must have
 	Executor      string                 `protobuf:"bytes,10,opt,name=executor,proto3" json:"executor,omitempty"`
-	Resources     *Resources             `protobuf:"bytes,11,opt,name=resources,proto3" json:"resources,omitempty"` // that it asks for, with those of its services
+	Resources     *Resources             `protobuf:"bytes,11,opt,name=resources,proto3" json:"resources,omitempty"` // the requested resources, including those of its services
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -2,7 +2,7 @@
 //
 // Source: slipway/v1/agent.proto
 
-// What agents and coordinators say to each other over mutual TLS.
+// The protocol between agents and coordinators, over mutual TLS.
 package slipwayv1connect
 
 import (
@@ -63,18 +63,17 @@ type AgentServiceClient interface {
 	Assignments(context.Context, *v1.AssignmentsRequest) (*connect.ServerStreamForClient[v1.AssignmentsResponse], error)
 	// Heartbeat is acknowledged only after a quorum confirmed the leader.
 	Heartbeat(context.Context, *v1.HeartbeatRequest) (*v1.HeartbeatResponse, error)
-	// Leave ends the session of an agent that is not coming back: it is listed no more.
+	// Leave ends the session of an agent that will not return, and removes it from the agent list.
 	Leave(context.Context, *v1.LeaveRequest) (*v1.LeaveResponse, error)
-	// Accept commits that this agent takes the attempt; user code starts only after it.
+	// Accept commits the agent's acceptance of an attempt. User code starts only afterwards.
 	Accept(context.Context, *v1.AcceptRequest) (*v1.AcceptResponse, error)
-	// Report commits news of an attempt: exited, final, or rejected.
+	// Report commits an attempt's status report: exited, final or rejected.
 	Report(context.Context, *v1.ReportRequest) (*v1.ReportResponse, error)
 	// Tail answers a request for live log lines.
 	Tail(context.Context, *v1.TailRequest) (*v1.TailResponse, error)
-	// Answer answers an order about the agent itself.
+	// Answer returns the result of an AgentOrder.
 	Answer(context.Context, *v1.AnswerRequest) (*v1.AnswerResponse, error)
-	// Renew gives the agent that calls a new certificate, and the rest of its kit
-	// as it is now.
+	// Renew returns the calling agent's current node credentials, with a new certificate.
 	Renew(context.Context, *v1.RenewRequest) (*v1.RenewResponse, error)
 }
 
@@ -244,18 +243,17 @@ type AgentServiceHandler interface {
 	Assignments(context.Context, *v1.AssignmentsRequest, *connect.ServerStream[v1.AssignmentsResponse]) error
 	// Heartbeat is acknowledged only after a quorum confirmed the leader.
 	Heartbeat(context.Context, *v1.HeartbeatRequest) (*v1.HeartbeatResponse, error)
-	// Leave ends the session of an agent that is not coming back: it is listed no more.
+	// Leave ends the session of an agent that will not return, and removes it from the agent list.
 	Leave(context.Context, *v1.LeaveRequest) (*v1.LeaveResponse, error)
-	// Accept commits that this agent takes the attempt; user code starts only after it.
+	// Accept commits the agent's acceptance of an attempt. User code starts only afterwards.
 	Accept(context.Context, *v1.AcceptRequest) (*v1.AcceptResponse, error)
-	// Report commits news of an attempt: exited, final, or rejected.
+	// Report commits an attempt's status report: exited, final or rejected.
 	Report(context.Context, *v1.ReportRequest) (*v1.ReportResponse, error)
 	// Tail answers a request for live log lines.
 	Tail(context.Context, *v1.TailRequest) (*v1.TailResponse, error)
-	// Answer answers an order about the agent itself.
+	// Answer returns the result of an AgentOrder.
 	Answer(context.Context, *v1.AnswerRequest) (*v1.AnswerResponse, error)
-	// Renew gives the agent that calls a new certificate, and the rest of its kit
-	// as it is now.
+	// Renew returns the calling agent's current node credentials, with a new certificate.
 	Renew(context.Context, *v1.RenewRequest) (*v1.RenewResponse, error)
 }
 

@@ -2,8 +2,8 @@
 //
 // Source: slipway/v1/api.proto
 
-// The API of Slipway: every verb of the command line is one of these calls.
-// Each needs "Authorization: Bearer TOKEN". Step references are RUN/STEP[#NUMBER].
+// The Slipway API, which the CLI is built on. Each call needs "Authorization: Bearer TOKEN". Step references
+// are RUN/STEP[#NUMBER].
 package slipwayv1connect
 
 import (
@@ -105,21 +105,21 @@ type RunServiceClient interface {
 	ListRuns(context.Context, *v1.ListRunsRequest) (*v1.ListRunsResponse, error)
 	// WatchRun returns the run once it has changed after the given index, or after wait_seconds.
 	WatchRun(context.Context, *v1.WatchRunRequest) (*v1.WatchRunResponse, error)
-	// CancelRun cancels a run; its finally steps still run unless hard.
+	// CancelRun cancels a run. Its finally steps still run unless hard is set.
 	CancelRun(context.Context, *v1.CancelRunRequest) (*v1.CancelRunResponse, error)
-	// RetryRun opens steps again, also of a finished run.
+	// RetryRun reruns steps, even if the run has finished.
 	RetryRun(context.Context, *v1.RetryRunRequest) (*v1.RetryRunResponse, error)
-	// SkipStep lets a waiting or failed step stand as passed without outputs.
+	// SkipStep treats a waiting or failed step as passed, without outputs.
 	SkipStep(context.Context, *v1.SkipStepRequest) (*v1.SkipStepResponse, error)
 	// CancelStep cancels one step.
 	CancelStep(context.Context, *v1.CancelStepRequest) (*v1.CancelStepResponse, error)
-	// ExplainStep says why a step waits or how it ended.
+	// ExplainStep explains why a step is waiting or how it ended.
 	ExplainStep(context.Context, *v1.ExplainStepRequest) (*v1.ExplainStepResponse, error)
 	// ReadLog returns records of an attempt's log after a cursor; with wait_seconds it waits for more.
 	ReadLog(context.Context, *v1.ReadLogRequest) (*v1.ReadLogResponse, error)
-	// ListArtifacts lists what a run's steps kept.
+	// ListArtifacts lists the artifacts of a run's steps.
 	ListArtifacts(context.Context, *v1.ListArtifactsRequest) (*v1.ListArtifactsResponse, error)
-	// GetArtifact returns a URL, good for ten minutes, to fetch an artifact from.
+	// GetArtifact returns a download URL for an artifact, valid for ten minutes.
 	GetArtifact(context.Context, *v1.GetArtifactRequest) (*v1.GetArtifactResponse, error)
 	// CreateUpload returns a URL to PUT a source archive to, for runs of a work tree.
 	CreateUpload(context.Context, *v1.CreateUploadRequest) (*v1.CreateUploadResponse, error)
@@ -368,21 +368,21 @@ type RunServiceHandler interface {
 	ListRuns(context.Context, *v1.ListRunsRequest) (*v1.ListRunsResponse, error)
 	// WatchRun returns the run once it has changed after the given index, or after wait_seconds.
 	WatchRun(context.Context, *v1.WatchRunRequest) (*v1.WatchRunResponse, error)
-	// CancelRun cancels a run; its finally steps still run unless hard.
+	// CancelRun cancels a run. Its finally steps still run unless hard is set.
 	CancelRun(context.Context, *v1.CancelRunRequest) (*v1.CancelRunResponse, error)
-	// RetryRun opens steps again, also of a finished run.
+	// RetryRun reruns steps, even if the run has finished.
 	RetryRun(context.Context, *v1.RetryRunRequest) (*v1.RetryRunResponse, error)
-	// SkipStep lets a waiting or failed step stand as passed without outputs.
+	// SkipStep treats a waiting or failed step as passed, without outputs.
 	SkipStep(context.Context, *v1.SkipStepRequest) (*v1.SkipStepResponse, error)
 	// CancelStep cancels one step.
 	CancelStep(context.Context, *v1.CancelStepRequest) (*v1.CancelStepResponse, error)
-	// ExplainStep says why a step waits or how it ended.
+	// ExplainStep explains why a step is waiting or how it ended.
 	ExplainStep(context.Context, *v1.ExplainStepRequest) (*v1.ExplainStepResponse, error)
 	// ReadLog returns records of an attempt's log after a cursor; with wait_seconds it waits for more.
 	ReadLog(context.Context, *v1.ReadLogRequest) (*v1.ReadLogResponse, error)
-	// ListArtifacts lists what a run's steps kept.
+	// ListArtifacts lists the artifacts of a run's steps.
 	ListArtifacts(context.Context, *v1.ListArtifactsRequest) (*v1.ListArtifactsResponse, error)
-	// GetArtifact returns a URL, good for ten minutes, to fetch an artifact from.
+	// GetArtifact returns a download URL for an artifact, valid for ten minutes.
 	GetArtifact(context.Context, *v1.GetArtifactRequest) (*v1.GetArtifactResponse, error)
 	// CreateUpload returns a URL to PUT a source archive to, for runs of a work tree.
 	CreateUpload(context.Context, *v1.CreateUploadRequest) (*v1.CreateUploadResponse, error)
@@ -571,29 +571,29 @@ func (UnimplementedRunServiceHandler) CreateUpload(context.Context, *v1.CreateUp
 
 // AdminServiceClient is a client for the slipway.v1.AdminService service.
 type AdminServiceClient interface {
-	// GetInfo tells the server's version, cluster and who the caller is.
+	// GetInfo returns the server's version, its cluster and the caller's identity.
 	GetInfo(context.Context, *v1.GetInfoRequest) (*v1.GetInfoResponse, error)
 	// ListAgents lists the agents.
 	ListAgents(context.Context, *v1.ListAgentsRequest) (*v1.ListAgentsResponse, error)
 	// GetAgent returns an agent by id or name.
 	GetAgent(context.Context, *v1.GetAgentRequest) (*v1.GetAgentResponse, error)
-	// ListAudit lists changes by people and tokens, newest first.
+	// ListAudit lists changes made by users and tokens, newest first.
 	ListAudit(context.Context, *v1.ListAuditRequest) (*v1.ListAuditResponse, error)
-	// DrainAgent keeps new steps from an agent; those that run go on.
+	// DrainAgent stops assigning new steps to an agent. Running steps continue.
 	DrainAgent(context.Context, *v1.DrainAgentRequest) (*v1.DrainAgentResponse, error)
-	// ResumeAgent gives a drained agent steps again.
+	// ResumeAgent lets a drained agent receive steps again.
 	ResumeAgent(context.Context, *v1.ResumeAgentRequest) (*v1.ResumeAgentResponse, error)
-	// StopAgent ends the agent's process once nothing runs, or at once.
+	// StopAgent makes an agent exit once it is idle, or immediately with force.
 	StopAgent(context.Context, *v1.StopAgentRequest) (*v1.StopAgentResponse, error)
-	// GetAgentDisk asks an agent what takes room on its disks.
+	// GetAgentDisk returns an agent's disk usage by category.
 	GetAgentDisk(context.Context, *v1.GetAgentDiskRequest) (*v1.GetAgentDiskResponse, error)
-	// CollectAgent has an agent make room on its disks.
+	// CollectAgent frees disk space on an agent.
 	CollectAgent(context.Context, *v1.CollectAgentRequest) (*v1.CollectAgentResponse, error)
-	// UpgradeAgents rolls the program of the coordinator that leads through agents.
+	// UpgradeAgents starts a rolling upgrade of agents to the leader's binary.
 	UpgradeAgents(context.Context, *v1.UpgradeAgentsRequest) (*v1.UpgradeAgentsResponse, error)
-	// GetUpgrade returns the last upgrade of agents.
+	// GetUpgrade returns the latest agent upgrade.
 	GetUpgrade(context.Context, *v1.GetUpgradeRequest) (*v1.GetUpgradeResponse, error)
-	// CancelUpgrade asks no more agents; those that have begun go on.
+	// CancelUpgrade stops a rolling upgrade. Agents that have already started upgrading continue.
 	CancelUpgrade(context.Context, *v1.CancelUpgradeRequest) (*v1.CancelUpgradeResponse, error)
 }
 
@@ -815,29 +815,29 @@ func (c *adminServiceClient) CancelUpgrade(ctx context.Context, req *v1.CancelUp
 
 // AdminServiceHandler is an implementation of the slipway.v1.AdminService service.
 type AdminServiceHandler interface {
-	// GetInfo tells the server's version, cluster and who the caller is.
+	// GetInfo returns the server's version, its cluster and the caller's identity.
 	GetInfo(context.Context, *v1.GetInfoRequest) (*v1.GetInfoResponse, error)
 	// ListAgents lists the agents.
 	ListAgents(context.Context, *v1.ListAgentsRequest) (*v1.ListAgentsResponse, error)
 	// GetAgent returns an agent by id or name.
 	GetAgent(context.Context, *v1.GetAgentRequest) (*v1.GetAgentResponse, error)
-	// ListAudit lists changes by people and tokens, newest first.
+	// ListAudit lists changes made by users and tokens, newest first.
 	ListAudit(context.Context, *v1.ListAuditRequest) (*v1.ListAuditResponse, error)
-	// DrainAgent keeps new steps from an agent; those that run go on.
+	// DrainAgent stops assigning new steps to an agent. Running steps continue.
 	DrainAgent(context.Context, *v1.DrainAgentRequest) (*v1.DrainAgentResponse, error)
-	// ResumeAgent gives a drained agent steps again.
+	// ResumeAgent lets a drained agent receive steps again.
 	ResumeAgent(context.Context, *v1.ResumeAgentRequest) (*v1.ResumeAgentResponse, error)
-	// StopAgent ends the agent's process once nothing runs, or at once.
+	// StopAgent makes an agent exit once it is idle, or immediately with force.
 	StopAgent(context.Context, *v1.StopAgentRequest) (*v1.StopAgentResponse, error)
-	// GetAgentDisk asks an agent what takes room on its disks.
+	// GetAgentDisk returns an agent's disk usage by category.
 	GetAgentDisk(context.Context, *v1.GetAgentDiskRequest) (*v1.GetAgentDiskResponse, error)
-	// CollectAgent has an agent make room on its disks.
+	// CollectAgent frees disk space on an agent.
 	CollectAgent(context.Context, *v1.CollectAgentRequest) (*v1.CollectAgentResponse, error)
-	// UpgradeAgents rolls the program of the coordinator that leads through agents.
+	// UpgradeAgents starts a rolling upgrade of agents to the leader's binary.
 	UpgradeAgents(context.Context, *v1.UpgradeAgentsRequest) (*v1.UpgradeAgentsResponse, error)
-	// GetUpgrade returns the last upgrade of agents.
+	// GetUpgrade returns the latest agent upgrade.
 	GetUpgrade(context.Context, *v1.GetUpgradeRequest) (*v1.GetUpgradeResponse, error)
-	// CancelUpgrade asks no more agents; those that have begun go on.
+	// CancelUpgrade stops a rolling upgrade. Agents that have already started upgrading continue.
 	CancelUpgrade(context.Context, *v1.CancelUpgradeRequest) (*v1.CancelUpgradeResponse, error)
 }
 

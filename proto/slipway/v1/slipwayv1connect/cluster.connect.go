@@ -2,7 +2,7 @@
 //
 // Source: slipway/v1/cluster.proto
 
-// What people ask about the coordinators' cluster.
+// Status and administration of the coordinator cluster.
 package slipwayv1connect
 
 import (
@@ -58,22 +58,21 @@ const (
 
 // ClusterServiceClient is a client for the slipway.v1.ClusterService service.
 type ClusterServiceClient interface {
-	// GetCluster shows the members, who leads, how far each has come, and what is
-	// not as it should be.
+	// GetCluster returns the members, the leader, replication progress and health warnings.
 	GetCluster(context.Context, *v1.GetClusterRequest) (*v1.GetClusterResponse, error)
 	// TransferLeader makes another voter the leader.
 	TransferLeader(context.Context, *v1.TransferLeaderRequest) (*v1.TransferLeaderResponse, error)
 	// RemoveMember permanently removes a member and revokes its certificate.
 	RemoveMember(context.Context, *v1.RemoveMemberRequest) (*v1.RemoveMemberResponse, error)
-	// RotateKeys begins to replace a secret of the cluster. The leader does the rest,
-	// which GetCluster shows.
+	// RotateKeys starts the rotation of a cluster key. The leader completes it, and GetCluster shows the
+	// progress.
 	RotateKeys(context.Context, *v1.RotateKeysRequest) (*v1.RotateKeysResponse, error)
-	// ListLog shows entries of the log, with their changes by name.
+	// ListLog lists Raft log entries with their decoded commands.
 	ListLog(context.Context, *v1.ListLogRequest) (*v1.ListLogResponse, error)
-	// SaveSnapshot streams the whole state at one moment.
+	// SaveSnapshot streams a consistent snapshot of the cluster state.
 	SaveSnapshot(context.Context, *v1.SaveSnapshotRequest) (*connect.ServerStreamForClient[v1.SaveSnapshotResponse], error)
-	// RestoreSnapshot puts a saved state in place of the present one. What ran is
-	// lost, and runs again as its retry rules say.
+	// RestoreSnapshot replaces the cluster state with a snapshot. Running attempts are marked as lost, and
+	// retried according to their retry rules.
 	RestoreSnapshot(context.Context) (*connect.ClientStreamForClientSimple[v1.RestoreSnapshotRequest, v1.RestoreSnapshotResponse], error)
 }
 
@@ -203,22 +202,21 @@ func (c *clusterServiceClient) RestoreSnapshot(ctx context.Context) (*connect.Cl
 
 // ClusterServiceHandler is an implementation of the slipway.v1.ClusterService service.
 type ClusterServiceHandler interface {
-	// GetCluster shows the members, who leads, how far each has come, and what is
-	// not as it should be.
+	// GetCluster returns the members, the leader, replication progress and health warnings.
 	GetCluster(context.Context, *v1.GetClusterRequest) (*v1.GetClusterResponse, error)
 	// TransferLeader makes another voter the leader.
 	TransferLeader(context.Context, *v1.TransferLeaderRequest) (*v1.TransferLeaderResponse, error)
 	// RemoveMember permanently removes a member and revokes its certificate.
 	RemoveMember(context.Context, *v1.RemoveMemberRequest) (*v1.RemoveMemberResponse, error)
-	// RotateKeys begins to replace a secret of the cluster. The leader does the rest,
-	// which GetCluster shows.
+	// RotateKeys starts the rotation of a cluster key. The leader completes it, and GetCluster shows the
+	// progress.
 	RotateKeys(context.Context, *v1.RotateKeysRequest) (*v1.RotateKeysResponse, error)
-	// ListLog shows entries of the log, with their changes by name.
+	// ListLog lists Raft log entries with their decoded commands.
 	ListLog(context.Context, *v1.ListLogRequest) (*v1.ListLogResponse, error)
-	// SaveSnapshot streams the whole state at one moment.
+	// SaveSnapshot streams a consistent snapshot of the cluster state.
 	SaveSnapshot(context.Context, *v1.SaveSnapshotRequest, *connect.ServerStream[v1.SaveSnapshotResponse]) error
-	// RestoreSnapshot puts a saved state in place of the present one. What ran is
-	// lost, and runs again as its retry rules say.
+	// RestoreSnapshot replaces the cluster state with a snapshot. Running attempts are marked as lost, and
+	// retried according to their retry rules.
 	RestoreSnapshot(context.Context, *connect.ClientStream[v1.RestoreSnapshotRequest]) (*v1.RestoreSnapshotResponse, error)
 }
 

@@ -2,7 +2,7 @@
 //
 // Source: slipway/v1/clusterpeer.proto
 
-// What coordinators ask each other while a cluster comes to be, and to keep it.
+// The protocol with which coordinators bootstrap and maintain a cluster.
 package slipwayv1connect
 
 import (
@@ -50,13 +50,13 @@ const (
 
 // ClusterPeerServiceClient is a client for the slipway.v1.ClusterPeerService service.
 type ClusterPeerServiceClient interface {
-	// Hello says who a node is.
+	// Hello returns a node's identity and status.
 	Hello(context.Context, *v1.HelloRequest) (*v1.HelloResponse, error)
-	// Promise asks a node without state to let one node make the cluster.
+	// Promise asks a node without state to let only the candidate bootstrap the cluster.
 	Promise(context.Context, *v1.PromiseRequest) (*v1.PromiseResponse, error)
-	// Transfer asks the leader to let another voter lead.
+	// Transfer asks the leader to transfer leadership to another voter.
 	Transfer(context.Context, *v1.TransferRequest) (*v1.TransferResponse, error)
-	// Restore is RestoreSnapshot, for the leader.
+	// Restore forwards RestoreSnapshot to the leader.
 	Restore(context.Context) (*connect.ClientStreamForClientSimple[v1.RestoreRequest, v1.RestoreResponse], error)
 }
 
@@ -140,13 +140,13 @@ func (c *clusterPeerServiceClient) Restore(ctx context.Context) (*connect.Client
 
 // ClusterPeerServiceHandler is an implementation of the slipway.v1.ClusterPeerService service.
 type ClusterPeerServiceHandler interface {
-	// Hello says who a node is.
+	// Hello returns a node's identity and status.
 	Hello(context.Context, *v1.HelloRequest) (*v1.HelloResponse, error)
-	// Promise asks a node without state to let one node make the cluster.
+	// Promise asks a node without state to let only the candidate bootstrap the cluster.
 	Promise(context.Context, *v1.PromiseRequest) (*v1.PromiseResponse, error)
-	// Transfer asks the leader to let another voter lead.
+	// Transfer asks the leader to transfer leadership to another voter.
 	Transfer(context.Context, *v1.TransferRequest) (*v1.TransferResponse, error)
-	// Restore is RestoreSnapshot, for the leader.
+	// Restore forwards RestoreSnapshot to the leader.
 	Restore(context.Context, *connect.ClientStream[v1.RestoreRequest]) (*v1.RestoreResponse, error)
 }
 

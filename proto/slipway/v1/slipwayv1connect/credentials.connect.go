@@ -2,7 +2,7 @@
 //
 // Source: slipway/v1/credentials.proto
 
-// How credentials travel between nodes, over mutual TLS.
+// Transfer of credentials between nodes, over mutual TLS.
 package slipwayv1connect
 
 import (

@@ -2,7 +2,7 @@
 //
 // Source: slipway/v1/events.proto
 
-// What happens in the cluster, in order, from any moment on.
+// The ordered, resumable stream of cluster events.
 package slipwayv1connect
 
 import (
@@ -43,10 +43,9 @@ const (
 
 // EventServiceClient is a client for the slipway.v1.EventService service.
 type EventServiceClient interface {
-	// ListEvents returns the events behind a cursor; with wait_seconds it waits for the first.
+	// ListEvents returns the events after a cursor. With wait_seconds, it waits for the first one.
 	ListEvents(context.Context, *v1.ListEventsRequest) (*v1.ListEventsResponse, error)
-	// WatchEvents goes on with events as they come, until the caller ends it. A message without events only says that the
-	// stream lives.
+	// WatchEvents streams events until the caller disconnects. A message without events is a keep-alive.
 	WatchEvents(context.Context, *v1.WatchEventsRequest) (*connect.ServerStreamForClient[v1.WatchEventsResponse], error)
 }
 
@@ -100,10 +99,9 @@ func (c *eventServiceClient) WatchEvents(ctx context.Context, req *v1.WatchEvent
 
 // EventServiceHandler is an implementation of the slipway.v1.EventService service.
 type EventServiceHandler interface {
-	// ListEvents returns the events behind a cursor; with wait_seconds it waits for the first.
+	// ListEvents returns the events after a cursor. With wait_seconds, it waits for the first one.
 	ListEvents(context.Context, *v1.ListEventsRequest) (*v1.ListEventsResponse, error)
-	// WatchEvents goes on with events as they come, until the caller ends it. A message without events only says that the
-	// stream lives.
+	// WatchEvents streams events until the caller disconnects. A message without events is a keep-alive.
 	WatchEvents(context.Context, *v1.WatchEventsRequest, *connect.ServerStream[v1.WatchEventsResponse]) error
 }
 

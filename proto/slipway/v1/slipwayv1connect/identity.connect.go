@@ -2,7 +2,7 @@
 //
 // Source: slipway/v1/identity.proto
 
-// Who may do what: people's tokens, tenants, pools, and which hosts belong.
+// Access control: API tokens, tenants, pools and node membership.
 package slipwayv1connect
 
 import (
@@ -77,27 +77,28 @@ const (
 
 // IdentityServiceClient is a client for the slipway.v1.IdentityService service.
 type IdentityServiceClient interface {
-	// CreateToken makes an API token. Its secret is shown here and never again.
+	// CreateToken creates an API token and returns its secret once.
 	CreateToken(context.Context, *v1.CreateTokenRequest) (*v1.CreateTokenResponse, error)
 	// ListTokens lists the API tokens that the caller administers, without their secrets.
 	ListTokens(context.Context, *v1.ListTokensRequest) (*v1.ListTokensResponse, error)
-	// RevokeToken ends a token at once.
+	// RevokeToken revokes a token immediately.
 	RevokeToken(context.Context, *v1.RevokeTokenRequest) (*v1.RevokeTokenResponse, error)
-	// CreateTenant is for the whole cluster, as all below but the lists.
+	// CreateTenant creates a tenant. It needs a cluster administrator.
 	CreateTenant(context.Context, *v1.CreateTenantRequest) (*v1.CreateTenantResponse, error)
-	// ListTenants lists those that the caller sees.
+	// ListTenants lists the tenants that the caller can see.
 	ListTenants(context.Context, *v1.ListTenantsRequest) (*v1.ListTenantsResponse, error)
-	// SetTenantQuota sets how many of a tenant's steps may wait.
+	// SetTenantQuota sets a tenant's maximum number of queued steps. It needs a cluster administrator.
 	SetTenantQuota(context.Context, *v1.SetTenantQuotaRequest) (*v1.SetTenantQuotaResponse, error)
-	// CreatePool makes a pool of agents, for one tenant or for all.
+	// CreatePool creates an agent pool, either dedicated to one tenant or shared. It needs a cluster
+	// administrator.
 	CreatePool(context.Context, *v1.CreatePoolRequest) (*v1.CreatePoolResponse, error)
-	// ListPools lists those that run the caller's steps.
+	// ListPools lists the pools that can run the caller's steps.
 	ListPools(context.Context, *v1.ListPoolsRequest) (*v1.ListPoolsResponse, error)
-	// RemovePool removes a pool that has no agents.
+	// RemovePool removes a pool that has no agents. It needs a cluster administrator.
 	RemovePool(context.Context, *v1.RemovePoolRequest) (*v1.RemovePoolResponse, error)
-	// CreateJoinToken makes a token that lets hosts become nodes. It is shown here
-	// and never again. The admin of a self-service tenant may use the calls for join
-	// tokens, and RemoveAgent, within the tenant's own pool.
+	// CreateJoinToken creates a token with which hosts join the cluster, and returns its secret once. The join
+	// token calls and RemoveAgent need a cluster administrator, except that the admin of a self-service tenant
+	// may use them within the tenant's own pool.
 	CreateJoinToken(context.Context, *v1.CreateJoinTokenRequest) (*v1.CreateJoinTokenResponse, error)
 	// ListJoinTokens lists the join tokens of the pools that the caller administers, without their secrets.
 	ListJoinTokens(context.Context, *v1.ListJoinTokensRequest) (*v1.ListJoinTokensResponse, error)
@@ -339,27 +340,28 @@ func (c *identityServiceClient) RemoveAgent(ctx context.Context, req *v1.RemoveA
 
 // IdentityServiceHandler is an implementation of the slipway.v1.IdentityService service.
 type IdentityServiceHandler interface {
-	// CreateToken makes an API token. Its secret is shown here and never again.
+	// CreateToken creates an API token and returns its secret once.
 	CreateToken(context.Context, *v1.CreateTokenRequest) (*v1.CreateTokenResponse, error)
 	// ListTokens lists the API tokens that the caller administers, without their secrets.
 	ListTokens(context.Context, *v1.ListTokensRequest) (*v1.ListTokensResponse, error)
-	// RevokeToken ends a token at once.
+	// RevokeToken revokes a token immediately.
 	RevokeToken(context.Context, *v1.RevokeTokenRequest) (*v1.RevokeTokenResponse, error)
-	// CreateTenant is for the whole cluster, as all below but the lists.
+	// CreateTenant creates a tenant. It needs a cluster administrator.
 	CreateTenant(context.Context, *v1.CreateTenantRequest) (*v1.CreateTenantResponse, error)
-	// ListTenants lists those that the caller sees.
+	// ListTenants lists the tenants that the caller can see.
 	ListTenants(context.Context, *v1.ListTenantsRequest) (*v1.ListTenantsResponse, error)
-	// SetTenantQuota sets how many of a tenant's steps may wait.
+	// SetTenantQuota sets a tenant's maximum number of queued steps. It needs a cluster administrator.
 	SetTenantQuota(context.Context, *v1.SetTenantQuotaRequest) (*v1.SetTenantQuotaResponse, error)
-	// CreatePool makes a pool of agents, for one tenant or for all.
+	// CreatePool creates an agent pool, either dedicated to one tenant or shared. It needs a cluster
+	// administrator.
 	CreatePool(context.Context, *v1.CreatePoolRequest) (*v1.CreatePoolResponse, error)
-	// ListPools lists those that run the caller's steps.
+	// ListPools lists the pools that can run the caller's steps.
 	ListPools(context.Context, *v1.ListPoolsRequest) (*v1.ListPoolsResponse, error)
-	// RemovePool removes a pool that has no agents.
+	// RemovePool removes a pool that has no agents. It needs a cluster administrator.
 	RemovePool(context.Context, *v1.RemovePoolRequest) (*v1.RemovePoolResponse, error)
-	// CreateJoinToken makes a token that lets hosts become nodes. It is shown here
-	// and never again. The admin of a self-service tenant may use the calls for join
-	// tokens, and RemoveAgent, within the tenant's own pool.
+	// CreateJoinToken creates a token with which hosts join the cluster, and returns its secret once. The join
+	// token calls and RemoveAgent need a cluster administrator, except that the admin of a self-service tenant
+	// may use them within the tenant's own pool.
 	CreateJoinToken(context.Context, *v1.CreateJoinTokenRequest) (*v1.CreateJoinTokenResponse, error)
 	// ListJoinTokens lists the join tokens of the pools that the caller administers, without their secrets.
 	ListJoinTokens(context.Context, *v1.ListJoinTokensRequest) (*v1.ListJoinTokensResponse, error)

@@ -47,9 +47,8 @@ const (
 
 // JoinServiceClient is a client for the slipway.v1.JoinService service.
 type JoinServiceClient interface {
-	// Join trades a join token and a key for a certificate and what else a node
-	// needs. The same token with the same key gets the same node again, and that
-	// costs no further use: an answer that was lost is asked for once more.
+	// Join exchanges a join token and a public key for node credentials. Repeating it with the same token and
+	// key returns the same node without consuming another use, so it is safe to retry.
 	Join(context.Context, *v1.JoinRequest) (*v1.JoinResponse, error)
 }
 
@@ -89,9 +88,8 @@ func (c *joinServiceClient) Join(ctx context.Context, req *v1.JoinRequest) (*v1.
 
 // JoinServiceHandler is an implementation of the slipway.v1.JoinService service.
 type JoinServiceHandler interface {
-	// Join trades a join token and a key for a certificate and what else a node
-	// needs. The same token with the same key gets the same node again, and that
-	// costs no further use: an answer that was lost is asked for once more.
+	// Join exchanges a join token and a public key for node credentials. Repeating it with the same token and
+	// key returns the same node without consuming another use, so it is safe to retry.
 	Join(context.Context, *v1.JoinRequest) (*v1.JoinResponse, error)
 }
 

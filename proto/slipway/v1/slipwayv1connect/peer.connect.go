@@ -2,8 +2,7 @@
 //
 // Source: slipway/v1/peer.proto
 
-// What coordinators say to each other over mutual TLS. None of it is served to
-// anybody else.
+// The protocol between coordinators, over mutual TLS. Only coordinators may call it.
 package slipwayv1connect
 
 import (
@@ -59,9 +58,9 @@ const (
 
 // PeerLogServiceClient is a client for the slipway.v1.PeerLogService service.
 type PeerLogServiceClient interface {
-	// Propose puts commands through the log, in their order.
+	// Propose commits commands to the log, in order.
 	Propose(context.Context, *v1.PeerProposeRequest) (*v1.PeerProposeResponse, error)
-	// Verify returns once a quorum has confirmed, since the call, that this member leads.
+	// Verify returns once a quorum has confirmed this member's leadership after the call began.
 	Verify(context.Context, *v1.PeerVerifyRequest) (*v1.PeerVerifyResponse, error)
 }
 
@@ -117,9 +116,9 @@ func (c *peerLogServiceClient) Verify(ctx context.Context, req *v1.PeerVerifyReq
 
 // PeerLogServiceHandler is an implementation of the slipway.v1.PeerLogService service.
 type PeerLogServiceHandler interface {
-	// Propose puts commands through the log, in their order.
+	// Propose commits commands to the log, in order.
 	Propose(context.Context, *v1.PeerProposeRequest) (*v1.PeerProposeResponse, error)
-	// Verify returns once a quorum has confirmed, since the call, that this member leads.
+	// Verify returns once a quorum has confirmed this member's leadership after the call began.
 	Verify(context.Context, *v1.PeerVerifyRequest) (*v1.PeerVerifyResponse, error)
 }
 
@@ -167,11 +166,12 @@ func (UnimplementedPeerLogServiceHandler) Verify(context.Context, *v1.PeerVerify
 
 // PeerDispatchServiceClient is a client for the slipway.v1.PeerDispatchService service.
 type PeerDispatchServiceClient interface {
-	// Beats takes the heartbeats of a member's agents. The leader alone answers, once a quorum has confirmed it.
+	// Beats forwards the heartbeats of a member's agents. Only the leader responds, after a quorum has
+	// confirmed its leadership.
 	Beats(context.Context, *v1.PeerBeatsRequest) (*v1.PeerBeatsResponse, error)
 	// Tail reads live log records from an agent that is connected to this member.
 	Tail(context.Context, *v1.PeerTailRequest) (*v1.PeerTailResponse, error)
-	// Order asks something of an agent that is connected to this member.
+	// Order sends an order to an agent that is connected to this member.
 	Order(context.Context, *v1.PeerOrderRequest) (*v1.PeerOrderResponse, error)
 }
 
@@ -243,11 +243,12 @@ func (c *peerDispatchServiceClient) Order(ctx context.Context, req *v1.PeerOrder
 
 // PeerDispatchServiceHandler is an implementation of the slipway.v1.PeerDispatchService service.
 type PeerDispatchServiceHandler interface {
-	// Beats takes the heartbeats of a member's agents. The leader alone answers, once a quorum has confirmed it.
+	// Beats forwards the heartbeats of a member's agents. Only the leader responds, after a quorum has
+	// confirmed its leadership.
 	Beats(context.Context, *v1.PeerBeatsRequest) (*v1.PeerBeatsResponse, error)
 	// Tail reads live log records from an agent that is connected to this member.
 	Tail(context.Context, *v1.PeerTailRequest) (*v1.PeerTailResponse, error)
-	// Order asks something of an agent that is connected to this member.
+	// Order sends an order to an agent that is connected to this member.
 	Order(context.Context, *v1.PeerOrderRequest) (*v1.PeerOrderResponse, error)
 }
 
@@ -307,7 +308,7 @@ func (UnimplementedPeerDispatchServiceHandler) Order(context.Context, *v1.PeerOr
 
 // PeerExplainServiceClient is a client for the slipway.v1.PeerExplainService service.
 type PeerExplainServiceClient interface {
-	// Waiting says why the queued steps of a run wait.
+	// Waiting returns the wait reasons of a run's queued steps.
 	Waiting(context.Context, *v1.PeerWaitingRequest) (*v1.PeerWaitingResponse, error)
 }
 
@@ -347,7 +348,7 @@ func (c *peerExplainServiceClient) Waiting(ctx context.Context, req *v1.PeerWait
 
 // PeerExplainServiceHandler is an implementation of the slipway.v1.PeerExplainService service.
 type PeerExplainServiceHandler interface {
-	// Waiting says why the queued steps of a run wait.
+	// Waiting returns the wait reasons of a run's queued steps.
 	Waiting(context.Context, *v1.PeerWaitingRequest) (*v1.PeerWaitingResponse, error)
 }
 
