@@ -8,6 +8,6 @@ import (
 
 // AgentOf authenticates the agent that sent a request on the node port, for a handler that is not an RPC.
 func (s *Service) AgentOf(r *http.Request) (ci.AgentID, error) {
-	who, err := s.cfg.Peer(r)
-	return s.caller(withPeer(r.Context(), who, err))
+	identity, err := s.cfg.Peer(r)
+	return s.caller(withPeer(r.Context(), identity, err))
 }

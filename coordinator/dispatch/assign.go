@@ -18,7 +18,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 
-// assignment builds all that an agent needs to run an attempt of a step.
+// assignment builds the message that an agent needs to run an attempt of a step.
 func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attempt) (*pb.Assignment, error) {
 	root := s.cfg.Root
 	if r.Workflow == nil || r.Workflow.Step(step) == nil {
@@ -28,7 +28,7 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 	if err != nil {
 		return nil, err
 	}
-	// What the scheduler reserved counts: a retry rule may have raised it.
+	// Use the resources that the scheduler reserved, because a retry rule may have raised them.
 	def.Resources = def.OwnResources(at.Resources)
 	def.Services = expr.WithStartedServices(r, &def).Services
 	if def.Actions != nil {
@@ -109,8 +109,8 @@ func limitProcesses(def *ci.Step) {
 	}
 }
 
-// cacheSeed is the secret that names a tenant's caches on every agent. Nobody
-// gets from it to another tenant's, nor to the cluster's own seed.
+// cacheSeed derives the secret that names a tenant's caches on every agent. It reveals neither the cluster's
+// seed nor another tenant's.
 func cacheSeed(seed []byte, t ci.TenantID, scope string) string {
 	mac := hmac.New(sha256.New, seed)
 	_, _ = mac.Write([]byte("caches of tenant " + string(t) + scope)) // never fails

@@ -60,6 +60,6 @@ func attach(v *state.View, r *ci.Run, at *ci.Attempt, def *ci.Step) error {
 		}
 	}
 	maps.DeleteFunc(env, func(name, _ string) bool { return own[name] && !strings.HasPrefix(name, "SLIPWAY_") })
-	maps.Copy(def.Env, env) // rendering made the map
+	maps.Copy(def.Env, env) // rendering allocated the map
 	return nil
 }

@@ -27,7 +27,7 @@ const (
 func (s *Service) BatchHandler() (path string, handler http.Handler) {
 	opts := append(wire.HandlerOptions(s.cfg.Log), connect.WithReadMaxBytes(maxMessage))
 	path, inner := slipwayv1connect.NewAgentBatchServiceHandler(batchService{s}, opts...)
-	return path, s.identified(inner)
+	return path, s.withIdentity(inner)
 }
 
 type batchService struct{ dispatch *Service }

@@ -14,7 +14,7 @@ import (
 
 func TestBatchAnswersEachCallSeparately(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.registered("n1")
 	b.registered("n2")
 	run, own := b.run()

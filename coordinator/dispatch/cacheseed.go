@@ -15,8 +15,9 @@ func CacheSeed(v *state.View, r *ci.Run, trust ci.Trust) []byte {
 	return []byte(cacheSeed(v.Cluster().Seed, r.Tenant, cacheScope(r, trust)))
 }
 
-// cacheNames returns an assignment's WorkflowKey and Partition. They keep the protected work of a repository
-// from whatever another repository, or a run with a member's free text, has left in a cache or on an engine.
+// cacheNames returns an assignment's WorkflowKey and Partition. They isolate a repository's protected runs
+// from data that another repository, or a run with unchecked manual inputs, has left in a cache or on an
+// engine.
 func cacheNames(v *state.View, r *ci.Run, trust ci.Trust) (workflow, partition string) {
 	if r.Trigger == nil {
 		return "", ""

@@ -30,21 +30,21 @@ func (s *Service) Register(ctx context.Context, req *pb.RegisterRequest) (*pb.Re
 	if a.Name == "" || a.BootID == "" || a.Slots < 1 {
 		return nil, ci.Errorf(ci.Invalid, "cannot register agent %s: it needs a name, a boot id and at least one slot", id)
 	}
-	if err := modest(&a); err != nil {
+	if err := checkRegistrationSize(&a); err != nil {
 		return nil, err
 	}
-	if !s.paced.allow(id, time.Now()) {
-		return nil, ci.Errorf(ci.Exhausted, "agent %s (%s) registers too often: check its log for crashes or lost connections; it may try again in %s", id, a.Name, sessionEvery)
+	if !s.registrations.allow(id, time.Now()) {
+		return nil, ci.Errorf(ci.Exhausted, "agent %s (%s) registers too often: check its log for crashes or lost connections; it may try again in %s", id, a.Name, sessionInterval)
 	}
-	if err := s.alone(ctx, &a, req.GetStarted()); err != nil {
+	if err := s.checkDuplicate(ctx, &a, req.GetStarted()); err != nil {
 		return nil, err
 	}
 	if err := s.propose(ctx, agentActor(&a), &state.RegisterAgent{Agent: a, Started: req.GetStarted()}); err != nil {
-		s.nameTaken(ctx, &a, err)
+		s.recordNameConflict(ctx, &a, err)
 		s.cfg.Log.WarnContext(ctx, "an agent was not registered", "agent", id, "name", a.Name, "error", err)
 		return nil, err
 	}
-	s.heard.mark(id)
+	s.liveness.mark(id)
 	got := s.cfg.Store.View().Agent(id)
 	if got == nil {
 		return nil, ci.Errorf(ci.Unavailable, "agent %s was registered but is not here yet: try again", id)
@@ -62,22 +62,21 @@ func (s *Service) Register(ctx context.Context, req *pb.RegisterRequest) (*pb.Re
 	}, nil
 }
 
-// pool is where the state says that an agent belongs: what a kit says is as old
-// as the kit.
+// pool returns an agent's pool according to the state. The pool in its node credentials may be out of date.
 func pool(v *state.View, a *ci.Agent) ci.Pool {
 	if p := v.Pool(a.Pool); p != nil {
 		return *p
 	}
-	return ci.Pool{Name: a.Pool} // it is gone, so nobody's steps run there
+	return ci.Pool{Name: a.Pool} // the pool was deleted, so the agent serves no tenant
 }
 
-// Accept commits that the agent takes an attempt.
+// Accept commits the agent's acceptance of an attempt. The response says whether the agent may run it.
 func (s *Service) Accept(ctx context.Context, req *pb.AcceptRequest) (*pb.AcceptResponse, error) {
 	a, v, err := s.session(ctx, req.GetIncarnation())
 	if err != nil {
 		return nil, err
 	}
-	ref, ok, err := s.held(ctx, v, a.ID, ci.AttemptID(req.GetAttempt()), live)
+	ref, ok, err := s.lookupAttempt(ctx, v, a.ID, ci.AttemptID(req.GetAttempt()), findLive)
 	if err != nil {
 		return nil, err
 	}
@@ -88,20 +87,20 @@ func (s *Service) Accept(ctx context.Context, req *pb.AcceptRequest) (*pb.Accept
 		Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt,
 		Fence: req.GetFence(), Agent: a.ID, Incarnation: a.Incarnation,
 	})
-	if err := s.standing(a, err); err != nil {
+	if err := s.errorForAgent(a, err); err != nil {
 		return nil, err
 	}
 	if err != nil {
 		return &pb.AcceptResponse{Run: false}, nil
 	}
-	if _, at := find(s.cfg.Store.View(), ref); at != nil {
+	if _, at := resolveAttempt(s.cfg.Store.View(), ref); at != nil {
 		return &pb.AcceptResponse{Run: at.Live() && at.Want == ci.WantRun, Want: at.Want.String()}, nil
 	}
 	return &pb.AcceptResponse{Run: false}, nil
 }
 
-// Report commits news of an attempt. A late one is no error: the agent has done
-// its part and cleans up.
+// Report commits an attempt's status report. A late report is not an error: the response has Accepted set to
+// false, and the agent cleans up as usual.
 func (s *Service) Report(ctx context.Context, req *pb.ReportRequest) (*pb.ReportResponse, error) {
 	a, v, err := s.session(ctx, req.GetIncarnation())
 	if err != nil {
@@ -111,7 +110,7 @@ func (s *Service) Report(ctx context.Context, req *pb.ReportRequest) (*pb.Report
 	if err != nil {
 		return nil, err
 	}
-	ref, ok, err := s.held(ctx, v, a.ID, r.Attempt, liveOrEnded)
+	ref, ok, err := s.lookupAttempt(ctx, v, a.ID, r.Attempt, findLiveOrEnded)
 	if err != nil {
 		return nil, err
 	}
@@ -131,13 +130,13 @@ func (s *Service) Report(ctx context.Context, req *pb.ReportRequest) (*pb.Report
 		StartedAt: r.StartedAt, FinishedAt: r.FinishedAt, ImageDigest: r.ImageDigest,
 		Usage: r.Usage, ServiceDigests: r.ServiceDigests,
 	}
-	_, at := find(s.cfg.Store.View(), ref)
-	bound(op, at)
-	settled, err := s.reportLast(ctx, agentActor(a), op)
-	if !settled {
+	_, at := resolveAttempt(s.cfg.Store.View(), ref)
+	truncateReport(op, at)
+	handled, err := s.reportAndFinishRun(ctx, agentActor(a), op)
+	if !handled {
 		err = s.propose(ctx, agentActor(a), op)
 	}
-	if err := s.standing(a, err); err != nil {
+	if err := s.errorForAgent(a, err); err != nil {
 		return nil, err
 	}
 	if err != nil {
@@ -146,21 +145,20 @@ func (s *Service) Report(ctx context.Context, req *pb.ReportRequest) (*pb.Report
 	return &pb.ReportResponse{Accepted: err == nil}, nil
 }
 
-// standing returns nil for a yes and for a no that stands, and else the error
-// that the agent has to see: a failure that may pass, or that its session ended
-// while the call was on its way, in which case the next session says it again.
-func (s *Service) standing(a *ci.Agent, err error) error {
+// errorForAgent maps a proposal's error to the error that the agent receives. It returns nil for success and
+// for a definitive rejection (Conflict or NotFound), and passes other errors on. If the session ended during
+// a rejected call, it returns the session error, so that the agent's next session repeats the call.
+func (s *Service) errorForAgent(a *ci.Agent, err error) error {
 	if k := ci.KindOf(err); err == nil || k != ci.Conflict && k != ci.NotFound {
 		return err
 	}
-	_, over := current(s.cfg.Store.View(), a.ID, a.Incarnation)
-	return over
+	_, sessionErr := checkSession(s.cfg.Store.View(), a.ID, a.Incarnation)
+	return sessionErr
 }
 
-// held finds an attempt of the agent. An agent that is told of none drops its
-// work, so the state is asked again once it is sure to have all that was
-// acknowledged.
-func (s *Service) held(ctx context.Context, v *state.View, agent ci.AgentID, id ci.AttemptID,
+// lookupAttempt finds one of the agent's attempts. An agent abandons an attempt that the coordinator does not
+// know, so after a miss it catches up with the leader and searches again.
+func (s *Service) lookupAttempt(ctx context.Context, v *state.View, agent ci.AgentID, id ci.AttemptID,
 	find func(*state.View, ci.AgentID, ci.AttemptID) (state.AttemptRef, bool),
 ) (state.AttemptRef, bool, error) {
 	if ref, ok := find(v, agent, id); ok {
@@ -173,15 +171,15 @@ func (s *Service) held(ctx context.Context, v *state.View, agent ci.AgentID, id 
 	return ref, ok, nil
 }
 
-func liveOrEnded(v *state.View, agent ci.AgentID, id ci.AttemptID) (state.AttemptRef, bool) {
-	if ref, ok := live(v, agent, id); ok {
+func findLiveOrEnded(v *state.View, agent ci.AgentID, id ci.AttemptID) (state.AttemptRef, bool) {
+	if ref, ok := findLive(v, agent, id); ok {
 		return ref, true
 	}
-	return ended(v, agent, id)
+	return findEnded(v, agent, id)
 }
 
-// live finds an attempt among those that the agent holds.
-func live(v *state.View, agent ci.AgentID, id ci.AttemptID) (state.AttemptRef, bool) {
+// findLive finds an attempt among those that the agent holds.
+func findLive(v *state.View, agent ci.AgentID, id ci.AttemptID) (state.AttemptRef, bool) {
 	for _, ref := range v.AttemptsOf(agent) {
 		if ref.Attempt == id {
 			return ref, true
@@ -190,13 +188,13 @@ func live(v *state.View, agent ci.AgentID, id ci.AttemptID) (state.AttemptRef, b
 	return state.AttemptRef{}, false
 }
 
-// maxSearch bounds the search for an attempt that is over, in runs.
+// maxSearch limits the number of runs that findEnded searches.
 const maxSearch = 10_000
 
-// ended finds an attempt of the agent that is over already: a report whose
-// answer was lost is sent again. Ids are ordered by time and a run is made
-// before its attempts, so the run is found a few steps back.
-func ended(v *state.View, agent ci.AgentID, id ci.AttemptID) (ref state.AttemptRef, ok bool) {
+// findEnded finds a finished attempt of the agent, which repeats a report if the response was lost. IDs are
+// ordered by time and a run is created before its attempts, so the search goes backward from the attempt's
+// ID.
+func findEnded(v *state.View, agent ci.AgentID, id ci.AttemptID) (ref state.AttemptRef, ok bool) {
 	left := maxSearch
 	v.RunsDesc(ci.RunID(id), func(r *ci.Run) bool {
 		for _, st := range r.Steps {
@@ -210,7 +208,7 @@ func ended(v *state.View, agent ci.AgentID, id ci.AttemptID) (ref state.AttemptR
 	return ref, ok
 }
 
-func find(v *state.View, ref state.AttemptRef) (*ci.Run, *ci.Attempt) {
+func resolveAttempt(v *state.View, ref state.AttemptRef) (*ci.Run, *ci.Attempt) {
 	r := v.Run(ref.Run)
 	if r == nil || r.Step(ref.Step) == nil {
 		return nil, nil

@@ -15,8 +15,8 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// cloudAuditEvery is how often the renewal of unchanged cloud credentials is audited.
-const cloudAuditEvery = 24 * time.Hour
+// cloudAuditInterval is how often the renewal of unchanged cloud credentials is audited.
+const cloudAuditInterval = 24 * time.Hour
 
 // Cloud gives services their cloud identity.
 type Cloud interface {
@@ -72,7 +72,7 @@ func runsService(v *state.View, agent ci.AgentID, key service.Key) bool {
 		return true
 	}
 	return slices.ContainsFunc(v.AttemptsOf(agent), func(ref state.AttemptRef) bool {
-		_, at := find(v, ref)
+		_, at := resolveAttempt(v, ref)
 		return at != nil && at.Target != nil && state.TargetKey(at.Target) == key
 	})
 }
@@ -92,7 +92,7 @@ type cloudAudits struct {
 func (a *cloudAudits) recent(g cloudGrant) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return time.Since(a.at[g]) < cloudAuditEvery
+	return time.Since(a.at[g]) < cloudAuditInterval
 }
 
 func (a *cloudAudits) add(g cloudGrant) {
@@ -101,6 +101,6 @@ func (a *cloudAudits) add(g cloudGrant) {
 	if a.at == nil {
 		a.at = map[cloudGrant]time.Time{}
 	}
-	maps.DeleteFunc(a.at, func(_ cloudGrant, at time.Time) bool { return time.Since(at) >= cloudAuditEvery })
+	maps.DeleteFunc(a.at, func(_ cloudGrant, at time.Time) bool { return time.Since(at) >= cloudAuditInterval })
 	a.at[g] = time.Now()
 }

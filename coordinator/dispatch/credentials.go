@@ -21,7 +21,7 @@ type CredentialSource interface {
 // CredentialHandler serves CredentialService to agents.
 func (s *Service) CredentialHandler(source CredentialSource) (path string, handler http.Handler) {
 	path, inner := slipwayv1connect.NewCredentialServiceHandler(credentialService{s, source}, wire.HandlerOptions(s.cfg.Log)...)
-	return path, s.identified(inner)
+	return path, s.withIdentity(inner)
 }
 
 type credentialService struct {
@@ -42,8 +42,8 @@ func (c credentialService) FetchCredentials(ctx context.Context, req *pb.FetchCr
 	if err != nil {
 		return nil, err
 	}
-	ref, ok := live(v, agent.ID, ci.AttemptID(req.GetAttempt()))
-	r, at := find(v, ref)
+	ref, ok := findLive(v, agent.ID, ci.AttemptID(req.GetAttempt()))
+	r, at := resolveAttempt(v, ref)
 	if !ok || at.Fence != req.GetFence() {
 		return nil, ci.Errorf(ci.Conflict, "agent %s does not hold attempt %s with fence %d", agent.Name, req.GetAttempt(), req.GetFence())
 	}

@@ -21,7 +21,7 @@ func (fixedCredentials) Release(context.Context, *state.View, *ci.Run, *ci.Step,
 
 func TestOnlyTheHolderFetchesCredentials(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	holder, other := b.registered("a1"), b.registered("a2")
 	run, attempt := b.run()
 	b.assign(run, attempt, "a1")
@@ -56,9 +56,9 @@ func TestOnlyTheHolderFetchesCredentials(t *testing.T) {
 // Upgrading an agent must not raise the log level, which would prevent a rollback.
 func TestCapabilitiesWaitForTheLevel(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.agent("a1")
-	req := a.introduction()
+	req := a.registerRequest()
 	req.Capabilities = append(wire.CapabilityNames(ci.Capabilities()), "teleport")
 	res, err := a.client.Register(t.Context(), req)
 	if err != nil {

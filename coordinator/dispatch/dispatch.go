@@ -1,6 +1,5 @@
-// Package dispatch is where agents meet a coordinator: it gives them their
-// assignments, takes their news into the log, and notices who fell silent.
-// DESIGN.md tells the protocol.
+// Package dispatch is the coordinator's side of the agent protocol. It streams assignments to agents, commits
+// their reports to the Raft log, and detects missed heartbeats. DESIGN.md describes the protocol.
 package dispatch
 
 import (
@@ -22,8 +21,7 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// maxMessage bounds what an agent may send at once: a page of a log is the
-// largest, see TailOrder.
+// maxMessage limits the size of a request from an agent. The largest is a page of log records; see TailOrder.
 const maxMessage = 16 << 20
 
 // Store is the replicated state as dispatch reads it.
@@ -32,67 +30,67 @@ type Store interface {
 	Watch() *state.Watcher
 }
 
-// Proposer puts commands through the log.
+// Proposer commits commands to the Raft log.
 type Proposer interface {
 	state.Proposer
-	// ProposeAll is Propose for several, in their order, and returns the error of each.
+	// ProposeAll proposes several commands in order, and returns the error of each.
 	ProposeAll(ctx context.Context, cmds []state.Command) []error
 }
 
-// Config is what a Service needs. Durations that are zero get their defaults.
+// Config configures a Service. Zero durations get their defaults.
 type Config struct {
 	Store    Store
 	Proposer Proposer
-	// Members are the other coordinators; the zero value is none.
+	// Members gives access to the other coordinators. The zero value means that there are none.
 	Members Members
-	// Verify returns nil when a quorum has confirmed, since the call, that this
-	// node leads or is in touch with the one that does.
+	// Verify returns nil once a quorum has confirmed, after the call began, that this node is the leader or
+	// has caught up with the leader.
 	Verify func(ctx context.Context) error
-	// Ready returns why the state here cannot be judged by yet, or nil: while
-	// half of a log is read, agents look unknown and their work gone. Optional.
+	// Ready returns an error while the local state is incomplete. During log replay, agents would appear
+	// unknown and their attempts deleted. Optional.
 	Ready func() error
-	// Now is the leader's running cluster time; default that of the last entry.
+	// Now returns the leader's running cluster time. The default is the time of the last log entry.
 	Now func() ci.ClusterTime
-	// Next tells what a run needs next, for the entry of the log that ends its last step;
-	// without it the engine sees to that.
+	// Next returns a run's next ops, so that the report of its last step can end the run in the same log
+	// entry. If it is nil, the engine ends the run.
 	Next func(*ci.Run) []state.Op
-	// Root is where the cluster's objects lie: s3://bucket/prefix/<cluster id>.
+	// Root is the location of the cluster's objects: s3://bucket/prefix/<cluster id>.
 	Root string
-	// Mark is that of the store in new kits: an agent whose kit has another one renews it.
+	// Mark is the fingerprint of the object store settings in new node credentials. An agent whose
+	// credentials have a different one renews them.
 	Mark string
-	// Renew makes a new kit for an agent that shows a good certificate. Without
-	// it there is no renewal.
+	// Renew issues new node credentials to an agent with a valid certificate. Nil disables renewal.
 	Renew func(ctx context.Context, id ci.AgentID, csr []byte) (*pb.Kit, error)
 	// Cloud issues services' cloud credentials. Optional.
 	Cloud Cloud
-	// Peer says who sent a request; nil reads the TLS connection.
+	// Peer authenticates the sender of a request. The default uses the TLS client certificate.
 	Peer func(*http.Request) (pki.Identity, error)
 
-	Heartbeat    time.Duration // what agents are told; default 3 s
-	SuspectAfter time.Duration // of silence; default 10 s
-	// Checkpoint is the most that the state's word on when an agent was heard lags
-	// behind its last acknowledged heartbeat; default 5 s.
+	Heartbeat    time.Duration // the interval sent to agents; default 3 s
+	SuspectAfter time.Duration // time without a heartbeat until an agent is marked silent; default 10 s
+	// Checkpoint limits how far an agent's Seen time in the state may lag behind its last acknowledged
+	// heartbeat; default 5 s.
 	Checkpoint time.Duration
-	Fencing    ci.Fencing // what agents are told
+	Fencing    ci.Fencing // sent to agents when they register
 	Log        *slog.Logger
 }
 
-// Service serves AgentService. Its streams live while Run does.
+// Service serves AgentService. Its streams close when Run returns.
 type Service struct {
-	cfg    Config
-	hub    *hub
-	hosts  *hostFeed
-	tails  *tailTable
-	orders *orderTable
-	heard  *heardTable
-	beats  chan *beat
-	told   clashTable
-	paced  paceTable
+	cfg           Config
+	hub           *hub
+	hosts         *hostFeed
+	tails         *tailTable
+	orders        *orderTable
+	liveness      *livenessTracker
+	heartbeats    chan *heartbeat
+	conflicts     conflictLimiter
+	registrations sessionLimiter
 
 	cloudAudits cloudAudits
 }
 
-var _ slipwayv1connect.AgentServiceHandler = calls{}
+var _ slipwayv1connect.AgentServiceHandler = agentService{}
 
 // New returns a service.
 func New(cfg Config) *Service {
@@ -108,39 +106,39 @@ func New(cfg Config) *Service {
 		cfg.Peer = func(r *http.Request) (pki.Identity, error) { return pki.PeerIdentity(r.TLS) }
 	}
 	return &Service{
-		cfg:    cfg,
-		hub:    newHub(),
-		hosts:  newHostFeed(),
-		tails:  newTailTable(),
-		orders: &orderTable{pending: map[string]*pendingOrder{}},
-		heard:  newHeardTable(),
-		beats:  make(chan *beat, 256),
+		cfg:        cfg,
+		hub:        newHub(),
+		hosts:      newHostFeed(),
+		tails:      newTailTable(),
+		orders:     &orderTable{pending: map[string]*pendingOrder{}},
+		liveness:   newLivenessTracker(),
+		heartbeats: make(chan *heartbeat, 256),
 	}
 }
 
-// Handler serves the agents' calls below its path.
+// Handler serves AgentService to agents.
 func (s *Service) Handler() (path string, handler http.Handler) {
 	opts := append(wire.HandlerOptions(s.cfg.Log), connect.WithReadMaxBytes(maxMessage))
-	path, inner := slipwayv1connect.NewAgentServiceHandler(calls{s}, opts...)
-	return path, s.identified(inner)
+	path, inner := slipwayv1connect.NewAgentServiceHandler(agentService{s}, opts...)
+	return path, s.withIdentity(inner)
 }
 
-// identified adds the caller's identity to the request context; see caller.
-func (s *Service) identified(inner http.Handler) http.Handler {
+// withIdentity adds the caller's identity to the request context; see caller.
+func (s *Service) withIdentity(inner http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		who, err := s.cfg.Peer(r)
-		inner.ServeHTTP(w, r.WithContext(withPeer(r.Context(), who, err)))
+		identity, err := s.cfg.Peer(r)
+		inner.ServeHTTP(w, r.WithContext(withPeer(r.Context(), identity, err)))
 	})
 }
 
-// Run wakes streams and answers heartbeats until ctx ends; then it ends every
-// stream, so that agents go to another coordinator at once.
+// Run wakes streams and processes heartbeats until ctx ends. It then closes every stream, so that agents
+// immediately move to another coordinator.
 func (s *Service) Run(ctx context.Context) error {
 	defer s.hub.stop()
 	defer s.hosts.stop()
 	var g lifecycle.Group
 	g.Add("wake streams", s.watch)
-	g.Add("answer heartbeats", s.answerBeats)
+	g.Add("answer heartbeats", s.runHeartbeats)
 	return g.Run(ctx)
 }
 
@@ -159,13 +157,13 @@ func (s *Service) watch(ctx context.Context) error {
 	}
 }
 
-// propose puts an agent's or the system's op through the log.
+// propose commits an op on behalf of an agent or the system.
 func (s *Service) propose(ctx context.Context, actor ci.Actor, op state.Op) error {
 	_, err := s.cfg.Proposer.Propose(ctx, state.Command{Actor: actor, Op: op})
 	return err
 }
 
-// proposeAll puts ops of the system through the log together.
+// proposeAll commits several ops as the system in one batch, and returns the error of each.
 func (s *Service) proposeAll(ctx context.Context, ops []state.Op) []error {
 	cmds := make([]state.Command, len(ops))
 	for i, op := range ops {

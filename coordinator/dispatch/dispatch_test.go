@@ -19,9 +19,9 @@ import (
 
 func TestRegister(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.agent("n1")
-	res, err := a.client.Register(t.Context(), a.introduction())
+	res, err := a.client.Register(t.Context(), a.registerRequest())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestRegister(t *testing.T) {
 		"the same once again": {"n1", nil, "<nil>"},
 	} {
 		a := b.agent(c.agent)
-		req := a.introduction()
+		req := a.registerRequest()
 		if c.edit != nil {
 			c.edit(req)
 		}
@@ -57,7 +57,7 @@ func TestRegister(t *testing.T) {
 
 func TestOldSessionIsRefused(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	old := b.registered("n1")
 	stream := old.listen(nil)
 	stream.next(t)
@@ -81,7 +81,7 @@ func TestOldSessionIsRefused(t *testing.T) {
 
 func TestAssignmentsFullThenDeltas(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.registered("n1")
 	b.registered("n2")
 	run, first := b.run(
@@ -110,7 +110,7 @@ func TestAssignmentsFullThenDeltas(t *testing.T) {
 	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)
 	}
-	// Another agent's business, and a change that tells this one nothing.
+	// Neither another agent's assignment nor an irrelevant change produces a message.
 	other, second := b.run()
 	b.assign(other, second, "n2")
 	b.do(&state.AcceptAttempt{Run: run, Step: "build", Attempt: first, Fence: 1, Agent: "n1"})
@@ -128,11 +128,10 @@ func TestAssignmentsFullThenDeltas(t *testing.T) {
 	}
 }
 
-// A state of which half is there must not make agents believe that they are
-// unknown or have nothing to do.
+// A partly loaded state must not make agents conclude that they are unknown or have no assignments.
 func TestNotReady(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.registered("n1")
 	b.starting.Store(true)
 	if err := a.beat(); ci.KindOf(err) != ci.Unavailable {
@@ -149,7 +148,7 @@ func TestNotReady(t *testing.T) {
 
 func TestSetIsNeverOlderThanSeen(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.registered("n1")
 	ahead := b.store.View().Index() + 2
 	stream := a.listen(&pb.SetIndex{Epoch: 1, Applied: ahead})
@@ -161,10 +160,10 @@ func TestSetIsNeverOlderThanSeen(t *testing.T) {
 	}
 }
 
-// An agent hears of a restored state once a majority has it.
+// An agent receives a restored state only once a majority has it.
 func TestRestoredStateIsVerified(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	restore := func() {
 		t.Helper()
 		var saved, next bytes.Buffer
@@ -199,7 +198,7 @@ func TestRestoredStateIsVerified(t *testing.T) {
 
 func TestNewStreamEndsTheOld(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.registered("n1")
 	first := a.listen(nil)
 	first.next(t)
@@ -217,10 +216,10 @@ func TestNewStreamEndsTheOld(t *testing.T) {
 	}
 }
 
-// A step that cannot be rendered must not hang: nobody else would end it.
+// A step that cannot be rendered is rejected, because nothing else would end it.
 func TestUnrenderableStepIsRejected(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.registered("n1")
 	run, attempt := b.run(ci.Step{ID: "build", Executor: ci.ExecutorProcess, Run: "x", Queue: "${{ params.nobody }}"})
 	b.assign(run, attempt, "n1")
@@ -233,11 +232,11 @@ func TestUnrenderableStepIsRejected(t *testing.T) {
 	})
 }
 
-// What runs was rendered once: that it no longer can be, after an upgrade, does not stop it,
-// but a cancel does.
+// A running attempt continues if an upgrade makes its step impossible to render. A cancellation still stops
+// it.
 func TestUnrenderableStepRunsOn(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.registered("n1")
 	run, id := b.run(ci.Step{ID: "build", Executor: ci.ExecutorProcess, Run: "x", Queue: "${{ params.nobody }}"})
 	b.assign(run, id, "n1")
@@ -254,7 +253,7 @@ func TestUnrenderableStepRunsOn(t *testing.T) {
 
 func TestAcceptAndReport(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.registered("n1")
 	run, id := b.run()
 	b.assign(run, id, "n1")
@@ -303,8 +302,8 @@ func TestAcceptAndReport(t *testing.T) {
 	if report(other) {
 		t.Error("a second, different result was accepted")
 	}
-	stranger := b.registered("n2")
-	res, err := stranger.client.Report(t.Context(), wire.ReportMessage(stranger.incarnation, &wire.Report{Attempt: id, Fence: 1, Phase: wire.PhaseFinal, Outcome: ci.AttemptFailed}))
+	otherAgent := b.registered("n2")
+	res, err := otherAgent.client.Report(t.Context(), wire.ReportMessage(otherAgent.incarnation, &wire.Report{Attempt: id, Fence: 1, Phase: wire.PhaseFinal, Outcome: ci.AttemptFailed}))
 	if err != nil || res.GetAccepted() {
 		t.Errorf("another agent's report: %v, %v", res, err)
 	}
@@ -316,7 +315,7 @@ func TestAcceptAndReport(t *testing.T) {
 
 func TestRejected(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.registered("n1")
 	run, id := b.run()
 	b.assign(run, id, "n1")

@@ -14,16 +14,16 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// reign is a leader's dispatch over a store, with the clock of a term.
-type reign struct {
+// leaderTerm is a leader's dispatch service over a store, with the clock of one term.
+type leaderTerm struct {
 	log     *log
 	service *Service
 }
 
-// begin makes a leader whose cluster time goes on where the last one's stood.
-func begin(t *testing.T, store *state.Store, suspect time.Duration) *reign {
+// begin starts a leader whose cluster time continues from the previous leader's.
+func begin(t *testing.T, store *state.Store, suspect time.Duration) *leaderTerm {
 	l := newLog(store)
-	r := &reign{log: l, service: New(Config{
+	r := &leaderTerm{log: l, service: New(Config{
 		Store: store, Proposer: l, Now: l.now, SuspectAfter: suspect, Log: slog.New(slog.DiscardHandler),
 		Verify: func(ctx context.Context) error {
 			_, err := l.Propose(ctx, state.Command{Actor: ci.System, Op: &state.Tick{}})
@@ -35,19 +35,19 @@ func begin(t *testing.T, store *state.Store, suspect time.Duration) *reign {
 }
 
 // beat acknowledges a heartbeat of agent n1.
-func (r *reign) beat(t *testing.T) {
+func (r *leaderTerm) beat(t *testing.T) {
 	t.Helper()
-	known, err := r.service.beatsHere(t.Context(), []*beat{{agent: "n1", req: &pb.HeartbeatRequest{Incarnation: 1}}})
+	known, err := r.service.commitHeartbeats(t.Context(), []*heartbeat{{agent: "n1", req: &pb.HeartbeatRequest{Incarnation: 1}}})
 	if err != nil || !known[0] {
 		t.Fatalf("heartbeat: %v, %v", known, err)
 	}
 }
 
-// lost looks at agents until the engine would call n1's steps lost.
-func (r *reign) lost(lostAfter time.Duration) time.Time {
+// lost runs liveness checks until the engine would declare n1's attempts lost.
+func (r *leaderTerm) lost(lostAfter time.Duration) time.Time {
 	for {
-		time.Sleep(r.service.look())
-		r.service.try(context.Background(), r.service.judge(time.Now()))
+		time.Sleep(r.service.checkInterval())
+		r.service.tryPropose(context.Background(), r.service.livenessOps(time.Now()))
 		a := r.log.Store.View().Agent("n1")
 		if a.State == ci.AgentSilent && max(a.Seen, r.service.Heard("n1")).Add(lostAfter) <= r.log.now() {
 			return time.Now()
@@ -55,8 +55,8 @@ func (r *reign) lost(lostAfter time.Duration) time.Time {
 	}
 }
 
-// However the checkpoints fall, and whoever leads then: a step with on_disconnect:
-// stop is over before it is called lost, also with the least lost_after allowed.
+// A step with on_disconnect: stop has stopped before it is declared lost. This holds for any checkpoint
+// timing and leader change, even with the minimum lost_after.
 func TestFencingHoldsForTheLeastLostAfter(t *testing.T) {
 	t.Parallel()
 	for _, f := range []ci.Fencing{
@@ -76,8 +76,8 @@ func TestFencingHoldsForTheLeastLostAfter(t *testing.T) {
 	}
 }
 
-// fencingHolds: heartbeats are acknowledged for a while, then the agent is cut
-// off, and the leader changes so many times.
+// fencingHolds acknowledges heartbeats for a while, then disconnects the agent and changes the leader the
+// given number of times.
 func fencingHolds(t *testing.T, f ci.Fencing, lostAfter, after time.Duration, changes int) {
 	const suspect, between = time.Second, 400 * time.Millisecond
 	store := state.New()
@@ -87,33 +87,32 @@ func fencingHolds(t *testing.T, f ci.Fencing, lostAfter, after time.Duration, ch
 	}
 	var acked time.Time
 	for start := time.Now(); time.Since(start) < after; {
-		acked = time.Now() // the agent counts from when it sent
+		acked = time.Now() // the agent's timer starts when it sends
 		time.Sleep(10 * time.Millisecond)
 		r.beat(t)
 		time.Sleep(between)
-		r.service.try(t.Context(), r.service.judge(time.Now()))
+		r.service.tryPropose(t.Context(), r.service.livenessOps(time.Now()))
 	}
 	for range changes {
 		time.Sleep(700 * time.Millisecond) // an election
 		r = begin(t, store, suspect)
 	}
 	lost := r.lost(lostAfter).Sub(acked)
-	if over := (f.SelfFence + f.Grace) * 101 / 100; lost <= over {
-		t.Errorf("called lost %s after the last heartbeat that was acknowledged; the agent is done only after %s", lost, over)
+	if fenced := (f.SelfFence + f.Grace) * 101 / 100; lost <= fenced {
+		t.Errorf("called lost %s after the last heartbeat that was acknowledged; the agent is done only after %s", lost, fenced)
 	}
-	// A new leader knows only the last checkpoint, and gives a grace; an election
-	// takes its time, and a heartbeat was on its way.
-	most := lostAfter + 2*time.Second
+	// Allow for the age of the last checkpoint, the new leader's grace period, the election and a heartbeat
+	// in flight.
+	limit := lostAfter + 2*time.Second
 	if changes > 0 {
-		most = max(lostAfter+r.service.cfg.Checkpoint, leastGrace) + time.Duration(2+changes)*time.Second
+		limit = max(lostAfter+r.service.cfg.Checkpoint, minGrace) + time.Duration(2+changes)*time.Second
 	}
-	if lost > most {
-		t.Errorf("called lost only %s after the last heartbeat, more than %s", lost, most)
+	if lost > limit {
+		t.Errorf("called lost only %s after the last heartbeat, more than %s", lost, limit)
 	}
 }
 
-// A leader whose process stood still has heard nobody meanwhile, and blames
-// nobody for that.
+// Time during which the leader's process was frozen does not count as an agent's silence.
 func TestFrozenLeaderBlamesNobody(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -123,13 +122,13 @@ func TestFrozenLeaderBlamesNobody(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.beat(t)
-		time.Sleep(r.service.look())
-		r.service.try(t.Context(), r.service.judge(time.Now()))
-		time.Sleep(5 * time.Minute) // nothing of the process runs
-		if heard := r.service.Heard("n1"); r.log.now().Sub(heard) > time.Second {
-			t.Errorf("the agent is blamed for %s", r.log.now().Sub(heard))
+		time.Sleep(r.service.checkInterval())
+		r.service.tryPropose(t.Context(), r.service.livenessOps(time.Now()))
+		time.Sleep(5 * time.Minute) // the process is frozen
+		if lastSeen := r.service.Heard("n1"); r.log.now().Sub(lastSeen) > time.Second {
+			t.Errorf("the agent is blamed for %s", r.log.now().Sub(lastSeen))
 		}
-		if ops := r.service.judge(time.Now()); len(ops) != 0 {
+		if ops := r.service.livenessOps(time.Now()); len(ops) != 0 {
 			t.Errorf("judged at once: %+v", ops[0])
 		}
 		awake := time.Now()

@@ -14,31 +14,31 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// commitTimeout bounds how long one batch may hold up the next. An agent counts
-// from when it sent, so a late yes is worth less than an early no.
+// commitTimeout limits how long one batch may delay the next. An agent's fencing timer starts when it sends a
+// heartbeat, so an early failure is more useful than a late acknowledgment.
 const commitTimeout = 5 * time.Second
 
 const (
-	// progressItems bounds one op of news, and so its size in the log.
+	// progressItems limits the items in one Progress op, and so its size in the log.
 	progressItems = 80
 	seenItems     = 1000
 )
 
-// beat is a heartbeat that waits for its batch.
-type beat struct {
+// heartbeat is a request that waits for its batch.
+type heartbeat struct {
 	agent ci.AgentID
 	req   *pb.HeartbeatRequest
-	done  chan verdict // buffered; nil when another member waits
+	done  chan heartbeatResult // buffered; nil if another member forwarded the heartbeat
 }
 
-// verdict is the answer to a heartbeat: known says that its session goes on.
-type verdict struct {
+// heartbeatResult is the outcome of a heartbeat. known means that its session is still current.
+type heartbeatResult struct {
 	known bool
 	err   error
 }
 
-// Heartbeat answers once a quorum has confirmed the leader: an agent that is
-// acknowledged may count on not being declared lost meanwhile.
+// Heartbeat responds once a quorum has confirmed the leader. An acknowledgment therefore guarantees that the
+// agent's lost_after timer has restarted.
 func (s *Service) Heartbeat(ctx context.Context, req *pb.HeartbeatRequest) (*pb.HeartbeatResponse, error) {
 	a, _, err := s.session(ctx, req.GetIncarnation())
 	if f := fieldOf(err); f == FieldIncarnation || f == FieldSession {
@@ -48,9 +48,9 @@ func (s *Service) Heartbeat(ctx context.Context, req *pb.HeartbeatRequest) (*pb.
 		return nil, err
 	}
 	window := s.reconnectWindow() // before the wait, during which a shutdown may close the streams
-	b := &beat{agent: a.ID, req: req, done: make(chan verdict, 1)}
+	b := &heartbeat{agent: a.ID, req: req, done: make(chan heartbeatResult, 1)}
 	select {
-	case s.beats <- b:
+	case s.heartbeats <- b:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -75,9 +75,9 @@ func (s *Service) reconnectWindow() time.Duration {
 	return min(time.Duration(s.hub.size())*reconnectSpacing, s.cfg.SuspectAfter/4)
 }
 
-// news keeps what the state does not know yet, so that an idle fleet writes
-// nothing.
-func (s *Service) news(v *state.View, a *ci.Agent, sent []*pb.AttemptProgress) []state.ProgressItem {
+// newProgress returns the reported progress that the state does not have yet, so that an idle fleet writes
+// none.
+func (s *Service) newProgress(v *state.View, a *ci.Agent, sent []*pb.AttemptProgress) []state.ProgressItem {
 	if len(sent) == 0 {
 		return nil
 	}
@@ -92,13 +92,13 @@ func (s *Service) news(v *state.View, a *ci.Agent, sent []*pb.AttemptProgress) [
 			s.cfg.Log.Warn("dropped odd progress", "agent", a.ID, "error", err)
 			continue
 		}
-		p.Note, p.ImageDigest = ci.Cut(p.Note, maxNote), ci.Cut(p.ImageDigest, maxWord)
+		p.Note, p.ImageDigest = ci.Cut(p.Note, maxNote), ci.Cut(p.ImageDigest, maxName)
 		ref, ok := refs[p.Attempt]
 		if !ok {
-			continue // over, or another's
+			continue // finished, or assigned to another agent
 		}
-		_, at := find(v, ref)
-		if at.Fence != p.Fence || at.State < ci.AttemptAccepted || same(at, p) {
+		_, at := resolveAttempt(v, ref)
+		if at.Fence != p.Fence || at.State < ci.AttemptAccepted || alreadyRecorded(at, p) {
 			continue
 		}
 		out = append(out, state.ProgressItem{
@@ -111,8 +111,9 @@ func (s *Service) news(v *state.View, a *ci.Agent, sent []*pb.AttemptProgress) [
 	return out
 }
 
-// same mirrors what the state makes of progress: it only ever grows.
-func same(at *ci.Attempt, p *wire.Progress) bool {
+// alreadyRecorded reports whether applying p would leave the attempt unchanged. It mirrors state.Progress,
+// under which progress only advances.
+func alreadyRecorded(at *ci.Attempt, p *wire.Progress) bool {
 	return at.State >= p.State && at.Progress >= p.Progress &&
 		(p.Note == "" || at.Note == p.Note) &&
 		(p.ImageDigest == "" || at.ImageDigest != "") &&
@@ -120,57 +121,57 @@ func same(at *ci.Attempt, p *wire.Progress) bool {
 		(p.StartedAt.IsZero() || !at.StartedAt.IsZero())
 }
 
-// answerBeats takes heartbeats in batches, one after the other:
-//
-//	first arrives -> (pause since the last batch over?) -> all that wait -> commit or verify -> answer
-func (s *Service) answerBeats(ctx context.Context) error {
-	// Once a second at most, or a third of the heartbeat where that is shorter.
+// runHeartbeats processes heartbeats one batch at a time until ctx ends. When a heartbeat arrives, it waits
+// for the minimum interval since the last batch, and then takes all queued heartbeats.
+func (s *Service) runHeartbeats(ctx context.Context) error {
+	// The interval is a second, or a third of the heartbeat interval if that is shorter.
 	pause := min(time.Second, s.cfg.Heartbeat/3)
 	next := time.Now()
 	for {
-		var batch []*beat
+		var batch []*heartbeat
 		select {
 		case <-ctx.Done():
 			return nil
-		case b := <-s.beats:
+		case b := <-s.heartbeats:
 			batch = append(batch, b)
 		}
 		if !retry.Pause(ctx, time.Until(next)) {
-			answer(batch, nil, ci.Errorf(ci.Unavailable, "this coordinator is stopping"))
+			completeHeartbeats(batch, nil, ci.Errorf(ci.Unavailable, "this coordinator is stopping"))
 			return nil
 		}
 		for more := true; more; {
 			select {
-			case b := <-s.beats:
+			case b := <-s.heartbeats:
 				batch = append(batch, b)
 			default:
 				more = false
 			}
 		}
 		next = time.Now().Add(pause)
-		known, err := s.judgeBeats(ctx, batch)
-		answer(batch, known, err)
+		known, err := s.processHeartbeats(ctx, batch)
+		completeHeartbeats(batch, known, err)
 	}
 }
 
-// judgeBeats has the leader answer a batch: this node, or the one that leads.
-func (s *Service) judgeBeats(ctx context.Context, batch []*beat) (known []bool, err error) {
+// processHeartbeats commits a batch if this node is the leader, and forwards it to the leader otherwise.
+func (s *Service) processHeartbeats(ctx context.Context, batch []*heartbeat) (known []bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	if term, leads := s.cfg.Members.InTerm(ctx); leads {
-		return s.beatsHere(term, batch)
+	if term, isLeader := s.cfg.Members.InTerm(ctx); isLeader {
+		return s.commitHeartbeats(term, batch)
 	}
-	return s.beatsThere(ctx, batch)
+	return s.forwardHeartbeats(ctx, batch)
 }
 
-// beatsHere answers a batch as the leader, in the term that ctx is bound to.
-func (s *Service) beatsHere(ctx context.Context, batch []*beat) (known []bool, err error) {
+// commitHeartbeats handles a batch on the leader, in the term that ctx is bound to. It reports for each
+// heartbeat whether its session is current.
+func (s *Service) commitHeartbeats(ctx context.Context, batch []*heartbeat) (known []bool, err error) {
 	v := s.cfg.Store.View()
 	known = make([]bool, len(batch))
 	mark := func() {
 		for i, b := range batch {
 			if known[i] {
-				s.heard.mark(b.agent)
+				s.liveness.mark(b.agent)
 			}
 		}
 	}
@@ -178,12 +179,12 @@ func (s *Service) beatsHere(ctx context.Context, batch []*beat) (known []bool, e
 	var items []state.ProgressItem
 	var seen []state.AgentSeen
 	for i, b := range batch {
-		a, err := current(v, b.agent, b.req.GetIncarnation())
+		a, err := checkSession(v, b.agent, b.req.GetIncarnation())
 		if err != nil {
-			continue // the answer says it, once it is sure who leads
+			continue // reported as unknown, once leadership is confirmed
 		}
 		known[i] = true
-		items = append(items, s.news(v, a, b.req.GetAttempts())...)
+		items = append(items, s.newProgress(v, a, b.req.GetAttempts())...)
 		if op := selfReport(a, b.req); op != nil {
 			ops = append(ops, op)
 		}
@@ -197,7 +198,7 @@ func (s *Service) beatsHere(ctx context.Context, batch []*beat) (known []bool, e
 			seen = append(seen, state.AgentSeen{ID: a.ID, Wall: time.Now().UTC().Round(0)})
 		}
 	}
-	// They live, whether or not a quorum stands behind this node.
+	// These agents are alive, even if this node has lost its quorum.
 	mark()
 	for part := range slices.Chunk(seen, seenItems) {
 		ops = append(ops, &state.CheckpointAgents{Seen: part})
@@ -224,12 +225,11 @@ func selfReport(a *ci.Agent, req *pb.HeartbeatRequest) *state.AgentRefuses {
 	}
 }
 
-// confirm returns nil when a quorum stood behind the leader after the batch had
-// arrived: a committed entry proves that as well as asking does.
+// confirm returns nil if a quorum confirmed the leader after the batch arrived. Committing the ops proves
+// that; without ops, it calls Verify.
 //
-// What the state says of an acknowledged agent is thereby never older than a
-// checkpoint, and never that it is silent: the next leader, who has heard nobody,
-// counts from there.
+// As a result, an acknowledged agent is never marked silent in the state, and its Seen time is at most one
+// checkpoint old. The next leader relies on this, because it starts without any heartbeats.
 func (s *Service) confirm(ctx context.Context, ops []state.Op) error {
 	if len(ops) == 0 {
 		return s.cfg.Verify(ctx)
@@ -242,9 +242,9 @@ func (s *Service) confirm(ctx context.Context, ops []state.Op) error {
 	return nil
 }
 
-func answer(batch []*beat, known []bool, err error) {
+func completeHeartbeats(batch []*heartbeat, known []bool, err error) {
 	for i, b := range batch {
-		got := verdict{err: err}
+		got := heartbeatResult{err: err}
 		if err == nil {
 			got.known = known[i]
 		}

@@ -31,7 +31,7 @@ func (a *agent) beat(ps ...wire.Progress) error {
 
 func TestHeartbeatNeedsAQuorum(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.registered("n1")
 	if err := a.beat(); err != nil {
 		t.Fatal(err)
@@ -47,7 +47,7 @@ func TestHeartbeatNeedsAQuorum(t *testing.T) {
 
 func TestTheReconnectWindowGrowsWithTheConnectedAgents(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.registered("n1")
 	connected := 0
 	for _, c := range []struct {
@@ -75,7 +75,7 @@ func TestTheReconnectWindowGrowsWithTheConnectedAgents(t *testing.T) {
 
 func TestHeartbeatsAreBatched(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	var agents []*agent
 	for _, n := range []string{"n1", "n2", "n3", "n4", "n5", "n6", "n7", "n8"} {
 		agents = append(agents, b.registered(n))
@@ -98,7 +98,7 @@ func TestHeartbeatsAreBatched(t *testing.T) {
 
 func TestProgressIsWrittenOnce(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.registered("n1")
 	run, id := b.run()
 	b.assign(run, id, "n1")
@@ -133,11 +133,10 @@ func TestProgressIsWrittenOnce(t *testing.T) {
 	}
 }
 
-// What one agent or step says, however long, keeps nobody's heartbeat from being
-// acknowledged, and is written once.
+// Oversized text from one agent or step blocks no heartbeat, and is written only once.
 func TestLongWordsAreCut(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.registered("n1")
 	run, id := b.run()
 	b.assign(run, id, "n1")
@@ -151,7 +150,7 @@ func TestLongWordsAreCut(t *testing.T) {
 			t.Fatalf("%v, %v", res, err)
 		}
 	}
-	if at := b.attempt(run, id); len(at.Note) != maxNote || len(at.ImageDigest) != maxWord {
+	if at := b.attempt(run, id); len(at.Note) != maxNote || len(at.ImageDigest) != maxName {
 		t.Errorf("a note of %d bytes, a digest of %d", len(at.Note), len(at.ImageDigest))
 	}
 	if p, r := b.log.Count("attempt.progress"), b.log.Count("agent.refuses"); p != 1 || r != 1 {
@@ -161,7 +160,7 @@ func TestLongWordsAreCut(t *testing.T) {
 	for i := range full {
 		full[i] = state.ProgressItem{
 			Run: run, Step: strings.Repeat("s", 128), Attempt: id, Fence: 1 << 40, Agent: "01jz00000000000000000000000", Incarnation: 1 << 40,
-			State: ci.AttemptRunning, StartedAt: time.Now(), Progress: 0.123456789, Note: long[:maxNote], ImageDigest: long[:maxWord],
+			State: ci.AttemptRunning, StartedAt: time.Now(), Progress: 0.123456789, Note: long[:maxNote], ImageDigest: long[:maxName],
 			Usage: ci.Usage{CPU: 1 << 60, MaxMemory: 1 << 60, ReadBytes: 1 << 60, WriteBytes: 1 << 60},
 		}
 	}
@@ -171,7 +170,7 @@ func TestLongWordsAreCut(t *testing.T) {
 	}
 }
 
-func (b *bed) lead() (stop func()) {
+func (b *fixture) lead() (stop func()) {
 	b.service.BeginTerm()
 	tasks := lifecycle.NewTasks(context.Background())
 	tasks.Go("liveness", func(ctx context.Context) {
@@ -184,11 +183,11 @@ func (b *bed) lead() (stop func()) {
 
 func TestLiveness(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.registered("n1")
 	stop := b.lead()
 	defer stop()
-	if err := a.beat(); err != nil { // a term that has heard nobody yet gives everyone time
+	if err := a.beat(); err != nil { // without a first heartbeat, the grace period would apply
 		t.Fatal(err)
 	}
 	stateOf := func() ci.AgentState { return b.store.View().Agent("n1").State }
@@ -205,11 +204,10 @@ func TestLiveness(t *testing.T) {
 	})
 }
 
-// An agent that takes its leave is off the list, and so is one that nobody has heard for
-// two weeks; one that holds something stays.
+// An agent is deregistered when it leaves or has been silent for two weeks, unless it holds work.
 func TestLeave(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.registered("n1")
 	if _, err := a.client.Leave(t.Context(), &pb.LeaveRequest{Incarnation: a.incarnation}); err != nil {
 		t.Fatal(err)
@@ -230,33 +228,32 @@ func TestLeave(t *testing.T) {
 		leave   int
 	}{{forgetAfter - time.Hour, 0}, {forgetAfter, 1}} {
 		b.service.cfg.Now = func() ci.ClusterTime { return seen.Add(tc.silence) }
-		if ops := b.service.judge(time.Now()); len(ops) != tc.leave {
+		if ops := b.service.livenessOps(time.Now()); len(ops) != tc.leave {
 			t.Errorf("silent for %s: %v", tc.silence, ops)
 		}
 	}
 }
 
-// A new leader has heard nobody: it gives everyone time, but does not believe
-// that the silent are back.
+// A new leader gives all agents a grace period, but agents that were silent stay silent.
 func TestLivenessOfANewTerm(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	for _, id := range []ci.AgentID{"old", "mute"} {
 		b.do(&state.RegisterAgent{Agent: ci.Agent{ID: id, Name: string(id), BootID: "b", Slots: 1}})
 	}
 	b.do(&state.AgentSilent{ID: "mute"})
 	now := time.Now()
-	b.service.cfg.Now = func() ci.ClusterTime { return b.log.now().Add(leastGrace) }
-	b.service.heard.begin(now, b.store.View().Agents(), b.service.cfg.Checkpoint, b.service.grace())
-	if ops := b.service.judge(now); len(ops) != 0 {
+	b.service.cfg.Now = func() ci.ClusterTime { return b.log.now().Add(minGrace) }
+	b.service.liveness.begin(now, b.store.View().Agents(), b.service.cfg.Checkpoint, b.service.grace())
+	if ops := b.service.livenessOps(now); len(ops) != 0 {
 		t.Errorf("at the start of a term: %v", ops)
 	}
-	for at := now; at.Before(now.Add(leastGrace)); at = at.Add(time.Second) {
-		if ops := b.service.judge(at); len(ops) != 0 {
+	for at := now; at.Before(now.Add(minGrace)); at = at.Add(time.Second) {
+		if ops := b.service.livenessOps(at); len(ops) != 0 {
 			t.Errorf("after %s of a term: %v", at.Sub(now), ops)
 		}
 	}
-	ops := b.service.judge(now.Add(leastGrace))
+	ops := b.service.livenessOps(now.Add(minGrace))
 	if len(ops) != 1 {
 		t.Fatalf("after a silent term: %d ops", len(ops))
 	}

@@ -12,8 +12,8 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// checkWithin is how long an agent may take for a check. It gives up by itself before that.
-const checkWithin = time.Minute
+// hostCheckTimeout is how long an agent may take for a check. The agent's own timeout is shorter.
+const hostCheckTimeout = time.Minute
 
 // HostHealth withdraws broken hosts and readmits repaired ones, until ctx ends. It runs on the leader.
 func (s *Service) HostHealth(ctx context.Context) error {
@@ -41,7 +41,7 @@ func (s *Service) checkHost(ctx context.Context, agent ci.AgentID, attempt state
 			s.cfg.Log.Info("a host is checked without the step that it failed", "agent", a.Name, "run", r.ID, "step", attempt.Step, "error", err)
 		}
 	}
-	answer, err := s.orderAnywhere(ctx, agent, order, checkWithin)
+	answer, err := s.routeOrder(ctx, agent, order, hostCheckTimeout)
 	if err != nil {
 		return "", err
 	}

@@ -10,8 +10,8 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// hub knows the open streams, one for each agent. One watcher of the state
-// serves all of them: a change costs what it touches, not what is connected.
+// hub tracks the open streams, one for each agent. They share one state watcher, so the cost of a change
+// depends on the agents that it affects, not on the number connected.
 type hub struct {
 	mu      sync.Mutex
 	streams map[ci.AgentID]*stream
@@ -20,21 +20,21 @@ type hub struct {
 
 // stream is an agent's open stream of assignments.
 type stream struct {
-	agent ci.AgentID
-	woken chan struct{} // holds a value when there may be something to send
-	over  chan struct{} // closed when another stream has replaced this one, or the hub stops
-	once  sync.Once
-	keys  atomic.Uint64 // revision of the keys that the agent has
+	agent       ci.AgentID
+	woken       chan struct{} // holds a value when there may be something to send
+	done        chan struct{} // closed when another stream has replaced this one, or the hub stops
+	once        sync.Once
+	keyRevision atomic.Uint64 // revision of the keys that the agent has
 
 	mu     sync.Mutex
-	holds  map[ci.AttemptID]held // what the agent was told to run
-	tails  []*pb.TailOrder       // to send
-	orders []*pb.AgentOrder      // to send
+	sent   map[ci.AttemptID]sentAttempt // the assignments that the agent has been sent
+	tails  []*pb.TailOrder              // to send
+	orders []*pb.AgentOrder             // to send
 }
 
 func newHub() *hub { return &hub{streams: map[ci.AgentID]*stream{}} }
 
-// open enters a stream and ends the one that the agent had before.
+// open registers a new stream and ends the agent's previous one.
 func (h *hub) open(id ci.AgentID) (*stream, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -44,12 +44,12 @@ func (h *hub) open(id ci.AgentID) (*stream, error) {
 	if old := h.streams[id]; old != nil {
 		old.end()
 	}
-	st := &stream{agent: id, woken: make(chan struct{}, 1), over: make(chan struct{}), holds: map[ci.AttemptID]held{}}
+	st := &stream{agent: id, woken: make(chan struct{}, 1), done: make(chan struct{}), sent: map[ci.AttemptID]sentAttempt{}}
 	h.streams[id] = st
 	return st, nil
 }
 
-// close takes a stream out again, unless another has its place already.
+// close ends a stream and unregisters it, unless a newer stream has replaced it.
 func (h *hub) close(st *stream) {
 	st.end()
 	h.mu.Lock()
@@ -98,8 +98,8 @@ func (h *hub) stream(id ci.AgentID) *stream {
 	return h.streams[id]
 }
 
-// of returns the stream of the agent that was told to run the attempt.
-func (h *hub) of(a ci.AttemptID) *stream {
+// streamForAttempt returns the stream on which the attempt was sent, or nil.
+func (h *hub) streamForAttempt(a ci.AttemptID) *stream {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, st := range h.streams {
@@ -117,25 +117,25 @@ func (st *stream) wake() {
 	}
 }
 
-func (st *stream) end() { st.once.Do(func() { close(st.over) }) }
+func (st *stream) end() { st.once.Do(func() { close(st.done) }) }
 
 func (st *stream) has(a ci.AttemptID) bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	_, ok := st.holds[a]
+	_, ok := st.sent[a]
 	return ok
 }
 
-// order hands a request for log records to the stream.
-func (st *stream) order(o *pb.TailOrder) {
+// queueTail queues a request for log records on the stream.
+func (st *stream) queueTail(o *pb.TailOrder) {
 	st.mu.Lock()
 	st.tails = append(st.tails, o)
 	st.mu.Unlock()
 	st.wake()
 }
 
-// command hands an order about the agent itself to the stream.
-func (st *stream) command(o *pb.AgentOrder) {
+// queueOrder queues an order on the stream.
+func (st *stream) queueOrder(o *pb.AgentOrder) {
 	st.mu.Lock()
 	st.orders = append(st.orders, o)
 	st.mu.Unlock()

@@ -18,8 +18,8 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// firstReportWithin is how long a host that connects after a restore has for its first report.
-const firstReportWithin = time.Minute
+// firstReportTimeout is how long a host that connects after a restore has for its first report.
+const firstReportTimeout = time.Minute
 
 // InstanceSecrets decrypts what hosts need to run services.
 type InstanceSecrets interface {
@@ -31,7 +31,7 @@ type InstanceSecrets interface {
 func (s *Service) InstanceHandler(secrets InstanceSecrets) (path string, handler http.Handler) {
 	opts := append(wire.HandlerOptions(s.cfg.Log), connect.WithReadMaxBytes(maxMessage))
 	path, inner := slipwayv1connect.NewInstanceServiceHandler(instanceService{s, secrets}, opts...)
-	return path, s.identified(inner)
+	return path, s.withIdentity(inner)
 }
 
 type instanceService struct {
@@ -39,7 +39,7 @@ type instanceService struct {
 	secrets  InstanceSecrets
 }
 
-// WatchInstances streams a host's desired state: all of it, then what changes.
+// WatchInstances streams a host's complete desired state, and then its changes.
 func (i instanceService) WatchInstances(ctx context.Context, req *pb.WatchInstancesRequest, out *connect.ServerStream[pb.WatchInstancesResponse]) error {
 	s := i.dispatch
 	agent, _, err := s.session(ctx, req.GetIncarnation())
@@ -65,7 +65,7 @@ func (i instanceService) WatchInstances(ctx context.Context, req *pb.WatchInstan
 		if err := v.Removed(string(agent.ID)); err != nil {
 			return err
 		}
-		if agent, err = current(v, agent.ID, req.GetIncarnation()); err != nil {
+		if agent, err = checkSession(v, agent.ID, req.GetIncarnation()); err != nil {
 			return err
 		}
 		var recheck <-chan time.Time
@@ -91,7 +91,7 @@ func (i instanceService) WatchInstances(ctx context.Context, req *pb.WatchInstan
 // Until then, hosts keep the instances and routes that they have.
 func (s *Service) awaitsReports(v *state.View, agent *ci.Agent, opened time.Time) bool {
 	until := v.HostsAwaitedUntil()
-	return until != 0 && s.cfg.Now() < until || v.HostAwaited(agent.ID) && time.Since(opened) < firstReportWithin
+	return until != 0 && s.cfg.Now() < until || v.HostAwaited(agent.ID) && time.Since(opened) < firstReportTimeout
 }
 
 // unknownHost reports whether the state has neither admitted the agent nor any environment. A new
@@ -195,8 +195,8 @@ func (i instanceService) ReportInstances(ctx context.Context, req *pb.ReportInst
 	if err := json.Unmarshal(req.GetReport(), &report); err != nil {
 		return nil, ci.Errorf(ci.Invalid, "cannot decode the report: %w", err)
 	}
-	if news, changed := v.News(agent, &report); changed {
-		if err := s.propose(ctx, agentActor(agent), &state.ReportHost{Agent: agent.ID, Incarnation: agent.Incarnation, Report: news}); err != nil {
+	if changes, changed := v.News(agent, &report); changed {
+		if err := s.propose(ctx, agentActor(agent), &state.ReportHost{Agent: agent.ID, Incarnation: agent.Incarnation, Report: changes}); err != nil {
 			return nil, err
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// Leave takes the agent that calls off the list. One that still holds something is
-// refused: it falls silent, and its steps are lost in time.
+// Leave deregisters the calling agent. It refuses an agent that still holds work. If that agent exits, it is
+// marked silent and its attempts are eventually declared lost.
 func (s *Service) Leave(ctx context.Context, req *pb.LeaveRequest) (*pb.LeaveResponse, error) {
 	a, _, err := s.session(ctx, req.GetIncarnation())
 	if err != nil {

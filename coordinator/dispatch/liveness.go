@@ -11,67 +11,64 @@ import (
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
-// leastGrace is the least that a new leader gives to every agent.
-const leastGrace = 10 * time.Second
+// minGrace is the minimum grace period that a new leader gives every agent.
+const minGrace = 10 * time.Second
 
-// forgetAfter is how long an agent is listed that nobody hears. It can rejoin
-// until the state sweeps its node row, 7 days later.
+// forgetAfter is how long a silent agent stays registered. It can rejoin until the state sweeps its node row,
+// 7 days later.
 const forgetAfter = 14 * 24 * time.Hour
 
-// heardTable is when each agent was last heard by this node as leader, by its
-// monotonic clock.
-//
-//	BeginTerm: all forgotten; the state's word stands in, as old as it may be
-//	mark:      a heartbeat, here or through another member
-//	passed:    time in which this process stood still is nobody's silence
-type heardTable struct {
-	mu     sync.Mutex
-	at     map[ci.AgentID]time.Time
-	before map[ci.AgentID]ci.ClusterTime // until when it may have been heard before the term
-	began  time.Time                     // of the term, later by what passed while frozen
-	looked time.Time
-	frozen time.Duration // in this term
+// livenessTracker records, on the monotonic clock, when this leader last received each agent's heartbeat,
+// directly or through another member. It is reset for each term, and uses the state's Seen time until an
+// agent's first heartbeat. Time during which this process was frozen does not count against agents.
+type livenessTracker struct {
+	mu         sync.Mutex
+	at         map[ci.AgentID]time.Time
+	beforeTerm map[ci.AgentID]ci.ClusterTime // upper bound on each agent's last heartbeat before this term
+	termStart  time.Time                     // start of the term, moved forward by the time spent frozen
+	lastCheck  time.Time
+	frozen     time.Duration // in this term
 }
 
-func newHeardTable() *heardTable { return &heardTable{at: map[ci.AgentID]time.Time{}} }
+func newLivenessTracker() *livenessTracker { return &livenessTracker{at: map[ci.AgentID]time.Time{}} }
 
-func (h *heardTable) mark(id ci.AgentID) {
+func (h *livenessTracker) mark(id ci.AgentID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.at[id] = time.Now()
 }
 
-// begin starts a term: this node has heard nobody yet. What the state says of an
-// agent that answered is up to a checkpoint old. One that was silent already gets
-// the grace, to find the new leader; the others have it before they count as silent.
-func (h *heardTable) begin(now time.Time, agents []*ci.Agent, checkpoint, grace time.Duration) {
+// begin resets the tracker for a new term. A responsive agent's Seen time can be a checkpoint old, so begin
+// adds a checkpoint to it. An agent that was already silent gets the grace period instead, to find the new
+// leader. The others get that period before they are marked silent.
+func (h *livenessTracker) begin(now time.Time, agents []*ci.Agent, checkpoint, grace time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.at, h.before = map[ci.AgentID]time.Time{}, map[ci.AgentID]ci.ClusterTime{}
-	h.began, h.looked, h.frozen = now, now, 0
+	h.at, h.beforeTerm = map[ci.AgentID]time.Time{}, map[ci.AgentID]ci.ClusterTime{}
+	h.termStart, h.lastCheck, h.frozen = now, now, 0
 	for _, a := range agents {
 		slack := checkpoint
 		if a.Away() {
 			slack = grace
 		}
-		h.before[a.ID] = a.Seen.Add(slack)
+		h.beforeTerm[a.ID] = a.Seen.Add(slack)
 	}
 }
 
-// last returns when the agent was heard in this term, zero for not yet, and how
-// long the term has been. Where nobody looked for longer than still, the process
-// was frozen and could have heard nobody.
-func (h *heardTable) last(id ci.AgentID, now time.Time, still time.Duration) (heard time.Time, term time.Duration) {
+// last returns the time of the agent's last heartbeat in this term (zero if none) and the age of the term. A
+// gap of more than freezeThreshold between calls means that the process was frozen and could not receive
+// heartbeats.
+func (h *livenessTracker) last(id ci.AgentID, now time.Time, freezeThreshold time.Duration) (lastSeen time.Time, term time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.lookLocked(now, still)
-	return h.at[id], now.Sub(h.began)
+	h.detectFreezeLocked(now, freezeThreshold)
+	return h.at[id], now.Sub(h.termStart)
 }
 
-func (h *heardTable) lookLocked(now time.Time, still time.Duration) {
-	if gap := now.Sub(h.looked); gap > still && !h.looked.IsZero() {
+func (h *livenessTracker) detectFreezeLocked(now time.Time, freezeThreshold time.Duration) {
+	if gap := now.Sub(h.lastCheck); gap > freezeThreshold && !h.lastCheck.IsZero() {
 		h.frozen += gap
-		h.began = h.began.Add(gap)
+		h.termStart = h.termStart.Add(gap)
 		for id, at := range h.at {
 			if at = at.Add(gap); at.After(now) {
 				at = now
@@ -79,117 +76,114 @@ func (h *heardTable) lookLocked(now time.Time, still time.Duration) {
 			h.at[id] = at
 		}
 	}
-	h.looked = now
+	h.lastCheck = now
 }
 
-// inherited is when an agent that was not heard in this term counts as heard;
-// 0 when it was not there as the term began.
-func (h *heardTable) inherited(id ci.AgentID) ci.ClusterTime {
+// inherited returns the assumed time of the last heartbeat of an agent that has sent none in this term. It
+// returns 0 if the agent was not registered when the term began.
+func (h *livenessTracker) inherited(id ci.AgentID) ci.ClusterTime {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	seen, ok := h.before[id]
+	seen, ok := h.beforeTerm[id]
 	if !ok {
 		return 0
 	}
 	return seen.Add(h.frozen)
 }
 
-// grace is how long a new leader calls nobody silent that was not: agents need it
-// to find the leader. Only who is silent can lose its steps.
-func (s *Service) grace() time.Duration { return max(s.cfg.SuspectAfter, leastGrace) }
+// grace returns how long a new leader waits for an agent's first heartbeat before marking it silent. Agents
+// need that time to find the leader. Only a silent agent can lose its attempts.
+func (s *Service) grace() time.Duration { return max(s.cfg.SuspectAfter, minGrace) }
 
-// look is how often agents are looked at.
-func (s *Service) look() time.Duration { return min(time.Second, s.cfg.SuspectAfter/10) }
+// checkInterval returns the time between liveness checks.
+func (s *Service) checkInterval() time.Duration { return min(time.Second, s.cfg.SuspectAfter/10) }
 
-// still is after how long without a look the process must have been frozen.
-func (s *Service) still() time.Duration { return 2*time.Second + 2*s.look() }
+// freezeThreshold returns the gap between checks above which the process must have been frozen.
+func (s *Service) freezeThreshold() time.Duration { return 2*time.Second + 2*s.checkInterval() }
 
-// BeginTerm is called once when this node begins to lead, before anything judges
-// agents.
+// BeginTerm must be called once when this node becomes the leader, before any liveness check.
 func (s *Service) BeginTerm() {
-	s.heard.begin(time.Now(), s.cfg.Store.View().Agents(), s.cfg.Checkpoint, s.grace())
+	s.liveness.begin(time.Now(), s.cfg.Store.View().Agents(), s.cfg.Checkpoint, s.grace())
 }
 
-// Heard returns from when on an agent's silence counts, in this term of this
-// node; the state's own word, where it is later, comes before it.
+// Heard returns the time from which this leader measures an agent's silence. The state's Seen time takes
+// precedence if it is later.
 //
-// The rule: it is never earlier than the agent's last acknowledged heartbeat, or
-// an agent that fences itself would not be done when its steps are called lost.
+// The result is never earlier than the agent's last acknowledged heartbeat. Otherwise the agent's attempts
+// could be declared lost before it has finished fencing itself.
 func (s *Service) Heard(id ci.AgentID) ci.ClusterTime {
 	now := time.Now()
-	heard, _ := s.heard.last(id, now, s.still())
-	if !heard.IsZero() {
-		return s.cfg.Now().Add(-now.Sub(heard))
+	lastSeen, _ := s.liveness.last(id, now, s.freezeThreshold())
+	if !lastSeen.IsZero() {
+		return s.cfg.Now().Add(-now.Sub(lastSeen))
 	}
-	return s.heard.inherited(id)
+	return s.liveness.inherited(id)
 }
 
-// Reachable reports whether an agent is known to have a connection. It is false only during a new
-// leader's grace, for an agent that has not been heard yet: its coordinator may be the one that failed.
+// Reachable reports whether an agent is known to have a connection. It is false only during a new leader's
+// grace period, for an agent that has sent no heartbeat yet: its coordinator may be the one that failed.
 func (s *Service) Reachable(id ci.AgentID) bool {
-	heard, term := s.heard.last(id, time.Now(), s.still())
-	return !heard.IsZero() || term >= s.grace() || s.heard.inherited(id) == 0 || s.hub.stream(id) != nil
+	lastSeen, term := s.liveness.last(id, time.Now(), s.freezeThreshold())
+	return !lastSeen.IsZero() || term >= s.grace() || s.liveness.inherited(id) == 0 || s.hub.stream(id) != nil
 }
 
-// Liveness runs while this node leads. It flags agents that were not heard for
-// SuspectAfter, and takes the flag away from those that are heard again:
+// Liveness runs on the leader until ctx ends. It marks an agent silent after SuspectAfter without a
+// heartbeat, clears the mark when heartbeats resume, and deregisters the agent after forgetAfter. It also
+// enforces drain deadlines.
 //
-//	ready --no heartbeat for SuspectAfter--> silent --heartbeat--> ready
-//	                                         silent --forgetAfter--> listed no more
-//
-// It never declares anything lost: that is the engine's, after lost_after.
+// It never declares an attempt lost. The engine does that, after lost_after.
 func (s *Service) Liveness(ctx context.Context) error {
-	return lifecycle.Every(ctx, s.look(), func() {
-		ops := s.judge(time.Now())
-		// What the log may not take yet, while a member is away or too old, must not keep
-		// out the rest.
-		later := func(op state.Op) bool { return state.Needs(op) > 0 }
-		s.try(ctx, slices.DeleteFunc(slices.Clone(ops), later))
-		s.try(ctx, slices.DeleteFunc(ops, func(op state.Op) bool { return !later(op) }))
+	return lifecycle.Every(ctx, s.checkInterval(), func() {
+		ops := s.livenessOps(time.Now())
+		// Ops that need a higher log level can be refused while a member is unreachable or too old. Propose
+		// them separately, so that they do not block the others.
+		needsLevel := func(op state.Op) bool { return state.Needs(op) > 0 }
+		s.tryPropose(ctx, slices.DeleteFunc(slices.Clone(ops), needsLevel))
+		s.tryPropose(ctx, slices.DeleteFunc(ops, func(op state.Op) bool { return !needsLevel(op) }))
 	})
 }
 
-// judge compares what was heard with what the state says.
-func (s *Service) judge(now time.Time) (ops []state.Op) {
+// livenessOps returns the ops that bring the agents' states in line with the heartbeats received.
+func (s *Service) livenessOps(now time.Time) (ops []state.Op) {
 	for _, a := range s.cfg.Store.View().Agents() {
 		if a.State == ci.AgentGone {
 			continue
 		}
-		heard, term := s.heard.last(a.ID, now, s.still())
-		silence := now.Sub(heard)
+		lastSeen, term := s.liveness.last(a.ID, now, s.freezeThreshold())
+		silence := now.Sub(lastSeen)
 		switch silent := a.State == ci.AgentSilent; {
-		case silent && !heard.IsZero() && silence < s.cfg.SuspectAfter:
+		case silent && !lastSeen.IsZero() && silence < s.cfg.SuspectAfter:
 			ops = append(ops, &state.AgentHeard{ID: a.ID})
 		case silent && s.cfg.Now().Sub(a.Seen) >= forgetAfter && len(s.cfg.Store.View().AttemptsOf(a.ID)) == 0:
 			ops = append(ops, &state.LeaveAgent{ID: a.ID})
 		case silent:
-		case !heard.IsZero() && silence >= s.cfg.SuspectAfter:
+		case !lastSeen.IsZero() && silence >= s.cfg.SuspectAfter:
 			ops = append(ops, &state.AgentSilent{ID: a.ID, Heard: s.cfg.Now().Add(-silence)})
-		case heard.IsZero() && term >= s.grace() && s.cfg.Now().Sub(a.Seen) >= s.cfg.SuspectAfter:
+		case lastSeen.IsZero() && term >= s.grace() && s.cfg.Now().Sub(a.Seen) >= s.cfg.SuspectAfter:
 			ops = append(ops, &state.AgentSilent{ID: a.ID})
 		}
-		ops = append(ops, s.overdue(a)...)
+		ops = append(ops, s.drainDeadlineOps(a)...)
 	}
 	return ops
 }
 
-// overdue cancels what still runs on an agent whose drain has a deadline that is
-// over. What the steps' retry rules make of the reason is the engine's.
-func (s *Service) overdue(a *ci.Agent) (ops []state.Op) {
+// drainDeadlineOps returns the ops that cancel an agent's attempts once its drain deadline has passed. The
+// engine then applies the steps' retry rules.
+func (s *Service) drainDeadlineOps(a *ci.Agent) (ops []state.Op) {
 	if a.Drain == nil || a.Drain.Deadline == 0 || s.cfg.Now() < a.Drain.Deadline {
 		return nil
 	}
 	v := s.cfg.Store.View()
 	for _, ref := range v.AttemptsOf(a.ID) {
-		if _, at := find(v, ref); at != nil && at.Want == ci.WantRun && at.Outcome == 0 {
+		if _, at := resolveAttempt(v, ref); at != nil && at.Want == ci.WantRun && at.Outcome == 0 {
 			ops = append(ops, &state.WantAttempt{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Want: ci.WantCancel, Reason: ci.ReasonAgentShutdown})
 		}
 	}
 	return ops
 }
 
-// try proposes; what fails is judged again at the next tick.
-func (s *Service) try(ctx context.Context, ops []state.Op) {
+// tryPropose proposes ops and logs failures. The next liveness check computes its failed ops again.
+func (s *Service) tryPropose(ctx context.Context, ops []state.Op) {
 	if len(ops) == 0 {
 		return
 	}

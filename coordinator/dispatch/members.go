@@ -15,14 +15,13 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// Members is what dispatch knows of the cluster's coordinators. Those fields that
-// are nil stand for a coordinator that is alone.
+// Members gives dispatch access to the cluster's coordinators. The zero value describes a single coordinator.
 type Members struct {
-	// InTerm binds ctx to this node's term as leader; false when it leads not.
+	// InTerm binds ctx to this node's leadership term. It returns false if this node is not the leader.
 	InTerm func(ctx context.Context) (context.Context, bool)
-	// Leader names the leader that this node knows of.
+	// Leader returns the current leader, as far as this node knows.
 	Leader func() (node string, ok bool)
-	// WhileLeads bounds a call by the time that a member leads.
+	// WhileLeads returns a context that ends when the given member stops being the leader.
 	WhileLeads func(ctx context.Context, leader string) (context.Context, func())
 	// Others returns the ids of the other members.
 	Others func() []string
@@ -45,36 +44,35 @@ func (m Members) client(node string) slipwayv1connect.PeerDispatchServiceClient 
 		connect.WithInterceptors(wire.ClientErrors()), connect.WithReadMaxBytes(maxMessage))
 }
 
-// PeerHandler serves the other members below its path. Who else could call must
-// be kept out before it.
+// PeerHandler serves PeerDispatchService to the other members. It does not authenticate requests, so the
+// caller must restrict access to it.
 func (s *Service) PeerHandler() (path string, handler http.Handler) {
-	opts := append(wire.HandlerOptions(s.cfg.Log), connect.WithReadMaxBytes(maxBeats))
-	return slipwayv1connect.NewPeerDispatchServiceHandler(peerCalls{s}, opts...)
+	opts := append(wire.HandlerOptions(s.cfg.Log), connect.WithReadMaxBytes(maxHeartbeatBatchBytes))
+	return slipwayv1connect.NewPeerDispatchServiceHandler(peerService{s}, opts...)
 }
 
-// maxBeats bounds a batch of heartbeats from another member, in bytes.
-const maxBeats = 64 << 20
+// maxHeartbeatBatchBytes limits a batch of heartbeats from another member.
+const maxHeartbeatBatchBytes = 64 << 20
 
-// peerCalls answers other members for this one alone: nothing is handed on twice.
-type peerCalls struct{ s *Service }
+// peerService handles requests from other members locally. It never forwards them again.
+type peerService struct{ s *Service }
 
 // Beats implements PeerDispatchService.
-func (p peerCalls) Beats(ctx context.Context, req *pb.PeerBeatsRequest) (*pb.PeerBeatsResponse, error) {
-	term, leads := p.s.cfg.Members.InTerm(ctx)
-	if !leads {
+func (p peerService) Beats(ctx context.Context, req *pb.PeerBeatsRequest) (*pb.PeerBeatsResponse, error) {
+	term, isLeader := p.s.cfg.Members.InTerm(ctx)
+	if !isLeader {
 		return nil, ci.Errorf(ci.Unavailable, "this coordinator does not lead")
 	}
-	batch := make([]*beat, len(req.GetBeats()))
+	batch := make([]*heartbeat, len(req.GetBeats()))
 	for i, b := range req.GetBeats() {
-		batch[i] = &beat{agent: ci.AgentID(b.GetAgent()), req: b.GetHeartbeat()}
+		batch[i] = &heartbeat{agent: ci.AgentID(b.GetAgent()), req: b.GetHeartbeat()}
 	}
-	known, err := p.s.beatsHere(term, batch)
+	known, err := p.s.commitHeartbeats(term, batch)
 	return &pb.PeerBeatsResponse{Known: known}, err
 }
 
-// beatsThere has the leader answer the heartbeats of agents that are connected
-// here. Without one nothing is acknowledged.
-func (s *Service) beatsThere(ctx context.Context, batch []*beat) (known []bool, err error) {
+// forwardHeartbeats sends a batch to the leader. Without a leader, no heartbeat is acknowledged.
+func (s *Service) forwardHeartbeats(ctx context.Context, batch []*heartbeat) (known []bool, err error) {
 	leader, ok := s.cfg.Members.Leader()
 	if !ok {
 		return nil, ci.Errorf(ci.Unavailable, "the cluster has no leader at the moment, so that no heartbeat is acknowledged")
@@ -96,21 +94,21 @@ func (s *Service) beatsThere(ctx context.Context, batch []*beat) (known []bool, 
 }
 
 // Tail implements PeerDispatchService.
-func (p peerCalls) Tail(ctx context.Context, req *pb.PeerTailRequest) (*pb.PeerTailResponse, error) {
-	st := p.s.hub.of(ci.AttemptID(req.GetAttempt()))
+func (p peerService) Tail(ctx context.Context, req *pb.PeerTailRequest) (*pb.PeerTailResponse, error) {
+	st := p.s.hub.streamForAttempt(ci.AttemptID(req.GetAttempt()))
 	if st == nil {
 		return &pb.PeerTailResponse{}, nil
 	}
-	m, err := p.s.tailHere(ctx, st, &pb.TailOrder{
+	m, err := p.s.tailLocal(ctx, st, &pb.TailOrder{
 		Attempt: req.GetAttempt(), From: req.GetFrom(), Limit: req.GetLimit(), WaitSeconds: req.GetWaitSeconds(),
 	})
 	return &pb.PeerTailResponse{Here: true, Answer: m}, err
 }
 
-// tailAnywhere asks the agent over whichever member holds its stream.
-func (s *Service) tailAnywhere(ctx context.Context, o *pb.TailOrder) (*pb.TailRequest, error) {
-	if st := s.hub.of(ci.AttemptID(o.GetAttempt())); st != nil {
-		return s.tailHere(ctx, st, o)
+// routeTail sends a tail request through the member that holds the agent's stream.
+func (s *Service) routeTail(ctx context.Context, o *pb.TailOrder) (*pb.TailRequest, error) {
+	if st := s.hub.streamForAttempt(ci.AttemptID(o.GetAttempt())); st != nil {
+		return s.tailLocal(ctx, st, o)
 	}
 	ctx, cancel := context.WithTimeout(ctx, seconds(o.GetWaitSeconds())+tailGrace+relayGrace)
 	defer cancel()
@@ -126,19 +124,19 @@ func (s *Service) tailAnywhere(ctx context.Context, o *pb.TailOrder) (*pb.TailRe
 }
 
 // Order implements PeerDispatchService.
-func (p peerCalls) Order(ctx context.Context, req *pb.PeerOrderRequest) (*pb.PeerOrderResponse, error) {
+func (p peerService) Order(ctx context.Context, req *pb.PeerOrderRequest) (*pb.PeerOrderResponse, error) {
 	st := p.s.hub.stream(ci.AgentID(req.GetAgent()))
 	if st == nil {
 		return &pb.PeerOrderResponse{}, nil
 	}
-	m, err := p.s.orderHere(ctx, st, req.GetOrder(), seconds(req.GetWaitSeconds()))
+	m, err := p.s.orderLocal(ctx, st, req.GetOrder(), seconds(req.GetWaitSeconds()))
 	return &pb.PeerOrderResponse{Here: true, Answer: m}, err
 }
 
-// orderAnywhere orders over whichever member holds the agent's stream.
-func (s *Service) orderAnywhere(ctx context.Context, agent ci.AgentID, o *pb.AgentOrder, wait time.Duration) (*pb.AnswerRequest, error) {
+// routeOrder sends an order through the member that holds the agent's stream.
+func (s *Service) routeOrder(ctx context.Context, agent ci.AgentID, o *pb.AgentOrder, wait time.Duration) (*pb.AnswerRequest, error) {
 	if st := s.hub.stream(agent); st != nil {
-		return s.orderHere(ctx, st, o, wait)
+		return s.orderLocal(ctx, st, o, wait)
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait+relayGrace)
 	defer cancel()
@@ -153,11 +151,11 @@ func (s *Service) orderAnywhere(ctx context.Context, agent ci.AgentID, o *pb.Age
 	return m, err
 }
 
-// relayGrace is how much longer than the agent the member that asks it may take.
+// relayGrace is the time added to an agent's timeout when another member relays the request.
 const relayGrace = 2 * time.Second
 
-// relay asks all other members at once and returns the answer of the one that
-// holds the stream, else nil, with an error when some could not be asked.
+// relay calls all other members concurrently and returns the response of the one that holds the stream. If
+// none does, it returns the zero value, and an error if any call failed.
 func relay[T any](ctx context.Context, m Members, call func(context.Context, slipwayv1connect.PeerDispatchServiceClient) (T, bool, error)) (none T, err error) {
 	type reply struct {
 		answer T
@@ -166,10 +164,10 @@ func relay[T any](ctx context.Context, m Members, call func(context.Context, sli
 	}
 	others := m.Others()
 	got := make(chan reply, len(others))
-	asking := lifecycle.NewTasks(ctx)
-	defer func() { _ = asking.Stop() }()
+	tasks := lifecycle.NewTasks(ctx)
+	defer func() { _ = tasks.Stop() }()
 	for _, node := range others {
-		asking.Go("ask a member", func(ctx context.Context) {
+		tasks.Go("ask a member", func(ctx context.Context) {
 			answer, here, err := call(ctx, m.client(node))
 			got <- reply{answer, here, err}
 		})

@@ -11,22 +11,22 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// orderTable is the orders about agents themselves that are not answered yet.
+// orderTable holds the orders that await an agent's response.
 type orderTable struct {
 	mu      sync.Mutex
 	pending map[string]*pendingOrder
 }
 
 type pendingOrder struct {
-	agent ci.AgentID
-	got   chan *pb.AnswerRequest // buffered
+	agent    ci.AgentID
+	response chan *pb.AnswerRequest // buffered
 }
 
-// Order asks something of an agent itself and returns its answer. It is
-// ci.Unavailable when the agent is connected to no member, goes away or does not
-// answer within wait; else the error is the agent's own.
+// Order sends an order, which is a coordinator's request to an agent, and returns the response. The error is
+// ci.Unavailable if the agent is not connected to any member, disconnects or does not respond within wait. An
+// error that the agent reports keeps its kind.
 func (s *Service) Order(ctx context.Context, agent ci.AgentID, o *pb.AgentOrder, wait time.Duration) (*pb.AnswerRequest, error) {
-	m, err := s.orderAnywhere(ctx, agent, o, wait)
+	m, err := s.routeOrder(ctx, agent, o, wait)
 	if err != nil || m.GetProblem() == "" {
 		return m, err
 	}
@@ -37,36 +37,36 @@ func (s *Service) Order(ctx context.Context, agent ci.AgentID, o *pb.AgentOrder,
 	return nil, ci.Errorf(kind, "%s", m.GetProblem())
 }
 
-// orderHere asks the agent at the other end of st.
-func (s *Service) orderHere(ctx context.Context, st *stream, o *pb.AgentOrder, wait time.Duration) (*pb.AnswerRequest, error) {
-	p := &pendingOrder{agent: st.agent, got: make(chan *pb.AnswerRequest, 1)}
+// orderLocal sends an order on a local stream and waits for the response.
+func (s *Service) orderLocal(ctx context.Context, st *stream, o *pb.AgentOrder, wait time.Duration) (*pb.AnswerRequest, error) {
+	p := &pendingOrder{agent: st.agent, response: make(chan *pb.AnswerRequest, 1)}
 	o.Id = id.New()
 	s.orders.put(o.GetId(), p)
 	defer s.orders.remove(o.GetId())
-	st.command(o)
-	late := time.NewTimer(wait)
-	defer late.Stop()
+	st.queueOrder(o)
+	timeout := time.NewTimer(wait)
+	defer timeout.Stop()
 	select {
 	case <-ctx.Done():
 		return nil, ci.Errorf(ci.Canceled, "stopped waiting for agent %s: %w", st.agent, context.Cause(ctx))
-	case <-st.over:
+	case <-st.done:
 		return nil, ci.Errorf(ci.Unavailable, "agent %s disconnected before it answered", st.agent)
-	case <-late.C:
+	case <-timeout.C:
 		return nil, ci.Errorf(ci.Unavailable, "agent %s does not answer within %s", st.agent, wait)
-	case m := <-p.got:
+	case m := <-p.response:
 		return m, nil
 	}
 }
 
-// Answer takes an agent's answer. One that nobody waits for any more is dropped.
+// Answer receives an agent's response to an order. It drops the response if the order is no longer pending.
 func (s *Service) Answer(ctx context.Context, req *pb.AnswerRequest) (*pb.AnswerResponse, error) {
-	who, err := s.caller(ctx)
+	identity, err := s.caller(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if p := s.orders.find(req.GetId()); p != nil && p.agent == who {
+	if p := s.orders.find(req.GetId()); p != nil && p.agent == identity {
 		select {
-		case p.got <- req:
+		case p.response <- req:
 		default: // answered already
 		}
 	}
@@ -91,12 +91,12 @@ func (t *orderTable) remove(name string) {
 	delete(t.pending, name)
 }
 
-// askWithin is how long an agent may take to say which program it runs.
-const askWithin = 5 * time.Second
+// upgradeOrderTimeout is how long an agent may take to report which binary it runs.
+const upgradeOrderTimeout = 5 * time.Second
 
-// AskProgram has an agent run the program of that sha256, for an upgrade, and returns
-// that of the one which it runs now.
+// AskProgram orders an agent to upgrade to the binary whose SHA-256 is program. It returns the SHA-256 of the
+// binary that the agent currently runs.
 func (s *Service) AskProgram(ctx context.Context, agent ci.AgentID, upgrade, program string) (runs string, err error) {
-	m, err := s.Order(ctx, agent, &pb.AgentOrder{Kind: "upgrade", Upgrade: upgrade, Program: program}, askWithin)
+	m, err := s.Order(ctx, agent, &pb.AgentOrder{Kind: "upgrade", Upgrade: upgrade, Program: program}, upgradeOrderTimeout)
 	return m.GetProgram(), err
 }

@@ -12,19 +12,19 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-type ordered struct {
+type orderResult struct {
 	answer *pb.AnswerRequest
 	err    error
 }
 
-// order asks in the background.
-func (b *bed) order(agent ci.AgentID, o *pb.AgentOrder, wait time.Duration) <-chan ordered {
-	out := make(chan ordered, 1)
+// order calls Order in the background.
+func (b *fixture) order(agent ci.AgentID, o *pb.AgentOrder, wait time.Duration) <-chan orderResult {
+	out := make(chan orderResult, 1)
 	tasks := lifecycle.NewTasks(context.Background())
 	ctx := b.t.Context()
 	tasks.Go("order", func(context.Context) {
 		got, err := b.service.Order(ctx, agent, o, wait)
-		out <- ordered{got, err}
+		out <- orderResult{got, err}
 	})
 	b.t.Cleanup(func() { _ = tasks.Wait() })
 	return out
@@ -32,7 +32,7 @@ func (b *bed) order(agent ci.AgentID, o *pb.AgentOrder, wait time.Duration) <-ch
 
 func TestOrder(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	if _, err := b.service.Order(t.Context(), "n1", &pb.AgentOrder{Kind: "disk"}, time.Minute); ci.KindOf(err) != ci.Unavailable {
 		t.Errorf("nobody there: %v", err)
 	}
@@ -83,11 +83,10 @@ func TestOrder(t *testing.T) {
 	}
 }
 
-// What an agent refuses is in the state once the heartbeat that says so is
-// answered, and is written only when it changes.
+// An agent's refusal is in the state once its heartbeat is acknowledged, and is written only when it changes.
 func TestHeartbeatTellsRefusal(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a := b.registered("n1")
 	for _, why := range []string{"", "disk full", "disk full", ""} {
 		if _, err := a.client.Heartbeat(t.Context(), &pb.HeartbeatRequest{Incarnation: a.incarnation, Refuses: why}); err != nil {
@@ -102,10 +101,10 @@ func TestHeartbeatTellsRefusal(t *testing.T) {
 	}
 }
 
-// Over its deadline, a drain cancels what runs; before, and without one, not.
+// A drain cancels running attempts only after its deadline, and never if it has none.
 func TestDrainDeadline(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.registered("n1")
 	run, id := b.run()
 	b.assign(run, id, "n1")
@@ -113,7 +112,7 @@ func TestDrainDeadline(t *testing.T) {
 	b.do(&state.AcceptAttempt{Run: run, Step: "build", Attempt: id, Fence: at.Fence, Agent: "n1", Incarnation: 1})
 	now := ci.ClusterTime(0)
 	b.service.cfg.Now = func() ci.ClusterTime { return now }
-	overdue := func() []state.Op { return b.service.overdue(b.store.View().Agent("n1")) }
+	overdue := func() []state.Op { return b.service.drainDeadlineOps(b.store.View().Agent("n1")) }
 	if ops := overdue(); len(ops) != 0 {
 		t.Errorf("not drained: %v", ops)
 	}
@@ -133,7 +132,7 @@ func TestDrainDeadline(t *testing.T) {
 	if ops := overdue(); len(ops) != 0 {
 		t.Errorf("twice: %v", ops)
 	}
-	// A person's cancel counts for more: the step is given up.
+	// A user's cancellation takes precedence, so the step is not retried.
 	b.do(&state.CancelStep{Run: run, Step: "build"})
 	if at := b.attempt(run, id); at.WantReason != ci.ReasonCanceledUser {
 		t.Errorf("wants %s because of %s", at.Want, at.WantReason)

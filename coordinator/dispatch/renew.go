@@ -8,8 +8,8 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// Renew gives the agent that calls a new certificate. It needs no session: an
-// agent whose certificate is about to end must get one whatever else is wrong.
+// Renew issues new node credentials to the calling agent. It requires no session, because an expiring
+// certificate must be renewable even if the agent cannot register.
 func (s *Service) Renew(ctx context.Context, req *pb.RenewRequest) (*pb.RenewResponse, error) {
 	id, err := s.caller(ctx)
 	if err != nil {
@@ -18,9 +18,9 @@ func (s *Service) Renew(ctx context.Context, req *pb.RenewRequest) (*pb.RenewRes
 	if s.cfg.Renew == nil {
 		return nil, ci.Errorf(ci.Unsupported, "this coordinator renews no certificates")
 	}
-	kit, err := s.cfg.Renew(ctx, id, req.GetCsr())
+	credentials, err := s.cfg.Renew(ctx, id, req.GetCsr())
 	if err != nil {
 		return nil, err
 	}
-	return &pb.RenewResponse{Kit: kit}, nil
+	return &pb.RenewResponse{Kit: credentials}, nil
 }

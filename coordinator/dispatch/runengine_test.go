@@ -9,7 +9,7 @@ import (
 
 func TestPromotionRunsGetTheirOwnEngine(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.registered("n1")
 	promotion := &ci.Trigger{Promotion: &ci.PromotionRun{}}
 	for name, c := range map[string]struct {

@@ -20,7 +20,7 @@ type StoreIssuer func(ctx context.Context, pool ci.Pool) (objectstore.Credential
 // StoreCredentialHandler serves StoreCredentialService to agents.
 func (s *Service) StoreCredentialHandler(issue StoreIssuer) (path string, handler http.Handler) {
 	path, inner := slipwayv1connect.NewStoreCredentialServiceHandler(storeCredentialService{s, issue}, wire.HandlerOptions(s.cfg.Log)...)
-	return path, s.identified(inner)
+	return path, s.withIdentity(inner)
 }
 
 type storeCredentialService struct {

@@ -15,7 +15,7 @@ import (
 
 func TestStoreCredentialsFollowThePool(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.do(&state.CreatePool{Pool: ci.Pool{Name: "own", Tenant: "shop"}})
 	b.do(&state.CreateJoinToken{TTL: time.Hour, Token: ci.JoinToken{ID: "t1", Hash: "hash", Role: ci.NodeAgent, Uses: 1, Pool: "own"}})
 	b.do(&state.AdmitNode{Node: ci.Node{ID: "a1", Role: ci.NodeAgent, Name: "host-a1", Key: "key"}, Hash: "hash"})

@@ -13,19 +13,18 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// held is what an agent was told of an attempt; all else of it never changes.
-type held struct {
+// sentAttempt holds the mutable fields of an assignment, as last sent to the agent.
+type sentAttempt struct {
 	fence  uint64
 	want   ci.Want
 	reason ci.Reason
 }
 
-// Assignments streams what the agent has to run: the whole set first, then what
-// changes.
+// Assignments streams the agent's complete set of assignments, and then its changes.
 func (s *Service) Assignments(ctx context.Context, req *pb.AssignmentsRequest, out *connect.ServerStream[pb.AssignmentsResponse]) error {
 	a, _, err := s.session(ctx, req.GetIncarnation())
 	if err != nil {
-		s.replaced(ctx, err)
+		s.recordReplaced(ctx, err)
 		return err
 	}
 	st, err := s.hub.open(a.ID)
@@ -33,10 +32,10 @@ func (s *Service) Assignments(ctx context.Context, req *pb.AssignmentsRequest, o
 		return err
 	}
 	defer s.hub.close(st)
-	st.keys.Store(req.GetKeys())
+	st.keyRevision.Store(req.GetKeys())
 	defer s.tails.drop(st)
-	// An agent that has seen more than this node has applied would take its
-	// older set for news and stop what runs.
+	// If the agent has seen a later index than this node has applied, a stale set could make it stop running
+	// attempts.
 	if err := s.catchUp(ctx, st, req.GetSeen()); err != nil {
 		return err
 	}
@@ -44,8 +43,8 @@ func (s *Service) Assignments(ctx context.Context, req *pb.AssignmentsRequest, o
 	for full := true; ; full = false {
 		v := s.cfg.Store.View()
 		if now := v.Cluster().Epoch; now != epoch {
-			// A restored state is on the leader before a majority has it. An agent that had seen
-			// it, and the others never, would follow nobody any more.
+			// The leader has a restored state before a majority does. If the agent saw its epoch and the
+			// restore were then lost, the agent would ignore every coordinator.
 			if err := s.cfg.Verify(ctx); err != nil {
 				return err
 			}
@@ -54,10 +53,10 @@ func (s *Service) Assignments(ctx context.Context, req *pb.AssignmentsRequest, o
 		if err := v.Removed(string(a.ID)); err != nil {
 			return err
 		}
-		if _, err := current(v, a.ID, req.GetIncarnation()); err != nil {
+		if _, err := checkSession(v, a.ID, req.GetIncarnation()); err != nil {
 			return err
 		}
-		msg := s.message(ctx, v, st, full)
+		msg := s.nextMessage(ctx, v, st, full)
 		if full || len(msg.GetAssignments())+len(msg.GetRemoved())+len(msg.GetTails())+len(msg.GetOrders()) > 0 {
 			if err := out.Send(msg); err != nil {
 				return err
@@ -66,7 +65,7 @@ func (s *Service) Assignments(ctx context.Context, req *pb.AssignmentsRequest, o
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-st.over:
+		case <-st.done:
 			return ci.Errorf(ci.Unavailable, "the stream ended: the coordinator stops, or the agent opened another")
 		case <-st.woken:
 		}
@@ -75,16 +74,16 @@ func (s *Service) Assignments(ctx context.Context, req *pb.AssignmentsRequest, o
 
 // catchUp waits until this node has applied what the agent has seen.
 func (s *Service) catchUp(ctx context.Context, st *stream, seen *pb.SetIndex) error {
-	// Entries that change nothing wake no watcher, so the clock does too.
-	look := time.NewTicker(100 * time.Millisecond)
-	defer look.Stop()
+	// Poll, because entries that change nothing wake no watcher.
+	poll := time.NewTicker(100 * time.Millisecond)
+	defer poll.Stop()
 	for !reached(s.cfg.Store.View(), seen) {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-st.over:
+		case <-st.done:
 			return ci.Errorf(ci.Unavailable, "this coordinator is behind what the agent has seen")
-		case <-look.C:
+		case <-poll.C:
 		}
 	}
 	return nil
@@ -95,8 +94,9 @@ func reached(v *state.View, seen *pb.SetIndex) bool {
 	return epoch > seen.GetEpoch() || epoch == seen.GetEpoch() && v.Index() >= seen.GetApplied()
 }
 
-// message is the difference between what the agent was told and what is so now.
-func (s *Service) message(ctx context.Context, v *state.View, st *stream, full bool) *pb.AssignmentsResponse {
+// nextMessage returns the queued orders and the difference between the assignments sent and the current ones.
+// It records the current ones as sent.
+func (s *Service) nextMessage(ctx context.Context, v *state.View, st *stream, full bool) *pb.AssignmentsResponse {
 	msg := &pb.AssignmentsResponse{
 		Index: &pb.SetIndex{Epoch: v.Cluster().Epoch, Applied: v.Index()},
 		Full:  full,
@@ -105,18 +105,19 @@ func (s *Service) message(ctx context.Context, v *state.View, st *stream, full b
 		msg.Store = s.cfg.Mark
 	}
 	msg.Tails, msg.Orders = st.takeOrders()
-	now := map[ci.AttemptID]held{}
+	now := map[ci.AttemptID]sentAttempt{}
 	for _, ref := range v.AttemptsOf(st.agent) {
 		r := v.Run(ref.Run)
 		at := r.Step(ref.Step).Attempt(ref.Attempt)
-		h := held{at.Fence, at.Want, at.WantReason}
-		if was, ok := st.holds[ref.Attempt]; ok && was == h {
+		h := sentAttempt{at.Fence, at.Want, at.WantReason}
+		if was, ok := st.sent[ref.Attempt]; ok && was == h {
 			now[ref.Attempt] = h
 			continue
 		}
 		as, err := s.assignment(v, r, ref.Step, at)
 		if err != nil && at.State >= ci.AttemptAccepted && at.Want == ci.WantRun {
-			// It may run since before an upgrade, and what a full set does not name is stopped.
+			// The attempt may have started before an upgrade. Send a delta, because the agent stops attempts
+			// that a full set omits.
 			s.cfg.Log.ErrorContext(ctx, "a running attempt cannot be described to its agent; it runs on", "attempt", ref.Attempt, "error", err)
 			msg.Full, now[ref.Attempt] = false, h
 			continue
@@ -128,20 +129,19 @@ func (s *Service) message(ctx context.Context, v *state.View, st *stream, full b
 		now[ref.Attempt] = h
 		msg.Assignments = append(msg.Assignments, as)
 	}
-	for id := range st.holds {
+	for id := range st.sent {
 		if _, still := now[id]; !still {
 			msg.Removed = append(msg.Removed, string(id))
 		}
 	}
 	st.mu.Lock()
-	st.holds = now
+	st.sent = now
 	st.mu.Unlock()
 	return msg
 }
 
-// reject ends an attempt that cannot be described to its agent. The step was
-// rendered once before it was queued, so this is rare; but nobody else would
-// ever end it.
+// reject ends an attempt whose assignment cannot be built. That is rare, because the step was rendered before
+// it was queued, but nothing else would end the attempt.
 func (s *Service) reject(ctx context.Context, ref state.AttemptRef, at *ci.Attempt, cause error) {
 	reason := ci.ReasonExpression
 	switch ci.KindOf(cause) {

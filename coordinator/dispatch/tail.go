@@ -12,30 +12,31 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// tailGrace is how much longer than its wait an agent may take to answer.
+// tailGrace is the time that an agent has to respond, in addition to the request's wait.
 const tailGrace = 5 * time.Second
 
-// tailTable is the requests for live log records that agents have not answered.
+// tailTable holds the requests for live log records that await an agent's response.
 type tailTable struct {
 	mu      sync.Mutex
 	pending map[string]*pendingTail
 }
 
 type pendingTail struct {
-	stream *stream
-	got    chan *pb.TailRequest // buffered; nil when the agent is gone
+	stream   *stream
+	response chan *pb.TailRequest // buffered; receives nil if the agent disconnects
 }
 
 func newTailTable() *tailTable { return &tailTable{pending: map[string]*pendingTail{}} }
 
-// Tail reads records of a live attempt's log from its agent: at most limit from
-// record number from on, waiting for the first at most wait. End means that the
-// log is over. It is ci.Unavailable when the agent is connected to no member or
-// does not answer in time, and when it has those records no more: next is then the first
-// that it has.
+// Tail reads up to limit log records of a running attempt from its agent, starting at record number from. It
+// waits up to wait for the first record. It returns the records, the next record number, and whether the log
+// has ended.
+//
+// The error is ci.Unavailable if the agent is not connected to any member, does not respond in time, or no
+// longer has the records. In the last case, the returned number is the first record that it has.
 func (s *Service) Tail(ctx context.Context, attempt ci.AttemptID, from int64, limit int, wait time.Duration) ([]logpath.Record, int64, bool, error) {
 	o := &pb.TailOrder{Attempt: string(attempt), From: from, Limit: int32(limit), WaitSeconds: wait.Seconds()}
-	m, err := s.tailAnywhere(ctx, o)
+	m, err := s.routeTail(ctx, o)
 	if err != nil {
 		return nil, 0, false, err
 	}
@@ -45,21 +46,21 @@ func (s *Service) Tail(ctx context.Context, attempt ci.AttemptID, from int64, li
 	return records(m.GetRecords()), m.GetNext(), m.GetEnd(), nil
 }
 
-// tailHere asks the agent at the other end of st.
-func (s *Service) tailHere(ctx context.Context, st *stream, o *pb.TailOrder) (*pb.TailRequest, error) {
+// tailLocal sends a tail request on a local stream and waits for the response.
+func (s *Service) tailLocal(ctx context.Context, st *stream, o *pb.TailOrder) (*pb.TailRequest, error) {
 	name, p := s.tails.add(st)
 	defer s.tails.remove(name)
 	o.Id = name
-	st.order(o)
-	late := time.NewTimer(seconds(o.GetWaitSeconds()) + tailGrace)
-	defer late.Stop()
+	st.queueTail(o)
+	timeout := time.NewTimer(seconds(o.GetWaitSeconds()) + tailGrace)
+	defer timeout.Stop()
 	select {
 	case <-ctx.Done():
 		return nil, ci.Errorf(ci.Canceled, "stopped waiting for the log of attempt %s: %w", o.GetAttempt(), ctx.Err())
-	case <-st.over:
-	case <-late.C:
+	case <-st.done:
+	case <-timeout.C:
 		return nil, ci.Errorf(ci.Unavailable, "the agent of attempt %s does not answer", o.GetAttempt())
-	case m := <-p.got:
+	case m := <-p.response:
 		if m != nil {
 			return m, nil
 		}
@@ -69,18 +70,19 @@ func (s *Service) tailHere(ctx context.Context, st *stream, o *pb.TailOrder) (*p
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// calls is AgentService; Service itself has a Tail for this side.
-type calls struct{ *Service }
+// agentService implements AgentService. It is a separate type because Service.Tail, for readers, has the same
+// name as the RPC.
+type agentService struct{ *Service }
 
-// Tail takes an agent's answer. One that nobody waits for any more is dropped.
-func (t calls) Tail(ctx context.Context, req *pb.TailRequest) (*pb.TailResponse, error) {
-	who, err := t.caller(ctx)
+// Tail receives log records from an agent. It drops them if the request is no longer pending.
+func (t agentService) Tail(ctx context.Context, req *pb.TailRequest) (*pb.TailResponse, error) {
+	identity, err := t.caller(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if p := t.tails.find(req.GetId()); p != nil && p.stream.agent == who {
+	if p := t.tails.find(req.GetId()); p != nil && p.stream.agent == identity {
 		select {
-		case p.got <- req:
+		case p.response <- req:
 		default: // answered already
 		}
 	}
@@ -90,7 +92,7 @@ func (t calls) Tail(ctx context.Context, req *pb.TailRequest) (*pb.TailResponse,
 func (t *tailTable) add(st *stream) (string, *pendingTail) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	name, p := id.New(), &pendingTail{stream: st, got: make(chan *pb.TailRequest, 1)}
+	name, p := id.New(), &pendingTail{stream: st, response: make(chan *pb.TailRequest, 1)}
 	t.pending[name] = p
 	return name, p
 }
@@ -107,14 +109,14 @@ func (t *tailTable) remove(name string) {
 	delete(t.pending, name)
 }
 
-// drop answers what a stream that ends leaves behind.
+// drop fails the pending requests of a stream that has ended.
 func (t *tailTable) drop(st *stream) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range t.pending {
 		if p.stream == st {
 			select {
-			case p.got <- nil:
+			case p.response <- nil:
 			default:
 			}
 		}

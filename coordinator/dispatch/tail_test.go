@@ -14,19 +14,19 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-type tailed struct {
+type tailResult struct {
 	records []logpath.Record
 	next    int64
 	end     bool
 	err     error
 }
 
-// tail asks in the background.
-func (b *bed) tail(ctx context.Context, id ci.AttemptID) <-chan tailed {
-	out := make(chan tailed, 1)
+// tail calls Tail in the background.
+func (b *fixture) tail(ctx context.Context, id ci.AttemptID) <-chan tailResult {
+	out := make(chan tailResult, 1)
 	tasks := lifecycle.NewTasks(context.Background())
 	tasks.Go("tail", func(context.Context) {
-		var got tailed
+		var got tailResult
 		got.records, got.next, got.end, got.err = b.service.Tail(ctx, id, 5, 10, time.Second)
 		out <- got
 	})
@@ -34,20 +34,20 @@ func (b *bed) tail(ctx context.Context, id ci.AttemptID) <-chan tailed {
 	return out
 }
 
-func result(t *testing.T, c <-chan tailed) tailed {
+func result(t *testing.T, c <-chan tailResult) tailResult {
 	t.Helper()
 	select {
 	case got := <-c:
 		return got
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("no answer")
-		return tailed{}
+		return tailResult{}
 	}
 }
 
 func TestTail(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	if got := result(t, b.tail(t.Context(), "nobody")); ci.KindOf(got.err) != ci.Unavailable {
 		t.Errorf("no agent: %v", got.err)
 	}
@@ -69,7 +69,7 @@ func TestTail(t *testing.T) {
 	truth := &pb.TailRequest{Id: order.GetId(), Next: 7, End: true, Records: []*pb.LogRecord{
 		{At: timestamppb.New(time.Unix(3, 0)), Stream: "stderr", Data: []byte("x"), Partial: true}, {Stream: "odd"},
 	}}
-	for range 2 { // the second finds nobody
+	for range 2 { // the second response has no pending request
 		if _, err := a.client.Tail(t.Context(), truth); err != nil {
 			t.Fatal(err)
 		}

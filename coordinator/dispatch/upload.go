@@ -21,7 +21,7 @@ type AppendFunc func(ctx context.Context, ref state.AttemptRef, fence uint64, te
 func (s *Service) UploadHandler(appendSteps AppendFunc) (path string, handler http.Handler) {
 	opts := append(wire.HandlerOptions(s.cfg.Log), connect.WithReadMaxBytes(maxMessage))
 	path, inner := slipwayv1connect.NewStepUploadServiceHandler(uploadService{s, appendSteps}, opts...)
-	return path, s.identified(inner)
+	return path, s.withIdentity(inner)
 }
 
 type uploadService struct {
@@ -35,7 +35,7 @@ func (u uploadService) UploadSteps(ctx context.Context, req *pb.UploadStepsReque
 	if err != nil {
 		return nil, err
 	}
-	ref, ok, err := u.dispatch.held(ctx, v, agent.ID, ci.AttemptID(req.GetAttempt()), live)
+	ref, ok, err := u.dispatch.lookupAttempt(ctx, v, agent.ID, ci.AttemptID(req.GetAttempt()), findLive)
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 
 func TestSessionsArePaced(t *testing.T) {
 	t.Parallel()
-	var p paceTable
+	var p sessionLimiter
 	now := time.Unix(1000, 0)
 	for i := range sessionBurst {
 		if !p.allow("a", now) {
@@ -21,7 +21,7 @@ func TestSessionsArePaced(t *testing.T) {
 	if p.allow("a", now) || !p.allow("b", now) {
 		t.Error("a burst has no end, or is everybody's")
 	}
-	now = now.Add(sessionEvery)
+	now = now.Add(sessionInterval)
 	if !p.allow("a", now) || p.allow("a", now) {
 		t.Error("not one session came back")
 	}
@@ -29,7 +29,7 @@ func TestSessionsArePaced(t *testing.T) {
 
 func TestModestAgents(t *testing.T) {
 	t.Parallel()
-	long := strings.Repeat("x", maxAbout+1)
+	long := strings.Repeat("x", maxMetadata+1)
 	for name, c := range map[string]struct {
 		agent ci.Agent
 		field string
@@ -39,24 +39,24 @@ func TestModestAgents(t *testing.T) {
 		"tags":     {ci.Agent{Name: "n", Tags: map[string]string{"k": long}}, "tags"},
 		"queues":   {ci.Agent{Name: "n", Queues: []string{long}}, "tags"},
 	} {
-		if err := modest(&c.agent); fieldOf(err) != c.field {
+		if err := checkRegistrationSize(&c.agent); fieldOf(err) != c.field {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-// A final report with as many artifacts as there may be, of a step with as many outputs,
-// fits into the log: refused, the step would never end.
+// A final report with the maximum artifacts and outputs fits in a log entry. If it were refused, the step
+// would never end.
 func TestReportsFitTheLog(t *testing.T) {
 	t.Parallel()
 	outputs := map[string]string{"a": strings.Repeat("x", 64<<10), "b": strings.Repeat("y", 64<<10)}
 	exited := &state.ReportAttempt{Phase: state.PhaseExited, Outputs: outputs, Message: strings.Repeat("m", 64<<10)}
-	bound(exited, &ci.Attempt{})
+	truncateReport(exited, &ci.Attempt{})
 	final := &state.ReportAttempt{Phase: state.PhaseFinal, Outputs: outputs, Message: strings.Repeat("m", 64<<10)}
 	for range 1000 {
 		final.Artifacts = append(final.Artifacts, ci.Artifact{Path: strings.Repeat("p", 64), Size: 1 << 40, SHA256: strings.Repeat("0", 64)})
 	}
-	bound(final, &ci.Attempt{Outcome: ci.AttemptSucceeded, Outputs: exited.Outputs})
+	truncateReport(final, &ci.Attempt{Outcome: ci.AttemptSucceeded, Outputs: exited.Outputs})
 	if exited.Outputs == nil || final.Outputs != nil {
 		t.Error("the outputs are not told once")
 	}

@@ -30,7 +30,7 @@ import (
 
 func TestMain(m *testing.M) { needs.NoLeaks(m) }
 
-const patience = 30 * time.Second
+const testTimeout = 30 * time.Second
 
 // log stamps entries as the leader of a term does: its cluster time continues from the state's.
 type log struct {
@@ -46,8 +46,8 @@ func newLog(store *state.Store) *log {
 
 func (l *log) breakWith(err error) { l.SetFault(statetest.Refuse(err)) }
 
-// bed is a coordinator's dispatch with a store and a real HTTP/2 server.
-type bed struct {
+// fixture is a dispatch service with a store and a real HTTP/2 server.
+type fixture struct {
 	t        *testing.T
 	log      *log
 	store    *state.Store
@@ -59,9 +59,9 @@ type bed struct {
 	stop     func()
 }
 
-func newBed(t *testing.T) *bed {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	b := &bed{t: t, store: state.New()}
+	b := &fixture{t: t, store: state.New()}
 	b.log = newLog(b.store)
 	b.service = New(Config{
 		Store: b.store, Proposer: b.log, Root: "s3://bucket/p/c1", Now: b.log.now,
@@ -78,18 +78,18 @@ func newBed(t *testing.T) *bed {
 			}
 			return nil
 		},
-		// Who calls stands in a header here, in the certificate outside.
+		// Tests identify the caller by a header instead of a certificate.
 		Peer: func(r *http.Request) (pki.Identity, error) {
-			who := pki.Identity{Cluster: "c1", Role: pki.RoleAgent, NodeID: r.Header.Get("Test-Node")}
-			switch who.NodeID {
+			identity := pki.Identity{Cluster: "c1", Role: pki.RoleAgent, NodeID: r.Header.Get("Test-Node")}
+			switch identity.NodeID {
 			case "":
-				return who, ci.Errorf(ci.Unauthenticated, "no certificate")
+				return identity, ci.Errorf(ci.Unauthenticated, "no certificate")
 			case "coordinator":
-				who.Role = pki.RoleCoordinator
+				identity.Role = pki.RoleCoordinator
 			case "stranger":
-				who.Cluster = "c2"
+				identity.Cluster = "c2"
 			}
-			return who, nil
+			return identity, nil
 		},
 		Heartbeat: 300 * time.Millisecond, SuspectAfter: 400 * time.Millisecond, Checkpoint: 200 * time.Millisecond,
 		Log: slog.New(slog.DiscardHandler),
@@ -123,7 +123,7 @@ func newBed(t *testing.T) *bed {
 	return b
 }
 
-func (b *bed) do(op state.Op) {
+func (b *fixture) do(op state.Op) {
 	b.t.Helper()
 	if _, err := b.log.Propose(b.t.Context(), state.Command{Actor: ci.System, Op: op}); err != nil {
 		b.t.Fatalf("%s: %v", op.Name(), err)
@@ -131,7 +131,7 @@ func (b *bed) do(op state.Op) {
 }
 
 // run stores a run of one step, build, which has one queued attempt.
-func (b *bed) run(steps ...ci.Step) (ci.RunID, ci.AttemptID) {
+func (b *fixture) run(steps ...ci.Step) (ci.RunID, ci.AttemptID) {
 	b.t.Helper()
 	if len(steps) == 0 {
 		steps = []ci.Step{{ID: "build", Executor: ci.ExecutorProcess, Run: "make", Env: map[string]string{"WHO": "${{ params.who }}"}}}
@@ -156,31 +156,31 @@ func (b *bed) run(steps ...ci.Step) (ci.RunID, ci.AttemptID) {
 	return run, attempt
 }
 
-func (b *bed) assign(run ci.RunID, attempt ci.AttemptID, agent string) {
+func (b *fixture) assign(run ci.RunID, attempt ci.AttemptID, agent string) {
 	b.t.Helper()
 	b.do(&state.AssignAttempt{Run: run, Step: "build", Attempt: attempt, Agent: ci.AgentID(agent)})
 }
 
-func (b *bed) attempt(run ci.RunID, id ci.AttemptID) *ci.Attempt {
+func (b *fixture) attempt(run ci.RunID, id ci.AttemptID) *ci.Attempt {
 	b.t.Helper()
 	return b.store.View().Run(run).Step("build").Attempt(id)
 }
 
 // eventually waits until the condition holds.
-func (b *bed) eventually(what string, ok func() bool) {
+func (b *fixture) eventually(what string, ok func() bool) {
 	b.t.Helper()
-	testkit.Within(b.t, patience, what, ok)
+	testkit.Within(b.t, testTimeout, what, ok)
 }
 
-// agent is the other side.
+// agent is a fake agent.
 type agent struct {
-	bed         *bed
+	bed         *fixture
 	id          string
 	client      slipwayv1connect.AgentServiceClient
 	incarnation uint64
 }
 
-func (b *bed) agent(name string) *agent {
+func (b *fixture) agent(name string) *agent {
 	set := connect.UnaryInterceptorFunc(func(next connect.UnaryFunc) connect.UnaryFunc {
 		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 			req.Header().Set("Test-Node", name)
@@ -192,10 +192,10 @@ func (b *bed) agent(name string) *agent {
 }
 
 // registered opens a session.
-func (b *bed) registered(name string) *agent {
+func (b *fixture) registered(name string) *agent {
 	b.t.Helper()
 	a := b.agent(name)
-	res, err := a.client.Register(b.t.Context(), a.introduction())
+	res, err := a.client.Register(b.t.Context(), a.registerRequest())
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -203,25 +203,25 @@ func (b *bed) registered(name string) *agent {
 	return a
 }
 
-func (a *agent) introduction() *pb.RegisterRequest {
+func (a *agent) registerRequest() *pb.RegisterRequest {
 	return wire.RegisterRequest("c1", &ci.Agent{
 		Name: "host-" + a.id, BootID: "b1", Slots: 4, Capacity: ci.Resources{MilliCPU: 4000, Memory: 8 << 30},
 		Executors: []string{ci.ExecutorProcess},
 	})
 }
 
-// stream is an open stream whose messages arrive on a channel.
-type listening struct {
+// agentStream is an open stream whose messages arrive on a channel.
+type agentStream struct {
 	got chan *pb.AssignmentsResponse
 	end chan error
 }
 
-func (a *agent) listen(seen *pb.SetIndex) *listening {
+func (a *agent) listen(seen *pb.SetIndex) *agentStream {
 	a.bed.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	ctx, info := connect.NewClientContext(ctx)
 	info.RequestHeader().Set("Test-Node", a.id)
-	l := &listening{got: make(chan *pb.AssignmentsResponse, 100), end: make(chan error, 1)}
+	l := &agentStream{got: make(chan *pb.AssignmentsResponse, 100), end: make(chan error, 1)}
 	tasks := lifecycle.NewTasks(context.Background())
 	tasks.Go("listen", func(context.Context) {
 		// This call returns only with the first message or an error.
@@ -243,31 +243,31 @@ func (a *agent) listen(seen *pb.SetIndex) *listening {
 	return l
 }
 
-func (l *listening) next(t *testing.T) *pb.AssignmentsResponse {
+func (l *agentStream) next(t *testing.T) *pb.AssignmentsResponse {
 	t.Helper()
 	select {
 	case m := <-l.got:
 		return m
 	case err := <-l.end:
 		t.Fatalf("the stream ended: %v", err)
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("no message")
 	}
 	return nil
 }
 
-func (l *listening) ended(t *testing.T) error {
+func (l *agentStream) ended(t *testing.T) error {
 	t.Helper()
 	select {
 	case err := <-l.end:
 		return err
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("the stream did not end")
 	}
 	return nil
 }
 
-func (l *listening) quiet(t *testing.T) {
+func (l *agentStream) quiet(t *testing.T) {
 	t.Helper()
 	select {
 	case m := <-l.got:

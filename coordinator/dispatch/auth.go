@@ -12,16 +12,15 @@ import (
 type peerKey struct{}
 
 type peer struct {
-	who pki.Identity
-	err error
+	identity pki.Identity
+	err      error
 }
 
-func withPeer(ctx context.Context, who pki.Identity, err error) context.Context {
-	return context.WithValue(ctx, peerKey{}, peer{who, err})
+func withPeer(ctx context.Context, identity pki.Identity, err error) context.Context {
+	return context.WithValue(ctx, peerKey{}, peer{identity, err})
 }
 
-// caller returns the agent whose certificate the call came with. What a message
-// says of its sender is never believed.
+// caller returns the agent that the client certificate identifies. Identities in a message are never trusted.
 func (s *Service) caller(ctx context.Context) (ci.AgentID, error) {
 	p, ok := ctx.Value(peerKey{}).(peer)
 	switch {
@@ -29,35 +28,35 @@ func (s *Service) caller(ctx context.Context) (ci.AgentID, error) {
 		return "", ci.Errorf(ci.Unauthenticated, "the call did not come over the node port")
 	case p.err != nil:
 		return "", p.err
-	case p.who.Role != pki.RoleAgent:
-		return "", ci.Errorf(ci.Forbidden, "%s is no agent", p.who)
+	case p.identity.Role != pki.RoleAgent:
+		return "", ci.Errorf(ci.Forbidden, "%s is no agent", p.identity)
 	}
 	if s.cfg.Ready != nil {
 		if err := s.cfg.Ready(); err != nil {
 			return "", err
 		}
 	}
-	if id := s.cfg.Store.View().Cluster().ID; p.who.Cluster != id {
-		return "", ci.Errorf(ci.Forbidden, "%s is of another cluster than %s", p.who, id)
+	if id := s.cfg.Store.View().Cluster().ID; p.identity.Cluster != id {
+		return "", ci.Errorf(ci.Forbidden, "%s is of another cluster than %s", p.identity, id)
 	}
-	// A removal counts at once, also on a connection from before it.
-	if err := s.cfg.Store.View().Removed(p.who.NodeID); err != nil {
+	// A removal takes effect immediately, even on an existing connection.
+	if err := s.cfg.Store.View().Removed(p.identity.NodeID); err != nil {
 		return "", err
 	}
-	return ci.AgentID(p.who.NodeID), nil
+	return ci.AgentID(p.identity.NodeID), nil
 }
 
-// The fields of the errors that end a session. FieldIncarnation: another process
-// has opened one since; only one of two may go on, so this one ends.
-// FieldSession: it is not known, as after a restore; the agent registers again.
+// The fields of the errors that end a session. FieldIncarnation means that another process has opened a newer
+// session, so the caller must exit. FieldSession means that the session is unknown, for example after a
+// restore, so the agent must register again.
 const (
 	FieldIncarnation = "incarnation"
 	FieldSession     = "session"
 )
 
-// current refuses calls of a session that a later registration has replaced, or
-// that is not known here.
-func current(v *state.View, id ci.AgentID, incarnation uint64) (*ci.Agent, error) {
+// checkSession returns the agent, or an error if the session is unknown or a later registration has replaced
+// it.
+func checkSession(v *state.View, id ci.AgentID, incarnation uint64) (*ci.Agent, error) {
 	a := v.Agent(id)
 	if a == nil {
 		return nil, ci.FieldErrorf(ci.Conflict, FieldSession, "agent %s is not registered here", id)
@@ -72,22 +71,21 @@ func current(v *state.View, id ci.AgentID, incarnation uint64) (*ci.Agent, error
 	return a, nil
 }
 
-// session is both checks of an ordinary call. A session that is not known may be
-// one that this member has yet to read of: that is asked of the leader first, or an
-// agent that moves here would lose its session to a member that lags.
+// session authenticates the caller and checks its session. If the session is unknown, it catches up with the
+// leader and checks again. Otherwise an agent would lose its session by moving to a member that lags.
 func (s *Service) session(ctx context.Context, incarnation uint64) (*ci.Agent, *state.View, error) {
 	id, err := s.caller(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	v := s.cfg.Store.View()
-	a, err := current(v, id, incarnation)
+	a, err := checkSession(v, id, incarnation)
 	if fieldOf(err) == FieldSession {
 		if err := s.cfg.Verify(ctx); err != nil {
 			return nil, nil, err
 		}
 		v = s.cfg.Store.View()
-		a, err = current(v, id, incarnation)
+		a, err = checkSession(v, id, incarnation)
 	}
 	return a, v, err
 }

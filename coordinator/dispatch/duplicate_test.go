@@ -20,15 +20,15 @@ import (
 // process registers as a new process of the agent.
 func (a *agent) process(t *testing.T, instance string) error {
 	t.Helper()
-	req := a.introduction()
+	req := a.registerRequest()
 	req.Instance, req.Started = instance, true
 	res, err := a.client.Register(t.Context(), req)
 	a.incarnation = res.GetIncarnation()
 	return err
 }
 
-// clashes returns what was recorded of them.
-func (b *bed) clashes() (texts []string) {
+// conflicts returns the messages of the recorded identity conflicts.
+func (b *fixture) conflicts() (texts []string) {
 	b.store.View().AuditDesc(state.AuditKey{}, func(_ state.AuditKey, e *ci.AuditEntry) bool {
 		if e.Action == "agent.clash" {
 			texts = append(texts, e.Reason)
@@ -38,8 +38,8 @@ func (b *bed) clashes() (texts []string) {
 	return texts
 }
 
-// probed answers the probes that come over the stream until the test ends.
-func (a *agent) probed(t *testing.T, l *listening) {
+// answerProbes responds to the probes on the stream until the test ends.
+func (a *agent) answerProbes(t *testing.T, l *agentStream) {
 	tasks := lifecycle.NewTasks(context.Background())
 	tasks.Go("answers", func(ctx context.Context) {
 		for {
@@ -56,18 +56,18 @@ func (a *agent) probed(t *testing.T, l *listening) {
 	t.Cleanup(func() { _ = tasks.Stop() })
 }
 
-// A second process with the identity of one that is alive is refused, however
-// often it comes; people are told once a minute.
+// A second process with a live agent's identity is refused every time. The conflict is recorded once a
+// minute.
 func TestSecondHolderIsRefused(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	first, second := b.agent("n1"), b.agent("n1")
 	if err := first.process(t, "i1"); err != nil {
 		t.Fatal(err)
 	}
 	l := first.listen(nil)
 	l.next(t)
-	first.probed(t, l)
+	first.answerProbes(t, l)
 	for range 3 {
 		err := second.process(t, "i2")
 		if kindAndField(err) != "conflict identity" || !strings.Contains(err.Error(), "boot b1") || !strings.Contains(err.Error(), "slipway agent join") {
@@ -77,20 +77,20 @@ func TestSecondHolderIsRefused(t *testing.T) {
 	if _, err := first.client.Accept(t.Context(), &pb.AcceptRequest{Incarnation: first.incarnation, Attempt: "x"}); err != nil {
 		t.Errorf("the first is disturbed: %v", err)
 	}
-	if got := b.clashes(); len(got) != 1 || !strings.Contains(got[0], "copy of its identity") {
+	if got := b.conflicts(); len(got) != 1 || !strings.Contains(got[0], "copy of its identity") {
 		t.Errorf("recorded %q", got)
 	}
-	// The same process again, whose answer was lost, has the same session.
+	// A process that repeats its registration after a lost response keeps its session.
 	was := first.incarnation
 	if err := first.process(t, "i1"); err != nil || first.incarnation != was {
 		t.Errorf("once more: session %d after %d, %v", first.incarnation, was, err)
 	}
 }
 
-// A holder that is mute loses its session, and ends when it is heard again.
+// An unresponsive holder loses its session, and is refused when it reconnects.
 func TestMuteHolderIsReplaced(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	first, second := b.agent("n1"), b.agent("n1")
 	if err := first.process(t, "i1"); err != nil {
 		t.Fatal(err)
@@ -109,7 +109,7 @@ func TestMuteHolderIsReplaced(t *testing.T) {
 	if err := again.ended(t); kindAndField(err) != "conflict incarnation" {
 		t.Errorf("stream once more: %v", err)
 	}
-	if got := b.clashes(); len(got) != 1 || !strings.Contains(got[0], "two processes") {
+	if got := b.conflicts(); len(got) != 1 || !strings.Contains(got[0], "two processes") {
 		t.Errorf("recorded %q", got)
 	}
 }
@@ -117,18 +117,18 @@ func TestMuteHolderIsReplaced(t *testing.T) {
 // A name belongs to one agent that is alive.
 func TestNameClash(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	first, second := b.agent("n1"), b.agent("n2")
 	if err := first.process(t, "i1"); err != nil {
 		t.Fatal(err)
 	}
-	req := second.introduction()
+	req := second.registerRequest()
 	req.Name, req.Instance, req.Started = "host-n1", "i2", true
 	_, err := second.client.Register(t.Context(), req)
 	if kindAndField(err) != "conflict name" || !strings.Contains(err.Error(), "agent n1 on host") {
 		t.Fatalf("same name: %v", err)
 	}
-	if got := b.clashes(); len(got) != 1 || !strings.Contains(got[0], "agent n2 as \"host-n1\"") {
+	if got := b.conflicts(); len(got) != 1 || !strings.Contains(got[0], "agent n2 as \"host-n1\"") {
 		t.Errorf("recorded %q", got)
 	}
 	b.do(&state.AgentSilent{ID: "n1"})
@@ -140,11 +140,11 @@ func TestNameClash(t *testing.T) {
 	}
 }
 
-// lagging is a state that a member has read only a part of.
+// lagging is the store of a member that has applied only part of the log.
 type lagging struct {
 	*state.Store
 	mu   sync.Mutex
-	view *state.View // nil: all is read
+	view *state.View // nil once it has caught up
 }
 
 func (l *lagging) View() *state.View {
@@ -168,7 +168,7 @@ func (l *lagging) catchUp(context.Context) error {
 func TestMemberThatLags(t *testing.T) {
 	t.Parallel()
 	for name, sessions := range map[string]int{"of an older session": 1, "of no session": 0} {
-		b := newBed(t)
+		b := newFixture(t)
 		for range sessions {
 			b.registered("n1")
 		}
@@ -200,7 +200,7 @@ func TestMemberThatLags(t *testing.T) {
 }
 
 // through returns the agent as a caller of another member.
-func (b *bed) through(t *testing.T, s *Service, a *agent) *agent {
+func (b *fixture) through(t *testing.T, s *Service, a *agent) *agent {
 	t.Helper()
 	mux := http.NewServeMux()
 	mux.Handle(s.Handler())
@@ -212,7 +212,7 @@ func (b *bed) through(t *testing.T, s *Service, a *agent) *agent {
 		server.Client().CloseIdleConnections()
 		server.Close()
 	})
-	moved := (&bed{t: t, server: server}).agent(a.id)
+	moved := (&fixture{t: t, server: server}).agent(a.id)
 	moved.incarnation = a.incarnation
 	return moved
 }

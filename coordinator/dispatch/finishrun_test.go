@@ -10,8 +10,8 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// The report by which the last step of a run passes ends both, but only if it is taken, and
-// whatever else would follow is the engine's.
+// The report that passes a run's last step ends the step and the run, but only if it is accepted. Any other
+// follow-up is left to the engine.
 func TestLastReportEndsTheRun(t *testing.T) {
 	t.Parallel()
 	build := ci.Step{ID: "build", Executor: ci.ExecutorProcess, Run: "make"}
@@ -22,7 +22,7 @@ func TestLastReportEndsTheRun(t *testing.T) {
 		steps   []ci.Step
 		outcome ci.AttemptState
 		fence   uint64
-		more    []state.Op // what comes next beside the ends
+		more    []state.Op // follow-up ops besides those that end the step and the run
 		asked   bool
 		want    ci.RunState
 	}{
@@ -34,7 +34,7 @@ func TestLastReportEndsTheRun(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			b := newBed(t)
+			b := newFixture(t)
 			a := b.registered("n1")
 			run, id := b.run(c.steps...)
 			b.assign(run, id, "n1")
