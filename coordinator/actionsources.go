@@ -36,11 +36,11 @@ func (c *coordinator) remoteWorkflowsOfLink(ctx context.Context, link *ci.Repo, 
 	return c.remoteWorkflows(ctx, link.Tenant, trust, link.URL)
 }
 
-// mountSources serves actions and GITHUB_TOKEN on the job endpoint.
-func (c *coordinator) mountSources() {
-	c.repos.actions.Mount(c.jobs)
+// mountActionSources serves actions and GITHUB_TOKEN on the job endpoint.
+func (c *coordinator) mountActionSources() {
+	c.repos.actions.Mount(c.actionsJobs)
 	jobtoken.New(jobtoken.Config{
 		View: c.store.View, Proposer: c.node, Bucket: c.bucket, Root: c.root,
 		Credentials: c.releaser.JobGit, Link: c.repos.links.Client, Git: c.plainGit,
-	}).Mount(c.jobs)
+	}).Mount(c.actionsJobs)
 }

@@ -21,7 +21,7 @@ import (
 
 func caller(ctx context.Context) api.Caller { return api.Caller(auth.From(ctx)) }
 
-// logReader is logs.Reader as the API knows it.
+// logReader adapts logs.Reader for the API.
 type logReader struct{ *logs.Reader }
 
 var _ api.ArtifactLogs = logReader{}
@@ -33,40 +33,40 @@ func (r logReader) Read(ctx context.Context, q api.LogQuery) (api.LogPage, error
 	return api.LogPage(page), err
 }
 
-// archived is archive.Archive as the API knows it.
-type archived struct{ *archive.Archive }
+// archiveReader adapts archive.Archive for the API.
+type archiveReader struct{ *archive.Archive }
 
-func (a archived) Runs(ctx context.Context, q api.ArchiveQuery) ([]*ci.Run, ci.RunID, error) {
+func (a archiveReader) Runs(ctx context.Context, q api.ArchiveQuery) ([]*ci.Run, ci.RunID, error) {
 	return a.Archive.Runs(ctx, archive.Query(q))
 }
 
-// explainer joins the two who know why a step waits.
+// explainer combines the scheduler's and the engine's reasons why a step waits.
 type explainer struct{ *scheduler.Scheduler }
 
 func (explainer) Pending(r *ci.Run) func(string) []string { return engine.Pending(r) }
 
-// whyText is the scheduler's word as a sentence; empty when it has none.
-func (c *coordinator) whyText(run ci.RunID, step string) string {
+// waitMessage returns the scheduler's reason why a step waits, or "".
+func (c *coordinator) waitMessage(run ci.RunID, step string) string {
 	w, _ := c.sched.Why(run, step)
 	return w.Message
 }
 
-// membersEvery is how often the other coordinators are asked where their API is.
-const membersEvery = 2 * time.Second
+// memberPollInterval is how often this node asks the other coordinators for their API URLs.
+const memberPollInterval = 2 * time.Second
 
-// members are the URLs of the API of every coordinator that is up, this one
-// among them; nil while they are not known yet.
-func (c *coordinator) members() []string {
+// memberURLs returns the API URLs of all reachable coordinators, including this one. It returns nil before
+// the first poll has finished.
+func (c *coordinator) memberURLs() []string {
 	if urls := c.urls.Load(); urls != nil {
 		return *urls
 	}
 	return nil
 }
 
-// learnMembers asks the members for the URLs of their APIs. Clients send their tokens
-// there, so what gossip says is not enough: every agent can say it.
-func (c *coordinator) learnMembers(ctx context.Context) error {
-	learn := func() {
+// pollMemberURLs asks the members for their API URLs until ctx ends. Clients send their tokens to these URLs,
+// so they cannot come from gossip, which any agent can forge.
+func (c *coordinator) pollMemberURLs(ctx context.Context) error {
+	poll := func() {
 		urls := []string{c.apiURL()}
 		answers, _ := c.node.HelloAll(ctx, c.node.Others())
 		for _, h := range answers {
@@ -78,12 +78,12 @@ func (c *coordinator) learnMembers(ctx context.Context) error {
 		urls = slices.Compact(urls)
 		c.urls.Store(&urls)
 	}
-	learn()
-	return lifecycle.Every(ctx, membersEvery, learn)
+	poll()
+	return lifecycle.Every(ctx, memberPollInterval, poll)
 }
 
-// peers is this node's place in the cluster as the API knows it.
-func (c *coordinator) peers() api.Cluster {
+// apiCluster adapts the Raft node for the API.
+func (c *coordinator) apiCluster() api.Cluster {
 	n := c.node
 	return api.Cluster{
 		Leader: n.LeaderID, Leads: n.IsLeader, WhileLeads: n.WhileLeads, Patiently: n.Patiently, Transport: n.Transport(), Unsent: consensus.Unsent,
@@ -91,16 +91,16 @@ func (c *coordinator) peers() api.Cluster {
 	}
 }
 
-// lacking returns this node's key revision and some connected agents with an older one.
-func (c *coordinator) lacking() (revision uint64, agents []string) {
+// keyStatus returns this node's key revision and some connected agents with an older one.
+func (c *coordinator) keyStatus() (revision uint64, agents []string) {
 	revision, _, _ = c.keys.Get()
-	if c.begun() != nil {
+	if c.checkStarted() != nil {
 		return revision, nil // no agent is connected yet
 	}
 	return revision, c.dispatch.Behind(revision)
 }
 
-// appendSteps is submit.Submitter.Append as dispatch knows it.
+// appendSteps adapts submit.Submitter.Append for dispatch.
 func (c *coordinator) appendSteps(ctx context.Context, ref state.AttemptRef, fence uint64, text []byte) ([]string, error) {
 	return c.submit.Append(ctx, ref, fence, text, spec.Options{File: stepupload.FileName, Fencing: c.cfg.Fencing})
 }

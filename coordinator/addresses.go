@@ -9,10 +9,10 @@ func (c *coordinator) seeds() []string {
 	if c.cfg.Seeds != nil {
 		configured = c.cfg.Seeds()
 	}
-	return c.addresses.Seeds(configured, c.gossip.Members(), c.who.NodeID)
+	return c.addresses.Seeds(configured, c.gossip.Members(), c.identity.NodeID)
 }
 
-// saveAddresses keeps the other coordinators' addresses for the next start, until ctx ends.
+// saveAddresses persists the other coordinators' addresses for the next start, until ctx ends.
 func (c *coordinator) saveAddresses(ctx context.Context) error {
-	return c.addresses.Follow(ctx, c.gossip, c.who.NodeID, c.cfg.Log)
+	return c.addresses.Follow(ctx, c.gossip, c.identity.NodeID, c.cfg.Log)
 }

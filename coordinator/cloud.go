@@ -12,7 +12,7 @@ import (
 )
 
 func (c *coordinator) cloudIssuer() *cloud.Issuer {
-	return &cloud.Issuer{Store: c.bucket, Cluster: c.who.Cluster, BucketRole: c.cfg.BucketRole, Accounts: c.aws}
+	return &cloud.Issuer{Store: c.bucket, Cluster: c.identity.Cluster, BucketRole: c.cfg.BucketRole, Accounts: c.aws}
 }
 
 // createBuckets runs on the leader.
@@ -29,7 +29,7 @@ func (c *coordinator) openAgentSTS() (err error) {
 
 func (c *coordinator) issueToAgents(ctx context.Context, pool ci.Pool) (objectstore.Credentials, error) {
 	if c.agentSTS == nil {
-		return objectstore.Credentials{}, ci.Errorf(ci.Unsupported, "store.agent_sts is off on coordinator %s; use the same setting on all coordinators", c.who.NodeID)
+		return objectstore.Credentials{}, ci.Errorf(ci.Unsupported, "store.agent_sts is off on coordinator %s; use the same setting on all coordinators", c.identity.NodeID)
 	}
 	return c.agentSTS.Issue(ctx, pool)
 }
@@ -46,7 +46,7 @@ func (c *coordinator) agentSTSProblem() func() error {
 func (c *coordinator) recordCapabilities(ctx context.Context) error {
 	for c.cfg.AgentSTS && c.store.View().Level() < state.CapabilityLevel {
 		// The op names no agent and changes nothing, but it needs the level.
-		if c.begun() == nil {
+		if c.checkStarted() == nil {
 			if _, err := c.node.Propose(ctx, state.Command{Actor: ci.System, Op: &state.SetCapabilities{}}); err != nil {
 				c.cfg.Log.DebugContext(ctx, "cannot record the capabilities of agents yet", "error", err)
 			}

@@ -28,9 +28,8 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// seat is a member of a cluster under test, which can be stopped, killed and
-// started again.
-type seat struct {
+// testMember is a coordinator that a test can stop, kill and restart.
+type testMember struct {
 	t     *testing.T
 	cfg   Config
 	tasks *lifecycle.Tasks
@@ -42,18 +41,18 @@ type seat struct {
 	info Info
 }
 
-// trio is three coordinators in one process.
-type trio struct {
-	t     *testing.T
-	ca    *pki.Authority
-	store objectstore.Config
-	seats []*seat
-	token string
+// testCluster is three coordinators in one process.
+type testCluster struct {
+	t       *testing.T
+	ca      *pki.Authority
+	store   objectstore.Config
+	members []*testMember
+	token   string
 }
 
-// newTrio starts three coordinators: the first makes the cluster, the others
-// are added. Edit may change each one's configuration.
-func newTrio(t *testing.T, edit func(*Config)) *trio {
+// newTestCluster starts three coordinators: the first bootstraps the cluster, and the others are added. edit
+// may change each configuration.
+func newTestCluster(t *testing.T, edit func(*Config)) *testCluster {
 	t.Helper()
 	dir := t.TempDir()
 	ca, err := pki.OpenAuthority(filepath.Join(dir, "ca"))
@@ -65,9 +64,9 @@ func newTrio(t *testing.T, edit func(*Config)) *trio {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &trio{t: t, ca: ca, store: s3devtest.Start(t)}
+	f := &testCluster{t: t, ca: ca, store: s3devtest.Start(t)}
 	for i := range 3 {
-		s := &seat{t: t, cfg: Config{
+		s := &testMember{t: t, cfg: Config{
 			Dir: filepath.Join(dir, fmt.Sprint("c", i)), Listen: "127.0.0.1:0", NodeListen: addresses[i],
 			Authority: ca, Bucket: f.store, Prefix: "ci",
 			GossipBind: "127.0.0.1:0", GossipKey: []byte("0123456789abcdef0123456789abcdef"),
@@ -81,29 +80,29 @@ func newTrio(t *testing.T, edit func(*Config)) *trio {
 		if edit != nil {
 			edit(&s.cfg)
 		}
-		f.seats = append(f.seats, s)
+		f.members = append(f.members, s)
 	}
 	t.Cleanup(func() {
 		var all lifecycle.Group
-		for _, s := range f.seats {
+		for _, s := range f.members {
 			all.Add("stop", func(context.Context) error { s.kill(); return nil })
 		}
 		_ = all.Run(context.Background())
 	})
-	for i, s := range f.seats {
+	for i, s := range f.members {
 		s.start()
 		if i > 0 {
 			f.add(s)
 		}
 		s.waitReady()
 	}
-	f.token = secretOf(t, f.seats[0].known().TokenFile)
+	f.token = secretOf(t, f.members[0].currentInfo().TokenFile)
 	return f
 }
 
-// gossip returns where those that are up can be joined.
-func (f *trio) gossip() (addrs []string) {
-	for _, s := range f.seats {
+// gossip returns the gossip addresses of the running members.
+func (f *testCluster) gossip() (addrs []string) {
+	for _, s := range f.members {
 		if c := s.wired(); c != nil {
 			addrs = append(addrs, c.gossip.Addr())
 		}
@@ -112,22 +111,22 @@ func (f *trio) gossip() (addrs []string) {
 }
 
 // add makes s a voter.
-func (f *trio) add(s *seat) {
+func (f *testCluster) add(s *testMember) {
 	f.t.Helper()
-	ctx, cancel := context.WithTimeout(f.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(f.t.Context(), testTimeout)
 	defer cancel()
 	c := s.wired()
-	if err := f.leader().wired().node.Join(ctx, c.who.NodeID, c.mux.Addr().String()); err != nil {
+	if err := f.leader().wired().node.Join(ctx, c.identity.NodeID, c.mux.Addr().String()); err != nil {
 		f.t.Fatal(err)
 	}
 }
 
-// leader waits for one that leads.
-func (f *trio) leader() *seat {
+// leader waits for a leader and returns it.
+func (f *testCluster) leader() *testMember {
 	f.t.Helper()
-	var found *seat
+	var found *testMember
 	eventually(f.t, "a leader", func() bool {
-		for _, s := range f.seats {
+		for _, s := range f.members {
 			if c := s.wired(); c != nil && c.node.IsLeader() {
 				found = s
 			}
@@ -137,10 +136,10 @@ func (f *trio) leader() *seat {
 	return found
 }
 
-// followers are those that do not lead at the moment.
-func (f *trio) followers() (out []*seat) {
+// followers returns the members other than the current leader.
+func (f *testCluster) followers() (out []*testMember) {
 	leader := f.leader()
-	for _, s := range f.seats {
+	for _, s := range f.members {
 		if s != leader && s.wired() != nil {
 			out = append(out, s)
 		}
@@ -157,11 +156,11 @@ func touch(t *testing.T, file string) {
 
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	testkit.Within(t, patience, what, ok)
+	testkit.Within(t, testTimeout, what, ok)
 }
 
 // start runs the coordinator.
-func (s *seat) start() {
+func (s *testMember) start() {
 	s.t.Helper()
 	s.tasks = lifecycle.NewTasks(context.Background())
 	s.ended, s.ready = make(chan error, 1), make(chan Info, 1)
@@ -186,33 +185,32 @@ func (s *seat) start() {
 	}
 }
 
-func (s *seat) waitReady() {
+func (s *testMember) waitReady() {
 	s.t.Helper()
 	select {
 	case <-s.ready:
 	case err := <-s.ended:
 		s.t.Fatalf("a coordinator ended: %v", err)
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		s.t.Fatal("a coordinator did not get ready")
 	}
 }
 
 // wired returns the running coordinator; nil when it is down.
-func (s *seat) wired() *coordinator {
+func (s *testMember) wired() *coordinator {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.c
 }
 
-func (s *seat) known() Info {
+func (s *testMember) currentInfo() Info {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.info
 }
 
-// kill ends the coordinator as a crash would, as far as that goes within a
-// process: its raft is gone at once, nothing is handed over.
-func (s *seat) kill() {
+// kill simulates a crash: Raft stops immediately, without a leadership transfer.
+func (s *testMember) kill() {
 	c := s.wired()
 	if c == nil {
 		return
@@ -223,7 +221,7 @@ func (s *seat) kill() {
 }
 
 // stop ends the coordinator as SIGTERM would.
-func (s *seat) stop() {
+func (s *testMember) stop() {
 	s.mu.Lock()
 	s.c = nil
 	s.mu.Unlock()
@@ -241,8 +239,8 @@ type client struct {
 	url   string
 }
 
-// bearer shows the first token.
-func (f *trio) bearer() connect.Interceptor {
+// bearer authenticates requests with the initial token.
+func (f *testCluster) bearer() connect.Interceptor {
 	return connect.UnaryInterceptorFunc(func(next connect.UnaryFunc) connect.UnaryFunc {
 		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 			req.Header().Set("Authorization", "Bearer "+f.token)
@@ -251,10 +249,10 @@ func (f *trio) bearer() connect.Interceptor {
 	})
 }
 
-func (f *trio) client(s *seat) *client {
+func (f *testCluster) client(s *testMember) *client {
 	tr := &http.Transport{}
 	f.t.Cleanup(tr.CloseIdleConnections)
-	c := &client{http: &http.Client{Transport: tr}, url: "http://" + s.known().Listen}
+	c := &client{http: &http.Client{Transport: tr}, url: "http://" + s.currentInfo().Listen}
 	opts := connect.WithInterceptors(wire.ClientErrors(), f.bearer())
 	c.runs = slipwayv1connect.NewRunServiceClient(c.http, c.url, opts)
 	c.admin = slipwayv1connect.NewAdminServiceClient(c.http, c.url, opts)
@@ -267,13 +265,13 @@ steps:
   - { id: build, executor: process, run: "true" }
 `
 
-// Any member takes a write, and shows what it has acknowledged.
+// Any member accepts a write, and its reads include the writes that it has acknowledged.
 //
 //test:suite integration
 func TestClusterAnswersAnywhere(t *testing.T) {
 	t.Parallel()
-	f := newTrio(t, nil)
-	for i, s := range f.seats {
+	f := newTestCluster(t, nil)
+	for i, s := range f.members {
 		c := f.client(s)
 		res, err := c.runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{WorkflowYaml: idleWorkflow, IdempotencyKey: fmt.Sprint("k", i)})
 		if err != nil {
@@ -283,7 +281,7 @@ func TestClusterAnswersAnywhere(t *testing.T) {
 			t.Errorf("member %d does not show what it acknowledged: %v", i, err)
 		}
 		// The same key through another member is the same run.
-		again, err := f.client(f.seats[(i+1)%3]).runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{WorkflowYaml: idleWorkflow, IdempotencyKey: fmt.Sprint("k", i)})
+		again, err := f.client(f.members[(i+1)%3]).runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{WorkflowYaml: idleWorkflow, IdempotencyKey: fmt.Sprint("k", i)})
 		if err != nil || !again.GetExisted() || again.GetRun().GetId() != res.GetRun().GetId() {
 			t.Errorf("again through another member: %v, %v", again, err)
 		}
@@ -305,7 +303,7 @@ func TestClusterAnswersAnywhere(t *testing.T) {
 	if _, err := grpc.SubmitRun(t.Context(), &pb.SubmitRunRequest{WorkflowYaml: "name: x\nsteps: 7\n"}); ci.KindOf(err) != ci.Invalid || len(wire.Problems(err)) == 0 {
 		t.Errorf("a refusal over gRPC: %v", err)
 	}
-	// What is too large is refused by the one that it was sent to.
+	// The member that receives an oversized request refuses it.
 	if _, err := follower.runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{WorkflowYaml: strings.Repeat("#", 5<<20)}); ci.KindOf(err) != ci.Exhausted {
 		t.Errorf("too large: %v", err)
 	}

@@ -22,10 +22,10 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// writes keeps submitting through members in turn, each run with a key of its
-// own that is repeated until it is acknowledged.
+// writes submits runs through each member in turn. It retries each run with the same idempotency key until it
+// is acknowledged.
 type writes struct {
-	f  *trio
+	f  *testCluster
 	mu sync.Mutex
 	// acked maps keys to runs; last is when the last one was acknowledged.
 	acked map[string]string
@@ -37,12 +37,12 @@ func (w *writes) run(ctx context.Context, name string) {
 	for i := 0; ctx.Err() == nil; i++ {
 		key := fmt.Sprint(name, "-", i)
 		for try := i; ctx.Err() == nil; try++ {
-			s := w.f.seats[try%3]
+			s := w.f.members[try%3]
 			if s.wired() == nil {
 				continue
 			}
-			within, cancel := context.WithTimeout(ctx, 10*time.Second)
-			res, err := w.f.client(s).runs.SubmitRun(within, &pb.SubmitRunRequest{WorkflowYaml: idleWorkflow, IdempotencyKey: key})
+			callCtx, cancel := context.WithTimeout(ctx, 10*time.Second)
+			res, err := w.f.client(s).runs.SubmitRun(callCtx, &pb.SubmitRunRequest{WorkflowYaml: idleWorkflow, IdempotencyKey: key})
 			cancel()
 			if err == nil {
 				w.ack(key, res.GetRun().GetId())
@@ -80,13 +80,12 @@ func (w *writes) count() int {
 	return len(w.acked)
 }
 
-// Leaders are killed while clients write through all members: what was
-// acknowledged is there, once.
+// Leaders are killed while clients write through all members. Every acknowledged write exists exactly once.
 //
 //test:long
 func TestClusterLosesNoWrites(t *testing.T) {
 	t.Parallel()
-	killLeadersUnderWrites(t, newTrio(t, nil))
+	killLeadersUnderWrites(t, newTestCluster(t, nil))
 }
 
 // When a peer's address changes, hashicorp/raft 1.7.3 rewrites the peer while updateLastAppended reads
@@ -95,10 +94,10 @@ func TestClusterLosesNoWrites(t *testing.T) {
 //test:norace
 func TestClusterLosesNoWritesWhenMembersMove(t *testing.T) {
 	t.Parallel()
-	killLeadersUnderWrites(t, newTrio(t, func(c *Config) { c.NodeListen = "127.0.0.1:0" }))
+	killLeadersUnderWrites(t, newTestCluster(t, func(c *Config) { c.NodeListen = "127.0.0.1:0" }))
 }
 
-func killLeadersUnderWrites(t *testing.T, f *trio) {
+func killLeadersUnderWrites(t *testing.T, f *testCluster) {
 	w := &writes{f: f, acked: map[string]string{}}
 	writers := lifecycle.NewTasks(context.Background())
 	for i := range 3 {
@@ -126,7 +125,7 @@ func killLeadersUnderWrites(t *testing.T, f *trio) {
 	if len(w.twice) > 0 {
 		t.Errorf("acknowledged as two runs: %v", w.twice)
 	}
-	for i, s := range f.seats {
+	for i, s := range f.members {
 		c := s.wired()
 		if err := c.node.Verify(t.Context()); err != nil {
 			t.Fatal(err)
@@ -139,18 +138,17 @@ func killLeadersUnderWrites(t *testing.T, f *trio) {
 				t.Errorf("member %d: run %s of %s was acknowledged and is lost", i, run, key)
 			}
 		}
-		// Those that no answer came for in the end may be there too: one for each writer.
+		// Each writer's last, unacknowledged run may exist too.
 		if extra := runs - len(w.acked); extra < 0 || extra > 3 {
 			t.Errorf("member %d: %d runs for %d acknowledged keys", i, runs, len(w.acked))
 		}
 	}
 }
 
-// A member without a leader shows what it has and says that it may be old; it
-// takes no change.
+// A member without a leader serves reads, marks them as possibly stale, and refuses writes.
 func TestClusterWithoutALeader(t *testing.T) {
 	t.Parallel()
-	f := newTrio(t, nil)
+	f := newTestCluster(t, nil)
 	last := f.followers()[0]
 	c := f.client(last)
 	res, err := c.runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{WorkflowYaml: idleWorkflow})
@@ -165,7 +163,7 @@ func TestClusterWithoutALeader(t *testing.T) {
 	if of := f.get(f.leader(), run, fresh.Get("Slipway-Index")); of.Get("Slipway-Index") == "" || of.Get("Slipway-Age") != "" {
 		t.Errorf("the leader says of itself: %v", of)
 	}
-	for _, s := range f.seats {
+	for _, s := range f.members {
 		if s != last {
 			s.kill()
 		}
@@ -182,7 +180,7 @@ func TestClusterWithoutALeader(t *testing.T) {
 	if err != nil || why.GetStep().GetWaitReason().GetCode() != string(ci.WaitNoQuorum) {
 		t.Errorf("why a step waits without a leader: %v, %v", why, err)
 	}
-	// What has not been seen yet is not made up for.
+	// A read that requires an index which the member has not applied fails.
 	if code := f.ask(last, run, "1.99999999").StatusCode; code != http.StatusServiceUnavailable {
 		t.Errorf("behind what the caller has seen: %d", code)
 	}
@@ -191,8 +189,8 @@ func TestClusterWithoutALeader(t *testing.T) {
 	}
 }
 
-// get returns the headers of an answer.
-func (f *trio) get(s *seat, run, seen string) http.Header {
+// get returns the headers of a response.
+func (f *testCluster) get(s *testMember, run, seen string) http.Header {
 	f.t.Helper()
 	res := f.ask(s, run, seen)
 	if res.StatusCode != http.StatusOK {
@@ -201,7 +199,7 @@ func (f *trio) get(s *seat, run, seen string) http.Header {
 	return res.Header
 }
 
-func (f *trio) ask(s *seat, run, seen string) *http.Response {
+func (f *testCluster) ask(s *testMember, run, seen string) *http.Response {
 	f.t.Helper()
 	c := f.client(s)
 	req, err := http.NewRequestWithContext(f.t.Context(), http.MethodPost, c.url+"/slipway.v1.RunService/GetRun", strings.NewReader(`{"run":"`+run+`"}`))
@@ -210,7 +208,7 @@ func (f *trio) ask(s *seat, run, seen string) *http.Response {
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("Authorization", "Bearer "+f.token)
-	req.Header.Set("Slipway-Forwarded", "me") // who may not say so is not believed
+	req.Header.Set("Slipway-Forwarded", "me") // ignored unless a member sends it
 	if seen != "" {
 		req.Header.Set("Slipway-Seen", seen)
 	}
@@ -222,8 +220,8 @@ func (f *trio) ask(s *seat, run, seen string) *http.Response {
 	return res
 }
 
-// agentAt starts an agent that connects to whatever at says.
-func (f *trio) agentAt(at func() string) *fakeAgent {
+// agentAt starts an agent that connects to the address that at returns.
+func (f *testCluster) agentAt(at func() string) *fakeAgent {
 	f.t.Helper()
 	bundle, err := f.ca.Issue(pki.RoleAgent, id.New(), nil, time.Hour)
 	if err != nil {
@@ -260,14 +258,14 @@ steps:
       echo done
 `
 
-// An agent on a follower works on through a change of the leader, is never taken
-// for silent, and its log is read through another member.
+// An agent on a follower keeps working through a leader change and is never marked silent. Another member can
+// read its log.
 func TestClusterAgentOnAFollower(t *testing.T) {
 	t.Parallel()
-	f := newTrio(t, func(c *Config) { c.SuspectAfter, c.LostAfter = 5*time.Second, 30*time.Second })
+	f := newTestCluster(t, func(c *Config) { c.SuspectAfter, c.LostAfter = 5*time.Second, 30*time.Second })
 	leader, followers := f.leader(), f.followers()
 	mine, other := followers[0], followers[1]
-	a := f.agentAt(func() string { return mine.known().NodeAddr })
+	a := f.agentAt(func() string { return mine.currentInfo().NodeAddr })
 	flag := filepath.Join(t.TempDir(), "go")
 	runs := f.client(other).runs
 	res, err := runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{WorkflowYaml: fmt.Sprintf(slowWorkflow, flag)})
@@ -275,7 +273,7 @@ func TestClusterAgentOnAFollower(t *testing.T) {
 		t.Fatal(err)
 	}
 	run := res.GetRun().GetId()
-	tail := func(s *seat, cursor string) (text, next string, end bool) {
+	tail := func(s *testMember, cursor string) (text, next string, end bool) {
 		t.Helper()
 		for text == "" && !end {
 			page, err := f.client(s).runs.ReadLog(t.Context(), &pb.ReadLogRequest{Run: run, Step: "build", Cursor: cursor, WaitSeconds: 20})
@@ -302,7 +300,7 @@ func TestClusterAgentOnAFollower(t *testing.T) {
 	}
 
 	watching := lifecycle.NewTasks(context.Background())
-	watching.Go("watch", func(ctx context.Context) { other.blames(ctx, a.tls.Identity().NodeID) })
+	watching.Go("watch", func(ctx context.Context) { other.failIfSuspected(ctx, a.tls.Identity().NodeID) })
 	leader.kill()
 	f.leader()
 	if _, err := f.client(other).runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{WorkflowYaml: idleWorkflow}); err != nil {
@@ -319,8 +317,8 @@ func TestClusterAgentOnAFollower(t *testing.T) {
 	_ = watching.Stop()
 }
 
-// blames fails the test when the agent is called silent or its attempts lost.
-func (s *seat) blames(ctx context.Context, agent string) {
+// failIfSuspected fails the test if the agent is marked silent or its attempts are lost.
+func (s *testMember) failIfSuspected(ctx context.Context, agent string) {
 	for ctx.Err() == nil {
 		v := s.wired().store.View()
 		if a := v.Agent(ci.AgentID(agent)); a != nil && a.State == ci.AgentSilent {

@@ -32,7 +32,7 @@ func TestReadsWithoutAQuorum(t *testing.T) {
 	_, exceptions, _ := strings.Cut(string(manual), "Only these reads need the leader:\n\n")
 	exceptions, _, _ = strings.Cut(exceptions, "\n\n")
 
-	f := newTrio(t, nil)
+	f := newTestCluster(t, nil)
 	last := f.followers()[0]
 	res, err := f.client(last).runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{WorkflowYaml: idleWorkflow})
 	if err != nil {
@@ -49,7 +49,7 @@ func TestReadsWithoutAQuorum(t *testing.T) {
 	if statuses["/slipway.v1.PromotionService/ListPipelines"] != http.StatusOK {
 		t.Fatalf("the leader returned %v, want 200 for ListPipelines", statuses)
 	}
-	for _, s := range f.seats {
+	for _, s := range f.members {
 		if s != last {
 			s.kill()
 		}
@@ -67,7 +67,7 @@ func TestReadsWithoutAQuorum(t *testing.T) {
 }
 
 // post calls a procedure with those of the fields that its request has.
-func (f *trio) post(s *seat, procedure string, fields map[protoreflect.Name]string) (status int, body []byte) {
+func (f *testCluster) post(s *testMember, procedure string, fields map[protoreflect.Name]string) (status int, body []byte) {
 	f.t.Helper()
 	method, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(strings.ReplaceAll(procedure[1:], "/", ".")))
 	if err != nil {

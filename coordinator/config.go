@@ -21,20 +21,20 @@ import (
 	"github.com/slipway-ci/slipway/shared/pki"
 )
 
-// Config is what a coordinator is made of.
+// Config configures a coordinator.
 type Config struct {
-	Dir string // the node's own folder: log, snapshots, first token. Required
-	// Listen is where people and tools call: HOST:PORT, port 0 for any free one.
-	// It speaks plain HTTP on a loopback address, and TLS on others: with the
-	// certificate in the files, else with one of the Authority.
+	Dir string // the data directory, for the Raft log, snapshots and the initial token; required
+	// Listen is the API's address: HOST:PORT, with port 0 for any free one. The API serves plain HTTP on a
+	// loopback address and TLS on others. It uses TLSCertFile if set, and otherwise a certificate issued by
+	// Authority.
 	Listen                  string
 	TLSCertFile, TLSKeyFile string // PEM; read again when they are replaced
-	// NodeListen is where agents and other coordinators call, over mutual TLS.
+	// NodeListen is the address for agents and other coordinators, which use mutual TLS.
 	NodeListen string
-	// What others are told to call instead of the addresses listened on; empty
-	// for those. APIAdvertise is a URL, the others are HOST:PORT.
+	// The addresses to advertise. They default to the listen addresses. APIAdvertise is a URL, and the others
+	// are HOST:PORT.
 	APIAdvertise, NodeAdvertise, GossipAdvertise string
-	Zone                                         string // where the node stands; voters are spread over zones
+	Zone                                         string // the node's availability zone; voters are spread over zones
 	// PublicURL is where forges and users reach the cluster, such as a load balancer.
 	// Empty is this node's API.
 	PublicURL string
@@ -42,15 +42,15 @@ type Config struct {
 	IDTokenIssuer string
 	// LocalRepos lets a path on this host be linked as a repository. The agents must see the same path.
 	LocalRepos bool
-	// BootstrapExpect is how many nodes without state make a new cluster of
-	// themselves: 1 for this node alone, at once; 0 to wait to be added to one.
+	// BootstrapExpect is the number of nodes without state that form a new cluster. With 1, this node
+	// bootstraps immediately. With 0, it waits to be added to a cluster.
 	BootstrapExpect int
 
-	// Identity is the node's certificate. Without one, Authority issues it.
+	// Identity is the node's certificate. If it is nil, Authority, the cluster's CA, issues one.
 	Identity  *pki.Source
 	Authority *pki.Authority
-	// NodeCertificates is how long certificates of nodes last, which are renewed at half
-	// of that; default 24 h.
+	// NodeCertificates is the lifetime of node certificates; default 24 h. They are renewed halfway through
+	// it.
 	NodeCertificates time.Duration
 	// RejoinWindow is how long after its certificate's expiry an agent may rejoin. The default is
 	// DefaultRejoinWindow, and a negative value turns rejoining off.
@@ -60,8 +60,7 @@ type Config struct {
 
 	Bucket objectstore.Config
 	Prefix string // of every key in the bucket; may be empty
-	// WithholdStoreKeys keeps the bucket's keys out of the kits of nodes that
-	// join: each then needs credentials of its own.
+	// WithholdStoreKeys stops sending the S3 credentials to joining nodes. Each node then needs its own.
 	WithholdStoreKeys bool
 	// BucketRole is the ARN of the IAM role through which services use their buckets.
 	BucketRole string
@@ -75,9 +74,9 @@ type Config struct {
 
 	GossipBind string // IP:port, port 0 for any free one
 	GossipKey  []byte // required
-	// KeysRevision is that of the cluster's secret, which Authority and GossipKey are
-	// of. KeepSecret writes one that has replaced it; without it nothing is replaced.
-	// The coordinator changes its Authority then, which must be its own.
+	// KeysRevision is the revision of the cluster secret that contains Authority and GossipKey. KeepSecret
+	// persists a rotated secret; nil disables rotation. Rotation modifies Authority in place, so coordinators
+	// must not share that value.
 	KeysRevision uint64
 	KeepSecret   func(*pki.Secret) error
 	Seeds        func() []string // gossip addresses to join through; nil for none
@@ -102,54 +101,54 @@ type Config struct {
 	OTLPEndpoint string
 	OTLPHeaders  map[string]string
 
-	InitialGrants []string // of tenant default when it is made
+	InitialGrants []string // the grants that the default tenant is created with
 	// ImplicitEnvironment names the environment that `slipway dev` creates; see api.Config.
 	ImplicitEnvironment string
 
-	// DebugListen is where metrics and Go's profiler are served, to anybody; empty is
-	// nowhere.
+	// DebugListen is the address that serves metrics and Go's profiler without authentication. Empty disables
+	// it.
 	DebugListen string
 
-	// Profile is raft's timings; default those of a region, also for one that
-	// begins alone: others may come.
+	// Profile holds the Raft timings. The default is consensus.Region, even for a single node, because others
+	// may join later.
 	Profile      consensus.Profile
 	Membership   consensus.Membership
-	Heartbeat    time.Duration // of agents; default 3 s
-	SuspectAfter time.Duration // of an agent's silence; default 10 s
-	Checkpoint   time.Duration // between records of who was heard; default, and the most, 5 s
-	LostAfter    time.Duration // of an agent's silence; default 3 min
-	Fencing      ci.Fencing    // of steps with on_disconnect: stop
+	Heartbeat    time.Duration // the agents' heartbeat interval; default 3 s
+	SuspectAfter time.Duration // time without a heartbeat until an agent is marked silent; default 10 s
+	Checkpoint   time.Duration // interval at which agents' heartbeat times are committed; default and maximum 5 s
+	LostAfter    time.Duration // time without a heartbeat until an agent's attempts are lost; default 3 min
+	Fencing      ci.Fencing    // timings for steps with on_disconnect: stop
 
 	// SnapshotEntries is the number of Raft log entries between snapshots; 0 is the default.
 	SnapshotEntries uint64
 
-	// Retention is what the state keeps of what is over, before that is in the bucket
-	// alone. What is left out has its default.
+	// Retention limits the history that stays in the replicated state. Older history is only in the bucket.
+	// Zero fields get their defaults.
 	Retention archive.Policy
 
 	// Ready is called once the node serves a cluster with a leader; nil is allowed.
 	Ready func(Info)
 	Log   *slog.Logger
 
-	inspect     func(*coordinator)                      // of tests: called once everything is wired
-	forgeDriver func(forge.Config) (forge.Forge, error) // of tests: replaces the real forges
+	inspect     func(*coordinator)                      // test hook: called once everything is wired
+	forgeDriver func(forge.Config) (forge.Forge, error) // test hook: replaces the real forges
 }
 
-// Info is what a coordinator found out about itself.
+// Info holds the identity and the addresses of a running coordinator.
 type Info struct {
 	Node      string
 	Cluster   string
 	Listen    string // address of the API
-	URL       string // of the API, as others are told it
+	URL       string // advertised URL of the API
 	NodeAddr  string // address of the node port
 	Gossip    string // address to join through
-	TokenFile string // where the first token lies
+	TokenFile string // path of the initial token
 }
 
-// maxCheckpoint is less than what a new leader gives to every agent.
+// maxCheckpoint must be shorter than the grace period that a new leader gives every agent.
 const maxCheckpoint = 5 * time.Second
 
-// withDefaults fills what may be left out and refuses what must not.
+// withDefaults validates the configuration and fills in defaults.
 func (c Config) withDefaults() (Config, error) {
 	switch {
 	case c.Dir == "":
@@ -211,8 +210,8 @@ func (c Config) secretsKeyFile() string {
 	return cmp.Or(c.SecretsKeyFile, filepath.Join(c.Dir, "secrets.keys"))
 }
 
-// membership is how the leader keeps the members; who was removed from the state
-// is taken out.
+// membership returns the Raft membership settings. They make the leader evict nodes that the state lists as
+// removed.
 func (c *coordinator) membership() consensus.Membership {
 	m := c.cfg.Membership
 	m.Removed = func(node string) bool { return c.store.View().Removed(node) != nil }

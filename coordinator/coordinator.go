@@ -1,5 +1,5 @@
-// Package coordinator wires a member of the cluster: what decides, what serves,
-// and what both stand on.
+// Package coordinator assembles and runs one member of the cluster: Raft and the state, the servers for
+// clients and nodes, and the leader's loops.
 package coordinator
 
 import (
@@ -61,10 +61,10 @@ import (
 // coordinator is one member of the cluster.
 type coordinator struct {
 	cfg            Config
-	who            pki.Identity
+	identity       pki.Identity
 	root           string // s3://bucket/prefix/<cluster id>
-	nodeAddr       string // where others reach the node port
-	apiAddr        string // where they reach the API
+	nodeAddr       string // advertised address of the node port
+	apiAddr        string // advertised address of the API
 	tls            *pki.Source
 	certs          *certs.Node
 	scheme         string // of the API: http or https
@@ -93,7 +93,7 @@ type coordinator struct {
 	pipelines      *pipeline.Service
 	pipelineConfig pipeline.Config
 	images         *registry.Registry
-	jobs           *jobrouter.Mux
+	actionsJobs    *jobrouter.Mux
 	api            *api.API
 	metricSet      *metric.Set
 
@@ -107,7 +107,7 @@ type coordinator struct {
 	keys           keys.Ring
 	rotator        *keys.Rotator
 	urls           atomic.Pointer[[]string] // of the members' APIs
-	started        chan struct{}            // closed when the state here is what was committed, not a part of it
+	started        chan struct{}            // closed once the local state has caught up with the committed log
 }
 
 // Run runs a coordinator until ctx ends.
@@ -127,23 +127,23 @@ func Run(ctx context.Context, cfg Config) error {
 		cfg.inspect(c)
 	}
 
-	// Members stop from the last to the first, and each has its reason:
+	// Components stop in reverse order. The comments give the reason for each position.
 	var g lifecycle.Group
-	g.Add("gossip", c.gossip.Run)      // says farewell when nothing is here any more
+	g.Add("gossip", c.gossip.Run)      // announces the departure after everything else has stopped
 	g.Add("node port", c.mux.Run)      // carries raft
-	g.Add("raft", c.node.Run)          // hands leadership over, when nobody proposes any more
-	g.Add("leader", c.leadWhenElected) // decides until there is nobody left to tell
-	g.Add("node calls", c.serveNodes)  // agents' last calls get an answer
+	g.Add("raft", c.node.Run)          // stops after all proposers
+	g.Add("leader", c.leadWhenElected) // runs until the servers have stopped
+	g.Add("node calls", c.serveNodes)  // lets agents' calls in flight finish
 	g.Add("joins", func(ctx context.Context) error { return c.join.Serve(ctx, c.mux.Join()) })
-	g.Add("removals", c.expel)
+	g.Add("removals", c.disconnectRemoved)
 	g.Add("queue index", c.sched.Follow)
-	g.Add("dispatch", c.dispatch.Run) // ends the streams: agents go to another coordinator at once
+	g.Add("dispatch", c.dispatch.Run) // closes the streams, so that agents reconnect elsewhere
 	g.Add("keys", c.rotator.Follow)
-	g.Add("members", c.learnMembers)
+	g.Add("members", c.pollMemberURLs)
 	g.Add("addresses", c.saveAddresses)
 	g.Add("wrapping keys", c.vault.SyncKeys)
 	g.Add("api", func(ctx context.Context) error { return c.api.Serve(ctx, c.apiLn) })
-	g.Add("long polls", c.api.Run) // ends them first, or the API would wait for them
+	g.Add("long polls", c.api.Run) // ends them first, or the API's shutdown would wait for them
 	g.Add("certificate", c.certs.Renew)
 	g.Add("first start", c.firstStart)
 	if cfg.DebugListen != "" {
@@ -154,12 +154,13 @@ func Run(ctx context.Context, cfg Config) error {
 	if c.agentSTS != nil {
 		g.Add("STS health", c.agentSTS.Watch)
 	}
-	g.Add("hand over", c.handOver) // others lead before anything here ends
-	g.Add("systemd", systemd.Service{Up: c.up, Pulse: func(context.Context) { c.node.Pulse() }, Log: cfg.Log}.Run)
+	g.Add("hand over", c.transferOnShutdown) // transfers leadership before the components above stop
+	g.Add("systemd", systemd.Service{Up: c.waitStartup, Pulse: func(context.Context) { c.node.Pulse() }, Log: cfg.Log}.Run)
 	return g.Run(ctx)
 }
 
-// open opens what can fail before anything runs.
+// open acquires certificates, the bucket, listeners and the Raft node, so that errors occur before any
+// component runs.
 func (c *coordinator) open(ctx context.Context) error {
 	cfg := c.cfg
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
@@ -176,8 +177,8 @@ func (c *coordinator) open(ctx context.Context) error {
 		return err
 	}
 	identity := c.certs.Source()
-	c.tls, c.who = identity, identity.Identity()
-	identity.Refuse(c.removed)
+	c.tls, c.identity = identity, identity.Identity()
+	identity.Refuse(c.checkRemoved)
 	if cfg.Membership.Removed == nil {
 		cfg.Membership.Removed = func(id string) bool { return c.store.View().Removed(id) != nil }
 	}
@@ -187,7 +188,7 @@ func (c *coordinator) open(ctx context.Context) error {
 	if region := c.bucket.Region(); region != "us-east-1" { // which nodes assume by default
 		c.cfg.Bucket.Region = region // agents must sign for the same region
 	}
-	c.root = root(cfg, c.who.Cluster)
+	c.root = root(cfg, c.identity.Cluster)
 	c.aws = awsaccess.New(c.bucket)
 	if err := c.openAgentSTS(); err != nil {
 		return err
@@ -204,11 +205,11 @@ func (c *coordinator) open(ctx context.Context) error {
 	}
 	c.mux = consensus.NewMux(nodeLn, identity, cfg.Log)
 	c.mux.LimitAgentsUntil(c.started)
-	c.addresses = addressbook.Open(cfg.Dir, c.who.Cluster)
+	c.addresses = addressbook.Open(cfg.Dir, c.identity.Cluster)
 	c.gossip, err = gossip.Start(gossip.Config{
-		NodeName: c.who.NodeID, Bind: cfg.GossipBind, Advertise: cfg.GossipAdvertise, Key: cfg.GossipKey, Cluster: c.who.Cluster,
+		NodeName: c.identity.NodeID, Bind: cfg.GossipBind, Advertise: cfg.GossipAdvertise, Key: cfg.GossipKey, Cluster: c.identity.Cluster,
 		Meta: gossip.Meta{
-			Version: version.Version, Role: string(pki.RoleCoordinator), NodeID: c.who.NodeID,
+			Version: version.Version, Role: string(pki.RoleCoordinator), NodeID: c.identity.NodeID,
 			NodeAddr: c.nodeAddr, Zone: cfg.Zone,
 		},
 		Seeds: c.seeds, Log: cfg.Log,
@@ -217,11 +218,11 @@ func (c *coordinator) open(ctx context.Context) error {
 		return errors.Join(err, nodeLn.Close())
 	}
 	c.node, err = consensus.Open(consensus.Config{
-		Dir: cfg.raftDir(), ID: c.who.NodeID, ClusterID: c.who.Cluster,
+		Dir: cfg.raftDir(), ID: c.identity.NodeID, ClusterID: c.identity.Cluster,
 		Listener: c.mux.Raft(), TLS: identity, Resolve: c.resolve,
-		Expect: cfg.BootstrapExpect, Seen: c.seen, Rejection: c.gossip.Rejection, Claim: c.marker().Claim,
+		Expect: cfg.BootstrapExpect, Seen: c.discoveredPeers, Rejection: c.gossip.Rejection, Claim: c.marker().Claim,
 		Addr: c.nodeAddr, Zone: cfg.Zone, API: c.apiURL(),
-		Membership: c.membership(), Keys: c.lacking, Profile: cfg.profile(), Store: c.store, Log: cfg.Log,
+		Membership: c.membership(), Keys: c.keyStatus, Profile: cfg.profile(), Store: c.store, Log: cfg.Log,
 		SnapshotEntries: cfg.SnapshotEntries,
 	})
 	if err != nil {
@@ -236,7 +237,7 @@ func (c *coordinator) openAPI() error {
 	if err != nil {
 		return err
 	}
-	c.apiLn = ln // closed also when the rest fails
+	c.apiLn = ln // so that closeEarly closes it after an error
 	if c.apiAddr, err = certs.Reachable(ln, "", "api_advertise"); err != nil && c.cfg.APIAdvertise == "" {
 		return err
 	}
@@ -250,7 +251,7 @@ func (c *coordinator) openAPI() error {
 // apiURL is where clients reach this node.
 func (c *coordinator) apiURL() string { return cmp.Or(c.cfg.APIAdvertise, c.scheme+"://"+c.apiAddr) }
 
-// closeEarly gives back what open has opened, when nothing will run.
+// closeEarly releases the resources of a failed call to open.
 func (c *coordinator) closeEarly() error {
 	var errs []error
 	if c.gossip != nil {
@@ -273,7 +274,7 @@ func root(cfg Config, cluster string) string {
 	return r + cluster
 }
 
-// resolve finds where a member is now.
+// resolve returns a coordinator's current node address according to gossip.
 func (c *coordinator) resolve(nodeID string) (string, bool) {
 	for _, m := range c.gossip.Members() {
 		if m.Meta.NodeID == nodeID && m.Meta.NodeAddr != "" && m.Meta.Role == string(pki.RoleCoordinator) {
@@ -283,8 +284,8 @@ func (c *coordinator) resolve(nodeID string) (string, bool) {
 	return "", false
 }
 
-// seen are the coordinators that gossip knows, as they say of themselves.
-func (c *coordinator) seen() []consensus.Seen {
+// discoveredPeers returns the coordinators that gossip lists. Their metadata is not authenticated.
+func (c *coordinator) discoveredPeers() []consensus.Seen {
 	var all []consensus.Seen
 	for _, m := range c.gossip.Members() {
 		if m.Meta.Role == string(pki.RoleCoordinator) {
@@ -294,21 +295,21 @@ func (c *coordinator) seen() []consensus.Seen {
 	return all
 }
 
-// wire makes the parts and ties them together. Siblings do not know each other:
-// what one needs of another is an adapter here.
+// wire creates the components and connects them. Sibling packages do not import each other, so their
+// dependencies are passed in here.
 func (c *coordinator) wire() {
 	cfg := c.cfg
 	c.join = join.New(join.Config{
-		Store: c.store, Proposer: c.node, Verify: c.node.Verify, Ready: c.begun, Authority: cfg.Authority, Life: cfg.NodeCertificates,
-		Kit: c.kit, Refused: c.audit("node.admit"), Log: cfg.Log,
+		Store: c.store, Proposer: c.node, Verify: c.node.Verify, Ready: c.checkStarted, Authority: cfg.Authority, Life: cfg.NodeCertificates,
+		Kit: c.sharedCredentials, Refused: c.audit("node.admit"), Log: cfg.Log,
 		RejoinWindow: cfg.RejoinWindow, RejoinRefused: c.audit("node.rejoin"), SharedSettings: cfg.SharedSettings,
 	})
 	c.dispatch = dispatch.New(dispatch.Config{
-		Store: c.store, Proposer: c.node, Verify: c.node.Verify, Ready: c.begun, Now: c.node.Now, Renew: c.join.Renew, Root: c.root, Mark: cfg.kitStore(pki.RoleAgent).Mark(),
+		Store: c.store, Proposer: c.node, Verify: c.node.Verify, Ready: c.checkStarted, Now: c.node.Now, Renew: c.join.Renew, Root: c.root, Mark: cfg.storeFor(pki.RoleAgent).Mark(),
 		Members: dispatch.Members{
 			InTerm: c.node.InTerm, Leader: c.node.LeaderID, WhileLeads: c.node.WhileLeads, Others: c.node.Others, Transport: c.node.Transport(),
 		},
-		Heartbeat: cfg.Heartbeat, SuspectAfter: cfg.SuspectAfter, Checkpoint: cfg.Checkpoint, Fencing: cfg.Fencing, Next: c.next, Cloud: c.cloudIssuer(), Log: cfg.Log,
+		Heartbeat: cfg.Heartbeat, SuspectAfter: cfg.SuspectAfter, Checkpoint: cfg.Checkpoint, Fencing: cfg.Fencing, Next: c.nextOps, Cloud: c.cloudIssuer(), Log: cfg.Log,
 	})
 	c.rotator = &keys.Rotator{
 		Ring: &c.keys, Store: c.store, Cluster: c.node, Authority: cfg.Authority, Save: cfg.KeepSecret,
@@ -323,11 +324,11 @@ func (c *coordinator) wire() {
 	c.sched = scheduler.New(scheduler.Deps{Store: c.store, Proposer: c.node, Now: c.node.Now, Log: cfg.Log, Reachable: c.dispatch.Reachable})
 	c.engine = engine.New(engine.Deps{
 		Source: c.store, Proposer: c.node, Now: c.node.Now, NewID: id.New,
-		Heard: c.dispatch.Heard, Status: reader, Root: c.root, LostAfter: cfg.LostAfter, LostAfterStop: cfg.Fencing.LostAfter, Explain: c.whyText, Log: cfg.Log,
+		Heard: c.dispatch.Heard, Status: reader, Root: c.root, LostAfter: cfg.LostAfter, LostAfterStop: cfg.Fencing.LostAfter, Explain: c.waitMessage, Log: cfg.Log,
 	})
 	c.rollout = rollout.New(rollout.Deps{Store: c.store, Proposer: c.node, Now: c.node.Now, Ask: c.dispatch.AskProgram, Log: cfg.Log})
 	guard := auth.New(auth.Config{
-		Ready: c.begun,
+		Ready: c.checkStarted,
 		Token: func(hash string) *ci.Token { return c.store.View().TokenByHash(hash) },
 		Users: c.store.View,
 		Now:   c.node.Now, Refused: c.audit("token.use"), Audit: c.node,
@@ -341,19 +342,19 @@ func (c *coordinator) wire() {
 	c.archive.Archive.Vault = c.vault
 	issuer := &secrets.Issuer{Vault: c.vault, URL: c.issuerURL}
 	c.releaser = &secrets.Releaser{Vault: c.vault, Issuer: issuer}
-	c.submit = submit.New(submit.Config{Store: c.store, Proposer: c.node, First: c.next, Now: c.node.Now, Uploads: c.bucket, Root: c.root, Seal: c.vault.Seal})
+	c.submit = submit.New(submit.Config{Store: c.store, Proposer: c.node, First: c.nextOps, Now: c.node.Now, Uploads: c.bucket, Root: c.root, Seal: c.vault.Seal})
 	c.results = results.New(c.bucket, c.root)
 	c.wireCertificates()
 	c.wireMetrics()
 	c.wireImages(guard)
 	c.wireRepos(reader)
 	c.wirePipelines()
-	c.wireJobs()
+	c.wireActionsJobs()
 	c.awsChecks = c.newAWSChecker()
 	c.api = api.New(api.Config{
 		Submitter: c.submit, Store: c.store, Proposer: c.node, Caller: caller, Logs: logReader{reader}, Uploads: c.bucket,
 		Install: install.Handler(cfg.Log), InstallPaths: install.Paths, Web: web.Handler(),
-		Old: c.events.Archive, Archive: archived{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.peers(), Coordinators: c.node, Leader: c.node.Leader, Members: c.members, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
+		Old: c.events.Archive, Archive: archiveReader{c.archive.Archive}, Explainer: explainer{c.sched}, Orders: c.dispatch, Joins: c, Cluster: c.apiCluster(), Coordinators: c.node, Leader: c.node.Leader, Members: c.memberURLs, Now: c.node.Now, Ready: c.ready, Root: c.root, Fencing: cfg.Fencing,
 		NewKeys: c.rotator.Begin, BucketProblem: c.health.Problem, AgentSTSProblem: c.agentSTSProblem(), SnapshotSaved: c.metrics.SnapshotSaved,
 		Results: c.results, TestLists: c.testLists(), Audit: c.archive.Archive, AuditVault: c.vault, Pipelines: c.pipelines, PipelineConfig: c.pipelineConfig, Images: c.images, Signer: issuer,
 		PlainHTTP: c.scheme == "http", Vault: c.vault, Templates: c.cloudFormation(), Backups: c.bucket, StepFiles: c.bucket, Caches: c.bucket,
@@ -363,9 +364,9 @@ func (c *coordinator) wire() {
 			"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer,
 		},
 		Links: c.repos.links, Triggers: c.repos.triggers, Webhooks: c.repos.webhooks, RemoteWorkflows: c.remoteWorkflows,
-		Info: api.Info{Node: c.who.NodeID, S3Endpoint: cfg.S3Endpoint, Registry: cfg.Registry},
+		Info: api.Info{Node: c.identity.NodeID, S3Endpoint: cfg.S3Endpoint, Registry: cfg.Registry},
 		SignIn: login.New(login.Config{
-			View: c.store.View, Proposer: c.node, Vault: c.vault, PublicURL: c.publicURL(), Ready: c.begun, Refused: c.audit("user.sign_in_refused"),
+			View: c.store.View, Proposer: c.node, Vault: c.vault, PublicURL: c.publicURL(), Ready: c.checkStarted, Refused: c.audit("user.sign_in_refused"),
 			CatchUp: c.node.CatchUp,
 		}),
 		Auth: guard, Known: guard.Known, ImplicitEnvironment: cfg.ImplicitEnvironment,
@@ -373,17 +374,17 @@ func (c *coordinator) wire() {
 	})
 }
 
-// next asks the engine what a run needs that the log does not have yet.
-func (c *coordinator) next(r *ci.Run) []state.Op {
+// nextOps asks the engine for the next ops of a run whose latest change is not committed yet.
+func (c *coordinator) nextOps(r *ci.Run) []state.Op {
 	began := time.Now()
 	ops, _ := engine.Advance(r, c.node.Now(), func() ci.AttemptID { return ci.AttemptID(id.New()) },
 		func() bool { return time.Since(began) >= engine.Turn })
 	return ops
 }
 
-// begun refuses calls while the log is still being read: a state of which half is
-// there knows nobody's token and misses runs that were acknowledged.
-func (c *coordinator) begun() error {
+// checkStarted returns an error until the log has been replayed. A partial state would reject valid tokens
+// and lack acknowledged runs.
+func (c *coordinator) checkStarted() error {
 	select {
 	case <-c.started:
 		return nil
@@ -392,23 +393,23 @@ func (c *coordinator) begun() error {
 	}
 }
 
-// up returns once the service may be called started. Who starts the members of a new
-// cluster one after the other must not wait for the first, nor for long for the first
-// of those that all were down.
-func (c *coordinator) up(ctx context.Context) {
+// waitStartup returns when systemd may report the service as started. Operators start members one at a time,
+// so the first cannot wait for a quorum: a member of a new cluster returns immediately, and others wait for
+// at most startupTimeout.
+func (c *coordinator) waitStartup(ctx context.Context) {
 	if c.cfg.BootstrapExpect > 1 && !c.node.HasState() {
 		return
 	}
 	select {
 	case <-c.started:
-	case <-time.After(upWithin):
+	case <-time.After(startupTimeout):
 	case <-ctx.Done():
 	}
 }
 
 // ready returns why the node cannot serve, or nil.
 func (c *coordinator) ready() error {
-	if err := c.begun(); err != nil {
+	if err := c.checkStarted(); err != nil {
 		return err
 	}
 	if _, ok := c.node.Leader(); !ok {

@@ -32,7 +32,7 @@ import (
 
 func TestMain(m *testing.M) { needs.NoLeaks(m, s3devtest.Leaks()...) }
 
-const patience = 60 * time.Second
+const testTimeout = 60 * time.Second
 
 // fleet is a coordinator with a bucket and an agent.
 type fleet struct {
@@ -46,7 +46,7 @@ type fleet struct {
 	c    *coordinator
 }
 
-// coordinator returns the one that runs now.
+// coordinator returns the running coordinator.
 func (f *fleet) coordinator() *coordinator {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -82,7 +82,7 @@ func newFleet(t *testing.T, store objectstore.Config) *fleet {
 		t.Fatal(err)
 	}
 	f.agent = &fakeAgent{
-		t: t, tls: source, addr: func() string { return f.known().NodeAddr }, bucket: bucket,
+		t: t, tls: source, addr: func() string { return f.currentInfo().NodeAddr }, bucket: bucket,
 		tasks: lifecycle.NewTasks(context.Background()), dir: t.TempDir(), jobs: map[ci.AttemptID]*job{},
 	}
 	f.agent.tasks.Go("agent", f.agent.run)
@@ -94,7 +94,7 @@ func newFleet(t *testing.T, store objectstore.Config) *fleet {
 	return f
 }
 
-func (f *fleet) known() Info {
+func (f *fleet) currentInfo() Info {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.info
@@ -120,7 +120,7 @@ func (f *fleet) start() {
 		f.mu.Unlock()
 	case err := <-failed:
 		f.t.Fatalf("the coordinator ended: %v", err)
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		f.t.Fatal("the coordinator did not get ready")
 	}
 	var once sync.Once
@@ -136,7 +136,7 @@ func (f *fleet) start() {
 
 func (f *fleet) token() string {
 	f.t.Helper()
-	return secretOf(f.t, f.known().TokenFile)
+	return secretOf(f.t, f.currentInfo().TokenFile)
 }
 
 func secretOf(t *testing.T, file string) string {
@@ -159,15 +159,15 @@ func (f *fleet) clients() (slipwayv1connect.RunServiceClient, slipwayv1connect.A
 	})
 	tr := &http.Transport{}
 	f.t.Cleanup(tr.CloseIdleConnections)
-	client, url, opts := &http.Client{Transport: tr}, "http://"+f.known().Listen, connect.WithInterceptors(wire.ClientErrors(), set)
+	client, url, opts := &http.Client{Transport: tr}, "http://"+f.currentInfo().Listen, connect.WithInterceptors(wire.ClientErrors(), set)
 	return slipwayv1connect.NewRunServiceClient(client, url, opts), slipwayv1connect.NewAdminServiceClient(client, url, opts)
 }
 
-// final waits until nothing of a run changes any more.
+// final waits until a run has reached its final state.
 func final(t *testing.T, runs slipwayv1connect.RunServiceClient, run string) *pb.Run {
 	t.Helper()
 	index := ""
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(testTimeout); time.Now().Before(deadline); {
 		w, err := runs.WatchRun(t.Context(), &pb.WatchRunRequest{Run: run, Index: index, WaitSeconds: 10})
 		if err != nil {
 			t.Fatal(err)
@@ -231,7 +231,7 @@ func TestWalk(t *testing.T) {
 		t.Errorf("run: %v", run)
 	}
 	at := build.GetAttempts()[0]
-	if at.GetAgent() != "builder" || at.GetLog().GetLines() != 1 || !strings.HasPrefix(at.GetLogPath(), "s3://"+f.cfg.Bucket.Bucket+"/ci/"+f.known().Cluster+"/t/default/r/"+id+"/build/1-") {
+	if at.GetAgent() != "builder" || at.GetLog().GetLines() != 1 || !strings.HasPrefix(at.GetLogPath(), "s3://"+f.cfg.Bucket.Bucket+"/ci/"+f.currentInfo().Cluster+"/t/default/r/"+id+"/build/1-") {
 		t.Errorf("attempt: %v", at)
 	}
 	checkArtifact(t, runs, id)
@@ -320,8 +320,8 @@ func TestConfigRefusals(t *testing.T) {
 	}
 }
 
-// TestFirstTokenStaysRevoked: a lost file comes back with the same token while that is
-// good, and with another one once it was revoked.
+// A deleted token file is recreated with the same token while that is valid, and with a new one after it was
+// revoked.
 //
 //test:suite integration
 func TestFirstTokenStaysRevoked(t *testing.T) {

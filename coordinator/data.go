@@ -8,13 +8,13 @@ import (
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
-// keepDatabases runs on the leader.
-func (c *coordinator) keepDatabases(ctx context.Context) error {
+// reconcileDatabases runs on the leader.
+func (c *coordinator) reconcileDatabases(ctx context.Context) error {
 	return (&databases.Leader{Store: c.store, Proposer: c.node, Seal: c.vault.Seal, Log: c.cfg.Log}).Run(ctx)
 }
 
-// keepBackups runs on the leader.
-func (c *coordinator) keepBackups(ctx context.Context) error {
+// reconcileBackups runs on the leader.
+func (c *coordinator) reconcileBackups(ctx context.Context) error {
 	return (&backups.Leader{
 		Store: c.store, Proposer: c.node, Vault: c.vault, Bucket: c.bucket, Prefix: logpath.Backups(c.root),
 		Order: c.dispatch.OrderTransfer, Now: c.node.Now, Log: c.cfg.Log,

@@ -12,8 +12,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
-// serveDebug serves metrics and Go's profiler at an address of their own: they name
-// all tenants, and ask nobody who they are.
+// serveDebug serves metrics and Go's profiler. They have a separate address because they are unauthenticated
+// and reveal the names of all tenants.
 func (c *coordinator) serveDebug(ctx context.Context) error {
 	ln, err := (&net.ListenConfig{}).Listen(ctx, "tcp", c.cfg.DebugListen)
 	if err != nil {
@@ -31,11 +31,11 @@ func (c *coordinator) serveDebug(ctx context.Context) error {
 	return g.Run(ctx)
 }
 
-func (c *coordinator) raftNow() metrics.Raft {
-	_, led := c.node.Leader()
-	r := metrics.Raft{Leads: c.node.IsLeader(), HasLeader: led, Voters: c.node.Voters(), Astray: c.node.Astray()}
-	if heard := c.node.HeardLeader(); !heard.IsZero() {
-		r.Silence = time.Since(heard)
+func (c *coordinator) raftMetrics() metrics.Raft {
+	_, hasLeader := c.node.Leader()
+	r := metrics.Raft{Leads: c.node.IsLeader(), HasLeader: hasLeader, Voters: c.node.Voters(), Astray: c.node.Astray()}
+	if lastContact := c.node.HeardLeader(); !lastContact.IsZero() {
+		r.Silence = time.Since(lastContact)
 	}
 	return r
 }

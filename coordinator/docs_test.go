@@ -29,7 +29,7 @@ func blocks(text string) (out []string) {
 	return out
 }
 
-// docs/reference/api.md is true: its examples run as they stand, in their order.
+// The examples in docs/reference/api.md run unmodified and in order.
 //
 //test:suite integration
 func TestAPIDocument(t *testing.T) {
@@ -45,10 +45,10 @@ func TestAPIDocument(t *testing.T) {
 		t.Fatalf("only %d examples found", len(all))
 	}
 	f := newFleet(t, s3devtest.Start(t))
-	// A pipe's last command decides, as at a prompt: some examples show errors.
+	// No pipefail, as in an interactive shell, because some examples show errors.
 	cmd := exec.CommandContext(t.Context(), "sh", "-eu", "-c", strings.Join(all, "\n"))
 	cmd.Dir = t.TempDir()
-	cmd.Env = append(os.Environ(), "URL=http://"+f.known().Listen, "TOKEN="+f.token(), "no_proxy=*", "NO_PROXY=*")
+	cmd.Env = append(os.Environ(), "URL=http://"+f.currentInfo().Listen, "TOKEN="+f.token(), "no_proxy=*", "NO_PROXY=*")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("the examples do not do what the document says: %v\n%s", err, out)

@@ -32,8 +32,8 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// fakeAgent speaks the agents' protocol over mutual TLS and runs scripts with
-// sh: enough of an agent to see a coordinator whole.
+// fakeAgent is a minimal agent for testing a complete coordinator. It speaks the agent protocol over mutual
+// TLS and runs scripts with sh.
 type fakeAgent struct {
 	t      *testing.T
 	tls    *pki.Source
@@ -64,7 +64,7 @@ func (f *fakeAgent) client() (slipwayv1connect.AgentServiceClient, func()) {
 		connect.WithInterceptors(wire.ClientErrors())), tr.CloseIdleConnections
 }
 
-// run connects again and again until ctx ends.
+// run connects and reconnects until ctx ends.
 func (f *fakeAgent) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		client, end := f.client()
@@ -112,7 +112,7 @@ func (f *fakeAgent) session(ctx context.Context, client slipwayv1connect.AgentSe
 			beats.Go("tail", func(ctx context.Context) { f.tail(ctx, client, o) })
 		}
 		for _, o := range stream.Msg().GetOrders() {
-			_, _ = client.Answer(ctx, order(o)) // nobody may be left who wants it
+			_, _ = client.Answer(ctx, order(o)) // the requester may be gone
 		}
 	}
 	return stream.Err()
@@ -156,8 +156,8 @@ func (f *fakeAgent) take(a *wire.Assignment) {
 	})
 }
 
-// again repeats a call until it is answered.
-func again[T any](stop context.Context, f *fakeAgent, call func(slipwayv1connect.AgentServiceClient, uint64) (T, error)) (out T) {
+// retryCall repeats a call until it gets a response.
+func retryCall[T any](stop context.Context, f *fakeAgent, call func(slipwayv1connect.AgentServiceClient, uint64) (T, error)) (out T) {
 	for stop.Err() == nil {
 		client, end := f.client()
 		f.mu.Lock()
@@ -177,7 +177,7 @@ func again[T any](stop context.Context, f *fakeAgent, call func(slipwayv1connect
 }
 
 func (f *fakeAgent) work(ctx, stop context.Context, j *job) {
-	res := again(stop, f, func(c slipwayv1connect.AgentServiceClient, n uint64) (*pb.AcceptResponse, error) {
+	res := retryCall(stop, f, func(c slipwayv1connect.AgentServiceClient, n uint64) (*pb.AcceptResponse, error) {
 		return c.Accept(stop, &pb.AcceptRequest{Incarnation: n, Attempt: string(j.Attempt), Fence: j.Fence})
 	})
 	if !res.GetRun() {
@@ -202,7 +202,7 @@ func (f *fakeAgent) work(ctx, stop context.Context, j *job) {
 		r.Outcome = ci.AttemptSucceeded
 	}
 	f.report(stop, r)
-	r.Log, r.Artifacts = f.ship(stop, j, dir)
+	r.Log, r.Artifacts = f.upload(stop, j, dir)
 	r.Phase = wire.PhaseFinal
 	f.report(stop, r)
 	f.mu.Lock()
@@ -211,7 +211,7 @@ func (f *fakeAgent) work(ctx, stop context.Context, j *job) {
 }
 
 func (f *fakeAgent) report(stop context.Context, r wire.Report) {
-	again(stop, f, func(c slipwayv1connect.AgentServiceClient, n uint64) (*pb.ReportResponse, error) {
+	retryCall(stop, f, func(c slipwayv1connect.AgentServiceClient, n uint64) (*pb.ReportResponse, error) {
 		return c.Report(stop, wire.ReportMessage(n, &r))
 	})
 }
@@ -234,7 +234,7 @@ func (f *fakeAgent) script(ctx context.Context, j *job, dir string) int {
 		err = cmd.Start()
 	}
 	if err != nil {
-		if ctx.Err() == nil { // else it was told to stop before it began
+		if ctx.Err() == nil { // otherwise it was canceled before it started
 			f.t.Error(err)
 		}
 		return 127
@@ -246,12 +246,12 @@ func (f *fakeAgent) script(ctx context.Context, j *job, dir string) int {
 		j.more = make(chan struct{})
 		f.mu.Unlock()
 	}
-	_ = cmd.Wait() // the code says it
+	_ = cmd.Wait() // the exit code reports the failure
 	return cmd.ProcessState.ExitCode()
 }
 
-// ship puts log, artifacts and status into the bucket.
-func (f *fakeAgent) ship(ctx context.Context, j *job, dir string) (ci.LogManifest, []ci.Artifact) {
+// upload writes the log, the artifacts and the status to the bucket.
+func (f *fakeAgent) upload(ctx context.Context, j *job, dir string) (ci.LogManifest, []ci.Artifact) {
 	path, err := logpath.Parse(j.LogPath)
 	if err != nil {
 		f.t.Error(err)
@@ -267,7 +267,7 @@ func (f *fakeAgent) ship(ctx context.Context, j *job, dir string) (ci.LogManifes
 		f.t.Error(err)
 	}
 	f.put(ctx, path.Chunk(1), enc.EncodeAll(text, nil))
-	var kept []ci.Artifact
+	var artifacts []ci.Artifact
 	for _, spec := range j.Step.Artifacts {
 		for _, name := range spec.Paths {
 			data, err := os.ReadFile(filepath.Join(dir, name))
@@ -276,11 +276,11 @@ func (f *fakeAgent) ship(ctx context.Context, j *job, dir string) (ci.LogManifes
 			}
 			hash := sha256.Sum256(data)
 			f.put(ctx, path.Artifact(name), data)
-			kept = append(kept, ci.Artifact{Path: name, Size: int64(len(data)), SHA256: hex.EncodeToString(hash[:])})
+			artifacts = append(artifacts, ci.Artifact{Path: name, Size: int64(len(data)), SHA256: hex.EncodeToString(hash[:])})
 		}
 	}
 	f.putJSON(ctx, path.Status(), logpath.Status{Attempt: j.Attempt, Fence: j.Fence, State: "succeeded"})
-	return sum.Manifest(1, false), kept
+	return sum.Manifest(1, false), artifacts
 }
 
 func (f *fakeAgent) putJSON(ctx context.Context, key string, v any) {
@@ -301,7 +301,7 @@ func (f *fakeAgent) put(ctx context.Context, key string, data []byte) {
 func (f *fakeAgent) tail(ctx context.Context, client slipwayv1connect.AgentServiceClient, o *pb.TailOrder) {
 	answer := &pb.TailRequest{Id: o.GetId(), Attempt: o.GetAttempt(), Next: o.GetFrom()}
 	late := time.After(time.Duration(o.GetWaitSeconds() * float64(time.Second)))
-	for over := false; ; {
+	for timedOut := false; ; {
 		f.mu.Lock()
 		j := f.jobs[ci.AttemptID(o.GetAttempt())]
 		if j == nil {
@@ -316,21 +316,21 @@ func (f *fakeAgent) tail(ctx context.Context, client slipwayv1connect.AgentServi
 		answer.End = j.done
 		more := j.more
 		f.mu.Unlock()
-		if len(answer.GetRecords()) > 0 || answer.GetEnd() || over || ctx.Err() != nil {
+		if len(answer.GetRecords()) > 0 || answer.GetEnd() || timedOut || ctx.Err() != nil {
 			break
 		}
 		select {
 		case <-more:
 		case <-late:
-			over = true
-		case <-time.After(100 * time.Millisecond): // done tells nobody
+			timedOut = true
+		case <-time.After(100 * time.Millisecond): // poll, because setting done sends no signal
 		case <-ctx.Done():
 		}
 	}
-	_, _ = client.Tail(ctx, answer) // nobody may be left who wants it
+	_, _ = client.Tail(ctx, answer) // the reader may be gone
 }
 
-// order answers what is asked of the agent itself, as that of `slipway dev` would.
+// order responds to an order as the agent of `slipway dev` would.
 func order(o *pb.AgentOrder) *pb.AnswerRequest {
 	answer := &pb.AnswerRequest{Id: o.GetId(), Disk: &pb.DiskReport{Kinds: []*pb.DiskKind{{Kind: "cache"}}}}
 	switch o.GetKind() {

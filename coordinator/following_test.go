@@ -11,13 +11,13 @@ import (
 	slipway "github.com/slipway-ci/slipway/client"
 )
 
-// agent adds an agent that calls the leader, whichever that is.
-func (f *trio) oneAgent() {
+// oneAgent adds an agent that connects to the current leader.
+func (f *testCluster) oneAgent() {
 	f.t.Helper()
 	f.agentAt(func() string {
-		for _, s := range f.seats {
+		for _, s := range f.members {
 			if c := s.wired(); c != nil && c.node.IsLeader() {
-				return s.known().NodeAddr
+				return s.currentInfo().NodeAddr
 			}
 		}
 		return "127.0.0.1:1"
@@ -33,10 +33,10 @@ const talkLines = 250
 //test:suite integration
 func TestFollowThroughTheLossOfTheLeader(t *testing.T) {
 	t.Parallel()
-	f := newTrio(t, nil)
+	f := newTestCluster(t, nil)
 	f.oneAgent()
 	lost := f.leader()
-	c := f.to(f.place(lost))
+	c := f.clientAt(f.indexOf(lost))
 	defer c.Close()
 	res, err := c.Submit(t.Context(), &slipway.SubmitRequest{WorkflowYaml: fmt.Sprintf(`
 name: talk
@@ -47,17 +47,17 @@ steps:
 		t.Fatal(err)
 	}
 	run := res.GetRun().GetId()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
-	begun := make(chan struct{})
-	heard := sync.OnceFunc(func() { close(begun) })
+	firstLine := make(chan struct{})
+	gotLine := sync.OnceFunc(func() { close(firstLine) })
 	var lines, states []string
 	var last *slipway.Run
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		return c.Logs(ctx, slipway.Log{Run: run, Step: "talk", Follow: true}, func(r *slipway.LogRecord) error {
 			if lines = append(lines, string(r.GetData())); len(lines) == 20 {
-				heard()
+				gotLine()
 			}
 			return nil
 		})
@@ -73,7 +73,7 @@ steps:
 	})
 	g.Go(func() error {
 		select {
-		case <-begun:
+		case <-firstLine:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -97,10 +97,10 @@ steps:
 	}
 }
 
-// place is where a seat stands.
-func (f *trio) place(s *seat) int {
-	for i := range f.seats {
-		if f.seats[i] == s {
+// indexOf returns a member's index in the cluster.
+func (f *testCluster) indexOf(s *testMember) int {
+	for i := range f.members {
+		if f.members[i] == s {
 			return i
 		}
 	}

@@ -14,11 +14,11 @@ import (
 // DefaultRejoinWindow is the default of Config.RejoinWindow.
 const DefaultRejoinWindow = joinserver.DefaultRejoinWindow
 
-// kit is what every node of a role gets alike.
-func (c *coordinator) kit(role pki.Role) (join.Kit, error) {
+// sharedCredentials returns the part of the node credentials that is the same for all nodes of a role.
+func (c *coordinator) sharedCredentials(role pki.Role) (join.Kit, error) {
 	cfg := c.cfg
 	revision, key, other := c.keys.Get()
-	k := join.Kit{GossipKey: key, OtherKey: other, Keys: revision, Store: cfg.kitStore(role)}
+	k := join.Kit{GossipKey: key, OtherKey: other, Keys: revision, Store: cfg.storeFor(role)}
 	for _, m := range c.gossip.Members() {
 		if m.Meta.Role == string(pki.RoleCoordinator) {
 			k.Seeds = append(k.Seeds, m.Addr)
@@ -33,8 +33,8 @@ func (c *coordinator) kit(role pki.Role) (join.Kit, error) {
 	return k, err
 }
 
-// kitStore is the bucket as nodes get it.
-func (cfg Config) kitStore(role pki.Role) join.Store {
+// storeFor returns the object store settings that nodes of a role receive.
+func (cfg Config) storeFor(role pki.Role) join.Store {
 	s := join.Store{
 		Endpoint: cfg.Bucket.Endpoint, Region: cfg.Bucket.Region, Bucket: cfg.Bucket.Bucket,
 		Prefix: cfg.Prefix, PathStyle: cfg.Bucket.PathStyle,
@@ -46,16 +46,18 @@ func (cfg Config) kitStore(role pki.Role) join.Store {
 	return s
 }
 
-// removed is the last word on a node, whatever its certificate says.
-func (c *coordinator) removed(peer pki.Identity) error { return c.store.View().Removed(peer.NodeID) }
+// checkRemoved returns an error for a removed node, even if its certificate is still valid.
+func (c *coordinator) checkRemoved(peer pki.Identity) error {
+	return c.store.View().Removed(peer.NodeID)
+}
 
-// lastWords is how long the connection of an agent that was removed stays: every
-// call on it is refused from the removal on, and it is to be told why. A
-// coordinator's carries raft, where nothing asks, so it goes at once.
-const lastWords = time.Second
+// removedAgentGrace is how long a removed agent's connection stays open, so that the agent receives the
+// reason. All its calls are already refused. A coordinator's connection closes immediately, because it
+// carries Raft traffic, which has no check per call.
+const removedAgentGrace = time.Second
 
-// expel ends the connections of nodes that are removed, as it happens.
-func (c *coordinator) expel(ctx context.Context) error {
+// disconnectRemoved closes the connections of nodes when they are removed, until ctx ends.
+func (c *coordinator) disconnectRemoved(ctx context.Context) error {
 	w := c.store.Watch()
 	defer w.Close()
 	var agents <-chan time.Time
@@ -64,22 +66,22 @@ func (c *coordinator) expel(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-w.C():
-			what := w.Changed()
-			if !what.All && len(what.Nodes) == 0 {
+			changes := w.Changed()
+			if !changes.All && len(changes.Nodes) == 0 {
 				continue
 			}
 			c.mux.Expel(func(peer pki.Identity) error {
 				if peer.Role == pki.RoleAgent {
 					return nil
 				}
-				return c.removed(peer)
+				return c.checkRemoved(peer)
 			})
 			if agents == nil {
-				agents = time.After(lastWords)
+				agents = time.After(removedAgentGrace)
 			}
 		case <-agents:
 			agents = nil
-			c.mux.Expel(c.removed)
+			c.mux.Expel(c.checkRemoved)
 		}
 	}
 }
@@ -89,10 +91,11 @@ func (c *coordinator) audit(action string) func(ctx context.Context, principal, 
 	return c.refusals.Audit(action, c.node, c.cfg.Log)
 }
 
-// Pin names the cluster's authority in join tokens.
+// Pin returns the fingerprint of the cluster's CA, for join tokens.
 func (c *coordinator) Pin() string { return c.tls.Pin() }
 
-// NodePorts are where hosts may join: this node first, then the others that are up.
+// NodePorts returns the addresses through which hosts can join: this node's first, then those of the other
+// live coordinators.
 func (c *coordinator) NodePorts() []string {
 	out := []string{c.nodeAddr}
 	for _, m := range c.gossip.Members() {
@@ -103,7 +106,7 @@ func (c *coordinator) NodePorts() []string {
 	return out
 }
 
-// InstallScript is where hosts without the program get it from this node.
+// InstallScript returns the URL and the checksum of the script that installs the binary from this node.
 func (c *coordinator) InstallScript() (url, sha256 string, err error) {
 	_, sum, err := install.Script()
 	return install.URL(c.apiURL()), sum, err

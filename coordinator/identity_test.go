@@ -27,14 +27,14 @@ import (
 
 func (f *fleet) propose(op state.Op) {
 	f.t.Helper()
-	ctx, cancel := context.WithTimeout(f.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(f.t.Context(), testTimeout)
 	defer cancel()
 	if err := f.coordinator().propose(ctx, op); err != nil {
 		f.t.Fatal(err)
 	}
 }
 
-// token makes a join token by the state alone.
+// joinToken creates a join token directly in the state.
 func (f *fleet) joinToken(role pki.Role, pool string, uses int) pki.JoinToken {
 	f.t.Helper()
 	tok := pki.NewJoinToken(role, f.cfg.Authority.Pin())
@@ -55,7 +55,7 @@ func newRequest(t *testing.T) *pki.Request {
 
 func (f *fleet) join(tok pki.JoinToken, req *pki.Request) (*join.Kit, error) {
 	f.t.Helper()
-	return join.Join(f.t.Context(), join.Ask{Address: f.known().NodeAddr, Token: tok, Request: req, Name: "host"})
+	return join.Join(f.t.Context(), join.Ask{Address: f.currentInfo().NodeAddr, Token: tok, Request: req, Name: "host"})
 }
 
 func nodeClient(t *testing.T, src *pki.Source, addr string) slipwayv1connect.AgentServiceClient {
@@ -76,7 +76,7 @@ func register(t *testing.T, client slipwayv1connect.AgentServiceClient, cluster 
 	return res
 }
 
-// From a token to a node that works, is renewed, and is thrown out while it works.
+// A node joins with a token, renews its credentials, and is removed while it is connected.
 func TestJoinRenewRemove(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, s3devtest.Start(t))
@@ -87,12 +87,12 @@ func TestJoinRenewRemove(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, err := f.join(tok, req) // its answer was lost, say
+	again, err := f.join(tok, req) // as after a lost response
 	if err != nil || again.NodeID != kit.NodeID {
 		t.Errorf("asked again: %+v, %v", again, err)
 	}
-	if kit.Cluster != f.known().Cluster || kit.Pool != (ci.Pool{Name: "shop-hosts", Tenant: "shop"}) || len(kit.GossipKey) != 32 ||
-		len(kit.Coordinators) != 1 || kit.Coordinators[0].Address != f.known().NodeAddr || len(kit.Seeds) != 1 || kit.Secret != nil ||
+	if kit.Cluster != f.currentInfo().Cluster || kit.Pool != (ci.Pool{Name: "shop-hosts", Tenant: "shop"}) || len(kit.GossipKey) != 32 ||
+		len(kit.Coordinators) != 1 || kit.Coordinators[0].Address != f.currentInfo().NodeAddr || len(kit.Seeds) != 1 || kit.Secret != nil ||
 		kit.Store.Bucket != f.cfg.Bucket.Bucket || kit.Store.SecretKey != f.cfg.Bucket.SecretKey {
 		t.Errorf("kit: %+v", kit)
 	}
@@ -103,7 +103,7 @@ func TestJoinRenewRemove(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	client := nodeClient(t, src, f.known().NodeAddr)
+	client := nodeClient(t, src, f.currentInfo().NodeAddr)
 	reg := register(t, client, kit.Cluster)
 	if got := join.PoolFrom(reg.GetPool()); got != kit.Pool {
 		t.Errorf("registered in pool %+v", got)
@@ -143,7 +143,7 @@ func TestJoinRenewRemove(t *testing.T) {
 			return err
 		},
 	} {
-		if err := call(nodeClient(t, src, f.known().NodeAddr)); err == nil {
+		if err := call(nodeClient(t, src, f.currentInfo().NodeAddr)); err == nil {
 			t.Errorf("%s: a removed agent got an answer", name)
 		}
 	}
@@ -190,14 +190,14 @@ func TestJoinRefusals(t *testing.T) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
-	// The same refusal again is the same news within a minute.
+	// Identical refusals within a minute are audited once.
 	for range 3 {
 		_, _ = f.join(once, newRequest(t))
 	}
-	told := map[string]int{}
+	audited := map[string]int{}
 	f.coordinator().store.View().AuditDesc(state.AuditKey{}, func(_ state.AuditKey, e *ci.AuditEntry) bool {
 		if e.After == "refused" {
-			told[strings.Fields(e.Before)[0]+" "+e.Action]++
+			audited[strings.Fields(e.Before)[0]+" "+e.Action]++
 		}
 		for _, secret := range []string{once.Secret, good.Secret, revoked.Secret} {
 			if strings.Contains(e.Before+e.Reason, secret) {
@@ -206,28 +206,28 @@ func TestJoinRefusals(t *testing.T) {
 		}
 		return true
 	})
-	// The used-up token, the good one in another role, and the address of those that nobody knows.
-	if told["join node.admit"] != 2 || told["address node.admit"] != 1 {
-		t.Errorf("audited: %v", told)
+	// One entry each for the exhausted token, the valid token used for another role, and the address that
+	// sent unknown tokens.
+	if audited["join node.admit"] != 2 || audited["address node.admit"] != 1 {
+		t.Errorf("audited: %v", audited)
 	}
 
-	// The gossip key and the open protocol get nobody to anything else.
-	conn, err := tls.Dial("tcp", f.known().NodeAddr, pki.Pin(f.cfg.Authority.Pin()))
+	// Neither the gossip key nor the unauthenticated join protocol gives access to other services.
+	conn, err := tls.Dial("tcp", f.currentInfo().NodeAddr, pki.Pin(f.cfg.Authority.Pin()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
 	tr := &http.Transport{DialTLSContext: func(context.Context, string, string) (net.Conn, error) { return conn, nil }}
 	defer tr.CloseIdleConnections()
-	_, err = slipwayv1connect.NewAgentServiceClient(&http.Client{Transport: tr}, "https://"+f.known().NodeAddr).
+	_, err = slipwayv1connect.NewAgentServiceClient(&http.Client{Transport: tr}, "https://"+f.currentInfo().NodeAddr).
 		Register(t.Context(), &pb.RegisterRequest{Name: "x", BootId: "b", Slots: 1})
 	if connect.CodeOf(err) != connect.CodeUnimplemented {
 		t.Errorf("the open protocol serves more than joining: %v", err)
 	}
 }
 
-// A coordinator's certificate is of no use from the moment it is removed, on new
-// connections as on those that stand.
+// A removed coordinator's certificate is refused immediately, on both new and existing connections.
 //
 //test:suite integration
 func TestRemovedCoordinator(t *testing.T) {
@@ -235,12 +235,12 @@ func TestRemovedCoordinator(t *testing.T) {
 	f := newFleet(t, s3devtest.Start(t))
 	tok := f.joinToken(pki.RoleCoordinator, "", 1)
 	nodeID := id.New()
-	kit, err := join.Join(t.Context(), join.Ask{Address: f.known().NodeAddr, Token: tok, Request: newRequest(t), NodeID: nodeID})
+	kit, err := join.Join(t.Context(), join.Ask{Address: f.currentInfo().NodeAddr, Token: tok, Request: newRequest(t), NodeID: nodeID})
 	if err != nil || kit.NodeID != nodeID || kit.Role != pki.RoleCoordinator {
 		t.Fatalf("kit %+v, %v", kit, err)
 	}
 	secret, err := pki.ParseSecret(kit.Secret)
-	if err != nil || secret.Authority.Cluster() != f.known().Cluster {
+	if err != nil || secret.Authority.Cluster() != f.currentInfo().Cluster {
 		t.Fatalf("secret: %v", err)
 	}
 	src, err := pki.NewSource(kit.Bundle)
@@ -248,11 +248,11 @@ func TestRemovedCoordinator(t *testing.T) {
 		t.Fatal(err)
 	}
 	dial := func(proto string) (*tls.Conn, error) {
-		conn, err := tls.Dial("tcp", f.known().NodeAddr, src.ClientConfig(pki.RoleCoordinator, "", proto))
+		conn, err := tls.Dial("tcp", f.currentInfo().NodeAddr, src.ClientConfig(pki.RoleCoordinator, "", proto))
 		if err != nil {
 			return nil, err
 		}
-		_ = conn.SetReadDeadline(time.Now().Add(patience))
+		_ = conn.SetReadDeadline(time.Now().Add(testTimeout))
 		return conn, nil
 	}
 	var open []*tls.Conn

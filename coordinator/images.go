@@ -13,17 +13,17 @@ import (
 // tokenCatchUp bounds a follower's wait for a token that the leader may have just created.
 const tokenCatchUp = 2 * time.Second
 
-// wireImages needs the metrics.
+// wireImages creates the image registry. It must run after wireMetrics.
 func (c *coordinator) wireImages(guard *auth.Interceptor) {
 	cfg := registry.Config{
-		Bucket: c.bucket, Prefix: c.key(""), Source: c.store, Proposer: c.node, Ready: c.begun, CatchUp: c.node.CatchUp,
+		Bucket: c.bucket, Prefix: c.key(""), Source: c.store, Proposer: c.node, Ready: c.checkStarted, CatchUp: c.node.CatchUp,
 		Agent: c.dispatch.AgentOf, Archived: c.archive.Archive.Run,
 		User: func(r *http.Request, token string) (registry.Caller, error) {
 			c.awaitToken(r.Context(), token)
 			p, err := guard.Authenticate(r, token)
 			return registry.Caller{Actor: p.Actor, Role: p.Role, Tenant: p.Tenant, Access: p.Access}, err
 		},
-		URLs:  func() []string { return append([]string{c.publicURL(), c.apiURL()}, c.members()...) },
+		URLs:  func() []string { return append([]string{c.publicURL(), c.apiURL()}, c.memberURLs()...) },
 		Quota: c.cfg.ImageQuota, Retention: c.cfg.ImageRetention, Metrics: c.metricSet, Log: c.cfg.Log,
 	}
 	if c.cfg.LocalRegistry != nil {

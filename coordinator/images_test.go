@@ -21,13 +21,13 @@ import (
 // balancer sends each request to the next coordinator.
 type balancer struct {
 	http.Transport
-	seats []*seat
-	next  atomic.Int64
+	members []*testMember
+	next    atomic.Int64
 }
 
 func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 	out := r.Clone(r.Context())
-	out.URL.Scheme, out.URL.Host = "http", b.seats[int(b.next.Add(1))%len(b.seats)].known().Listen
+	out.URL.Scheme, out.URL.Host = "http", b.members[int(b.next.Add(1))%len(b.members)].currentInfo().Listen
 	res, err := b.Transport.RoundTrip(out)
 	if err == nil {
 		res.Request = r
@@ -38,9 +38,9 @@ func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 //test:suite integration
 func TestRestoredClusterServesACopyOfTheImages(t *testing.T) {
 	t.Parallel()
-	f := newTrio(t, nil)
-	through := func(seats ...*seat) []remote.Option {
-		b := &balancer{seats: seats}
+	f := newTestCluster(t, nil)
+	through := func(members ...*testMember) []remote.Option {
+		b := &balancer{members: members}
 		t.Cleanup(b.CloseIdleConnections)
 		return []remote.Option{remote.WithTransport(b), remote.WithAuth(&authn.Basic{Username: "any", Password: f.token})}
 	}
@@ -57,12 +57,12 @@ func TestRestoredClusterServesACopyOfTheImages(t *testing.T) {
 	ref := name.MustParseReference("localhost/default/web:v1")
 	index, err := random.Index(1000, 3, 2)
 	check(err)
-	check(remote.WriteIndex(ref, index, through(f.seats...)...))
+	check(remote.WriteIndex(ref, index, through(f.members...)...))
 
-	restored := &seat{t: t, cfg: f.seats[0].cfg}
+	restored := &testMember{t: t, cfg: f.members[0].cfg}
 	restored.cfg.Dir, restored.cfg.Seeds, restored.cfg.Prefix = t.TempDir(), nil, "copy"
-	bucket := f.seats[0].wired().bucket
-	objects, err := bucket.List(t.Context(), f.seats[0].wired().key("images/"), "")
+	bucket := f.members[0].wired().bucket
+	objects, err := bucket.List(t.Context(), f.members[0].wired().key("images/"), "")
 	check(err)
 	for _, o := range objects {
 		r, err := bucket.Get(t.Context(), o.Key, 0, -1)
@@ -71,7 +71,7 @@ func TestRestoredClusterServesACopyOfTheImages(t *testing.T) {
 		check(err)
 		r.Close()
 	}
-	for _, s := range f.seats {
+	for _, s := range f.members {
 		s.kill()
 	}
 

@@ -12,11 +12,11 @@ import (
 	"github.com/slipway-ci/slipway/shared/pki"
 )
 
-// TestGossipKeyIsReplaced on three coordinators, of which the leader is lost on the
-// way: the next one goes on, and the one that was away has the new key, too.
+// The leader fails during a gossip key rotation. The next leader resumes it, and the failed member gets the
+// new key when it returns.
 func TestGossipKeyIsReplaced(t *testing.T) {
 	t.Parallel()
-	f := newTrio(t, func(c *Config) { c.KeepSecret = func(*pki.Secret) error { return nil } })
+	f := newTestCluster(t, func(c *Config) { c.KeepSecret = func(*pki.Secret) error { return nil } })
 	first := f.leader()
 	c := first.wired()
 	op, err := c.rotator.Begin(state.KeyGossip)
@@ -37,7 +37,7 @@ func TestGossipKeyIsReplaced(t *testing.T) {
 	first.start()
 	first.waitReady()
 	eventually(t, "the key is replaced everywhere", func() bool {
-		for _, s := range f.seats {
+		for _, s := range f.members {
 			revision, _, other := s.wired().keys.Get()
 			if revision != 3 || other != nil || s.wired().store.View().Keys().Phase != state.KeyRest {
 				return false
@@ -46,14 +46,14 @@ func TestGossipKeyIsReplaced(t *testing.T) {
 		return true
 	})
 	_, key, _ := second.wired().keys.Get()
-	for _, s := range f.seats {
+	for _, s := range f.members {
 		if _, k, _ := s.wired().keys.Get(); !bytes.Equal(k, key) || bytes.Equal(k, s.cfg.GossipKey) {
 			t.Errorf("a member has another key")
 		}
 	}
 	eventually(t, "all hear each other", func() bool {
-		for _, s := range f.seats {
-			if len(s.wired().gossip.Members()) != len(f.seats) {
+		for _, s := range f.members {
+			if len(s.wired().gossip.Members()) != len(f.members) {
 				return false
 			}
 		}
@@ -61,11 +61,11 @@ func TestGossipKeyIsReplaced(t *testing.T) {
 	})
 }
 
-// TestAuthorityIsReplaced on three coordinators: each has a certificate of the new one
-// at the end, none trusts the old one, and they work together all the time.
+// After a CA rotation, all three coordinators have a certificate from the new CA and none trusts the old one.
+// The cluster stays available throughout.
 func TestAuthorityIsReplaced(t *testing.T) {
 	t.Parallel()
-	f := newTrio(t, func(c *Config) {
+	f := newTestCluster(t, func(c *Config) {
 		text, err := (&pki.Secret{Authority: c.Authority, GossipKey: c.GossipKey}).Encode()
 		if err != nil {
 			t.Fatal(err)
@@ -86,7 +86,7 @@ func TestAuthorityIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "the authority is replaced everywhere", func() bool {
-		for _, s := range f.seats {
+		for _, s := range f.members {
 			c := s.wired()
 			if c.cfg.Authority.Trusts(f.ca.Pin()) || c.tls.Pin() == f.ca.Pin() || c.store.View().Keys().Phase != state.KeyRest {
 				return false
@@ -94,7 +94,7 @@ func TestAuthorityIsReplaced(t *testing.T) {
 		}
 		return true
 	})
-	for _, s := range f.seats {
+	for _, s := range f.members {
 		s.wired().mux.Expel(func(pki.Identity) error { return errors.New("connect anew") })
 	}
 	eventually(t, "they talk with new certificates alone", func() bool {

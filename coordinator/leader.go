@@ -13,7 +13,7 @@ import (
 // leadWhenElected runs the leader's work in each of this node's terms.
 func (c *coordinator) leadWhenElected(ctx context.Context) error { return c.node.Lead(ctx, c.lead) }
 
-// lead is the list of what runs while this node leads, and nowhere else.
+// lead runs all leader-only loops for one term.
 func (c *coordinator) lead(ctx context.Context) error {
 	c.dispatch.BeginTerm()
 	var g lifecycle.Group
@@ -28,8 +28,8 @@ func (c *coordinator) lead(ctx context.Context) error {
 		Source: c.store, Proposer: c.node, Orders: c.dispatch, Now: c.node.Now, Log: c.cfg.Log,
 	}).Run)
 	g.Add("buckets", c.createBuckets)
-	g.Add("databases", c.keepDatabases)
-	g.Add("backups", c.keepBackups)
+	g.Add("databases", c.reconcileDatabases)
+	g.Add("backups", c.reconcileBackups)
 	g.Add("stacks", c.reconcileStacks)
 	g.Add("AWS checks", c.awsChecks.Run)
 	g.Add("certificates", c.orderCertificates)
@@ -56,8 +56,8 @@ func (c *coordinator) lead(ctx context.Context) error {
 	return g.Run(reconcile.WithMonitor(ctx, c.loops))
 }
 
-// handOver waits for the end, and lets another voter lead before this node stops.
-func (c *coordinator) handOver(ctx context.Context) error {
+// transferOnShutdown waits until ctx ends, and then transfers leadership to another voter.
+func (c *coordinator) transferOnShutdown(ctx context.Context) error {
 	<-ctx.Done()
 	c.node.HandOver()
 	return nil

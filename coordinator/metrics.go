@@ -15,7 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
-// wireMetrics needs the vault.
+// wireMetrics creates the metrics and the trace exporter. It needs the vault.
 func (c *coordinator) wireMetrics() {
 	c.metricSet = metric.New()
 	c.loops = reconcile.NewMonitor(c.metricSet, c.cfg.Log)
@@ -28,7 +28,7 @@ func (c *coordinator) wireMetrics() {
 		},
 	})
 	c.metrics = metrics.New(metrics.Config{
-		Set: c.metricSet, Source: c.store, Now: c.node.Now, Raft: c.raftNow, MissingKeys: c.vault.MissingKeys, StoreProblem: c.health.Problem,
+		Set: c.metricSet, Source: c.store, Now: c.node.Now, Raft: c.raftMetrics, MissingKeys: c.vault.MissingKeys, StoreProblem: c.health.Problem,
 		Backlog: c.countBacklog,
 	})
 }

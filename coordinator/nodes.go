@@ -12,12 +12,12 @@ import (
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
-// drainNodes is how long calls of agents in flight may take at the end; their
-// streams have ended before.
-const drainNodes = 500 * time.Millisecond
+// nodeShutdownGrace is how long calls in flight on the node port may take at shutdown. The agents' streams
+// are already closed by then.
+const nodeShutdownGrace = 500 * time.Millisecond
 
-// serveNodes answers agents and the other coordinators on the node port. Streams
-// stay open for days, so there is no timeout for a call as a whole.
+// serveNodes serves agents and the other coordinators on the node port. Streams stay open for days, so
+// requests have no overall timeout.
 func (c *coordinator) serveNodes(ctx context.Context) error {
 	mux := http.NewServeMux()
 	mux.Handle(c.dispatch.Handler())
@@ -27,7 +27,7 @@ func (c *coordinator) serveNodes(ctx context.Context) error {
 	mux.Handle(c.dispatch.UploadHandler(c.appendSteps))
 	mux.Handle(c.dispatch.StoreCredentialHandler(c.issueToAgents))
 	mux.Handle("/v2/", c.images.AgentHandler())
-	mux.Handle(c.jobs.Handler())
+	mux.Handle(c.actionsJobs.Handler())
 	mux.Handle(shardplan.New(shardplan.Config{
 		View: c.store.View, Proposer: c.node, CatchUp: c.node.CatchUp, Read: c.results.Read, Agent: c.dispatch.AgentOf, Log: c.cfg.Log,
 		Lists: c.testLists(),
@@ -36,17 +36,17 @@ func (c *coordinator) serveNodes(ctx context.Context) error {
 	mux.Handle(keyringPath, c.node.Members(keyring))
 	mux.Handle(c.node.PeerHandler())
 	mux.Handle(c.node.MembershipHandler())
-	mux.Handle(install.ProgramPath, install.Handler(c.cfg.Log)) // to agents that are upgraded
+	mux.Handle(install.ProgramPath, install.Handler(c.cfg.Log)) // the binary, for agent upgrades
 	path, peers := c.dispatch.PeerHandler()
 	mux.Handle(path, c.node.Members(peers))
 	mux.Handle("/", c.node.Members(c.api.PeerHandler()))
 	srv := &http.Server{
 		Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
-		// Half-open connections are found by pings, not by the next write.
+		// Pings detect half-open connections without waiting for the next write.
 		HTTP2:    &http.HTTP2Config{SendPingTimeout: 15 * time.Second, PingTimeout: 15 * time.Second},
 		ErrorLog: slog.NewLogLogger(c.cfg.Log.Handler(), slog.LevelDebug),
 	}
-	if err := lifecycle.Serve(ctx, srv, c.mux.HTTP(), drainNodes); err != nil {
+	if err := lifecycle.Serve(ctx, srv, c.mux.HTTP(), nodeShutdownGrace); err != nil {
 		return ci.Errorf(ci.Unavailable, "cannot serve nodes on %s: %w", c.mux.Addr(), err)
 	}
 	return nil

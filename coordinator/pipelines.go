@@ -9,7 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
-// wirePipelines needs wireRepos.
+// wirePipelines creates the promotion service. It must run after wireRepos.
 func (c *coordinator) wirePipelines() {
 	c.pipelineConfig = pipeline.Config{
 		Store: c.store, Proposer: c.node, Submit: c.submit.Submit, Repos: c.repos.triggers, Client: c.repos.links.Client,

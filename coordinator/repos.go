@@ -35,7 +35,8 @@ func (c *coordinator) publicURL() string { return cmp.Or(c.cfg.PublicURL, c.apiU
 
 func (c *coordinator) issuerURL() string { return cmp.Or(c.cfg.IDTokenIssuer, c.publicURL()) }
 
-// wireRepos needs the vault, the submitter and the archive.
+// wireRepos creates the components for linked repositories. It needs the vault, the submitter and the
+// archive.
 func (c *coordinator) wireRepos(reader *logs.Reader) {
 	cfg, driver := c.cfg, drivers.Open
 	if cfg.forgeDriver != nil {
@@ -57,7 +58,7 @@ func (c *coordinator) wireRepos(reader *logs.Reader) {
 			Store: c.store, Proposer: c.node, Links: l, Archived: c.archive.Archive.Run, Tail: logTail{reader, c.root}.read, Results: c.results,
 		}),
 		webhooks: webhook.New(webhook.Config{
-			Store: c.store, Proposer: c.node, Links: l, Current: c.current, Refused: c.audit("webhook.receive"), Answered: c.metrics.WebhookAnswered,
+			Store: c.store, Proposer: c.node, Links: l, Current: c.catchUp, Refused: c.audit("webhook.receive"), Answered: c.metrics.WebhookAnswered,
 		}),
 	}
 	c.repos.merges = merge.New(merge.Config{
@@ -67,15 +68,15 @@ func (c *coordinator) wireRepos(reader *logs.Reader) {
 	c.repos.children = &childrun.Loop{Store: c.store, Proposer: c.node, Start: c.repos.triggers.StartChild, Archived: c.archive.Archive.Run, Log: cfg.Log}
 }
 
-// current returns once this node's state has everything that the leader has.
-func (c *coordinator) current(ctx context.Context) error {
-	if err := c.begun(); err != nil {
+// catchUp returns once this node's state has everything that the leader has.
+func (c *coordinator) catchUp(ctx context.Context) error {
+	if err := c.checkStarted(); err != nil {
 		return err
 	}
 	return c.node.CatchUp(ctx)
 }
 
-// logTail is logs.Reader as the reporter knows it.
+// logTail adapts logs.Reader for the reporter.
 type logTail struct {
 	reader *logs.Reader
 	root   string

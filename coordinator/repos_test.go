@@ -32,12 +32,12 @@ checkout: false
 steps:
   - { id: test, executor: process, retry: [], run: 'echo "$SLIPWAY_EVENT $SLIPWAY_BASE_BRANCH"; test -e ` + fixed + `' }
 `})
-	f := newTrio(t, func(c *Config) {
+	f := newTestCluster(t, func(c *Config) {
 		c.PublicURL = "https://ci.test/"
 		c.forgeDriver = func(forge.Config) (forge.Forge, error) { return hub, nil }
 	})
 	f.oneAgent()
-	c := f.to(f.place(f.followers()[0]))
+	c := f.clientAt(f.indexOf(f.followers()[0]))
 	repos := slipway.Service(c, slipwayv1connect.NewRepoServiceClient)
 	_, err := slipway.Service(c, slipwayv1connect.NewForgeServiceClient).AddForge(t.Context(),
 		&pb.AddForgeRequest{Kind: "gitea", Url: "https://forge.test", Token: "the-forge-token", WebhookSecret: secret})

@@ -19,9 +19,9 @@ import (
 //test:suite integration
 func TestClusterArchivesRuns(t *testing.T) {
 	t.Parallel()
-	f := newTrio(t, func(c *Config) { c.Retention = archive.Policy{Runs: time.Second} })
+	f := newTestCluster(t, func(c *Config) { c.Retention = archive.Policy{Runs: time.Second} })
 	f.oneAgent()
-	c := f.to(f.place(f.leader()))
+	c := f.clientAt(f.indexOf(f.leader()))
 	defer c.Close()
 	var want []string
 	submit := func(n int) {
@@ -46,7 +46,7 @@ func TestClusterArchivesRuns(t *testing.T) {
 	eventually(t, "all runs leave", func() bool { return up.store.View().Runs() == 0 })
 	slices.Sort(want)
 	slices.Reverse(want)
-	for _, s := range f.seats {
+	for _, s := range f.members {
 		if s.wired() == nil {
 			continue
 		}

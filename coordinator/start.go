@@ -10,18 +10,18 @@ import (
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
-// upWithin is how long `systemctl start` waits for a leader.
-const upWithin = 10 * time.Second
+// startupTimeout is how long `systemctl start` waits for a leader.
+const startupTimeout = 10 * time.Second
 
 // firstStart prepares the cluster and reports that the node is ready.
 func (c *coordinator) firstStart(ctx context.Context) error {
 	if err := c.starter().Start(ctx); err != nil {
-		return ended(ctx, err)
+		return ignoreIfStopping(ctx, err)
 	}
 	close(c.started)
 	if c.cfg.Ready != nil {
 		c.cfg.Ready(Info{
-			Node: c.who.NodeID, Cluster: c.who.Cluster,
+			Node: c.identity.NodeID, Cluster: c.identity.Cluster,
 			Listen: c.apiLn.Addr().String(), URL: c.apiURL(), NodeAddr: c.mux.Addr().String(), Gossip: c.gossip.Addr(),
 			TokenFile: c.cfg.tokenFile(),
 		})
@@ -37,15 +37,15 @@ func (c *coordinator) starter() bootstrap.Starter {
 }
 
 func (c *coordinator) marker() bootstrap.Marker {
-	return bootstrap.Marker{Bucket: c.bucket, Key: c.key("cluster.json"), Root: c.root, Cluster: c.who.Cluster, Log: c.cfg.Log}
+	return bootstrap.Marker{Bucket: c.bucket, Key: c.key("cluster.json"), Root: c.root, Cluster: c.identity.Cluster, Log: c.cfg.Log}
 }
 
 // checkStore verifies, once there is a leader, that the bucket belongs to this cluster.
 func (c *coordinator) checkStore(ctx context.Context) error {
 	if err := c.node.WaitLeader(ctx); err != nil {
-		return ended(ctx, err)
+		return ignoreIfStopping(ctx, err)
 	}
-	return c.marker().Check(ctx, func() []string { return append(c.node.Others(), c.who.NodeID) })
+	return c.marker().Check(ctx, func() []string { return append(c.node.Others(), c.identity.NodeID) })
 }
 
 // key returns the key of a cluster-wide object in the bucket.
@@ -53,8 +53,8 @@ func (c *coordinator) key(name string) string {
 	return strings.TrimPrefix(c.root, logpath.Scheme+c.cfg.Bucket.Bucket+"/") + "/" + name
 }
 
-// ended drops an error that only means that the node is stopping.
-func ended(ctx context.Context, err error) error {
+// ignoreIfStopping returns err, or nil if the node is shutting down.
+func ignoreIfStopping(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
 	}

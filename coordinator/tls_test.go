@@ -17,8 +17,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/pki"
 )
 
-// aSecret is that of a new cluster.
-func aSecret(t *testing.T) *pki.Secret {
+// newSecret returns the secret of a new cluster.
+func newSecret(t *testing.T) *pki.Secret {
 	t.Helper()
 	s, err := pki.CreateSecret(filepath.Join(t.TempDir(), "cluster.secret"))
 	if err != nil {
@@ -27,12 +27,12 @@ func aSecret(t *testing.T) *pki.Secret {
 	return s
 }
 
-// Where the API leaves the host it speaks TLS, with a certificate of the cluster.
+// On a non-loopback address, the API serves TLS with a certificate from the cluster's CA.
 //
 //test:suite integration
 func TestAPIOnAllAddressesSpeaksTLS(t *testing.T) {
 	t.Parallel()
-	secret := aSecret(t)
+	secret := newSecret(t)
 	ready := make(chan Info, 1)
 	cfg := Config{
 		Dir: filepath.Join(t.TempDir(), "c"), Listen: "0.0.0.0:0", NodeListen: "127.0.0.1:0", GossipBind: "127.0.0.1:0",
@@ -47,7 +47,7 @@ func TestAPIOnAllAddressesSpeaksTLS(t *testing.T) {
 	case info = <-ready:
 	case err := <-ended:
 		t.Fatal(err)
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("not ready")
 	}
 	pem, err := os.ReadFile(filepath.Join(cfg.Dir, "ca.pem"))

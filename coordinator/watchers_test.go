@@ -18,7 +18,7 @@ import (
 
 var errEnough = errors.New("enough")
 
-// watcher is a watching client and all that it heard.
+// watcher is a client that records the events it receives.
 type watcher struct {
 	client *slipway.Client
 	home   int // the member that it began with
@@ -29,9 +29,9 @@ type watcher struct {
 	err     error
 }
 
-// watch hears events behind from until one that ends it.
-func (w *watcher) watch(ctx context.Context, from string, last func(*slipway.Event) bool, begun func()) {
-	once := sync.OnceFunc(begun)
+// watch records the events after from, until last returns true.
+func (w *watcher) watch(ctx context.Context, from string, last func(*slipway.Event) bool, onStart func()) {
+	once := sync.OnceFunc(onStart)
 	defer once()
 	err := w.client.Events(ctx, slipway.EventsOptions{From: from, At: func(string) error { once(); return nil }}, func(e *slipway.Event) error {
 		w.mu.Lock()
@@ -52,14 +52,14 @@ func (w *watcher) watch(ctx context.Context, from string, last func(*slipway.Eve
 	}
 }
 
-// to returns a client of the cluster that begins with the given member.
-func (f *trio) to(first int) *slipway.Client {
+// clientAt returns a cluster client that tries the given member first.
+func (f *testCluster) clientAt(first int) *slipway.Client {
 	f.t.Helper()
 	var urls []string
-	for i := range f.seats {
-		urls = append(urls, "http://"+f.seats[(first+i)%len(f.seats)].known().Listen)
+	for i := range f.members {
+		urls = append(urls, "http://"+f.members[(first+i)%len(f.members)].currentInfo().Listen)
 	}
-	c, err := slipway.New(slipway.Config{Servers: urls, Token: f.token, OnlyServers: true, Patience: patience})
+	c, err := slipway.New(slipway.Config{Servers: urls, Token: f.token, OnlyServers: true, Patience: testTimeout})
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -73,8 +73,7 @@ func memory() uint64 {
 	return m.HeapAlloc + m.StackInuse
 }
 
-// TestThousandWatchersThroughTheLossOfTheLeader: nobody misses an event, nobody
-// hears one twice.
+// No watcher misses an event or receives one twice.
 //
 //test:suite integration
 //test:norace // the next test is its small form
@@ -85,9 +84,9 @@ func TestWatchersThroughTheLossOfTheLeader(t *testing.T) { watchThroughLeaderLos
 
 func watchThroughLeaderLoss(t *testing.T, watchers uint64) {
 	// Raft's goroutines wait in the same run queue as all the clients.
-	f := newTrio(t, func(c *Config) { c.Profile = c.Profile.Times(3) })
+	f := newTestCluster(t, func(c *Config) { c.Profile = c.Profile.Times(3) })
 	from := f.leader().wired().store.View().EventsEnd().String()
-	submitter := f.to(0)
+	submitter := f.clientAt(0)
 	defer submitter.Close()
 	submit := func(key string) string {
 		t.Helper()
@@ -97,7 +96,7 @@ func watchThroughLeaderLoss(t *testing.T, watchers uint64) {
 		}
 		return res.GetRun().GetId()
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 4*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 4*testTimeout)
 	defer cancel()
 	before := memory()
 	tasks := lifecycle.NewTasks(ctx)
@@ -105,7 +104,7 @@ func watchThroughLeaderLoss(t *testing.T, watchers uint64) {
 	var ready sync.WaitGroup
 	all := make([]*watcher, watchers)
 	for i := range all {
-		w := &watcher{client: f.to(i), home: i % 3, runs: map[string]time.Time{}}
+		w := &watcher{client: f.clientAt(i), home: i % 3, runs: map[string]time.Time{}}
 		all[i] = w
 		ready.Add(1)
 		tasks.Go("watcher", func(ctx context.Context) {
@@ -119,7 +118,7 @@ func watchThroughLeaderLoss(t *testing.T, watchers uint64) {
 		submit(fmt.Sprint("before", i))
 	}
 	lost := f.leader()
-	home := slices.Index(f.seats, lost)
+	home := slices.Index(f.members, lost)
 	at := time.Now()
 	lost.kill()
 	marker := submit("after")
@@ -133,7 +132,7 @@ func watchThroughLeaderLoss(t *testing.T, watchers uint64) {
 	if err := tasks.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	compareHeard(t, leader.store.View(), from, all)
+	compareReceived(t, leader.store.View(), from, all)
 	var back, there []time.Duration
 	for _, w := range all {
 		d := w.runs[marker].Sub(at)
@@ -150,8 +149,8 @@ func watchThroughLeaderLoss(t *testing.T, watchers uint64) {
 	}
 }
 
-// compareHeard holds what each has heard to the state.
-func compareHeard(t *testing.T, v *state.View, from string, all []*watcher) {
+// compareReceived checks each watcher's events against the state.
+func compareReceived(t *testing.T, v *state.View, from string, all []*watcher) {
 	t.Helper()
 	cursor, err := state.ParseEventCursor(from)
 	if err != nil {

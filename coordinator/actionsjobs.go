@@ -7,14 +7,14 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// wireJobs serves the job endpoint of GitHub Actions jobs. It needs the repositories.
-func (c *coordinator) wireJobs() {
-	c.jobs = jobrouter.New(jobrouter.Config{View: c.store.View, Ready: c.begun, CatchUp: c.node.CatchUp, Agent: c.dispatch.AgentOf, Log: c.cfg.Log})
-	c.jobs.HandleIDTokens(c.releaser.Issuer.IssueToJob)
+// wireActionsJobs creates the endpoint that GitHub Actions jobs call. It must run after wireRepos.
+func (c *coordinator) wireActionsJobs() {
+	c.actionsJobs = jobrouter.New(jobrouter.Config{View: c.store.View, Ready: c.checkStarted, CatchUp: c.node.CatchUp, Agent: c.dispatch.AgentOf, Log: c.cfg.Log})
+	c.actionsJobs.HandleIDTokens(c.releaser.Issuer.IssueToJob)
 	c.jobStorage = jobstorage.New(jobstorage.Config{
 		Bucket: c.bucket, Root: c.root, View: c.store.View, CacheQuota: c.cfg.Retention.WithDefaults().MaxCacheBytes, Log: c.cfg.Log,
 		Seed: func(r *ci.Run, trust ci.Trust) []byte { return dispatch.CacheSeed(c.store.View(), r, trust) },
 	})
-	c.jobStorage.Mount(c.jobs)
-	c.mountSources()
+	c.jobStorage.Mount(c.actionsJobs)
+	c.mountActionSources()
 }
