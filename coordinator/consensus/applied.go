@@ -7,17 +7,17 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// applied wakes those who wait for an entry to be applied here.
-type applied struct {
-	work sync.Mutex // held while an entry is applied; see Pulse
+// applyNotifier wakes goroutines that wait for an entry to be applied locally.
+type applyNotifier struct {
+	applying sync.Mutex // held while an entry is applied; see Pulse
 
 	mu      sync.Mutex
-	changed chan struct{} // closed at the next entry; nil when nobody waits
+	changed chan struct{} // closed at the next entry; nil without waiters
 }
 
-// next returns a channel that is closed at the next entry. Take it before
-// looking at the state.
-func (a *applied) next() <-chan struct{} {
+// next returns a channel that is closed when the next entry is applied. Call it before reading the state, so
+// that no entry is missed.
+func (a *applyNotifier) next() <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.changed == nil {
@@ -26,7 +26,7 @@ func (a *applied) next() <-chan struct{} {
 	return a.changed
 }
 
-func (a *applied) tell() {
+func (a *applyNotifier) notify() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.changed != nil {
@@ -35,9 +35,8 @@ func (a *applied) tell() {
 	}
 }
 
-// WaitApplied returns once the state here has applied the entry of that index,
-// which must be one of commands. It is ci.Unavailable, or ci.Canceled, when ctx
-// ends before.
+// WaitApplied returns once the local state has applied the entry at index, which must be a command entry. It
+// returns ci.Unavailable or ci.Canceled if ctx ends first.
 func (n *Node) WaitApplied(ctx context.Context, index uint64) error {
 	for {
 		next := n.applied.next()
@@ -50,14 +49,13 @@ func (n *Node) WaitApplied(ctx context.Context, index uint64) error {
 		case <-n.ctx.Done():
 			return ci.Errorf(ci.Unavailable, "this coordinator is stopping, and has not applied entry %d of the log", index)
 		case <-ctx.Done():
-			return gaveUp(ctx, "the change was made, but this coordinator is behind: repeat with the same key")
+			return contextError(ctx, "the change was made, but this coordinator is behind: repeat with the same key")
 		}
 	}
 }
 
-// CatchUp returns once the state here is as far as the leader's was when it was asked.
-// Unlike Verify it appends nothing to the log, and a leader that was deposed a moment ago
-// can occasionally pass.
+// CatchUp asks the leader for its applied index and waits until the local state has reached it. Unlike Verify
+// it appends nothing to the log, so it can occasionally succeed against a leader that was just deposed.
 func (n *Node) CatchUp(ctx context.Context) (err error) {
 	n.Patiently(ctx, func() bool {
 		err = n.catchUpOnce(ctx)
@@ -69,7 +67,7 @@ func (n *Node) CatchUp(ctx context.Context) (err error) {
 func (n *Node) catchUpOnce(ctx context.Context) error {
 	leader, known := n.LeaderID()
 	if !known {
-		return n.notLeading()
+		return n.notLeaderError()
 	}
 	if leader == n.cfg.ID {
 		return n.confirmLeadership(ctx)
@@ -87,23 +85,23 @@ func (n *Node) confirmLeadership(ctx context.Context) error {
 	answer := make(chan error, 1)
 	// Before its term begins, a new leader has not applied its predecessor's entries.
 	if !n.IsLeader() || !n.tasks.Go("confirm", func(context.Context) { answer <- n.raft.VerifyLeader().Error() }) {
-		return n.notLeading()
+		return n.notLeaderError()
 	}
 	select {
 	case err := <-answer:
 		if err != nil {
-			return n.notLeading()
+			return n.notLeaderError()
 		}
 		return nil
 	case <-ctx.Done():
-		return gaveUp(ctx, "nothing was changed")
+		return contextError(ctx, "nothing was changed")
 	}
 }
 
-// Pulse returns once raft's own loop has answered and no entry is being applied: the
-// proof that this node does not hang, whether or not there is a leader.
+// Pulse returns once Raft's main loop has responded and no entry is being applied. It proves to a watchdog
+// that the node is not hung, and works without a leader.
 func (n *Node) Pulse() {
-	_ = n.raft.VerifyLeader().Error() // any answer is one
-	n.applied.work.Lock()
-	defer n.applied.work.Unlock()
+	_ = n.raft.VerifyLeader().Error() // an error is a response too
+	n.applied.applying.Lock()
+	defer n.applied.applying.Unlock()
 }

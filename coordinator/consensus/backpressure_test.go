@@ -10,7 +10,7 @@ import (
 func TestFullQueueIsBackPressureOnAFollowerToo(t *testing.T) {
 	t.Parallel()
 	q := &queue{open: true, bytes: maxWaitingBytes}
-	_, full := q.push(&waiting{cmd: []byte("x")})
+	_, full := q.push(&request{cmd: []byte("x")})
 	forward := func(err error) error { return outcomeFrom(outcomeMessage(outcome{err: err})).err }
 	if got := forward(full); !backpressure.Is(full) || !backpressure.Is(got) || got.Error() != full.Error() {
 		t.Errorf("the leader has %v and the follower %v, want the same back-pressure", full, got)

@@ -26,7 +26,7 @@ func TestNoAcknowledgedChangeIsLost(t *testing.T) {
 		proposers.Go(func() error {
 			for i := 0; load.Err() == nil; i++ {
 				name := fmt.Sprintf("t-%d-%d", w, i)
-				for _, m := range g { // whoever leads takes it; refusals are repeated by nobody
+				for _, m := range g { // try each member once, until one accepts
 					if _, err := m.node.Propose(load, tenant(name, 0)); err == nil {
 						mu.Lock()
 						acked = append(acked, name)
@@ -62,8 +62,8 @@ func TestNoAcknowledgedChangeIsLost(t *testing.T) {
 	g.sameLog(t)
 }
 
-// TestCutOffLeader: a leader that the others cannot hear neither verifies nor
-// acknowledges, and what it was asked meanwhile is not there afterwards.
+// A partitioned leader neither verifies nor acknowledges, and the commands that it receives meanwhile are
+// never applied.
 func TestCutOffLeader(t *testing.T) {
 	t.Parallel()
 	g, _ := three(t, true)
@@ -91,9 +91,8 @@ func TestCutOffLeader(t *testing.T) {
 	g.sameLog(t)
 }
 
-// TestLeadershipMoves: the work of the leader moves with it, and a node that
-// loses leadership and wins it again while its old work has not ended yet
-// starts it anew once it has.
+// The leader's work follows leadership. A node that regains leadership restarts the work only after the
+// previous call has returned.
 func TestLeadershipMoves(t *testing.T) {
 	t.Parallel()
 	g, _ := three(t, true)
@@ -102,7 +101,7 @@ func TestLeadershipMoves(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 
 	began := make(chan *member, 10)
-	ended := make(chan struct{}) // the first term's work has heard of its end
+	ended := make(chan struct{}) // the first term's work has seen its cancellation
 	release := make(chan struct{})
 	var work errgroup.Group
 	for _, m := range g {
@@ -157,7 +156,7 @@ func move(t *testing.T, from, to *member) {
 	})
 }
 
-// Any member takes a change, and shows it once it is acknowledged.
+// Any member accepts a change, and has applied it when it acknowledges it.
 func TestFollowerForwards(t *testing.T) {
 	t.Parallel()
 	g, _ := three(t, true)
@@ -175,7 +174,7 @@ func TestFollowerForwards(t *testing.T) {
 			t.Errorf("Verify on member %d: %v", i, err)
 		}
 	}
-	// Who asks a member for all that there is sees what another has just acknowledged.
+	// A member that has caught up sees the changes that another has just acknowledged.
 	for i := range 20 {
 		name := fmt.Sprintf("fresh%d", i)
 		g[i%3].propose(t, name)
@@ -185,7 +184,7 @@ func TestFollowerForwards(t *testing.T) {
 		}
 	}
 	follower := g.without(leader)[0]
-	// The state's own word comes back as it was said.
+	// The state machine's error is forwarded unchanged.
 	_, here := leader.node.Propose(soon(t), tenant("", 0))
 	index, there := follower.node.Propose(soon(t), tenant("", 0))
 	if index == 0 || ci.KindOf(there) != ci.Invalid || there.Error() != here.Error() {
@@ -198,7 +197,7 @@ func TestFollowerForwards(t *testing.T) {
 	if addr, ok := follower.node.Leader(); !ok || addr != string(leader.node.net.LocalAddr()) {
 		t.Errorf("Leader = %q, %v", addr, ok)
 	}
-	// A clean close hands leadership over.
+	// A clean close transfers leadership.
 	leader.stop(t)
 	g.without(leader).leader(t)
 }

@@ -23,16 +23,15 @@ import (
 const (
 	nodeIDFile = "node-id"
 	lockFile   = "lock"
-	// segmentBytes is allocated at once, on every start of a fresh folder.
+	// segmentBytes is the size of a log segment. Segments are preallocated, also in a new directory.
 	segmentBytes    = 16 << 20
 	keepSnapshots   = 2
 	snapshotEntries = 8192
 	trailingEntries = 10240
 )
 
-// NodeID returns the id of the node that lives in dir, making one at first
-// start. An id is never an address: a cluster may come up with all of its
-// addresses changed.
+// NodeID returns the node ID stored in dir, and creates one at the first start. IDs are independent of
+// addresses, so a cluster can restart with all of its addresses changed.
 func NodeID(dir string) (string, error) {
 	path := filepath.Join(dir, nodeIDFile)
 	data, err := os.ReadFile(path)
@@ -50,31 +49,31 @@ func NodeID(dir string) (string, error) {
 		return "", fmt.Errorf("cannot create the data directory: %w", err)
 	}
 	s := id.New()
-	if err := writeOnce(path, s+"\n"); err != nil {
+	if err := writePrivateFile(path, s+"\n"); err != nil {
 		return "", fmt.Errorf("cannot save the node id: %w", err)
 	}
 	return s, nil
 }
 
-// writeOnce writes a small private file atomically and durably.
-func writeOnce(path, text string) error { return atomicfile.Write(path, []byte(text), 0o600) }
+// writePrivateFile writes a small private file atomically and durably.
+func writePrivateFile(path, text string) error { return atomicfile.Write(path, []byte(text), 0o600) }
 
-// disk is what a node keeps: <dir>/{lock,node-id,wal/,snapshots/}.
+// disk is a node's persistent storage: <dir>/{lock,node-id,wal/,snapshots/}.
 type disk struct {
 	lock  *dirlock.Lock
 	wal   LogStore
 	snaps raft.SnapshotStore
 }
 
-// LogStore keeps the log, and the votes.
+// LogStore stores the Raft log, the term and the vote.
 type LogStore interface {
 	raft.LogStore
 	raft.StableStore
 	io.Closer
 }
 
-// Storage is where a node keeps everything. It may outlive the node, and then
-// belongs to the next one of the same id.
+// Storage holds a node's log and snapshots. It may outlive the node, and be reused by a node with the same
+// ID.
 type Storage struct {
 	Log       LogStore
 	Snapshots raft.SnapshotStore
@@ -103,8 +102,7 @@ func openSegmented(dir string, segmentBytes int, log *slog.Logger) (d *disk, err
 			err = errors.Join(err, d.close())
 		}
 	}()
-	// Without our own lock a second process would wait for ever in the
-	// log's metadata file, without a word.
+	// Without this lock, a second process would block silently on the log's metadata file.
 	if d.lock, err = lock(filepath.Join(dir, lockFile)); err != nil {
 		return d, err
 	}

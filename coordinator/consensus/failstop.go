@@ -9,29 +9,26 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// failStop stands between raft and the disk, and ends the node at the first
-// write that fails. Raft itself would go on: a leader whose log cannot be written
-// becomes a follower and may be elected again, and an fsync that failed once
-// reports success the next time, though what it was for is gone.
-//
-//	writing -- an error --> failed: every later write is refused, Run returns
+// failStop wraps the log store and stops the node at the first failed write: it refuses all later writes, and
+// Run returns. Raft itself would continue. A leader that cannot write its log steps down and may be elected
+// again, and after a failed fsync the next one can succeed although the data was lost.
 type failStop struct {
 	LogStore
-	broken atomic.Bool
-	fail   func(error)               // ends the node
-	began  atomic.Pointer[time.Time] // the write of the log that is on its way; nil for none
-	base   raft.Log                  // index and term of the snapshot that the node has started with
+	broken     atomic.Bool
+	fail       func(error)               // stops the node
+	writeStart atomic.Pointer[time.Time] // start of the log write in progress; nil if there is none
+	base       raft.Log                  // index and term of the snapshot that the node has started with
 }
 
-// hangs reports whether a write of the log has been on its way for longer than that.
-func (s *failStop) hangs(longer time.Duration) bool {
-	began := s.began.Load()
-	return began != nil && time.Since(*began) > longer
+// hangs reports whether the log write in progress has taken longer than limit.
+func (s *failStop) hangs(limit time.Duration) bool {
+	began := s.writeStart.Load()
+	return began != nil && time.Since(*began) > limit
 }
 
-// forked reports whether entries of the leader contradict the snapshot that this node has
-// started with. Raft restores a state on the leader first and cannot take it back: the node
-// would apply the log of the others to it.
+// forked reports whether the leader's entries contradict the snapshot that this node started with. Raft
+// restores a snapshot on the leader first and cannot undo that, so the node would apply the other members'
+// log to a different state.
 func (s *failStop) forked(l []*raft.Log) bool {
 	if len(l) == 0 || s.base.Index < l[0].Index {
 		return false
@@ -58,15 +55,16 @@ func (s *failStop) dropSupersededLog() error {
 	return s.DeleteRange(first, last)
 }
 
-// openRestore drops the entry that ends a restore, where it is the last one. It says nothing,
-// but behind it raft looks at no entry of a leader that never took the restored state.
-func (s *failStop) openRestore() error {
+// dropRestoreNoop deletes the no-op that Raft appends after a restore, if it is the last entry. While it is
+// there, Raft accepts no entries from a leader that never received the restored state, so forked could not
+// detect the conflict.
+func (s *failStop) dropRestoreNoop() error {
 	last, err := s.LastIndex()
 	if err != nil || last != s.base.Index+1 {
 		return err
 	}
 	var end raft.Log
-	// Any other such entry begins a term: what lies before it is of an earlier one.
+	// Every other no-op begins a term, so its term differs from the snapshot's.
 	if err := s.GetLog(last, &end); err != nil || end.Type != raft.LogNoop || end.Term != s.base.Term {
 		return err
 	}
@@ -75,7 +73,7 @@ func (s *failStop) openRestore() error {
 
 var errBroken = errors.New("the disk of this coordinator failed before")
 
-// guard does a write unless one has failed before.
+// guard runs write unless an earlier write has failed, and stops the node if it fails.
 func (s *failStop) guard(what string, write func() error) error {
 	if s.broken.Load() {
 		return errBroken
@@ -87,7 +85,7 @@ func (s *failStop) guard(what string, write func() error) error {
 	return err
 }
 
-const theLog, theVote = "the log", "the vote"
+const logLabel, voteLabel = "the log", "the vote"
 
 // IsMonotonic implements raft.MonotonicLogStore.
 func (s *failStop) IsMonotonic() bool {
@@ -97,7 +95,7 @@ func (s *failStop) IsMonotonic() bool {
 
 // StoreLog implements raft.LogStore.
 func (s *failStop) StoreLog(l *raft.Log) error {
-	return s.guard(theLog, func() error { return s.LogStore.StoreLog(l) })
+	return s.guard(logLabel, func() error { return s.LogStore.StoreLog(l) })
 }
 
 // StoreLogs implements raft.LogStore.
@@ -108,22 +106,22 @@ func (s *failStop) StoreLogs(l []*raft.Log) error {
 		return errBroken
 	}
 	now := time.Now()
-	s.began.Store(&now)
-	defer s.began.Store(nil)
-	return s.guard(theLog, func() error { return s.LogStore.StoreLogs(l) })
+	s.writeStart.Store(&now)
+	defer s.writeStart.Store(nil)
+	return s.guard(logLabel, func() error { return s.LogStore.StoreLogs(l) })
 }
 
 // DeleteRange implements raft.LogStore.
 func (s *failStop) DeleteRange(first, last uint64) error {
-	return s.guard(theLog, func() error { return s.LogStore.DeleteRange(first, last) })
+	return s.guard(logLabel, func() error { return s.LogStore.DeleteRange(first, last) })
 }
 
 // Set implements raft.StableStore.
 func (s *failStop) Set(key, val []byte) error {
-	return s.guard(theVote, func() error { return s.LogStore.Set(key, val) })
+	return s.guard(voteLabel, func() error { return s.LogStore.Set(key, val) })
 }
 
 // SetUint64 implements raft.StableStore.
 func (s *failStop) SetUint64(key []byte, val uint64) error {
-	return s.guard(theVote, func() error { return s.LogStore.SetUint64(key, val) })
+	return s.guard(voteLabel, func() error { return s.LogStore.SetUint64(key, val) })
 }

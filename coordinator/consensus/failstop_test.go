@@ -16,8 +16,7 @@ import (
 
 var errIO = errors.New("input/output error")
 
-// badDisk fails one write, as an fsync does whose pages are gone, and would take
-// the next one.
+// badDisk fails one write and accepts later ones, like an fsync that has lost its pages.
 type badDisk struct {
 	LogStore
 	fail   atomic.Bool
@@ -52,9 +51,8 @@ func onBadDisk(t *testing.T, m *member) (*badDisk, *member) {
 	return bad, m
 }
 
-// TestADiskThatFailsEndsTheNode: nothing is acknowledged that is not on the disk,
-// the node ends with an error, and writes nothing after the failure even though
-// the disk would take it.
+// After a failed write, the node does not acknowledge the entry, stops with an error, and writes nothing
+// more, although the disk would accept it.
 func TestADiskThatFailsEndsTheNode(t *testing.T) {
 	t.Parallel()
 	bad, m := onBadDisk(t, newMember(t))
@@ -87,7 +85,7 @@ func TestADiskThatFailsEndsTheNode(t *testing.T) {
 	}
 }
 
-// hungDisk takes no write of the log while it hangs.
+// hungDisk blocks log writes while it hangs.
 type hungDisk struct {
 	LogStore
 	hung sync.RWMutex
@@ -99,10 +97,10 @@ func (d *hungDisk) StoreLogs(l []*raft.Log) error {
 	return d.LogStore.StoreLogs(l)
 }
 
-// TestALeadersDiskHangs: another one leads, and changes are taken, before the disk is back.
+// Another member becomes the leader and accepts changes while the disk still hangs.
 func TestALeadersDiskHangs(t *testing.T) {
 	t.Parallel()
-	h := newHamlet(t)
+	h := newTestCluster(t)
 	disks := map[string]*hungDisk{}
 	for range 3 {
 		d := &hungDisk{LogStore: inMemory{raft.NewInmemStore()}}
@@ -129,10 +127,10 @@ type inMemory struct{ *raft.InmemStore }
 
 func (inMemory) Close() error { return nil }
 
-// TestAFollowersDiskFails: the others go on, and what they acknowledge is whole.
+// The other members continue, and lose no acknowledged change.
 func TestAFollowersDiskFails(t *testing.T) {
 	t.Parallel()
-	h := newHamlet(t)
+	h := newTestCluster(t)
 	h.add(3, "")
 	h.add(3, "")
 	m := newMember(t)
@@ -143,7 +141,7 @@ func TestAFollowersDiskFails(t *testing.T) {
 	h.all = append(h.all, m)
 	h.enter(m)
 	leader := h.all.leader(t)
-	if leader == m { // its disk is the one that fails: let another lead
+	if leader == m { // the failing disk must be a follower's
 		if err := m.node.raft.LeadershipTransfer().Error(); err != nil {
 			t.Fatal(err)
 		}

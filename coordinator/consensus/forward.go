@@ -22,52 +22,51 @@ import (
 const (
 	// maxForward bounds a call between members, in bytes.
 	maxForward = 2 * maxWaitingBytes
-	// lateLeader is how long calls in flight may still be answered by a member
-	// after another one, or none, was found to lead.
-	lateLeader = 500 * time.Millisecond
+	// oldLeaderGrace is how long calls in flight to a member may continue after it has stopped being the
+	// leader.
+	oldLeaderGrace = 500 * time.Millisecond
 )
 
 var errLeaderGone = errors.New("that member does not lead any more")
 
-// following is the leader that this node knows of, and a context that ends when
-// it is not the leader any more: a call to a member that the network has
-// swallowed would wait for ever.
-type following struct {
+// leaderTracker holds the known leader, and a context that ends when that member stops being the leader.
+// Without it, a call to a partitioned leader would block indefinitely.
+type leaderTracker struct {
 	mu     sync.Mutex
 	leader string
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 }
 
-// see takes note of who leads now; empty is nobody. It asks under its lock, so
-// that of two who look at once the later one's answer stays.
-func (f *following) see(base context.Context, who func() string) (leader string, while context.Context) {
+// update records and returns the current leader ("" for none) and its context. It calls leaderID under the
+// lock, so that concurrent callers cannot store a stale value.
+func (f *leaderTracker) update(base context.Context, leaderID func() string) (leader string, leaderCtx context.Context) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	leader = who()
+	leader = leaderID()
 	if f.ctx != nil && f.leader == leader {
 		return f.leader, f.ctx
 	}
 	if cancel := f.cancel; cancel != nil {
-		time.AfterFunc(lateLeader, func() { cancel(errLeaderGone) })
+		time.AfterFunc(oldLeaderGrace, func() { cancel(errLeaderGone) })
 	}
 	f.leader = leader
 	f.ctx, f.cancel = context.WithCancelCause(base)
 	return f.leader, f.ctx
 }
 
-// WhileLeads returns a context that ends with ctx and soon after this node has
-// heard that the member does not lead any more. The caller must call done.
-func (n *Node) WhileLeads(ctx context.Context, leader string) (while context.Context, done func()) {
-	while, cancel := context.WithCancelCause(ctx)
-	// The trap: raft tells of a new leader a little after LeaderID names it.
-	now, ends := n.seeLeader()
+// WhileLeads returns a context that ends with ctx, or soon after this node learns that the member is no
+// longer the leader. The caller must call done.
+func (n *Node) WhileLeads(ctx context.Context, leader string) (leaderCtx context.Context, done func()) {
+	leaderCtx, cancel := context.WithCancelCause(ctx)
+	// Refresh first, because Raft's notification arrives after LeaderID has changed.
+	now, ends := n.refreshLeader()
 	if now != leader {
 		cancel(errLeaderGone)
-		return while, func() {}
+		return leaderCtx, func() {}
 	}
 	stop := context.AfterFunc(ends, func() { cancel(context.Cause(ends)) })
-	return while, func() {
+	return leaderCtx, func() {
 		stop()
 		cancel(nil)
 	}
@@ -80,11 +79,11 @@ func (n *Node) LeaderID() (node string, ok bool) {
 	return string(id), id != ""
 }
 
-// other returns the leader when it is another member.
-func (n *Node) other() (leader string, err error) {
+// remoteLeader returns the leader's ID, or an error unless another member is the leader.
+func (n *Node) remoteLeader() (leader string, err error) {
 	leader, ok := n.LeaderID()
 	if !ok || leader == n.cfg.ID {
-		return "", n.notLeading()
+		return "", n.notLeaderError()
 	}
 	return leader, nil
 }
@@ -94,9 +93,8 @@ func (n *Node) peerLog(leader string) slipwayv1connect.PeerLogServiceClient {
 		connect.WithReadMaxBytes(maxForward), connect.WithSendMaxBytes(maxForward))
 }
 
-// proposeThere sends commands to the leader and waits until this node has
-// applied what they became.
-func (n *Node) proposeThere(ctx context.Context, cmds []state.Packed) []outcome {
+// proposeRemote forwards commands to the leader and waits until this node has applied them.
+func (n *Node) proposeRemote(ctx context.Context, cmds []state.Packed) []outcome {
 	outs := n.forward(ctx, cmds)
 	var last uint64
 	for _, o := range outs {
@@ -111,7 +109,7 @@ func (n *Node) proposeThere(ctx context.Context, cmds []state.Packed) []outcome 
 	return outs
 }
 
-func all(count int, err error) []outcome {
+func failAll(count int, err error) []outcome {
 	outs := make([]outcome, count)
 	for i := range outs {
 		outs[i].err = err
@@ -119,11 +117,12 @@ func all(count int, err error) []outcome {
 	return outs
 }
 
-// forwarded is what became of one caller's commands.
-type forwarded struct {
+// forwardResult holds the outcomes of one caller's commands.
+type forwardResult struct {
 	outs []outcome
-	// alone means that the leader refused them, possibly for another caller's command.
-	alone bool
+	// resend means that the leader refused the request, possibly because of another caller's command. The
+	// caller must send its commands separately.
+	resend bool
 }
 
 // forward sends commands to the leader, in one request with those of concurrent callers.
@@ -135,16 +134,16 @@ func (n *Node) forward(ctx context.Context, cmds []state.Packed) []outcome {
 	got, err := n.forwards.Do(ctx, cmds, bytes)
 	switch {
 	case errors.Is(err, batch.ErrUnanswered):
-		err = gaveUp(ctx, unknownOutcome)
+		err = contextError(ctx, unknownOutcome)
 	case err != nil && ctx.Err() != nil:
-		err = gaveUp(ctx, "nothing was changed")
+		err = contextError(ctx, "nothing was changed")
 	case err != nil:
 		err = errStopping
-	case got.alone:
+	case got.resend:
 		got.outs, err = n.send(ctx, cmds)
 	}
 	if err != nil {
-		return all(len(cmds), err)
+		return failAll(len(cmds), err)
 	}
 	return got.outs
 }
@@ -152,26 +151,26 @@ func (n *Node) forward(ctx context.Context, cmds []state.Packed) []outcome {
 var errStopping = ci.Errorf(ci.Unavailable, "this coordinator is stopping; nothing was changed, try again")
 
 // sendGroups sends several callers' commands in one request. ctx ends with the node.
-func (n *Node) sendGroups(ctx context.Context, groups [][]state.Packed) []forwarded {
+func (n *Node) sendGroups(ctx context.Context, groups [][]state.Packed) []forwardResult {
 	cmds := slices.Concat(groups...)
 	outs, err := n.send(ctx, cmds)
 	if err != nil && ci.KindOf(err) == ci.Canceled { // no caller has canceled
 		err = ci.Errorf(ci.Unavailable, "this coordinator is stopping; %s", unknownOutcome)
 	}
 	if err != nil {
-		outs = all(len(cmds), err)
+		outs = failAll(len(cmds), err)
 	}
-	results := make([]forwarded, len(groups))
+	results := make([]forwardResult, len(groups))
 	for i, g := range groups {
 		first := outs[0]
-		results[i] = forwarded{outs[:len(g):len(g)], len(groups) > 1 && first.index == 0 && first.err != nil && ci.KindOf(first.err) == ci.Invalid}
+		results[i] = forwardResult{outs[:len(g):len(g)], len(groups) > 1 && first.index == 0 && first.err != nil && ci.KindOf(first.err) == ci.Invalid}
 		outs = outs[len(g):]
 	}
 	return results
 }
 
 func (n *Node) send(ctx context.Context, cmds []state.Packed) ([]outcome, error) {
-	leader, err := n.other()
+	leader, err := n.remoteLeader()
 	if err != nil {
 		return nil, err
 	}
@@ -179,14 +178,14 @@ func (n *Node) send(ctx context.Context, cmds []state.Packed) ([]outcome, error)
 	if err != nil {
 		return nil, ci.Errorf(ci.Internal, "cannot propose changes: %w", err)
 	}
-	while, done := n.WhileLeads(ctx, leader)
+	leaderCtx, done := n.WhileLeads(ctx, leader)
 	defer done()
-	if while.Err() != nil && ctx.Err() == nil {
-		return nil, n.notLeading() // the leader has just changed
+	if leaderCtx.Err() != nil && ctx.Err() == nil {
+		return nil, n.notLeaderError() // the leader has just changed
 	}
-	res, err := n.peerLog(leader).Propose(while, &pb.PeerProposeRequest{Entry: entry})
+	res, err := n.peerLog(leader).Propose(leaderCtx, &pb.PeerProposeRequest{Entry: entry})
 	if err != nil {
-		return nil, forwardFailed(ctx, leader, err)
+		return nil, forwardError(ctx, leader, err)
 	}
 	if len(res.GetOutcomes()) != len(cmds) {
 		return nil, ci.Errorf(ci.Internal, "leader %s answered %d of %d changes; %s", leader, len(res.GetOutcomes()), len(cmds), unknownOutcome)
@@ -198,62 +197,62 @@ func (n *Node) send(ctx context.Context, cmds []state.Packed) ([]outcome, error)
 	return outs, nil
 }
 
-// verifyThere has the leader prove that it is one, and catches up with it.
-func (n *Node) verifyThere(ctx context.Context) error {
-	leader, err := n.other()
+// verifyRemote asks the leader to verify its leadership, and catches up with it.
+func (n *Node) verifyRemote(ctx context.Context) error {
+	leader, err := n.remoteLeader()
 	if err != nil {
 		return err
 	}
-	while, done := n.WhileLeads(ctx, leader)
+	leaderCtx, done := n.WhileLeads(ctx, leader)
 	defer done()
-	res, err := n.peerLog(leader).Verify(while, &pb.PeerVerifyRequest{})
+	res, err := n.peerLog(leader).Verify(leaderCtx, &pb.PeerVerifyRequest{})
 	if err != nil {
-		return forwardFailed(ctx, leader, err)
+		return forwardError(ctx, leader, err)
 	}
 	return n.WaitApplied(ctx, res.GetIndex())
 }
 
-// forwardFailed says what a call to the leader may have done: an answer that was
-// lost on the way is an unknown outcome.
-func forwardFailed(ctx context.Context, leader string, err error) error {
+// forwardError classifies the error of a call to the leader. If the response was lost, the outcome is
+// unknown.
+func forwardError(ctx context.Context, leader string, err error) error {
 	switch {
 	case Unsent(err):
 		return ci.Errorf(ci.Unavailable, "cannot reach the leader %s; nothing was changed, try again: %w", leader, err)
-	case connect.IsWireError(err): // the leader's own word, about the whole call
+	case connect.IsWireError(err): // the leader rejected the entire request
 		if err = wire.FromConnect(err); ci.KindOf(err) == ci.Unavailable {
-			return unsent{err} // it does not lead, or not yet
+			return unsent{err} // it is not the leader, or its term has not begun
 		}
 		return err
 	case ctx.Err() != nil:
-		return gaveUp(ctx, unknownOutcome)
+		return contextError(ctx, unknownOutcome)
 	}
 	return ci.Errorf(ci.Unavailable, "the answer of the leader %s was lost; %s: %w", leader, unknownOutcome, err)
 }
 
-// PeerHandler serves the log to the other members, below its path.
+// PeerHandler serves PeerLogService to the other members.
 func (n *Node) PeerHandler() (path string, handler http.Handler) {
 	opts := append(wire.HandlerOptions(n.cfg.Log), connect.WithReadMaxBytes(maxForward))
 	path, inner := slipwayv1connect.NewPeerLogServiceHandler(peerLog{n}, opts...)
 	return path, n.Members(inner)
 }
 
-// peerLog answers other members. It never hands a call on: two members that
-// each take the other for the leader would do so for ever.
+// peerLog handles forwarded calls. It never forwards them again, because two members that each consider the
+// other the leader would loop.
 type peerLog struct{ n *Node }
 
 // Propose implements PeerLogService.
 func (p peerLog) Propose(ctx context.Context, req *pb.PeerProposeRequest) (*pb.PeerProposeResponse, error) {
 	cmds, err := state.SplitEntry(req.GetEntry())
-	var ws []*waiting
+	var ws []*request
 	if err == nil {
 		ws, err = unpackAll(cmds)
 	}
 	if err != nil {
 		return nil, ci.Errorf(ci.Invalid, "the leader cannot read these changes; nothing was changed: %w", err)
 	}
-	outs, open := p.n.enterAll(ctx, ws, make([]outcome, len(ws)))
-	if !open || len(outs) > 0 && untaken(outs) {
-		return nil, p.n.notLeading()
+	outs, open := p.n.enqueueAndWait(ctx, ws, make([]outcome, len(ws)))
+	if !open || len(outs) > 0 && allUnsent(outs) {
+		return nil, p.n.notLeaderError()
 	}
 	res := &pb.PeerProposeResponse{}
 	for _, o := range outs {
@@ -264,10 +263,10 @@ func (p peerLog) Propose(ctx context.Context, req *pb.PeerProposeRequest) (*pb.P
 
 // Verify implements PeerLogService.
 func (p peerLog) Verify(ctx context.Context, _ *pb.PeerVerifyRequest) (*pb.PeerVerifyResponse, error) {
-	out, open := p.n.verifyHere(ctx)
+	out, open := p.n.verifyLocal(ctx)
 	switch {
 	case !open:
-		return nil, p.n.notLeading()
+		return nil, p.n.notLeaderError()
 	case out.err != nil:
 		return nil, out.err
 	}

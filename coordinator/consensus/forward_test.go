@@ -20,18 +20,18 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// What is asked of any member while there is no leader is done by the next one.
+// Calls that arrive while there is no leader are handled by the next leader.
 func TestCallsWaitForTheNextLeader(t *testing.T) {
 	t.Parallel()
 	g, _ := three(t, false)
 	leader := g.leader(t)
 	follower := g.without(leader)[0]
 	follower.propose(t, "before")
-	follower.node.cfg.patience = deadline
+	follower.node.cfg.leaderWait = deadline
 	if err := leader.kill(); err != nil {
 		t.Error(err)
 	}
-	// Until then a call goes to the one that is dead, and nobody knows what became of it.
+	// Until then, a call would go to the dead leader and have an unknown outcome.
 	await(t, "the follower miss its leader", func() bool { id, _ := follower.node.LeaderID(); return id != leader.cfg.ID })
 	if _, err := follower.node.Propose(soon(t), tenant("after", 0)); err != nil {
 		t.Errorf("Propose = %v", err)
@@ -41,17 +41,16 @@ func TestCallsWaitForTheNextLeader(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	follower.node.Patiently(ctx, func() bool { return false }) // no longer than its caller
+	follower.node.Patiently(ctx, func() bool { return false }) // returns when ctx ends
 }
 
-// A follower whose leader is gone says so, and what it says of the outcome is
-// true.
+// A follower without a leader returns an error that describes the outcome correctly.
 func TestForwardWithoutALeader(t *testing.T) {
 	t.Parallel()
 	g, _ := three(t, true)
 	leader := g.leader(t)
 	follower := g.without(leader)[0]
-	follower.node.cfg.patience = 100 * time.Millisecond
+	follower.node.cfg.leaderWait = 100 * time.Millisecond
 	follower.propose(t, "before")
 	g.link(false, follower)
 	await(t, "the follower miss its leader", func() bool { _, ok := follower.node.LeaderID(); return !ok })
@@ -67,18 +66,18 @@ func TestForwardWithoutALeader(t *testing.T) {
 	follower.propose(t, "after")
 }
 
-// A call is bound to the leader of now, also before raft has told of the change.
+// A call is bound to the current leader, even before Raft's notification of the change.
 func TestWhileLeadsIsNotBehind(t *testing.T) {
 	t.Parallel()
 	g, _ := three(t, true)
 	leader := g.leader(t)
 	follower := g.without(leader)[0]
 	follower.propose(t, "before")
-	follower.node.following.see(t.Context(), func() string { return "another" })
-	while, done := follower.node.WhileLeads(t.Context(), leader.cfg.ID)
+	follower.node.knownLeader.update(t.Context(), func() string { return "another" })
+	leaderCtx, done := follower.node.WhileLeads(t.Context(), leader.cfg.ID)
 	defer done()
-	if while.Err() != nil {
-		t.Errorf("a call to the leader ended before it began: %v", context.Cause(while))
+	if leaderCtx.Err() != nil {
+		t.Errorf("a call to the leader ended before it began: %v", context.Cause(leaderCtx))
 	}
 	gone, done := follower.node.WhileLeads(t.Context(), "another")
 	defer done()
@@ -87,8 +86,7 @@ func TestWhileLeadsIsNotBehind(t *testing.T) {
 	}
 }
 
-// A leader that the network swallows holds a call no longer than until another
-// one leads, and the outcome is unknown.
+// A call to a partitioned leader ends with an unknown outcome once another member is the leader.
 func TestForwardToALeaderThatVanishes(t *testing.T) {
 	t.Parallel()
 	g, _ := three(t, true)
@@ -102,7 +100,7 @@ func TestForwardToALeaderThatVanishes(t *testing.T) {
 	}
 	young := g.without(old).leader(t)
 	await(t, "the follower hear of the new leader", func() bool { id, _ := follower.node.LeaderID(); return id == young.cfg.ID })
-	// Repeated with its key it is there once, whatever became of it before.
+	// A retry with the same key applies it exactly once, whatever the first outcome was.
 	if _, err := follower.node.Propose(soon(t), tenant("swallowed", 0)); err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +114,7 @@ func TestForwardNeedsTheMember(t *testing.T) {
 	g, a := three(t, true)
 	leader := g.leader(t)
 	follower := g.without(leader)[0]
-	// An address book that is wrong leads to another member, who is not believed.
+	// A wrong address leads to another member, whose certificate is refused.
 	stray := g.without(leader)[1]
 	book.set(leader.cfg.ID, stray.mux.Addr().String())
 	_, err := follower.node.Propose(soon(t), tenant("astray", 0))
@@ -126,7 +124,7 @@ func TestForwardNeedsTheMember(t *testing.T) {
 	book.set(leader.cfg.ID, leader.mux.Addr().String())
 	follower.propose(t, "straight")
 
-	// Agents have no say in the log.
+	// Agents cannot propose.
 	b, err := a.Issue(pki.RoleAgent, "agent-1", nil, time.Hour)
 	if err != nil {
 		t.Fatal(err)
@@ -141,19 +139,19 @@ func TestForwardNeedsTheMember(t *testing.T) {
 	if _, err := calls.Verify(soon(t), &pb.PeerVerifyRequest{}); ci.KindOf(err) != ci.Forbidden {
 		t.Errorf("an agent called PeerLogService: %v", err)
 	}
-	// Nor has a coordinator that was removed: each call is looked at.
+	// Nor can a removed coordinator, because every call is checked.
 	leader.cfg.TLS.Refuse(func(pki.Identity) error { return ci.Errorf(ci.Forbidden, "removed") })
 	if _, err := follower.node.Propose(soon(t), tenant("gone", 0)); ci.KindOf(err) != ci.Forbidden {
 		t.Errorf("a removed member proposed: %v", err)
 	}
-	// And nobody hands a call on that was handed on already.
+	// A forwarded call is never forwarded again.
 	third := follower.node.peerLog(stray.cfg.ID)
 	if _, err := third.Verify(soon(t), &pb.PeerVerifyRequest{}); err == nil || !strings.Contains(err.Error(), "does not lead") {
 		t.Errorf("a follower verified for another: %v", err)
 	}
 }
 
-// What was decided in a term is not handed to the next leader.
+// A command that is bound to a term is not forwarded to the next leader.
 func TestNothingOutlivesItsTerm(t *testing.T) {
 	t.Parallel()
 	g, _ := three(t, true)

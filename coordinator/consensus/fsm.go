@@ -13,14 +13,13 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// fsm is three delegations; what an entry means is the state's business. An entry or
-// a snapshot that the state cannot read halts the node, because going on would fork
-// the state. Raft calls it from one goroutine.
+// fsm implements raft.FSM by delegating to the state store. An unreadable entry or snapshot halts the node,
+// because skipping it would make the state diverge. Raft calls fsm from one goroutine.
 type fsm struct {
 	store   *state.Store
-	applied *applied
+	applied *applyNotifier
 	halt    func(error)
-	halted  error // nothing is applied or saved any more
+	halted  error // once set, nothing is applied or saved
 	// committed is called before each entry is applied. It is optional.
 	committed func(position)
 	replay    replayCost
@@ -41,7 +40,7 @@ func (f *fsm) decode(data []byte) (state.Entry, error) {
 	return state.DecodeEntry(data)
 }
 
-// Apply returns the commands' errors, one or nil for each, or why none was applied.
+// Apply returns a []error with one element for each command, or an error if the node has halted.
 func (f *fsm) Apply(l *raft.Log) any {
 	if f.halted != nil {
 		return f.halted
@@ -54,9 +53,9 @@ func (f *fsm) Apply(l *raft.Log) any {
 	if err != nil {
 		return f.stop(fmt.Errorf("cannot continue at entry %d: %w", l.Index, err))
 	}
-	defer f.applied.tell()
-	f.applied.work.Lock()
-	defer f.applied.work.Unlock()
+	defer f.applied.notify()
+	f.applied.applying.Lock()
+	defer f.applied.applying.Unlock()
 	errs := f.store.Apply(l.Index, e)
 	if err := f.store.Unreadable(); err != nil {
 		return f.stop(fmt.Errorf("cannot continue at entry %d: %w", l.Index, err))
@@ -70,7 +69,7 @@ func (f *fsm) stop(err error) error {
 	return err
 }
 
-// Snapshot is cheap: the copy is made on write.
+// Snapshot is cheap, because the state is copy-on-write.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	return snapshot{f.store.Snapshot(), &f.replay, f.replay.pending()}, f.halted
 }
@@ -81,26 +80,26 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if err := errors.Join(f.store.Restore(r), r.Close()); err != nil {
 		err = fmt.Errorf("cannot restore the state from a snapshot: %w", err)
 		if ci.KindOf(err) == ci.Unsupported {
-			return f.stop(err) // raft would try again for ever
+			return f.stop(err) // Raft would retry indefinitely
 		}
 		return err
 	}
 	f.replay.loaded(time.Since(began))
-	f.applied.tell()
+	f.applied.notify()
 	return nil
 }
 
 type persister interface{ Persist(w io.Writer) error }
 
 type snapshot struct {
-	of     persister
+	source persister
 	replay *replayCost
 	covers time.Duration // the part of replay that the snapshot replaces
 }
 
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	began := time.Now()
-	if err := s.of.Persist(sink); err != nil {
+	if err := s.source.Persist(sink); err != nil {
 		return errors.Join(fmt.Errorf("cannot write a snapshot: %w", err), sink.Cancel())
 	}
 	if err := sink.Close(); err != nil {

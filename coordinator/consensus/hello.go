@@ -27,22 +27,21 @@ import (
 )
 
 const (
-	promiseFile = "promise"
-	helloWithin = 2 * time.Second
+	promiseFile  = "promise"
+	helloTimeout = 2 * time.Second
 )
 
-// Seen is a coordinator that gossip knows. What it says of itself proves
-// nothing: Hello asks the node.
+// Seen is a coordinator discovered through gossip. Gossip does not prove its identity; Hello does.
 type Seen struct {
 	ID   string
 	Addr string // of its node port
 }
 
-// promise is the node's word on who may make the cluster, on disk. It is read
-// without the lock, under which it is given.
+// promise is the node's persistent vote for the candidate that may bootstrap the cluster. Changing it
+// requires the lock, and reading it does not.
 type promise struct {
 	path string
-	mu   sync.Mutex // held while it is given, and while a cluster is made on it
+	mu   sync.Mutex // held while the promise changes, and while this node bootstraps
 	to   atomic.Pointer[string]
 }
 
@@ -60,15 +59,15 @@ func openPromise(dir string) (*promise, error) {
 	return p, nil
 }
 
-// given returns to whom the node is promised; empty for nobody.
-func (p *promise) given() string { return *p.to.Load() }
+// candidate returns the node that has the promise, or "".
+func (p *promise) candidate() string { return *p.to.Load() }
 
-// give keeps the promise before anybody hears of it.
-func (p *promise) give(to string) error {
-	if p.given() == to {
+// set persists the promise and then publishes it.
+func (p *promise) set(to string) error {
+	if p.candidate() == to {
 		return nil
 	}
-	if err := writeOnce(p.path, to+"\n"); err != nil {
+	if err := writePrivateFile(p.path, to+"\n"); err != nil {
 		return ci.Errorf(ci.Internal, "cannot save the promise to let %s create the cluster: %w", to, err)
 	}
 	p.to.Store(&to)
@@ -78,19 +77,18 @@ func (p *promise) give(to string) error {
 // HasState reports whether the node is, or was, a member of a cluster.
 func (n *Node) HasState() bool { return n.raft.LastIndex() > 0 }
 
-// MembershipHandler serves what coordinators ask each other about themselves,
-// below its path.
+// MembershipHandler serves ClusterPeerService to other coordinators.
 func (n *Node) MembershipHandler() (path string, handler http.Handler) {
-	path, inner := slipwayv1connect.NewClusterPeerServiceHandler(hello{n}, wire.HandlerOptions(n.cfg.Log)...)
+	path, inner := slipwayv1connect.NewClusterPeerServiceHandler(clusterPeer{n}, wire.HandlerOptions(n.cfg.Log)...)
 	return path, n.Members(inner)
 }
 
-// hello answers other coordinators, members or not.
-type hello struct{ n *Node }
+// clusterPeer serves other coordinators, including those that are not Raft members yet.
+type clusterPeer struct{ n *Node }
 
-// Hello implements ClusterPeerService. A node that has stopped, whose process may live a
-// little longer, is no member that answers.
-func (h hello) Hello(context.Context, *pb.HelloRequest) (*pb.HelloResponse, error) {
+// Hello implements ClusterPeerService. It fails once Raft has shut down, so that a stopping process does not
+// count as a live member.
+func (h clusterPeer) Hello(context.Context, *pb.HelloRequest) (*pb.HelloResponse, error) {
 	if h.n.raft.State() == raft.Shutdown {
 		return nil, ci.Errorf(ci.Unavailable, "coordinator %s is stopping", h.n.cfg.ID)
 	}
@@ -105,20 +103,20 @@ func (n *Node) hello() *pb.HelloResponse {
 		keys, agents = n.cfg.Keys()
 	}
 	level := state.Level
-	if n.older.Load() {
+	if n.fakeOldVersion.Load() {
 		level = 0
 	}
 	return &pb.HelloResponse{
 		Node: n.cfg.ID, Cluster: n.cfg.ClusterID, Zone: n.cfg.Zone, Api: n.cfg.API, Version: version.Version,
-		HasState: n.HasState(), Expect: int32(n.cfg.Expect), Promised: n.promise.given(),
-		State: lower[n.raft.State()], Term: n.raft.CurrentTerm(), Leader: leader,
+		HasState: n.HasState(), Expect: int32(n.cfg.Expect), Promised: n.promise.candidate(),
+		State: stateNames[n.raft.State()], Term: n.raft.CurrentTerm(), Leader: leader,
 		Applied: n.raft.AppliedIndex(), Last: n.raft.LastIndex(), StateIndex: n.Index(),
-		Level: int32(level), Sums: n.sums.message(), Keys: keys, Behind: agents, Build: n.build(),
+		Level: int32(level), Sums: n.checksums.message(), Keys: keys, Behind: agents, Build: n.build(),
 	}
 }
 
-// Promise implements ClusterPeerService. Only the candidate itself can ask for it.
-func (h hello) Promise(ctx context.Context, req *pb.PromiseRequest) (*pb.PromiseResponse, error) {
+// Promise implements ClusterPeerService. Candidates call it on their own behalf.
+func (h clusterPeer) Promise(ctx context.Context, req *pb.PromiseRequest) (*pb.PromiseResponse, error) {
 	if !id.Valid(req.GetCandidate()) {
 		return nil, ci.FieldErrorf(ci.Invalid, "candidate", "%q is no node id", req.GetCandidate())
 	}
@@ -126,27 +124,27 @@ func (h hello) Promise(ctx context.Context, req *pb.PromiseRequest) (*pb.Promise
 	if err != nil {
 		return nil, err
 	}
-	return &pb.PromiseResponse{Granted: granted, Promised: h.n.promise.given(), Why: why}, nil
+	return &pb.PromiseResponse{Granted: granted, Promised: h.n.promise.candidate(), Why: why}, nil
 }
 
 func (n *Node) promiseTo(ctx context.Context, candidate string) (granted bool, why string, err error) {
 	p := n.promise
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	granted, why = membership.Promise(n.cfg.ID, p.given(), candidate, n.HasState(), func(other string) bool {
+	granted, why = membership.Promise(n.cfg.ID, p.candidate(), candidate, n.HasState(), func(other string) bool {
 		h, err := n.Hello(ctx, other)
 		return err == nil && !h.GetHasState() && h.GetPromised() != "" && h.GetPromised() != other
 	})
 	if granted {
-		err = p.give(candidate)
+		err = p.set(candidate)
 	}
 	return granted && err == nil, why, err
 }
 
-// Hello asks another coordinator who it is. The answer is that of the node with
-// this very id: its certificate was checked.
+// Hello returns another coordinator's identity and status. The transport verifies that the responder has that
+// node's certificate.
 func (n *Node) Hello(ctx context.Context, node string) (*pb.HelloResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, helloWithin)
+	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
 	defer cancel()
 	res, err := n.membershipClient(node).Hello(ctx, &pb.HelloRequest{})
 	switch {
@@ -165,15 +163,15 @@ func (n *Node) membershipClient(node string) slipwayv1connect.ClusterPeerService
 
 const maxHello = 64 << 10
 
-// HelloAll asks the nodes at once; one that does not answer has an error.
+// HelloAll calls Hello on the nodes concurrently, and returns the responses and the errors by node ID.
 func (n *Node) HelloAll(ctx context.Context, nodes []string) (map[string]*pb.HelloResponse, map[string]error) {
 	answers, errs := make(map[string]*pb.HelloResponse), make(map[string]error)
 	var mu sync.Mutex
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, node := range nodes {
-		asking.Add(1)
+		wg.Add(1)
 		started := n.tasks.Go("hello", func(context.Context) {
-			defer asking.Done()
+			defer wg.Done()
 			h, err := n.Hello(ctx, node)
 			mu.Lock()
 			defer mu.Unlock()
@@ -184,9 +182,9 @@ func (n *Node) HelloAll(ctx context.Context, nodes []string) (map[string]*pb.Hel
 			}
 		})
 		if !started {
-			asking.Done()
+			wg.Done()
 		}
 	}
-	asking.Wait()
+	wg.Wait()
 	return answers, errs
 }

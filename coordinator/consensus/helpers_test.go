@@ -39,7 +39,7 @@ func soon(t *testing.T) context.Context {
 	return ctx
 }
 
-// await polls for what has no channel to wait on.
+// await polls until the condition holds.
 func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	testkit.Within(t, deadline, what, ok)
@@ -105,15 +105,13 @@ func (m *member) serve(ctx context.Context) {
 	_ = srv.Serve(m.mux.HTTP())
 }
 
-// kill stops the node as a crash would, as far as that goes within a process:
-// it hands nothing over and tells nobody.
+// kill simulates a crash: it stops the node without a leadership transfer or any notification.
 func (m *member) kill() error {
 	var err error
 	m.node.closeOnce.Do(func() {
 		m.node.cancel()
 		m.node.peers.close()
-		// Raft goes after those who wait for it: it leaves who is between its loops without
-		// an answer.
+		// Stop Raft after its callers, because its shutdown can leave their futures unresolved.
 		err = errors.Join(m.tasks.Stop(), m.node.tasks.Stop(), m.node.raft.Shutdown().Error(), m.node.closeNet(), m.node.closeDisk())
 	})
 	return err
@@ -127,7 +125,7 @@ func (m *member) stop(t *testing.T) {
 }
 
 func newMember(t *testing.T) *member {
-	return &member{cfg: Config{Dir: t.TempDir(), Log: logger(t), Bootstrap: true, standing: 100 * time.Millisecond}}
+	return &member{cfg: Config{Dir: t.TempDir(), Log: logger(t), Bootstrap: true, selfCheckInterval: 100 * time.Millisecond}}
 }
 
 func logger(t *testing.T) *slog.Logger {
@@ -184,8 +182,7 @@ func (m *member) has(name string) bool {
 	return m.node.cfg.Store.View().Tenant(ci.TenantID(name)) != nil
 }
 
-// propose does what the error asks for where a starved machine loses its leader:
-// it tries again, with the same key.
+// propose retries with the same key, because an overloaded machine can lose its leader.
 func (m *member) propose(t *testing.T, name string) (index uint64) {
 	t.Helper()
 	await(t, "propose "+name, func() bool {
@@ -199,7 +196,7 @@ func (m *member) propose(t *testing.T, name string) (index uint64) {
 	return index
 }
 
-// addresses stands for gossip: a restarted member has another port.
+// addresses replaces gossip for resolving members, whose ports change at a restart.
 type addresses struct{ byID sync.Map }
 
 var book addresses
@@ -217,8 +214,8 @@ func (b *addresses) resolve(id string) (string, bool) {
 // group is several members of one cluster.
 type group []*member
 
-// three makes a cluster of three over the real transport, or, where links are to
-// be cut, over raft's in-memory one.
+// three creates a cluster of three. It uses Raft's in-memory transport for tests that cut links, and
+// otherwise the real one.
 func three(t *testing.T, inmem bool) (group, *pki.Authority) {
 	t.Helper()
 	return threeWith(t, inmem, func(*Config) {})
@@ -305,7 +302,7 @@ func (g group) without(gone *member) group {
 	return rest
 }
 
-// settle waits until all members have applied the same.
+// settle waits until all members have applied the same entries.
 func (g group) settle(t *testing.T) {
 	t.Helper()
 	await(t, "all members at one index", func() bool {

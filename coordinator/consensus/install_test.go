@@ -85,7 +85,7 @@ func TestCutOffLeaderCannotCatchUp(t *testing.T) {
 	g.link(false, leader)
 	// Heartbeats that were in flight can satisfy one check for each follower and stream.
 	for range 8 {
-		ctx, cancel := context.WithTimeout(t.Context(), lateLeader)
+		ctx, cancel := context.WithTimeout(t.Context(), oldLeaderGrace)
 		err := leader.node.CatchUp(ctx)
 		cancel()
 		if err != nil {

@@ -19,8 +19,8 @@ const (
 	childPKI = "SLIPWAY_TEST_CONSENSUS_PKI"
 )
 
-// child is a coordinator of one that proposes for ever and writes down each
-// name once it is acknowledged. It never returns.
+// child runs a single-node cluster that proposes in a loop and prints each acknowledged name. It never
+// returns.
 func child(dir string) {
 	a, err := pki.OpenAuthority(os.Getenv(childPKI))
 	if err != nil {
@@ -42,15 +42,15 @@ func child(dir string) {
 				if _, err := m.node.Propose(ctx, tenant(name, 100)); err != nil {
 					panic(err)
 				}
-				_, _ = os.Stdout.WriteString(name + "\n") // one write: whole lines only
+				_, _ = os.Stdout.WriteString(name + "\n") // a single write, so that lines are never partial
 			}
 		})
 	}
 	panic(proposers.Run(ctx))
 }
 
-// TestKilledAtAnyMoment kills a real process with SIGKILL, several times over
-// on the same folder, and finds everything it had acknowledged.
+// A process that is repeatedly killed with SIGKILL and restarted in the same directory loses no acknowledged
+// change.
 func TestKilledAtAnyMoment(t *testing.T) {
 	t.Parallel()
 	dir, pkiDir := t.TempDir(), t.TempDir()

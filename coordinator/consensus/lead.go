@@ -11,22 +11,19 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// errTermOver is the cause with which a term's context ends.
-var errTermOver = errors.New("this coordinator's term as leader has ended")
+// errTermEnded is the cancellation cause of a term's context.
+var errTermEnded = errors.New("this coordinator's term as leader has ended")
 
-// term is one stretch of leading, from the moment at which this node has
-// applied all that earlier leaders committed.
-//
-//	raft elects -> barrier -> cluster id checked -> published: proposals, Lead
-//	                                                    |
-//	               withdrawn, queue refused <- raft lost it, or another term began
+// term is one period of leadership. It is published to proposers and to Lead after a barrier has applied all
+// earlier entries and the cluster ID has been checked. It ends, and fails the queued commands, when Raft
+// loses leadership or starts another term.
 type term struct {
-	number uint64 // raft's
+	number uint64 // Raft's term number
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	done   chan struct{} // closed when the term's goroutine has returned
 
-	base  ci.ClusterTime // of the state when the term began
+	base  ci.ClusterTime // the state's cluster time when the term began
 	start time.Time      // with its monotonic reading
 }
 
@@ -40,9 +37,8 @@ func termOf(ctx context.Context) *term {
 	return t
 }
 
-// InTerm binds ctx to this node's present term: what is proposed or verified
-// with it counts in this term or not at all. It is false when this node does not
-// lead. A context that is bound already stays so while its term lasts.
+// InTerm binds ctx to this node's current term: a Propose or Verify with it succeeds only in that term. It
+// returns false if this node is not the leader, or if ctx is already bound to an earlier term.
 func (n *Node) InTerm(ctx context.Context) (bound context.Context, ok bool) {
 	current, _ := n.terms.get()
 	if t := termOf(ctx); current == nil || t != nil && t != current {
@@ -70,17 +66,17 @@ func (t *terms) set(current *term) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.current = current
-	t.tellLocked()
+	t.notifyLocked()
 }
 
-// tell wakes everyone who waits for a change.
-func (t *terms) tell() {
+// notify wakes all goroutines that wait for a change.
+func (t *terms) notify() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.tellLocked()
+	t.notifyLocked()
 }
 
-func (t *terms) tellLocked() {
+func (t *terms) notifyLocked() {
 	close(t.changed)
 	t.changed = make(chan struct{})
 }
@@ -98,24 +94,24 @@ func (t *terms) lead(ctx context.Context, log *slog.Logger, fn func(ctx context.
 			continue
 		}
 		last = current
-		if err := during(ctx, current, log, fn); err != nil {
+		if err := runInTerm(ctx, current, log, fn); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func during(ctx context.Context, t *term, log *slog.Logger, fn func(ctx context.Context) error) error {
+func runInTerm(ctx context.Context, t *term, log *slog.Logger, fn func(ctx context.Context) error) error {
 	own, cancel := context.WithCancelCause(context.WithValue(ctx, termKey{}, t))
 	defer cancel(nil)
-	stop := context.AfterFunc(t.ctx, func() { cancel(errTermOver) })
+	stop := context.AfterFunc(t.ctx, func() { cancel(errTermEnded) })
 	defer stop()
 	err := fn(own)
 	switch {
-	case err == nil || own.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, errTermOver)):
+	case err == nil || own.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, errTermEnded)):
 		return nil
 	case ctx.Err() == nil && own.Err() != nil:
-		// The term took its work down with it; the next one starts anew.
+		// The end of the term probably caused the error. The next term runs fn again.
 		log.Warn("the leader's work ended badly with its term", "term", t.number, "err", err)
 		return nil
 	default:
@@ -123,37 +119,35 @@ func during(ctx context.Context, t *term, log *slog.Logger, fn func(ctx context.
 	}
 }
 
-// Lead runs fn while this node leads: once per term, in a context that is bound
-// to the term and ends with it, so that nothing that fn has decided is handed to
-// a later leader, and waits for it to return before the next begins. When fn is called
-// the node has applied everything that earlier leaders committed. If fn returns
-// nil, Lead waits for the next term; if it fails while its term goes on, Lead
-// returns that error, for a leader whose work does not run must not stay one.
-// Lead returns nil when ctx ends.
+// Lead runs fn once in each term in which this node is the leader, and returns nil when ctx ends. Calls never
+// overlap, and each begins after the node has applied everything that earlier leaders committed. The context
+// of fn is bound to the term and ends with it, so its proposals are never forwarded to a later leader.
+//
+// If fn returns nil, Lead waits for the next term. If fn fails during its term, Lead returns the error,
+// because a node that does not run the leader's work must not remain the leader.
 func (n *Node) Lead(ctx context.Context, fn func(ctx context.Context) error) error {
 	return n.terms.lead(ctx, n.cfg.Log, fn)
 }
 
 // watchTerms begins and ends this node's terms.
 //
-// The trap: LeaderCh holds only its last value, so that a leadership lost and
-// won again arrives as a single true. Its values are therefore not believed:
-// each one only wakes, and raft's state and term number decide.
+// LeaderCh holds only its last value, so losing and regaining leadership can arrive as a single true. The
+// loop therefore uses the channel only as a wake-up, and reads Raft's state and term number.
 func (n *Node) watchTerms(ctx context.Context) {
 	var current *term
 	end := func() {
 		if current != nil {
-			current.cancel(errTermOver)
+			current.cancel(errTermEnded)
 			<-current.done
 			current = nil
 		}
 	}
 	defer end()
 	for {
-		number, leads := n.leads()
+		number, leads := n.leaderTerm()
 		if current != nil && (!leads || number != current.number) {
 			end()
-			continue // much may have happened while waiting for the old term
+			continue // Raft's state may have changed during the wait
 		}
 		if leads && current == nil {
 			current = n.beginTerm(ctx, number)
@@ -167,18 +161,18 @@ func (n *Node) watchTerms(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		n.seeLeader()
-		n.terms.tell() // whoever waits for any leader looks again
+		n.refreshLeader()
+		n.terms.notify() // wakes WaitLeader and Patiently on followers too
 	}
 }
 
-func (n *Node) seeLeader() (leader string, while context.Context) {
-	return n.following.see(n.ctx, func() string { id, _ := n.LeaderID(); return id })
+func (n *Node) refreshLeader() (leader string, leaderCtx context.Context) {
+	return n.knownLeader.update(n.ctx, func() string { id, _ := n.LeaderID(); return id })
 }
 
-// leads returns the term in which this node leads. Raft publishes state and
-// term apart; a term that changes in between is followed by a notification.
-func (n *Node) leads() (number uint64, ok bool) {
+// leaderTerm returns Raft's term, and whether this node is its leader. The state and the term cannot be read
+// atomically, but a change between the reads is followed by a notification.
+func (n *Node) leaderTerm() (number uint64, ok bool) {
 	number = n.raft.CurrentTerm()
 	return number, n.isRaftLeader() && number == n.raft.CurrentTerm()
 }
@@ -196,32 +190,32 @@ func (n *Node) beginTerm(ctx context.Context, number uint64) *term {
 	return t
 }
 
-// serveTerm is a term's whole life.
+// serveTerm prepares and publishes a term, commits its batches, and cleans up when it ends.
 func (n *Node) serveTerm(t *term) {
-	defer t.cancel(errTermOver)
-	if !n.begun(t) {
+	defer t.cancel(errTermEnded)
+	if !n.establishLeadership(t) {
 		return
 	}
 	n.cfg.Log.Info("leading", "node", n.cfg.ID, "term", t.number)
 	n.queue.start(t.number)
 	n.terms.set(t)
-	n.drain(t)
+	n.commitLoop(t)
 	n.terms.set(nil)
-	t.cancel(errTermOver)
+	t.cancel(errTermEnded)
 	for _, w := range n.queue.stop() {
-		w.done <- outcome{err: n.notLeading()}
+		w.done <- outcome{err: n.notLeaderError()}
 	}
 	n.cfg.Log.Info("no longer leading", "node", n.cfg.ID, "term", t.number)
 }
 
-// drain commits one batch after another until the term is over. What arrives
-// while an entry is in flight makes the next one, so there is no timer; only an
-// idle leader commits an empty entry now and then, so that cluster time goes on.
-func (n *Node) drain(t *term) {
+// commitLoop commits batches until the term ends. Commands that arrive while an entry is in flight form the
+// next batch, so there is no batching timer. An idle leader periodically commits an empty entry to advance
+// cluster time.
+func (n *Node) commitLoop(t *term) {
 	idle := time.NewTimer(n.cfg.tick)
 	defer idle.Stop()
 	for {
-		var batch []*waiting
+		var batch []*request
 		select {
 		case <-t.ctx.Done():
 			return
@@ -240,11 +234,10 @@ func (n *Node) drain(t *term) {
 
 const beginRetry = 500 * time.Millisecond
 
-// begun returns true once this node has applied everything committed before
-// its term, and the cluster has its identity. While raft still calls it leader a failure,
-// as by a transfer that comes to nothing, is tried again: no further notification would
-// come to do that.
-func (n *Node) begun(t *term) bool {
+// establishLeadership applies all entries from earlier terms and initializes the cluster ID. It reports
+// whether the term can begin. It retries temporary failures, such as an aborted transfer, while this node is
+// still Raft's leader, because Raft sends no further notification.
+func (n *Node) establishLeadership(t *term) bool {
 	for t.ctx.Err() == nil {
 		err := n.raft.Barrier(0).Error()
 		if err == nil {
@@ -258,7 +251,7 @@ func (n *Node) begun(t *term) bool {
 			}
 		}
 		n.cfg.Log.Info("leader: the term cannot begin yet", "term", t.number, "err", err)
-		if number, ok := n.leads(); !ok || number != t.number {
+		if number, ok := n.leaderTerm(); !ok || number != t.number {
 			return false
 		}
 		timer := time.NewTimer(beginRetry)

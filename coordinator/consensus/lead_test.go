@@ -15,8 +15,7 @@ func fakeTerm(number uint64) *term {
 	return t
 }
 
-// TestLeadSkipsTermsThatAreOver: only the newest term counts for work that was
-// slow to end.
+// If the work is slow to return, Lead skips the terms that have ended meanwhile.
 func TestLeadSkipsTermsThatAreOver(t *testing.T) {
 	t.Parallel()
 	terms := newTerms()
@@ -34,11 +33,11 @@ func TestLeadSkipsTermsThatAreOver(t *testing.T) {
 	one, two, three := fakeTerm(1), fakeTerm(2), fakeTerm(3)
 	terms.set(one)
 	<-began
-	one.cancel(errTermOver)
+	one.cancel(errTermEnded)
 	terms.set(nil)
 	terms.set(two)
-	two.cancel(errTermOver)
-	terms.set(three) // replaces two before anyone has looked
+	two.cancel(errTermEnded)
+	terms.set(three) // replaces two before lead has seen it
 	<-ended
 	<-began
 	cancel()
@@ -76,7 +75,7 @@ func TestLeadSurvivesWorkThatEndsBadlyWithItsTerm(t *testing.T) {
 			cancel()
 			return nil
 		}
-		one.cancel(errTermOver)
+		one.cancel(errTermEnded)
 		<-term.Done()
 		terms.set(two)
 		return errors.New("a proposal was refused")

@@ -18,10 +18,10 @@ const (
 	optionalRetry   = 10 * time.Second
 )
 
-// allow returns the commands in a form that every member can read, and raises the
-// cluster's level if they need or prefer that.
-func (n *Node) allow(ctx context.Context, cmds []state.Command) ([]state.Command, error) {
-	cmds, err := n.allowNeeded(ctx, cmds)
+// ensureLevel returns the commands in a form that every member can read, and raises the cluster's level if
+// they need or prefer that.
+func (n *Node) ensureLevel(ctx context.Context, cmds []state.Command) ([]state.Command, error) {
+	cmds, err := n.raiseRequired(ctx, cmds)
 	if err != nil {
 		return cmds, err
 	}
@@ -41,9 +41,9 @@ func (n *Node) raisePreferred(ctx context.Context, cmds []state.Command) error {
 	if retry != nil && time.Now().Before(*retry) {
 		return nil
 	}
-	asking, cancel := context.WithTimeout(ctx, optionalTimeout)
+	queryCtx, cancel := context.WithTimeout(ctx, optionalTimeout)
 	defer cancel()
-	supported := n.membersSupport(asking, level) == nil
+	supported := n.membersSupport(queryCtx, level) == nil
 	if !supported {
 		n.preferredRetry.Store(new(time.Now().Add(optionalRetry)))
 		return nil
@@ -51,9 +51,9 @@ func (n *Node) raisePreferred(ctx context.Context, cmds []state.Command) error {
 	return n.proposeLevel(ctx, level)
 }
 
-// allowNeeded raises the cluster's level if the commands need it. If it cannot, it drops
-// their optional fields, and refuses them if that is not enough.
-func (n *Node) allowNeeded(ctx context.Context, cmds []state.Command) ([]state.Command, error) {
+// raiseRequired raises the cluster's level if the commands need it. If it cannot, it drops their optional
+// fields, and refuses them if that is not enough.
+func (n *Node) raiseRequired(ctx context.Context, cmds []state.Command) ([]state.Command, error) {
 	need := levelOf(cmds)
 	if need == 0 {
 		return cmds, nil
@@ -71,8 +71,8 @@ func (n *Node) allowNeeded(ctx context.Context, cmds []state.Command) ([]state.C
 		return cmds, n.raise(ctx, need)
 	}
 	if retry := n.levelRetry.Load(); retry == nil || time.Now().After(*retry) {
-		asking, cancel := context.WithTimeout(ctx, optionalTimeout)
-		err := n.membersSupport(asking, need)
+		queryCtx, cancel := context.WithTimeout(ctx, optionalTimeout)
+		err := n.membersSupport(queryCtx, need)
 		cancel()
 		if err == nil {
 			return cmds, n.proposeLevel(ctx, need)

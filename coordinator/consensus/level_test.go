@@ -8,13 +8,13 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// TestNewOpsWaitForAllMembers: in the middle of an upgrade nothing enters the log that
-// the old program cannot read; after it, all have the new level.
+// During an upgrade, nothing that the old binary cannot read enters the log. Afterwards, all members have the
+// new level.
 func TestNewOpsWaitForAllMembers(t *testing.T) {
 	t.Parallel()
-	h := founded(t)
+	h := bootstrapped(t)
 	old, asked := h.follower(), h.all.leader(t)
-	old.node.older.Store(true)
+	old.node.fakeOldVersion.Store(true)
 	fresh := state.Command{Actor: ci.System, Op: &state.RotateKeys{What: state.KeyGossip, Old: []byte("old"), New: []byte("new"), Final: []byte("new")}}
 	_, err := asked.node.Propose(soon(t), fresh)
 	if ci.KindOf(err) != ci.Unavailable || !strings.Contains(err.Error(), old.cfg.ID) || !strings.Contains(err.Error(), "upgrade it first") {
@@ -24,7 +24,7 @@ func TestNewOpsWaitForAllMembers(t *testing.T) {
 	if v := old.node.cfg.Store.View(); v.Level() != 0 || v.Keys().Revision != 0 {
 		t.Fatalf("the old member got what it cannot read: level %d", v.Level())
 	}
-	old.node.older.Store(false)
+	old.node.fakeOldVersion.Store(false)
 	if _, err := old.node.Propose(soon(t), fresh); err != nil {
 		t.Fatal(err)
 	}
@@ -39,21 +39,21 @@ func TestNewOpsWaitForAllMembers(t *testing.T) {
 // A field that the system fills in does not block ordinary work during an upgrade.
 func TestOptionalFieldsWaitForAllMembers(t *testing.T) {
 	t.Parallel()
-	h := founded(t)
+	h := bootstrapped(t)
 	old, leader := h.follower(), h.all.leader(t).node
 	cmds := []state.Command{{Actor: ci.System, Op: &state.CreateRun{Run: ci.Run{Warnings: []ci.Warning{{Message: "m"}}}}}}
 	warnings := func() int {
-		allowed, err := leader.allow(soon(t), cmds)
+		allowed, err := leader.ensureLevel(soon(t), cmds)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return len(allowed[0].Op.(*state.CreateRun).Run.Warnings)
 	}
-	old.node.older.Store(true)
+	old.node.fakeOldVersion.Store(true)
 	if n, level := warnings(), leader.cfg.Store.View().Level(); n != 0 || level != 0 {
 		t.Fatalf("with an old member: %d warnings at level %d", n, level)
 	}
-	old.node.older.Store(false)
+	old.node.fakeOldVersion.Store(false)
 	await(t, "the field is kept", func() bool { leader.levelRetry.Store(nil); return warnings() == 1 })
 	if level := leader.cfg.Store.View().Level(); level != 4 {
 		t.Errorf("level %d", level)

@@ -11,22 +11,21 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLog hands the libraries' log lines to slog, one level lower each: raft
-// warns at every election and reports an error for every peer that is away,
-// which is ordinary life here.
+// raftLog adapts slog to hclog, and lowers each message by one level. Raft logs a warning for every election
+// and an error for every unreachable peer, although both are routine.
 type raftLog struct {
 	log  *slog.Logger
 	name string
 	args []any
 }
 
-// noContext is what log lines carry that come out of raft, which knows none.
-var noContext = context.Background() //nolint:forbidigo // hclog hands over no context
+// noContext is used for log calls that have no context, such as Raft's.
+var noContext = context.Background() //nolint:forbidigo // hclog passes no context
 
 func newRaftLog(l *slog.Logger, name string) hclog.Logger { return raftLog{log: l, name: name} }
 
 func (l raftLog) Log(level hclog.Level, msg string, args ...any) {
-	l.log.Log(noContext, slogLevel(level), l.name+": "+msg, plain(args)...)
+	l.log.Log(noContext, slogLevel(level), l.name+": "+msg, expandFormats(args)...)
 }
 
 func slogLevel(level hclog.Level) slog.Level {
@@ -40,8 +39,8 @@ func slogLevel(level hclog.Level) slog.Level {
 	}
 }
 
-// plain undoes hclog's own formatting wrapper, which slog does not know.
-func plain(args []any) []any {
+// expandFormats replaces hclog.Format values, which slog does not understand, with strings.
+func expandFormats(args []any) []any {
 	out := make([]any, len(args))
 	for i, a := range args {
 		if f, ok := a.(hclog.Format); ok && len(f) > 0 {
@@ -74,7 +73,7 @@ func (l raftLog) ImpliedArgs() []any { return l.args }
 func (l raftLog) Name() string       { return l.name }
 
 func (l raftLog) With(args ...any) hclog.Logger {
-	return raftLog{log: l.log.With(plain(args)...), name: l.name, args: append(l.args[:len(l.args):len(l.args)], args...)}
+	return raftLog{log: l.log.With(expandFormats(args)...), name: l.name, args: append(l.args[:len(l.args):len(l.args)], args...)}
 }
 
 func (l raftLog) Named(name string) hclog.Logger { return l.ResetNamed(l.name + "." + name) }

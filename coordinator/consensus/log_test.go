@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// What raft formats only when it is logged is logged as it means it.
+// Raft's lazily formatted values are expanded in the log.
 func TestRaftLogFormats(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer

@@ -8,35 +8,35 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Stats is what a page or a metric shows of the node.
+// Stats holds a node's Raft statistics, for pages and metrics.
 type Stats struct {
 	State     string // leader, follower, candidate
 	Term      uint64
 	LastIndex uint64 // of the log
 	Applied   uint64 // by the state
 	Members   int
-	// Of this process as leader:
+	// Totals of what this process has committed as the leader.
 	Entries, Commands uint64
 	LargestEntry      uint64 // bytes
 }
 
-// Stats returns the node's figures.
+// Stats returns the node's current statistics.
 func (n *Node) Stats() Stats {
 	return Stats{
-		State: lower[n.raft.State()], Term: n.raft.CurrentTerm(),
+		State: stateNames[n.raft.State()], Term: n.raft.CurrentTerm(),
 		LastIndex: n.raft.LastIndex(), Applied: n.Index(), Members: len(n.servers()),
 		Entries: n.entries.Load(), Commands: n.commands.Load(), LargestEntry: n.largest.Load(),
 	}
 }
 
-var lower = map[raft.RaftState]string{
+var stateNames = map[raft.RaftState]string{
 	raft.Leader: "leader", raft.Follower: "follower", raft.Candidate: "candidate", raft.Shutdown: "shutdown",
 }
 
 func (n *Node) isRaftLeader() bool { return n.raft.State() == raft.Leader }
 
-// IsLeader reports whether this node is in a term of its own. It is a hint for
-// pages: only Verify and Propose know.
+// IsLeader reports whether this node is serving a term as the leader. The result can be stale; only Verify
+// and Propose confirm leadership.
 func (n *Node) IsLeader() bool {
 	t, _ := n.terms.get()
 	return t != nil
@@ -48,8 +48,8 @@ func (n *Node) Leader() (addr string, ok bool) {
 	return unqualified(a), a != ""
 }
 
-// HeardLeader returns when this node last heard from a leader; on the leader
-// that is now, and zero is never.
+// HeardLeader returns the time of the last contact with a leader, or zero if there was none. On the leader it
+// returns the current time.
 func (n *Node) HeardLeader() time.Time {
 	if n.isRaftLeader() {
 		return time.Now()
@@ -71,8 +71,8 @@ func (n *Node) Others() []string {
 // Index returns the index of the last entry that the state has applied.
 func (n *Node) Index() uint64 { return n.cfg.Store.View().Index() }
 
-// Now returns the cluster time: on the leader it goes on between entries, on
-// others it is that of the last entry applied.
+// Now returns the cluster time. On the leader it advances between entries. On a follower it is the time of
+// the last applied entry.
 func (n *Node) Now() ci.ClusterTime {
 	last := n.cfg.Store.View().Stamp().Cluster
 	if t, _ := n.terms.get(); t != nil {
@@ -81,7 +81,7 @@ func (n *Node) Now() ci.ClusterTime {
 	return last
 }
 
-// WaitLeader returns once this node is in a term of its own or knows another
+// WaitLeader returns once this node is serving a term as the leader, or knows that another member is the
 // leader.
 func (n *Node) WaitLeader(ctx context.Context) error {
 	for {
@@ -102,21 +102,21 @@ func (n *Node) WaitLeader(ctx context.Context) error {
 	}
 }
 
-// Join adds a voter, or gives a known one another address. Only the leader can.
+// Join adds a voter or updates its address. It works only on the leader.
 func (n *Node) Join(ctx context.Context, nodeID, addr string) error {
-	within := time.Duration(0)
+	timeout := time.Duration(0)
 	if d, ok := ctx.Deadline(); ok {
-		within = time.Until(d)
+		timeout = time.Until(d)
 	}
-	f := n.raft.AddVoter(raft.ServerID(nodeID), raft.ServerAddress(addr), 0, within)
+	f := n.raft.AddVoter(raft.ServerID(nodeID), raft.ServerAddress(addr), 0, timeout)
 	if err := f.Error(); err != nil {
 		return ci.Errorf(ci.Unavailable, "cannot add member %s at %s: %w", nodeID, addr, err)
 	}
 	return nil
 }
 
-// configuration returns the members as raft has them last, and the index of that
-// in the log.
+// configuration returns the members of Raft's latest configuration, and the index that Raft reports for it.
+// In hashicorp/raft 1.7.3, that index is always 0.
 func (n *Node) configuration() ([]raft.Server, uint64) {
 	f := n.raft.GetConfiguration()
 	if f.Error() != nil {

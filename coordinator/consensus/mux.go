@@ -15,67 +15,63 @@ import (
 )
 
 const (
-	handshakeWithin = 10 * time.Second
-	// strangersAtOnce is how many connections may be open whose peers have shown no
-	// certificate. A whole fleet may come at once, and one of them costs some kilobytes.
-	strangersAtOnce = 4096
-	acceptBackoff   = 100 * time.Millisecond
-	// refusalsToldOf bounds the lines a minute about connections that failed: strangers
-	// must not fill the disk with them.
-	refusalsToldOf = 60
+	handshakeTimeout = 10 * time.Second
+	// maxUnauthenticated limits the open connections without a verified certificate. It is large because an
+	// entire fleet may connect at the same time, and each costs only a few kilobytes.
+	maxUnauthenticated = 4096
+	acceptBackoff      = 100 * time.Millisecond
+	// maxRefusalLogs limits the log lines per minute about failed handshakes, so that unauthenticated clients
+	// cannot fill the disk.
+	maxRefusalLogs = 60
 )
 
-// Mux is the node port: one listener whose connections are told apart by the
-// protocol negotiated in the TLS handshake. Who may speak which is checked
-// there too, so both listeners only ever see peers that may. Those that have no
-// certificate yet get as far as Join().
+// Mux is the node port: one listener that routes connections by the protocol negotiated in the TLS handshake.
+// The handshake also checks that the peer may use that protocol.
+//   - slipway-raft/1 goes to Raft, and requires a coordinator's certificate.
+//   - h2 goes to HTTP, and requires a node's certificate.
+//   - slipway-join/1 goes to Join. Its certificate is optional and unverified.
 //
-//	TCP -> TLS 1.3 -+- client certificate -+- slipway-raft/1 -> Raft()
-//	                |                      +- h2 -------------> HTTP()
-//	                +- none, or unverified +- slipway-join/1 -> Join()
-//
-// Up to the certificate, and all along where there is none, a connection is a stranger's
-// and may have to give way to another.
+// A connection without a verified certificate may be closed to admit a newer one.
 type Mux struct {
-	ln        net.Listener
-	tls       *tls.Config
-	src       *pki.Source
-	log       *slog.Logger
-	strangers *connlimit.Limiter
-	raft      *branch
-	http      *branch
-	join      *branch
+	ln              net.Listener
+	tls             *tls.Config
+	src             *pki.Source
+	log             *slog.Logger
+	unauthenticated *connlimit.Limiter
+	raft            *protocolListener
+	http            *protocolListener
+	join            *protocolListener
 
-	mu    sync.Mutex
-	open  map[*portConn]struct{}
-	told  int // refusals since
-	since time.Time
+	mu          sync.Mutex
+	open        map[*portConn]struct{}
+	refusals    int // failed handshakes since windowStart
+	windowStart time.Time
 }
 
-// portConn is a connection that Expel can find. What is delivered is a *tls.Conn
-// around it, for the http.Server looks for that type.
+// portConn is a connection that the Mux tracks for Expel. It lies below the TLS layer, because http.Server
+// requires a *tls.Conn.
 type portConn struct {
 	net.Conn
-	mux   *Mux
-	known func()       // it is no stranger's any more
-	peer  pki.Identity // zero where none was shown; set before it stands in open
+	mux         *Mux
+	releaseSlot func()       // frees its slot in the limit on unauthenticated connections
+	peer        pki.Identity // zero without a certificate; set before the connection is added to open
 }
 
-// Close takes the connection out.
+// Close untracks and closes the connection.
 func (c *portConn) Close() error {
 	c.mux.mu.Lock()
 	delete(c.mux.open, c)
 	c.mux.mu.Unlock()
-	c.known()
+	c.releaseSlot()
 	return c.Conn.Close()
 }
 
-// NewMux takes ln over. Nothing is accepted before Run.
+// NewMux takes ownership of ln. It accepts no connections before Run.
 func NewMux(ln net.Listener, src *pki.Source, log *slog.Logger) *Mux {
 	return &Mux{
 		open: map[*portConn]struct{}{}, ln: ln, src: src, tls: src.ServerConfig(pki.NodeRules()...), log: log,
-		strangers: connlimit.New(strangersAtOnce),
-		raft:      newBranch(ln.Addr()), http: newBranch(ln.Addr()), join: newBranch(ln.Addr()),
+		unauthenticated: connlimit.New(maxUnauthenticated),
+		raft:            newProtocolListener(ln.Addr()), http: newProtocolListener(ln.Addr()), join: newProtocolListener(ln.Addr()),
 	}
 }
 
@@ -93,8 +89,8 @@ func (m *Mux) HTTP() net.Listener { return m.http }
 // connections are encrypted, but their clients have no identity. Each is a *pki.JoinConn.
 func (m *Mux) Join() net.Listener { return m.join }
 
-// Expel ends the connections of every peer that refuse has an error for. New ones
-// are the certificate source's to refuse; see pki.Source.Refuse.
+// Expel closes the connections of every peer for which refuse returns an error. To refuse new connections,
+// use pki.Source.Refuse.
 func (m *Mux) Expel(refuse func(pki.Identity) error) {
 	m.mu.Lock()
 	var out []*portConn
@@ -106,7 +102,7 @@ func (m *Mux) Expel(refuse func(pki.Identity) error) {
 	}
 	m.mu.Unlock()
 	for _, c := range out {
-		_ = c.Close() // it is of no use any more
+		_ = c.Close() // the connection is discarded either way
 	}
 }
 
@@ -122,7 +118,7 @@ func (m *Mux) Run(ctx context.Context) error {
 			failed = m.acceptFailed(ctx, err)
 			continue
 		}
-		inner := &portConn{Conn: conn, mux: m, known: m.strangers.Add(conn)}
+		inner := &portConn{Conn: conn, mux: m, releaseSlot: m.unauthenticated.Add(conn)}
 		if !tasks.Go("handshake", func(ctx context.Context) { m.serve(ctx, inner) }) {
 			_ = inner.Close()
 		}
@@ -134,8 +130,8 @@ func (m *Mux) Run(ctx context.Context) error {
 	return errors.Join(failed, tasks.Stop())
 }
 
-// acceptFailed waits a little where it may pass (no file descriptors left) and
-// returns the error where it will not.
+// acceptFailed returns the error if the listener is closed. After other errors, such as running out of file
+// descriptors, it pauses and returns nil.
 func (m *Mux) acceptFailed(ctx context.Context, err error) error {
 	if errors.Is(err, net.ErrClosed) {
 		return err
@@ -150,15 +146,15 @@ func (m *Mux) acceptFailed(ctx context.Context, err error) error {
 	return nil
 }
 
-// refused tells of a connection that came to nothing.
-func (m *Mux) refused(from net.Addr, err error) {
+// logRefusal logs a failed handshake, at debug level once maxRefusalLogs is exceeded.
+func (m *Mux) logRefusal(from net.Addr, err error) {
 	m.mu.Lock()
-	if now := time.Now(); now.Sub(m.since) > time.Minute {
-		m.since, m.told = now, 0
+	if now := time.Now(); now.Sub(m.windowStart) > time.Minute {
+		m.windowStart, m.refusals = now, 0
 	}
-	m.told++
+	m.refusals++
 	level := slog.LevelInfo
-	if m.told > refusalsToldOf {
+	if m.refusals > maxRefusalLogs {
 		level = slog.LevelDebug
 	}
 	m.mu.Unlock()
@@ -167,10 +163,10 @@ func (m *Mux) refused(from net.Addr, err error) {
 
 func (m *Mux) serve(ctx context.Context, inner *portConn) {
 	conn := tls.Server(inner, m.tls)
-	within, cancel := context.WithTimeout(ctx, handshakeWithin)
+	handshakeCtx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	if err := conn.HandshakeContext(within); err != nil {
-		m.refused(inner.RemoteAddr(), err)
+	if err := conn.HandshakeContext(handshakeCtx); err != nil {
+		m.logRefusal(inner.RemoteAddr(), err)
 		_ = inner.Close()
 		return
 	}
@@ -180,8 +176,8 @@ func (m *Mux) serve(ctx context.Context, inner *portConn) {
 		m.mu.Lock()
 		m.open[inner] = struct{}{}
 		m.mu.Unlock()
-		inner.known()
-		// Whoever was removed between the handshake and now is not missed.
+		inner.releaseSlot()
+		// Check again, because Expel misses a peer that was removed between its handshake and now.
 		if err := m.src.Admit(peer); err != nil {
 			_ = conn.Close()
 			return
@@ -191,27 +187,26 @@ func (m *Mux) serve(ctx context.Context, inner *portConn) {
 	case pki.ProtoRaft:
 		m.raft.deliver(ctx, conn)
 	case pki.ProtoJoin:
-		// The trap: an http.Server closes a *tls.Conn whose protocol it does not
-		// know, instead of speaking HTTP/1.1.
+		// Hide the *tls.Conn: http.Server closes one with an unknown protocol instead of using HTTP/1.1.
 		m.join.deliver(ctx, &pki.JoinConn{Conn: conn, Unverified: cs.PeerCertificates})
 	default:
 		m.http.deliver(ctx, conn)
 	}
 }
 
-// branch is the net.Listener of one protocol.
-type branch struct {
+// protocolListener is the net.Listener of one protocol.
+type protocolListener struct {
 	addr   net.Addr
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
 }
 
-func newBranch(addr net.Addr) *branch {
-	return &branch{addr: addr, conns: make(chan net.Conn), closed: make(chan struct{})}
+func newProtocolListener(addr net.Addr) *protocolListener {
+	return &protocolListener{addr: addr, conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
-func (b *branch) deliver(ctx context.Context, conn net.Conn) {
+func (b *protocolListener) deliver(ctx context.Context, conn net.Conn) {
 	select {
 	case b.conns <- conn:
 	case <-b.closed:
@@ -221,7 +216,7 @@ func (b *branch) deliver(ctx context.Context, conn net.Conn) {
 	}
 }
 
-func (b *branch) Accept() (net.Conn, error) {
+func (b *protocolListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-b.conns:
 		return c, nil
@@ -230,9 +225,9 @@ func (b *branch) Accept() (net.Conn, error) {
 	}
 }
 
-func (b *branch) Close() error {
+func (b *protocolListener) Close() error {
 	b.once.Do(func() { close(b.closed) })
 	return nil
 }
 
-func (b *branch) Addr() net.Addr { return b.addr }
+func (b *protocolListener) Addr() net.Addr { return b.addr }

@@ -82,7 +82,7 @@ func TestMuxSharesOnePort(t *testing.T) {
 	client.CloseIdleConnections()
 
 	address := m.Addr().String()
-	dialler := newStream(t.Context(), Config{TLS: member, Dial: new(net.Dialer).DialContext}, &directory{})
+	dialler := newStream(t.Context(), Config{TLS: member, Dial: new(net.Dialer).DialContext}, &resolver{})
 	if _, err := dialler.Dial(qualified("c9", address), deadline); err == nil {
 		t.Error("dialled c9 and took c1 for it")
 	}
@@ -99,7 +99,7 @@ func TestMuxSharesOnePort(t *testing.T) {
 	_ = web.Close()
 }
 
-// Who opens connections and says nothing shuts nobody out, also from the same address.
+// Idle unauthenticated connections do not block other clients, even at the same address.
 func TestSilentStrangersShutNobodyOut(t *testing.T) {
 	t.Parallel()
 	a := authority(t)
@@ -109,7 +109,7 @@ func TestSilentStrangersShutNobodyOut(t *testing.T) {
 	}
 	server, member := issue(t, a, pki.RoleCoordinator, "c1"), issue(t, a, pki.RoleCoordinator, "c2")
 	m := NewMux(ln, server, logger(t))
-	m.strangers = connlimit.New(8)
+	m.unauthenticated = connlimit.New(8)
 	tasks := lifecycle.NewTasks(t.Context())
 	defer func() {
 		if err := tasks.Stop(); err != nil {
@@ -132,7 +132,7 @@ func TestSilentStrangersShutNobodyOut(t *testing.T) {
 		}
 	}
 	silent(300)
-	dialler := newStream(t.Context(), Config{TLS: member, Dial: new(net.Dialer).DialContext}, &directory{})
+	dialler := newStream(t.Context(), Config{TLS: member, Dial: new(net.Dialer).DialContext}, &resolver{})
 	var known []net.Conn
 	for range 10 {
 		conn, err := dialler.Dial(qualified("c1", m.Addr().String()), deadline)
@@ -146,7 +146,7 @@ func TestSilentStrangersShutNobodyOut(t *testing.T) {
 		known = append(known, conn, there)
 	}
 	silent(300)
-	// Those who have shown who they are give way to nobody.
+	// Authenticated connections are never evicted.
 	for i := 0; i < len(known); i += 2 {
 		got := make([]byte, 4)
 		if _, err := known[i].Write([]byte("echo")); err != nil {
@@ -159,7 +159,7 @@ func TestSilentStrangersShutNobodyOut(t *testing.T) {
 	}
 }
 
-// TestNoPipeline: raft's pipeline can stand still for ever, see newTransport.
+// Raft's pipeline can deadlock; see newTransport.
 func TestNoPipeline(t *testing.T) {
 	t.Parallel()
 	m := single(t, nil)

@@ -1,5 +1,5 @@
-// Package consensus replicates the log. It alone knows raft: to the others it
-// is a Proposer, a Verify and a Lead. DESIGN.md explains what it promises.
+// Package consensus replicates the log, and is the only package that uses Raft directly. Its main operations
+// are Propose, Verify and Lead. DESIGN.md describes their guarantees.
 package consensus
 
 import (
@@ -21,37 +21,35 @@ import (
 	"github.com/slipway-ci/slipway/shared/pki"
 )
 
-// Config is what Open needs.
+// Config configures a Node.
 type Config struct {
-	Dir       string // the node's own folder; made when missing
+	Dir       string // the node's data directory; created if missing
 	ID        string // as in the node's certificate; see NodeID
 	ClusterID string // as in the node's certificate; stamped into a new cluster
-	// Listener gives the members' raft connections, as Mux.Raft does; TLS is what
-	// this node shows when it dials the others.
+	// Listener accepts the members' Raft connections; see Mux.Raft. TLS provides the certificate with which
+	// this node dials other members.
 	Listener net.Listener
 	TLS      *pki.Source
-	// Resolve returns the present node address of a member, as gossip knows it;
-	// nil, or false, for the address with which the member joined.
+	// Resolve returns a member's current node address according to gossip. If it is nil or returns false, the
+	// address in the Raft configuration is used.
 	Resolve func(nodeID string) (addr string, ok bool)
-	// Bootstrap makes a new cluster of this one node where Dir holds none yet.
-	// In the whole life of a cluster exactly one node does that once.
+	// Bootstrap creates a single-node cluster if Dir has no state yet. Only one node of a cluster may ever do
+	// that.
 	Bootstrap bool
-	// Expect is how many nodes without state make a new cluster of themselves; 0
-	// to wait until a leader adds this one. Seen are the others that gossip knows,
-	// nil for none. Claim, if not nil, is asked at the last moment before the
-	// cluster is made of the given ids: ci.Conflict means that another one is in
-	// its place, and ends the node.
+	// Expect is the number of nodes without state that form a new cluster; with 0, this node waits until a
+	// leader adds it. Seen, if not nil, returns the coordinators that gossip lists. Claim, if not nil, is
+	// called with the voters' IDs just before the bootstrap. If it returns ci.Conflict, another cluster
+	// already exists and this node stops.
 	Expect int
 	Seen   func() []Seen
 	Claim  func(ctx context.Context, nodes []string) error
 	// Rejection, if not nil, explains why gossip cannot see other nodes, or returns "".
 	Rejection func() string
-	// What this node tells the others: where its node port is reached, its zone,
-	// and the URL of its API.
+	// The node port's address, the zone and the API URL that this node advertises.
 	Addr, Zone, API string
 	Membership      Membership
-	// Keys returns the revision of the keys that this node has, and some agents
-	// connected to it that have older ones; nil where keys are never replaced.
+	// Keys returns this node's key revision and some connected agents with an older one. It may be nil if
+	// keys are never rotated.
 	Keys    func() (revision uint64, agents []string)
 	Profile Profile // default Single
 	Store   *state.Store
@@ -59,50 +57,50 @@ type Config struct {
 	// SnapshotEntries is the number of log entries between snapshots; 0 is the default.
 	SnapshotEntries uint64
 
-	// Dial and Storage are for simulations: nil is the network of the host, and
-	// raft-wal and files in Dir.
+	// Dial and Storage are for simulations. The defaults are the host's network, and raft-wal and snapshot
+	// files in Dir.
 	Dial    func(ctx context.Context, network, addr string) (net.Conn, error)
 	Storage *Storage
 
-	transport transport // of tests
-	tick      time.Duration
-	standing  time.Duration
-	patience  time.Duration
+	transport         transport // tests override these
+	tick              time.Duration
+	selfCheckInterval time.Duration
+	leaderWait        time.Duration
 }
 
-// tickEvery is how long an idle leader leaves cluster time alone.
-const tickEvery = 5 * time.Second
+// idleTickInterval is how often an idle leader commits an empty entry to advance cluster time.
+const idleTickInterval = 5 * time.Second
 
 // Node is a member of the cluster. It implements state.Proposer.
 type Node struct {
-	cfg       Config
-	raft      *raft.Raft
-	disk      *disk
-	net       transport
-	fastPath  fastPath
-	peers     *peers
-	applied   applied
-	fsm       *fsm
-	notices   notices
-	forwards  batch.Sender[[]state.Packed, forwarded]
-	following following
-	ctx       context.Context    // the node's life
-	cancel    context.CancelFunc // ends what the transport is dialling
-	tasks     *lifecycle.Tasks
-	queue     *queue
-	terms     *terms
-	observed  chan raft.Observation
-	restoring chan *restoration
-	promise   *promise
-	beats     beats
-	sums      sums
-	replay    *replayCost
-	replayTo  uint64 // the last entry of the log when the node started
+	cfg         Config
+	raft        *raft.Raft
+	disk        *disk
+	net         transport
+	fastPath    fastPath
+	peers       *peers
+	applied     applyNotifier
+	fsm         *fsm
+	notices     notices
+	forwards    batch.Sender[[]state.Packed, forwardResult]
+	knownLeader leaderTracker
+	ctx         context.Context    // ends when the node closes
+	cancel      context.CancelFunc // also cancels the transport's dials
+	tasks       *lifecycle.Tasks
+	queue       *queue
+	terms       *terms
+	observed    chan raft.Observation
+	restoring   chan *restoreJob
+	promise     *promise
+	heartbeats  heartbeatFailures
+	checksums   checksums
+	replay      *replayCost
+	replayTo    uint64 // the last entry of the log when the node started
 	// levelRetry is when optional fields may next cause an attempt to raise the level.
 	levelRetry atomic.Pointer[time.Time]
 	// preferredRetry is the same for commands that prefer a higher level.
 	preferredRetry atomic.Pointer[time.Time]
-	older          atomic.Bool // of tests: the others take this program for one of level 0
+	fakeOldVersion atomic.Bool // test hook: report level 0 and another build to peers
 
 	entries, commands, largest atomic.Uint64
 	abandoned                  atomic.Bool
@@ -114,21 +112,20 @@ type Node struct {
 	closeErr  error
 }
 
-// Open starts the node: it restores the last snapshot, replays the log and takes
-// part from then on. It does not wait for a leader; WaitLeader does. The folder
-// is locked: a second process gets ci.Conflict.
+// Open starts the node: it restores the last snapshot, replays the log and participates in Raft. It does not
+// wait for a leader; WaitLeader does. It locks the directory, so a second process gets ci.Conflict.
 func Open(cfg Config) (*Node, error) {
 	if cfg.Profile == (Profile{}) {
 		cfg.Profile = Single()
 	}
 	if cfg.tick == 0 {
-		cfg.tick = tickEvery
+		cfg.tick = idleTickInterval
 	}
-	if cfg.standing == 0 {
-		cfg.standing = standingEvery
+	if cfg.selfCheckInterval == 0 {
+		cfg.selfCheckInterval = selfCheckInterval
 	}
-	if cfg.patience == 0 {
-		cfg.patience = max(leaderPatience, 4*cfg.Profile.Election)
+	if cfg.leaderWait == 0 {
+		cfg.leaderWait = max(minLeaderWait, 4*cfg.Profile.Election)
 	}
 	if cfg.Dial == nil {
 		cfg.Dial = new(net.Dialer).DialContext
@@ -140,8 +137,8 @@ func Open(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir := &directory{resolve: cfg.Resolve}
-	ctx, cancel := context.WithCancel(context.Background()) //nolint:forbidigo // the node's life ends with Close
+	dir := &resolver{resolve: cfg.Resolve}
+	ctx, cancel := context.WithCancel(context.Background()) //nolint:forbidigo // Close cancels it
 	n := &Node{
 		cfg: cfg, disk: d, net: cfg.transport, peers: newPeers(cfg, dir), ctx: ctx, cancel: cancel,
 		tasks: lifecycle.NewTasks(ctx),
@@ -149,14 +146,14 @@ func Open(cfg Config) (*Node, error) {
 		observed: make(chan raft.Observation, 1),
 		failed:   make(chan struct{}),
 
-		restoring: make(chan *restoration),
+		restoring: make(chan *restoreJob),
 	}
 	if n.promise, err = openPromise(cfg.Dir); err != nil {
 		cancel()
 		return nil, errors.Join(err, d.close())
 	}
 	if n.net == nil {
-		n.net = &candid{newTransport(ctx, cfg, dir), n.diskHangs, &n.notices}
+		n.net = &diskAwareTransport{newTransport(ctx, cfg, dir), n.diskHangs, &n.notices}
 	}
 	n.forwards.Tasks, n.forwards.MaxBytes, n.forwards.Send = n.tasks, MaxBatch, n.sendGroups
 	n.notices.tasks, n.notices.send = lifecycle.NewTasks(ctx), n.net.AppendEntries
@@ -169,29 +166,28 @@ func Open(cfg Config) (*Node, error) {
 		_, ok := o.Data.(raft.LeaderObservation)
 		return ok
 	}))
-	n.raft.RegisterObserver(raft.NewObserver(nil, false, n.beats.watch))
-	n.seeLeader()
+	n.raft.RegisterObserver(raft.NewObserver(nil, false, n.heartbeats.watch))
+	n.refreshLeader()
 	n.tasks.Go("terms", n.watchTerms)
 	n.tasks.Go("elections", n.backOffElections)
-	n.tasks.Go("standing", n.watchStanding)
-	n.tasks.Go("sums", n.watchSums)
+	n.tasks.Go("standing", n.watchRemoval)
+	n.tasks.Go("sums", n.watchDivergence)
 	n.tasks.Go("snapshots", n.boundReplay)
 	if cfg.Seen != nil {
-		n.tasks.Go("twin", n.watchTwin)
+		n.tasks.Go("twin", n.watchDuplicate)
 	}
 	if cfg.Seen != nil || cfg.Expect > 0 {
-		n.tasks.Go("found", n.found)
+		n.tasks.Go("found", n.runBootstrap)
 	}
 	return n, nil
 }
 
-// hangTimes is how many elections a write of the log may last before the disk is said to
-// hang.
-const hangTimes = 10
+// hangElections is how many election timeouts a log write may take before the disk counts as hung.
+const hangElections = 10
 
 func (n *Node) diskHangs() bool {
 	s, ok := n.disk.wal.(*failStop)
-	return ok && s.hangs(hangTimes*n.cfg.Profile.Election)
+	return ok && s.hangs(hangElections*n.cfg.Profile.Election)
 }
 
 func (n *Node) raftConfig() *raft.Config {
@@ -205,8 +201,7 @@ func (n *Node) raftConfig() *raft.Config {
 		c.SnapshotThreshold, c.TrailingLogs, c.SnapshotInterval = entries, entries+entries/4, 5*time.Second
 	}
 	c.MaxAppendEntries = maxAppend
-	// A leader that is taken out steps down; what becomes of its process is for
-	// its owner to say.
+	// A removed leader only steps down. The node's owner decides whether the process exits.
 	c.ShutdownOnRemove = false
 	c.Logger = newRaftLog(n.cfg.Log, "raft")
 	c.NoLegacyTelemetry = true
@@ -229,7 +224,7 @@ func (n *Node) startRaft() error {
 		err = safe.dropSupersededLog()
 	}
 	if err == nil {
-		err = safe.openRestore()
+		err = safe.dropRestoreNoop()
 	}
 	if err != nil {
 		return fmt.Errorf("cannot read the log: %w", err)
@@ -263,12 +258,12 @@ func (n *Node) startRaft() error {
 	return nil
 }
 
-// maxAppend is how many entries a member that lags gets at once. If they are all large, they
-// must still come through within transportTimeout, and twice into memory.
+// maxAppend limits the entries in one request to a lagging member. Even at the maximum entry size, a request
+// must finish within transportTimeout, and two copies must fit in memory.
 const maxAppend = 128
 
-// initCluster gives a new cluster its identity, and refuses to lead another one
-// than the node's certificate names.
+// initCluster commits the ID and the seed of a new cluster. It fails if the state belongs to a different
+// cluster than the node's certificate.
 func (n *Node) initCluster(t *term) error {
 	switch have := n.cfg.Store.View().Cluster().ID; have {
 	case n.cfg.ClusterID:
@@ -294,7 +289,7 @@ func (n *Node) initCluster(t *term) error {
 	return err
 }
 
-// fail makes Run return err. The first one counts.
+// fail makes Run return err. Only the first call has an effect.
 func (n *Node) fail(err error) {
 	n.failOnce.Do(func() {
 		n.failure = err
@@ -302,8 +297,7 @@ func (n *Node) fail(err error) {
 	})
 }
 
-// Run makes the node a member of a lifecycle.Group: it stays until ctx ends or
-// the node cannot go on, and closes it.
+// Run blocks until ctx ends or the node fails, and then closes the node. It is meant for a lifecycle.Group.
 func (n *Node) Run(ctx context.Context) error {
 	var err error
 	select {
@@ -315,16 +309,16 @@ func (n *Node) Run(ctx context.Context) error {
 	return errors.Join(err, n.Close())
 }
 
-// Close ends the node's term, hands leadership to another voter if there is one,
-// and stops. What was acknowledged is on disk, closed or not.
+// Close transfers leadership to another voter if there is one, and stops the node. Acknowledged entries are
+// durable even without Close.
 func (n *Node) Close() error {
 	n.closeOnce.Do(func() {
 		n.HandOver()
 		err := n.tasks.Stop()
 		n.cancel()
 		n.peers.close()
-		// The network goes before raft's workers are awaited: they may be waiting for
-		// the answer of a member that gives none, for as long as transportTimeout.
+		// Close the network before waiting for Raft's goroutines, which could otherwise wait up to
+		// transportTimeout for an unresponsive member.
 		down := n.raft.Shutdown()
 		err = errors.Join(err, n.closeNet())
 		n.closeErr = errors.Join(err, down.Error(), n.closeDisk())
@@ -332,8 +326,8 @@ func (n *Node) Close() error {
 	return n.closeErr
 }
 
-// HandOver makes another voter the leader, if this node is it and there is one
-// that can be; it takes no longer than an election.
+// HandOver transfers leadership to another voter, if this node is the leader and there is one. It takes at
+// most an election timeout.
 func (n *Node) HandOver() {
 	if !n.isRaftLeader() || n.Voters() < 2 || n.abandoned.Load() {
 		return
@@ -343,9 +337,8 @@ func (n *Node) HandOver() {
 	}
 }
 
-// Abandon makes Close leave leadership where it is, so that the others find out
-// by themselves, as after a crash: for a node that cannot be trusted to hand
-// anything over.
+// Abandon disables the leadership transfer in Close, so that the other members hold an election as after a
+// crash. It is for a node that cannot be trusted to perform a transfer.
 func (n *Node) Abandon() { n.abandoned.Store(true) }
 
 // closeDisk closes the log once no heartbeat can write to it. Raft must have been shut down.

@@ -140,8 +140,7 @@ func TestProposeAllSharesAnEntry(t *testing.T) {
 	}
 }
 
-// TestUnreadableStaysOut: what is written and cannot be read would halt every member, at
-// each start again.
+// An unreadable command never enters the log, where it would halt every member at every start.
 func TestUnreadableStaysOut(t *testing.T) {
 	t.Parallel()
 	m := single(t, nil)

@@ -12,13 +12,12 @@ import (
 // position identifies an entry of the log.
 type position struct{ index, term uint64 }
 
-// notices tells followers of a commit immediately. Raft sends its commit index only with the
-// next entry or after Profile.Commit, and a follower applies nothing before that.
+// notices notifies followers of a commit immediately. Raft sends its commit index only with the next entry or
+// after Profile.Commit, and a follower applies nothing before that.
 //
-// A notice is an ordinary AppendEntries request without entries, so any release accepts it. It
-// names one committed entry as both the previous entry and the commit index. A follower that
-// passes Raft's check of the previous entry has exactly the committed log up to there, so a
-// notice is safe however late it arrives.
+// A notice is an ordinary AppendEntries request without entries, so any release accepts it. It names one
+// committed entry as both the previous entry and the commit index. A follower that passes Raft's check of the
+// previous entry has exactly the committed log up to there, so a notice is safe however late it arrives.
 type notices struct {
 	tasks *lifecycle.Tasks
 	send  func(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
@@ -31,15 +30,15 @@ type notices struct {
 
 // follower is what one member has acknowledged in the current term.
 type follower struct {
-	id      raft.ServerID
-	addr    raft.ServerAddress
-	header  raft.AppendEntriesRequest // Raft's own identification of this leader and its term
-	stored  uint64                    // index of its last entry
-	told    uint64                    // the highest commit index sent to it
-	sending bool                      // a notice is in flight; a member that hangs gets no more
+	id         raft.ServerID
+	addr       raft.ServerAddress
+	header     raft.AppendEntriesRequest // Raft's own identification of this leader and its term
+	stored     uint64                    // index of its last entry
+	sentCommit uint64                    // the highest commit index sent to it
+	sending    bool                      // a notice is in flight; a member that hangs gets no more
 }
 
-// announce tells the followers of a commit, unless the next entry is about to.
+// announce notifies the followers of a commit, unless a queued entry is about to carry the commit index.
 func (n *Node) announce(entry position) {
 	if n.queue.empty() {
 		n.notices.commit(entry)
@@ -64,7 +63,7 @@ func (c *notices) acknowledged(id raft.ServerID, addr raft.ServerAddress, req *r
 		f = &follower{id: id, header: raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term}}
 		c.followers[id] = f
 	}
-	f.addr, f.stored, f.told = addr, req.Entries[len(req.Entries)-1].Index, max(f.told, req.LeaderCommitIndex)
+	f.addr, f.stored, f.sentCommit = addr, req.Entries[len(req.Entries)-1].Index, max(f.sentCommit, req.LeaderCommitIndex)
 	c.notifyLocked(f) // the entry may have been committed without this follower
 }
 
@@ -80,12 +79,12 @@ func (c *notices) commit(entry position) {
 
 func (c *notices) notifyLocked(f *follower) {
 	entry := c.committed
-	if f.sending || entry.term != f.header.Term || entry.index <= f.told || entry.index > f.stored {
+	if f.sending || entry.term != f.header.Term || entry.index <= f.sentCommit || entry.index > f.stored {
 		return
 	}
 	req, addr := f.header, f.addr
 	req.PrevLogEntry, req.PrevLogTerm, req.LeaderCommitIndex = entry.index, entry.term, entry.index
-	f.told = entry.index
+	f.sentCommit = entry.index
 	f.sending = c.tasks.Go("commit notice", func(context.Context) {
 		// Raft's own requests make up for a lost notice, and discover a newer term.
 		_ = c.send(f.id, addr, &req, new(raft.AppendEntriesResponse))

@@ -16,18 +16,18 @@ import (
 )
 
 const (
-	// leaderWithin is how long a new leader may take to be known here.
-	leaderWithin = 10 * time.Second
-	leaderLook   = 20 * time.Millisecond
-	removeWithin = 15 * time.Second
+	// newLeaderTimeout limits the wait for a new leader after a transfer or a restore.
+	newLeaderTimeout = 10 * time.Second
+	pollInterval     = 20 * time.Millisecond
+	removeTimeout    = 15 * time.Second
 )
 
-// Transfer makes the voter named by its id, or a part of it, the leader; any
-// voter where ref is empty. It returns the id of the leader that there is then.
+// Transfer moves leadership to the voter whose ID contains ref, or to any voter if ref is empty. It returns
+// the new leader's ID.
 func (n *Node) Transfer(ctx context.Context, ref string) (leader string, err error) {
 	before, ok := n.LeaderID()
 	if !ok {
-		return "", n.notLeading()
+		return "", n.notLeaderError()
 	}
 	to := ""
 	if ref != "" {
@@ -43,7 +43,7 @@ func (n *Node) Transfer(ctx context.Context, ref string) (leader string, err err
 		}
 	}
 	if before == n.cfg.ID {
-		err = n.transferHere(ctx, to)
+		err = n.transferLocal(ctx, to)
 	} else {
 		_, err = n.membershipClient(before).Transfer(ctx, &pb.TransferRequest{Node: to})
 		err = wire.FromConnect(err)
@@ -51,22 +51,22 @@ func (n *Node) Transfer(ctx context.Context, ref string) (leader string, err err
 	if err != nil {
 		return "", err
 	}
-	return n.otherLeader(ctx, before)
+	return n.waitNewLeader(ctx, before)
 }
 
 // Transfer implements ClusterPeerService.
-func (h hello) Transfer(ctx context.Context, req *pb.TransferRequest) (*pb.TransferResponse, error) {
-	return &pb.TransferResponse{}, h.n.transferHere(ctx, req.GetNode())
+func (h clusterPeer) Transfer(ctx context.Context, req *pb.TransferRequest) (*pb.TransferResponse, error) {
+	return &pb.TransferResponse{}, h.n.transferLocal(ctx, req.GetNode())
 }
 
-func (n *Node) transferHere(ctx context.Context, to string) error {
+func (n *Node) transferLocal(ctx context.Context, to string) error {
 	if !n.isRaftLeader() {
-		return n.notLeading()
+		return n.notLeaderError()
 	}
 	if n.Voters() < 2 {
 		return ci.Errorf(ci.Conflict, "cannot let another node lead: there is no other voter")
 	}
-	next, err := n.heir(ctx, to)
+	next, err := n.transferTarget(ctx, to)
 	if err != nil {
 		return err
 	}
@@ -76,10 +76,9 @@ func (n *Node) transferHere(ctx context.Context, to string) error {
 	return nil
 }
 
-// heir returns the voter that is to lead: the one of that id, else the one that has most of
-// the log. It must answer: for one that is frozen raft would wait, and take no change
-// meanwhile.
-func (n *Node) heir(ctx context.Context, id string) (next raft.Server, err error) {
+// transferTarget returns the voter with this ID or, if id is empty, the voter with the longest log. The voter
+// must respond, because Raft accepts no writes while it waits for a frozen target.
+func (n *Node) transferTarget(ctx context.Context, id string) (next raft.Server, err error) {
 	answers, errs := n.HelloAll(ctx, n.Others())
 	last := uint64(0)
 	for _, s := range n.servers() {
@@ -100,11 +99,11 @@ func (n *Node) heir(ctx context.Context, id string) (next raft.Server, err error
 	return next, ci.Errorf(ci.Conflict, "cannot let another node lead: no other voter answers")
 }
 
-// otherLeader waits until this node knows of another leader than before.
-func (n *Node) otherLeader(ctx context.Context, before string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, leaderWithin)
+// waitNewLeader waits until a member other than before is the leader, and returns its ID.
+func (n *Node) waitNewLeader(ctx context.Context, before string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
 	defer cancel()
-	tick := time.NewTicker(leaderLook)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		if leader, ok := n.LeaderID(); ok && leader != before {
@@ -118,9 +117,9 @@ func (n *Node) otherLeader(ctx context.Context, before string) (string, error) {
 	}
 }
 
-// Resign is for a member that is about to be removed: where it leads, another
-// voter takes over first. It returns the member's id. One that was removed before has
-// nothing more to give up, so that a removal may be repeated.
+// Resign prepares a member for removal and returns its ID. It checks that a quorum would remain, unless force
+// is set, and transfers leadership away from the member. It succeeds for a member that is already removed, so
+// that a removal can be repeated.
 func (n *Node) Resign(ctx context.Context, ref string, force bool) (string, error) {
 	removed := func(id string) bool { return n.cfg.Store.View().Removed(id) != nil }
 	s, err := n.member(ref)
@@ -135,7 +134,7 @@ func (n *Node) Resign(ctx context.Context, ref string, force bool) (string, erro
 		return id, nil
 	}
 	if s.Suffrage == raft.Voter && !force {
-		if err := n.spare(ctx, id); err != nil {
+		if err := n.checkQuorumWithout(ctx, id); err != nil {
 			return "", err
 		}
 	}
@@ -147,29 +146,29 @@ func (n *Node) Resign(ctx context.Context, ref string, force bool) (string, erro
 	return id, nil
 }
 
-// spare refuses when the cluster could not go on without a voter.
-func (n *Node) spare(ctx context.Context, id string) error {
-	voters, answer := 0, 0
+// checkQuorumWithout returns an error if removing a voter would leave no reachable quorum.
+func (n *Node) checkQuorumWithout(ctx context.Context, id string) error {
+	voters, reachable := 0, 0
 	for _, m := range n.Status(ctx).GetMembers() {
 		if !m.GetVoter() || m.GetNode() == id {
 			continue
 		}
 		voters++
 		if m.GetAnswers() {
-			answer++
+			reachable++
 		}
 	}
-	if voters == 0 || answer < voters/2+1 {
-		return ci.Errorf(ci.Conflict, "cannot remove %s: of the %d voters that would be left %d answer, and the cluster would stop; start the others first, or force it", id, voters, answer)
+	if voters == 0 || reachable < voters/2+1 {
+		return ci.Errorf(ci.Conflict, "cannot remove %s: of the %d voters that would be left %d answer, and the cluster would stop; start the others first, or force it", id, voters, reachable)
 	}
 	return nil
 }
 
-// AwaitGone returns once the member is none any more.
+// AwaitGone waits until the member has left the Raft configuration.
 func (n *Node) AwaitGone(ctx context.Context, id string) error {
-	ctx, cancel := context.WithTimeout(ctx, removeWithin)
+	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
-	tick := time.NewTicker(leaderLook)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		gone := true
@@ -187,8 +186,8 @@ func (n *Node) AwaitGone(ctx context.Context, id string) error {
 	}
 }
 
-// Entries returns entries of this node's log from an index on, 0 for the last
-// ones; what this node lacks, or has put into a snapshot, is not there.
+// Entries returns up to limit entries of the local log, starting at index from. If from is 0, it returns the
+// latest ones. Entries that were compacted or have not been replicated to this node are omitted.
 func (n *Node) Entries(from uint64, limit int) (*pb.ListLogResponse, error) {
 	log := n.disk.wal
 	first, err := log.FirstIndex()
@@ -204,7 +203,7 @@ func (n *Node) Entries(from uint64, limit int) (*pb.ListLogResponse, error) {
 	for i := from; i <= last && len(res.GetEntries()) < limit; i++ {
 		var l raft.Log
 		if err := log.GetLog(i, &l); errors.Is(err, raft.ErrLogNotFound) {
-			break // a snapshot took it away meanwhile
+			break // compacted concurrently
 		} else if err != nil {
 			return nil, ci.Errorf(ci.Internal, "cannot read entry %d of the log: %w", i, err)
 		}
@@ -244,7 +243,7 @@ func entryMessage(l *raft.Log) (*pb.LogEntry, error) {
 			}
 			m.Commands = append(m.Commands, &pb.LogCommand{Op: c.Op.Name(), Actor: c.Actor.String(), Key: c.Key, Data: string(data)})
 		}
-	default: // raft's own, without content
+	default: // Raft's internal entries have no content
 	}
 	return m, nil
 }

@@ -13,28 +13,27 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// founded is three coordinators that have made a cluster, each in a zone.
-func founded(t *testing.T) *hamlet {
+// bootstrapped returns a cluster of three coordinators, each in its own zone.
+func bootstrapped(t *testing.T) *testCluster {
 	t.Helper()
-	h := newHamlet(t)
+	h := newTestCluster(t)
 	a, b, c := h.add(3, "1"), h.add(3, "2"), h.add(3, "3")
-	h.awaitRights("three voters", map[*member]string{a: "v", b: "v", c: "v"})
+	h.awaitSuffrage("three voters", map[*member]string{a: "v", b: "v", c: "v"})
 	h.all.leader(t).propose(t, "one")
 	h.all.settle(t)
 	return h
 }
 
 // follower is a member that does not lead.
-func (h *hamlet) follower() *member {
+func (h *testCluster) follower() *member {
 	h.t.Helper()
 	return h.all.without(h.all.leader(h.t))[0]
 }
 
-// TestRestoreOnARunningCluster: a state of before replaces that of now, on all
-// members, asked of one that follows, and outlives a restart.
+// A restore requested through a follower replaces the state on all members and survives a restart.
 func TestRestoreOnARunningCluster(t *testing.T) {
 	t.Parallel()
-	h := founded(t)
+	h := bootstrapped(t)
 	asked := h.follower()
 	snap, err := asked.node.Save(soon(t))
 	if err != nil {
@@ -89,8 +88,8 @@ func TestRestoreOnARunningCluster(t *testing.T) {
 	check()
 }
 
-// TestRestoreThatTheOthersNeverTook: a leader that is lost when raft has restored a state on
-// its disk, and nowhere else, does not go on from that state with the log of the others.
+// If a leader crashes when only its own disk has the restored state, it must not apply the other members' log
+// to that state.
 func TestRestoreThatTheOthersNeverTook(t *testing.T) {
 	t.Parallel()
 	for name, ended := range map[string]bool{"at the snapshot": false, "at the entry that ends it": true} {
@@ -125,8 +124,8 @@ func testRestoreLost(t *testing.T, ended bool) {
 	}
 }
 
-// restoreAlone does to the disk of a leader that is down what raft's Restore does first, and
-// what it ends with.
+// restoreAlone writes the snapshot of a Raft restore to a stopped leader's disk and, if ended is set, the
+// final no-op.
 func restoreAlone(t *testing.T, m *member, members raft.Configuration, at, term uint64, ended bool) {
 	t.Helper()
 	d, err := openDisk(m.cfg.Dir, m.cfg.Log)
@@ -135,8 +134,8 @@ func restoreAlone(t *testing.T, m *member, members raft.Configuration, at, term 
 	}
 	first, err := d.wal.FirstIndex()
 	last, lerr := d.wal.LastIndex()
-	_, nowhere := raft.NewInmemTransport("")
-	sink, serr := d.snaps.Create(raft.SnapshotVersionMax, last+1, term, members, at, nowhere)
+	_, inmem := raft.NewInmemTransport("")
+	sink, serr := d.snaps.Create(raft.SnapshotVersionMax, last+1, term, members, at, inmem)
 	if err := errors.Join(err, lerr, serr); err != nil {
 		t.Fatal(err)
 	}
@@ -149,10 +148,10 @@ func restoreAlone(t *testing.T, m *member, members raft.Configuration, at, term 
 	}
 }
 
-// TestStatusIsTheSameOnAllMembers, and says what is not as it should be.
+// All members report the same status and warnings.
 func TestStatusIsTheSameOnAllMembers(t *testing.T) {
 	t.Parallel()
-	h := founded(t)
+	h := bootstrapped(t)
 	leader := h.all.leader(t)
 	for _, m := range h.all {
 		st := m.node.Status(soon(t))
@@ -167,7 +166,7 @@ func TestStatusIsTheSameOnAllMembers(t *testing.T) {
 	}
 	gone := h.follower()
 	h.kill(gone)
-	if _, err := (hello{gone.node}).Hello(t.Context(), nil); ci.KindOf(err) != ci.Unavailable {
+	if _, err := (clusterPeer{gone.node}).Hello(t.Context(), nil); ci.KindOf(err) != ci.Unavailable {
 		t.Errorf("a member that has stopped answers: %v", err)
 	}
 	st := h.all.leader(t).node.Status(soon(t))
@@ -198,7 +197,7 @@ func TestWarningsOfOddMembers(t *testing.T) {
 			zone := strings.ToLower(string(z))
 			res.Members = append(res.Members, &pb.ClusterMember{Node: "n", Voter: true, Zone: zone, Answers: zone != string(z)})
 		}
-		judgeCluster(res)
+		assessCluster(res)
 		if got := strings.Join(res.GetWarnings(), "; "); c.want == "" && got != "" || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %q, want %q", c.voters, got, c.want)
 		}
@@ -207,7 +206,7 @@ func TestWarningsOfOddMembers(t *testing.T) {
 
 func TestTransferIsAskedOfAnyMember(t *testing.T) {
 	t.Parallel()
-	h := founded(t)
+	h := bootstrapped(t)
 	asked := h.follower()
 	leader, err := asked.node.Transfer(soon(t), asked.cfg.ID[len(asked.cfg.ID)-8:])
 	if err != nil || leader != asked.cfg.ID {
@@ -262,12 +261,12 @@ func TestEntriesOfTheLog(t *testing.T) {
 	}
 }
 
-// A removal whose answer was lost is repeated: it finds what it has done, and moves nobody.
+// Repeating a removal after a lost response succeeds, and does not transfer leadership.
 func TestARemovalMayBeRepeated(t *testing.T) {
 	t.Parallel()
-	h := founded(t)
+	h := bootstrapped(t)
 	leader := h.all.leader(t)
-	for _, id := range []string{leader.cfg.ID, "01hzzzzzzzzzzzzzzzzzzzzzzz"} { // one that is still a member, and one that is none
+	for _, id := range []string{leader.cfg.ID, "01hzzzzzzzzzzzzzzzzzzzzzzz"} { // a current member and a non-member
 		if _, err := leader.node.Propose(soon(t), state.Command{Actor: ci.System, Op: &state.RemoveNode{ID: id, Role: ci.NodeCoordinator}}); err != nil {
 			t.Fatal(err)
 		}

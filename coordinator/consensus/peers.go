@@ -20,37 +20,35 @@ import (
 )
 
 const (
-	// peerPing is when a silent connection with calls on it is asked whether it
-	// lives, and how long it may take to answer.
+	// peerPing is both the idle time before a connection is pinged and the ping's timeout.
 	peerPing = 5 * time.Second
 	peerIdle = time.Minute
 )
 
-// peers carries calls to the other members' node ports. A member is addressed
-// by its id, https://<node id>/, wherever it is at the moment; the certificate
-// found there must be its own.
+// peers is the HTTP transport to the other members' node ports. URLs have the form https://<node id>/. The
+// dialer resolves the ID and requires that node's certificate.
 type peers struct {
-	to    memberDialer
-	where func(raft.ServerID) []string
-	http  *http.Transport
+	dialer memberDialer
+	addrs  func(raft.ServerID) []string
+	http   *http.Transport
 
-	// The trap: a transport that is told to close its idle connections leaves
-	// those that are busy or still shaking hands, each with a goroutine.
+	// Connections are tracked because CloseIdleConnections leaves those that are busy or in a handshake, each
+	// with a goroutine.
 	mu     sync.Mutex
 	conns  map[*peerConn]struct{}
 	closed bool
 }
 
-func newPeers(cfg Config, dir *directory) *peers {
-	p := &peers{where: dir.candidates, conns: map[*peerConn]struct{}{}}
-	p.to = memberDialer{src: cfg.TLS, raw: cfg.Dial, count: p.count}
+func newPeers(cfg Config, dir *resolver) *peers {
+	p := &peers{addrs: dir.candidates, conns: map[*peerConn]struct{}{}}
+	p.dialer = memberDialer{src: cfg.TLS, raw: cfg.Dial, track: p.track}
 	p.http = &http.Transport{
 		DialTLSContext: p.dial, ForceAttemptHTTP2: true, IdleConnTimeout: peerIdle,
 		// Otherwise every call that finds no connection with a free stream dials its own, and
 		// a new leader starts with thousands of handshakes. Connections that have reached
 		// their stream limit do not count.
 		MaxConnsPerHost:    1,
-		DisableCompression: true, // what is handed on is handed on as it is
+		DisableCompression: true, // forwarded bodies pass through unchanged
 		HTTP2:              &http.HTTP2Config{SendPingTimeout: peerPing, PingTimeout: peerPing},
 	}
 	return p
@@ -58,7 +56,7 @@ func newPeers(cfg Config, dir *directory) *peers {
 
 func (p *peers) dial(ctx context.Context, _, host string) (net.Conn, error) {
 	node, _, _ := strings.Cut(host, ":")
-	conn, err := p.to.dial(ctx, node, pki.ProtoHTTP, p.where(raft.ServerID(node)))
+	conn, err := p.dialer.dial(ctx, node, pki.ProtoHTTP, p.addrs(raft.ServerID(node)))
 	if err != nil {
 		return nil, unsent{err}
 	}
@@ -67,18 +65,18 @@ func (p *peers) dial(ctx context.Context, _, host string) (net.Conn, error) {
 
 type peerConn struct {
 	net.Conn
-	of *peers
+	owner *peers
 }
 
 func (c *peerConn) Close() error {
-	c.of.mu.Lock()
-	delete(c.of.conns, c)
-	c.of.mu.Unlock()
+	c.owner.mu.Lock()
+	delete(c.owner.conns, c)
+	c.owner.mu.Unlock()
 	return c.Conn.Close()
 }
 
-func (p *peers) count(conn net.Conn) (net.Conn, error) {
-	c := &peerConn{Conn: conn, of: p}
+func (p *peers) track(conn net.Conn) (net.Conn, error) {
+	c := &peerConn{Conn: conn, owner: p}
 	p.mu.Lock()
 	closed := p.closed
 	if !closed {
@@ -106,14 +104,13 @@ func (p *peers) close() {
 // node id, its scheme https. It is closed with the node.
 func (n *Node) Transport() http.RoundTripper { return n.peers.http }
 
-// Members lets through only what another coordinator of this cluster asks, and
-// looks at the certificate of each request: a connection outlives the removal
-// of the member that opened it.
+// Members is middleware that admits only coordinators of this cluster. It checks the certificate on every
+// request, because a connection can outlive its member's removal.
 func (n *Node) Members(next http.Handler) http.Handler {
-	say := connect.NewErrorWriter()
+	errorWriter := connect.NewErrorWriter()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := n.admit(r.TLS); err != nil {
-			if werr := say.Write(w, r, wire.ToConnect(err)); werr != nil {
+			if werr := errorWriter.Write(w, r, wire.ToConnect(err)); werr != nil {
 				n.cfg.Log.Debug("a refused call is gone", "err", werr)
 			}
 			return
@@ -123,14 +120,14 @@ func (n *Node) Members(next http.Handler) http.Handler {
 }
 
 func (n *Node) admit(cs *tls.ConnectionState) error {
-	who, err := pki.PeerIdentity(cs)
+	identity, err := pki.PeerIdentity(cs)
 	switch {
 	case err != nil:
 		return err
-	case who.Role != pki.RoleCoordinator:
-		return ci.Errorf(ci.Forbidden, "%s is no coordinator", who)
-	case who.Cluster != n.cfg.ClusterID:
-		return ci.Errorf(ci.Forbidden, "%s is of another cluster than %s", who, n.cfg.ClusterID)
+	case identity.Role != pki.RoleCoordinator:
+		return ci.Errorf(ci.Forbidden, "%s is no coordinator", identity)
+	case identity.Cluster != n.cfg.ClusterID:
+		return ci.Errorf(ci.Forbidden, "%s is of another cluster than %s", identity, n.cfg.ClusterID)
 	}
-	return n.cfg.TLS.Admit(who)
+	return n.cfg.TLS.Admit(identity)
 }

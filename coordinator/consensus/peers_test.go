@@ -47,9 +47,9 @@ func TestConcurrentCallsShareConnections(t *testing.T) {
 	p := newPeers(Config{TLS: issue(t, authority, pki.RoleCoordinator, "c2"), Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 		dials.Add(1)
 		return new(net.Dialer).DialContext(ctx, network, addr)
-	}}, &directory{})
+	}}, &resolver{})
 	defer p.close()
-	p.where = func(raft.ServerID) []string { return []string{ln.Addr().String()} }
+	p.addrs = func(raft.ServerID) []string { return []string{ln.Addr().String()} }
 	g, ctx := errgroup.WithContext(soon(t))
 	for range calls {
 		g.Go(func() error {

@@ -10,9 +10,9 @@ type Profile struct {
 	Heartbeat, Election, Lease, Commit time.Duration
 }
 
-// Single is for one voter: nobody can be slow, so a restart elects at once. A
-// leader that runs with it adds members, but lets none of them vote: its lease,
-// which raft does not change while it runs, is too short to hear others in.
+// Single is for one voter. Its short timeouts make the election after a restart immediate. A leader with this
+// profile adds members but never promotes them: its lease, which Raft cannot change at runtime, is too short
+// for a round trip.
 func Single() Profile {
 	return Profile{
 		Heartbeat: 50 * time.Millisecond, Election: 50 * time.Millisecond,
@@ -28,8 +28,8 @@ func Region() Profile {
 	}
 }
 
-// Times returns the profile n times slower: 3 across regions and where the
-// race detector runs.
+// Times returns the profile with all timings except Commit multiplied by n. Use 3 across regions and under
+// the race detector.
 func (p Profile) Times(n int) Profile {
 	d := time.Duration(n)
 	return Profile{Heartbeat: p.Heartbeat * d, Election: p.Election * d, Lease: p.Lease * d, Commit: p.Commit}

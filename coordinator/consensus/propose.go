@@ -12,21 +12,20 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Propose puts a command through the log and returns once this node has applied
-// it: index is its entry's, err what the state said of it. Any member takes it;
-// those that do not lead send it to the one that does, and where there is none, wait a
-// moment for the next. ci.Unavailable means that nobody leads, or, where the text says
-// that the outcome is unknown, that the change may have been made: repeating it with
-// the same key is safe. A command above MaxBatch is ci.Invalid. In the context of a
-// term (Lead, InTerm) it is taken in that very term or not at all.
+// Propose commits a command and returns once this node has applied it. It returns the entry's index and the
+// state machine's error. A follower forwards the command to the leader, and waits briefly if there is none.
+// With a context from Lead or InTerm, the command is accepted only in that term.
+//
+// ci.Unavailable means that there is no leader or, if the message says that the outcome is unknown, that the
+// command may have been applied. Repeating it with the same key is safe. A command larger than MaxBatch is
+// ci.Invalid.
 func (n *Node) Propose(ctx context.Context, c state.Command) (index uint64, err error) {
 	out := n.proposeAll(ctx, []state.Command{c})[0]
 	return out.index, out.err
 }
 
-// ProposeAll is Propose for commands that others must see in this order: they
-// travel together, and one that is not taken takes those behind it along. It
-// returns the error of each.
+// ProposeAll is like Propose for commands that must be applied in order. They are queued together, and if one
+// is not admitted to the log, neither are those after it. It returns the error of each.
 func (n *Node) ProposeAll(ctx context.Context, cmds []state.Command) []error {
 	errs := make([]error, len(cmds))
 	for i, out := range n.proposeAll(ctx, cmds) {
@@ -39,59 +38,58 @@ func (n *Node) proposeAll(ctx context.Context, cmds []state.Command) (outs []out
 	if len(cmds) == 0 {
 		return nil
 	}
-	cmds, err := n.allow(ctx, cmds)
+	cmds, err := n.ensureLevel(ctx, cmds)
 	if err != nil {
-		return all(len(cmds), err)
+		return failAll(len(cmds), err)
 	}
 	packed, refused := packAll(cmds)
 	if len(packed) > 0 {
 		n.Patiently(ctx, func() bool {
-			var here bool
-			if outs, here = n.proposeHere(ctx, packed); !here && termOf(ctx) == nil {
-				outs = n.proposeThere(ctx, packed)
-			} else if !here {
-				outs = all(len(packed), n.notLeading())
+			var local bool
+			if outs, local = n.proposeLocal(ctx, packed); !local && termOf(ctx) == nil {
+				outs = n.proposeRemote(ctx, packed)
+			} else if !local {
+				outs = failAll(len(packed), n.notLeaderError())
 			}
-			return termOf(ctx) != nil || !untaken(outs)
+			return termOf(ctx) != nil || !allUnsent(outs)
 		})
 	}
-	return append(outs, all(len(cmds)-len(packed), refused)...)
+	return append(outs, failAll(len(cmds)-len(packed), refused)...)
 }
 
-// untaken reports whether nothing has come of any of the commands.
-func untaken(outs []outcome) bool {
+// allUnsent reports whether every command failed with an Unsent error.
+func allUnsent(outs []outcome) bool {
 	return !slices.ContainsFunc(outs, func(o outcome) bool { return !Unsent(o.err) })
 }
 
-// proposeHere takes commands as the leader; open is false when this node is none.
-func (n *Node) proposeHere(ctx context.Context, cmds []state.Packed) (outs []outcome, open bool) {
+// proposeLocal commits commands as the leader. open is false if this node is not the leader.
+func (n *Node) proposeLocal(ctx context.Context, cmds []state.Packed) (outs []outcome, open bool) {
 	if !n.queue.isOpen() {
 		return nil, false
 	}
 	sent, refused := unpackAll(cmds)
-	return n.enterAll(ctx, sent, all(len(cmds), refused))
+	return n.enqueueAndWait(ctx, sent, failAll(len(cmds), refused))
 }
 
-// enterAll queues the commands and puts their outcomes at the start of outs.
-func (n *Node) enterAll(ctx context.Context, sent []*waiting, outs []outcome) (_ []outcome, open bool) {
+// enqueueAndWait queues the commands and stores their outcomes at the start of outs.
+func (n *Node) enqueueAndWait(ctx context.Context, sent []*request, outs []outcome) (_ []outcome, open bool) {
 	if len(sent) > 0 {
-		open, err := n.enter(ctx, sent...)
+		open, err := n.enqueue(ctx, sent...)
 		if !open {
 			return nil, false
 		}
 		if err != nil {
-			return all(len(outs), err), true
+			return failAll(len(outs), err), true
 		}
 	}
-	// From the back: what is taken out again when ctx ends must not leave those
-	// behind it in.
+	// Wait in reverse order, so that a cancellation never withdraws a command while later ones stay queued.
 	for i, w := range slices.Backward(sent) {
 		outs[i] = n.await(ctx, w)
 	}
 	return outs, true
 }
 
-// packAll packs the commands before the first that is refused, and returns why that is.
+// packAll encodes commands until one fails, and returns those before it with the error.
 func packAll(cmds []state.Command) (packed []state.Packed, refused error) {
 	for _, c := range cmds {
 		data, err := state.Pack(c)
@@ -110,9 +108,10 @@ func tooLarge(op state.Op, bytes int) error {
 	return ci.Errorf(ci.Invalid, "cannot propose %s: it has %d bytes, more than %d; keep large content in the object store", op.Name(), bytes, MaxBatch)
 }
 
-// unpackAll decodes the commands before the first that is refused, and returns why that is. Only
-// it lets a command into the log: an unreadable one would halt every member, and again at each start.
-func unpackAll(cmds []state.Packed) (ws []*waiting, refused error) {
+// unpackAll decodes commands until one fails, and returns those before it with the error. Every command must
+// pass through it before entering the log, because an unreadable one would halt every member, and again at
+// each restart.
+func unpackAll(cmds []state.Packed) (ws []*request, refused error) {
 	for _, data := range cmds {
 		c, err := state.Unpack(data)
 		if err != nil {
@@ -121,42 +120,42 @@ func unpackAll(cmds []state.Packed) (ws []*waiting, refused error) {
 		if len(data) > MaxBatch {
 			return ws, tooLarge(c.Op, len(data))
 		}
-		ws = append(ws, &waiting{cmd: data, decoded: c, done: make(chan outcome, 1)})
+		ws = append(ws, &request{cmd: data, decoded: c, done: make(chan outcome, 1)})
 	}
 	return ws, nil
 }
 
-// Verify returns nil if the leader, this node or another, still led after the
-// call began: it waits for an entry that was appended since then and that a
-// quorum holds. Raft's own VerifyLeader can be satisfied by answers to heartbeats
-// of before the call. When it returns, everything acknowledged before the call is
-// applied here. In the context of a term it is about this node in that term.
+// Verify is a linearizable read barrier. When it returns nil, the leader had a quorum after the call began,
+// and this node has applied everything acknowledged before the call. With a context from Lead or InTerm, it
+// verifies this node's leadership in that term.
+//
+// It commits a new entry, because Raft's VerifyLeader can count responses to heartbeats sent before the call.
 func (n *Node) Verify(ctx context.Context) (err error) {
 	n.Patiently(ctx, func() bool {
-		out, here := n.verifyHere(ctx)
-		if err = out.err; !here && termOf(ctx) == nil {
-			err = n.verifyThere(ctx)
-		} else if !here {
-			err = n.notLeading()
+		out, local := n.verifyLocal(ctx)
+		if err = out.err; !local && termOf(ctx) == nil {
+			err = n.verifyRemote(ctx)
+		} else if !local {
+			err = n.notLeaderError()
 		}
 		return termOf(ctx) != nil || !Unsent(err)
 	})
 	return err
 }
 
-func (n *Node) verifyHere(ctx context.Context) (out outcome, open bool) {
-	w := &waiting{verify: true, done: make(chan outcome, 1)}
-	open, err := n.enter(ctx, w)
+func (n *Node) verifyLocal(ctx context.Context) (out outcome, open bool) {
+	w := &request{verify: true, done: make(chan outcome, 1)}
+	open, err := n.enqueue(ctx, w)
 	if err != nil || !open {
 		return outcome{err: err}, open
 	}
 	return n.await(ctx, w), true
 }
 
-// enter puts ws into the queue, all or none; open is false when nobody here takes them.
-func (n *Node) enter(ctx context.Context, ws ...*waiting) (open bool, err error) {
+// enqueue queues all of ws or none. open is false if this node is not the leader in the required term.
+func (n *Node) enqueue(ctx context.Context, ws ...*request) (open bool, err error) {
 	if err := ctx.Err(); err != nil {
-		return true, gaveUp(ctx, "nothing was changed")
+		return true, contextError(ctx, "nothing was changed")
 	}
 	if t := termOf(ctx); t != nil {
 		for _, w := range ws {
@@ -166,22 +165,22 @@ func (n *Node) enter(ctx context.Context, ws ...*waiting) (open bool, err error)
 	return n.queue.push(ws...)
 }
 
-// await waits for what becomes of w.
-func (n *Node) await(ctx context.Context, w *waiting) outcome {
+// await returns the outcome of w. If ctx ends first, it withdraws w if that is still queued.
+func (n *Node) await(ctx context.Context, w *request) outcome {
 	select {
 	case out := <-w.done:
 		return out
 	case <-ctx.Done():
 		if n.queue.remove(w) {
-			return outcome{err: gaveUp(ctx, "nothing was changed")}
+			return outcome{err: contextError(ctx, "nothing was changed")}
 		}
-		return outcome{err: gaveUp(ctx, unknownOutcome)}
+		return outcome{err: contextError(ctx, unknownOutcome)}
 	}
 }
 
 const unknownOutcome = "outcome unknown: repeat with the same key"
 
-func gaveUp(ctx context.Context, outcome string) error {
+func contextError(ctx context.Context, outcome string) error {
 	kind := ci.Unavailable
 	if errors.Is(ctx.Err(), context.Canceled) {
 		kind = ci.Canceled
@@ -189,16 +188,16 @@ func gaveUp(ctx context.Context, outcome string) error {
 	return ci.Errorf(kind, "gave up waiting for the log; %s: %w", outcome, context.Cause(ctx))
 }
 
-func (n *Node) notLeading() error {
+func (n *Node) notLeaderError() error {
 	if addr, ok := n.Leader(); ok {
 		return unsent{ci.Errorf(ci.Unavailable, "this coordinator does not lead (the leader is at %s); nothing was changed, try again", addr)}
 	}
 	return unsent{ci.Errorf(ci.Unavailable, "the cluster has no leader at the moment; nothing was changed, try again")}
 }
 
-// commit makes one entry of the batch, waits until it is applied, and answers
-// everyone in it. It returns raft's error.
-func (n *Node) commit(t *term, batch []*waiting) error {
+// commit appends the batch as one entry, waits until it is applied, and delivers each request's outcome. It
+// returns Raft's error.
+func (n *Node) commit(t *term, batch []*request) error {
 	index, errs, err := n.append(n.stamp(t), batch)
 	i := 0
 	for _, w := range batch {
@@ -212,9 +211,8 @@ func (n *Node) commit(t *term, batch []*waiting) error {
 	return err
 }
 
-// append puts one entry through raft and returns what the state said of each of
-// its commands.
-func (n *Node) append(s state.Stamp, batch []*waiting) (uint64, []error, error) {
+// append commits one entry, and returns its index and the state machine's error for each command.
+func (n *Node) append(s state.Stamp, batch []*request) (uint64, []error, error) {
 	cmds, decoded := make([]state.Packed, 0, len(batch)), make([]state.Command, 0, len(batch))
 	for _, w := range batch {
 		if !w.verify {
@@ -229,11 +227,10 @@ func (n *Node) append(s state.Stamp, batch []*waiting) (uint64, []error, error) 
 		return 0, nil, ci.Errorf(ci.Internal, "cannot propose %d changes: their entry has %d bytes, more than %d", len(cmds), len(data), MaxEntry)
 	}
 	n.fsm.proposed.Store(&proposal{data, state.Entry{Stamp: s, Commands: decoded}})
-	// Without a timeout: one could only end the wait for raft's own loop, and
-	// would leave the outcome unknown.
+	// No timeout: it would only limit the wait for Raft's main loop, not for the commit.
 	f := n.raft.Apply(data, 0)
 	if err := f.Error(); err != nil {
-		return 0, nil, n.raftFailed(err)
+		return 0, nil, n.raftError(err)
 	}
 	if err, halted := f.Response().(error); halted {
 		return 0, nil, err
@@ -242,21 +239,21 @@ func (n *Node) append(s state.Stamp, batch []*waiting) (uint64, []error, error) 
 	if !ok || len(errs) != len(cmds) {
 		panic(fmt.Sprintf("consensus: %d commands were answered with %v", len(cmds), f.Response()))
 	}
-	n.count(len(data), len(cmds))
+	n.recordStats(len(data), len(cmds))
 	return f.Index(), errs, nil
 }
 
-func (n *Node) raftFailed(err error) error {
+func (n *Node) raftError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return n.notLeading()
+		return n.notLeaderError()
 	default:
 		return ci.Errorf(ci.Unavailable, "the change was on its way when this coordinator stopped leading; %s: %w", unknownOutcome, err)
 	}
 }
 
-// stamp returns the time for the next entry. Cluster time goes on from where
-// the last leader's stood, by this leader's monotonic clock.
+// stamp returns the time for the next entry. Cluster time continues from the previous leader's last entry, on
+// this leader's monotonic clock.
 func (n *Node) stamp(t *term) state.Stamp {
 	return state.Stamp{
 		Wall:    time.Now().UTC().Round(0),
@@ -264,7 +261,7 @@ func (n *Node) stamp(t *term) state.Stamp {
 	}
 }
 
-func (n *Node) count(bytes, commands int) {
+func (n *Node) recordStats(bytes, commands int) {
 	n.entries.Add(1)
 	n.commands.Add(uint64(commands))
 	for {

@@ -8,23 +8,22 @@ import (
 )
 
 const (
-	// MaxBatch is the size in bytes at which a batch of commands closes, and so
-	// the most that one command may have.
+	// MaxBatch is the maximum size of a batch of commands in bytes, and therefore of a single command.
 	MaxBatch = 192 << 10
-	// MaxEntry is the size in bytes that no entry of the log ever exceeds:
-	// larger ones delay the heartbeats sent on the same connections.
+	// MaxEntry is the maximum size of a log entry in bytes. Larger entries would delay the heartbeats sent on
+	// the same connections.
 	MaxEntry = 256 << 10
 
 	maxBatchCommands = 4096
 	maxWaitingBytes  = 32 << 20
 )
 
-// waiting is a command on its way into the log, or a Verify, which has none.
-type waiting struct {
+// request is a queued command, or a Verify, which has no command.
+type request struct {
 	cmd     state.Packed
 	decoded state.Command // from cmd, so that it equals what the followers read
 	verify  bool
-	term    uint64 // the only one in which it is taken; 0 is any
+	term    uint64 // the only term that may accept it; 0 is any
 	done    chan outcome
 }
 
@@ -33,15 +32,14 @@ type outcome struct {
 	err   error
 }
 
-// queue holds what waits while the last entry is in flight. It is open only
-// while this node leads.
+// queue holds requests while an entry is in flight. It is open only while this node is the leader.
 type queue struct {
 	mu    sync.Mutex
 	open  bool
 	term  uint64
-	items []*waiting
+	items []*request
 	bytes int
-	wake  chan struct{} // holds one when there may be items
+	wake  chan struct{} // signaled when there may be items
 }
 
 func newQueue() *queue { return &queue{wake: make(chan struct{}, 1)} }
@@ -52,8 +50,8 @@ func (q *queue) start(term uint64) {
 	q.open, q.term = true, term
 }
 
-// stop closes the queue and returns what still waited.
-func (q *queue) stop() []*waiting {
+// stop closes the queue and returns the remaining requests.
+func (q *queue) stop() []*request {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	left := q.items
@@ -61,9 +59,9 @@ func (q *queue) stop() []*waiting {
 	return left
 }
 
-// push adds what belongs together, all or none, and at once: whoever takes what waits must not
-// come in between. An empty queue takes any size. open is false when nobody here takes it.
-func (q *queue) push(ws ...*waiting) (open bool, err error) {
+// push adds all of ws or none. It is atomic, so that take never sees only some of them. An empty queue
+// accepts any size. open is false if the queue is closed or belongs to another term.
+func (q *queue) push(ws ...*request) (open bool, err error) {
 	bytes := 0
 	for _, w := range ws {
 		bytes += len(w.cmd)
@@ -97,8 +95,8 @@ func (q *queue) empty() bool {
 	return len(q.items) == 0
 }
 
-// remove takes w back and reports whether it was still waiting.
-func (q *queue) remove(w *waiting) bool {
+// remove withdraws w and reports whether it was still queued.
+func (q *queue) remove(w *request) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for i, item := range q.items {
@@ -111,10 +109,9 @@ func (q *queue) remove(w *waiting) bool {
 	return false
 }
 
-// take returns the next batch in order of arrival: all that waits, up to
-// MaxBatch bytes. The entry made of them is larger by its frame, for which MaxEntry has
-// room.
-func (q *queue) take() []*waiting {
+// take removes and returns the oldest requests, up to MaxBatch bytes. MaxEntry allows for the framing that
+// their entry adds.
+func (q *queue) take() []*request {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n, bytes := 0, 0

@@ -10,14 +10,14 @@ import (
 func TestQueueTakesInOrderUpToTheLimit(t *testing.T) {
 	t.Parallel()
 	q := newQueue()
-	if open, _ := q.push(&waiting{cmd: make(state.Packed, 1)}); open {
+	if open, _ := q.push(&request{cmd: make(state.Packed, 1)}); open {
 		t.Fatal("a closed queue took something")
 	}
 	q.start(1)
 	sizes := []int{10, MaxBatch - 10, 1, 0, MaxBatch, 5}
-	var all []*waiting
+	var all []*request
 	for _, s := range sizes {
-		w := &waiting{cmd: make(state.Packed, s)}
+		w := &request{cmd: make(state.Packed, s)}
 		all = append(all, w)
 		if open, err := q.push(w); !open || err != nil {
 			t.Fatal(open, err)
@@ -56,11 +56,11 @@ func TestQueueIsBounded(t *testing.T) {
 	q := newQueue()
 	q.start(1)
 	for range maxWaitingBytes / MaxBatch {
-		if _, err := q.push(&waiting{cmd: make(state.Packed, MaxBatch)}); err != nil {
+		if _, err := q.push(&request{cmd: make(state.Packed, MaxBatch)}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := q.push(&waiting{cmd: make(state.Packed, MaxBatch)}); ci.KindOf(err) != ci.Exhausted {
+	if _, err := q.push(&request{cmd: make(state.Packed, MaxBatch)}); ci.KindOf(err) != ci.Exhausted {
 		t.Errorf("push = %v", err)
 	}
 	if n := len(q.stop()); n != maxWaitingBytes/MaxBatch {

@@ -14,23 +14,22 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Survivor is what the folder of a coordinator holds of its cluster.
+// Survivor describes the cluster data in a coordinator's directory.
 type Survivor struct {
 	Node, Cluster       string
-	LastIndex, LastTerm uint64 // of the log: of several survivors the one with the highest has most
-	Snapshot            uint64 // index of the last one; 0 for none
+	LastIndex, LastTerm uint64 // of the log; the survivor with the highest has the most data
+	Snapshot            uint64 // index of the latest snapshot; 0 for none
 	Epoch               uint64
 	Runs                int
-	Others              []string // ids of the members beside it
+	Others              []string // IDs of the other members
 }
 
-// Recover makes the node whose folder dir is the only voter of its cluster, for when
-// the quorum is lost for good. The node must not run, or it is ci.Conflict. Agree is
-// asked when everything is known and nothing is written; its error ends it there.
+// Recover makes the node in dir the only voter of its cluster, after a permanent loss of quorum. It returns
+// ci.Conflict if the node is running. It calls confirm after reading the state and before writing anything;
+// an error from confirm aborts the recovery.
 //
-// All that is in the log becomes committed, also a tail of which no majority ever
-// had a copy.
-func Recover(dir string, log *slog.Logger, agree func(Survivor) error) (err error) {
+// Every entry in the log becomes committed, including entries that never reached a majority.
+func Recover(dir string, log *slog.Logger, confirm func(Survivor) error) (err error) {
 	if _, err := os.Stat(filepath.Join(dir, nodeIDFile)); errors.Is(err, fs.ErrNotExist) {
 		return ci.FieldErrorf(ci.NotFound, "data_dir", "cannot recover a cluster from %s: no coordinator lives there", filepath.Dir(dir))
 	}
@@ -43,16 +42,16 @@ func Recover(dir string, log *slog.Logger, agree func(Survivor) error) (err erro
 		return err
 	}
 	defer func() { err = errors.Join(err, d.close()) }()
-	r := &recovery{agree: agree, found: Survivor{Node: node}}
-	r.fsm = fsm{store: state.New(), applied: &applied{}, halt: func(err error) { r.err = err }}
+	r := &recovery{confirm: confirm, survivor: Survivor{Node: node}}
+	r.fsm = fsm{store: state.New(), applied: &applyNotifier{}, halt: func(err error) { r.err = err }}
 	self, err := r.read(d)
 	if err != nil {
 		return err
 	}
 	conf := (&Node{cfg: Config{ID: node, Profile: Region(), Log: log}}).raftConfig()
-	_, nowhere := raft.NewInmemTransport(self.Address) // asked for nothing but how addresses are written
+	_, inmem := raft.NewInmemTransport(self.Address) // only used to encode addresses
 	alone := raft.Configuration{Servers: []raft.Server{self}}
-	if err := raft.RecoverCluster(conf, r, d.wal, d.wal, d.snaps, nowhere, alone); err != nil {
+	if err := raft.RecoverCluster(conf, r, d.wal, d.wal, d.snaps, inmem, alone); err != nil {
 		if r.err != nil {
 			return r.err
 		}
@@ -61,17 +60,16 @@ func Recover(dir string, log *slog.Logger, agree func(Survivor) error) (err erro
 	return nil
 }
 
-// recovery is the state as raft reads it anew from the disk. Raft asks for its
-// Snapshot once it is whole, and writes only then.
+// recovery is the FSM into which raft.RecoverCluster replays the log. Raft calls Snapshot after the replay
+// and before its first write.
 type recovery struct {
 	fsm
-	agree func(Survivor) error
-	found Survivor
-	err   error // why it cannot go on
+	confirm  func(Survivor) error
+	survivor Survivor
+	err      error // why the recovery was aborted
 }
 
-// read finds out how the log ends and who the members are; self is this node among
-// them.
+// read finds the end of the log and the latest members, and returns this node's entry as a voter.
 func (r *recovery) read(d *disk) (self raft.Server, err error) {
 	snaps, err := d.snaps.List()
 	if err != nil {
@@ -80,31 +78,31 @@ func (r *recovery) read(d *disk) (self raft.Server, err error) {
 	var members raft.Configuration
 	if len(snaps) > 0 {
 		s := snaps[0]
-		members, r.found.Snapshot, r.found.LastIndex, r.found.LastTerm = s.Configuration, s.Index, s.Index, s.Term
+		members, r.survivor.Snapshot, r.survivor.LastIndex, r.survivor.LastTerm = s.Configuration, s.Index, s.Index, s.Term
 	}
 	last, err := d.wal.LastIndex()
 	if err != nil {
 		return self, fmt.Errorf("cannot read the log: %w", err)
 	}
-	for i := r.found.Snapshot + 1; i <= last; i++ {
+	for i := r.survivor.Snapshot + 1; i <= last; i++ {
 		var l raft.Log
 		if err := d.wal.GetLog(i, &l); err != nil {
 			return self, ci.Errorf(ci.Internal, "cannot read entry %d of the log: %w", i, err)
 		}
-		r.found.LastIndex, r.found.LastTerm = l.Index, l.Term
+		r.survivor.LastIndex, r.survivor.LastTerm = l.Index, l.Term
 		if l.Type == raft.LogConfiguration {
 			members = raft.DecodeConfiguration(l.Data)
 		}
 	}
 	for _, s := range members.Servers {
-		if string(s.ID) == r.found.Node {
+		if string(s.ID) == r.survivor.Node {
 			self = s
 		} else {
-			r.found.Others = append(r.found.Others, string(s.ID))
+			r.survivor.Others = append(r.survivor.Others, string(s.ID))
 		}
 	}
 	if self.ID == "" {
-		return self, ci.Errorf(ci.Conflict, "cannot recover the cluster from coordinator %s: it was not, or is no longer, a member of one; take another survivor", r.found.Node)
+		return self, ci.Errorf(ci.Conflict, "cannot recover the cluster from coordinator %s: it was not, or is no longer, a member of one; take another survivor", r.survivor.Node)
 	}
 	self.Suffrage = raft.Voter
 	return self, nil
@@ -116,13 +114,13 @@ func (r *recovery) Snapshot() (raft.FSMSnapshot, error) {
 		return nil, r.err
 	}
 	v := r.store.View()
-	r.found.Cluster, r.found.Epoch, r.found.Runs = v.Cluster().ID, v.Cluster().Epoch, v.Runs()
-	if r.err = r.agree(r.found); r.err != nil {
+	r.survivor.Cluster, r.survivor.Epoch, r.survivor.Runs = v.Cluster().ID, v.Cluster().Epoch, v.Runs()
+	if r.err = r.confirm(r.survivor); r.err != nil {
 		return nil, r.err
 	}
-	// The next entry of the log is raft's own, which a new leader begins its term
-	// with, so the state may take its index.
-	r.err = r.store.Recover(r.found.LastIndex+1, r.found.Others, state.Stamp{Wall: time.Now().UTC().Round(0)})
+	// The state can use the next index, because that entry will be the no-op with which the new leader begins
+	// its term.
+	r.err = r.store.Recover(r.survivor.LastIndex+1, r.survivor.Others, state.Stamp{Wall: time.Now().UTC().Round(0)})
 	if r.err != nil {
 		return nil, r.err
 	}

@@ -10,11 +10,11 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// TestRecover: of three coordinators two are lost for good. The third goes on alone
-// with all that was acknowledged, others join it, and the lost ones stay out.
+// Two of three coordinators are permanently lost. The third recovers with all acknowledged changes, new nodes
+// join it, and the lost ones are refused.
 func TestRecover(t *testing.T) {
 	t.Parallel()
-	h := founded(t)
+	h := bootstrapped(t)
 	survivor, lost := h.all[0], slices.Clone(h.all[1:])
 	log := survivor.cfg.Log
 	yes := func(Survivor) error { return nil }
@@ -62,7 +62,7 @@ func TestRecover(t *testing.T) {
 		t.Errorf("epoch %d, fence %d", v.Cluster().Epoch, v.Fence())
 	}
 	b, c := h.add(3, "2"), h.add(3, "3")
-	h.awaitRights("three voters again", map[*member]string{survivor: "v", b: "v", c: "v"})
+	h.awaitSuffrage("three voters again", map[*member]string{survivor: "v", b: "v", c: "v"})
 	h.all.settle(t)
 	if !b.has("one") || !c.has("two") {
 		t.Error("the new members lack what the survivor has")

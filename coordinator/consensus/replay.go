@@ -11,8 +11,8 @@ import (
 const (
 	// minReplay is the replay time that never causes a snapshot.
 	minReplay = 3 * time.Second
-	// replayCheckEvery is how often the replay time is compared with its limit.
-	replayCheckEvery = time.Second
+	// replayCheckInterval is how often the replay time is compared with its limit.
+	replayCheckInterval = time.Second
 	// snapshotRetry is the pause after a failed snapshot, as on a full disk.
 	snapshotRetry = time.Minute
 	// recoveryLoads is how long a started node postpones work on the whole state after its replay,
@@ -88,7 +88,7 @@ func (n *Node) boundReplay(ctx context.Context) {
 		return
 	}
 	for {
-		wait := replayCheckEvery
+		wait := replayCheckInterval
 		if n.replay.due() {
 			if err := n.raft.Snapshot().Error(); err != nil && ctx.Err() == nil {
 				n.cfg.Log.Warn("cannot save a snapshot; a restart will replay more of the log", "err", err)

@@ -39,7 +39,7 @@ func TestRecoveryLastsBeyondTheReplay(t *testing.T) {
 		n := &Node{cfg: Config{Store: state.New()}, ctx: t.Context(), replay: &replayCost{load: load}, replayTo: 7}
 		time.AfterFunc(replay, func() {
 			n.cfg.Store.Apply(n.replayTo, state.Entry{})
-			n.applied.tell()
+			n.applied.notify()
 		})
 		began := time.Now()
 		if !n.awaitRecovery(t.Context()) {

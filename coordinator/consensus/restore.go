@@ -17,15 +17,15 @@ import (
 )
 
 const (
-	snapshotPart = 256 << 10 // bytes of a message
-	// restoreWithin is how long raft may take until it begins with each part of it: a large
-	// state is copied in between.
-	restoreWithin = 10 * time.Minute
-	restoreFiles  = "restore-*"
+	snapshotChunk = 256 << 10 // bytes of a message
+	// restoreTimeout limits the wait for Raft to begin each phase of a restore. It is long because a large
+	// state is copied between the phases.
+	restoreTimeout = 10 * time.Minute
+	restoreFiles   = "restore-*"
 )
 
-// Save returns the whole state, with everything in it that was acknowledged
-// before the call. Writing it out holds nothing up.
+// Save returns a snapshot that contains everything acknowledged before the call. Persisting it does not block
+// other work.
 func (n *Node) Save(ctx context.Context) (state.Snapshot, error) {
 	if err := n.Verify(ctx); err != nil {
 		return state.Snapshot{}, err
@@ -33,14 +33,13 @@ func (n *Node) Save(ctx context.Context) (state.Snapshot, error) {
 	return n.cfg.Store.Snapshot(), nil
 }
 
-// Restore puts the saved state that r holds in place of the present one, on all
-// members, and begins a new epoch. The leader's term ends and begins anew, for
-// what it knows is of another state.
+// Restore replaces the state on all members with the snapshot in r, and begins a new epoch. The leader's work
+// is restarted, because its memory refers to the old state.
 func (n *Node) Restore(ctx context.Context, r io.Reader, by ci.Actor) (state.Rebased, error) {
 	if n.IsLeader() {
-		return n.restoreHere(ctx, r, by)
+		return n.restoreLocal(ctx, r, by)
 	}
-	leader, err := n.other()
+	leader, err := n.remoteLeader()
 	if err != nil {
 		return state.Rebased{}, err
 	}
@@ -49,15 +48,15 @@ func (n *Node) Restore(ctx context.Context, r io.Reader, by ci.Actor) (state.Reb
 		return state.Rebased{}, wire.FromConnect(err)
 	}
 	req := &pb.RestoreRequest{ActorKind: string(by.Kind), ActorName: by.Name}
-	for part := make([]byte, snapshotPart); ; {
+	for part := make([]byte, snapshotChunk); ; {
 		got, err := io.ReadFull(r, part)
-		over := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
-		if err != nil && !over {
+		eof := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+		if err != nil && !eof {
 			return state.Rebased{}, err
 		}
 		req.Data = part[:got]
-		if serr := stream.Send(req); serr != nil || over {
-			break // where sending failed, the answer says why
+		if serr := stream.Send(req); serr != nil || eof {
+			break // CloseAndReceive returns the cause of a failed send
 		}
 		req = &pb.RestoreRequest{}
 	}
@@ -69,29 +68,29 @@ func (n *Node) Restore(ctx context.Context, r io.Reader, by ci.Actor) (state.Reb
 }
 
 // Restore implements ClusterPeerService.
-func (h hello) Restore(ctx context.Context, s *connect.ClientStream[pb.RestoreRequest]) (*pb.RestoreResponse, error) {
+func (h clusterPeer) Restore(ctx context.Context, s *connect.ClientStream[pb.RestoreRequest]) (*pb.RestoreResponse, error) {
 	if !h.n.IsLeader() {
-		return nil, h.n.notLeading()
+		return nil, h.n.notLeaderError()
 	}
-	r := &parts{stream: s}
+	r := &chunkReader{stream: s}
 	if !r.next() {
 		return nil, ci.Errorf(ci.Invalid, "cannot restore: no snapshot came: %w", errors.Join(io.ErrUnexpectedEOF, s.Err()))
 	}
 	by := ci.Actor{Kind: ci.ActorKind(s.Msg().GetActorKind()), Name: s.Msg().GetActorName()}
-	info, err := h.n.restoreHere(ctx, r, by)
+	info, err := h.n.restoreLocal(ctx, r, by)
 	if err != nil {
 		return nil, err
 	}
 	return &pb.RestoreResponse{Epoch: info.Epoch, Index: info.Index, Lost: int32(info.Lost)}, nil
 }
 
-// parts reads the messages of a stream as one.
-type parts struct {
+// chunkReader reads the messages of a restore stream as one byte stream.
+type chunkReader struct {
 	stream *connect.ClientStream[pb.RestoreRequest]
 	left   []byte
 }
 
-func (p *parts) next() bool {
+func (p *chunkReader) next() bool {
 	if !p.stream.Receive() {
 		return false
 	}
@@ -100,7 +99,7 @@ func (p *parts) next() bool {
 }
 
 // Read implements io.Reader.
-func (p *parts) Read(b []byte) (int, error) {
+func (p *chunkReader) Read(b []byte) (int, error) {
 	for len(p.left) == 0 {
 		if !p.next() {
 			if err := p.stream.Err(); err != nil {
@@ -114,18 +113,17 @@ func (p *parts) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// restoration is what the loop that begins and ends terms is asked to do between
-// two of them.
-type restoration struct {
-	file *os.File // as it was saved
+// restoreJob asks watchTerms to perform a restore between two terms.
+type restoreJob struct {
+	file *os.File // the uploaded snapshot, before rebasing
 	by   ci.Actor
 	done chan error
 	info state.Rebased
 }
 
-// restoreHere hands the restoration to watchTerms: no term may be served
-// meanwhile. So everything comes over the network, and is looked at, before that.
-func (n *Node) restoreHere(ctx context.Context, r io.Reader, by ci.Actor) (state.Rebased, error) {
+// restoreLocal passes a restore to watchTerms, which serves no term while it runs. To keep that outage short,
+// it first receives and validates the complete snapshot.
+func (n *Node) restoreLocal(ctx context.Context, r io.Reader, by ci.Actor) (state.Rebased, error) {
 	file, err := os.CreateTemp(n.cfg.Dir, restoreFiles)
 	if err != nil {
 		return state.Rebased{}, ci.Errorf(ci.Internal, "cannot restore: %w", err)
@@ -134,21 +132,21 @@ func (n *Node) restoreHere(ctx context.Context, r io.Reader, by ci.Actor) (state
 	if _, err := io.Copy(file, r); err != nil {
 		return state.Rebased{}, ci.Errorf(ci.Unavailable, "cannot restore: the snapshot arrived incomplete, and nothing was changed: %w", err)
 	}
-	job := &restoration{file: file, by: by, done: make(chan error, 1)}
+	job := &restoreJob{file: file, by: by, done: make(chan error, 1)}
 	if _, err := n.rebase(job); err != nil {
 		return state.Rebased{}, err
 	}
 	select {
 	case n.restoring <- job:
 	case <-n.ctx.Done():
-		return state.Rebased{}, n.notLeading()
+		return state.Rebased{}, n.notLeaderError()
 	case <-ctx.Done():
-		return state.Rebased{}, gaveUp(ctx, "nothing was changed")
+		return state.Rebased{}, contextError(ctx, "nothing was changed")
 	}
 	if err := <-job.done; err != nil {
 		return state.Rebased{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaderWithin)
+	ctx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
 	defer cancel()
 	if err := n.WaitLeader(ctx); err != nil {
 		return job.info, ci.Errorf(ci.Unavailable, "the state was restored, and this is epoch %d; but the cluster does not take changes yet: %w", job.info.Epoch, err)
@@ -156,8 +154,8 @@ func (n *Node) restoreHere(ctx context.Context, r io.Reader, by ci.Actor) (state
 	return job.info, nil
 }
 
-// rebase reads the state that comes after that of now.
-func (n *Node) rebase(job *restoration) (state.Snapshot, error) {
+// rebase reads the job's snapshot and adjusts it to succeed the current state; see state.View.Rebase.
+func (n *Node) rebase(job *restoreJob) (state.Snapshot, error) {
 	if _, err := job.file.Seek(0, io.SeekStart); err != nil {
 		return state.Snapshot{}, ci.Errorf(ci.Internal, "cannot restore: %w", err)
 	}
@@ -166,15 +164,15 @@ func (n *Node) rebase(job *restoration) (state.Snapshot, error) {
 	return snap, err
 }
 
-// restore does it, with no term served.
-func (n *Node) restore(job *restoration) error {
+// restore installs the job's snapshot through Raft. No term may be active.
+func (n *Node) restore(job *restoreJob) error {
 	if !n.isRaftLeader() {
-		return n.notLeading()
+		return n.notLeaderError()
 	}
-	// All that was acknowledged is applied, and this node leads: then nobody else
-	// can have given out a fence or an epoch that is not seen here.
-	if err := n.raft.Barrier(restoreWithin).Error(); err != nil {
-		return n.raftFailed(err)
+	// After the barrier, this node is the leader and has applied all acknowledged entries, so it knows every
+	// fence and epoch that was issued.
+	if err := n.raft.Barrier(restoreTimeout).Error(); err != nil {
+		return n.raftError(err)
 	}
 	snap, err := n.rebase(job)
 	if err != nil {
@@ -197,11 +195,11 @@ func (n *Node) restore(job *restoration) error {
 	}
 	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: snap.Index(), Size: size}
 	info := job.info
-	if err := n.raft.Restore(meta, file, restoreWithin); err != nil {
+	if err := n.raft.Restore(meta, file, restoreTimeout); err != nil {
 		err = ci.Errorf(ci.Unavailable, "the restore had started when it failed; check the epoch in `slipway cluster status` before you repeat it: %w", err)
 		if !n.isRaftLeader() && n.cfg.Store.View().Cluster().Epoch == info.Epoch {
-			// The state is restored here, and perhaps nowhere else. Raft would take no entry of
-			// another leader; after a start it does, and failStop sees whether they fit.
+			// The state may be restored only on this node, and Raft would accept no entries from another
+			// leader. After a restart it does, and failStop checks them against the snapshot.
 			n.fail(err)
 		}
 		return err

@@ -10,14 +10,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// snapshots is raft's store in files. That one leaves behind what is half written: after
-// a crash, and where the disk is full, so that it stays full and the log has no room.
+// snapshots wraps Raft's file snapshot store to remove partial snapshots. Raft leaves them behind after a
+// crash or on a full disk, where they use the space that the log needs.
 type snapshots struct {
 	*raft.FileSnapshotStore
 	dir string
 }
 
-const halfWritten = ".tmp"
+const partialSuffix = ".tmp"
 
 func openSnapshots(dir string, log hclog.Logger) (*snapshots, error) {
 	s, err := raft.NewFileSnapshotStoreWithLogger(dir, keepSnapshots, log)
@@ -27,11 +27,10 @@ func openSnapshots(dir string, log hclog.Logger) (*snapshots, error) {
 	return &snapshots{s, filepath.Join(dir, "snapshots")}, nil
 }
 
-// sweep removes what a crash has left of snapshots and restores. It comes before
-// anything is written.
+// sweep removes the partial snapshots and restore files left by a crash. It must run before any write.
 func sweep(dir string) error {
 	var errs []error
-	for _, pattern := range []string{filepath.Join("snapshots", "*"+halfWritten), restoreFiles} {
+	for _, pattern := range []string{filepath.Join("snapshots", "*"+partialSuffix), restoreFiles} {
 		left, err := filepath.Glob(filepath.Join(dir, pattern))
 		errs = append(errs, err)
 		for _, path := range left {
@@ -50,26 +49,26 @@ func (s *snapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Co
 	if err != nil {
 		return nil, err
 	}
-	return &halfSnapshot{sink, filepath.Join(s.dir, sink.ID()+halfWritten)}, nil
+	return &cleanupSink{sink, filepath.Join(s.dir, sink.ID()+partialSuffix)}, nil
 }
 
-// halfSnapshot is one that is being written.
-type halfSnapshot struct {
+// cleanupSink deletes a partial snapshot if closing or canceling it fails.
+type cleanupSink struct {
 	raft.SnapshotSink
 	path string
 }
 
 // Close implements raft.SnapshotSink.
-func (h *halfSnapshot) Close() error { return h.swept(h.SnapshotSink.Close()) }
+func (h *cleanupSink) Close() error { return h.removeOnError(h.SnapshotSink.Close()) }
 
 // Cancel implements raft.SnapshotSink.
-func (h *halfSnapshot) Cancel() error { return h.swept(h.SnapshotSink.Cancel()) }
+func (h *cleanupSink) Cancel() error { return h.removeOnError(h.SnapshotSink.Cancel()) }
 
-func (h *halfSnapshot) swept(err error) error {
+func (h *cleanupSink) removeOnError(err error) error {
 	if err == nil {
 		return nil
 	}
-	// The trap: raft still has the file open, which would keep the room that it takes.
+	// Truncate first: Raft still has the file open, so deleting it would not free its space.
 	_ = os.Truncate(filepath.Join(h.path, "state.bin"), 0) // may be gone
 	return errors.Join(err, os.RemoveAll(h.path))
 }

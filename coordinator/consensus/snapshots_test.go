@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What a crash, or a full disk, leaves of a snapshot is removed: it would keep the disk full.
+// Partial snapshots from a crash or a full disk are removed, because they would keep the disk full.
 func TestHalfSnapshotsAreSwept(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -36,16 +36,16 @@ func TestHalfSnapshotsAreSwept(t *testing.T) {
 		t.Error("a start leaves what is half written, or takes what is whole")
 	}
 
-	_, nowhere := raft.NewInmemTransport("")
-	sink, err := d.snaps.Create(1, 10, 1, raft.Configuration{}, 1, nowhere)
+	_, inmem := raft.NewInmemTransport("")
+	sink, err := d.snaps.Create(1, 10, 1, raft.Configuration{}, 1, inmem)
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join(dir, "snapshots", sink.ID()+halfWritten)
+	path := filepath.Join(dir, "snapshots", sink.ID()+partialSuffix)
 	if !there(path) {
 		t.Fatalf("a snapshot is not written in %s", path)
 	}
-	sink.(*halfSnapshot).SnapshotSink = full{sink}
+	sink.(*cleanupSink).SnapshotSink = full{sink}
 	if err := sink.Cancel(); !errors.Is(err, errFull) {
 		t.Errorf("Cancel = %v", err)
 	}

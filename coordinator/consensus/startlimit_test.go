@@ -47,9 +47,9 @@ func TestStartingNodeLimitsOnlyAgents(t *testing.T) {
 		if n := admitted(startingBurst + 5); n != startingBurst {
 			t.Errorf("%d agents connected at first, want %d", n, startingBurst)
 		}
-		member := memberDialer{src: issue(t, a, pki.RoleCoordinator, "c2"), raw: dial, count: func(c net.Conn) (net.Conn, error) { return c, nil }}
+		member := memberDialer{src: issue(t, a, pki.RoleCoordinator, "c2"), raw: dial, track: func(c net.Conn) (net.Conn, error) { return c, nil }}
 		for _, proto := range []string{pki.ProtoRaft, pki.ProtoHTTP} {
-			if _, err := member.try(t.Context(), "c1", proto, ""); err != nil {
+			if _, err := member.dialAddr(t.Context(), "c1", proto, ""); err != nil {
 				t.Errorf("a member cannot connect with %s: %v", proto, err)
 			}
 		}

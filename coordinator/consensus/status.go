@@ -13,8 +13,8 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// Status asks all members and returns what they say; each of them returns the
-// same, but for what happens meanwhile.
+// Status queries all members and returns the cluster's status. Apart from concurrent changes, the result is
+// the same on every member.
 func (n *Node) Status(ctx context.Context) *pb.GetClusterResponse {
 	servers, _ := n.configuration()
 	ids := make([]string, 0, len(servers))
@@ -31,8 +31,8 @@ func (n *Node) Status(ctx context.Context) *pb.GetClusterResponse {
 		Cluster: n.cfg.ClusterID, Leader: leader, Term: n.raft.CurrentTerm(), Epoch: cluster.Epoch, AnsweredBy: n.cfg.ID,
 	}
 	if k := n.cfg.Store.View().Keys(); k.Phase != state.KeyRest {
-		answer, others := behind(answers, errs, k.Revision)
-		res.Rotation = &pb.Rotation{What: k.What, Phase: string(k.Phase), WaitsFor: append(answer, others...)}
+		reachable, others := withOlderKeys(answers, errs, k.Revision)
+		res.Rotation = &pb.Rotation{What: k.What, Phase: string(k.Phase), WaitsFor: append(reachable, others...)}
 		for _, agent := range n.cfg.Store.View().AbsentAgents() {
 			res.Rotation.WaitsFor = append(res.Rotation.WaitsFor, "agent "+agent+", which is offline")
 		}
@@ -49,14 +49,14 @@ func (n *Node) Status(ctx context.Context) *pb.GetClusterResponse {
 		res.Members = append(res.Members, m)
 	}
 	slices.SortFunc(res.Members, func(a, b *pb.ClusterMember) int { return strings.Compare(a.GetNode(), b.GetNode()) })
-	judgeCluster(res)
+	assessCluster(res)
 	return res
 }
 
-// judgeCluster says what is not as it should be.
-func judgeCluster(res *pb.GetClusterResponse) {
+// assessCluster fills in the failure tolerance and the health warnings.
+func assessCluster(res *pb.GetClusterResponse) {
 	warnf := func(format string, args ...any) { res.Warnings = append(res.Warnings, fmt.Sprintf(format, args...)) }
-	voters, answer := 0, 0
+	voters, reachable := 0, 0
 	zones := map[string]int{}
 	for _, m := range res.GetMembers() {
 		if !m.GetAnswers() {
@@ -67,12 +67,12 @@ func judgeCluster(res *pb.GetClusterResponse) {
 		}
 		voters++
 		if m.GetAnswers() {
-			answer++
+			reachable++
 			zones[m.GetZone()]++
 		}
 	}
 	quorum := voters/2 + 1
-	res.Tolerates = int32(max(0, answer-quorum))
+	res.Tolerates = int32(max(0, reachable-quorum))
 	switch {
 	case res.GetLeader() == "":
 		warnf("there is no leader: nothing can be changed")
@@ -80,17 +80,17 @@ func judgeCluster(res *pb.GetClusterResponse) {
 		warnf("%d voters stand no more failures than %d: add one, or remove one", voters, voters-1)
 	}
 	if voters > 1 && res.GetTolerates() == 0 {
-		warnf("no other voter may fail: %d of %d answer, and %d are needed", answer, voters, quorum)
+		warnf("no other voter may fail: %d of %d answer, and %d are needed", reachable, voters, quorum)
 	}
 	for zone, in := range zones {
-		if zone != "" && voters > 1 && len(zones) > 1 && answer-in < quorum && res.GetTolerates() > 0 {
+		if zone != "" && voters > 1 && len(zones) > 1 && reachable-in < quorum && res.GetTolerates() > 0 {
 			warnf("the loss of zone %s would stop the cluster: it has %d of %d voters", zone, in, voters)
 		}
 	}
 	slices.Sort(res.Warnings)
 }
 
-// member finds a member by its id or a part of it that only it has.
+// member finds a member by its ID or a unique substring of it.
 func (n *Node) member(ref string) (raft.Server, error) {
 	var found []raft.Server
 	servers, _ := n.configuration()

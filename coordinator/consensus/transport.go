@@ -21,45 +21,44 @@ import (
 const (
 	transportTimeout = 10 * time.Second
 	transportPool    = 3
-	// dialWithin bounds one try at one address.
-	dialWithin = 3 * time.Second
+	// dialTimeout limits one connection attempt to one address.
+	dialTimeout = 3 * time.Second
 )
 
-// stream is raft's stream layer over mutual TLS. Raft's transport leaves its
-// connections open when it is closed, with a goroutine reading each that comes
-// in; so they are counted here, and closed with the stream.
+// stream is Raft's stream layer over mutual TLS. It tracks its connections and closes them in Close, because
+// Raft's transport leaves them open, with a goroutine reading each inbound one.
 type stream struct {
-	ctx context.Context // ends with the node: raft's seam has none for dialling
+	ctx context.Context // ends with the node; raft.StreamLayer.Dial takes no context
 	ln  net.Listener
 	src *pki.Source
-	// raw makes connections.
+	// raw dials the connection below TLS.
 	raw func(ctx context.Context, network, addr string) (net.Conn, error)
-	dir *directory
+	dir *resolver
 
 	mu     sync.Mutex
-	conns  map[*counted]struct{}
+	conns  map[*trackedConn]struct{}
 	closed bool
 }
 
-func newStream(ctx context.Context, cfg Config, dir *directory) *stream {
-	return &stream{ctx: ctx, ln: cfg.Listener, src: cfg.TLS, raw: cfg.Dial, dir: dir, conns: make(map[*counted]struct{})}
+func newStream(ctx context.Context, cfg Config, dir *resolver) *stream {
+	return &stream{ctx: ctx, ln: cfg.Listener, src: cfg.TLS, raw: cfg.Dial, dir: dir, conns: make(map[*trackedConn]struct{})}
 }
 
-// counted is a connection of a stream.
-type counted struct {
+// trackedConn is a connection that its stream closes at shutdown.
+type trackedConn struct {
 	net.Conn
-	of *stream
+	owner *stream
 }
 
-func (c *counted) Close() error {
-	c.of.mu.Lock()
-	delete(c.of.conns, c)
-	c.of.mu.Unlock()
+func (c *trackedConn) Close() error {
+	c.owner.mu.Lock()
+	delete(c.owner.conns, c)
+	c.owner.mu.Unlock()
 	return c.Conn.Close()
 }
 
-func (s *stream) count(conn net.Conn) (net.Conn, error) {
-	c := &counted{Conn: conn, of: s}
+func (s *stream) track(conn net.Conn) (net.Conn, error) {
+	c := &trackedConn{Conn: conn, owner: s}
 	s.mu.Lock()
 	closed := s.closed
 	if !closed {
@@ -77,7 +76,7 @@ func (s *stream) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.count(conn)
+	return s.track(conn)
 }
 
 func (s *stream) Addr() net.Addr { return s.ln.Addr() }
@@ -93,8 +92,8 @@ func (s *stream) Close() error {
 	return s.ln.Close()
 }
 
-// Dial connects to the node named in address, which is "<node id>@<host:port>"
-// as directory makes them, there or wherever else it may be.
+// Dial connects to the node in address, which has the form "<node id>@<host:port>". It also tries the node's
+// other known addresses.
 func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	node, addr, found := strings.Cut(string(address), "@")
 	if !found {
@@ -108,21 +107,19 @@ func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Co
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
-	d := memberDialer{src: s.src, raw: s.raw, count: s.count}
+	d := memberDialer{src: s.src, raw: s.raw, track: s.track}
 	return d.dial(ctx, node, pki.ProtoRaft, addrs)
 }
 
-// directory tells raft's transport where a member is now.
-type directory struct {
+// resolver maps member IDs to their current addresses for the transports.
+type resolver struct {
 	resolve func(nodeID string) (addr string, ok bool) // may be nil
 	raft    atomic.Pointer[raft.Raft]                  // set after the transport is in use
 }
 
-// candidates returns where a member may be: what resolve knows comes before the
-// address in raft's own configuration, which is that of the day the member
-// joined. Gossip is a hint that anyone with its key can spoil, so the other one
-// is worth a try too.
-func (d *directory) candidates(node raft.ServerID) []string {
+// candidates returns a member's possible addresses: first the one from gossip, then the one in the Raft
+// configuration. The second may be out of date, but any holder of the gossip key can falsify the first.
+func (d *resolver) candidates(node raft.ServerID) []string {
 	var addrs []string
 	if d.resolve != nil {
 		if addr, ok := d.resolve(string(node)); ok {
@@ -146,7 +143,7 @@ func (d *directory) candidates(node raft.ServerID) []string {
 }
 
 // ServerAddr returns the likeliest address of a member.
-func (d *directory) ServerAddr(node raft.ServerID) (raft.ServerAddress, error) {
+func (d *resolver) ServerAddr(node raft.ServerID) (raft.ServerAddress, error) {
 	addrs := d.candidates(node)
 	if len(addrs) == 0 {
 		return "", fmt.Errorf("member %s is not known", node)
@@ -166,11 +163,11 @@ func unqualified(address raft.ServerAddress) string {
 type memberDialer struct {
 	src   *pki.Source
 	raw   func(ctx context.Context, network, addr string) (net.Conn, error)
-	count func(net.Conn) (net.Conn, error)
+	track func(net.Conn) (net.Conn, error)
 }
 
-// dial connects to the one of addrs where the member itself answers. All are tried at
-// once: an address that the network swallows must not hold up an election.
+// dial returns the first connection to one of addrs that authenticates as the member. It tries them
+// concurrently, so that an address that drops packets cannot delay an election.
 func (d memberDialer) dial(ctx context.Context, node, proto string, addrs []string) (conn *tls.Conn, err error) {
 	type reply struct {
 		conn *tls.Conn
@@ -180,7 +177,7 @@ func (d memberDialer) dial(ctx context.Context, node, proto string, addrs []stri
 	tries := lifecycle.NewTasks(ctx)
 	for _, addr := range addrs {
 		started := tries.Go("dial", func(ctx context.Context) {
-			conn, err := d.try(ctx, node, proto, addr)
+			conn, err := d.dialAddr(ctx, node, proto, addr)
 			if err != nil {
 				err = fmt.Errorf("at %s: %w", addr, err)
 			}
@@ -214,16 +211,16 @@ func (d memberDialer) dial(ctx context.Context, node, proto string, addrs []stri
 	return conn, err
 }
 
-// try checks that the certificate found at addr is that very node's, so that a
-// reused address never lets one member speak for another.
-func (d memberDialer) try(ctx context.Context, node, proto, addr string) (*tls.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialWithin)
+// dialAddr connects to addr and requires the node's own certificate, so that one member cannot impersonate
+// another at a reused address.
+func (d memberDialer) dialAddr(ctx context.Context, node, proto, addr string) (*tls.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	raw, err := d.raw(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	if raw, err = d.count(raw); err != nil {
+	if raw, err = d.track(raw); err != nil {
 		return nil, err
 	}
 	config := d.src.ClientConfig(pki.RoleCoordinator, node, proto)
@@ -239,19 +236,19 @@ func qualified(node raft.ServerID, addr string) raft.ServerAddress {
 	return raft.ServerAddress(string(node) + "@" + addr)
 }
 
-// candid is raft's transport of a node that says when its disk hangs. Raft's heartbeats
-// do not wait for the disk: a leader that cannot write any more would stay the leader, and
-// nothing could be changed until its disk comes back. Silent, it is one no more.
-type candid struct {
+// diskAwareTransport stops sending heartbeats and entries while the local disk hangs, which causes an
+// election. Raft's heartbeats do not touch the disk, so a leader that cannot write would otherwise stay the
+// leader and block all writes. It also reports acknowledged entries to notices.
+type diskAwareTransport struct {
 	*raft.NetworkTransport
-	hangs   func() bool // the disk
+	hangs   func() bool // reports whether the disk hangs
 	notices *notices
 }
 
 var errDiskHangs = errors.New("the disk of this coordinator does not answer, so it leads no more")
 
 // AppendEntries implements raft.Transport.
-func (c *candid) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (c *diskAwareTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if c.hangs() {
 		return errDiskHangs
 	}
@@ -262,17 +259,16 @@ func (c *candid) AppendEntries(id raft.ServerID, target raft.ServerAddress, args
 	return err
 }
 
-func newTransport(ctx context.Context, cfg Config, dir *directory) *raft.NetworkTransport {
+func newTransport(ctx context.Context, cfg Config, dir *resolver) *raft.NetworkTransport {
 	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		ServerAddressProvider: dir,
 		Stream:                newStream(ctx, cfg, dir),
 		Logger:                newRaftLog(cfg.Log, "raft-net"),
 		MaxPool:               transportPool,
 		Timeout:               transportTimeout,
-		// The trap: raft's pipeline of two requests stands still for ever when a
-		// follower refuses one while the next is being sent. That follower then gets
-		// heartbeats and no entry any more, and Shutdown waits for it. There is one
-		// entry in flight here anyway.
+		// Disable pipelining. Raft's pipeline deadlocks if a follower rejects one request while the next is
+		// being sent: that follower then gets only heartbeats, and Shutdown blocks. Only one entry is in
+		// flight anyway.
 		MaxRPCsInFlight: 1,
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/pki"
 )
 
-// A member is found at its second address while the network swallows the first.
+// A member is reached at its second address while the first drops packets.
 func TestAddressesAreTriedAtOnce(t *testing.T) {
 	t.Parallel()
 	m := single(t, nil)
@@ -30,7 +30,7 @@ func TestAddressesAreTriedAtOnce(t *testing.T) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	d := memberDialer{src: m.cfg.TLS, raw: raw, count: func(c net.Conn) (net.Conn, error) { return c, nil }}
+	d := memberDialer{src: m.cfg.TLS, raw: raw, track: func(c net.Conn) (net.Conn, error) { return c, nil }}
 	conn, err := d.dial(soon(t), m.cfg.ID, pki.ProtoRaft, []string{"swallowed", m.mux.Addr().String()})
 	if err != nil {
 		t.Fatal(err)

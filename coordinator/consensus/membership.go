@@ -16,23 +16,23 @@ import (
 )
 
 const (
-	// behindAtMost is how many entries a node that keeps up may lack.
-	behindAtMost = 512
-	changeWithin = 10 * time.Second
-	// strangersAsked is how many that are no members are asked who they are at one look.
-	// Whoever has the gossip's key can name any number.
-	strangersAsked = 16
+	// maxLag is how many entries a node may lag and still count as caught up.
+	maxLag        = 512
+	changeTimeout = 10 * time.Second
+	// maxNonMemberProbes limits the non-members that one check queries. Any holder of the gossip key can
+	// announce an unlimited number.
+	maxNonMemberProbes = 16
 	// changeRetry is the pause after a change that raft refused.
 	changeRetry = time.Second
 )
 
-// Membership is how the leader keeps the members.
+// Membership configures how the leader manages the Raft members.
 type Membership struct {
-	Voters    int           // at most; default 5
-	Stabilise time.Duration // a newcomer keeps up so long before it votes; default 10 s
-	DeadAfter time.Duration // of silence before a member is removed; default 5 min
-	Every     time.Duration // between looks; default 1 s
-	// Removed reports whether a node may not come back; nil for nobody.
+	Voters    int           // maximum number of voters; default 5
+	Stabilise time.Duration // how long a new member must stay caught up before it becomes a voter; default 10 s
+	DeadAfter time.Duration // how long a member may be unreachable before it is removed; default 5 min
+	Every     time.Duration // interval between checks; default 1 s
+	// Removed reports whether a node was permanently removed. Optional.
 	Removed func(nodeID string) bool
 }
 
@@ -55,15 +55,15 @@ func (m Membership) withDefaults() Membership {
 	return m
 }
 
-// KeepMembers adds, promotes and removes members until ctx ends; it is for the
-// leader alone. What it does is decided in package membership.
+// KeepMembers adds, promotes and removes members until ctx ends. It runs on the leader. Package membership
+// decides the changes.
 func (n *Node) KeepMembers(ctx context.Context) error {
-	k := &keeper{n: n, m: n.cfg.Membership.withDefaults(), began: time.Now(), heard: map[string]time.Time{}, stable: map[string]time.Time{}}
+	k := &memberTracker{n: n, m: n.cfg.Membership.withDefaults(), began: time.Now(), lastContact: map[string]time.Time{}, stableSince: map[string]time.Time{}}
 	for ctx.Err() == nil {
 		wait := k.m.Every
-		nodes, index := k.look(ctx)
+		nodes, index := k.observe(ctx)
 		if c, ok := membership.Next(n.cfg.ID, nodes, k.policy()); ok && ctx.Err() == nil {
-			if err := n.change(c, index); err != nil {
+			if err := n.changeMembers(c, index); err != nil {
 				n.cfg.Log.Info("cannot change the members yet", "change", c.Action, "node", c.Node.ID, "err", err)
 				wait = max(wait, changeRetry)
 			} else {
@@ -81,39 +81,39 @@ func (n *Node) KeepMembers(ctx context.Context) error {
 	return nil
 }
 
-// keeper is what a leader learns of the nodes while it leads. A new one begins
-// anew, so that nobody is dead because the one before did not listen.
-type keeper struct {
-	n      *Node
-	m      Membership
-	began  time.Time
-	heard  map[string]time.Time // when it last was
-	stable map[string]time.Time // since when it keeps up
-	warned bool
+// memberTracker holds the leader's observations of the nodes. It starts empty in each term, so that a node is
+// not declared dead because the previous leader could not reach it.
+type memberTracker struct {
+	n           *Node
+	m           Membership
+	began       time.Time
+	lastContact map[string]time.Time // when each node last responded
+	stableSince map[string]time.Time // since when each node has been caught up
+	warned      bool
 }
 
-func (k *keeper) policy() membership.Policy {
+func (k *memberTracker) policy() membership.Policy {
 	return membership.Policy{
 		Voters: k.m.Voters, Stabilise: k.m.Stabilise, DeadAfter: k.m.DeadAfter,
-		// The trap: raft's lease is fixed at its start, and that of a single
-		// voter is too short to hear others in.
+		// Raft's lease is fixed at startup, and that of the Single profile is too short for a round trip to
+		// other voters.
 		Promote: k.n.cfg.Profile.Lease >= Region().Lease,
 	}
 }
 
-// look asks everybody who is a member or wants to be, and returns what raft's
-// configuration, of the given index, and they themselves say.
-func (k *keeper) look(ctx context.Context) ([]membership.Node, uint64) {
+// observe queries the members and the nodes that want to join. It returns their status and the index of the
+// Raft configuration that it used.
+func (k *memberTracker) observe(ctx context.Context) ([]membership.Node, uint64) {
 	n := k.n
 	servers, index := n.configuration()
 	nodes := map[string]*membership.Node{}
-	for _, s := range n.seen() {
+	for _, s := range n.discovered() {
 		nodes[s.ID] = &membership.Node{ID: s.ID, Addr: s.Addr}
 	}
-	strangers := slices.DeleteFunc(slices.Collect(maps.Keys(nodes)), func(id string) bool {
+	nonMembers := slices.DeleteFunc(slices.Collect(maps.Keys(nodes)), func(id string) bool {
 		return slices.ContainsFunc(servers, func(s raft.Server) bool { return string(s.ID) == id })
 	})
-	for _, id := range strangers[min(len(strangers), strangersAsked):] { // in no order: all have their turn
+	for _, id := range nonMembers[min(len(nonMembers), maxNonMemberProbes):] { // map order varies, so each is eventually probed
 		delete(nodes, id)
 	}
 	for _, s := range servers {
@@ -133,7 +133,7 @@ func (k *keeper) look(ctx context.Context) ([]membership.Node, uint64) {
 		if id == n.cfg.ID {
 			node.Verified, node.Zone, node.Stable, node.Addr = true, n.cfg.Zone, k.m.Stabilise, n.cfg.Addr
 		} else {
-			k.judge(node, answers[id], errs[id], last, now)
+			k.updateHealth(node, answers[id], errs[id], last, now)
 		}
 		if node.Member && node.Verified && node.Addr != node.Known && !n.isAt(ctx, id, node.Addr) {
 			node.Addr = node.Known
@@ -144,52 +144,52 @@ func (k *keeper) look(ctx context.Context) ([]membership.Node, uint64) {
 	return all, index
 }
 
-// isAt reports whether the very node is found at an address that gossip tells of. Whoever
-// has the gossip's key could have a member looked for elsewhere, for good.
+// isAt reports whether the node's certificate is served at addr. Without this check, any holder of the gossip
+// key could permanently change a member's address.
 func (n *Node) isAt(ctx context.Context, id, addr string) bool {
 	if id == n.cfg.ID {
 		return true
 	}
-	conn, err := n.peers.to.try(ctx, id, pki.ProtoHTTP, addr)
+	conn, err := n.peers.dialer.dialAddr(ctx, id, pki.ProtoHTTP, addr)
 	if err != nil {
 		n.cfg.Log.Debug("a member is not where gossip says", "node", id, "addr", addr, "err", err)
 		return false
 	}
-	_ = conn.Close() // it has told all that is asked
+	_ = conn.Close() // only the handshake was needed
 	return true
 }
 
-// judge fills in what a node's answer, or its silence, says of it.
-func (k *keeper) judge(node *membership.Node, h *pb.HelloResponse, err error, last uint64, now time.Time) {
-	alive := h != nil || node.Member && k.n.beats.ok(node.ID)
+// updateHealth fills in a node's health from its Hello response, which is nil after an error.
+func (k *memberTracker) updateHealth(node *membership.Node, h *pb.HelloResponse, err error, last uint64, now time.Time) {
+	alive := h != nil || node.Member && k.n.heartbeats.ok(node.ID)
 	if alive {
-		k.heard[node.ID] = now
+		k.lastContact[node.ID] = now
 	}
-	heard, ok := k.heard[node.ID]
+	lastContact, ok := k.lastContact[node.ID]
 	if !ok {
-		heard = k.began
+		lastContact = k.began
 	}
-	node.Silent = now.Sub(heard)
+	node.Silent = now.Sub(lastContact)
 	if h == nil {
-		delete(k.stable, node.ID)
+		delete(k.stableSince, node.ID)
 		if !node.Member {
 			k.n.cfg.Log.Debug("a coordinator that gossip knows does not answer", "node", node.ID, "addr", node.Addr, "err", err)
 		}
 		return
 	}
 	node.Verified, node.Zone = true, h.GetZone()
-	if h.GetApplied()+behindAtMost < last || h.GetLeader() != k.n.cfg.ID {
-		delete(k.stable, node.ID)
+	if h.GetApplied()+maxLag < last || h.GetLeader() != k.n.cfg.ID {
+		delete(k.stableSince, node.ID)
 		return
 	}
-	if _, ok := k.stable[node.ID]; !ok {
-		k.stable[node.ID] = now
+	if _, ok := k.stableSince[node.ID]; !ok {
+		k.stableSince[node.ID] = now
 	}
-	node.Stable = now.Sub(k.stable[node.ID])
+	node.Stable = now.Sub(k.stableSince[node.ID])
 }
 
-// warn says once in a term that this leader cannot have other voters.
-func (k *keeper) warn(nodes []membership.Node) {
+// warn logs once per term that this leader's profile does not allow other voters.
+func (k *memberTracker) warn(nodes []membership.Node) {
 	if k.warned || k.policy().Promote || len(nodes) < 2 {
 		return
 	}
@@ -197,20 +197,20 @@ func (k *keeper) warn(nodes []membership.Node) {
 	k.n.cfg.Log.Warn("this coordinator has the timings of a single one, in which others cannot vote; they follow it", "node", k.n.cfg.ID)
 }
 
-// change carries out one step. The index keeps it from being done on another
-// configuration than the one it was decided on.
-func (n *Node) change(c membership.Change, index uint64) error {
+// changeMembers applies one membership change. Raft refuses it if index is not zero and the configuration has
+// changed since that index.
+func (n *Node) changeMembers(c membership.Change, index uint64) error {
 	id, addr := raft.ServerID(c.Node.ID), raft.ServerAddress(c.Node.Addr)
 	var f raft.IndexFuture
 	switch {
 	case c.Action == membership.Promote || c.Action == membership.Move && c.Node.Voter:
-		f = n.raft.AddVoter(id, addr, index, changeWithin)
+		f = n.raft.AddVoter(id, addr, index, changeTimeout)
 	case c.Action == membership.Add || c.Action == membership.Move:
-		f = n.raft.AddNonvoter(id, addr, index, changeWithin)
+		f = n.raft.AddNonvoter(id, addr, index, changeTimeout)
 	case c.Action == membership.Demote:
-		f = n.raft.DemoteVoter(id, index, changeWithin)
+		f = n.raft.DemoteVoter(id, index, changeTimeout)
 	case c.Action == membership.Remove:
-		f = n.raft.RemoveServer(id, index, changeWithin)
+		f = n.raft.RemoveServer(id, index, changeTimeout)
 	default:
 		return ci.Errorf(ci.Internal, "no such change of members: %q", c.Action)
 	}
@@ -220,16 +220,16 @@ func (n *Node) change(c membership.Change, index uint64) error {
 	return nil
 }
 
-// beats is whom raft's own heartbeats do not reach.
-type beats struct{ failing sync.Map }
+// heartbeatFailures is the set of members that Raft's heartbeats do not reach.
+type heartbeatFailures struct{ failing sync.Map }
 
-func (b *beats) ok(id string) bool {
+func (b *heartbeatFailures) ok(id string) bool {
 	_, bad := b.failing.Load(id)
 	return !bad
 }
 
-// watch is an observer's filter: raft calls it, and nothing is passed on.
-func (b *beats) watch(o *raft.Observation) bool {
+// watch is a raft.Observer filter that records the observation and never passes it on.
+func (b *heartbeatFailures) watch(o *raft.Observation) bool {
 	switch d := o.Data.(type) {
 	case raft.FailedHeartbeatObservation:
 		b.failing.Store(string(d.PeerID), true)

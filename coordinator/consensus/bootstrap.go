@@ -13,23 +13,23 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// foundEvery is the pause between looks for others without state.
-const foundEvery = 300 * time.Millisecond
+// bootstrapInterval is the time between bootstrap attempts.
+const bootstrapInterval = 300 * time.Millisecond
 
-// found waits, on a node without state, until it is part of a cluster: one that
-// it makes with others like it, or one whose leader adds it.
-func (n *Node) found(ctx context.Context) {
-	said := ""
+// runBootstrap runs until a node without state is part of a cluster. Either it bootstraps one with other new
+// nodes, or a leader adds it.
+func (n *Node) runBootstrap(ctx context.Context) {
+	lastLogged := ""
 	for !n.HasState() && ctx.Err() == nil {
-		why, err := n.foundOnce(ctx)
+		why, err := n.tryBootstrap(ctx)
 		if err != nil && ctx.Err() == nil {
 			why = err.Error()
 		}
-		if why != said && !n.HasState() {
-			said = why
+		if why != lastLogged && !n.HasState() {
+			lastLogged = why
 			n.cfg.Log.Info("not a member of a cluster yet", "node", n.cfg.ID, "why", why)
 		}
-		timer := time.NewTimer(foundEvery)
+		timer := time.NewTimer(bootstrapInterval)
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
@@ -38,11 +38,12 @@ func (n *Node) found(ctx context.Context) {
 	}
 }
 
-// foundOnce looks around once and does what is to be done.
-func (n *Node) foundOnce(ctx context.Context) (why string, err error) {
+// tryBootstrap queries the discovered coordinators, and bootstraps the cluster if membership.Bootstrap
+// selects this node. Otherwise it returns the reason to wait.
+func (n *Node) tryBootstrap(ctx context.Context) (why string, err error) {
 	at := map[string]string{n.cfg.ID: n.cfg.Addr}
 	var ids []string
-	for _, s := range n.seen() {
+	for _, s := range n.discovered() {
 		at[s.ID] = s.Addr
 		ids = append(ids, s.ID)
 	}
@@ -63,7 +64,7 @@ func (n *Node) foundOnce(ctx context.Context) (why string, err error) {
 		}
 		return plan.Why, nil
 	}
-	return "", n.makeCluster(ctx, plan.Set)
+	return "", n.bootstrapCluster(ctx, plan.Set)
 }
 
 func peer(h *pb.HelloResponse, addr string) membership.Peer {
@@ -73,8 +74,8 @@ func peer(h *pb.HelloResponse, addr string) membership.Peer {
 	}
 }
 
-// seen returns the others that gossip knows.
-func (n *Node) seen() []Seen {
+// discovered returns the other coordinators that gossip lists.
+func (n *Node) discovered() []Seen {
 	if n.cfg.Seen == nil {
 		return nil
 	}
@@ -87,11 +88,11 @@ func (n *Node) seen() []Seen {
 	return others
 }
 
-// makeCluster gathers the promises of the whole set, its own first, and makes
-// the set the voters of a new cluster.
-func (n *Node) makeCluster(ctx context.Context, set []membership.Peer) error {
+// bootstrapCluster collects a promise from every node in set, starting with this one, and creates a cluster
+// with them as voters.
+func (n *Node) bootstrapCluster(ctx context.Context, set []membership.Peer) error {
 	if granted, why, err := n.promiseTo(ctx, n.cfg.ID); err != nil || !granted {
-		return errors.Join(err, refused(n.cfg.ID, why))
+		return errors.Join(err, promiseRefused(n.cfg.ID, why))
 	}
 	var servers []raft.Server
 	var ids []string
@@ -101,7 +102,7 @@ func (n *Node) makeCluster(ctx context.Context, set []membership.Peer) error {
 		if p.ID == n.cfg.ID {
 			continue
 		}
-		if err := n.askPromise(ctx, p.ID); err != nil {
+		if err := n.requestPromise(ctx, p.ID); err != nil {
 			return err
 		}
 	}
@@ -113,11 +114,11 @@ func (n *Node) makeCluster(ctx context.Context, set []membership.Peer) error {
 			return err
 		}
 	}
-	// Whoever asks for a promise from here on finds a node with state.
+	// Hold the lock, so that any later request for a promise finds a node with state.
 	n.promise.mu.Lock()
 	defer n.promise.mu.Unlock()
-	if to := n.promise.given(); to != n.cfg.ID {
-		return refused(n.cfg.ID, "it has promised "+to+" meanwhile")
+	if to := n.promise.candidate(); to != n.cfg.ID {
+		return promiseRefused(n.cfg.ID, "it has promised "+to+" meanwhile")
 	}
 	if err := n.raft.BootstrapCluster(raft.Configuration{Servers: servers}).Error(); err != nil {
 		return ci.Errorf(ci.Unavailable, "cannot bootstrap the cluster: %w", err)
@@ -126,33 +127,34 @@ func (n *Node) makeCluster(ctx context.Context, set []membership.Peer) error {
 	return nil
 }
 
-// askPromise asks another node. One that is promised to a third, which may make
-// a cluster itself, frees itself once that one has given way: so that is asked too.
-func (n *Node) askPromise(ctx context.Context, node string) error {
+// requestPromise obtains another node's promise. A node that has promised a rival candidate can switch only
+// after the rival has yielded. After a refusal, requestPromise therefore asks the rival, and then the node
+// again.
+func (n *Node) requestPromise(ctx context.Context, node string) error {
 	why := ""
-	for _, ask := range []string{node, "", node} {
-		within, cancel := context.WithTimeout(ctx, 2*helloWithin)
-		if ask == "" {
-			ask = n.promisedBy(within, node)
+	for _, target := range []string{node, "", node} {
+		callCtx, cancel := context.WithTimeout(ctx, 2*helloTimeout)
+		if target == "" {
+			target = n.promisedBy(callCtx, node)
 		}
-		if ask == "" || ask == n.cfg.ID {
+		if target == "" || target == n.cfg.ID {
 			cancel()
 			break
 		}
-		res, err := n.membershipClient(ask).Promise(within, &pb.PromiseRequest{Candidate: n.cfg.ID})
+		res, err := n.membershipClient(target).Promise(callCtx, &pb.PromiseRequest{Candidate: n.cfg.ID})
 		cancel()
 		switch {
 		case err != nil:
-			return ci.Errorf(ci.Unavailable, "cannot ask %s for its promise: %w", ask, err)
-		case ask == node && res.GetGranted():
+			return ci.Errorf(ci.Unavailable, "cannot ask %s for its promise: %w", target, err)
+		case target == node && res.GetGranted():
 			return nil
 		}
 		why = res.GetWhy()
 	}
-	return refused(node, why)
+	return promiseRefused(node, why)
 }
 
-// promisedBy returns to whom another node is promised.
+// promisedBy returns the candidate that has another node's promise, or "".
 func (n *Node) promisedBy(ctx context.Context, node string) string {
 	h, err := n.Hello(ctx, node)
 	if err != nil {
@@ -161,7 +163,7 @@ func (n *Node) promisedBy(ctx context.Context, node string) string {
 	return h.GetPromised()
 }
 
-func refused(node, why string) error {
+func promiseRefused(node, why string) error {
 	if why == "" {
 		return nil
 	}

@@ -16,49 +16,49 @@ import (
 	"github.com/slipway-ci/slipway/shared/pki"
 )
 
-// village stands for gossip: who is in it is seen by all others in it.
-type village struct {
-	mu   sync.Mutex
-	here map[string]string
+// fakeGossip lets its members discover each other.
+type fakeGossip struct {
+	mu    sync.Mutex
+	addrs map[string]string
 }
 
-func (v *village) seen() []Seen {
+func (v *fakeGossip) seen() []Seen {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var all []Seen
-	for id, addr := range v.here {
+	for id, addr := range v.addrs {
 		all = append(all, Seen{ID: id, Addr: addr})
 	}
 	return all
 }
 
-func (v *village) enter(m *member) {
+func (v *fakeGossip) enter(m *member) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.here[m.cfg.ID] = m.mux.Addr().String()
+	v.addrs[m.cfg.ID] = m.mux.Addr().String()
 }
 
-func (v *village) leave(m *member) {
+func (v *fakeGossip) leave(m *member) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	delete(v.here, m.cfg.ID)
+	delete(v.addrs, m.cfg.ID)
 }
 
-// hamlet is a village whose coordinators become a cluster by themselves.
-type hamlet struct {
-	*village
+// testCluster is a set of coordinators that bootstrap a cluster through fakeGossip.
+type testCluster struct {
+	*fakeGossip
 	t      *testing.T
 	ca     *pki.Authority
 	all    group
 	claims atomic.Int32
 }
 
-func newHamlet(t *testing.T) *hamlet {
-	return &hamlet{village: &village{here: map[string]string{}}, t: t, ca: authority(t)}
+func newTestCluster(t *testing.T) *testCluster {
+	return &testCluster{fakeGossip: &fakeGossip{addrs: map[string]string{}}, t: t, ca: authority(t)}
 }
 
-// add starts a node in a folder of its own.
-func (h *hamlet) add(expect int, zone string, alter ...func(*Config)) *member {
+// add starts a node in its own directory.
+func (h *testCluster) add(expect int, zone string, alter ...func(*Config)) *member {
 	h.t.Helper()
 	m := newMember(h.t)
 	m.grouped, m.cfg.Bootstrap = true, false
@@ -76,8 +76,8 @@ func (h *hamlet) add(expect int, zone string, alter ...func(*Config)) *member {
 	return m
 }
 
-// kill takes a node away, for good as far as the others know.
-func (h *hamlet) kill(m *member) {
+// kill crashes a node and removes it from gossip.
+func (h *testCluster) kill(m *member) {
 	h.t.Helper()
 	h.leave(m)
 	if err := m.kill(); err != nil {
@@ -86,8 +86,8 @@ func (h *hamlet) kill(m *member) {
 	h.all = h.all.without(m)
 }
 
-// rights are the members by id: v for a voter, n for a non-voter.
-func (h *hamlet) rights() map[string]string {
+// suffrage returns each member's role by ID: v for a voter, n for a non-voter.
+func (h *testCluster) suffrage() map[string]string {
 	out := map[string]string{}
 	for _, s := range h.all.leader(h.t).node.servers() {
 		out[string(s.ID)] = map[raft.ServerSuffrage]string{raft.Voter: "v", raft.Nonvoter: "n"}[s.Suffrage]
@@ -95,28 +95,28 @@ func (h *hamlet) rights() map[string]string {
 	return out
 }
 
-func (h *hamlet) awaitRights(what string, want map[*member]string) {
+func (h *testCluster) awaitSuffrage(what string, want map[*member]string) {
 	h.t.Helper()
 	ids := map[string]string{}
 	for m, r := range want {
 		ids[m.cfg.ID] = r
 	}
-	await(h.t, what, func() bool { return maps.Equal(h.rights(), ids) })
+	await(h.t, what, func() bool { return maps.Equal(h.suffrage(), ids) })
 }
 
 func TestThreeNodesFindEachOtherAndMakeOneCluster(t *testing.T) {
 	t.Parallel()
-	h := newHamlet(t)
+	h := newTestCluster(t)
 	a, b := h.add(3, "1"), h.add(3, "2")
-	// Two are too few, however long they look.
+	// Two nodes never bootstrap when three are expected.
 	for _, m := range []*member{a, b} {
-		why, err := m.node.foundOnce(soon(t))
+		why, err := m.node.tryBootstrap(soon(t))
 		if err != nil || why == "" || m.node.HasState() {
 			t.Fatalf("with two nodes: %q, %v", why, err)
 		}
 	}
 	c := h.add(3, "3")
-	h.awaitRights("three voters", map[*member]string{a: "v", b: "v", c: "v"})
+	h.awaitSuffrage("three voters", map[*member]string{a: "v", b: "v", c: "v"})
 	h.all.leader(t).propose(t, "one")
 	h.all.settle(t)
 	if n := h.claims.Load(); n != 1 {
@@ -124,13 +124,13 @@ func TestThreeNodesFindEachOtherAndMakeOneCluster(t *testing.T) {
 	}
 	lowest := slices.Min([]string{a.cfg.ID, b.cfg.ID, c.cfg.ID})
 	for _, m := range h.all {
-		if got := m.node.promise.given(); got != lowest {
+		if got := m.node.promise.candidate(); got != lowest {
 			t.Errorf("%s has promised %s, want %s", m.cfg.ID, got, lowest)
 		}
 		if _, _, err := m.node.promiseTo(soon(t), "00000000000000000000000000"); err != nil {
 			t.Error(err)
 		}
-		if got := m.node.promise.given(); got != lowest {
+		if got := m.node.promise.candidate(); got != lowest {
 			t.Errorf("%s, which has state, promised another one", m.cfg.ID)
 		}
 	}
@@ -142,16 +142,16 @@ func TestPromiseIsKept(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	p, err := openPromise(dir)
-	if err != nil || p.given() != "" {
-		t.Fatalf("a fresh one: %q, %v", p.given(), err)
+	if err != nil || p.candidate() != "" {
+		t.Fatalf("a fresh one: %q, %v", p.candidate(), err)
 	}
-	if err := p.give("01hzzzzzzzzzzzzzzzzzzzzzzz"); err != nil {
+	if err := p.set("01hzzzzzzzzzzzzzzzzzzzzzzz"); err != nil {
 		t.Fatal(err)
 	}
-	if p, err = openPromise(dir); err != nil || p.given() != "01hzzzzzzzzzzzzzzzzzzzzzzz" {
-		t.Fatalf("after a restart: %q, %v", p.given(), err)
+	if p, err = openPromise(dir); err != nil || p.candidate() != "01hzzzzzzzzzzzzzzzzzzzzzzz" {
+		t.Fatalf("after a restart: %q, %v", p.candidate(), err)
 	}
-	if err := writeOnce(filepath.Join(dir, promiseFile), "not an id\n"); err != nil {
+	if err := writePrivateFile(filepath.Join(dir, promiseFile), "not an id\n"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := openPromise(dir); ci.KindOf(err) != ci.Internal {
@@ -159,11 +159,11 @@ func TestPromiseIsKept(t *testing.T) {
 	}
 }
 
-// TestNodesPromisedToTwoAgree: b and c have begun without a, d has promised b; a
-// comes with the lowest id, and the promises move down to it.
+// b and c have started without a, and d has promised b. When a arrives with the lowest ID, the promises move
+// to it.
 func TestNodesPromisedToTwoAgree(t *testing.T) {
 	t.Parallel()
-	h := newHamlet(t)
+	h := newTestCluster(t)
 	all := group{h.add(0, ""), h.add(0, ""), h.add(0, "")}
 	slices.SortFunc(all, func(x, y *member) int { return map[bool]int{true: -1, false: 1}[x.cfg.ID < y.cfg.ID] })
 	a, b, c := all[0], all[1], all[2]
@@ -176,29 +176,29 @@ func TestNodesPromisedToTwoAgree(t *testing.T) {
 		t.Fatalf("c breaks its promise while b may act on it (%v)", err)
 	}
 	set := []membership.Peer{{ID: a.cfg.ID, Addr: a.mux.Addr().String()}, {ID: b.cfg.ID, Addr: b.mux.Addr().String()}, {ID: c.cfg.ID, Addr: c.mux.Addr().String()}}
-	// c, asked first, cannot free itself before b has given way; makeCluster asks b.
+	// c is asked first and cannot switch until b has yielded, so bootstrapCluster asks b.
 	slices.Reverse(set[1:])
-	if err := a.node.makeCluster(soon(t), set); err != nil {
+	if err := a.node.bootstrapCluster(soon(t), set); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.node.makeCluster(soon(t), set); err == nil {
+	if err := b.node.bootstrapCluster(soon(t), set); err == nil {
 		t.Fatal("b made a cluster too")
 	}
-	h.awaitRights("three voters", map[*member]string{a: "v", b: "v", c: "v"})
+	h.awaitSuffrage("three voters", map[*member]string{a: "v", b: "v", c: "v"})
 }
 
-// A fourth node with the same configuration
-// joins what is there, even where only it and two others without state are seen.
+// A fourth node with the same configuration joins the existing cluster, even if it discovers only two other
+// nodes without state.
 func TestNewNodesJoinWhatIsThere(t *testing.T) {
 	t.Parallel()
-	h := newHamlet(t)
+	h := newTestCluster(t)
 	first := h.add(1, "1")
-	h.awaitRights("one voter", map[*member]string{first: "v"})
+	h.awaitSuffrage("one voter", map[*member]string{first: "v"})
 	first.propose(t, "before")
 	second := h.add(3, "2")
-	h.awaitRights("two make no better cluster", map[*member]string{first: "v", second: "n"})
+	h.awaitSuffrage("two make no better cluster", map[*member]string{first: "v", second: "n"})
 	third := h.add(0, "3")
-	h.awaitRights("three voters", map[*member]string{first: "v", second: "v", third: "v"})
+	h.awaitSuffrage("three voters", map[*member]string{first: "v", second: "v", third: "v"})
 	h.all.settle(t)
 	for _, m := range h.all {
 		if !m.has("before") {
@@ -206,9 +206,9 @@ func TestNewNodesJoinWhatIsThere(t *testing.T) {
 		}
 	}
 	fourth := h.add(3, "1")
-	h.awaitRights("a fourth that waits", map[*member]string{first: "v", second: "v", third: "v", fourth: "n"})
+	h.awaitSuffrage("a fourth that waits", map[*member]string{first: "v", second: "v", third: "v", fourth: "n"})
 
-	// One dies: the fourth takes its place, and the dead one goes.
+	// When a voter dies, the fourth node replaces it and the dead one is removed.
 	dead := third
 	if dead == h.all.leader(t) {
 		dead = second
@@ -216,11 +216,11 @@ func TestNewNodesJoinWhatIsThere(t *testing.T) {
 	h.kill(dead)
 	want := map[*member]string{first: "v", second: "v", third: "v", fourth: "v"}
 	delete(want, dead)
-	h.awaitRights("the dead one replaced", want)
+	h.awaitSuffrage("the dead one replaced", want)
 	h.all.leader(t).propose(t, "after")
 	h.all.settle(t)
 
-	// It comes back: as a non-voter, for three are enough.
+	// It returns as a non-voter, because three voters are enough.
 	if err := dead.start(h.ca); err != nil {
 		t.Fatal(err)
 	}
@@ -228,24 +228,24 @@ func TestNewNodesJoinWhatIsThere(t *testing.T) {
 	h.all = append(h.all, dead)
 	h.enter(dead)
 	want[dead] = "n"
-	h.awaitRights("it came back", want)
+	h.awaitSuffrage("it came back", want)
 	h.all.settle(t)
 	if !dead.has("after") {
 		t.Error("it lacks what happened meanwhile")
 	}
 }
 
-// Whoever has the gossip's key can say where a member is; the members' own list stays true.
+// A false address in gossip does not change the Raft configuration.
 func TestGossipMovesNobody(t *testing.T) {
 	t.Parallel()
-	h := newHamlet(t)
+	h := newTestCluster(t)
 	a, b := h.add(1, "1"), h.add(0, "2")
-	h.awaitRights("two members", map[*member]string{a: "v", b: "n"})
+	h.awaitSuffrage("two members", map[*member]string{a: "v", b: "n"})
 	h.mu.Lock()
-	h.here[b.cfg.ID] = a.mux.Addr().String() // there, but somebody else
+	h.addrs[b.cfg.ID] = a.mux.Addr().String() // reachable, but a different node
 	h.mu.Unlock()
-	k := &keeper{n: a.node, m: a.cfg.Membership.withDefaults(), heard: map[string]time.Time{}, stable: map[string]time.Time{}}
-	nodes, _ := k.look(soon(t))
+	k := &memberTracker{n: a.node, m: a.cfg.Membership.withDefaults(), lastContact: map[string]time.Time{}, stableSince: map[string]time.Time{}}
+	nodes, _ := k.observe(soon(t))
 	for _, n := range nodes {
 		if n.ID == b.cfg.ID && (!n.Verified || n.Addr != b.mux.Addr().String()) {
 			t.Errorf("a member is looked for at %s, and is at %s", n.Addr, b.mux.Addr())
@@ -256,7 +256,7 @@ func TestGossipMovesNobody(t *testing.T) {
 // A leader with the timings of a single voter adds others, and lets none vote.
 func TestALoneLeaderDoesNotLetOthersVote(t *testing.T) {
 	t.Parallel()
-	h := newHamlet(t)
+	h := newTestCluster(t)
 	lone := newMember(t)
 	lone.grouped, lone.cfg.Seen, lone.cfg.Resolve = true, h.seen, book.resolve
 	lone.cfg.Membership = Membership{Stabilise: time.Millisecond, Every: 50 * time.Millisecond}
@@ -265,13 +265,12 @@ func TestALoneLeaderDoesNotLetOthersVote(t *testing.T) {
 	h.all = append(h.all, lone)
 	h.enter(lone)
 	b, c := h.add(0, ""), h.add(0, "")
-	h.awaitRights("two that may not vote", map[*member]string{lone: "v", b: "n", c: "n"})
+	h.awaitSuffrage("two that may not vote", map[*member]string{lone: "v", b: "n", c: "n"})
 	h.all.settle(t)
-	h.awaitRights("still", map[*member]string{lone: "v", b: "n", c: "n"})
+	h.awaitSuffrage("still", map[*member]string{lone: "v", b: "n", c: "n"})
 }
 
-// A bucket that another cluster has marked ends the node: it must not make a
-// second one.
+// A node stops instead of bootstrapping if another cluster has claimed the bucket.
 func TestARefusedClaimEndsTheNode(t *testing.T) {
 	t.Parallel()
 	m := newMember(t)

@@ -16,12 +16,12 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// liar is a disk that gives back another word than was written.
-type liar struct{ *raft.InmemStore }
+// corruptingLog returns different data than was written.
+type corruptingLog struct{ *raft.InmemStore }
 
-func (liar) Close() error { return nil }
+func (corruptingLog) Close() error { return nil }
 
-func (l liar) GetLog(index uint64, log *raft.Log) error {
+func (l corruptingLog) GetLog(index uint64, log *raft.Log) error {
 	err := l.InmemStore.GetLog(index, log)
 	log.Data = bytes.ReplaceAll(log.Data, []byte("truth"), []byte("false"))
 	return err
@@ -46,22 +46,21 @@ func (g group) fill(t *testing.T) {
 	})
 }
 
-// TestAstrayMemberLeaves: of four members one gets another state than the others. It
-// ends with a word, may not come back, and the others say that they saw it.
+// One of four members diverges. It stops with an error and cannot rejoin, and the others count it.
 //
 //test:suite integration
 func TestAstrayMemberLeaves(t *testing.T) {
 	t.Parallel()
-	h := founded(t)
+	h := bootstrapped(t)
 	odd := h.add(0, "1", func(c *Config) {
-		c.Storage = &Storage{Log: liar{raft.NewInmemStore()}, Snapshots: raft.NewInmemSnapshotStore()}
+		c.Storage = &Storage{Log: corruptingLog{raft.NewInmemStore()}, Snapshots: raft.NewInmemSnapshotStore()}
 	})
 	leader := h.all.leader(t)
 	h.all.fill(t)
 	await(t, "the newcomer agrees with the others", func() bool {
-		odd.node.sums.mu.Lock()
-		defer odd.node.sums.mu.Unlock()
-		return odd.node.sums.agreed
+		odd.node.checksums.mu.Lock()
+		defer odd.node.checksums.mu.Unlock()
+		return odd.node.checksums.agreed
 	})
 	leader.propose(t, "truth")
 	await(t, "the newcomer has the tenant, by a wrong name", func() bool { return odd.has("false") })
@@ -86,47 +85,47 @@ func TestAstrayMemberLeaves(t *testing.T) {
 	}
 }
 
-// TestUpgradeMakesNobodyAstray: members of another build are not compared, nor does one
-// condemn itself that has another state since its start.
+// Members with different builds are not compared, and a member that has differed since its start does not
+// remove itself.
 //
 //test:suite integration
 func TestUpgradeMakesNobodyAstray(t *testing.T) {
 	t.Parallel()
-	h := founded(t)
+	h := bootstrapped(t)
 	odd := h.add(0, "1", func(c *Config) {
-		c.Storage = &Storage{Log: liar{raft.NewInmemStore()}, Snapshots: raft.NewInmemSnapshotStore()}
+		c.Storage = &Storage{Log: corruptingLog{raft.NewInmemStore()}, Snapshots: raft.NewInmemSnapshotStore()}
 	})
-	odd.node.older.Store(true)
+	odd.node.fakeOldVersion.Store(true)
 	leader := h.all.leader(t)
 	leader.propose(t, "truth")
 	await(t, "the newcomer has the tenant, by a wrong name", func() bool { return odd.has("false") })
 	h.all.fill(t)
-	await(t, "the newcomer has a sum", func() bool { return len(odd.node.sums.message()) > 0 })
+	await(t, "the newcomer has a sum", func() bool { return len(odd.node.checksums.message()) > 0 })
 	compared := func(what string, want ...string) {
 		t.Helper()
 		await(t, what, func() bool {
-			astray, at := leader.node.compare(soon(t), leader.node.sums.message())
-			return at > 0 && slices.Equal(astray, want)
+			diverged, at := leader.node.compareChecksums(soon(t), leader.node.checksums.message())
+			return at > 0 && slices.Equal(diverged, want)
 		})
 	}
 	compared("nobody of another build is astray")
-	odd.node.older.Store(false)
+	odd.node.fakeOldVersion.Store(false)
 	compared("of one build, the newcomer is", odd.cfg.ID)
-	own := odd.node.sums.message()
-	for range 2 * astrayTimes {
-		if odd.node.sums.look(own, own[0].GetIndex(), true) {
+	own := odd.node.checksums.message()
+	for range 2 * divergenceThreshold {
+		if odd.node.checksums.recordResult(own, own[0].GetIndex(), true) {
 			t.Fatal("it leaves for a state that it had from its start")
 		}
 	}
 }
 
-// A member that left before anybody else had looked is counted by the reason it gave.
+// A member that left before the others detected its divergence is counted from its removal note.
 func TestAstrayByItsOwnWord(t *testing.T) {
 	t.Parallel()
 	m := newMember(t)
 	m.mustStart(t, authority(t))
 	m.mustLead(t)
-	for id, note := range map[string]string{"odd": astrayNote + " at index 7", "old": "replaced"} {
+	for id, note := range map[string]string{"odd": divergedNote + " at index 7", "old": "replaced"} {
 		if _, err := m.node.Propose(soon(t), state.Command{Actor: ci.System, Op: &state.RemoveNode{ID: id, Role: ci.NodeCoordinator, Note: note}}); err != nil {
 			t.Fatal(err)
 		}
@@ -140,17 +139,17 @@ func TestJudgeSums(t *testing.T) {
 	t.Parallel()
 	// Of each member: a letter for its sum at entries 1, 2, ...; a blank for none.
 	for _, c := range []struct {
-		sums   []string
-		voters int
-		astray string
-		at     uint64
+		sums     []string
+		voters   int
+		diverged string
+		at       uint64
 	}{
 		{[]string{"aa", "aa", "aa"}, 3, "", 2},
 		{[]string{"ab", "aa", "aa"}, 3, "0", 2},
-		{[]string{"aab", "aa ", "aa "}, 3, "", 2}, // the last is nobody else's yet
-		{[]string{"ab", "aa"}, 3, "", 1},          // two of three that differ: who is right?
+		{[]string{"aab", "aa ", "aa "}, 3, "", 2}, // no other member has the last entry yet
+		{[]string{"ab", "aa"}, 3, "", 1},          // two of three voters differ, so there is no majority
 		{[]string{"a", "b", "c"}, 3, "", 0},
-		{[]string{"a", "a", "b", "b", "b"}, 3, "2 3 4", 1}, // who does not vote makes no majority
+		{[]string{"a", "a", "b", "b", "b"}, 3, "2 3 4", 1}, // non-voters do not count toward a majority
 		{[]string{"a"}, 3, "", 0},
 	} {
 		all, voters := map[string][]*pb.StateSum{}, []string{"0", "1", "2", "3", "4"}[:c.voters]
@@ -162,14 +161,13 @@ func TestJudgeSums(t *testing.T) {
 				}
 			}
 		}
-		if astray, at := judgeSums(all, voters); !slices.Equal(astray, strings.Fields(c.astray)) || at != c.at {
-			t.Errorf("%q: %v astray at %d, want %q at %d", c.sums, astray, at, c.astray, c.at)
+		if diverged, at := findDiverged(all, voters); !slices.Equal(diverged, strings.Fields(c.diverged)) || at != c.at {
+			t.Errorf("%q: %v astray at %d, want %q at %d", c.sums, diverged, at, c.diverged, c.at)
 		}
 	}
 }
 
-// TestHaltsAtWhatItCannotRead: a program that is too old says which one to start, and
-// says it again when it is started again.
+// A binary that is too old halts and names the required version, also after a restart.
 func TestHaltsAtWhatItCannotRead(t *testing.T) {
 	t.Parallel()
 	m, a := newMember(t), authority(t)
@@ -201,8 +199,7 @@ func TestHaltsAtWhatItCannotRead(t *testing.T) {
 	halted("after a restart")
 }
 
-// TestHaltsAtNewerWorkflow: a field of a workflow that this program does not know is no
-// less than one of an op, though it lies packed in it.
+// An unknown field in a workflow halts the node like one in an op, although the workflow is compressed.
 func TestHaltsAtNewerWorkflow(t *testing.T) {
 	t.Parallel()
 	m := single(t, nil)

@@ -12,8 +12,7 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// A node that the others have removed ends and says so; one that is only cut off
-// does not.
+// A removed node stops with an error. A node that is only partitioned keeps running.
 func TestARemovedNodeEnds(t *testing.T) {
 	t.Parallel()
 	g, _ := three(t, false)
@@ -58,7 +57,7 @@ func TestShutOut(t *testing.T) {
 		"one refuses, one speaks": {hello, map[string]error{"b": refused}, false},
 		"expired":                 {nil, map[string]error{"a": errors.New("remote error: tls: expired certificate")}, false},
 	} {
-		if got := shutOut(c.answers, c.errs); got != c.want {
+		if got := rejectedByPeers(c.answers, c.errs); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

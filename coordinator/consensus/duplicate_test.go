@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Of two processes with one id, as a copied host makes them, one ends.
+// If two processes have the same ID, as after copying a host, one stops.
 func TestACopiedNodeEnds(t *testing.T) {
 	t.Parallel()
 	a := authority(t)
@@ -18,8 +18,8 @@ func TestACopiedNodeEnds(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(second.cfg.Dir, nodeIDFile), []byte(id), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var both village // by another key than the id, which they share
-	both.here = map[string]string{}
+	var both fakeGossip // not keyed by node ID, which they share
+	both.addrs = map[string]string{}
 	seen := func() []Seen {
 		all := both.seen()
 		for i := range all {
@@ -31,7 +31,7 @@ func TestACopiedNodeEnds(t *testing.T) {
 		m.grouped, m.cfg.Seen = true, seen
 		m.mustStart(t, a)
 		both.mu.Lock()
-		both.here[string(rune('a'+i))] = m.mux.Addr().String()
+		both.addrs[string(rune('a'+i))] = m.mux.Addr().String()
 		both.mu.Unlock()
 	}
 	select {
