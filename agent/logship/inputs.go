@@ -19,10 +19,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/docker/go-units"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
@@ -37,7 +37,7 @@ const minInputStall = 30 * time.Second
 // storeWait says how a download waits for an unavailable store.
 type storeWait struct {
 	patience time.Duration
-	notify   backoff.Notify
+	notify   func(error)
 }
 
 // inputFile is a file to download.
@@ -64,7 +64,7 @@ func (s *Shipper) InputsWithin(ctx context.Context, patience time.Duration, inpu
 	}
 	defer func() { _ = root.Close() }()
 	var once sync.Once
-	waiting := storeWait{patience, func(err error, _ time.Duration) {
+	waiting := storeWait{patience, func(err error) {
 		once.Do(func() { say(fmt.Sprintf("inputs: waiting for the store: %v", err)) })
 	}}
 	files, links, err := s.planInputs(ctx, inputs, say, waiting)
@@ -140,21 +140,19 @@ func (s *Shipper) planInputs(ctx context.Context, inputs []ci.Input, say func(st
 
 // read passes an object to use, from offset on. It repeats while the store is unavailable.
 func (s *Shipper) read(ctx context.Context, key string, offset func() int64, waiting storeWait, use func(io.Reader) error) error {
-	pause := backoff.NewExponentialBackOff()
-	pause.InitialInterval, pause.MaxInterval = 200*time.Millisecond, maxPause
+	loop := retry.Loop{Backoff: retry.Spread(200*time.Millisecond, maxPause), Notify: waiting.notify}
 	progress := time.Now()
-	_, err := backoff.Retry(ctx, func() (none struct{}, err error) {
+	return loop.Do(ctx, func() error {
 		from := offset()
-		err = s.readOnce(ctx, key, from, max(waiting.patience, minInputStall), use)
+		err := s.readOnce(ctx, key, from, max(waiting.patience, minInputStall), use)
 		if offset() > from {
 			progress = time.Now()
 		}
 		if err != nil && (ci.KindOf(err) != ci.Unavailable || time.Since(progress) > waiting.patience) {
-			err = backoff.Permanent(err)
+			err = retry.Permanent(err)
 		}
-		return none, err
-	}, backoff.WithBackOff(pause), backoff.WithMaxElapsedTime(0), backoff.WithNotify(waiting.notify))
-	return err
+		return err
+	})
 }
 
 // readOnce makes one request, and cancels it when no byte has arrived for stall.

@@ -41,7 +41,6 @@ var libs = []lib{
 	{"github.com/bmatcuk/doublestar", []string{"internal/base/glob", "agent/fileset"}, "a pattern has one meaning everywhere (fileset only walks directories with it)"},
 	{"github.com/bradleyfalzon/ghinstallation", []string{"coordinator/forge/github"}, "signs the requests of a GitHub App"},
 	{"github.com/compose-spec/compose-go", []string{"cmd/slipway/internal/onboarding/compose"}, "Docker Compose's own parser"},
-	{"github.com/cenkalti/backoff", []string{"agent/internal/data/backupstream", "agent/logship", "cmd/slipway/bench/fleet"}, "its loop with permanent errors; sleeps and delays come from internal/base/retry"},
 	{"github.com/containerd/errdefs", []string{"agent/instance", "internal/data/pauseguard", "agent/internal/runs/passwd", "agent/runtime/bridge", "agent/runtime/docker"}, "the errors of the Docker client"},
 	{"github.com/distribution/reference", []string{"cmd/slipway/internal/actions/jobdocker", "agent/runtime/docker", "cmd/slipway/internal/builds/builder", "shared/spec"}, "image names are resolved where images are pulled, and checked where they are written"},
 	{"github.com/docker/docker", []string{"agent/instance", "internal/data/pauseguard", "agent/internal/runs/passwd", "agent/runtime/bridge", "agent/runtime/docker", "agent/gateway/dockerproxy"}, "the engine is behind agent/runtime, so that steps run without it too (dockerproxy dials, and ends what a step has started)"},

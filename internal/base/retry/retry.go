@@ -1,4 +1,4 @@
-// Package retry provides cancelable sleeps and exponential backoff.
+// Package retry provides cancelable sleeps, exponential backoff and a retry loop.
 package retry
 
 import (

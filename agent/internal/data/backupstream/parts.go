@@ -13,9 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
-
 	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -161,10 +160,8 @@ var (
 
 // request sends data with PUT, or fills it with GET; nil data takes a part of any size. It outlasts a short outage of the store.
 func (s *Stream) request(ctx context.Context, method, link string, data *[]byte) error {
-	pauses := backoff.NewExponentialBackOff()
-	pauses.InitialInterval, pauses.MaxInterval = 100*time.Millisecond, 15*time.Second
-	try := func() (struct{}, error) { return struct{}{}, s.requestOnce(ctx, method, link, data) }
-	_, err := backoff.Retry(ctx, try, backoff.WithBackOff(pauses), backoff.WithMaxElapsedTime(outageLimit))
+	loop := retry.Loop{Backoff: retry.Spread(100*time.Millisecond, 15*time.Second), Limit: outageLimit}
+	err := loop.Do(ctx, func() error { return s.requestOnce(ctx, method, link, data) })
 	if withLink, ok := errors.AsType[*url.Error](err); ok {
 		return withLink.Err // users read the error, and the link is a credential
 	}
@@ -181,7 +178,7 @@ func (s *Stream) requestOnce(ctx context.Context, method, link string, buffer *[
 	}
 	req, err := http.NewRequestWithContext(ctx, method, link, body)
 	if err != nil {
-		return backoff.Permanent(err)
+		return retry.Permanent(err)
 	}
 	if body != nil { // the store refuses a part that was damaged on its way
 		sum := md5.Sum(data)
@@ -202,12 +199,12 @@ func (s *Stream) requestOnce(ctx context.Context, method, link string, buffer *[
 		}
 		return err
 	case status == http.StatusOK && res.ContentLength >= 0 && res.ContentLength != int64(len(data)):
-		return backoff.Permanent(errSize)
+		return retry.Permanent(errSize)
 	case status == http.StatusOK:
 		_, err := io.ReadFull(res.Body, data)
 		return err
 	case status == http.StatusNotFound && method == http.MethodGet:
-		return backoff.Permanent(errMissing)
+		return retry.Permanent(errMissing)
 	}
 	text, _ := io.ReadAll(io.LimitReader(res.Body, 4<<10)) // it only adds detail
 	code := http.StatusText(res.StatusCode)
@@ -216,7 +213,7 @@ func (s *Stream) requestOnce(ctx context.Context, method, link string, buffer *[
 	}
 	err = fmt.Errorf("the store answered %d %s", res.StatusCode, code)
 	if res.StatusCode < 500 && res.StatusCode != http.StatusTooManyRequests && code != "RequestTimeout" && code != "BadDigest" {
-		return backoff.Permanent(err)
+		return retry.Permanent(err)
 	}
 	return err
 }

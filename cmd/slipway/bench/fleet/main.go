@@ -19,8 +19,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
-
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -142,14 +140,15 @@ func await(ctx context.Context, ready func() error) error {
 
 // whileUnavailable repeats a call with backoff while the cluster is unavailable, as agents and clients do.
 func whileUnavailable(ctx context.Context, call func() error) error {
-	_, err := backoff.Retry(ctx, func() (struct{}, error) {
+	loop := retry.Loop{
+		Backoff: retry.Backoff{Initial: 100 * time.Millisecond, Max: 3 * time.Second, Jitter: 0.5},
+		Limit:   5 * time.Minute,
+	}
+	return loop.Do(ctx, func() error {
 		err := call()
 		if err != nil && ci.KindOf(err) != ci.Unavailable {
-			err = backoff.Permanent(err)
+			err = retry.Permanent(err)
 		}
-		return struct{}{}, err
-	}, backoff.WithMaxElapsedTime(5*time.Minute), backoff.WithBackOff(&backoff.ExponentialBackOff{
-		InitialInterval: 100 * time.Millisecond, MaxInterval: 3 * time.Second, Multiplier: 2, RandomizationFactor: 0.5,
-	}))
-	return err
+		return err
+	})
 }
