@@ -173,7 +173,7 @@ func judgeDocker(version string, state State) Finding {
 	return ok(check, "engine %s", version)
 }
 
-// engine asks for the version of the engine at host.
+// engine asks for the version of the engine at host. Docker's client library would hide why a connection fails.
 func engine(ctx context.Context, host string) (string, error) {
 	u, err := url.Parse(host)
 	if err != nil {

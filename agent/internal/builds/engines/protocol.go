@@ -154,7 +154,7 @@ func hasStatus(err error, status int) bool {
 }
 
 // call makes one JSON request to a keeper or a Docker engine. In and out may be nil, and a
-// byte slice is sent as it is.
+// byte slice is sent as it is. Unlike Docker's client library, it limits the response to maxAnswer.
 func call(ctx context.Context, socket, method, path string, in, out any) error {
 	body, raw := in.([]byte)
 	if in != nil && !raw {

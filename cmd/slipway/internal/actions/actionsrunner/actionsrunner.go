@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -65,15 +64,19 @@ func runFile(ctx context.Context, path string) error {
 		return err
 	}
 	defer stopRelay()
-	j := newJob(&input, os.Environ(), os.Stdout)
+	engine, err := jobdocker.New(input.Socket)
+	if err != nil {
+		return err
+	}
+	j := newJob(&input, engine, os.Environ(), os.Stdout)
 	return j.report(ctx, j.run(ctx, connect))
 }
 
-func newJob(input *actionsjob.Job, variables []string, out io.Writer) *job {
+func newJob(input *actionsjob.Job, engine *jobdocker.Client, variables []string, out io.Writer) *job {
 	host := newLocal(variables)
 	host.env["HOME"] = input.Home
 	return &job{
-		Job: input, log: newJobLog(out), local: host, executor: host, engine: jobdocker.New(input.Socket),
+		Job: input, log: newJobLog(out), local: host, executor: host, engine: engine,
 		contexts: object{}, jobContext: object{}, env: map[string]string{}, services: map[string]string{}, images: map[string]bool{},
 		stepCount: new(atomic.Int64), executions: new(atomic.Int64), slots: make(chan struct{}, maxBackground),
 	}
@@ -129,7 +132,7 @@ func (j *job) report(ctx context.Context, failure error) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, cleanUpWait)
 	defer cancel()
-	if err := j.engine.Call(ctx, http.MethodGet, "/_ping", nil, nil); err != nil {
+	if err := j.engine.Ping(ctx); err != nil {
 		return failure // without a report, the agent checks the engine and may retry the step
 	}
 	message := ci.Cut(j.log.masks().String(failure.Error()), 1<<10)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -111,7 +110,7 @@ func (j *job) provideNetwork(ctx context.Context) error {
 		return nil
 	}
 	j.network = j.containerName("")
-	return j.engine.Call(ctx, http.MethodPost, "/networks/create", object{"Name": j.network}, nil)
+	return j.engine.CreateNetwork(ctx, j.network)
 }
 
 // flags repeats a flag for each value.
@@ -188,7 +187,7 @@ func (j *job) startService(ctx context.Context, name string, s containerSpec) er
 }
 
 func (j *job) inspect(ctx context.Context, id string) (state containerState, err error) {
-	err = j.engine.Call(ctx, http.MethodGet, "/containers/"+id+"/json", nil, &state)
+	err = j.engine.Inspect(ctx, id, &state)
 	return state, err
 }
 

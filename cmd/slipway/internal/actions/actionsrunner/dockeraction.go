@@ -5,12 +5,10 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"net/http"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 
@@ -68,7 +66,7 @@ func (j *job) runContainer(ctx context.Context, c *jobdocker.Container, out *out
 		return err
 	}
 	// The agent removes what a failed request leaves.
-	defer func() { _ = j.engine.Call(lasting, http.MethodDelete, "/containers/"+id+"?force=1&v=1", nil, nil) }()
+	defer func() { _ = j.engine.Remove(lasting, id) }()
 	starting, started := context.WithTimeout(lasting, cleanUpWait)
 	defer started()
 	wait := func() error {
@@ -77,7 +75,7 @@ func (j *job) runContainer(ctx context.Context, c *jobdocker.Container, out *out
 	}
 	return supervise(ctx, wait, func(s syscall.Signal) {
 		<-starting.Done()
-		_ = j.engine.Call(lasting, http.MethodPost, "/containers/"+id+"/kill?signal="+strconv.Itoa(int(s)), nil, nil) // it may have ended
+		_ = j.engine.Kill(lasting, id, int(s)) // it may have ended
 	})
 }
 
@@ -113,8 +111,8 @@ func (j *job) removeActionImages(ctx context.Context) {
 	for image := range j.images {
 		// Without a tag, the engine would delete the last layer too. Jobs never run an image by this one.
 		repository, _, _ := strings.Cut(image, ":")
-		_ = j.engine.Call(ctx, http.MethodPost, "/images/"+image+"/tag?tag=cache&repo="+repository, nil, nil)
-		_ = j.engine.Call(ctx, http.MethodDelete, "/images/"+image, nil, nil)
+		_ = j.engine.Tag(ctx, image, repository+":cache")
+		_ = j.engine.RemoveImage(ctx, image)
 	}
 }
 

@@ -3,7 +3,6 @@ package actionsrunner
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"strings"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/actions/jobports"
@@ -25,7 +24,7 @@ func (j *job) forwardPorts(ctx context.Context) (stop func(), err error) {
 }
 
 func (j *job) runningContainers(ctx context.Context) (containers []jobports.Container, err error) {
-	err = j.engine.Call(ctx, http.MethodGet, "/containers/json", nil, &containers) // the step's socket lists only the job's
+	err = j.engine.List(ctx, &containers) // the step's socket lists only the job's
 	return containers, err
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/actions/jobdocker"
 	"github.com/slipway-ci/slipway/internal/actions/actionsexpr"
 	"github.com/slipway-ci/slipway/internal/actions/actionsjob"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -83,7 +84,7 @@ func (r *trial) run(t *testing.T, body string) *trial {
 	t.Helper()
 	r.dir = t.TempDir()
 	input := &actionsjob.Job{
-		Attempt: "a1", Dir: r.dir, ReportDir: t.TempDir(), Socket: filepath.Join(r.dir, "no-engine"), Token: "job-token",
+		Attempt: "a1", Dir: r.dir, ReportDir: t.TempDir(), Socket: "no-engine", Token: "job-token",
 		Home: t.TempDir(), ResultsDir: r.dir,
 		Task: ci.ActionsTask{
 			Job: "build", Image: "image", Body: toJSON(t, body),
@@ -115,7 +116,11 @@ vars: { COLOR: green }`),
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	r.cancel = cancel
-	j := newJob(input, []string{"PATH=" + os.Getenv("PATH"), "RUNNER_TOOL_CACHE=" + t.TempDir(), "SLIPWAY_STEP=build"}, r)
+	engine, err := jobdocker.New(input.Socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	j := newJob(input, engine, []string{"PATH=" + os.Getenv("PATH"), "RUNNER_TOOL_CACHE=" + t.TempDir(), "SLIPWAY_STEP=build"}, r)
 	r.err = j.run(ctx, func(*job, string) (access, error) {
 		maps.Copy(j.contexts, r.contexts)
 		github, _ := actionsexpr.Plain(r.contexts["github"]).(object)
@@ -123,7 +128,6 @@ vars: { COLOR: green }`),
 		return access{secrets: map[string]string{"KEY": secret, "GITHUB_TOKEN": "job-token"}, actions: r}, nil
 	})
 	data, _ := os.ReadFile(filepath.Join(input.ReportDir, "outputs"))
-	var err error
 	if r.outputs, err = logpath.ParseOutputs(data); err != nil {
 		t.Fatal(err)
 	}

@@ -4,105 +4,171 @@ package jobdocker
 
 import (
 	"bufio"
-	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"io"
-	"maps"
 	"net"
-	"net/http"
-	"net/url"
 	"strconv"
 	"time"
 
+	"github.com/docker/docker/api/types"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/versions"
+	"github.com/docker/docker/client"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/builds/dockerclient"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 )
 
-// Client reaches one engine, in that engine's own API version.
-type Client struct{ http *http.Client }
+// Client reaches one engine. Its errors are the engine's own messages.
+type Client struct{ api *client.Client }
 
-// New returns a client of the engine at a Unix socket.
-func New(socket string) *Client {
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", socket)
-	}
-	return &Client{&http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
-}
-
-// open returns the body of a successful response. in is nil, an io.Reader or a value to send as JSON.
-func (c *Client) open(ctx context.Context, method, target string, in any, header http.Header) (io.ReadCloser, error) {
-	body, isStream := in.(io.Reader)
-	if in != nil && !isStream {
-		data, err := json.Marshal(in)
-		if err != nil {
-			return nil, err
-		}
-		body = bytes.NewReader(data)
-	}
-	req, err := http.NewRequestWithContext(ctx, method, "http://engine"+target, body)
+// New returns a client of the engine at a Unix socket. It does not connect yet.
+func New(socket string) (*Client, error) {
+	api, err := dockerclient.New("unix://" + socket)
 	if err != nil {
 		return nil, err
 	}
-	req.Header.Set("Content-Type", "application/json")
-	maps.Copy(req.Header, header)
-	res, err := c.http.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	if res.StatusCode < http.StatusBadRequest {
-		return res.Body, nil
-	}
-	defer res.Body.Close()
-	refusal := struct{ Message string }{res.Status}
-	_ = json.NewDecoder(res.Body).Decode(&refusal) // the status is the fallback
-	return nil, errors.New(refusal.Message)
+	return &Client{api}, nil
 }
 
-// Call sends in and decodes the response into out. Both may be nil.
-func (c *Client) Call(ctx context.Context, method, target string, in, out any) error {
-	body, err := c.open(ctx, method, target, in, nil)
+// convert copies between two representations of the same JSON value.
+func convert(from, into any) error {
+	data, err := json.Marshal(from)
 	if err != nil {
 		return err
 	}
-	defer body.Close()
-	if out == nil {
-		return nil
-	}
-	return json.NewDecoder(body).Decode(out)
+	return json.Unmarshal(data, into)
+}
+
+// Ping returns an error if the engine does not answer.
+func (c *Client) Ping(ctx context.Context) error {
+	_, err := c.api.Ping(ctx)
+	return dockerclient.Cause(err)
+}
+
+// CreateNetwork creates a bridge network.
+func (c *Client) CreateNetwork(ctx context.Context, name string) error {
+	_, err := c.api.NetworkCreate(ctx, name, network.CreateOptions{})
+	return dockerclient.Cause(err)
 }
 
 // Create creates a container and returns its ID.
 func (c *Client) Create(ctx context.Context, spec *Container) (string, error) {
-	var created struct{ ID string }
-	query := url.Values{"name": {spec.Name}, "platform": {spec.Platform}}
-	err := c.Call(ctx, http.MethodPost, "/containers/create?"+query.Encode(), spec.request(), &created)
-	return created.ID, err
+	req := container.CreateRequest{NetworkingConfig: &network.NetworkingConfig{}}
+	err := convert(spec.request(), &req)
+	if err != nil {
+		return "", err
+	}
+	engine, err := c.api.Ping(ctx)
+	if err != nil {
+		return "", dockerclient.Cause(err)
+	}
+	adaptToVersion(&req, engine.APIVersion)
+	platform := &ocispec.Platform{OS: spec.Platform} // the library only joins the parts, and the engine parses them
+	created, err := c.api.ContainerCreate(ctx, req.Config, req.HostConfig, req.NetworkingConfig, platform, spec.Name)
+	return created.ID, dockerclient.Cause(err)
+}
+
+// adaptToVersion handles the two options that changed in API 1.44. Before it, the library refuses a start
+// interval, which the engine would ignore. From it on, the library drops a MAC address outside an endpoint.
+func adaptToVersion(req *container.CreateRequest, version string) {
+	if versions.LessThan(version, "1.44") {
+		if req.Healthcheck != nil {
+			req.Healthcheck.StartInterval = 0
+		}
+		return
+	}
+	mac := req.MacAddress //nolint:staticcheck // older engines need the deprecated field
+	if mac == "" {
+		return
+	}
+	name := string(req.HostConfig.NetworkMode)
+	endpoint := cmp.Or(req.NetworkingConfig.EndpointsConfig[name], &network.EndpointSettings{})
+	endpoint.MacAddress = mac
+	req.NetworkingConfig.EndpointsConfig = map[string]*network.EndpointSettings{name: endpoint}
 }
 
 // Start starts a container.
 func (c *Client) Start(ctx context.Context, id string) error {
-	return c.Call(ctx, http.MethodPost, "/containers/"+id+"/start", nil, nil)
+	return dockerclient.Cause(c.api.ContainerStart(ctx, id, container.StartOptions{}))
+}
+
+// Kill sends a signal to a container.
+func (c *Client) Kill(ctx context.Context, id string, signal int) error {
+	return dockerclient.Cause(c.api.ContainerKill(ctx, id, strconv.Itoa(signal)))
+}
+
+// Remove removes a container, even a running one, and its anonymous volumes.
+func (c *Client) Remove(ctx context.Context, id string) error {
+	return dockerclient.Cause(c.api.ContainerRemove(ctx, id, container.RemoveOptions{Force: true, RemoveVolumes: true}))
+}
+
+// Inspect decodes the engine's description of a container into a struct with the fields that the caller needs.
+func (c *Client) Inspect(ctx context.Context, id string, into any) error {
+	_, raw, err := c.api.ContainerInspectWithRaw(ctx, id, false)
+	if err != nil {
+		return dockerclient.Cause(err)
+	}
+	return json.Unmarshal(raw, into)
+}
+
+// List decodes the running containers into a slice of structs with the fields that the caller needs.
+func (c *Client) List(ctx context.Context, into any) error {
+	containers, err := c.api.ContainerList(ctx, container.ListOptions{})
+	if err != nil {
+		return dockerclient.Cause(err)
+	}
+	return convert(containers, into)
 }
 
 // Run starts a container, calls started, copies the output and returns the exit code.
 func (c *Client) Run(ctx context.Context, id string, started func(), stdout, stderr io.Writer) (int, error) {
-	stream, err := c.open(ctx, http.MethodPost, "/containers/"+id+"/attach?stream=1&stdout=1&stderr=1", nil, nil)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := c.attach(ctx, func(api *client.Client) (types.HijackedResponse, error) {
+		return api.ContainerAttach(ctx, id, container.AttachOptions{Stream: true, Stdout: true, Stderr: true})
+	})
 	if err != nil {
 		return 0, err
 	}
-	defer stream.Close()
 	if err := c.Start(ctx, id); err != nil {
 		return 0, err
 	}
 	started()
 	if err := copyFrames(stream, stdout, stderr); err != nil {
-		return 0, err
+		return 0, cmp.Or(context.Cause(ctx), err)
 	}
-	var result struct{ StatusCode int }
-	err = c.Call(ctx, http.MethodPost, "/containers/"+id+"/wait", nil, &result)
-	return result.StatusCode, err
+	exited, failed := c.api.ContainerWait(ctx, id, container.WaitConditionNotRunning)
+	select {
+	case result := <-exited:
+		return int(result.StatusCode), nil
+	case err := <-failed:
+		return 0, dockerclient.Cause(err)
+	}
+}
+
+// attach opens a stream that is closed when ctx ends. It uses a client with its own dialer, because the
+// library ignores ctx once such a connection exists.
+func (c *Client) attach(ctx context.Context, open func(*client.Client) (types.HijackedResponse, error)) (io.Reader, error) {
+	dial := func(context.Context, string, string) (net.Conn, error) {
+		conn, err := c.api.Dialer()(ctx)
+		if err == nil {
+			context.AfterFunc(ctx, func() { _ = conn.Close() })
+		}
+		return conn, err
+	}
+	api, err := dockerclient.New(c.api.DaemonHost(), client.WithVersion(c.api.ClientVersion()), client.WithDialContext(dial))
+	if err != nil {
+		return nil, err
+	}
+	stream, err := open(api)
+	return stream.Reader, cmp.Or(context.Cause(ctx), err)
 }
 
 // Command is a process in a running container.
@@ -113,32 +179,32 @@ type Command struct {
 
 // Exec runs a command, copies its output and returns its exit code.
 func (c *Client) Exec(ctx context.Context, id string, command Command, stdout, stderr io.Writer) (int, error) {
-	request := struct {
-		Command
-		AttachStdout, AttachStderr bool
-	}{command, true, true}
-	var process struct {
-		ID       string
-		ExitCode *int
-		Running  bool
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	created, err := c.api.ContainerExecCreate(ctx, id, container.ExecOptions{
+		Cmd: command.Cmd, Env: command.Env, WorkingDir: command.WorkingDir, User: command.User, AttachStdout: true, AttachStderr: true,
+	})
+	if err != nil {
+		return 0, dockerclient.Cause(err)
 	}
-	if err := c.Call(ctx, http.MethodPost, "/containers/"+id+"/exec", request, &process); err != nil {
-		return 0, err
-	}
-	stream, err := c.open(ctx, http.MethodPost, "/exec/"+process.ID+"/start", struct{}{}, nil)
+	stream, err := c.attach(ctx, func(api *client.Client) (types.HijackedResponse, error) {
+		return api.ContainerExecAttach(ctx, created.ID, container.ExecAttachOptions{})
+	})
 	if err != nil {
 		return 0, err
 	}
-	defer stream.Close()
 	if err := copyFrames(stream, stdout, stderr); err != nil {
-		return 0, err
+		return 0, cmp.Or(context.Cause(ctx), err)
 	}
 	for { // the stream can end before the process does
-		if err := c.Call(ctx, http.MethodGet, "/exec/"+process.ID+"/json", nil, &process); err != nil {
-			return 0, err
+		process, err := c.api.ContainerExecInspect(ctx, created.ID)
+		if err != nil {
+			return 0, dockerclient.Cause(err)
 		}
-		if !process.Running && process.ExitCode != nil {
-			return *process.ExitCode, nil
+		// The library decodes the null exit code of an unstarted process as 0.
+		unstarted := process.Pid == 0 && process.ExitCode == 0
+		if !process.Running && !unstarted {
+			return process.ExitCode, nil
 		}
 		if !retry.Pause(ctx, 20*time.Millisecond) {
 			return 0, ctx.Err()
@@ -148,15 +214,16 @@ func (c *Client) Exec(ctx context.Context, id string, command Command, stdout, s
 
 // Logs copies the last lines of a container's output.
 func (c *Client) Logs(ctx context.Context, id string, lines int, out io.Writer) error {
-	stream, err := c.open(ctx, http.MethodGet, "/containers/"+id+"/logs?stdout=1&stderr=1&tail="+strconv.Itoa(lines), nil, nil)
+	stream, err := c.api.ContainerLogs(ctx, id, container.LogsOptions{ShowStdout: true, ShowStderr: true, Tail: strconv.Itoa(lines)})
 	if err != nil {
-		return err
+		return dockerclient.Cause(err)
 	}
 	defer stream.Close()
 	return copyFrames(stream, out, out)
 }
 
 // copyFrames splits a stream of frames. Each starts with its descriptor, three zeros and its length.
+// Unlike the library's stdcopy, it accepts a terminal's output and reports a truncated frame.
 func copyFrames(stream io.Reader, stdout, stderr io.Writer) error {
 	const headerSize = 8
 	r := bufio.NewReader(stream)

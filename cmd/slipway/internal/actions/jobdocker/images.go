@@ -2,15 +2,11 @@ package jobdocker
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,8 +14,12 @@ import (
 
 	"github.com/distribution/reference"
 	"github.com/docker/cli/cli/config"
+	"github.com/docker/docker/api/types/build"
+	imagetypes "github.com/docker/docker/api/types/image"
 	"github.com/moby/go-archive"
 	"github.com/moby/patternmatcher/ignorefile"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/builds/dockerclient"
 )
 
 // Login says how to sign in to a registry.
@@ -29,9 +29,9 @@ type Login struct {
 	ConfigDir string
 }
 
-func encodeHeader(value any) []string {
+func encodeHeader(value any) string {
 	data, _ := json.Marshal(value) // strings always encode
-	return []string{base64.URLEncoding.EncodeToString(data)}
+	return base64.URLEncoding.EncodeToString(data)
 }
 
 func (l Login) forRegistry(host string) (any, error) {
@@ -50,8 +50,7 @@ func (l Login) forRegistry(host string) (any, error) {
 
 // HasImage reports whether the engine has an image for a platform, which may be empty.
 func (c *Client) HasImage(ctx context.Context, image, platform string) bool {
-	var found struct{ Architecture string }
-	err := c.Call(ctx, http.MethodGet, "/images/"+image+"/json", nil, &found)
+	found, err := c.api.ImageInspect(ctx, image)
 	return err == nil && (platform == "" || slices.Contains(strings.Split(platform, "/"), found.Architecture))
 }
 
@@ -65,8 +64,22 @@ func (c *Client) Pull(ctx context.Context, image, platform string, login Login) 
 	if err != nil {
 		return err
 	}
-	query := url.Values{"fromImage": {name.Name()}, "tag": {name.String()[len(name.Name())+1:]}, "platform": {platform}}
-	return c.progress(ctx, "/images/create?"+query.Encode(), nil, http.Header{"X-Registry-Auth": encodeHeader(auth)}, io.Discard)
+	body, err := c.api.ImagePull(ctx, name.String(), imagetypes.PullOptions{Platform: platform, RegistryAuth: encodeHeader(auth)})
+	if err != nil {
+		return dockerclient.Cause(err)
+	}
+	return dockerclient.ReadProgress(body, func(dockerclient.Message) {})
+}
+
+// Tag gives an image another name.
+func (c *Client) Tag(ctx context.Context, image, name string) error {
+	return dockerclient.Cause(c.api.ImageTag(ctx, image, name))
+}
+
+// RemoveImage removes a name, and the layers that no other name refers to.
+func (c *Client) RemoveImage(ctx context.Context, image string) error {
+	_, err := c.api.ImageRemove(ctx, image, imagetypes.RemoveOptions{PruneChildren: true})
+	return dockerclient.Cause(err)
 }
 
 // Build builds a Dockerfile with the classic builder. Its directory is the context.
@@ -93,34 +106,14 @@ func (c *Client) Build(ctx context.Context, dockerfile, tag, configDir string, o
 		return err
 	}
 	logins, _ := file.GetAllCredentials() // as in the Docker CLI, a broken helper does not stop a build from public images
-	query := url.Values{"t": {tag}, "dockerfile": {name}, "forcerm": {"1"}}
-	header := http.Header{"X-Registry-Config": encodeHeader(logins), "Content-Type": {"application/x-tar"}}
-	return c.progress(ctx, "/build?"+query.Encode(), files, header, out)
-}
-
-// progress makes a request whose response is a stream of messages, any of which can be an error.
-func (c *Client) progress(ctx context.Context, target string, in any, header http.Header, out io.Writer) error {
-	body, err := c.open(ctx, http.MethodPost, target, in, header)
+	request := build.ImageBuildOptions{Tags: []string{tag}, Dockerfile: name, Remove: true, ForceRemove: true}
+	err = convert(logins, &request.AuthConfigs)
 	if err != nil {
 		return err
 	}
-	defer body.Close()
-	decoder := json.NewDecoder(body)
-	for {
-		var message struct {
-			Stream, Error string
-			ErrorDetail   struct{ Message string }
-		}
-		err := decoder.Decode(&message)
-		failure := cmp.Or(message.ErrorDetail.Message, message.Error)
-		switch {
-		case errors.Is(err, io.EOF):
-			return nil
-		case err != nil:
-			return err
-		case failure != "":
-			return errors.New(failure)
-		}
-		fmt.Fprint(out, message.Stream)
+	res, err := c.api.ImageBuild(ctx, files, request)
+	if err != nil {
+		return dockerclient.Cause(err)
 	}
+	return dockerclient.ReadProgress(res.Body, func(m dockerclient.Message) { fmt.Fprint(out, m.Stream) })
 }

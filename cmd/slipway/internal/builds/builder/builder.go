@@ -123,7 +123,6 @@ func run(ctx context.Context, job *buildjob.Job, out io.Writer) (map[string]stri
 	if err != nil {
 		return nil, err
 	}
-	defer b.engine.client.CloseIdleConnections()
 	err = b.findCaches(ctx)
 	if err != nil {
 		return nil, err

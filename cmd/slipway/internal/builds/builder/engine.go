@@ -2,9 +2,9 @@ package builder
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,6 +17,11 @@ import (
 	"strconv"
 	"strings"
 
+	imagetypes "github.com/docker/docker/api/types/image"
+	"github.com/docker/docker/api/types/registry"
+	"github.com/docker/docker/client"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/builds/dockerclient"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -30,68 +35,46 @@ const (
 	inspectVersion = 53
 )
 
-// engine is a client of the few Docker API calls that a build needs.
+// engine makes the Docker API calls that a build needs.
 type engine struct {
-	socket string
-	client *http.Client
-	newest int // the engine's minor API version
+	api       *client.Client // at apiVersion
+	inspector *client.Client // at inspectVersion
 }
 
 // connectEngine returns a client of the engine at a socket.
-func connectEngine(ctx context.Context, socket string) (e *engine, err error) {
-	e = &engine{socket: socket}
-	e.client = &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return e.dial(ctx)
-	}}}
-	e.newest, err = e.ping(ctx)
-	return e, err
+func connectEngine(ctx context.Context, socket string) (*engine, error) {
+	host := "unix://" + socket
+	probe, err := dockerclient.New(host)
+	if err != nil {
+		return nil, err
+	}
+	newest, err := ping(ctx, probe)
+	if err != nil {
+		return nil, err
+	}
+	upTo := func(minor int) client.Opt { return client.WithVersion("1." + strconv.Itoa(min(minor, newest))) }
+	api, apiErr := dockerclient.New(host, upTo(apiVersion))
+	inspector, inspectorErr := dockerclient.New(host, upTo(inspectVersion))
+	return &engine{api: api, inspector: inspector}, errors.Join(apiErr, inspectorErr)
 }
 
 // ping returns the engine's minor API version, or errEngineLost.
-func (e *engine) ping(ctx context.Context) (int, error) {
-	res, err := e.client.Do(newRequest(ctx, http.MethodGet, "/_ping", nil, nil))
+func ping(ctx context.Context, api *client.Client) (int, error) {
+	res, pingErr := api.Ping(ctx)
+	minor, err := strconv.Atoi(strings.TrimPrefix(res.APIVersion, "1."))
 	if err != nil {
-		return 0, fmt.Errorf("%w: %w", errEngineLost, err)
-	}
-	defer res.Body.Close()
-	minor, err := strconv.Atoi(strings.TrimPrefix(res.Header.Get("Api-Version"), "1."))
-	if err != nil {
-		return 0, fmt.Errorf("%w: it answered %s without an API version", errEngineLost, res.Status)
+		cause := cmp.Or(dockerclient.Cause(pingErr), errors.New("it answered without an API version"))
+		return 0, fmt.Errorf("%w: %w", errEngineLost, cause)
 	}
 	return minor, nil
 }
 
-func (e *engine) versioned(version int, path string) string {
-	return "/v1." + strconv.Itoa(min(version, e.newest)) + path
-}
-
-func (e *engine) request(ctx context.Context, method, path string, query url.Values, header http.Header) *http.Request {
-	return newRequest(ctx, method, e.versioned(apiVersion, path), query, header)
-}
-
-func (e *engine) dial(ctx context.Context) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, "unix", e.socket)
-}
-
-func newRequest(ctx context.Context, method, path string, query url.Values, header http.Header) *http.Request {
-	u := &url.URL{Scheme: "http", Host: "docker", Path: path, RawQuery: query.Encode()}
-	if header == nil {
-		header = http.Header{}
+// engineError returns the cause of a failed call, marked with errEngineLost if the engine was unavailable. It returns nil for nil.
+func engineError(err error) error {
+	if dockerclient.Unavailable(err) {
+		return fmt.Errorf("%w: %w", errEngineLost, dockerclient.Cause(err))
 	}
-	return (&http.Request{Method: method, URL: u, Header: header}).WithContext(ctx)
-}
-
-// call returns the body of a successful response.
-func (e *engine) call(req *http.Request) (io.ReadCloser, error) {
-	res, err := e.client.Do(req)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errEngineLost, errors.Unwrap(err)) // the URL holds build arguments
-	}
-	if res.StatusCode >= http.StatusMultipleChoices {
-		defer res.Body.Close()
-		return nil, responseError(res)
-	}
-	return res.Body, nil
+	return dockerclient.Cause(err)
 }
 
 func responseError(res *http.Response) error {
@@ -102,36 +85,6 @@ func responseError(res *http.Response) error {
 		return fmt.Errorf("%w: %s", errEngineLost, message)
 	}
 	return errors.New(message)
-}
-
-// message is an element of the engine's progress streams.
-type message struct {
-	ID     string
-	Status string
-	Error  string
-	Aux    json.RawMessage
-	Detail struct{ Message string } `json:"errorDetail"`
-}
-
-// stream passes each progress message of a call to each, and returns the error that the last one holds.
-func (e *engine) stream(req *http.Request, each func(message)) error {
-	body, err := e.call(req)
-	if err != nil {
-		return err
-	}
-	defer body.Close()
-	for decoder := json.NewDecoder(body); ; {
-		var m message
-		switch err := decoder.Decode(&m); {
-		case errors.Is(err, io.EOF):
-			return nil
-		case err != nil:
-			return fmt.Errorf("%w: %w", errEngineLost, err)
-		case m.Error != "" || m.Detail.Message != "":
-			return errors.New(cmp.Or(m.Detail.Message, m.Error))
-		}
-		each(m)
-	}
 }
 
 // image is what the builder reads of an image on the engine.
@@ -175,18 +128,15 @@ func (i *image) label(name string) string {
 	return value
 }
 
-func (e *engine) get(req *http.Request, into any) error {
-	body, err := e.call(req)
-	if err != nil {
-		return err
-	}
-	defer body.Close()
-	return json.NewDecoder(body).Decode(into)
-}
-
+// inspect decodes the raw response, because the library's type has no Identity.
 func (e *engine) inspect(ctx context.Context, name string) (*image, error) {
+	var raw bytes.Buffer
+	_, err := e.inspector.ImageInspect(ctx, name, client.ImageInspectWithRawResponse(&raw))
+	if err != nil {
+		return nil, engineError(err)
+	}
 	var i image
-	err := e.get(newRequest(ctx, http.MethodGet, e.versioned(inspectVersion, "/images/"+name+"/json"), nil, nil), &i)
+	err = json.Unmarshal(raw.Bytes(), &i)
 	if err != nil {
 		return nil, err
 	}
@@ -194,18 +144,13 @@ func (e *engine) inspect(ctx context.Context, name string) (*image, error) {
 }
 
 func (e *engine) tag(ctx context.Context, source, target string) error {
-	repository, tag := splitTag(target)
-	req := e.request(ctx, http.MethodPost, "/images/"+source+"/tag", url.Values{"repo": {repository}, "tag": {tag}}, nil)
-	return e.stream(req, func(message) {})
+	return engineError(e.api.ImageTag(ctx, source, target))
 }
 
 // untag removes a name. Disk clean-up takes care of what a failure leaves.
 func (e *engine) untag(ctx context.Context, name string) {
 	// Without force, the engine refuses if a container runs the image.
-	query := url.Values{"noprune": {"1"}, "force": {"1"}}
-	if body, err := e.call(e.request(ctx, http.MethodDelete, "/images/"+name, query, nil)); err == nil {
-		_ = body.Close()
-	}
+	_, _ = e.api.ImageRemove(ctx, name, imagetypes.RemoveOptions{Force: true})
 }
 
 // splitTag splits a name that has a tag and no digest.
@@ -214,21 +159,24 @@ func splitTag(name string) (repository, tag string) {
 	return name[:i], name[i+1:]
 }
 
-func authHeader(l ci.RegistryLogin) http.Header {
-	data, _ := json.Marshal(map[string]string{"username": l.Username, "password": l.Password, "serveraddress": l.Registry})
-	return http.Header{"X-Registry-Auth": {base64.URLEncoding.EncodeToString(data)}}
+func authHeader(l ci.RegistryLogin) string {
+	login := registry.AuthConfig{Username: l.Username, Password: l.Password, ServerAddress: l.Registry}
+	header, _ := registry.EncodeAuthConfig(login) // strings always encode
+	return header
 }
 
 // hijack makes a request after whose response the connection carries HTTP/2, with the engine as the client.
+// The library's DialHijack cannot be canceled, and discards the message of a refusal.
 func (e *engine) hijack(ctx context.Context, path string, header http.Header) (net.Conn, error) {
-	conn, err := e.dial(ctx)
+	conn, err := e.api.Dialer()(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errEngineLost, err)
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	header.Set("Connection", "Upgrade")
 	header.Set("Upgrade", "h2c")
-	req := e.request(ctx, http.MethodPost, path, nil, header)
+	target := &url.URL{Scheme: "http", Host: client.DummyHost, Path: "/v" + e.api.ClientVersion() + path}
+	req := &http.Request{Method: http.MethodPost, URL: target, Header: header}
 	reader := bufio.NewReader(conn)
 	var res *http.Response
 	if err = req.Write(conn); err == nil {

@@ -146,8 +146,8 @@ func (h *testHost) serve(t testing.TB, network, addr string, handler http.Handle
 	return nil
 }
 
-// client is a Docker client that can use BuildKit. Newer ones need buildx for that, and Debian's 20.10 does not.
-var client = sync.OnceValue(func() string {
+// dockerCLI is a Docker client that can use BuildKit. Newer ones need buildx for that, and Debian's 20.10 does not.
+var dockerCLI = sync.OnceValue(func() string {
 	if exec.Command("docker", "buildx", "version").Run() == nil {
 		return "docker"
 	}
@@ -155,7 +155,7 @@ var client = sync.OnceValue(func() string {
 })
 
 func (h *testHost) command(args ...string) *exec.Cmd {
-	cmd := exec.Command(client(), append([]string{"-H", "unix://" + h.socket}, args...)...)
+	cmd := exec.Command(dockerCLI(), append([]string{"-H", "unix://" + h.socket}, args...)...)
 	cmd.Env = append(os.Environ(), "DOCKER_BUILDKIT=1")
 	return cmd
 }

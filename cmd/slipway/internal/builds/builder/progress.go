@@ -11,6 +11,7 @@ import (
 	"github.com/docker/go-units"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/builds/dockerclient"
 	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
 	"github.com/slipway-ci/slipway/internal/builds/buildkitpb"
 )
@@ -77,7 +78,7 @@ func newProgress(out io.Writer, rename func(string) string) *progress {
 	return &progress{out: out, rename: rename, byDigest: map[string]*vertex{}, layers: map[string]bool{}}
 }
 
-func (p *progress) message(m message) {
+func (p *progress) message(m dockerclient.Message) {
 	var trace []byte
 	if m.ID == "moby.buildkit.trace" && json.Unmarshal(m.Aux, &trace) == nil {
 		p.trace(trace)

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"strings"
 	"sync"
 	"time"
+
+	imagetypes "github.com/docker/docker/api/types/image"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/builds/dockerclient"
 )
 
 // answerTimeout bounds the wait for a manifest. The engine would wait indefinitely for a registry that accepts
@@ -18,14 +20,21 @@ const answerTimeout = 45 * time.Second
 var errNoAnswer = fmt.Errorf("timeout: the registry has not answered within %s", answerTimeout)
 
 // pull fetches a tag or a digest and returns the digest. It calls downloading once if the engine lacks a layer.
-func (e *engine) pull(ctx context.Context, repository, version string, auth http.Header, downloading func()) (digest string, err error) {
+func (e *engine) pull(ctx context.Context, repository, version, auth string, downloading func()) (digest string, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timeout := time.AfterFunc(answerTimeout, func() { cancel(errNoAnswer) })
 	defer timeout.Stop()
 	downloading = sync.OnceFunc(downloading)
-	query := url.Values{"fromImage": {repository}, "tag": {version}}
-	err = e.stream(e.request(ctx, http.MethodPost, "/images/create", query, auth), func(m message) {
+	name := repository + ":" + version
+	if strings.Contains(version, ":") {
+		name = repository + "@" + version
+	}
+	body, err := e.api.ImagePull(ctx, name, imagetypes.PullOptions{RegistryAuth: auth})
+	if err != nil {
+		return "", e.attribute(ctx, err)
+	}
+	err = dockerclient.ReadProgress(body, func(m dockerclient.Message) {
 		timeout.Stop()
 		if m.Status == "Pulling fs layer" {
 			downloading()
@@ -41,24 +50,24 @@ func (e *engine) pull(ctx context.Context, repository, version string, auth http
 }
 
 // remoteDigest asks a registry for the digest of a name, and changes nothing on the engine.
-func (e *engine) remoteDigest(ctx context.Context, name string, auth http.Header) (string, error) {
+func (e *engine) remoteDigest(ctx context.Context, name, auth string) (string, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, answerTimeout, errNoAnswer)
 	defer cancel()
-	var remote struct{ Descriptor struct{ Digest string } }
-	err := e.get(e.request(ctx, http.MethodGet, "/distribution/"+name+"/json", nil, auth), &remote)
-	return remote.Descriptor.Digest, e.attribute(ctx, err)
+	remote, err := e.api.DistributionInspect(ctx, name, auth)
+	return remote.Descriptor.Digest.String(), e.attribute(ctx, err)
 }
 
 // attribute returns errEngineLost only if the engine itself is at fault. The engine passes on a registry's
 // status 503, with which the agent also reports a lost engine.
 func (e *engine) attribute(ctx context.Context, err error) error {
+	err = engineError(err)
 	if !errors.Is(err, errEngineLost) {
 		return err
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	_, pingErr := e.ping(ctx)
+	_, pingErr := ping(ctx, e.api)
 	if pingErr != nil {
 		return err
 	}

@@ -5,14 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"regexp"
 	"strings"
 	"time"
 
 	"github.com/distribution/reference"
+	imagetypes "github.com/docker/docker/api/types/image"
 
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/builds/dockerclient"
 	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/internal/builds/buildjob"
@@ -70,16 +70,18 @@ func pushTargets(job *buildjob.Job) (targets []string, err error) {
 }
 
 // auth returns the login for an image's full name.
-func (b *builder) auth(name string) http.Header {
+func (b *builder) auth(name string) string {
 	host, _, _ := strings.Cut(name, "/")
 	return authHeader(loginFor(b.job, host))
 }
 
 // pushOnce pushes a tag of the engine and returns the digest.
 func (b *builder) pushOnce(ctx context.Context, name string) (digest string, err error) {
-	repository, tag := splitTag(name)
-	req := b.engine.request(ctx, http.MethodPost, "/images/"+repository+"/push", url.Values{"tag": {tag}}, b.auth(name))
-	err = b.engine.stream(req, func(m message) {
+	body, err := b.engine.api.ImagePush(ctx, name, imagetypes.PushOptions{RegistryAuth: b.auth(name)})
+	if err != nil {
+		return "", engineError(err)
+	}
+	err = dockerclient.ReadProgress(body, func(m dockerclient.Message) {
 		var result struct{ Digest string }
 		if match := pushedDigest.FindStringSubmatch(m.Status); match != nil {
 			digest = match[1]
@@ -90,7 +92,7 @@ func (b *builder) pushOnce(ctx context.Context, name string) (digest string, err
 	if err == nil && digest == "" {
 		err = errors.New("the engine reported no digest")
 	}
-	return digest, err
+	return digest, engineError(err)
 }
 
 // push runs try with retries and reports on it under a name.

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"net"
-	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/docker/docker/client"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/builds/dockerclient"
 )
 
 func TestRegistryFailures(t *testing.T) {
@@ -43,9 +46,13 @@ func TestSilentRegistryIsAnOutage(t *testing.T) {
 			conn, _ := net.Pipe()
 			return conn, nil
 		}
-		e := &engine{client: &http.Client{Transport: &http.Transport{DialContext: silent}}}
-		_, pullErr := e.pull(t.Context(), "r.test/a", "1", nil, func() {})
-		_, digestErr := e.remoteDigest(t.Context(), "r.test/a:1", nil)
+		api, err := dockerclient.New("unix://silent", client.WithDialContext(silent), client.WithVersion("1.44"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		e := &engine{api: api}
+		_, pullErr := e.pull(t.Context(), "r.test/a", "1", "", func() {})
+		_, digestErr := e.remoteDigest(t.Context(), "r.test/a:1", "")
 		if !outage(pullErr, "r.test/a:1") || !outage(digestErr, "r.test/a:1") {
 			t.Errorf("got %v and %v", pullErr, digestErr)
 		}

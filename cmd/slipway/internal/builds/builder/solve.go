@@ -2,13 +2,13 @@ package builder
 
 import (
 	"context"
-	"encoding/json"
 	"io"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/build"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/builds/dockerclient"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -57,23 +57,23 @@ func (b *builder) notes() []string {
 
 // solve runs one build, up to a stage or the end.
 func (b *builder) solve(ctx context.Context, file, target string, out io.Writer, name string) (*progress, error) {
-	args, _ := json.Marshal(b.source.args) // strings always encode
-	caches, _ := json.Marshal(b.cacheSources())
-	labels, _ := json.Marshal(map[string]string{generationLabel: b.generation.label(b.path)})
-	query := url.Values{
-		"version": {"2"}, "session": {b.session.id}, "remote": {"client-session"}, "dockerfile": {file},
-		"target": {target}, "t": {name}, "buildargs": {string(args)}, "cachefrom": {string(caches)}, "labels": {string(labels)},
+	options := build.ImageBuildOptions{
+		Version: build.BuilderBuildKit, SessionID: b.session.id, RemoteContext: "client-session", Remove: true,
+		Dockerfile: file, Target: target, Tags: []string{name}, CacheFrom: b.cacheSources(), PullParent: b.pull,
+		BuildArgs: map[string]*string{}, Labels: map[string]string{generationLabel: b.generation.label(b.path)},
+		// A stage cache must hold the layers that the image was built from.
+		NoCache: b.reset && file == definitionName,
+	}
+	for arg, value := range b.source.args {
+		options.BuildArgs[arg] = &value
 	}
 	if b.generation > 0 {
-		query.Set("extrahosts", b.generation.extraHost())
-	}
-	// A stage cache must hold the layers that the image was built from.
-	if b.reset && file == definitionName {
-		query.Set("nocache", "1")
-	}
-	if b.pull {
-		query.Set("pull", "1")
+		options.ExtraHosts = []string{b.generation.extraHost()}
 	}
 	p := newProgress(out, b.canonical)
-	return p, b.engine.stream(b.engine.request(ctx, http.MethodPost, "/build", query, nil), p.message)
+	res, err := b.engine.api.ImageBuild(ctx, nil, options)
+	if err == nil {
+		err = dockerclient.ReadProgress(res.Body, p.message)
+	}
+	return p, engineError(err)
 }

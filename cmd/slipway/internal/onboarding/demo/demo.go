@@ -8,8 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,6 +19,7 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/builds/dockerclient"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/onboarding/dev"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
@@ -164,19 +163,12 @@ func dockerAnswers(ctx context.Context) bool { return dockerAnswersAt(ctx, dev.D
 func dockerAnswersAt(ctx context.Context, socket string) bool {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "unix", socket)
-	}}}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://docker/_ping", nil)
+	api, err := dockerclient.New("unix://" + socket)
 	if err != nil {
 		return false
 	}
-	res, err := client.Do(req)
-	if err != nil {
-		return false
-	}
-	res.Body.Close()
-	return res.StatusCode == http.StatusOK
+	_, err = api.Ping(ctx)
+	return err == nil
 }
 
 // startFleet starts a fleet of its own and waits for its announcement.
