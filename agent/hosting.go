@@ -88,7 +88,7 @@ func (a *agent) pullForInstance(ctx context.Context, in *service.Assignment, log
 	return image, err
 }
 
-// liveImages names the images that disk clean-up must spare.
+// liveImages returns the images that disk cleanup must keep.
 func (a *agent) liveImages(ctx context.Context) ([]string, error) {
 	names, err := a.link.LiveImages(ctx)
 	return append(names, a.instances.Images()...), err

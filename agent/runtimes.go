@@ -26,7 +26,7 @@ import (
 // engine would cause a restart loop.
 const engineStartupWait = 5 * time.Second
 
-// warmNetworks bounds the idle network sandboxes: each takes some 3 MB.
+// warmNetworks bounds the idle network sandboxes: each uses about 3 MB.
 const warmNetworks = 8
 
 // unroutableAddr is a documentation address (RFC 5737) that no host has. It replaces the gateway address of a

@@ -41,7 +41,7 @@ func (c *coordinator) agentSTSProblem() func() error {
 	return c.agentSTS.Problem
 }
 
-// recordCapabilities runs on the leader. With AgentSTS it raises the log level, below which
+// recordCapabilities runs on the leader. With AgentSTS it raises the state format level, below which
 // the state cannot say which agents are too old for temporary credentials.
 func (c *coordinator) recordCapabilities(ctx context.Context) error {
 	for c.cfg.AgentSTS && c.store.View().Level() < state.CapabilityLevel {

@@ -143,7 +143,7 @@ func Run(ctx context.Context, cfg Config) error {
 	g.Add("addresses", c.saveAddresses)
 	g.Add("wrapping keys", c.vault.SyncKeys)
 	g.Add("api", func(ctx context.Context) error { return c.api.Serve(ctx, c.apiLn) })
-	g.Add("long polls", c.api.Run) // ends them first, or the API's shutdown would wait for them
+	g.Add("long polls", c.api.Run) // ends the long polls first, or the API's shutdown would wait for them
 	g.Add("certificate", c.certs.Renew)
 	g.Add("first start", c.firstStart)
 	if cfg.DebugListen != "" {

@@ -15,10 +15,12 @@
 //     does not matter how far the previous process got.
 //  4. For a started step, that transition is watch. It resumes renewing the lease and reopens the endpoints
 //     with the journaled credentials (reattach). It then calls Runtime.Start with the journaled handle, which
-//     has no effect if the step is running or has exited.
+//     has no effect if the step is running or has exited. If this process lacks the step's executor, watch
+//     leaves the step for a later process instead (awaitExecutor).
 //  5. The worker reads output from the cursor stored with the log, so no line is lost or repeated. Secrets
-//     are never journaled, so it first fetches them again for masking (restoreMasking). It also asks the
-//     gateway for reports that it missed (mergeGatewayReports).
+//     are never journaled, so it first fetches them again for masking (restoreMasking). The output of a
+//     step with secrets thus waits for a coordinator, and is withheld if the coordinator refuses them. The
+//     worker also asks the gateway for reports that it missed (mergeGatewayReports).
 //  6. The worker waits for the exit, which may already have happened, and finishes as usual. The timeout
 //     still counts from the original start.
 //

@@ -41,7 +41,7 @@ func (c *replayCost) pending() time.Duration {
 	return c.work
 }
 
-// saved records a snapshot that was taken when covers was pending.
+// saved records a snapshot and its duration. covers is the replay time that was pending when it began.
 func (c *replayCost) saved(covers, took time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

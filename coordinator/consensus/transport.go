@@ -151,7 +151,7 @@ func (d *resolver) ServerAddr(node raft.ServerID) (raft.ServerAddress, error) {
 	return qualified(node, addrs[0]), nil
 }
 
-// unqualified is the reverse of qualified.
+// unqualified returns address without its "<node id>@" prefix.
 func unqualified(address raft.ServerAddress) string {
 	if _, addr, ok := strings.Cut(string(address), "@"); ok {
 		return addr

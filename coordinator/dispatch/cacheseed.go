@@ -35,7 +35,8 @@ func cacheNames(v *state.View, r *ci.Run, trust ci.Trust) (workflow, partition s
 	return r.WorkflowID().File + "@" + digest, partition
 }
 
-// keepsBareNames reports whether the caches that an earlier release stored under a workflow's name can only be a link's own.
+// keepsBareNames reports whether the caches that an earlier release stored under a workflow's name can only
+// belong to this linked repository.
 func keepsBareNames(v *state.View, link *ci.Repo) bool {
 	if link == nil || link.OwnCaches {
 		return false

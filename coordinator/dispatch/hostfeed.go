@@ -52,7 +52,7 @@ func (f *hostFeed) unsubscribe(sub *subscriber) {
 
 func (f *hostFeed) publish(c state.Changes, v *state.View) {
 	full := c.All || len(c.Nodes) > 0 || slices.Contains(c.Tables, state.EnvironmentsTable) || slices.Contains(c.Tables, state.HostsTable)
-	full = full || slices.Contains(c.Tables, state.PoliciesTable) // they bound egress
+	full = full || slices.Contains(c.Tables, state.PoliciesTable) // policies restrict egress
 	if c.All {
 		clear(f.states)
 	}

@@ -135,7 +135,7 @@ func (s *Service) Reachable(id ci.AgentID) bool {
 func (s *Service) Liveness(ctx context.Context) error {
 	return lifecycle.Every(ctx, s.checkInterval(), func() {
 		ops := s.livenessOps(time.Now())
-		// Ops that need a higher log level can be refused while a member is unreachable or too old. Propose
+		// Ops that need a newer state format can be refused while a member is unreachable or too old. Propose
 		// them separately, so that they do not block the others.
 		needsLevel := func(op state.Op) bool { return state.Needs(op) > 0 }
 		s.tryPropose(ctx, slices.DeleteFunc(slices.Clone(ops), needsLevel))
