@@ -255,6 +255,11 @@ bin/slipway-clock: $(EMBED)
 recipes: build bin/testrun test-images ## build and serve one application for each generated Dockerfile, and a Compose project (root; npm)
 	@archive=$$(.ci/toolchains) && SLIPWAY_TOOLCHAINS=$$archive $(E2ERUN) -jobs 1 recipes $(ARGS)
 
+.PHONY: tool-caches
+tool-caches: build bin/testrun test-images ## Turborepo, Nx, Gradle, Bazel and sccache build on one host and hit on another (root; npm, micromamba)
+	@.ci/build-tools
+	@$(E2ERUN) tool-caches $(ARGS)
+
 .PHONY: chaos drills load
 chaos: export SLIPWAY_CLOCK_BIN := $(CURDIR)/bin/slipway-clock
 chaos: bin/slipway-clock ## the full form of the fault tests: a kill at every failpoint, long outages, logs of a GiB
@@ -386,6 +391,10 @@ bench-up: build ## slipway up after a one-line change, beside docker build, push
 bench-reuse: build ## runs of 20 services that reuse results, beside the first run and a repository with one service
 	@deploy/test-images.sh
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkReuse$$' -benchtime 3x ./cmd/slipway/e2e
+
+.PHONY: bench-tool-cache
+bench-tool-cache: build ## a Go build on a new host, beside a warm host and directory caches (ARGS="-toolcache.packages 32 -toolcache.rounds 1")
+	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkToolCache$$' -benchtime 1x -timeout 1h $(ARGS)
 
 .PHONY: bench-gossip
 bench-gossip: ## gossip of a thousand nodes in one process (GOSSIP_NODES=N)

@@ -1,8 +1,9 @@
 # Sourced by the steps of slipway.yaml.
 
-# Kept on the host between runs: `cache` of each step mounts them here, at the
+# Kept on the host between runs: `cache` of each step mounts it here, at the
 # same path in a container and as a process.
 export GOMODCACHE="$SLIPWAY_WORKSPACE/.cache/mod"
+# Go needs a writable directory, although `tool_cache` holds the entries.
 export GOCACHE="$SLIPWAY_WORKSPACE/.cache/build"
 export HOME="${HOME:-/tmp}"
 # -modcacherw: who owns the cache folder can also empty it. -trimpath: the same program

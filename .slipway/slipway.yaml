@@ -37,10 +37,10 @@ steps:
       slipway_build out
       out/slipway version
       (cd out && sha256sum slipway slipway-init > SHA256SUMS)
-    # Both caches check what they hold, so one key serves every commit.
+    # Go checks the modules in its cache, so one key serves every commit.
     cache: &go
       - { path: .cache/mod, key: go-mod, scope: tenant, mode: shared }
-      - { path: .cache/build, key: go-build, scope: tenant, mode: shared }
+    tool_cache: [go]
     # The checksum differs for every commit. As an output, it would be an input of vet and test.
     artifacts:
       - { name: slipway, paths: [out/slipway, out/SHA256SUMS] }
@@ -53,6 +53,7 @@ steps:
       . .slipway/env.sh
       go vet $PARAM_PACKAGES
     cache: *go
+    tool_cache: [go]
 
   - id: test
     name: go test -short
@@ -62,6 +63,7 @@ steps:
       . .slipway/env.sh
       go test -short -vet=off $PARAM_PACKAGES
     cache: *go
+    tool_cache: [go]
     retry:
       - { on: [agent_lost, agent_shutdown, infra], limit: 1 }
 
@@ -90,6 +92,7 @@ steps:
       echo "ref=$ref" >> "$SLIPWAY_REPORT_DIR/outputs"
       echo "digest=${ref#*@}" >> "$SLIPWAY_REPORT_DIR/outputs"
     cache: *go
+    tool_cache: [go]
     outputs: { ref: ref, digest: digest }
 
   - id: smoke

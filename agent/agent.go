@@ -319,7 +319,7 @@ func (a *agent) describe() ci.Agent {
 		Slots: a.cfg.Slots, Executors: a.runtimes.offeredExecutors(a.cfg.Executors), Temporary: a.cfg.Temporary,
 		Capabilities: append([]ci.Capability{
 			ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs,
-			ci.CapCacheRemoval,
+			ci.CapCacheRemoval, ci.CapToolCache,
 			ci.CapEnvironment, ci.CapStepServices, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions, ci.CapServiceData,
 			ci.CapProcesses, ci.CapBeforeOptions, ci.CapHostCheck, ci.CapShardChecks,
 			ci.CapServiceMetrics, ci.CapSites, ci.CapTestSplit, ci.CapWorkdir, ci.CapEgress, ci.CapChanges, ci.CapSources,
@@ -378,6 +378,7 @@ func (a *agent) run(ctx context.Context) error {
 	// Workers report through the session but can outlive it, so the session stops before the supervisor.
 	g.Add("supervisor", a.sup.Run)
 	g.Add("disk", a.disk.Run)
+	g.Add("tool caches", a.trimToolCaches)
 	g.Add("health", a.watchHealth)
 	g.Add("mirrors", a.work.Run)
 	// An agent that restarts by itself, or fails, has not stopped.

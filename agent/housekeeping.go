@@ -35,7 +35,7 @@ const (
 // when they run.
 func (a *agent) newDiskKeeper(work *checkout.Manager, caches *cache.Manager) (*disk.Keeper, error) {
 	places := []disk.Place{{Name: placeAgent, Path: a.cfg.Dir}}
-	owners := []disk.Owner{cacheOwner{caches}, treeOwner{work}, attemptOwner{a}}
+	owners := []disk.Owner{cacheOwner{caches}, treeOwner{work}, attemptOwner{a}, toolCacheOwner{a.toolCaches()}}
 	if root := a.runtimes.root; root != "" {
 		places = append(places, disk.Place{Name: placeDocker, Path: root})
 	}

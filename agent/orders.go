@@ -3,6 +3,8 @@ package agent
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"slices"
 
 	"github.com/slipway-ci/slipway/agent/disk"
 	"github.com/slipway-ci/slipway/agent/session"
@@ -68,9 +70,15 @@ func (o orders) cacheOrder(ctx context.Context, order session.Order) (session.An
 		return session.Answer{}, ci.Errorf(ci.Invalid, "cannot decode the query: %w", err)
 	}
 	if order.Kind == caches.RemoveOrder {
-		return session.Answer{}, o.caches.Remove(q.Tenant, q.Removals)
+		return session.Answer{}, errors.Join(o.caches.Remove(q.Tenant, q.Removals), o.toolCaches().Remove(q.Tenant, q.Removals))
 	}
-	listing, err := json.Marshal(o.caches.List(ctx, q))
+	found := o.caches.List(ctx, q)
+	found.Copies = append(found.Copies, o.toolCaches().List(q)...)
+	if len(found.Copies) > caches.MaxListed {
+		slices.SortFunc(found.Copies, func(a, b caches.Copy) int { return b.Used.Compare(a.Used) })
+		found = caches.Listing{Copies: found.Copies[:caches.MaxListed], More: true}
+	}
+	listing, err := json.Marshal(found)
 	return session.Answer{Console: listing}, err
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/supervisor"
 	"github.com/slipway-ci/slipway/internal/builds/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
 // stepEndpoints implements supervisor.Doors using the step gateway.
@@ -83,6 +84,9 @@ func (d stepEndpoints) Open(ctx context.Context, a *supervisor.Assignment, e sup
 			Container: docker.ContainerName(a.Attempt), Network: runtime.AttemptNetwork(a.Attempt), PortsSocket: e.Job.PortsSocket, Paths: e.Job.Paths,
 		}
 	}
+	if len(a.ToolCaches) > 0 {
+		want.ToolCaches = &gateway.ToolCaches{Grants: a.ToolCaches, Prefix: logpath.Caches(rootOf(a), a.Tenant), Hits: e.ToolHits, Token: e.ToolToken}
+	}
 	got, err := d.link.Open(ctx, want)
 	if err != nil {
 		return supervisor.Opened{}, err
@@ -122,6 +126,10 @@ func (d stepEndpoints) Puts(ctx context.Context, attempt ci.AttemptID) (map[stri
 
 func (d stepEndpoints) EngineLost(ctx context.Context, attempt ci.AttemptID) (bool, error) {
 	return d.link.EngineLost(ctx, attempt)
+}
+
+func (d stepEndpoints) FinishToolCaches(ctx context.Context, attempt ci.AttemptID, passed bool) ([]ci.ToolCacheUse, []string, error) {
+	return d.link.FinishToolCaches(ctx, attempt, passed)
 }
 
 func (d stepEndpoints) Close(ctx context.Context, a *supervisor.Assignment) error {

@@ -70,6 +70,8 @@ type Attempt struct {
 	API      stepapi.Grant `json:"api"`
 	S3       *S3           `json:"s3,omitempty"`
 	Docker   *Docker       `json:"docker,omitempty"`
+
+	ToolCaches *ToolCaches `json:"tool_caches,omitempty"`
 }
 
 // ID returns the attempt's ID.

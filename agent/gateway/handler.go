@@ -49,6 +49,7 @@ func newHandler(s *Server) *handler {
 	})
 	route(h.mux, "named-images", func(ctx context.Context, _ struct{}) ([]dockerproxy.Images, error) { return s.namedImages(ctx) })
 	route(h.mux, "engine-lost", s.EngineLost)
+	route(h.mux, "finish-tool-caches", s.finishToolCaches)
 	route(h.mux, "hints", s.Hints)
 	route(h.mux, "stop", func(ctx context.Context, _ struct{}) (struct{}, error) { return struct{}{}, s.Stop(ctx) })
 	h.mux.HandleFunc("POST /v1/borrow", h.borrow)

@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/gateway/dockerproxy"
 	"github.com/slipway-ci/slipway/agent/gateway/s3gate"
 	"github.com/slipway-ci/slipway/agent/gateway/stepapi"
+	"github.com/slipway-ci/slipway/agent/internal/runs/toolserver"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -63,6 +64,7 @@ type attemptEndpoints struct {
 	executor string
 	s3       *endpoint // nil without a grant
 	docker   *dockerEndpoint
+	tools    *toolserver.Server // nil without tool caches
 }
 
 // NewServer returns a server without attempts. Call Shutdown to stop it.
@@ -91,6 +93,9 @@ func newServer(cfg Config, f layout) (*Server, error) {
 func (s *Server) Shutdown() error {
 	s.mu.Lock()
 	s.stopping = true
+	for _, d := range s.attempts {
+		s.closeToolCaches(d)
+	}
 	for id := range s.lent {
 		s.dropLent(id)
 	}
@@ -137,7 +142,7 @@ func (s *Server) Configure(ctx context.Context, setup Setup) (map[string]string,
 }
 
 // Open implements Control.
-func (s *Server) Open(_ context.Context, a Attempt) (Opened, error) {
+func (s *Server) Open(ctx context.Context, a Attempt) (Opened, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -156,6 +161,9 @@ func (s *Server) Open(_ context.Context, a Attempt) (Opened, error) {
 		s.hints.open(a.ID())
 	}
 	opened, err := s.open(d, a)
+	if err == nil {
+		err = s.openToolCaches(ctx, d, a, opened.Folder)
+	}
 	if err != nil {
 		return Opened{}, err
 	}
@@ -210,6 +218,7 @@ func (s *Server) Close(_ context.Context, attempt ci.AttemptID) error {
 	if d != nil && d.docker != nil {
 		err = d.docker.close()
 	}
+	s.closeToolCaches(d)
 	s.api.Remove(attempt)
 	return errors.Join(err, s.layout.removeAttempt(shortHash(string(attempt))))
 }

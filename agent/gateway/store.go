@@ -64,6 +64,12 @@ func (s *store) swap(b *objectstore.S3) {
 	}
 }
 
+func (s *store) current() objectstore.Bucket {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.bucket
+}
+
 func (s *store) close() {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

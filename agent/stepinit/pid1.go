@@ -147,6 +147,8 @@ func (k *keeper) exec(p Pid1) Exit {
 		return startFailure(spec, err)
 	}
 	spec.Env = withTools(spec.Env)
+	var warnings string
+	spec.Env, warnings = withToolCaches(spec)
 	if p.Lease != "" {
 		if err := k.guard(p.Lease); err != nil {
 			return startFailure(spec, err)
@@ -162,8 +164,9 @@ func (k *keeper) exec(p Pid1) Exit {
 		Sys: &syscall.SysProcAttr{Setsid: true},
 	}
 	if p.Log != "" {
-		return k.execLogged(p, path, attr, spec)
+		return k.execLogged(p, path, attr, spec, warnings)
 	}
+	fmt.Fprint(os.Stderr, warnings)
 	if k.main, err = syscall.ForkExec(path, p.Argv, attr); err != nil {
 		return startFailure(spec, err)
 	}
@@ -173,7 +176,7 @@ func (k *keeper) exec(p Pid1) Exit {
 }
 
 // execLogged keeps the command's output, of which the engine then sees nothing.
-func (k *keeper) execLogged(p Pid1, path string, attr *syscall.ProcAttr, spec Spec) Exit {
+func (k *keeper) execLogged(p Pid1, path string, attr *syscall.ProcAttr, spec Spec, warnings string) Exit {
 	log, err := newSpool(p.Log)
 	if err != nil {
 		return startFailure(spec, err)
@@ -182,6 +185,7 @@ func (k *keeper) execLogged(p Pid1, path string, attr *syscall.ProcAttr, spec Sp
 	if err != nil {
 		return startFailure(spec, err)
 	}
+	fmt.Fprint(out.write[1], warnings)
 	attr.Files[1], attr.Files[2] = out.write[0].Fd(), out.write[1].Fd()
 	k.main, err = syscall.ForkExec(path, p.Argv, attr)
 	if err = errors.Join(err, out.given()); err != nil {

@@ -30,6 +30,9 @@ func (k *keeper) start(spec Spec) (*outputs, error) {
 	if err != nil {
 		return nil, err
 	}
+	var warnings string
+	spec.Env, warnings = withToolCaches(spec)
+	fmt.Fprint(out.write[1], warnings)
 	path, err := lookPath(spec)
 	if err != nil {
 		return nil, err

@@ -46,7 +46,8 @@ type Assignment struct {
 	WorkflowKey string          `json:",omitempty"` // replaces Workflow in the names of caches
 	Partition   string          `json:",omitempty"` // separates the engines and build caches of one trust level
 
-	CacheRemovals []ci.CacheRemoval `json:",omitempty"` // of the tenant, for a step with caches
+	CacheRemovals []ci.CacheRemoval   `json:",omitempty"` // of the tenant, for a step with caches
+	ToolCaches    []ci.ToolCacheGrant `json:",omitempty"`
 }
 
 // Phases of a report.
@@ -76,6 +77,7 @@ type Report struct {
 	Usage       ci.Usage
 	// ServiceDigests is ci.Attempt.ServiceDigests.
 	ServiceDigests []string
+	ToolCaches     []ci.ToolCacheUse
 }
 
 // Progress is the live status of an attempt. Every heartbeat repeats it, so delivery may fail. Its fields

@@ -162,6 +162,8 @@ type Entrance struct {
 	Private *PrivateSocket
 	// Job is set, with Docker, for a GitHub Actions job on the host's engine.
 	Job *JobSocket
+	// ToolHits is the directory for the files of Go's cache hits, and ToolToken authorizes the other tools.
+	ToolHits, ToolToken string
 }
 
 // JobSocket describes the Docker socket of a GitHub Actions job on the host's engine.

@@ -56,6 +56,8 @@ type Entry struct {
 	Told       bool // the exited report, with the outputs, was sent
 	// RepoLoginOmitted: the repository URL was assigned with a password, which is not journaled.
 	RepoLoginOmitted bool `json:",omitempty"`
+
+	ToolCaches []ci.ToolCacheUse `json:",omitempty"`
 }
 
 // Outcome is how an attempt ended.

@@ -193,6 +193,10 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 	if err := w.runActionsJob(e, creds, &spec); err != nil {
 		return err
 	}
+	err = w.useToolCaches(e, endpoints, &spec)
+	if err != nil {
+		return err
+	}
 	if spec.Services, err = servicesOf(&a.Step, creds); err != nil {
 		return err
 	}
@@ -230,6 +234,7 @@ func (w *worker) openEndpoints(ctx context.Context, e *Entry) (Opened, error) {
 	want := Entrance{
 		Executor: executorOf(step), Path: w.path, Token: e.Token, ReportDir: w.reportDir(),
 		Docker: dockerMode(&e.Assignment) == ci.DockerHost, Job: w.jobSocket(e),
+		ToolHits: w.toolHitsDir(), ToolToken: toolToken(e),
 	}
 	if w.engines(&e.Assignment) != nil {
 		want.Private = &PrivateSocket{Caches: e.Caches, Paths: w.actionsPaths(e)}

@@ -45,6 +45,9 @@ func (w *worker) ship(ctx context.Context) error {
 			closedWithin(uploaded, rejectWait) // this is the last report, so the log should be readable by then
 			return w.report(gctx, PhaseRejected, o)
 		}
+		if savesToolCaches(&w.entry) {
+			closedWithin(w.endpointsClosed, toolCacheWait) // a dependent step on another host should find the entries
+		}
 		if fast && closedWithin(uploaded, fastUpload) {
 			return nil // the final report follows immediately and carries the outcome
 		}
@@ -139,6 +142,7 @@ const secondRemoveDelay = 5 * time.Second
 // endpoints are closed first, so that nothing is created through them after the removal.
 func (w *worker) remove(ctx context.Context, entry *Entry, o Outcome) error {
 	d, removeTwice := w.sup.deps, false
+	w.saveToolCaches(ctx, entry, &o)
 	if d.Doors != nil {
 		if err := d.Doors.Close(ctx, &entry.Assignment); err != nil && ctx.Err() == nil {
 			w.logger.Warn("cannot close a step's endpoints", "error", err)
@@ -218,6 +222,7 @@ func (w *worker) upload(ctx context.Context, e *Entry, artifactsDone chan<- Entr
 		}
 	}
 	w.awaitSavedCaches(ctx)
+	w.awaitToolCaches(ctx, e)
 	manifest, err := w.log.Finish(ctx)
 	if err != nil {
 		return err

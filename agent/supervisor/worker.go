@@ -61,9 +61,10 @@ type worker struct {
 
 	secrets         *masking
 	services        liveServices
-	repo            string        // the repository URL as assigned; valid once repoKnown is closed
-	repoKnown       chan struct{} // see setRepoURL
-	endpointsClosed chan struct{} // closed after the call that closes the step's endpoints
+	repo            string            // the repository URL as assigned; valid once repoKnown is closed
+	repoKnown       chan struct{}     // see setRepoURL
+	endpointsClosed chan struct{}     // closed after the call that closes the step's endpoints
+	toolUses        []ci.ToolCacheUse // guarded by endpointsClosed
 	closeOnce       sync.Once
 	// removed is closed when the step's container is gone and the attempt has left its private engine.
 	removed     chan struct{}
@@ -442,7 +443,7 @@ func (w *worker) reportOf(phase string, o Outcome) Report {
 	r := Report{
 		Attempt: w.id, Fence: e.Assignment.Fence, Phase: phase, Outcome: o.State,
 		Reason: o.Reason, Message: o.Message, Exited: o.Exited, ExitCode: o.ExitCode, Outputs: o.Outputs,
-		Log: e.Manifest, Artifacts: e.Artifacts,
+		Log: e.Manifest, Artifacts: e.Artifacts, ToolCaches: e.ToolCaches,
 		StartedAt: e.StartedAt, FinishedAt: o.FinishedAt, ImageDigest: e.Handle.ImageDigest, Usage: e.Usage,
 	}
 	if e.Assignment.Step.SkipIfPassed {

@@ -89,7 +89,7 @@ var libs = []lib{
 	{"go.yaml.in/yaml", []string{"coordinator/internal/aws/stacks", "internal/actions", "shared/spec", "agent/mask", "cmd/*"}, "everything else sees a parsed workflow; the masker finds values in YAML secrets; the command line prints and reads its own configuration; resource types are CloudFormation templates"},
 	{"golang.org/x/crypto", []string{"coordinator/secrets"}, "checks SSH keys and known hosts before they are stored"},
 	{"golang.org/x/mod", []string{"cmd/*"}, "versions of modules"},
-	{"golang.org/x/net", []string{"internal/runs/otlp", "agent/gateway/dockerproxy", "agent/internal/builds/engines", "coordinator/internal/network/certificates"}, "frames of HTTP/2, to read along what buildx says to BuildKit; DNS messages; public suffixes; valid HTTP headers"},
+	{"golang.org/x/net", []string{"internal/runs/otlp", "agent/internal/runs/toolserver", "agent/gateway/dockerproxy", "agent/internal/builds/engines", "coordinator/internal/network/certificates"}, "frames of HTTP/2, to read along what buildx says to BuildKit; DNS messages; public suffixes; valid HTTP headers; a limit of connections"},
 	{"golang.org/x/oauth2", []string{"coordinator/login"}, "the authorization code flow"},
 	{"golang.org/x/sync", []string{"*"}, "errgroup and semaphore"},
 	{"golang.org/x/sys", []string{"*"}, "system calls"},

@@ -36,7 +36,7 @@ func (s repoService) LinkRepo(ctx context.Context, req *pb.LinkRepoRequest) (*pb
 		Actor: who.Actor, Tenant: tenant.ID, ClusterAdmin: who.Tenant == "", ForgeToken: req.GetForgeToken(),
 		URL: req.GetUrl(), Forge: req.GetForge(), Dir: req.GetPath(), Protected: req.GetProtected(),
 		Poll: time.Duration(req.GetPollSeconds() * float64(time.Second)), NoWebhook: req.GetNoWebhook(), Actions: req.Actions,
-		LeaveOutUnsupported: req.LeaveOutUnsupported,
+		LeaveOutUnsupported: req.LeaveOutUnsupported, ToolCache: toolsOf(req.GetToolCache()),
 	}
 	for _, name := range req.GetUpstreams() {
 		upstream, err := s.a.tenant(ctx, name) // the link reveals when that tenant's runs finish
@@ -198,6 +198,7 @@ func repoMessage(v *state.View, r *ci.Repo) *pb.Repo {
 		DefaultBranch: valid(r.DefaultBranch), Protected: r.Protected, PollSeconds: r.Poll.Seconds(), WebhookUrl: r.Webhook,
 		Ready: r.Ready, ReadError: valid(r.ReadError), ReportError: valid(r.ReportError), UnsentReports: int32(len(v.Reports(r.ID))),
 		CreatedBy: r.CreatedBy.String(), CreatedAt: timestamppb.New(r.CreatedAt), Actions: r.Actions, LeaveOutUnsupported: r.LeaveOutUnsupported,
+		ToolCache: r.ToolCache,
 	}
 	for _, t := range r.Upstreams {
 		m.Upstreams = append(m.Upstreams, string(t))
@@ -227,4 +228,12 @@ func deliveryMessage(r *ci.Repo, d *ci.Delivery) *pb.Delivery {
 		m.Runs = append(m.Runs, string(run))
 	}
 	return m
+}
+
+// toolsOf returns nil for a setting that the request leaves out.
+func toolsOf(setting *pb.ToolCacheSetting) *[]string {
+	if setting == nil {
+		return nil
+	}
+	return &setting.Tools
 }

@@ -44,7 +44,8 @@ type cacheSearch struct {
 	mu      sync.Mutex
 	copies  []*pb.CacheCopy
 	gaps    []*pb.CacheGap
-	objects []string // the matches in the bucket, including outdated ones
+	objects []string                 // the matches in the bucket, including outdated ones
+	tools   map[string]*pb.CacheCopy // the tool caches among copies, by scope
 }
 
 // searchCaches authorizes a request, and asks the hosts and the bucket for the caches that match covers.
@@ -62,6 +63,7 @@ func (a *API) searchCaches(ctx context.Context, tenantName string, match ci.Cach
 	}
 	v := a.cfg.Store.View()
 	s := &cacheSearch{a: a, query: caches.Query{Tenant: tenant.ID, Removals: state.CacheRemovalsOf(v, tenant.ID), Match: match}}
+	s.tools = map[string]*pb.CacheCopy{}
 	for _, ag := range v.Agents() {
 		serves := ag.Tenant == "" || ag.Tenant == tenant.ID
 		if serves && ag.State != ci.AgentGone {
@@ -183,11 +185,29 @@ func (s *cacheSearch) addObject(o objectstore.Object) {
 	if cache.Outdated(s.query.Removals) && !cache.Truncated {
 		return
 	}
+	if cache.ToolScope != "" {
+		s.addToolObject(cache, o)
+		return
+	}
 	m := &pb.CacheCopy{Id: path.Base(o.Key), Key: strings.ToValidUTF8(cache.Key, ""), Trust: cache.Trust, Bytes: new(float64(o.Size)), UsedAt: timestamppb.New(o.ModTime)}
 	if cache.Actions {
 		m.Scope = "actions"
 	}
 	s.copies = append(s.copies, m)
+}
+
+// addToolObject sums up the objects of a scope in one copy. The caller holds mu.
+func (s *cacheSearch) addToolObject(cache caches.Object, o objectstore.Object) {
+	m := s.tools[cache.ToolScope]
+	if m == nil {
+		m = &pb.CacheCopy{Id: cache.ToolScope, Key: cache.Key, Trust: cache.Trust, Bytes: new(float64)}
+		s.tools[cache.ToolScope] = m
+		s.copies = append(s.copies, m)
+	}
+	*m.Bytes += float64(o.Size)
+	if o.ModTime.After(m.GetUsedAt().AsTime()) {
+		m.UsedAt = timestamppb.New(o.ModTime)
+	}
 }
 
 // ListCaches lists a tenant's caches.

@@ -86,7 +86,8 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 	}
 	return wire.AssignmentMessage(&wire.Assignment{
 		WorkflowKey: workflowKey, Partition: partition, CacheRemovals: removals,
-		Attempt: at.ID, Fence: at.Fence, Number: at.Number, Generation: at.Generation,
+		ToolCaches: toolCaches(v, r, r.Workflow.Step(step), at),
+		Attempt:    at.ID, Fence: at.Fence, Number: at.Number, Generation: at.Generation,
 		Tenant: r.Tenant, Run: r.ID, RunState: ci.RunState(vars["RUN_STATE"]), RunReason: r.Reason,
 		Workflow: r.Workflow.Name, Step: def, Source: r.Source,
 		Params: expr.Params(r, step), Outputs: outputs,

@@ -128,7 +128,7 @@ func (s *Service) Report(ctx context.Context, req *pb.ReportRequest) (*pb.Report
 		Exited: r.Exited, ExitCode: r.ExitCode, Outputs: r.Outputs,
 		Log: r.Log, Artifacts: r.Artifacts,
 		StartedAt: r.StartedAt, FinishedAt: r.FinishedAt, ImageDigest: r.ImageDigest,
-		Usage: r.Usage, ServiceDigests: r.ServiceDigests,
+		Usage: r.Usage, ServiceDigests: r.ServiceDigests, ToolCaches: r.ToolCaches,
 	}
 	_, at := resolveAttempt(s.cfg.Store.View(), ref)
 	truncateReport(op, at)

@@ -25,6 +25,10 @@ const (
 func truncateReport(o *state.ReportAttempt, at *ci.Attempt) {
 	o.Message = ci.Cut(o.Message, maxFinalMessage)
 	o.Reason, o.ImageDigest = ci.Reason(ci.Cut(string(o.Reason), maxName)), ci.Cut(o.ImageDigest, maxName)
+	o.ToolCaches = o.ToolCaches[:min(len(o.ToolCaches), len(ci.CacheTools()))]
+	for i := range o.ToolCaches {
+		o.ToolCaches[i].Tool = ci.Cut(o.ToolCaches[i].Tool, maxName)
+	}
 	o.ServiceDigests = o.ServiceDigests[:min(len(o.ServiceDigests), ci.MaxStepServices)]
 	for i, digest := range o.ServiceDigests {
 		o.ServiceDigests[i] = ci.Cut(digest, maxName)

@@ -53,6 +53,8 @@ type LinkRequest struct {
 	Actions *bool
 	// LeaveOutUnsupported is the same for that setting.
 	LeaveOutUnsupported *bool
+	// ToolCache is the same for that setting.
+	ToolCache *[]string
 }
 
 // Link checks that the caller may link a repository, installs its webhook and stores the
@@ -98,6 +100,10 @@ func (s *Service) Link(ctx context.Context, req LinkRequest) (*ci.Repo, error) {
 	r.LeaveOutUnsupported = r.Actions && old != nil && old.LeaveOutUnsupported
 	if req.LeaveOutUnsupported != nil {
 		r.LeaveOutUnsupported = *req.LeaveOutUnsupported
+	}
+	r.ToolCache, err = toolCacheOf(req, r, old)
+	if err != nil {
+		return nil, err
 	}
 	if r.LeaveOutUnsupported && !r.Actions {
 		return nil, ci.FieldErrorf(ci.Invalid, "leave_out_unsupported", "only a link that runs GitHub Actions workflows can leave out jobs; add --actions")

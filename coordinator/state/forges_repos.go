@@ -73,6 +73,7 @@ func (o *LinkRepo) apply(x *tx) error {
 		r.Protected, r.Upstreams, r.Poll, r.Webhook = o.Repo.Protected, o.Repo.Upstreams, o.Repo.Poll, o.Repo.Webhook
 		r.Actions = o.Repo.Actions
 		r.LeaveOutUnsupported = o.Repo.LeaveOutUnsupported
+		r.ToolCache = o.Repo.ToolCache
 	case v.Repo(r.ID) != nil:
 		return ci.Errorf(ci.Conflict, "there is another link %s already", r.ID)
 	case len(v.ReposOf(r.Tenant)) >= MaxRepos:
@@ -93,6 +94,9 @@ func describeRepo(r *ci.Repo) string {
 	}
 	if r.Actions {
 		text += ", with GitHub Actions workflows"
+	}
+	if len(r.ToolCache) > 0 {
+		text += ", tool caches: " + strings.Join(r.ToolCache, " ")
 	}
 	if r.LeaveOutUnsupported {
 		text += ", leaving out jobs for other systems"

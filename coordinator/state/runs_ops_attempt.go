@@ -98,7 +98,8 @@ type ReportAttempt struct {
 	ImageDigest string
 	Usage       ci.Usage
 	// ServiceDigests is ci.Attempt.ServiceDigests.
-	ServiceDigests []string `json:",omitempty" level:"5"`
+	ServiceDigests []string          `json:",omitempty" level:"5"`
+	ToolCaches     []ci.ToolCacheUse `json:",omitempty" level:"6"`
 }
 
 // WantAttempt tells an attempt's agent to stop it. One that is not accepted

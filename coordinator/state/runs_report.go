@@ -189,6 +189,9 @@ func (o *ReportAttempt) write(x *tx, a *ci.Attempt, to ci.AttemptState, decidesA
 	if o.ImageDigest != "" {
 		a.ImageDigest = o.ImageDigest
 	}
+	if len(o.ToolCaches) > 0 {
+		a.ToolCaches = slices.Clone(o.ToolCaches)
+	}
 	if len(o.ServiceDigests) > 0 {
 		a.ServiceDigests = slices.Clone(o.ServiceDigests)
 	}

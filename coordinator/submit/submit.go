@@ -119,7 +119,7 @@ func (s *Submitter) Submit(ctx context.Context, req Request) (Result, error) {
 	link := state.LinkOf(s.cfg.Store.View(), &run)
 	run.Vars = state.VariablesOf(s.cfg.Store.View()).ValuesFor(run.Tenant, link.Key(), req.Workflow.Vars)
 	recordInput(s.cfg.Store.View(), req, &run)
-	warnOfUnusedNoCache(req, &run)
+	warnOfUnusedNoCache(req, &run, link)
 	if req.Workflow.Actions != nil {
 		err = bindActions(s.cfg.Store.View(), &req, &run)
 	} else {

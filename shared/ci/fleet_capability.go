@@ -74,6 +74,8 @@ const (
 	CapBeforeOptions Capability = "before_options"
 	// CapCacheRemoval: the agent lists its caches and applies a CacheRemoval.
 	CapCacheRemoval Capability = "cache_removal"
+	// CapToolCache: the agent serves the caches of build tools.
+	CapToolCache Capability = "tool_cache"
 	// CapChanges: the agent's proxy sends the requests of a change to its sandboxes.
 	CapChanges Capability = "changes"
 	// CapSources: the agent limits a step to its sources, withholds variables, and resolves image tags for lookups.
@@ -86,7 +88,7 @@ const (
 func Capabilities() []Capability {
 	return []Capability{
 		CapSecrets, CapRegistryAuth, CapGitCredentials, CapRestricted, CapCacheHome, CapCacheRemote, CapInputs, CapEnvironment,
-		CapSites, CapBuildSources, CapEgress, CapChanges, CapSources,
+		CapSites, CapBuildSources, CapEgress, CapChanges, CapSources, CapToolCache,
 		CapStepServices, CapRunsIn, CapStoreCredentials, CapServiceOptions, CapPrivateEngine, CapRegistry, CapBuild,
 		CapServiceData, CapCacheRemoval, CapActionsSyntax, CapDataInventory, CapBeforeOptions,
 		CapServiceMetrics, CapProcesses, CapActions, CapActionsOnHost, CapTestSplit, CapWorkdir, CapNoCache, CapDataCare,
@@ -109,6 +111,9 @@ func (s *Step) Requires() []Capability {
 	}
 	if slices.ContainsFunc(s.Caches, func(c CacheSpec) bool { return c.Remote }) {
 		need = append(need, CapCacheRemote)
+	}
+	if len(s.ToolCache) > 0 {
+		need = append(need, CapToolCache)
 	}
 	if len(s.Inputs) > 0 || s.Provides {
 		need = append(need, CapInputs)

@@ -146,6 +146,8 @@ type Attempt struct {
 	Reused *ReusedAttempt `json:",omitempty" level:"5"`
 	// ServiceDigests has the digests of the images of the services that started, in order. It is set for a step with SkipIfPassed.
 	ServiceDigests []string `json:",omitempty" level:"5"`
+	// ToolCaches comes with the final report.
+	ToolCaches []ToolCacheUse `json:",omitempty" level:"6"`
 	// AgentName and Zone describe the host at the time of the assignment. They are empty in older records.
 	AgentName string `json:",omitempty" level:"6"`
 	Zone      string `json:",omitempty" level:"6"`

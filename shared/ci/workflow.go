@@ -161,6 +161,8 @@ type Step struct {
 
 	// RequireResults fails a shard unless its JUnit reports have a result for each test of its share.
 	RequireResults bool `json:",omitempty" level:"6"`
+	// ToolCache names the tools whose caches the step shares with other hosts; see CacheTools.
+	ToolCache []string `json:",omitempty" level:"6"`
 }
 
 // DecidesAtFinal reports whether the step's outcome counts only once its

@@ -38,6 +38,7 @@ var (
 		"tests": "remove it", "annotations": "remove it", "completion": "remove it", "s3": "remove it",
 		"runs_in": "remove it", "service": "remove it", "sandbox": "remove it", "workdir": "use build.context",
 		"sources": "use .dockerignore, or sources in the service file", "skip_if_passed": "remove it: the layer cache is automatic",
+		"tool_cache": "use RUN --mount=type=cache in the Dockerfile",
 	}
 
 	repositoryName  = regexp.MustCompile(`^[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*(/[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*)*$`)

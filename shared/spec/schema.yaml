@@ -38,6 +38,9 @@ properties:
   queue_timeout: &queue_timeout { description: How long a step may wait for an agent, <<: *duration }
   fail_fast: { description: Cancel the steps that have not started after the first failure, <<: *boolean }
   skip_if_passed: { description: Let every step that qualifies reuse the result of an earlier run with the same inputs, <<: *boolean }
+  tool_cache: &tool_cache
+    description: Build tools whose caches all hosts share
+    anyOf: [&tool { anyOf: [enum: [bazel, go, gradle, nx, sccache, turbo], *expression] }, { type: array, items: *tool }]
   priority: &priority { description: "Order in the tenant's queue, from -100 to 100", <<: *integer }
   checkout: &checkout { description: Workspace contents; false leaves it empty, anyOf: [*boolean, { $ref: "#/definitions/checkout" }] }
   secrets: &secrets { description: "Secrets by name, or by variable", anyOf: [{ $ref: "#/definitions/secrets" }, { type: array, items: { $ref: "#/definitions/secrets" } }] }
@@ -108,6 +111,7 @@ definitions:
       if_changed: { description: Skip the step unless a changed file matches these globs, <<: *globs }
       sources: { description: "The only files of the repository that the workspace has, as globs from its root", <<: *globs }
       skip_if_passed: { description: Reuse the result of an earlier run with the same inputs, <<: *boolean }
+      tool_cache: *tool_cache
       skip_with: { description: Skip the step if one of these steps or groups is skipped, <<: *texts }
       skip: { description: Skip the step and show this reason, <<: *text }
       run: { description: Script or list of commands; never templated, type: [string, number, boolean, array] }

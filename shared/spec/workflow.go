@@ -52,6 +52,7 @@ func (p *parser) workflow(root *yaml.Node) {
 	if v := m.at("fail_fast"); v != nil {
 		p.w.FailFast, _ = p.boolean(v, "fail_fast")
 	}
+	p.toolCache = readToolCache(p, m, nil)
 	if v := m.at("skip_if_passed"); v != nil {
 		p.skipIfPassed, _ = p.boolean(v, "skip_if_passed")
 	}
@@ -68,6 +69,7 @@ func (p *parser) workflow(root *yaml.Node) {
 	p.library(m)
 	p.allSteps(m)
 	checkSkipIfPassed(p, m)
+	checkToolCache(p, m)
 	if v := m.at("notify"); v != nil {
 		p.notify(v)
 	}

@@ -102,7 +102,8 @@ type parser struct {
 	onEnvironment string       // the environment directly under on
 	extended      *ci.Workflow // that uploaded steps are added to
 	serviceIfs    serviceIfs
-	skipIfPassed  bool // of the workflow
+	skipIfPassed  bool     // of the workflow
+	toolCache     []string // of the workflow
 	expansion
 	inclusion
 	advice

@@ -78,6 +78,7 @@ func (p *parser) step(m *mapping, number int, finally bool) {
 	p.runsIn(m, &s, index)
 	readSources(p, m, &s)
 	readSkipIfPassed(p, m, &s)
+	s.ToolCache = readToolCache(p, m, p.toolCache)
 	p.w.Steps = append(p.w.Steps, s)
 	p.steps = append(p.steps, sn)
 }

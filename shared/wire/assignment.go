@@ -11,7 +11,7 @@ import (
 )
 
 // Assignment is everything an agent needs to run one attempt. Of two for the
-// same attempt only Want, WantReason, State and CacheRemovals may differ.
+// same attempt only Want, WantReason, State, CacheRemovals and ToolCaches may differ.
 type Assignment struct {
 	Attempt    ci.AttemptID
 	Fence      uint64
@@ -52,6 +52,8 @@ type Assignment struct {
 	Partition string
 	// CacheRemovals are those of the tenant, for a step with caches. An agent keeps the first that it receives.
 	CacheRemovals []ci.CacheRemoval
+	// ToolCaches has one grant for each tool. An agent keeps the first that it receives.
+	ToolCaches []ci.ToolCacheGrant
 }
 
 // strictCBOR refuses unknown fields: an agent that dropped one would run a
@@ -86,6 +88,7 @@ func AssignmentMessage(a *Assignment) (*pb.Assignment, error) {
 		Want: a.Want.String(), WantReason: string(a.WantReason),
 		Trust: string(a.Trust), Restricted: a.Restricted, Credentials: a.Credentials, Requires: CapabilityNames(a.Requires),
 		NoCache: a.NoCache, WorkflowKey: a.WorkflowKey, Partition: a.Partition,
+		ToolCaches: toolGrantMessages(a.ToolCaches),
 	}
 	for _, r := range a.CacheRemovals {
 		m.CacheRemovals = append(m.CacheRemovals, &pb.WireCacheRemoval{Key: r.Key, Prefix: r.Prefix, Trust: r.Trust, Generation: r.Generation})
@@ -110,6 +113,7 @@ func AssignmentFrom(m *pb.Assignment) (*Assignment, error) {
 		Trust:      ci.Trust(m.GetTrust()), Restricted: m.GetRestricted(), Credentials: m.GetCredentials(),
 		Requires: CapabilitiesFrom(m.GetRequires()), NoCache: m.GetNoCache(),
 		WorkflowKey: m.GetWorkflowKey(), Partition: m.GetPartition(),
+		ToolCaches: toolGrantsFrom(m.GetToolCaches()),
 	}
 	for _, r := range m.GetCacheRemovals() {
 		a.CacheRemovals = append(a.CacheRemovals, ci.CacheRemoval{Key: r.GetKey(), Prefix: r.GetPrefix(), Trust: r.GetTrust(), Generation: r.GetGeneration()})

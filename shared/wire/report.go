@@ -36,6 +36,7 @@ type Report struct {
 	Usage       ci.Usage
 	// ServiceDigests is ci.Attempt.ServiceDigests.
 	ServiceDigests []string
+	ToolCaches     []ci.ToolCacheUse
 }
 
 // ReportMessage renders a report of an agent's session.
@@ -51,6 +52,7 @@ func ReportMessage(incarnation uint64, r *Report) *pb.ReportRequest {
 		},
 		StartedAt: stamp(r.StartedAt), FinishedAt: stamp(r.FinishedAt), ImageDigest: r.ImageDigest,
 		Usage: usageMessage(r.Usage), ServiceDigests: r.ServiceDigests,
+		ToolCaches: toolUseMessages(r.ToolCaches),
 	}
 	if r.Outcome != 0 {
 		m.Outcome = r.Outcome.String()
@@ -76,6 +78,7 @@ func ReportFrom(m *pb.ReportRequest) (*Report, error) {
 		},
 		StartedAt: unstamp(m.GetStartedAt()), FinishedAt: unstamp(m.GetFinishedAt()),
 		ImageDigest: m.GetImageDigest(), Usage: usageFrom(m.GetUsage()), ServiceDigests: m.GetServiceDigests(),
+		ToolCaches: toolUsesFrom(m.GetToolCaches()),
 	}
 	for _, f := range m.GetArtifacts() {
 		r.Artifacts = append(r.Artifacts, ci.Artifact{Path: f.GetPath(), Size: f.GetSize(), SHA256: f.GetSha256()})

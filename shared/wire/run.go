@@ -155,6 +155,7 @@ func attempt(r *ci.Run, step string, a *ci.Attempt, c RunContext) *pb.Attempt {
 		m.Agent = a.AgentName
 	}
 	m.Zone = a.Zone
+	m.ToolCaches = toolCaches(a.ToolCaches)
 	if a.Fence != 0 && c.LogPath != nil {
 		m.LogPath = c.LogPath(r, step, a)
 	}

@@ -19,6 +19,8 @@ type Starter struct {
 	// Services are entries of the step's key of that name.
 	Services []string
 	Caches   []StarterCache
+	// ToolCache is the step's tool_cache.
+	ToolCache []string
 	// Install precedes Test, which has something to run only if HasTests is set.
 	Install  []string
 	Test     string

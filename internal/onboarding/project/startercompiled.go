@@ -15,12 +15,19 @@ var (
 	javaTestFile = regexp.MustCompile(`(^|/)src/\w*[tT]est/.*\.(java|kt|groovy|scala)$`)
 )
 
+// goWithCacheProgram is the first minor version with GOCACHEPROG.
+const goWithCacheProgram = 24
+
 func goStarter(s source) *Starter {
 	minor, _ := goMinor(s)
 	t := &Starter{Manifest: s.first("go.sum"), Image: goImage(minor), Test: "go test ./..."}
 	t.HasTests = slices.ContainsFunc(s.testFiles(goTestFile, nil), func(name string) bool { return !inNestedModule(s, name) })
 	t.cache("GOMODCACHE", StarterCache{Name: "go-mod"})
-	t.cache("GOCACHE", StarterCache{Name: "go-build"})
+	if minor >= goWithCacheProgram {
+		t.ToolCache = []string{"go"}
+	} else {
+		t.cache("GOCACHE", StarterCache{Name: "go-build"})
+	}
 	generated := missingEmbed(s)
 	if generated != "" {
 		t.assets(s)
@@ -74,6 +81,7 @@ func javaStarter(s source) *Starter {
 	t.Image = g.image
 	t.Manifest = s.first("build.gradle.kts", "build.gradle")
 	t.cache("GRADLE_USER_HOME", StarterCache{Name: "gradle", Exclusive: true})
+	t.ToolCache = []string{"gradle"}
 	if g.wrapper {
 		t.run(prepareWrapper)
 	}

@@ -45,6 +45,11 @@ func nodeStarter(s source) *Starter {
 	t := &Starter{Manifest: s.first(manager.lock), Image: "node:" + version, Env: manager.env}
 	t.run(manager.provide)
 	t.installPackages(manager)
+	for _, tool := range []string{"nx", "turbo"} {
+		if s.first(tool+".json", tool+".jsonc") != "" {
+			t.ToolCache = append(t.ToolCache, tool)
+		}
+	}
 	if pkg.needs("prisma") && s.hasDir("prisma") {
 		t.prisma(s)
 	}

@@ -40,10 +40,16 @@ type Object struct {
 	Truncated bool
 	// Actions marks the cache of a GitHub Actions job. Its key is in lower case, and it has no generation.
 	Actions bool
+	// ToolScope is set for the many objects that make up one scope of a tool cache.
+	ToolScope string
 }
 
 // ParseObject reads the name of an object. It returns false for one that is not a cache.
 func ParseObject(name string) (Object, bool) {
+	tool, ok := parseToolObject(name)
+	if ok {
+		return tool, true
+	}
 	name = path.Base(name)
 	m := actionsName.FindStringSubmatch(name)
 	if m != nil {

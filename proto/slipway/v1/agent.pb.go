@@ -943,6 +943,7 @@ type Assignment struct {
 	WorkflowKey   string                 `protobuf:"bytes,26,opt,name=workflow_key,json=workflowKey,proto3" json:"workflow_key,omitempty"`       // replaces workflow in the names of caches
 	Partition     string                 `protobuf:"bytes,27,opt,name=partition,proto3" json:"partition,omitempty"`                              // separates the engines and build caches of one trust level
 	CacheRemovals []*WireCacheRemoval    `protobuf:"bytes,40,rep,name=cache_removals,json=cacheRemovals,proto3" json:"cache_removals,omitempty"` // of the tenant, for a step with caches
+	ToolCaches    []*WireToolCacheGrant  `protobuf:"bytes,59,rep,name=tool_caches,json=toolCaches,proto3" json:"tool_caches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1173,6 +1174,13 @@ func (x *Assignment) GetCacheRemovals() []*WireCacheRemoval {
 	return nil
 }
 
+func (x *Assignment) GetToolCaches() []*WireToolCacheGrant {
+	if x != nil {
+		return x.ToolCaches
+	}
+	return nil
+}
+
 // WireCacheRemoval is a ci.CacheRemoval.
 type WireCacheRemoval struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1242,6 +1250,237 @@ func (x *WireCacheRemoval) GetGeneration() int64 {
 	return 0
 }
 
+// WireToolCacheGrant is a ci.ToolCacheGrant.
+type WireToolCacheGrant struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tool          string                 `protobuf:"bytes,1,opt,name=tool,proto3" json:"tool,omitempty"`
+	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Step          string                 `protobuf:"bytes,3,opt,name=step,proto3" json:"step,omitempty"`
+	Read          []*WireToolCacheScope  `protobuf:"bytes,4,rep,name=read,proto3" json:"read,omitempty"`
+	Write         *WireToolCacheScope    `protobuf:"bytes,5,opt,name=write,proto3" json:"write,omitempty"`
+	Seed          []byte                 `protobuf:"bytes,6,opt,name=seed,proto3" json:"seed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WireToolCacheGrant) Reset() {
+	*x = WireToolCacheGrant{}
+	mi := &file_slipway_v1_agent_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WireToolCacheGrant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WireToolCacheGrant) ProtoMessage() {}
+
+func (x *WireToolCacheGrant) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_agent_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WireToolCacheGrant.ProtoReflect.Descriptor instead.
+func (*WireToolCacheGrant) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *WireToolCacheGrant) GetTool() string {
+	if x != nil {
+		return x.Tool
+	}
+	return ""
+}
+
+func (x *WireToolCacheGrant) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *WireToolCacheGrant) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *WireToolCacheGrant) GetRead() []*WireToolCacheScope {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
+func (x *WireToolCacheGrant) GetWrite() *WireToolCacheScope {
+	if x != nil {
+		return x.Write
+	}
+	return nil
+}
+
+func (x *WireToolCacheGrant) GetSeed() []byte {
+	if x != nil {
+		return x.Seed
+	}
+	return nil
+}
+
+// WireToolCacheScope is a ci.ToolCacheScope.
+type WireToolCacheScope struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Trust         string                 `protobuf:"bytes,1,opt,name=trust,proto3" json:"trust,omitempty"`
+	Generation    int64                  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	PublicKey     []byte                 `protobuf:"bytes,3,opt,name=public_key,json=publicKey,proto3" json:"public_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WireToolCacheScope) Reset() {
+	*x = WireToolCacheScope{}
+	mi := &file_slipway_v1_agent_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WireToolCacheScope) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WireToolCacheScope) ProtoMessage() {}
+
+func (x *WireToolCacheScope) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_agent_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WireToolCacheScope.ProtoReflect.Descriptor instead.
+func (*WireToolCacheScope) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *WireToolCacheScope) GetTrust() string {
+	if x != nil {
+		return x.Trust
+	}
+	return ""
+}
+
+func (x *WireToolCacheScope) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *WireToolCacheScope) GetPublicKey() []byte {
+	if x != nil {
+		return x.PublicKey
+	}
+	return nil
+}
+
+// WireToolCacheUse is a ci.ToolCacheUse.
+type WireToolCacheUse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tool          string                 `protobuf:"bytes,1,opt,name=tool,proto3" json:"tool,omitempty"`
+	Hits          int64                  `protobuf:"varint,2,opt,name=hits,proto3" json:"hits,omitempty"`
+	Misses        int64                  `protobuf:"varint,3,opt,name=misses,proto3" json:"misses,omitempty"`
+	HitBytes      int64                  `protobuf:"varint,4,opt,name=hit_bytes,json=hitBytes,proto3" json:"hit_bytes,omitempty"`
+	Downloaded    int64                  `protobuf:"varint,5,opt,name=downloaded,proto3" json:"downloaded,omitempty"`
+	Uploaded      int64                  `protobuf:"varint,6,opt,name=uploaded,proto3" json:"uploaded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WireToolCacheUse) Reset() {
+	*x = WireToolCacheUse{}
+	mi := &file_slipway_v1_agent_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WireToolCacheUse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WireToolCacheUse) ProtoMessage() {}
+
+func (x *WireToolCacheUse) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_agent_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WireToolCacheUse.ProtoReflect.Descriptor instead.
+func (*WireToolCacheUse) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *WireToolCacheUse) GetTool() string {
+	if x != nil {
+		return x.Tool
+	}
+	return ""
+}
+
+func (x *WireToolCacheUse) GetHits() int64 {
+	if x != nil {
+		return x.Hits
+	}
+	return 0
+}
+
+func (x *WireToolCacheUse) GetMisses() int64 {
+	if x != nil {
+		return x.Misses
+	}
+	return 0
+}
+
+func (x *WireToolCacheUse) GetHitBytes() int64 {
+	if x != nil {
+		return x.HitBytes
+	}
+	return 0
+}
+
+func (x *WireToolCacheUse) GetDownloaded() int64 {
+	if x != nil {
+		return x.Downloaded
+	}
+	return 0
+}
+
+func (x *WireToolCacheUse) GetUploaded() int64 {
+	if x != nil {
+		return x.Uploaded
+	}
+	return 0
+}
+
 type HeartbeatRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Incarnation   uint64                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
@@ -1256,7 +1495,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[13]
+	mi := &file_slipway_v1_agent_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +1507,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[13]
+	mi := &file_slipway_v1_agent_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +1520,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HeartbeatRequest) GetIncarnation() uint64 {
@@ -1343,7 +1582,7 @@ type AttemptProgress struct {
 
 func (x *AttemptProgress) Reset() {
 	*x = AttemptProgress{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[14]
+	mi := &file_slipway_v1_agent_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1355,7 +1594,7 @@ func (x *AttemptProgress) String() string {
 func (*AttemptProgress) ProtoMessage() {}
 
 func (x *AttemptProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[14]
+	mi := &file_slipway_v1_agent_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1368,7 +1607,7 @@ func (x *AttemptProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptProgress.ProtoReflect.Descriptor instead.
 func (*AttemptProgress) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AttemptProgress) GetAttempt() string {
@@ -1438,7 +1677,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[15]
+	mi := &file_slipway_v1_agent_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1450,7 +1689,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[15]
+	mi := &file_slipway_v1_agent_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1463,7 +1702,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *HeartbeatResponse) GetKnown() bool {
@@ -1489,7 +1728,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[16]
+	mi := &file_slipway_v1_agent_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1501,7 +1740,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[16]
+	mi := &file_slipway_v1_agent_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1514,7 +1753,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LeaveRequest) GetIncarnation() uint64 {
@@ -1532,7 +1771,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[17]
+	mi := &file_slipway_v1_agent_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1544,7 +1783,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[17]
+	mi := &file_slipway_v1_agent_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1557,7 +1796,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{20}
 }
 
 type AcceptRequest struct {
@@ -1571,7 +1810,7 @@ type AcceptRequest struct {
 
 func (x *AcceptRequest) Reset() {
 	*x = AcceptRequest{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[18]
+	mi := &file_slipway_v1_agent_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1583,7 +1822,7 @@ func (x *AcceptRequest) String() string {
 func (*AcceptRequest) ProtoMessage() {}
 
 func (x *AcceptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[18]
+	mi := &file_slipway_v1_agent_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1596,7 +1835,7 @@ func (x *AcceptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRequest.ProtoReflect.Descriptor instead.
 func (*AcceptRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AcceptRequest) GetIncarnation() uint64 {
@@ -1630,7 +1869,7 @@ type AcceptResponse struct {
 
 func (x *AcceptResponse) Reset() {
 	*x = AcceptResponse{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[19]
+	mi := &file_slipway_v1_agent_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1642,7 +1881,7 @@ func (x *AcceptResponse) String() string {
 func (*AcceptResponse) ProtoMessage() {}
 
 func (x *AcceptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[19]
+	mi := &file_slipway_v1_agent_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1655,7 +1894,7 @@ func (x *AcceptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptResponse.ProtoReflect.Descriptor instead.
 func (*AcceptResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AcceptResponse) GetRun() bool {
@@ -1691,13 +1930,14 @@ type ReportRequest struct {
 	ImageDigest    string                 `protobuf:"bytes,15,opt,name=image_digest,json=imageDigest,proto3" json:"image_digest,omitempty"`
 	Usage          *WireUsage             `protobuf:"bytes,16,opt,name=usage,proto3" json:"usage,omitempty"`
 	ServiceDigests []string               `protobuf:"bytes,17,rep,name=service_digests,json=serviceDigests,proto3" json:"service_digests,omitempty"` // of the services' images, in order; only for a step with skip_if_passed
+	ToolCaches     []*WireToolCacheUse    `protobuf:"bytes,59,rep,name=tool_caches,json=toolCaches,proto3" json:"tool_caches,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[20]
+	mi := &file_slipway_v1_agent_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1709,7 +1949,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[20]
+	mi := &file_slipway_v1_agent_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1722,7 +1962,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReportRequest) GetIncarnation() uint64 {
@@ -1844,6 +2084,13 @@ func (x *ReportRequest) GetServiceDigests() []string {
 	return nil
 }
 
+func (x *ReportRequest) GetToolCaches() []*WireToolCacheUse {
+	if x != nil {
+		return x.ToolCaches
+	}
+	return nil
+}
+
 // WireUsage is an attempt's resource usage so far.
 type WireUsage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1857,7 +2104,7 @@ type WireUsage struct {
 
 func (x *WireUsage) Reset() {
 	*x = WireUsage{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[21]
+	mi := &file_slipway_v1_agent_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1869,7 +2116,7 @@ func (x *WireUsage) String() string {
 func (*WireUsage) ProtoMessage() {}
 
 func (x *WireUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[21]
+	mi := &file_slipway_v1_agent_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1882,7 +2129,7 @@ func (x *WireUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WireUsage.ProtoReflect.Descriptor instead.
 func (*WireUsage) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WireUsage) GetCpuNanos() int64 {
@@ -1926,7 +2173,7 @@ type WireManifest struct {
 
 func (x *WireManifest) Reset() {
 	*x = WireManifest{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[22]
+	mi := &file_slipway_v1_agent_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1938,7 +2185,7 @@ func (x *WireManifest) String() string {
 func (*WireManifest) ProtoMessage() {}
 
 func (x *WireManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[22]
+	mi := &file_slipway_v1_agent_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1951,7 +2198,7 @@ func (x *WireManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WireManifest.ProtoReflect.Descriptor instead.
 func (*WireManifest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *WireManifest) GetLines() int64 {
@@ -2000,7 +2247,7 @@ type WireArtifact struct {
 
 func (x *WireArtifact) Reset() {
 	*x = WireArtifact{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[23]
+	mi := &file_slipway_v1_agent_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2012,7 +2259,7 @@ func (x *WireArtifact) String() string {
 func (*WireArtifact) ProtoMessage() {}
 
 func (x *WireArtifact) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[23]
+	mi := &file_slipway_v1_agent_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2025,7 +2272,7 @@ func (x *WireArtifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WireArtifact.ProtoReflect.Descriptor instead.
 func (*WireArtifact) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *WireArtifact) GetPath() string {
@@ -2058,7 +2305,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[24]
+	mi := &file_slipway_v1_agent_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2070,7 +2317,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[24]
+	mi := &file_slipway_v1_agent_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2083,7 +2330,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReportResponse) GetAccepted() bool {
@@ -2107,7 +2354,7 @@ type TailRequest struct {
 
 func (x *TailRequest) Reset() {
 	*x = TailRequest{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[25]
+	mi := &file_slipway_v1_agent_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2119,7 +2366,7 @@ func (x *TailRequest) String() string {
 func (*TailRequest) ProtoMessage() {}
 
 func (x *TailRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[25]
+	mi := &file_slipway_v1_agent_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2132,7 +2379,7 @@ func (x *TailRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TailRequest.ProtoReflect.Descriptor instead.
 func (*TailRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TailRequest) GetId() string {
@@ -2185,7 +2432,7 @@ type TailResponse struct {
 
 func (x *TailResponse) Reset() {
 	*x = TailResponse{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[26]
+	mi := &file_slipway_v1_agent_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2197,7 +2444,7 @@ func (x *TailResponse) String() string {
 func (*TailResponse) ProtoMessage() {}
 
 func (x *TailResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[26]
+	mi := &file_slipway_v1_agent_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2210,7 +2457,7 @@ func (x *TailResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TailResponse.ProtoReflect.Descriptor instead.
 func (*TailResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{29}
 }
 
 var File_slipway_v1_agent_proto protoreflect.FileDescriptor
@@ -2298,7 +2545,7 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\tR\aattempt\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\x03R\x04from\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\x05R\x05limit\x12!\n" +
-	"\fwait_seconds\x18\x05 \x01(\x01R\vwaitSeconds\"\xe8\a\n" +
+	"\fwait_seconds\x18\x05 \x01(\x01R\vwaitSeconds\"\xa9\b\n" +
 	"\n" +
 	"Assignment\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x14\n" +
@@ -2337,7 +2584,9 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\bno_cache\x18\x19 \x01(\bR\anoCache\x12!\n" +
 	"\fworkflow_key\x18\x1a \x01(\tR\vworkflowKey\x12\x1c\n" +
 	"\tpartition\x18\x1b \x01(\tR\tpartition\x12C\n" +
-	"\x0ecache_removals\x18( \x03(\v2\x1c.slipway.v1.WireCacheRemovalR\rcacheRemovals\x1a9\n" +
+	"\x0ecache_removals\x18( \x03(\v2\x1c.slipway.v1.WireCacheRemovalR\rcacheRemovals\x12?\n" +
+	"\vtool_caches\x18; \x03(\v2\x1e.slipway.v1.WireToolCacheGrantR\n" +
+	"toolCaches\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -2350,7 +2599,30 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\x05trust\x18\x03 \x01(\tR\x05trust\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x04 \x01(\x03R\n" +
-	"generation\"\xe4\x01\n" +
+	"generation\"\xd0\x01\n" +
+	"\x12WireToolCacheGrant\x12\x12\n" +
+	"\x04tool\x18\x01 \x01(\tR\x04tool\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x12\n" +
+	"\x04step\x18\x03 \x01(\tR\x04step\x122\n" +
+	"\x04read\x18\x04 \x03(\v2\x1e.slipway.v1.WireToolCacheScopeR\x04read\x124\n" +
+	"\x05write\x18\x05 \x01(\v2\x1e.slipway.v1.WireToolCacheScopeR\x05write\x12\x12\n" +
+	"\x04seed\x18\x06 \x01(\fR\x04seed\"i\n" +
+	"\x12WireToolCacheScope\x12\x14\n" +
+	"\x05trust\x18\x01 \x01(\tR\x05trust\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x03R\n" +
+	"generation\x12\x1d\n" +
+	"\n" +
+	"public_key\x18\x03 \x01(\fR\tpublicKey\"\xab\x01\n" +
+	"\x10WireToolCacheUse\x12\x12\n" +
+	"\x04tool\x18\x01 \x01(\tR\x04tool\x12\x12\n" +
+	"\x04hits\x18\x02 \x01(\x03R\x04hits\x12\x16\n" +
+	"\x06misses\x18\x03 \x01(\x03R\x06misses\x12\x1b\n" +
+	"\thit_bytes\x18\x04 \x01(\x03R\bhitBytes\x12\x1e\n" +
+	"\n" +
+	"downloaded\x18\x05 \x01(\x03R\n" +
+	"downloaded\x12\x1a\n" +
+	"\buploaded\x18\x06 \x01(\x03R\buploaded\"\xe4\x01\n" +
 	"\x10HeartbeatRequest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x127\n" +
 	"\battempts\x18\x02 \x03(\v2\x1b.slipway.v1.AttemptProgressR\battempts\x12\x1b\n" +
@@ -2380,7 +2652,7 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\x05fence\x18\x03 \x01(\x04R\x05fence\"6\n" +
 	"\x0eAcceptResponse\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\bR\x03run\x12\x12\n" +
-	"\x04want\x18\x02 \x01(\tR\x04want\"\xcb\x05\n" +
+	"\x04want\x18\x02 \x01(\tR\x04want\"\x8a\x06\n" +
 	"\rReportRequest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\tR\aattempt\x12\x14\n" +
@@ -2401,7 +2673,9 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"finishedAt\x12!\n" +
 	"\fimage_digest\x18\x0f \x01(\tR\vimageDigest\x12+\n" +
 	"\x05usage\x18\x10 \x01(\v2\x15.slipway.v1.WireUsageR\x05usage\x12'\n" +
-	"\x0fservice_digests\x18\x11 \x03(\tR\x0eserviceDigests\x1a:\n" +
+	"\x0fservice_digests\x18\x11 \x03(\tR\x0eserviceDigests\x12=\n" +
+	"\vtool_caches\x18; \x03(\v2\x1c.slipway.v1.WireToolCacheUseR\n" +
+	"toolCaches\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x87\x01\n" +
@@ -2460,7 +2734,7 @@ func file_slipway_v1_agent_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_agent_proto_rawDescData
 }
 
-var file_slipway_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_slipway_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_slipway_v1_agent_proto_goTypes = []any{
 	(*RegisterRequest)(nil),       // 0: slipway.v1.RegisterRequest
 	(*CapacityInfo)(nil),          // 1: slipway.v1.CapacityInfo
@@ -2475,81 +2749,88 @@ var file_slipway_v1_agent_proto_goTypes = []any{
 	(*TailOrder)(nil),             // 10: slipway.v1.TailOrder
 	(*Assignment)(nil),            // 11: slipway.v1.Assignment
 	(*WireCacheRemoval)(nil),      // 12: slipway.v1.WireCacheRemoval
-	(*HeartbeatRequest)(nil),      // 13: slipway.v1.HeartbeatRequest
-	(*AttemptProgress)(nil),       // 14: slipway.v1.AttemptProgress
-	(*HeartbeatResponse)(nil),     // 15: slipway.v1.HeartbeatResponse
-	(*LeaveRequest)(nil),          // 16: slipway.v1.LeaveRequest
-	(*LeaveResponse)(nil),         // 17: slipway.v1.LeaveResponse
-	(*AcceptRequest)(nil),         // 18: slipway.v1.AcceptRequest
-	(*AcceptResponse)(nil),        // 19: slipway.v1.AcceptResponse
-	(*ReportRequest)(nil),         // 20: slipway.v1.ReportRequest
-	(*WireUsage)(nil),             // 21: slipway.v1.WireUsage
-	(*WireManifest)(nil),          // 22: slipway.v1.WireManifest
-	(*WireArtifact)(nil),          // 23: slipway.v1.WireArtifact
-	(*ReportResponse)(nil),        // 24: slipway.v1.ReportResponse
-	(*TailRequest)(nil),           // 25: slipway.v1.TailRequest
-	(*TailResponse)(nil),          // 26: slipway.v1.TailResponse
-	nil,                           // 27: slipway.v1.RegisterRequest.TagsEntry
-	nil,                           // 28: slipway.v1.Assignment.ParamsEntry
-	nil,                           // 29: slipway.v1.Assignment.OutputsEntry
-	nil,                           // 30: slipway.v1.ReportRequest.OutputsEntry
-	(*PoolInfo)(nil),              // 31: slipway.v1.PoolInfo
-	(*DiskReport)(nil),            // 32: slipway.v1.DiskReport
-	(*DiskEviction)(nil),          // 33: slipway.v1.DiskEviction
-	(*timestamppb.Timestamp)(nil), // 34: google.protobuf.Timestamp
-	(*LogRecord)(nil),             // 35: slipway.v1.LogRecord
-	(*RenewRequest)(nil),          // 36: slipway.v1.RenewRequest
-	(*RenewResponse)(nil),         // 37: slipway.v1.RenewResponse
+	(*WireToolCacheGrant)(nil),    // 13: slipway.v1.WireToolCacheGrant
+	(*WireToolCacheScope)(nil),    // 14: slipway.v1.WireToolCacheScope
+	(*WireToolCacheUse)(nil),      // 15: slipway.v1.WireToolCacheUse
+	(*HeartbeatRequest)(nil),      // 16: slipway.v1.HeartbeatRequest
+	(*AttemptProgress)(nil),       // 17: slipway.v1.AttemptProgress
+	(*HeartbeatResponse)(nil),     // 18: slipway.v1.HeartbeatResponse
+	(*LeaveRequest)(nil),          // 19: slipway.v1.LeaveRequest
+	(*LeaveResponse)(nil),         // 20: slipway.v1.LeaveResponse
+	(*AcceptRequest)(nil),         // 21: slipway.v1.AcceptRequest
+	(*AcceptResponse)(nil),        // 22: slipway.v1.AcceptResponse
+	(*ReportRequest)(nil),         // 23: slipway.v1.ReportRequest
+	(*WireUsage)(nil),             // 24: slipway.v1.WireUsage
+	(*WireManifest)(nil),          // 25: slipway.v1.WireManifest
+	(*WireArtifact)(nil),          // 26: slipway.v1.WireArtifact
+	(*ReportResponse)(nil),        // 27: slipway.v1.ReportResponse
+	(*TailRequest)(nil),           // 28: slipway.v1.TailRequest
+	(*TailResponse)(nil),          // 29: slipway.v1.TailResponse
+	nil,                           // 30: slipway.v1.RegisterRequest.TagsEntry
+	nil,                           // 31: slipway.v1.Assignment.ParamsEntry
+	nil,                           // 32: slipway.v1.Assignment.OutputsEntry
+	nil,                           // 33: slipway.v1.ReportRequest.OutputsEntry
+	(*PoolInfo)(nil),              // 34: slipway.v1.PoolInfo
+	(*DiskReport)(nil),            // 35: slipway.v1.DiskReport
+	(*DiskEviction)(nil),          // 36: slipway.v1.DiskEviction
+	(*timestamppb.Timestamp)(nil), // 37: google.protobuf.Timestamp
+	(*LogRecord)(nil),             // 38: slipway.v1.LogRecord
+	(*RenewRequest)(nil),          // 39: slipway.v1.RenewRequest
+	(*RenewResponse)(nil),         // 40: slipway.v1.RenewResponse
 }
 var file_slipway_v1_agent_proto_depIdxs = []int32{
-	27, // 0: slipway.v1.RegisterRequest.tags:type_name -> slipway.v1.RegisterRequest.TagsEntry
+	30, // 0: slipway.v1.RegisterRequest.tags:type_name -> slipway.v1.RegisterRequest.TagsEntry
 	1,  // 1: slipway.v1.RegisterRequest.capacity:type_name -> slipway.v1.CapacityInfo
 	3,  // 2: slipway.v1.RegisterResponse.store:type_name -> slipway.v1.StoreInfo
-	31, // 3: slipway.v1.RegisterResponse.pool:type_name -> slipway.v1.PoolInfo
+	34, // 3: slipway.v1.RegisterResponse.pool:type_name -> slipway.v1.PoolInfo
 	4,  // 4: slipway.v1.AssignmentsRequest.seen:type_name -> slipway.v1.SetIndex
 	4,  // 5: slipway.v1.AssignmentsResponse.index:type_name -> slipway.v1.SetIndex
 	11, // 6: slipway.v1.AssignmentsResponse.assignments:type_name -> slipway.v1.Assignment
 	10, // 7: slipway.v1.AssignmentsResponse.tails:type_name -> slipway.v1.TailOrder
 	7,  // 8: slipway.v1.AssignmentsResponse.orders:type_name -> slipway.v1.AgentOrder
 	11, // 9: slipway.v1.AgentOrder.assignment:type_name -> slipway.v1.Assignment
-	32, // 10: slipway.v1.AnswerRequest.disk:type_name -> slipway.v1.DiskReport
-	33, // 11: slipway.v1.AnswerRequest.evicted:type_name -> slipway.v1.DiskEviction
-	28, // 12: slipway.v1.Assignment.params:type_name -> slipway.v1.Assignment.ParamsEntry
-	29, // 13: slipway.v1.Assignment.outputs:type_name -> slipway.v1.Assignment.OutputsEntry
+	35, // 10: slipway.v1.AnswerRequest.disk:type_name -> slipway.v1.DiskReport
+	36, // 11: slipway.v1.AnswerRequest.evicted:type_name -> slipway.v1.DiskEviction
+	31, // 12: slipway.v1.Assignment.params:type_name -> slipway.v1.Assignment.ParamsEntry
+	32, // 13: slipway.v1.Assignment.outputs:type_name -> slipway.v1.Assignment.OutputsEntry
 	12, // 14: slipway.v1.Assignment.cache_removals:type_name -> slipway.v1.WireCacheRemoval
-	14, // 15: slipway.v1.HeartbeatRequest.attempts:type_name -> slipway.v1.AttemptProgress
-	34, // 16: slipway.v1.AttemptProgress.started_at:type_name -> google.protobuf.Timestamp
-	21, // 17: slipway.v1.AttemptProgress.usage:type_name -> slipway.v1.WireUsage
-	30, // 18: slipway.v1.ReportRequest.outputs:type_name -> slipway.v1.ReportRequest.OutputsEntry
-	22, // 19: slipway.v1.ReportRequest.log:type_name -> slipway.v1.WireManifest
-	23, // 20: slipway.v1.ReportRequest.artifacts:type_name -> slipway.v1.WireArtifact
-	34, // 21: slipway.v1.ReportRequest.started_at:type_name -> google.protobuf.Timestamp
-	34, // 22: slipway.v1.ReportRequest.finished_at:type_name -> google.protobuf.Timestamp
-	21, // 23: slipway.v1.ReportRequest.usage:type_name -> slipway.v1.WireUsage
-	35, // 24: slipway.v1.TailRequest.records:type_name -> slipway.v1.LogRecord
-	0,  // 25: slipway.v1.AgentService.Register:input_type -> slipway.v1.RegisterRequest
-	5,  // 26: slipway.v1.AgentService.Assignments:input_type -> slipway.v1.AssignmentsRequest
-	13, // 27: slipway.v1.AgentService.Heartbeat:input_type -> slipway.v1.HeartbeatRequest
-	16, // 28: slipway.v1.AgentService.Leave:input_type -> slipway.v1.LeaveRequest
-	18, // 29: slipway.v1.AgentService.Accept:input_type -> slipway.v1.AcceptRequest
-	20, // 30: slipway.v1.AgentService.Report:input_type -> slipway.v1.ReportRequest
-	25, // 31: slipway.v1.AgentService.Tail:input_type -> slipway.v1.TailRequest
-	8,  // 32: slipway.v1.AgentService.Answer:input_type -> slipway.v1.AnswerRequest
-	36, // 33: slipway.v1.AgentService.Renew:input_type -> slipway.v1.RenewRequest
-	2,  // 34: slipway.v1.AgentService.Register:output_type -> slipway.v1.RegisterResponse
-	6,  // 35: slipway.v1.AgentService.Assignments:output_type -> slipway.v1.AssignmentsResponse
-	15, // 36: slipway.v1.AgentService.Heartbeat:output_type -> slipway.v1.HeartbeatResponse
-	17, // 37: slipway.v1.AgentService.Leave:output_type -> slipway.v1.LeaveResponse
-	19, // 38: slipway.v1.AgentService.Accept:output_type -> slipway.v1.AcceptResponse
-	24, // 39: slipway.v1.AgentService.Report:output_type -> slipway.v1.ReportResponse
-	26, // 40: slipway.v1.AgentService.Tail:output_type -> slipway.v1.TailResponse
-	9,  // 41: slipway.v1.AgentService.Answer:output_type -> slipway.v1.AnswerResponse
-	37, // 42: slipway.v1.AgentService.Renew:output_type -> slipway.v1.RenewResponse
-	34, // [34:43] is the sub-list for method output_type
-	25, // [25:34] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	13, // 15: slipway.v1.Assignment.tool_caches:type_name -> slipway.v1.WireToolCacheGrant
+	14, // 16: slipway.v1.WireToolCacheGrant.read:type_name -> slipway.v1.WireToolCacheScope
+	14, // 17: slipway.v1.WireToolCacheGrant.write:type_name -> slipway.v1.WireToolCacheScope
+	17, // 18: slipway.v1.HeartbeatRequest.attempts:type_name -> slipway.v1.AttemptProgress
+	37, // 19: slipway.v1.AttemptProgress.started_at:type_name -> google.protobuf.Timestamp
+	24, // 20: slipway.v1.AttemptProgress.usage:type_name -> slipway.v1.WireUsage
+	33, // 21: slipway.v1.ReportRequest.outputs:type_name -> slipway.v1.ReportRequest.OutputsEntry
+	25, // 22: slipway.v1.ReportRequest.log:type_name -> slipway.v1.WireManifest
+	26, // 23: slipway.v1.ReportRequest.artifacts:type_name -> slipway.v1.WireArtifact
+	37, // 24: slipway.v1.ReportRequest.started_at:type_name -> google.protobuf.Timestamp
+	37, // 25: slipway.v1.ReportRequest.finished_at:type_name -> google.protobuf.Timestamp
+	24, // 26: slipway.v1.ReportRequest.usage:type_name -> slipway.v1.WireUsage
+	15, // 27: slipway.v1.ReportRequest.tool_caches:type_name -> slipway.v1.WireToolCacheUse
+	38, // 28: slipway.v1.TailRequest.records:type_name -> slipway.v1.LogRecord
+	0,  // 29: slipway.v1.AgentService.Register:input_type -> slipway.v1.RegisterRequest
+	5,  // 30: slipway.v1.AgentService.Assignments:input_type -> slipway.v1.AssignmentsRequest
+	16, // 31: slipway.v1.AgentService.Heartbeat:input_type -> slipway.v1.HeartbeatRequest
+	19, // 32: slipway.v1.AgentService.Leave:input_type -> slipway.v1.LeaveRequest
+	21, // 33: slipway.v1.AgentService.Accept:input_type -> slipway.v1.AcceptRequest
+	23, // 34: slipway.v1.AgentService.Report:input_type -> slipway.v1.ReportRequest
+	28, // 35: slipway.v1.AgentService.Tail:input_type -> slipway.v1.TailRequest
+	8,  // 36: slipway.v1.AgentService.Answer:input_type -> slipway.v1.AnswerRequest
+	39, // 37: slipway.v1.AgentService.Renew:input_type -> slipway.v1.RenewRequest
+	2,  // 38: slipway.v1.AgentService.Register:output_type -> slipway.v1.RegisterResponse
+	6,  // 39: slipway.v1.AgentService.Assignments:output_type -> slipway.v1.AssignmentsResponse
+	18, // 40: slipway.v1.AgentService.Heartbeat:output_type -> slipway.v1.HeartbeatResponse
+	20, // 41: slipway.v1.AgentService.Leave:output_type -> slipway.v1.LeaveResponse
+	22, // 42: slipway.v1.AgentService.Accept:output_type -> slipway.v1.AcceptResponse
+	27, // 43: slipway.v1.AgentService.Report:output_type -> slipway.v1.ReportResponse
+	29, // 44: slipway.v1.AgentService.Tail:output_type -> slipway.v1.TailResponse
+	9,  // 45: slipway.v1.AgentService.Answer:output_type -> slipway.v1.AnswerResponse
+	40, // 46: slipway.v1.AgentService.Renew:output_type -> slipway.v1.RenewResponse
+	38, // [38:47] is the sub-list for method output_type
+	29, // [29:38] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_agent_proto_init() }
@@ -2566,7 +2847,7 @@ func file_slipway_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_agent_proto_rawDesc), len(file_slipway_v1_agent_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -460,6 +460,7 @@ type Repo struct {
 	CreatedAt           *timestamppb.Timestamp `protobuf:"bytes,18,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	Actions             bool                   `protobuf:"varint,19,opt,name=actions,proto3" json:"actions,omitempty"`                                                      // it also runs the workflows in .github/workflows and .gitea/workflows
 	LeaveOutUnsupported bool                   `protobuf:"varint,60,opt,name=leave_out_unsupported,json=leaveOutUnsupported,proto3" json:"leave_out_unsupported,omitempty"` // their jobs for other systems are skipped, and hold back no other job
+	ToolCache           []string               `protobuf:"bytes,61,rep,name=tool_cache,json=toolCache,proto3" json:"tool_cache,omitempty"`                                  // the tools whose caches their jobs get
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -634,6 +635,13 @@ func (x *Repo) GetLeaveOutUnsupported() bool {
 	return false
 }
 
+func (x *Repo) GetToolCache() []string {
+	if x != nil {
+		return x.ToolCache
+	}
+	return nil
+}
+
 // RepoSchedule is a schedule of a workflow on the default branch.
 type RepoSchedule struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -723,9 +731,10 @@ type LinkRepoRequest struct {
 	Upstreams   []string               `protobuf:"bytes,8,rep,name=upstreams,proto3" json:"upstreams,omitempty"`
 	// The caller's own token for the forge, which proves that they administer the
 	// repository. It is not stored. An administrator of the cluster needs none.
-	ForgeToken          string `protobuf:"bytes,9,opt,name=forge_token,json=forgeToken,proto3" json:"forge_token,omitempty"`
-	Actions             *bool  `protobuf:"varint,10,opt,name=actions,proto3,oneof" json:"actions,omitempty"`                                                      // also run GitHub Actions workflows; unset keeps the setting of an existing link
-	LeaveOutUnsupported *bool  `protobuf:"varint,60,opt,name=leave_out_unsupported,json=leaveOutUnsupported,proto3,oneof" json:"leave_out_unsupported,omitempty"` // skip their jobs for other systems, and run the rest; unset keeps the setting
+	ForgeToken          string            `protobuf:"bytes,9,opt,name=forge_token,json=forgeToken,proto3" json:"forge_token,omitempty"`
+	Actions             *bool             `protobuf:"varint,10,opt,name=actions,proto3,oneof" json:"actions,omitempty"`                                                      // also run GitHub Actions workflows; unset keeps the setting of an existing link
+	LeaveOutUnsupported *bool             `protobuf:"varint,60,opt,name=leave_out_unsupported,json=leaveOutUnsupported,proto3,oneof" json:"leave_out_unsupported,omitempty"` // skip their jobs for other systems, and run the rest; unset keeps the setting
+	ToolCache           *ToolCacheSetting `protobuf:"bytes,61,opt,name=tool_cache,json=toolCache,proto3" json:"tool_cache,omitempty"`                                        // for their jobs; unset keeps the setting
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -837,6 +846,58 @@ func (x *LinkRepoRequest) GetLeaveOutUnsupported() bool {
 	return false
 }
 
+func (x *LinkRepoRequest) GetToolCache() *ToolCacheSetting {
+	if x != nil {
+		return x.ToolCache
+	}
+	return nil
+}
+
+// ToolCacheSetting selects tool caches.
+type ToolCacheSetting struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tools         []string               `protobuf:"bytes,1,rep,name=tools,proto3" json:"tools,omitempty"` // bazel, go, gradle, nx, sccache or turbo
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ToolCacheSetting) Reset() {
+	*x = ToolCacheSetting{}
+	mi := &file_slipway_v1_repos_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ToolCacheSetting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ToolCacheSetting) ProtoMessage() {}
+
+func (x *ToolCacheSetting) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_repos_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ToolCacheSetting.ProtoReflect.Descriptor instead.
+func (*ToolCacheSetting) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ToolCacheSetting) GetTools() []string {
+	if x != nil {
+		return x.Tools
+	}
+	return nil
+}
+
 type LinkRepoResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Repo          *Repo                  `protobuf:"bytes,1,opt,name=repo,proto3" json:"repo,omitempty"`
@@ -847,7 +908,7 @@ type LinkRepoResponse struct {
 
 func (x *LinkRepoResponse) Reset() {
 	*x = LinkRepoResponse{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[10]
+	mi := &file_slipway_v1_repos_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -859,7 +920,7 @@ func (x *LinkRepoResponse) String() string {
 func (*LinkRepoResponse) ProtoMessage() {}
 
 func (x *LinkRepoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[10]
+	mi := &file_slipway_v1_repos_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -872,7 +933,7 @@ func (x *LinkRepoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkRepoResponse.ProtoReflect.Descriptor instead.
 func (*LinkRepoResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{10}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LinkRepoResponse) GetRepo() *Repo {
@@ -900,7 +961,7 @@ type ListReposRequest struct {
 
 func (x *ListReposRequest) Reset() {
 	*x = ListReposRequest{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[11]
+	mi := &file_slipway_v1_repos_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -912,7 +973,7 @@ func (x *ListReposRequest) String() string {
 func (*ListReposRequest) ProtoMessage() {}
 
 func (x *ListReposRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[11]
+	mi := &file_slipway_v1_repos_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -925,7 +986,7 @@ func (x *ListReposRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReposRequest.ProtoReflect.Descriptor instead.
 func (*ListReposRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{11}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListReposRequest) GetTenant() string {
@@ -959,7 +1020,7 @@ type ListReposResponse struct {
 
 func (x *ListReposResponse) Reset() {
 	*x = ListReposResponse{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[12]
+	mi := &file_slipway_v1_repos_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -971,7 +1032,7 @@ func (x *ListReposResponse) String() string {
 func (*ListReposResponse) ProtoMessage() {}
 
 func (x *ListReposResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[12]
+	mi := &file_slipway_v1_repos_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -984,7 +1045,7 @@ func (x *ListReposResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReposResponse.ProtoReflect.Descriptor instead.
 func (*ListReposResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{12}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListReposResponse) GetRepos() []*Repo {
@@ -1012,7 +1073,7 @@ type UnlinkRepoRequest struct {
 
 func (x *UnlinkRepoRequest) Reset() {
 	*x = UnlinkRepoRequest{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[13]
+	mi := &file_slipway_v1_repos_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1024,7 +1085,7 @@ func (x *UnlinkRepoRequest) String() string {
 func (*UnlinkRepoRequest) ProtoMessage() {}
 
 func (x *UnlinkRepoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[13]
+	mi := &file_slipway_v1_repos_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1037,7 +1098,7 @@ func (x *UnlinkRepoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlinkRepoRequest.ProtoReflect.Descriptor instead.
 func (*UnlinkRepoRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UnlinkRepoRequest) GetTenant() string {
@@ -1071,7 +1132,7 @@ type UnlinkRepoResponse struct {
 
 func (x *UnlinkRepoResponse) Reset() {
 	*x = UnlinkRepoResponse{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[14]
+	mi := &file_slipway_v1_repos_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1144,7 @@ func (x *UnlinkRepoResponse) String() string {
 func (*UnlinkRepoResponse) ProtoMessage() {}
 
 func (x *UnlinkRepoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[14]
+	mi := &file_slipway_v1_repos_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1157,7 @@ func (x *UnlinkRepoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlinkRepoResponse.ProtoReflect.Descriptor instead.
 func (*UnlinkRepoResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *UnlinkRepoResponse) GetRepo() *Repo {
@@ -1134,7 +1195,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[15]
+	mi := &file_slipway_v1_repos_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1146,7 +1207,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[15]
+	mi := &file_slipway_v1_repos_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1159,7 +1220,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Delivery) GetId() string {
@@ -1260,7 +1321,7 @@ type ListDeliveriesRequest struct {
 
 func (x *ListDeliveriesRequest) Reset() {
 	*x = ListDeliveriesRequest{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[16]
+	mi := &file_slipway_v1_repos_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1272,7 +1333,7 @@ func (x *ListDeliveriesRequest) String() string {
 func (*ListDeliveriesRequest) ProtoMessage() {}
 
 func (x *ListDeliveriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[16]
+	mi := &file_slipway_v1_repos_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1285,7 +1346,7 @@ func (x *ListDeliveriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeliveriesRequest.ProtoReflect.Descriptor instead.
 func (*ListDeliveriesRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListDeliveriesRequest) GetTenant() string {
@@ -1340,7 +1401,7 @@ type ListDeliveriesResponse struct {
 
 func (x *ListDeliveriesResponse) Reset() {
 	*x = ListDeliveriesResponse{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[17]
+	mi := &file_slipway_v1_repos_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1352,7 +1413,7 @@ func (x *ListDeliveriesResponse) String() string {
 func (*ListDeliveriesResponse) ProtoMessage() {}
 
 func (x *ListDeliveriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[17]
+	mi := &file_slipway_v1_repos_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1365,7 +1426,7 @@ func (x *ListDeliveriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeliveriesResponse.ProtoReflect.Descriptor instead.
 func (*ListDeliveriesResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListDeliveriesResponse) GetDeliveries() []*Delivery {
@@ -1402,7 +1463,7 @@ type RunRepoRequest struct {
 
 func (x *RunRepoRequest) Reset() {
 	*x = RunRepoRequest{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[18]
+	mi := &file_slipway_v1_repos_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1414,7 +1475,7 @@ func (x *RunRepoRequest) String() string {
 func (*RunRepoRequest) ProtoMessage() {}
 
 func (x *RunRepoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[18]
+	mi := &file_slipway_v1_repos_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1427,7 +1488,7 @@ func (x *RunRepoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRepoRequest.ProtoReflect.Descriptor instead.
 func (*RunRepoRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RunRepoRequest) GetTenant() string {
@@ -1548,7 +1609,7 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"(\n" +
 	"\x12RemoveForgeRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x15\n" +
-	"\x13RemoveForgeResponse\"\x84\x05\n" +
+	"\x13RemoveForgeResponse\"\xa3\x05\n" +
 	"\x04Repo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x14\n" +
@@ -1574,13 +1635,15 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\x12 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x18\n" +
 	"\aactions\x18\x13 \x01(\bR\aactions\x122\n" +
-	"\x15leave_out_unsupported\x18< \x01(\bR\x13leaveOutUnsupported\"\x9b\x01\n" +
+	"\x15leave_out_unsupported\x18< \x01(\bR\x13leaveOutUnsupported\x12\x1d\n" +
+	"\n" +
+	"tool_cache\x18= \x03(\tR\ttoolCache\"\x9b\x01\n" +
 	"\fRepoSchedule\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04cron\x18\x03 \x01(\tR\x04cron\x12\x1a\n" +
 	"\btimezone\x18\x04 \x01(\tR\btimezone\x123\n" +
-	"\anext_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x06nextAt\"\x82\x03\n" +
+	"\anext_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x06nextAt\"\xbf\x03\n" +
 	"\x0fLinkRepoRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x10\n" +
 	"\x03url\x18\x02 \x01(\tR\x03url\x12\x14\n" +
@@ -1595,10 +1658,14 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"forgeToken\x12\x1d\n" +
 	"\aactions\x18\n" +
 	" \x01(\bH\x00R\aactions\x88\x01\x01\x127\n" +
-	"\x15leave_out_unsupported\x18< \x01(\bH\x01R\x13leaveOutUnsupported\x88\x01\x01B\n" +
+	"\x15leave_out_unsupported\x18< \x01(\bH\x01R\x13leaveOutUnsupported\x88\x01\x01\x12;\n" +
+	"\n" +
+	"tool_cache\x18= \x01(\v2\x1c.slipway.v1.ToolCacheSettingR\ttoolCacheB\n" +
 	"\n" +
 	"\b_actionsB\x18\n" +
-	"\x16_leave_out_unsupported\"T\n" +
+	"\x16_leave_out_unsupported\"(\n" +
+	"\x10ToolCacheSetting\x12\x14\n" +
+	"\x05tools\x18\x01 \x03(\tR\x05tools\"T\n" +
 	"\x10LinkRepoResponse\x12$\n" +
 	"\x04repo\x18\x01 \x01(\v2\x10.slipway.v1.RepoR\x04repo\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"f\n" +
@@ -1696,7 +1763,7 @@ func file_slipway_v1_repos_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_repos_proto_rawDescData
 }
 
-var file_slipway_v1_repos_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_slipway_v1_repos_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_slipway_v1_repos_proto_goTypes = []any{
 	(*Forge)(nil),                  // 0: slipway.v1.Forge
 	(*AddForgeRequest)(nil),        // 1: slipway.v1.AddForgeRequest
@@ -1708,52 +1775,54 @@ var file_slipway_v1_repos_proto_goTypes = []any{
 	(*Repo)(nil),                   // 7: slipway.v1.Repo
 	(*RepoSchedule)(nil),           // 8: slipway.v1.RepoSchedule
 	(*LinkRepoRequest)(nil),        // 9: slipway.v1.LinkRepoRequest
-	(*LinkRepoResponse)(nil),       // 10: slipway.v1.LinkRepoResponse
-	(*ListReposRequest)(nil),       // 11: slipway.v1.ListReposRequest
-	(*ListReposResponse)(nil),      // 12: slipway.v1.ListReposResponse
-	(*UnlinkRepoRequest)(nil),      // 13: slipway.v1.UnlinkRepoRequest
-	(*UnlinkRepoResponse)(nil),     // 14: slipway.v1.UnlinkRepoResponse
-	(*Delivery)(nil),               // 15: slipway.v1.Delivery
-	(*ListDeliveriesRequest)(nil),  // 16: slipway.v1.ListDeliveriesRequest
-	(*ListDeliveriesResponse)(nil), // 17: slipway.v1.ListDeliveriesResponse
-	(*RunRepoRequest)(nil),         // 18: slipway.v1.RunRepoRequest
-	nil,                            // 19: slipway.v1.RunRepoRequest.ParamsEntry
-	(*timestamppb.Timestamp)(nil),  // 20: google.protobuf.Timestamp
-	(*SubmitRunResponse)(nil),      // 21: slipway.v1.SubmitRunResponse
+	(*ToolCacheSetting)(nil),       // 10: slipway.v1.ToolCacheSetting
+	(*LinkRepoResponse)(nil),       // 11: slipway.v1.LinkRepoResponse
+	(*ListReposRequest)(nil),       // 12: slipway.v1.ListReposRequest
+	(*ListReposResponse)(nil),      // 13: slipway.v1.ListReposResponse
+	(*UnlinkRepoRequest)(nil),      // 14: slipway.v1.UnlinkRepoRequest
+	(*UnlinkRepoResponse)(nil),     // 15: slipway.v1.UnlinkRepoResponse
+	(*Delivery)(nil),               // 16: slipway.v1.Delivery
+	(*ListDeliveriesRequest)(nil),  // 17: slipway.v1.ListDeliveriesRequest
+	(*ListDeliveriesResponse)(nil), // 18: slipway.v1.ListDeliveriesResponse
+	(*RunRepoRequest)(nil),         // 19: slipway.v1.RunRepoRequest
+	nil,                            // 20: slipway.v1.RunRepoRequest.ParamsEntry
+	(*timestamppb.Timestamp)(nil),  // 21: google.protobuf.Timestamp
+	(*SubmitRunResponse)(nil),      // 22: slipway.v1.SubmitRunResponse
 }
 var file_slipway_v1_repos_proto_depIdxs = []int32{
 	0,  // 0: slipway.v1.AddForgeResponse.forge:type_name -> slipway.v1.Forge
 	0,  // 1: slipway.v1.ListForgesResponse.forges:type_name -> slipway.v1.Forge
 	8,  // 2: slipway.v1.Repo.schedules:type_name -> slipway.v1.RepoSchedule
-	20, // 3: slipway.v1.Repo.created_at:type_name -> google.protobuf.Timestamp
-	20, // 4: slipway.v1.RepoSchedule.next_at:type_name -> google.protobuf.Timestamp
-	7,  // 5: slipway.v1.LinkRepoResponse.repo:type_name -> slipway.v1.Repo
-	7,  // 6: slipway.v1.ListReposResponse.repos:type_name -> slipway.v1.Repo
-	7,  // 7: slipway.v1.UnlinkRepoResponse.repo:type_name -> slipway.v1.Repo
-	20, // 8: slipway.v1.Delivery.received_at:type_name -> google.protobuf.Timestamp
-	15, // 9: slipway.v1.ListDeliveriesResponse.deliveries:type_name -> slipway.v1.Delivery
-	19, // 10: slipway.v1.RunRepoRequest.params:type_name -> slipway.v1.RunRepoRequest.ParamsEntry
-	1,  // 11: slipway.v1.ForgeService.AddForge:input_type -> slipway.v1.AddForgeRequest
-	3,  // 12: slipway.v1.ForgeService.ListForges:input_type -> slipway.v1.ListForgesRequest
-	5,  // 13: slipway.v1.ForgeService.RemoveForge:input_type -> slipway.v1.RemoveForgeRequest
-	9,  // 14: slipway.v1.RepoService.LinkRepo:input_type -> slipway.v1.LinkRepoRequest
-	11, // 15: slipway.v1.RepoService.ListRepos:input_type -> slipway.v1.ListReposRequest
-	13, // 16: slipway.v1.RepoService.UnlinkRepo:input_type -> slipway.v1.UnlinkRepoRequest
-	16, // 17: slipway.v1.RepoService.ListDeliveries:input_type -> slipway.v1.ListDeliveriesRequest
-	18, // 18: slipway.v1.RepoService.RunRepo:input_type -> slipway.v1.RunRepoRequest
-	2,  // 19: slipway.v1.ForgeService.AddForge:output_type -> slipway.v1.AddForgeResponse
-	4,  // 20: slipway.v1.ForgeService.ListForges:output_type -> slipway.v1.ListForgesResponse
-	6,  // 21: slipway.v1.ForgeService.RemoveForge:output_type -> slipway.v1.RemoveForgeResponse
-	10, // 22: slipway.v1.RepoService.LinkRepo:output_type -> slipway.v1.LinkRepoResponse
-	12, // 23: slipway.v1.RepoService.ListRepos:output_type -> slipway.v1.ListReposResponse
-	14, // 24: slipway.v1.RepoService.UnlinkRepo:output_type -> slipway.v1.UnlinkRepoResponse
-	17, // 25: slipway.v1.RepoService.ListDeliveries:output_type -> slipway.v1.ListDeliveriesResponse
-	21, // 26: slipway.v1.RepoService.RunRepo:output_type -> slipway.v1.SubmitRunResponse
-	19, // [19:27] is the sub-list for method output_type
-	11, // [11:19] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	21, // 3: slipway.v1.Repo.created_at:type_name -> google.protobuf.Timestamp
+	21, // 4: slipway.v1.RepoSchedule.next_at:type_name -> google.protobuf.Timestamp
+	10, // 5: slipway.v1.LinkRepoRequest.tool_cache:type_name -> slipway.v1.ToolCacheSetting
+	7,  // 6: slipway.v1.LinkRepoResponse.repo:type_name -> slipway.v1.Repo
+	7,  // 7: slipway.v1.ListReposResponse.repos:type_name -> slipway.v1.Repo
+	7,  // 8: slipway.v1.UnlinkRepoResponse.repo:type_name -> slipway.v1.Repo
+	21, // 9: slipway.v1.Delivery.received_at:type_name -> google.protobuf.Timestamp
+	16, // 10: slipway.v1.ListDeliveriesResponse.deliveries:type_name -> slipway.v1.Delivery
+	20, // 11: slipway.v1.RunRepoRequest.params:type_name -> slipway.v1.RunRepoRequest.ParamsEntry
+	1,  // 12: slipway.v1.ForgeService.AddForge:input_type -> slipway.v1.AddForgeRequest
+	3,  // 13: slipway.v1.ForgeService.ListForges:input_type -> slipway.v1.ListForgesRequest
+	5,  // 14: slipway.v1.ForgeService.RemoveForge:input_type -> slipway.v1.RemoveForgeRequest
+	9,  // 15: slipway.v1.RepoService.LinkRepo:input_type -> slipway.v1.LinkRepoRequest
+	12, // 16: slipway.v1.RepoService.ListRepos:input_type -> slipway.v1.ListReposRequest
+	14, // 17: slipway.v1.RepoService.UnlinkRepo:input_type -> slipway.v1.UnlinkRepoRequest
+	17, // 18: slipway.v1.RepoService.ListDeliveries:input_type -> slipway.v1.ListDeliveriesRequest
+	19, // 19: slipway.v1.RepoService.RunRepo:input_type -> slipway.v1.RunRepoRequest
+	2,  // 20: slipway.v1.ForgeService.AddForge:output_type -> slipway.v1.AddForgeResponse
+	4,  // 21: slipway.v1.ForgeService.ListForges:output_type -> slipway.v1.ListForgesResponse
+	6,  // 22: slipway.v1.ForgeService.RemoveForge:output_type -> slipway.v1.RemoveForgeResponse
+	11, // 23: slipway.v1.RepoService.LinkRepo:output_type -> slipway.v1.LinkRepoResponse
+	13, // 24: slipway.v1.RepoService.ListRepos:output_type -> slipway.v1.ListReposResponse
+	15, // 25: slipway.v1.RepoService.UnlinkRepo:output_type -> slipway.v1.UnlinkRepoResponse
+	18, // 26: slipway.v1.RepoService.ListDeliveries:output_type -> slipway.v1.ListDeliveriesResponse
+	22, // 27: slipway.v1.RepoService.RunRepo:output_type -> slipway.v1.SubmitRunResponse
+	20, // [20:28] is the sub-list for method output_type
+	12, // [12:20] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_repos_proto_init() }
@@ -1770,7 +1839,7 @@ func file_slipway_v1_repos_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_repos_proto_rawDesc), len(file_slipway_v1_repos_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -64,7 +64,7 @@ type Run struct {
 	Change           *ChangeSummary         `protobuf:"bytes,92,opt,name=change,proto3" json:"change,omitempty"`                                                                        // absent if nothing is known
 	Vars             map[string]string      `protobuf:"bytes,100,rep,name=vars,proto3" json:"vars,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // the stored variables that the workflow reads, as they were at its creation; not in lists
 	Actions          *ActionsRun            `protobuf:"bytes,101,opt,name=actions,proto3" json:"actions,omitempty"`                                                                     // set for a run of a GitHub Actions workflow; not in lists
-	NoCache          bool                   `protobuf:"varint,102,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`                                                     // its build steps skip the layer cache, and its steps reuse no results
+	NoCache          bool                   `protobuf:"varint,102,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`                                                     // its build steps skip the layer cache, and its steps reuse no results and read no tool cache
 	Directory        string                 `protobuf:"bytes,103,opt,name=directory,proto3" json:"directory,omitempty"`                                                                 // the linked directory of a monorepo that its workflow belongs to
 	Service          string                 `protobuf:"bytes,104,opt,name=service,proto3" json:"service,omitempty"`                                                                     // the service that it deploys or verifies; in ListRuns, also the service of its linked directory
 	SavedSeconds     float64                `protobuf:"fixed64,105,opt,name=saved_seconds,json=savedSeconds,proto3" json:"saved_seconds,omitempty"`                                     // the total duration of the attempts whose results it has reused
@@ -1384,10 +1384,11 @@ type Attempt struct {
 	Log           *LogManifest           `protobuf:"bytes,15,opt,name=log,proto3" json:"log,omitempty"`
 	Artifacts     []*Artifact            `protobuf:"bytes,16,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
 	Fence         float64                `protobuf:"fixed64,17,opt,name=fence,proto3" json:"fence,omitempty"`
-	Usage         *Usage                 `protobuf:"bytes,18,opt,name=usage,proto3" json:"usage,omitempty"`   // absent until the first measurement
-	Hint          string                 `protobuf:"bytes,19,opt,name=hint,proto3" json:"hint,omitempty"`     // explanation of the reason, with a remedy; empty without a reason
-	Reused        *ReusedAttempt         `protobuf:"bytes,20,opt,name=reused,proto3" json:"reused,omitempty"` // set if it ran on no agent; its log and artifacts are those of that attempt
-	Zone          string                 `protobuf:"bytes,21,opt,name=zone,proto3" json:"zone,omitempty"`     // of its host
+	Usage         *Usage                 `protobuf:"bytes,18,opt,name=usage,proto3" json:"usage,omitempty"`                             // absent until the first measurement
+	Hint          string                 `protobuf:"bytes,19,opt,name=hint,proto3" json:"hint,omitempty"`                               // explanation of the reason, with a remedy; empty without a reason
+	Reused        *ReusedAttempt         `protobuf:"bytes,20,opt,name=reused,proto3" json:"reused,omitempty"`                           // set if it ran on no agent; its log and artifacts are those of that attempt
+	Zone          string                 `protobuf:"bytes,21,opt,name=zone,proto3" json:"zone,omitempty"`                               // of its host
+	ToolCaches    []*ToolCacheUse        `protobuf:"bytes,59,rep,name=tool_caches,json=toolCaches,proto3" json:"tool_caches,omitempty"` // set once the attempt has finished
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1569,6 +1570,98 @@ func (x *Attempt) GetZone() string {
 	return ""
 }
 
+func (x *Attempt) GetToolCaches() []*ToolCacheUse {
+	if x != nil {
+		return x.ToolCaches
+	}
+	return nil
+}
+
+// ToolCacheUse counts what an attempt did with the cache of one tool.
+type ToolCacheUse struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Tool            string                 `protobuf:"bytes,1,opt,name=tool,proto3" json:"tool,omitempty"`
+	Hits            float64                `protobuf:"fixed64,2,opt,name=hits,proto3" json:"hits,omitempty"`
+	Misses          float64                `protobuf:"fixed64,3,opt,name=misses,proto3" json:"misses,omitempty"`
+	HitBytes        float64                `protobuf:"fixed64,4,opt,name=hit_bytes,json=hitBytes,proto3" json:"hit_bytes,omitempty"`                      // the size of the hits
+	DownloadedBytes float64                `protobuf:"fixed64,5,opt,name=downloaded_bytes,json=downloadedBytes,proto3" json:"downloaded_bytes,omitempty"` // from the bucket, compressed
+	UploadedBytes   float64                `protobuf:"fixed64,6,opt,name=uploaded_bytes,json=uploadedBytes,proto3" json:"uploaded_bytes,omitempty"`       // to the bucket, compressed
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *ToolCacheUse) Reset() {
+	*x = ToolCacheUse{}
+	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ToolCacheUse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ToolCacheUse) ProtoMessage() {}
+
+func (x *ToolCacheUse) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ToolCacheUse.ProtoReflect.Descriptor instead.
+func (*ToolCacheUse) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ToolCacheUse) GetTool() string {
+	if x != nil {
+		return x.Tool
+	}
+	return ""
+}
+
+func (x *ToolCacheUse) GetHits() float64 {
+	if x != nil {
+		return x.Hits
+	}
+	return 0
+}
+
+func (x *ToolCacheUse) GetMisses() float64 {
+	if x != nil {
+		return x.Misses
+	}
+	return 0
+}
+
+func (x *ToolCacheUse) GetHitBytes() float64 {
+	if x != nil {
+		return x.HitBytes
+	}
+	return 0
+}
+
+func (x *ToolCacheUse) GetDownloadedBytes() float64 {
+	if x != nil {
+		return x.DownloadedBytes
+	}
+	return 0
+}
+
+func (x *ToolCacheUse) GetUploadedBytes() float64 {
+	if x != nil {
+		return x.UploadedBytes
+	}
+	return 0
+}
+
 // Usage is an attempt's sampled resource usage. Its values never decrease.
 type Usage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1584,7 +1677,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1596,7 +1689,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1609,7 +1702,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Usage) GetCpuSeconds() float64 {
@@ -1668,7 +1761,7 @@ type LogManifest struct {
 
 func (x *LogManifest) Reset() {
 	*x = LogManifest{}
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1680,7 +1773,7 @@ func (x *LogManifest) String() string {
 func (*LogManifest) ProtoMessage() {}
 
 func (x *LogManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1693,7 +1786,7 @@ func (x *LogManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogManifest.ProtoReflect.Descriptor instead.
 func (*LogManifest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LogManifest) GetLines() float64 {
@@ -1749,7 +1842,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1761,7 +1854,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1774,7 +1867,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Artifact) GetPath() string {
@@ -1846,7 +1939,7 @@ type WaitReason struct {
 
 func (x *WaitReason) Reset() {
 	*x = WaitReason{}
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1858,7 +1951,7 @@ func (x *WaitReason) String() string {
 func (*WaitReason) ProtoMessage() {}
 
 func (x *WaitReason) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1871,7 +1964,7 @@ func (x *WaitReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitReason.ProtoReflect.Descriptor instead.
 func (*WaitReason) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WaitReason) GetCode() string {
@@ -1933,7 +2026,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1945,7 +2038,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1958,7 +2051,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Agent) GetId() string {
@@ -2129,7 +2222,7 @@ type AgentHealth struct {
 
 func (x *AgentHealth) Reset() {
 	*x = AgentHealth{}
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2141,7 +2234,7 @@ func (x *AgentHealth) String() string {
 func (*AgentHealth) ProtoMessage() {}
 
 func (x *AgentHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2154,7 +2247,7 @@ func (x *AgentHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentHealth.ProtoReflect.Descriptor instead.
 func (*AgentHealth) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AgentHealth) GetSource() string {
@@ -2207,7 +2300,7 @@ type AgentDrain struct {
 
 func (x *AgentDrain) Reset() {
 	*x = AgentDrain{}
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2219,7 +2312,7 @@ func (x *AgentDrain) String() string {
 func (*AgentDrain) ProtoMessage() {}
 
 func (x *AgentDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2232,7 +2325,7 @@ func (x *AgentDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentDrain.ProtoReflect.Descriptor instead.
 func (*AgentDrain) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AgentDrain) GetBy() string {
@@ -2296,7 +2389,7 @@ type Upgrade struct {
 
 func (x *Upgrade) Reset() {
 	*x = Upgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2308,7 +2401,7 @@ func (x *Upgrade) String() string {
 func (*Upgrade) ProtoMessage() {}
 
 func (x *Upgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2321,7 +2414,7 @@ func (x *Upgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upgrade.ProtoReflect.Descriptor instead.
 func (*Upgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Upgrade) GetId() string {
@@ -2408,7 +2501,7 @@ type AgentUpgrade struct {
 
 func (x *AgentUpgrade) Reset() {
 	*x = AgentUpgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2420,7 +2513,7 @@ func (x *AgentUpgrade) String() string {
 func (*AgentUpgrade) ProtoMessage() {}
 
 func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2433,7 +2526,7 @@ func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentUpgrade.ProtoReflect.Descriptor instead.
 func (*AgentUpgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AgentUpgrade) GetId() string {
@@ -2484,7 +2577,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2496,7 +2589,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2509,7 +2602,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DiskReport) GetFileSystems() []*FileSystem {
@@ -2559,7 +2652,7 @@ type FileSystem struct {
 
 func (x *FileSystem) Reset() {
 	*x = FileSystem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2571,7 +2664,7 @@ func (x *FileSystem) String() string {
 func (*FileSystem) ProtoMessage() {}
 
 func (x *FileSystem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2584,7 +2677,7 @@ func (x *FileSystem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSystem.ProtoReflect.Descriptor instead.
 func (*FileSystem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FileSystem) GetPath() string {
@@ -2671,7 +2764,7 @@ type DiskKind struct {
 
 func (x *DiskKind) Reset() {
 	*x = DiskKind{}
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2683,7 +2776,7 @@ func (x *DiskKind) String() string {
 func (*DiskKind) ProtoMessage() {}
 
 func (x *DiskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2696,7 +2789,7 @@ func (x *DiskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskKind.ProtoReflect.Descriptor instead.
 func (*DiskKind) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DiskKind) GetKind() string {
@@ -2748,7 +2841,7 @@ type DiskEviction struct {
 
 func (x *DiskEviction) Reset() {
 	*x = DiskEviction{}
-	mi := &file_slipway_v1_types_proto_msgTypes[25]
+	mi := &file_slipway_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2853,7 @@ func (x *DiskEviction) String() string {
 func (*DiskEviction) ProtoMessage() {}
 
 func (x *DiskEviction) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[25]
+	mi := &file_slipway_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2866,7 @@ func (x *DiskEviction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskEviction.ProtoReflect.Descriptor instead.
 func (*DiskEviction) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DiskEviction) GetKind() string {
@@ -2824,7 +2917,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_slipway_v1_types_proto_msgTypes[26]
+	mi := &file_slipway_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2836,7 +2929,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[26]
+	mi := &file_slipway_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2849,7 +2942,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Resources) GetCpu() float64 {
@@ -2900,7 +2993,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_slipway_v1_types_proto_msgTypes[27]
+	mi := &file_slipway_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2912,7 +3005,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[27]
+	mi := &file_slipway_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2925,7 +3018,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AuditEntry) GetIndex() string {
@@ -3018,7 +3111,7 @@ type LogRecord struct {
 
 func (x *LogRecord) Reset() {
 	*x = LogRecord{}
-	mi := &file_slipway_v1_types_proto_msgTypes[28]
+	mi := &file_slipway_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3123,7 @@ func (x *LogRecord) String() string {
 func (*LogRecord) ProtoMessage() {}
 
 func (x *LogRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[28]
+	mi := &file_slipway_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3136,7 @@ func (x *LogRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRecord.ProtoReflect.Descriptor instead.
 func (*LogRecord) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LogRecord) GetAt() *timestamppb.Timestamp {
@@ -3086,7 +3179,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_slipway_v1_types_proto_msgTypes[29]
+	mi := &file_slipway_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3098,7 +3191,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[29]
+	mi := &file_slipway_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3111,7 +3204,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{29}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ErrorDetail) GetKind() string {
@@ -3152,7 +3245,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[30]
+	mi := &file_slipway_v1_types_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3164,7 +3257,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[30]
+	mi := &file_slipway_v1_types_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3177,7 +3270,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{30}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Problem) GetFile() string {
@@ -3403,7 +3496,7 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x06fields\x18\x04 \x03(\v2%.slipway.v1.BlockApproval.FieldsEntryR\x06fields\x1a9\n" +
 	"\vFieldsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe2\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9d\x06\n" +
 	"\aAttempt\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x05R\x06number\x12\x1e\n" +
@@ -3430,9 +3523,18 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x05usage\x18\x12 \x01(\v2\x11.slipway.v1.UsageR\x05usage\x12\x12\n" +
 	"\x04hint\x18\x13 \x01(\tR\x04hint\x121\n" +
 	"\x06reused\x18\x14 \x01(\v2\x19.slipway.v1.ReusedAttemptR\x06reused\x12\x12\n" +
-	"\x04zone\x18\x15 \x01(\tR\x04zoneB\f\n" +
+	"\x04zone\x18\x15 \x01(\tR\x04zone\x129\n" +
+	"\vtool_caches\x18; \x03(\v2\x18.slipway.v1.ToolCacheUseR\n" +
+	"toolCachesB\f\n" +
 	"\n" +
-	"_exit_code\"\xc4\x01\n" +
+	"_exit_code\"\xbd\x01\n" +
+	"\fToolCacheUse\x12\x12\n" +
+	"\x04tool\x18\x01 \x01(\tR\x04tool\x12\x12\n" +
+	"\x04hits\x18\x02 \x01(\x01R\x04hits\x12\x16\n" +
+	"\x06misses\x18\x03 \x01(\x01R\x06misses\x12\x1b\n" +
+	"\thit_bytes\x18\x04 \x01(\x01R\bhitBytes\x12)\n" +
+	"\x10downloaded_bytes\x18\x05 \x01(\x01R\x0fdownloadedBytes\x12%\n" +
+	"\x0euploaded_bytes\x18\x06 \x01(\x01R\ruploadedBytes\"\xc4\x01\n" +
 	"\x05Usage\x12\x1f\n" +
 	"\vcpu_seconds\x18\x01 \x01(\x01R\n" +
 	"cpuSeconds\x12\x1d\n" +
@@ -3614,7 +3716,7 @@ func file_slipway_v1_types_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_types_proto_rawDescData
 }
 
-var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_slipway_v1_types_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: slipway.v1.Run
 	(*ActionsRun)(nil),            // 1: slipway.v1.ActionsRun
@@ -3629,93 +3731,95 @@ var file_slipway_v1_types_proto_goTypes = []any{
 	(*BlockField)(nil),            // 10: slipway.v1.BlockField
 	(*BlockApproval)(nil),         // 11: slipway.v1.BlockApproval
 	(*Attempt)(nil),               // 12: slipway.v1.Attempt
-	(*Usage)(nil),                 // 13: slipway.v1.Usage
-	(*LogManifest)(nil),           // 14: slipway.v1.LogManifest
-	(*Artifact)(nil),              // 15: slipway.v1.Artifact
-	(*WaitReason)(nil),            // 16: slipway.v1.WaitReason
-	(*Agent)(nil),                 // 17: slipway.v1.Agent
-	(*AgentHealth)(nil),           // 18: slipway.v1.AgentHealth
-	(*AgentDrain)(nil),            // 19: slipway.v1.AgentDrain
-	(*Upgrade)(nil),               // 20: slipway.v1.Upgrade
-	(*AgentUpgrade)(nil),          // 21: slipway.v1.AgentUpgrade
-	(*DiskReport)(nil),            // 22: slipway.v1.DiskReport
-	(*FileSystem)(nil),            // 23: slipway.v1.FileSystem
-	(*DiskKind)(nil),              // 24: slipway.v1.DiskKind
-	(*DiskEviction)(nil),          // 25: slipway.v1.DiskEviction
-	(*Resources)(nil),             // 26: slipway.v1.Resources
-	(*AuditEntry)(nil),            // 27: slipway.v1.AuditEntry
-	(*LogRecord)(nil),             // 28: slipway.v1.LogRecord
-	(*ErrorDetail)(nil),           // 29: slipway.v1.ErrorDetail
-	(*Problem)(nil),               // 30: slipway.v1.Problem
-	nil,                           // 31: slipway.v1.Run.ParamsEntry
-	nil,                           // 32: slipway.v1.Run.VarsEntry
-	nil,                           // 33: slipway.v1.Step.OutputsEntry
-	nil,                           // 34: slipway.v1.Step.MatrixEntry
-	nil,                           // 35: slipway.v1.BlockApproval.FieldsEntry
-	nil,                           // 36: slipway.v1.Agent.TagsEntry
-	(*timestamppb.Timestamp)(nil), // 37: google.protobuf.Timestamp
+	(*ToolCacheUse)(nil),          // 13: slipway.v1.ToolCacheUse
+	(*Usage)(nil),                 // 14: slipway.v1.Usage
+	(*LogManifest)(nil),           // 15: slipway.v1.LogManifest
+	(*Artifact)(nil),              // 16: slipway.v1.Artifact
+	(*WaitReason)(nil),            // 17: slipway.v1.WaitReason
+	(*Agent)(nil),                 // 18: slipway.v1.Agent
+	(*AgentHealth)(nil),           // 19: slipway.v1.AgentHealth
+	(*AgentDrain)(nil),            // 20: slipway.v1.AgentDrain
+	(*Upgrade)(nil),               // 21: slipway.v1.Upgrade
+	(*AgentUpgrade)(nil),          // 22: slipway.v1.AgentUpgrade
+	(*DiskReport)(nil),            // 23: slipway.v1.DiskReport
+	(*FileSystem)(nil),            // 24: slipway.v1.FileSystem
+	(*DiskKind)(nil),              // 25: slipway.v1.DiskKind
+	(*DiskEviction)(nil),          // 26: slipway.v1.DiskEviction
+	(*Resources)(nil),             // 27: slipway.v1.Resources
+	(*AuditEntry)(nil),            // 28: slipway.v1.AuditEntry
+	(*LogRecord)(nil),             // 29: slipway.v1.LogRecord
+	(*ErrorDetail)(nil),           // 30: slipway.v1.ErrorDetail
+	(*Problem)(nil),               // 31: slipway.v1.Problem
+	nil,                           // 32: slipway.v1.Run.ParamsEntry
+	nil,                           // 33: slipway.v1.Run.VarsEntry
+	nil,                           // 34: slipway.v1.Step.OutputsEntry
+	nil,                           // 35: slipway.v1.Step.MatrixEntry
+	nil,                           // 36: slipway.v1.BlockApproval.FieldsEntry
+	nil,                           // 37: slipway.v1.Agent.TagsEntry
+	(*timestamppb.Timestamp)(nil), // 38: google.protobuf.Timestamp
 }
 var file_slipway_v1_types_proto_depIdxs = []int32{
-	31, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
-	37, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
-	37, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
-	37, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
+	32, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
+	38, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
+	38, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
+	38, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
 	5,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
-	30, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
+	31, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
 	4,  // 6: slipway.v1.Run.manual_inputs:type_name -> slipway.v1.ManualInput
 	3,  // 7: slipway.v1.Run.change:type_name -> slipway.v1.ChangeSummary
-	32, // 8: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
+	33, // 8: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
 	1,  // 9: slipway.v1.Run.actions:type_name -> slipway.v1.ActionsRun
 	2,  // 10: slipway.v1.ActionsRun.pins:type_name -> slipway.v1.ActionPin
-	37, // 11: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
-	16, // 12: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
-	33, // 13: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
-	37, // 14: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
-	37, // 15: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
+	38, // 11: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
+	17, // 12: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
+	34, // 13: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
+	38, // 14: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
+	38, // 15: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
 	12, // 16: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
-	34, // 17: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
+	35, // 17: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
 	9,  // 18: slipway.v1.Step.block:type_name -> slipway.v1.Block
 	8,  // 19: slipway.v1.Step.services:type_name -> slipway.v1.StepService
 	6,  // 20: slipway.v1.Step.reuse:type_name -> slipway.v1.StepReuse
 	7,  // 21: slipway.v1.StepReuse.from:type_name -> slipway.v1.ReusedAttempt
 	10, // 22: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
 	11, // 23: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
-	37, // 24: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
-	35, // 25: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
-	37, // 26: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
-	37, // 27: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	37, // 28: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	14, // 29: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
-	15, // 30: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
-	13, // 31: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
+	38, // 24: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
+	36, // 25: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
+	38, // 26: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
+	38, // 27: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	38, // 28: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	15, // 29: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
+	16, // 30: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
+	14, // 31: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
 	7,  // 32: slipway.v1.Attempt.reused:type_name -> slipway.v1.ReusedAttempt
-	37, // 33: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
-	37, // 34: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
-	36, // 35: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
-	26, // 36: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
-	26, // 37: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
-	37, // 38: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
-	37, // 39: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
-	19, // 40: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
-	18, // 41: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
-	37, // 42: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
-	37, // 43: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
-	37, // 44: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
-	37, // 45: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
-	21, // 46: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
-	37, // 47: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
-	23, // 48: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
-	24, // 49: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
-	37, // 50: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
-	37, // 51: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
-	37, // 52: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	37, // 53: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
-	30, // 54: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
-	55, // [55:55] is the sub-list for method output_type
-	55, // [55:55] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	13, // 33: slipway.v1.Attempt.tool_caches:type_name -> slipway.v1.ToolCacheUse
+	38, // 34: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
+	38, // 35: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
+	37, // 36: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
+	27, // 37: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
+	27, // 38: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
+	38, // 39: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
+	38, // 40: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
+	20, // 41: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
+	19, // 42: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
+	38, // 43: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
+	38, // 44: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
+	38, // 45: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
+	38, // 46: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
+	22, // 47: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
+	38, // 48: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
+	24, // 49: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
+	25, // 50: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
+	38, // 51: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
+	38, // 52: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
+	38, // 53: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	38, // 54: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
+	31, // 55: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
+	56, // [56:56] is the sub-list for method output_type
+	56, // [56:56] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_types_proto_init() }
@@ -3731,7 +3835,7 @@ func file_slipway_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_types_proto_rawDesc), len(file_slipway_v1_types_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   37,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -50,7 +50,7 @@ func (in *inputs) parts() map[string]string {
 // Any other field is in the key, so a new one can cause a miss but never a wrong hit.
 var notInDefinition = []string{
 	"Name", "Line", "Needs", "If", "Skip", "IfChanged", "Priority", "NoManualRetry", "Upload", "Provides", "Variant",
-	"QueueTimeout", "Retry", "SoftFail", "OnDisconnect", "LostAfter", "Pull", "Image", "Env", "Withheld",
+	"QueueTimeout", "Retry", "SoftFail", "OnDisconnect", "LostAfter", "Pull", "Image", "Env", "Withheld", "ToolCache",
 }
 
 // fileKeys has the keys of a workflow file that are not the name of their field in lower case.

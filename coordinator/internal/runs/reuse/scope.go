@@ -42,9 +42,13 @@ func writable(v *state.View, r *ci.Run, step string, at *ci.Attempt) scope {
 }
 
 // readable returns the scopes whose results a step may reuse: those of its trust level and above.
-func readable(v *state.View, r *ci.Run, step *ci.Step) (scopes []scope) {
+func readable(v *state.View, r *ci.Run, step *ci.Step) []scope {
+	return readableAt(v, r, step, r.Trust)
+}
+
+func readableAt(v *state.View, r *ci.Run, step *ci.Step, level ci.Trust) (scopes []scope) {
 	levels := []ci.Trust{ci.TrustUntrusted, ci.TrustMember, ci.TrustProtected}
-	own := slices.Index(levels, r.Trust)
+	own := slices.Index(levels, level)
 	if own < 0 {
 		return nil
 	}
@@ -63,4 +67,22 @@ func readable(v *state.View, r *ci.Run, step *ci.Step) (scopes []scope) {
 // so it needs less trust than a pass. Forks are left out, because anyone can open a pull request.
 func sharingFailures(v *state.View, r *ci.Run, step string) []scope {
 	return []scope{scopeOf(v, r, step, ci.TrustProtected), scopeOf(v, r, step, ci.TrustMember)}
+}
+
+// toolScopes returns the scopes of an attempt's tool caches, which are those of its results. The promotions
+// of a service to an environment have their own, because an unapproved build must not influence them.
+func toolScopes(v *state.View, r *ci.Run, step *ci.Step, at *ci.Attempt) (write scope, read []scope) {
+	write = writable(v, r, step.ID, at)
+	if !r.NoCache {
+		read = readableAt(v, r, step, at.Trust) // the run's level may have dropped since the assignment
+	}
+	p := r.Promotion()
+	if p == nil {
+		return write, read
+	}
+	write.owner = "promotion " + p.Service + "\x00" + r.Environment
+	for i := range read {
+		read[i].owner = write.owner
+	}
+	return write, read
 }

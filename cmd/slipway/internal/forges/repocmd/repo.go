@@ -88,6 +88,7 @@ func linkCommand(env *cli.Env) *cobra.Command {
 	var poll time.Duration
 	var tokenFile string
 	var actions, leaveOut bool
+	var tools []string
 	cmd := &cobra.Command{
 		Use:   "link URL",
 		Short: "Link a repository to a tenant and install its webhook",
@@ -115,6 +116,9 @@ Any other URL is polled with plain git and the tenant's "slipway credential".
 			req.Tenant, req.Url, req.PollSeconds = env.Tenant, Address(args[0]), poll.Seconds()
 			if cmd.Flags().Changed("actions") {
 				req.Actions = &actions
+			}
+			if cmd.Flags().Changed("tool-cache") {
+				req.ToolCache = &pb.ToolCacheSetting{Tools: tools}
 			}
 			if cmd.Flags().Changed("leave-out-unsupported") {
 				req.LeaveOutUnsupported = &leaveOut
@@ -144,6 +148,8 @@ Any other URL is polled with plain git and the tenant's "slipway credential".
 	fl.BoolVar(&actions, "actions", false, "also run GitHub Actions workflows; linking again keeps this until --actions=false")
 	fl.BoolVar(&leaveOut, "leave-out-unsupported", false,
 		"skip Actions jobs for Windows, macOS and Arm, and run the jobs that need them; linking again keeps this")
+	fl.StringSliceVar(&tools, "tool-cache", nil,
+		"give Actions jobs the caches of these `TOOLS`: bazel, go, gradle, nx, sccache, turbo; linking again keeps this until --tool-cache=")
 	fl.DurationVar(&poll, "poll", 0, "interval between polls (default: 5m with a webhook, else 30s)")
 	fl.BoolVar(&req.NoWebhook, "no-webhook", false, "install no webhook, and rely on polling")
 	fl.StringArrayVar(&req.Protected, "protect", nil, "also protect the refs that match, as in release/* or refs/tags/v* (repeatable)")
@@ -153,11 +159,15 @@ Any other URL is polled with plain git and the tenant's "slipway credential".
 }
 
 func workflows(r *pb.Repo) string {
+	var caches string
+	if len(r.GetToolCache()) > 0 {
+		caches = " (tool caches: " + strings.Join(r.GetToolCache(), ", ") + ")"
+	}
 	if r.GetLeaveOutUnsupported() {
-		return ".slipway, GitHub Actions without jobs for other systems"
+		return ".slipway, GitHub Actions without jobs for other systems" + caches
 	}
 	if r.GetActions() {
-		return ".slipway, GitHub Actions"
+		return ".slipway, GitHub Actions" + caches
 	}
 	return ".slipway"
 }

@@ -77,7 +77,7 @@ With --repo and --ref the server reads the workflow, so no clone is needed.`,
 	fl.StringSliceVar(&f.skip, "skip", nil, "skip these comma-separated `STEPS`")
 	fl.StringVar(&f.environment, "environment", "", "use the parameters and skipped steps of this `ENVIRONMENT`")
 	fl.StringVar(&f.changedSince, "changed-since", "", "decide if_changed against this `COMMIT` (default: the default branch)")
-	fl.BoolVar(&f.noCache, "no-cache", false, "reuse no results of earlier runs, and run every build step without the layer cache")
+	fl.BoolVar(&f.noCache, "no-cache", false, "reuse no results of earlier runs, read no tool cache, and run every build step without the layer cache")
 	fl.StringVar(&f.key, "idempotency-key", "", "return the existing run if this `KEY` was used in the last 24 hours")
 	return cmd
 }

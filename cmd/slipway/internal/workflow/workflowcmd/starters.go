@@ -88,6 +88,9 @@ func (w *workflowText) step(id string, s *project.Starter, dir string) {
 	if len(s.Services) > 0 {
 		w.line("    services:\n      - %s", strings.Join(s.Services, "\n      - "))
 	}
+	if len(s.ToolCache) > 0 {
+		w.line("    tool_cache: [%s]", strings.Join(s.ToolCache, ", "))
+	}
 	if len(s.Caches) > 0 {
 		w.line("    cache:")
 	}

@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "wouter";
-import type { Attempt, Run, Step, Usage } from "@proto/types_pb";
+import type { Attempt, Run, Step, ToolCacheUse, Usage } from "@proto/types_pb";
 import { WorkflowService } from "@proto/views_pb";
 import { Snippet } from "@/components/Button";
 import { Card, Facts, Stat } from "@/components/Layout";
@@ -24,6 +24,7 @@ export function StepDetails({ run, step, attempt }: { run: Run; step: Step; atte
   return (
     <div className="run-scroll stack">
       {attempt?.usage && <Resources usage={attempt.usage} seconds={attempt.finishedAt && elapsed(attempt, 0)} />}
+      {attempt && attempt.toolCaches.length > 0 && <ToolCaches uses={attempt.toolCaches} />}
       {attempt && (
         <Card title={`Attempt ${attempt.number}`} padded>
           <Facts
@@ -104,6 +105,21 @@ export function StepDetails({ run, step, attempt }: { run: Run; step: Step; atte
         <Loaded query={definition}>{({ resolved }) => <Yaml text={resolved} label="the definition" />}</Loaded>
       </Card>
     </div>
+  );
+}
+
+function ToolCaches({ uses }: { uses: ToolCacheUse[] }) {
+  const describe = (use: ToolCacheUse) =>
+    [
+      `${use.hits.toLocaleString()} ${use.hits === 1 ? "hit" : "hits"} (${bytes(use.hitBytes)})`,
+      `${use.misses.toLocaleString()} ${use.misses === 1 ? "miss" : "misses"}`,
+      `${bytes(use.downloadedBytes)} downloaded`,
+      `${bytes(use.uploadedBytes)} uploaded`,
+    ].join(", ");
+  return (
+    <Card title="Tool caches" padded>
+      <Facts rows={uses.map((use) => [use.tool, describe(use)])} />
+    </Card>
   );
 }
 

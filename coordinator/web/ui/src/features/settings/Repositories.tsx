@@ -138,6 +138,7 @@ export function LinkDialog({ tenant, repo, onClose, onLinked }: LinkProps) {
       pollSeconds: repo && polled === (values("poll") !== "") ? repo.pollSeconds : 0,
       actions: values("actions") !== "",
       leaveOutUnsupported: values("leaveOut") !== "",
+      toolCache: { tools: values("toolCache").match(/[^\s,]+/g) ?? [] },
       forgeToken: values("token").trim(),
       protected: values("protected")
         .split(/[\s,]+/)
@@ -180,6 +181,13 @@ export function LinkDialog({ tenant, repo, onClose, onLinked }: LinkProps) {
         label="Leave out jobs for Windows, macOS and Arm"
         defaultChecked={repo?.leaveOutUnsupported}
         hint="The jobs that need them then run, and the commit status names what was left out."
+      />
+      <Input
+        name="toolCache"
+        label="Tool caches for Actions jobs"
+        placeholder="go turbo"
+        defaultValue={repo?.toolCache.join(" ")}
+        hint="Any of bazel, go, gradle, nx, sccache and turbo."
       />
       <Checkbox
         name="poll"

@@ -1,0 +1,79 @@
+package toolclient
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const putAndGets = `{"ID":1,"Command":"put","ActionID":"AQ==","OutputID":"Ag==","BodySize":5}
+
+"aGVsbG8="
+{"ID":2,"Command":"put","ActionID":"Aw==","OutputID":"Ag==","BodySize":5}
+
+"aGVsbG8="
+{"ID":3,"Command":"get","ActionID":"Aw=="}
+
+{"ID":4,"Command":"get","ActionID":"BA=="}
+
+`
+
+func TestGoWorksWithoutAGateway(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	var out bytes.Buffer
+	err := ServeGo(strings.NewReader(putAndGets), &out, filepath.Join(dir, "none"), dir, dir)
+	var got []string
+	for line := range bytes.Lines(out.Bytes()) {
+		var res goResponse
+		_ = json.Unmarshal(line, &res)
+		content, _ := os.ReadFile(res.DiskPath)
+		got = append(got, fmt.Sprint(res.ID, res.Miss, " ", res.Err, string(content)))
+	}
+	want := []string{"0 false ", "1 false hello", "2 false hello", "3 false hello", "4 true "}
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func FuzzServeGo(f *testing.F) {
+	f.Add(putAndGets)
+	f.Add("{\"Command\":\"put\",\"BodySize\":9223372036854775807}\n\"")
+	f.Fuzz(func(t *testing.T, input string) {
+		dir := t.TempDir()
+		var out bytes.Buffer
+		_ = ServeGo(strings.NewReader(input), &out, filepath.Join(dir, "none"), dir, dir)
+		for line := range bytes.Lines(out.Bytes()) {
+			if !json.Valid(line) {
+				t.Errorf("it answered %q", line)
+			}
+		}
+	})
+}
+
+func TestConfigureKeepsTheStepsSettings(t *testing.T) {
+	t.Parallel()
+	home := t.TempDir()
+	err := os.WriteFile(home+"/.bazelrc", []byte("build -k"), 0o644)
+	if err != nil {
+		t.Fatal(err)
+	}
+	config, _ := json.Marshal(Config{Tools: []string{"turbo", "sccache", "bazel", "gradle"}, Scratch: t.TempDir(), OwnHome: true})
+	own := []string{"TURBO_TOKEN=secret", "RUSTC_WRAPPER=", "HOME=" + home, "GRADLE_USER_HOME=.bazelrc"}
+	env, warnings := Configure(Step{Env: append(own, Variable+"="+string(config)), Dir: home, HasProgram: func(string) bool { return true }})
+	if !slices.Equal(env[:len(own)], own) || strings.Contains(fmt.Sprint(env), "TURBO_API") {
+		t.Errorf("the environment is %q", env)
+	}
+	if !strings.Contains(warnings, "turbo is off: the step sets TURBO_TOKEN") || !strings.Contains(warnings, "set GRADLE_USER_HOME") {
+		t.Errorf("the warnings are %q", warnings)
+	}
+	settings, _ := os.ReadFile(home + "/.bazelrc")
+	if !bytes.HasPrefix(settings, []byte("try-import ")) || !bytes.HasSuffix(settings, []byte("\nbuild -k")) {
+		t.Errorf(".bazelrc is %q", settings)
+	}
+}

@@ -1,0 +1,17 @@
+import { checkAppearance } from "../support/appearance";
+import { expect, logLines, test } from "../support/test";
+
+test("a step shows the hits and misses of its tool caches", async ({ page, fleet, tenant, signIn }) => {
+  const entry = "$NX_SELF_HOSTED_REMOTE_CACHE_SERVER/v1/cache/";
+  const submit = async (run: string) =>
+    fleet.finished(await fleet.submit(tenant, { steps: [{ id: "build", executor: "process", timeout: "5m", tool_cache: ["nx"], run }] }));
+  await submit(`curl -fsS -X PUT -d built ${entry}1`);
+  const run = await submit(`curl -sS ${entry}1 ${entry}2 ${entry}3`);
+  await signIn("member");
+  await page.goto(`/runs/${run.id}`);
+  await page.getByRole("navigation", { name: "Steps" }).getByRole("link", { name: "build" }).click();
+  await expect(logLines(page)).toContainText("tool cache nx: hits 1");
+  await page.getByText("Details", { exact: true }).click();
+  await expect(page.getByText("1 hit (5 B), 2 misses")).toBeVisible();
+  await checkAppearance(page, "light-desktop-tool-caches");
+});
