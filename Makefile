@@ -367,6 +367,11 @@ bench-data: build test-images ## continuous backup, a move and the loss of a hos
 bench-bad-host: build test-images ## 60 steps with one of three hosts broken, beside two healthy hosts (root; ARGS=-badhost.rounds=5)
 	cd cmd/slipway/e2e/zones && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,bench -timeout 1h -run '^TestE2EBadHostThroughput$$' $(ARGS)
 
+.PHONY: bench-scaler
+bench-scaler: build ## the first step of an empty pool beside its driver, and simulated working days beside two other rules
+	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkScaleFromZero$$' -benchtime 5x ./cmd/slipway/e2e
+	$(GOTEST) -tags bench -count=1 -v -run '^TestWorkingDay$$' ./coordinator/internal/fleet/scaler $(ARGS)
+
 .PHONY: bench-actions
 bench-actions: build ## a GitHub Actions job of ten steps beside the act command (root)
 	@deploy/test-images.sh

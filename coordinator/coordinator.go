@@ -358,7 +358,7 @@ func (c *coordinator) wire() {
 		NewKeys: c.rotator.Begin, BucketProblem: c.health.Problem, AgentSTSProblem: c.agentSTSProblem(), SnapshotSaved: c.metrics.SnapshotSaved,
 		Results: c.results, TestLists: c.testLists(), Audit: c.archive.Archive, AuditVault: c.vault, Pipelines: c.pipelines, PipelineConfig: c.pipelineConfig, Images: c.images, Signer: issuer,
 		PlainHTTP: c.scheme == "http", Vault: c.vault, Templates: c.cloudFormation(), Backups: c.bucket, StepFiles: c.bucket, Caches: c.bucket,
-		AWSAccounts: c.aws, AWSChecks: c.awsChecks,
+		AWSAccounts: c.aws, AWSChecks: c.awsChecks, Scaling: scaling{c},
 		Public: map[string]http.Handler{
 			api.SchemaPattern:              api.SchemaHandler(),
 			"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer,

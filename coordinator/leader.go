@@ -21,6 +21,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("engine", c.engine.Run)
 	g.Add("scheduler", c.sched.Run)
 	g.Add("host health", c.dispatch.HostHealth)
+	g.Add("scaler", scaling{c}.run)
 	g.Add("reused results", c.reuseResults)
 	g.Add("hosting", (&hosting.Leader{Store: c.store, Proposer: c.node, Now: c.node.Now, LostAfter: c.cfg.LostAfter, Log: c.cfg.Log}).Run)
 	g.Add("service metrics", c.serviceMetrics.Run)

@@ -3,6 +3,7 @@ package main
 import (
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -80,6 +81,15 @@ func TestHelpUsesStandardWording(t *testing.T) {
 	for line := range strings.Lines(reference(newRoot(cli.New(nil, nil, nil)))) {
 		if phrase := dialect.FindString(line); phrase != "" {
 			t.Errorf("%q in the help: %s", phrase, line)
+		}
+	}
+	api, err := os.ReadFile("../../docs/reference/api-methods.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(api)) {
+		if phrase := dialect.FindString(line); phrase != "" {
+			t.Errorf("%q in a comment of the protos: %s", phrase, line)
 		}
 	}
 }

@@ -157,6 +157,8 @@ type Config struct {
 	Now func() ci.ClusterTime
 	// BucketProblem returns why this node cannot use the bucket, or nil. Optional.
 	BucketProblem func() error
+	// Scaling is optional. Without it, pools cannot be scaled.
+	Scaling Scaling
 	// AgentSTSProblem returns why this node cannot issue S3 credentials to agents, or nil.
 	// It is nil unless store.agent_sts is on.
 	AgentSTSProblem func() error

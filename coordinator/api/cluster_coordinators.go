@@ -63,6 +63,7 @@ func (s clusterService) GetCluster(ctx context.Context, _ *pb.GetClusterRequest)
 		res.Warnings = append(res.Warnings, restoreWarnings(s.a.cfg.Store.View())...)
 		res.Warnings = append(res.Warnings, auditkey.Warnings(s.a.cfg.Store.View())...)
 	}
+	res.Warnings = append(res.Warnings, newScalingView(s.a.cfg.Store.View(), s.a.cfg.Caller(ctx)).warnings()...)
 	res.Warnings = append(res.Warnings, unhealthyHostWarnings(s.a.cfg.Store.View(), s.a.cfg.Caller(ctx))...)
 	res.Warnings = append(res.Warnings, s.a.bucketWarnings(ctx)...)
 	res.Warnings = append(res.Warnings, s.a.stsWarnings(ctx)...)

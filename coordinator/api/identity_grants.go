@@ -1,10 +1,13 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 
@@ -63,12 +66,14 @@ func hostAccessWarning(v *state.View) string {
 			holders = append(holders, string(t.ID))
 		}
 	}
+	scaling := state.ScalingOf(v)
 	for _, p := range v.Pools() {
-		for _, a := range v.Agents() {
-			if p.Shared && a.State != ci.AgentGone && v.Pool(a.Pool) != nil && v.Pool(a.Pool).Name == p.Name {
-				pools = append(pools, p.Name)
-				break
-			}
+		hasAgents := slices.ContainsFunc(v.Agents(), func(a *ci.Agent) bool {
+			return a.State != ci.AgentGone && cmp.Or(a.Pool, ci.DefaultPool) == p.Name && !scaling.SingleUse(a)
+		})
+		hasGroups := slices.ContainsFunc(scaling.GroupsOf(p.Name), func(g *scale.Group) bool { return !g.SingleUse })
+		if p.Shared && (hasAgents || hasGroups) {
+			pools = append(pools, p.Name)
 		}
 	}
 	if len(tenants) < 2 || len(holders) == 0 || len(pools) == 0 {

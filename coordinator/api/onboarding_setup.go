@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/cluster/paging"
@@ -52,8 +53,12 @@ func setupSteps(v *state.View) []*pb.SetupStep {
 	tenants := slices.DeleteFunc(v.Tenants(), func(t *ci.Tenant) bool { return t.ID == ci.DefaultTenant })
 	users := slices.DeleteFunc(v.Users(), func(u *ci.User) bool { return u.Removed != nil })
 	served := slices.DeleteFunc(v.Services(), func(s *service.Service) bool { return s.Current == 0 })
+	capacity := setupStep("agents", false, agents, func(a *ci.Agent) string { return a.Name })
+	if len(agents) == 0 {
+		capacity = setupStep("agents", false, state.ScalingOf(v).Groups(), func(g *scale.Group) string { return "group " + string(g.Key()) })
+	}
 	steps := []*pb.SetupStep{
-		setupStep("agents", false, agents, func(a *ci.Agent) string { return a.Name }),
+		capacity,
 		setupStep("tenant", true, tenants, func(t *ci.Tenant) string { return string(t.ID) }),
 		setupStep("environment", false, hosted, func(e *service.Environment) string { return e.Name }),
 		setupStep("forge", true, v.Forges(), func(f *ci.Forge) string { return f.Name }),

@@ -144,6 +144,8 @@ func (p *planner) hosts(d *service.Deployment, mounts []service.Mount) (hosts []
 			reason = fmt.Sprintf("agent %s is %s", a.Name, a.State)
 		case !a.Has(ci.ExecutorDocker):
 			reason = fmt.Sprintf("hosting needs Docker, and agent %s has no Docker engine", a.Name)
+		case state.ScalingOf(p.View).SingleUse(a):
+			reason = fmt.Sprintf("agent %s is a single-use host, which runs no services", a.Name)
 		case data.Leaving(a.ID):
 			reason = fmt.Sprintf("agent %s is about to be terminated", a.Name)
 		case a.HealthCause() != "":

@@ -3,6 +3,7 @@ package metrics
 import (
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/metric"
@@ -17,6 +18,9 @@ var (
 	slots   = metric.NewGauge("slipway_agent_slots", "Concurrent steps on agents: slots in use and in total.", "pool", "of")
 	cores   = metric.NewGauge("slipway_agent_cpu_cores", "Cores: those that steps have reserved, and all.", "pool", "of")
 	memory  = metric.NewGauge("slipway_agent_memory_bytes", "Memory: what steps have reserved, and all.", "pool", "of")
+	scaled  = metric.NewGauge("slipway_scaler_hosts", "Hosts of the groups that scale, by their state.", "pool", "group", "state")
+	ceiling = metric.NewGauge("slipway_scaler_max_hosts", "The maximum of a group that scales.", "pool", "group")
+	failing = metric.NewGauge("slipway_scaler_failing", "1 while a group's driver fails, and from a host's failure until a new host works.", "pool", "group")
 	leads   = metric.NewGauge("slipway_raft_leader", "1 on the member that leads.")
 	led     = metric.NewGauge("slipway_raft_has_leader", "1 where this member knows of a leader.")
 	voters  = metric.NewGauge("slipway_raft_voters", "Members that vote.")
@@ -34,6 +38,7 @@ func (m *Metrics) read(report metric.Report) {
 		m.cfg.Backlog(func(queue string, code ci.WaitCode, steps int) { report(waiting, float64(steps), queue, string(code)) })
 	}
 	fleet(v, report)
+	scaleGroups(v, report)
 	t := totals{}
 	m.forges(v, t)
 	hosting(v, t)
@@ -127,5 +132,20 @@ func fleet(v *state.View, report metric.Report) {
 		report(slots, float64(p.usedSlots), name, "used")
 		report(slots, float64(p.allSlots), name, "total")
 		report(free, float64(p.freeSlots), name)
+	}
+}
+
+func scaleGroups(v *state.View, report metric.Report) {
+	scaling := state.ScalingOf(v)
+	for _, g := range scaling.Groups() {
+		hosts := map[scale.State]int{scale.Starting: 0, scale.Ready: 0, scale.Draining: 0, scale.Stopping: 0}
+		for _, h := range scaling.Hosts(g.Key()) {
+			hosts[h.State]++
+		}
+		for phase, n := range hosts {
+			report(scaled, float64(n), g.Pool, g.Name, string(phase))
+		}
+		report(ceiling, float64(g.Max), g.Pool, g.Name)
+		report(failing, one(scaling.Problem(g) != ""), g.Pool, g.Name)
 	}
 }

@@ -61,7 +61,7 @@ func resolver(v *state.View, p *promotion.Promotion, tenant ci.TenantID) ci.Agen
 	env := v.Environment(p.Key.Environment)
 	for _, id := range candidates {
 		a := v.Agent(id)
-		if a == nil || !a.TakesWork() || !a.Has(ci.ExecutorDocker) || !env.HasPool(a.Pool) {
+		if a == nil || !a.TakesWork() || !a.Has(ci.ExecutorDocker) || !env.HasPool(a.Pool) || state.ScalingOf(v).SingleUse(a) {
 			continue
 		}
 		if pool := v.Pool(a.Pool); pool != nil && pool.Serves(tenant) {

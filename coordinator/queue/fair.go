@@ -149,6 +149,20 @@ func (f *Fair) Pass(take func(Item) bool) {
 	}
 }
 
+// Preview is Pass on a copy: it leaves the items and the tenants' clocks as they are.
+func (f *Fair) Preview(take func(Item) bool) {
+	copied := NewFair()
+	copied.now = f.now
+	for key, l := range f.lanes {
+		copied.lanes[key] = l.Copy()
+		copied.clocks[key.tenant] = f.clocks[key.tenant]
+	}
+	copied.Pass(func(item Item) bool {
+		copied.items[item.Attempt] = &item
+		return take(item)
+	})
+}
+
 // turnOf is when the tenant's next item has its turn.
 func (f *Fair) turnOf(t ci.TenantID) float64 { return max(f.clocks[t], f.now) }
 

@@ -121,6 +121,10 @@ func (s survey) explainUnavailable() WhyNot {
 	if a := s.example(unhealthyHost); a != nil {
 		return WhyNot{Code: ci.WaitUnhealthy, Message: fmt.Sprintf("agent %s is unhealthy: %s", a.Name, a.HealthCause()), Detail: s.share(unhealthyHost) + " are unhealthy"}
 	}
+	h := s.hosts[unavailable][0]
+	if h.barred != "" {
+		return WhyNot{Code: ci.WaitDraining, Message: fmt.Sprintf("agent %s takes no steps: %s", h.Agent.Name, h.barred)}
+	}
 	return WhyNot{Code: ci.WaitDraining, Message: "every matching agent is draining or silent", Detail: describeUnavailable(s.example(unavailable))}
 }
 

@@ -63,6 +63,9 @@ func (f *Fleet) setExclusion(n *Need) {
 			return
 		}
 	}
+	if n.exclusion == excludeNone && f.awaitsNewHost(n) {
+		n.exclusion = excludeFailed
+	}
 }
 
 func (f *Fleet) excludes(n *Need, h *Host) bool {

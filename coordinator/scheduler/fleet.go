@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -19,6 +20,9 @@ type Host struct {
 	hosting *hosting // nil if its pool is in no environment
 	proxy   bool     // it has reported its proxy
 	reached bool     // Fleet.reachable has been true for it
+
+	scaled *scale.Host // nil unless it is in a group
+	barred string      // see state.Scaling.Bars
 }
 
 // Fleet is the agents and their free capacity, from which placements are subtracted. The
@@ -26,6 +30,7 @@ type Host struct {
 type Fleet struct {
 	hosts  []*Host // sorted by ID, so that placement is deterministic
 	hosted map[string]*hosting
+	groups []*group
 	now    ci.ClusterTime
 	next   ci.ClusterTime // when the next pass is due even if nothing changes; 0 is never
 
@@ -47,6 +52,7 @@ func NewFleet(v *state.View, now ci.ClusterTime) *Fleet {
 		f.hosts = append(f.hosts, new(f.read(v, a)))
 	}
 	f.improved = slices.Clone(f.hosts)
+	f.readGroups(v)
 	return f
 }
 
@@ -56,6 +62,8 @@ func (f *Fleet) read(v *state.View, a *ci.Agent) Host {
 	if p := v.Pool(a.Pool); p != nil { // an agent without a pool serves no tenant
 		h.Pool, h.hosting = *p, f.hosted[p.Name]
 	}
+	h.scaled = state.ScalingOf(v).HostOf(a.ID)
+	h.barred = state.ScalingOf(v).Bars(a)
 	return h
 }
 

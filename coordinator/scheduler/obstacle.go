@@ -55,7 +55,7 @@ func (f *Fleet) availability(n *Need, h *Host) obstacle {
 	switch {
 	case suitability != noObstacle:
 		return suitability
-	case a.State != ci.AgentReady || a.Stopping:
+	case a.State != ci.AgentReady || a.Stopping || h.barred != "":
 		return unavailable
 	case a.TakesWork() && f.inBackoff(n, h):
 		return unresponsive

@@ -128,7 +128,8 @@ func (t *planner) reason(v *state.View, w *waiting) ci.WaitReason {
 		if l.why == nil {
 			l.why = new(t.fleet.explain(w.request(&quotas{view: v})))
 		}
-		out.Code, out.Message, out.Detail = l.why.Code, l.why.Message, l.why.Detail
+		why := t.explainScaling(v, w, *l.why)
+		out.Code, out.Message, out.Detail = why.Code, why.Message, why.Detail
 	default:
 		out.Code, out.Message = ci.WaitFairShare, "its turn comes next"
 	}

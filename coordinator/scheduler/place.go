@@ -85,6 +85,7 @@ type WhyNot struct {
 //   - runs no step that may hold this step's exclusive caches
 //   - has private engines, for a build or an Actions job
 //   - has the step's caches and engine
+//   - lets scaled hosts become idle; see comparePacking
 //   - ran the step last
 //   - has the most free slots, then the most free memory
 func Place(n Need, f *Fleet) (agent ci.AgentID, ok bool) {
@@ -131,6 +132,10 @@ func (f *Fleet) better(n *Need, a, b *Host) bool {
 	}
 	if x, y := n.Cached[a.Agent.ID], n.Cached[b.Agent.ID]; x != y {
 		return x > y
+	}
+	order := comparePacking(a, b)
+	if order != 0 {
+		return order < 0
 	}
 	if x, y := a.Agent.ID == n.Warm, b.Agent.ID == n.Warm; x != y {
 		return x

@@ -35,8 +35,13 @@ type planner struct {
 	searched   bool
 	nextSearch ci.ClusterTime
 	passes     uint64
+	firstPass  uint64 // the value of passes when the term began
 	// settled means that another pass would place nothing unless a host improves or time passes.
 	settled bool
+
+	// The latest forecast found hosts for packed. unpacked has the lanes with further steps, and the quota that holds them, if one does.
+	packed   map[ci.AttemptID]bool
+	unpacked map[*lane]*WhyNot
 
 	session func(ci.AgentID) uint64 // returns an agent's current incarnation
 	log     *slog.Logger            // discards on a follower
@@ -96,6 +101,7 @@ func (t *planner) lead(v *state.View, log *slog.Logger, reachable func(ci.AgentI
 	t.log, t.reachable = log, reachable
 	t.fleet, t.settled = NewFleet(v, 0), false
 	t.passes++ // no lane was refused in this term
+	t.firstPass = t.passes
 	for _, l := range t.lanes {
 		l.blocked = false
 	}
@@ -146,10 +152,15 @@ func (t *planner) syncRuns(v *state.View, c state.Changes) {
 }
 
 func (t *planner) syncFleet(v *state.View, c state.Changes) {
+	groupsChanged := slices.Contains(c.Tables, state.ScaleGroupsTable)
+	if groupsChanged {
+		t.fleet.readGroups(v)
+		t.settled = false
+	}
 	switch {
 	case c.All || slices.Contains(c.Tables, state.EnvironmentsTable) || slices.Contains(c.Tables, state.PoolsTable):
 		t.fleet, t.settled = NewFleet(v, t.fleet.now), false
-	case len(c.Services) > 0 || slices.Contains(c.Tables, state.HostsTable):
+	case groupsChanged || len(c.Services) > 0 || slices.Contains(c.Tables, state.HostsTable):
 		// Instances reserve capacity too, and a change does not name their agents.
 		t.fleet.refreshAll(v)
 		fallthrough

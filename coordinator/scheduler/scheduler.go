@@ -32,7 +32,8 @@ type Deps struct {
 // Scheduler assigns waiting steps to agents. Every member maintains the index of waiting steps (Follow), and
 // the leader places them (Run). Only the leader knows why a step waits.
 type Scheduler struct {
-	deps Deps
+	deps   Deps
+	passed chan struct{}
 
 	mu      sync.Mutex
 	planner *planner
@@ -42,7 +43,7 @@ type Scheduler struct {
 }
 
 // New returns a scheduler that does nothing until Follow or Run.
-func New(deps Deps) *Scheduler { return &Scheduler{deps: deps} }
+func New(deps Deps) *Scheduler { return &Scheduler{deps: deps, passed: make(chan struct{}, 1)} }
 
 const (
 	// maxInFlight limits concurrent assignment proposals, which are batched into log entries.
@@ -133,6 +134,10 @@ func (s *Scheduler) Run(ctx context.Context) error {
 			wait = min(wait, retryAfter)
 		}
 		timer.Reset(wait)
+		select {
+		case s.passed <- struct{}{}:
+		default:
+		}
 	}
 }
 

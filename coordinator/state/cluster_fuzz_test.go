@@ -181,7 +181,9 @@ func (g *garbage) archiveOp(run ci.RunID) Op {
 
 func (g *garbage) fleetOp() Op {
 	id := pick[ci.AgentID](g, "a1", "a2", "n1", "", "b\x00d")
-	switch g.below(11) {
+	switch g.below(12) {
+	case 11:
+		return pick(g, scalingOps()...)
 	case 9, 10:
 		return g.nodeOp()
 	case 7:

@@ -298,6 +298,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		withdrawalOps(),
 		cacheRemovalOps(),
 		{&RecordPreflight{Token: "j1", From: "192.0.2.1"}},
+		scalingOps(),
 	}
 }
 

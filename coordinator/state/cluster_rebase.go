@@ -100,6 +100,7 @@ func (o *rebased) apply(x *tx) error {
 	sameCluster := bytes.Equal(x.t.meta.Cluster.Seed, o.from.Cluster().Seed)
 	x.keepJoinTokens(o.from, sameCluster)
 	x.rewindSessions(o.from)
+	x.retireSingleUse()
 	x.markRestoredNodes(o.from)
 	x.keepAuditSigningKey(o.from)
 	x.t.keepRunCounters(&o.from.t)

@@ -85,6 +85,7 @@ type tables struct {
 	dataTables
 	httpsTables
 	promotionTables
+	scaleTables
 
 	// derived
 	load   *table[ci.AgentID, Load]
@@ -157,7 +158,7 @@ var tableSpecs = []registeredTable{
 				emit(join(string(n.Token), n.Key, n.ID))
 			}
 		}, func(n *ci.Node, emit func(string)) {
-			if n.Left != 0 && n.Removed == nil {
+			if n.Left != 0 && (n.Removed == nil || n.Scaled) {
 				emit(join(sortable(n.Left), n.ID))
 			}
 		}),
@@ -273,6 +274,9 @@ var tableSpecs = []registeredTable{
 	tombstoneTable,
 	cacheRemovalTable,
 	passTable,
+	scaleGroupTable,
+	scaledHostTable,
+	scaleHistoryTable,
 
 	register(tableSpec[ci.AgentID, Load]{
 		field: func(t *tables) **table[ci.AgentID, Load] { return &t.load }, less: cmp.Less[ci.AgentID],

@@ -103,6 +103,9 @@ func (o *RegisterAgent) apply(x *tx) error {
 	if err := checkID("agent", string(a.ID)); err != nil {
 		return err
 	}
+	if err := x.checkScaled(&a); err != nil {
+		return err
+	}
 	if err := x.nameFree(&a); err != nil {
 		return err
 	}
@@ -125,6 +128,7 @@ func (o *RegisterAgent) apply(x *tx) error {
 		rebooted = old.BootID != a.BootID
 	}
 	a.State = a.Awake()
+	x.registerScaled(&a)
 	x.putAgent(&a)
 	if rebooted {
 		x.loseAll(a.ID, ci.ReasonAgentLost, "the agent's host was restarted")

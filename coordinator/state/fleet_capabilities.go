@@ -31,6 +31,7 @@ func (o *SetCapabilities) apply(x *tx) error {
 	}
 	a := *old
 	a.Capabilities = slices.Clone(o.Capabilities)
+	x.registerScaled(&a)
 	x.t.agents.put(a.ID, &a)
 	x.changes.agents[a.ID] = struct{}{}
 	return nil

@@ -113,6 +113,7 @@ func (o *AdmitNode) apply(x *tx) error {
 	}
 	n.Token, n.Pool, n.Tags, n.JoinedAt, n.Removed = t.ID, t.Pool, maps.Clone(t.Tags), x.stamp.Wall, nil
 	x.t.nodes.put(n.ID, &n)
+	x.admitScaled(&n)
 	used := *t
 	used.Left--
 	x.t.joins.put(t.ID, &used)

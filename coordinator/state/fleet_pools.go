@@ -165,6 +165,10 @@ func (o *RemovePool) apply(x *tx) error {
 	if !ok {
 		return ci.FieldErrorf(ci.NotFound, "name", "there is no pool %q", o.Pool)
 	}
+	groups := ScalingOf(x.view()).GroupsOf(o.Pool)
+	if len(groups) > 0 {
+		return ci.FieldErrorf(ci.Conflict, "name", "cannot remove pool %s while it scales: run `slipway pool unscale %[1]s --group %s`", o.Pool, groups[0].Name)
+	}
 	var in string
 	x.t.nodes.scan(func(_ string, n *ci.Node) bool {
 		if n.Pool == o.Pool && n.Removed == nil {

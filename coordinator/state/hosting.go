@@ -127,11 +127,17 @@ var deploymentTable = register(tableSpec[deploymentKey, *service.Deployment]{
 	events: (*recorder).deployment,
 })
 
+// volumesByAgent is the second index of volumes.
+const volumesByAgent = 1
+
 var volumeTable = register(tableSpec[string, *service.Volume]{
 	name: "volume", field: func(t *tables) **table[string, *service.Volume] { return &t.volumes },
 	less: cmp.Less[string], key: func(v *service.Volume) string { return v.ID },
-	indexes: indexed(func(v *service.Volume, emit func(string)) { emit(join(v.Key.String(), v.Name, v.ID)) }),
-	events:  func(r *recorder, old, now *service.Volume) { r.x.changes.touchService(cmp.Or(now, old).Key) },
+	indexes: indexed(
+		func(v *service.Volume, emit func(string)) { emit(join(v.Key.String(), v.Name, v.ID)) },
+		func(v *service.Volume, emit func(string)) { emit(join(string(v.Agent), v.ID)) },
+	),
+	events: func(r *recorder, old, now *service.Volume) { r.x.changes.touchService(cmp.Or(now, old).Key) },
 })
 
 var hostedTable = register(tableSpec[ci.TenantID, ci.Resources]{

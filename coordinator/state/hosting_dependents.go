@@ -281,6 +281,9 @@ func (v *View) tenantBlockers(tenant ci.TenantID) (list dependents) {
 		}
 	}
 	for _, pool := range pools {
+		for _, g := range ScalingOf(v).GroupsOf(pool) {
+			list.add(EffectBlocks, "pool", pool, "it scales; run `slipway pool unscale %s --group %s`", pool, g.Name)
+		}
 		for _, e := range v.EnvironmentsOf(pool) {
 			list.add(EffectBlocks, "environment", e.Name, "it uses the tenant's pool %s", pool)
 		}

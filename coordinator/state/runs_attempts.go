@@ -75,6 +75,7 @@ func (o *AssignAttempt) apply(x *tx) error {
 	if err := x.fits(o.Agent, r.Tenant, res); err != nil {
 		return err
 	}
+	x.useScaled(o.Agent)
 	x.t.meta.Fence++
 	e := x.edit(r)
 	b := e.attempt(i, j)
@@ -99,6 +100,10 @@ func (x *tx) fits(id ci.AgentID, tenant ci.TenantID, res ci.Resources) error {
 	}
 	if ag.State != ci.AgentReady {
 		return ci.Errorf(ci.Conflict, "cannot assign to agent %s: it is %s", id, ag.State)
+	}
+	barred := ScalingOf(x.view()).Bars(ag)
+	if barred != "" {
+		return ci.Errorf(ci.Conflict, "cannot assign to agent %s: %s", id, barred)
 	}
 	if ag.Tenant != "" && ag.Tenant != tenant {
 		return ci.Errorf(ci.Conflict, "cannot assign to agent %s: it is kept for tenant %s", id, ag.Tenant)

@@ -74,6 +74,14 @@ groups:
           summary: "{{ $value }} hosts of pool {{ $labels.pool }} are unhealthy"
           description: They take no steps, and return by themselves after a repair. slipway agent ls shows the cause.
 
+      - alert: SlipwayScalingFails
+        expr: max by (pool, group) (slipway_scaler_failing) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Group {{ $labels.pool }}/{{ $labels.group }} cannot start or stop hosts
+          description: Steps may wait, or machines may cost money. slipway pool show has the driver's error.
+
       - alert: SlipwayAgentTakesNoSteps
         expr: max(sum by (instance) (increase(slipway_attempts_total{state="unaccepted"}[30m]))) > 3
         labels: { severity: warning }

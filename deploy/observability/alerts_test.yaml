@@ -27,6 +27,15 @@ tests:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [{ labels: '{alertname="SlipwayHostUnhealthy"}', value: 1 }] }
       - { expr: 'ALERTS{alertname=~"SlipwayHost.*|SlipwayAgent.*"}', eval_time: 15m, exp_samples: [] }
 
+  - name: a group that cannot scale fires until a new host works
+    interval: 1m
+    input_series:
+      - { series: 'slipway_raft_has_leader{instance="a"}', values: 1x30 }
+      - { series: 'slipway_scaler_failing{instance="a",pool="default",group="default"}', values: 1x10 0x20 }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [{ labels: '{alertname="SlipwayScalingFails"}', value: 1 }] }
+      - { expr: 'ALERTS{alertname="SlipwayScalingFails"}', eval_time: 15m, exp_samples: [] }
+
   - name: a backup is remembered across a restart, and then overdue
     interval: 1m
     input_series:

@@ -48,6 +48,8 @@ type Node struct {
 	// RestoredAt is when a restore brought this row into a cluster that lacked it. An older
 	// certificate cannot rejoin.
 	RestoredAt time.Time `json:",omitzero" level:"4"`
+	// Scaled marks the agent of a host that the scaler has stopped. Its removal is forgotten once its certificates have expired.
+	Scaled bool `json:",omitempty" level:"6"`
 }
 
 // Removal says who closed the door to a node.

@@ -24,6 +24,10 @@ const (
 	WaitFor         WaitCode = "waiting_for" // other steps
 	WaitBackoff     WaitCode = "backoff"     // an automatic retry's pause
 	WaitNoQuorum    WaitCode = "no_quorum"   // nobody leads, so nobody decides
+
+	WaitHostStarting  WaitCode = "host_starting"  // a pool that scales is starting a host for it
+	WaitGroupAtMax    WaitCode = "group_at_max"   // the groups that fit it may have no more hosts
+	WaitScalingFailed WaitCode = "scaling_failed" // the groups that fit it do not deliver working hosts
 )
 
 // WaitReason says why a step does not run yet. It is computed by the leader

@@ -44,7 +44,7 @@ var memberReads = strings.Fields(`
 	ProcessService/ListJobs ProcessService/ListJobRuns
 	SearchService/Search SearchService/ListRepositoryNames BadgeService/ListBadges ActionsService/GetActionsSettings
 	OverviewService/ListAttention OverviewService/GetServiceOverview OverviewService/PlanRollback OverviewService/GetRunDelivery
-	ServiceMapService/GetServiceMap FleetService/InspectAgent FleetService/GetAgentUsage FleetService/ListCaches
+	ServiceMapService/GetServiceMap FleetService/InspectAgent FleetService/GetAgentUsage FleetService/GetPoolScaling FleetService/ListCaches
 	CertificateService/ListCertificates ImageService/ListImages ImageService/GetProvenance`)
 
 // memberMoves are what the member does. A name begins with the move's method, if it has one.

@@ -1514,7 +1514,7 @@ var File_slipway_v1_fleet_proto protoreflect.FileDescriptor
 const file_slipway_v1_fleet_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/fleet.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"+\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x18slipway/v1/scaling.proto\x1a\x16slipway/v1/types.proto\"+\n" +
 	"\x13InspectAgentRequest\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\"\x98\x03\n" +
 	"\x14InspectAgentResponse\x12'\n" +
@@ -1636,12 +1636,15 @@ const file_slipway_v1_fleet_proto_rawDesc = "" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"q\n" +
 	"\x14RemoveCachesResponse\x12/\n" +
 	"\aremoved\x18\x01 \x03(\v2\x15.slipway.v1.CacheCopyR\aremoved\x12(\n" +
-	"\x04gaps\x18\x02 \x03(\v2\x14.slipway.v1.CacheGapR\x04gaps2\xd3\x04\n" +
+	"\x04gaps\x18\x02 \x03(\v2\x14.slipway.v1.CacheGapR\x04gaps2\xe3\x06\n" +
 	"\fFleetService\x12Z\n" +
 	"\fInspectAgent\x12\x1f.slipway.v1.InspectAgentRequest\x1a .slipway.v1.InspectAgentResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12a\n" +
 	"\rGetAgentUsage\x12 .slipway.v1.GetAgentUsageRequest\x1a!.slipway.v1.GetAgentUsageResponse\"\v\xa8\xf4#\x03\xc8\xf4#\x01\x90\x02\x01\x12T\n" +
 	"\vDrainAgents\x12\x1e.slipway.v1.DrainAgentsRequest\x1a\x1f.slipway.v1.DrainAgentsResponse\"\x04\xa8\xf4#\x05\x12W\n" +
-	"\fResumeAgents\x12\x1f.slipway.v1.ResumeAgentsRequest\x1a .slipway.v1.ResumeAgentsResponse\"\x04\xa8\xf4#\x05\x12x\n" +
+	"\fResumeAgents\x12\x1f.slipway.v1.ResumeAgentsRequest\x1a .slipway.v1.ResumeAgentsResponse\"\x04\xa8\xf4#\x05\x12R\n" +
+	"\tScalePool\x12\x1c.slipway.v1.ScalePoolRequest\x1a\x1d.slipway.v1.ScalePoolResponse\"\b\xa8\xf4#\x06\xc8\xf4#\x01\x12T\n" +
+	"\vUnscalePool\x12\x1e.slipway.v1.UnscalePoolRequest\x1a\x1f.slipway.v1.UnscalePoolResponse\"\x04\xa8\xf4#\x06\x12d\n" +
+	"\x0eGetPoolScaling\x12!.slipway.v1.GetPoolScalingRequest\x1a\".slipway.v1.GetPoolScalingResponse\"\v\xa8\xf4#\x03\xb0\xf4#\x01\x90\x02\x01\x12x\n" +
 	"\n" +
 	"ListCaches\x12\x1d.slipway.v1.ListCachesRequest\x1a\x1e.slipway.v1.ListCachesResponse\"+\xa8\xf4#\x03\xc8\xf4#\x01\xd2\xf4#\x1c\n" +
 	"\x06caches\x12\x12key trust agent id\x90\x02\x01\x12[\n" +
@@ -1665,31 +1668,37 @@ func file_slipway_v1_fleet_proto_rawDescGZIP() []byte {
 
 var file_slipway_v1_fleet_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_slipway_v1_fleet_proto_goTypes = []any{
-	(*InspectAgentRequest)(nil),   // 0: slipway.v1.InspectAgentRequest
-	(*InspectAgentResponse)(nil),  // 1: slipway.v1.InspectAgentResponse
-	(*AgentAttempt)(nil),          // 2: slipway.v1.AgentAttempt
-	(*AgentInstance)(nil),         // 3: slipway.v1.AgentInstance
-	(*AttemptCounts)(nil),         // 4: slipway.v1.AttemptCounts
-	(*DrainPlan)(nil),             // 5: slipway.v1.DrainPlan
-	(*DrainEffect)(nil),           // 6: slipway.v1.DrainEffect
-	(*GetAgentUsageRequest)(nil),  // 7: slipway.v1.GetAgentUsageRequest
-	(*GetAgentUsageResponse)(nil), // 8: slipway.v1.GetAgentUsageResponse
-	(*HostUsage)(nil),             // 9: slipway.v1.HostUsage
-	(*AgentSelector)(nil),         // 10: slipway.v1.AgentSelector
-	(*DrainAgentsRequest)(nil),    // 11: slipway.v1.DrainAgentsRequest
-	(*DrainAgentsResponse)(nil),   // 12: slipway.v1.DrainAgentsResponse
-	(*ResumeAgentsRequest)(nil),   // 13: slipway.v1.ResumeAgentsRequest
-	(*ResumeAgentsResponse)(nil),  // 14: slipway.v1.ResumeAgentsResponse
-	(*CacheCopy)(nil),             // 15: slipway.v1.CacheCopy
-	(*CacheGap)(nil),              // 16: slipway.v1.CacheGap
-	(*ListCachesRequest)(nil),     // 17: slipway.v1.ListCachesRequest
-	(*ListCachesResponse)(nil),    // 18: slipway.v1.ListCachesResponse
-	(*RemoveCachesRequest)(nil),   // 19: slipway.v1.RemoveCachesRequest
-	(*RemoveCachesResponse)(nil),  // 20: slipway.v1.RemoveCachesResponse
-	nil,                           // 21: slipway.v1.AgentSelector.TagsEntry
-	(*Agent)(nil),                 // 22: slipway.v1.Agent
-	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
-	(*Resources)(nil),             // 24: slipway.v1.Resources
+	(*InspectAgentRequest)(nil),    // 0: slipway.v1.InspectAgentRequest
+	(*InspectAgentResponse)(nil),   // 1: slipway.v1.InspectAgentResponse
+	(*AgentAttempt)(nil),           // 2: slipway.v1.AgentAttempt
+	(*AgentInstance)(nil),          // 3: slipway.v1.AgentInstance
+	(*AttemptCounts)(nil),          // 4: slipway.v1.AttemptCounts
+	(*DrainPlan)(nil),              // 5: slipway.v1.DrainPlan
+	(*DrainEffect)(nil),            // 6: slipway.v1.DrainEffect
+	(*GetAgentUsageRequest)(nil),   // 7: slipway.v1.GetAgentUsageRequest
+	(*GetAgentUsageResponse)(nil),  // 8: slipway.v1.GetAgentUsageResponse
+	(*HostUsage)(nil),              // 9: slipway.v1.HostUsage
+	(*AgentSelector)(nil),          // 10: slipway.v1.AgentSelector
+	(*DrainAgentsRequest)(nil),     // 11: slipway.v1.DrainAgentsRequest
+	(*DrainAgentsResponse)(nil),    // 12: slipway.v1.DrainAgentsResponse
+	(*ResumeAgentsRequest)(nil),    // 13: slipway.v1.ResumeAgentsRequest
+	(*ResumeAgentsResponse)(nil),   // 14: slipway.v1.ResumeAgentsResponse
+	(*CacheCopy)(nil),              // 15: slipway.v1.CacheCopy
+	(*CacheGap)(nil),               // 16: slipway.v1.CacheGap
+	(*ListCachesRequest)(nil),      // 17: slipway.v1.ListCachesRequest
+	(*ListCachesResponse)(nil),     // 18: slipway.v1.ListCachesResponse
+	(*RemoveCachesRequest)(nil),    // 19: slipway.v1.RemoveCachesRequest
+	(*RemoveCachesResponse)(nil),   // 20: slipway.v1.RemoveCachesResponse
+	nil,                            // 21: slipway.v1.AgentSelector.TagsEntry
+	(*Agent)(nil),                  // 22: slipway.v1.Agent
+	(*timestamppb.Timestamp)(nil),  // 23: google.protobuf.Timestamp
+	(*Resources)(nil),              // 24: slipway.v1.Resources
+	(*ScalePoolRequest)(nil),       // 25: slipway.v1.ScalePoolRequest
+	(*UnscalePoolRequest)(nil),     // 26: slipway.v1.UnscalePoolRequest
+	(*GetPoolScalingRequest)(nil),  // 27: slipway.v1.GetPoolScalingRequest
+	(*ScalePoolResponse)(nil),      // 28: slipway.v1.ScalePoolResponse
+	(*UnscalePoolResponse)(nil),    // 29: slipway.v1.UnscalePoolResponse
+	(*GetPoolScalingResponse)(nil), // 30: slipway.v1.GetPoolScalingResponse
 }
 var file_slipway_v1_fleet_proto_depIdxs = []int32{
 	22, // 0: slipway.v1.InspectAgentResponse.agent:type_name -> slipway.v1.Agent
@@ -1719,16 +1728,22 @@ var file_slipway_v1_fleet_proto_depIdxs = []int32{
 	7,  // 24: slipway.v1.FleetService.GetAgentUsage:input_type -> slipway.v1.GetAgentUsageRequest
 	11, // 25: slipway.v1.FleetService.DrainAgents:input_type -> slipway.v1.DrainAgentsRequest
 	13, // 26: slipway.v1.FleetService.ResumeAgents:input_type -> slipway.v1.ResumeAgentsRequest
-	17, // 27: slipway.v1.FleetService.ListCaches:input_type -> slipway.v1.ListCachesRequest
-	19, // 28: slipway.v1.FleetService.RemoveCaches:input_type -> slipway.v1.RemoveCachesRequest
-	1,  // 29: slipway.v1.FleetService.InspectAgent:output_type -> slipway.v1.InspectAgentResponse
-	8,  // 30: slipway.v1.FleetService.GetAgentUsage:output_type -> slipway.v1.GetAgentUsageResponse
-	12, // 31: slipway.v1.FleetService.DrainAgents:output_type -> slipway.v1.DrainAgentsResponse
-	14, // 32: slipway.v1.FleetService.ResumeAgents:output_type -> slipway.v1.ResumeAgentsResponse
-	18, // 33: slipway.v1.FleetService.ListCaches:output_type -> slipway.v1.ListCachesResponse
-	20, // 34: slipway.v1.FleetService.RemoveCaches:output_type -> slipway.v1.RemoveCachesResponse
-	29, // [29:35] is the sub-list for method output_type
-	23, // [23:29] is the sub-list for method input_type
+	25, // 27: slipway.v1.FleetService.ScalePool:input_type -> slipway.v1.ScalePoolRequest
+	26, // 28: slipway.v1.FleetService.UnscalePool:input_type -> slipway.v1.UnscalePoolRequest
+	27, // 29: slipway.v1.FleetService.GetPoolScaling:input_type -> slipway.v1.GetPoolScalingRequest
+	17, // 30: slipway.v1.FleetService.ListCaches:input_type -> slipway.v1.ListCachesRequest
+	19, // 31: slipway.v1.FleetService.RemoveCaches:input_type -> slipway.v1.RemoveCachesRequest
+	1,  // 32: slipway.v1.FleetService.InspectAgent:output_type -> slipway.v1.InspectAgentResponse
+	8,  // 33: slipway.v1.FleetService.GetAgentUsage:output_type -> slipway.v1.GetAgentUsageResponse
+	12, // 34: slipway.v1.FleetService.DrainAgents:output_type -> slipway.v1.DrainAgentsResponse
+	14, // 35: slipway.v1.FleetService.ResumeAgents:output_type -> slipway.v1.ResumeAgentsResponse
+	28, // 36: slipway.v1.FleetService.ScalePool:output_type -> slipway.v1.ScalePoolResponse
+	29, // 37: slipway.v1.FleetService.UnscalePool:output_type -> slipway.v1.UnscalePoolResponse
+	30, // 38: slipway.v1.FleetService.GetPoolScaling:output_type -> slipway.v1.GetPoolScalingResponse
+	18, // 39: slipway.v1.FleetService.ListCaches:output_type -> slipway.v1.ListCachesResponse
+	20, // 40: slipway.v1.FleetService.RemoveCaches:output_type -> slipway.v1.RemoveCachesResponse
+	32, // [32:41] is the sub-list for method output_type
+	23, // [23:32] is the sub-list for method input_type
 	23, // [23:23] is the sub-list for extension type_name
 	23, // [23:23] is the sub-list for extension extendee
 	0,  // [0:23] is the sub-list for field type_name
@@ -1740,6 +1755,7 @@ func file_slipway_v1_fleet_proto_init() {
 		return
 	}
 	file_slipway_v1_options_proto_init()
+	file_slipway_v1_scaling_proto_init()
 	file_slipway_v1_types_proto_init()
 	file_slipway_v1_fleet_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}

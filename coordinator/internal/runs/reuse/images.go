@@ -101,7 +101,9 @@ func (r *resolver) matches(a *ci.Agent, step *ci.Step) bool {
 	pool := r.view.Pool(a.Pool)
 	connected := a.State == ci.AgentReady || a.State == ci.AgentDraining
 	able := a.Has(ci.ExecutorDocker) && slices.Contains(a.Capabilities, ci.CapSources) && slices.Contains(a.Queues, step.Queue)
-	return connected && able && pool != nil && pool.Serves(r.run.Tenant)
+	// A query carries registry logins, and the step on a single-use host may control it.
+	trusted := !state.ScalingOf(r.view).SingleUse(a)
+	return connected && able && trusted && pool != nil && pool.Serves(r.run.Tenant)
 }
 
 func (r *resolver) ask(ctx context.Context, agent *ci.Agent, step *ci.Step, image string, pull ci.PullPolicy) (string, error) {

@@ -46,6 +46,14 @@ const (
 	// FleetServiceResumeAgentsProcedure is the fully-qualified name of the FleetService's ResumeAgents
 	// RPC.
 	FleetServiceResumeAgentsProcedure = "/slipway.v1.FleetService/ResumeAgents"
+	// FleetServiceScalePoolProcedure is the fully-qualified name of the FleetService's ScalePool RPC.
+	FleetServiceScalePoolProcedure = "/slipway.v1.FleetService/ScalePool"
+	// FleetServiceUnscalePoolProcedure is the fully-qualified name of the FleetService's UnscalePool
+	// RPC.
+	FleetServiceUnscalePoolProcedure = "/slipway.v1.FleetService/UnscalePool"
+	// FleetServiceGetPoolScalingProcedure is the fully-qualified name of the FleetService's
+	// GetPoolScaling RPC.
+	FleetServiceGetPoolScalingProcedure = "/slipway.v1.FleetService/GetPoolScaling"
 	// FleetServiceListCachesProcedure is the fully-qualified name of the FleetService's ListCaches RPC.
 	FleetServiceListCachesProcedure = "/slipway.v1.FleetService/ListCaches"
 	// FleetServiceRemoveCachesProcedure is the fully-qualified name of the FleetService's RemoveCaches
@@ -63,6 +71,13 @@ type FleetServiceClient interface {
 	DrainAgents(context.Context, *v1.DrainAgentsRequest) (*v1.DrainAgentsResponse, error)
 	// ResumeAgents resumes every selected agent. It fails if none matches.
 	ResumeAgents(context.Context, *v1.ResumeAgentsRequest) (*v1.ResumeAgentsResponse, error)
+	// ScalePool creates a group of hosts that follows the queue, or changes the settings that the request has.
+	// It first tries a new driver's list. It also ends the group's backoff.
+	ScalePool(context.Context, *v1.ScalePoolRequest) (*v1.ScalePoolResponse, error)
+	// UnscalePool drains and stops a group's hosts, and then deletes the group. It does not wait for that.
+	UnscalePool(context.Context, *v1.UnscalePoolRequest) (*v1.UnscalePoolResponse, error)
+	// GetPoolScaling returns groups with their hosts, demand, history and decisions.
+	GetPoolScaling(context.Context, *v1.GetPoolScalingRequest) (*v1.GetPoolScalingResponse, error)
 	// ListCaches lists the copies of a tenant's caches on all hosts and in the bucket.
 	ListCaches(context.Context, *v1.ListCachesRequest) (*v1.ListCachesResponse, error)
 	// RemoveCaches removes a key in all workflows and scopes of a tenant, from all hosts and the bucket.
@@ -106,6 +121,25 @@ func NewFleetServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 			connect.WithSchema(fleetServiceMethods.ByName("ResumeAgents")),
 			connect.WithClientOptions(opts...),
 		),
+		scalePool: connect.NewClient[v1.ScalePoolRequest, v1.ScalePoolResponse](
+			httpClient,
+			baseURL+FleetServiceScalePoolProcedure,
+			connect.WithSchema(fleetServiceMethods.ByName("ScalePool")),
+			connect.WithClientOptions(opts...),
+		),
+		unscalePool: connect.NewClient[v1.UnscalePoolRequest, v1.UnscalePoolResponse](
+			httpClient,
+			baseURL+FleetServiceUnscalePoolProcedure,
+			connect.WithSchema(fleetServiceMethods.ByName("UnscalePool")),
+			connect.WithClientOptions(opts...),
+		),
+		getPoolScaling: connect.NewClient[v1.GetPoolScalingRequest, v1.GetPoolScalingResponse](
+			httpClient,
+			baseURL+FleetServiceGetPoolScalingProcedure,
+			connect.WithSchema(fleetServiceMethods.ByName("GetPoolScaling")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
 		listCaches: connect.NewClient[v1.ListCachesRequest, v1.ListCachesResponse](
 			httpClient,
 			baseURL+FleetServiceListCachesProcedure,
@@ -124,12 +158,15 @@ func NewFleetServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 
 // fleetServiceClient implements FleetServiceClient.
 type fleetServiceClient struct {
-	inspectAgent  *connect.Client[v1.InspectAgentRequest, v1.InspectAgentResponse]
-	getAgentUsage *connect.Client[v1.GetAgentUsageRequest, v1.GetAgentUsageResponse]
-	drainAgents   *connect.Client[v1.DrainAgentsRequest, v1.DrainAgentsResponse]
-	resumeAgents  *connect.Client[v1.ResumeAgentsRequest, v1.ResumeAgentsResponse]
-	listCaches    *connect.Client[v1.ListCachesRequest, v1.ListCachesResponse]
-	removeCaches  *connect.Client[v1.RemoveCachesRequest, v1.RemoveCachesResponse]
+	inspectAgent   *connect.Client[v1.InspectAgentRequest, v1.InspectAgentResponse]
+	getAgentUsage  *connect.Client[v1.GetAgentUsageRequest, v1.GetAgentUsageResponse]
+	drainAgents    *connect.Client[v1.DrainAgentsRequest, v1.DrainAgentsResponse]
+	resumeAgents   *connect.Client[v1.ResumeAgentsRequest, v1.ResumeAgentsResponse]
+	scalePool      *connect.Client[v1.ScalePoolRequest, v1.ScalePoolResponse]
+	unscalePool    *connect.Client[v1.UnscalePoolRequest, v1.UnscalePoolResponse]
+	getPoolScaling *connect.Client[v1.GetPoolScalingRequest, v1.GetPoolScalingResponse]
+	listCaches     *connect.Client[v1.ListCachesRequest, v1.ListCachesResponse]
+	removeCaches   *connect.Client[v1.RemoveCachesRequest, v1.RemoveCachesResponse]
 }
 
 // InspectAgent calls slipway.v1.FleetService.InspectAgent.
@@ -168,6 +205,33 @@ func (c *fleetServiceClient) ResumeAgents(ctx context.Context, req *v1.ResumeAge
 	return nil, err
 }
 
+// ScalePool calls slipway.v1.FleetService.ScalePool.
+func (c *fleetServiceClient) ScalePool(ctx context.Context, req *v1.ScalePoolRequest) (*v1.ScalePoolResponse, error) {
+	response, err := c.scalePool.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// UnscalePool calls slipway.v1.FleetService.UnscalePool.
+func (c *fleetServiceClient) UnscalePool(ctx context.Context, req *v1.UnscalePoolRequest) (*v1.UnscalePoolResponse, error) {
+	response, err := c.unscalePool.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// GetPoolScaling calls slipway.v1.FleetService.GetPoolScaling.
+func (c *fleetServiceClient) GetPoolScaling(ctx context.Context, req *v1.GetPoolScalingRequest) (*v1.GetPoolScalingResponse, error) {
+	response, err := c.getPoolScaling.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // ListCaches calls slipway.v1.FleetService.ListCaches.
 func (c *fleetServiceClient) ListCaches(ctx context.Context, req *v1.ListCachesRequest) (*v1.ListCachesResponse, error) {
 	response, err := c.listCaches.CallUnary(ctx, connect.NewRequest(req))
@@ -196,6 +260,13 @@ type FleetServiceHandler interface {
 	DrainAgents(context.Context, *v1.DrainAgentsRequest) (*v1.DrainAgentsResponse, error)
 	// ResumeAgents resumes every selected agent. It fails if none matches.
 	ResumeAgents(context.Context, *v1.ResumeAgentsRequest) (*v1.ResumeAgentsResponse, error)
+	// ScalePool creates a group of hosts that follows the queue, or changes the settings that the request has.
+	// It first tries a new driver's list. It also ends the group's backoff.
+	ScalePool(context.Context, *v1.ScalePoolRequest) (*v1.ScalePoolResponse, error)
+	// UnscalePool drains and stops a group's hosts, and then deletes the group. It does not wait for that.
+	UnscalePool(context.Context, *v1.UnscalePoolRequest) (*v1.UnscalePoolResponse, error)
+	// GetPoolScaling returns groups with their hosts, demand, history and decisions.
+	GetPoolScaling(context.Context, *v1.GetPoolScalingRequest) (*v1.GetPoolScalingResponse, error)
 	// ListCaches lists the copies of a tenant's caches on all hosts and in the bucket.
 	ListCaches(context.Context, *v1.ListCachesRequest) (*v1.ListCachesResponse, error)
 	// RemoveCaches removes a key in all workflows and scopes of a tenant, from all hosts and the bucket.
@@ -235,6 +306,25 @@ func NewFleetServiceHandler(svc FleetServiceHandler, opts ...connect.HandlerOpti
 		connect.WithSchema(fleetServiceMethods.ByName("ResumeAgents")),
 		connect.WithHandlerOptions(opts...),
 	)
+	fleetServiceScalePoolHandler := connect.NewUnaryHandlerSimple(
+		FleetServiceScalePoolProcedure,
+		svc.ScalePool,
+		connect.WithSchema(fleetServiceMethods.ByName("ScalePool")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fleetServiceUnscalePoolHandler := connect.NewUnaryHandlerSimple(
+		FleetServiceUnscalePoolProcedure,
+		svc.UnscalePool,
+		connect.WithSchema(fleetServiceMethods.ByName("UnscalePool")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fleetServiceGetPoolScalingHandler := connect.NewUnaryHandlerSimple(
+		FleetServiceGetPoolScalingProcedure,
+		svc.GetPoolScaling,
+		connect.WithSchema(fleetServiceMethods.ByName("GetPoolScaling")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
 	fleetServiceListCachesHandler := connect.NewUnaryHandlerSimple(
 		FleetServiceListCachesProcedure,
 		svc.ListCaches,
@@ -258,6 +348,12 @@ func NewFleetServiceHandler(svc FleetServiceHandler, opts ...connect.HandlerOpti
 			fleetServiceDrainAgentsHandler.ServeHTTP(w, r)
 		case FleetServiceResumeAgentsProcedure:
 			fleetServiceResumeAgentsHandler.ServeHTTP(w, r)
+		case FleetServiceScalePoolProcedure:
+			fleetServiceScalePoolHandler.ServeHTTP(w, r)
+		case FleetServiceUnscalePoolProcedure:
+			fleetServiceUnscalePoolHandler.ServeHTTP(w, r)
+		case FleetServiceGetPoolScalingProcedure:
+			fleetServiceGetPoolScalingHandler.ServeHTTP(w, r)
 		case FleetServiceListCachesProcedure:
 			fleetServiceListCachesHandler.ServeHTTP(w, r)
 		case FleetServiceRemoveCachesProcedure:
@@ -285,6 +381,18 @@ func (UnimplementedFleetServiceHandler) DrainAgents(context.Context, *v1.DrainAg
 
 func (UnimplementedFleetServiceHandler) ResumeAgents(context.Context, *v1.ResumeAgentsRequest) (*v1.ResumeAgentsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.FleetService.ResumeAgents is not implemented"))
+}
+
+func (UnimplementedFleetServiceHandler) ScalePool(context.Context, *v1.ScalePoolRequest) (*v1.ScalePoolResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.FleetService.ScalePool is not implemented"))
+}
+
+func (UnimplementedFleetServiceHandler) UnscalePool(context.Context, *v1.UnscalePoolRequest) (*v1.UnscalePoolResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.FleetService.UnscalePool is not implemented"))
+}
+
+func (UnimplementedFleetServiceHandler) GetPoolScaling(context.Context, *v1.GetPoolScalingRequest) (*v1.GetPoolScalingResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.FleetService.GetPoolScaling is not implemented"))
 }
 
 func (UnimplementedFleetServiceHandler) ListCaches(context.Context, *v1.ListCachesRequest) (*v1.ListCachesResponse, error) {

@@ -134,7 +134,7 @@ type SessionServiceClient interface {
 	SignOut(context.Context, *v1.SignOutRequest) (*v1.SignOutResponse, error)
 	// ApproveLogin lets the `slipway login` that shows this code act as the caller.
 	// It needs a browser session. The CLI opens /device?code=CODE. The page must
-	// show the code, warn against approving a code that somebody else sent, and
+	// show the code, warn against approving a code that another person sent, and
 	// call this only after a click.
 	ApproveLogin(context.Context, *v1.ApproveLoginRequest) (*v1.ApproveLoginResponse, error)
 	// RedeemLogin exchanges an approved login for a personal token. The CLI polls
@@ -252,7 +252,7 @@ type SessionServiceHandler interface {
 	SignOut(context.Context, *v1.SignOutRequest) (*v1.SignOutResponse, error)
 	// ApproveLogin lets the `slipway login` that shows this code act as the caller.
 	// It needs a browser session. The CLI opens /device?code=CODE. The page must
-	// show the code, warn against approving a code that somebody else sent, and
+	// show the code, warn against approving a code that another person sent, and
 	// call this only after a click.
 	ApproveLogin(context.Context, *v1.ApproveLoginRequest) (*v1.ApproveLoginResponse, error)
 	// RedeemLogin exchanges an approved login for a personal token. The CLI polls

@@ -275,7 +275,8 @@ func (f *follower) stuck(s *pb.Step) {
 	w, key := s.GetWaitReason(), "waits/"+s.GetId() // no id holds a slash
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if w.GetCode() != string(ci.WaitNoAgent) || f.seen[key] == w.GetMessage() || f.quiet || f.Waits {
+	lasts := slices.Contains([]ci.WaitCode{ci.WaitNoAgent, ci.WaitHostStarting, ci.WaitScalingFailed}, ci.WaitCode(w.GetCode()))
+	if !lasts || f.seen[key] == w.GetMessage() || f.quiet || f.Waits {
 		return
 	}
 	f.seen[key] = w.GetMessage()

@@ -1,3 +1,5 @@
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { AdminService, RunService } from "@proto/api_pb";
 import { IdentityService } from "@proto/identity_pb";
 import { MemberService } from "@proto/signin_pb";
@@ -88,4 +90,33 @@ test("a member removes a cache, and the next run does not find it", async ({ pag
   await submitDialog(page, "Remove");
   await expect(page.getByText("No caches")).toBeVisible();
   expect(await run("test ! -e deps/bad")).toBe("passed");
+});
+
+test("the scaling tab shows hosts, demand and failures, and keeps a driver's output from tenants", async ({ page, fleet, tenant, signIn }) => {
+  const drivers = join(fleet.directory, "data/coordinator/scalers");
+  mkdirSync(drivers, { recursive: true });
+  const script = '#!/bin/sh\n[ "$1 $SLIPWAY_SCALER_GROUP" != "start cheap" ] || { echo "account 42 has no capacity"; exit 1; }\n';
+  writeFileSync(join(drivers, "slow"), script, { mode: 0o755 });
+  fleet.cli("pool", "create", tenant, "--tenant", tenant);
+  for (const group of ["cheap", "regular"]) {
+    fleet.cli("pool", "scale", tenant, "--group", group, "--command", "slow", "--max", "4", "--slots", "2", "--queue", "burst");
+  }
+  const run = await fleet.submit(tenant, { steps: [{ id: "test", run: "true", queue: "burst", shards: 5 }] });
+  await signIn("admin");
+  await page.goto("/fleet/scaling");
+
+  const regular = page.getByRole("region", { name: `${tenant}/regular` });
+  await expect(regular.getByRole("row", { name: "Starting" })).toHaveCount(3);
+  await expect(regular.getByRole("img", { name: "Steps, at most: 5" })).toBeVisible();
+  await expect(regular).toContainText("Start 3 hosts: for 5 waiting steps");
+  await expect(page.getByRole("region", { name: `${tenant}/cheap` })).toContainText("cannot scale as it should");
+  await expect(page.getByRole("main")).not.toContainText("account 42");
+  expect(fleet.cli("pool", "show", tenant)).toContain("account 42 has no capacity");
+  await checkAppearance(page, "scaling");
+  await page.setViewportSize(phone);
+  await checkAppearance(page, "scaling-phone");
+
+  await fleet.api(RunService).cancelRun({ run });
+  for (const group of ["cheap", "regular"]) fleet.cli("pool", "unscale", tenant, "--group", group, "--quiet");
+  await expect(page.getByText("No pool scales")).toBeVisible();
 });

@@ -6,11 +6,13 @@ import { NotFound } from "@/components/States";
 import { AgentsTab } from "./AgentsTab";
 import { ClusterTab } from "./ClusterTab";
 import { QueueTab } from "./QueueTab";
+import { ScalingTab } from "./ScalingTab";
 
 /** The tabs at /fleet/ID. The first is the default. */
 const tabs: { id: string; title: string; view: ComponentType }[] = [
   { id: "queue", title: "Queue", view: QueueTab },
   { id: "agents", title: "Agents", view: AgentsTab },
+  { id: "scaling", title: "Scaling", view: ScalingTab },
   { id: "cluster", title: "Cluster", view: ClusterTab },
 ];
 

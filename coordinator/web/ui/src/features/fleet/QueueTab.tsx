@@ -13,7 +13,7 @@ import { bytes, count, sentence, shortId, words } from "@/lib/format";
 import { paths } from "@/lib/paths";
 
 /** These reasons pass without an operator's help. */
-const ordinary = ["fair_share", "agents_full", "backoff"];
+const ordinary = ["fair_share", "agents_full", "backoff", "host_starting"];
 
 export function QueueTab() {
   const queue = useQuery(DashboardService.method.listQueue, {}, live);

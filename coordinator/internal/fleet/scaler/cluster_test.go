@@ -1,0 +1,267 @@
+package scaler_test
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/internal/base/statetest"
+	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
+	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scaler"
+	"github.com/slipway-ci/slipway/coordinator/scheduler"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/base/retry"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/id"
+)
+
+const pool = ci.DefaultPool
+
+// cluster is the real state, scheduler and scaler in virtual time, with simulated machines and steps.
+type cluster struct {
+	t        *testing.T
+	ctx      context.Context
+	store    *state.Store
+	proposer *statetest.Proposer
+	began    time.Time
+	tasks    sync.WaitGroup
+
+	mu        sync.Mutex
+	random    *rand.Rand
+	faults    float64 // the probability of each kind
+	clouds    map[string]*cloud
+	machines  map[ci.AgentID]*machine
+	steps     map[ci.RunID]*step
+	scheduler *scheduler.Scheduler
+	endTerm   func()
+	terms     int
+}
+
+type step struct {
+	length    time.Duration
+	submitted time.Time
+	wait      time.Duration
+	passed    bool
+}
+
+func simulate(t *testing.T, seed uint64, scenario func(*cluster)) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		c := &cluster{
+			t: t, ctx: ctx, store: state.New(), began: time.Now(), random: rand.New(rand.NewPCG(seed, 0)),
+			clouds: map[string]*cloud{}, machines: map[ci.AgentID]*machine{}, steps: map[ci.RunID]*step{},
+		}
+		defer c.tasks.Wait()
+		defer cancel()
+		c.proposer = &statetest.Proposer{Store: c.store, Stamp: statetest.Clock(c.now), Applied: c.applied}
+		c.must(&state.InitCluster{ID: "c", Seed: []byte("seed")})
+		c.must(&state.CreateTenant{Tenant: ci.Tenant{ID: "a"}})
+		c.must(&state.CreateTenant{Tenant: ci.Tenant{ID: "b"}})
+		c.must(&state.CreateJoinToken{Token: ci.JoinToken{ID: "pool", Hash: "pool", Role: ci.NodeAgent, Uses: 10_000}, TTL: 100 * time.Hour})
+		c.tasks.Go(c.lead)
+		synctest.Wait()
+		scenario(c)
+	})
+}
+
+func (c *cluster) now() ci.ClusterTime { return ci.ClusterTime(time.Since(c.began)) }
+
+func (c *cluster) scaling() state.Scaling { return state.ScalingOf(c.store.View()) }
+
+func (c *cluster) locked(f func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f()
+}
+
+func (c *cluster) try(op state.Op) bool {
+	_, err := c.proposer.Propose(c.ctx, state.Command{Actor: ci.System, Op: op})
+	return err == nil
+}
+
+func (c *cluster) must(op state.Op) {
+	c.t.Helper()
+	_, err := c.proposer.Propose(c.ctx, state.Command{Actor: ci.System, Op: op})
+	if err != nil {
+		c.t.Errorf("%T: %v", op, err)
+	}
+}
+
+// after runs f under the lock, unless the simulation has ended by then.
+func (c *cluster) after(d time.Duration, f func()) {
+	c.tasks.Go(func() {
+		if retry.Pause(c.ctx, d) {
+			c.locked(f)
+		}
+	})
+}
+
+// fault and upTo need the lock.
+func (c *cluster) fault() bool { return c.random.Float64() < c.faults }
+
+func (c *cluster) upTo(d time.Duration) time.Duration {
+	return time.Duration(c.random.Int64N(int64(d)))
+}
+
+// lead runs one leader after another. Each starts with nothing but the state.
+func (c *cluster) lead() {
+	log := slog.New(slog.DiscardHandler)
+	for c.ctx.Err() == nil {
+		ctx, cancel := context.WithCancel(c.ctx)
+		sched := scheduler.New(scheduler.Deps{Store: c.store, Proposer: c.proposer, Now: c.now, Log: log})
+		c.locked(func() {
+			c.scheduler = sched
+			c.endTerm = cancel
+			c.terms++
+		})
+		loop := scaler.Scaler{
+			View: c.store.View, Proposer: mortalProposer{c}, Scheduler: sched, Log: log, Open: c.open,
+			NewToken: func() (string, string) { secret := id.New(); return secret, secret },
+		}
+		var term sync.WaitGroup
+		term.Go(func() { _ = sched.Run(ctx) })
+		term.Go(func() { _ = loop.Run(ctx) })
+		term.Wait()
+		cancel()
+		retry.Pause(c.ctx, 2*time.Second)
+	}
+}
+
+// killPoint may end the leader's term. There is one before and after each commit and each effect of a driver.
+func (c *cluster) killPoint(ctx context.Context) error {
+	c.locked(func() {
+		if c.fault() && c.random.IntN(25) == 0 {
+			c.endTerm()
+		}
+	})
+	return ctx.Err()
+}
+
+type mortalProposer struct{ *cluster }
+
+func (p mortalProposer) Propose(ctx context.Context, command state.Command) (uint64, error) {
+	err := p.killPoint(ctx)
+	if err != nil {
+		return 0, err
+	}
+	index, err := p.proposer.Propose(ctx, command)
+	return index, cmp.Or(p.killPoint(ctx), err)
+}
+
+// group creates or changes a group of four-slot hosts that boot in 45 seconds.
+func (c *cluster) group(name string, spec scale.Spec) *cloud {
+	if spec.ASG == "" {
+		spec.Command = name
+	}
+	if spec.Queues == nil {
+		spec.Queues = []string{"default"}
+	}
+	spec.Slots = cmp.Or(spec.Slots, 4)
+	spec.Idle = cmp.Or(spec.Idle, scale.DefaultIdle)
+	spec.JoinTimeout = cmp.Or(spec.JoinTimeout, 3*time.Minute)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.clouds[name] == nil {
+		c.clouds[name] = c.newCloud(name, spec)
+	}
+	c.must(&state.PutScaleGroup{Pool: pool, Group: name, Spec: spec})
+	return c.clouds[name]
+}
+
+func (c *cluster) open(g *scale.Group) scale.Machines {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if g.ASG != "" {
+		return autoScaling{c.clouds[g.Name]}
+	}
+	return program{c.clouds[g.Name]}
+}
+
+// submit queues n runs of one step, and returns the last.
+func (c *cluster) submit(tenant ci.TenantID, n int, length time.Duration, def ci.Step) (run ci.RunID) {
+	def.ID = "s"
+	def.Run = "x"
+	def.Executor = cmp.Or(def.Executor, ci.ExecutorProcess)
+	def.Queue = cmp.Or(def.Queue, "default")
+	hash, parts, err := state.PackWorkflow(&ci.Workflow{Version: 1, Name: "w", Steps: []ci.Step{def}})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.must(&parts[0])
+	for range n {
+		run = ci.RunID(fmt.Sprintf("r%05d", len(c.steps)))
+		c.steps[run] = &step{length: length, submitted: time.Now()}
+		c.must(&state.CreateRun{Run: ci.Run{ID: run, Tenant: tenant, WorkflowHash: hash}})
+		c.queue(run)
+	}
+	return run
+}
+
+func (c *cluster) queue(run ci.RunID) {
+	r := c.store.View().Run(run)
+	attempt := ci.AttemptID(fmt.Sprint(run, "-", len(r.Steps[0].Attempts)))
+	c.must(&state.QueueAttempt{Run: run, Step: "s", Attempt: attempt, Resources: r.Workflow.Steps[0].Resources})
+}
+
+// applied plays the agents: it runs each step that has been assigned.
+func (c *cluster) applied(entry statetest.Applied) {
+	op, assigned := entry.Entry.Commands[0].Op.(*state.AssignAttempt)
+	if assigned && entry.Errs[0] == nil {
+		c.after(0, func() { c.execute(op) })
+	}
+}
+
+func (c *cluster) execute(op *state.AssignAttempt) {
+	s := c.steps[op.Run]
+	s.wait = time.Since(s.submitted)
+	m := c.machines[op.Agent]
+	m.running++
+	m.steps++
+	if m.cloud.spec.SingleUse && m.steps > 1 {
+		c.t.Errorf("the single-use machine %s got a second step", m.name)
+	}
+	fence := c.store.View().Run(op.Run).Steps[0].Last().Fence
+	report := &state.ReportAttempt{Run: op.Run, Step: "s", Attempt: op.Attempt, Fence: fence, Agent: op.Agent}
+	if m.broken {
+		m.running--
+		report.Phase = state.PhaseRejected
+		report.Outcome = ci.AttemptRejected
+		report.Reason = ci.ReasonImagePull
+		c.must(report)
+		c.after(time.Second, func() { c.queue(op.Run) })
+		return
+	}
+	c.must(&state.AcceptAttempt{Run: op.Run, Step: "s", Attempt: op.Attempt, Fence: fence, Agent: op.Agent, Incarnation: 1})
+	c.after(s.length, func() {
+		m.running--
+		m.lastBusy = time.Now()
+		if m.off {
+			c.must(&state.LoseAttempt{Run: op.Run, Step: "s", Attempt: op.Attempt, Fence: fence, Reason: ci.ReasonAgentLost})
+			c.queue(op.Run)
+			return
+		}
+		report.Phase = state.PhaseFinal
+		report.Outcome = ci.AttemptSucceeded
+		report.Exited = true
+		c.must(report)
+		s.passed = true
+	})
+}
+
+// unfinished needs the lock.
+func (c *cluster) unfinished() (n int) {
+	for _, s := range c.steps {
+		if !s.passed {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,229 @@
+package scaler
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+const (
+	// throttledAfter is how long a driver may be throttled before that is reported.
+	throttledAfter = time.Minute
+	// stuckAfter is how long a stopped machine may stay in the list before that is reported.
+	stuckAfter = 10 * time.Minute
+)
+
+// notes has the timers and the results of driver calls. They last for one term, so each of a new
+// leader's timeouts starts again. Its methods are safe for concurrent use.
+type notes struct {
+	mu     sync.Mutex
+	groups map[scale.Key]*groupNotes
+	hosts  map[string]*hostNotes
+}
+
+type groupNotes struct {
+	opened     scale.Driver
+	driver     scale.Machines
+	round      tracked[int]
+	wokenRound tracked[int]
+	failing    tracked[bool] // its list or resize
+}
+
+type hostNotes struct {
+	state      tracked[scale.State]
+	wokenState scale.State
+	idle       tracked[idleness]
+	faulty     tracked[bool]
+
+	unlisted  tracked[bool]
+	listedAt  time.Time // when the latest list began
+	leaving   bool
+	withdrawn bool // its request has been taken back from the driver
+
+	triedAt   time.Time // the end of the first stop
+	stoppedAt time.Time // the end of the latest successful stop
+	confirmed bool      // a list began after a successful stop
+	stopErr   error
+}
+
+type idleness struct {
+	idle  bool
+	fence uint64
+}
+
+// tracked is a value with the time of its last change.
+type tracked[T comparable] struct {
+	value T
+	since time.Time
+}
+
+// set returns how long the value has been the same.
+func (t *tracked[T]) set(value T) time.Duration {
+	if t.since.IsZero() || t.value != value {
+		t.value = value
+		t.since = time.Now()
+		return 0
+	}
+	return time.Since(t.since)
+}
+
+func newNotes() *notes {
+	return &notes{groups: map[scale.Key]*groupNotes{}, hosts: map[string]*hostNotes{}}
+}
+
+func entry[K comparable, V any](m map[K]*V, key K) *V {
+	if m[key] == nil {
+		m[key] = new(V)
+	}
+	return m[key]
+}
+
+// prune drops the notes of deleted groups and hosts.
+func (n *notes) prune(current func() state.Scaling) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	s := current()
+	maps.DeleteFunc(n.groups, func(key scale.Key, _ *groupNotes) bool { return s.Group(key) == nil })
+	maps.DeleteFunc(n.hosts, func(id string, _ *hostNotes) bool { return s.Host(id) == nil })
+}
+
+func (n *notes) driver(g *scale.Group, open func(*scale.Group) scale.Machines) scale.Machines {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	group := entry(n.groups, g.Key())
+	if group.opened != g.Driver {
+		group.opened = g.Driver
+		group.driver = open(g)
+	}
+	return group.driver
+}
+
+// isNewRound is true once for each group, failure and change of settings.
+func (n *notes) isNewRound(g *scale.Group) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return entry(n.groups, g.Key()).wokenRound.set(g.Round) == 0
+}
+
+// isNewState is true once for each state of a host.
+func (n *notes) isNewState(h *scale.Host) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	host := entry(n.hosts, h.ID)
+	isNew := host.wokenState != h.State
+	host.wokenState = h.State
+	return isNew
+}
+
+func (n *notes) recordStop(h *scale.Host, err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	host := entry(n.hosts, h.ID)
+	host.stopErr = err
+	host.triedAt = cmp.Or(host.triedAt, time.Now())
+	if err == nil {
+		host.stoppedAt = time.Now()
+	}
+}
+
+func (n *notes) stoppedWithin(h *scale.Host, d time.Duration) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return time.Since(entry(n.hosts, h.ID).stoppedAt) < d
+}
+
+// recordList notes a list for the hosts as they were before it began.
+func (n *notes) recordList(hosts []*scale.Host, listing scale.Listing, began time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, h := range hosts {
+		beingCreated := h.State == scale.Starting && h.Machine == h.ID && h.Returned == 0
+		if h.Machine == "" || beingCreated {
+			continue
+		}
+		host := entry(n.hosts, h.ID)
+		host.listedAt = began
+		host.unlisted.set(!slices.Contains(listing.Machines, h.Machine))
+		host.leaving = slices.Contains(listing.Leaving, h.Machine)
+		host.confirmed = !host.stoppedAt.IsZero() && !began.Before(host.stoppedAt)
+	}
+}
+
+// recordResize notes that the driver's size no longer includes the canceled requests among hosts.
+func (n *notes) recordResize(hosts []*scale.Host) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, h := range hosts {
+		entry(n.hosts, h.ID).withdrawn = h.State == scale.Stopping && h.Machine == ""
+	}
+}
+
+// driverProblem returns the group's DriverError after a list or resize that has ended with err.
+func (n *notes) driverProblem(g *scale.Group, hosts []*scale.Host, err error) string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	failingFor := entry(n.groups, g.Key()).failing.set(err != nil)
+	if isThrottled(err) && failingFor < throttledAfter {
+		return g.DriverError
+	}
+	if err != nil {
+		return ci.Cut(err.Error(), scale.MaxText)
+	}
+	for _, h := range hosts {
+		host := entry(n.hosts, h.ID)
+		if host.stopErr != nil {
+			return ci.Cut(host.stopErr.Error(), scale.MaxText)
+		}
+		remains := !host.triedAt.IsZero() && !host.unlisted.value && !host.leaving
+		if remains && time.Since(host.triedAt) >= stuckAfter {
+			return fmt.Sprintf("the driver still lists %s more than %s after its stop", h.Machine, stuckAfter)
+		}
+	}
+	return ""
+}
+
+// observe updates a group's timers, and returns the input for its decisions.
+func (n *notes) observe(v *state.View, g *scale.Group, forecast scale.Forecast) scale.Situation {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	situation := scale.Situation{Group: g, Demand: forecast.Demand[g.Key()], SinceFailure: entry(n.groups, g.Key()).round.set(g.Round)}
+	for _, h := range state.ScalingOf(v).Hosts(g.Key()) {
+		status := statusOf(v, g, h)
+		status.Needed = forecast.Needed[h.ID]
+		now := idleness{idle: h.State == scale.Ready && !status.Occupied && !status.Needed}
+		for _, agent := range h.Agents {
+			now.fence += forecast.LastFence[agent]
+		}
+		entry(n.hosts, h.ID).complete(&status, now)
+		situation.Hosts = append(situation.Hosts, status)
+	}
+	return situation
+}
+
+// complete adds the durations and the driver's results to a status.
+func (host *hostNotes) complete(s *scale.Status, now idleness) {
+	s.InState = host.state.set(s.State)
+	idleFor := host.idle.set(now)
+	if now.idle {
+		s.IdleFor = idleFor
+	}
+	faultFor := host.faulty.set(s.Fault != "")
+	if s.Fault != "" {
+		s.FaultFor = faultFor
+	}
+	s.Unlisted = host.unlisted.value
+	if s.Unlisted {
+		s.UnlistedFor = host.listedAt.Sub(host.unlisted.since)
+	}
+	s.Leaving = host.leaving
+	s.Withdrawn = host.withdrawn
+	s.StopTried = !host.triedAt.IsZero() && !host.listedAt.Before(host.triedAt)
+	s.Stopped = host.confirmed
+}
