@@ -10,6 +10,8 @@ MAKEFLAGS   += --no-print-directory
 # The binaries are static; tests and linters do the same, so that all of them
 # share what has been compiled. Only the race detector needs cgo.
 export CGO_ENABLED := 0
+# The coordinators of tests, demos and benchmarks do not contact Docker Hub or other public registries.
+export SLIPWAY_TEST_OFFLINE := 1
 # The linker strips the debug information, so the compiler need not write it. In the
 # environment, the flag also reaches linters and tests that run the go command.
 NO_DWARF := -gcflags=all=-dwarf=false
@@ -69,7 +71,7 @@ demo-chaos: build ## a cluster of three coordinators and two agents, killed one 
 
 .PHONY: dev
 dev: build ## leave a fleet running on this machine to play with (Ctrl-C ends it)
-	bin/slipway dev $(ARGS)
+	SLIPWAY_TEST_OFFLINE= bin/slipway dev $(ARGS)
 
 ##@ Build
 

@@ -91,6 +91,9 @@ type Config struct {
 	// LocalRegistry, if set, receives a handler that serves the default tenant's images without
 	// authentication. The caller serves it on the loopback address Registry.
 	LocalRegistry func(http.Handler)
+	// ReachRegistries lets the image mirror and the lookup of reused results connect to registries such as
+	// Docker Hub. Without it, they reach only listed registries at loopback and private IP addresses.
+	ReachRegistries bool
 
 	// SecretsKeyFile holds the keys that encrypt secrets; default secrets.keys in Dir.
 	SecretsKeyFile string

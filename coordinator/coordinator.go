@@ -29,6 +29,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/aws/awsaccess"
 	"github.com/slipway-ci/slipway/coordinator/internal/awscheck"
 	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/builds/mirror"
 	"github.com/slipway-ci/slipway/coordinator/internal/hosting/servicemetrics"
 	"github.com/slipway-ci/slipway/coordinator/internal/registry"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/traces"
@@ -93,6 +94,7 @@ type coordinator struct {
 	pipelines      *pipeline.Service
 	pipelineConfig pipeline.Config
 	images         *registry.Registry
+	mirror         *mirror.Mirror
 	actionsJobs    *jobrouter.Mux
 	api            *api.API
 	metricSet      *metric.Set
@@ -132,6 +134,7 @@ func Run(ctx context.Context, cfg Config) error {
 	g.Add("gossip", c.gossip.Run)      // announces the departure after everything else has stopped
 	g.Add("node port", c.mux.Run)      // carries raft
 	g.Add("raft", c.node.Run)          // stops after all proposers
+	g.Add("mirror", c.mirror.Run)      // downloads for the node calls
 	g.Add("leader", c.leadWhenElected) // runs until the servers have stopped
 	g.Add("node calls", c.serveNodes)  // lets agents' calls in flight finish
 	g.Add("joins", func(ctx context.Context) error { return c.join.Serve(ctx, c.mux.Join()) })
@@ -347,6 +350,7 @@ func (c *coordinator) wire() {
 	c.wireCertificates()
 	c.wireMetrics()
 	c.wireImages(guard)
+	c.wireMirror()
 	c.wireRepos(reader)
 	c.wirePipelines()
 	c.wireActionsJobs()
@@ -358,7 +362,7 @@ func (c *coordinator) wire() {
 		NewKeys: c.rotator.Begin, BucketProblem: c.health.Problem, AgentSTSProblem: c.agentSTSProblem(), SnapshotSaved: c.metrics.SnapshotSaved,
 		Results: c.results, TestLists: c.testLists(), Audit: c.archive.Archive, AuditVault: c.vault, Pipelines: c.pipelines, PipelineConfig: c.pipelineConfig, Images: c.images, Signer: issuer,
 		PlainHTTP: c.scheme == "http", Vault: c.vault, Templates: c.cloudFormation(), Backups: c.bucket, StepFiles: c.bucket, Caches: c.bucket,
-		AWSAccounts: c.aws, AWSChecks: c.awsChecks, Scaling: scaling{c},
+		AWSAccounts: c.aws, AWSChecks: c.awsChecks, Scaling: scaling{c}, Mirror: c.mirror,
 		Public: map[string]http.Handler{
 			api.SchemaPattern:              api.SchemaHandler(),
 			"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer,

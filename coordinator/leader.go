@@ -48,6 +48,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("expired artifacts", c.archive.ExpireArtifacts)
 	g.Add("abandoned uploads", c.jobStorage.Sweep)
 	g.Add("images", c.images.Run)
+	g.Add("image mirror", c.mirror.Sweep)
 	g.Add("child runs", c.repos.children.Run)
 	g.Add("promotions", c.pipelines.Run)
 	g.Add("sandboxes", c.sandboxes().Run)

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/install"
+	"github.com/slipway-ci/slipway/coordinator/internal/builds/mirror"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
+	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
@@ -27,6 +29,8 @@ func (c *coordinator) serveNodes(ctx context.Context) error {
 	mux.Handle(c.dispatch.UploadHandler(c.appendSteps))
 	mux.Handle(c.dispatch.StoreCredentialHandler(c.issueToAgents))
 	mux.Handle("/v2/", c.images.AgentHandler())
+	mux.Handle(mirrorref.NodePath, c.mirror)
+	mux.Handle(mirror.PeerPath, c.node.Members(c.mirror.PeerHandler()))
 	mux.Handle(c.actionsJobs.Handler())
 	mux.Handle(shardplan.New(shardplan.Config{
 		View: c.store.View, Proposer: c.node, CatchUp: c.node.CatchUp, Read: c.results.Read, Agent: c.dispatch.AgentOf, Log: c.cfg.Log,

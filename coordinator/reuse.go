@@ -13,6 +13,7 @@ func (c *coordinator) reuseResults(ctx context.Context) error {
 	loop := reuse.Loop{
 		Store: c.store, Proposer: c.node, Now: c.node.Now, Bucket: c.bucket, Root: c.root, Log: c.cfg.Log,
 		Commit: c.commitFiles, ClusterImage: c.images.ResolveFor, Logins: c.releaser.RegistryLogins, Order: c.dispatch.Order,
+		RemoteImage: c.mirror.Resolve,
 	}
 	return loop.Run(ctx)
 }

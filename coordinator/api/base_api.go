@@ -12,6 +12,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/internal/auditkey"
 	"github.com/slipway-ci/slipway/coordinator/internal/awscheck"
+	"github.com/slipway-ci/slipway/coordinator/internal/builds/mirror"
 	"github.com/slipway-ci/slipway/coordinator/internal/registry"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/search"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
@@ -187,6 +188,8 @@ type Config struct {
 	PipelineConfig pipeline.Config
 	// Images is the registry, which is served below /v2/. Optional.
 	Images *registry.Registry
+	// Mirror is the mirror of public images. Optional.
+	Mirror *mirror.Mirror
 	// Backups is the bucket from which backups are downloaded. Optional.
 	Backups objectstore.Bucket
 	// StepFiles is the bucket from which the files in LOG_PATH are downloaded. Optional.

@@ -14,6 +14,7 @@ func (a *API) mountViews(mux *serviceMux, opts []connect.HandlerOption) {
 	mux.mount(slipwayv1connect.NewSearchServiceHandler(searchService{a}, opts...))
 	mux.mount(slipwayv1connect.NewBadgeServiceHandler(badgeService{a}, opts...))
 	mux.mount(slipwayv1connect.NewActionsServiceHandler(actionsService{a}, opts...))
+	mux.mount(slipwayv1connect.NewImageMirrorServiceHandler(mirrorService{a}, opts...))
 	mux.HandleFunc("GET "+badgePath+"{file}", a.serveBadge)
 	mux.HandleFunc("GET "+logDownloadPath, logService{a}.download)
 	if a.cfg.Web != nil {

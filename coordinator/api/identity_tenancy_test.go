@@ -233,6 +233,9 @@ var crossings = map[string]crossing{
 	"ImageService/SetImageQuota": {`{"tenant":"shop"}`, governs},
 	"ImageService/GetProvenance": {`{"tenant":"shop","service":"shop-api","release":"r1"}`, notFound},
 
+	"ImageMirrorService/GetImageMirror":    {`{}`, governs},
+	"ImageMirrorService/UpdateImageMirror": {`{}`, governs},
+
 	"ActionsService/GetActionsSettings": {`{}`, noObject},
 	"ActionsService/SetActionsSettings": {`{}`, governs},
 

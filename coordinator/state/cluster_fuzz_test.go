@@ -192,6 +192,7 @@ func (g *garbage) fleetOp() Op {
 			&ResumeAgent{ID: id}, &AgentRefuses{ID: id, Incarnation: uint64(g.below(3)), Why: pick(g, "", "full"), Failing: g.below(4) == 0},
 			&WithdrawAgent{ID: id, Withdrawal: ci.Withdrawal{Reason: ci.ReasonCheckout, Interval: time.Minute}},
 			&PostponeAgentCheck{ID: id, Interval: time.Duration(g.below(3)-1) * time.Minute}, &ReadmitAgent{ID: id},
+			&UpdateImageMirror{Disable: g.below(2) == 0, Remove: pick(g, "", "docker.io"), Add: &MirroredRegistry{Name: pick(g, "a.example", "")}},
 			&RemoveCaches{Tenant: pick[ci.TenantID](g, "default", "none"), Key: pick(g, "", "k"), Prefix: g.below(2) == 0}, &RecordPreflight{Token: string(id)})
 	case 0:
 		a := agentOf(id, 1+g.below(3))

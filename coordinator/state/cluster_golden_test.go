@@ -299,6 +299,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		cacheRemovalOps(),
 		{&RecordPreflight{Token: "j1", From: "192.0.2.1"}},
 		scalingOps(),
+		imageMirrorOps(),
 	}
 }
 

@@ -75,6 +75,7 @@ type tables struct {
 	passes         *table[string, *workflowPasses]
 	holdings       *table[string, *holding]
 	tagOwners      *table[string, *tagOwner]
+	imageMirror    *table[string, *ImageMirror]
 	variables      *table[string, *ci.Variable]
 	jobPushes      *table[string, *jobPush]
 	actionSettings *table[string, *ActionsSettings]
@@ -277,6 +278,7 @@ var tableSpecs = []registeredTable{
 	scaleGroupTable,
 	scaledHostTable,
 	scaleHistoryTable,
+	imageMirrorTable,
 
 	register(tableSpec[ci.AgentID, Load]{
 		field: func(t *tables) **table[ci.AgentID, Load] { return &t.load }, less: cmp.Less[ci.AgentID],

@@ -42,6 +42,7 @@ type imageRecord struct {
 	PulledBy     []string `json:",omitempty"` // see pullProof
 	NamedBySteps []string `json:",omitempty"` // names that steps gave it through their Docker sockets
 	PulledFrom   []string `json:",omitempty"` // repositories; only for the containerd image store
+	MirroredTags []string `json:",omitempty"` // tags that the agent added after a pull from the cluster's mirror
 }
 
 // saveEach bounds how often the use of one image is written down.

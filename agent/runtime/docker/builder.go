@@ -17,6 +17,7 @@ const builderImageName = "slipway/builder:1"
 
 // resolveBuilder loads the builder's image unless the engine has it. The image has no digest to report.
 func (r *Runtime) resolveBuilder(ctx context.Context) (found, error) {
+	r.dropOrphanedTags(ctx)
 	f, err := r.inspect(ctx, builderImageName)
 	if errdefs.IsNotFound(err) {
 		if err = r.loadBuilderImage(ctx); err == nil {

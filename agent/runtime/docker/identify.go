@@ -18,7 +18,7 @@ func (r *Runtime) Identify(ctx context.Context, s runtime.Spec) (string, error) 
 		return "", ci.Errorf(ci.Invalid, "cannot use the image name %q: %w", s.Image, err)
 	}
 	if s.Pull != ci.PullAlways {
-		local, err := r.inspect(ctx, s.Image)
+		local, err := r.find(ctx, s)
 		switch {
 		case err == nil && r.mayUse(s, local):
 			return local.digest, nil
@@ -27,6 +27,10 @@ func (r *Runtime) Identify(ctx context.Context, s runtime.Spec) (string, error) 
 		case s.Pull == ci.PullNever:
 			return "", ci.Errorf(ci.NotFound, "the host has no such image for this run")
 		}
+	}
+	mirrored, ok := askMirror(ctx, s, named)
+	if ok {
+		return named.Name() + "@" + mirrored.Digest, nil
 	}
 	with := loginFor(ctx, s, reference.Domain(named))
 	remote, err := r.api().DistributionInspect(ctx, named.String(), with.encoded)

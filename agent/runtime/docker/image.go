@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/image"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -41,7 +42,7 @@ func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (found, error) {
 		return found{}, pullProblem(ci.Errorf(ci.Invalid, "cannot run a container without an image"))
 	}
 	if policy != ci.PullAlways {
-		f, err := r.inspect(ctx, name)
+		f, err := r.find(ctx, s)
 		if err == nil && r.mayUse(s, f) || err != nil && !errdefs.IsNotFound(err) {
 			return f, err
 		}
@@ -54,12 +55,12 @@ func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (found, error) {
 				"cannot find image %s on this host, and `pull: never` forbids to fetch it; build it there first, or allow the pull", name))
 		}
 	}
-	before, _ := r.inspect(ctx, name) // what people pulled themselves stays theirs
-	proof, err := r.pull(ctx, s)
+	before, _ := r.find(ctx, s) // what people pulled themselves stays theirs
+	proof, err := r.fetch(ctx, s)
 	if err != nil {
 		return found{}, err
 	}
-	f, err := r.inspect(ctx, name)
+	f, err := r.find(ctx, s)
 	f.pulled = f.id != before.id
 	if err == nil {
 		r.book.notePull(f.id, proof)
@@ -86,10 +87,8 @@ func (r *Runtime) inspect(ctx context.Context, name string) (found, error) {
 	case err != nil:
 		return found{}, infra(err, "inspect image %s", name)
 	}
-	f := found{id: i.ID, digest: pickDigest(name, i.RepoDigests, i.ID)}
-	for _, n := range slices.Concat(i.RepoTags, i.RepoDigests) {
-		f.names = append(f.names, familiar(n))
-	}
+	f := found{id: i.ID, digest: pickDigest(mirrorref.Origin(name), originNames(i.RepoDigests), i.ID)}
+	f.names = originNames(slices.Concat(i.RepoTags, i.RepoDigests))
 	if i.Os != "" && i.Architecture != "" {
 		f.platform = i.Os + "/" + i.Architecture
 	}
@@ -97,7 +96,12 @@ func (r *Runtime) inspect(ctx context.Context, name string) (found, error) {
 		f.user, f.home = i.Config.User, homeIn(i.Config.Env)
 		f.argv = slices.Concat(i.Config.Entrypoint, i.Config.Cmd)
 	}
-	r.checkOrigin(ctx, name, &f)
+	if r.lostMirrorName(name, f) {
+		return found{}, r.dropTag(ctx, name)
+	}
+	if !isMirrored(f.digest, i.RepoDigests) {
+		r.checkOrigin(ctx, name, &f)
+	}
 	return f, nil
 }
 

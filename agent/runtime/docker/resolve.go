@@ -74,8 +74,8 @@ func (r *Runtime) mayUseID(ctx context.Context, s runtime.Spec, img found) bool 
 				return false
 			}
 			// Only under a name does an image show whether it comes from a registry.
-			named, err := r.inspect(ctx, name)
 			s.Image = name
+			named, err := r.find(ctx, s)
 			return err == nil && named.id == img.id && r.mayUse(s, named)
 		})
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/proxy/table"
 	"github.com/slipway-ci/slipway/internal/actions/jobendpoint"
+	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -159,6 +160,7 @@ func (k *keeper) connect(ctx context.Context, mtu int) error {
 		{network: "tcp", from: k.uplink, listen: net.JoinHostPort(uplinkAddr, "80"), target: agent},
 		// BuildKit in Docker 26 falls back to HTTP only if HTTPS gets a plain HTTP answer, not if the port is closed.
 		{network: "tcp", from: k.uplink, listen: net.JoinHostPort(uplinkAddr, "443"), target: agent},
+		{network: "tcp", from: k.uplink, listen: net.JoinHostPort(uplinkAddr, mirrorref.HubPort), target: agent},
 		{network: "tcp", from: k.uplink, listen: uplinkAddr + ":" + jobendpoint.Port, target: agent, wait: jobendpoint.RestartWait},
 	}
 	for _, addr := range k.cfg.Settings.loopback() {

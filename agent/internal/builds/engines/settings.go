@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -118,10 +119,8 @@ func (s settings) daemonConfig(mtu int, storage string) map[string]any {
 		"log-opts":       map[string]string{"max-size": "10m", "max-file": "2"},
 		"builder":        map[string]any{"gc": map[string]any{"enabled": true}},
 		// BuildKit uses plain HTTP only if the entry has the scheme.
-		"insecure-registries": append([]string{"http://" + ci.RegistryHost}, s.Insecure...),
-	}
-	if len(s.Mirrors) > 0 {
-		config["registry-mirrors"] = s.Mirrors
+		"insecure-registries": append([]string{"http://" + ci.RegistryHost, "http://" + mirrorref.HubAddress}, s.Insecure...),
+		"registry-mirrors":    append(slices.Clone(s.Mirrors), "http://"+mirrorref.HubAddress),
 	}
 	if len(s.Pools) > 0 {
 		config["default-address-pools"] = s.Pools

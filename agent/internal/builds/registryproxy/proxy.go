@@ -25,16 +25,19 @@ func (e *Endpoint) handler(log *slog.Logger) http.Handler {
 			refuse(w, http.StatusServiceUnavailable, "UNAVAILABLE", err.Error())
 		},
 	}
+	mirror := e.mirrorHandler(log)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, known := e.authenticate(r)
 		switch p := r.URL.Path; {
 		case !strings.HasPrefix(p, "/v2/") || path.Clean(p) != strings.TrimSuffix(p, "/"):
 			refuse(w, http.StatusNotFound, "UNSUPPORTED", "this endpoint serves only the registry API below /v2/")
-		case !known:
+		case !known && !forHub(r):
 			w.Header().Set("WWW-Authenticate", `Basic realm="slipway"`)
 			refuse(w, http.StatusUnauthorized, "UNAUTHORIZED", "the cluster's registry needs the login in the step's DOCKER_CONFIG")
 		case p == "/v2/":
 			w.Header().Set(versionHeader, apiVersion)
+		case forHub(r), strings.HasPrefix(p, mirrorPrefix):
+			mirror.ServeHTTP(w, r)
 		default:
 			proxy.ServeHTTP(w, r)
 		}

@@ -48,6 +48,9 @@ type Config struct {
 	Coordinators func() []string
 	TLS          func() *tls.Config
 	Log          *slog.Logger
+	// HasHubMirror reports whether the host's engine has its own mirror of Docker Hub, which takes
+	// precedence over the cluster's. It may be nil.
+	HasHubMirror func(context.Context) bool
 }
 
 // saved is the content of Config.File.
@@ -63,6 +66,8 @@ type Endpoint struct {
 	runners  net.Listener // nil without the job endpoint's socket
 	server   *http.Server
 	upstream *upstream
+
+	hasHubMirror func(context.Context) bool
 }
 
 // Open listens on the saved port, or on a new one if that is taken.
@@ -91,7 +96,7 @@ func Open(cfg Config) (*Endpoint, error) {
 			cfg.Log.Warn("cannot save the settings of the registry endpoint; builds will not survive a restart", "error", err)
 		}
 	}
-	e := &Endpoint{key: s.Key, listener: listener, upstream: newUpstream(cfg)}
+	e := &Endpoint{key: s.Key, listener: listener, upstream: newUpstream(cfg), hasHubMirror: cfg.HasHubMirror}
 	if cfg.JobDir != "" {
 		if e.runners, err = listenForRunners(cfg.JobDir); err != nil {
 			cfg.Log.Warn("cannot open the socket of the job endpoint; builds and GitHub Actions jobs cannot run on this agent", "error", err)

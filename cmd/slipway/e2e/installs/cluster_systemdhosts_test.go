@@ -24,7 +24,7 @@ var (
 var storageDrivers = map[string]string{"debian12": "overlay2", "debian13": "overlay2", "containerd": "overlayfs"}
 
 // guestChecks are the scripts in testdata/guest, in order. The last three need the service that "up" deploys.
-var guestChecks = []string{"installer", "doctor", "step", "private", "up", "push", "actions", "withdraw", "egress", "data", "restart", "reboot"}
+var guestChecks = []string{"installer", "doctor", "step", "private", "mirror", "up", "push", "actions", "withdraw", "egress", "data", "restart", "reboot"}
 
 // TestE2ESystemdHosts installs the .deb as docs/operate/install.md says, on Debian's own kernels
 // with systemd, cgroup v2 and AppArmor, and uses it as a restricted tenant.
@@ -38,6 +38,10 @@ func TestE2ESystemdHosts(t *testing.T) {
 	checks := selected(t, *onlyChecks, guestChecks)
 	packageDir := t.TempDir()
 	sh(t, "make packages TRIMPATH= KINDS=deb TO="+packageDir)
+	if slices.Contains(checks, "mirror") {
+		sh(t, ".ci/docker-registry")
+		sh(t, "cp "+needs.Cached(t, "docker-registry/usr/bin/docker-registry", ".ci/docker-registry")+" "+packageDir)
+	}
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -56,8 +56,12 @@ func (r *resolver) image(ctx context.Context, step *ci.Step, image string, pull 
 		return image, nil
 	}
 	// A tag means what a host has, or would pull. The coordinator may not even reach the registry.
-	err := errors.New("no matching agent is connected; an image that is named by digest needs none")
-	for _, agent := range r.candidates(step) {
+	agents := r.candidates(step)
+	if len(agents) == 0 {
+		return r.onNewHost(ctx, step, image, pull)
+	}
+	var err error
+	for _, agent := range agents {
 		var digest string
 		question := fmt.Sprintf("%q %q %q %q", agent.ID, image, pull, step.RegistryAuth)
 		digest, err = r.once(question, func() (string, error) { return r.ask(ctx, agent, step, image, pull) })
@@ -66,6 +70,24 @@ func (r *resolver) image(ctx context.Context, step *ci.Step, image string, pull 
 		}
 	}
 	return "", err
+}
+
+// onNewHost returns the digest that a host without images and without logins of its own would pull.
+func (r *resolver) onNewHost(ctx context.Context, step *ci.Step, image string, pull ci.PullPolicy) (string, error) {
+	if pull == ci.PullNever {
+		return "", errors.New("no matching agent is connected, and only a host knows an image with `pull: never`")
+	}
+	return r.once(fmt.Sprintf("%q %q", image, step.RegistryAuth), func() (string, error) {
+		logins, err := r.Logins(ctx, r.view, r.run, step, r.Now())
+		if err != nil {
+			return "", err
+		}
+		digest, err := r.RemoteImage(ctx, image, logins)
+		if err != nil {
+			return "", fmt.Errorf("no matching agent is connected, and %w", err)
+		}
+		return digest, nil
+	})
 }
 
 func (r *resolver) once(question string, answer func() (string, error)) (string, error) {

@@ -60,6 +60,8 @@ type Loop struct {
 	Commit func(context.Context, *ci.Run) ([]File, error)
 	// ClusterImage returns the digest that a run gets for an image of the cluster's registry.
 	ClusterImage func(ctx context.Context, r *ci.Run, image string) (string, error)
+	// RemoteImage returns the digest that a new host would get from another registry. A tenant may read its errors.
+	RemoteImage func(ctx context.Context, image string, logins []ci.RegistryLogin) (string, error)
 	// Logins returns a step's logins for other registries.
 	Logins func(context.Context, *state.View, *ci.Run, *ci.Step, ci.ClusterTime) ([]ci.RegistryLogin, error)
 	// Order sends an order to an agent.

@@ -94,6 +94,9 @@ func (w *world) lead() {
 		Logins: func(context.Context, *state.View, *ci.Run, *ci.Step, ci.ClusterTime) ([]ci.RegistryLogin, error) {
 			return nil, nil
 		},
+		RemoteImage: func(_ context.Context, image string, _ []ci.RegistryLogin) (string, error) {
+			return w.images[image], nil
+		},
 		Order: func(_ context.Context, _ ci.AgentID, o *pb.AgentOrder, _ time.Duration) (*pb.AnswerRequest, error) {
 			var q imagequery.Query
 			err := json.Unmarshal(o.GetConsole(), &q)

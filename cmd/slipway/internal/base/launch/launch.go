@@ -42,6 +42,7 @@ func Start(cmd *exec.Cmd, log string) (*Process, error) {
 	}
 	defer stdout.Close()
 	cmd.Stdout, cmd.Stderr = stdout, stderr
+	cmd.Env = append(cmd.Environ(), "SLIPWAY_TEST_OFFLINE=1") // the image mirror must not contact Docker Hub
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("cannot start %s: %w", cmd.Path, err)
 	}

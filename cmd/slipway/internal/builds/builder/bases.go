@@ -89,7 +89,7 @@ func (b *builder) pinBases(ctx context.Context) error {
 		}
 		name, _, _ := strings.Cut(use.name, "@")
 		name += "@" + digest
-		use.replaceIn(b.source.lines, b.source.args, b.onEngine(name))
+		use.replaceIn(b.source.lines, b.source.args, b.pinnedOnEngine(use.base, name))
 		b.pinned[name] = use
 	}
 	return nil
@@ -120,6 +120,10 @@ func (b *builder) resolveExternal(ctx context.Context, base base) (digest string
 	if onHost && tagged.notFrom(repository) {
 		return "", nil
 	}
+	digest = b.fetchMirrored(ctx, base)
+	if digest != "" {
+		return digest, nil
+	}
 	recorded := recordedDigest(base.name, record)
 	// The containerd store does not say where an image is from, so this includes the images built on the host.
 	hostProvided := onHost && (recorded == "" || !mayReplace(tagged, record, repository))
@@ -142,6 +146,7 @@ func (b *builder) resolveExternal(ctx context.Context, base base) (digest string
 	case recorded != "" && outage(err, base.name):
 		b.say("warning: cannot check %s for a newer version; using the last recorded digest %s: %s",
 			base.name, recorded, withRemedy(err.Error(), registryRemedy(err.Error(), base.name)))
+		b.noteRecorded(base, record, recorded)
 		return recorded, nil
 	case hostProvided:
 		b.say("warning: cannot check %s for a newer version; using the image on this host: %s", base.name, err)

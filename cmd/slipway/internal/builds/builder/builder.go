@@ -91,6 +91,8 @@ type builder struct {
 
 	// pinned maps the names with digests that BuildKit receives to what the Dockerfile says.
 	pinned map[string]baseUse
+	// mirrored is the set of the bases that the engine has under the name of the cluster's mirror.
+	mirrored sync.Map
 	// pull makes BuildKit resolve the other bases at their registries, even if the engine has their tags.
 	pull bool
 
@@ -187,7 +189,7 @@ func (b *builder) uniqueName(tag string) string {
 
 // canonical restores the user's names in a text of the engine: that of the cluster's registry, and the images in flags.
 func (b *builder) canonical(text string) string {
-	text = strings.ReplaceAll(text, b.job.Registry+"/", ci.RegistryHost+"/")
+	text = strings.ReplaceAll(b.withOrigins(text), b.job.Registry+"/", ci.RegistryHost+"/")
 	for name, use := range b.pinned {
 		text = strings.ReplaceAll(text, "from="+name, "from="+use.written)
 	}

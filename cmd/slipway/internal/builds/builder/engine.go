@@ -22,6 +22,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/builds/dockerclient"
+	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -114,7 +115,7 @@ func (i *image) notFrom(repository string) bool {
 // digestIn returns the image's digest in a repository with a full name, or "".
 func (i *image) digestIn(repository string) string {
 	for _, entry := range i.RepoDigests {
-		digest, found := strings.CutPrefix(fullName(entry), repository+"@")
+		digest, found := strings.CutPrefix(fullName(mirrorref.Origin(entry)), repository+"@")
 		if found {
 			return digest
 		}

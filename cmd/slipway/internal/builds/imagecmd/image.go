@@ -26,7 +26,7 @@ const (
 // Command returns `slipway image`.
 func Command(env *cli.Env) *cobra.Command {
 	return cli.Noun("image", "List and delete the images in the cluster's registry",
-		listCommand(env), assignCommand(env), removeCommand(env), collectCommand(env), loginCommand(env))
+		listCommand(env), assignCommand(env), removeCommand(env), collectCommand(env), loginCommand(env), mirrorCommand(env))
 }
 
 func listAll(ctx context.Context, env *cli.Env, repository string) (*pb.ListImagesResponse, error) {

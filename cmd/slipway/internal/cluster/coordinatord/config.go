@@ -188,6 +188,7 @@ func (f *Settings) Config() coordinator.Config {
 	c.SnapshotEntries, c.Retention.MaxEvents = uint64(f.SnapshotEntries), f.Retention.MaxEvents
 	c.NotifyAllowNetworks, _ = f.notifyNetworks() // check has validated them
 	c.OTLPEndpoint, c.OTLPHeaders = f.OTLP.Endpoint, f.OTLP.Headers
+	c.ReachRegistries = ReachRegistries()
 	c.SharedSettings = f.shared()
 	if f.RaftMultiplier > 1 {
 		c.Profile = consensus.Region().Times(f.RaftMultiplier)

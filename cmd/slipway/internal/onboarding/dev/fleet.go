@@ -160,6 +160,7 @@ func (f *devFleet) runCoordinator(ctx context.Context) error {
 		Log:             f.log.With("part", "coordinator"),
 
 		NotifyAllowNetworks: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")},
+		ReachRegistries:     coordinatord.ReachRegistries(),
 
 		ImplicitEnvironment: Environment,
 

@@ -41,3 +41,25 @@ test("the registry ignores the session cookie", async ({ page, fleet, tenant, si
   await signIn("admin");
   expect((await page.request.get(`/v2/${tenant}/web/manifests/v1`)).status()).toBe(401);
 });
+
+test("a cluster administrator configures the image mirror", async ({ page, fleet, tenant }) => {
+  const { url } = await fleet.api(UserService).createSignInLink({ user: `${tenant}-operator`, clusterAdmin: true });
+  await page.goto(`${url}&next=/admin/mirror`);
+  await expect(page.getByRole("row", { name: "docker.io" })).toBeVisible();
+  await button(page, "Add registry").click();
+  await submitDialog(page, "Save", { Registry: "images.invalid", "User name": "robot", "Password or token": "not-shown" });
+  const row = page.getByRole("row", { name: "images.invalid" });
+  await expect(row).toContainText("robot");
+  expect(fleet.cli("image", "mirror", "show", "-o", "json")).not.toContain("not-shown");
+
+  await button(page, "Edit settings").click();
+  await page.getByLabel("Pull through the mirror").uncheck();
+  await submitDialog(page, "Save", { "Limit in GiB": "2.5" });
+  await expect(page.getByText("Off: hosts pull directly")).toBeVisible();
+  expect(fleet.cli("image", "mirror", "show")).toMatch(/is off.* of 2\.5 GiB/);
+  await page.screenshot({ path: "/tmp/b-mirror.png" });
+
+  await row.getByRole("button", { name: "Remove" }).click();
+  await submitDialog(page, "Remove");
+  await expect(row).toBeHidden();
+});

@@ -20,7 +20,7 @@ export class Fleet {
   private token = "";
   private server: Process | undefined;
   private readonly others: Process[] = [];
-  private readonly env = { PATH: process.env.PATH, HOME: this.directory, DOCKER_HOST: process.env.DOCKER_HOST };
+  private readonly env = { PATH: process.env.PATH, HOME: this.directory, DOCKER_HOST: process.env.DOCKER_HOST, SLIPWAY_TEST_OFFLINE: "1" };
 
   /** With `docker`, the fleet uses the host's engine and can run services. */
   constructor(private readonly docker = false) {}

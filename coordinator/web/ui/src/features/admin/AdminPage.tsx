@@ -4,6 +4,7 @@ import { useParams } from "wouter";
 import { useSession } from "@/app/session";
 import { Page, Tabs } from "@/components/Layout";
 import { Empty, NotFound } from "@/components/States";
+import { Mirror } from "@/features/images/Mirror";
 import { Actions } from "@/features/settings/Actions";
 import { SetupSteps } from "@/features/setup/Checklist";
 import { Environments } from "./Environments";
@@ -24,6 +25,7 @@ const sections: { id: string; title?: string; parent?: string; view: ComponentTy
   { id: "forges", title: "Forges", view: Forges },
   { id: "github", parent: "forges", view: GitHubApp },
   { id: "actions", title: "GitHub Actions", view: Actions },
+  { id: "mirror", title: "Image mirror", view: Mirror },
   { id: "sign-in", title: "Sign-in", view: Providers },
   { id: "users", title: "Users", view: Users },
 ];

@@ -1,4 +1,4 @@
-package notify
+package publicaddr
 
 import (
 	"net/netip"
@@ -12,8 +12,8 @@ func TestPermitted(t *testing.T) {
 	check := func(want bool, addresses string, allow ...netip.Prefix) {
 		t.Helper()
 		for text := range strings.FieldsSeq(addresses) {
-			if got := permitted(netip.MustParseAddr(text), allow); got != want {
-				t.Errorf("permitted(%s, %v) = %v", text, allow, got)
+			if got := Permitted(netip.MustParseAddr(text), allow); got != want {
+				t.Errorf("Permitted(%s, %v) = %v", text, allow, got)
 			}
 		}
 	}

@@ -1,0 +1,46 @@
+package registryproxy
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
+)
+
+func TestMirrorRequests(t *testing.T) {
+	t.Parallel()
+	working := open(t, "", coordinator(t, echo))
+	older := open(t, "", coordinator(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
+	configured := open(t, "", coordinator(t, echo))
+	configured.hasHubMirror = func(context.Context) bool { return true }
+	const hub, named = "http://" + mirrorref.HubAddress + "/v2/", "http://127.0.0.1" + mirrorPrefix
+	for name, c := range map[string]struct {
+		endpoint    *Endpoint
+		method, url string
+		status      int
+		body        string
+	}{
+		"Hub's address has no tenants": {working, "GET", hub + "shop/a/manifests/1?ns=x", 200, "GET /mirror/docker.io/shop/a/manifests/1 attempt=[] tenant=[] auth=[]"},
+		"the mirror's name":            {working, "GET", named + "a.test/b/manifests/1", 200, "GET /mirror/a.test/b/manifests/1 attempt=[] tenant=[] auth=[]"},
+		"a push":                       {working, "PUT", hub + "shop/a/manifests/1", 405, "read-only"},
+		"another path":                 {working, "GET", hub + "%2e%2e/%2e%2e/v2/shop/a/manifests/1", 404, "UNSUPPORTED"},
+		"an older coordinator":         {older, "GET", hub + "a/manifests/1", 404, "NAME_UNKNOWN"},
+		"no coordinator":               {open(t, ""), "GET", hub + "a/manifests/1", 404, "NAME_UNKNOWN"},
+		"the host's own mirror":        {configured, "HEAD", named + "docker.io/a/b/manifests/1", 404, ""},
+		"beside the host's own mirror": {configured, "HEAD", named + "a.test/b/manifests/1", 200, ""},
+	} {
+		req := httptest.NewRequestWithContext(t.Context(), c.method, c.url, nil)
+		if !forHub(req) {
+			login := c.endpoint.ForAttempt("a1").Login()
+			req.SetBasicAuth(login.Username, login.Password)
+		}
+		res := httptest.NewRecorder()
+		c.endpoint.server.Handler.ServeHTTP(res, req)
+		if res.Code != c.status || !strings.Contains(res.Body.String(), c.body) {
+			t.Errorf("%s: got %d %s", name, res.Code, res.Body)
+		}
+	}
+}

@@ -1,0 +1,18 @@
+package mirrorref
+
+import (
+	"testing"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+func TestOnlyTheAgentsNamesHaveAnOrigin(t *testing.T) {
+	for _, image := range []string{"docker.io/library/alpine@sha256:1", "images.example:5000/my_team/app:v_1"} {
+		for endpoint, ofAgent := range map[string]bool{"127.0.0.1:12000": true, ci.RegistryHost: true, "127.0.0.1.example": false} {
+			name := Name(endpoint, image)
+			if (Origin(name) == image) != ofAgent {
+				t.Errorf("%s has the origin %s", name, Origin(name))
+			}
+		}
+	}
+}
