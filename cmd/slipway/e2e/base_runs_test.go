@@ -61,7 +61,7 @@ type (
 		ID          string         `json:"id"`
 		Number      int            `json:"number"`
 		Generation  int            `json:"generation"`
-		ToolCaches  []toolResult   `json:"toolCaches"`
+		ToolCaches  []toolResult   `json:"tool_caches"`
 		State       string         `json:"state"`
 		Reason      string         `json:"reason"`
 		Message     string         `json:"message"`

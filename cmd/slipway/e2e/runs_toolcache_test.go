@@ -13,13 +13,17 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
 // toolResult is the last step of a run with one tool cache.
 type toolResult struct {
-	Hits, Misses, HitBytes, DownloadedBytes, UploadedBytes float64
+	Hits, Misses    float64
+	HitBytes        float64 `json:"hit_bytes"`
+	DownloadedBytes float64 `json:"downloaded_bytes"`
+	UploadedBytes   float64 `json:"uploaded_bytes"`
 
 	log    string
 	output string // its lines that start with "output"
@@ -91,8 +95,8 @@ func (f *fleet) pushGoImage(tenant string) string {
 		f.t.Fatalf("%v: %s", err, out)
 	}
 	f.passes(fmt.Sprintf(`steps: [{ executor: process, docker: host, timeout: 5m,
-  run: 'image=$SLIPWAY_REGISTRY/go:1; docker build -q -t $image %s; docker push -q $image; docker rmi $image' }]`, dir), "--tenant", tenant)
-	return strings.Replace(shopBase, "shop/base", tenant+"/go", 1)
+  run: 'image=$SLIPWAY_REGISTRY/go:1; docker build -q -t $image %s; docker --config $SLIPWAY_REGISTRY_CONFIG push -q $image; docker rmi $image' }]`, dir), "--tenant", tenant)
+	return ci.RegistryHost + "/" + tenant + "/go:1"
 }
 
 // A restricted tenant's container without a network builds on one host, and its next step hits on another.
@@ -155,7 +159,7 @@ func TestE2EToolCacheInProcesses(t *testing.T) {
 		return res
 	}
 	pause := func(name string) string {
-		return "echo waiting; until test -e " + f.path(name) + "; do sleep 0.1; done; "
+		return "echo waiting; until test -e " + filepath.Join(f.DataDir, "agent", name) + "; do sleep 0.1; done; "
 	}
 
 	run := start("one", pause("killed")+buildLibrary+"touch "+f.path("built"))
@@ -189,7 +193,7 @@ func TestE2EToolCacheInProcesses(t *testing.T) {
 		t.Errorf("cache ls:\n%s", listed)
 	}
 	f.must("cache", "rm", "tool:go")
-	f.do("cache", "rm", "tool:go").want(t, 2)
+	f.do("cache", "rm", "tool:go").want(t, 5, "no cache")
 	check("after cache rm", start("two", buildLibrary), true)
 	check("the other tenant after cache rm", start("one", buildLibrary, "--tenant", "other"), false)
 }

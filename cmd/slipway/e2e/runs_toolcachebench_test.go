@@ -138,7 +138,10 @@ func (f *toolBench) step(h *host, name, keys, script string) (toolResult, time.D
 	if strings.Contains(res.log, "warning") {
 		f.t.Error(res.log)
 	}
-	var r struct{ CreatedAt, FinishedAt time.Time }
+	var r struct {
+		CreatedAt  time.Time `json:"created_at"`
+		FinishedAt time.Time `json:"finished_at"`
+	}
 	f.must("runs", "show", run, "-o", "json").decode(f.t, &r)
 	return res, r.FinishedAt.Sub(r.CreatedAt)
 }

@@ -32,12 +32,12 @@ var cachedTools = []struct {
 		"build.gradle":         "plugins { id 'java' }",
 		"src/main/java/A.java": "class A {}",
 	}},
-	{"bazel", "bazel --batch --output_user_root=$HOME/bazel build :result; mkdir out; cp bazel-bin/result.txt out/result", "1 remote cache hit", map[string]string{
+	{"bazel", "bazel --batch --output_base=$HOME/bazel build :result; mkdir out; cp bazel-bin/result.txt out/result", "1 remote cache hit", map[string]string{
 		// The build needs no module, and must not ask the public registry.
 		"MODULE.bazel":       "",
 		"tools/MODULE.bazel": `module(name = "bazel_tools")`,
 		"tools/tools/BUILD":  `platform(name = "host_platform", visibility = ["//visibility:public"])`,
-		".bazelrc": "common --registry=file://%workspace%/none --override_module=bazel_tools=%workspace%/tools" +
+		".bazelrc": "common --registry=file://%workspace%/none --override_repository=bazel_tools=%workspace%/tools" +
 			" --incompatible_autoload_externally= --repository_disable_download",
 		"BUILD": "load(':sort.bzl', 'sort')\nsort(name = 'result', input = 'input')",
 		"sort.bzl": `def run(ctx):
@@ -98,7 +98,6 @@ func TestE2ECachedTools(t *testing.T) {
 			if warm.Hits == 0 || !strings.Contains(warm.log, tool.hit) {
 				t.Fatalf("on another host:\n%s", warm.log)
 			}
-			t.Log(warm.log)
 			plain := run("two", "")
 			if plain.output == "" || cold.output != plain.output || warm.output != plain.output {
 				t.Errorf("without a cache %q, cold %q, warm %q", plain.output, cold.output, warm.output)

@@ -1,10 +1,12 @@
 package toolclient
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -12,6 +14,8 @@ const (
 	// restartWait is how long a connection waits for a gateway that is being replaced.
 	restartWait = 20 * time.Second
 	retryPause  = 50 * time.Millisecond
+	// miss answers a lookup whose gateway has crashed. Nx repeats a failed upload, but fails the run on a failed lookup.
+	miss = "HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
 )
 
 // relay forwards connections to a socket until the listener is closed. The tools need a TCP port, and a step
@@ -44,12 +48,30 @@ func forward(tool net.Conn, socket string) {
 		return
 	}
 	defer gateway.Close()
+	var unanswered atomic.Bool
+	request := observer(func(data []byte) {
+		if bytes.HasPrefix(data, []byte("GET /")) {
+			unanswered.Store(true)
+		}
+	})
+	response := observer(func([]byte) { unanswered.Store(false) })
 	var requests sync.WaitGroup
 	requests.Go(func() {
-		_, _ = io.Copy(gateway, tool) // the tool sees the failure
+		_, _ = io.Copy(gateway, io.TeeReader(tool, request)) // the tool sees the failure
 		_ = gateway.(*net.UnixConn).CloseWrite()
 	})
-	_, _ = io.Copy(tool, gateway)
+	_, _ = io.Copy(tool, io.TeeReader(gateway, response))
+	if unanswered.Load() {
+		_, _ = io.WriteString(tool, miss)
+	}
 	_ = tool.Close()
 	requests.Wait()
+}
+
+// observer sees the data that passes through a connection.
+type observer func([]byte)
+
+func (o observer) Write(data []byte) (int, error) {
+	o(data)
+	return len(data), nil
 }

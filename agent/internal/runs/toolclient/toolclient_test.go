@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -75,5 +77,29 @@ func TestConfigureKeepsTheStepsSettings(t *testing.T) {
 	settings, _ := os.ReadFile(home + "/.bazelrc")
 	if !bytes.HasPrefix(settings, []byte("try-import ")) || !bytes.HasSuffix(settings, []byte("\nbuild -k")) {
 		t.Errorf(".bazelrc is %q", settings)
+	}
+}
+
+func TestCrashOfTheGatewayIsAMiss(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	l, err := net.Listen("unix", filepath.Join(dir, HTTPSocket))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	go func() {
+		_ = http.Serve(l, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	}()
+	config, _ := json.Marshal(Config{Tools: []string{"nx"}, Scratch: dir, Sockets: dir})
+	env, _ := Configure(Step{Env: []string{Variable + "=" + string(config)}})
+	_, url, _ := strings.Cut(env[0], "=")
+	res, err := http.Get(url + "/v1/cache/1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	if res.StatusCode != http.StatusNotFound {
+		t.Errorf("got %s", res.Status)
 	}
 }
