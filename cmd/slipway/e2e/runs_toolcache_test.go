@@ -233,3 +233,15 @@ func TestE2EToolCacheOfActionsJobs(t *testing.T) {
 		t.Error("the setting cannot be removed")
 	}
 }
+
+// checkToolCacheInBucket has a tenant's only host write an entry, lose it, and find it through the bucket's index.
+func checkToolCacheInBucket(f *fleet, h *host, tenant string) {
+	f.t.Helper()
+	const workflow = "steps: [{ id: %s, executor: process, timeout: 5m, tool_cache: turbo, run: 'curl -fsS %s $TURBO_API/v8/artifacts/1' }]"
+	f.passes(fmt.Sprintf(workflow, "write", "-X PUT -d built"), "--tenant", tenant)
+	err := os.RemoveAll(filepath.Join(h.dir, "toolcache"))
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	f.passes(fmt.Sprintf(workflow, "read", ""), "--tenant", tenant)
+}

@@ -27,7 +27,7 @@ import (
 )
 
 var (
-	toolPackages = flag.Int("toolcache.packages", 240, "packages of the project in BenchmarkToolCache")
+	toolPackages = flag.Int("toolcache.packages", 160, "packages of the project in BenchmarkToolCache")
 	toolRounds   = flag.Int("toolcache.rounds", 3, "builds of each kind in BenchmarkToolCache")
 	toolOthers   = flag.Int("toolcache.others", 10, "other builds in the cache for the second half of BenchmarkToolCache")
 )

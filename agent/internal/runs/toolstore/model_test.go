@@ -75,7 +75,7 @@ func (m *model) damage(data []byte) []byte {
 }
 
 // forge is a host that has the bucket and a fork's grant. It writes well-formed objects into a higher
-// scope, and a plan there that names the fork's packs.
+// scope, where its plan also names the fork's own packs.
 func (m *model) forge() {
 	fork := m.role()
 	fork.level = 0

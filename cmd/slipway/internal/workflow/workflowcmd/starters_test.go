@@ -25,7 +25,10 @@ var starterCases = map[string]struct {
 	files tree
 	want  []string
 }{
-	"Go":                      {tree{"go.mod": "go 1.24", "go.sum": "", "a_test.go": ""}, []string{"golang:1.24", "go test ./...", "go.sum"}},
+	"Go":                      {tree{"go.mod": "go 1.24", "go.sum": "", "a_test.go": ""}, []string{"golang:1.24", "go test ./...", "go.sum", "tool_cache: [go]"}},
+	"Go without GOCACHEPROG":  {tree{"go.mod": "go 1.23", "a_test.go": ""}, []string{"GOCACHE:", "!tool_cache"}},
+	"Turborepo":               {tree{"package.json": nodeTests, "turbo.json": ""}, []string{"tool_cache: [turbo]"}},
+	"Nx":                      {tree{"package.json": nodeTests, "nx.json": ""}, []string{"tool_cache: [nx]"}},
 	"Go without tests":        {files: tree{"go.mod": "", "vendor/a/a_test.go": ""}},
 	"npm":                     {tree{"package.json": nodeTests, "package-lock.json": ""}, []string{"npm ci", "npm test"}},
 	"pnpm on Node 26":         {tree{"package.json": nodeTests, "pnpm-lock.yaml": "", ".nvmrc": "26"}, []string{"node:26", "--global pnpm@9", "!corepack"}},
@@ -47,7 +50,7 @@ var starterCases = map[string]struct {
 	"RSpec":                   {tree{"Gemfile": "", "spec/a_spec.rb": ""}, []string{"bundle exec rspec", "!-Itest"}},
 	"only Ruby's helper":      {files: tree{"Gemfile": "", "test/test_helper.rb": ""}},
 	"Maven":                   {tree{"pom.xml": "<java.version>17<", "src/test/java/A.java": ""}, []string{"temurin-17", "verify"}},
-	"Gradle":                  {tree{"gradlew": "", "gradle/wrapper/gradle-wrapper.jar": "", "a/src/test/A.kt": ""}, []string{"./gradlew --no-daemon"}},
+	"Gradle":                  {tree{"gradlew": "", "gradle/wrapper/gradle-wrapper.jar": "", "a/src/test/A.kt": ""}, []string{"./gradlew --no-daemon", "tool_cache: [gradle]"}},
 	"Rust":                    {tree{"Cargo.toml": "", "Cargo.lock": "", "src/a.rs": "#[tokio::test]"}, []string{"cargo test --workspace --locked"}},
 	"make":                    {tree{"Makefile": "check test: all"}, []string{"make test"}},
 	"make without tests":      {files: tree{"Makefile": "all:"}},
