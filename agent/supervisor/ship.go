@@ -142,7 +142,10 @@ const secondRemoveDelay = 5 * time.Second
 // endpoints are closed first, so that nothing is created through them after the removal.
 func (w *worker) remove(ctx context.Context, entry *Entry, o Outcome) error {
 	d, removeTwice := w.sup.deps, false
-	w.saveToolCaches(ctx, entry, &o)
+	saved := w.saveToolCaches(ctx, entry, &o)
+	if !saved {
+		return ctx.Err()
+	}
 	if d.Doors != nil {
 		if err := d.Doors.Close(ctx, &entry.Assignment); err != nil && ctx.Err() == nil {
 			w.logger.Warn("cannot close a step's endpoints", "error", err)

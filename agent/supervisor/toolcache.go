@@ -61,14 +61,18 @@ func savesToolCaches(e *Entry) bool {
 	return len(e.Assignment.ToolCaches) > 0 && !e.StartedAt.IsZero() && e.Stage != StageShipped
 }
 
-// saveToolCaches sets w.toolUses, before w.endpointsClosed is closed.
-func (w *worker) saveToolCaches(ctx context.Context, e *Entry, o *Outcome) {
+// saveToolCaches sets w.toolUses, before w.endpointsClosed is closed. It returns false if the agent stops
+// meanwhile. The endpoints must then stay open, so that the gateway continues the uploads.
+func (w *worker) saveToolCaches(ctx context.Context, e *Entry, o *Outcome) bool {
 	endpoints, ok := w.sup.deps.Doors.(toolCacheEndpoints)
 	if !ok || !savesToolCaches(e) {
-		return
+		return true
 	}
 	uses, warnings, err := endpoints.FinishToolCaches(ctx, w.id, shouldKeepCaches(&e.Assignment.Step, o))
-	if err != nil && ctx.Err() == nil {
+	if ctx.Err() != nil {
+		return false
+	}
+	if err != nil {
 		w.log.Say("warning: cannot save the tool caches: %v", err)
 	}
 	for _, warning := range warnings {
@@ -83,6 +87,7 @@ func (w *worker) saveToolCaches(ctx context.Context, e *Entry, o *Outcome) {
 			u.Tool, u.Hits, ci.Size(u.HitBytes), u.Misses, ci.Size(u.Downloaded), ci.Size(u.Uploaded))
 	}
 	w.toolUses = uses
+	return true
 }
 
 // awaitToolCaches holds back the final report, after which the host may be destroyed.

@@ -48,7 +48,9 @@ export function RunHeader({ run }: { run: Run }) {
           )}
           {run.actions && <Badge title="The workflow is a GitHub Actions file">GitHub Actions</Badge>}
           {run.environment && <Badge title="The environment that selected the parameters">{run.environment}</Badge>}
-          {run.noCache && <Badge title="No step reuses a result or reads a tool cache, and build steps skip the layer cache">No cache</Badge>}
+          {run.noCache && (
+            <Badge title="No step reuses a result or reads a tool cache, and build steps skip the layer cache">No cache</Badge>
+          )}
           {run.trust === "protected" && <Badge title="The workflow was read from a protected ref">Protected</Badge>}
           {run.trust === "untrusted" && (
             <Badge tone="warning" title="The run has no secrets and no host access">
