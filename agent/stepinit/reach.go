@@ -1,6 +1,7 @@
 package stepinit
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"time"
@@ -19,10 +20,12 @@ const reachWait = 2 * time.Second
 
 // Reach does what ReachVerb says.
 func Reach(address string) (bool, error) {
-	if _, err := netip.ParseAddrPort(address); err != nil {
+	target, err := netip.ParseAddrPort(address)
+	if err != nil {
 		return false, err
 	}
-	c, err := net.DialTimeout("tcp", address, reachWait)
+	dialer := net.Dialer{Timeout: reachWait}
+	c, err := dialer.DialTCP(context.Background(), "tcp", netip.AddrPort{}, target) // Dial would link a DNS resolver
 	if err != nil {
 		return false, nil //nolint:nilerr // that is the answer
 	}

@@ -176,10 +176,10 @@ func decodeBody(w io.Writer, body *io.LimitedReader) error {
 
 // work passes calls to the gateway over one connection, which it opens again after an error.
 func (h *goHelper) work() {
-	var conn net.Conn
+	var conn *net.UnixConn
 	for call := range h.calls {
 		if conn == nil {
-			conn, _ = net.Dial("unix", h.socket) // nil is a miss
+			conn, _ = dial(h.socket) // nil is a miss
 		}
 		answer, err := h.exchange(conn, call.Message)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -202,7 +202,7 @@ func (h *goHelper) work() {
 	}
 }
 
-func (h *goHelper) exchange(conn net.Conn, m Message) (Message, error) {
+func (h *goHelper) exchange(conn *net.UnixConn, m Message) (Message, error) {
 	if conn == nil || h.hung.Load() {
 		return Message{}, net.ErrClosed
 	}

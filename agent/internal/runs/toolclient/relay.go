@@ -18,6 +18,15 @@ const (
 	miss = "HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
 )
 
+// dial and listenOnLoopback avoid net.Dial and net.Listen, which would link a DNS resolver into the init.
+func dial(socket string) (*net.UnixConn, error) {
+	return net.DialUnix("unix", nil, &net.UnixAddr{Net: "unix", Name: socket})
+}
+
+func listenOnLoopback() (*net.TCPListener, error) {
+	return net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+}
+
 // relay forwards connections to a socket until the listener is closed. The tools need a TCP port, and a step
 // with network: none has only its own loopback.
 func relay(l net.Listener, socket string) {
@@ -39,10 +48,10 @@ func relay(l net.Listener, socket string) {
 func forward(tool net.Conn, socket string) {
 	defer tool.Close()
 	deadline := time.Now().Add(restartWait)
-	gateway, err := net.Dial("unix", socket)
+	gateway, err := dial(socket)
 	for err != nil && time.Now().Before(deadline) {
 		<-time.After(retryPause)
-		gateway, err = net.Dial("unix", socket)
+		gateway, err = dial(socket)
 	}
 	if err != nil {
 		return
@@ -58,7 +67,7 @@ func forward(tool net.Conn, socket string) {
 	var requests sync.WaitGroup
 	requests.Go(func() {
 		_, _ = io.Copy(gateway, io.TeeReader(tool, request)) // the tool sees the failure
-		_ = gateway.(*net.UnixConn).CloseWrite()
+		_ = gateway.CloseWrite()
 	})
 	_, _ = io.Copy(tool, io.TeeReader(gateway, response))
 	if unanswered.Load() {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -69,7 +68,7 @@ func (s *setup) configure(name string) error {
 		}
 	}
 	if name != "go" && s.address == "" {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+		l, err := listenOnLoopback()
 		if err != nil {
 			return err
 		}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -63,7 +62,7 @@ func configureNx(s *setup, url string) error {
 
 // configureSccache gives the step a server of its own. A shared one would write with another step's trust level.
 func configureSccache(s *setup, url string) error {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := listenOnLoopback()
 	if err != nil {
 		return err
 	}

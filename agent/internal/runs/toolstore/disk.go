@@ -45,11 +45,15 @@ type scope struct {
 	id      scopeID
 	entries string
 	lock    *os.File // shared; it prevents eviction
+
+	encoders, decoders sync.Pool
 }
 
 func openScope(root string, s ci.ToolCacheScope, l label) (*scope, error) {
 	sum := sha256.Sum256(s.PublicKey)
 	opened := &scope{ToolCacheScope: s, id: scopeID(sum[:])}
+	opened.encoders.New = newEncoder
+	opened.decoders.New = newDecoder
 	dir := filepath.Join(root, opened.id.String())
 	opened.entries = filepath.Join(dir, entriesDir)
 	err := os.MkdirAll(opened.entries, 0o700)

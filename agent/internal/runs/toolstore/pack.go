@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -78,23 +77,22 @@ func decodeTable(public ed25519.PublicKey, p packRef, data []byte) ([]row, error
 	return rows, nil
 }
 
-// With a concurrency of 1, neither type starts a goroutine. Their options are constant and valid.
-var (
-	encoders = sync.Pool{New: func() any {
-		e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
-			zstd.WithWindowSize(frameWindow), zstd.WithEncoderCRC(false))
-		return e
-	}}
-	decoders = sync.Pool{New: func() any {
-		d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(frameWindow), zstd.WithDecoderLowmem(false))
-		return d
-	}}
-)
+// newEncoder and newDecoder start no goroutine, because their concurrency is 1. Their options are constant and valid.
+func newEncoder() any {
+	e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
+		zstd.WithWindowSize(frameWindow), zstd.WithEncoderCRC(false))
+	return e
+}
+
+func newDecoder() any {
+	d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(frameWindow), zstd.WithDecoderLowmem(false))
+	return d
+}
 
 // writePack writes a pack to f, and returns its rows. It leaves out entries that have been evicted or changed.
 func (s *scope) writePack(f *os.File, private ed25519.PrivateKey, rows []row) (p packRef, packed []row, err error) {
-	encoder := encoders.Get().(*zstd.Encoder)
-	defer encoders.Put(encoder)
+	encoder := s.encoders.Get().(*zstd.Encoder)
+	defer s.encoders.Put(encoder)
 	var table []byte
 	var offset int64
 	for _, r := range rows {
@@ -123,8 +121,8 @@ func (s *scope) writePack(f *os.File, private ed25519.PrivateKey, rows []row) (p
 
 // unpack stores entries from a part of a pack that starts with the first row's frame.
 func (s *scope) unpack(p packRef, rows []row, body io.Reader) error {
-	decoder := decoders.Get().(*zstd.Decoder)
-	defer decoders.Put(decoder)
+	decoder := s.decoders.Get().(*zstd.Decoder)
+	defer s.decoders.Put(decoder)
 	offset := rows[0].start
 	for _, r := range rows {
 		_, err := io.CopyN(io.Discard, body, r.start-offset)

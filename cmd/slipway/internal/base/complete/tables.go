@@ -21,7 +21,7 @@ var anywhere = map[string]source{
 	"ENV": environments, "ENVIRONMENT": environments, "SERVICE": services, "RELEASE": releases, "SANDBOX": sandboxes, "JOB": jobs,
 	"PROMOTION|ENV": all(promotions, environments), "ENV/SERVICE/NAME": volumes,
 	"TENANT": tenants, "USER": users, "AGENT": agents, "POOL": pools, "NODE": coordinators, "FORGE": forges,
-	"ROLE": roles, "GRANT": grants, "TIER": tiers, "FILE": files, "TEST": files, "DIR": directories,
+	"ROLE": roles, "GRANT": grants, "TIER": tiers, "FILE": files, "TEST": files, "DIR": directories, "TOOLS": words(ci.CacheTools()...),
 
 	"--context": contexts, "--service": services, "--environment": environments, "--sandbox": sandboxes, "--repo": repos,
 	"--instance": instances, "--process": processes, "--ref": branches, "--path": directories, "--known-hosts": files,
