@@ -34,6 +34,7 @@ type Secrets struct {
 	GossipKey    []byte `json:"gossip_key"`
 	S3Port       int    `json:"s3_port"`
 	RegistryPort int    `json:"registry_port"`
+	NodePort     int    `json:"node_port"`
 }
 
 // openDevData locks the folder and reads or makes its secrets.

@@ -140,7 +140,7 @@ func (f *devFleet) runCoordinator(ctx context.Context) error {
 	return coordinator.Run(ctx, coordinatord.TestTimes(coordinator.Config{
 		Dir:        f.data.path("coordinator"),
 		Listen:     f.opt.listen,
-		NodeListen: "127.0.0.1:0",
+		NodeListen: f.nodeListen(),
 
 		DebugListen:     f.opt.pprof,
 		BootstrapExpect: 1,
@@ -168,6 +168,17 @@ func (f *devFleet) runCoordinator(ctx context.Context) error {
 	}))
 }
 
+// nodeListen returns the previous node address if it is still free, so that joined agents find the fleet after a restart.
+func (f *devFleet) nodeListen() string {
+	previous := fmt.Sprintf("127.0.0.1:%d", f.data.secret.NodePort)
+	l, err := net.Listen("tcp", previous)
+	if err != nil {
+		return "127.0.0.1:0"
+	}
+	_ = l.Close() // the coordinator opens it again
+	return previous
+}
+
 // runAgent runs the agent. fleet is the context that a signal ends: Ctrl-C
 // cancels the steps, SIGTERM lets them run on.
 func (f *devFleet) runAgent(ctx, fleet context.Context) error {
@@ -176,6 +187,11 @@ func (f *devFleet) runAgent(ctx, fleet context.Context) error {
 		return nil
 	}
 	endpoint, _ := f.store.wait(ctx) // told before
+	f.data.secret.NodePort = portOf(lead.NodeAddr)
+	err := f.data.saveSecrets()
+	if err != nil {
+		return err
+	}
 	identity, err := f.agentIdentity()
 	if err != nil {
 		return err
