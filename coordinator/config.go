@@ -217,7 +217,8 @@ func (c Config) secretsKeyFile() string {
 // removed.
 func (c *coordinator) membership() consensus.Membership {
 	m := c.cfg.Membership
-	m.Removed = func(node string) bool { return c.store.View().Removed(node) != nil }
+	configured := m.Removed
+	m.Removed = func(node string) bool { return c.store.View().Removed(node) != nil || (configured != nil && configured(node)) }
 	return m
 }
 

@@ -182,9 +182,6 @@ func (c *coordinator) open(ctx context.Context) error {
 	identity := c.certs.Source()
 	c.tls, c.identity = identity, identity.Identity()
 	identity.Refuse(c.checkRemoved)
-	if cfg.Membership.Removed == nil {
-		cfg.Membership.Removed = func(id string) bool { return c.store.View().Removed(id) != nil }
-	}
 	if c.bucket, err = objectstore.Open(ctx, cfg.Bucket); err != nil {
 		return err
 	}

@@ -264,8 +264,9 @@ func (s *Server) Images(context.Context) (map[ci.AttemptID]dockerproxy.Images, e
 func (s *Server) EngineLost(ctx context.Context, attempt ci.AttemptID) (bool, error) {
 	s.mu.Lock()
 	d := s.attempts[attempt]
+	hasSocket := d != nil && d.docker != nil // once it is set, it does not change
 	s.mu.Unlock()
-	return d != nil && d.docker != nil && d.docker.proxy.EngineLost(ctx), nil
+	return hasSocket && d.docker.proxy.EngineLost(ctx), nil
 }
 
 // Hints implements Control.
