@@ -243,7 +243,11 @@ sim: bin/testrun ## a cluster in virtual time with faults (HOURS=1; RUNS=5 tries
 
 .PHONY: release-check
 release-check: bin/testrun ## all that CI leaves out or shortens; each part is a target (root; PARTS="drills soak")
-	@.ci/release-check $(or $(PARTS),ci-full $$(bin/testrun -release-parts) cgroup2 fuzz)
+	@.ci/release-check $(or $(PARTS),ci-full $$(bin/testrun -release-parts) scaler-model cgroup2 fuzz)
+
+.PHONY: scaler-model
+scaler-model: ## 500 histories of pools that scale, with faulty drivers, hosts and leaders
+	$(GOTEST) -count=1 -run '^TestFaults$$' ./coordinator/internal/fleet/scaler -scaler.histories 500
 
 .PHONY: ci-full
 ci-full: ## .ci/run without its deadline, so that no check is deferred

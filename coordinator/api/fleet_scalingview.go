@@ -44,7 +44,8 @@ func (s scalingView) group(g *scale.Group) *pb.ScaleGroup {
 	}
 	for _, d := range slices.Backward(g.Decisions) {
 		if d.Failed && !s.admin {
-			d.Text, _, _ = strings.Cut(d.Text, ":")
+			action, _, _ := strings.Cut(d.Text, ":")
+			d.Text = action + ": a cluster administrator can see the cause"
 		}
 		m.Decisions = append(m.Decisions, &pb.ScaleDecision{At: timestamppb.New(d.At), Text: d.Text, Failed: d.Failed})
 	}

@@ -170,6 +170,11 @@ func (t *planner) explainScaling(v *state.View, w *waiting, present WhyNot) WhyN
 	if overflow && quota != nil {
 		return WhyNot{Code: quota.Code, Message: "with the steps ahead of it, " + quota.Message, Detail: quota.Detail}
 	}
-	n := w.request(&quotas{view: v})
-	return t.fleet.explainGroups(&n, present, overflow)
+	why, cached := w.lane.withGroups[overflow]
+	if !cached {
+		n := w.request(&quotas{view: v})
+		why = t.fleet.explainGroups(&n, present, overflow)
+		w.lane.withGroups[overflow] = why
+	}
+	return why
 }

@@ -25,10 +25,11 @@ type lane struct {
 	resources       ci.Resources
 	refusedPass     uint64
 	exclusion       exclusion
-	failuresExpired bool    // the result of failures.expired at the refusal
-	commit          string  // of the step that was refused
-	unsatisfiable   bool    // no host could run the step even if it were empty
-	why             *WhyNot // set for a quota; otherwise computed when a caller asks
+	failuresExpired bool            // the result of failures.expired at the refusal
+	commit          string          // of the step that was refused
+	unsatisfiable   bool            // no host could run the step even if it were empty
+	why             *WhyNot         // set for a quota; otherwise computed when a caller asks
+	withGroups      map[bool]WhyNot // caches Fleet.explainGroups for why, by its argument overflow
 }
 
 // pass places as many waiting steps as possible and records why the others wait. It returns the assignments
@@ -127,6 +128,7 @@ func (t *planner) reason(v *state.View, w *waiting) ci.WaitReason {
 	case l.refusedPass == t.passes:
 		if l.why == nil {
 			l.why = new(t.fleet.explain(w.request(&quotas{view: v})))
+			l.withGroups = map[bool]WhyNot{}
 		}
 		why := t.explainScaling(v, w, *l.why)
 		out.Code, out.Message, out.Detail = why.Code, why.Message, why.Detail

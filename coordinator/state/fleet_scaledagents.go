@@ -151,8 +151,8 @@ func (s Scaling) Unidentified(h *scale.Host) *ci.Agent {
 		instance := a.Tags[scale.TagInstance]
 		recent := h.Adopted || !a.JoinedAt.Before(h.Since)
 		anonymous := instance == "" && a.Pool == g.Pool && recent
-		works := a.State != ci.AgentGone && s.HostOf(a.ID) == nil && s.Bars(a) == ""
-		if works && (anonymous || instance == h.Machine) {
+		suspect := anonymous || instance == h.Machine
+		if suspect && a.State != ci.AgentGone && s.HostOf(a.ID) == nil && s.Bars(a) == "" {
 			return a
 		}
 	}

@@ -90,7 +90,9 @@ groups:
           description: They go to other agents, or wait. The leader's log names the agent; look into its own, and restart it.
 
       - alert: SlipwayPoolFull
-        expr: max by (pool) (slipway_agent_slots{of="used"}) / max by (pool) (slipway_agent_slots{of="total"}) > 0.95
+        expr: |
+          max by (pool) (slipway_agent_slots{of="used"}) / max by (pool) (slipway_agent_slots{of="total"}) > 0.95
+          unless on (pool) sum by (instance, pool) (slipway_scaler_hosts) < sum by (instance, pool) (slipway_scaler_max_hosts)
         for: 30m
         labels: { severity: info }
         annotations:

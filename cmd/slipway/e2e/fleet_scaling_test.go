@@ -74,7 +74,7 @@ func TestE2EPoolScales(t *testing.T) {
 	f.must("pool", "scale", "burst", "--command", "local", "--max", "2", "--slots", "2", "--queue", "burst", "--idle", "2s")
 	shows("while it scales", "pool", "rm", "burst")
 
-	run := f.submit(burst(5, "until test -e "+f.path("go")+"; do sleep 0.1; done"))
+	run := f.submit(burst(5, "until test -e "+filepath.Join(f.DataDir, "agent", "go")+"; do sleep 0.1; done"))
 	for i := range 4 {
 		f.awaitStep(run.ID, fmt.Sprint("s", i), "running")
 	}

@@ -92,7 +92,12 @@ test("a member removes a cache, and the next run does not find it", async ({ pag
   expect(await run("test ! -e deps/bad")).toBe("passed");
 });
 
-test("the scaling tab shows hosts, demand and failures, and keeps a driver's output from tenants", async ({ page, fleet, tenant, signIn }) => {
+test("the scaling tab shows hosts, demand and failures, and keeps a driver's output from tenants", async ({
+  page,
+  fleet,
+  tenant,
+  signIn,
+}) => {
   const drivers = join(fleet.directory, "data/coordinator/scalers");
   mkdirSync(drivers, { recursive: true });
   const script = '#!/bin/sh\n[ "$1 $SLIPWAY_SCALER_GROUP" != "start cheap" ] || { echo "account 42 has no capacity"; exit 1; }\n';
