@@ -129,7 +129,7 @@ func (f *Fleet) explainNoGrowth(g *group, n *Need, present WhyNot) WhyNot {
 }
 
 // comparePacking orders two hosts so that scaled hosts can become idle. Permanent hosts come first. Scaled
-// hosts are filled to half of their slots, the oldest first, and beyond that evenly. Filling each one
+// hosts are filled to half of their slots, the busiest first, and beyond that evenly. Filling each one
 // completely would slow steps down beside idle hosts, and leave no free slots for the next push.
 func comparePacking(a, b *Host) int {
 	switch {
@@ -140,7 +140,7 @@ func comparePacking(a, b *Host) int {
 	case b.scaled == nil:
 		return 1
 	}
-	return cmp.Or(a.crowding()-b.crowding(), a.scaled.Since.Compare(b.scaled.Since), cmp.Compare(a.scaled.ID, b.scaled.ID))
+	return cmp.Or(a.crowding()-b.crowding(), a.Slots-b.Slots, a.scaled.Since.Compare(b.scaled.Since), cmp.Compare(a.scaled.ID, b.scaled.ID))
 }
 
 // crowding returns how far above half of its slots one more step would take the host.

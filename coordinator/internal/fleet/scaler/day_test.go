@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	firstDay = flag.Uint64("day.first", 11, "seed of the first working day")
+	firstDay = flag.Uint64("day.first", 21, "seed of the first working day")
 	days     = flag.Uint64("day.count", 3, "number of working days")
 )
 
