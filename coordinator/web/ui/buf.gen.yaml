@@ -15,6 +15,7 @@ inputs:
       - ../../../proto/slipway/v1/deploy.proto
       - ../../../proto/slipway/v1/fleet.proto
       - ../../../proto/slipway/v1/hosting.proto
+      - ../../../proto/slipway/v1/imagemirror.proto
       - ../../../proto/slipway/v1/images.proto
       - ../../../proto/slipway/v1/merge.proto
       - ../../../proto/slipway/v1/metrics.proto

@@ -119,6 +119,11 @@ var certificates = remote(func(r *request) []string {
 	return each(res.GetCertificates(), (*pb.TlsCertificate).GetName, (*pb.TlsCertificate).GetState)
 })
 
+var mirroredRegistries = remote(func(r *request) []string {
+	res, _ := slipway.Service(r.cl, slipwayv1connect.NewImageMirrorServiceClient).GetImageMirror(r.ctx, &pb.GetImageMirrorRequest{})
+	return each(res.GetMirror().GetRegistries(), (*pb.MirroredRegistry).GetName)
+})
+
 func (r *request) images() []*pb.Image {
 	res, _ := slipway.Service(r.cl, slipwayv1connect.NewImageServiceClient).ListImages(r.ctx, &pb.ListImagesRequest{Tenant: r.env.Tenant})
 	return res.GetImages()

@@ -92,6 +92,7 @@ var below = map[string]source{
 	"volume ID":            backups,
 
 	"image assign NAME:TAG":                images,
+	"image mirror REGISTRY":                mirroredRegistries,
 	"affected BASE":                        branches,
 	"ownership release ENV/SERVICE":        free,
 	"ownership release --kind":             words("secret", "volume", "host"),

@@ -57,7 +57,6 @@ test("a cluster administrator configures the image mirror", async ({ page, fleet
   await submitDialog(page, "Save", { "Limit in GiB": "2.5" });
   await expect(page.getByText("Off: hosts pull directly")).toBeVisible();
   expect(fleet.cli("image", "mirror", "show")).toMatch(/is off.* of 2\.5 GiB/);
-  await page.screenshot({ path: "/tmp/b-mirror.png" });
 
   await row.getByRole("button", { name: "Remove" }).click();
   await submitDialog(page, "Remove");

@@ -51,6 +51,8 @@ prints '^2$' grep -c '"GET /v2/library/[^ ]*/blobs/' "$log" # the configuration 
 
 # The builds run during an outage of the origin.
 kill $server
+git init -q
+git commit -q --allow-empty -m empty
 printf 'FROM %s:1\nRUN cat /index.html\n' "$image" >Dockerfile
 echo 'steps: [{ id: it, timeout: 15m, build: . }]' >workflow.yaml
 records "\"$image@$digest\""

@@ -70,7 +70,16 @@ function SettingsDialog({ mirror, onClose }: { mirror: ImageMirror; onClose: () 
       command="slipway image mirror set --max-size SIZE"
     >
       <Checkbox name="enabled" label="Pull through the mirror" defaultChecked={mirror.enabled} />
-      <Input name="limit" label="Limit in GiB" type="number" min={0} max={1e6} step="any" required defaultValue={Number(mirror.maxBytes) / gib} />
+      <Input
+        name="limit"
+        label="Limit in GiB"
+        type="number"
+        min={0}
+        max={1e6}
+        step="any"
+        required
+        defaultValue={Number(mirror.maxBytes) / gib}
+      />
     </FormDialog>
   );
 }
@@ -153,7 +162,12 @@ function RegistryDialog({ registry, onClose }: { registry?: MirroredRegistry; on
       {!registry && <Input name="name" label="Registry" required placeholder="ghcr.io" />}
       <Input name="url" label="Endpoint" type="url" defaultValue={registry?.url} hint="Empty uses the name, with HTTPS." />
       <Input name="username" label="User name" defaultValue={registry?.username} />
-      <Input name="password" label="Password or token" type="password" hint={registry?.username ? "Enter it again to keep the login." : undefined} />
+      <Input
+        name="password"
+        label="Password or token"
+        type="password"
+        hint={registry?.username ? "Enter it again to keep the login." : undefined}
+      />
       <TextArea
         name="ca"
         label="CA certificates"
