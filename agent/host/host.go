@@ -28,6 +28,8 @@ type Info struct {
 	// InstanceType is the cloud's name for this kind of machine; empty when no file
 	// here tells it.
 	InstanceType string
+	// InstanceID is the ID of this EC2 instance, and empty on other hosts.
+	InstanceID string
 }
 
 // Read looks at the host. Dir is where the agent keeps its files: its disk is
@@ -51,7 +53,7 @@ func Read(dir string) (Info, error) {
 	}
 	cores := int64(runtime.NumCPU())
 	return Info{
-		BootID: strings.TrimSpace(string(boot)), Hostname: name, InstanceType: instanceType("/"),
+		BootID: strings.TrimSpace(string(boot)), Hostname: name, InstanceType: instanceType("/"), InstanceID: instanceID("/"),
 		Capacity: ci.Resources{
 			MilliCPU: 1000 * cores, Memory: int64(sys.Totalram) * int64(sys.Unit), Disk: disk, Pids: pidsPerCore * cores,
 		},

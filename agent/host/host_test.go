@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"testing"
+	"testing/fstest"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -82,6 +83,31 @@ func TestInstanceType(t *testing.T) {
 		}
 		if got := instanceType(root); got != c.want {
 			t.Errorf("%s: %q instead of %q", name, got, c.want)
+		}
+	}
+}
+
+func TestInstanceID(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ vendor, assetTag, cloudInit, want string }{
+		"nothing":               {},
+		"Nitro":                 {vendor: "Amazon EC2\n", assetTag: "i-0abc\n", want: "i-0abc"},
+		"Xen":                   {vendor: "Xen\n", cloudInit: `{"v1": {"cloud_name": "aws", "instance_id": "i-0def"}}`, want: "i-0def"},
+		"no ID in the firmware": {vendor: "Amazon EC2\n", assetTag: "Amazon EC2\n"},
+		"another cloud":         {vendor: "QEMU\n", assetTag: "i-1", cloudInit: `{"v1": {"cloud_name": "openstack", "instance_id": "i-1"}}`},
+	} {
+		root := t.TempDir()
+		err := os.CopyFS(root, fstest.MapFS{
+			dmi + "/sys_vendor":      {Data: []byte(c.vendor)},
+			dmi + "/board_asset_tag": {Data: []byte(c.assetTag)},
+			cloudInitData:            {Data: []byte(c.cloudInit)},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := Info{InstanceID: instanceID(root)}.Tags("", nil)["instance_id"]
+		if got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 }

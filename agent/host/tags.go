@@ -11,6 +11,11 @@ import (
 	"strings"
 )
 
+const (
+	dmi           = "sys/class/dmi/id"
+	cloudInitData = "run/cloud-init/instance-data.json"
+)
+
 // Tags returns the tags that every agent has, below those that its
 // configuration gives it. Docker is the engine's version, empty without one.
 func (i Info) Tags(docker string, configured map[string]string) map[string]string {
@@ -23,6 +28,9 @@ func (i Info) Tags(docker string, configured map[string]string) map[string]strin
 	}
 	if i.InstanceType != "" {
 		tags["instance_type"] = i.InstanceType
+	}
+	if i.InstanceID != "" {
+		tags["instance_id"] = i.InstanceID
 	}
 	maps.Copy(tags, configured)
 	return tags
@@ -38,16 +46,8 @@ func OnEC2() bool {
 // it; "" where none does. Root is / outside of tests. Nothing is asked over the
 // network: an address that some clouds answer at hangs elsewhere.
 func instanceType(root string) string {
-	const dmi = "sys/class/dmi/id"
-	read := func(name string) string {
-		raw, err := os.ReadFile(filepath.Join(root, name))
-		if err != nil {
-			return "" // of another machine, or not for us to read
-		}
-		return strings.TrimSpace(string(raw))
-	}
-	if read(dmi+"/sys_vendor") == "Amazon EC2" {
-		return read(dmi + "/product_name")
+	if readText(root, dmi+"/sys_vendor") == "Amazon EC2" {
+		return readText(root, dmi+"/product_name")
 	}
 	// What cloud-init has found out at boot.
 	var found struct {
@@ -58,7 +58,7 @@ func instanceType(root string) string {
 			} `json:"meta_data"`
 		} `json:"ds"`
 	}
-	if json.Unmarshal([]byte(read("run/cloud-init/instance-data.json")), &found) != nil {
+	if json.Unmarshal([]byte(readText(root, cloudInitData)), &found) != nil {
 		return ""
 	}
 	if m := found.DS.Meta; m.EC2 != "" {
@@ -67,4 +67,33 @@ func instanceType(root string) string {
 		return path.Base(m.GCE)
 	}
 	return ""
+}
+
+// instanceID returns the ID of an EC2 instance, or "". Like instanceType, it reads only files.
+func instanceID(root string) string {
+	tag := readText(root, dmi+"/board_asset_tag")
+	if readText(root, dmi+"/sys_vendor") == "Amazon EC2" && strings.HasPrefix(tag, "i-") {
+		return tag
+	}
+	// The firmware of Xen instances does not have it.
+	var found struct {
+		V1 struct {
+			Cloud    string `json:"cloud_name"`
+			Instance string `json:"instance_id"`
+		} `json:"v1"`
+	}
+	err := json.Unmarshal([]byte(readText(root, cloudInitData)), &found)
+	if err != nil || found.V1.Cloud != "aws" {
+		return ""
+	}
+	return found.V1.Instance
+}
+
+// readText returns "" for a file that is missing or unreadable.
+func readText(root, name string) string {
+	raw, err := os.ReadFile(filepath.Join(root, name))
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSpace(string(raw))
 }
