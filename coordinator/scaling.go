@@ -4,10 +4,12 @@ import (
 	"context"
 	"path/filepath"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/aws/asgdriver"
 	"github.com/slipway-ci/slipway/coordinator/internal/fleet/commanddriver"
 	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
 	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scaler"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/pki"
 )
 
@@ -21,6 +23,9 @@ func (s scaling) run(ctx context.Context) error {
 }
 
 func (s scaling) open(g *scale.Group) scale.Machines {
+	if g.ASG != "" {
+		return asgdriver.New(asgdriver.APIOf(s.c.aws, g))
+	}
 	return commanddriver.Driver{
 		Dir: filepath.Join(s.c.cfg.Dir, "scalers"), Name: g.Command, Pool: g.Pool, Group: g.Name, JoinAddresses: s.c.NodePorts,
 	}
@@ -33,8 +38,32 @@ func (s scaling) newToken() (secret, hash string) {
 
 // CheckDriver implements api.Scaling.
 func (s scaling) CheckDriver(ctx context.Context, g *scale.Group) error {
+	if g.ASG != "" {
+		return s.checkASG(ctx, g)
+	}
 	_, err := s.open(g).List(ctx)
 	return err
+}
+
+// checkASG also compares ARNs, because the state does not know the default account and region.
+func (s scaling) checkASG(ctx context.Context, g *scale.Group) error {
+	asg, err := asgdriver.APIOf(s.c.aws, g).Check(ctx, g.Max)
+	if err != nil {
+		return err
+	}
+	for _, other := range state.ScalingOf(s.c.store.View()).Groups() {
+		if other.ASG != g.ASG || other.Key() == g.Key() {
+			continue
+		}
+		used, err := asgdriver.APIOf(s.c.aws, other).Describe(ctx)
+		if err != nil {
+			return ci.Errorf(ci.KindOf(err), "cannot check whether group %s uses the same Auto Scaling group: %w", other.Key(), err)
+		}
+		if used.ARN() == asg.ARN() {
+			return ci.Errorf(ci.Conflict, "group %s already uses the Auto Scaling group %s", other.Key(), g.ASG)
+		}
+	}
+	return nil
 }
 
 // Forecast implements api.Scaling.

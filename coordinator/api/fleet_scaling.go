@@ -41,7 +41,7 @@ func (s fleetService) ScalePool(ctx context.Context, req *pb.ScalePoolRequest) (
 		return nil, err
 	}
 	// A group must be able to shrink while its driver is broken.
-	if old == nil || old.Driver != g.Driver {
+	if old == nil || old.Driver != g.Driver || g.Max > old.Max {
 		check, cancel := context.WithTimeout(ctx, driverCheckTimeout)
 		defer cancel()
 		err = s.a.cfg.Scaling.CheckDriver(check, g)

@@ -69,7 +69,7 @@ func (c *Checker) plan(v *state.View) []*task {
 			}
 		}
 	}
-	return tasks
+	return append(tasks, c.planGroups(v)...)
 }
 
 func (c *Checker) planSite(v *state.View, s site) (tasks []*task) {

@@ -137,7 +137,7 @@ func advanceStarting(g *Group, h Status) (Change, bool) {
 func advanceReady(g *Group, h Status) (Change, bool) {
 	switch {
 	case h.Leaving:
-		return h.Change(Drain, "its machine is being terminated"), true
+		return h.Change(Drain, "its machine is being terminated or taken out of service"), true
 	case h.Departed:
 		return h.Change(Drain, "its agent has left"), true
 	case h.Silent && h.Unlisted: // a connected agent disproves the list

@@ -33,7 +33,7 @@ type Listing struct {
 	Machines []string
 	// The other fields are a Resizer's.
 
-	// Leaving are those of Machines that are being terminated, and no longer count towards Desired.
+	// Leaving are those of Machines that are being terminated or taken out of service, and no longer count towards Desired.
 	Leaving []string
 	Desired int
 	// Refusal is why the machines that the latest Resize asked for will not come, such as a lack of capacity.
