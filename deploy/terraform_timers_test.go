@@ -30,6 +30,7 @@ aws() {
 slipway() {
 	case "$1 $2 $3" in
 	"pool ls -o") [ "$FAIL" != login ] && cat pools ;;
+	"pool scale prod") change "$*" ;;
 	"agent token ls") cat tokens ;;
 	"agent token create") change create "$5" "${11}" && echo '{"secret": "new", "join_token": {"id": "t2"}}' ;;
 	*) change "$1 $2 $3" ;;
@@ -115,6 +116,29 @@ func TestJoinTokensAreRenewed(t *testing.T) {
 		{name: "new pool", files: map[string]string{"pools": "{}", "tokens": "{}"}, want: []string{"pool create prod", create, put}},
 		{name: "pool of a tenant", files: map[string]string{"pools": `{"pools": [{"name": "prod", "tenant": "shop"}]}`, "tokens": "{}"}, failed: true},
 		{name: "SSM refuses", files: map[string]string{"tokens": "{}"}, fail: "put", want: []string{create, put, "agent token revoke"}, failed: true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			c.run(t, "join-tokens.sh")
+		})
+	}
+}
+
+func TestScalingIsAppliedOncePerChange(t *testing.T) {
+	t.Parallel()
+	applied := func(flags string) map[string]string {
+		const pool = `{"token_parameter": "/p/tokens/prod", "scale": ["--asg=a", "--max=3"]}`
+		return map[string]string{"parameters": fmt.Sprintf(`{"Parameters": [
+			{"Name": "/p/admin-token", "Value": "admin"}, {"Name": "/p/tokens/prod", "Version": 4},
+			{"Name": "/p/pools/prod", "Value": %q}, {"Name": "/p/scaled/prod", "Value": %q}]}`, pool, flags)}
+	}
+	const scale = "pool scale prod --asg=a --max=3"
+	recorded := []string{scale, "put /p/scaled/prod --asg=a", "--max=3"}
+	for _, c := range []timerCase{
+		{name: "new", files: applied(""), want: recorded},
+		{name: "unchanged", files: applied("--asg=a\n--max=3")},
+		{name: "changed", files: applied("--asg=a\n--max=2"), want: recorded},
+		{name: "refused", files: applied(""), fail: "pool scale", want: []string{scale}, failed: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -7,9 +7,21 @@ export DEBIAN_FRONTEND=noninteractive AWS_DEFAULT_REGION=${region}
 ${ssm}
 ${disk}
 mkdir -p /etc/docker
-echo '${jsonencode({ registry-mirrors = mirrors })}' >/etc/docker/daemon.json
-until apt-get update -q && apt-get install -y -q amazon-ecr-credential-helper awscli curl docker-cli docker.io iproute2 iptables; do sleep 10; done
+if [ ${length(mirrors)} != 0 ] || ! [ -s /etc/docker/daemon.json ]; then
+  echo '${jsonencode({ registry-mirrors = mirrors })}' >/etc/docker/daemon.json
+fi
+
+# A prepared image already has some or all of these. Each entry is PROGRAM:PACKAGE.
+missing=
+for entry in aws:awscli curl:curl docker:docker-cli dockerd:docker.io docker-credential-ecr-login:amazon-ecr-credential-helper git:git ip:iproute2 iptables:iptables; do
+  command -v "$${entry%:*}" >/dev/null || missing+=" $${entry#*:}"
+done
+if [ -n "$missing" ]; then
+  until apt-get update -q && apt-get install -y -q $missing; do sleep 10; done
+fi
+# The engine of a prepared image has started without the mirrors.
 systemctl start docker
+systemctl reload docker
 
 # The package and the join token are in the cluster's account and region.
 mkdir -p /root/.aws
@@ -23,18 +35,22 @@ CONFIG
 cluster_aws() { HOME=/root aws --profile cluster --region ${cluster_region} "$@"; }
 
 until cluster_aws s3 cp "s3://${bucket}/${package}" /tmp/slipway.deb; do sleep 10; done
-until apt-get install -y -q /tmp/slipway.deb; do sleep 10; done
+until apt-get install -y -q --allow-downgrades /tmp/slipway.deb; do
+  sleep 10
+  apt-get update -q || true # a prepared image can have outdated lists
+done
 rm /tmp/slipway.deb
 
 mkdir -p /root/.docker
 echo '${docker}' >/root/.docker/config.json
 
 imds=http://169.254.169.254/latest
-read_zone() {
+metadata() {
   session=$(curl -sf -X PUT -H 'X-aws-ec2-metadata-token-ttl-seconds: 60' $imds/api/token) || return
-  curl -sf -H "X-aws-ec2-metadata-token: $session" $imds/meta-data/placement/availability-zone
+  curl -sf -H "X-aws-ec2-metadata-token: $session" "$imds/meta-data/$1"
 }
-until zone=$(read_zone); do sleep 2; done
+until zone=$(metadata placement/availability-zone); do sleep 2; done
+until instance=$(metadata instance-id); do sleep 2; done
 
 # The leader creates the token once the cluster is up, and replaces it before it expires, so each
 # attempt reads it again. Any coordinator may be unavailable.

@@ -1,4 +1,7 @@
 locals {
+  # AWS refuses a group if the region lacks one of its types.
+  agent_types = [for type in var.agent_types : type if contains(data.aws_ec2_instance_type_offerings.here.instance_types, type)]
+
   # The values for agent.sh that all pools share.
   agent_user_data = {
     docker         = local.docker_config
@@ -13,7 +16,7 @@ locals {
 
 resource "aws_launch_template" "agent" {
   name_prefix            = "${var.name}-agent-"
-  image_id               = data.aws_ami.debian.id
+  image_id               = coalesce(var.agent_image, data.aws_ami.debian.id)
   vpc_security_group_ids = [aws_security_group.agents.id]
   tags                   = local.tags
 
@@ -77,7 +80,7 @@ resource "aws_autoscaling_group" "agents" {
       }
 
       dynamic "override" {
-        for_each = var.agent_types
+        for_each = local.agent_types
 
         content {
           instance_type = override.value
@@ -98,5 +101,10 @@ resource "aws_autoscaling_group" "agents" {
   lifecycle {
     # The scaling policy sets it.
     ignore_changes = [desired_capacity]
+
+    precondition {
+      condition     = length(local.agent_types) > 0
+      error_message = "The region has none of agent_types. `aws ec2 describe-instance-type-offerings` lists its types."
+    }
   }
 }

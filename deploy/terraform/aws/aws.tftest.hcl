@@ -1,5 +1,8 @@
 # What `terraform test` looks at, without an account: AWS is played by Terraform.
 mock_provider "aws" {
+  mock_data "aws_ec2_instance_type_offerings" {
+    defaults = { instance_types = ["c5a.2xlarge", "c6i.2xlarge"] }
+  }
   mock_data "aws_iam_policy_document" {
     defaults = { json = "{}" }
   }
@@ -221,6 +224,21 @@ run "sessions_and_renewal_are_optional" {
   assert {
     condition     = length(aws_ssm_parameter.default_pool) == 0 && !contains(data.aws_iam_policy_document.maintenance.statement[*].sid, "DefaultToken")
     error_message = "The leader overwrites the operator's join token."
+  }
+}
+
+run "image_and_offered_types" {
+  command = plan
+  variables {
+    agent_image = "ami-0abc"
+  }
+  assert {
+    condition     = aws_launch_template.agent.image_id == "ami-0abc"
+    error_message = "The agents do not start from the prepared image."
+  }
+  assert {
+    condition     = join(" ", aws_autoscaling_group.agents.mixed_instances_policy[0].launch_template[0].override[*].instance_type) == "c6i.2xlarge c5a.2xlarge"
+    error_message = "The group does not have the region's types in their order."
   }
 }
 

@@ -55,12 +55,26 @@ ensure_token() {
   echo "stored a new join token of pool $1 in $2"
 }
 
+# ensure_scaling POOL FLAGS applies the flags once for each change, because the command also ends
+# the group's backoff. The applied flags are kept in SSM, where the next leader finds them.
+ensure_scaling() {
+  local flags
+  if [ -z "$2" ] || [ "$2" = "$(parameter "$path/scaled/$1" Value)" ]; then
+    return 0
+  fi
+  mapfile -t flags <<<"$2"
+  slipway pool scale "$1" "${flags[@]}" || return
+  printf %s "$2" >"$work/flags"
+  put_secret "$path/scaled/$1" "$work/flags" --overwrite
+}
+
 # One pool's failure must not leave the others without a token.
 status=0
 for name in $(jq -r --arg pools "$path/pools/" '.Parameters[].Name | select(startswith($pools))' "$work/parameters"); do
   pool=${name##*/}
   tenant=$(parameter "$name" Value | jq -r '.tenant // ""')
   token_parameter=$(parameter "$name" Value | jq -r .token_parameter)
-  ensure_pool "$pool" "$tenant" && ensure_token "$pool" "$token_parameter" || status=1
+  scale=$(parameter "$name" Value | jq -r '.scale[]?')
+  ensure_pool "$pool" "$tenant" && ensure_token "$pool" "$token_parameter" && ensure_scaling "$pool" "$scale" || status=1
 done
 exit $status

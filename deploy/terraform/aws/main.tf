@@ -20,6 +20,9 @@ data "aws_subnet" "each" {
   id    = var.subnet_ids[count.index]
 }
 
+# The instance types that the region has.
+data "aws_ec2_instance_type_offerings" "here" {}
+
 data "aws_ami" "debian" {
   most_recent = true
   owners      = ["136693071363"] # Debian's own account

@@ -1,4 +1,4 @@
-# The leader's timers: they keep a join token for each pool in SSM, and back up the cluster.
+# The leader's timers: they keep a join token for each pool in SSM, configure its scaling, and back up the cluster.
 variable "renew_join_token" {
   description = "Let the leader keep a join token of the default pool in token_parameter. Set false to store your own there"
   type        = bool
@@ -15,7 +15,7 @@ locals {
 
   leader_arguments = "${local.parameter_path} ${coalesce(var.kms_key_arn, "alias/aws/ssm")}"
   leader_scripts = {
-    for name in ["join-tokens", "backup"] : name => base64encode(join("\n", [file("${path.module}/leader.sh"), file("${path.module}/${name}.sh")]))
+    for name in ["join-tokens", "backup"] : name => base64gzip(join("\n", [file("${path.module}/leader.sh"), file("${path.module}/${name}.sh")]))
   }
   install_maintenance = join("\n", [
     templatefile("${path.module}/timer.sh", {
@@ -47,7 +47,7 @@ data "aws_iam_policy_document" "maintenance" {
   statement {
     sid       = "Write"
     actions   = ["ssm:PutParameter"]
-    resources = [for name in ["admin-token", "tokens/*", "backup/*"] : "${local.parameter_arns}${local.parameter_path}/${name}"]
+    resources = [for name in ["admin-token", "tokens/*", "scaled/*", "backup/*"] : "${local.parameter_arns}${local.parameter_path}/${name}"]
   }
 
   statement {

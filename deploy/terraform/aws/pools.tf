@@ -33,6 +33,7 @@ output "cluster" {
     name             = var.name
     account_id       = data.aws_caller_identity.here.account_id
     region           = data.aws_region.here.region
+    coordinator_role = aws_iam_role.host["coordinator"].arn
     node_cidrs       = var.node_cidrs
     subnet_cidrs     = data.aws_subnet.each[*].cidr_block
     agent_sts        = var.agent_sts

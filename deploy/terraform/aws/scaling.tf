@@ -13,10 +13,10 @@ variable "agent_target_load" {
 
 locals {
   install_retire = templatefile("${path.module}/timer.sh", {
-    name = "slipway-retire", script = filebase64("${path.module}/retire.sh"), arguments = "", seconds = 15, timeout = 60
+    name = "slipway-retire", script = base64gzip(file("${path.module}/retire.sh")), arguments = "", seconds = 15, timeout = 60
   })
   install_publish_load = templatefile("${path.module}/timer.sh", {
-    name = "slipway-publish-load", script = filebase64("${path.module}/publish-load.sh"), arguments = var.name, seconds = 30, timeout = 60
+    name = "slipway-publish-load", script = base64gzip(file("${path.module}/publish-load.sh")), arguments = var.name, seconds = 30, timeout = 60
   })
 }
 

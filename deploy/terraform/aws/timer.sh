@@ -1,5 +1,5 @@
 # Installs ${name} and a timer that runs it.
-base64 -d >/usr/local/sbin/${name} <<<'${script}'
+base64 -d <<<'${script}' | gunzip >/usr/local/sbin/${name}
 chmod 755 /usr/local/sbin/${name}
 cat >/etc/systemd/system/${name}.service <<UNIT
 [Service]

@@ -64,9 +64,20 @@ variable "coordinator_type" {
 }
 
 variable "agent_types" {
-  description = "Instance types of agents, those preferred first"
+  description = "Instance types of agents, those preferred first. Types that the region lacks are skipped"
   type        = list(string)
   default     = ["c6a.2xlarge", "c6i.2xlarge", "c5a.2xlarge"]
+}
+
+variable "agent_image" {
+  description = "A prepared AMI for the default pool, built from Debian 13 for amd64. null means Debian's own"
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.agent_image == null || can(regex("^ami-[0-9a-f]+$", var.agent_image))
+    error_message = "It must be the ID of an AMI, such as ami-0123456789abcdef0."
+  }
 }
 
 variable "agents" {

@@ -15,11 +15,14 @@ locals {
 
 # The leader creates the pool and its join token when it finds this parameter.
 resource "aws_ssm_parameter" "pool" {
-  provider       = aws.cluster
-  name           = "${var.cluster.parameter_path}/pools/${var.name}"
-  type           = "String"
-  insecure_value = jsonencode({ tenant = var.tenant, token_parameter = local.token_parameter })
-  tags           = local.tags
+  provider = aws.cluster
+  name     = "${var.cluster.parameter_path}/pools/${var.name}"
+  type     = "String"
+  insecure_value = jsonencode(merge(
+    { tenant = var.tenant, token_parameter = local.token_parameter },
+    var.scaled_hosts == null ? {} : { scale = local.scale_flags },
+  ))
+  tags = local.tags
 
   lifecycle {
     precondition {

@@ -1,13 +1,20 @@
-# Build hosts are temporary. The group scales on CPU use, because the leader's load metric is in
-# the cluster's account and covers only the default pool.
+# Build hosts are temporary. The group of build_hosts scales on CPU use. That of scaled_hosts
+# has the same launch template, and is in scaled-hosts.tf.
 locals {
   build_count = var.build_hosts == null ? 0 : 1
+  builds      = var.build_hosts != null || var.scaled_hosts != null
+
+  # AWS refuses a group if the region lacks one of its types.
+  build_types = [
+    for type in try(var.build_hosts.instance_types, var.scaled_hosts.instance_types, []) : type
+    if contains(data.aws_ec2_instance_type_offerings.here.instance_types, type)
+  ]
 }
 
 resource "aws_launch_template" "build_host" {
-  count                  = local.build_count
+  count                  = local.builds ? 1 : 0
   name_prefix            = "${local.name}-"
-  image_id               = data.aws_ami.debian.id
+  image_id               = coalesce(var.image, data.aws_ami.debian.id)
   vpc_security_group_ids = [aws_security_group.hosts.id]
   tags                   = local.tags
 
@@ -21,9 +28,9 @@ resource "aws_launch_template" "build_host" {
     http_put_response_hop_limit = 1
   }
 
-  # Scaling needs the CPU use of each minute.
+  # The scaling policy needs the CPU use of each minute.
   monitoring {
-    enabled = true
+    enabled = var.build_hosts != null
   }
 
   block_device_mappings {
@@ -31,7 +38,7 @@ resource "aws_launch_template" "build_host" {
 
     ebs {
       volume_type = "gp3"
-      volume_size = var.build_hosts.disk
+      volume_size = try(var.build_hosts.disk, var.scaled_hosts.disk)
       throughput  = 250
       encrypted   = true
     }
@@ -40,12 +47,20 @@ resource "aws_launch_template" "build_host" {
   user_data = base64encode(templatefile("${path.module}/../agent.sh", merge(local.user_data, {
     temporary  = true
     disk       = ""
-    join_flags = join(" ", [for queue in var.build_hosts.queues : "--queue ${queue}"])
+    retire     = var.build_hosts == null ? "" : local.user_data.retire
+    join_flags = var.build_hosts == null ? "--tag instance_id=$instance" : join(" ", [for queue in var.build_hosts.queues : "--queue ${queue}"])
   })))
 
   tag_specifications {
     resource_type = "instance"
     tags          = local.tags
+  }
+
+  lifecycle {
+    precondition {
+      condition     = length(local.build_types) > 0
+      error_message = "The region has none of instance_types. `aws ec2 describe-instance-type-offerings` lists its types."
+    }
   }
 }
 
@@ -71,7 +86,7 @@ resource "aws_autoscaling_group" "build_hosts" {
       }
 
       dynamic "override" {
-        for_each = var.build_hosts.instance_types
+        for_each = local.build_types
 
         content {
           instance_type = override.value

@@ -25,13 +25,18 @@ resource "aws_security_group" "hosts" {
     }
 
     precondition {
-      condition     = (length(var.service_hosts) > 0) != (var.build_hosts != null)
-      error_message = "Set either service_hosts or build_hosts."
+      condition     = min(length(var.service_hosts), 1) + local.scaled_count + local.build_count == 1
+      error_message = "Set exactly one of service_hosts, scaled_hosts and build_hosts."
     }
 
     precondition {
-      condition     = var.load_balancer == null || var.build_hosts == null
+      condition     = var.load_balancer == null || !local.builds
       error_message = "load_balancer needs service_hosts."
+    }
+
+    precondition {
+      condition     = var.image == null || local.builds
+      error_message = "image needs scaled_hosts or build_hosts."
     }
   }
 }

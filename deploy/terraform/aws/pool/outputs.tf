@@ -15,7 +15,12 @@ output "instances" {
 
 output "autoscaling_group" {
   description = "The Auto Scaling group of the build hosts"
-  value       = one(aws_autoscaling_group.build_hosts[*].name)
+  value       = one(concat(aws_autoscaling_group.build_hosts[*].name, aws_autoscaling_group.scaled_hosts[*].name))
+}
+
+output "scale_command" {
+  description = "With scaled_hosts, the command that the leader's timer runs. Run it yourself if the coordinators' instances are older than that input"
+  value       = var.scaled_hosts == null ? null : "slipway pool scale ${var.name} ${join(" ", local.scale_flags)}"
 }
 
 output "load_balancer" {

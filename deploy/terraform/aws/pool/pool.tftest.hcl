@@ -1,5 +1,8 @@
 # Tests with mock providers. `make aws-module` applies the submodule to moto.
 mock_provider "aws" {
+  mock_data "aws_ec2_instance_type_offerings" {
+    defaults = { instance_types = ["c6i.2xlarge", "m6a.large", "m6i.large"] }
+  }
   mock_data "aws_iam_policy_document" {
     defaults = { json = "{}" }
   }
@@ -42,6 +45,7 @@ variables {
     name             = "slipway"
     account_id       = "111111111111"
     region           = "eu-north-1"
+    coordinator_role = "arn:aws:iam::111111111111:role/coordinator"
     node_cidrs       = ["10.10.0.0/16", "10.20.0.0/16"]
     subnet_cidrs     = ["10.10.0.0/20"]
     agent_sts        = true
@@ -129,6 +133,66 @@ run "a_host_cannot_leave_its_volume" {
   expect_failures = [aws_instance.service_host]
 }
 
+run "a_host_keeps_the_former_default_type" {
+  command = plan
+  override_data {
+    target = data.aws_instances.former_default["a"]
+    values = { ids = ["i-1"] }
+  }
+  assert {
+    condition     = [for host in aws_instance.service_host : host.instance_type] == ["m6a.large", "m6i.large"]
+    error_message = "An existing host would be stopped, or a new one has the former default."
+  }
+}
+
+run "a_type_that_the_region_lacks_is_refused" {
+  command = plan
+  variables {
+    service_hosts = { a = { subnet_id = "subnet-a", instance_type = "r6a.large" } }
+  }
+  expect_failures = [aws_instance.service_host]
+}
+
+run "scaled_hosts" {
+  variables {
+    service_hosts = {}
+    scaled_hosts  = { max = 20, single_use = true, queues = ["default", "gpu"] }
+    image         = "ami-0abc"
+  }
+  assert {
+    condition = jsondecode(aws_ssm_parameter.pool.insecure_value).scale == [
+      "--asg=${output.autoscaling_group}", "--aws-role=${aws_iam_role.scaler[0].arn}", "--aws-region=eu-west-1",
+      "--min=0", "--max=20", "--spare=0", "--idle=5m", "--slots=1", "--single-use=true", "--queue=default,gpu",
+    ]
+    error_message = "The leader gets the wrong flags."
+  }
+  assert {
+    condition     = length(aws_iam_role_policy.retire) == 0 && !strcontains(base64decode(aws_launch_template.build_host[0].user_data), "install-retire")
+    error_message = "A host can list or terminate instances."
+  }
+  assert {
+    condition     = aws_launch_template.build_host[0].image_id == "ami-0abc" && strcontains(base64decode(aws_launch_template.build_host[0].user_data), "--tag instance_id=$instance")
+    error_message = "A host has the wrong image, or does not name its instance."
+  }
+  assert {
+    condition     = aws_autoscaling_group.scaled_hosts[0].protect_from_scale_in && length(aws_autoscaling_policy.cpu) == 0
+    error_message = "AWS can terminate a host that runs steps."
+  }
+  assert {
+    condition     = aws_iam_role_policy.assume_scaler[0].role == "coordinator" && strcontains(aws_iam_role.scaler[0].assume_role_policy, "slipway:pool:prod")
+    error_message = "The coordinators cannot assume the pool's role."
+  }
+}
+
+run "single_use_with_more_slots_is_refused" {
+  command = plan
+  variables {
+    service_hosts = {}
+    scaled_hosts  = { max = 2, single_use = true, slots = 2 }
+  }
+  expect_failures = [var.scaled_hosts]
+}
+
 run "build_hosts" {
   variables {
     tenant        = "shop"
@@ -145,6 +209,10 @@ run "build_hosts" {
   assert {
     condition     = jsondecode(aws_ssm_parameter.pool.insecure_value).tenant == "shop" && length(aws_instance.service_host) == 0
     error_message = "The pool is not the tenant's pool of build hosts."
+  }
+  assert {
+    condition     = length(aws_autoscaling_policy.cpu) == 1 && !strcontains(aws_ssm_parameter.pool.insecure_value, "scale")
+    error_message = "build_hosts no longer scales on CPU use alone."
   }
 }
 

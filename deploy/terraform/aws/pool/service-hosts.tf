@@ -12,6 +12,30 @@ data "aws_subnet" "service_host" {
   }
 }
 
+# A change of type stops an instance, so one that has the former default keeps it.
+data "aws_instances" "former_default" {
+  for_each             = var.service_hosts
+  instance_tags        = { Name = "${local.name}-${each.key}" }
+  instance_state_names = ["pending", "running", "stopping", "stopped"]
+
+  filter {
+    name   = "subnet-id"
+    values = [each.value.subnet_id]
+  }
+
+  filter {
+    name   = "instance-type"
+    values = ["m6a.large"]
+  }
+}
+
+locals {
+  service_types = {
+    for name, host in var.service_hosts :
+    name => coalesce(host.instance_type, length(data.aws_instances.former_default[name].ids) > 0 ? "m6a.large" : "m6i.large")
+  }
+}
+
 resource "aws_ebs_volume" "service_host" {
   for_each          = var.service_hosts
   availability_zone = data.aws_subnet.service_host[each.key].availability_zone
@@ -30,7 +54,7 @@ resource "aws_ebs_volume" "service_host" {
 resource "aws_instance" "service_host" {
   for_each               = var.service_hosts
   ami                    = data.aws_ami.debian.id
-  instance_type          = each.value.instance_type
+  instance_type          = local.service_types[each.key]
   subnet_id              = each.value.subnet_id
   vpc_security_group_ids = [aws_security_group.hosts.id]
   iam_instance_profile   = aws_iam_instance_profile.host.name
@@ -57,6 +81,11 @@ resource "aws_instance" "service_host" {
   lifecycle {
     # A new image or package must not restart all hosts of production at the same time.
     ignore_changes = [ami, user_data]
+
+    precondition {
+      condition     = contains(data.aws_ec2_instance_type_offerings.here.instance_types, local.service_types[each.key])
+      error_message = "The region has no ${local.service_types[each.key]}. Set instance_type of host ${each.key} to one that `aws ec2 describe-instance-type-offerings` lists."
+    }
 
     precondition {
       condition     = aws_ebs_volume.service_host[each.key].availability_zone == data.aws_subnet.service_host[each.key].availability_zone

@@ -4,6 +4,7 @@ variable "cluster" {
     name             = string
     account_id       = string
     region           = string
+    coordinator_role = optional(string)
     node_cidrs       = set(string)
     subnet_cidrs     = list(string)
     agent_sts        = bool
@@ -56,7 +57,7 @@ variable "service_hosts" {
   description = "Durable on-demand hosts by name, each in one of subnet_ids. disk is the size in GiB of the volume that outlives the instance"
   type = map(object({
     subnet_id     = string
-    instance_type = optional(string, "m6a.large")
+    instance_type = optional(string) # m6i.large
     disk          = optional(number, 100)
   }))
   default = {}
@@ -64,6 +65,56 @@ variable "service_hosts" {
   validation {
     condition     = alltrue([for name in keys(var.service_hosts) : can(regex("^[a-z0-9][a-z0-9-]{0,19}$", name))])
     error_message = "A host's name has up to 20 lowercase letters, digits and hyphens."
+  }
+}
+
+variable "scaled_hosts" {
+  description = "Build hosts that Slipway starts for waiting steps, and stops when they are idle. Hosts beyond on_demand are spot instances"
+  type = object({
+    min            = optional(number, 0)
+    max            = number
+    spare          = optional(number, 0)
+    idle_minutes   = optional(number, 5)
+    single_use     = optional(bool, false)
+    slots          = optional(number) # 4, or 1 with single_use
+    on_demand      = optional(number, 0)
+    instance_types = optional(list(string), ["c6i.2xlarge", "c7i.2xlarge", "c6a.2xlarge", "c5a.2xlarge", "c5.2xlarge"])
+    disk           = optional(number, 200)
+    queues         = optional(list(string), ["default"])
+  })
+  default = null
+
+  validation {
+    condition = try(alltrue([
+      for n in [var.scaled_hosts.min, var.scaled_hosts.spare, var.scaled_hosts.max] : contains(range(1001), n) && n <= var.scaled_hosts.max
+    ]), true)
+    error_message = "max must be a whole number from 0 to 1000, and min and spare from 0 to max."
+  }
+
+  validation {
+    condition     = try(1 <= var.scaled_hosts.idle_minutes && var.scaled_hosts.idle_minutes <= 1440, true)
+    error_message = "idle_minutes must be from 1 to 1440."
+  }
+
+  validation {
+    condition     = try(contains(range(1, var.scaled_hosts.single_use ? 2 : 1025), coalesce(var.scaled_hosts.slots, 1)), true)
+    error_message = "slots must be a whole number from 1 to 1024, and 1 with single_use."
+  }
+
+  validation {
+    condition     = try(length(var.scaled_hosts.queues) > 0 && alltrue([for queue in var.scaled_hosts.queues : can(regex("^[a-z0-9][a-z0-9_.-]*$", queue))]), true)
+    error_message = "Name at least one queue, in lowercase letters, digits, dots, hyphens and underscores."
+  }
+}
+
+variable "image" {
+  description = "A prepared AMI for build hosts, built from Debian 13 for amd64. null means Debian's own"
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.image == null || can(regex("^ami-[0-9a-f]+$", var.image))
+    error_message = "It must be the ID of an AMI, such as ami-0123456789abcdef0."
   }
 }
 
@@ -82,7 +133,7 @@ variable "build_hosts" {
 
   validation {
     condition     = try(1 <= var.build_hosts.min && var.build_hosts.min <= var.build_hosts.max, true)
-    error_message = "min must be from 1 to max: a group without hosts has no CPU use to scale on."
+    error_message = "min must be from 1 to max: a group without hosts has no CPU use to scale on. scaled_hosts scales from zero."
   }
 
   validation {

@@ -27,7 +27,7 @@ func parseRequest(r *http.Request, body []byte) request {
 	if match != nil {
 		parsed.key, parsed.region, parsed.service = match[1], match[2], match[3]
 	}
-	if parsed.service == "sts" || parsed.service == "cloudformation" {
+	if parsed.service == "sts" || parsed.service == "cloudformation" || parsed.service == "autoscaling" {
 		parsed.form, _ = url.ParseQuery(string(body)) // without an action, the call is denied
 	}
 	return parsed
@@ -54,8 +54,20 @@ func (r request) needs(account string, bucketOwners map[string]string) []permiss
 		return []permission{{"sts:" + r.form.Get("Action"), r.form.Get("RoleArn"), keys}}
 	case "cloudformation":
 		return r.stackNeeds(account)
+	case "autoscaling":
+		return r.groupNeeds(account)
 	}
 	return r.jsonNeeds(account)
+}
+
+// groupNeeds gives all Auto Scaling groups of a region one ARN, because a termination names only its instance.
+func (r request) groupNeeds(account string) []permission {
+	action := r.form.Get("Action")
+	resource := r.arn(account, "autoScalingGroup")
+	if strings.HasPrefix(action, "Describe") {
+		resource = "*"
+	}
+	return []permission{{action: "autoscaling:" + action, resource: resource}}
 }
 
 func (r request) stackNeeds(account string) []permission {
