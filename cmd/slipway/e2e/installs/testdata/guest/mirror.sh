@@ -22,11 +22,13 @@ image=origin.invalid/library/$unique
 log=$PWD/access.log
 mkdir project
 cd project
+git init -q
+git commit -q --allow-empty -m empty
 
 # records TEXT [COMMAND] runs workflow.yaml, which must pass and record the text. COMMAND is slipway or admin.
 records() {
 	local cli=${2:-slipway} run
-	run=$($cli run -f workflow.yaml -o name)
+	run=$($cli run --local -f workflow.yaml -o name)
 	$cli logs -f "$run/it" || true
 	$cli runs watch "$run"
 	prints "$1" "$cli" runs show "$run" -o json
@@ -46,13 +48,11 @@ workflow "$private" <<END
 echo 'FROM $unique:1' | DOCKER_BUILDKIT=1 docker build --pull -
 docker pull $unique:1 | grep $digest
 END
-passes_once "$(slipway run -f workflow.yaml -o name)"
+passes_once "$(slipway run --local -f workflow.yaml -o name)"
 prints '^2$' grep -c '"GET /v2/library/[^ ]*/blobs/' "$log" # the configuration and the layer
 
 # The builds run during an outage of the origin.
 kill $server
-git init -q
-git commit -q --allow-empty -m empty
 printf 'FROM %s:1\nRUN cat /index.html\n' "$image" >Dockerfile
 echo 'steps: [{ id: it, timeout: 15m, build: . }]' >workflow.yaml
 records "\"$image@$digest\""
