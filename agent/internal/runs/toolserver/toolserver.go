@@ -120,10 +120,15 @@ func (s *Server) finish(ctx context.Context, passed bool) {
 	if err != nil {
 		s.result.Warnings = append(s.result.Warnings, "tool cache: "+err.Error())
 	}
-	for _, grant := range s.cfg.Grants {
-		use, warnings := s.sessions[grant.Tool].Finish(ctx, passed)
-		s.result.Uses = append(s.result.Uses, use)
-		for _, warning := range warnings {
+	s.result.Uses = make([]ci.ToolCacheUse, len(s.cfg.Grants))
+	warnings := make([][]string, len(s.cfg.Grants))
+	var finishing sync.WaitGroup
+	for i, grant := range s.cfg.Grants {
+		finishing.Go(func() { s.result.Uses[i], warnings[i] = s.sessions[grant.Tool].Finish(ctx, passed) })
+	}
+	finishing.Wait()
+	for i, grant := range s.cfg.Grants {
+		for _, warning := range warnings[i] {
 			s.result.Warnings = append(s.result.Warnings, "tool cache "+grant.Tool+": "+warning)
 		}
 	}

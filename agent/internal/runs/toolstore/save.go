@@ -86,6 +86,7 @@ func (s *Session) Finish(ctx context.Context, passed bool) (ci.ToolCacheUse, []s
 	}
 	s.fetcher.stop()
 	if s.write != nil && len(s.order) > 0 {
+		s.overlapLastUpload()
 		stop := context.AfterFunc(ctx, func() { _ = s.uploads.Stop() }) // Wait returns the same
 		s.Warn(cannotUpload, s.uploads.Wait())
 		stop()
@@ -103,6 +104,15 @@ func (s *Session) Finish(ctx context.Context, passed bool) (ci.ToolCacheUse, []s
 	s.counts.Downloaded = s.bucket.downloaded.Load()
 	s.counts.Uploaded = s.bucket.uploaded.Load()
 	return s.counts, slices.Clone(s.warnings)
+}
+
+// overlapLastUpload starts the incomplete pack if uploadRest would have to wait for other uploads.
+func (s *Session) overlapLastUpload() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.turns) > 0 {
+		s.startUpload(s.uploads)
+	}
 }
 
 // uploadRest uploads the used entries of the attempt's own scope that are in no recent pack.
@@ -133,6 +143,13 @@ func (s *Session) publish(ctx context.Context) error {
 	if len(s.packs) == 0 {
 		return nil
 	}
+	var mayMerge bool
+	var listing sync.WaitGroup
+	defer listing.Wait()
+	listing.Go(func() {
+		segments, _ := s.bucket.listSegments(ctx, s.write) // after a failure, a later attempt merges
+		mayMerge = len(segments)+1 >= mergeAt
+	})
 	newest, err := s.bucket.writeSegment(ctx, s.write, s.packs)
 	if err != nil {
 		return err
@@ -141,6 +158,10 @@ func (s *Session) publish(ctx context.Context) error {
 		if s.packs[u.pack] != nil {
 			_ = s.write.writeRecord(u.key, u.record) // otherwise it is uploaded again
 		}
+	}
+	listing.Wait()
+	if !mayMerge {
+		return nil
 	}
 	return s.bucket.mergeIndex(ctx, s.write, newest)
 }

@@ -320,3 +320,40 @@ func FuzzObjects(f *testing.F) {
 		}
 	})
 }
+
+// distantBucket takes a second for each upload and listing.
+type distantBucket struct{ objectstore.Bucket }
+
+func (b distantBucket) Put(ctx context.Context, key string, r io.Reader, size int64, opt objectstore.PutOptions) (string, error) {
+	time.Sleep(time.Second)
+	return b.Bucket.Put(ctx, key, r, size, opt)
+}
+
+func (b distantBucket) List(ctx context.Context, prefix, after string) ([]objectstore.Object, error) {
+	time.Sleep(time.Second)
+	return b.Bucket.List(ctx, prefix, after)
+}
+
+func TestFinishTakesTwoRoundTrips(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		bucket := func() objectstore.Bucket { return distantBucket{f} }
+		s, err := Open(t.Context(), Config{Dir: t.TempDir(), Bucket: bucket, Prefix: "cache/", Grant: protected.grant("test")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		f.get(s, 1)
+		f.put(s, 1, strings.Repeat("x", packBytes))
+		f.put(s, 2, "last")
+		synctest.Wait()
+		begun := time.Now()
+		s.Finish(t.Context(), true)
+		took := time.Since(begun)
+		got, _ := f.get(f.open(t.TempDir(), protected.grant("other")), 2)
+		if took != 2*time.Second || got != "last" {
+			t.Errorf("it took %s, and another host got %q", took, got)
+		}
+	})
+}
