@@ -1,15 +1,16 @@
 package supervisor
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"maps"
 	"net/url"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/noproxy"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/stepupload"
 )
@@ -160,33 +161,14 @@ func fixedEnv(in envInput) map[string]string {
 }
 
 // noProxy exempts the agent's host and the peers from a configured proxy, which would resolve those addresses
-// on its own host. It sets both NO_PROXY and no_proxy, because tools differ in which they read.
+// on its own host.
 func noProxy(env map[string]string, endpoint string, peers ...string) {
-	if cmp.Or(env["HTTP_PROXY"], env["http_proxy"], env["HTTPS_PROXY"], env["https_proxy"], env["ALL_PROXY"], env["all_proxy"]) == "" {
-		return
-	}
 	host := ""
 	if u, err := url.Parse(endpoint); err == nil {
 		host = u.Hostname()
 	}
 	hosts := append([]string{host, "host.docker.internal", "localhost", "127.0.0.1"}, peers...)
-	upper, lower := env["NO_PROXY"], env["no_proxy"]
-	env["NO_PROXY"] = withHosts(cmp.Or(upper, lower), hosts...)
-	env["no_proxy"] = withHosts(cmp.Or(lower, upper), hosts...)
-}
-
-// withHosts adds the missing hosts to a NO_PROXY list.
-func withHosts(list string, hosts ...string) string {
-	if list == "*" { // the wildcard matches every host only if it is the sole entry
-		return list
-	}
-	all := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
-	for _, h := range hosts {
-		if h != "" && !slices.Contains(all, h) {
-			all = append(all, h)
-		}
-	}
-	return strings.Join(all, ",")
+	maps.Copy(env, noproxy.Exempt(func(name string) string { return env[name] }, hosts...))
 }
 
 // joinNames formats variable names for a log line.

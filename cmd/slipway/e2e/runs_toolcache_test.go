@@ -139,6 +139,23 @@ func nxPut(text string) string {
 
 const nxGet = "echo output $(wget -qO- $NX_SELF_HOSTED_REMOTE_CACHE_SERVER/v1/cache/1 || echo miss); "
 
+// `go run` and `go test` wait for their programs after an interrupt, but only while the helper is alive.
+func TestE2EToolCacheHelperSurvivesAnInterrupt(t *testing.T) {
+	t.Parallel()
+	startFleet(t, noDocker()).passes(`steps:
+  - executor: process
+    timeout: 5m
+    tool_cache: go
+    run: |
+      {
+        until test -s answers; do sleep 0.1; done
+        kill -INT $(cat pid)
+        echo '{"ID":1,"Command":"get"}'
+      } | sh -c 'echo $$ >pid; eval exec $GOCACHEPROG' >answers
+      grep Miss answers
+`)
+}
+
 func TestE2EToolCacheInProcesses(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker())

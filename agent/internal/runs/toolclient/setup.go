@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/slipway-ci/slipway/agent/internal/runs/noproxy"
 )
 
 // Step is a command that is about to start.
@@ -74,6 +76,10 @@ func (s *setup) configure(name string) error {
 		}
 		s.address = l.Addr().String()
 		s.relaying.Go(func() { relay(l, filepath.Join(s.Sockets, HTTPSocket)) })
+		// The agent has exempted loopback only from a proxy that it knows of, not from the image's.
+		for variable, value := range noproxy.Exempt(s.get, "127.0.0.1") {
+			s.set(variable, value)
+		}
 	}
 	return t.configure(s, "http://"+s.address+"/"+s.Token+"/"+name)
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -101,5 +102,36 @@ func TestCrashOfTheGatewayIsAMiss(t *testing.T) {
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusNotFound {
 		t.Errorf("got %s", res.Status)
+	}
+}
+
+func TestRelayIsExemptFromTheImagesProxy(t *testing.T) {
+	t.Parallel()
+	config, _ := json.Marshal(Config{Tools: []string{"nx"}, Scratch: t.TempDir()})
+	env, _ := Configure(Step{Env: []string{"http_proxy=http://proxy.test", "no_proxy=corp.test", Variable + "=" + string(config)}})
+	if !slices.Contains(env, "no_proxy=corp.test,127.0.0.1") || !slices.Contains(env, "NO_PROXY=corp.test,127.0.0.1") {
+		t.Errorf("the environment is %q", env)
+	}
+}
+
+func TestGoCanExpireTestResultsOnANewHost(t *testing.T) {
+	t.Parallel()
+	for variable, cache := range map[string]string{"HOME": ".cache/go-build", "XDG_CACHE_HOME": "go-build", "GOCACHE": "."} {
+		t.Run(variable, func(t *testing.T) {
+			t.Parallel()
+			dir := filepath.Join(t.TempDir(), "new")
+			config, _ := json.Marshal(Config{Tools: []string{"go"}, Scratch: t.TempDir()})
+			env, _ := Configure(Step{Env: []string{variable + "=" + dir, Variable + "=" + string(config)}})
+			clean := exec.Command("sh", "-ec", "go telemetry off; GOCACHEPROG= go clean -testcache")
+			clean.Dir = t.TempDir()
+			clean.Env = slices.Concat(env, []string{"PATH=" + os.Getenv("PATH"), "XDG_CONFIG_HOME=" + clean.Dir})
+			out, err := clean.CombinedOutput()
+			if err == nil {
+				_, err = os.Stat(filepath.Join(dir, cache, "testexpire.txt"))
+			}
+			if err != nil {
+				t.Errorf("%v: %s", err, out)
+			}
+		})
 	}
 }

@@ -1,6 +1,7 @@
 package toolclient
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -45,7 +46,23 @@ func configureGo(s *setup, _ string) error {
 		return errors.New("the agent's directory has a quotation mark in its path")
 	}
 	s.set("GOCACHEPROG", `"`+strings.Join(words, `" "`)+`"`)
+	s.createGoCacheDir()
 	return nil
+}
+
+// createGoCacheDir lets `go clean -testcache` work on a new host. That command records its time in GOCACHE,
+// and silently does nothing if the directory is missing.
+func (s *setup) createGoCacheDir() {
+	userCache := cmp.Or(s.get("XDG_CACHE_HOME"), filepath.Join(s.get("HOME"), ".cache"))
+	dir := cmp.Or(s.get("GOCACHE"), filepath.Join(userCache, "go-build"))
+	_, err := os.Stat(dir)
+	if err == nil || !filepath.IsAbs(dir) {
+		return
+	}
+	_ = os.MkdirAll(dir, 0o755) // the go command reports a failure
+	if s.OwnHome {
+		_ = os.Chmod(dir, 0o777) // the step may change its user
+	}
 }
 
 func configureTurbo(s *setup, url string) error {
