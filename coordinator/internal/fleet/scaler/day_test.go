@@ -1,5 +1,7 @@
 //go:build bench
 
+//test:suite scale
+
 package scaler_test
 
 import (
