@@ -23,54 +23,54 @@ import (
 func twoParts() string { return strings.Repeat("0123456", partSize/7+100) }
 
 func TestCoordinatorsShareOneDownload(t *testing.T) {
-	b := newBed(t)
+	f := newFixture(t)
 	data := twoParts()
-	layer := b.push("app/blobs", data)
-	manifest := b.push("app/manifests", "manifest", "v1")
+	layer := f.push("app/blobs", data)
+	manifest := f.push("app/manifests", "manifest", "v1")
 	var pulls sync.WaitGroup
 	for i := range 20 {
 		pulls.Go(func() {
-			b.want(i%3, "app/manifests/v1", "manifest")
-			b.want(i%3, layer, data)
+			f.want(i%3, "app/manifests/v1", "manifest")
+			f.want(i%3, layer, data)
 		})
 	}
 	pulls.Wait()
-	b.want(1, b.push("other/blobs", data), data)
-	b.want(1, layer, data[partSize-5:], fmt.Sprintf("bytes=%d-", partSize-5))
-	b.wantRequests(1, "cluster GET "+manifest)
-	b.wantRequests(1, "anonymous GET "+layer)
-	b.wantRequests(2, "GET app/")
-	b.wantRequests(0, "GET other/")
+	f.want(1, f.push("other/blobs", data), data)
+	f.want(1, layer, data[partSize-5:], fmt.Sprintf("bytes=%d-", partSize-5))
+	f.wantRequests(1, "cluster GET "+manifest)
+	f.wantRequests(1, "anonymous GET "+layer)
+	f.wantRequests(2, "GET app/")
+	f.wantRequests(0, "GET other/")
 }
 
 func TestFollowerDownloadsWithoutTheLeader(t *testing.T) {
-	b := newBed(t)
-	b.servers[0].Close()
-	b.want(1, b.push("app/blobs", "layer"), "layer")
+	f := newFixture(t)
+	f.servers[0].Close()
+	f.want(1, f.push("app/blobs", "layer"), "layer")
 }
 
 func TestOnlyPublicContentIsServed(t *testing.T) {
 	for _, status := range []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound} {
 		t.Run(http.StatusText(status), func(t *testing.T) {
-			b := newBed(t)
-			b.set(func() { b.private["secret"] = status })
-			b.want(0, b.push("public/manifests", "public"), "public")
-			layer := b.push("closing/blobs", "layer")
-			manifest := b.push("closing/manifests", "manifest", "v1")
-			b.want(0, layer, "layer")
-			b.want(0, "closing/manifests/v1", "manifest")
+			f := newFixture(t)
+			f.set(func() { f.private["secret"] = status })
+			f.want(0, f.push("public/manifests", "public"), "public")
+			layer := f.push("closing/blobs", "layer")
+			manifest := f.push("closing/manifests", "manifest", "v1")
+			f.want(0, layer, "layer")
+			f.want(0, "closing/manifests/v1", "manifest")
 			hidden := []string{
-				b.push("secret/manifests", "private", "v1"), "secret/manifests/v1", b.push("secret/blobs", "layer"),
+				f.push("secret/manifests", "private", "v1"), "secret/manifests/v1", f.push("secret/blobs", "layer"),
 				"public/blobs/" + digestOf("layer"), "public/manifests/" + digestOf("manifest"), "public/manifests/" + digestOf("private"),
 			}
-			b.wantRefused(hidden...)
-			b.set(func() { b.private["closing"] = status })
-			b.wantRefused("closing/manifests/v1")
-			b.failWith(http.StatusTooManyRequests)
-			b.wantRefused(append(hidden, layer, manifest, "closing/manifests/v1")...)
-			b.want(1, "public/manifests/"+digestOf("public"), "public")
-			b.wantRequests(0, "cluster GET secret")
-			b.wantRequests(0, "cluster HEAD")
+			f.wantRefused(hidden...)
+			f.set(func() { f.private["closing"] = status })
+			f.wantRefused("closing/manifests/v1")
+			f.failWith(http.StatusTooManyRequests)
+			f.wantRefused(append(hidden, layer, manifest, "closing/manifests/v1")...)
+			f.want(1, "public/manifests/"+digestOf("public"), "public")
+			f.wantRequests(0, "cluster GET secret")
+			f.wantRequests(0, "cluster HEAD")
 		})
 	}
 }
@@ -78,46 +78,46 @@ func TestOnlyPublicContentIsServed(t *testing.T) {
 func TestTagsFollowTheOriginAndSurviveItsOutage(t *testing.T) {
 	for _, status := range []int{http.StatusTooManyRequests, http.StatusBadGateway} {
 		t.Run(http.StatusText(status), func(t *testing.T) {
-			b := newBed(t)
+			f := newFixture(t)
 			for _, version := range []string{"old", "new"} {
-				b.push("app/manifests", version, "latest")
-				if b.want(0, "app/manifests/latest", version).Get("Warning") != "" {
+				f.push("app/manifests", version, "latest")
+				if f.want(0, "app/manifests/latest", version).Get("Warning") != "" {
 					t.Error("a checked tag has a warning")
 				}
 			}
-			b.failWith(status)
-			for i := range b.servers {
-				warning := b.want(i, "app/manifests/latest", "new").Get("Warning")
+			f.failWith(status)
+			for i := range f.servers {
+				warning := f.want(i, "app/manifests/latest", "new").Get("Warning")
 				if !strings.Contains(warning, http.StatusText(status)) {
 					t.Errorf("the warning is %q", warning)
 				}
 			}
-			if !strings.Contains(b.status().Failures["hub.test"].Text, http.StatusText(status)) {
-				t.Errorf("the status is %+v", b.status())
+			if !strings.Contains(f.status().Failures["hub.test"].Text, http.StatusText(status)) {
+				t.Errorf("the status is %+v", f.status())
 			}
-			b.advance(proofLife)
-			b.wantRefused("app/manifests/latest")
-			b.set(func() { b.fault = nil })
-			b.advance(limitPause)
-			b.want(0, "app/manifests/latest", "new")
+			f.advance(proofLife)
+			f.wantRefused("app/manifests/latest")
+			f.set(func() { f.fault = nil })
+			f.advance(limitPause)
+			f.want(0, "app/manifests/latest", "new")
 		})
 	}
 }
 
 //test:suite integration
 func TestSilentOriginIsAwaitedOnce(t *testing.T) {
-	b := newBed(t)
-	layer := b.push("app/blobs", "layer")
-	b.want(0, layer, "layer")
+	f := newFixture(t)
+	layer := f.push("app/blobs", "layer")
+	f.want(0, layer, "layer")
 	var waits atomic.Int32
-	b.set(func() {
-		b.fault = func(_ http.ResponseWriter, r *http.Request) {
+	f.set(func() {
+		f.fault = func(_ http.ResponseWriter, r *http.Request) {
 			waits.Add(1)
 			<-r.Context().Done()
 		}
 	})
 	for range 3 {
-		b.want(0, layer, "layer")
+		f.want(0, layer, "layer")
 	}
 	if waits.Load() != 1 {
 		t.Errorf("the mirror waited %d times", waits.Load())
@@ -125,82 +125,82 @@ func TestSilentOriginIsAwaitedOnce(t *testing.T) {
 }
 
 func TestRefusedLoginIsReported(t *testing.T) {
-	b := newBed(t)
-	b.set(func() { b.settings.Registries[0].Password.Data = []byte("expired") })
-	b.want(0, b.push("app/manifests", "manifest"), "manifest")
-	if !strings.Contains(b.status().Failures["hub.test"].Text, "login of cluster") {
-		t.Errorf("the status is %+v", b.status())
+	f := newFixture(t)
+	f.set(func() { f.settings.Registries[0].Password.Data = []byte("expired") })
+	f.want(0, f.push("app/manifests", "manifest"), "manifest")
+	if !strings.Contains(f.status().Failures["hub.test"].Text, "login of cluster") {
+		t.Errorf("the status is %+v", f.status())
 	}
 }
 
 func TestWrongContentIsNotKept(t *testing.T) {
-	b := newBed(t)
+	f := newFixture(t)
 	data := twoParts()
-	layer := b.push("app/blobs", data)
-	b.set(func() { b.objects[layer] = "x" + data[1:] })
-	_, _, err := b.get(1, layer)
-	if err == nil || b.status().Total != 0 {
-		t.Errorf("the origin's wrong content was served or stored: %v, %+v", err, b.status())
+	layer := f.push("app/blobs", data)
+	f.set(func() { f.objects[layer] = "x" + data[1:] })
+	_, _, err := f.get(1, layer)
+	if err == nil || f.status().Total != 0 {
+		t.Errorf("the origin's wrong content was served or stored: %v, %+v", err, f.status())
 	}
-	layer = b.push("app/blobs", "layer")
+	layer = f.push("app/blobs", "layer")
 	for _, damaged := range []string{"other", "lay"} {
-		err = b.mirrors[0].put(t.Context(), partKey(b.mirrors[0].contentDir(b.origin.URL, digestOf("layer")), 0), []byte(damaged))
+		err = f.mirrors[0].put(t.Context(), partKey(f.mirrors[0].contentDir(f.origin.URL, digestOf("layer")), 0), []byte(damaged))
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _, _ = b.get(1, layer)
-		b.want(1, layer, "layer")
+		_, _, _ = f.get(1, layer)
+		f.want(1, layer, "layer")
 	}
-	b.bucket.Down(true)
-	b.wantRefused(layer)
+	f.bucket.Down(true)
+	f.wantRefused(layer)
 }
 
 func TestLeastRecentlyUsedContentIsEvicted(t *testing.T) {
-	b := newBed(t)
-	b.set(func() { b.settings.MaxBytes = 350 })
+	f := newFixture(t)
+	f.set(func() { f.settings.MaxBytes = 350 })
 	layer := func(letter rune) string { return strings.Repeat(string(letter), 100) }
 	for i, letter := range "abcadacb" {
-		b.advance(rewriteAfter)
-		b.want(i%3, b.push("app/blobs", layer(letter)), layer(letter))
-		if b.status().Total > 350 {
-			t.Fatalf("the mirror holds %d bytes", b.status().Total)
+		f.advance(rewriteAfter)
+		f.want(i%3, f.push("app/blobs", layer(letter)), layer(letter))
+		if f.status().Total > 350 {
+			t.Fatalf("the mirror holds %d bytes", f.status().Total)
 		}
 	}
 	for letter, downloads := range map[rune]int{'a': 1, 'b': 2, 'c': 1, 'd': 1} {
-		b.wantRequests(downloads, "GET app/blobs/"+digestOf(layer(letter)))
+		f.wantRequests(downloads, "GET app/blobs/"+digestOf(layer(letter)))
 	}
-	b.wantRefused(b.push("app/blobs", strings.Repeat("x", 351)))
+	f.wantRefused(f.push("app/blobs", strings.Repeat("x", 351)))
 	cached := "app/blobs/" + digestOf(layer('a'))
-	b.set(func() { b.settings.Enabled = false })
-	b.wantRefused(cached)
-	b.set(func() { b.settings = state.ImageMirror{Enabled: true, MaxBytes: 350} })
-	b.wantRefused(cached)
-	b.advance(proofLife)
-	err := b.mirrors[0].sweep(t.Context())
-	if err != nil || len(b.bucket.Keys()) > 0 {
-		t.Errorf("a removed registry leaves %v: %v", b.bucket.Keys(), err)
+	f.set(func() { f.settings.Enabled = false })
+	f.wantRefused(cached)
+	f.set(func() { f.settings = state.ImageMirror{Enabled: true, MaxBytes: 350} })
+	f.wantRefused(cached)
+	f.advance(proofLife)
+	err := f.mirrors[0].sweep(t.Context())
+	if err != nil || len(f.bucket.Keys()) > 0 {
+		t.Errorf("a removed registry leaves %v: %v", f.bucket.Keys(), err)
 	}
 }
 
 func TestResolve(t *testing.T) {
-	b := newBed(t)
+	f := newFixture(t)
 	secure := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", manifestTypes[0])
 		w.Header().Set("Docker-Content-Digest", digestOf("secure"))
 		fmt.Fprint(w, "secure")
 	}))
 	defer secure.Close()
-	host := b.origin.Listener.Addr().String()
+	host := f.origin.Listener.Addr().String()
 	secureHost := secure.Listener.Addr().String()
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secure.Certificate().Raw})
-	b.set(func() {
-		b.private["secret"] = http.StatusUnauthorized
-		b.settings.Registries = append(b.settings.Registries,
-			state.MirroredRegistry{Name: host, URL: b.origin.URL}, state.MirroredRegistry{Name: secureHost, CACert: string(ca)},
+	f.set(func() {
+		f.private["secret"] = http.StatusUnauthorized
+		f.settings.Registries = append(f.settings.Registries,
+			state.MirroredRegistry{Name: host, URL: f.origin.URL}, state.MirroredRegistry{Name: secureHost, CACert: string(ca)},
 			state.MirroredRegistry{Name: "untrusted.test", URL: secure.URL}, state.MirroredRegistry{Name: "plain.test", URL: "https://" + host})
 	})
-	b.push("app/manifests", "public", "latest")
-	b.push("secret/manifests", "private", "v1")
+	f.push("app/manifests", "public", "latest")
+	f.push("secret/manifests", "private", "v1")
 	for name, c := range map[string]struct{ image, loginFor, want string }{
 		"default tag":                {"hub.test/app", "", digestOf("public")},
 		"tag and digest":             {"hub.test/app:gone@" + digestOf("public"), "", digestOf("public")},
@@ -214,21 +214,21 @@ func TestResolve(t *testing.T) {
 		"unknown CA":                 {"untrusted.test/app", "", "cannot reach"},
 		"no downgrade to HTTP":       {"plain.test/app", "", "cannot reach"},
 	} {
-		got, err := b.mirrors[0].Resolve(t.Context(), c.image, []ci.RegistryLogin{{Registry: c.loginFor, Username: "step", Password: "secret"}})
+		got, err := f.mirrors[0].Resolve(t.Context(), c.image, []ci.RegistryLogin{{Registry: c.loginFor, Username: "step", Password: "secret"}})
 		if !strings.Contains(fmt.Sprint(got, err), c.want) {
 			t.Errorf("%s: got %q and %v, want %s", name, got, err, c.want)
 		}
 	}
-	b.want(0, "app/manifests/latest", "public")
-	b.failWith(http.StatusTooManyRequests)
-	stale, err := b.mirrors[0].Resolve(t.Context(), "hub.test/app", nil)
+	f.want(0, "app/manifests/latest", "public")
+	f.failWith(http.StatusTooManyRequests)
+	stale, err := f.mirrors[0].Resolve(t.Context(), "hub.test/app", nil)
 	if err == nil {
 		t.Errorf("an unconfirmed tag resolves to %s", stale)
 	}
 }
 
 func TestForbiddenAddressesGetNoConnection(t *testing.T) {
-	m := newBed(t).mirrors[0]
+	m := newFixture(t).mirrors[0]
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)

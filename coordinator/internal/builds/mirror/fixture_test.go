@@ -22,8 +22,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore/objectstoretest"
 )
 
-// bed has three coordinators, of which the first leads, and an origin that issues tokens as Docker Hub does.
-type bed struct {
+// fixture has three coordinators, of which the first leads, and an origin that issues tokens as Docker Hub does.
+type fixture struct {
 	t       *testing.T
 	bucket  *objectstoretest.Fake
 	origin  *httptest.Server
@@ -39,84 +39,84 @@ type bed struct {
 	log      []string          // USER METHOD PATH
 }
 
-func newBed(t *testing.T) *bed {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	b := &bed{t: t, bucket: objectstoretest.Memory(), objects: map[string]string{}, private: map[string]int{}}
-	b.origin = httptest.NewServer(http.HandlerFunc(b.serveOrigin))
-	t.Cleanup(b.origin.Close)
-	b.settings = state.ImageMirror{Enabled: true, MaxBytes: 1 << 30, Registries: []state.MirroredRegistry{
-		{Name: "hub.test", URL: b.origin.URL, Username: "cluster", Password: &ci.Sealed{Data: []byte("secret")}},
+	f := &fixture{t: t, bucket: objectstoretest.Memory(), objects: map[string]string{}, private: map[string]int{}}
+	f.origin = httptest.NewServer(http.HandlerFunc(f.serveOrigin))
+	t.Cleanup(f.origin.Close)
+	f.settings = state.ImageMirror{Enabled: true, MaxBytes: 1 << 30, Registries: []state.MirroredRegistry{
+		{Name: "hub.test", URL: f.origin.URL, Username: "cluster", Password: &ci.Sealed{Data: []byte("secret")}},
 	}}
 	for range 3 {
-		b.addCoordinator()
+		f.addCoordinator()
 	}
-	return b
+	return f
 }
 
-func (b *bed) addCoordinator() {
+func (f *fixture) addCoordinator() {
 	leader := ""
-	if len(b.servers) > 0 {
-		leader = b.servers[0].URL
+	if len(f.servers) > 0 {
+		leader = f.servers[0].URL
 	}
 	m := New(Config{
-		Bucket: b.bucket, Prefix: "mirror/", Offline: true, Metrics: metric.New(), Log: slog.New(slog.DiscardHandler),
-		Admit: func(*http.Request) error { return nil }, Leader: func() string { return leader }, Peers: b.origin.Client().Transport,
+		Bucket: f.bucket, Prefix: "mirror/", Offline: true, Metrics: metric.New(), Log: slog.New(slog.DiscardHandler),
+		Admit: func(*http.Request) error { return nil }, Leader: func() string { return leader }, Peers: f.origin.Client().Transport,
 		Open: func(_ context.Context, _ ci.TenantID, _ string, s ci.Sealed) ([]byte, error) { return s.Data, nil },
 		Settings: func() state.ImageMirror {
-			b.mu.Lock()
-			defer b.mu.Unlock()
-			return b.settings
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			return f.settings
 		},
 	})
 	m.now = func() time.Time {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		return time.Now().Add(b.ahead)
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		return time.Now().Add(f.ahead)
 	}
-	m.tasks.Store(lifecycle.NewTasks(b.t.Context()))
+	m.tasks.Store(lifecycle.NewTasks(f.t.Context()))
 	mux := http.NewServeMux()
 	mux.Handle(mirrorref.NodePath, m)
 	mux.Handle(PeerPath, m.PeerHandler())
 	server := httptest.NewServer(mux)
-	b.t.Cleanup(server.Close)
-	b.mirrors = append(b.mirrors, m)
-	b.servers = append(b.servers, server)
+	f.t.Cleanup(server.Close)
+	f.mirrors = append(f.mirrors, m)
+	f.servers = append(f.servers, server)
 }
 
-func (b *bed) set(change func()) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (f *fixture) set(change func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	change()
 }
 
-func (b *bed) advance(d time.Duration) { b.set(func() { b.ahead += d }) }
+func (f *fixture) advance(d time.Duration) { f.set(func() { f.ahead += d }) }
 
-func (b *bed) failWith(status int) {
-	b.set(func() { b.fault = func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) } })
+func (f *fixture) failWith(status int) {
+	f.set(func() { f.fault = func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) } })
 }
 
 func digestOf(data string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(data))) }
 
 // push stores data below REPOSITORY/KIND, and returns its path by digest.
-func (b *bed) push(dir, data string, tags ...string) string {
-	b.set(func() {
+func (f *fixture) push(dir, data string, tags ...string) string {
+	f.set(func() {
 		for _, version := range append(tags, digestOf(data)) {
-			b.objects[dir+"/"+version] = data
+			f.objects[dir+"/"+version] = data
 		}
 	})
 	return dir + "/" + digestOf(data)
 }
 
-func (b *bed) serveOrigin(w http.ResponseWriter, r *http.Request) {
+func (f *fixture) serveOrigin(w http.ResponseWriter, r *http.Request) {
 	path := strings.TrimPrefix(r.URL.Path, "/v2/")
 	repository, _, _ := strings.Cut(path, "/")
 	user, hasToken := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	b.mu.Lock()
-	b.log = append(b.log, user+" "+r.Method+" "+path)
-	data, exists := b.objects[path]
-	refusal := b.private[repository]
-	fault := b.fault
-	b.mu.Unlock()
+	f.mu.Lock()
+	f.log = append(f.log, user+" "+r.Method+" "+path)
+	data, exists := f.objects[path]
+	refusal := f.private[repository]
+	fault := f.fault
+	f.mu.Unlock()
 	switch {
 	case fault != nil:
 		fault(w, r)
@@ -152,20 +152,20 @@ func serveToken(w http.ResponseWriter, r *http.Request) {
 }
 
 // wantRequests counts the lines of the origin's log that contain a text.
-func (b *bed) wantRequests(want int, text string) {
-	b.t.Helper()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	log := strings.Join(b.log, "\n")
+func (f *fixture) wantRequests(want int, text string) {
+	f.t.Helper()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	log := strings.Join(f.log, "\n")
 	if strings.Count(log, text) != want {
-		b.t.Errorf("want %d requests with %q:\n%s", want, text, log)
+		f.t.Errorf("want %d requests with %q:\n%s", want, text, log)
 	}
 }
 
 // get returns an error unless the response is complete and successful.
-func (b *bed) get(coordinator int, path string, ranges ...string) (string, http.Header, error) {
-	server := b.servers[coordinator]
-	req, _ := http.NewRequestWithContext(b.t.Context(), http.MethodGet, server.URL+mirrorref.NodePath+"hub.test/"+path, nil)
+func (f *fixture) get(coordinator int, path string, ranges ...string) (string, http.Header, error) {
+	server := f.servers[coordinator]
+	req, _ := http.NewRequestWithContext(f.t.Context(), http.MethodGet, server.URL+mirrorref.NodePath+"hub.test/"+path, nil)
 	req.Header["Range"] = ranges
 	res, err := server.Client().Do(req)
 	if err != nil {
@@ -179,32 +179,32 @@ func (b *bed) get(coordinator int, path string, ranges ...string) (string, http.
 	return string(data), res.Header, err
 }
 
-func (b *bed) want(coordinator int, path, want string, ranges ...string) http.Header {
-	b.t.Helper()
-	got, header, err := b.get(coordinator, path, ranges...)
+func (f *fixture) want(coordinator int, path, want string, ranges ...string) http.Header {
+	f.t.Helper()
+	got, header, err := f.get(coordinator, path, ranges...)
 	if err != nil || got != want {
-		b.t.Errorf("%s: got %.20q (%d bytes), want %.20q (%d bytes): %v", path, got, len(got), want, len(want), err)
+		f.t.Errorf("%s: got %.20q (%d bytes), want %.20q (%d bytes): %v", path, got, len(got), want, len(want), err)
 	}
 	return header
 }
 
-func (b *bed) wantRefused(paths ...string) {
-	b.t.Helper()
-	for coordinator := range b.servers {
+func (f *fixture) wantRefused(paths ...string) {
+	f.t.Helper()
+	for coordinator := range f.servers {
 		for _, path := range paths {
-			got, _, err := b.get(coordinator, path)
+			got, _, err := f.get(coordinator, path)
 			if statusOf(err) != http.StatusNotFound {
-				b.t.Errorf("%s on coordinator %d: got %.20q, want 404: %v", path, coordinator, got, err)
+				f.t.Errorf("%s on coordinator %d: got %.20q, want 404: %v", path, coordinator, got, err)
 			}
 		}
 	}
 }
 
-func (b *bed) status() Status {
-	b.t.Helper()
-	s, err := b.mirrors[2].Status(b.t.Context())
+func (f *fixture) status() Status {
+	f.t.Helper()
+	s, err := f.mirrors[2].Status(f.t.Context())
 	if err != nil {
-		b.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 	return s
 }
