@@ -57,6 +57,9 @@ func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (found, error) {
 	}
 	before, _ := r.find(ctx, s) // what people pulled themselves stays theirs
 	proof, err := r.fetch(ctx, s)
+	if err == nil && proof == "" && s.Restricted {
+		proof, err = r.proveAccess(ctx, s)
+	}
 	if err != nil {
 		return found{}, err
 	}
@@ -125,7 +128,8 @@ func pickDigest(name string, digests []string, id string) string {
 	return id
 }
 
-// pull has the engine fetch the step's image, and returns the pullProof.
+// pull has the engine fetch the step's image, and returns the pullProof. The proof is empty if the engine may not
+// have asked the registry: the classic store answers a pull by digest from its cache, whatever the login.
 func (r *Runtime) pull(ctx context.Context, s runtime.Spec) (proof string, err error) {
 	name := s.Image
 	named, err := reference.ParseNormalizedNamed(name)
@@ -141,6 +145,10 @@ func (r *Runtime) pull(ctx context.Context, s runtime.Spec) (proof string, err e
 		err = errors.Join(watch.follow(body), body.Close())
 	}
 	if err == nil {
+		_, pinned := named.(reference.Digested)
+		if pinned && !watch.addedImage() {
+			return "", nil
+		}
 		return pullProof(s, named, with), nil
 	}
 	if ctx.Err() != nil {

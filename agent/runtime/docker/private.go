@@ -27,6 +27,25 @@ func pullProof(s runtime.Spec, repo reference.Named, with login) string {
 	}
 }
 
+// proveAccess asks the registry for the manifest of a step's image with the step's login, and returns the pullProof.
+func (r *Runtime) proveAccess(ctx context.Context, s runtime.Spec) (proof string, err error) {
+	named, err := reference.ParseDockerRef(s.Image)
+	if err != nil {
+		return "", pullProblem(err)
+	}
+	with := loginFor(ctx, s, reference.Domain(named))
+	bounded, cancel := context.WithTimeout(ctx, pullStall)
+	defer cancel()
+	_, err = r.api().DistributionInspect(bounded, named.String(), with.encoded)
+	if ctx.Err() != nil {
+		return "", context.Cause(ctx)
+	}
+	if err != nil {
+		return "", explainPull(s.Image, named, with, err)
+	}
+	return pullProof(s, named, with), nil
+}
+
 // mayUse reports whether a step may use a cached image without asking its registry.
 func (r *Runtime) mayUse(s runtime.Spec, img found) bool {
 	if ofOtherTenant(s, img) {

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,10 +20,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-func TestRestrictedStepsAndCachedImages(t *testing.T) {
-	t.Parallel()
-	id := derive(t, "LABEL private=1")
-	var locked atomic.Bool
+// lockableRegistry starts a registry that requires the password "right" once it is locked.
+func lockableRegistry(t *testing.T) (host string, locked *atomic.Bool) {
+	t.Helper()
+	locked = new(atomic.Bool)
 	store := registry.New(registry.Logger(quiet))
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, password, _ := r.BasicAuth(); locked.Load() && password != "right" {
@@ -33,7 +34,13 @@ func TestRestrictedStepsAndCachedImages(t *testing.T) {
 		store.ServeHTTP(w, r)
 	}))
 	t.Cleanup(srv.Close)
-	host := strings.TrimPrefix(srv.URL, "http://")
+	return strings.TrimPrefix(srv.URL, "http://"), locked
+}
+
+func TestRestrictedStepsAndCachedImages(t *testing.T) {
+	t.Parallel()
+	id := derive(t, "LABEL private=1")
+	host, locked := lockableRegistry(t)
 	private, built, preloaded := host+"/a/app:v1", "slipway-test/built:"+random(), "slipway-test/preloaded:"+random()
 	for _, name := range []string{private, built, preloaded} {
 		cli(t, "tag", id, name)
@@ -83,6 +90,58 @@ func TestRestrictedStepsAndCachedImages(t *testing.T) {
 	cli(t, "rmi", preloaded)
 	if _, _, _, err := r.ResolveImage(t.Context(), runtime.Spec{Tenant: "b", Restricted: true, Image: id}); err == nil {
 		t.Error("a restricted tenant may deploy another tenant's private image by its ID")
+	}
+}
+
+// The engine answers a pull by digest from its cache, so that pull's success grants nothing.
+func TestDigestOfCachedPrivateImage(t *testing.T) {
+	t.Parallel()
+	id := derive(t, "LABEL private=1")
+	host, locked := lockableRegistry(t)
+	repository := host + "/a/app"
+	tagged := repository + ":v1"
+	cli(t, "tag", id, tagged)
+	digest := "@" + regexp.MustCompile(`sha256:[0-9a-f]{64}`).FindString(cli(t, "push", tagged))
+	cli(t, "rmi", "-f", id)
+	locked.Store(true)
+
+	r := open(t, fleet())
+	prepare := func(s runtime.Spec) error {
+		s.Attempt = ci.AttemptID("test-" + random())
+		s.Command = []string{"true"}
+		s.Dir = t.TempDir()
+		h, err := r.Prepare(t.Context(), s)
+		if err != nil {
+			return err
+		}
+		return r.Remove(t.Context(), h)
+	}
+	pinned := repository + digest
+	right := []ci.RegistryLogin{{Registry: host, Username: "robot", Password: "right"}}
+	wrong := []ci.RegistryLogin{{Registry: host, Username: "robot", Password: "wrong"}}
+	for _, c := range []struct {
+		name    string
+		spec    runtime.Spec
+		allowed bool
+	}{
+		{"the first pull", runtime.Spec{Tenant: "a", Image: pinned, Registries: right}, true},
+		{"no login", runtime.Spec{Tenant: "b", Image: pinned}, false},
+		{"a wrong login", runtime.Spec{Tenant: "b", Image: pinned, Registries: wrong}, false},
+		{"a tag and a digest", runtime.Spec{Tenant: "b", Image: tagged + digest}, false},
+		{"another repository", runtime.Spec{Tenant: "b", Image: host + "/b/app" + digest, Registries: right}, false},
+		{"another tenant with a login", runtime.Spec{Tenant: "c", Image: pinned, Registries: right}, true},
+		{"that tenant without a pull", runtime.Spec{Tenant: "c", Image: pinned, Registries: right, Pull: ci.PullNever}, true},
+	} {
+		c.spec.Restricted = true
+		err := prepare(c.spec)
+		if (err == nil) != c.allowed {
+			t.Errorf("%s: got %v, want allowed = %t", c.name, err, c.allowed)
+		}
+	}
+	_ = prepare(runtime.Spec{Tenant: "d", Image: pinned, Pull: ci.PullAlways}) // the result depends on the image store
+	err := prepare(runtime.Spec{Tenant: "b", Image: pinned, Restricted: true})
+	if err == nil {
+		t.Error("a pull by a tenant with host access has made the image public")
 	}
 }
 

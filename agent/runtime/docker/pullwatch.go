@@ -57,6 +57,17 @@ func (w *pullWatch) note(m *progressMessage) {
 	w.timer.Reset(w.limit())
 }
 
+// addedImage reports whether the engine has listed layers. The classic store does that only for an image
+// that it lacks, whose configuration it must download.
+func (w *pullWatch) addedImage() bool {
+	for _, layer := range w.layers {
+		if layer.status == "Pull complete" || layer.status == "Already exists" {
+			return true
+		}
+	}
+	return false
+}
+
 func (w *pullWatch) limit() time.Duration {
 	downloading := false
 	local := false
