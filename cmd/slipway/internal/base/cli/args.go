@@ -4,8 +4,9 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
 	"github.com/spf13/cobra"
+
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
 )
 
 // Noun makes a command that only groups verbs, and complains about unknown ones.
@@ -32,6 +33,13 @@ func Exactly(n int, what string) cobra.PositionalArgs {
 			return Usagef("%s needs %s; see %q", cmd.CommandPath(), what, cmd.CommandPath()+" --help")
 		}
 		return nil
+	}
+}
+
+// AtLeast is Exactly for a command that accepts further arguments.
+func AtLeast(n int, what string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		return Exactly(n, what)(cmd, args[:min(n, len(args))])
 	}
 }
 

@@ -52,11 +52,12 @@ func (o *joinOptions) said(dir string) bool {
 func JoinCommand(env *cli.Env) *cobra.Command {
 	var o joinOptions
 	cmd := &cobra.Command{
-		Use:   "join HOST:PORT",
+		Use:   "join HOST:PORT...",
 		Short: "Join this host to a cluster as an agent",
 		Long: `Join this host to a cluster. HOST:PORT is the node port of any coordinator. An admin
 creates the token with "slipway agent token create". Afterwards, start the agent with
-"slipway agent run"; see docs/operate/agent.md.
+"slipway agent run"; see docs/operate/agent.md. With several addresses, the command
+uses the first coordinator that is available.
 
 The private key is generated on this host and never leaves it. The node credentials
 and an initial agent.yaml are saved in the data directory, so the token is needed only
@@ -67,8 +68,8 @@ changes nothing and does not use up the token. If that agent's certificate has e
 it rejoins with the same identity, and becomes a new agent only if the cluster refuses.
 The command refuses to replace any other agent unless you pass --force.`,
 		Example: `  slipway agent join ci-1.example.com:7071 --token TOKEN --zone a --tag gpu=true`,
-		Args:    cli.Exactly(1, "the HOST:PORT of a coordinator's node port"),
-		RunE:    func(cmd *cobra.Command, args []string) error { return joinAgent(cmd.Context(), env, args[0], o) },
+		Args:    cli.AtLeast(1, "the HOST:PORT of a coordinator's node port"),
+		RunE:    func(cmd *cobra.Command, args []string) error { return joinAgent(cmd.Context(), env, args, o) },
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.token, "token", "", "join `TOKEN` (default $SLIPWAY_JOIN_TOKEN, which keeps it out of the process list)")
@@ -81,9 +82,12 @@ The command refuses to replace any other agent unless you pass --force.`,
 	return cmd
 }
 
-func joinAgent(ctx context.Context, env *cli.Env, address string, o joinOptions) error {
-	if _, _, err := net.SplitHostPort(address); err != nil {
-		return cli.Usagef("cannot join at %q: it must be the HOST:PORT of a coordinator's node port", address)
+func joinAgent(ctx context.Context, env *cli.Env, addresses []string, o joinOptions) error {
+	for _, address := range addresses {
+		_, _, err := net.SplitHostPort(address)
+		if err != nil {
+			return cli.Usagef("cannot join at %q: it must be the HOST:PORT of a coordinator's node port", address)
+		}
 	}
 	token, err := pki.ParseJoinToken(cmp.Or(o.token, os.Getenv("SLIPWAY_JOIN_TOKEN")))
 	if err != nil {
@@ -118,7 +122,7 @@ func joinAgent(ctx context.Context, env *cli.Env, address string, o joinOptions)
 		return err
 	}
 	if mayRejoin(dir, old, token, o) {
-		kit, err := rejoin(ctx, env, dir, address, old)
+		kit, err := rejoin(ctx, env, dir, addresses, old)
 		if err == nil {
 			return showJoined(env, dir, kit, kit)
 		}
@@ -127,7 +131,7 @@ func joinAgent(ctx context.Context, env *cli.Env, address string, o joinOptions)
 		}
 		fmt.Fprintf(env.Err, "joining as a new agent: %v\n", err)
 	}
-	kit, err := fetchKit(ctx, env, dir, address, token, o)
+	kit, address, err := fetchKit(ctx, env, dir, addresses, token, o)
 	if err != nil {
 		return err
 	}
@@ -192,12 +196,12 @@ func mayRejoin(dir string, old *join.Kit, token pki.JoinToken, o joinOptions) bo
 }
 
 // rejoin replaces and saves the expired node credentials in dir.
-func rejoin(ctx context.Context, env *cli.Env, dir, address string, old *join.Kit) (*join.Kit, error) {
+func rejoin(ctx context.Context, env *cli.Env, dir string, addresses []string, old *join.Kit) (*join.Kit, error) {
 	identity, err := pki.NewSource(old.Bundle)
 	if err != nil {
 		return nil, err
 	}
-	kit, err := retryJoin(ctx, env, func() (*join.Kit, error) { return join.Rejoin(ctx, address, identity) })
+	kit, address, err := retryJoin(ctx, env, addresses, func(address string) (*join.Kit, error) { return join.Rejoin(ctx, address, identity) })
 	if err == nil {
 		err = addressbook.Open(dir, kit.Cluster).SaveJoined(address)
 	}
@@ -219,38 +223,41 @@ func rejoin(ctx context.Context, env *cli.Env, dir, address string, old *join.Ki
 // joinTries bounds how often a coordinator that is away is asked.
 const joinTries = 5
 
-// fetchKit trades the token for a kit.
-func fetchKit(ctx context.Context, env *cli.Env, dir, address string, token pki.JoinToken, o joinOptions) (*join.Kit, error) {
+// fetchKit trades the token for a kit. It also returns the address that has answered.
+func fetchKit(ctx context.Context, env *cli.Env, dir string, addresses []string, token pki.JoinToken, o joinOptions) (*join.Kit, string, error) {
 	req, err := daemon.JoinRequest(dir)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	name := o.name
 	if name == "" {
 		if name, err = os.Hostname(); err != nil {
-			return nil, fmt.Errorf("cannot read the host's name, give one with --name: %w", err)
+			return nil, "", fmt.Errorf("cannot read the host's name, give one with --name: %w", err)
 		}
 	}
-	return retryJoin(ctx, env, func() (*join.Kit, error) {
+	return retryJoin(ctx, env, addresses, func(address string) (*join.Kit, error) {
 		return join.Join(ctx, join.Ask{Address: address, Token: token, Request: req, Name: name})
 	})
 }
 
-// retryJoin repeats ask while the coordinator is unavailable.
-func retryJoin(ctx context.Context, env *cli.Env, ask func() (*join.Kit, error)) (*join.Kit, error) {
+// retryJoin asks the coordinators in turn while they are unavailable. It also returns the address that has answered.
+func retryJoin(ctx context.Context, env *cli.Env, addresses []string, ask func(address string) (*join.Kit, error)) (*join.Kit, string, error) {
 	for try := 1; ; try++ {
-		kit, err := ask()
-		if err == nil {
-			return kit, nil
-		}
-		if ci.KindOf(err) != ci.Unavailable || try == joinTries {
-			return nil, err
-		}
-		if !env.Quiet {
-			fmt.Fprintf(env.Err, "trying again: %v\n", err)
+		for i, address := range addresses {
+			kit, err := ask(address)
+			if err == nil {
+				return kit, address, nil
+			}
+			last := try == joinTries && i == len(addresses)-1
+			if ci.KindOf(err) != ci.Unavailable || last {
+				return nil, "", err
+			}
+			if !env.Quiet {
+				fmt.Fprintf(env.Err, "trying again: %v\n", err)
+			}
 		}
 		if !retry.Pause(ctx, time.Duration(try)*time.Second) {
-			return nil, ctx.Err()
+			return nil, "", ctx.Err()
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -179,6 +180,23 @@ func TestAgentJoin(t *testing.T) {
 	}
 	if s, err := Load("", dir, nil); err != nil || s.Name != "b1" {
 		t.Errorf("its configuration went: %+v, %v", s, err)
+	}
+}
+
+// The coordinator that has started a host can fail while the host boots.
+func TestAgentJoinSkipsAnUnavailableCoordinator(t *testing.T) {
+	t.Parallel()
+	d := openDoor(t)
+	failed := httptest.NewServer(http.NotFoundHandler()) // it fails the TLS handshake
+	defer failed.Close()
+	dir := t.TempDir()
+	_, errs, code := joins(t, failed.Listener.Addr().String(), d.addr, "--token", d.token.String(), "--data", dir)
+	if code != 0 {
+		t.Fatalf("exit code %d: %s", code, errs)
+	}
+	saved := addressbook.Open(dir, d.authority.Cluster()).Coordinators()
+	if len(saved) != 1 || saved[0].Node != d.addr {
+		t.Errorf("the saved addresses are %v, want %s", saved, d.addr)
 	}
 }
 
