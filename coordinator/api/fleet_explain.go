@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -173,10 +174,15 @@ func reuseSentences(s *ci.StepRun) (out []string) {
 	return out
 }
 
+// hostOfAttempt prefers the recorded name. Of a removed agent, the state has only the name that it joined with.
+func hostOfAttempt(at *ci.Attempt, c wire.RunContext) string {
+	return cmp.Or(at.AgentName, c.AgentName(at.Agent))
+}
+
 func attemptSentence(at *ci.Attempt, c wire.RunContext) string {
 	who := fmt.Sprintf("attempt %d", at.Number)
 	if at.Agent != "" {
-		who += " on " + c.AgentName(at.Agent)
+		who += " on " + hostOfAttempt(at, c)
 	}
 	text := sentence(who+": "+words(at.State.String()), at.Reason, at.Message)
 	if at.Exited && !strings.Contains(text, "exit code") { // the agent's message may have it already

@@ -144,7 +144,7 @@ func (s resultService) testAttempt(ctx context.Context, r *results.Report) *pb.T
 	out := &pb.TestAttempt{
 		Run: string(r.Run.ID), Step: r.Step.ID, Attempt: int32(r.Attempt.Number), Latest: r.Latest(),
 		Tenant: string(r.Run.Tenant), Workflow: r.Run.Workflow.Name, Sha: r.Run.Source.SHA, Dirty: r.Run.Source.Dirty,
-		Agent: s.api.runContext(ctx, s.api.cfg.Store.View()).AgentName(r.Attempt.Agent), Params: params, ParamsUncertain: !exact,
+		Agent: hostOfAttempt(r.Attempt, s.api.runContext(ctx, s.api.cfg.Store.View())), Params: params, ParamsUncertain: !exact,
 		FinishedAt: timestamppb.New(r.Attempt.FinishedAt), TextHidden: s.api.cfg.Caller(ctx).hidesReport(r),
 	}
 	if r.Def.Variant != nil {

@@ -109,7 +109,7 @@ func (f *Fleet) explainGroups(n *Need, present WhyNot, overflow bool) WhyNot {
 	}
 	denial, _ := unsuitable.template.explainNotAllowed(n)
 	why := cmp.Or(unsuitable.template.mismatch(n, fmt.Sprintf), denial.Message, "the step's image does not run on it")
-	present.Message += fmt.Sprintf("; no host starts, because one of group %s cannot run the step: %s", unsuitable.Key(), why)
+	present.Message += fmt.Sprintf("; group %s starts no host, because a new host could not run the step: %s", unsuitable.Key(), why)
 	return present
 }
 

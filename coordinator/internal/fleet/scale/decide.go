@@ -119,7 +119,7 @@ func advance(g *Group, h Status) (Change, bool) {
 func advanceStarting(g *Group, h Status) (Change, bool) {
 	switch {
 	case h.Leaving:
-		return h.Fail(Stop, "it was terminated before its agent joined"), true
+		return h.Fail(Stop, "it was terminated or taken out of service before its agent joined"), true
 	case h.Ambiguous && h.UnlistedFor < missingAfter:
 		return Change{}, false
 	case h.Adopted && g.Command != "":
