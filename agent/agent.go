@@ -397,7 +397,7 @@ func (a *agent) run(ctx context.Context) error {
 	})
 	g.Add("shutdown", a.shutdown) // stops first, while the other components still run
 	err := g.Run(ctx)
-	a.stopEngines(ctx)
+	a.stopEngines(ctx, err)
 	if err == nil && a.upgrade.Replaced() {
 		return ErrReplaced
 	}

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"io"
 	"maps"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/gateway/dockerproxy"
 	"github.com/slipway-ci/slipway/agent/internal/builds/engines"
 	"github.com/slipway-ci/slipway/agent/runtime/docker"
+	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/agent/stepinit"
 	"github.com/slipway-ci/slipway/agent/supervisor"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -220,9 +222,12 @@ func (p *privateEngines) addTo(ctx context.Context, d *supervisor.Deps) {
 	}})
 }
 
-// stopEngines stops the idle engines of an agent that will not return to them.
-func (a *agent) stopEngines(ctx context.Context) {
-	final := a.cfg.ContainServices || a.forced.Load() || a.drainReason.Load() != nil || a.cfg.CancelOnStop != nil && a.cfg.CancelOnStop()
+// stopEngines stops the idle engines of an agent that will not return to them. cause is the error that has ended it, if any.
+func (a *agent) stopEngines(ctx context.Context, cause error) {
+	var end *session.End
+	removed := errors.As(cause, &end) && end.Gone
+	cancels := a.cfg.CancelOnStop != nil && a.cfg.CancelOnStop()
+	final := a.cfg.ContainServices || a.forced.Load() || removed || a.drainReason.Load() != nil || cancels
 	if a.engines == nil || !final || a.restarting.Load() || a.upgrade.Replaced() {
 		return
 	}
