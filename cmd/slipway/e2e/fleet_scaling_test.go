@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,11 +12,18 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/slipway-ci/slipway/shared/needs"
 )
 
 // scalingFleet returns a fleet with the example driver and the empty pool "burst", and the driver's path.
 func scalingFleet(t testing.TB) (*fleet, string) {
 	f := startFleet(t, noDocker(), withEnv("DOCKER_HOST=unix:///nonexistent"))
+	return f, addScalingPool(t, f)
+}
+
+// addScalingPool installs the example driver, creates the pool "burst", and returns the driver's path.
+func addScalingPool(t testing.TB, f *fleet) string {
 	example, err := os.ReadFile("../../../deploy/scalers/local")
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +37,7 @@ func scalingFleet(t testing.TB) (*fleet, string) {
 	}
 	f.must("pool", "create", "burst", "--shared")
 	t.Cleanup(func() { f.do("pool", "unscale", "burst", "--timeout", "30s") })
-	return f, driver
+	return driver
 }
 
 // localHosts counts what the example driver would list.
@@ -100,9 +108,43 @@ func TestE2EPoolScales(t *testing.T) {
 	}
 	f.eventually("the used hosts are gone", func() bool { return localHosts(driver) == 0 })
 	shows("alone", "logs", single.ID+"/s2")
+	shows("attempt 1 on "+single.step(t, "s2").last(t).Agent, "step", "why", single.ID+"/s2")
 	f.must("pool", "unscale", "burst")
 	f.must("pool", "rm", "burst")
 	shows("pool.stop_host", "audit", "ls")
+}
+
+// TestE2EScaledHostLeavesNoEngine removes an agent whose private engine is still running.
+func TestE2EScaledHostLeavesNoEngine(t *testing.T) {
+	t.Parallel()
+	needs.Root(t)
+	needs.Image(t, dockerClients)
+	f := startFleet(t)
+	driver := addScalingPool(t, f)
+	f.must("pool", "scale", "burst", "--command", "local", "--max", "1", "--queue", "burst", "--idle", "1h")
+	run := f.passes(privateWorkflow(privateStep("a", "queue: burst,", "true")))
+	var step struct {
+		Attempts []struct {
+			AgentID string `json:"agent_id"`
+		}
+	}
+	err := json.Unmarshal([]byte(f.must("step", "show", run.ID+"/a", "-o", "json").stdout), &step)
+	if err != nil {
+		t.Fatal(err)
+	}
+	label := "label=io.slipway.agent=" + step.Attempts[0].AgentID
+	objects := func() []string {
+		return append(f.containers(label), strings.Fields(docker(t, "network", "ls", "-q", "--filter", label))...)
+	}
+	if len(objects()) == 0 {
+		t.Fatalf("the running host has nothing with %s", label)
+	}
+	f.must("pool", "scale", "burst", "--max", "0")
+	f.eventually("the host is gone", func() bool { return localHosts(driver) == 0 })
+	left := objects()
+	if len(left) > 0 {
+		t.Errorf("the host has left containers or networks: %v", left)
+	}
 }
 
 // BenchmarkScaleFromZero compares the time from a submit to the step's start with the time
@@ -134,7 +176,7 @@ func timeDriver(b *testing.B, f *fleet, driver string) time.Duration {
 		cmd := exec.Command(driver, verb, "direct")
 		cmd.Dir = filepath.Dir(driver)
 		cmd.Env = append(os.Environ(), "DOCKER_HOST=unix:///nonexistent", "SLIPWAY_NAME=direct",
-			"SLIPWAY_SCALER_BINARY="+f.bin, "SLIPWAY_JOIN_TOKEN="+token.Secret, "SLIPWAY_JOIN_ADDRESS="+token.Addresses[0])
+			"SLIPWAY_SCALER_BINARY="+f.bin, "SLIPWAY_JOIN_TOKEN="+token.Secret, "SLIPWAY_JOIN_ADDRESSES="+token.Addresses[0])
 		if out, err := cmd.CombinedOutput(); err != nil {
 			b.Fatalf("%v: %s", err, out)
 		}
