@@ -218,7 +218,9 @@ func (c Config) secretsKeyFile() string {
 func (c *coordinator) membership() consensus.Membership {
 	m := c.cfg.Membership
 	configured := m.Removed
-	m.Removed = func(node string) bool { return c.store.View().Removed(node) != nil || (configured != nil && configured(node)) }
+	m.Removed = func(node string) bool {
+		return c.store.View().Removed(node) != nil || (configured != nil && configured(node))
+	}
 	return m
 }
 

@@ -132,7 +132,8 @@ func namesakesFirst(jobs []*job, files []string) []*job {
 	var words []string
 	for _, file := range files {
 		stem, _, _ := strings.Cut(path.Base(file), ".")
-		for _, word := range []string{path.Base(path.Dir(file)), strings.TrimSuffix(stem, "_test")} {
+		stem = strings.TrimPrefix(strings.TrimSuffix(stem, "_test"), features.Of(file)+"_")
+		for _, word := range []string{strings.TrimSuffix(path.Base(path.Dir(file)), "cmd"), stem} {
 			if len(word) >= minLength && !isDocument(file) {
 				words = append(words, strings.TrimSuffix(word, "s"))
 			}

@@ -105,7 +105,7 @@ func TestOrderWithinAFeature(t *testing.T) {
 	p.add("TestQuick", 5, "data")
 	p.add("TestRestoredBackup", 40, "data")
 	p.add("TestSnapshot", 20, "data")
-	got := names(p.choose(changes{committed: []string{"agent/internal/data/backupstream/snapshots.go"}}, 1000, 0).jobs)
+	got := names(p.choose(changes{committed: []string{"cmd/slipway/internal/data/backupcmd/a.go", "coordinator/state/data_snapshots.go"}}, 1000, 0).jobs)
 	if want := "TestSnapshot TestRestoredBackup TestQuick TestLong"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -115,14 +115,14 @@ func writeRankedModule(t *testing.T) {
 		}
 	}
 	t.Chdir(writeModule(t, map[string]string{
-		dir + "helper_test.go":   rankedHelper,
-		dir + "backup_test.go":   fmt.Sprintf(rankedTestFile, "", "TestData"),
-		dir + "pipeline_test.go": fmt.Sprintf(rankedTestFile, "", "TestDelivery"),
-		dir + "core_test.go":     fmt.Sprintf(rankedTestFile, "//test:suite e2e core", "TestCore"),
-		dir + "slow_test.go":     fmt.Sprintf(rankedTestFile, "", "TestSlow"),
-		"Makefile":               rankedMakefile,
-		".gitignore":             "/bin/\n",
-		costsFile:                costs.String(),
+		dir + "helper_test.go":            rankedHelper,
+		dir + "data_backup_test.go":       fmt.Sprintf(rankedTestFile, "", "TestData"),
+		dir + "delivery_pipeline_test.go": fmt.Sprintf(rankedTestFile, "", "TestDelivery"),
+		dir + "core_test.go":              fmt.Sprintf(rankedTestFile, "//test:suite e2e core", "TestCore"),
+		dir + "slow_test.go":              fmt.Sprintf(rankedTestFile, "", "TestSlow"),
+		"Makefile":                        rankedMakefile,
+		".gitignore":                      "/bin/\n",
+		costsFile:                         costs.String(),
 	}))
 	shell(t, "git init -q -b main; commit 01; mkdir -p coordinator/pipeline; echo >"+deliveryFile)
 }
