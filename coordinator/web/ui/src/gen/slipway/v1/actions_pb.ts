@@ -259,7 +259,7 @@ export const SetActionsSettingsResponseSchema: GenMessage<SetActionsSettingsResp
   messageDesc(file_slipway_v1_actions, 7);
 
 /**
- * ActionsService says where actions come from, which are allowed, and where jobs run.
+ * ActionsService configures where actions come from, which are allowed, and where jobs run.
  *
  * @generated from service slipway.v1.ActionsService
  */

@@ -2,8 +2,8 @@
 // @generated from file slipway/v1/api.proto (package slipway.v1, syntax proto3)
 /* eslint-disable */
 
-// The API of Slipway: every verb of the command line is one of these calls.
-// Each needs "Authorization: Bearer TOKEN". Step references are RUN/STEP[#NUMBER].
+// The Slipway API, which the CLI is built on. Each call needs "Authorization: Bearer TOKEN". Step references
+// are RUN/STEP[#NUMBER].
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
@@ -18,7 +18,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/api.proto.
  */
 export const file_slipway_v1_api: GenFile = /*@__PURE__*/
-  fileDesc("ChRzbGlwd2F5L3YxL2FwaS5wcm90bxIKc2xpcHdheS52MSLTBAoQU3VibWl0UnVuUmVxdWVzdBIVCg13b3JrZmxvd195YW1sGAEgASgJEgwKBGZpbGUYAiABKAkSDAoEcmVwbxgDIAEoCRILCgNzaGEYBCABKAkSCwoDcmVmGAUgASgJEg4KBmJyYW5jaBgGIAEoCRILCgN0YWcYByABKAkSDwoHYXJjaGl2ZRgIIAEoCRINCgVkaXJ0eRgJIAEoCBI4CgZwYXJhbXMYCiADKAsyKC5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuUGFyYW1zRW50cnkSDAoEb25seRgLIAMoCRIMCgRza2lwGAwgAygJEhcKD2lkZW1wb3RlbmN5X2tleRgNIAEoCRIOCgZ0ZW5hbnQYDiABKAkSEwoLZW52aXJvbm1lbnQYFCABKAkSPAoIaW5jbHVkZXMYFSADKAsyKi5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuSW5jbHVkZXNFbnRyeRIpCgdjaGFuZ2VzGBYgASgLMhguc2xpcHdheS52MS5DaGFuZ2VkRmlsZXMSFgoOY29tbWl0X3N1YmplY3QYRiABKAkSFQoNY29tbWl0X2F1dGhvchhHIAEoCRIXCg9yZXBvc2l0b3J5X25hbWUYSCABKAkSEAoIbm9fY2FjaGUYSSABKAgaLQoLUGFyYW1zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARovCg1JbmNsdWRlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiHQoMQ2hhbmdlZEZpbGVzEg0KBXBhdGhzGAEgAygJImkKEVN1Ym1pdFJ1blJlc3BvbnNlEhwKA3J1bhgBIAEoCzIPLnNsaXB3YXkudjEuUnVuEiUKCHdhcm5pbmdzGAIgAygLMhMuc2xpcHdheS52MS5Qcm9ibGVtEg8KB2V4aXN0ZWQYAyABKAgiHAoNR2V0UnVuUmVxdWVzdBILCgNydW4YASABKAkiPQoOR2V0UnVuUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SDQoFaW5kZXgYAiABKAki8gEKD0xpc3RSdW5zUmVxdWVzdBINCgVsaW1pdBgBIAEoBRIOCgZiZWZvcmUYAiABKAkSDQoFc3RhdGUYAyABKAkSEAoId29ya2Zsb3cYBCABKAkSDgoGYnJhbmNoGAUgASgJEgsKA3NoYRgGIAEoCRIOCgZ0ZW5hbnQYByABKAkSEgoKY3JlYXRlZF9ieRgIIAEoCRIUCgxza2lwX2FyY2hpdmUYCSABKAgSEgoKcmVwb3NpdG9yeRhGIAEoCRINCgVhZ2VudBhHIAEoCRIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJxChBMaXN0UnVuc1Jlc3BvbnNlEh0KBHJ1bnMYASADKAsyDy5zbGlwd2F5LnYxLlJ1bhIMCgRuZXh0GAIgASgJEhcKD2FyY2hpdmVfc2tpcHBlZBgDIAEoCBIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkiUgoPV2F0Y2hSdW5SZXF1ZXN0EgsKA3J1bhgBIAEoCRINCgVpbmRleBgCIAEoCRIUCgx3YWl0X3NlY29uZHMYAyABKAESDQoFZmluYWwYBCABKAgiUAoQV2F0Y2hSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1bhINCgVpbmRleBgCIAEoCRIPCgdjaGFuZ2VkGAMgASgIIlYKEENhbmNlbFJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEg4KBnJlYXNvbhgCIAEoCRIMCgRoYXJkGAMgASgIEhcKD2lkZW1wb3RlbmN5X2tleRgEIAEoCSIxChFDYW5jZWxSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biKrAgoPUmV0cnlSdW5SZXF1ZXN0EgsKA3J1bhgBIAEoCRIOCgZmYWlsZWQYAiABKAgSDAoEZnJvbRgDIAEoCRINCgVzdGVwcxgEIAMoCRI3CgZwYXJhbXMYBSADKAsyJy5zbGlwd2F5LnYxLlJldHJ5UnVuUmVxdWVzdC5QYXJhbXNFbnRyeRIxCgNlbnYYBiADKAsyJC5zbGlwd2F5LnYxLlJldHJ5UnVuUmVxdWVzdC5FbnZFbnRyeRIXCg9pZGVtcG90ZW5jeV9rZXkYByABKAkaLQoLUGFyYW1zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARoqCghFbnZFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIj8KEFJldHJ5UnVuUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SDQoFc3RlcHMYAiADKAkiVQoPU2tpcFN0ZXBSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg4KBnJlYXNvbhgDIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYBCABKAkiMAoQU2tpcFN0ZXBSZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biJXChFDYW5jZWxTdGVwUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIOCgZyZWFzb24YAyABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJIjIKEkNhbmNlbFN0ZXBSZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biIvChJFeHBsYWluU3RlcFJlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkiSgoTRXhwbGFpblN0ZXBSZXNwb25zZRIeCgRzdGVwGAEgASgLMhAuc2xpcHdheS52MS5TdGVwEhMKC2V4cGxhbmF0aW9uGAIgAygJIn8KDlJlYWRMb2dSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg8KB2F0dGVtcHQYAyABKAUSDgoGY3Vyc29yGAQgASgJEg0KBWxpbWl0GAUgASgFEhQKDHdhaXRfc2Vjb25kcxgGIAEoARIMCgR0YWlsGAcgASgFIngKD1JlYWRMb2dSZXNwb25zZRImCgdyZWNvcmRzGAEgAygLMhUuc2xpcHdheS52MS5Mb2dSZWNvcmQSDgoGY3Vyc29yGAIgASgJEgsKA2VuZBgDIAEoCBIPCgdhdHRlbXB0GAQgASgFEg8KB21pc3NpbmcYBSABKAEisQEKFExpc3RBcnRpZmFjdHNSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg8KB2F0dGVtcHQYAyABKAUSEQoJZGlyZWN0b3J5GAQgASgJEhEKCXdpdGhfdXJscxgFIAEoCBIOCgZvZmZzZXQYBiABKAUSEAoIbG9nX3BhdGgYByABKAgSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkidgoVTGlzdEFydGlmYWN0c1Jlc3BvbnNlEicKCWFydGlmYWN0cxgBIAMoCzIULnNsaXB3YXkudjEuQXJ0aWZhY3QSDAoEdXJscxgCIAMoCRINCgV0b3RhbBgDIAEoBRIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkiYAoSR2V0QXJ0aWZhY3RSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEgwKBHBhdGgYAyABKAkSDwoHYXR0ZW1wdBgEIAEoBRIQCghsb2dfcGF0aBgFIAEoCCJ6ChNHZXRBcnRpZmFjdFJlc3BvbnNlEgsKA3VybBgBIAEoCRImCghhcnRpZmFjdBgCIAEoCzIULnNsaXB3YXkudjEuQXJ0aWZhY3QSLgoKZXhwaXJlc19hdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiQwoTQ3JlYXRlVXBsb2FkUmVxdWVzdBIOCgZzaGEyNTYYASABKAkSDAoEc2l6ZRgCIAEoARIOCgZ0ZW5hbnQYAyABKAkiMwoUQ3JlYXRlVXBsb2FkUmVzcG9uc2USCwoDdXJsGAEgASgJEg4KBmV4aXN0cxgCIAEoCCIQCg5HZXRJbmZvUmVxdWVzdCLUAQoPR2V0SW5mb1Jlc3BvbnNlEg8KB3ZlcnNpb24YASABKAkSDwoHY2x1c3RlchgCIAEoCRIMCgR1c2VyGAMgASgJEgwKBHJvbGUYBCABKAkSDgoGdGVuYW50GAUgASgJEg4KBmxlYWRlchgGIAEoCRINCgVpbmRleBgHIAEoCRIOCgZidWNrZXQYCCABKAkSEwoLczNfZW5kcG9pbnQYCSABKAkSEAoIcmVnaXN0cnkYCiABKAkSDAoEbm9kZRgLIAEoCRIPCgdtZW1iZXJzGAwgAygJIjoKEUxpc3RBZ2VudHNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIlAKEkxpc3RBZ2VudHNSZXNwb25zZRIhCgZhZ2VudHMYASADKAsyES5zbGlwd2F5LnYxLkFnZW50EhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSIgCg9HZXRBZ2VudFJlcXVlc3QSDQoFYWdlbnQYASABKAkiNAoQR2V0QWdlbnRSZXNwb25zZRIgCgVhZ2VudBgBIAEoCzIRLnNsaXB3YXkudjEuQWdlbnQi9wEKEExpc3RBdWRpdFJlcXVlc3QSCwoDcnVuGAEgASgJEgsKA3NoYRgCIAEoCRINCgVsaW1pdBgDIAEoBRIOCgZiZWZvcmUYBCABKAkSDgoGdGVuYW50GAUgASgJEg0KBWFjdG9yGAYgASgJEg4KBmFjdGlvbhgHIAEoCRIpCgVzaW5jZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFdW50aWwYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJImMKEUxpc3RBdWRpdFJlc3BvbnNlEicKB2VudHJpZXMYASADKAsyFi5zbGlwd2F5LnYxLkF1ZGl0RW50cnkSDAoEbmV4dBgCIAEoCRIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkieAoRRHJhaW5BZ2VudFJlcXVlc3QSDQoFYWdlbnQYASABKAkSDgoGcmVhc29uGAIgASgJEhgKEGRlYWRsaW5lX3NlY29uZHMYAyABKAESFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJEhEKCW1vdmVfZGF0YRgFIAEoCCI2ChJEcmFpbkFnZW50UmVzcG9uc2USIAoFYWdlbnQYASABKAsyES5zbGlwd2F5LnYxLkFnZW50IjwKElJlc3VtZUFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYAiABKAkiNwoTUmVzdW1lQWdlbnRSZXNwb25zZRIgCgVhZ2VudBgBIAEoCzIRLnNsaXB3YXkudjEuQWdlbnQiWQoQU3RvcEFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCRINCgVmb3JjZRgCIAEoCBIOCgZyZWFzb24YAyABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJIjUKEVN0b3BBZ2VudFJlc3BvbnNlEiAKBWFnZW50GAEgASgLMhEuc2xpcHdheS52MS5BZ2VudCIkChNHZXRBZ2VudERpc2tSZXF1ZXN0Eg0KBWFnZW50GAEgASgJIksKFEdldEFnZW50RGlza1Jlc3BvbnNlEg0KBWFnZW50GAEgASgJEiQKBGRpc2sYAiABKAsyFi5zbGlwd2F5LnYxLkRpc2tSZXBvcnQiUQoTQ29sbGVjdEFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCRIPCgdkcnlfcnVuGAIgASgIEgsKA2FsbBgDIAEoCBINCgVraW5kcxgEIAMoCSJ2ChRDb2xsZWN0QWdlbnRSZXNwb25zZRINCgVhZ2VudBgBIAEoCRIpCgdldmljdGVkGAIgAygLMhguc2xpcHdheS52MS5EaXNrRXZpY3Rpb24SJAoEZGlzaxgDIAEoCzIWLnNsaXB3YXkudjEuRGlza1JlcG9ydCKKAQoUVXBncmFkZUFnZW50c1JlcXVlc3QSDAoEcG9vbBgBIAEoCRIOCgZhZ2VudHMYAiADKAkSFAoMbWF4X3BhcmFsbGVsGAMgASgJEhQKDG1heF9mYWlsdXJlcxgEIAEoBRIPCgd2ZXJzaW9uGAUgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgGIAEoCSI9ChVVcGdyYWRlQWdlbnRzUmVzcG9uc2USJAoHdXBncmFkZRgBIAEoCzITLnNsaXB3YXkudjEuVXBncmFkZSITChFHZXRVcGdyYWRlUmVxdWVzdCI6ChJHZXRVcGdyYWRlUmVzcG9uc2USJAoHdXBncmFkZRgBIAEoCzITLnNsaXB3YXkudjEuVXBncmFkZSIvChRDYW5jZWxVcGdyYWRlUmVxdWVzdBIXCg9pZGVtcG90ZW5jeV9rZXkYASABKAkiPQoVQ2FuY2VsVXBncmFkZVJlc3BvbnNlEiQKB3VwZ3JhZGUYASABKAsyEy5zbGlwd2F5LnYxLlVwZ3JhZGUyvggKClJ1blNlcnZpY2USTgoJU3VibWl0UnVuEhwuc2xpcHdheS52MS5TdWJtaXRSdW5SZXF1ZXN0Gh0uc2xpcHdheS52MS5TdWJtaXRSdW5SZXNwb25zZSIEqPQjBBJICgZHZXRSdW4SGS5zbGlwd2F5LnYxLkdldFJ1blJlcXVlc3QaGi5zbGlwd2F5LnYxLkdldFJ1blJlc3BvbnNlIgeQAgGo9CMDEk4KCExpc3RSdW5zEhsuc2xpcHdheS52MS5MaXN0UnVuc1JlcXVlc3QaHC5zbGlwd2F5LnYxLkxpc3RSdW5zUmVzcG9uc2UiB5ACAaj0IwMSTgoIV2F0Y2hSdW4SGy5zbGlwd2F5LnYxLldhdGNoUnVuUmVxdWVzdBocLnNsaXB3YXkudjEuV2F0Y2hSdW5SZXNwb25zZSIHkAIBqPQjAxJOCglDYW5jZWxSdW4SHC5zbGlwd2F5LnYxLkNhbmNlbFJ1blJlcXVlc3QaHS5zbGlwd2F5LnYxLkNhbmNlbFJ1blJlc3BvbnNlIgSo9CMEEksKCFJldHJ5UnVuEhsuc2xpcHdheS52MS5SZXRyeVJ1blJlcXVlc3QaHC5zbGlwd2F5LnYxLlJldHJ5UnVuUmVzcG9uc2UiBKj0IwQSSwoIU2tpcFN0ZXASGy5zbGlwd2F5LnYxLlNraXBTdGVwUmVxdWVzdBocLnNsaXB3YXkudjEuU2tpcFN0ZXBSZXNwb25zZSIEqPQjBBJRCgpDYW5jZWxTdGVwEh0uc2xpcHdheS52MS5DYW5jZWxTdGVwUmVxdWVzdBoeLnNsaXB3YXkudjEuQ2FuY2VsU3RlcFJlc3BvbnNlIgSo9CMEElcKC0V4cGxhaW5TdGVwEh4uc2xpcHdheS52MS5FeHBsYWluU3RlcFJlcXVlc3QaHy5zbGlwd2F5LnYxLkV4cGxhaW5TdGVwUmVzcG9uc2UiB5ACAaj0IwMSSwoHUmVhZExvZxIaLnNsaXB3YXkudjEuUmVhZExvZ1JlcXVlc3QaGy5zbGlwd2F5LnYxLlJlYWRMb2dSZXNwb25zZSIHkAIBqPQjAxJdCg1MaXN0QXJ0aWZhY3RzEiAuc2xpcHdheS52MS5MaXN0QXJ0aWZhY3RzUmVxdWVzdBohLnNsaXB3YXkudjEuTGlzdEFydGlmYWN0c1Jlc3BvbnNlIgeQAgGo9CMDElcKC0dldEFydGlmYWN0Eh4uc2xpcHdheS52MS5HZXRBcnRpZmFjdFJlcXVlc3QaHy5zbGlwd2F5LnYxLkdldEFydGlmYWN0UmVzcG9uc2UiB5ACAaj0IwMSWwoMQ3JlYXRlVXBsb2FkEh8uc2xpcHdheS52MS5DcmVhdGVVcGxvYWRSZXF1ZXN0GiAuc2xpcHdheS52MS5DcmVhdGVVcGxvYWRSZXNwb25zZSIIqPQjBLD0IwIynAgKDEFkbWluU2VydmljZRJLCgdHZXRJbmZvEhouc2xpcHdheS52MS5HZXRJbmZvUmVxdWVzdBobLnNsaXB3YXkudjEuR2V0SW5mb1Jlc3BvbnNlIgeQAgGo9CMDElQKCkxpc3RBZ2VudHMSHS5zbGlwd2F5LnYxLkxpc3RBZ2VudHNSZXF1ZXN0Gh4uc2xpcHdheS52MS5MaXN0QWdlbnRzUmVzcG9uc2UiB5ACAaj0IwMSTgoIR2V0QWdlbnQSGy5zbGlwd2F5LnYxLkdldEFnZW50UmVxdWVzdBocLnNsaXB3YXkudjEuR2V0QWdlbnRSZXNwb25zZSIHkAIBqPQjAxJRCglMaXN0QXVkaXQSHC5zbGlwd2F5LnYxLkxpc3RBdWRpdFJlcXVlc3QaHS5zbGlwd2F5LnYxLkxpc3RBdWRpdFJlc3BvbnNlIgeQAgGo9CMDElEKCkRyYWluQWdlbnQSHS5zbGlwd2F5LnYxLkRyYWluQWdlbnRSZXF1ZXN0Gh4uc2xpcHdheS52MS5EcmFpbkFnZW50UmVzcG9uc2UiBKj0IwUSVAoLUmVzdW1lQWdlbnQSHi5zbGlwd2F5LnYxLlJlc3VtZUFnZW50UmVxdWVzdBofLnNsaXB3YXkudjEuUmVzdW1lQWdlbnRSZXNwb25zZSIEqPQjBRJOCglTdG9wQWdlbnQSHC5zbGlwd2F5LnYxLlN0b3BBZ2VudFJlcXVlc3QaHS5zbGlwd2F5LnYxLlN0b3BBZ2VudFJlc3BvbnNlIgSo9CMFEmIKDEdldEFnZW50RGlzaxIfLnNsaXB3YXkudjEuR2V0QWdlbnREaXNrUmVxdWVzdBogLnNsaXB3YXkudjEuR2V0QWdlbnREaXNrUmVzcG9uc2UiD5ACAaj0IwWw9CMBuPQjARJbCgxDb2xsZWN0QWdlbnQSHy5zbGlwd2F5LnYxLkNvbGxlY3RBZ2VudFJlcXVlc3QaIC5zbGlwd2F5LnYxLkNvbGxlY3RBZ2VudFJlc3BvbnNlIgio9CMFuPQjARJaCg1VcGdyYWRlQWdlbnRzEiAuc2xpcHdheS52MS5VcGdyYWRlQWdlbnRzUmVxdWVzdBohLnNsaXB3YXkudjEuVXBncmFkZUFnZW50c1Jlc3BvbnNlIgSo9CMGElQKCkdldFVwZ3JhZGUSHS5zbGlwd2F5LnYxLkdldFVwZ3JhZGVSZXF1ZXN0Gh4uc2xpcHdheS52MS5HZXRVcGdyYWRlUmVzcG9uc2UiB5ACAaj0IwYSWgoNQ2FuY2VsVXBncmFkZRIgLnNsaXB3YXkudjEuQ2FuY2VsVXBncmFkZVJlcXVlc3QaIS5zbGlwd2F5LnYxLkNhbmNlbFVwZ3JhZGVSZXNwb25zZSIEqPQjBkI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_slipway_v1_options, file_slipway_v1_types]);
+  fileDesc("ChRzbGlwd2F5L3YxL2FwaS5wcm90bxIKc2xpcHdheS52MSLTBAoQU3VibWl0UnVuUmVxdWVzdBIVCg13b3JrZmxvd195YW1sGAEgASgJEgwKBGZpbGUYAiABKAkSDAoEcmVwbxgDIAEoCRILCgNzaGEYBCABKAkSCwoDcmVmGAUgASgJEg4KBmJyYW5jaBgGIAEoCRILCgN0YWcYByABKAkSDwoHYXJjaGl2ZRgIIAEoCRINCgVkaXJ0eRgJIAEoCBI4CgZwYXJhbXMYCiADKAsyKC5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuUGFyYW1zRW50cnkSDAoEb25seRgLIAMoCRIMCgRza2lwGAwgAygJEhcKD2lkZW1wb3RlbmN5X2tleRgNIAEoCRIOCgZ0ZW5hbnQYDiABKAkSEwoLZW52aXJvbm1lbnQYFCABKAkSPAoIaW5jbHVkZXMYFSADKAsyKi5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuSW5jbHVkZXNFbnRyeRIpCgdjaGFuZ2VzGBYgASgLMhguc2xpcHdheS52MS5DaGFuZ2VkRmlsZXMSFgoOY29tbWl0X3N1YmplY3QYRiABKAkSFQoNY29tbWl0X2F1dGhvchhHIAEoCRIXCg9yZXBvc2l0b3J5X25hbWUYSCABKAkSEAoIbm9fY2FjaGUYSSABKAgaLQoLUGFyYW1zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARovCg1JbmNsdWRlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiHQoMQ2hhbmdlZEZpbGVzEg0KBXBhdGhzGAEgAygJImkKEVN1Ym1pdFJ1blJlc3BvbnNlEhwKA3J1bhgBIAEoCzIPLnNsaXB3YXkudjEuUnVuEiUKCHdhcm5pbmdzGAIgAygLMhMuc2xpcHdheS52MS5Qcm9ibGVtEg8KB2V4aXN0ZWQYAyABKAgiHAoNR2V0UnVuUmVxdWVzdBILCgNydW4YASABKAkiPQoOR2V0UnVuUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SDQoFaW5kZXgYAiABKAki8gEKD0xpc3RSdW5zUmVxdWVzdBINCgVsaW1pdBgBIAEoBRIOCgZiZWZvcmUYAiABKAkSDQoFc3RhdGUYAyABKAkSEAoId29ya2Zsb3cYBCABKAkSDgoGYnJhbmNoGAUgASgJEgsKA3NoYRgGIAEoCRIOCgZ0ZW5hbnQYByABKAkSEgoKY3JlYXRlZF9ieRgIIAEoCRIUCgxza2lwX2FyY2hpdmUYCSABKAgSEgoKcmVwb3NpdG9yeRhGIAEoCRINCgVhZ2VudBhHIAEoCRIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJxChBMaXN0UnVuc1Jlc3BvbnNlEh0KBHJ1bnMYASADKAsyDy5zbGlwd2F5LnYxLlJ1bhIMCgRuZXh0GAIgASgJEhcKD2FyY2hpdmVfc2tpcHBlZBgDIAEoCBIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkiUgoPV2F0Y2hSdW5SZXF1ZXN0EgsKA3J1bhgBIAEoCRINCgVpbmRleBgCIAEoCRIUCgx3YWl0X3NlY29uZHMYAyABKAESDQoFZmluYWwYBCABKAgiUAoQV2F0Y2hSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1bhINCgVpbmRleBgCIAEoCRIPCgdjaGFuZ2VkGAMgASgIIlYKEENhbmNlbFJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEg4KBnJlYXNvbhgCIAEoCRIMCgRoYXJkGAMgASgIEhcKD2lkZW1wb3RlbmN5X2tleRgEIAEoCSIxChFDYW5jZWxSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biKrAgoPUmV0cnlSdW5SZXF1ZXN0EgsKA3J1bhgBIAEoCRIOCgZmYWlsZWQYAiABKAgSDAoEZnJvbRgDIAEoCRINCgVzdGVwcxgEIAMoCRI3CgZwYXJhbXMYBSADKAsyJy5zbGlwd2F5LnYxLlJldHJ5UnVuUmVxdWVzdC5QYXJhbXNFbnRyeRIxCgNlbnYYBiADKAsyJC5zbGlwd2F5LnYxLlJldHJ5UnVuUmVxdWVzdC5FbnZFbnRyeRIXCg9pZGVtcG90ZW5jeV9rZXkYByABKAkaLQoLUGFyYW1zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARoqCghFbnZFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIj8KEFJldHJ5UnVuUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SDQoFc3RlcHMYAiADKAkiVQoPU2tpcFN0ZXBSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg4KBnJlYXNvbhgDIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYBCABKAkiMAoQU2tpcFN0ZXBSZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biJXChFDYW5jZWxTdGVwUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIOCgZyZWFzb24YAyABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJIjIKEkNhbmNlbFN0ZXBSZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biIvChJFeHBsYWluU3RlcFJlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkiSgoTRXhwbGFpblN0ZXBSZXNwb25zZRIeCgRzdGVwGAEgASgLMhAuc2xpcHdheS52MS5TdGVwEhMKC2V4cGxhbmF0aW9uGAIgAygJIn8KDlJlYWRMb2dSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg8KB2F0dGVtcHQYAyABKAUSDgoGY3Vyc29yGAQgASgJEg0KBWxpbWl0GAUgASgFEhQKDHdhaXRfc2Vjb25kcxgGIAEoARIMCgR0YWlsGAcgASgFIngKD1JlYWRMb2dSZXNwb25zZRImCgdyZWNvcmRzGAEgAygLMhUuc2xpcHdheS52MS5Mb2dSZWNvcmQSDgoGY3Vyc29yGAIgASgJEgsKA2VuZBgDIAEoCBIPCgdhdHRlbXB0GAQgASgFEg8KB21pc3NpbmcYBSABKAEisQEKFExpc3RBcnRpZmFjdHNSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg8KB2F0dGVtcHQYAyABKAUSEQoJZGlyZWN0b3J5GAQgASgJEhEKCXdpdGhfdXJscxgFIAEoCBIOCgZvZmZzZXQYBiABKAUSEAoIbG9nX3BhdGgYByABKAgSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkidgoVTGlzdEFydGlmYWN0c1Jlc3BvbnNlEicKCWFydGlmYWN0cxgBIAMoCzIULnNsaXB3YXkudjEuQXJ0aWZhY3QSDAoEdXJscxgCIAMoCRINCgV0b3RhbBgDIAEoBRIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkiYAoSR2V0QXJ0aWZhY3RSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEgwKBHBhdGgYAyABKAkSDwoHYXR0ZW1wdBgEIAEoBRIQCghsb2dfcGF0aBgFIAEoCCJ6ChNHZXRBcnRpZmFjdFJlc3BvbnNlEgsKA3VybBgBIAEoCRImCghhcnRpZmFjdBgCIAEoCzIULnNsaXB3YXkudjEuQXJ0aWZhY3QSLgoKZXhwaXJlc19hdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiQwoTQ3JlYXRlVXBsb2FkUmVxdWVzdBIOCgZzaGEyNTYYASABKAkSDAoEc2l6ZRgCIAEoARIOCgZ0ZW5hbnQYAyABKAkiMwoUQ3JlYXRlVXBsb2FkUmVzcG9uc2USCwoDdXJsGAEgASgJEg4KBmV4aXN0cxgCIAEoCCIQCg5HZXRJbmZvUmVxdWVzdCLUAQoPR2V0SW5mb1Jlc3BvbnNlEg8KB3ZlcnNpb24YASABKAkSDwoHY2x1c3RlchgCIAEoCRIMCgR1c2VyGAMgASgJEgwKBHJvbGUYBCABKAkSDgoGdGVuYW50GAUgASgJEg4KBmxlYWRlchgGIAEoCRINCgVpbmRleBgHIAEoCRIOCgZidWNrZXQYCCABKAkSEwoLczNfZW5kcG9pbnQYCSABKAkSEAoIcmVnaXN0cnkYCiABKAkSDAoEbm9kZRgLIAEoCRIPCgdtZW1iZXJzGAwgAygJIjoKEUxpc3RBZ2VudHNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIlAKEkxpc3RBZ2VudHNSZXNwb25zZRIhCgZhZ2VudHMYASADKAsyES5zbGlwd2F5LnYxLkFnZW50EhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSIgCg9HZXRBZ2VudFJlcXVlc3QSDQoFYWdlbnQYASABKAkiNAoQR2V0QWdlbnRSZXNwb25zZRIgCgVhZ2VudBgBIAEoCzIRLnNsaXB3YXkudjEuQWdlbnQi9wEKEExpc3RBdWRpdFJlcXVlc3QSCwoDcnVuGAEgASgJEgsKA3NoYRgCIAEoCRINCgVsaW1pdBgDIAEoBRIOCgZiZWZvcmUYBCABKAkSDgoGdGVuYW50GAUgASgJEg0KBWFjdG9yGAYgASgJEg4KBmFjdGlvbhgHIAEoCRIpCgVzaW5jZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFdW50aWwYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJImMKEUxpc3RBdWRpdFJlc3BvbnNlEicKB2VudHJpZXMYASADKAsyFi5zbGlwd2F5LnYxLkF1ZGl0RW50cnkSDAoEbmV4dBgCIAEoCRIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkieAoRRHJhaW5BZ2VudFJlcXVlc3QSDQoFYWdlbnQYASABKAkSDgoGcmVhc29uGAIgASgJEhgKEGRlYWRsaW5lX3NlY29uZHMYAyABKAESFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJEhEKCW1vdmVfZGF0YRgFIAEoCCI2ChJEcmFpbkFnZW50UmVzcG9uc2USIAoFYWdlbnQYASABKAsyES5zbGlwd2F5LnYxLkFnZW50IjwKElJlc3VtZUFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYAiABKAkiNwoTUmVzdW1lQWdlbnRSZXNwb25zZRIgCgVhZ2VudBgBIAEoCzIRLnNsaXB3YXkudjEuQWdlbnQiWQoQU3RvcEFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCRINCgVmb3JjZRgCIAEoCBIOCgZyZWFzb24YAyABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJIjUKEVN0b3BBZ2VudFJlc3BvbnNlEiAKBWFnZW50GAEgASgLMhEuc2xpcHdheS52MS5BZ2VudCIkChNHZXRBZ2VudERpc2tSZXF1ZXN0Eg0KBWFnZW50GAEgASgJIksKFEdldEFnZW50RGlza1Jlc3BvbnNlEg0KBWFnZW50GAEgASgJEiQKBGRpc2sYAiABKAsyFi5zbGlwd2F5LnYxLkRpc2tSZXBvcnQiUQoTQ29sbGVjdEFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCRIPCgdkcnlfcnVuGAIgASgIEgsKA2FsbBgDIAEoCBINCgVraW5kcxgEIAMoCSJ2ChRDb2xsZWN0QWdlbnRSZXNwb25zZRINCgVhZ2VudBgBIAEoCRIpCgdldmljdGVkGAIgAygLMhguc2xpcHdheS52MS5EaXNrRXZpY3Rpb24SJAoEZGlzaxgDIAEoCzIWLnNsaXB3YXkudjEuRGlza1JlcG9ydCKKAQoUVXBncmFkZUFnZW50c1JlcXVlc3QSDAoEcG9vbBgBIAEoCRIOCgZhZ2VudHMYAiADKAkSFAoMbWF4X3BhcmFsbGVsGAMgASgJEhQKDG1heF9mYWlsdXJlcxgEIAEoBRIPCgd2ZXJzaW9uGAUgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgGIAEoCSI9ChVVcGdyYWRlQWdlbnRzUmVzcG9uc2USJAoHdXBncmFkZRgBIAEoCzITLnNsaXB3YXkudjEuVXBncmFkZSITChFHZXRVcGdyYWRlUmVxdWVzdCI6ChJHZXRVcGdyYWRlUmVzcG9uc2USJAoHdXBncmFkZRgBIAEoCzITLnNsaXB3YXkudjEuVXBncmFkZSIvChRDYW5jZWxVcGdyYWRlUmVxdWVzdBIXCg9pZGVtcG90ZW5jeV9rZXkYASABKAkiPQoVQ2FuY2VsVXBncmFkZVJlc3BvbnNlEiQKB3VwZ3JhZGUYASABKAsyEy5zbGlwd2F5LnYxLlVwZ3JhZGUy+AgKClJ1blNlcnZpY2USTgoJU3VibWl0UnVuEhwuc2xpcHdheS52MS5TdWJtaXRSdW5SZXF1ZXN0Gh0uc2xpcHdheS52MS5TdWJtaXRSdW5SZXNwb25zZSIEqPQjBBJICgZHZXRSdW4SGS5zbGlwd2F5LnYxLkdldFJ1blJlcXVlc3QaGi5zbGlwd2F5LnYxLkdldFJ1blJlc3BvbnNlIgeQAgGo9CMDEmYKCExpc3RSdW5zEhsuc2xpcHdheS52MS5MaXN0UnVuc1JlcXVlc3QaHC5zbGlwd2F5LnYxLkxpc3RSdW5zUmVzcG9uc2UiH5ACAaj0IwPS9CMUCgRydW5zGgxuZXdlc3QgZmlyc3QSTgoIV2F0Y2hSdW4SGy5zbGlwd2F5LnYxLldhdGNoUnVuUmVxdWVzdBocLnNsaXB3YXkudjEuV2F0Y2hSdW5SZXNwb25zZSIHkAIBqPQjAxJOCglDYW5jZWxSdW4SHC5zbGlwd2F5LnYxLkNhbmNlbFJ1blJlcXVlc3QaHS5zbGlwd2F5LnYxLkNhbmNlbFJ1blJlc3BvbnNlIgSo9CMEEksKCFJldHJ5UnVuEhsuc2xpcHdheS52MS5SZXRyeVJ1blJlcXVlc3QaHC5zbGlwd2F5LnYxLlJldHJ5UnVuUmVzcG9uc2UiBKj0IwQSSwoIU2tpcFN0ZXASGy5zbGlwd2F5LnYxLlNraXBTdGVwUmVxdWVzdBocLnNsaXB3YXkudjEuU2tpcFN0ZXBSZXNwb25zZSIEqPQjBBJRCgpDYW5jZWxTdGVwEh0uc2xpcHdheS52MS5DYW5jZWxTdGVwUmVxdWVzdBoeLnNsaXB3YXkudjEuQ2FuY2VsU3RlcFJlc3BvbnNlIgSo9CMEElcKC0V4cGxhaW5TdGVwEh4uc2xpcHdheS52MS5FeHBsYWluU3RlcFJlcXVlc3QaHy5zbGlwd2F5LnYxLkV4cGxhaW5TdGVwUmVzcG9uc2UiB5ACAaj0IwMSSwoHUmVhZExvZxIaLnNsaXB3YXkudjEuUmVhZExvZ1JlcXVlc3QaGy5zbGlwd2F5LnYxLlJlYWRMb2dSZXNwb25zZSIHkAIBqPQjAxJ/Cg1MaXN0QXJ0aWZhY3RzEiAuc2xpcHdheS52MS5MaXN0QXJ0aWZhY3RzUmVxdWVzdBohLnNsaXB3YXkudjEuTGlzdEFydGlmYWN0c1Jlc3BvbnNlIimQAgGo9CMD0vQjHgoJYXJ0aWZhY3RzEhFzdGVwIGF0dGVtcHQgcGF0aBJXCgtHZXRBcnRpZmFjdBIeLnNsaXB3YXkudjEuR2V0QXJ0aWZhY3RSZXF1ZXN0Gh8uc2xpcHdheS52MS5HZXRBcnRpZmFjdFJlc3BvbnNlIgeQAgGo9CMDElsKDENyZWF0ZVVwbG9hZBIfLnNsaXB3YXkudjEuQ3JlYXRlVXBsb2FkUmVxdWVzdBogLnNsaXB3YXkudjEuQ3JlYXRlVXBsb2FkUmVzcG9uc2UiCKj0IwSw9CMCMscICgxBZG1pblNlcnZpY2USSwoHR2V0SW5mbxIaLnNsaXB3YXkudjEuR2V0SW5mb1JlcXVlc3QaGy5zbGlwd2F5LnYxLkdldEluZm9SZXNwb25zZSIHkAIBqPQjAxJkCgpMaXN0QWdlbnRzEh0uc2xpcHdheS52MS5MaXN0QWdlbnRzUmVxdWVzdBoeLnNsaXB3YXkudjEuTGlzdEFnZW50c1Jlc3BvbnNlIheQAgGo9CMD0vQjDAoGYWdlbnRzEgJpZBJOCghHZXRBZ2VudBIbLnNsaXB3YXkudjEuR2V0QWdlbnRSZXF1ZXN0Ghwuc2xpcHdheS52MS5HZXRBZ2VudFJlc3BvbnNlIgeQAgGo9CMDEmwKCUxpc3RBdWRpdBIcLnNsaXB3YXkudjEuTGlzdEF1ZGl0UmVxdWVzdBodLnNsaXB3YXkudjEuTGlzdEF1ZGl0UmVzcG9uc2UiIpACAaj0IwPS9CMXCgdlbnRyaWVzGgxuZXdlc3QgZmlyc3QSUQoKRHJhaW5BZ2VudBIdLnNsaXB3YXkudjEuRHJhaW5BZ2VudFJlcXVlc3QaHi5zbGlwd2F5LnYxLkRyYWluQWdlbnRSZXNwb25zZSIEqPQjBRJUCgtSZXN1bWVBZ2VudBIeLnNsaXB3YXkudjEuUmVzdW1lQWdlbnRSZXF1ZXN0Gh8uc2xpcHdheS52MS5SZXN1bWVBZ2VudFJlc3BvbnNlIgSo9CMFEk4KCVN0b3BBZ2VudBIcLnNsaXB3YXkudjEuU3RvcEFnZW50UmVxdWVzdBodLnNsaXB3YXkudjEuU3RvcEFnZW50UmVzcG9uc2UiBKj0IwUSYgoMR2V0QWdlbnREaXNrEh8uc2xpcHdheS52MS5HZXRBZ2VudERpc2tSZXF1ZXN0GiAuc2xpcHdheS52MS5HZXRBZ2VudERpc2tSZXNwb25zZSIPkAIBqPQjBbD0IwG49CMBElsKDENvbGxlY3RBZ2VudBIfLnNsaXB3YXkudjEuQ29sbGVjdEFnZW50UmVxdWVzdBogLnNsaXB3YXkudjEuQ29sbGVjdEFnZW50UmVzcG9uc2UiCKj0IwW49CMBEloKDVVwZ3JhZGVBZ2VudHMSIC5zbGlwd2F5LnYxLlVwZ3JhZGVBZ2VudHNSZXF1ZXN0GiEuc2xpcHdheS52MS5VcGdyYWRlQWdlbnRzUmVzcG9uc2UiBKj0IwYSVAoKR2V0VXBncmFkZRIdLnNsaXB3YXkudjEuR2V0VXBncmFkZVJlcXVlc3QaHi5zbGlwd2F5LnYxLkdldFVwZ3JhZGVSZXNwb25zZSIHkAIBqPQjBhJaCg1DYW5jZWxVcGdyYWRlEiAuc2xpcHdheS52MS5DYW5jZWxVcGdyYWRlUmVxdWVzdBohLnNsaXB3YXkudjEuQ2FuY2VsVXBncmFkZVJlc3BvbnNlIgSo9CMGQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_slipway_v1_options, file_slipway_v1_types]);
 
 /**
  * @generated from message slipway.v1.SubmitRunRequest
@@ -124,7 +124,7 @@ export type SubmitRunRequest = Message<"slipway.v1.SubmitRunRequest"> & {
   changes?: ChangedFiles | undefined;
 
   /**
-   * These describe the commit for people, and the run shows them as unverified. Long texts are shortened.
+   * Commit details for display, which the run marks as unverified. Long values are truncated.
    *
    * @generated from field: string commit_subject = 70;
    */
@@ -192,7 +192,7 @@ export type SubmitRunResponse = Message<"slipway.v1.SubmitRunResponse"> & {
   warnings: Problem[];
 
   /**
-   * the key was known: this is the earlier run
+   * the idempotency key was already used, and run is the earlier run
    *
    * @generated from field: bool existed = 3;
    */
@@ -257,7 +257,7 @@ export type ListRunsRequest = Message<"slipway.v1.ListRunsRequest"> & {
   limit: number;
 
   /**
-   * run id of the last row of the page before
+   * ID of the last run on the previous page
    *
    * @generated from field: string before = 2;
    */
@@ -494,21 +494,21 @@ export type RetryRunRequest = Message<"slipway.v1.RetryRunRequest"> & {
   run: string;
 
   /**
-   * the default: what did not pass, and what did not run because of it
+   * the default: retry the steps that did not pass, and those that they blocked
    *
    * @generated from field: bool failed = 2;
    */
   failed: boolean;
 
   /**
-   * this step and all that follows it
+   * retry this step and all steps downstream of it
    *
    * @generated from field: string from = 3;
    */
   from: string;
 
   /**
-   * just these (and what did not run because of them)
+   * retry only these steps, and those that they blocked
    *
    * @generated from field: repeated string steps = 4;
    */
@@ -782,7 +782,7 @@ export type ReadLogResponse = Message<"slipway.v1.ReadLogResponse"> & {
   end: boolean;
 
   /**
-   * the number read
+   * number of the attempt that was read
    *
    * @generated from field: int32 attempt = 4;
    */
@@ -818,7 +818,7 @@ export type ListArtifactsRequest = Message<"slipway.v1.ListArtifactsRequest"> & 
   step: string;
 
   /**
-   * default: the latest that kept anything
+   * default: the latest attempt with artifacts
    *
    * @generated from field: int32 attempt = 3;
    */
@@ -1098,7 +1098,7 @@ export type GetInfoResponse = Message<"slipway.v1.GetInfoResponse"> & {
   node: string;
 
   /**
-   * URLs of the API of every member that is up, as the answering one knows them
+   * API URLs of the coordinators that the responding one knows to be up
    *
    * @generated from field: repeated string members = 12;
    */
@@ -1309,7 +1309,7 @@ export type DrainAgentRequest = Message<"slipway.v1.DrainAgentRequest"> & {
   reason: string;
 
   /**
-   * cancel what still runs then, with reason agent_shutdown; 0: never
+   * cancel the remaining steps after this time, with reason agent_shutdown; 0: never
    *
    * @generated from field: double deadline_seconds = 3;
    */
@@ -1494,14 +1494,14 @@ export type CollectAgentRequest = Message<"slipway.v1.CollectAgentRequest"> & {
   dryRun: boolean;
 
   /**
-   * everything that is not in use, however much room there is
+   * delete everything unused, regardless of free space
    *
    * @generated from field: bool all = 3;
    */
   all: boolean;
 
   /**
-   * only these; implies all of them
+   * delete all unused items of these kinds only
    *
    * @generated from field: repeated string kinds = 4;
    */
@@ -1547,35 +1547,35 @@ export const CollectAgentResponseSchema: GenMessage<CollectAgentResponse> = /*@_
  */
 export type UpgradeAgentsRequest = Message<"slipway.v1.UpgradeAgentsRequest"> & {
   /**
-   * only its agents
+   * upgrade only the agents in this pool
    *
    * @generated from field: string pool = 1;
    */
   pool: string;
 
   /**
-   * only these, ids or names; empty: all
+   * IDs or names of the agents to upgrade; empty: all
    *
    * @generated from field: repeated string agents = 2;
    */
   agents: string[];
 
   /**
-   * how many at once: 5, or 10% of them (the default)
+   * concurrent upgrades, as a count such as 5 or a percentage; default 10%
    *
    * @generated from field: string max_parallel = 3;
    */
   maxParallel: string;
 
   /**
-   * halt at so many; default 1
+   * halt after this many failures; default 1
    *
    * @generated from field: int32 max_failures = 4;
    */
   maxFailures: number;
 
   /**
-   * refuse unless this is the version that they would get
+   * fail unless the target binary has this version
    *
    * @generated from field: string version = 5;
    */
@@ -1722,7 +1722,7 @@ export const RunService: GenService<{
     output: typeof WatchRunResponseSchema;
   },
   /**
-   * CancelRun cancels a run; its finally steps still run unless hard.
+   * CancelRun cancels a run. Its finally steps still run unless hard is set.
    *
    * @generated from rpc slipway.v1.RunService.CancelRun
    */
@@ -1732,7 +1732,7 @@ export const RunService: GenService<{
     output: typeof CancelRunResponseSchema;
   },
   /**
-   * RetryRun opens steps again, also of a finished run.
+   * RetryRun reruns steps, even if the run has finished.
    *
    * @generated from rpc slipway.v1.RunService.RetryRun
    */
@@ -1742,7 +1742,7 @@ export const RunService: GenService<{
     output: typeof RetryRunResponseSchema;
   },
   /**
-   * SkipStep lets a waiting or failed step stand as passed without outputs.
+   * SkipStep treats a waiting or failed step as passed, without outputs.
    *
    * @generated from rpc slipway.v1.RunService.SkipStep
    */
@@ -1762,7 +1762,7 @@ export const RunService: GenService<{
     output: typeof CancelStepResponseSchema;
   },
   /**
-   * ExplainStep says why a step waits or how it ended.
+   * ExplainStep explains why a step is waiting or how it ended.
    *
    * @generated from rpc slipway.v1.RunService.ExplainStep
    */
@@ -1782,7 +1782,7 @@ export const RunService: GenService<{
     output: typeof ReadLogResponseSchema;
   },
   /**
-   * ListArtifacts lists what a run's steps kept.
+   * ListArtifacts lists the artifacts of a run's steps.
    *
    * @generated from rpc slipway.v1.RunService.ListArtifacts
    */
@@ -1792,7 +1792,7 @@ export const RunService: GenService<{
     output: typeof ListArtifactsResponseSchema;
   },
   /**
-   * GetArtifact returns a URL, good for ten minutes, to fetch an artifact from.
+   * GetArtifact returns a download URL for an artifact, valid for ten minutes.
    *
    * @generated from rpc slipway.v1.RunService.GetArtifact
    */
@@ -1815,13 +1815,13 @@ export const RunService: GenService<{
   serviceDesc(file_slipway_v1_api, 0);
 
 /**
- * AdminService shows the fleet and its record.
+ * AdminService manages agents, and returns server information and the audit log.
  *
  * @generated from service slipway.v1.AdminService
  */
 export const AdminService: GenService<{
   /**
-   * GetInfo tells the server's version, cluster and who the caller is.
+   * GetInfo returns the server's version, its cluster and the caller's identity.
    *
    * @generated from rpc slipway.v1.AdminService.GetInfo
    */
@@ -1851,7 +1851,7 @@ export const AdminService: GenService<{
     output: typeof GetAgentResponseSchema;
   },
   /**
-   * ListAudit lists changes by people and tokens, newest first.
+   * ListAudit lists changes made by users and tokens, newest first.
    *
    * @generated from rpc slipway.v1.AdminService.ListAudit
    */
@@ -1861,7 +1861,7 @@ export const AdminService: GenService<{
     output: typeof ListAuditResponseSchema;
   },
   /**
-   * DrainAgent keeps new steps from an agent; those that run go on.
+   * DrainAgent stops assigning new steps to an agent. Running steps continue.
    *
    * @generated from rpc slipway.v1.AdminService.DrainAgent
    */
@@ -1871,7 +1871,7 @@ export const AdminService: GenService<{
     output: typeof DrainAgentResponseSchema;
   },
   /**
-   * ResumeAgent gives a drained agent steps again.
+   * ResumeAgent lets a drained agent receive steps again.
    *
    * @generated from rpc slipway.v1.AdminService.ResumeAgent
    */
@@ -1881,7 +1881,7 @@ export const AdminService: GenService<{
     output: typeof ResumeAgentResponseSchema;
   },
   /**
-   * StopAgent ends the agent's process once nothing runs, or at once.
+   * StopAgent makes an agent exit once it is idle, or immediately with force.
    *
    * @generated from rpc slipway.v1.AdminService.StopAgent
    */
@@ -1891,7 +1891,7 @@ export const AdminService: GenService<{
     output: typeof StopAgentResponseSchema;
   },
   /**
-   * GetAgentDisk asks an agent what takes room on its disks.
+   * GetAgentDisk returns an agent's disk usage by category.
    *
    * @generated from rpc slipway.v1.AdminService.GetAgentDisk
    */
@@ -1901,7 +1901,7 @@ export const AdminService: GenService<{
     output: typeof GetAgentDiskResponseSchema;
   },
   /**
-   * CollectAgent has an agent make room on its disks.
+   * CollectAgent frees disk space on an agent.
    *
    * @generated from rpc slipway.v1.AdminService.CollectAgent
    */
@@ -1911,7 +1911,7 @@ export const AdminService: GenService<{
     output: typeof CollectAgentResponseSchema;
   },
   /**
-   * UpgradeAgents rolls the program of the coordinator that leads through agents.
+   * UpgradeAgents starts a rolling upgrade of agents to the leader's binary.
    *
    * @generated from rpc slipway.v1.AdminService.UpgradeAgents
    */
@@ -1921,7 +1921,7 @@ export const AdminService: GenService<{
     output: typeof UpgradeAgentsResponseSchema;
   },
   /**
-   * GetUpgrade returns the last upgrade of agents.
+   * GetUpgrade returns the latest agent upgrade.
    *
    * @generated from rpc slipway.v1.AdminService.GetUpgrade
    */
@@ -1931,7 +1931,7 @@ export const AdminService: GenService<{
     output: typeof GetUpgradeResponseSchema;
   },
   /**
-   * CancelUpgrade asks no more agents; those that have begun go on.
+   * CancelUpgrade stops a rolling upgrade. Agents that have already started upgrading continue.
    *
    * @generated from rpc slipway.v1.AdminService.CancelUpgrade
    */

@@ -2,7 +2,7 @@
 // @generated from file slipway/v1/cluster.proto (package slipway.v1, syntax proto3)
 /* eslint-disable */
 
-// What people ask about the coordinators' cluster.
+// Status and administration of the coordinator cluster.
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/cluster.proto.
  */
 export const file_slipway_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("ChhzbGlwd2F5L3YxL2NsdXN0ZXIucHJvdG8SCnNsaXB3YXkudjEiEwoRR2V0Q2x1c3RlclJlcXVlc3Qi4AEKEkdldENsdXN0ZXJSZXNwb25zZRIPCgdjbHVzdGVyGAEgASgJEg4KBmxlYWRlchgCIAEoCRIMCgR0ZXJtGAMgASgEEg0KBWVwb2NoGAQgASgEEioKB21lbWJlcnMYBSADKAsyGS5zbGlwd2F5LnYxLkNsdXN0ZXJNZW1iZXISEAoId2FybmluZ3MYBiADKAkSEQoJdG9sZXJhdGVzGAcgASgFEhMKC2Fuc3dlcmVkX2J5GAggASgJEiYKCHJvdGF0aW9uGAkgASgLMhQuc2xpcHdheS52MS5Sb3RhdGlvbiI6CghSb3RhdGlvbhINCgVwaGFzZRgBIAEoCRIRCgl3YWl0c19mb3IYAiADKAkSDAoEd2hhdBgDIAEoCSLJAQoNQ2x1c3Rlck1lbWJlchIMCgRub2RlGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSDAoEem9uZRgDIAEoCRINCgV2b3RlchgEIAEoCBIOCgZsZWFkZXIYBSABKAgSDwoHYW5zd2VycxgGIAEoCBINCgVzdGF0ZRgHIAEoCRIPCgd2ZXJzaW9uGAggASgJEg8KB2FwcGxpZWQYCSABKAQSDAoEbGFzdBgKIAEoBBILCgNhcGkYCyABKAkSDwoHcHJvYmxlbRgMIAEoCSIlChVUcmFuc2ZlckxlYWRlclJlcXVlc3QSDAoEbm9kZRgBIAEoCSIoChZUcmFuc2ZlckxlYWRlclJlc3BvbnNlEg4KBmxlYWRlchgBIAEoCSJCChNSZW1vdmVNZW1iZXJSZXF1ZXN0EgwKBG5vZGUYASABKAkSDQoFZm9yY2UYAiABKAgSDgoGcmVhc29uGAMgASgJIiQKFFJlbW92ZU1lbWJlclJlc3BvbnNlEgwKBG5vZGUYASABKAkiMAoRUm90YXRlS2V5c1JlcXVlc3QSDAoEd2hhdBgBIAEoCRINCgVmb3JjZRgCIAEoCCIUChJSb3RhdGVLZXlzUmVzcG9uc2UiVAoOTGlzdExvZ1JlcXVlc3QSDAoEZnJvbRgBIAEoBBINCgVsaW1pdBgCIAEoBRIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJ8Cg9MaXN0TG9nUmVzcG9uc2USJQoHZW50cmllcxgBIAMoCzIULnNsaXB3YXkudjEuTG9nRW50cnkSDQoFZmlyc3QYAiABKAQSDAoEbGFzdBgDIAEoBBIMCgRuZXh0GAQgASgEEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSKvAQoITG9nRW50cnkSDQoFaW5kZXgYASABKAQSDAoEdGVybRgCIAEoBBIMCgR0eXBlGAMgASgJEiYKAmF0GAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIXCg9jbHVzdGVyX3NlY29uZHMYBSABKAESKAoIY29tbWFuZHMYBiADKAsyFi5zbGlwd2F5LnYxLkxvZ0NvbW1hbmQSDQoFYnl0ZXMYByABKAMiQgoKTG9nQ29tbWFuZBIKCgJvcBgBIAEoCRINCgVhY3RvchgCIAEoCRILCgNrZXkYAyABKAkSDAoEZGF0YRgEIAEoCSIVChNTYXZlU25hcHNob3RSZXF1ZXN0IlMKFFNhdmVTbmFwc2hvdFJlc3BvbnNlEgwKBGRhdGEYASABKAwSDwoHY2x1c3RlchgCIAEoCRINCgVlcG9jaBgDIAEoBBINCgVpbmRleBgEIAEoBCImChZSZXN0b3JlU25hcHNob3RSZXF1ZXN0EgwKBGRhdGEYASABKAwiRQoXUmVzdG9yZVNuYXBzaG90UmVzcG9uc2USDQoFZXBvY2gYASABKAQSDQoFaW5kZXgYAiABKAQSDAoEbG9zdBgDIAEoBTKaBQoOQ2x1c3RlclNlcnZpY2USWAoKR2V0Q2x1c3RlchIdLnNsaXB3YXkudjEuR2V0Q2x1c3RlclJlcXVlc3QaHi5zbGlwd2F5LnYxLkdldENsdXN0ZXJSZXNwb25zZSILkAIBqPQjA8j0IwESYQoOVHJhbnNmZXJMZWFkZXISIS5zbGlwd2F5LnYxLlRyYW5zZmVyTGVhZGVyUmVxdWVzdBoiLnNsaXB3YXkudjEuVHJhbnNmZXJMZWFkZXJSZXNwb25zZSIIqPQjBrD0IwISWwoMUmVtb3ZlTWVtYmVyEh8uc2xpcHdheS52MS5SZW1vdmVNZW1iZXJSZXF1ZXN0GiAuc2xpcHdheS52MS5SZW1vdmVNZW1iZXJSZXNwb25zZSIIqPQjBrD0IwISUQoKUm90YXRlS2V5cxIdLnNsaXB3YXkudjEuUm90YXRlS2V5c1JlcXVlc3QaHi5zbGlwd2F5LnYxLlJvdGF0ZUtleXNSZXNwb25zZSIEqPQjBhJLCgdMaXN0TG9nEhouc2xpcHdheS52MS5MaXN0TG9nUmVxdWVzdBobLnNsaXB3YXkudjEuTGlzdExvZ1Jlc3BvbnNlIgeQAgGo9CMGEmoKDFNhdmVTbmFwc2hvdBIfLnNsaXB3YXkudjEuU2F2ZVNuYXBzaG90UmVxdWVzdBogLnNsaXB3YXkudjEuU2F2ZVNuYXBzaG90UmVzcG9uc2UiFaj0IwbC9CMNc25hcHNob3Quc2F2ZTABEmIKD1Jlc3RvcmVTbmFwc2hvdBIiLnNsaXB3YXkudjEuUmVzdG9yZVNuYXBzaG90UmVxdWVzdBojLnNsaXB3YXkudjEuUmVzdG9yZVNuYXBzaG90UmVzcG9uc2UiBKj0IwYoAUI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_slipway_v1_options]);
+  fileDesc("ChhzbGlwd2F5L3YxL2NsdXN0ZXIucHJvdG8SCnNsaXB3YXkudjEiEwoRR2V0Q2x1c3RlclJlcXVlc3Qi4AEKEkdldENsdXN0ZXJSZXNwb25zZRIPCgdjbHVzdGVyGAEgASgJEg4KBmxlYWRlchgCIAEoCRIMCgR0ZXJtGAMgASgEEg0KBWVwb2NoGAQgASgEEioKB21lbWJlcnMYBSADKAsyGS5zbGlwd2F5LnYxLkNsdXN0ZXJNZW1iZXISEAoId2FybmluZ3MYBiADKAkSEQoJdG9sZXJhdGVzGAcgASgFEhMKC2Fuc3dlcmVkX2J5GAggASgJEiYKCHJvdGF0aW9uGAkgASgLMhQuc2xpcHdheS52MS5Sb3RhdGlvbiI6CghSb3RhdGlvbhINCgVwaGFzZRgBIAEoCRIRCgl3YWl0c19mb3IYAiADKAkSDAoEd2hhdBgDIAEoCSLJAQoNQ2x1c3Rlck1lbWJlchIMCgRub2RlGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSDAoEem9uZRgDIAEoCRINCgV2b3RlchgEIAEoCBIOCgZsZWFkZXIYBSABKAgSDwoHYW5zd2VycxgGIAEoCBINCgVzdGF0ZRgHIAEoCRIPCgd2ZXJzaW9uGAggASgJEg8KB2FwcGxpZWQYCSABKAQSDAoEbGFzdBgKIAEoBBILCgNhcGkYCyABKAkSDwoHcHJvYmxlbRgMIAEoCSIlChVUcmFuc2ZlckxlYWRlclJlcXVlc3QSDAoEbm9kZRgBIAEoCSIoChZUcmFuc2ZlckxlYWRlclJlc3BvbnNlEg4KBmxlYWRlchgBIAEoCSJCChNSZW1vdmVNZW1iZXJSZXF1ZXN0EgwKBG5vZGUYASABKAkSDQoFZm9yY2UYAiABKAgSDgoGcmVhc29uGAMgASgJIiQKFFJlbW92ZU1lbWJlclJlc3BvbnNlEgwKBG5vZGUYASABKAkiMAoRUm90YXRlS2V5c1JlcXVlc3QSDAoEd2hhdBgBIAEoCRINCgVmb3JjZRgCIAEoCCIUChJSb3RhdGVLZXlzUmVzcG9uc2UiVAoOTGlzdExvZ1JlcXVlc3QSDAoEZnJvbRgBIAEoBBINCgVsaW1pdBgCIAEoBRIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJ8Cg9MaXN0TG9nUmVzcG9uc2USJQoHZW50cmllcxgBIAMoCzIULnNsaXB3YXkudjEuTG9nRW50cnkSDQoFZmlyc3QYAiABKAQSDAoEbGFzdBgDIAEoBBIMCgRuZXh0GAQgASgEEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSKvAQoITG9nRW50cnkSDQoFaW5kZXgYASABKAQSDAoEdGVybRgCIAEoBBIMCgR0eXBlGAMgASgJEiYKAmF0GAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIXCg9jbHVzdGVyX3NlY29uZHMYBSABKAESKAoIY29tbWFuZHMYBiADKAsyFi5zbGlwd2F5LnYxLkxvZ0NvbW1hbmQSDQoFYnl0ZXMYByABKAMiQgoKTG9nQ29tbWFuZBIKCgJvcBgBIAEoCRINCgVhY3RvchgCIAEoCRILCgNrZXkYAyABKAkSDAoEZGF0YRgEIAEoCSIVChNTYXZlU25hcHNob3RSZXF1ZXN0IlMKFFNhdmVTbmFwc2hvdFJlc3BvbnNlEgwKBGRhdGEYASABKAwSDwoHY2x1c3RlchgCIAEoCRINCgVlcG9jaBgDIAEoBBINCgVpbmRleBgEIAEoBCImChZSZXN0b3JlU25hcHNob3RSZXF1ZXN0EgwKBGRhdGEYASABKAwiRQoXUmVzdG9yZVNuYXBzaG90UmVzcG9uc2USDQoFZXBvY2gYASABKAQSDQoFaW5kZXgYAiABKAQSDAoEbG9zdBgDIAEoBTK1BQoOQ2x1c3RlclNlcnZpY2USWAoKR2V0Q2x1c3RlchIdLnNsaXB3YXkudjEuR2V0Q2x1c3RlclJlcXVlc3QaHi5zbGlwd2F5LnYxLkdldENsdXN0ZXJSZXNwb25zZSILkAIBqPQjA8j0IwESYQoOVHJhbnNmZXJMZWFkZXISIS5zbGlwd2F5LnYxLlRyYW5zZmVyTGVhZGVyUmVxdWVzdBoiLnNsaXB3YXkudjEuVHJhbnNmZXJMZWFkZXJSZXNwb25zZSIIqPQjBrD0IwISWwoMUmVtb3ZlTWVtYmVyEh8uc2xpcHdheS52MS5SZW1vdmVNZW1iZXJSZXF1ZXN0GiAuc2xpcHdheS52MS5SZW1vdmVNZW1iZXJSZXNwb25zZSIIqPQjBrD0IwISUQoKUm90YXRlS2V5cxIdLnNsaXB3YXkudjEuUm90YXRlS2V5c1JlcXVlc3QaHi5zbGlwd2F5LnYxLlJvdGF0ZUtleXNSZXNwb25zZSIEqPQjBhJmCgdMaXN0TG9nEhouc2xpcHdheS52MS5MaXN0TG9nUmVxdWVzdBobLnNsaXB3YXkudjEuTGlzdExvZ1Jlc3BvbnNlIiKQAgGo9CMG0vQjFwoHZW50cmllcxoMb2xkZXN0IGZpcnN0EmoKDFNhdmVTbmFwc2hvdBIfLnNsaXB3YXkudjEuU2F2ZVNuYXBzaG90UmVxdWVzdBogLnNsaXB3YXkudjEuU2F2ZVNuYXBzaG90UmVzcG9uc2UiFaj0IwbC9CMNc25hcHNob3Quc2F2ZTABEmIKD1Jlc3RvcmVTbmFwc2hvdBIiLnNsaXB3YXkudjEuUmVzdG9yZVNuYXBzaG90UmVxdWVzdBojLnNsaXB3YXkudjEuUmVzdG9yZVNuYXBzaG90UmVzcG9uc2UiBKj0IwYoAUI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_slipway_v1_options]);
 
 /**
  * @generated from message slipway.v1.GetClusterRequest
@@ -52,7 +52,7 @@ export type GetClusterResponse = Message<"slipway.v1.GetClusterResponse"> & {
   term: bigint;
 
   /**
-   * grows when a state is restored
+   * increases when a snapshot is restored
    *
    * @generated from field: uint64 epoch = 4;
    */
@@ -69,7 +69,7 @@ export type GetClusterResponse = Message<"slipway.v1.GetClusterResponse"> & {
   warnings: string[];
 
   /**
-   * how many voters may fail before no quorum is left
+   * number of voters that can fail without loss of quorum
    *
    * @generated from field: int32 tolerates = 7;
    */
@@ -83,7 +83,7 @@ export type GetClusterResponse = Message<"slipway.v1.GetClusterResponse"> & {
   answeredBy: string;
 
   /**
-   * of keys; none while nothing is replaced
+   * unset unless a key rotation is in progress
    *
    * @generated from field: slipway.v1.Rotation rotation = 9;
    */
@@ -98,20 +98,20 @@ export const GetClusterResponseSchema: GenMessage<GetClusterResponse> = /*@__PUR
   messageDesc(file_slipway_v1_cluster, 1);
 
 /**
- * Rotation is how far the replacement of a key has come.
+ * Rotation is the progress of a key rotation.
  *
  * @generated from message slipway.v1.Rotation
  */
 export type Rotation = Message<"slipway.v1.Rotation"> & {
   /**
-   * install: all nodes get the new key; use: they use it; remove: they forget the old one
+   * install: nodes receive the new key; use: they switch to it; remove: they delete the old one
    *
    * @generated from field: string phase = 1;
    */
   phase: string;
 
   /**
-   * nodes that are not so far, a few of them
+   * a sample of the nodes that have not completed this phase
    *
    * @generated from field: repeated string waits_for = 2;
    */
@@ -166,7 +166,7 @@ export type ClusterMember = Message<"slipway.v1.ClusterMember"> & {
   leader: boolean;
 
   /**
-   * it was asked just now, and the following is its own word
+   * the member responded to this status check, and reported its state and indexes itself
    *
    * @generated from field: bool answers = 6;
    */
@@ -185,7 +185,7 @@ export type ClusterMember = Message<"slipway.v1.ClusterMember"> & {
   version: string;
 
   /**
-   * index of the last entry that its state holds
+   * index of the last applied log entry
    *
    * @generated from field: uint64 applied = 9;
    */
@@ -206,7 +206,7 @@ export type ClusterMember = Message<"slipway.v1.ClusterMember"> & {
   api: string;
 
   /**
-   * why it does not answer
+   * why the member did not respond
    *
    * @generated from field: string problem = 12;
    */
@@ -259,14 +259,14 @@ export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = 
  */
 export type RemoveMemberRequest = Message<"slipway.v1.RemoveMemberRequest"> & {
   /**
-   * id, or a part of it that is clear
+   * node ID or a unique part of it
    *
    * @generated from field: string node = 1;
    */
   node: string;
 
   /**
-   * also where the voters that are left and answer make no quorum
+   * remove it even if the remaining reachable voters do not form a quorum
    *
    * @generated from field: bool force = 2;
    */
@@ -314,7 +314,7 @@ export type RotateKeysRequest = Message<"slipway.v1.RotateKeysRequest"> & {
   what: string;
 
   /**
-   * begin the next phase of what is replaced already, without the nodes that it waits for
+   * advance the current rotation to its next phase without waiting for the remaining nodes
    *
    * @generated from field: bool force = 2;
    */
@@ -346,7 +346,7 @@ export const RotateKeysResponseSchema: GenMessage<RotateKeysResponse> = /*@__PUR
  */
 export type ListLogRequest = Message<"slipway.v1.ListLogRequest"> & {
   /**
-   * index; 0 for the last ones
+   * first index to return; 0 for the latest entries
    *
    * @generated from field: uint64 from = 1;
    */
@@ -387,7 +387,7 @@ export type ListLogResponse = Message<"slipway.v1.ListLogResponse"> & {
   entries: LogEntry[];
 
   /**
-   * what the log of this member holds
+   * first index in this member's log
    *
    * @generated from field: uint64 first = 2;
    */
@@ -399,7 +399,7 @@ export type ListLogResponse = Message<"slipway.v1.ListLogResponse"> & {
   last: bigint;
 
   /**
-   * index to go on from
+   * pass as from to continue
    *
    * @generated from field: uint64 next = 4;
    */
@@ -530,7 +530,7 @@ export type SaveSnapshotResponse = Message<"slipway.v1.SaveSnapshotResponse"> & 
   data: Uint8Array;
 
   /**
-   * The first message alone has these.
+   * Snapshot metadata is set only in the first message.
    *
    * @generated from field: string cluster = 2;
    */
@@ -576,21 +576,21 @@ export const RestoreSnapshotRequestSchema: GenMessage<RestoreSnapshotRequest> = 
  */
 export type RestoreSnapshotResponse = Message<"slipway.v1.RestoreSnapshotResponse"> & {
   /**
-   * the new one
+   * the new epoch
    *
    * @generated from field: uint64 epoch = 1;
    */
   epoch: bigint;
 
   /**
-   * that the snapshot was taken at
+   * log index at which the snapshot was taken
    *
    * @generated from field: uint64 index = 2;
    */
   index: bigint;
 
   /**
-   * attempts that ran in it
+   * number of attempts that were running in the snapshot
    *
    * @generated from field: int32 lost = 3;
    */
@@ -605,14 +605,13 @@ export const RestoreSnapshotResponseSchema: GenMessage<RestoreSnapshotResponse> 
   messageDesc(file_slipway_v1_cluster, 17);
 
 /**
- * ClusterService is for operators. Any member answers.
+ * ClusterService administers the coordinator cluster. Any member accepts its calls.
  *
  * @generated from service slipway.v1.ClusterService
  */
 export const ClusterService: GenService<{
   /**
-   * GetCluster shows the members, who leads, how far each has come, and what is
-   * not as it should be.
+   * GetCluster returns the members, the leader, replication progress and health warnings.
    *
    * @generated from rpc slipway.v1.ClusterService.GetCluster
    */
@@ -642,8 +641,8 @@ export const ClusterService: GenService<{
     output: typeof RemoveMemberResponseSchema;
   },
   /**
-   * RotateKeys begins to replace a secret of the cluster. The leader does the rest,
-   * which GetCluster shows.
+   * RotateKeys starts the rotation of a cluster key. The leader completes it, and GetCluster shows the
+   * progress.
    *
    * @generated from rpc slipway.v1.ClusterService.RotateKeys
    */
@@ -653,7 +652,7 @@ export const ClusterService: GenService<{
     output: typeof RotateKeysResponseSchema;
   },
   /**
-   * ListLog shows entries of the log, with their changes by name.
+   * ListLog lists Raft log entries with their decoded commands.
    *
    * @generated from rpc slipway.v1.ClusterService.ListLog
    */
@@ -663,7 +662,7 @@ export const ClusterService: GenService<{
     output: typeof ListLogResponseSchema;
   },
   /**
-   * SaveSnapshot streams the whole state at one moment.
+   * SaveSnapshot streams a consistent snapshot of the cluster state.
    *
    * @generated from rpc slipway.v1.ClusterService.SaveSnapshot
    */
@@ -673,8 +672,8 @@ export const ClusterService: GenService<{
     output: typeof SaveSnapshotResponseSchema;
   },
   /**
-   * RestoreSnapshot puts a saved state in place of the present one. What ran is
-   * lost, and runs again as its retry rules say.
+   * RestoreSnapshot replaces the cluster state with a snapshot. Running attempts are marked as lost, and
+   * retried according to their retry rules.
    *
    * @generated from rpc slipway.v1.ClusterService.RestoreSnapshot
    */

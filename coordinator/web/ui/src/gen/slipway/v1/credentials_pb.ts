@@ -2,7 +2,7 @@
 // @generated from file slipway/v1/credentials.proto (package slipway.v1, syntax proto3)
 /* eslint-disable */
 
-// How credentials travel between nodes, over mutual TLS.
+// Transfer of credentials between nodes, over mutual TLS.
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";

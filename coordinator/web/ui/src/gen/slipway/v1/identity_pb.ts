@@ -2,7 +2,7 @@
 // @generated from file slipway/v1/identity.proto (package slipway.v1, syntax proto3)
 /* eslint-disable */
 
-// Who may do what: people's tokens, tenants, pools, and which hosts belong.
+// Access control: API tokens, tenants, pools and node membership.
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
@@ -17,7 +17,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/identity.proto.
  */
 export const file_slipway_v1_identity: GenFile = /*@__PURE__*/
-  fileDesc("ChlzbGlwd2F5L3YxL2lkZW50aXR5LnByb3RvEgpzbGlwd2F5LnYxItIBCgVUb2tlbhIKCgJpZBgBIAEoCRIMCgR1c2VyGAIgASgJEgwKBHRlYW0YAyABKAkSDAoEcm9sZRgEIAEoCRIOCgZ0ZW5hbnQYBSABKAkSEgoKY3JlYXRlZF9ieRgGIAEoCRIuCgpjcmVhdGVkX2F0GAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpleHBpcmVzX2F0GAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdleHBpcmVkGAkgASgIIngKEkNyZWF0ZVRva2VuUmVxdWVzdBIMCgR1c2VyGAEgASgJEgwKBHRlYW0YAiABKAkSDAoEcm9sZRgDIAEoCRIOCgZ0ZW5hbnQYBCABKAkSEwoLdHRsX3NlY29uZHMYBSABKAESEwoLYWxsX3RlbmFudHMYBiABKAgiRwoTQ3JlYXRlVG9rZW5SZXNwb25zZRIgCgV0b2tlbhgBIAEoCzIRLnNsaXB3YXkudjEuVG9rZW4SDgoGc2VjcmV0GAIgASgJIkoKEUxpc3RUb2tlbnNSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJQChJMaXN0VG9rZW5zUmVzcG9uc2USIQoGdG9rZW5zGAEgAygLMhEuc2xpcHdheS52MS5Ub2tlbhIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkiIwoSUmV2b2tlVG9rZW5SZXF1ZXN0Eg0KBXRva2VuGAEgASgJIjcKE1Jldm9rZVRva2VuUmVzcG9uc2USIAoFdG9rZW4YASABKAsyES5zbGlwd2F5LnYxLlRva2VuIo0BCgZUZW5hbnQSCgoCaWQYASABKAkSDgoGZ3JhbnRzGAIgAygJEhIKCm1heF9xdWV1ZWQYAyABKAUSDgoGcXVldWVkGAQgASgFEi4KCmNyZWF0ZWRfYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC2hvc3RfYWNjZXNzGAYgASgIIlkKE0NyZWF0ZVRlbmFudFJlcXVlc3QSCgoCaWQYASABKAkSDgoGZ3JhbnRzGAIgAygJEhIKCm1heF9xdWV1ZWQYAyABKAUSEgoKcmVzdHJpY3RlZBgEIAEoCCI6ChRDcmVhdGVUZW5hbnRSZXNwb25zZRIiCgZ0ZW5hbnQYASABKAsyEi5zbGlwd2F5LnYxLlRlbmFudCI7ChJMaXN0VGVuYW50c1JlcXVlc3QSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkiUwoTTGlzdFRlbmFudHNSZXNwb25zZRIjCgd0ZW5hbnRzGAEgAygLMhIuc2xpcHdheS52MS5UZW5hbnQSFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJIjsKFVNldFRlbmFudFF1b3RhUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSEgoKbWF4X3F1ZXVlZBgCIAEoBSI8ChZTZXRUZW5hbnRRdW90YVJlc3BvbnNlEiIKBnRlbmFudBgBIAEoCzISLnNsaXB3YXkudjEuVGVuYW50IkQKBFBvb2wSDAoEbmFtZRgBIAEoCRIOCgZ0ZW5hbnQYAiABKAkSDgoGc2hhcmVkGAMgASgIEg4KBmFnZW50cxgEIAEoBSJBChFDcmVhdGVQb29sUmVxdWVzdBIMCgRuYW1lGAEgASgJEg4KBnRlbmFudBgCIAEoCRIOCgZzaGFyZWQYAyABKAgiNAoSQ3JlYXRlUG9vbFJlc3BvbnNlEh4KBHBvb2wYASABKAsyEC5zbGlwd2F5LnYxLlBvb2wiOQoQTGlzdFBvb2xzUmVxdWVzdBIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJNChFMaXN0UG9vbHNSZXNwb25zZRIfCgVwb29scxgBIAMoCzIQLnNsaXB3YXkudjEuUG9vbBIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkiIQoRUmVtb3ZlUG9vbFJlcXVlc3QSDAoEbmFtZRgBIAEoCSIUChJSZW1vdmVQb29sUmVzcG9uc2UivgIKCUpvaW5Ub2tlbhIKCgJpZBgBIAEoCRIMCgRyb2xlGAIgASgJEgwKBHVzZXMYAyABKAUSDAoEbGVmdBgEIAEoBRIMCgRwb29sGAUgASgJEi0KBHRhZ3MYBiADKAsyHy5zbGlwd2F5LnYxLkpvaW5Ub2tlbi5UYWdzRW50cnkSDAoEbm90ZRgHIAEoCRISCgpjcmVhdGVkX2J5GAggASgJEi4KCmNyZWF0ZWRfYXQYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi4KCmV4cGlyZXNfYXQYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB2V4cGlyZWQYCyABKAgaKwoJVGFnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEizgEKFkNyZWF0ZUpvaW5Ub2tlblJlcXVlc3QSDAoEcm9sZRgBIAEoCRIMCgR1c2VzGAIgASgFEhMKC3R0bF9zZWNvbmRzGAMgASgBEgwKBHBvb2wYBCABKAkSOgoEdGFncxgFIAMoCzIsLnNsaXB3YXkudjEuQ3JlYXRlSm9pblRva2VuUmVxdWVzdC5UYWdzRW50cnkSDAoEbm90ZRgGIAEoCRorCglUYWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKTAQoXQ3JlYXRlSm9pblRva2VuUmVzcG9uc2USKQoKam9pbl90b2tlbhgBIAEoCzIVLnNsaXB3YXkudjEuSm9pblRva2VuEg4KBnNlY3JldBgCIAEoCRIRCglhZGRyZXNzZXMYAyADKAkSKgoHaW5zdGFsbBgEIAEoCzIZLnNsaXB3YXkudjEuSW5zdGFsbFNjcmlwdCIsCg1JbnN0YWxsU2NyaXB0EgsKA3VybBgBIAEoCRIOCgZzaGEyNTYYAiABKAkiPgoVTGlzdEpvaW5Ub2tlbnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIl0KFkxpc3RKb2luVG9rZW5zUmVzcG9uc2USKgoLam9pbl90b2tlbnMYASADKAsyFS5zbGlwd2F5LnYxLkpvaW5Ub2tlbhIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkiLAoWUmV2b2tlSm9pblRva2VuUmVxdWVzdBISCgpqb2luX3Rva2VuGAEgASgJIhkKF1Jldm9rZUpvaW5Ub2tlblJlc3BvbnNlIjMKElJlbW92ZUFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCRIOCgZyZWFzb24YAiABKAkiNwoTUmVtb3ZlQWdlbnRSZXNwb25zZRIgCgVhZ2VudBgBIAEoCzIRLnNsaXB3YXkudjEuQWdlbnQymQkKD0lkZW50aXR5U2VydmljZRJUCgtDcmVhdGVUb2tlbhIeLnNsaXB3YXkudjEuQ3JlYXRlVG9rZW5SZXF1ZXN0Gh8uc2xpcHdheS52MS5DcmVhdGVUb2tlblJlc3BvbnNlIgSo9CMFElQKCkxpc3RUb2tlbnMSHS5zbGlwd2F5LnYxLkxpc3RUb2tlbnNSZXF1ZXN0Gh4uc2xpcHdheS52MS5MaXN0VG9rZW5zUmVzcG9uc2UiB5ACAaj0IwUSVAoLUmV2b2tlVG9rZW4SHi5zbGlwd2F5LnYxLlJldm9rZVRva2VuUmVxdWVzdBofLnNsaXB3YXkudjEuUmV2b2tlVG9rZW5SZXNwb25zZSIEqPQjBRJXCgxDcmVhdGVUZW5hbnQSHy5zbGlwd2F5LnYxLkNyZWF0ZVRlbmFudFJlcXVlc3QaIC5zbGlwd2F5LnYxLkNyZWF0ZVRlbmFudFJlc3BvbnNlIgSo9CMGElcKC0xpc3RUZW5hbnRzEh4uc2xpcHdheS52MS5MaXN0VGVuYW50c1JlcXVlc3QaHy5zbGlwd2F5LnYxLkxpc3RUZW5hbnRzUmVzcG9uc2UiB5ACAaj0IwMSXQoOU2V0VGVuYW50UXVvdGESIS5zbGlwd2F5LnYxLlNldFRlbmFudFF1b3RhUmVxdWVzdBoiLnNsaXB3YXkudjEuU2V0VGVuYW50UXVvdGFSZXNwb25zZSIEqPQjBhJRCgpDcmVhdGVQb29sEh0uc2xpcHdheS52MS5DcmVhdGVQb29sUmVxdWVzdBoeLnNsaXB3YXkudjEuQ3JlYXRlUG9vbFJlc3BvbnNlIgSo9CMGElEKCUxpc3RQb29scxIcLnNsaXB3YXkudjEuTGlzdFBvb2xzUmVxdWVzdBodLnNsaXB3YXkudjEuTGlzdFBvb2xzUmVzcG9uc2UiB5ACAaj0IwMSUQoKUmVtb3ZlUG9vbBIdLnNsaXB3YXkudjEuUmVtb3ZlUG9vbFJlcXVlc3QaHi5zbGlwd2F5LnYxLlJlbW92ZVBvb2xSZXNwb25zZSIEqPQjBhJgCg9DcmVhdGVKb2luVG9rZW4SIi5zbGlwd2F5LnYxLkNyZWF0ZUpvaW5Ub2tlblJlcXVlc3QaIy5zbGlwd2F5LnYxLkNyZWF0ZUpvaW5Ub2tlblJlc3BvbnNlIgSo9CMFEmAKDkxpc3RKb2luVG9rZW5zEiEuc2xpcHdheS52MS5MaXN0Sm9pblRva2Vuc1JlcXVlc3QaIi5zbGlwd2F5LnYxLkxpc3RKb2luVG9rZW5zUmVzcG9uc2UiB5ACAaj0IwUSYAoPUmV2b2tlSm9pblRva2VuEiIuc2xpcHdheS52MS5SZXZva2VKb2luVG9rZW5SZXF1ZXN0GiMuc2xpcHdheS52MS5SZXZva2VKb2luVG9rZW5SZXNwb25zZSIEqPQjBRJUCgtSZW1vdmVBZ2VudBIeLnNsaXB3YXkudjEuUmVtb3ZlQWdlbnRSZXF1ZXN0Gh8uc2xpcHdheS52MS5SZW1vdmVBZ2VudFJlc3BvbnNlIgSo9CMFQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_slipway_v1_options, file_slipway_v1_types]);
+  fileDesc("ChlzbGlwd2F5L3YxL2lkZW50aXR5LnByb3RvEgpzbGlwd2F5LnYxItIBCgVUb2tlbhIKCgJpZBgBIAEoCRIMCgR1c2VyGAIgASgJEgwKBHRlYW0YAyABKAkSDAoEcm9sZRgEIAEoCRIOCgZ0ZW5hbnQYBSABKAkSEgoKY3JlYXRlZF9ieRgGIAEoCRIuCgpjcmVhdGVkX2F0GAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpleHBpcmVzX2F0GAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdleHBpcmVkGAkgASgIIngKEkNyZWF0ZVRva2VuUmVxdWVzdBIMCgR1c2VyGAEgASgJEgwKBHRlYW0YAiABKAkSDAoEcm9sZRgDIAEoCRIOCgZ0ZW5hbnQYBCABKAkSEwoLdHRsX3NlY29uZHMYBSABKAESEwoLYWxsX3RlbmFudHMYBiABKAgiRwoTQ3JlYXRlVG9rZW5SZXNwb25zZRIgCgV0b2tlbhgBIAEoCzIRLnNsaXB3YXkudjEuVG9rZW4SDgoGc2VjcmV0GAIgASgJIkoKEUxpc3RUb2tlbnNSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJQChJMaXN0VG9rZW5zUmVzcG9uc2USIQoGdG9rZW5zGAEgAygLMhEuc2xpcHdheS52MS5Ub2tlbhIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkiIwoSUmV2b2tlVG9rZW5SZXF1ZXN0Eg0KBXRva2VuGAEgASgJIjcKE1Jldm9rZVRva2VuUmVzcG9uc2USIAoFdG9rZW4YASABKAsyES5zbGlwd2F5LnYxLlRva2VuIo0BCgZUZW5hbnQSCgoCaWQYASABKAkSDgoGZ3JhbnRzGAIgAygJEhIKCm1heF9xdWV1ZWQYAyABKAUSDgoGcXVldWVkGAQgASgFEi4KCmNyZWF0ZWRfYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC2hvc3RfYWNjZXNzGAYgASgIIlkKE0NyZWF0ZVRlbmFudFJlcXVlc3QSCgoCaWQYASABKAkSDgoGZ3JhbnRzGAIgAygJEhIKCm1heF9xdWV1ZWQYAyABKAUSEgoKcmVzdHJpY3RlZBgEIAEoCCI6ChRDcmVhdGVUZW5hbnRSZXNwb25zZRIiCgZ0ZW5hbnQYASABKAsyEi5zbGlwd2F5LnYxLlRlbmFudCI7ChJMaXN0VGVuYW50c1JlcXVlc3QSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkiUwoTTGlzdFRlbmFudHNSZXNwb25zZRIjCgd0ZW5hbnRzGAEgAygLMhIuc2xpcHdheS52MS5UZW5hbnQSFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJIjsKFVNldFRlbmFudFF1b3RhUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSEgoKbWF4X3F1ZXVlZBgCIAEoBSI8ChZTZXRUZW5hbnRRdW90YVJlc3BvbnNlEiIKBnRlbmFudBgBIAEoCzISLnNsaXB3YXkudjEuVGVuYW50IkQKBFBvb2wSDAoEbmFtZRgBIAEoCRIOCgZ0ZW5hbnQYAiABKAkSDgoGc2hhcmVkGAMgASgIEg4KBmFnZW50cxgEIAEoBSJBChFDcmVhdGVQb29sUmVxdWVzdBIMCgRuYW1lGAEgASgJEg4KBnRlbmFudBgCIAEoCRIOCgZzaGFyZWQYAyABKAgiNAoSQ3JlYXRlUG9vbFJlc3BvbnNlEh4KBHBvb2wYASABKAsyEC5zbGlwd2F5LnYxLlBvb2wiOQoQTGlzdFBvb2xzUmVxdWVzdBIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJNChFMaXN0UG9vbHNSZXNwb25zZRIfCgVwb29scxgBIAMoCzIQLnNsaXB3YXkudjEuUG9vbBIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkiIQoRUmVtb3ZlUG9vbFJlcXVlc3QSDAoEbmFtZRgBIAEoCSIUChJSZW1vdmVQb29sUmVzcG9uc2UivgIKCUpvaW5Ub2tlbhIKCgJpZBgBIAEoCRIMCgRyb2xlGAIgASgJEgwKBHVzZXMYAyABKAUSDAoEbGVmdBgEIAEoBRIMCgRwb29sGAUgASgJEi0KBHRhZ3MYBiADKAsyHy5zbGlwd2F5LnYxLkpvaW5Ub2tlbi5UYWdzRW50cnkSDAoEbm90ZRgHIAEoCRISCgpjcmVhdGVkX2J5GAggASgJEi4KCmNyZWF0ZWRfYXQYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi4KCmV4cGlyZXNfYXQYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB2V4cGlyZWQYCyABKAgaKwoJVGFnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEizgEKFkNyZWF0ZUpvaW5Ub2tlblJlcXVlc3QSDAoEcm9sZRgBIAEoCRIMCgR1c2VzGAIgASgFEhMKC3R0bF9zZWNvbmRzGAMgASgBEgwKBHBvb2wYBCABKAkSOgoEdGFncxgFIAMoCzIsLnNsaXB3YXkudjEuQ3JlYXRlSm9pblRva2VuUmVxdWVzdC5UYWdzRW50cnkSDAoEbm90ZRgGIAEoCRorCglUYWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKTAQoXQ3JlYXRlSm9pblRva2VuUmVzcG9uc2USKQoKam9pbl90b2tlbhgBIAEoCzIVLnNsaXB3YXkudjEuSm9pblRva2VuEg4KBnNlY3JldBgCIAEoCRIRCglhZGRyZXNzZXMYAyADKAkSKgoHaW5zdGFsbBgEIAEoCzIZLnNsaXB3YXkudjEuSW5zdGFsbFNjcmlwdCIsCg1JbnN0YWxsU2NyaXB0EgsKA3VybBgBIAEoCRIOCgZzaGEyNTYYAiABKAkiPgoVTGlzdEpvaW5Ub2tlbnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIl0KFkxpc3RKb2luVG9rZW5zUmVzcG9uc2USKgoLam9pbl90b2tlbnMYASADKAsyFS5zbGlwd2F5LnYxLkpvaW5Ub2tlbhIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkiLAoWUmV2b2tlSm9pblRva2VuUmVxdWVzdBISCgpqb2luX3Rva2VuGAEgASgJIhkKF1Jldm9rZUpvaW5Ub2tlblJlc3BvbnNlIjMKElJlbW92ZUFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCRIOCgZyZWFzb24YAiABKAkiNwoTUmVtb3ZlQWdlbnRSZXNwb25zZRIgCgVhZ2VudBgBIAEoCzIRLnNsaXB3YXkudjEuQWdlbnQy4AkKD0lkZW50aXR5U2VydmljZRJUCgtDcmVhdGVUb2tlbhIeLnNsaXB3YXkudjEuQ3JlYXRlVG9rZW5SZXF1ZXN0Gh8uc2xpcHdheS52MS5DcmVhdGVUb2tlblJlc3BvbnNlIgSo9CMFEmQKCkxpc3RUb2tlbnMSHS5zbGlwd2F5LnYxLkxpc3RUb2tlbnNSZXF1ZXN0Gh4uc2xpcHdheS52MS5MaXN0VG9rZW5zUmVzcG9uc2UiF5ACAaj0IwXS9CMMCgZ0b2tlbnMSAmlkElQKC1Jldm9rZVRva2VuEh4uc2xpcHdheS52MS5SZXZva2VUb2tlblJlcXVlc3QaHy5zbGlwd2F5LnYxLlJldm9rZVRva2VuUmVzcG9uc2UiBKj0IwUSVwoMQ3JlYXRlVGVuYW50Eh8uc2xpcHdheS52MS5DcmVhdGVUZW5hbnRSZXF1ZXN0GiAuc2xpcHdheS52MS5DcmVhdGVUZW5hbnRSZXNwb25zZSIEqPQjBhJoCgtMaXN0VGVuYW50cxIeLnNsaXB3YXkudjEuTGlzdFRlbmFudHNSZXF1ZXN0Gh8uc2xpcHdheS52MS5MaXN0VGVuYW50c1Jlc3BvbnNlIhiQAgGo9CMD0vQjDQoHdGVuYW50cxICaWQSXQoOU2V0VGVuYW50UXVvdGESIS5zbGlwd2F5LnYxLlNldFRlbmFudFF1b3RhUmVxdWVzdBoiLnNsaXB3YXkudjEuU2V0VGVuYW50UXVvdGFSZXNwb25zZSIEqPQjBhJRCgpDcmVhdGVQb29sEh0uc2xpcHdheS52MS5DcmVhdGVQb29sUmVxdWVzdBoeLnNsaXB3YXkudjEuQ3JlYXRlUG9vbFJlc3BvbnNlIgSo9CMGEmIKCUxpc3RQb29scxIcLnNsaXB3YXkudjEuTGlzdFBvb2xzUmVxdWVzdBodLnNsaXB3YXkudjEuTGlzdFBvb2xzUmVzcG9uc2UiGJACAaj0IwPS9CMNCgVwb29scxIEbmFtZRJRCgpSZW1vdmVQb29sEh0uc2xpcHdheS52MS5SZW1vdmVQb29sUmVxdWVzdBoeLnNsaXB3YXkudjEuUmVtb3ZlUG9vbFJlc3BvbnNlIgSo9CMGEmAKD0NyZWF0ZUpvaW5Ub2tlbhIiLnNsaXB3YXkudjEuQ3JlYXRlSm9pblRva2VuUmVxdWVzdBojLnNsaXB3YXkudjEuQ3JlYXRlSm9pblRva2VuUmVzcG9uc2UiBKj0IwUSdQoOTGlzdEpvaW5Ub2tlbnMSIS5zbGlwd2F5LnYxLkxpc3RKb2luVG9rZW5zUmVxdWVzdBoiLnNsaXB3YXkudjEuTGlzdEpvaW5Ub2tlbnNSZXNwb25zZSIckAIBqPQjBdL0IxEKC2pvaW5fdG9rZW5zEgJpZBJgCg9SZXZva2VKb2luVG9rZW4SIi5zbGlwd2F5LnYxLlJldm9rZUpvaW5Ub2tlblJlcXVlc3QaIy5zbGlwd2F5LnYxLlJldm9rZUpvaW5Ub2tlblJlc3BvbnNlIgSo9CMFElQKC1JlbW92ZUFnZW50Eh4uc2xpcHdheS52MS5SZW1vdmVBZ2VudFJlcXVlc3QaHy5zbGlwd2F5LnYxLlJlbW92ZUFnZW50UmVzcG9uc2UiBKj0IwVCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp, file_slipway_v1_options, file_slipway_v1_types]);
 
 /**
  * Token is an API token without its secret.
@@ -106,7 +106,7 @@ export type CreateTokenRequest = Message<"slipway.v1.CreateTokenRequest"> & {
   role: string;
 
   /**
-   * default the caller's, else default
+   * default: the caller's tenant, or else "default"
    *
    * @generated from field: string tenant = 4;
    */
@@ -120,7 +120,7 @@ export type CreateTokenRequest = Message<"slipway.v1.CreateTokenRequest"> & {
   ttlSeconds: number;
 
   /**
-   * of the whole cluster
+   * create a cluster-wide token
    *
    * @generated from field: bool all_tenants = 6;
    */
@@ -256,14 +256,14 @@ export type Tenant = Message<"slipway.v1.Tenant"> & {
   grants: string[];
 
   /**
-   * steps that may wait at once
+   * maximum number of queued steps
    *
    * @generated from field: int32 max_queued = 3;
    */
   maxQueued: number;
 
   /**
-   * that wait now
+   * current number of queued steps
    *
    * @generated from field: int32 queued = 4;
    */
@@ -431,7 +431,7 @@ export type Pool = Message<"slipway.v1.Pool"> & {
   name: string;
 
   /**
-   * the only one it serves; empty: shared
+   * the only tenant that the pool serves; empty for a shared pool
    *
    * @generated from field: string tenant = 2;
    */
@@ -443,7 +443,7 @@ export type Pool = Message<"slipway.v1.Pool"> & {
   shared: boolean;
 
   /**
-   * that are in it
+   * number of agents in the pool
    *
    * @generated from field: int32 agents = 4;
    */
@@ -594,14 +594,14 @@ export type JoinToken = Message<"slipway.v1.JoinToken"> & {
   role: string;
 
   /**
-   * how many nodes it lets in
+   * total number of nodes that may join with it
    *
    * @generated from field: int32 uses = 3;
    */
   uses: number;
 
   /**
-   * how many more
+   * remaining uses
    *
    * @generated from field: int32 left = 4;
    */
@@ -669,21 +669,21 @@ export type CreateJoinTokenRequest = Message<"slipway.v1.CreateJoinTokenRequest"
   uses: number;
 
   /**
-   * default a day, at most 30
+   * default 1 day, maximum 30 days
    *
    * @generated from field: double ttl_seconds = 3;
    */
   ttlSeconds: number;
 
   /**
-   * of agents; default the shared one
+   * the pool that agents join; default: the default pool
    *
    * @generated from field: string pool = 4;
    */
   pool: string;
 
   /**
-   * of agents; they stand above what an agent says of itself
+   * tags for the agents that join; they override an agent's own tags
    *
    * @generated from field: map<string, string> tags = 5;
    */
@@ -719,14 +719,14 @@ export type CreateJoinTokenResponse = Message<"slipway.v1.CreateJoinTokenRespons
   secret: string;
 
   /**
-   * node ports of coordinators, to join at
+   * coordinator node addresses to join through
    *
    * @generated from field: repeated string addresses = 3;
    */
   addresses: string[];
 
   /**
-   * for hosts without the program; unset where none is served
+   * for hosts without the binary; unset if no install script is served
    *
    * @generated from field: slipway.v1.InstallScript install = 4;
    */
@@ -741,7 +741,7 @@ export const CreateJoinTokenResponseSchema: GenMessage<CreateJoinTokenResponse> 
   messageDesc(file_slipway_v1_identity, 23);
 
 /**
- * InstallScript is where a host gets the script that installs an agent or a coordinator.
+ * InstallScript locates the script that installs an agent or a coordinator.
  *
  * @generated from message slipway.v1.InstallScript
  */
@@ -752,7 +752,7 @@ export type InstallScript = Message<"slipway.v1.InstallScript"> & {
   url: string;
 
   /**
-   * hex; whoever fetches it checks this first
+   * hex checksum; verify it before running the script
    *
    * @generated from field: string sha256 = 2;
    */
@@ -880,15 +880,14 @@ export const RemoveAgentResponseSchema: GenMessage<RemoveAgentResponse> = /*@__P
   messageDesc(file_slipway_v1_identity, 30);
 
 /**
- * IdentityService is for administrators. One whose token is of a tenant
- * administers that tenant alone; what concerns the whole cluster needs a token
- * without a tenant.
+ * IdentityService manages tokens, tenants and pools. An admin token with a tenant administers only that
+ * tenant. Cluster-wide operations need a token without a tenant.
  *
  * @generated from service slipway.v1.IdentityService
  */
 export const IdentityService: GenService<{
   /**
-   * CreateToken makes an API token. Its secret is shown here and never again.
+   * CreateToken creates an API token and returns its secret once.
    *
    * @generated from rpc slipway.v1.IdentityService.CreateToken
    */
@@ -908,7 +907,7 @@ export const IdentityService: GenService<{
     output: typeof ListTokensResponseSchema;
   },
   /**
-   * RevokeToken ends a token at once.
+   * RevokeToken revokes a token immediately.
    *
    * @generated from rpc slipway.v1.IdentityService.RevokeToken
    */
@@ -918,7 +917,7 @@ export const IdentityService: GenService<{
     output: typeof RevokeTokenResponseSchema;
   },
   /**
-   * CreateTenant is for the whole cluster, as all below but the lists.
+   * CreateTenant creates a tenant. It needs a cluster administrator.
    *
    * @generated from rpc slipway.v1.IdentityService.CreateTenant
    */
@@ -928,7 +927,7 @@ export const IdentityService: GenService<{
     output: typeof CreateTenantResponseSchema;
   },
   /**
-   * ListTenants lists those that the caller sees.
+   * ListTenants lists the tenants that the caller can see.
    *
    * @generated from rpc slipway.v1.IdentityService.ListTenants
    */
@@ -938,7 +937,7 @@ export const IdentityService: GenService<{
     output: typeof ListTenantsResponseSchema;
   },
   /**
-   * SetTenantQuota sets how many of a tenant's steps may wait.
+   * SetTenantQuota sets a tenant's maximum number of queued steps. It needs a cluster administrator.
    *
    * @generated from rpc slipway.v1.IdentityService.SetTenantQuota
    */
@@ -948,7 +947,8 @@ export const IdentityService: GenService<{
     output: typeof SetTenantQuotaResponseSchema;
   },
   /**
-   * CreatePool makes a pool of agents, for one tenant or for all.
+   * CreatePool creates an agent pool, either dedicated to one tenant or shared. It needs a cluster
+   * administrator.
    *
    * @generated from rpc slipway.v1.IdentityService.CreatePool
    */
@@ -958,7 +958,7 @@ export const IdentityService: GenService<{
     output: typeof CreatePoolResponseSchema;
   },
   /**
-   * ListPools lists those that run the caller's steps.
+   * ListPools lists the pools that can run the caller's steps.
    *
    * @generated from rpc slipway.v1.IdentityService.ListPools
    */
@@ -968,7 +968,7 @@ export const IdentityService: GenService<{
     output: typeof ListPoolsResponseSchema;
   },
   /**
-   * RemovePool removes a pool that has no agents.
+   * RemovePool removes a pool that has no agents. It needs a cluster administrator.
    *
    * @generated from rpc slipway.v1.IdentityService.RemovePool
    */
@@ -978,9 +978,9 @@ export const IdentityService: GenService<{
     output: typeof RemovePoolResponseSchema;
   },
   /**
-   * CreateJoinToken makes a token that lets hosts become nodes. It is shown here
-   * and never again. The admin of a self-service tenant may use the calls for join
-   * tokens, and RemoveAgent, within the tenant's own pool.
+   * CreateJoinToken creates a token with which hosts join the cluster, and returns its secret once. The join
+   * token calls and RemoveAgent need a cluster administrator, except that the admin of a self-service tenant
+   * may use them within the tenant's own pool.
    *
    * @generated from rpc slipway.v1.IdentityService.CreateJoinToken
    */

@@ -92,7 +92,7 @@ export type GetServiceMetricsResponse = Message<"slipway.v1.GetServiceMetricsRes
   processes: ProcessMetrics[];
 
   /**
-   * that started in the range, oldest first
+   * deployments that started in the range, oldest first
    *
    * @generated from field: repeated slipway.v1.DeploymentMark deployments = 5;
    */

@@ -2,18 +2,62 @@
 // @generated from file slipway/v1/options.proto (package slipway.v1, syntax proto3)
 /* eslint-disable */
 
-// The options with which each RPC declares how it is authorized and routed.
+// The options with which each RPC declares how it is authorized, routed and paged.
 
-import type { GenEnum, GenExtension, GenFile } from "@bufbuild/protobuf/codegenv2";
-import { enumDesc, extDesc, fileDesc } from "@bufbuild/protobuf/codegenv2";
+import type { GenEnum, GenExtension, GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
+import { enumDesc, extDesc, fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
 import type { MethodOptions } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_descriptor } from "@bufbuild/protobuf/wkt";
+import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file slipway/v1/options.proto.
  */
 export const file_slipway_v1_options: GenFile = /*@__PURE__*/
-  fileDesc("ChhzbGlwd2F5L3YxL29wdGlvbnMucHJvdG8SCnNsaXB3YXkudjEqxAEKClBlcm1pc3Npb24SGgoWUEVSTUlTU0lPTl9VTlNQRUNJRklFRBAAEhUKEVBFUk1JU1NJT05fUFVCTElDEAESEwoPUEVSTUlTU0lPTl9TRUxGEAISEwoPUEVSTUlTU0lPTl9SRUFEEAMSFgoSUEVSTUlTU0lPTl9PUEVSQVRFEAQSFQoRUEVSTUlTU0lPTl9NQU5BR0UQBRIVChFQRVJNSVNTSU9OX0dPVkVSThAGEhMKD1BFUk1JU1NJT05fTk9ERRAHKkcKB1JvdXRpbmcSFwoTUk9VVElOR19VTlNQRUNJRklFRBAAEhIKDlJPVVRJTkdfTEVBREVSEAESDwoLUk9VVElOR19BTlkQAjpYCgpwZXJtaXNzaW9uEh4uZ29vZ2xlLnByb3RvYnVmLk1ldGhvZE9wdGlvbnMYxb4EIAEoDjIWLnNsaXB3YXkudjEuUGVybWlzc2lvblIKcGVybWlzc2lvbjpPCgdyb3V0aW5nEh4uZ29vZ2xlLnByb3RvYnVmLk1ldGhvZE9wdGlvbnMYxr4EIAEoDjITLnNsaXB3YXkudjEuUm91dGluZ1IHcm91dGluZzpICg93YWl0c19mb3JfYWdlbnQSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxjHvgQgASgIUg13YWl0c0ZvckFnZW50OkUKDWV4cG9ydF9hY3Rpb24SHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxjIvgQgASgJUgxleHBvcnRBY3Rpb246NAoEc2xvdxIeLmdvb2dsZS5wcm90b2J1Zi5NZXRob2RPcHRpb25zGMm+BCABKAhSBHNsb3dCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_descriptor]);
+  fileDesc("ChhzbGlwd2F5L3YxL29wdGlvbnMucHJvdG8SCnNsaXB3YXkudjEiRwoGUGFnaW5nEgwKBHJvd3MYASABKAkSDQoFb3JkZXIYAiABKAkSEAoIc2VxdWVuY2UYAyABKAkSDgoGYWx3YXlzGAQgASgIKsQBCgpQZXJtaXNzaW9uEhoKFlBFUk1JU1NJT05fVU5TUEVDSUZJRUQQABIVChFQRVJNSVNTSU9OX1BVQkxJQxABEhMKD1BFUk1JU1NJT05fU0VMRhACEhMKD1BFUk1JU1NJT05fUkVBRBADEhYKElBFUk1JU1NJT05fT1BFUkFURRAEEhUKEVBFUk1JU1NJT05fTUFOQUdFEAUSFQoRUEVSTUlTU0lPTl9HT1ZFUk4QBhITCg9QRVJNSVNTSU9OX05PREUQBypHCgdSb3V0aW5nEhcKE1JPVVRJTkdfVU5TUEVDSUZJRUQQABISCg5ST1VUSU5HX0xFQURFUhABEg8KC1JPVVRJTkdfQU5ZEAI6WAoKcGVybWlzc2lvbhIeLmdvb2dsZS5wcm90b2J1Zi5NZXRob2RPcHRpb25zGMW+BCABKA4yFi5zbGlwd2F5LnYxLlBlcm1pc3Npb25SCnBlcm1pc3Npb246TwoHcm91dGluZxIeLmdvb2dsZS5wcm90b2J1Zi5NZXRob2RPcHRpb25zGMa+BCABKA4yEy5zbGlwd2F5LnYxLlJvdXRpbmdSB3JvdXRpbmc6SAoPd2FpdHNfZm9yX2FnZW50Eh4uZ29vZ2xlLnByb3RvYnVmLk1ldGhvZE9wdGlvbnMYx74EIAEoCFINd2FpdHNGb3JBZ2VudDpFCg1leHBvcnRfYWN0aW9uEh4uZ29vZ2xlLnByb3RvYnVmLk1ldGhvZE9wdGlvbnMYyL4EIAEoCVIMZXhwb3J0QWN0aW9uOjQKBHNsb3cSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxjJvgQgASgIUgRzbG93OkwKBnBhZ2luZxIeLmdvb2dsZS5wcm90b2J1Zi5NZXRob2RPcHRpb25zGMq+BCABKAsyEi5zbGlwd2F5LnYxLlBhZ2luZ1IGcGFnaW5nQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_descriptor]);
+
+/**
+ * Paging declares how page_size and page_token divide a list.
+ *
+ * @generated from message slipway.v1.Paging
+ */
+export type Paging = Message<"slipway.v1.Paging"> & {
+  /**
+   * The repeated field of the response that is paged.
+   *
+   * @generated from field: string rows = 1;
+   */
+  rows: string;
+
+  /**
+   * Fields of a row, separated by spaces, each with "-" for descending. They must not change while
+   * the row exists, and should identify it. "." is the row itself.
+   *
+   * @generated from field: string order = 2;
+   */
+  order: string;
+
+  /**
+   * Describes the order of a list that is paged by its handler's own cursor instead.
+   *
+   * @generated from field: string sequence = 3;
+   */
+  sequence: string;
+
+  /**
+   * Pages a request without page_size and page_token too.
+   *
+   * @generated from field: bool always = 4;
+   */
+  always: boolean;
+};
+
+/**
+ * Describes the message slipway.v1.Paging.
+ * Use `create(PagingSchema)` to create a new message.
+ */
+export const PagingSchema: GenMessage<Paging> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_options, 0);
 
 /**
  * Permission is what the caller of an RPC needs.
@@ -153,4 +197,12 @@ export const export_action: GenExtension<MethodOptions, string> = /*@__PURE__*/
  */
 export const slow: GenExtension<MethodOptions, boolean> = /*@__PURE__*/
   extDesc(file_slipway_v1_options, 4);
+
+/**
+ * Required for an RPC whose name starts with List.
+ *
+ * @generated from extension: slipway.v1.Paging paging = 73546;
+ */
+export const paging: GenExtension<MethodOptions, Paging> = /*@__PURE__*/
+  extDesc(file_slipway_v1_options, 5);
 

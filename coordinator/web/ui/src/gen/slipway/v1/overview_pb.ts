@@ -23,7 +23,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/overview.proto.
  */
 export const file_slipway_v1_overview: GenFile = /*@__PURE__*/
-  fileDesc("ChlzbGlwd2F5L3YxL292ZXJ2aWV3LnByb3RvEgpzbGlwd2F5LnYxIoUBChRMaXN0QXR0ZW50aW9uUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDwoHc2VydmljZRgCIAEoCRIPCgd2ZXJzaW9uGAMgASgJEhQKDHdhaXRfc2Vjb25kcxgEIAEoARIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJnChVMaXN0QXR0ZW50aW9uUmVzcG9uc2USJAoFaXRlbXMYASADKAsyFS5zbGlwd2F5LnYxLkF0dGVudGlvbhIPCgd2ZXJzaW9uGAIgASgJEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSLpAgoJQXR0ZW50aW9uEgwKBGtpbmQYASABKAkSDwoHZmFpbHVyZRgCIAEoCBIOCgZ0ZW5hbnQYAyABKAkSDwoHc2VydmljZRgEIAEoCRITCgtlbnZpcm9ubWVudBgFIAEoCRIPCgdyZWxlYXNlGAYgASgJEg0KBXRpdGxlGAcgASgJEg4KBmRldGFpbBgIIAEoCRIOCgZyZW1lZHkYCSABKAkSKQoFc2luY2UYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKBXVudGlsGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIoCglwcm9tb3Rpb24YDCABKAsyFS5zbGlwd2F5LnYxLlByb21vdGlvbhILCgNydW4YDSABKAkSLAoHYWN0aW9ucxgOIAMoCzIbLnNsaXB3YXkudjEuQXR0ZW50aW9uQWN0aW9uEgwKBG1pbmUYDyABKAgidwoPQXR0ZW50aW9uQWN0aW9uEgwKBGtpbmQYASABKAkSDwoHcmVsZWFzZRgCIAEoCRIOCgZzZWNyZXQYAyABKAkSEwoLcmVjb21tZW5kZWQYBCABKAgSDwoHcmVmdXNhbBgFIAEoCRIPCgdjb21tYW5kGAYgASgJIjwKGUdldFNlcnZpY2VPdmVydmlld1JlcXVlc3QSDwoHc2VydmljZRgBIAEoCRIOCgZ0ZW5hbnQYAiABKAkifQoaR2V0U2VydmljZU92ZXJ2aWV3UmVzcG9uc2USKAoGYnVpbGRzGAEgAygLMhguc2xpcHdheS52MS5TZXJ2aWNlQnVpbGQSNQoMZW52aXJvbm1lbnRzGAIgAygLMh8uc2xpcHdheS52MS5FbnZpcm9ubWVudE92ZXJ2aWV3IkwKDFNlcnZpY2VCdWlsZBIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1bhIPCgdyZWxlYXNlGAIgASgJEg0KBWVycm9yGAMgASgJIvIBChNFbnZpcm9ubWVudE92ZXJ2aWV3EhMKC2Vudmlyb25tZW50GAEgASgJEioKB3NlY3JldHMYAiADKAsyGS5zbGlwd2F5LnYxLlNlcnZpY2VTZWNyZXQSJgoFY2FsbHMYAyADKAsyFy5zbGlwd2F5LnYxLlNlcnZpY2VQZWVyEigKB2NhbGxlcnMYBCADKAsyFy5zbGlwd2F5LnYxLlNlcnZpY2VQZWVyEhgKEHJvbGxiYWNrX3JlZnVzYWwYBSABKAkSFwoPcmVzdGFydF9yZWZ1c2FsGAYgASgJEhUKDXNjYWxlX3JlZnVzYWwYByABKAkiaQoNU2VydmljZVNlY3JldBIMCgRuYW1lGAEgASgJEg0KBXNjb3BlGAIgASgJEg8KB3ZlcnNpb24YAyABKAUSGAoQZGVwbG95ZWRfdmVyc2lvbhgEIAEoBRIQCghyZWdpc3RyeRgFIAEoCCJ8CgtTZXJ2aWNlUGVlchIMCgRuYW1lGAEgASgJEgwKBGtpbmQYAiABKAkSDwoHc2VydmljZRgDIAEoCRITCgtlbnZpcm9ubWVudBgEIAEoCRINCgVzdGF0ZRgFIAEoCRIMCgRob3N0GAYgASgJEg4KBnBvbGljeRgHIAEoCSJ8ChNQbGFuUm9sbGJhY2tSZXF1ZXN0EhMKC2Vudmlyb25tZW50GAEgASgJEg8KB3NlcnZpY2UYAiABKAkSDgoGdGVuYW50GAMgASgJEgoKAnRvGAQgASgFEhMKC2JyZWFrX2dsYXNzGAUgASgIEg4KBnJlYXNvbhgGIAEoCSLxAQoUUGxhblJvbGxiYWNrUmVzcG9uc2USJwoHY2hvaWNlcxgBIAMoCzIWLnNsaXB3YXkudjEuRGVwbG95bWVudBITCgtyZWNvbW1lbmRlZBgCIAEoBRIKCgJ0bxgDIAEoBRIkCgd2ZXJkaWN0GAQgASgLMhMuc2xpcHdheS52MS5WZXJkaWN0EisKB2NoYW5nZXMYBSABKAsyGi5zbGlwd2F5LnYxLlNoaXBwZWRDaGFuZ2VzEg8KB3JlZnVzYWwYBiABKAkSFwoPY2FuX2JyZWFrX2dsYXNzGAcgASgIEhIKCmRlcGVuZGVudHMYeCADKAkiJAoVR2V0UnVuRGVsaXZlcnlSZXF1ZXN0EgsKA3J1bhgBIAEoCSKAAQoWR2V0UnVuRGVsaXZlcnlSZXNwb25zZRIlCghyZWxlYXNlcxgBIAMoCzITLnNsaXB3YXkudjEuUmVsZWFzZRIoCglwcm9tb3Rpb24YAiABKAsyFS5zbGlwd2F5LnYxLlByb21vdGlvbhIVCg1yZXRyeV9yZWZ1c2FsGAMgASgJMpwDCg9PdmVydmlld1NlcnZpY2USXQoNTGlzdEF0dGVudGlvbhIgLnNsaXB3YXkudjEuTGlzdEF0dGVudGlvblJlcXVlc3QaIS5zbGlwd2F5LnYxLkxpc3RBdHRlbnRpb25SZXNwb25zZSIHkAIBqPQjAxJsChJHZXRTZXJ2aWNlT3ZlcnZpZXcSJS5zbGlwd2F5LnYxLkdldFNlcnZpY2VPdmVydmlld1JlcXVlc3QaJi5zbGlwd2F5LnYxLkdldFNlcnZpY2VPdmVydmlld1Jlc3BvbnNlIgeQAgGo9CMDEloKDFBsYW5Sb2xsYmFjaxIfLnNsaXB3YXkudjEuUGxhblJvbGxiYWNrUmVxdWVzdBogLnNsaXB3YXkudjEuUGxhblJvbGxiYWNrUmVzcG9uc2UiB5ACAaj0IwMSYAoOR2V0UnVuRGVsaXZlcnkSIS5zbGlwd2F5LnYxLkdldFJ1bkRlbGl2ZXJ5UmVxdWVzdBoiLnNsaXB3YXkudjEuR2V0UnVuRGVsaXZlcnlSZXNwb25zZSIHkAIBqPQjA0I6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_slipway_v1_hosting, file_slipway_v1_options, file_slipway_v1_policy, file_slipway_v1_promotions, file_slipway_v1_types]);
+  fileDesc("ChlzbGlwd2F5L3YxL292ZXJ2aWV3LnByb3RvEgpzbGlwd2F5LnYxIoUBChRMaXN0QXR0ZW50aW9uUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDwoHc2VydmljZRgCIAEoCRIPCgd2ZXJzaW9uGAMgASgJEhQKDHdhaXRfc2Vjb25kcxgEIAEoARIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJnChVMaXN0QXR0ZW50aW9uUmVzcG9uc2USJAoFaXRlbXMYASADKAsyFS5zbGlwd2F5LnYxLkF0dGVudGlvbhIPCgd2ZXJzaW9uGAIgASgJEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSLpAgoJQXR0ZW50aW9uEgwKBGtpbmQYASABKAkSDwoHZmFpbHVyZRgCIAEoCBIOCgZ0ZW5hbnQYAyABKAkSDwoHc2VydmljZRgEIAEoCRITCgtlbnZpcm9ubWVudBgFIAEoCRIPCgdyZWxlYXNlGAYgASgJEg0KBXRpdGxlGAcgASgJEg4KBmRldGFpbBgIIAEoCRIOCgZyZW1lZHkYCSABKAkSKQoFc2luY2UYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKBXVudGlsGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIoCglwcm9tb3Rpb24YDCABKAsyFS5zbGlwd2F5LnYxLlByb21vdGlvbhILCgNydW4YDSABKAkSLAoHYWN0aW9ucxgOIAMoCzIbLnNsaXB3YXkudjEuQXR0ZW50aW9uQWN0aW9uEgwKBG1pbmUYDyABKAgidwoPQXR0ZW50aW9uQWN0aW9uEgwKBGtpbmQYASABKAkSDwoHcmVsZWFzZRgCIAEoCRIOCgZzZWNyZXQYAyABKAkSEwoLcmVjb21tZW5kZWQYBCABKAgSDwoHcmVmdXNhbBgFIAEoCRIPCgdjb21tYW5kGAYgASgJIjwKGUdldFNlcnZpY2VPdmVydmlld1JlcXVlc3QSDwoHc2VydmljZRgBIAEoCRIOCgZ0ZW5hbnQYAiABKAkifQoaR2V0U2VydmljZU92ZXJ2aWV3UmVzcG9uc2USKAoGYnVpbGRzGAEgAygLMhguc2xpcHdheS52MS5TZXJ2aWNlQnVpbGQSNQoMZW52aXJvbm1lbnRzGAIgAygLMh8uc2xpcHdheS52MS5FbnZpcm9ubWVudE92ZXJ2aWV3IkwKDFNlcnZpY2VCdWlsZBIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1bhIPCgdyZWxlYXNlGAIgASgJEg0KBWVycm9yGAMgASgJIvIBChNFbnZpcm9ubWVudE92ZXJ2aWV3EhMKC2Vudmlyb25tZW50GAEgASgJEioKB3NlY3JldHMYAiADKAsyGS5zbGlwd2F5LnYxLlNlcnZpY2VTZWNyZXQSJgoFY2FsbHMYAyADKAsyFy5zbGlwd2F5LnYxLlNlcnZpY2VQZWVyEigKB2NhbGxlcnMYBCADKAsyFy5zbGlwd2F5LnYxLlNlcnZpY2VQZWVyEhgKEHJvbGxiYWNrX3JlZnVzYWwYBSABKAkSFwoPcmVzdGFydF9yZWZ1c2FsGAYgASgJEhUKDXNjYWxlX3JlZnVzYWwYByABKAkiaQoNU2VydmljZVNlY3JldBIMCgRuYW1lGAEgASgJEg0KBXNjb3BlGAIgASgJEg8KB3ZlcnNpb24YAyABKAUSGAoQZGVwbG95ZWRfdmVyc2lvbhgEIAEoBRIQCghyZWdpc3RyeRgFIAEoCCJ8CgtTZXJ2aWNlUGVlchIMCgRuYW1lGAEgASgJEgwKBGtpbmQYAiABKAkSDwoHc2VydmljZRgDIAEoCRITCgtlbnZpcm9ubWVudBgEIAEoCRINCgVzdGF0ZRgFIAEoCRIMCgRob3N0GAYgASgJEg4KBnBvbGljeRgHIAEoCSJ8ChNQbGFuUm9sbGJhY2tSZXF1ZXN0EhMKC2Vudmlyb25tZW50GAEgASgJEg8KB3NlcnZpY2UYAiABKAkSDgoGdGVuYW50GAMgASgJEgoKAnRvGAQgASgFEhMKC2JyZWFrX2dsYXNzGAUgASgIEg4KBnJlYXNvbhgGIAEoCSLxAQoUUGxhblJvbGxiYWNrUmVzcG9uc2USJwoHY2hvaWNlcxgBIAMoCzIWLnNsaXB3YXkudjEuRGVwbG95bWVudBITCgtyZWNvbW1lbmRlZBgCIAEoBRIKCgJ0bxgDIAEoBRIkCgd2ZXJkaWN0GAQgASgLMhMuc2xpcHdheS52MS5WZXJkaWN0EisKB2NoYW5nZXMYBSABKAsyGi5zbGlwd2F5LnYxLlNoaXBwZWRDaGFuZ2VzEg8KB3JlZnVzYWwYBiABKAkSFwoPY2FuX2JyZWFrX2dsYXNzGAcgASgIEhIKCmRlcGVuZGVudHMYeCADKAkiJAoVR2V0UnVuRGVsaXZlcnlSZXF1ZXN0EgsKA3J1bhgBIAEoCSKAAQoWR2V0UnVuRGVsaXZlcnlSZXNwb25zZRIlCghyZWxlYXNlcxgBIAMoCzITLnNsaXB3YXkudjEuUmVsZWFzZRIoCglwcm9tb3Rpb24YAiABKAsyFS5zbGlwd2F5LnYxLlByb21vdGlvbhIVCg1yZXRyeV9yZWZ1c2FsGAMgASgJMsoDCg9PdmVydmlld1NlcnZpY2USigEKDUxpc3RBdHRlbnRpb24SIC5zbGlwd2F5LnYxLkxpc3RBdHRlbnRpb25SZXF1ZXN0GiEuc2xpcHdheS52MS5MaXN0QXR0ZW50aW9uUmVzcG9uc2UiNJACAaj0IwPS9CMpCgVpdGVtcxIgc2VydmljZSBlbnZpcm9ubWVudCBraW5kIHJlbGVhc2USbAoSR2V0U2VydmljZU92ZXJ2aWV3EiUuc2xpcHdheS52MS5HZXRTZXJ2aWNlT3ZlcnZpZXdSZXF1ZXN0GiYuc2xpcHdheS52MS5HZXRTZXJ2aWNlT3ZlcnZpZXdSZXNwb25zZSIHkAIBqPQjAxJaCgxQbGFuUm9sbGJhY2sSHy5zbGlwd2F5LnYxLlBsYW5Sb2xsYmFja1JlcXVlc3QaIC5zbGlwd2F5LnYxLlBsYW5Sb2xsYmFja1Jlc3BvbnNlIgeQAgGo9CMDEmAKDkdldFJ1bkRlbGl2ZXJ5EiEuc2xpcHdheS52MS5HZXRSdW5EZWxpdmVyeVJlcXVlc3QaIi5zbGlwd2F5LnYxLkdldFJ1bkRlbGl2ZXJ5UmVzcG9uc2UiB5ACAaj0IwNCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp, file_slipway_v1_hosting, file_slipway_v1_options, file_slipway_v1_policy, file_slipway_v1_promotions, file_slipway_v1_types]);
 
 /**
  * @generated from message slipway.v1.ListAttentionRequest
@@ -138,7 +138,7 @@ export type Attention = Message<"slipway.v1.Attention"> & {
   environment: string;
 
   /**
-   * that it is about, if any
+   * the affected release, if any
    *
    * @generated from field: string release = 6;
    */
@@ -183,7 +183,7 @@ export type Attention = Message<"slipway.v1.Attention"> & {
   promotion?: Promotion | undefined;
 
   /**
-   * whose log explains a failure
+   * the run whose log explains a failure
    *
    * @generated from field: string run = 13;
    */
@@ -224,7 +224,7 @@ export type AttentionAction = Message<"slipway.v1.AttentionAction"> & {
   kind: string;
 
   /**
-   * that it deploys, restores, stops or unblocks
+   * the release that the action deploys, restores, stops or unblocks
    *
    * @generated from field: string release = 2;
    */
@@ -250,7 +250,7 @@ export type AttentionAction = Message<"slipway.v1.AttentionAction"> & {
   refusal: string;
 
   /**
-   * the same in the CLI
+   * the equivalent CLI command
    *
    * @generated from field: string command = 6;
    */
@@ -326,7 +326,7 @@ export type ServiceBuild = Message<"slipway.v1.ServiceBuild"> & {
   run?: Run | undefined;
 
   /**
-   * that it built
+   * the release that it built
    *
    * @generated from field: string release = 2;
    */
@@ -428,7 +428,7 @@ export type ServiceSecret = Message<"slipway.v1.ServiceSecret"> & {
   version: number;
 
   /**
-   * that the serving deployment uses, or 0
+   * the version that the serving deployment uses, or 0
    *
    * @generated from field: int32 deployed_version = 4;
    */
@@ -456,7 +456,7 @@ export const ServiceSecretSchema: GenMessage<ServiceSecret> = /*@__PURE__*/
  */
 export type ServicePeer = Message<"slipway.v1.ServicePeer"> & {
   /**
-   * as the service file has it
+   * as written in the service file
    *
    * @generated from field: string name = 1;
    */
@@ -499,7 +499,7 @@ export type ServicePeer = Message<"slipway.v1.ServicePeer"> & {
   host: string;
 
   /**
-   * that refuses or restricts an external peer
+   * the policy that refuses or restricts an external peer
    *
    * @generated from field: string policy = 7;
    */
@@ -576,7 +576,7 @@ export type PlanRollbackResponse = Message<"slipway.v1.PlanRollbackResponse"> & 
   recommended: number;
 
   /**
-   * that the rest describes, or 0
+   * the deployment that the remaining fields describe, or 0
    *
    * @generated from field: int32 to = 3;
    */
@@ -646,7 +646,7 @@ export type GetRunDeliveryResponse = Message<"slipway.v1.GetRunDeliveryResponse"
   releases: Release[];
 
   /**
-   * that the run deploys or verifies, while it is retained
+   * the promotion that the run deploys or verifies, while it is retained
    *
    * @generated from field: slipway.v1.Promotion promotion = 2;
    */

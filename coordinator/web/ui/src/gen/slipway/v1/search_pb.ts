@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/search.proto.
  */
 export const file_slipway_v1_search: GenFile = /*@__PURE__*/
-  fileDesc("ChdzbGlwd2F5L3YxL3NlYXJjaC5wcm90bxIKc2xpcHdheS52MSI9Cg1TZWFyY2hSZXF1ZXN0Eg0KBXF1ZXJ5GAEgASgJEg4KBnRlbmFudBgCIAEoCRINCgVsaW1pdBgDIAEoBSKUAQoOU2VhcmNoUmVzcG9uc2USHQoEcnVucxgBIAMoCzIPLnNsaXB3YXkudjEuUnVuEioKCHNlcnZpY2VzGAIgAygLMhguc2xpcHdheS52MS5TZXJ2aWNlTWF0Y2gSKQoIYnJhbmNoZXMYAyADKAsyFy5zbGlwd2F5LnYxLkJyYW5jaE1hdGNoEgwKBG1vcmUYBCABKAgiLAoMU2VydmljZU1hdGNoEg4KBnRlbmFudBgBIAEoCRIMCgRuYW1lGAIgASgJIj8KC0JyYW5jaE1hdGNoEg4KBnRlbmFudBgBIAEoCRISCgpyZXBvc2l0b3J5GAIgASgJEgwKBG5hbWUYAyABKAkiUwoaTGlzdFJlcG9zaXRvcnlOYW1lc1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIkUKG0xpc3RSZXBvc2l0b3J5TmFtZXNSZXNwb25zZRINCgVuYW1lcxgBIAMoCRIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkyygEKDVNlYXJjaFNlcnZpY2USSAoGU2VhcmNoEhkuc2xpcHdheS52MS5TZWFyY2hSZXF1ZXN0Ghouc2xpcHdheS52MS5TZWFyY2hSZXNwb25zZSIHkAIBqPQjAxJvChNMaXN0UmVwb3NpdG9yeU5hbWVzEiYuc2xpcHdheS52MS5MaXN0UmVwb3NpdG9yeU5hbWVzUmVxdWVzdBonLnNsaXB3YXkudjEuTGlzdFJlcG9zaXRvcnlOYW1lc1Jlc3BvbnNlIgeQAgGo9CMDQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_slipway_v1_options, file_slipway_v1_types]);
+  fileDesc("ChdzbGlwd2F5L3YxL3NlYXJjaC5wcm90bxIKc2xpcHdheS52MSI9Cg1TZWFyY2hSZXF1ZXN0Eg0KBXF1ZXJ5GAEgASgJEg4KBnRlbmFudBgCIAEoCRINCgVsaW1pdBgDIAEoBSKUAQoOU2VhcmNoUmVzcG9uc2USHQoEcnVucxgBIAMoCzIPLnNsaXB3YXkudjEuUnVuEioKCHNlcnZpY2VzGAIgAygLMhguc2xpcHdheS52MS5TZXJ2aWNlTWF0Y2gSKQoIYnJhbmNoZXMYAyADKAsyFy5zbGlwd2F5LnYxLkJyYW5jaE1hdGNoEgwKBG1vcmUYBCABKAgiLAoMU2VydmljZU1hdGNoEg4KBnRlbmFudBgBIAEoCRIMCgRuYW1lGAIgASgJIj8KC0JyYW5jaE1hdGNoEg4KBnRlbmFudBgBIAEoCRISCgpyZXBvc2l0b3J5GAIgASgJEgwKBG5hbWUYAyABKAkiUwoaTGlzdFJlcG9zaXRvcnlOYW1lc1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIkUKG0xpc3RSZXBvc2l0b3J5TmFtZXNSZXNwb25zZRINCgVuYW1lcxgBIAMoCRIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAky2AEKDVNlYXJjaFNlcnZpY2USSAoGU2VhcmNoEhkuc2xpcHdheS52MS5TZWFyY2hSZXF1ZXN0Ghouc2xpcHdheS52MS5TZWFyY2hSZXNwb25zZSIHkAIBqPQjAxJ9ChNMaXN0UmVwb3NpdG9yeU5hbWVzEiYuc2xpcHdheS52MS5MaXN0UmVwb3NpdG9yeU5hbWVzUmVxdWVzdBonLnNsaXB3YXkudjEuTGlzdFJlcG9zaXRvcnlOYW1lc1Jlc3BvbnNlIhWQAgGo9CMD0vQjCgoFbmFtZXMSAS5COlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_slipway_v1_options, file_slipway_v1_types]);
 
 /**
  * @generated from message slipway.v1.SearchRequest
@@ -142,12 +142,12 @@ export const BranchMatchSchema: GenMessage<BranchMatch> = /*@__PURE__*/
   messageDesc(file_slipway_v1_search, 3);
 
 /**
- * default: all that the caller can read
- *
  * @generated from message slipway.v1.ListRepositoryNamesRequest
  */
 export type ListRepositoryNamesRequest = Message<"slipway.v1.ListRepositoryNamesRequest"> & {
   /**
+   * default: all that the caller can read
+   *
    * @generated from field: string tenant = 1;
    */
   tenant: string;
@@ -171,12 +171,12 @@ export const ListRepositoryNamesRequestSchema: GenMessage<ListRepositoryNamesReq
   messageDesc(file_slipway_v1_search, 4);
 
 /**
- * sorted; at most 1000
- *
  * @generated from message slipway.v1.ListRepositoryNamesResponse
  */
 export type ListRepositoryNamesResponse = Message<"slipway.v1.ListRepositoryNamesResponse"> & {
   /**
+   * sorted; at most 1000
+   *
    * @generated from field: repeated string names = 1;
    */
   names: string[];

@@ -122,7 +122,7 @@ export type MappedService = Message<"slipway.v1.MappedService"> & {
   message: string;
 
   /**
-   * that serves, such as r12
+   * the serving release, such as r12
    *
    * @generated from field: string release = 5;
    */

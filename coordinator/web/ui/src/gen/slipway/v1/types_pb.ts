@@ -2,8 +2,8 @@
 // @generated from file slipway/v1/types.proto (package slipway.v1, syntax proto3)
 /* eslint-disable */
 
-// The messages that the API and the agents' protocol share. States and
-// reasons are strings, exactly as the command line prints them.
+// Messages shared by the API and the agent protocol. States and reasons are strings, exactly as the CLI
+// prints them.
 
 import type { GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/types.proto.
  */
 export const file_slipway_v1_types: GenFile = /*@__PURE__*/
-  fileDesc("ChZzbGlwd2F5L3YxL3R5cGVzLnByb3RvEgpzbGlwd2F5LnYxIpMICgNSdW4SCgoCaWQYASABKAkSDgoGdGVuYW50GAIgASgJEhAKCHdvcmtmbG93GAMgASgJEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEgwKBHJlcG8YByABKAkSCwoDc2hhGAggASgJEgsKA3JlZhgJIAEoCRIOCgZicmFuY2gYCiABKAkSCwoDdGFnGAsgASgJEg0KBWRpcnR5GAwgASgIEisKBnBhcmFtcxgNIAMoCzIbLnNsaXB3YXkudjEuUnVuLlBhcmFtc0VudHJ5EhIKCmNyZWF0ZWRfYnkYDiABKAkSLgoKY3JlYXRlZF9hdBgPIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBXJvdW5kGBIgASgFEhEKCWV4aXRfY29kZRgTIAEoDRINCgVmaW5hbBgUIAEoCBIfCgVzdGVwcxgVIAMoCzIQLnNsaXB3YXkudjEuU3RlcBITCgtkZXNjcmlwdGlvbhgWIAEoCRIMCgRoaW50GBcgASgJEg0KBXRydXN0GBggASgJEg0KBWV2ZW50GBkgASgJEhQKDHB1bGxfcmVxdWVzdBgaIAEoBRIZChFjb25jdXJyZW5jeV9ncm91cBgbIAEoCRITCgtlbnZpcm9ubWVudBgoIAEoCRIlCgh3YXJuaW5ncxgpIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRIUCgxpZGxlX3NlY29uZHMYRiABKAESLgoNbWFudWFsX2lucHV0cxgtIAMoCzIXLnNsaXB3YXkudjEuTWFudWFsSW5wdXQSDgoGbnVtYmVyGFogASgFEgwKBG5hbWUYWyABKAkSKQoGY2hhbmdlGFwgASgLMhkuc2xpcHdheS52MS5DaGFuZ2VTdW1tYXJ5EicKBHZhcnMYZCADKAsyGS5zbGlwd2F5LnYxLlJ1bi5WYXJzRW50cnkSJwoHYWN0aW9ucxhlIAEoCzIWLnNsaXB3YXkudjEuQWN0aW9uc1J1bhIQCghub19jYWNoZRhmIAEoCBIRCglkaXJlY3RvcnkYZyABKAkSDwoHc2VydmljZRhoIAEoCRIVCg1zYXZlZF9zZWNvbmRzGGkgASgBGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaKwoJVmFyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiQAoKQWN0aW9uc1J1bhINCgVldmVudBgBIAEoCRIjCgRwaW5zGAIgAygLMhUuc2xpcHdheS52MS5BY3Rpb25QaW4iNgoJQWN0aW9uUGluEgwKBHJlcG8YASABKAkSCwoDcmVmGAIgASgJEg4KBmNvbW1pdBgDIAEoCSJ0Cg1DaGFuZ2VTdW1tYXJ5Eg8KB3N1YmplY3QYASABKAkSDgoGYXV0aG9yGAIgASgJEhIKCnJlcG9zaXRvcnkYAyABKAkSGgoScHVsbF9yZXF1ZXN0X3RpdGxlGAQgASgJEhIKCnVudmVyaWZpZWQYBSABKAgiagoLTWFudWFsSW5wdXQSDAoEa2luZBgBIAEoCRIKCgJieRgCIAEoCRIMCgR3aGF0GAMgASgJEgsKA3J1bhgEIAEoCRImCgJhdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAi6AYKBFN0ZXASCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRINCgVzdGF0ZRgDIAEoCRIOCgZyZWFzb24YBCABKAkSDwoHbWVzc2FnZRgFIAEoCRIrCgt3YWl0X3JlYXNvbhgGIAEoCzIWLnNsaXB3YXkudjEuV2FpdFJlYXNvbhISCgpnZW5lcmF0aW9uGAcgASgFEg0KBW5lZWRzGAggAygJEg8KB2ZpbmFsbHkYCSABKAgSLgoHb3V0cHV0cxgKIAMoCzIdLnNsaXB3YXkudjEuU3RlcC5PdXRwdXRzRW50cnkSLgoKc3RhcnRlZF9hdBgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiUKCGF0dGVtcHRzGA0gAygLMhMuc2xpcHdheS52MS5BdHRlbXB0EhIKCnNraXBwZWRfYnkYDiABKAkSEAoIcHJvZ3Jlc3MYDyABKAESDAoEbm90ZRgQIAEoCRIRCgl1cGxvYWRpbmcYESABKAgSDAoEaGludBgSIAEoCRINCgVncm91cBgoIAEoCRIsCgZtYXRyaXgYKSADKAsyHC5zbGlwd2F5LnYxLlN0ZXAuTWF0cml4RW50cnkSEwoLc2hhcmRfaW5kZXgYKiABKAUSEwoLc2hhcmRfY291bnQYKyABKAUSIAoFYmxvY2sYHiABKAsyES5zbGlwd2F5LnYxLkJsb2NrEhEKCWNoaWxkX3J1bhgfIAEoCRIRCglwcm9tb3Rpb24YMiABKAkSFwoPbm9fbWFudWFsX3JldHJ5GCAgASgJEg4KBmRlcGxveRgzIAEoCRIPCgdydW5zX2luGDQgASgJEikKCHNlcnZpY2VzGDUgAygLMhcuc2xpcHdheS52MS5TdGVwU2VydmljZRIPCgdleHBhbmRzGDwgASgIEiQKBXJldXNlGD0gASgLMhUuc2xpcHdheS52MS5TdGVwUmV1c2UaLgoMT3V0cHV0c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLQoLTWF0cml4RW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJVCglTdGVwUmV1c2USJwoEZnJvbRgBIAEoCzIZLnNsaXB3YXkudjEuUmV1c2VkQXR0ZW1wdBIMCgRtaXNzGAIgASgJEhEKCW5vdF9zYXZlZBgDIAEoCSJQCg1SZXVzZWRBdHRlbXB0EgsKA3J1bhgBIAEoCRIQCghydW5fbmFtZRgCIAEoCRIPCgdhdHRlbXB0GAMgASgFEg8KB3NlY29uZHMYBCABKAEiOwoLU3RlcFNlcnZpY2USCgoCaWQYASABKAkSDQoFaW1hZ2UYAiABKAkSEQoJY29uZGl0aW9uGAMgASgJIrIBCgVCbG9jaxImCgZmaWVsZHMYASADKAsyFi5zbGlwd2F5LnYxLkJsb2NrRmllbGQSEAoIcmVxdWlyZWQYAiABKAUSDwoHZ3VhcmRlZBgDIAEoCBINCgV0ZWFtcxgEIAMoCRINCgV1c2VycxgFIAMoCRISCgpub3RfYXV0aG9yGAYgASgIEiwKCWFwcHJvdmFscxgHIAMoCzIZLnNsaXB3YXkudjEuQmxvY2tBcHByb3ZhbCJwCgpCbG9ja0ZpZWxkEgwKBG5hbWUYASABKAkSDAoEdHlwZRgCIAEoCRITCgtkZXNjcmlwdGlvbhgDIAEoCRIUCgdkZWZhdWx0GAQgASgJSACIAQESDwoHb3B0aW9ucxgFIAMoCUIKCghfZGVmYXVsdCK3AQoNQmxvY2tBcHByb3ZhbBIKCgJieRgBIAEoCRImCgJhdBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEbm90ZRgDIAEoCRI1CgZmaWVsZHMYBCADKAsyJS5zbGlwd2F5LnYxLkJsb2NrQXBwcm92YWwuRmllbGRzRW50cnkaLQoLRmllbGRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKvBAoHQXR0ZW1wdBIKCgJpZBgBIAEoCRIOCgZudW1iZXIYAiABKAUSEgoKZ2VuZXJhdGlvbhgDIAEoBRINCgVzdGF0ZRgEIAEoCRIOCgZyZWFzb24YBSABKAkSDwoHbWVzc2FnZRgGIAEoCRIWCglleGl0X2NvZGUYByABKAVIAIgBARINCgVhZ2VudBgIIAEoCRIQCghhZ2VudF9pZBgJIAEoCRIUCgxpbWFnZV9kaWdlc3QYCiABKAkSEAoIbG9nX3BhdGgYCyABKAkSLQoJcXVldWVkX2F0GAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpzdGFydGVkX2F0GA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgOIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJAoDbG9nGA8gASgLMhcuc2xpcHdheS52MS5Mb2dNYW5pZmVzdBInCglhcnRpZmFjdHMYECADKAsyFC5zbGlwd2F5LnYxLkFydGlmYWN0Eg0KBWZlbmNlGBEgASgBEiAKBXVzYWdlGBIgASgLMhEuc2xpcHdheS52MS5Vc2FnZRIMCgRoaW50GBMgASgJEikKBnJldXNlZBgUIAEoCzIZLnNsaXB3YXkudjEuUmV1c2VkQXR0ZW1wdBIMCgR6b25lGBUgASgJQgwKCl9leGl0X2NvZGUigAEKBVVzYWdlEhMKC2NwdV9zZWNvbmRzGAEgASgBEhIKCm1heF9tZW1vcnkYAiABKAESFAoMbWVtb3J5X2xpbWl0GAMgASgBEhIKCnJlYWRfYnl0ZXMYBCABKAESEwoLd3JpdGVfYnl0ZXMYBSABKAESDwoHd2FybmluZxgGIAEoCSJeCgtMb2dNYW5pZmVzdBINCgVsaW5lcxgBIAEoARINCgVieXRlcxgCIAEoARIOCgZjaHVua3MYAyABKAUSDgoGc2hhMjU2GAQgASgJEhEKCXRydW5jYXRlZBgFIAEoCCKkAQoIQXJ0aWZhY3QSDAoEcGF0aBgBIAEoCRIMCgRzaXplGAIgASgBEg4KBnNoYTI1NhgDIAEoCRIMCgRzdGVwGAQgASgJEg8KB2F0dGVtcHQYBSABKAUSDAoEbW9kZRgGIAEoDRIuCgpleHBpcmVzX2F0GAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdleHBpcmVkGAggASgIImYKCldhaXRSZWFzb24SDAoEY29kZRgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEikKBXNpbmNlGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZkZXRhaWwYBCABKAki0gQKBUFnZW50EgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFc3RhdGUYAyABKAkSDwoHdmVyc2lvbhgEIAEoCRIOCgZxdWV1ZXMYBSADKAkSKQoEdGFncxgGIAMoCzIbLnNsaXB3YXkudjEuQWdlbnQuVGFnc0VudHJ5EicKCGNhcGFjaXR5GAcgASgLMhUuc2xpcHdheS52MS5SZXNvdXJjZXMSIwoEdXNlZBgIIAEoCzIVLnNsaXB3YXkudjEuUmVzb3VyY2VzEg0KBXNsb3RzGAkgASgFEg8KB3J1bm5pbmcYCiABKAUSEQoJZXhlY3V0b3JzGAsgAygJEi0KCWpvaW5lZF9hdBgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKwoHc2Vlbl9hdBgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIYXR0ZW1wdHMYDiADKAkSDwoHcmVmdXNlcxgPIAEoCRIlCgVkcmFpbhgQIAEoCzIWLnNsaXB3YXkudjEuQWdlbnREcmFpbhIMCgRwb29sGBEgASgJEg4KBnRlbmFudBgSIAEoCRIUCgxjYXBhYmlsaXRpZXMYEyADKAkSEQoJdGVtcG9yYXJ5GBkgASgIEicKBmhlYWx0aBgaIAEoCzIXLnNsaXB3YXkudjEuQWdlbnRIZWFsdGgSEAoId2FybmluZ3MYGyADKAkaKwoJVGFnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEilwEKC0FnZW50SGVhbHRoEg4KBnNvdXJjZRgBIAEoCRINCgVjYXVzZRgCIAEoCRIOCgZkZXRhaWwYAyABKAkSKQoFc2luY2UYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi4KCm5leHRfY2hlY2sYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIqIBCgpBZ2VudERyYWluEgoKAmJ5GAEgASgJEg4KBnJlYXNvbhgCIAEoCRIpCgVzaW5jZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZGVhZGxpbmUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBHN0b3AYBSABKAgSEQoJbW92ZV9kYXRhGAYgASgIIu8BCgdVcGdyYWRlEgoKAmlkGAEgASgJEg8KB3ZlcnNpb24YAiABKAkSDgoGc2hhMjU2GAMgASgJEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIUCgxtYXhfcGFyYWxsZWwYBiABKAUSFAoMbWF4X2ZhaWx1cmVzGAcgASgFEigKBmFnZW50cxgIIAMoCzIYLnNsaXB3YXkudjEuQWdlbnRVcGdyYWRlEhIKCnN0YXJ0ZWRfYnkYCSABKAkSLgoKc3RhcnRlZF9hdBgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiVQoMQWdlbnRVcGdyYWRlEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFc3RhdGUYAyABKAkSDgoGcmVhc29uGAQgASgJEgwKBGZyb20YBSABKAkiggEKCkRpc2tSZXBvcnQSLAoMZmlsZV9zeXN0ZW1zGAEgAygLMhYuc2xpcHdheS52MS5GaWxlU3lzdGVtEiMKBWtpbmRzGAIgAygLMhQuc2xpcHdheS52MS5EaXNrS2luZBIPCgdyZWZ1c2VzGAMgASgJEhAKCHByb2JsZW1zGAQgAygJIs4BCgpGaWxlU3lzdGVtEgwKBHBhdGgYASABKAkSDAoEd2hhdBgCIAEoCRIMCgRzaXplGAMgASgBEgwKBGZyZWUYBCABKAESFAoMdXNlZF9wZXJjZW50GAUgASgBEhsKE2lub2Rlc191c2VkX3BlcmNlbnQYBiABKAESFQoNc3RhcnRfcGVyY2VudBgHIAEoARIUCgxoYXJkX3BlcmNlbnQYCCABKAESFgoOcmVmdXNlX3BlcmNlbnQYCSABKAESEAoIbWluX2ZyZWUYCiABKAEiewoIRGlza0tpbmQSDAoEa2luZBgBIAEoCRINCgVpdGVtcxgCIAEoBRINCgVieXRlcxgDIAEoARITCgtyZWNsYWltYWJsZRgEIAEoARIuCgpvbGRlc3RfdXNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJ5CgxEaXNrRXZpY3Rpb24SDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBWJ5dGVzGAMgASgBEi0KCWxhc3RfdXNlZBgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHcHJvYmxlbRgFIAEoCSJECglSZXNvdXJjZXMSCwoDY3B1GAEgASgBEg4KBm1lbW9yeRgCIAEoARIMCgRkaXNrGAMgASgBEgwKBHBpZHMYBCABKAEiyQEKCkF1ZGl0RW50cnkSDQoFaW5kZXgYASABKAkSJgoCYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWFjdG9yGAMgASgJEg4KBmFjdGlvbhgEIAEoCRIOCgZ0ZW5hbnQYBSABKAkSCwoDcnVuGAYgASgJEgwKBHN0ZXAYByABKAkSCwoDc2hhGAggASgJEg4KBnJlYXNvbhgJIAEoCRIOCgZiZWZvcmUYCiABKAkSDQoFYWZ0ZXIYCyABKAkiYgoJTG9nUmVjb3JkEiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZzdHJlYW0YAiABKAkSDAoEZGF0YRgDIAEoDBIPCgdwYXJ0aWFsGAQgASgIIlEKC0Vycm9yRGV0YWlsEgwKBGtpbmQYASABKAkSDQoFZmllbGQYAiABKAkSJQoIcHJvYmxlbXMYAyADKAsyEy5zbGlwd2F5LnYxLlByb2JsZW0ihQEKB1Byb2JsZW0SDAoEZmlsZRgBIAEoCRIMCgRsaW5lGAIgASgFEg4KBmNvbHVtbhgDIAEoBRIQCghzZXZlcml0eRgEIAEoCRIMCgRjb2RlGAUgASgJEg8KB21lc3NhZ2UYBiABKAkSDAoEaGludBgHIAEoCRIPCgdleGNlcnB0GAggASgJQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp]);
+  fileDesc("ChZzbGlwd2F5L3YxL3R5cGVzLnByb3RvEgpzbGlwd2F5LnYxIpMICgNSdW4SCgoCaWQYASABKAkSDgoGdGVuYW50GAIgASgJEhAKCHdvcmtmbG93GAMgASgJEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEgwKBHJlcG8YByABKAkSCwoDc2hhGAggASgJEgsKA3JlZhgJIAEoCRIOCgZicmFuY2gYCiABKAkSCwoDdGFnGAsgASgJEg0KBWRpcnR5GAwgASgIEisKBnBhcmFtcxgNIAMoCzIbLnNsaXB3YXkudjEuUnVuLlBhcmFtc0VudHJ5EhIKCmNyZWF0ZWRfYnkYDiABKAkSLgoKY3JlYXRlZF9hdBgPIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBXJvdW5kGBIgASgFEhEKCWV4aXRfY29kZRgTIAEoDRINCgVmaW5hbBgUIAEoCBIfCgVzdGVwcxgVIAMoCzIQLnNsaXB3YXkudjEuU3RlcBITCgtkZXNjcmlwdGlvbhgWIAEoCRIMCgRoaW50GBcgASgJEg0KBXRydXN0GBggASgJEg0KBWV2ZW50GBkgASgJEhQKDHB1bGxfcmVxdWVzdBgaIAEoBRIZChFjb25jdXJyZW5jeV9ncm91cBgbIAEoCRITCgtlbnZpcm9ubWVudBgoIAEoCRIlCgh3YXJuaW5ncxgpIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRIUCgxpZGxlX3NlY29uZHMYRiABKAESLgoNbWFudWFsX2lucHV0cxgtIAMoCzIXLnNsaXB3YXkudjEuTWFudWFsSW5wdXQSDgoGbnVtYmVyGFogASgFEgwKBG5hbWUYWyABKAkSKQoGY2hhbmdlGFwgASgLMhkuc2xpcHdheS52MS5DaGFuZ2VTdW1tYXJ5EicKBHZhcnMYZCADKAsyGS5zbGlwd2F5LnYxLlJ1bi5WYXJzRW50cnkSJwoHYWN0aW9ucxhlIAEoCzIWLnNsaXB3YXkudjEuQWN0aW9uc1J1bhIQCghub19jYWNoZRhmIAEoCBIRCglkaXJlY3RvcnkYZyABKAkSDwoHc2VydmljZRhoIAEoCRIVCg1zYXZlZF9zZWNvbmRzGGkgASgBGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaKwoJVmFyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiQAoKQWN0aW9uc1J1bhINCgVldmVudBgBIAEoCRIjCgRwaW5zGAIgAygLMhUuc2xpcHdheS52MS5BY3Rpb25QaW4iNgoJQWN0aW9uUGluEgwKBHJlcG8YASABKAkSCwoDcmVmGAIgASgJEg4KBmNvbW1pdBgDIAEoCSJ0Cg1DaGFuZ2VTdW1tYXJ5Eg8KB3N1YmplY3QYASABKAkSDgoGYXV0aG9yGAIgASgJEhIKCnJlcG9zaXRvcnkYAyABKAkSGgoScHVsbF9yZXF1ZXN0X3RpdGxlGAQgASgJEhIKCnVudmVyaWZpZWQYBSABKAgiagoLTWFudWFsSW5wdXQSDAoEa2luZBgBIAEoCRIKCgJieRgCIAEoCRIMCgR3aGF0GAMgASgJEgsKA3J1bhgEIAEoCRImCgJhdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAi6AYKBFN0ZXASCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRINCgVzdGF0ZRgDIAEoCRIOCgZyZWFzb24YBCABKAkSDwoHbWVzc2FnZRgFIAEoCRIrCgt3YWl0X3JlYXNvbhgGIAEoCzIWLnNsaXB3YXkudjEuV2FpdFJlYXNvbhISCgpnZW5lcmF0aW9uGAcgASgFEg0KBW5lZWRzGAggAygJEg8KB2ZpbmFsbHkYCSABKAgSLgoHb3V0cHV0cxgKIAMoCzIdLnNsaXB3YXkudjEuU3RlcC5PdXRwdXRzRW50cnkSLgoKc3RhcnRlZF9hdBgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiUKCGF0dGVtcHRzGA0gAygLMhMuc2xpcHdheS52MS5BdHRlbXB0EhIKCnNraXBwZWRfYnkYDiABKAkSEAoIcHJvZ3Jlc3MYDyABKAESDAoEbm90ZRgQIAEoCRIRCgl1cGxvYWRpbmcYESABKAgSDAoEaGludBgSIAEoCRINCgVncm91cBgoIAEoCRIsCgZtYXRyaXgYKSADKAsyHC5zbGlwd2F5LnYxLlN0ZXAuTWF0cml4RW50cnkSEwoLc2hhcmRfaW5kZXgYKiABKAUSEwoLc2hhcmRfY291bnQYKyABKAUSIAoFYmxvY2sYHiABKAsyES5zbGlwd2F5LnYxLkJsb2NrEhEKCWNoaWxkX3J1bhgfIAEoCRIRCglwcm9tb3Rpb24YMiABKAkSFwoPbm9fbWFudWFsX3JldHJ5GCAgASgJEg4KBmRlcGxveRgzIAEoCRIPCgdydW5zX2luGDQgASgJEikKCHNlcnZpY2VzGDUgAygLMhcuc2xpcHdheS52MS5TdGVwU2VydmljZRIPCgdleHBhbmRzGDwgASgIEiQKBXJldXNlGD0gASgLMhUuc2xpcHdheS52MS5TdGVwUmV1c2UaLgoMT3V0cHV0c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLQoLTWF0cml4RW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJVCglTdGVwUmV1c2USJwoEZnJvbRgBIAEoCzIZLnNsaXB3YXkudjEuUmV1c2VkQXR0ZW1wdBIMCgRtaXNzGAIgASgJEhEKCW5vdF9zYXZlZBgDIAEoCSJQCg1SZXVzZWRBdHRlbXB0EgsKA3J1bhgBIAEoCRIQCghydW5fbmFtZRgCIAEoCRIPCgdhdHRlbXB0GAMgASgFEg8KB3NlY29uZHMYBCABKAEiOwoLU3RlcFNlcnZpY2USCgoCaWQYASABKAkSDQoFaW1hZ2UYAiABKAkSEQoJY29uZGl0aW9uGAMgASgJIrIBCgVCbG9jaxImCgZmaWVsZHMYASADKAsyFi5zbGlwd2F5LnYxLkJsb2NrRmllbGQSEAoIcmVxdWlyZWQYAiABKAUSDwoHZ3VhcmRlZBgDIAEoCBINCgV0ZWFtcxgEIAMoCRINCgV1c2VycxgFIAMoCRISCgpub3RfYXV0aG9yGAYgASgIEiwKCWFwcHJvdmFscxgHIAMoCzIZLnNsaXB3YXkudjEuQmxvY2tBcHByb3ZhbCJwCgpCbG9ja0ZpZWxkEgwKBG5hbWUYASABKAkSDAoEdHlwZRgCIAEoCRITCgtkZXNjcmlwdGlvbhgDIAEoCRIUCgdkZWZhdWx0GAQgASgJSACIAQESDwoHb3B0aW9ucxgFIAMoCUIKCghfZGVmYXVsdCK3AQoNQmxvY2tBcHByb3ZhbBIKCgJieRgBIAEoCRImCgJhdBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEbm90ZRgDIAEoCRI1CgZmaWVsZHMYBCADKAsyJS5zbGlwd2F5LnYxLkJsb2NrQXBwcm92YWwuRmllbGRzRW50cnkaLQoLRmllbGRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASLeBAoHQXR0ZW1wdBIKCgJpZBgBIAEoCRIOCgZudW1iZXIYAiABKAUSEgoKZ2VuZXJhdGlvbhgDIAEoBRINCgVzdGF0ZRgEIAEoCRIOCgZyZWFzb24YBSABKAkSDwoHbWVzc2FnZRgGIAEoCRIWCglleGl0X2NvZGUYByABKAVIAIgBARINCgVhZ2VudBgIIAEoCRIQCghhZ2VudF9pZBgJIAEoCRIUCgxpbWFnZV9kaWdlc3QYCiABKAkSEAoIbG9nX3BhdGgYCyABKAkSLQoJcXVldWVkX2F0GAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpzdGFydGVkX2F0GA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgOIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJAoDbG9nGA8gASgLMhcuc2xpcHdheS52MS5Mb2dNYW5pZmVzdBInCglhcnRpZmFjdHMYECADKAsyFC5zbGlwd2F5LnYxLkFydGlmYWN0Eg0KBWZlbmNlGBEgASgBEiAKBXVzYWdlGBIgASgLMhEuc2xpcHdheS52MS5Vc2FnZRIMCgRoaW50GBMgASgJEikKBnJldXNlZBgUIAEoCzIZLnNsaXB3YXkudjEuUmV1c2VkQXR0ZW1wdBIMCgR6b25lGBUgASgJEi0KC3Rvb2xfY2FjaGVzGDsgAygLMhguc2xpcHdheS52MS5Ub29sQ2FjaGVVc2VCDAoKX2V4aXRfY29kZSJ/CgxUb29sQ2FjaGVVc2USDAoEdG9vbBgBIAEoCRIMCgRoaXRzGAIgASgBEg4KBm1pc3NlcxgDIAEoARIRCgloaXRfYnl0ZXMYBCABKAESGAoQZG93bmxvYWRlZF9ieXRlcxgFIAEoARIWCg51cGxvYWRlZF9ieXRlcxgGIAEoASKAAQoFVXNhZ2USEwoLY3B1X3NlY29uZHMYASABKAESEgoKbWF4X21lbW9yeRgCIAEoARIUCgxtZW1vcnlfbGltaXQYAyABKAESEgoKcmVhZF9ieXRlcxgEIAEoARITCgt3cml0ZV9ieXRlcxgFIAEoARIPCgd3YXJuaW5nGAYgASgJIl4KC0xvZ01hbmlmZXN0Eg0KBWxpbmVzGAEgASgBEg0KBWJ5dGVzGAIgASgBEg4KBmNodW5rcxgDIAEoBRIOCgZzaGEyNTYYBCABKAkSEQoJdHJ1bmNhdGVkGAUgASgIIqQBCghBcnRpZmFjdBIMCgRwYXRoGAEgASgJEgwKBHNpemUYAiABKAESDgoGc2hhMjU2GAMgASgJEgwKBHN0ZXAYBCABKAkSDwoHYXR0ZW1wdBgFIAEoBRIMCgRtb2RlGAYgASgNEi4KCmV4cGlyZXNfYXQYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB2V4cGlyZWQYCCABKAgiZgoKV2FpdFJlYXNvbhIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSKQoFc2luY2UYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmRldGFpbBgEIAEoCSLSBAoFQWdlbnQSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRINCgVzdGF0ZRgDIAEoCRIPCgd2ZXJzaW9uGAQgASgJEg4KBnF1ZXVlcxgFIAMoCRIpCgR0YWdzGAYgAygLMhsuc2xpcHdheS52MS5BZ2VudC5UYWdzRW50cnkSJwoIY2FwYWNpdHkYByABKAsyFS5zbGlwd2F5LnYxLlJlc291cmNlcxIjCgR1c2VkGAggASgLMhUuc2xpcHdheS52MS5SZXNvdXJjZXMSDQoFc2xvdHMYCSABKAUSDwoHcnVubmluZxgKIAEoBRIRCglleGVjdXRvcnMYCyADKAkSLQoJam9pbmVkX2F0GAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIrCgdzZWVuX2F0GA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCghhdHRlbXB0cxgOIAMoCRIPCgdyZWZ1c2VzGA8gASgJEiUKBWRyYWluGBAgASgLMhYuc2xpcHdheS52MS5BZ2VudERyYWluEgwKBHBvb2wYESABKAkSDgoGdGVuYW50GBIgASgJEhQKDGNhcGFiaWxpdGllcxgTIAMoCRIRCgl0ZW1wb3JhcnkYGSABKAgSJwoGaGVhbHRoGBogASgLMhcuc2xpcHdheS52MS5BZ2VudEhlYWx0aBIQCgh3YXJuaW5ncxgbIAMoCRorCglUYWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKXAQoLQWdlbnRIZWFsdGgSDgoGc291cmNlGAEgASgJEg0KBWNhdXNlGAIgASgJEg4KBmRldGFpbBgDIAEoCRIpCgVzaW5jZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKbmV4dF9jaGVjaxgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiogEKCkFnZW50RHJhaW4SCgoCYnkYASABKAkSDgoGcmVhc29uGAIgASgJEikKBXNpbmNlGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghkZWFkbGluZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEc3RvcBgFIAEoCBIRCgltb3ZlX2RhdGEYBiABKAgi7wEKB1VwZ3JhZGUSCgoCaWQYASABKAkSDwoHdmVyc2lvbhgCIAEoCRIOCgZzaGEyNTYYAyABKAkSDQoFc3RhdGUYBCABKAkSDgoGcmVhc29uGAUgASgJEhQKDG1heF9wYXJhbGxlbBgGIAEoBRIUCgxtYXhfZmFpbHVyZXMYByABKAUSKAoGYWdlbnRzGAggAygLMhguc2xpcHdheS52MS5BZ2VudFVwZ3JhZGUSEgoKc3RhcnRlZF9ieRgJIAEoCRIuCgpzdGFydGVkX2F0GAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJVCgxBZ2VudFVwZ3JhZGUSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRINCgVzdGF0ZRgDIAEoCRIOCgZyZWFzb24YBCABKAkSDAoEZnJvbRgFIAEoCSKCAQoKRGlza1JlcG9ydBIsCgxmaWxlX3N5c3RlbXMYASADKAsyFi5zbGlwd2F5LnYxLkZpbGVTeXN0ZW0SIwoFa2luZHMYAiADKAsyFC5zbGlwd2F5LnYxLkRpc2tLaW5kEg8KB3JlZnVzZXMYAyABKAkSEAoIcHJvYmxlbXMYBCADKAkizgEKCkZpbGVTeXN0ZW0SDAoEcGF0aBgBIAEoCRIMCgR3aGF0GAIgASgJEgwKBHNpemUYAyABKAESDAoEZnJlZRgEIAEoARIUCgx1c2VkX3BlcmNlbnQYBSABKAESGwoTaW5vZGVzX3VzZWRfcGVyY2VudBgGIAEoARIVCg1zdGFydF9wZXJjZW50GAcgASgBEhQKDGhhcmRfcGVyY2VudBgIIAEoARIWCg5yZWZ1c2VfcGVyY2VudBgJIAEoARIQCghtaW5fZnJlZRgKIAEoASJ7CghEaXNrS2luZBIMCgRraW5kGAEgASgJEg0KBWl0ZW1zGAIgASgFEg0KBWJ5dGVzGAMgASgBEhMKC3JlY2xhaW1hYmxlGAQgASgBEi4KCm9sZGVzdF91c2UYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInkKDERpc2tFdmljdGlvbhIMCgRraW5kGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFYnl0ZXMYAyABKAESLQoJbGFzdF91c2VkGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdwcm9ibGVtGAUgASgJIkQKCVJlc291cmNlcxILCgNjcHUYASABKAESDgoGbWVtb3J5GAIgASgBEgwKBGRpc2sYAyABKAESDAoEcGlkcxgEIAEoASLJAQoKQXVkaXRFbnRyeRINCgVpbmRleBgBIAEoCRImCgJhdBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDQoFYWN0b3IYAyABKAkSDgoGYWN0aW9uGAQgASgJEg4KBnRlbmFudBgFIAEoCRILCgNydW4YBiABKAkSDAoEc3RlcBgHIAEoCRILCgNzaGEYCCABKAkSDgoGcmVhc29uGAkgASgJEg4KBmJlZm9yZRgKIAEoCRINCgVhZnRlchgLIAEoCSJiCglMb2dSZWNvcmQSJgoCYXQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnN0cmVhbRgCIAEoCRIMCgRkYXRhGAMgASgMEg8KB3BhcnRpYWwYBCABKAgiUQoLRXJyb3JEZXRhaWwSDAoEa2luZBgBIAEoCRINCgVmaWVsZBgCIAEoCRIlCghwcm9ibGVtcxgDIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbSKFAQoHUHJvYmxlbRIMCgRmaWxlGAEgASgJEgwKBGxpbmUYAiABKAUSDgoGY29sdW1uGAMgASgFEhAKCHNldmVyaXR5GAQgASgJEgwKBGNvZGUYBSABKAkSDwoHbWVzc2FnZRgGIAEoCRIMCgRoaW50GAcgASgJEg8KB2V4Y2VycHQYCCABKAlCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp]);
 
 /**
  * Run is one run of a workflow.
@@ -118,7 +118,7 @@ export type Run = Message<"slipway.v1.Run"> & {
   round: number;
 
   /**
-   * what a client that follows the run exits with, once final
+   * exit code for a client that follows the run; valid once final is set
    *
    * @generated from field: uint32 exit_code = 19;
    */
@@ -142,7 +142,7 @@ export type Run = Message<"slipway.v1.Run"> & {
   description: string;
 
   /**
-   * what its reason means and what to do; empty without a reason
+   * explanation of the reason, with a remedy; empty without a reason
    *
    * @generated from field: string hint = 23;
    */
@@ -238,7 +238,7 @@ export type Run = Message<"slipway.v1.Run"> & {
   actions?: ActionsRun | undefined;
 
   /**
-   * its build steps skip the layer cache, and its steps reuse no results
+   * its build steps skip the layer cache, and its steps reuse no results and read no tool cache
    *
    * @generated from field: bool no_cache = 102;
    */
@@ -252,7 +252,7 @@ export type Run = Message<"slipway.v1.Run"> & {
   directory: string;
 
   /**
-   * that it deploys or verifies; in ListRuns, also the service of its linked directory
+   * the service that it deploys or verifies; in ListRuns, also the service of its linked directory
    *
    * @generated from field: string service = 104;
    */
@@ -315,7 +315,7 @@ export type ActionPin = Message<"slipway.v1.ActionPin"> & {
   repo: string;
 
   /**
-   * as the workflow has it
+   * as written in the workflow
    *
    * @generated from field: string ref = 2;
    */
@@ -335,7 +335,7 @@ export const ActionPinSchema: GenMessage<ActionPin> = /*@__PURE__*/
   messageDesc(file_slipway_v1_types, 2);
 
 /**
- * ChangeSummary describes a commit for people. Each text is one printable line, and may be empty.
+ * ChangeSummary describes a commit for display. Each text is one printable line, and may be empty.
  *
  * @generated from message slipway.v1.ChangeSummary
  */
@@ -427,7 +427,7 @@ export const ManualInputSchema: GenMessage<ManualInput> = /*@__PURE__*/
   messageDesc(file_slipway_v1_types, 4);
 
 /**
- * Step is a step of a run, in its present generation.
+ * Step is a step of a run, in its current generation.
  *
  * @generated from message slipway.v1.Step
  */
@@ -505,28 +505,28 @@ export type Step = Message<"slipway.v1.Step"> & {
   skippedBy: string;
 
   /**
-   * 0..1, the step's own word
+   * 0 to 1, as reported by the step
    *
    * @generated from field: double progress = 15;
    */
   progress: number;
 
   /**
-   * the step's own word
+   * status text reported by the step
    *
    * @generated from field: string note = 16;
    */
   note: string;
 
   /**
-   * the outcome is known, logs or artifacts are still on their way
+   * the outcome is known, but logs or artifacts are still uploading
    *
    * @generated from field: bool uploading = 17;
    */
   uploading: boolean;
 
   /**
-   * what its reason means and what to do; empty without a reason
+   * explanation of the reason, with a remedy; empty without a reason
    *
    * @generated from field: string hint = 18;
    */
@@ -573,7 +573,7 @@ export type Step = Message<"slipway.v1.Step"> & {
   childRun: string;
 
   /**
-   * that a deploy step has requested
+   * the promotion that a deploy step has requested
    *
    * @generated from field: string promotion = 50;
    */
@@ -587,7 +587,7 @@ export type Step = Message<"slipway.v1.Step"> & {
   noManualRetry: string;
 
   /**
-   * the environment of a deploy step, as the workflow has it
+   * the environment of a deploy step, as written in the workflow
    *
    * @generated from field: string deploy = 51;
    */
@@ -628,7 +628,7 @@ export const StepSchema: GenMessage<Step> = /*@__PURE__*/
   messageDesc(file_slipway_v1_types, 5);
 
 /**
- * StepReuse says whether a step has reused an earlier result.
+ * StepReuse reports whether a step has reused an earlier result.
  *
  * @generated from message slipway.v1.StepReuse
  */
@@ -703,7 +703,7 @@ export const ReusedAttemptSchema: GenMessage<ReusedAttempt> = /*@__PURE__*/
   messageDesc(file_slipway_v1_types, 7);
 
 /**
- * StepService is a container that runs beside a step.
+ * StepService is a container that runs alongside a step.
  *
  * @generated from message slipway.v1.StepService
  */
@@ -716,14 +716,14 @@ export type StepService = Message<"slipway.v1.StepService"> & {
   id: string;
 
   /**
-   * as the workflow has it
+   * as written in the workflow
    *
    * @generated from field: string image = 2;
    */
   image: string;
 
   /**
-   * under which it starts; empty for always
+   * the condition for starting it; empty for always
    *
    * @generated from field: string condition = 3;
    */
@@ -864,7 +864,7 @@ export const BlockApprovalSchema: GenMessage<BlockApproval> = /*@__PURE__*/
   messageDesc(file_slipway_v1_types, 11);
 
 /**
- * Attempt is one try of a step on one agent.
+ * Attempt is one execution of a step on one agent.
  *
  * @generated from message slipway.v1.Attempt
  */
@@ -959,14 +959,14 @@ export type Attempt = Message<"slipway.v1.Attempt"> & {
   fence: number;
 
   /**
-   * absent until something is known
+   * absent until the first measurement
    *
    * @generated from field: slipway.v1.Usage usage = 18;
    */
   usage?: Usage | undefined;
 
   /**
-   * what its reason means and what to do; empty without a reason
+   * explanation of the reason, with a remedy; empty without a reason
    *
    * @generated from field: string hint = 19;
    */
@@ -985,6 +985,13 @@ export type Attempt = Message<"slipway.v1.Attempt"> & {
    * @generated from field: string zone = 21;
    */
   zone: string;
+
+  /**
+   * set once the attempt has finished
+   *
+   * @generated from field: repeated slipway.v1.ToolCacheUse tool_caches = 59;
+   */
+  toolCaches: ToolCacheUse[];
 };
 
 /**
@@ -995,20 +1002,70 @@ export const AttemptSchema: GenMessage<Attempt> = /*@__PURE__*/
   messageDesc(file_slipway_v1_types, 12);
 
 /**
- * Usage is what an attempt used of its host, by samples; it only grows.
+ * ToolCacheUse counts what an attempt did with the cache of one tool.
+ *
+ * @generated from message slipway.v1.ToolCacheUse
+ */
+export type ToolCacheUse = Message<"slipway.v1.ToolCacheUse"> & {
+  /**
+   * @generated from field: string tool = 1;
+   */
+  tool: string;
+
+  /**
+   * @generated from field: double hits = 2;
+   */
+  hits: number;
+
+  /**
+   * @generated from field: double misses = 3;
+   */
+  misses: number;
+
+  /**
+   * the size of the hits
+   *
+   * @generated from field: double hit_bytes = 4;
+   */
+  hitBytes: number;
+
+  /**
+   * from the bucket, compressed
+   *
+   * @generated from field: double downloaded_bytes = 5;
+   */
+  downloadedBytes: number;
+
+  /**
+   * to the bucket, compressed
+   *
+   * @generated from field: double uploaded_bytes = 6;
+   */
+  uploadedBytes: number;
+};
+
+/**
+ * Describes the message slipway.v1.ToolCacheUse.
+ * Use `create(ToolCacheUseSchema)` to create a new message.
+ */
+export const ToolCacheUseSchema: GenMessage<ToolCacheUse> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_types, 13);
+
+/**
+ * Usage is an attempt's sampled resource usage. Its values never decrease.
  *
  * @generated from message slipway.v1.Usage
  */
 export type Usage = Message<"slipway.v1.Usage"> & {
   /**
-   * on all cores together
+   * summed over all cores
    *
    * @generated from field: double cpu_seconds = 1;
    */
   cpuSeconds: number;
 
   /**
-   * bytes, without what the kernel can drop
+   * peak bytes, excluding memory that the kernel can reclaim
    *
    * @generated from field: double max_memory = 2;
    */
@@ -1036,7 +1093,7 @@ export type Usage = Message<"slipway.v1.Usage"> & {
   writeBytes: number;
 
   /**
-   * memory that came close to its limit
+   * set if memory usage came close to its limit
    *
    * @generated from field: string warning = 6;
    */
@@ -1048,10 +1105,10 @@ export type Usage = Message<"slipway.v1.Usage"> & {
  * Use `create(UsageSchema)` to create a new message.
  */
 export const UsageSchema: GenMessage<Usage> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 13);
+  messageDesc(file_slipway_v1_types, 14);
 
 /**
- * LogManifest sums up a whole log.
+ * LogManifest summarizes a complete log.
  *
  * @generated from message slipway.v1.LogManifest
  */
@@ -1087,10 +1144,10 @@ export type LogManifest = Message<"slipway.v1.LogManifest"> & {
  * Use `create(LogManifestSchema)` to create a new message.
  */
 export const LogManifestSchema: GenMessage<LogManifest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 14);
+  messageDesc(file_slipway_v1_types, 15);
 
 /**
- * Artifact is a file kept of an attempt.
+ * Artifact is a file saved from an attempt.
  *
  * @generated from message slipway.v1.Artifact
  */
@@ -1123,7 +1180,7 @@ export type Artifact = Message<"slipway.v1.Artifact"> & {
   attempt: number;
 
   /**
-   * permission bits; set only beside a URL, and 0 if unknown
+   * permission bits; set only when a URL is returned, and 0 if unknown
    *
    * @generated from field: uint32 mode = 6;
    */
@@ -1149,10 +1206,10 @@ export type Artifact = Message<"slipway.v1.Artifact"> & {
  * Use `create(ArtifactSchema)` to create a new message.
  */
 export const ArtifactSchema: GenMessage<Artifact> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 15);
+  messageDesc(file_slipway_v1_types, 16);
 
 /**
- * WaitReason says why a step does not run yet.
+ * WaitReason explains why a step is not running yet.
  *
  * @generated from message slipway.v1.WaitReason
  */
@@ -1185,7 +1242,7 @@ export type WaitReason = Message<"slipway.v1.WaitReason"> & {
  * Use `create(WaitReasonSchema)` to create a new message.
  */
 export const WaitReasonSchema: GenMessage<WaitReason> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 16);
+  messageDesc(file_slipway_v1_types, 17);
 
 /**
  * Agent is a build host.
@@ -1261,21 +1318,21 @@ export type Agent = Message<"slipway.v1.Agent"> & {
   seenAt?: Timestamp | undefined;
 
   /**
-   * RUN/STEP#NUMBER of what it runs
+   * its running attempts, as RUN/STEP#NUMBER
    *
    * @generated from field: repeated string attempts = 14;
    */
   attempts: string[];
 
   /**
-   * why it takes no new steps by itself: its disk is full
+   * why the agent itself refuses new steps, such as a full disk
    *
    * @generated from field: string refuses = 15;
    */
   refuses: string;
 
   /**
-   * set while it takes no new steps because somebody said so
+   * set while the agent is drained
    *
    * @generated from field: slipway.v1.AgentDrain drain = 16;
    */
@@ -1287,7 +1344,7 @@ export type Agent = Message<"slipway.v1.Agent"> & {
   pool: string;
 
   /**
-   * whose its pool is; empty for a shared one
+   * the tenant that owns its pool; empty for a shared pool
    *
    * @generated from field: string tenant = 18;
    */
@@ -1315,7 +1372,7 @@ export type Agent = Message<"slipway.v1.Agent"> & {
   health?: AgentHealth | undefined;
 
   /**
-   * problems that do not keep steps from it
+   * problems that do not prevent it from receiving steps
    *
    * @generated from field: repeated string warnings = 27;
    */
@@ -1327,10 +1384,10 @@ export type Agent = Message<"slipway.v1.Agent"> & {
  * Use `create(AgentSchema)` to create a new message.
  */
 export const AgentSchema: GenMessage<Agent> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 17);
+  messageDesc(file_slipway_v1_types, 18);
 
 /**
- * AgentHealth says why a host is unhealthy.
+ * AgentHealth explains why a host is unhealthy.
  *
  * @generated from message slipway.v1.AgentHealth
  */
@@ -1374,10 +1431,10 @@ export type AgentHealth = Message<"slipway.v1.AgentHealth"> & {
  * Use `create(AgentHealthSchema)` to create a new message.
  */
 export const AgentHealthSchema: GenMessage<AgentHealth> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 18);
+  messageDesc(file_slipway_v1_types, 19);
 
 /**
- * AgentDrain says who keeps an agent from new steps, and why.
+ * AgentDrain records who drained an agent, and why.
  *
  * @generated from message slipway.v1.AgentDrain
  */
@@ -1398,14 +1455,14 @@ export type AgentDrain = Message<"slipway.v1.AgentDrain"> & {
   since?: Timestamp | undefined;
 
   /**
-   * what still runs then is canceled; unset: never
+   * steps still running at this time are canceled; unset: never
    *
    * @generated from field: google.protobuf.Timestamp deadline = 4;
    */
   deadline?: Timestamp | undefined;
 
   /**
-   * the agent ends once nothing runs
+   * the agent exits once it is idle
    *
    * @generated from field: bool stop = 5;
    */
@@ -1422,10 +1479,10 @@ export type AgentDrain = Message<"slipway.v1.AgentDrain"> & {
  * Use `create(AgentDrainSchema)` to create a new message.
  */
 export const AgentDrainSchema: GenMessage<AgentDrain> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 19);
+  messageDesc(file_slipway_v1_types, 20);
 
 /**
- * Upgrade is one roll of a new program through agents.
+ * Upgrade is a rolling upgrade of agents to a new binary.
  *
  * @generated from message slipway.v1.Upgrade
  */
@@ -1441,7 +1498,7 @@ export type Upgrade = Message<"slipway.v1.Upgrade"> & {
   version: string;
 
   /**
-   * of the program
+   * checksum of the binary
    *
    * @generated from field: string sha256 = 3;
    */
@@ -1472,7 +1529,7 @@ export type Upgrade = Message<"slipway.v1.Upgrade"> & {
   maxFailures: number;
 
   /**
-   * in their order
+   * in upgrade order
    *
    * @generated from field: repeated slipway.v1.AgentUpgrade agents = 8;
    */
@@ -1494,10 +1551,10 @@ export type Upgrade = Message<"slipway.v1.Upgrade"> & {
  * Use `create(UpgradeSchema)` to create a new message.
  */
 export const UpgradeSchema: GenMessage<Upgrade> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 20);
+  messageDesc(file_slipway_v1_types, 21);
 
 /**
- * AgentUpgrade is how far one agent is.
+ * AgentUpgrade is the upgrade status of one agent.
  *
  * @generated from message slipway.v1.AgentUpgrade
  */
@@ -1525,7 +1582,7 @@ export type AgentUpgrade = Message<"slipway.v1.AgentUpgrade"> & {
   reason: string;
 
   /**
-   * its version before
+   * its previous version
    *
    * @generated from field: string from = 5;
    */
@@ -1537,10 +1594,10 @@ export type AgentUpgrade = Message<"slipway.v1.AgentUpgrade"> & {
  * Use `create(AgentUpgradeSchema)` to create a new message.
  */
 export const AgentUpgradeSchema: GenMessage<AgentUpgrade> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 21);
+  messageDesc(file_slipway_v1_types, 22);
 
 /**
- * DiskReport is what takes room on an agent's disks.
+ * DiskReport describes an agent's disk usage.
  *
  * @generated from message slipway.v1.DiskReport
  */
@@ -1561,7 +1618,7 @@ export type DiskReport = Message<"slipway.v1.DiskReport"> & {
   refuses: string;
 
   /**
-   * what could not be looked at
+   * errors that occurred during measurement
    *
    * @generated from field: repeated string problems = 4;
    */
@@ -1573,10 +1630,10 @@ export type DiskReport = Message<"slipway.v1.DiskReport"> & {
  * Use `create(DiskReportSchema)` to create a new message.
  */
 export const DiskReportSchema: GenMessage<DiskReport> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 22);
+  messageDesc(file_slipway_v1_types, 23);
 
 /**
- * FileSystem is one disk that the agent's things lie on.
+ * FileSystem is a disk that holds agent or Docker data.
  *
  * @generated from message slipway.v1.FileSystem
  */
@@ -1618,28 +1675,28 @@ export type FileSystem = Message<"slipway.v1.FileSystem"> & {
   inodesUsedPercent: number;
 
   /**
-   * from here on room is made
+   * usage at which cleanup starts
    *
    * @generated from field: double start_percent = 7;
    */
   startPercent: number;
 
   /**
-   * from here on also of what was used lately
+   * usage at which cleanup also deletes recently used items
    *
    * @generated from field: double hard_percent = 8;
    */
   hardPercent: number;
 
   /**
-   * from here on no new step is taken
+   * usage at which the agent refuses new steps
    *
    * @generated from field: double refuse_percent = 9;
    */
   refusePercent: number;
 
   /**
-   * bytes; with less no new step is taken
+   * free bytes below which the agent refuses new steps
    *
    * @generated from field: double min_free = 10;
    */
@@ -1651,10 +1708,10 @@ export type FileSystem = Message<"slipway.v1.FileSystem"> & {
  * Use `create(FileSystemSchema)` to create a new message.
  */
 export const FileSystemSchema: GenMessage<FileSystem> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 23);
+  messageDesc(file_slipway_v1_types, 24);
 
 /**
- * DiskKind sums up things of one kind.
+ * DiskKind totals the items of one kind.
  *
  * @generated from message slipway.v1.DiskKind
  */
@@ -1675,7 +1732,7 @@ export type DiskKind = Message<"slipway.v1.DiskKind"> & {
   bytes: number;
 
   /**
-   * bytes that may go
+   * bytes that cleanup can free
    *
    * @generated from field: double reclaimable = 4;
    */
@@ -1692,10 +1749,10 @@ export type DiskKind = Message<"slipway.v1.DiskKind"> & {
  * Use `create(DiskKindSchema)` to create a new message.
  */
 export const DiskKindSchema: GenMessage<DiskKind> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 24);
+  messageDesc(file_slipway_v1_types, 25);
 
 /**
- * DiskEviction is one thing that went, or would go.
+ * DiskEviction is an item that cleanup deleted, or would delete in a dry run.
  *
  * @generated from message slipway.v1.DiskEviction
  */
@@ -1721,7 +1778,7 @@ export type DiskEviction = Message<"slipway.v1.DiskEviction"> & {
   lastUsed?: Timestamp | undefined;
 
   /**
-   * why it did not go
+   * why it could not be deleted
    *
    * @generated from field: string problem = 5;
    */
@@ -1733,10 +1790,10 @@ export type DiskEviction = Message<"slipway.v1.DiskEviction"> & {
  * Use `create(DiskEvictionSchema)` to create a new message.
  */
 export const DiskEvictionSchema: GenMessage<DiskEviction> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 25);
+  messageDesc(file_slipway_v1_types, 26);
 
 /**
- * Resources in cores, bytes and processes.
+ * Resources are amounts of CPU in cores, memory and disk in bytes, and processes.
  *
  * @generated from message slipway.v1.Resources
  */
@@ -1767,10 +1824,10 @@ export type Resources = Message<"slipway.v1.Resources"> & {
  * Use `create(ResourcesSchema)` to create a new message.
  */
 export const ResourcesSchema: GenMessage<Resources> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 26);
+  messageDesc(file_slipway_v1_types, 27);
 
 /**
- * AuditEntry is one change by a person or a token.
+ * AuditEntry is one change made by a user or a token.
  *
  * @generated from message slipway.v1.AuditEntry
  */
@@ -1836,7 +1893,7 @@ export type AuditEntry = Message<"slipway.v1.AuditEntry"> & {
  * Use `create(AuditEntrySchema)` to create a new message.
  */
 export const AuditEntrySchema: GenMessage<AuditEntry> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 27);
+  messageDesc(file_slipway_v1_types, 28);
 
 /**
  * LogRecord is one line of a log.
@@ -1850,7 +1907,7 @@ export type LogRecord = Message<"slipway.v1.LogRecord"> & {
   at?: Timestamp | undefined;
 
   /**
-   * stdout, stderr, or system for the agent's own words
+   * stdout, stderr, or system for messages from the agent
    *
    * @generated from field: string stream = 2;
    */
@@ -1864,7 +1921,7 @@ export type LogRecord = Message<"slipway.v1.LogRecord"> & {
   data: Uint8Array;
 
   /**
-   * the line goes on in the next record of the stream
+   * the line continues in the stream's next record
    *
    * @generated from field: bool partial = 4;
    */
@@ -1876,10 +1933,10 @@ export type LogRecord = Message<"slipway.v1.LogRecord"> & {
  * Use `create(LogRecordSchema)` to create a new message.
  */
 export const LogRecordSchema: GenMessage<LogRecord> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 28);
+  messageDesc(file_slipway_v1_types, 29);
 
 /**
- * ErrorDetail travels with every error.
+ * ErrorDetail is attached to every error.
  *
  * @generated from message slipway.v1.ErrorDetail
  */
@@ -1909,10 +1966,10 @@ export type ErrorDetail = Message<"slipway.v1.ErrorDetail"> & {
  * Use `create(ErrorDetailSchema)` to create a new message.
  */
 export const ErrorDetailSchema: GenMessage<ErrorDetail> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 29);
+  messageDesc(file_slipway_v1_types, 30);
 
 /**
- * Problem is a fault of a workflow file.
+ * Problem is an error or warning in a workflow file.
  *
  * @generated from message slipway.v1.Problem
  */
@@ -1967,5 +2024,5 @@ export type Problem = Message<"slipway.v1.Problem"> & {
  * Use `create(ProblemSchema)` to create a new message.
  */
 export const ProblemSchema: GenMessage<Problem> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 30);
+  messageDesc(file_slipway_v1_types, 31);
 
