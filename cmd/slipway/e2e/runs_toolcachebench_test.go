@@ -28,7 +28,7 @@ import (
 
 var (
 	toolPackages = flag.Int("toolcache.packages", 160, "packages of the project in BenchmarkToolCache")
-	toolRounds   = flag.Int("toolcache.rounds", 3, "builds of each kind in BenchmarkToolCache")
+	toolRounds   = flag.Int("toolcache.rounds", 4, "builds of each kind in BenchmarkToolCache")
 	toolOthers   = flag.Int("toolcache.others", 10, "other builds in the cache for the second half of BenchmarkToolCache")
 )
 
@@ -66,8 +66,8 @@ func BenchmarkToolCache(b *testing.B) {
 			f.destroy(h)
 		}
 	}
-	measure("new-remote-directory", f.newHost(), fmt.Sprintf(directory, true), inDirectory)
 	for range *toolRounds {
+		measure("new-remote-directory", f.newHost(), fmt.Sprintf(directory, true), inDirectory)
 		measure("local-directory", warm, fmt.Sprintf(directory, false), inDirectory)
 		measure("warm", warm, "tool_cache: go", "")
 		measure("new", f.newHost(), "tool_cache: go", "")
@@ -76,6 +76,7 @@ func BenchmarkToolCache(b *testing.B) {
 		f.fill(warm, fmt.Sprint("other", other), other+1)
 	}
 	for range *toolRounds {
+		measure("local-among-others", warm, fmt.Sprintf(directory, false), inDirectory)
 		measure("warm-among-others", warm, "tool_cache: go", "")
 		measure("new-among-others", f.newHost(), "tool_cache: go", "")
 	}
@@ -88,6 +89,7 @@ func BenchmarkToolCache(b *testing.B) {
 	b.ReportMetric(medians["new"]/medians["warm"], "new/warm")
 	b.ReportMetric(medians["new-among-others"]/medians["warm-among-others"], "new/warm-among-others")
 	b.ReportMetric(medians["warm"]/medians["local-directory"], "warm/local")
+	b.ReportMetric(medians["warm-among-others"]/medians["local-among-others"], "warm/local-among-others")
 	b.ReportMetric(0, "ns/op")
 	f.destroy(warm)
 }

@@ -1,5 +1,6 @@
 import { IdentityService } from "@proto/identity_pb";
 import { UserService } from "@proto/signin_pb";
+import { checkAppearance } from "../support/appearance";
 import { button, expect, submitDialog, test } from "../support/test";
 
 test("a member sees images and deletes only unprotected ones", async ({ page, fleet, tenant, signIn }) => {
@@ -51,6 +52,7 @@ test("a cluster administrator configures the image mirror", async ({ page, fleet
   const row = page.getByRole("row", { name: "images.invalid" });
   await expect(row).toContainText("robot");
   expect(fleet.cli("image", "mirror", "show", "-o", "json")).not.toContain("not-shown");
+  await checkAppearance(page, "mirror");
 
   await button(page, "Edit settings").click();
   await page.getByLabel("Pull through the mirror").uncheck();
