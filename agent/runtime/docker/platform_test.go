@@ -35,11 +35,12 @@ func tarOf(t *testing.T, files map[string][]byte) []byte {
 	return out.Bytes()
 }
 
-// foreignImage loads an image for s390x that has one file, /program.
+// foreignImage loads an image for s390x with the file /program. The file /name makes its ID unique:
+// the engine can delete an image for one test while another test loads the same one.
 func foreignImage(t *testing.T, program []byte) string {
 	t.Helper()
 	name := "slipway-test/foreign:" + random()
-	layer := tarOf(t, map[string][]byte{"program": program})
+	layer := tarOf(t, map[string][]byte{"program": program, "name": []byte(name)})
 	config := fmt.Sprintf(`{"architecture":"s390x","os":"linux","config":{},"rootfs":{"type":"layers","diff_ids":["sha256:%x"]}}`, sha256.Sum256(layer))
 	load := exec.Command("docker", "load")
 	load.Stdin = bytes.NewReader(tarOf(t, map[string][]byte{
