@@ -3,12 +3,19 @@ package version
 
 import (
 	"fmt"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"strings"
 )
 
-// Version is the release, as "v1.2.3", or "dev" for a build without one.
+// next is the release that this source leads to. The Makefile reads this line.
+const next = "v0.5.0"
+
+// pseudoVersion matches the time and the commit in the version that Go gives to an untagged commit.
+var pseudoVersion = regexp.MustCompile(`[-.](\d{14})-([0-9a-f]{12})(\+dirty)?$`)
+
+// Version is the release, as "v1.2.3". An untagged build is a prerelease of the next one, as "v1.3.0-dev".
 // Commit is the revision the binary was built from, ending in "-dirty" when
 // the work tree had changes, or "unknown". A release sets them with the
 // linker's -X; what it leaves empty is taken from the build info at start, and
@@ -41,15 +48,14 @@ const dirtyMark = "-dirty"
 // from puts the linker's words before those of the build info.
 func from(info *debug.BuildInfo, linkedVersion, linkedCommit string) (version, commit string) {
 	version, commit = linkedVersion, linkedCommit
-	if version == "" && info.Main.Version != "(devel)" {
-		version = info.Main.Version
-	}
+	moduleVersion, moduleCommit := fromModule(info.Main.Version)
 	if version == "" {
-		version = "dev"
+		version = moduleVersion
 	}
 	if commit != "" {
 		return version, commit
 	}
+	commit = moduleCommit
 	modified := false
 	for _, s := range info.Settings {
 		switch s.Key {
@@ -66,4 +72,16 @@ func from(info *debug.BuildInfo, linkedVersion, linkedCommit string) (version, c
 		commit += dirtyMark
 	}
 	return version, commit
+}
+
+// fromModule interprets the version of the main module, which is all that `go install MODULE@VERSION` records.
+func fromModule(recorded string) (version, commit string) {
+	if recorded == "" || recorded == "(devel)" {
+		return next + "-dev", ""
+	}
+	m := pseudoVersion.FindStringSubmatch(recorded)
+	if m == nil {
+		return recorded, ""
+	}
+	return next + "-dev." + m[1], m[2]
 }
