@@ -64,7 +64,7 @@ type serverCommands struct {
 	proxy                       *cobra.Command
 }
 
-// newRoot builds the command tree, in the groups that --help shows.
+// newRoot builds the command tree, in the groups that `slipway help all` shows.
 func newRoot(env *cli.Env) *cobra.Command {
 	server := newServerCommands(env)
 	agents, clusters := agentcmd.Command(env), clustercmd.Command(env)
@@ -147,6 +147,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		server.s3dev,
 	)
 	root.AddCommand(versioncmd.Command(env), server.gate, server.proxy)
+	shortenHelp(root)
 	return alias.Add(root)
 }
 

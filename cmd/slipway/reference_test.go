@@ -41,7 +41,7 @@ func TestHelpIsComplete(t *testing.T) {
 	t.Parallel()
 	root := newRoot(cli.New(nil, os.Stdout, os.Stderr))
 	walk(root, func(cmd *cobra.Command) {
-		if cmd.Parent() == root && cmd.GroupID == "" && cmd.Name() != "version" {
+		if cmd.Parent() == root && cmd.GroupID == "" && cmd.Name() != "version" && cmd.Name() != "help" {
 			t.Errorf("%s is in no group", cmd.CommandPath())
 		}
 		if cmd.Short == "" || !unicode.IsUpper(rune(cmd.Short[0])) || strings.HasSuffix(cmd.Short, ".") {
