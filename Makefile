@@ -20,6 +20,7 @@ export GOFLAGS := $(strip $(NO_DWARF) $(filter-out $(NO_DWARF),$(shell go env GO
 GOLANGCI_VERSION := v2.15.0
 BUF_VERSION      := v1.75.0
 NFPM_VERSION     := v2.45.2
+SYFT_VERSION     := 1.44.0
 APIDIFF_VERSION  := v0.0.0-20261014143641-f0251eb4aa3e
 
 CACHE  := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/slipway
@@ -33,6 +34,9 @@ FIRST_RUN = .ci/first-run $@
 # Empty without a tag, or without git: the binary then says so itself.
 VERSION ?= $(shell git describe --tags --exact-match 2>/dev/null)
 COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null)$(shell git diff --quiet HEAD 2>/dev/null || echo -dirty)
+# The version of packages and archives. For an untagged commit, it is the one that `go install` gives the binary.
+NEXT     = $(shell sed -n 's/^const next = "\(.*\)"/\1/p' shared/version/version.go)
+RELEASE  = $(or $(VERSION),$(NEXT)-dev.$(shell TZ=UTC git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S))
 STAMP   := github.com/slipway-ci/slipway/shared/version
 LDFLAGS := -s -w $(if $(VERSION),-X $(STAMP).Version=$(VERSION)) $(if $(filter-out -dirty,$(COMMIT)),-X $(STAMP).Commit=$(COMMIT))
 # No -trimpath here: tests need their paths, and the build shares its cache with
@@ -98,7 +102,7 @@ packages: INITFLAGS := $(TRIMPATH)
 packages: $(TOOLS)/nfpm $(EMBED) ## .deb and .rpm into bin/packages (ARCH=arm64 TO=FOLDER KINDS=deb)
 	$(GOBUILD) $(TRIMPATH) -o bin/packages/slipway ./cmd/slipway
 	@for kind in $(or $(KINDS),deb rpm); do \
-		ARCH=$(ARCH) VERSION=$(or $(VERSION:v%=%),0.0.0~$(shell git log -1 --format=%cd.%h --date=format:%Y%m%d%H%M%S)) \
+		ARCH=$(ARCH) VERSION=$(RELEASE:v%=%) \
 			$(TOOLS)/nfpm package --config deploy/packages/nfpm.yaml --packager $$kind --target $(or $(TO),bin/packages)/; \
 	done
 
@@ -114,7 +118,7 @@ CROSS ?= darwin/arm64 windows/amd64
 cross: ## client binaries for macOS and Windows in bin/cross (CROSS="darwin/amd64 ..." selects others)
 	@for target in $(CROSS); do \
 		echo "building bin/cross/$${target/\//-}"; \
-		GOOS=$${target%/*} GOARCH=$${target#*/} $(GOBUILD) -o bin/cross/$${target/\//-}/ ./cmd/slipway; \
+		GOOS=$${target%/*} GOARCH=$${target#*/} $(GOBUILD) $(CROSSFLAGS) -o bin/cross/$${target/\//-}/ ./cmd/slipway; \
 	done
 
 # This only checks that the clients compile, so it needs no optimization.
@@ -241,9 +245,21 @@ sim: bin/testrun ## a cluster in virtual time with faults (HOURS=1; RUNS=5 tries
 
 ##@ Release
 
+PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
+SYFT      ?= $(CACHE)/syft-$(SYFT_VERSION)/bin/syft
+
+.PHONY: dist
+dist: $(SYFT) ## all that a release publishes, in bin/dist (PLATFORMS="linux/amd64 ..."; DIST_URL=where you will publish it)
+	SYFT=$(SYFT) deploy/release/build v$(RELEASE:v%=%) $(PLATFORMS)
+	deploy/release/seal bin/dist v$(RELEASE:v%=%) '$(DIST_URL)'
+
+.PHONY: dist-check
+dist-check: dist ## inspect bin/dist, and install it from a local server
+	deploy/release/check v$(RELEASE:v%=%) $(PLATFORMS)
+
 .PHONY: release-check
 release-check: bin/testrun ## all that CI leaves out or shortens; each part is a target (root; PARTS="drills soak")
-	@.ci/release-check $(or $(PARTS),ci-full $$(bin/testrun -release-parts) scaler-model cgroup2 fuzz)
+	@.ci/release-check $(or $(PARTS),ci-full $$(bin/testrun -release-parts) scaler-model cgroup2 fuzz dist-check)
 
 .PHONY: scaler-model
 scaler-model: ## 500 histories of pools that scale, with faulty drivers, hosts and leaders
@@ -464,6 +480,10 @@ $(TOOLS)/buf:
 $(APIDIFF)/apidiff:
 	@echo "building apidiff $(APIDIFF_VERSION), once"
 	@GOBIN=$(APIDIFF) GOFLAGS=$(NO_DWARF) go install golang.org/x/exp/cmd/apidiff@$(APIDIFF_VERSION)
+
+$(SYFT):
+	@command -v micromamba >/dev/null || { echo "cannot install syft, which writes the bill of materials: install micromamba, or pass SYFT=PATH" >&2; exit 1; }
+	micromamba create -y -q -p $(CACHE)/syft-$(SYFT_VERSION) -c conda-forge syft=$(SYFT_VERSION)
 
 $(TOOLS)/nfpm:
 	@echo "building nfpm $(NFPM_VERSION), once"
