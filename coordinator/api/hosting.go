@@ -34,6 +34,7 @@ func (a *API) mountHosting(mux *serviceMux, opts []connect.HandlerOption) {
 	mux.mount(slipwayv1connect.NewMetricsServiceHandler(metricsService{a}, opts...))
 	mux.mount(slipwayv1connect.NewForwardServiceHandler(forwardService{consoleService{a}}, opts...))
 	mux.mount(slipwayv1connect.NewStepLogServiceHandler(stepLogService{a}, opts...))
+	mux.mount(slipwayv1connect.NewStepShellServiceHandler(shellService{a}, opts...))
 	mux.mount(slipwayv1connect.NewBackupServiceHandler(backupService{a}, opts...))
 	mux.mount(slipwayv1connect.NewVolumeServiceHandler(backupService{a}, opts...))
 	mux.mount(slipwayv1connect.NewOverviewServiceHandler(overviewService{a}, opts...))

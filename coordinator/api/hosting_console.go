@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -27,21 +26,10 @@ type consoleService struct{ a *API }
 
 // ask sends a request to an agent, through whichever coordinator holds its stream.
 func (c consoleService) ask(ctx context.Context, agent ci.AgentID, req *service.ConsoleRequest) (*service.ConsoleResponse, error) {
-	data, err := json.Marshal(req)
-	if err != nil {
-		return nil, err
-	}
-	wait := consoleGrace
-	if req.Read != nil {
-		wait += req.Read.Wait
-	}
-	answer, err := c.a.cfg.Orders.Order(ctx, agent, &pb.AgentOrder{Kind: "console", Console: data}, wait)
-	if err != nil {
-		return nil, err
-	}
 	res := &service.ConsoleResponse{}
-	if err := json.Unmarshal(answer.GetConsole(), res); err != nil {
-		return nil, ci.Errorf(ci.Internal, "cannot decode the answer of agent %s: %w", agent, err)
+	err := c.a.relay(ctx, agent, "console", req.Read, req, res)
+	if err != nil {
+		return nil, err
 	}
 	return res, nil
 }
@@ -199,27 +187,13 @@ func (c consoleService) ReadExec(ctx context.Context, req *pb.ReadExecRequest) (
 	if err != nil {
 		return nil, err
 	}
-	open, done := c.a.changes.whileOpen(ctx)
-	defer done()
 	ask.Read = &service.ConsoleRead{Cursor: req.GetCursor(), Wait: consoleWait}
-	got, err := c.ask(open, agent, ask)
+	got, err := c.ask(ctx, agent, ask)
 	if err != nil {
-		if open.Err() != nil && ctx.Err() == nil {
-			err = errStopping
-		}
 		return nil, err
 	}
-	res := &pb.ReadExecResponse{Cursor: got.Cursor}
-	for _, o := range got.Output {
-		res.Output = append(res.Output, &pb.ExecOutput{Data: o.Data, Stderr: o.Stderr})
-	}
-	if got.ExitCode != nil {
-		res.ExitCode = new(int32(*got.ExitCode))
-	}
-	return res, nil
+	return execOutput(got), nil
 }
-
-var errStopping = ci.Errorf(ci.Unavailable, "this coordinator is stopping")
 
 // WriteExec passes input to a command.
 func (c consoleService) WriteExec(ctx context.Context, req *pb.WriteExecRequest) (*pb.WriteExecResponse, error) {
@@ -227,10 +201,10 @@ func (c consoleService) WriteExec(ctx context.Context, req *pb.WriteExecRequest)
 	if err != nil {
 		return nil, err
 	}
-	if len(req.GetData()) > maxExecInput {
-		return nil, ci.FieldErrorf(ci.Invalid, "data", "the input has %d bytes; the limit per call is %d", len(req.GetData()), maxExecInput)
+	ask.Write, err = execInput(req)
+	if err != nil {
+		return nil, err
 	}
-	ask.Write = &service.ExecInput{Offset: req.GetOffset(), Data: req.GetData(), Close: req.GetClose(), Terminal: terminalSize(req.GetTerminal())}
 	got, err := c.ask(ctx, agent, ask)
 	if err != nil {
 		return nil, err

@@ -157,6 +157,11 @@ var crossings = map[string]crossing{
 	"ForwardService/CloseForward":       {`{"environment":"beta","service":"shop-api"}`, notFound},
 	"StepLogService/ReadStepServiceLog": {`{"run":"RUN","step":"build","service":"db"}`, notFound},
 
+	"StepShellService/StartDebugRun":  {`{"run":"RUN","step":"build"}`, notFound},
+	"StepShellService/OpenStepShell":  {`{"run":"RUN","step":"build"}`, notFound},
+	"StepShellService/ReadStepShell":  {`{"run":"RUN","step":"build"}`, notFound},
+	"StepShellService/WriteStepShell": {`{"run":"RUN","step":"build"}`, notFound},
+
 	"AWSCheckService/StartAWSCheck": {`{}`, governs},
 	"AWSCheckService/GetAWSCheck":   {`{"id":"1"}`, governs},
 

@@ -183,7 +183,7 @@ func (s dashboardService) GetRunStats(ctx context.Context, req *pb.GetRunStatsRe
 			return false
 		}
 		res.Workflows, res.Branches = suggest(res.GetWorkflows(), r.Workflow.Name), suggest(res.GetBranches(), r.Source.Branch)
-		if filter.Matches(r) {
+		if filter.Matches(r) && r.Debug == nil {
 			days[min(int(r.CreatedAt.Sub(start)/day), n-1)].add(r) // the leader's clock may be ahead
 			total.add(r)
 		}

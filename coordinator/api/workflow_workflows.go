@@ -91,6 +91,8 @@ func (s workflowService) RepeatRun(ctx context.Context, req *pb.RepeatRunRequest
 		return nil, err
 	}
 	switch {
+	case r.Debug != nil:
+		return nil, ci.Errorf(ci.Conflict, "cannot repeat run %s: it is a debug run of run %s", r.ID, r.Debug.Run)
 	case !r.Workflow.Dispatch && r.Actions != nil && r.Trigger != nil:
 		return nil, ci.Errorf(ci.Conflict, "cannot repeat run %s: its workflow does not list workflow_dispatch; retry the run instead", r.ID)
 	case !r.Workflow.Dispatch && r.Actions == nil:

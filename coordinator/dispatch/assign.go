@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/reuse"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/stepinputs"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -38,14 +39,16 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 		}
 		def.Actions = &job
 	}
-	def.Inputs = locateInputs(root, r, def.Inputs)
+	def.Inputs = stepinputs.Locate(root, r, def.Inputs)
 	if err := attach(v, r, at, &def); err != nil {
 		return nil, err
 	}
 	if def.Attachment != nil {
 		s.addCloudEnv(def.Env)
 	}
-	def.Withheld = reuse.Withheld(r, &def)
+	if r.Debug == nil {
+		def.Withheld = reuse.Withheld(r, &def)
+	}
 	clearCoordinatorFields(&def)
 	def.RunEngine = def.MayUsePrivateEngine() && (r.HasOwnEngine() || r.JobEnvironment(step) != "")
 	vars := expr.Variables(r, step)
@@ -79,14 +82,14 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 	for i := range def.IDTokens {
 		def.IDTokens[i].RepoSubject = false
 	}
-	workflowKey, partition := cacheNames(v, r, at.Trust)
+	workflowKey, partition := cacheNames(v, r.ForReading(), at.Trust)
 	var removals []ci.CacheRemoval
 	if len(def.Caches) > 0 {
 		removals = state.CacheRemovalsOf(v, r.Tenant)
 	}
 	return wire.AssignmentMessage(&wire.Assignment{
 		WorkflowKey: workflowKey, Partition: partition, CacheRemovals: removals,
-		ToolCaches: toolCaches(v, r, r.Workflow.Step(step), at),
+		ToolCaches: toolCaches(v, r.ForReading(), r.Workflow.Step(step), at),
 		Attempt:    at.ID, Fence: at.Fence, Number: at.Number, Generation: at.Generation,
 		Tenant: r.Tenant, Run: r.ID, RunState: ci.RunState(vars["RUN_STATE"]), RunReason: r.Reason,
 		Workflow: r.Workflow.Name, Step: def, Source: r.Source,

@@ -131,6 +131,9 @@ func (s *Service) Report(ctx context.Context, req *pb.ReportRequest) (*pb.Report
 		Usage: r.Usage, ServiceDigests: r.ServiceDigests, ToolCaches: r.ToolCaches,
 	}
 	_, at := resolveAttempt(s.cfg.Store.View(), ref)
+	if v.Level() < 5 { // digests that only a debug run would use must not raise the level
+		op.ServiceDigests = nil
+	}
 	truncateReport(op, at)
 	handled, err := s.reportAndFinishRun(ctx, agentActor(a), op)
 	if !handled {

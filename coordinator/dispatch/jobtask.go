@@ -8,6 +8,9 @@ import (
 
 // jobTask returns what an agent needs for an attempt of a GitHub Actions job.
 func jobTask(v *state.View, r *ci.Run, step string, at *ci.Attempt) (*ci.ActionsTask, error) {
+	if r.Debug != nil {
+		return r.Workflow.Step(step).Actions.Task, nil
+	}
 	task, err := actions.Task(r, step, at)
 	if err != nil {
 		return nil, err

@@ -24,7 +24,7 @@ func toolCaches(v *state.View, r *ci.Run, step *ci.Step, at *ci.Attempt) (grants
 		if !access.Restore {
 			grant.Read = nil
 		}
-		if !access.Save {
+		if !access.Save || r.Debug != nil {
 			grant.Seed = nil
 		}
 		grants = append(grants, grant)

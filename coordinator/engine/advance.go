@@ -174,6 +174,9 @@ func (p *pass) canceling(i int) (ci.Reason, bool) {
 	if p.superseded(i) != "" {
 		return ci.ReasonSuperseded, true
 	}
+	if c != nil && p.run.Debug != nil {
+		return c.Reason, true
+	}
 	// A held run has no place in its concurrency group, not even for its finally steps.
 	if c == nil || !c.Hard && !p.run.Held && (p.def(i).Finally || p.def(i).Actions != nil && p.jobs().OutlivesCancel(i)) {
 		return ci.ReasonNone, false

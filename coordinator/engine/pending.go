@@ -15,6 +15,9 @@ func (p *pass) pending(i int) bool {
 	if reason, ok := p.canceling(i); ok {
 		return p.end(i, ci.StepCanceled, reason, "", "")
 	}
+	if p.run.Debug != nil { // its original has decided the conditions
+		return p.queue(i, retry{})
+	}
 	if p.def(i).Actions != nil {
 		return p.pendingJob(i)
 	}
@@ -74,6 +77,9 @@ func (p *pass) queue(i int, re retry) bool {
 		Run: p.run.ID, Step: s.ID, Attempt: p.newID(), Generation: s.Generation,
 		Resources: rendered.Reservation(re.resources(rendered.Resources)), PreferOther: re.other,
 		Service: rendered.TargetService, Sandbox: rendered.TargetSandbox,
+	}
+	if p.run.Debug != nil {
+		op.Placement = p.run.Debug.Placement
 	}
 	if last := s.Last(); last != nil && last.Placement != nil { // a job is tried again as it was placed
 		op.Placement, op.Resources = last.Placement, last.Resources

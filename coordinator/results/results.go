@@ -137,7 +137,7 @@ func WithSiblings(v *state.View, r *ci.Run) []*ci.Run {
 	runs := []*ci.Run{r}
 	own := func(t ci.TenantID) bool { return t == r.Tenant }
 	v.MatchingRuns(own, state.RunFilter{Workflow: r.Workflow.Name, SHA: r.Source.SHA}, "", func(o *ci.Run) bool {
-		if o.ID != r.ID && code(o) == code(r) && o.WorkflowID() == r.WorkflowID() {
+		if o.ID != r.ID && o.Debug == nil && code(o) == code(r) && o.WorkflowID() == r.WorkflowID() {
 			runs = append(runs, o)
 		}
 		return len(runs) <= maxSiblings

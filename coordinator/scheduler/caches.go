@@ -71,7 +71,7 @@ func cachesOf(r *ci.Run, step *ci.Step, a *ci.Attempt) []cacheUse {
 			use.name.fork = p.Service + " " + r.Environment
 		}
 		if c.Scope != "tenant" {
-			use.name.workflow = r.WorkflowID()
+			use.name.workflow = r.ForReading().WorkflowID()
 		}
 		if c.Scope == "step" {
 			use.name.step = step.ID

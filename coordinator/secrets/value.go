@@ -37,7 +37,7 @@ func (v *Vault) LinkValue(ctx context.Context, tenant ci.TenantID, link ci.RepoI
 
 // secretsOfRun returns the secrets of a run's link, and those of the tenant that they do not hide. Jobs ignore the case of names.
 func secretsOfRun(v *state.View, r *ci.Run, at ci.ClusterTime) []*ci.Secret {
-	own := v.SecretsAt(r.Tenant, ci.LinkSecret(state.LinkOf(v, r).Key()), at)
+	own := v.SecretsAt(r.Tenant, ci.LinkSecret(state.LinkOf(v, r.ForReading()).Key()), at)
 	shared := slices.DeleteFunc(v.SecretsAt(r.Tenant, ci.SecretValue, at), func(s *ci.Secret) bool {
 		return slices.ContainsFunc(own, func(o *ci.Secret) bool { return strings.EqualFold(o.ID.Name, s.ID.Name) })
 	})

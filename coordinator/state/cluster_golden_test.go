@@ -300,6 +300,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		{&RecordPreflight{Token: "j1", From: "192.0.2.1"}},
 		scalingOps(),
 		imageMirrorOps(),
+		shellOps(6),
 	}
 }
 

@@ -21,7 +21,7 @@ func LinkOf(v *View, r *ci.Run) *ci.Repo {
 func (v *View) StepSecret(r *ci.Run, name string, at ci.ClusterTime) ci.SecretID {
 	id := ci.SecretID{Tenant: r.Tenant, Kind: ci.EnvironmentSecret(r.Environment), Name: name}
 	if r.Promotion() == nil || v.SecretAt(id, at) == nil {
-		id.Kind = ci.LinkSecret(LinkOf(v, r).Key())
+		id.Kind = ci.LinkSecret(LinkOf(v, r.ForReading()).Key())
 	}
 	if v.SecretAt(id, at) == nil {
 		id.Kind = ci.SecretValue

@@ -94,11 +94,11 @@ func unknownTarget(r *ci.Run, t *ci.Target) error {
 	return ci.Errorf(ci.NotFound, "tenant %s has not deployed %s", r.Tenant, t)
 }
 
-// overridden reports whether a retry has changed what a step of the run executes.
+// overridden reports whether a retry or a shell has changed what a step of the run executes.
 func overridden(r *ci.Run) bool {
 	return slices.ContainsFunc(r.Steps, func(s *ci.StepRun) bool { return len(s.Override.Env)+len(s.Override.Params) > 0 }) ||
 		slices.ContainsFunc(r.Manual, func(in ci.ManualInput) bool {
-			return in.Run == "" && (in.Kind == ci.InputRetryEnv || in.Kind == ci.InputRetryParams)
+			return in.Run == "" && (in.Kind == ci.InputRetryEnv || in.Kind == ci.InputRetryParams || in.Kind == ci.InputShell)
 		})
 }
 

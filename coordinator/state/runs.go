@@ -105,6 +105,7 @@ func NewRun(in *ci.Run, w *ci.Workflow, by ci.Actor, at Stamp) *ci.Run {
 	r.Dir = in.Dir
 	r.NoCache = in.NoCache
 	r.Filtered = in.Filtered
+	r.Debug = in.Debug
 	for i := range r.Manual {
 		if r.Manual[i].Run == "" {
 			r.Manual[i].At = at.Wall
@@ -113,6 +114,9 @@ func NewRun(in *ci.Run, w *ci.Workflow, by ci.Actor, at Stamp) *ci.Run {
 	r.Steps = make([]*ci.StepRun, len(w.Steps))
 	for i := range w.Steps {
 		s := &ci.StepRun{ID: w.Steps[i].ID}
+		if r.Debug != nil {
+			s.Split = r.Debug.Split
+		}
 		open(r, &w.Steps[i], s, at.Wall)
 		r.Steps[i] = s
 	}

@@ -74,6 +74,9 @@ func (x *tx) putRun(old, r *ci.Run) {
 			}
 		}
 	}
+	if r.Debug != nil {
+		return // nothing follows from a debug run
+	}
 	x.triggeredRunChanged(old, r)
 	x.deliveryRunChanged(old, r)
 	x.queueNotifications(old, r)

@@ -16,7 +16,7 @@ func (o *RetryRun) apply(x *tx) error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(x.view().checkNotDeleted(r.Tenant), refuseRerun(r)); err != nil {
+	if err := cmp.Or(x.view().checkNotDeleted(r.Tenant), refuseRerun(r), refuseInDebugRun(r, "retry")); err != nil {
 		return err
 	}
 	if r.Cancel != nil && !r.State.Terminal() {
@@ -297,6 +297,9 @@ func (o *SkipStep) subject(t *tables) (ci.TenantID, string, bool) { return runSu
 
 func (o *SkipStep) apply(x *tx) error {
 	if r, err := x.run(o.Run); err == nil {
+		if r.Debug != nil {
+			return refuseInDebugRun(r, "skip the step of")
+		}
 		if places := members(r, o.Step); len(places) > 0 {
 			return o.skipGroup(x, r, places)
 		}

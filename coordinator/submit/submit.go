@@ -128,6 +128,11 @@ func (s *Submitter) Submit(ctx context.Context, req Request) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	return s.createOnce(ctx, req, run)
+}
+
+// createOnce creates the run, unless the request's key belongs to an earlier one.
+func (s *Submitter) createOnce(ctx context.Context, req Request, run ci.Run) (Result, error) {
 	if err := s.create(ctx, req, run); err != nil {
 		return Result{}, err
 	}
@@ -230,7 +235,7 @@ func (s *Submitter) storeWorkflow(ctx context.Context, req Request) error {
 
 // commit creates the run and queues its first steps in one log entry.
 func (s *Submitter) commit(ctx context.Context, req Request, run ci.Run) error {
-	cmds := []state.Command{{Key: req.Key, Actor: req.Actor, Op: &state.CreateRun{Run: run, Numbered: true}}}
+	cmds := []state.Command{{Key: req.Key, Actor: req.Actor, Op: &state.CreateRun{Run: run, Numbered: run.Debug == nil}}}
 	// Only the state knows whether a group has a free place, and the number that a job's condition can read.
 	if s.cfg.First != nil && run.Group == "" && run.Actions == nil {
 		at := state.Stamp{Wall: time.Now().UTC(), Cluster: s.cfg.Now()}

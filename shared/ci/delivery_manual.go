@@ -20,6 +20,7 @@ const (
 	InputRetryEnv    InputKind = "retry_env"    // variables of a retry
 	InputRetryAlone  InputKind = "retry_alone"  // a retry of a step whose needs did not pass
 	InputFields      InputKind = "fields"       // values other than the defaults, at a block step
+	InputShell       InputKind = "shell"        // a shell in a running step
 )
 
 const (

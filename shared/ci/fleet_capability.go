@@ -82,6 +82,8 @@ const (
 	CapSources Capability = "sources"
 	// CapHostCheck: the agent tests its host when a coordinator asks.
 	CapHostCheck Capability = "host_check"
+	// CapShell: the agent opens shells in steps, and runs the steps of debug runs.
+	CapShell Capability = "shell"
 )
 
 // Capabilities lists the capabilities that this version knows.
@@ -92,7 +94,7 @@ func Capabilities() []Capability {
 		CapStepServices, CapRunsIn, CapStoreCredentials, CapServiceOptions, CapPrivateEngine, CapRegistry, CapBuild,
 		CapServiceData, CapCacheRemoval, CapActionsSyntax, CapDataInventory, CapBeforeOptions,
 		CapServiceMetrics, CapProcesses, CapActions, CapActionsOnHost, CapTestSplit, CapWorkdir, CapNoCache, CapDataCare,
-		CapHostCheck, CapShardChecks,
+		CapHostCheck, CapShardChecks, CapShell,
 	}
 }
 
@@ -154,6 +156,9 @@ func (s *Step) Requires() []Capability {
 	}
 	if len(s.Sources) > 0 || s.SkipIfPassed || len(s.Withheld) > 0 {
 		need = append(need, CapSources)
+	}
+	if s.Debug != nil {
+		need = append(need, CapShell)
 	}
 	if s.usesClusterImage() {
 		need = append(need, CapRegistry)

@@ -44,5 +44,7 @@ func (s *Step) MayUsePrivateEngine() bool { return s.Docker == DockerPrivate || 
 
 // HasOwnEngine reports whether the run shares its private engine with no other run. A fork's run
 // must not affect other runs. A promotion's run has an environment's secrets, which an ordinary
-// protected run must not read.
-func (r *Run) HasOwnEngine() bool { return r.Trust == TrustUntrusted || r.Promotion() != nil }
+// protected run must not read. A debug run must leave nothing behind.
+func (r *Run) HasOwnEngine() bool {
+	return r.Trust == TrustUntrusted || r.Promotion() != nil || r.Debug != nil
+}

@@ -144,7 +144,7 @@ type Attempt struct {
 	Placement *ActionsPlacement `json:",omitempty" level:"4"`
 	// Reused is set if the attempt ran on no agent, and has the result of another. Its log and artifacts are those of the other.
 	Reused *ReusedAttempt `json:",omitempty" level:"5"`
-	// ServiceDigests has the digests of the images of the services that started, in order. It is set for a step with SkipIfPassed.
+	// ServiceDigests has the digests of the images of the services that started, in order. Older agents report it only with SkipIfPassed.
 	ServiceDigests []string `json:",omitempty" level:"5"`
 	// ToolCaches comes with the final report.
 	ToolCaches []ToolCacheUse `json:",omitempty" level:"6"`
@@ -153,6 +153,8 @@ type Attempt struct {
 	Zone      string `json:",omitempty" level:"6"`
 	// TookShare is set once a shard has received its share of a plan that is Tracked.
 	TookShare bool `json:",omitempty" level:"6" optional:"true"`
+	// Shell is set once a user has opened a shell in the attempt.
+	Shell bool `json:",omitempty" level:"6"`
 
 	NotBefore    ClusterTime // backoff: not assigned earlier
 	QueuedSince  ClusterTime

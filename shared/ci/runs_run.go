@@ -158,6 +158,9 @@ type Run struct {
 
 	// Filtered describes the steps with if_changed, by id, in a run of a linked repository.
 	Filtered map[string]FilteredStep `json:",omitempty" level:"6" optional:"true"`
+
+	// Debug is set for a debug run.
+	Debug *DebugRun `json:",omitempty" level:"6"`
 }
 
 // Warning is a likely mistake in a file. Line and Column are 0 if unknown.

@@ -163,6 +163,9 @@ type Step struct {
 	RequireResults bool `json:",omitempty" level:"6"`
 	// ToolCache names the tools whose caches the step shares with other hosts; see CacheTools.
 	ToolCache []string `json:",omitempty" level:"6"`
+
+	// Debug is set for the step of a debug run.
+	Debug *DebugStep `json:",omitempty" level:"6"`
 }
 
 // DecidesAtFinal reports whether the step's outcome counts only once its

@@ -17,6 +17,12 @@ import (
 // have neither executor nor image is refused. Services that do not start
 // are still listed; see WithStartedServices. Errors are of kind ci.Invalid.
 func RenderStep(run *ci.Run, s *ci.Step) (ci.Step, error) {
+	if s.Debug != nil {
+		out := *s
+		out.Env = map[string]string{}
+		maps.Copy(out.Env, s.Env)
+		return out, nil
+	}
 	s = placed(run, s)
 	r := renderer{scope: ForRun(run, s.ID), budget: budget{limit: maxWork}}
 	image := r.text("image", s.Image)
@@ -45,6 +51,9 @@ func RenderStep(run *ci.Run, s *ci.Step) (ci.Step, error) {
 // RenderPlace is RenderStep for who only asks where the step may run: by its executor, queue
 // and tags. The others stay templates.
 func RenderPlace(run *ci.Run, s *ci.Step) (ci.Step, error) {
+	if s.Debug != nil {
+		return *s, nil
+	}
 	r := renderer{scope: ForRun(run, s.ID)}
 	out := r.place(placed(run, s))
 	return out, r.err
@@ -85,6 +94,9 @@ func RenderImages(run *ci.Run, s ci.Step) ci.Step {
 func RenderCaches(run *ci.Run, s *ci.Step) ([]ci.CacheSpec, error) {
 	if len(s.Caches) == 0 {
 		return nil, nil
+	}
+	if s.Debug != nil {
+		return s.Caches, nil
 	}
 	r := renderer{scope: ForRun(run, s.ID), budget: budget{limit: maxPlace}}
 	caches := r.caches(s)

@@ -34,6 +34,9 @@ func RunRow(r *ci.Run) *pb.Run {
 	if r.Trigger != nil {
 		m.PullRequest = int32(r.Trigger.PullRequest)
 	}
+	if d := r.Debug; d != nil {
+		m.Debug = &pb.DebugRun{Run: string(d.Run), RunName: d.RunName, Lacks: d.Lacks}
+	}
 	m.Directory = r.Directory()
 	m.SavedSeconds = r.TimeSaved().Seconds()
 	if promotion := r.Promotion(); promotion != nil {

@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -23,6 +24,8 @@ type Caller struct {
 	// origin is the origin of what an attempt pushes. builds is set if it is a build step, which reports the images that it reads.
 	origin ci.Origin
 	builds bool
+	// debugs is the original of a debug run.
+	debugs ci.RunID
 }
 
 func (c Caller) roleIn(tenant ci.TenantID) ci.Role {
@@ -46,7 +49,7 @@ func (c Caller) trustIn(tenant ci.TenantID) ci.Trust {
 // fork returns the run whose private namespace the caller uses instead of the tenant's, or "".
 func (c Caller) fork() ci.RunID {
 	if c.trust == ci.TrustUntrusted {
-		return c.run
+		return cmp.Or(c.debugs, c.run)
 	}
 	return ""
 }
@@ -93,6 +96,8 @@ func decide(c Caller, r request) error {
 				"use the image's digest, or push the tag from a protected run or as a tenant admin", r.object)
 	case r.action == pull || r.action == resolve:
 		return nil
+	case c.debugs != "":
+		return ci.Errorf(ci.Forbidden, "a debug run may only pull images")
 	case !role.Covers(ci.RoleMember):
 		return ci.Errorf(ci.Forbidden, "%s may only pull the images of tenant %s; changing them needs the role member", c.Actor.Name, r.tenant)
 	case r.action == deleteBlob && role != ci.RoleAdmin:
@@ -136,6 +141,7 @@ func agentCaller(v *state.View, agentID ci.AgentID, attempt ci.AttemptID, tenant
 				Actor: ci.Actor{Kind: ci.ActorAgent, Name: "step " + ref.Step}, Role: ci.RoleMember, Tenant: run.Tenant,
 				run: run.ID, trust: run.Step(ref.Step).Attempt(attempt).Trust,
 				origin: run.Origin(state.LinkOf(v, run)), builds: run.Workflow.Step(ref.Step).Build != nil,
+				debugs: cmp.Or(run.Debug, &ci.DebugRun{}).Run,
 			}, nil
 		}
 	}

@@ -35,11 +35,16 @@ func Of(r *ci.Run) Verdict {
 }
 
 func altered(r *ci.Run) string {
+	if r.Debug != nil {
+		return "it is a debug run"
+	}
 	unmet := func(need string) bool { return !r.Step(need).State.Satisfies() }
 	for i, s := range r.Steps {
 		switch {
 		case s.State == ci.StepSkipped && (s.Reason == ci.ReasonSkippedByUser || s.Reason == ci.ReasonNotSelected):
 			return "a user skipped step " + s.ID
+		case s.Last() != nil && s.Last().Shell:
+			return "a user opened a shell in step " + s.ID
 		case len(s.Override.Params) > 0:
 			return "step " + s.ID + " was retried with other parameters"
 		case len(s.Override.Env) > 0:
@@ -51,10 +56,10 @@ func altered(r *ci.Run) string {
 	return stale(r)
 }
 
-// stale finds a result that may rest on the outputs of a retry with input, which a plain retry has since replaced.
+// stale finds a result that may rest on the outputs of a shell or a retry with input, which a plain retry has since replaced.
 func stale(r *ci.Run) string {
 	retried := slices.ContainsFunc(r.Manual, func(in ci.ManualInput) bool {
-		return in.Run == "" && (in.Kind == ci.InputRetryEnv || in.Kind == ci.InputRetryParams)
+		return in.Run == "" && (in.Kind == ci.InputRetryEnv || in.Kind == ci.InputRetryParams || in.Kind == ci.InputShell)
 	})
 	if !retried {
 		return ""

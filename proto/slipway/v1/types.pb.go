@@ -68,6 +68,7 @@ type Run struct {
 	Directory        string                 `protobuf:"bytes,103,opt,name=directory,proto3" json:"directory,omitempty"`                                                                 // the linked directory of a monorepo that its workflow belongs to
 	Service          string                 `protobuf:"bytes,104,opt,name=service,proto3" json:"service,omitempty"`                                                                     // the service that it deploys or verifies; in ListRuns, also the service of its linked directory
 	SavedSeconds     float64                `protobuf:"fixed64,105,opt,name=saved_seconds,json=savedSeconds,proto3" json:"saved_seconds,omitempty"`                                     // the total duration of the attempts whose results it has reused
+	Debug            *DebugRun              `protobuf:"bytes,120,opt,name=debug,proto3" json:"debug,omitempty"`                                                                         // set for a run that `slipway step shell` has started
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -382,6 +383,13 @@ func (x *Run) GetSavedSeconds() float64 {
 	return 0
 }
 
+func (x *Run) GetDebug() *DebugRun {
+	if x != nil {
+		return x.Debug
+	}
+	return nil
+}
+
 // ActionsRun describes a run of a GitHub Actions workflow.
 type ActionsRun struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -574,6 +582,67 @@ func (x *ChangeSummary) GetUnverified() bool {
 	return false
 }
 
+// DebugRun describes a run that repeats one step of another run for a shell. It is never evidence.
+type DebugRun struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`                        // the original
+	RunName       string                 `protobuf:"bytes,2,opt,name=run_name,json=runName,proto3" json:"run_name,omitempty"` // such as ci#12
+	Lacks         []string               `protobuf:"bytes,3,rep,name=lacks,proto3" json:"lacks,omitempty"`                    // what the original had and this run does not get, such as "secret DEPLOY_KEY"
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DebugRun) Reset() {
+	*x = DebugRun{}
+	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DebugRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DebugRun) ProtoMessage() {}
+
+func (x *DebugRun) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DebugRun.ProtoReflect.Descriptor instead.
+func (*DebugRun) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *DebugRun) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *DebugRun) GetRunName() string {
+	if x != nil {
+		return x.RunName
+	}
+	return ""
+}
+
+func (x *DebugRun) GetLacks() []string {
+	if x != nil {
+		return x.Lacks
+	}
+	return nil
+}
+
 // ManualInput is something that a person supplied to a run, beyond what its workflow file says.
 type ManualInput struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -588,7 +657,7 @@ type ManualInput struct {
 
 func (x *ManualInput) Reset() {
 	*x = ManualInput{}
-	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	mi := &file_slipway_v1_types_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -600,7 +669,7 @@ func (x *ManualInput) String() string {
 func (*ManualInput) ProtoMessage() {}
 
 func (x *ManualInput) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	mi := &file_slipway_v1_types_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -613,7 +682,7 @@ func (x *ManualInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManualInput.ProtoReflect.Descriptor instead.
 func (*ManualInput) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{4}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ManualInput) GetKind() string {
@@ -691,7 +760,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_slipway_v1_types_proto_msgTypes[5]
+	mi := &file_slipway_v1_types_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -703,7 +772,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[5]
+	mi := &file_slipway_v1_types_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -716,7 +785,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{5}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Step) GetId() string {
@@ -948,7 +1017,7 @@ type StepReuse struct {
 
 func (x *StepReuse) Reset() {
 	*x = StepReuse{}
-	mi := &file_slipway_v1_types_proto_msgTypes[6]
+	mi := &file_slipway_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -960,7 +1029,7 @@ func (x *StepReuse) String() string {
 func (*StepReuse) ProtoMessage() {}
 
 func (x *StepReuse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[6]
+	mi := &file_slipway_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -973,7 +1042,7 @@ func (x *StepReuse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepReuse.ProtoReflect.Descriptor instead.
 func (*StepReuse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StepReuse) GetFrom() *ReusedAttempt {
@@ -1010,7 +1079,7 @@ type ReusedAttempt struct {
 
 func (x *ReusedAttempt) Reset() {
 	*x = ReusedAttempt{}
-	mi := &file_slipway_v1_types_proto_msgTypes[7]
+	mi := &file_slipway_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1022,7 +1091,7 @@ func (x *ReusedAttempt) String() string {
 func (*ReusedAttempt) ProtoMessage() {}
 
 func (x *ReusedAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[7]
+	mi := &file_slipway_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1035,7 +1104,7 @@ func (x *ReusedAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReusedAttempt.ProtoReflect.Descriptor instead.
 func (*ReusedAttempt) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReusedAttempt) GetRun() string {
@@ -1078,7 +1147,7 @@ type StepService struct {
 
 func (x *StepService) Reset() {
 	*x = StepService{}
-	mi := &file_slipway_v1_types_proto_msgTypes[8]
+	mi := &file_slipway_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1090,7 +1159,7 @@ func (x *StepService) String() string {
 func (*StepService) ProtoMessage() {}
 
 func (x *StepService) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[8]
+	mi := &file_slipway_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1103,7 +1172,7 @@ func (x *StepService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepService.ProtoReflect.Descriptor instead.
 func (*StepService) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StepService) GetId() string {
@@ -1143,7 +1212,7 @@ type Block struct {
 
 func (x *Block) Reset() {
 	*x = Block{}
-	mi := &file_slipway_v1_types_proto_msgTypes[9]
+	mi := &file_slipway_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1155,7 +1224,7 @@ func (x *Block) String() string {
 func (*Block) ProtoMessage() {}
 
 func (x *Block) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[9]
+	mi := &file_slipway_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1168,7 +1237,7 @@ func (x *Block) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Block.ProtoReflect.Descriptor instead.
 func (*Block) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Block) GetFields() []*BlockField {
@@ -1233,7 +1302,7 @@ type BlockField struct {
 
 func (x *BlockField) Reset() {
 	*x = BlockField{}
-	mi := &file_slipway_v1_types_proto_msgTypes[10]
+	mi := &file_slipway_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1245,7 +1314,7 @@ func (x *BlockField) String() string {
 func (*BlockField) ProtoMessage() {}
 
 func (x *BlockField) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[10]
+	mi := &file_slipway_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1258,7 +1327,7 @@ func (x *BlockField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockField.ProtoReflect.Descriptor instead.
 func (*BlockField) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BlockField) GetName() string {
@@ -1308,7 +1377,7 @@ type BlockApproval struct {
 
 func (x *BlockApproval) Reset() {
 	*x = BlockApproval{}
-	mi := &file_slipway_v1_types_proto_msgTypes[11]
+	mi := &file_slipway_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1320,7 +1389,7 @@ func (x *BlockApproval) String() string {
 func (*BlockApproval) ProtoMessage() {}
 
 func (x *BlockApproval) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[11]
+	mi := &file_slipway_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1333,7 +1402,7 @@ func (x *BlockApproval) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockApproval.ProtoReflect.Descriptor instead.
 func (*BlockApproval) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BlockApproval) GetBy() string {
@@ -1395,7 +1464,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_slipway_v1_types_proto_msgTypes[12]
+	mi := &file_slipway_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1407,7 +1476,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[12]
+	mi := &file_slipway_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1420,7 +1489,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Attempt) GetId() string {
@@ -1592,7 +1661,7 @@ type ToolCacheUse struct {
 
 func (x *ToolCacheUse) Reset() {
 	*x = ToolCacheUse{}
-	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1673,7 @@ func (x *ToolCacheUse) String() string {
 func (*ToolCacheUse) ProtoMessage() {}
 
 func (x *ToolCacheUse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1686,7 @@ func (x *ToolCacheUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToolCacheUse.ProtoReflect.Descriptor instead.
 func (*ToolCacheUse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ToolCacheUse) GetTool() string {
@@ -1677,7 +1746,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1758,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1771,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Usage) GetCpuSeconds() float64 {
@@ -1761,7 +1830,7 @@ type LogManifest struct {
 
 func (x *LogManifest) Reset() {
 	*x = LogManifest{}
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1773,7 +1842,7 @@ func (x *LogManifest) String() string {
 func (*LogManifest) ProtoMessage() {}
 
 func (x *LogManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1786,7 +1855,7 @@ func (x *LogManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogManifest.ProtoReflect.Descriptor instead.
 func (*LogManifest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LogManifest) GetLines() float64 {
@@ -1842,7 +1911,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1854,7 +1923,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1867,7 +1936,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Artifact) GetPath() string {
@@ -1939,7 +2008,7 @@ type WaitReason struct {
 
 func (x *WaitReason) Reset() {
 	*x = WaitReason{}
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1951,7 +2020,7 @@ func (x *WaitReason) String() string {
 func (*WaitReason) ProtoMessage() {}
 
 func (x *WaitReason) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1964,7 +2033,7 @@ func (x *WaitReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitReason.ProtoReflect.Descriptor instead.
 func (*WaitReason) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WaitReason) GetCode() string {
@@ -2026,7 +2095,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2038,7 +2107,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2051,7 +2120,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Agent) GetId() string {
@@ -2222,7 +2291,7 @@ type AgentHealth struct {
 
 func (x *AgentHealth) Reset() {
 	*x = AgentHealth{}
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2234,7 +2303,7 @@ func (x *AgentHealth) String() string {
 func (*AgentHealth) ProtoMessage() {}
 
 func (x *AgentHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2247,7 +2316,7 @@ func (x *AgentHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentHealth.ProtoReflect.Descriptor instead.
 func (*AgentHealth) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AgentHealth) GetSource() string {
@@ -2300,7 +2369,7 @@ type AgentDrain struct {
 
 func (x *AgentDrain) Reset() {
 	*x = AgentDrain{}
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2312,7 +2381,7 @@ func (x *AgentDrain) String() string {
 func (*AgentDrain) ProtoMessage() {}
 
 func (x *AgentDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2325,7 +2394,7 @@ func (x *AgentDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentDrain.ProtoReflect.Descriptor instead.
 func (*AgentDrain) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AgentDrain) GetBy() string {
@@ -2389,7 +2458,7 @@ type Upgrade struct {
 
 func (x *Upgrade) Reset() {
 	*x = Upgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2401,7 +2470,7 @@ func (x *Upgrade) String() string {
 func (*Upgrade) ProtoMessage() {}
 
 func (x *Upgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2414,7 +2483,7 @@ func (x *Upgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upgrade.ProtoReflect.Descriptor instead.
 func (*Upgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Upgrade) GetId() string {
@@ -2501,7 +2570,7 @@ type AgentUpgrade struct {
 
 func (x *AgentUpgrade) Reset() {
 	*x = AgentUpgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2513,7 +2582,7 @@ func (x *AgentUpgrade) String() string {
 func (*AgentUpgrade) ProtoMessage() {}
 
 func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2526,7 +2595,7 @@ func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentUpgrade.ProtoReflect.Descriptor instead.
 func (*AgentUpgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *AgentUpgrade) GetId() string {
@@ -2577,7 +2646,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2589,7 +2658,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2602,7 +2671,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DiskReport) GetFileSystems() []*FileSystem {
@@ -2652,7 +2721,7 @@ type FileSystem struct {
 
 func (x *FileSystem) Reset() {
 	*x = FileSystem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2664,7 +2733,7 @@ func (x *FileSystem) String() string {
 func (*FileSystem) ProtoMessage() {}
 
 func (x *FileSystem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2677,7 +2746,7 @@ func (x *FileSystem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSystem.ProtoReflect.Descriptor instead.
 func (*FileSystem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FileSystem) GetPath() string {
@@ -2764,7 +2833,7 @@ type DiskKind struct {
 
 func (x *DiskKind) Reset() {
 	*x = DiskKind{}
-	mi := &file_slipway_v1_types_proto_msgTypes[25]
+	mi := &file_slipway_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2776,7 +2845,7 @@ func (x *DiskKind) String() string {
 func (*DiskKind) ProtoMessage() {}
 
 func (x *DiskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[25]
+	mi := &file_slipway_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2789,7 +2858,7 @@ func (x *DiskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskKind.ProtoReflect.Descriptor instead.
 func (*DiskKind) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DiskKind) GetKind() string {
@@ -2841,7 +2910,7 @@ type DiskEviction struct {
 
 func (x *DiskEviction) Reset() {
 	*x = DiskEviction{}
-	mi := &file_slipway_v1_types_proto_msgTypes[26]
+	mi := &file_slipway_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2853,7 +2922,7 @@ func (x *DiskEviction) String() string {
 func (*DiskEviction) ProtoMessage() {}
 
 func (x *DiskEviction) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[26]
+	mi := &file_slipway_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2866,7 +2935,7 @@ func (x *DiskEviction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskEviction.ProtoReflect.Descriptor instead.
 func (*DiskEviction) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DiskEviction) GetKind() string {
@@ -2917,7 +2986,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_slipway_v1_types_proto_msgTypes[27]
+	mi := &file_slipway_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2929,7 +2998,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[27]
+	mi := &file_slipway_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2942,7 +3011,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Resources) GetCpu() float64 {
@@ -2993,7 +3062,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_slipway_v1_types_proto_msgTypes[28]
+	mi := &file_slipway_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3005,7 +3074,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[28]
+	mi := &file_slipway_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3018,7 +3087,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AuditEntry) GetIndex() string {
@@ -3111,7 +3180,7 @@ type LogRecord struct {
 
 func (x *LogRecord) Reset() {
 	*x = LogRecord{}
-	mi := &file_slipway_v1_types_proto_msgTypes[29]
+	mi := &file_slipway_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3123,7 +3192,7 @@ func (x *LogRecord) String() string {
 func (*LogRecord) ProtoMessage() {}
 
 func (x *LogRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[29]
+	mi := &file_slipway_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3136,7 +3205,7 @@ func (x *LogRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRecord.ProtoReflect.Descriptor instead.
 func (*LogRecord) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{29}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LogRecord) GetAt() *timestamppb.Timestamp {
@@ -3179,7 +3248,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_slipway_v1_types_proto_msgTypes[30]
+	mi := &file_slipway_v1_types_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3191,7 +3260,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[30]
+	mi := &file_slipway_v1_types_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3204,7 +3273,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{30}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ErrorDetail) GetKind() string {
@@ -3245,7 +3314,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[31]
+	mi := &file_slipway_v1_types_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3257,7 +3326,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[31]
+	mi := &file_slipway_v1_types_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3270,7 +3339,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{31}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Problem) GetFile() string {
@@ -3334,7 +3403,7 @@ var File_slipway_v1_types_proto protoreflect.FileDescriptor
 const file_slipway_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/types.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x93\v\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbf\v\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
@@ -3380,7 +3449,8 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\bno_cache\x18f \x01(\bR\anoCache\x12\x1c\n" +
 	"\tdirectory\x18g \x01(\tR\tdirectory\x12\x18\n" +
 	"\aservice\x18h \x01(\tR\aservice\x12#\n" +
-	"\rsaved_seconds\x18i \x01(\x01R\fsavedSeconds\x1a9\n" +
+	"\rsaved_seconds\x18i \x01(\x01R\fsavedSeconds\x12*\n" +
+	"\x05debug\x18x \x01(\v2\x14.slipway.v1.DebugRunR\x05debug\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +
@@ -3404,7 +3474,11 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x12pull_request_title\x18\x04 \x01(\tR\x10pullRequestTitle\x12\x1e\n" +
 	"\n" +
 	"unverified\x18\x05 \x01(\bR\n" +
-	"unverified\"\x83\x01\n" +
+	"unverified\"M\n" +
+	"\bDebugRun\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\x12\x19\n" +
+	"\brun_name\x18\x02 \x01(\tR\arunName\x12\x14\n" +
+	"\x05lacks\x18\x03 \x03(\tR\x05lacks\"\x83\x01\n" +
 	"\vManualInput\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
@@ -3716,110 +3790,112 @@ func file_slipway_v1_types_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_types_proto_rawDescData
 }
 
-var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_slipway_v1_types_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: slipway.v1.Run
 	(*ActionsRun)(nil),            // 1: slipway.v1.ActionsRun
 	(*ActionPin)(nil),             // 2: slipway.v1.ActionPin
 	(*ChangeSummary)(nil),         // 3: slipway.v1.ChangeSummary
-	(*ManualInput)(nil),           // 4: slipway.v1.ManualInput
-	(*Step)(nil),                  // 5: slipway.v1.Step
-	(*StepReuse)(nil),             // 6: slipway.v1.StepReuse
-	(*ReusedAttempt)(nil),         // 7: slipway.v1.ReusedAttempt
-	(*StepService)(nil),           // 8: slipway.v1.StepService
-	(*Block)(nil),                 // 9: slipway.v1.Block
-	(*BlockField)(nil),            // 10: slipway.v1.BlockField
-	(*BlockApproval)(nil),         // 11: slipway.v1.BlockApproval
-	(*Attempt)(nil),               // 12: slipway.v1.Attempt
-	(*ToolCacheUse)(nil),          // 13: slipway.v1.ToolCacheUse
-	(*Usage)(nil),                 // 14: slipway.v1.Usage
-	(*LogManifest)(nil),           // 15: slipway.v1.LogManifest
-	(*Artifact)(nil),              // 16: slipway.v1.Artifact
-	(*WaitReason)(nil),            // 17: slipway.v1.WaitReason
-	(*Agent)(nil),                 // 18: slipway.v1.Agent
-	(*AgentHealth)(nil),           // 19: slipway.v1.AgentHealth
-	(*AgentDrain)(nil),            // 20: slipway.v1.AgentDrain
-	(*Upgrade)(nil),               // 21: slipway.v1.Upgrade
-	(*AgentUpgrade)(nil),          // 22: slipway.v1.AgentUpgrade
-	(*DiskReport)(nil),            // 23: slipway.v1.DiskReport
-	(*FileSystem)(nil),            // 24: slipway.v1.FileSystem
-	(*DiskKind)(nil),              // 25: slipway.v1.DiskKind
-	(*DiskEviction)(nil),          // 26: slipway.v1.DiskEviction
-	(*Resources)(nil),             // 27: slipway.v1.Resources
-	(*AuditEntry)(nil),            // 28: slipway.v1.AuditEntry
-	(*LogRecord)(nil),             // 29: slipway.v1.LogRecord
-	(*ErrorDetail)(nil),           // 30: slipway.v1.ErrorDetail
-	(*Problem)(nil),               // 31: slipway.v1.Problem
-	nil,                           // 32: slipway.v1.Run.ParamsEntry
-	nil,                           // 33: slipway.v1.Run.VarsEntry
-	nil,                           // 34: slipway.v1.Step.OutputsEntry
-	nil,                           // 35: slipway.v1.Step.MatrixEntry
-	nil,                           // 36: slipway.v1.BlockApproval.FieldsEntry
-	nil,                           // 37: slipway.v1.Agent.TagsEntry
-	(*timestamppb.Timestamp)(nil), // 38: google.protobuf.Timestamp
+	(*DebugRun)(nil),              // 4: slipway.v1.DebugRun
+	(*ManualInput)(nil),           // 5: slipway.v1.ManualInput
+	(*Step)(nil),                  // 6: slipway.v1.Step
+	(*StepReuse)(nil),             // 7: slipway.v1.StepReuse
+	(*ReusedAttempt)(nil),         // 8: slipway.v1.ReusedAttempt
+	(*StepService)(nil),           // 9: slipway.v1.StepService
+	(*Block)(nil),                 // 10: slipway.v1.Block
+	(*BlockField)(nil),            // 11: slipway.v1.BlockField
+	(*BlockApproval)(nil),         // 12: slipway.v1.BlockApproval
+	(*Attempt)(nil),               // 13: slipway.v1.Attempt
+	(*ToolCacheUse)(nil),          // 14: slipway.v1.ToolCacheUse
+	(*Usage)(nil),                 // 15: slipway.v1.Usage
+	(*LogManifest)(nil),           // 16: slipway.v1.LogManifest
+	(*Artifact)(nil),              // 17: slipway.v1.Artifact
+	(*WaitReason)(nil),            // 18: slipway.v1.WaitReason
+	(*Agent)(nil),                 // 19: slipway.v1.Agent
+	(*AgentHealth)(nil),           // 20: slipway.v1.AgentHealth
+	(*AgentDrain)(nil),            // 21: slipway.v1.AgentDrain
+	(*Upgrade)(nil),               // 22: slipway.v1.Upgrade
+	(*AgentUpgrade)(nil),          // 23: slipway.v1.AgentUpgrade
+	(*DiskReport)(nil),            // 24: slipway.v1.DiskReport
+	(*FileSystem)(nil),            // 25: slipway.v1.FileSystem
+	(*DiskKind)(nil),              // 26: slipway.v1.DiskKind
+	(*DiskEviction)(nil),          // 27: slipway.v1.DiskEviction
+	(*Resources)(nil),             // 28: slipway.v1.Resources
+	(*AuditEntry)(nil),            // 29: slipway.v1.AuditEntry
+	(*LogRecord)(nil),             // 30: slipway.v1.LogRecord
+	(*ErrorDetail)(nil),           // 31: slipway.v1.ErrorDetail
+	(*Problem)(nil),               // 32: slipway.v1.Problem
+	nil,                           // 33: slipway.v1.Run.ParamsEntry
+	nil,                           // 34: slipway.v1.Run.VarsEntry
+	nil,                           // 35: slipway.v1.Step.OutputsEntry
+	nil,                           // 36: slipway.v1.Step.MatrixEntry
+	nil,                           // 37: slipway.v1.BlockApproval.FieldsEntry
+	nil,                           // 38: slipway.v1.Agent.TagsEntry
+	(*timestamppb.Timestamp)(nil), // 39: google.protobuf.Timestamp
 }
 var file_slipway_v1_types_proto_depIdxs = []int32{
-	32, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
-	38, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
-	38, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
-	38, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
-	5,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
-	31, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
-	4,  // 6: slipway.v1.Run.manual_inputs:type_name -> slipway.v1.ManualInput
+	33, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
+	39, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
+	39, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
+	39, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
+	6,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
+	32, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
+	5,  // 6: slipway.v1.Run.manual_inputs:type_name -> slipway.v1.ManualInput
 	3,  // 7: slipway.v1.Run.change:type_name -> slipway.v1.ChangeSummary
-	33, // 8: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
+	34, // 8: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
 	1,  // 9: slipway.v1.Run.actions:type_name -> slipway.v1.ActionsRun
-	2,  // 10: slipway.v1.ActionsRun.pins:type_name -> slipway.v1.ActionPin
-	38, // 11: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
-	17, // 12: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
-	34, // 13: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
-	38, // 14: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
-	38, // 15: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
-	12, // 16: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
-	35, // 17: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
-	9,  // 18: slipway.v1.Step.block:type_name -> slipway.v1.Block
-	8,  // 19: slipway.v1.Step.services:type_name -> slipway.v1.StepService
-	6,  // 20: slipway.v1.Step.reuse:type_name -> slipway.v1.StepReuse
-	7,  // 21: slipway.v1.StepReuse.from:type_name -> slipway.v1.ReusedAttempt
-	10, // 22: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
-	11, // 23: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
-	38, // 24: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
-	36, // 25: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
-	38, // 26: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
-	38, // 27: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	38, // 28: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	15, // 29: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
-	16, // 30: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
-	14, // 31: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
-	7,  // 32: slipway.v1.Attempt.reused:type_name -> slipway.v1.ReusedAttempt
-	13, // 33: slipway.v1.Attempt.tool_caches:type_name -> slipway.v1.ToolCacheUse
-	38, // 34: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
-	38, // 35: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
-	37, // 36: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
-	27, // 37: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
-	27, // 38: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
-	38, // 39: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
-	38, // 40: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
-	20, // 41: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
-	19, // 42: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
-	38, // 43: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
-	38, // 44: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
-	38, // 45: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
-	38, // 46: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
-	22, // 47: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
-	38, // 48: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
-	24, // 49: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
-	25, // 50: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
-	38, // 51: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
-	38, // 52: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
-	38, // 53: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	38, // 54: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
-	31, // 55: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
-	56, // [56:56] is the sub-list for method output_type
-	56, // [56:56] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	4,  // 10: slipway.v1.Run.debug:type_name -> slipway.v1.DebugRun
+	2,  // 11: slipway.v1.ActionsRun.pins:type_name -> slipway.v1.ActionPin
+	39, // 12: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
+	18, // 13: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
+	35, // 14: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
+	39, // 15: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
+	39, // 16: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
+	13, // 17: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
+	36, // 18: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
+	10, // 19: slipway.v1.Step.block:type_name -> slipway.v1.Block
+	9,  // 20: slipway.v1.Step.services:type_name -> slipway.v1.StepService
+	7,  // 21: slipway.v1.Step.reuse:type_name -> slipway.v1.StepReuse
+	8,  // 22: slipway.v1.StepReuse.from:type_name -> slipway.v1.ReusedAttempt
+	11, // 23: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
+	12, // 24: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
+	39, // 25: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
+	37, // 26: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
+	39, // 27: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
+	39, // 28: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	39, // 29: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	16, // 30: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
+	17, // 31: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
+	15, // 32: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
+	8,  // 33: slipway.v1.Attempt.reused:type_name -> slipway.v1.ReusedAttempt
+	14, // 34: slipway.v1.Attempt.tool_caches:type_name -> slipway.v1.ToolCacheUse
+	39, // 35: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
+	39, // 36: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
+	38, // 37: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
+	28, // 38: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
+	28, // 39: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
+	39, // 40: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
+	39, // 41: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
+	21, // 42: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
+	20, // 43: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
+	39, // 44: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
+	39, // 45: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
+	39, // 46: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
+	39, // 47: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
+	23, // 48: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
+	39, // 49: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
+	25, // 50: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
+	26, // 51: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
+	39, // 52: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
+	39, // 53: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
+	39, // 54: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	39, // 55: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
+	32, // 56: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
+	57, // [57:57] is the sub-list for method output_type
+	57, // [57:57] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_types_proto_init() }
@@ -3827,15 +3903,15 @@ func file_slipway_v1_types_proto_init() {
 	if File_slipway_v1_types_proto != nil {
 		return
 	}
-	file_slipway_v1_types_proto_msgTypes[10].OneofWrappers = []any{}
-	file_slipway_v1_types_proto_msgTypes[12].OneofWrappers = []any{}
+	file_slipway_v1_types_proto_msgTypes[11].OneofWrappers = []any{}
+	file_slipway_v1_types_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_types_proto_rawDesc), len(file_slipway_v1_types_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

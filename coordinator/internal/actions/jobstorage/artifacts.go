@@ -49,16 +49,36 @@ func (s session) owns(a artifact) bool { return a.at == s.ownPath() }
 
 // index returns the artifacts of the job's run, oldest first. The IDs in a request never select another run.
 func (s session) index(ctx context.Context) ([]artifact, error) {
-	entries, err := jobartifact.List(ctx, s.cfg.Bucket, s.ownPath())
-	if len(entries) == 0 {
-		return nil, err
-	}
 	owners := map[string]artifact{}
 	for _, step := range s.Run.Steps {
 		for _, a := range step.Attempts {
 			at := s.pathOf(step.ID, a)
 			owners[jobartifact.AttemptOf(at)] = artifact{at: at, current: a == step.Last()}
 		}
+	}
+	return s.listOwned(ctx, s.ownPath(), owners)
+}
+
+// inherited returns the artifacts that the job of a debug run can download from its original, oldest first.
+func (s session) inherited(ctx context.Context) ([]artifact, error) {
+	debug := s.Run.Debug
+	if debug == nil || len(debug.Uploaders) == 0 {
+		return nil, nil
+	}
+	owners := map[string]artifact{}
+	var at logpath.Path
+	for _, u := range debug.Uploaders {
+		at = logpath.New(s.cfg.Root, s.Run.Tenant, debug.Run, u.Step, u.Number, u.Fence)
+		owners[jobartifact.AttemptOf(at)] = artifact{at: at}
+	}
+	return s.listOwned(ctx, at, owners)
+}
+
+// listOwned returns the artifacts of owners, which are attempts of the same run as at.
+func (s session) listOwned(ctx context.Context, at logpath.Path, owners map[string]artifact) ([]artifact, error) {
+	entries, err := jobartifact.List(ctx, s.cfg.Bucket, at)
+	if len(entries) == 0 {
+		return nil, err
 	}
 	var all []artifact
 	for _, e := range entries {
@@ -98,6 +118,11 @@ func (s session) visible(ctx context.Context, match func(artifact) bool) ([]foun
 	if err != nil {
 		return nil, err
 	}
+	inherited, err := s.inherited(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all = append(inherited, all...)
 	var list []artifact
 	seen := map[string]bool{}
 	for _, a := range slices.Backward(all) {

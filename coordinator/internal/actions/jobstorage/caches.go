@@ -77,7 +77,7 @@ func (s session) readableScopes() []session {
 	if !actions.CacheAccessOf(s.Step.Actions.CacheMode).Restore {
 		return nil
 	}
-	if s.Attempt.Trust != ci.TrustMember || s.Run.Trigger == nil || s.environment() != "" {
+	if s.Attempt.Trust != ci.TrustMember || s.Run.ForReading().Trigger == nil || s.environment() != "" {
 		return []session{s}
 	}
 	protected := s.Job

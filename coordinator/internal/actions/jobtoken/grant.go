@@ -34,7 +34,7 @@ type grant struct {
 
 // grantOf decides what a job may do.
 func grantOf(v *state.View, job jobrouter.Job) grant {
-	g, run := grant{permissions: job.Step.Actions.Permissions}, job.Run
+	g, run := grant{permissions: job.Step.Actions.Permissions}, job.Run.ForReading()
 	if run.Trigger == nil {
 		g.fetchOnly = "a user submitted this run's workflow, so the token can only fetch"
 		return g
@@ -48,6 +48,9 @@ func grantOf(v *state.View, job jobrouter.Job) grant {
 	// A member needs no write access on the forge to supply text, which a workflow may execute.
 	if i := slices.IndexFunc(inputs, ci.ManualInput.Unchecked); i >= 0 {
 		g.readOnly = "the token is read-only because " + inputs[i].By.Name + ", who is not an admin of the tenant, gave the run free text"
+	}
+	if run.Debug != nil {
+		g.readOnly = "the token is read-only in a debug run"
 	}
 	if job.Attempt.Trust == ci.TrustUntrusted {
 		g.readOnly = "the token is read-only for a pull request from a fork"

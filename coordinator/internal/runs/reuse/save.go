@@ -55,6 +55,8 @@ func (t *term) save(ctx context.Context, v *state.View, r *ci.Run, i int) error 
 		return nil // a canceled or lost attempt says nothing about its inputs
 	case r.Promotion() != nil || r.Target != nil:
 		return errors.New("the run deploys or verifies a service")
+	case passed && at.Shell:
+		return errors.New("a user opened a shell in the step")
 	case def.Upload != nil:
 		return errors.New("the step adds steps to its run")
 	}

@@ -115,7 +115,7 @@ func (s *selection) add(r *ci.Run, group string, matrix map[string]string) {
 // bestAttempt returns the latest attempt with files that passed, or else the latest with files, or nil.
 func bestAttempt(s *ci.StepRun) (best *ci.Attempt) {
 	for _, a := range slices.Backward(s.Attempts) {
-		if a.Live() || len(a.Artifacts) == 0 {
+		if a.Live() || a.Shell || len(a.Artifacts) == 0 {
 			continue
 		}
 		if a.State == ci.AttemptSucceeded {

@@ -1,4 +1,4 @@
-package dispatch
+package stepinputs
 
 import (
 	"slices"
@@ -19,7 +19,7 @@ func TestLocateInputs(t *testing.T) {
 	inputs := []ci.Input{{Step: "retried"}, {Step: "empty"}, {Step: "skipped"}}
 	want := slices.Clone(inputs)
 	want[0].LogPath, want[0].Digest = "s3://b/c/t/t/r/r/retried/2-9", logpath.ArtifactDigest(latest)
-	if got := locateInputs("s3://b/c", r, inputs); !slices.Equal(got, want) || inputs[0].LogPath != "" {
+	if got := Locate("s3://b/c", r, inputs); !slices.Equal(got, want) || inputs[0].LogPath != "" {
 		t.Errorf("got %+v, want %+v; the workflow has %+v", got, want, inputs)
 	}
 }

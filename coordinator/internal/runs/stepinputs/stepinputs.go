@@ -1,13 +1,14 @@
-package dispatch
+// Package stepinputs finds the artifacts that a step receives from earlier steps.
+package stepinputs
 
 import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
-// locateInputs returns inputs with the location and digest of each step's artifacts. Only a
+// Locate returns inputs with the location and digest of each step's artifacts. Only a
 // step's latest attempt counts: the files of an earlier one belong to a result that was replaced.
-func locateInputs(root string, r *ci.Run, inputs []ci.Input) (located []ci.Input) {
+func Locate(root string, r *ci.Run, inputs []ci.Input) (located []ci.Input) {
 	if len(inputs) == 0 {
 		return nil
 	}

@@ -1,0 +1,102 @@
+package debugrun
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// trustOf returns the level of a pushed branch, or the original's if that is lower. An admin gets no more.
+func trustOf(original *ci.Run) ci.Trust {
+	if original.Trust == ci.TrustUntrusted {
+		return ci.TrustUntrusted
+	}
+	return ci.TrustMember
+}
+
+func noteLack(run *ci.Run, what string) {
+	if !slices.Contains(run.Debug.Lacks, what) {
+		run.Debug.Lacks = append(run.Debug.Lacks, what)
+	}
+}
+
+// withholdOverrides removes the variables of another user's retry from s, because they may hold that user's credentials.
+func withholdOverrides(run *ci.Run, s *ci.StepRun, req Request) {
+	if req.Admin || s.Override.By == req.By {
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Override.Env)) {
+		noteLack(run, "variable "+name+" of the retry")
+	}
+	s.Override.Env = nil
+}
+
+// withholdCredentials removes and names what the step cannot get in the debug run, so that it starts without.
+// It gets no ID token, because a relying party may accept every token of the repository or tenant.
+func withholdCredentials(v *state.View, original, run *ci.Run, step *ci.Step) {
+	now := v.Stamp().Cluster
+	lacks := func(id ci.SecretID) bool {
+		secret := v.Secret(id)
+		return secret == nil || !run.Trust.MayRead(secret)
+	}
+	available := func(refs []ci.SecretRef) (kept []ci.SecretRef) {
+		for _, ref := range refs {
+			id := v.StepSecret(run, ref.Name, now)
+			if lacks(id) || id != v.StepSecret(original, ref.Name, now) {
+				noteLack(run, "secret "+ref.Name)
+				continue
+			}
+			kept = append(kept, ref)
+		}
+		return kept
+	}
+	step.Secrets = available(step.Secrets)
+	for i := range step.Services {
+		step.Services[i].Secrets = available(step.Services[i].Secrets)
+	}
+	def := original.Workflow.Step(step.ID)
+	step.RegistryAuth = nil
+	for _, name := range def.RegistryAuth {
+		if lacks(ci.SecretID{Tenant: run.Tenant, Kind: ci.SecretRegistry, Name: name}) {
+			noteLack(run, "registry credential "+name)
+			continue
+		}
+		step.RegistryAuth = append(step.RegistryAuth, name)
+	}
+	for _, token := range def.IDTokens {
+		noteLack(run, "ID token "+token.Env)
+	}
+	if step.Actions != nil {
+		withholdFromJob(v, original, run, step)
+	}
+}
+
+// withholdFromJob makes GITHUB_TOKEN read-only. It only names the secrets, because a job gets those that its trust level allows.
+func withholdFromJob(v *state.View, original, run *ci.Run, step *ci.Step) {
+	job := step.Actions
+	ofLink := v.Secrets(run.Tenant, ci.LinkSecret(state.LinkOf(v, original).Key()))
+	for _, secret := range slices.Concat(ofLink, v.Secrets(run.Tenant, ci.SecretValue)) {
+		named := slices.Contains(job.Secrets, ci.AllNames) || slices.Contains(job.Secrets, strings.ToUpper(secret.ID.Name))
+		if named && original.Trust.MayRead(secret) && !run.Trust.MayRead(secret) {
+			noteLack(run, "secret "+secret.ID.Name)
+		}
+	}
+	environment := original.JobEnvironment(step.ID)
+	if environment != "" {
+		noteLack(run, "the secrets of environment "+environment)
+	}
+	job.Permissions = maps.Clone(job.Permissions)
+	if job.Permissions["id-token"] == "write" {
+		noteLack(run, "ID tokens")
+	}
+	delete(job.Permissions, "id-token")
+	for scope, level := range job.Permissions {
+		if level == "write" {
+			job.Permissions[scope] = "read"
+			noteLack(run, "write access of GITHUB_TOKEN")
+		}
+	}
+}
