@@ -423,6 +423,10 @@ bench-reuse: build ## runs of 20 services that reuse results, beside the first r
 bench-tool-cache: build ## a Go build on a new host, beside a warm host and directory caches (ARGS="-toolcache.packages 32 -toolcache.rounds 1")
 	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkToolCache$$' -benchtime 1x -timeout 1h $(ARGS)
 
+.PHONY: bench-usage
+bench-usage: ## slipway usage over 90 days of 10,000 steps each, beside 1,000 each
+	$(GOTEST) -run '^$$' -bench '^BenchmarkUsage$$' -benchtime 9x ./coordinator/internal/runs/usage
+
 .PHONY: bench-gossip
 bench-gossip: ## gossip of a thousand nodes in one process (GOSSIP_NODES=N)
 	$(GOTEST) -tags bench -count=1 -v -timeout 30m -run '^TestThousandNodes$$' ./shared/gossip

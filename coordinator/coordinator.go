@@ -33,6 +33,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/hosting/servicemetrics"
 	"github.com/slipway-ci/slipway/coordinator/internal/registry"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/traces"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/usage"
 	"github.com/slipway-ci/slipway/coordinator/join"
 	"github.com/slipway-ci/slipway/coordinator/keys"
 	"github.com/slipway-ci/slipway/coordinator/login"
@@ -89,6 +90,7 @@ type coordinator struct {
 	releaser       *secrets.Releaser
 	archive        *archive.Keeper
 	results        *results.Reader
+	usage          *usage.History
 	submit         *submit.Submitter
 	repos          repos
 	pipelines      *pipeline.Service
@@ -344,6 +346,7 @@ func (c *coordinator) wire() {
 	c.releaser = &secrets.Releaser{Vault: c.vault, Issuer: issuer}
 	c.submit = submit.New(submit.Config{Store: c.store, Proposer: c.node, First: c.nextOps, Now: c.node.Now, Uploads: c.bucket, Root: c.root, Seal: c.vault.Seal})
 	c.results = results.New(c.bucket, c.root)
+	c.wireUsage()
 	c.wireCertificates()
 	c.wireMetrics()
 	c.wireImages(guard)
@@ -359,7 +362,7 @@ func (c *coordinator) wire() {
 		NewKeys: c.rotator.Begin, BucketProblem: c.health.Problem, AgentSTSProblem: c.agentSTSProblem(), SnapshotSaved: c.metrics.SnapshotSaved,
 		Results: c.results, TestLists: c.testLists(), Audit: c.archive.Archive, AuditVault: c.vault, Pipelines: c.pipelines, PipelineConfig: c.pipelineConfig, Images: c.images, Signer: issuer,
 		PlainHTTP: c.scheme == "http", Vault: c.vault, Templates: c.cloudFormation(), Backups: c.bucket, StepFiles: c.bucket, Caches: c.bucket,
-		AWSAccounts: c.aws, AWSChecks: c.awsChecks, Scaling: scaling{c}, Mirror: c.mirror,
+		AWSAccounts: c.aws, AWSChecks: c.awsChecks, Scaling: scaling{c}, Mirror: c.mirror, Usage: c.usage,
 		Public: map[string]http.Handler{
 			api.SchemaPattern:              api.SchemaHandler(),
 			"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer,

@@ -44,6 +44,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("health", (&servicehealth.Monitor{Store: c.store, Proposer: c.node, Now: c.node.Now}).Run)
 	g.Add("traces", c.traces.Run)
 	g.Add("archive", c.archive.Run)
+	g.Add("usage history", c.usage.Run)
 	g.Add("remote caches", c.archive.PruneCaches)
 	g.Add("expired artifacts", c.archive.ExpireArtifacts)
 	g.Add("abandoned uploads", c.jobStorage.Sweep)

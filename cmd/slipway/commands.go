@@ -51,6 +51,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/searchcmd"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/statuscmd"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/stepcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/usagecmd"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/workflow/varcmd"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/workflow/workflowcmd"
 )
@@ -99,6 +100,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		searchcmd.Command(env),
 		stepcmd.Command(env),
 		resultscmd.TestsCommand(env),
+		usagecmd.Command(env),
 		tracecmd.Command(env),
 	)
 	addGroup(root, "hosting", "Host services:",

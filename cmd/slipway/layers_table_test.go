@@ -57,7 +57,7 @@ var libs = []lib{
 	{"github.com/godbus/dbus", []string{"agent/runtime/cgroup"}, "what go-systemd's values and errors are made of"},
 	{"github.com/docker/go-units", []string{"*"}, "sizes read by people"},
 	{"github.com/expr-lang/expr", []string{"shared/expr"}, "one typed environment for conditions, or two places disagree on what an expression means"},
-	{"github.com/fxamacker/cbor", []string{"coordinator/state", "coordinator/consensus", "shared/wire"}, "the encoding of the log, of snapshots, and of the nouns that an assignment carries whole"},
+	{"github.com/fxamacker/cbor", []string{"coordinator/state", "coordinator/consensus", "coordinator/internal/runs/usage", "shared/wire"}, "the encoding of the log, of snapshots, of usage summaries, and of the nouns that an assignment carries whole"},
 	{"github.com/go-jose/go-jose", []string{"coordinator/secrets"}, "signs the ID tokens of steps and publishes their keys"},
 	{"github.com/getkin/kin-openapi", nil, "validates the GitHub test double against GitHub's API description"},
 	{"github.com/google/go-cmp", nil, "panics by design: for tests"},

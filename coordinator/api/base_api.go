@@ -16,6 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/registry"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/search"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/usage"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/pipeline"
 	"github.com/slipway-ci/slipway/coordinator/results"
@@ -190,6 +191,8 @@ type Config struct {
 	Images *registry.Registry
 	// Mirror is the mirror of public images. Optional.
 	Mirror *mirror.Mirror
+	// Usage is the history of attempts and flaky tests. Optional.
+	Usage *usage.History
 	// Backups is the bucket from which backups are downloaded. Optional.
 	Backups objectstore.Bucket
 	// StepFiles is the bucket from which the files in LOG_PATH are downloaded. Optional.

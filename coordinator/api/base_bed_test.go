@@ -23,6 +23,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/internal/registry"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/usage"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/login"
 	"github.com/slipway-ci/slipway/coordinator/logs"
@@ -127,6 +128,7 @@ func newBed(t *testing.T) *bed {
 		Old: events.New(b.bucket, "p/c1/events"), Archive: oldRuns{archive.New(b.bucket, "s3://bucket/p/c1", b.seed)}, Explainer: &b.why, Leader: func() (string, bool) { return "127.0.0.1:1", b.leader },
 		Now: func() ci.ClusterTime { return b.store.View().Stamp().Cluster }, Ready: b.ready,
 		Audit: archive.New(b.bucket, "s3://bucket/p/c1", b.seed),
+		Usage: usage.New(usage.Config{Bucket: b.bucket, Prefix: "p/c1/usage/", View: b.store.View, Results: results.New(b.bucket, "s3://bucket/p/c1"), Log: quiet}),
 		Root:  "s3://bucket/p/c1", Info: Info{Node: "n1", S3Endpoint: "http://s3", Registry: "localhost:5000"},
 		SignIn: login.New(login.Config{View: b.store.View, Proposer: b.log, PublicURL: "http://localhost", Ready: b.ready}),
 		Images: registry.New(registry.Config{

@@ -12,6 +12,7 @@ func (a *API) mountViews(mux *serviceMux, opts []connect.HandlerOption) {
 	mux.mount(slipwayv1connect.NewWorkflowServiceHandler(workflowService{a}, opts...))
 	mux.mount(slipwayv1connect.NewDashboardServiceHandler(dashboardService{a}, opts...))
 	mux.mount(slipwayv1connect.NewSearchServiceHandler(searchService{a}, opts...))
+	mux.mount(slipwayv1connect.NewUsageServiceHandler(usageService{a}, opts...))
 	mux.mount(slipwayv1connect.NewBadgeServiceHandler(badgeService{a}, opts...))
 	mux.mount(slipwayv1connect.NewActionsServiceHandler(actionsService{a}, opts...))
 	mux.mount(slipwayv1connect.NewImageMirrorServiceHandler(mirrorService{a}, opts...))

@@ -49,6 +49,11 @@ var crossings = map[string]crossing{
 	"BadgeService/ListBadges":           {`{"tenant":"shop"}`, notFound},
 	"BadgeService/SetBadge":             {`{"tenant":"shop","workflow":"ci"}`, notFound},
 
+	"UsageService/GetUsage":        {`{"tenant":"shop"}`, notFound},
+	"UsageService/RankFlakyTests":  {`{"tenant":"shop"}`, notFound},
+	"UsageService/RebuildUsage":    {`{}`, governs},
+	"UsageService/GetUsageRebuild": {`{}`, governs},
+
 	"OwnershipService/ListOwned":    {`{"tenant":"shop"}`, notFound},
 	"OwnershipService/ReleaseOwned": {`{"tenant":"shop","environment":"prod","service":"api"}`, notFound},
 	"OwnershipService/AssignTag":    {`{"tenant":"shop","tag":"base:stable","repo":"acme/shop"}`, notFound},

@@ -38,8 +38,10 @@ type resultService struct{ api *API }
 // hidesReport reports whether the caller may see only the totals of a report. A viewer
 // has no other way to obtain a secret.
 func (c Caller) hidesReport(r *results.Report) bool {
-	return r.MayHoldSecrets() && c.roleIn(r.Run.Tenant) == ci.RoleViewer
+	return r.MayHoldSecrets() && c.hidesUnmasked(r.Run.Tenant)
 }
+
+func (c Caller) hidesUnmasked(t ci.TenantID) bool { return c.roleIn(t) == ci.RoleViewer }
 
 // unmaskedReports begins the message for a viewer from whom reports are hidden.
 const unmaskedReports = "the step receives secrets and its agent did not mask its reports"

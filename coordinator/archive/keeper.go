@@ -34,6 +34,10 @@ type Keeper struct {
 	Proposer state.Proposer
 	Policy   Policy
 	Log      *slog.Logger
+	// Recorder, if set, must accept runs before they leave the state.
+	Recorder interface {
+		Record(context.Context, []*ci.Run) error
+	}
 
 	undropped bool // the last try to drop workflows failed, and was logged
 }
@@ -72,6 +76,12 @@ func (k *Keeper) pass(ctx context.Context) (more bool, err error) {
 func (k *Keeper) runs(ctx context.Context, runs []*ci.Run) error {
 	if len(runs) == 0 {
 		return nil
+	}
+	if k.Recorder != nil {
+		err := k.Recorder.Record(ctx, runs)
+		if err != nil {
+			return err
+		}
 	}
 	op := &state.ArchiveRuns{Runs: make([]state.ArchivedRun, len(runs))}
 	g, putting := errgroup.WithContext(ctx)

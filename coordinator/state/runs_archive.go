@@ -190,6 +190,9 @@ func (v *View) Archived(t ci.TenantID) (Span, bool) {
 	return s, ok
 }
 
+// ArchivedTenants returns the tenants that have archived runs, including deleted tenants.
+func ArchivedTenants(v *View) []ci.TenantID { return slices.Sorted(maps.Keys(v.t.meta.Archived)) }
+
 func (o *ArchiveAudit) apply(x *tx) error {
 	piece := (&View{t: *x.t}).AuditPiece()
 	switch {

@@ -43,6 +43,7 @@ var memberReads = strings.Fields(`
 	SecretService/ListSecrets VariableService/ListVariables TenantService/GetQuota WorkflowService/GetRunWorkflow
 	ProcessService/ListJobs ProcessService/ListJobRuns
 	SearchService/Search SearchService/ListRepositoryNames BadgeService/ListBadges ActionsService/GetActionsSettings
+	UsageService/GetUsage UsageService/RankFlakyTests
 	OverviewService/ListAttention OverviewService/GetServiceOverview OverviewService/PlanRollback OverviewService/GetRunDelivery
 	ServiceMapService/GetServiceMap FleetService/InspectAgent FleetService/GetAgentUsage FleetService/GetPoolScaling FleetService/ListCaches
 	CertificateService/ListCertificates ImageService/ListImages ImageService/GetProvenance`)

@@ -38,6 +38,7 @@ inputs:
       - ../../../proto/slipway/v1/setup.proto
       - ../../../proto/slipway/v1/signin.proto
       - ../../../proto/slipway/v1/steplogs.proto
+      - ../../../proto/slipway/v1/usage.proto
       - ../../../proto/slipway/v1/variables.proto
       - ../../../proto/slipway/v1/ownership.proto
       - ../../../proto/slipway/v1/views.proto

@@ -33,7 +33,7 @@ var anywhere = map[string]source{
 	"ID": free, "INDEX": free, "KEY": free, "KEY=VALUE": free, "LOCAL:PORT": free, "N": free, "NAME": free, "NAME=VALUE": free,
 	"NOTE": free, "NUMBER": free, "PROVIDER:GROUP": free, "QUEUE": free, "REASON": free, "REPLICAS": free, "REVISION": free,
 	"SCOPE": free, "SIZE": free, "STEPS": free, "TEAM": free, "TEXT": free, "TIME": free, "TOKEN": free, "URL": free,
-	"REGION": free, "TENANT[/SERVICE]=ARN": free, "COMMAND": free, "PATTERN": free,
+	"REGION": free, "TENANT[/SERVICE]=ARN": free, "COMMAND": free, "PATTERN": free, "PERIOD": free,
 	"VERSION": free, "WORD": free, "ZONE": free, "GROUP": free, "string": free, "stringArray": free, "strings": free,
 }
 
@@ -83,6 +83,7 @@ var below = map[string]source{
 	"tests --result":       words("passed", "failed", "skipped", "flaky"),
 	"tests RUN/STEP":       runsOrSteps,
 	"token TOKEN":          tokens,
+	"usage --by":           words("tenant", "workflow", "step", "agent"),
 	"user token revoke ID": personalTokens,
 	"var NAME":             variables,
 	"var set VALUE":        free,

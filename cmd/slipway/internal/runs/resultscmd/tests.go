@@ -38,7 +38,8 @@ A test is flaky if it both failed and passed with the same commit, step and para
 It is missing if "slipway step split" gave it to a shard whose reports do not have it.`,
 		Example: `  slipway tests 01k3/unit --result failed
   slipway tests --sha HEAD --name checkout
-  slipway tests 01k3 --plan`,
+  slipway tests 01k3 --plan
+  slipway tests --flaky --since 7d`,
 		Args: cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			switch {
@@ -66,6 +67,7 @@ It is missing if "slipway step split" gave it to a shard whose reports do not ha
 	cmd.Flags().StringVar(&req.Result, "result", "", "list only tests with this `RESULT`: passed, failed, skipped, flaky or missing")
 	cmd.Flags().BoolVar(&req.Shares, "plan", false, "show how the tests were divided among shards, and which have no result")
 	cmd.Flags().StringVar(&req.Name, "name", "", "list only tests whose suite or name contains `TEXT`")
+	addFlaky(cmd, env, &req.Name)
 	return cmd
 }
 

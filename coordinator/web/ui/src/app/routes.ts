@@ -27,6 +27,7 @@ export const routes: { path: string; page: ComponentType }[] = [
   { path: "/admin/:section?", page: lazy(() => import("@/features/admin/AdminPage")) },
   { path: "/fleet/agents/:agent", page: lazy(() => import("@/features/fleet/AgentPage")) },
   { path: "/fleet/:tab?", page: lazy(() => import("@/features/fleet/FleetPage")) },
+  { path: "/usage", page: lazy(() => import("@/features/usage/UsagePage")) },
   { path: "/audit", page: lazy(() => import("@/features/audit/AuditPage")) },
   { path: "/account", page: lazy(() => import("@/features/account/AccountPage")) },
   { path: "/device", page: lazy(() => import("@/features/account/DevicePage")) },
@@ -42,5 +43,6 @@ export const navigation = [
   { href: "/approvals", title: "Approvals" },
   { href: "/policies", title: "Policies" },
   { href: "/fleet", title: "Fleet" },
+  { href: "/usage", title: "Usage" },
   { href: "/audit", title: "Audit" },
 ];

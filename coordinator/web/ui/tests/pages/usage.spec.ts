@@ -1,0 +1,40 @@
+import { IdentityService } from "@proto/identity_pb";
+import { checkAppearance } from "../support/appearance";
+import { expect, test } from "../support/test";
+
+test("usage shows a tenant's own attempts and flaky tests", async ({ page, fleet, tenant, signIn }) => {
+  const report = `<testsuite name="cart"><testcase name="&lt;b&gt;total"><flakyFailure/></testcase></testsuite>`;
+  const steps = [
+    { id: "unit", run: `echo '${report}' > junit.xml`, tests: ["junit.xml"] },
+    { id: "lint", needs: ["unit"], run: "false" },
+  ];
+  await signIn("viewer");
+  await page.goto("/");
+  await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Usage" }).click();
+  await expect(page.getByText("No finished attempts in this period")).toBeVisible();
+
+  await fleet.api(IdentityService).createTenant({ id: `${tenant}-other` });
+  await fleet.finished(await fleet.submit(`${tenant}-other`, { steps }));
+  const run = await fleet.submit(tenant, { steps });
+  await fleet.finished(run);
+  await expect(async () => {
+    await page.reload();
+    await expect(page.getByText("50% of 2 attempts")).toBeVisible();
+  }).toPass();
+  await page.getByLabel("Group by").selectOption("step");
+  await expect(page.getByRole("row", { name: /^lint/ })).toContainText("100%");
+  const flaky = page.getByRole("row", { name: /<b>total/ });
+  await expect(flaky).toContainText("1 of 1 run");
+  await expect(flaky.getByRole("link")).toHaveAttribute("href", `/runs/${run}/tests`);
+  await expect(page.getByRole("main")).not.toContainText(`${tenant}-other`);
+  for (const width of [1280, 1050, 810, 390]) {
+    await page.setViewportSize({ width, height: width < 800 ? 2700 : 1300 });
+    await checkAppearance(page, `usage-${width}`);
+  }
+  await page.getByLabel("Period").selectOption("7d");
+  await expect(page.getByRole("figure").first().getByRole("img")).toHaveCount(7);
+
+  await page.route("**/slipway.v1.UsageService/GetUsage*", (route) => route.fulfill({ json: { warnings: ["cannot read a summary"] } }));
+  await page.reload();
+  await expect(page.getByRole("main").getByRole("alert")).toContainText("Cannot read a summary");
+});
