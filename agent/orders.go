@@ -11,6 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/internal/fleet/hostusage"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/internal/runs/imagequery"
+	"github.com/slipway-ci/slipway/internal/runs/shellorder"
 	"github.com/slipway-ci/slipway/internal/telemetry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -37,6 +38,9 @@ func (o orders) Do(ctx context.Context, order session.Order) (session.Answer, er
 		return session.Answer{}, o.renewOnce(ctx)
 	case "console":
 		return o.console(ctx, order)
+	case shellorder.Kind:
+		answer, err := o.sup.Shell(ctx, order.Console)
+		return session.Answer{Console: answer}, err
 	case telemetry.Order:
 		return o.serviceMetrics(order)
 	case logpath.ServiceLogOrder:

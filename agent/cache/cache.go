@@ -63,6 +63,7 @@ type volume struct {
 	scope     string
 	spec      ci.CacheSpec
 	exclusive bool
+	scratch   bool
 	remote    *remote // nil for a cache that stays on the host
 	mounted   bool    // the attempt has acquired it; guarded by Manager.mu
 	ended     bool    // the end of this use is recorded; guarded by Manager.records
@@ -100,6 +101,8 @@ type Request struct {
 	Root      string   // the cluster's place in the bucket
 	// Removals are the tenant's at the time of the assignment, oldest first.
 	Removals []ci.CacheRemoval
+	// Scratch gives the attempt its own copies of the volumes. No other attempt sees them, and Release drops them.
+	Scratch bool
 }
 
 // Mount is a volume and where the step wants it.
@@ -140,7 +143,7 @@ func (m *Manager) volumesOf(req Request) []*volume {
 		scope := scopeOf(req, spec)
 		dir := m.dir(req, scope, spec.Key)
 		if byDir[dir] == nil {
-			byDir[dir] = &volume{dir: dir, scope: scope, spec: spec}
+			byDir[dir] = &volume{dir: dir, scope: scope, spec: spec, scratch: req.Scratch}
 		}
 		byDir[dir].exclusive = byDir[dir].exclusive || spec.Mode == "exclusive"
 		if spec.Remote {
@@ -228,7 +231,7 @@ func (m *Manager) create(ctx context.Context, req Request, v *volume, tell func(
 // restore copies the best match to data, if there is one. A copy that fails, as when
 // a step deletes files under it or the disk is full, is none: a step can do without.
 func (m *Manager) restore(ctx context.Context, req Request, v *volume, data string, tell func(string)) (bool, error) {
-	from := m.bestMatch(req.Tenant, v.scope, v.spec.Restore)
+	from := cmp.Or(m.originalOf(req, v), m.bestMatch(req.Tenant, v.scope, v.spec.Restore))
 	if from == nil {
 		return false, nil
 	}
@@ -254,6 +257,20 @@ func (m *Manager) restore(ctx context.Context, req Request, v *volume, data stri
 	return true, nil
 }
 
+// originalOf returns the volume of which a scratch volume is a copy, or nil.
+func (m *Manager) originalOf(req Request, v *volume) *found {
+	if !v.scratch {
+		return nil
+	}
+	req.Scratch = false
+	dir := m.dir(req, v.scope, v.spec.Key)
+	rec, err := readRecord(dir)
+	if err != nil {
+		return nil
+	}
+	return &found{dir: dir, record: rec}
+}
+
 // MarkPassed lets restore prefixes match the volumes of an attempt that has passed, before it
 // releases them.
 func (m *Manager) MarkPassed(attempt ci.AttemptID) {
@@ -274,7 +291,7 @@ func (m *Manager) endUse(v *volume, passed bool) error {
 		if !v.ended {
 			r.Used = m.cfg.Now()
 		}
-		r.Passed, v.ended = r.Passed || passed, true
+		r.Passed, v.ended = r.Passed || (passed && !v.scratch), true
 	})
 }
 
@@ -379,6 +396,9 @@ func (m *Manager) dir(req Request, scope, key string) string {
 	generation := generationOf(req, key)
 	if generation != 0 {
 		fmt.Fprintf(mac, "generation %d", generation)
+	}
+	if req.Scratch {
+		fmt.Fprintf(mac, "scratch %s", req.Attempt)
 	}
 	return filepath.Join(m.cfg.Dir, hex.EncodeToString(mac.Sum(nil))[:40])
 }

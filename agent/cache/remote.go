@@ -142,7 +142,7 @@ func (r *remote) find(ctx context.Context, now time.Time) (objectstore.Object, e
 // and the fingerprint if the volume equals its object. A bucket failure is only a warning.
 func (m *Manager) fill(ctx context.Context, req Request, v *volume, data string, tell func(string)) (filled bool, synced string, err error) {
 	r := v.remote
-	if r == nil {
+	if r == nil || m.originalOf(req, v) != nil {
 		filled, err = m.restore(ctx, req, v, data, tell)
 		return filled, "", err
 	}

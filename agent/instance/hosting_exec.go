@@ -1,14 +1,10 @@
 package instance
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -16,20 +12,16 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/pkg/stdcopy"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/relay"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
-// inputWait bounds how long one request waits for the command to read its input.
-const inputWait = 5 * time.Second
-
 // process is a command that runs in a container.
 type process struct {
 	types.HijackedResponse
 	id string
-	// container is set instead of id for the main process of a one-off container.
-	container service.InstanceID
 }
 
 func (e *engine) exec(ctx context.Context, id service.InstanceID, opts container.ExecOptions) (*process, error) {
@@ -76,7 +68,7 @@ func (c *console) exec(ctx context.Context, req *service.ConsoleRequest) error {
 	if cmd.Attach {
 		return c.attach(ctx, req, found[0])
 	}
-	s, fresh, err := c.open(req)
+	s, fresh, err := c.sessions.Open(req)
 	if err != nil || !fresh {
 		return err
 	}
@@ -91,79 +83,32 @@ func (c *console) exec(ctx context.Context, req *service.ConsoleRequest) error {
 	p, err := e.exec(ctx, cmd.Instance, opts)
 	found[0].pausing.RUnlock()
 	if err != nil {
-		s.close()
+		s.Close()
 		if errdefs.IsNotFound(err) || errdefs.IsConflict(err) {
 			return ci.FieldErrorf(ci.Conflict, "instance", "instance %s is not running", cmd.Instance)
 		}
 		return ci.Errorf(ci.Internal, "cannot start the command: %w", err)
 	}
-	s.input.process.Store(p)
+	s.SetInput(relay.Input{Conn: p.Conn, Resize: func(ctx context.Context, size *service.TerminalSize) { e.resize(ctx, p.id, size) }})
 	e.resize(ctx, p.id, cmd.Terminal)
-	err = c.run(s, func(ctx context.Context) (err error) {
+	err = s.Run(c.m.tasks, func(ctx context.Context) (err error) {
 		defer p.Close()
 		defer context.AfterFunc(ctx, p.Close)()
-		output := func(stderr bool) writerFunc {
-			return func(data []byte) (int, error) {
-				return len(data), s.push(ctx, item{output: service.ExecOutput{Data: bytes.Clone(data), Stderr: stderr}})
-			}
-		}
 		if opts.Tty {
-			_, err = io.Copy(output(false), p.Reader)
+			_, err = io.Copy(s.Output(ctx, false), p.Reader)
 		} else {
-			_, err = stdcopy.StdCopy(output(false), output(true), p.Reader)
+			_, err = stdcopy.StdCopy(s.Output(ctx, false), s.Output(ctx, true), p.Reader)
 		}
 		// The engine resets the connection if the command leaves input unread.
 		code, exitErr := e.exitCode(ctx, p.id)
 		if exitErr != nil {
 			return fmt.Errorf("the command's exit code is unknown: %w", errors.Join(err, exitErr))
 		}
-		s.update(func() { s.exitCode = &code })
+		s.Exit(code)
 		return nil
 	})
 	if err != nil {
 		p.Close()
 	}
 	return err
-}
-
-type writerFunc func([]byte) (int, error)
-
-func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
-
-// input is the standard input of a session's command.
-type input struct {
-	process atomic.Pointer[process]
-
-	mu     sync.Mutex
-	offset uint64 // bytes written so far
-}
-
-// write passes on the bytes that it has not seen, as far as the command reads them in time.
-func (in *input) write(ctx context.Context, e *engine, w *service.ExecInput) (*service.ConsoleResponse, error) {
-	p := in.process.Load()
-	if p == nil {
-		return nil, ci.Errorf(ci.Unavailable, "the command has not started")
-	}
-	if p.container != "" {
-		e.resizeContainer(ctx, p.container, w.Terminal)
-	} else {
-		e.resize(ctx, p.id, w.Terminal)
-	}
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	if w.Offset > in.offset {
-		return nil, ci.FieldErrorf(ci.Invalid, "offset", "offset %d is beyond the %d bytes of input so far", w.Offset, in.offset)
-	}
-	end := w.Offset + uint64(len(w.Data))
-	if end > in.offset {
-		_ = p.Conn.SetWriteDeadline(time.Now().Add(inputWait)) // the write reports a closed connection
-		n, err := p.Conn.Write(w.Data[in.offset-w.Offset:])
-		if in.offset += uint64(n); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-			return nil, ci.Errorf(ci.Conflict, "the command no longer reads its input")
-		}
-	}
-	if w.Close && in.offset == end {
-		_ = p.CloseWrite() // the command may have exited
-	}
-	return &service.ConsoleResponse{Offset: in.offset}, nil
 }

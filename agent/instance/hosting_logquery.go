@@ -109,9 +109,9 @@ func (c *console) logs(ctx context.Context, req *service.ConsoleRequest) (*servi
 	if res.Lines, res.Warnings = search.lines, search.warnings; !q.Follow {
 		return res, nil
 	}
-	s, fresh, err := c.open(req)
+	s, fresh, err := c.sessions.Open(req)
 	if err == nil && fresh {
-		err = c.run(s, func(ctx context.Context) error { c.follow(ctx, s, req, search.positions); return nil })
+		err = s.Run(c.m.tasks, func(ctx context.Context) error { c.follow(ctx, s, req, search.positions); return nil })
 	}
 	return res, err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/pkg/stdcopy"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/relay"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -162,7 +163,7 @@ func (m *Manager) matching(req *service.ConsoleRequest, suffix string) (found []
 }
 
 // follow queues the new lines of all current and future instances until ctx ends.
-func (c *console) follow(ctx context.Context, s *session, req *service.ConsoleRequest, positions map[service.InstanceID]time.Time) {
+func (c *console) follow(ctx context.Context, s *relay.Session, req *service.ConsoleRequest, positions map[service.InstanceID]time.Time) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	followed := map[*worker]bool{}
@@ -184,13 +185,13 @@ func (c *console) follow(ctx context.Context, s *session, req *service.ConsoleRe
 }
 
 // follow queues the lines of one instance that match a follower's query.
-func (w *worker) follow(ctx context.Context, s *session, req *service.ConsoleRequest, after time.Time) {
+func (w *worker) follow(ctx context.Context, s *relay.Session, req *service.ConsoleRequest, after time.Time) {
 	matches := req.Logs.Matcher()
 	w.stream(ctx, after, func(l service.LogLine) error {
 		if !matches(&l) {
 			return nil
 		}
-		return s.push(ctx, item{line: &l})
+		return s.PushLine(ctx, &l)
 	})
 }
 

@@ -121,7 +121,7 @@ func New(cfg Config) (*Manager, error) {
 	m.volumes.marks = marks{path: filepath.Join(cfg.Dir, "volumes.json"), byID: map[string]service.VolumeMark{}}
 	m.store.load(m.volumes.marks.path, &m.volumes.marks.byID)
 	m.router = &router{m: m, dirty: make(chan struct{}, 1)}
-	m.console = &console{m: m, sessions: map[string]*session{}}
+	m.console = &console{m: m}
 	m.transfers = newTransfers(m)
 	m.egress = newEnforcer(m, filepath.Join(cfg.Dir, "egress.json"))
 	m.routing = m.store.routing()

@@ -1,7 +1,6 @@
 package instance
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -11,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/pkg/stdcopy"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/relay"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -31,7 +31,7 @@ var errClientGone = errors.New("the client disconnected")
 type clientLink struct {
 	once    sync.Once
 	arrived chan struct{} // closed when session is set
-	session *session
+	session *relay.Session
 	size    *service.TerminalSize
 }
 
@@ -67,7 +67,7 @@ func (w *worker) whileAttached(ctx context.Context) (_ context.Context, stop fun
 		w.m.engine.resizeContainer(ctx, w.id, w.client.size)
 		wg.Go(func() {
 			select {
-			case <-w.client.session.closed:
+			case <-w.client.session.Closed():
 				cancel(errClientGone)
 			case <-ctx.Done():
 			}
@@ -91,7 +91,7 @@ func (c *console) attach(ctx context.Context, req *service.ConsoleRequest, w *wo
 	if !isOneOff(&a) {
 		return ci.Errorf(ci.Invalid, "instance %s is not a one-off command", w.id)
 	}
-	s, fresh, err := c.open(req)
+	s, fresh, err := c.sessions.Open(req)
 	if err != nil || !fresh {
 		return err
 	}
@@ -100,14 +100,16 @@ func (c *console) attach(ctx context.Context, req *service.ConsoleRequest, w *wo
 		// The request is repeated if the coordinator goes away.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 		defer cancel()
-		p := &process{container: w.id}
+		p := &process{}
 		opts := container.AttachOptions{Stream: true, Stdin: true, Stdout: true, Stderr: true}
 		if p.HijackedResponse, err = c.m.engine.api.ContainerAttach(ctx, containerName(w.id), opts); err != nil {
 			err = ci.Errorf(ci.Conflict, "cannot attach to the command's container: %w", err)
 			return
 		}
-		s.input.process.Store(p)
-		if err = c.run(s, func(ctx context.Context) error { return w.relay(ctx, s, p, a.Terminal) }); err != nil {
+		s.SetInput(relay.Input{Conn: p.Conn, Resize: func(ctx context.Context, size *service.TerminalSize) {
+			c.m.engine.resizeContainer(ctx, w.id, size)
+		}})
+		if err = s.Run(c.m.tasks, func(ctx context.Context) error { return w.relay(ctx, s, p, a.Terminal) }); err != nil {
 			p.Close()
 			return
 		}
@@ -115,32 +117,27 @@ func (c *console) attach(ctx context.Context, req *service.ConsoleRequest, w *wo
 		close(w.client.arrived)
 	})
 	if err != nil {
-		s.close()
+		s.Close()
 	}
 	return err
 }
 
 // relay queues a one-off command's output, and then its exit code.
-func (w *worker) relay(ctx context.Context, s *session, p *process, terminal bool) error {
+func (w *worker) relay(ctx context.Context, s *relay.Session, p *process, terminal bool) error {
 	defer p.Close()
 	defer context.AfterFunc(ctx, p.Close)()
-	output := func(stderr bool) writerFunc {
-		return func(data []byte) (int, error) {
-			return len(data), s.push(ctx, item{output: service.ExecOutput{Data: bytes.Clone(data), Stderr: stderr}})
-		}
-	}
 	// The engine resets the connection if the command leaves input unread, so the worker's status decides.
 	if terminal {
-		_, _ = io.Copy(output(false), p.Reader)
+		_, _ = io.Copy(s.Output(ctx, false), p.Reader)
 	} else {
-		_, _ = stdcopy.StdCopy(output(false), output(true), p.Reader)
+		_, _ = stdcopy.StdCopy(s.Output(ctx, false), s.Output(ctx, true), p.Reader)
 	}
 	delays := retry.Backoff{Initial: 5 * time.Millisecond, Max: retryInterval}
 	for {
 		rec := w.snapshot()
 		switch status := rec.Status; {
 		case rec.Exited:
-			s.update(func() { s.exitCode = &status.ExitCode })
+			s.Exit(status.ExitCode)
 			return nil
 		case status.State == service.StateFailed:
 			return errors.New(status.Message)

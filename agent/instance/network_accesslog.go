@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/internal/hosting/metricstore"
+	"github.com/slipway-ci/slipway/agent/internal/runs/relay"
 	"github.com/slipway-ci/slipway/agent/mask"
 	"github.com/slipway-ci/slipway/agent/proxy/table"
 	"github.com/slipway-ci/slipway/internal/base/retry"
@@ -24,9 +25,9 @@ func (c *console) accessLog(req *service.ConsoleRequest) (*service.ConsoleRespon
 		reader.Close()
 		return res, nil
 	}
-	s, fresh, err := c.open(req)
+	s, fresh, err := c.sessions.Open(req)
 	if err == nil && fresh {
-		err = c.run(s, func(ctx context.Context) error { return followAccess(ctx, s, reader) })
+		err = s.Run(c.m.tasks, func(ctx context.Context) error { return followAccess(ctx, s, reader) })
 	}
 	if err != nil || !fresh {
 		reader.Close()
@@ -34,7 +35,7 @@ func (c *console) accessLog(req *service.ConsoleRequest) (*service.ConsoleRespon
 	return res, err
 }
 
-func followAccess(ctx context.Context, s *session, reader *metricstore.AccessReader) error {
+func followAccess(ctx context.Context, s *relay.Session, reader *metricstore.AccessReader) error {
 	defer reader.Close()
 	for retry.Pause(ctx, followInterval) {
 		lines, err := reader.Next()
@@ -42,7 +43,7 @@ func followAccess(ctx context.Context, s *session, reader *metricstore.AccessRea
 			return err
 		}
 		for _, line := range lines {
-			if err := s.push(ctx, item{line: &line}); err != nil {
+			if err := s.PushLine(ctx, &line); err != nil {
 				return err
 			}
 		}

@@ -1,15 +1,13 @@
 package instance
 
 import (
-	"bytes"
 	"context"
 	"io"
 	"net"
 	"net/netip"
 	"time"
 
-	"github.com/docker/docker/api/types"
-
+	"github.com/slipway-ci/slipway/agent/internal/runs/relay"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -30,27 +28,25 @@ func (c *console) forward(ctx context.Context, req *service.ConsoleRequest) erro
 	} else if !state.running || !state.ip.IsValid() {
 		return ci.FieldErrorf(ci.Conflict, "instance", "instance %s is not running", to.Instance)
 	}
-	s, fresh, err := c.open(req)
+	s, fresh, err := c.sessions.Open(req)
 	if err != nil || !fresh {
 		return err
 	}
 	conn, err := (&net.Dialer{Timeout: forwardDialTimeout}).DialContext(ctx, "tcp", netip.AddrPortFrom(state.ip, to.Port).String())
 	if err != nil {
-		s.close()
+		s.Close()
 		return ci.FieldErrorf(ci.Conflict, "port", "instance %s accepts no connection on port %d; the program must listen on 0.0.0.0: %v",
 			to.Instance, to.Port, err)
 	}
-	s.input.process.Store(&process{HijackedResponse: types.HijackedResponse{Conn: conn}})
-	err = c.run(s, func(ctx context.Context) error {
+	s.SetInput(relay.Input{Conn: conn})
+	err = s.Run(c.m.tasks, func(ctx context.Context) error {
 		defer conn.Close()
 		defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-		_, err := io.Copy(writerFunc(func(data []byte) (int, error) {
-			return len(data), s.push(ctx, item{output: service.ExecOutput{Data: bytes.Clone(data)}})
-		}), conn)
+		_, err := io.Copy(s.Output(ctx, false), conn)
 		if err != nil {
 			return err
 		}
-		s.update(func() { s.exitCode = new(0) })
+		s.Exit(0)
 		<-ctx.Done()
 		return nil
 	})

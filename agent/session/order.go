@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 
+	"github.com/slipway-ci/slipway/internal/runs/shellorder"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/wire"
 
@@ -24,7 +25,8 @@ func (s *Session) handleOrder(ctx context.Context, conn *connection, o *pb.Agent
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if _, err := conn.client.Answer(ctx, answer); err != nil && o.GetKind() != "console" { // console orders are long polls, which are retried
+	longPoll := o.GetKind() == "console" || o.GetKind() == shellorder.Kind // these are retried
+	if _, err := conn.client.Answer(ctx, answer); err != nil && !longPoll {
 		s.cfg.Log.Warn("cannot answer an order", "order", o.GetKind(), "error", err)
 	}
 }

@@ -126,6 +126,7 @@ type keeper struct {
 	due     time.Time          // when all is killed; zero: not at all
 	asks    asking             // once all is to end
 	used    spent
+	shells  shells
 }
 
 // run claims the step in dir, runs it and records its exit.
@@ -338,6 +339,9 @@ func (k *keeper) reap() {
 			return
 		case pid == k.main:
 			k.status, k.ended = status, time.Now()
+			k.shells.close()
+		default:
+			k.shells.reaped(pid, status)
 		}
 		if err == nil {
 			k.used.add(used)

@@ -142,7 +142,7 @@ func (k *keeper) exec(p Pid1) Exit {
 	if err != nil {
 		dir = "." // only relative folders in PATH need it
 	}
-	spec := Spec{Argv: p.Argv, Dir: dir, Cgroups: ownCgroups}
+	spec := Spec{Argv: p.Argv, Dir: dir}
 	if spec.Env, err = AddEnv(os.Environ(), p.EnvFile); err != nil {
 		return startFailure(spec, err)
 	}
@@ -154,10 +154,11 @@ func (k *keeper) exec(p Pid1) Exit {
 			return startFailure(spec, err)
 		}
 	}
-	path, err := lookPath(spec)
+	path, spec, err := k.prepareCommand(spec)
 	if err != nil {
 		return startFailure(spec, err)
 	}
+	spec.Cgroups = ownCgroups // only for the exit record: children are already in them
 	attr := &syscall.ProcAttr{
 		Env: spec.Env, Files: []uintptr{0, 1, 2},
 		// Leader of a session and a group, as it would be as pid 1.
@@ -167,7 +168,7 @@ func (k *keeper) exec(p Pid1) Exit {
 		return k.execLogged(p, path, attr, spec, warnings)
 	}
 	fmt.Fprint(os.Stderr, warnings)
-	if k.main, err = syscall.ForkExec(path, p.Argv, attr); err != nil {
+	if k.main, err = syscall.ForkExec(path, spec.Argv, attr); err != nil {
 		return startFailure(spec, err)
 	}
 	k.tend()
@@ -187,7 +188,7 @@ func (k *keeper) execLogged(p Pid1, path string, attr *syscall.ProcAttr, spec Sp
 	}
 	fmt.Fprint(out.write[1], warnings)
 	attr.Files[1], attr.Files[2] = out.write[0].Fd(), out.write[1].Fd()
-	k.main, err = syscall.ForkExec(path, p.Argv, attr)
+	k.main, err = syscall.ForkExec(path, spec.Argv, attr)
 	if err = errors.Join(err, out.given()); err != nil {
 		k.say(log.close())
 		return startFailure(spec, err)

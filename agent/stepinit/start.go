@@ -33,7 +33,7 @@ func (k *keeper) start(spec Spec) (*outputs, error) {
 	var warnings string
 	spec.Env, warnings = withToolCaches(spec)
 	fmt.Fprint(out.write[1], warnings)
-	path, err := lookPath(spec)
+	path, spec, err := k.prepareCommand(spec)
 	if err != nil {
 		return nil, err
 	}

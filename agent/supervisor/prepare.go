@@ -197,6 +197,9 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 	if err != nil {
 		return err
 	}
+	if a.Step.Build == nil && a.Step.Actions == nil { // the runner of a job serves its shells
+		spec.Env = append(spec.Env, w.shellConfig(e).Variable())
+	}
 	if spec.Services, err = servicesOf(&a.Step, creds); err != nil {
 		return err
 	}

@@ -37,6 +37,9 @@ func (m *monitor) handleExit(ctx context.Context, verdict *Outcome, exit runtime
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+	if m.w.entry.Assignment.Step.Debug != nil && exit.Code == 0 {
+		verdict = debugOutcome("the step's main process was stopped")
+	}
 	var o Outcome
 	if verdict != nil {
 		o = *verdict

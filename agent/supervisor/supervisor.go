@@ -40,16 +40,18 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/relay"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
 // Supervisor owns the attempts of a host. It is safe for concurrent use.
 type Supervisor struct {
-	deps    Deps
-	journal *Journal
-	leases  *leases
-	uploads uploadLatency
+	deps     Deps
+	journal  *Journal
+	leases   *leases
+	uploads  uploadLatency
+	sessions relay.Table // of shells
 
 	// dirsMu keeps a sweep from renaming a directory that a new worker has just begun to use.
 	dirsMu sync.RWMutex

@@ -186,6 +186,8 @@ func (w *worker) watch(ctx, wantCtx context.Context) error {
 	}
 	m := w.newMonitor(ctx, rt)
 	defer m.close()
+	w.shells.Store(&shellUse{server: w.shellConfig(&w.entry), started: time.Now()})
+	defer w.shells.Store(nil)
 	m.watchExit()
 	m.limitDisk()
 	if endpointsPending {
@@ -289,6 +291,11 @@ func (m *monitor) loop(ctx, wantCtx context.Context) (*Outcome, *runtime.Exit, e
 			w.log.Say("stopped: the step's timeout of %s expired", step.Timeout)
 			return &Outcome{State: ci.AttemptTimedOut, Reason: ci.ReasonTimeout, Message: fmt.Sprintf("stopped after its timeout of %s", step.Timeout)}, nil, nil
 		case <-poll.C:
+			o := w.shells.Load().verdict(time.Now())
+			if o != nil && ctx.Err() == nil { // a stopping agent closes the shells itself
+				w.log.Say("%s", o.Message)
+				return o, nil, nil
+			}
 			m.pollReports()
 			m.serveSplit()
 			m.publishState(ctx)

@@ -61,10 +61,11 @@ type worker struct {
 
 	secrets         *masking
 	services        liveServices
-	repo            string            // the repository URL as assigned; valid once repoKnown is closed
-	repoKnown       chan struct{}     // see setRepoURL
-	endpointsClosed chan struct{}     // closed after the call that closes the step's endpoints
-	toolUses        []ci.ToolCacheUse // guarded by endpointsClosed
+	shells          atomic.Pointer[shellUse] // set while the step is monitored
+	repo            string                   // the repository URL as assigned; valid once repoKnown is closed
+	repoKnown       chan struct{}            // see setRepoURL
+	endpointsClosed chan struct{}            // closed after the call that closes the step's endpoints
+	toolUses        []ci.ToolCacheUse        // guarded by endpointsClosed
 	closeOnce       sync.Once
 	// removed is closed when the step's container is gone and the attempt has left its private engine.
 	removed     chan struct{}
@@ -446,7 +447,7 @@ func (w *worker) reportOf(phase string, o Outcome) Report {
 		Log: e.Manifest, Artifacts: e.Artifacts, ToolCaches: e.ToolCaches,
 		StartedAt: e.StartedAt, FinishedAt: o.FinishedAt, ImageDigest: e.Handle.ImageDigest, Usage: e.Usage,
 	}
-	if e.Assignment.Step.SkipIfPassed {
+	if e.Handle.ServiceDigests != "" {
 		r.ServiceDigests = strings.Fields(e.Handle.ServiceDigests)
 	}
 	switch {

@@ -92,7 +92,7 @@ var libs = []lib{
 	{"golang.org/x/net", []string{"internal/runs/otlp", "agent/internal/runs/toolserver", "agent/gateway/dockerproxy", "agent/internal/builds/engines", "coordinator/internal/network/certificates"}, "frames of HTTP/2, to read along what buildx says to BuildKit; DNS messages; public suffixes; valid HTTP headers; a limit of connections"},
 	{"golang.org/x/oauth2", []string{"coordinator/login"}, "the authorization code flow"},
 	{"golang.org/x/sync", []string{"*"}, "errgroup and semaphore"},
-	{"golang.org/x/sys", []string{"*"}, "system calls"},
+	{"golang.org/x/sys", []string{"*", "internal/runs/stepshell"}, "system calls"},
 	{"golang.org/x/term", []string{"cmd/*"}, "only a program has a terminal"},
 	{"golang.org/x/time", []string{"*"}, "rate limits"},
 	{"golang.org/x/tools", nil, "txtar in tests"},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/stepinit"
+	"github.com/slipway-ci/slipway/internal/runs/stepshell"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -72,6 +73,15 @@ func secretEnv(file string, cfg *container.Config) (err error) {
 		cfg.Env, err = stepinit.AddEnv(cfg.Env, file)
 	}
 	return err
+}
+
+// checkWithoutInit refuses a debug run in a container without our init, which alone holds back the command and serves shells.
+func checkWithoutInit(cfg *container.Config, why string) error {
+	shells, _ := stepshell.TakeConfig(cfg.Env)
+	if !shells.Debug || (len(cfg.Entrypoint) > 0 && cfg.Entrypoint[0] == initTarget) {
+		return nil
+	}
+	return ci.Errorf(ci.Invalid, "a debug run needs slipway-init, which this container cannot have: %s", why)
 }
 
 func recordDir(s runtime.Spec) string { return filepath.Join(s.Dir, "runtime", "exit") }
@@ -184,6 +194,9 @@ func (r *Runtime) bare(ctx context.Context, h runtime.Handle, c container.Inspec
 	argv := below(c)
 	cfg, host := *c.Config, *c.HostConfig
 	cfg.Entrypoint, cfg.Cmd = argv[:1], argv[1:]
+	if err := checkWithoutInit(&cfg, c.State.Error); err != nil {
+		return err
+	}
 	if m := mounted(c.Mounts, envTarget); m != nil {
 		if err := secretEnv(m.Source, &cfg); err != nil {
 			return infra(err, "start attempt %s without an init", h.Attempt)

@@ -132,6 +132,9 @@ func (r *Runtime) createFor(ctx context.Context, s runtime.Spec, img found, gate
 	for {
 		cfg, host := r.container(s, img, gateway, sandbox)
 		host.Ulimits = ulimits
+		if err := checkWithoutInit(cfg, r.noInitFor(cfg.Entrypoint)); err != nil {
+			return container.CreateResponse{}, nil, err
+		}
 		if err := errors.Join(secretEnv(s.EnvFile, cfg), r.ownNames(s, sandbox, host), makePoints(host.Mounts)); err != nil {
 			return container.CreateResponse{}, nil, err
 		}

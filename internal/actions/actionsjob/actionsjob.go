@@ -32,4 +32,6 @@ type Job struct {
 	// Socket leads to the job's engine, which is a private one unless HostEngine is set.
 	Socket     string
 	HostEngine *HostEngine
+	// Shells is the result of stepshell.Config.Variable.
+	Shells string
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/actions/jobdocker"
 	"github.com/slipway-ci/slipway/internal/actions/actionsjob"
 	"github.com/slipway-ci/slipway/internal/actions/jobendpoint"
+	"github.com/slipway-ci/slipway/internal/runs/stepshell"
 	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -75,8 +76,9 @@ func runFile(ctx context.Context, path string) error {
 func newJob(input *actionsjob.Job, engine *jobdocker.Client, variables []string, out io.Writer) *job {
 	host := newLocal(variables)
 	host.env["HOME"] = input.Home
+	shells, _ := stepshell.TakeConfig([]string{input.Shells})
 	return &job{
-		Job: input, log: newJobLog(out), local: host, executor: host, engine: engine,
+		Job: input, log: newJobLog(out), local: host, executor: host, engine: engine, shells: &jobShells{Config: shells},
 		contexts: object{}, jobContext: object{}, env: map[string]string{}, services: map[string]string{}, images: map[string]bool{},
 		stepCount: new(atomic.Int64), executions: new(atomic.Int64), slots: make(chan struct{}, maxBackground),
 	}
@@ -98,6 +100,9 @@ func (j *job) run(ctx context.Context, connect connector) error {
 	}
 	defer stopPorts()
 	err = j.execute(ctx)
+	if errors.Is(err, errDebugEnded) {
+		return err // a shell may still be running the steps
+	}
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpWait)
 	defer cancel()

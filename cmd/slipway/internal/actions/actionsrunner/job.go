@@ -54,6 +54,7 @@ type job struct {
 	// stop ends when the job is canceled.
 	stop      context.Context
 	log       *jobLog
+	shells    *jobShells
 	local     *local
 	executor  executor
 	engine    *jobdocker.Client
@@ -239,7 +240,31 @@ func (j *job) scope(ctx context.Context) actionsexpr.Scope {
 }
 
 // execute runs the steps. If ctx ends, only the steps and post steps whose conditions allow that still run.
+// In a debug run, the first shell runs them instead, and execute returns errDebugEnded when ctx ends.
 func (j *job) execute(ctx context.Context) error {
+	ready, err := j.serveShells(ctx)
+	if err != nil {
+		j.log.say("Warning: %v", err)
+	}
+	err = j.prepareSteps(ctx)
+	ready()
+	if j.shells.Debug {
+		<-ctx.Done()
+		return errDebugEnded
+	}
+	if err != nil {
+		return err
+	}
+	ctx = context.WithoutCancel(ctx)
+	j.runStage(ctx, &j.root, stagePre)
+	j.runStage(ctx, &j.root, stageMain)
+	j.finishBackground(ctx)
+	j.runStage(ctx, &j.root, stagePost)
+	return j.root.failure
+}
+
+// prepareSteps evaluates the job's own keys, fetches its actions and starts its containers.
+func (j *job) prepareSteps(ctx context.Context) error {
 	for _, level := range []definition{j.shared, j.body} {
 		env, err := evaluateVariables(j.scope(ctx), "env", level.Env)
 		if err != nil {
@@ -257,12 +282,7 @@ func (j *job) execute(ctx context.Context) error {
 	if err := j.startContainers(ctx); err != nil {
 		return j.failSetUp(err)
 	}
-	ctx = context.WithoutCancel(ctx)
-	j.runStage(ctx, &j.root, stagePre)
-	j.runStage(ctx, &j.root, stageMain)
-	j.finishBackground(ctx)
-	j.runStage(ctx, &j.root, stagePost)
-	return j.root.failure
+	return nil
 }
 
 func (j *job) failSetUp(err error) error {

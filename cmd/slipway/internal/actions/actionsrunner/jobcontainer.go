@@ -126,17 +126,24 @@ func (c *jobContainer) run(ctx context.Context, p process, out *output) error {
 	for i, arg := range p.argv {
 		p.argv[i] = c.paths.toContainer(arg)
 	}
-	mark := rand.Text()
-	env := exemptEndpoint(merged(c.env, c.paths.variables(p.env)))
-	env[processMark] = mark
+	command, mark := c.command(p)
 	lasting := context.WithoutCancel(ctx)
 	wait := func() error {
-		command := jobdocker.Command{Cmd: p.argv, Env: environ(env), WorkingDir: c.paths.toContainer(p.dir)}
 		return exitStatus(c.engine.Exec(lasting, c.id, command, &out.stdout, &out.stderr))
 	}
-	return supervise(ctx, wait, func(s syscall.Signal) {
-		_, _ = c.capture(lasting, jobdocker.Command{Cmd: []string{"sh", "-c", signalScript, "sh", strconv.Itoa(int(s)), mark}, WorkingDir: "/"})
-	})
+	return supervise(ctx, wait, func(s syscall.Signal) { c.signal(lasting, mark, s) })
+}
+
+// command returns a process with the container's variables and paths, and the mark by which signal finds it.
+func (c *jobContainer) command(p process) (_ jobdocker.Command, mark string) {
+	mark = rand.Text()
+	env := exemptEndpoint(merged(c.env, c.paths.variables(p.env)))
+	env[processMark] = mark
+	return jobdocker.Command{Cmd: p.argv, Env: environ(env), WorkingDir: c.paths.toContainer(p.dir)}, mark
+}
+
+func (c *jobContainer) signal(ctx context.Context, mark string, s syscall.Signal) {
+	_, _ = c.capture(ctx, jobdocker.Command{Cmd: []string{"sh", "-c", signalScript, "sh", strconv.Itoa(int(s)), mark}, WorkingDir: "/"})
 }
 
 // sharedLibrary matches a line in which a dynamic loader lists a library, or itself.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/slipway-ci/slipway/internal/actions/actioncache"
 	"github.com/slipway-ci/slipway/internal/actions/jobendpoint"
+	"github.com/slipway-ci/slipway/internal/runs/stepshell"
 )
 
 // nodeCommand stands for the Node.js that runs actions, whatever a step has put on PATH.
@@ -22,6 +23,8 @@ const nodeCommand = "slipway-node"
 type executor interface {
 	// run returns when the process has ended and out has its output. If ctx ends, it stops the process.
 	run(ctx context.Context, p process, out *output) error
+	// shell is stepshell.Server.Run.
+	shell(ctx context.Context, place *shellPlace, c stepshell.Command) (int, error)
 	// searchPath returns the PATH of the image.
 	searchPath() string
 }
@@ -129,12 +132,19 @@ func exemptEndpoint(env map[string]string) map[string]string {
 
 // start runs a script or a JavaScript action. p.env has only the action's inputs.
 func (x *execution) start(ctx context.Context, p process, out *output) error {
+	x.notePlace(p.dir)
+	p.env = x.processVariables(p.env)
+	return x.job.executor.run(ctx, p, out)
+}
+
+// processVariables is variables with the additions to PATH.
+func (x *execution) processVariables(inputs map[string]string) map[string]string {
 	j := x.job
-	p.env = x.variables(p.env)
+	env := x.variables(inputs)
 	if len(j.paths) > 0 {
-		p.env["PATH"] = strings.Join(j.paths, ":") + ":" + cmp.Or(p.env["PATH"], j.executor.searchPath())
+		env["PATH"] = strings.Join(j.paths, ":") + ":" + cmp.Or(env["PATH"], j.executor.searchPath())
 	}
-	return j.executor.run(ctx, p, out)
+	return env
 }
 
 // shells has the arguments and the file extension of the shells that GitHub knows by name.

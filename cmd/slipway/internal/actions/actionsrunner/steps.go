@@ -164,6 +164,9 @@ func (x *execution) processScope(ctx context.Context) actionsexpr.Scope {
 // but not with the job's cancellation.
 func (j *job) runStage(ctx context.Context, f *frame, at stage) {
 	for _, s := range f.stepsOf(at) {
+		if j.shells.Debug && (f.failure != nil || j.stop.Err() != nil) {
+			return
+		}
 		if s.Background && at == stageMain {
 			j.startBackground(ctx, s)
 			continue

@@ -12,6 +12,8 @@ import (
 	"io"
 	"net"
 	"strconv"
+	"sync"
+	"syscall"
 	"time"
 
 	"github.com/docker/docker/api/types"
@@ -175,6 +177,32 @@ func (c *Client) attach(ctx context.Context, open func(*client.Client) (types.Hi
 type Command struct {
 	Cmd, Env         []string
 	WorkingDir, User string
+	Input            io.Reader // may be nil
+	// Terminal, if set, gives the command one, and is called when the command has started.
+	Terminal func(Resize)
+}
+
+// Resize changes the size of a command's terminal.
+type Resize func(rows, columns uint32)
+
+// copyStreams returns at the end of the command's output.
+func (c Command) copyStreams(conn types.HijackedResponse, stdout, stderr io.Writer) (err error) {
+	if c.Input != nil {
+		var sending sync.WaitGroup // a read of the input cannot be interrupted, so nothing waits for it
+		sending.Go(func() {
+			_, _ = io.Copy(conn.Conn, c.Input) // the command need not read it
+			_ = conn.CloseWrite()
+		})
+	}
+	if c.Terminal != nil {
+		_, err = io.Copy(stdout, conn.Reader)
+	} else {
+		err = copyFrames(conn.Reader, stdout, stderr)
+	}
+	if c.Input != nil && errors.Is(err, syscall.ECONNRESET) {
+		return nil // the command has left input unread
+	}
+	return err
 }
 
 // Exec runs a command, copies its output and returns its exit code.
@@ -183,17 +211,26 @@ func (c *Client) Exec(ctx context.Context, id string, command Command, stdout, s
 	defer cancel()
 	created, err := c.api.ContainerExecCreate(ctx, id, container.ExecOptions{
 		Cmd: command.Cmd, Env: command.Env, WorkingDir: command.WorkingDir, User: command.User, AttachStdout: true, AttachStderr: true,
+		AttachStdin: command.Input != nil, Tty: command.Terminal != nil,
 	})
 	if err != nil {
 		return 0, dockerclient.Cause(err)
 	}
-	stream, err := c.attach(ctx, func(api *client.Client) (types.HijackedResponse, error) {
-		return api.ContainerExecAttach(ctx, created.ID, container.ExecAttachOptions{})
+	var conn types.HijackedResponse
+	_, err = c.attach(ctx, func(api *client.Client) (types.HijackedResponse, error) {
+		conn, err = api.ContainerExecAttach(ctx, created.ID, container.ExecAttachOptions{Tty: command.Terminal != nil})
+		return conn, err
 	})
 	if err != nil {
 		return 0, err
 	}
-	if err := copyFrames(stream, stdout, stderr); err != nil {
+	if command.Terminal != nil {
+		command.Terminal(func(rows, columns uint32) {
+			_ = c.api.ContainerExecResize(ctx, created.ID, container.ResizeOptions{Height: uint(rows), Width: uint(columns)}) // it may have exited
+		})
+	}
+	err = command.copyStreams(conn, stdout, stderr)
+	if err != nil {
 		return 0, cmp.Or(context.Cause(ctx), err)
 	}
 	for { // the stream can end before the process does

@@ -170,11 +170,11 @@ func (f *forwarder) serve(ctx context.Context, conn *net.TCPConn) (err error) {
 	var sending sync.WaitGroup
 	sending.Go(func() {
 		// A conflict means that the instance has stopped reading. Its answer may still arrive.
-		if err := s.sendInput(ctx); err != nil && ci.KindOf(err) != ci.Conflict {
+		if err := s.command().SendInput(ctx); err != nil && ci.KindOf(err) != ci.Conflict {
 			cancel(err)
 		}
 	})
-	if _, err := s.printOutput(ctx); err != nil {
+	if _, err := s.command().PrintOutput(ctx); err != nil {
 		cancel(err)
 	} else {
 		_ = conn.CloseWrite() // the client may have gone

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/remote"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/delivery/promotionview"
 	"github.com/slipway-ci/slipway/internal/base/retry"
@@ -68,7 +69,7 @@ func (t *jobTarget) watch(ctx context.Context, see func(*pb.JobRun) (bool, error
 	for failing := time.Duration(0); ; {
 		res, err := t.runs(ctx)
 		switch {
-		case ci.KindOf(err) == ci.Unavailable && failing < reconnectFor:
+		case ci.KindOf(err) == ci.Unavailable && failing < remote.ReconnectFor:
 			failing += jobPoll
 		case err != nil:
 			return err

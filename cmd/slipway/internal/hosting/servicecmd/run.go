@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/remote"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -41,10 +42,8 @@ The command needs the same role as "slipway service exec", and is written to the
 			if dash := cmd.ArgsLenAtDash(); len(args) < 2 || dash != 1 && dash != -1 {
 				return cli.Usagef("%s needs an environment, then -- and a command, as in: slipway service run beta -- sh", cmd.CommandPath())
 			}
-			in, inOK := terminalOf(env.In)
-			out, outOK := terminalOf(env.Out)
 			if !cmd.Flags().Changed("tty") {
-				o.tty = inOK && outOK
+				o.tty = remote.Interactive(env)
 			}
 			processes, err := o.processes(cmd.Context(), env, args[0])
 			if err != nil {
@@ -54,8 +53,8 @@ The command needs the same role as "slipway service exec", and is written to the
 			if err != nil {
 				return err
 			}
-			s := &execSession{execOptions: o, env: env, console: console, in: in, out: out}
-			return s.runOneOff(cmd.Context(), processes, args[1:], inOK, volumes)
+			s := &execSession{execOptions: o, env: env, console: console}
+			return s.runOneOff(cmd.Context(), processes, args[1:], volumes)
 		},
 	}
 	o.bind(cmd)
@@ -72,7 +71,7 @@ func (t *target) processes(ctx context.Context, env *cli.Env, environment string
 	return cli.Service(env, slipwayv1connect.NewProcessServiceClient)
 }
 
-func (s *execSession) runOneOff(ctx context.Context, api slipwayv1connect.ProcessServiceClient, command []string, interactive, volumes bool) error {
+func (s *execSession) runOneOff(ctx context.Context, api slipwayv1connect.ProcessServiceClient, command []string, volumes bool) error {
 	started, err := api.StartOneOff(ctx, &pb.StartOneOffRequest{
 		Environment: s.environment, Service: s.service, Sandbox: s.sandbox, Tenant: s.tenant, Command: command, Terminal: s.tty,
 		Volumes: volumes,
@@ -88,7 +87,7 @@ func (s *execSession) runOneOff(ctx context.Context, api slipwayv1connect.Proces
 	}
 	number := started.GetRun().GetNumber()
 	if err = s.attach(ctx, api, number); err == nil {
-		err = s.relay(ctx, interactive)
+		err = s.command().Relay(ctx)
 	}
 	if err != nil && !errors.As(err, new(*cli.ExitError)) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelWait)
@@ -104,10 +103,10 @@ func (s *execSession) runOneOff(ctx context.Context, api slipwayv1connect.Proces
 // attach waits for the container of a one-off command, and opens its session.
 func (s *execSession) attach(ctx context.Context, api slipwayv1connect.ProcessServiceClient, number int32) error {
 	req := &pb.AttachOneOffRequest{
-		Environment: s.environment, Service: s.service, Sandbox: s.sandbox, Tenant: s.tenant, Number: number, Terminal: s.size(),
+		Environment: s.environment, Service: s.service, Sandbox: s.sandbox, Tenant: s.tenant, Number: number, Terminal: s.command().Size(),
 	}
 	for pause, shown := 50*time.Millisecond, ""; ; pause = min(pause*5/4, time.Second) {
-		res, err := retrying(ctx, api.AttachOneOff, req)
+		res, err := remote.Retrying(ctx, api.AttachOneOff, req)
 		run := res.GetRun()
 		switch s.id = res.GetSession(); {
 		case err != nil || s.id != "":

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
@@ -148,11 +150,11 @@ func (r resolver) withStep(all []*pb.Run, step string) (found []*pb.Run, _ error
 	return found, nil
 }
 
-// latest returns the first run of `slipway runs ls`. For a change it adds the other runs that the same
+// latest returns the newest run. For a change it adds the other runs that the same
 // event has started, whose order is arbitrary, and refuses a run of another repository than the one here.
 func (r resolver) latest() ([]*pb.Run, error) {
 	req := &pb.ListRunsRequest{Limit: 1, Tenant: r.tenant}
-	res, err := r.cl.Runs().ListRuns(r.ctx, req)
+	res, err := r.list(req)
 	if err != nil {
 		return nil, err
 	}
@@ -170,12 +172,28 @@ func (r resolver) latest() ([]*pb.Run, error) {
 		return res.GetRuns(), nil
 	}
 	req.Limit, req.Sha, req.Before, req.SkipArchive = maxListed, newest.GetSha(), newest.GetId(), true
-	earlier, err := r.cl.Runs().ListRuns(r.ctx, req)
+	earlier, err := r.list(req)
 	siblings := slices.DeleteFunc(earlier.GetRuns(), func(run *pb.Run) bool {
 		sameWorkflow := run.GetWorkflow() == newest.GetWorkflow() && run.GetDirectory() == newest.GetDirectory()
 		return run.GetEvent() != newest.GetEvent() || run.GetRef() != newest.GetRef() || sameWorkflow
 	})
 	return append(res.GetRuns(), siblings...), err
+}
+
+// list returns the first page that has other runs than debug runs, without those. Only an ID names a debug run.
+func (r resolver) list(req *pb.ListRunsRequest) (*pb.ListRunsResponse, error) {
+	req = proto.CloneOf(req)
+	for {
+		res, err := r.cl.Runs().ListRuns(r.ctx, req)
+		if err != nil || len(res.GetRuns()) == 0 {
+			return res, err
+		}
+		req.Before = res.GetRuns()[len(res.GetRuns())-1].GetId()
+		res.Runs = slices.DeleteFunc(res.GetRuns(), func(run *pb.Run) bool { return run.GetDebug() != nil })
+		if len(res.GetRuns()) > 0 {
+			return res, nil
+		}
+	}
 }
 
 func foreign(here *clone.Clone, run *pb.Run) bool {
@@ -186,10 +204,10 @@ func foreign(here *clone.Clone, run *pb.Run) bool {
 // It searches the archive only if it must, because that reads every archived run.
 func (r resolver) ofCommit(commit string) ([]*pb.Run, error) {
 	req := &pb.ListRunsRequest{Tenant: r.tenant, Sha: commit, Limit: maxCandidates, SkipArchive: true}
-	res, err := r.cl.Runs().ListRuns(r.ctx, req)
+	res, err := r.list(req)
 	if err == nil && len(res.GetRuns()) == 0 && res.GetArchiveSkipped() {
 		req.SkipArchive, req.Limit = false, maxListed
-		res, err = r.cl.Runs().ListRuns(r.ctx, req)
+		res, err = r.list(req)
 	}
 	if exact := slices.DeleteFunc(slices.Clone(res.GetRuns()), (*pb.Run).GetDirty); len(exact) > 0 {
 		return exact, err

@@ -189,7 +189,7 @@ func (r *Report) readRuns(ctx context.Context, env *cli.Env, cl *slipway.Client)
 		if err != nil {
 			return err
 		}
-		runs = append(runs, slices.DeleteFunc(res.GetRuns(), func(run *pb.Run) bool { return !r.ownsRun(run) })...)
+		runs = append(runs, slices.DeleteFunc(res.GetRuns(), func(run *pb.Run) bool { return !r.ownsRun(run) || run.GetDebug() != nil })...)
 	}
 	if r.Clone == nil && !r.Everything {
 		overview := slipway.Service(cl, slipwayv1connect.NewOverviewServiceClient)

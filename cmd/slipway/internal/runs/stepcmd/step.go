@@ -22,7 +22,7 @@ import (
 // Command returns `slipway step`.
 func Command(env *cli.Env) *cobra.Command {
 	return cli.Noun("step", "Inspect, retry, skip and cancel steps",
-		showCommand(env), retryCommand(env), skipCommand(env), cancelCommand(env), whyCommand(env),
+		showCommand(env), retryCommand(env), skipCommand(env), cancelCommand(env), whyCommand(env), shellCommand(env),
 		approveCommand(env), rejectCommand(env), uploadCommand(env), splitCommand(env))
 }
 
