@@ -427,6 +427,10 @@ bench-tool-cache: build ## a Go build on a new host, beside a warm host and dire
 bench-usage: ## slipway usage over 90 days of 10,000 steps each, beside 1,000 each
 	$(GOTEST) -run '^$$' -bench '^BenchmarkUsage$$' -benchtime 9x ./coordinator/internal/runs/usage
 
+.PHONY: bench-shell
+bench-shell: build ## the time to a debug run's prompt, beside the step's own preparation (ARGS="-shell.rounds 3")
+	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkDebugRun$$' -benchtime 1x $(ARGS)
+
 .PHONY: bench-gossip
 bench-gossip: ## gossip of a thousand nodes in one process (GOSSIP_NODES=N)
 	$(GOTEST) -tags bench -count=1 -v -timeout 30m -run '^TestThousandNodes$$' ./shared/gossip

@@ -153,4 +153,5 @@ func actionsStorage(t *testing.T, f *actionsFleet) {
 	if note, err := fs.ReadFile(archive, "note.txt"); string(note) != "second" {
 		t.Errorf("the overwritten artifact has %q: %v", note, err)
 	}
+	debugJobStorage(t, f)
 }

@@ -93,6 +93,7 @@ func TestE2EActions(t *testing.T) {
 		{"storage", actionsStorage},
 		{"sources", actionsSources},
 		{"cancel", actionsCancel},
+		{"shell", actionsShell},
 		{"limits", actionsLimits},
 		{"fork", actionsFork},
 		{"environment", actionsEnvironment},

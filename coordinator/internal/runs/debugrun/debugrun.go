@@ -178,18 +178,28 @@ func render(r *ci.Run, at *ci.Attempt, req Request) (ci.Step, error) {
 		out.Image = pinned(s.Image, at.ImageDigest)
 		return out, nil
 	}
-	task, err := actions.Task(r, s.ID, at)
+	out.Actions, err = renderJob(*r, at, s.ID)
+	return out, err
+}
+
+// renderJob returns a GitHub Actions job with its task, and with a cache-mode that saves nothing.
+func renderJob(r ci.Run, at *ci.Attempt, step string) (*ci.ActionsStep, error) {
+	r.Workflow = new(*r.Workflow)
+	r.Workflow.Steps = slices.Clone(r.Workflow.Steps)
+	def := r.Workflow.Step(step)
+	job := *def.Actions
+	job.CacheMode = "none"
+	if actions.CacheAccessOf(def.Actions.CacheMode).Restore {
+		job.CacheMode = "read"
+	}
+	def.Actions = &job
+	task, err := actions.Task(&r, step, at)
 	if err != nil {
-		return out, err
+		return nil, err
 	}
 	task.Image = pinned(task.Image, at.ImageDigest)
-	out.Actions = new(*s.Actions)
-	out.Actions.Task = task
-	out.Actions.CacheMode = "none"
-	if actions.CacheAccessOf(s.Actions.CacheMode).Restore {
-		out.Actions.CacheMode = "read"
-	}
-	return out, nil
+	job.Task = task
+	return &job, nil
 }
 
 // pinned returns the digest if other hosts can pull it. An image from no registry has only an ID, and keeps its name.
