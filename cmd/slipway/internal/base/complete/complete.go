@@ -60,7 +60,7 @@ func installArgs(cmd *cobra.Command, env *cli.Env) {
 	var sources []source
 	repeats := false
 	for _, word := range strings.Fields(cmd.Use)[1:] {
-		if word == "|" || strings.HasPrefix(word, "-") { // the rest describes flags
+		if word == "|" || word == "[--" || strings.HasPrefix(word, "-") { // the rest describes flags or a command
 			break
 		}
 		repeats = strings.Contains(word, "...")
