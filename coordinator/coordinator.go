@@ -91,6 +91,7 @@ type coordinator struct {
 	archive        *archive.Keeper
 	results        *results.Reader
 	usage          *usage.History
+	logs           logTail
 	submit         *submit.Submitter
 	repos          repos
 	pipelines      *pipeline.Service
@@ -351,7 +352,8 @@ func (c *coordinator) wire() {
 	c.wireMetrics()
 	c.wireImages(guard)
 	c.wireMirror()
-	c.wireRepos(reader)
+	c.logs = logTail{reader, c.root}
+	c.wireRepos()
 	c.wirePipelines()
 	c.wireActionsJobs()
 	c.awsChecks = c.newAWSChecker()

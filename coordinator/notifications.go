@@ -12,6 +12,7 @@ func (c *coordinator) notifier() *notify.Sender {
 	return notify.New(notify.Config{
 		Store: c.store, Proposer: c.node, Now: c.node.Now, Archived: c.archive.Archive.Run, Secret: c.vault.Value,
 		LinkSecret: c.vault.LinkValue,
+		ReadLog:    c.logs.read,
 		RunURL:     func(run ci.RunID) string { return c.publicURL() + "/runs/" + string(run) },
 		ServiceURL: func(environment, name string) string {
 			if environment == "" {

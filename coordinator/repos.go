@@ -37,7 +37,7 @@ func (c *coordinator) issuerURL() string { return cmp.Or(c.cfg.IDTokenIssuer, c.
 
 // wireRepos creates the components for linked repositories. It needs the vault, the submitter and the
 // archive.
-func (c *coordinator) wireRepos(reader *logs.Reader) {
+func (c *coordinator) wireRepos() {
 	cfg, driver := c.cfg, drivers.Open
 	if cfg.forgeDriver != nil {
 		driver = cfg.forgeDriver
@@ -55,7 +55,7 @@ func (c *coordinator) wireRepos(reader *logs.Reader) {
 			Remote: c.remoteWorkflowsOfLink,
 		}),
 		reporter: report.New(report.Config{
-			Store: c.store, Proposer: c.node, Links: l, Archived: c.archive.Archive.Run, Tail: logTail{reader, c.root}.read, Results: c.results,
+			Store: c.store, Proposer: c.node, Links: l, Archived: c.archive.Archive.Run, ReadLog: c.logs.read, Results: c.results,
 		}),
 		webhooks: webhook.New(webhook.Config{
 			Store: c.store, Proposer: c.node, Links: l, Current: c.catchUp, Refused: c.audit("webhook.receive"), Answered: c.metrics.WebhookAnswered,
@@ -76,19 +76,20 @@ func (c *coordinator) catchUp(ctx context.Context) error {
 	return c.node.CatchUp(ctx)
 }
 
-// logTail adapts logs.Reader for the reporter.
+// logTail adapts logs.Reader for the reporter and the notifier.
 type logTail struct {
 	reader *logs.Reader
 	root   string
 }
 
-func (t logTail) read(ctx context.Context, r *ci.Run, step string, a *ci.Attempt, n int) ([]logpath.Record, error) {
+func (t logTail) read(ctx context.Context, r *ci.Run, step string, a *ci.Attempt, from int64, limit int) ([]logpath.Record, int64, error) {
 	log := logs.Log{
 		Path: logpath.Of(t.root, r, step, a), Attempt: a.ID,
 		Over: func() (ci.LogManifest, bool) { return a.WholeLog(), !a.Live() },
 	}
-	return logpath.TailWithoutServices(n, func(n int) ([]logpath.Record, error) {
-		page, err := t.reader.Read(ctx, log, logs.Query{Tail: n, Limit: n})
-		return page.Records, err
-	}, func(r logpath.Record) bool { return r.Stream == logpath.System && logpath.InServiceGroup(r.Data) })
+	page, err := t.reader.Read(ctx, log, logs.Query{From: max(from, 0), Tail: int(max(-from, 0)), Limit: limit})
+	if err == nil && page.Missing > 0 {
+		err = ci.Errorf(ci.Unavailable, "%d lines of the log are in the object store, which is unavailable", page.Missing)
+	}
+	return page.Records, page.Next, err
 }

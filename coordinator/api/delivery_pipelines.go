@@ -137,18 +137,19 @@ func (a *API) renderPromotion(ctx context.Context, p *promotion.Promotion) *pb.P
 		Id: p.ID, Tenant: string(p.Tenant), Service: p.Key.Service, Environment: p.Key.Environment, Sandbox: p.Key.Sandbox,
 		Release: p.ReleaseName(), Image: p.Image, Commit: p.Commit, Via: string(p.Via), Automatic: p.Automatic, RequestedBy: p.By.Name, Note: p.Note,
 		State: string(p.State), Done: p.State.Final(), Message: p.Message,
-		Verdict: renderVerdict(p.Decision.Verdict), Revision: p.Decision.Revision,
+		Verdict: a.renderGates(ctx, v, p.Decision.Verdict, p.Key.Service, p.Release), Revision: p.Decision.Revision,
 		Changes:    renderChanges(p.Decision.Changes, pipeline.Diff(v, p)),
 		Deployment: int32(p.Deployment), RollbackDeployment: int32(p.RollbackDeployment),
 		BuildRun: string(p.BuildRun), DeployRun: string(p.DeployRun.ID), VerifyRun: string(p.VerifyRun.ID), NeedsApproval: pipeline.NeedsApproval(p),
 		CreatedAt: timestamppb.New(p.CreatedAt), StartedAt: timeIfSet(p.StartedAt), FinishedAt: timeIfSet(p.FinishedAt),
-		Warnings: promotionWarnings(v, p).texts(), Dependents: a.promotionDependents(ctx, v, p),
+		Warnings: promotionWarnings(v, p).texts(), Dependents: a.promotionDependents(ctx, v, p), AwaitedBy: awaitedBy(v, p, a.cfg.Caller(ctx).sees),
 	}
 	if r := v.Release(p.Release); r != nil && r.Digest != "" {
 		out.Image = r.Digest
 	}
 	if r := v.Release(p.Release); r != nil {
 		out.Change = wire.Change(r.Source, r.Change)
+		out.PullRequests = shippedPulls(v, p, r)
 	}
 	if p.Via == promotion.ViaStep {
 		out.Step = string(p.Step.Run) + "/" + p.Step.Step
@@ -210,9 +211,15 @@ func timeIfSet(t time.Time) *timestamppb.Timestamp {
 }
 
 func renderChanges(c promotion.Changes, settings []configdiff.Change) *pb.ShippedChanges {
+	settings, identifiers := configdiff.Split(settings)
+	rendered := renderConfigChanges(settings)
+	for _, m := range renderConfigChanges(identifiers) {
+		m.Identifier = true
+		rendered = append(rendered, m)
+	}
 	return &pb.ShippedChanges{
 		FromRelease: c.From, Commits: renderCommits(c.Commits, c.CommitURL), More: c.More, Unknown: c.Unknown,
-		Removed: renderCommits(c.Removed, c.CommitURL), MoreRemoved: c.MoreRemoved, Settings: renderConfigChanges(settings),
+		Removed: renderCommits(c.Removed, c.CommitURL), MoreRemoved: c.MoreRemoved, Settings: rendered,
 	}
 }
 

@@ -31,6 +31,7 @@ func (s overviewService) ListAttention(ctx context.Context, req *pb.ListAttentio
 				}
 			}
 		}
+		dependenciesFirst(waiting)
 		return &pb.ListAttentionResponse{Items: append(failures, waiting...)}, err
 	})
 	if err != nil {

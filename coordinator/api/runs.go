@@ -18,7 +18,14 @@ func (a *API) GetRun(ctx context.Context, req *pb.GetRunRequest) (*pb.GetRunResp
 	if err != nil {
 		return nil, err
 	}
-	return &pb.GetRunResponse{Run: a.render(ctx, v, r), Index: index(r)}, nil
+	m := a.render(ctx, v, r)
+	if req.GetCriticalPath() {
+		m.CriticalPath = a.criticalPath(ctx, v, r)
+	}
+	if req.GetExcerpts() {
+		a.addExcerpts(ctx, r, m)
+	}
+	return &pb.GetRunResponse{Run: m, Index: index(r)}, nil
 }
 
 func index(r *ci.Run) string { return strconv.FormatUint(r.Index, 10) }

@@ -44,6 +44,7 @@ func (s dashboardService) GetHome(ctx context.Context, _ *pb.GetHomeRequest) (*p
 		user = v.User(who.Access.User)
 	}
 	res := &pb.GetHomeResponse{Mine: ownRuns(v, who, user)}
+	s.a.explainRows(ctx, v, res.GetMine())
 	v.ActiveRuns(func(r *ci.Run) bool {
 		if who.sees(r.Tenant) && who.roleIn(r.Tenant).Covers(ci.RoleMember) && awaitsApproval(v, r, who, user) {
 			res.Blocked = append(res.Blocked, summaryRow(r))

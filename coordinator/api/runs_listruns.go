@@ -31,7 +31,7 @@ type runQuery struct {
 	state            ci.RunState
 	workflow, branch string
 	sha              string
-	createdBy        string
+	creators         []string // any of them; an empty name matches all
 	repository       string
 	before           ci.RunID
 	limit            int
@@ -46,8 +46,13 @@ func (a *API) runQuery(ctx context.Context, req *pb.ListRunsRequest) (*runQuery,
 	q := &runQuery{
 		who: a.cfg.Caller(ctx), tenant: ci.TenantID(req.GetTenant()), state: ci.RunState(req.GetState()),
 		workflow: req.GetWorkflow(), branch: req.GetBranch(), sha: strings.ToLower(req.GetSha()),
-		before: ci.RunID(strings.ToLower(req.GetBefore())), limit: limit, createdBy: req.GetCreatedBy(),
+		before: ci.RunID(strings.ToLower(req.GetBefore())), limit: limit, creators: []string{req.GetCreatedBy()},
 		repository: req.GetRepository(),
+	}
+	if req.GetForgeLogins() && req.GetCreatedBy() != "" {
+		for _, f := range a.cfg.Store.View().Forges() {
+			q.creators = append(q.creators, f.Name+"/"+req.GetCreatedBy())
+		}
 	}
 	if req.GetAgent() != "" {
 		q.onAgent = ranOn(a.cfg.Store.View(), req.GetAgent())
@@ -70,12 +75,28 @@ func (q *runQuery) sees(t ci.TenantID) bool {
 	return q.who.sees(t) && (q.tenant == "" || q.tenant == t)
 }
 
-func (q *runQuery) filter() state.RunFilter {
-	return state.RunFilter{State: q.state, Workflow: q.workflow, Branch: q.branch, SHA: q.sha, CreatedBy: q.createdBy, Repo: q.repository}
+func (q *runQuery) filter(creator string) state.RunFilter {
+	return state.RunFilter{State: q.state, Workflow: q.workflow, Branch: q.branch, SHA: q.sha, CreatedBy: creator, Repo: q.repository}
 }
 
 func (q *runQuery) wants(r *ci.Run) bool {
-	return q.sees(r.Tenant) && q.filter().Matches(r) && q.hasAgent(r)
+	matches := slices.ContainsFunc(q.creators, func(creator string) bool { return q.filter(creator).Matches(r) })
+	return q.sees(r.Tenant) && matches && q.hasAgent(r)
+}
+
+// newest returns the matching runs of the state. With one more than the limit, there is another page.
+func (q *runQuery) newest(v *state.View) (runs []*ci.Run) {
+	for _, creator := range q.creators {
+		limit := len(runs) + q.limit
+		v.MatchingRuns(q.sees, q.filter(creator), q.before, func(r *ci.Run) bool {
+			if q.hasAgent(r) {
+				runs = append(runs, r)
+			}
+			return len(runs) <= limit
+		})
+	}
+	slices.SortFunc(runs, func(x, y *ci.Run) int { return cmp.Compare(y.ID, x.ID) })
+	return runs[:min(len(runs), q.limit+1)]
 }
 
 // hasAgent applies the one filter that has no index.
@@ -88,13 +109,7 @@ func (a *API) ListRuns(ctx context.Context, req *pb.ListRunsRequest) (*pb.ListRu
 		return nil, err
 	}
 	v := a.cfg.Store.View()
-	var runs []*ci.Run // one more than fits: there is another page
-	v.MatchingRuns(q.sees, q.filter(), q.before, func(r *ci.Run) bool {
-		if q.hasAgent(r) {
-			runs = append(runs, r)
-		}
-		return len(runs) <= q.limit
-	})
+	runs := q.newest(v)
 	res := &pb.ListRunsResponse{}
 	if req.GetSkipArchive() {
 		old, _ := archiveQuery(v, q, runs)
@@ -123,6 +138,7 @@ func (a *API) ListRuns(ctx context.Context, req *pb.ListRunsRequest) (*pb.ListRu
 		}
 		res.Runs = append(res.Runs, row)
 	}
+	a.explainRows(ctx, v, res.GetRuns())
 	return res, nil
 }
 

@@ -29,6 +29,9 @@ type logService struct{ a *API }
 
 // SearchLog returns the records of a log that match a query.
 func (s logService) SearchLog(ctx context.Context, req *pb.SearchLogRequest) (*pb.SearchLogResponse, error) {
+	if req.GetExcerpt() {
+		return s.searchExcerpt(ctx, req)
+	}
 	limit, err := bounded(req.GetLimit(), defaultMatches, maxMatches)
 	if err != nil {
 		return nil, err

@@ -75,10 +75,11 @@ func (s *Sender) deliver(ctx context.Context, n *ci.Notification, op *state.Reco
 			return nil
 		}
 	}
+	excerpt := s.excerpt(ctx, r, n)
 	if target.Kind == ci.NotifySlack {
-		return s.post(ctx, n, r.WorkflowID().Link, target, slackPayload(r, n, s.cfg.RunURL(r.ID)), op)
+		return s.post(ctx, n, r.WorkflowID().Link, target, slackPayload(r, n, s.cfg.RunURL(r.ID), excerpt), op)
 	}
-	return s.post(ctx, n, r.WorkflowID().Link, target, webhookPayload(r, n, s.cfg.RunURL(r.ID)), op)
+	return s.post(ctx, n, r.WorkflowID().Link, target, webhookPayload(r, n, s.cfg.RunURL(r.ID), excerpt), op)
 }
 
 // post sends a message to a target, and notes the response in op.

@@ -16,13 +16,14 @@ import (
 
 // payload is the body of a webhook. Receivers depend on its field names.
 type payload struct {
-	ID        string         `json:"id"`
-	Type      ci.NotifyEvent `json:"type"`
-	Timestamp time.Time      `json:"timestamp"`
-	Run       runPayload     `json:"run"`
-	Step      *stepPayload   `json:"step,omitempty"`
-	Reason    ci.Reason      `json:"reason,omitempty"`
-	Message   string         `json:"message,omitempty"`
+	ID        string          `json:"id"`
+	Type      ci.NotifyEvent  `json:"type"`
+	Timestamp time.Time       `json:"timestamp"`
+	Run       runPayload      `json:"run"`
+	Step      *stepPayload    `json:"step,omitempty"`
+	Reason    ci.Reason       `json:"reason,omitempty"`
+	Message   string          `json:"message,omitempty"`
+	Excerpt   *excerptPayload `json:"excerpt,omitempty"`
 }
 
 type runPayload struct {
@@ -46,8 +47,8 @@ type stepPayload struct {
 	State ci.StepState `json:"state"`
 }
 
-func webhookPayload(r *ci.Run, n *ci.Notification, link string) payload {
-	p := payload{ID: n.ID, Type: n.Event, Timestamp: n.At.UTC(), Reason: n.Reason, Message: n.Message, Run: runPayload{
+func webhookPayload(r *ci.Run, n *ci.Notification, link string, excerpt *excerptPayload) payload {
+	p := payload{ID: n.ID, Type: n.Event, Timestamp: n.At.UTC(), Reason: n.Reason, Message: n.Message, Excerpt: excerpt, Run: runPayload{
 		ID: r.ID, URL: link, Tenant: r.Tenant, Workflow: r.Workflow.Name, State: n.RunState, Fixed: n.Fixed, Round: n.Round,
 		Event: r.Event(), Trust: n.Trust.String(),
 		Repo: ci.RedactRepo(r.Source.Repo), SHA: r.Source.SHA, Branch: r.Source.Branch, Tag: r.Source.Tag,
@@ -78,20 +79,26 @@ func sign(key []byte, id, timestamp string, body []byte) (string, error) {
 // slackEscaper escapes the characters with which Slack text forms mentions and links.
 var slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
-func slackPayload(r *ci.Run, n *ci.Notification, link string) any {
-	return slackMessage(headline(r, n), n.Message, link, "Run "+string(r.ID))
+type object = map[string]any
+
+func slackPayload(r *ci.Run, n *ci.Notification, link string, excerpt *excerptPayload) any {
+	if excerpt == nil {
+		return slackMessage(headline(r, n), n.Message, link, "Run "+string(r.ID))
+	}
+	// Slack parses no markup in the text elements of rich text.
+	code := object{"type": "rich_text_preformatted", "elements": []object{{"type": "text", "text": excerpt.Text}}}
+	return slackMessage(headline(r, n), n.Message, excerpt.URL, "Run "+string(r.ID), object{"type": "rich_text", "elements": []object{code}})
 }
 
 // slackMessage puts the text that users control into a plain_text block, which has no markup.
-func slackMessage(text, detail, link, label string) any {
-	type object = map[string]any
+func slackMessage(text, detail, link, label string, more ...object) any {
 	return object{
 		"text": slackEscaper.Replace(text), "mrkdwn": false, // shown in desktop and mobile notifications
 		"unfurl_links": false,
-		"blocks": []object{
+		"blocks": append([]object{
 			{"type": "section", "text": object{"type": "plain_text", "text": strings.TrimSpace(text + "\n" + detail), "emoji": false}},
 			{"type": "context", "elements": []object{{"type": "mrkdwn", "text": fmt.Sprintf("<%s|%s>", slackEscaper.Replace(link), label)}}},
-		},
+		}, more...),
 	}
 }
 

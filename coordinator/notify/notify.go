@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
 // Limits of concurrent deliveries. The one per tenant keeps a tenant's slow receivers from
@@ -50,6 +51,9 @@ type Config struct {
 	PullURL func(link ci.RepoID, number int) string
 	// AllowNetworks are the non-public networks that may receive notifications.
 	AllowNetworks []netip.Prefix
+	// ReadLog returns at most limit records of an attempt's log after the first from, and the number of the last one.
+	// A negative from counts back from the end. Without it, notifications quote no log.
+	ReadLog func(ctx context.Context, r *ci.Run, step string, a *ci.Attempt, from int64, limit int) ([]logpath.Record, int64, error)
 }
 
 // Sender delivers notifications while Run runs.

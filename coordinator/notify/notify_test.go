@@ -228,7 +228,7 @@ func TestForksSendNothing(t *testing.T) {
 func TestSlackTextHasNoMarkup(t *testing.T) {
 	t.Parallel()
 	r := &ci.Run{Workflow: &ci.Workflow{Name: "<!channel>"}, Source: ci.Source{Branch: "<https://x.test|a&b>"}}
-	message := slackPayload(r, &ci.Notification{RunState: ci.RunFailed, Message: "<@U1>"}, "https://ci.test").(map[string]any)
+	message := slackPayload(r, &ci.Notification{RunState: ci.RunFailed, Message: "<@U1>"}, "https://ci.test", nil).(map[string]any)
 	section := message["blocks"].([]map[string]any)[0]["text"].(map[string]any)
 	if strings.ContainsAny(message["text"].(string), "<>") || section["type"] != "plain_text" {
 		t.Errorf("%v", message)

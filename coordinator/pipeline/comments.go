@@ -145,7 +145,7 @@ func describeSettings(b *strings.Builder, settings []configdiff.Change) {
 	}
 	b.WriteString("Settings that change:\n\n```diff\n")
 	omitted, limit := 0, b.Len()+maxReplySettings
-	for _, c := range settings {
+	for _, c := range slices.Concat(configdiff.Split(settings)) {
 		lines := ""
 		if c.From != nil {
 			lines += "- " + c.Key + ": " + *c.From + "\n"

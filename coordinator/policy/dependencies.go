@@ -43,6 +43,7 @@ func warning(g policy.Gate, format string, args ...any) policy.Condition {
 func (d Dependency) withLinks(c policy.Condition) policy.Condition {
 	c.Of = policy.Link{Text: d.Of, URL: d.OfURL}
 	c.On = policy.Link{Text: d.On, URL: d.OnURL}
+	c.Awaited = strings.Join(d.Missing, " ")
 	return c
 }
 

@@ -289,7 +289,9 @@ func (in *Promotion) upstream(env string) policy.Condition {
 	case v.Idle:
 		return unmet(policy.GateUpstream, scaleRemedy(env), "not verified in %s: no instance of the release has been healthy there", env)
 	case ok:
-		return met(policy.GateUpstream, "verified in %s", env)
+		c := met(policy.GateUpstream, "verified in %s", env)
+		c.Upstream = env
+		return c
 	}
 	return unmet(policy.GateUpstream, fmt.Sprintf("a member can promote the release to %s", env), "not verified in %s", env)
 }

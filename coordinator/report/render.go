@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -27,8 +28,8 @@ type result struct {
 	ci.Check
 	Title string
 	URL   string
-	Logs  map[string]string // by step
-	run   *ci.Run           // nil if the check has none, or it was deleted
+	Logs  map[string]quote // by step
+	run   *ci.Run          // nil if the check has none, or it was deleted
 
 	findings findings
 }
@@ -192,11 +193,31 @@ func section(res result) string {
 	steps(&b, res.run)
 	b.WriteString(res.findings.markdown)
 	for _, s := range res.run.Steps {
-		if log := tail(res.Logs[s.ID]); log != "" {
-			fmt.Fprintf(&b, "End of the log of %s (all of it: %s):\n\n%s\n", code(s.ID), code("slipway logs "+string(res.Run)+"/"+s.ID), block(log))
-		}
+		b.WriteString(res.Logs[s.ID].markdown(res, s.ID))
 	}
 	return b.String()
+}
+
+// quote is the excerpt of a failed step's log.
+type quote struct {
+	text    string
+	matched bool // it shows a recognized error
+	attempt int
+	line    int64 // 0 if it is unknown
+}
+
+func (q quote) markdown(res result, step string) string {
+	if q.text == "" {
+		return ""
+	}
+	title := "End of the log of " + code(step)
+	if q.matched {
+		title = "Error in the log of " + code(step)
+	}
+	if q.line > 0 && res.URL != "" {
+		title += fmt.Sprintf(", [line %d](<%s/steps/%s?attempt=%d#L%d>)", q.line, res.URL, url.PathEscape(step), q.attempt, q.line)
+	}
+	return fmt.Sprintf("%s (all of it: %s):\n\n%s\n", title, code("slipway logs "+string(res.Run)+"/"+step), block(plain(q.text)))
 }
 
 func steps(b *strings.Builder, r *ci.Run) {

@@ -55,11 +55,11 @@ func prose(markdown string) (text string) {
 // failing returns a failed run in which a user controls every text.
 func failing(text string, steps int) result {
 	r := &ci.Run{State: ci.RunFailed, Message: text}
-	res := result{Check: ci.Check{State: ci.CheckRun, Run: "01run", File: text}, Title: text, URL: "https://ci.test/runs/01run", Logs: map[string]string{}, run: r}
+	res := result{Check: ci.Check{State: ci.CheckRun, Run: "01run", File: text}, Title: text, URL: "https://ci.test/runs/01run", Logs: map[string]quote{}, run: r}
 	for i := range steps {
 		r.Steps = append(r.Steps, &ci.StepRun{ID: fmt.Sprint("step-", i), State: ci.StepFailed, Message: text})
 	}
-	res.Logs["step-0"], res.Problems = text, []ci.FileProblem{{}, {Message: text}}
+	res.Logs["step-0"], res.Problems = quote{text: text, matched: true, attempt: 2, line: 7}, []ci.FileProblem{{}, {Message: text}}
 	return res
 }
 
@@ -89,6 +89,14 @@ func TestLargeCommentFits(t *testing.T) {
 	body := comment(&ci.Repo{}, h, sandboxResult{}, mergeState{}, results)
 	if len(body) > forge.MaxTextSize || !strings.Contains(body, "more workflows do not fit") || !strings.Contains(body, "| 1950 more |") {
 		t.Errorf("the comment has %d bytes", len(body))
+	}
+}
+
+func TestQuoteLinksToItsLine(t *testing.T) {
+	want := "Error in the log of `step-0`, [line 7](<https://ci.test/runs/01run/steps/step-0?attempt=2#L7>)"
+	got := section(failing("not ok 1", 1))
+	if !strings.Contains(got, want) || !strings.Contains(got, "```text\nnot ok 1\n```") {
+		t.Errorf("got %s", got)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/failurelog"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/results"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -41,6 +42,9 @@ type Config struct {
 	Results  *results.Reader
 	// Tail returns the last records of an attempt's log. The agent has masked secrets in them.
 	Tail func(ctx context.Context, r *ci.Run, step string, a *ci.Attempt, records int) ([]logpath.Record, error)
+	// ReadLog returns at most limit records of an attempt's log after the first from, and the number of the last one.
+	// A negative from counts back from the end. If it is set, it replaces Tail.
+	ReadLog func(ctx context.Context, r *ci.Run, step string, a *ci.Attempt, from int64, limit int) ([]logpath.Record, int64, error)
 }
 
 // Reporter sends reports while Run runs.
@@ -263,7 +267,7 @@ func (g *gatherer) results(ctx context.Context, checks []ci.Check) (results []re
 			res.URL = g.cfg.Links.URL() + "/runs/" + string(c.Run)
 		}
 		if res.run != nil {
-			res.Title, res.Logs = res.run.Workflow.Name, g.tails(ctx, res.run)
+			res.Title, res.Logs = res.run.Workflow.Name, g.excerpts(ctx, res.run)
 			res.findings = g.findings(ctx, res.run, c.File)
 		}
 		results = append(results, res)
@@ -271,27 +275,33 @@ func (g *gatherer) results(ctx context.Context, checks []ci.Check) (results []re
 	return results, nil
 }
 
-// tails returns the ends of the logs of failed steps, by step.
-func (g *gatherer) tails(ctx context.Context, r *ci.Run) map[string]string {
-	tails := map[string]string{}
-	for _, s := range r.Steps {
-		a := s.Last()
-		if g.logs == 0 || !s.State.Failing() || a == nil || a.Fence == 0 {
-			continue
+// excerpts returns the excerpts of the logs of failed steps, by step.
+func (g *gatherer) excerpts(ctx context.Context, r *ci.Run) map[string]quote {
+	quotes := map[string]quote{}
+	for _, s := range failurelog.Steps(r) {
+		if g.logs == 0 {
+			break
 		}
 		g.logs--
-		ctx, cancel := context.WithTimeout(ctx, logTimeout)
-		records, err := g.cfg.Tail(ctx, r, s.ID, a, tailLines)
-		cancel()
+		q, err := g.quote(ctx, r, s)
 		if err != nil {
-			tails[s.ID], g.missing = "(the log is unavailable)", errNoLog
-			continue
+			q = quote{text: "(the log is unavailable)"}
+			g.missing = errNoLog
 		}
-		var text []byte
-		for _, record := range records {
-			text = record.AppendText(text)
-		}
-		tails[s.ID] = string(text)
+		quotes[s.ID] = q
 	}
-	return tails
+	return quotes
+}
+
+func (g *gatherer) quote(ctx context.Context, r *ci.Run, s *ci.StepRun) (quote, error) {
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
+	a := s.Last()
+	if g.cfg.ReadLog == nil {
+		records, err := g.cfg.Tail(ctx, r, s.ID, a, tailLines)
+		e := failurelog.Pick(records, 0, a)
+		return quote{text: e.Text(), matched: e.Matched}, err
+	}
+	e, _, err := failurelog.Read(ctx, g.cfg.ReadLog, r, s.ID, a)
+	return quote{text: e.Text(), matched: e.Matched, attempt: a.Number, line: e.Line}, err
 }

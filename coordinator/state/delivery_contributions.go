@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -158,4 +159,17 @@ func (v *View) MergedContributors(r *ci.Repo, commits []string) (logins []string
 		}
 	}
 	return logins
+}
+
+// MergedPulls returns the numbers of the merged pull requests whose head or merge commit is among commits.
+func (v *View) MergedPulls(r *ci.Repo, commits []string) (numbers []int) {
+	for _, commit := range commits {
+		for _, s := range keysUnder(v.t.contributions.indexes[contributionsByCommit], join(contributionLink(r), commit)+sep) {
+			number, err := strconv.Atoi(ci.PullNumber(split(s)[2]))
+			if err == nil && !slices.Contains(numbers, number) {
+				numbers = append(numbers, number)
+			}
+		}
+	}
+	return numbers
 }

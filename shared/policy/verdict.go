@@ -68,6 +68,10 @@ type Condition struct {
 	// Of is the pull request with a Depends-On line, and On the one that it names.
 	Of Link `json:",omitzero" level:"6" optional:"true"`
 	On Link `json:",omitzero" level:"6" optional:"true"`
+	// Awaited names the services that a Depends-On gate waits for, separated by spaces.
+	Awaited string `json:",omitempty" level:"6" optional:"true"`
+	// Upstream is the environment whose verification meets the condition.
+	Upstream string `json:",omitempty" level:"6" optional:"true"`
 }
 
 // Link is a name in the text of a condition, and the address of its page.

@@ -38,6 +38,7 @@ func RunRow(r *ci.Run) *pb.Run {
 		m.Debug = &pb.DebugRun{Run: string(d.Run), RunName: d.RunName, Lacks: d.Lacks}
 	}
 	m.Directory = r.Directory()
+	m.Failure = runFailure(r)
 	m.SavedSeconds = r.TimeSaved().Seconds()
 	if promotion := r.Promotion(); promotion != nil {
 		m.Service = promotion.Service

@@ -318,11 +318,15 @@ func (s *changeStory) mergeInOrder() {
 func (s *changeStory) shipInOrder() {
 	s.orders.awaitPromotion("beta", s.orders.start, "succeeded")
 	s.awaitPage(s.url("beta"), changedPage)
-	s.stock.awaitPromotion("prod", s.stock.start, "waiting")
+	awaited := s.stock.awaitPromotion("prod", s.stock.start, "waiting")
 	waiting := s.orders.awaitPromotion("prod", s.orders.start, "waiting")
 	shown := s.f.do("promotion", "show", waiting.ID).stdout
 	if !strings.Contains(shown, "waiting for stock") || servedAt(s.t, s.url("prod")) != stablePage {
 		s.t.Fatalf("orders must wait for stock in prod:\n%s", shown)
+	}
+	shown = s.f.do("promotion", "show", awaited.ID).stdout + s.f.do("promotion", "show", waiting.ID, "-o", "json").stdout
+	if !regexp.MustCompile(`(?s)Awaited by:? +orders r.*"awaited_services":\s*\[\s*"stock"`).MatchString(shown) {
+		s.t.Errorf("the promotions must name each other:\n%s", shown)
 	}
 	s.f.must("promote", "prod", "--service", "stock", "--wait")
 	s.orders.awaitPromotion("prod", s.orders.start, "succeeded")

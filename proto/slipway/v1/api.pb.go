@@ -340,7 +340,9 @@ func (x *SubmitRunResponse) GetExisted() bool {
 
 type GetRunRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`                                        // id, a unique prefix or suffix of it, or a name: ci#12, TENANT:ci#12
+	Excerpts      bool                   `protobuf:"varint,2,opt,name=excerpts,proto3" json:"excerpts,omitempty"`                             // set Step.excerpt for the first three failed steps that have a log
+	CriticalPath  bool                   `protobuf:"varint,3,opt,name=critical_path,json=criticalPath,proto3" json:"critical_path,omitempty"` // set Run.critical_path
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -380,6 +382,20 @@ func (x *GetRunRequest) GetRun() string {
 		return x.Run
 	}
 	return ""
+}
+
+func (x *GetRunRequest) GetExcerpts() bool {
+	if x != nil {
+		return x.Excerpts
+	}
+	return false
+}
+
+func (x *GetRunRequest) GetCriticalPath() bool {
+	if x != nil {
+		return x.CriticalPath
+	}
+	return false
 }
 
 type GetRunResponse struct {
@@ -443,10 +459,11 @@ type ListRunsRequest struct {
 	Branch        string                 `protobuf:"bytes,5,opt,name=branch,proto3" json:"branch,omitempty"`
 	Sha           string                 `protobuf:"bytes,6,opt,name=sha,proto3" json:"sha,omitempty"` // prefix
 	Tenant        string                 `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	CreatedBy     string                 `protobuf:"bytes,8,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`        // name of the user, without its kind
-	SkipArchive   bool                   `protobuf:"varint,9,opt,name=skip_archive,json=skipArchive,proto3" json:"skip_archive,omitempty"` // answer from the index alone; filtering archived runs reads each of them
-	Repository    string                 `protobuf:"bytes,70,opt,name=repository,proto3" json:"repository,omitempty"`                      // as in ChangeSummary
-	Agent         string                 `protobuf:"bytes,71,opt,name=agent,proto3" json:"agent,omitempty"`                                // name or id of an agent that had one of the run's attempts; it may have been removed
+	CreatedBy     string                 `protobuf:"bytes,8,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`          // name of the user, without its kind
+	SkipArchive   bool                   `protobuf:"varint,9,opt,name=skip_archive,json=skipArchive,proto3" json:"skip_archive,omitempty"`   // answer from the index alone; filtering archived runs reads each of them
+	ForgeLogins   bool                   `protobuf:"varint,130,opt,name=forge_logins,json=forgeLogins,proto3" json:"forge_logins,omitempty"` // created_by also matches that login on any forge, such as gitea/ann for ann
+	Repository    string                 `protobuf:"bytes,70,opt,name=repository,proto3" json:"repository,omitempty"`                        // as in ChangeSummary
+	Agent         string                 `protobuf:"bytes,71,opt,name=agent,proto3" json:"agent,omitempty"`                                  // name or id of an agent that had one of the run's attempts; it may have been removed
 	PageSize      int32                  `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string                 `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -542,6 +559,13 @@ func (x *ListRunsRequest) GetCreatedBy() string {
 func (x *ListRunsRequest) GetSkipArchive() bool {
 	if x != nil {
 		return x.SkipArchive
+	}
+	return false
+}
+
+func (x *ListRunsRequest) GetForgeLogins() bool {
+	if x != nil {
+		return x.ForgeLogins
 	}
 	return false
 }
@@ -3378,12 +3402,14 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x11SubmitRunResponse\x12!\n" +
 	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\x12/\n" +
 	"\bwarnings\x18\x02 \x03(\v2\x13.slipway.v1.ProblemR\bwarnings\x12\x18\n" +
-	"\aexisted\x18\x03 \x01(\bR\aexisted\"!\n" +
+	"\aexisted\x18\x03 \x01(\bR\aexisted\"b\n" +
 	"\rGetRunRequest\x12\x10\n" +
-	"\x03run\x18\x01 \x01(\tR\x03run\"I\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1a\n" +
+	"\bexcerpts\x18\x02 \x01(\bR\bexcerpts\x12#\n" +
+	"\rcritical_path\x18\x03 \x01(\bR\fcriticalPath\"I\n" +
 	"\x0eGetRunResponse\x12!\n" +
 	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\tR\x05index\"\xe7\x02\n" +
+	"\x05index\x18\x02 \x01(\tR\x05index\"\x8b\x03\n" +
 	"\x0fListRunsRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\x05R\x05limit\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\tR\x06before\x12\x14\n" +
@@ -3394,7 +3420,8 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x06tenant\x18\a \x01(\tR\x06tenant\x12\x1d\n" +
 	"\n" +
 	"created_by\x18\b \x01(\tR\tcreatedBy\x12!\n" +
-	"\fskip_archive\x18\t \x01(\bR\vskipArchive\x12\x1e\n" +
+	"\fskip_archive\x18\t \x01(\bR\vskipArchive\x12\"\n" +
+	"\fforge_logins\x18\x82\x01 \x01(\bR\vforgeLogins\x12\x1e\n" +
 	"\n" +
 	"repository\x18F \x01(\tR\n" +
 	"repository\x12\x14\n" +

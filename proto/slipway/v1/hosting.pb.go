@@ -2172,6 +2172,7 @@ type ConfigChange struct {
 	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	From          *string                `protobuf:"bytes,2,opt,name=from,proto3,oneof" json:"from,omitempty"`
 	To            *string                `protobuf:"bytes,3,opt,name=to,proto3,oneof" json:"to,omitempty"`
+	Identifier    bool                   `protobuf:"varint,4,opt,name=identifier,proto3" json:"identifier,omitempty"` // in ShippedChanges: it only identifies the release, as its commit and digest do
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2225,6 +2226,13 @@ func (x *ConfigChange) GetTo() string {
 		return *x.To
 	}
 	return ""
+}
+
+func (x *ConfigChange) GetIdentifier() bool {
+	if x != nil {
+		return x.Identifier
+	}
+	return false
 }
 
 // Release is an immutable version of a service.
@@ -4624,11 +4632,14 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\x0frelease_deleted\x18[ \x01(\bR\x0ereleaseDeleted\"5\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"^\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"~\n" +
 	"\fConfigChange\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x17\n" +
 	"\x04from\x18\x02 \x01(\tH\x00R\x04from\x88\x01\x01\x12\x13\n" +
-	"\x02to\x18\x03 \x01(\tH\x01R\x02to\x88\x01\x01B\a\n" +
+	"\x02to\x18\x03 \x01(\tH\x01R\x02to\x88\x01\x01\x12\x1e\n" +
+	"\n" +
+	"identifier\x18\x04 \x01(\bR\n" +
+	"identifierB\a\n" +
 	"\x05_fromB\x05\n" +
 	"\x03_to\"\xaf\x05\n" +
 	"\aRelease\x12\x12\n" +

@@ -676,19 +676,23 @@ func (x *Verdict) GetPolicies() []string {
 
 // Condition is the result of one gate.
 type Condition struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Gate          string                 `protobuf:"bytes,1,opt,name=gate,proto3" json:"gate,omitempty"` // such as approvals, window or check
-	Met           bool                   `protobuf:"varint,2,opt,name=met,proto3" json:"met,omitempty"`
-	Waived        bool                   `protobuf:"varint,3,opt,name=waived,proto3" json:"waived,omitempty"` // met only because a rollback or break-glass bypasses it
-	Why           string                 `protobuf:"bytes,4,opt,name=why,proto3" json:"why,omitempty"`
-	Source        string                 `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`                        // a policy with its version, "service file" or "built-in"
-	Remedy        string                 `protobuf:"bytes,6,opt,name=remedy,proto3" json:"remedy,omitempty"`                        // who can clear it; empty if it is met, or if only time can
-	ChangesAt     *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=changes_at,json=changesAt,proto3" json:"changes_at,omitempty"` // when the result changes without any action
-	Warning       bool                   `protobuf:"varint,8,opt,name=warning,proto3" json:"warning,omitempty"`                     // met, but with a warning that an approver should read
-	Unreadable    bool                   `protobuf:"varint,9,opt,name=unreadable,proto3" json:"unreadable,omitempty"`               // closed because its input cannot be read; see PromoteRequest.waive_unreadable
-	Links         []*ConditionLink       `protobuf:"bytes,10,rep,name=links,proto3" json:"links,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Gate            string                 `protobuf:"bytes,1,opt,name=gate,proto3" json:"gate,omitempty"` // such as approvals, window or check
+	Met             bool                   `protobuf:"varint,2,opt,name=met,proto3" json:"met,omitempty"`
+	Waived          bool                   `protobuf:"varint,3,opt,name=waived,proto3" json:"waived,omitempty"` // met only because a rollback or break-glass bypasses it
+	Why             string                 `protobuf:"bytes,4,opt,name=why,proto3" json:"why,omitempty"`
+	Source          string                 `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`                        // a policy with its version, "service file" or "built-in"
+	Remedy          string                 `protobuf:"bytes,6,opt,name=remedy,proto3" json:"remedy,omitempty"`                        // who can clear it; empty if it is met, or if only time can
+	ChangesAt       *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=changes_at,json=changesAt,proto3" json:"changes_at,omitempty"` // when the result changes without any action
+	Warning         bool                   `protobuf:"varint,8,opt,name=warning,proto3" json:"warning,omitempty"`                     // met, but with a warning that an approver should read
+	Unreadable      bool                   `protobuf:"varint,9,opt,name=unreadable,proto3" json:"unreadable,omitempty"`               // closed because its input cannot be read; see PromoteRequest.waive_unreadable
+	Links           []*ConditionLink       `protobuf:"bytes,10,rep,name=links,proto3" json:"links,omitempty"`
+	AwaitedServices []string               `protobuf:"bytes,11,rep,name=awaited_services,json=awaitedServices,proto3" json:"awaited_services,omitempty"` // those that a Depends-On gate waits for, if the caller can see them
+	VerifiedAt      *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=verified_at,json=verifiedAt,proto3" json:"verified_at,omitempty"`                // when the release passed the earlier environment of an upstream gate
+	VerifyRun       string                 `protobuf:"bytes,13,opt,name=verify_run,json=verifyRun,proto3" json:"verify_run,omitempty"`                   // the run that verified it there, if any
+	VerifyPromotion string                 `protobuf:"bytes,14,opt,name=verify_promotion,json=verifyPromotion,proto3" json:"verify_promotion,omitempty"` // the promotion that brought it there
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Condition) Reset() {
@@ -789,6 +793,34 @@ func (x *Condition) GetLinks() []*ConditionLink {
 		return x.Links
 	}
 	return nil
+}
+
+func (x *Condition) GetAwaitedServices() []string {
+	if x != nil {
+		return x.AwaitedServices
+	}
+	return nil
+}
+
+func (x *Condition) GetVerifiedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.VerifiedAt
+	}
+	return nil
+}
+
+func (x *Condition) GetVerifyRun() string {
+	if x != nil {
+		return x.VerifyRun
+	}
+	return ""
+}
+
+func (x *Condition) GetVerifyPromotion() string {
+	if x != nil {
+		return x.VerifyPromotion
+	}
+	return ""
 }
 
 // ConditionLink is a name in Condition.why, and the address of its page.
@@ -901,7 +933,7 @@ const file_slipway_v1_policy_proto_rawDesc = "" +
 	"\n" +
 	"conditions\x18\x02 \x03(\v2\x15.slipway.v1.ConditionR\n" +
 	"conditions\x12\x1a\n" +
-	"\bpolicies\x18\x03 \x03(\tR\bpolicies\"\xb1\x02\n" +
+	"\bpolicies\x18\x03 \x03(\tR\bpolicies\"\xe3\x03\n" +
 	"\tCondition\x12\x12\n" +
 	"\x04gate\x18\x01 \x01(\tR\x04gate\x12\x10\n" +
 	"\x03met\x18\x02 \x01(\bR\x03met\x12\x16\n" +
@@ -916,7 +948,13 @@ const file_slipway_v1_policy_proto_rawDesc = "" +
 	"unreadable\x18\t \x01(\bR\n" +
 	"unreadable\x12/\n" +
 	"\x05links\x18\n" +
-	" \x03(\v2\x19.slipway.v1.ConditionLinkR\x05links\"5\n" +
+	" \x03(\v2\x19.slipway.v1.ConditionLinkR\x05links\x12)\n" +
+	"\x10awaited_services\x18\v \x03(\tR\x0fawaitedServices\x12;\n" +
+	"\vverified_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"verifiedAt\x12\x1d\n" +
+	"\n" +
+	"verify_run\x18\r \x01(\tR\tverifyRun\x12)\n" +
+	"\x10verify_promotion\x18\x0e \x01(\tR\x0fverifyPromotion\"5\n" +
 	"\rConditionLink\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x10\n" +
 	"\x03url\x18\x02 \x01(\tR\x03url2\x88\x03\n" +
@@ -971,19 +1009,20 @@ var file_slipway_v1_policy_proto_depIdxs = []int32{
 	10, // 7: slipway.v1.Verdict.conditions:type_name -> slipway.v1.Condition
 	14, // 8: slipway.v1.Condition.changes_at:type_name -> google.protobuf.Timestamp
 	11, // 9: slipway.v1.Condition.links:type_name -> slipway.v1.ConditionLink
-	0,  // 10: slipway.v1.PolicyService.ApplyPolicy:input_type -> slipway.v1.ApplyPolicyRequest
-	2,  // 11: slipway.v1.PolicyService.ListPolicies:input_type -> slipway.v1.ListPoliciesRequest
-	4,  // 12: slipway.v1.PolicyService.GetPolicy:input_type -> slipway.v1.GetPolicyRequest
-	6,  // 13: slipway.v1.PolicyService.RemovePolicy:input_type -> slipway.v1.RemovePolicyRequest
-	1,  // 14: slipway.v1.PolicyService.ApplyPolicy:output_type -> slipway.v1.ApplyPolicyResponse
-	3,  // 15: slipway.v1.PolicyService.ListPolicies:output_type -> slipway.v1.ListPoliciesResponse
-	5,  // 16: slipway.v1.PolicyService.GetPolicy:output_type -> slipway.v1.GetPolicyResponse
-	7,  // 17: slipway.v1.PolicyService.RemovePolicy:output_type -> slipway.v1.RemovePolicyResponse
-	14, // [14:18] is the sub-list for method output_type
-	10, // [10:14] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	14, // 10: slipway.v1.Condition.verified_at:type_name -> google.protobuf.Timestamp
+	0,  // 11: slipway.v1.PolicyService.ApplyPolicy:input_type -> slipway.v1.ApplyPolicyRequest
+	2,  // 12: slipway.v1.PolicyService.ListPolicies:input_type -> slipway.v1.ListPoliciesRequest
+	4,  // 13: slipway.v1.PolicyService.GetPolicy:input_type -> slipway.v1.GetPolicyRequest
+	6,  // 14: slipway.v1.PolicyService.RemovePolicy:input_type -> slipway.v1.RemovePolicyRequest
+	1,  // 15: slipway.v1.PolicyService.ApplyPolicy:output_type -> slipway.v1.ApplyPolicyResponse
+	3,  // 16: slipway.v1.PolicyService.ListPolicies:output_type -> slipway.v1.ListPoliciesResponse
+	5,  // 17: slipway.v1.PolicyService.GetPolicy:output_type -> slipway.v1.GetPolicyResponse
+	7,  // 18: slipway.v1.PolicyService.RemovePolicy:output_type -> slipway.v1.RemovePolicyResponse
+	15, // [15:19] is the sub-list for method output_type
+	11, // [11:15] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_policy_proto_init() }

@@ -68,6 +68,8 @@ type Promotion struct {
 	CannotReview       string                 `protobuf:"bytes,71,opt,name=cannot_review,json=cannotReview,proto3" json:"cannot_review,omitempty"`       // why the caller cannot review it, while it needs a review
 	ReleaseFailure     string                 `protobuf:"bytes,72,opt,name=release_failure,json=releaseFailure,proto3" json:"release_failure,omitempty"` // as Release.failure, while it has not started
 	Dependents         []string               `protobuf:"bytes,120,rep,name=dependents,proto3" json:"dependents,omitempty"`                              // as in PlanPromotionResponse, while it is open or its deployment serves
+	AwaitedBy          []*WaitingPromotion    `protobuf:"bytes,130,rep,name=awaited_by,json=awaitedBy,proto3" json:"awaited_by,omitempty"`               // while it is open: promotions whose Depends-On gate waits for this service here
+	PullRequests       []*ConditionLink       `protobuf:"bytes,131,rep,name=pull_requests,json=pullRequests,proto3" json:"pull_requests,omitempty"`      // the known pull requests of the commits that it ships
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -364,6 +366,20 @@ func (x *Promotion) GetReleaseFailure() string {
 func (x *Promotion) GetDependents() []string {
 	if x != nil {
 		return x.Dependents
+	}
+	return nil
+}
+
+func (x *Promotion) GetAwaitedBy() []*WaitingPromotion {
+	if x != nil {
+		return x.AwaitedBy
+	}
+	return nil
+}
+
+func (x *Promotion) GetPullRequests() []*ConditionLink {
+	if x != nil {
+		return x.PullRequests
 	}
 	return nil
 }
@@ -2834,13 +2850,73 @@ func (x *DeliveryPeriod) GetRecoverySeconds() float64 {
 	return 0
 }
 
+// WaitingPromotion is a promotion that waits for another service. Its fields are empty if the caller cannot see its tenant.
+type WaitingPromotion struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Service       string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"`
+	Release       string                 `protobuf:"bytes,3,opt,name=release,proto3" json:"release,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitingPromotion) Reset() {
+	*x = WaitingPromotion{}
+	mi := &file_slipway_v1_promotions_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitingPromotion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitingPromotion) ProtoMessage() {}
+
+func (x *WaitingPromotion) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_promotions_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitingPromotion.ProtoReflect.Descriptor instead.
+func (*WaitingPromotion) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_promotions_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *WaitingPromotion) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *WaitingPromotion) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *WaitingPromotion) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
 var File_slipway_v1_promotions_proto protoreflect.FileDescriptor
 
 const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\n" +
 	"\x1bslipway/v1/promotions.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/hosting.proto\x1a\x18slipway/v1/options.proto\x1a\x17slipway/v1/policy.proto\x1a\x16slipway/v1/types.proto\"\xbd\n" +
-	"\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/hosting.proto\x1a\x18slipway/v1/options.proto\x1a\x17slipway/v1/policy.proto\x1a\x16slipway/v1/types.proto\"\xbc\v\n" +
 	"\tPromotion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x18\n" +
@@ -2891,7 +2967,10 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\x0frelease_failure\x18H \x01(\tR\x0ereleaseFailure\x12\x1e\n" +
 	"\n" +
 	"dependents\x18x \x03(\tR\n" +
-	"dependents\"\x88\x01\n" +
+	"dependents\x12<\n" +
+	"\n" +
+	"awaited_by\x18\x82\x01 \x03(\v2\x1c.slipway.v1.WaitingPromotionR\tawaitedBy\x12?\n" +
+	"\rpull_requests\x18\x83\x01 \x03(\v2\x19.slipway.v1.ConditionLinkR\fpullRequests\"\x88\x01\n" +
 	"\x11PromotionApproval\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
 	"\x04note\x18\x02 \x01(\tR\x04note\x12*\n" +
@@ -3098,7 +3177,11 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\x10recovery_seconds\x18\t \x01(\x01H\x02R\x0frecoverySeconds\x88\x01\x01B\x14\n" +
 	"\x12_lead_time_secondsB\x16\n" +
 	"\x14_change_failure_rateB\x13\n" +
-	"\x11_recovery_seconds2\xc2\t\n" +
+	"\x11_recovery_seconds\"V\n" +
+	"\x10WaitingPromotion\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\x12\x18\n" +
+	"\arelease\x18\x03 \x01(\tR\arelease2\xc2\t\n" +
 	"\x10PromotionService\x12]\n" +
 	"\rPlanPromotion\x12 .slipway.v1.PlanPromotionRequest\x1a!.slipway.v1.PlanPromotionResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12H\n" +
 	"\aPromote\x12\x1a.slipway.v1.PromoteRequest\x1a\x1b.slipway.v1.PromoteResponse\"\x04\xa8\xf4#\x04\x12\x80\x01\n" +
@@ -3131,7 +3214,7 @@ func file_slipway_v1_promotions_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_promotions_proto_rawDescData
 }
 
-var file_slipway_v1_promotions_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_slipway_v1_promotions_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_slipway_v1_promotions_proto_goTypes = []any{
 	(*Promotion)(nil),                  // 0: slipway.v1.Promotion
 	(*PromotionApproval)(nil),          // 1: slipway.v1.PromotionApproval
@@ -3168,80 +3251,84 @@ var file_slipway_v1_promotions_proto_goTypes = []any{
 	(*GetDeliveryMetricsResponse)(nil), // 32: slipway.v1.GetDeliveryMetricsResponse
 	(*ServiceDeliveryMetrics)(nil),     // 33: slipway.v1.ServiceDeliveryMetrics
 	(*DeliveryPeriod)(nil),             // 34: slipway.v1.DeliveryPeriod
-	(*Verdict)(nil),                    // 35: slipway.v1.Verdict
-	(*timestamppb.Timestamp)(nil),      // 36: google.protobuf.Timestamp
-	(*ChangeSummary)(nil),              // 37: slipway.v1.ChangeSummary
-	(*ConfigChange)(nil),               // 38: slipway.v1.ConfigChange
+	(*WaitingPromotion)(nil),           // 35: slipway.v1.WaitingPromotion
+	(*Verdict)(nil),                    // 36: slipway.v1.Verdict
+	(*timestamppb.Timestamp)(nil),      // 37: google.protobuf.Timestamp
+	(*ChangeSummary)(nil),              // 38: slipway.v1.ChangeSummary
+	(*ConditionLink)(nil),              // 39: slipway.v1.ConditionLink
+	(*ConfigChange)(nil),               // 40: slipway.v1.ConfigChange
 }
 var file_slipway_v1_promotions_proto_depIdxs = []int32{
-	35, // 0: slipway.v1.Promotion.verdict:type_name -> slipway.v1.Verdict
+	36, // 0: slipway.v1.Promotion.verdict:type_name -> slipway.v1.Verdict
 	1,  // 1: slipway.v1.Promotion.approvals:type_name -> slipway.v1.PromotionApproval
 	3,  // 2: slipway.v1.Promotion.changes:type_name -> slipway.v1.ShippedChanges
 	2,  // 3: slipway.v1.Promotion.break_glass:type_name -> slipway.v1.BreakGlassReview
-	36, // 4: slipway.v1.Promotion.created_at:type_name -> google.protobuf.Timestamp
-	36, // 5: slipway.v1.Promotion.started_at:type_name -> google.protobuf.Timestamp
-	36, // 6: slipway.v1.Promotion.finished_at:type_name -> google.protobuf.Timestamp
-	37, // 7: slipway.v1.Promotion.change:type_name -> slipway.v1.ChangeSummary
-	36, // 8: slipway.v1.PromotionApproval.at:type_name -> google.protobuf.Timestamp
-	36, // 9: slipway.v1.BreakGlassReview.due_at:type_name -> google.protobuf.Timestamp
-	36, // 10: slipway.v1.BreakGlassReview.reviewed_at:type_name -> google.protobuf.Timestamp
-	4,  // 11: slipway.v1.ShippedChanges.commits:type_name -> slipway.v1.ShippedCommit
-	38, // 12: slipway.v1.ShippedChanges.settings:type_name -> slipway.v1.ConfigChange
-	4,  // 13: slipway.v1.ShippedChanges.removed:type_name -> slipway.v1.ShippedCommit
-	36, // 14: slipway.v1.ShippedCommit.time:type_name -> google.protobuf.Timestamp
-	35, // 15: slipway.v1.PlanPromotionResponse.verdict:type_name -> slipway.v1.Verdict
-	3,  // 16: slipway.v1.PlanPromotionResponse.changes:type_name -> slipway.v1.ShippedChanges
-	0,  // 17: slipway.v1.PromoteResponse.promotion:type_name -> slipway.v1.Promotion
-	0,  // 18: slipway.v1.ListPromotionsResponse.promotions:type_name -> slipway.v1.Promotion
-	0,  // 19: slipway.v1.GetPromotionResponse.promotion:type_name -> slipway.v1.Promotion
-	0,  // 20: slipway.v1.ApprovePromotionResponse.promotion:type_name -> slipway.v1.Promotion
-	0,  // 21: slipway.v1.RejectPromotionResponse.promotion:type_name -> slipway.v1.Promotion
-	0,  // 22: slipway.v1.CancelPromotionResponse.promotion:type_name -> slipway.v1.Promotion
-	0,  // 23: slipway.v1.ReviewPromotionResponse.promotion:type_name -> slipway.v1.Promotion
-	27, // 24: slipway.v1.ListPipelinesResponse.pipelines:type_name -> slipway.v1.Pipeline
-	30, // 25: slipway.v1.ListPipelinesResponse.failures:type_name -> slipway.v1.ReleaseFailure
-	28, // 26: slipway.v1.Pipeline.latest:type_name -> slipway.v1.PipelineRelease
-	29, // 27: slipway.v1.Pipeline.stages:type_name -> slipway.v1.PipelineStage
-	28, // 28: slipway.v1.Pipeline.blocked:type_name -> slipway.v1.PipelineRelease
-	36, // 29: slipway.v1.PipelineRelease.created_at:type_name -> google.protobuf.Timestamp
-	28, // 30: slipway.v1.PipelineStage.current:type_name -> slipway.v1.PipelineRelease
-	0,  // 31: slipway.v1.PipelineStage.open:type_name -> slipway.v1.Promotion
-	0,  // 32: slipway.v1.PipelineStage.last:type_name -> slipway.v1.Promotion
-	28, // 33: slipway.v1.PipelineStage.next:type_name -> slipway.v1.PipelineRelease
-	36, // 34: slipway.v1.ReleaseFailure.at:type_name -> google.protobuf.Timestamp
-	33, // 35: slipway.v1.GetDeliveryMetricsResponse.services:type_name -> slipway.v1.ServiceDeliveryMetrics
-	34, // 36: slipway.v1.ServiceDeliveryMetrics.total:type_name -> slipway.v1.DeliveryPeriod
-	34, // 37: slipway.v1.ServiceDeliveryMetrics.periods:type_name -> slipway.v1.DeliveryPeriod
-	36, // 38: slipway.v1.DeliveryPeriod.start:type_name -> google.protobuf.Timestamp
-	5,  // 39: slipway.v1.PromotionService.PlanPromotion:input_type -> slipway.v1.PlanPromotionRequest
-	7,  // 40: slipway.v1.PromotionService.Promote:input_type -> slipway.v1.PromoteRequest
-	9,  // 41: slipway.v1.PromotionService.ListPromotions:input_type -> slipway.v1.ListPromotionsRequest
-	11, // 42: slipway.v1.PromotionService.GetPromotion:input_type -> slipway.v1.GetPromotionRequest
-	13, // 43: slipway.v1.PromotionService.ApprovePromotion:input_type -> slipway.v1.ApprovePromotionRequest
-	15, // 44: slipway.v1.PromotionService.RejectPromotion:input_type -> slipway.v1.RejectPromotionRequest
-	17, // 45: slipway.v1.PromotionService.CancelPromotion:input_type -> slipway.v1.CancelPromotionRequest
-	19, // 46: slipway.v1.PromotionService.ReviewPromotion:input_type -> slipway.v1.ReviewPromotionRequest
-	21, // 47: slipway.v1.PromotionService.BlockRelease:input_type -> slipway.v1.BlockReleaseRequest
-	23, // 48: slipway.v1.PromotionService.UnblockRelease:input_type -> slipway.v1.UnblockReleaseRequest
-	25, // 49: slipway.v1.PromotionService.ListPipelines:input_type -> slipway.v1.ListPipelinesRequest
-	31, // 50: slipway.v1.PromotionService.GetDeliveryMetrics:input_type -> slipway.v1.GetDeliveryMetricsRequest
-	6,  // 51: slipway.v1.PromotionService.PlanPromotion:output_type -> slipway.v1.PlanPromotionResponse
-	8,  // 52: slipway.v1.PromotionService.Promote:output_type -> slipway.v1.PromoteResponse
-	10, // 53: slipway.v1.PromotionService.ListPromotions:output_type -> slipway.v1.ListPromotionsResponse
-	12, // 54: slipway.v1.PromotionService.GetPromotion:output_type -> slipway.v1.GetPromotionResponse
-	14, // 55: slipway.v1.PromotionService.ApprovePromotion:output_type -> slipway.v1.ApprovePromotionResponse
-	16, // 56: slipway.v1.PromotionService.RejectPromotion:output_type -> slipway.v1.RejectPromotionResponse
-	18, // 57: slipway.v1.PromotionService.CancelPromotion:output_type -> slipway.v1.CancelPromotionResponse
-	20, // 58: slipway.v1.PromotionService.ReviewPromotion:output_type -> slipway.v1.ReviewPromotionResponse
-	22, // 59: slipway.v1.PromotionService.BlockRelease:output_type -> slipway.v1.BlockReleaseResponse
-	24, // 60: slipway.v1.PromotionService.UnblockRelease:output_type -> slipway.v1.UnblockReleaseResponse
-	26, // 61: slipway.v1.PromotionService.ListPipelines:output_type -> slipway.v1.ListPipelinesResponse
-	32, // 62: slipway.v1.PromotionService.GetDeliveryMetrics:output_type -> slipway.v1.GetDeliveryMetricsResponse
-	51, // [51:63] is the sub-list for method output_type
-	39, // [39:51] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	37, // 4: slipway.v1.Promotion.created_at:type_name -> google.protobuf.Timestamp
+	37, // 5: slipway.v1.Promotion.started_at:type_name -> google.protobuf.Timestamp
+	37, // 6: slipway.v1.Promotion.finished_at:type_name -> google.protobuf.Timestamp
+	38, // 7: slipway.v1.Promotion.change:type_name -> slipway.v1.ChangeSummary
+	35, // 8: slipway.v1.Promotion.awaited_by:type_name -> slipway.v1.WaitingPromotion
+	39, // 9: slipway.v1.Promotion.pull_requests:type_name -> slipway.v1.ConditionLink
+	37, // 10: slipway.v1.PromotionApproval.at:type_name -> google.protobuf.Timestamp
+	37, // 11: slipway.v1.BreakGlassReview.due_at:type_name -> google.protobuf.Timestamp
+	37, // 12: slipway.v1.BreakGlassReview.reviewed_at:type_name -> google.protobuf.Timestamp
+	4,  // 13: slipway.v1.ShippedChanges.commits:type_name -> slipway.v1.ShippedCommit
+	40, // 14: slipway.v1.ShippedChanges.settings:type_name -> slipway.v1.ConfigChange
+	4,  // 15: slipway.v1.ShippedChanges.removed:type_name -> slipway.v1.ShippedCommit
+	37, // 16: slipway.v1.ShippedCommit.time:type_name -> google.protobuf.Timestamp
+	36, // 17: slipway.v1.PlanPromotionResponse.verdict:type_name -> slipway.v1.Verdict
+	3,  // 18: slipway.v1.PlanPromotionResponse.changes:type_name -> slipway.v1.ShippedChanges
+	0,  // 19: slipway.v1.PromoteResponse.promotion:type_name -> slipway.v1.Promotion
+	0,  // 20: slipway.v1.ListPromotionsResponse.promotions:type_name -> slipway.v1.Promotion
+	0,  // 21: slipway.v1.GetPromotionResponse.promotion:type_name -> slipway.v1.Promotion
+	0,  // 22: slipway.v1.ApprovePromotionResponse.promotion:type_name -> slipway.v1.Promotion
+	0,  // 23: slipway.v1.RejectPromotionResponse.promotion:type_name -> slipway.v1.Promotion
+	0,  // 24: slipway.v1.CancelPromotionResponse.promotion:type_name -> slipway.v1.Promotion
+	0,  // 25: slipway.v1.ReviewPromotionResponse.promotion:type_name -> slipway.v1.Promotion
+	27, // 26: slipway.v1.ListPipelinesResponse.pipelines:type_name -> slipway.v1.Pipeline
+	30, // 27: slipway.v1.ListPipelinesResponse.failures:type_name -> slipway.v1.ReleaseFailure
+	28, // 28: slipway.v1.Pipeline.latest:type_name -> slipway.v1.PipelineRelease
+	29, // 29: slipway.v1.Pipeline.stages:type_name -> slipway.v1.PipelineStage
+	28, // 30: slipway.v1.Pipeline.blocked:type_name -> slipway.v1.PipelineRelease
+	37, // 31: slipway.v1.PipelineRelease.created_at:type_name -> google.protobuf.Timestamp
+	28, // 32: slipway.v1.PipelineStage.current:type_name -> slipway.v1.PipelineRelease
+	0,  // 33: slipway.v1.PipelineStage.open:type_name -> slipway.v1.Promotion
+	0,  // 34: slipway.v1.PipelineStage.last:type_name -> slipway.v1.Promotion
+	28, // 35: slipway.v1.PipelineStage.next:type_name -> slipway.v1.PipelineRelease
+	37, // 36: slipway.v1.ReleaseFailure.at:type_name -> google.protobuf.Timestamp
+	33, // 37: slipway.v1.GetDeliveryMetricsResponse.services:type_name -> slipway.v1.ServiceDeliveryMetrics
+	34, // 38: slipway.v1.ServiceDeliveryMetrics.total:type_name -> slipway.v1.DeliveryPeriod
+	34, // 39: slipway.v1.ServiceDeliveryMetrics.periods:type_name -> slipway.v1.DeliveryPeriod
+	37, // 40: slipway.v1.DeliveryPeriod.start:type_name -> google.protobuf.Timestamp
+	5,  // 41: slipway.v1.PromotionService.PlanPromotion:input_type -> slipway.v1.PlanPromotionRequest
+	7,  // 42: slipway.v1.PromotionService.Promote:input_type -> slipway.v1.PromoteRequest
+	9,  // 43: slipway.v1.PromotionService.ListPromotions:input_type -> slipway.v1.ListPromotionsRequest
+	11, // 44: slipway.v1.PromotionService.GetPromotion:input_type -> slipway.v1.GetPromotionRequest
+	13, // 45: slipway.v1.PromotionService.ApprovePromotion:input_type -> slipway.v1.ApprovePromotionRequest
+	15, // 46: slipway.v1.PromotionService.RejectPromotion:input_type -> slipway.v1.RejectPromotionRequest
+	17, // 47: slipway.v1.PromotionService.CancelPromotion:input_type -> slipway.v1.CancelPromotionRequest
+	19, // 48: slipway.v1.PromotionService.ReviewPromotion:input_type -> slipway.v1.ReviewPromotionRequest
+	21, // 49: slipway.v1.PromotionService.BlockRelease:input_type -> slipway.v1.BlockReleaseRequest
+	23, // 50: slipway.v1.PromotionService.UnblockRelease:input_type -> slipway.v1.UnblockReleaseRequest
+	25, // 51: slipway.v1.PromotionService.ListPipelines:input_type -> slipway.v1.ListPipelinesRequest
+	31, // 52: slipway.v1.PromotionService.GetDeliveryMetrics:input_type -> slipway.v1.GetDeliveryMetricsRequest
+	6,  // 53: slipway.v1.PromotionService.PlanPromotion:output_type -> slipway.v1.PlanPromotionResponse
+	8,  // 54: slipway.v1.PromotionService.Promote:output_type -> slipway.v1.PromoteResponse
+	10, // 55: slipway.v1.PromotionService.ListPromotions:output_type -> slipway.v1.ListPromotionsResponse
+	12, // 56: slipway.v1.PromotionService.GetPromotion:output_type -> slipway.v1.GetPromotionResponse
+	14, // 57: slipway.v1.PromotionService.ApprovePromotion:output_type -> slipway.v1.ApprovePromotionResponse
+	16, // 58: slipway.v1.PromotionService.RejectPromotion:output_type -> slipway.v1.RejectPromotionResponse
+	18, // 59: slipway.v1.PromotionService.CancelPromotion:output_type -> slipway.v1.CancelPromotionResponse
+	20, // 60: slipway.v1.PromotionService.ReviewPromotion:output_type -> slipway.v1.ReviewPromotionResponse
+	22, // 61: slipway.v1.PromotionService.BlockRelease:output_type -> slipway.v1.BlockReleaseResponse
+	24, // 62: slipway.v1.PromotionService.UnblockRelease:output_type -> slipway.v1.UnblockReleaseResponse
+	26, // 63: slipway.v1.PromotionService.ListPipelines:output_type -> slipway.v1.ListPipelinesResponse
+	32, // 64: slipway.v1.PromotionService.GetDeliveryMetrics:output_type -> slipway.v1.GetDeliveryMetricsResponse
+	53, // [53:65] is the sub-list for method output_type
+	41, // [41:53] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_promotions_proto_init() }
@@ -3260,7 +3347,7 @@ func file_slipway_v1_promotions_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_promotions_proto_rawDesc), len(file_slipway_v1_promotions_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

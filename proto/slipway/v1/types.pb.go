@@ -58,6 +58,9 @@ type Run struct {
 	Environment      string                 `protobuf:"bytes,40,opt,name=environment,proto3" json:"environment,omitempty"`                                                              // chosen at submit; empty for none
 	Warnings         []*Problem             `protobuf:"bytes,41,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                                    // likely mistakes in the workflow file; not in lists
 	IdleSeconds      float64                `protobuf:"fixed64,70,opt,name=idle_seconds,json=idleSeconds,proto3" json:"idle_seconds,omitempty"`                                         // the pauses before manual retries, which its duration leaves out
+	Failure          *RunFailure            `protobuf:"bytes,130,opt,name=failure,proto3" json:"failure,omitempty"`                                                                     // set once a step has failed; also in lists
+	WaitReason       *WaitReason            `protobuf:"bytes,131,opt,name=wait_reason,json=waitReason,proto3" json:"wait_reason,omitempty"`                                             // why a run with no step at work waits for an agent or its group; only in lists, for the first 20 such runs
+	CriticalPath     *CriticalPath          `protobuf:"bytes,132,opt,name=critical_path,json=criticalPath,proto3" json:"critical_path,omitempty"`                                       // only from GetRun, on request
 	ManualInputs     []*ManualInput         `protobuf:"bytes,45,rep,name=manual_inputs,json=manualInputs,proto3" json:"manual_inputs,omitempty"`                                        // who supplied what, oldest first; not in lists
 	Number           int32                  `protobuf:"varint,90,opt,name=number,proto3" json:"number,omitempty"`                                                                       // among the tenant's runs of this workflow name; 0 for an old run
 	Name             string                 `protobuf:"bytes,91,opt,name=name,proto3" json:"name,omitempty"`                                                                            // such as ci#12, which any call accepts in place of the id; empty without a number
@@ -311,6 +314,27 @@ func (x *Run) GetIdleSeconds() float64 {
 		return x.IdleSeconds
 	}
 	return 0
+}
+
+func (x *Run) GetFailure() *RunFailure {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
+}
+
+func (x *Run) GetWaitReason() *WaitReason {
+	if x != nil {
+		return x.WaitReason
+	}
+	return nil
+}
+
+func (x *Run) GetCriticalPath() *CriticalPath {
+	if x != nil {
+		return x.CriticalPath
+	}
+	return nil
 }
 
 func (x *Run) GetManualInputs() []*ManualInput {
@@ -753,6 +777,7 @@ type Step struct {
 	RunsIn        string                 `protobuf:"bytes,52,opt,name=runs_in,json=runsIn,proto3" json:"runs_in,omitempty"`                        // "environment", or empty for a build host
 	Services      []*StepService         `protobuf:"bytes,53,rep,name=services,proto3" json:"services,omitempty"`
 	Expands       bool                   `protobuf:"varint,60,opt,name=expands,proto3" json:"expands,omitempty"` // it runs on no agent, and adds the steps of a job whose matrix is computed
+	Excerpt       *LogExcerpt            `protobuf:"bytes,130,opt,name=excerpt,proto3" json:"excerpt,omitempty"` // only from GetRun, on request
 	Reuse         *StepReuse             `protobuf:"bytes,61,opt,name=reuse,proto3" json:"reuse,omitempty"`      // set for a step with skip_if_passed, once its lookup has ended
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -996,6 +1021,13 @@ func (x *Step) GetExpands() bool {
 		return x.Expands
 	}
 	return false
+}
+
+func (x *Step) GetExcerpt() *LogExcerpt {
+	if x != nil {
+		return x.Excerpt
+	}
+	return nil
 }
 
 func (x *Step) GetReuse() *StepReuse {
@@ -3398,12 +3430,382 @@ func (x *Problem) GetExcerpt() string {
 	return ""
 }
 
+// RunFailure names the step of a run that failed first.
+type RunFailure struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Step          string                 `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Message       string                 `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`                          // one line
+	OtherSteps    int32                  `protobuf:"varint,4,opt,name=other_steps,json=otherSteps,proto3" json:"other_steps,omitempty"` // how many more have failed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunFailure) Reset() {
+	*x = RunFailure{}
+	mi := &file_slipway_v1_types_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunFailure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunFailure) ProtoMessage() {}
+
+func (x *RunFailure) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunFailure.ProtoReflect.Descriptor instead.
+func (*RunFailure) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *RunFailure) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *RunFailure) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *RunFailure) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *RunFailure) GetOtherSteps() int32 {
+	if x != nil {
+		return x.OtherSteps
+	}
+	return 0
+}
+
+// LogExcerpt is the part of a log that most likely explains a failure.
+type LogExcerpt struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Attempt         int32                  `protobuf:"varint,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Line            float64                `protobuf:"fixed64,2,opt,name=line,proto3" json:"line,omitempty"`                                              // number of the line with the error, or else of the last line; 0 without lines
+	Matched         bool                   `protobuf:"varint,3,opt,name=matched,proto3" json:"matched,omitempty"`                                         // line is a recognized error; otherwise the excerpt is the end of the output
+	Lines           []*ExcerptLine         `protobuf:"bytes,4,rep,name=lines,proto3" json:"lines,omitempty"`                                              // at most 30, in order; their numbers may have gaps
+	UnsearchedLines float64                `protobuf:"fixed64,5,opt,name=unsearched_lines,json=unsearchedLines,proto3" json:"unsearched_lines,omitempty"` // how many lines at the start of a long log were not searched
+	Unavailable     string                 `protobuf:"bytes,6,opt,name=unavailable,proto3" json:"unavailable,omitempty"`                                  // why the log cannot be read
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *LogExcerpt) Reset() {
+	*x = LogExcerpt{}
+	mi := &file_slipway_v1_types_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogExcerpt) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogExcerpt) ProtoMessage() {}
+
+func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogExcerpt.ProtoReflect.Descriptor instead.
+func (*LogExcerpt) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *LogExcerpt) GetAttempt() int32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *LogExcerpt) GetLine() float64 {
+	if x != nil {
+		return x.Line
+	}
+	return 0
+}
+
+func (x *LogExcerpt) GetMatched() bool {
+	if x != nil {
+		return x.Matched
+	}
+	return false
+}
+
+func (x *LogExcerpt) GetLines() []*ExcerptLine {
+	if x != nil {
+		return x.Lines
+	}
+	return nil
+}
+
+func (x *LogExcerpt) GetUnsearchedLines() float64 {
+	if x != nil {
+		return x.UnsearchedLines
+	}
+	return 0
+}
+
+func (x *LogExcerpt) GetUnavailable() string {
+	if x != nil {
+		return x.Unavailable
+	}
+	return ""
+}
+
+// ExcerptLine is a line of a log as plain text.
+type ExcerptLine struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Line          float64                `protobuf:"fixed64,1,opt,name=line,proto3" json:"line,omitempty"` // record number, from 1
+	Text          string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`   // a long line is shortened
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExcerptLine) Reset() {
+	*x = ExcerptLine{}
+	mi := &file_slipway_v1_types_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExcerptLine) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExcerptLine) ProtoMessage() {}
+
+func (x *ExcerptLine) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExcerptLine.ProtoReflect.Descriptor instead.
+func (*ExcerptLine) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *ExcerptLine) GetLine() float64 {
+	if x != nil {
+		return x.Line
+	}
+	return 0
+}
+
+func (x *ExcerptLine) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+// CriticalPath is the chain of steps that determined a run's duration. It covers the time from submission to the end, or to now.
+type CriticalPath struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	TotalSeconds     float64                `protobuf:"fixed64,1,opt,name=total_seconds,json=totalSeconds,proto3" json:"total_seconds,omitempty"` // the sum of the next three, and of the segments
+	WaitingSeconds   float64                `protobuf:"fixed64,2,opt,name=waiting_seconds,json=waitingSeconds,proto3" json:"waiting_seconds,omitempty"`
+	PreparingSeconds float64                `protobuf:"fixed64,3,opt,name=preparing_seconds,json=preparingSeconds,proto3" json:"preparing_seconds,omitempty"`
+	RunningSeconds   float64                `protobuf:"fixed64,4,opt,name=running_seconds,json=runningSeconds,proto3" json:"running_seconds,omitempty"`
+	Segments         []*PathSegment         `protobuf:"bytes,5,rep,name=segments,proto3" json:"segments,omitempty"` // in order, without gaps
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *CriticalPath) Reset() {
+	*x = CriticalPath{}
+	mi := &file_slipway_v1_types_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CriticalPath) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CriticalPath) ProtoMessage() {}
+
+func (x *CriticalPath) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CriticalPath.ProtoReflect.Descriptor instead.
+func (*CriticalPath) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *CriticalPath) GetTotalSeconds() float64 {
+	if x != nil {
+		return x.TotalSeconds
+	}
+	return 0
+}
+
+func (x *CriticalPath) GetWaitingSeconds() float64 {
+	if x != nil {
+		return x.WaitingSeconds
+	}
+	return 0
+}
+
+func (x *CriticalPath) GetPreparingSeconds() float64 {
+	if x != nil {
+		return x.PreparingSeconds
+	}
+	return 0
+}
+
+func (x *CriticalPath) GetRunningSeconds() float64 {
+	if x != nil {
+		return x.RunningSeconds
+	}
+	return 0
+}
+
+func (x *CriticalPath) GetSegments() []*PathSegment {
+	if x != nil {
+		return x.Segments
+	}
+	return nil
+}
+
+// PathSegment is a part of a critical path.
+type PathSegment struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Step    string                 `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`        // empty for time that belongs to no step
+	Attempt int32                  `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"` // 0 without one
+	Phase   string                 `protobuf:"bytes,3,opt,name=phase,proto3" json:"phase,omitempty"`      // waiting, preparing or running
+	// For waiting: agent, backoff, approval, concurrency_group, manual_retry or scheduling. For running: child_run, deployment or empty.
+	Cause         string  `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`
+	OffsetSeconds float64 `protobuf:"fixed64,5,opt,name=offset_seconds,json=offsetSeconds,proto3" json:"offset_seconds,omitempty"` // from the run's submission
+	Seconds       float64 `protobuf:"fixed64,6,opt,name=seconds,proto3" json:"seconds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PathSegment) Reset() {
+	*x = PathSegment{}
+	mi := &file_slipway_v1_types_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PathSegment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PathSegment) ProtoMessage() {}
+
+func (x *PathSegment) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PathSegment.ProtoReflect.Descriptor instead.
+func (*PathSegment) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *PathSegment) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *PathSegment) GetAttempt() int32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *PathSegment) GetPhase() string {
+	if x != nil {
+		return x.Phase
+	}
+	return ""
+}
+
+func (x *PathSegment) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *PathSegment) GetOffsetSeconds() float64 {
+	if x != nil {
+		return x.OffsetSeconds
+	}
+	return 0
+}
+
+func (x *PathSegment) GetSeconds() float64 {
+	if x != nil {
+		return x.Seconds
+	}
+	return 0
+}
+
 var File_slipway_v1_types_proto protoreflect.FileDescriptor
 
 const file_slipway_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/types.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbf\v\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xec\f\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
@@ -3439,7 +3841,11 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x11concurrency_group\x18\x1b \x01(\tR\x10concurrencyGroup\x12 \n" +
 	"\venvironment\x18( \x01(\tR\venvironment\x12/\n" +
 	"\bwarnings\x18) \x03(\v2\x13.slipway.v1.ProblemR\bwarnings\x12!\n" +
-	"\fidle_seconds\x18F \x01(\x01R\vidleSeconds\x12<\n" +
+	"\fidle_seconds\x18F \x01(\x01R\vidleSeconds\x121\n" +
+	"\afailure\x18\x82\x01 \x01(\v2\x16.slipway.v1.RunFailureR\afailure\x128\n" +
+	"\vwait_reason\x18\x83\x01 \x01(\v2\x16.slipway.v1.WaitReasonR\n" +
+	"waitReason\x12>\n" +
+	"\rcritical_path\x18\x84\x01 \x01(\v2\x18.slipway.v1.CriticalPathR\fcriticalPath\x12<\n" +
 	"\rmanual_inputs\x18- \x03(\v2\x17.slipway.v1.ManualInputR\fmanualInputs\x12\x16\n" +
 	"\x06number\x18Z \x01(\x05R\x06number\x12\x12\n" +
 	"\x04name\x18[ \x01(\tR\x04name\x121\n" +
@@ -3484,7 +3890,7 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
 	"\x04what\x18\x03 \x01(\tR\x04what\x12\x10\n" +
 	"\x03run\x18\x04 \x01(\tR\x03run\x12*\n" +
-	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\x9c\t\n" +
+	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xcf\t\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3524,7 +3930,8 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x06deploy\x183 \x01(\tR\x06deploy\x12\x17\n" +
 	"\aruns_in\x184 \x01(\tR\x06runsIn\x123\n" +
 	"\bservices\x185 \x03(\v2\x17.slipway.v1.StepServiceR\bservices\x12\x18\n" +
-	"\aexpands\x18< \x01(\bR\aexpands\x12+\n" +
+	"\aexpands\x18< \x01(\bR\aexpands\x121\n" +
+	"\aexcerpt\x18\x82\x01 \x01(\v2\x16.slipway.v1.LogExcerptR\aexcerpt\x12+\n" +
 	"\x05reuse\x18= \x01(\v2\x15.slipway.v1.StepReuseR\x05reuse\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3772,7 +4179,38 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x04code\x18\x05 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x06 \x01(\tR\amessage\x12\x12\n" +
 	"\x04hint\x18\a \x01(\tR\x04hint\x12\x18\n" +
-	"\aexcerpt\x18\b \x01(\tR\aexcerptB\x9f\x01\n" +
+	"\aexcerpt\x18\b \x01(\tR\aexcerpt\"s\n" +
+	"\n" +
+	"RunFailure\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\tR\x04step\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12\x1f\n" +
+	"\vother_steps\x18\x04 \x01(\x05R\n" +
+	"otherSteps\"\xd0\x01\n" +
+	"\n" +
+	"LogExcerpt\x12\x18\n" +
+	"\aattempt\x18\x01 \x01(\x05R\aattempt\x12\x12\n" +
+	"\x04line\x18\x02 \x01(\x01R\x04line\x12\x18\n" +
+	"\amatched\x18\x03 \x01(\bR\amatched\x12-\n" +
+	"\x05lines\x18\x04 \x03(\v2\x17.slipway.v1.ExcerptLineR\x05lines\x12)\n" +
+	"\x10unsearched_lines\x18\x05 \x01(\x01R\x0funsearchedLines\x12 \n" +
+	"\vunavailable\x18\x06 \x01(\tR\vunavailable\"5\n" +
+	"\vExcerptLine\x12\x12\n" +
+	"\x04line\x18\x01 \x01(\x01R\x04line\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\"\xe7\x01\n" +
+	"\fCriticalPath\x12#\n" +
+	"\rtotal_seconds\x18\x01 \x01(\x01R\ftotalSeconds\x12'\n" +
+	"\x0fwaiting_seconds\x18\x02 \x01(\x01R\x0ewaitingSeconds\x12+\n" +
+	"\x11preparing_seconds\x18\x03 \x01(\x01R\x10preparingSeconds\x12'\n" +
+	"\x0frunning_seconds\x18\x04 \x01(\x01R\x0erunningSeconds\x123\n" +
+	"\bsegments\x18\x05 \x03(\v2\x17.slipway.v1.PathSegmentR\bsegments\"\xa8\x01\n" +
+	"\vPathSegment\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\tR\x04step\x12\x18\n" +
+	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
+	"\x05phase\x18\x03 \x01(\tR\x05phase\x12\x14\n" +
+	"\x05cause\x18\x04 \x01(\tR\x05cause\x12%\n" +
+	"\x0eoffset_seconds\x18\x05 \x01(\x01R\roffsetSeconds\x12\x18\n" +
+	"\aseconds\x18\x06 \x01(\x01R\asecondsB\x9f\x01\n" +
 	"\x0ecom.slipway.v1B\n" +
 	"TypesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
@@ -3790,7 +4228,7 @@ func file_slipway_v1_types_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_types_proto_rawDescData
 }
 
-var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_slipway_v1_types_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: slipway.v1.Run
 	(*ActionsRun)(nil),            // 1: slipway.v1.ActionsRun
@@ -3825,77 +4263,88 @@ var file_slipway_v1_types_proto_goTypes = []any{
 	(*LogRecord)(nil),             // 30: slipway.v1.LogRecord
 	(*ErrorDetail)(nil),           // 31: slipway.v1.ErrorDetail
 	(*Problem)(nil),               // 32: slipway.v1.Problem
-	nil,                           // 33: slipway.v1.Run.ParamsEntry
-	nil,                           // 34: slipway.v1.Run.VarsEntry
-	nil,                           // 35: slipway.v1.Step.OutputsEntry
-	nil,                           // 36: slipway.v1.Step.MatrixEntry
-	nil,                           // 37: slipway.v1.BlockApproval.FieldsEntry
-	nil,                           // 38: slipway.v1.Agent.TagsEntry
-	(*timestamppb.Timestamp)(nil), // 39: google.protobuf.Timestamp
+	(*RunFailure)(nil),            // 33: slipway.v1.RunFailure
+	(*LogExcerpt)(nil),            // 34: slipway.v1.LogExcerpt
+	(*ExcerptLine)(nil),           // 35: slipway.v1.ExcerptLine
+	(*CriticalPath)(nil),          // 36: slipway.v1.CriticalPath
+	(*PathSegment)(nil),           // 37: slipway.v1.PathSegment
+	nil,                           // 38: slipway.v1.Run.ParamsEntry
+	nil,                           // 39: slipway.v1.Run.VarsEntry
+	nil,                           // 40: slipway.v1.Step.OutputsEntry
+	nil,                           // 41: slipway.v1.Step.MatrixEntry
+	nil,                           // 42: slipway.v1.BlockApproval.FieldsEntry
+	nil,                           // 43: slipway.v1.Agent.TagsEntry
+	(*timestamppb.Timestamp)(nil), // 44: google.protobuf.Timestamp
 }
 var file_slipway_v1_types_proto_depIdxs = []int32{
-	33, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
-	39, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
-	39, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
-	39, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
+	38, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
+	44, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
+	44, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
+	44, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
 	6,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
 	32, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
-	5,  // 6: slipway.v1.Run.manual_inputs:type_name -> slipway.v1.ManualInput
-	3,  // 7: slipway.v1.Run.change:type_name -> slipway.v1.ChangeSummary
-	34, // 8: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
-	1,  // 9: slipway.v1.Run.actions:type_name -> slipway.v1.ActionsRun
-	4,  // 10: slipway.v1.Run.debug:type_name -> slipway.v1.DebugRun
-	2,  // 11: slipway.v1.ActionsRun.pins:type_name -> slipway.v1.ActionPin
-	39, // 12: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
-	18, // 13: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
-	35, // 14: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
-	39, // 15: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
-	39, // 16: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
-	13, // 17: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
-	36, // 18: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
-	10, // 19: slipway.v1.Step.block:type_name -> slipway.v1.Block
-	9,  // 20: slipway.v1.Step.services:type_name -> slipway.v1.StepService
-	7,  // 21: slipway.v1.Step.reuse:type_name -> slipway.v1.StepReuse
-	8,  // 22: slipway.v1.StepReuse.from:type_name -> slipway.v1.ReusedAttempt
-	11, // 23: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
-	12, // 24: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
-	39, // 25: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
-	37, // 26: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
-	39, // 27: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
-	39, // 28: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	39, // 29: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	16, // 30: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
-	17, // 31: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
-	15, // 32: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
-	8,  // 33: slipway.v1.Attempt.reused:type_name -> slipway.v1.ReusedAttempt
-	14, // 34: slipway.v1.Attempt.tool_caches:type_name -> slipway.v1.ToolCacheUse
-	39, // 35: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
-	39, // 36: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
-	38, // 37: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
-	28, // 38: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
-	28, // 39: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
-	39, // 40: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
-	39, // 41: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
-	21, // 42: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
-	20, // 43: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
-	39, // 44: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
-	39, // 45: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
-	39, // 46: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
-	39, // 47: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
-	23, // 48: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
-	39, // 49: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
-	25, // 50: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
-	26, // 51: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
-	39, // 52: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
-	39, // 53: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
-	39, // 54: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	39, // 55: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
-	32, // 56: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
-	57, // [57:57] is the sub-list for method output_type
-	57, // [57:57] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	33, // 6: slipway.v1.Run.failure:type_name -> slipway.v1.RunFailure
+	18, // 7: slipway.v1.Run.wait_reason:type_name -> slipway.v1.WaitReason
+	36, // 8: slipway.v1.Run.critical_path:type_name -> slipway.v1.CriticalPath
+	5,  // 9: slipway.v1.Run.manual_inputs:type_name -> slipway.v1.ManualInput
+	3,  // 10: slipway.v1.Run.change:type_name -> slipway.v1.ChangeSummary
+	39, // 11: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
+	1,  // 12: slipway.v1.Run.actions:type_name -> slipway.v1.ActionsRun
+	4,  // 13: slipway.v1.Run.debug:type_name -> slipway.v1.DebugRun
+	2,  // 14: slipway.v1.ActionsRun.pins:type_name -> slipway.v1.ActionPin
+	44, // 15: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
+	18, // 16: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
+	40, // 17: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
+	44, // 18: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
+	44, // 19: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
+	13, // 20: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
+	41, // 21: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
+	10, // 22: slipway.v1.Step.block:type_name -> slipway.v1.Block
+	9,  // 23: slipway.v1.Step.services:type_name -> slipway.v1.StepService
+	34, // 24: slipway.v1.Step.excerpt:type_name -> slipway.v1.LogExcerpt
+	7,  // 25: slipway.v1.Step.reuse:type_name -> slipway.v1.StepReuse
+	8,  // 26: slipway.v1.StepReuse.from:type_name -> slipway.v1.ReusedAttempt
+	11, // 27: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
+	12, // 28: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
+	44, // 29: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
+	42, // 30: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
+	44, // 31: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
+	44, // 32: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	44, // 33: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	16, // 34: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
+	17, // 35: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
+	15, // 36: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
+	8,  // 37: slipway.v1.Attempt.reused:type_name -> slipway.v1.ReusedAttempt
+	14, // 38: slipway.v1.Attempt.tool_caches:type_name -> slipway.v1.ToolCacheUse
+	44, // 39: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
+	44, // 40: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
+	43, // 41: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
+	28, // 42: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
+	28, // 43: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
+	44, // 44: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
+	44, // 45: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
+	21, // 46: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
+	20, // 47: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
+	44, // 48: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
+	44, // 49: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
+	44, // 50: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
+	44, // 51: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
+	23, // 52: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
+	44, // 53: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
+	25, // 54: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
+	26, // 55: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
+	44, // 56: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
+	44, // 57: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
+	44, // 58: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	44, // 59: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
+	32, // 60: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
+	35, // 61: slipway.v1.LogExcerpt.lines:type_name -> slipway.v1.ExcerptLine
+	37, // 62: slipway.v1.CriticalPath.segments:type_name -> slipway.v1.PathSegment
+	63, // [63:63] is the sub-list for method output_type
+	63, // [63:63] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_types_proto_init() }
@@ -3911,7 +4360,7 @@ func file_slipway_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_types_proto_rawDesc), len(file_slipway_v1_types_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

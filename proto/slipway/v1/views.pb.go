@@ -32,8 +32,9 @@ type SearchLogRequest struct {
 	Query         string                 `protobuf:"bytes,4,opt,name=query,proto3" json:"query,omitempty"`      // at most 1024 bytes; matched against each record without its ANSI escape sequences
 	Regex         bool                   `protobuf:"varint,5,opt,name=regex,proto3" json:"regex,omitempty"`     // query is an RE2 expression
 	CaseSensitive bool                   `protobuf:"varint,6,opt,name=case_sensitive,json=caseSensitive,proto3" json:"case_sensitive,omitempty"`
-	Cursor        string                 `protobuf:"bytes,7,opt,name=cursor,proto3" json:"cursor,omitempty"` // as in ReadLog
-	Limit         int32                  `protobuf:"varint,8,opt,name=limit,proto3" json:"limit,omitempty"`  // matches, default 100, at most 1000
+	Cursor        string                 `protobuf:"bytes,7,opt,name=cursor,proto3" json:"cursor,omitempty"`    // as in ReadLog
+	Limit         int32                  `protobuf:"varint,8,opt,name=limit,proto3" json:"limit,omitempty"`     // matches, default 100, at most 1000
+	Excerpt       bool                   `protobuf:"varint,9,opt,name=excerpt,proto3" json:"excerpt,omitempty"` // return the excerpt of a failure instead of matches; query and cursor must be empty
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -124,11 +125,19 @@ func (x *SearchLogRequest) GetLimit() int32 {
 	return 0
 }
 
+func (x *SearchLogRequest) GetExcerpt() bool {
+	if x != nil {
+		return x.Excerpt
+	}
+	return false
+}
+
 type SearchLogResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Matches       []*LogMatch            `protobuf:"bytes,1,rep,name=matches,proto3" json:"matches,omitempty"`
 	Cursor        string                 `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"` // number of records scanned from the start of the log; pass it to continue
 	Done          bool                   `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`    // the search reached the current end of the log
+	Excerpt       *LogExcerpt            `protobuf:"bytes,4,opt,name=excerpt,proto3" json:"excerpt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -182,6 +191,13 @@ func (x *SearchLogResponse) GetDone() bool {
 		return x.Done
 	}
 	return false
+}
+
+func (x *SearchLogResponse) GetExcerpt() *LogExcerpt {
+	if x != nil {
+		return x.Excerpt
+	}
+	return nil
 }
 
 type LogMatch struct {
@@ -1782,7 +1798,7 @@ var File_slipway_v1_views_proto protoreflect.FileDescriptor
 const file_slipway_v1_views_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/views.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\xd3\x01\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\xed\x01\n" +
 	"\x10SearchLogRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x18\n" +
@@ -1791,11 +1807,13 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\x05regex\x18\x05 \x01(\bR\x05regex\x12%\n" +
 	"\x0ecase_sensitive\x18\x06 \x01(\bR\rcaseSensitive\x12\x16\n" +
 	"\x06cursor\x18\a \x01(\tR\x06cursor\x12\x14\n" +
-	"\x05limit\x18\b \x01(\x05R\x05limit\"o\n" +
+	"\x05limit\x18\b \x01(\x05R\x05limit\x12\x18\n" +
+	"\aexcerpt\x18\t \x01(\bR\aexcerpt\"\xa1\x01\n" +
 	"\x11SearchLogResponse\x12.\n" +
 	"\amatches\x18\x01 \x03(\v2\x14.slipway.v1.LogMatchR\amatches\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x12\n" +
-	"\x04done\x18\x03 \x01(\bR\x04done\"2\n" +
+	"\x04done\x18\x03 \x01(\bR\x04done\x120\n" +
+	"\aexcerpt\x18\x04 \x01(\v2\x16.slipway.v1.LogExcerptR\aexcerpt\"2\n" +
 	"\bLogMatch\x12\x12\n" +
 	"\x04line\x18\x01 \x01(\x01R\x04line\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\"w\n" +
@@ -2009,62 +2027,64 @@ var file_slipway_v1_views_proto_goTypes = []any{
 	nil,                               // 27: slipway.v1.RepeatRunRequest.ParamsEntry
 	nil,                               // 28: slipway.v1.ListQueueResponse.ReasonsEntry
 	nil,                               // 29: slipway.v1.QueuedStep.TagsEntry
-	(*timestamppb.Timestamp)(nil),     // 30: google.protobuf.Timestamp
-	(*Problem)(nil),                   // 31: slipway.v1.Problem
-	(*Run)(nil),                       // 32: slipway.v1.Run
-	(*WaitReason)(nil),                // 33: slipway.v1.WaitReason
-	(*Resources)(nil),                 // 34: slipway.v1.Resources
+	(*LogExcerpt)(nil),                // 30: slipway.v1.LogExcerpt
+	(*timestamppb.Timestamp)(nil),     // 31: google.protobuf.Timestamp
+	(*Problem)(nil),                   // 32: slipway.v1.Problem
+	(*Run)(nil),                       // 33: slipway.v1.Run
+	(*WaitReason)(nil),                // 34: slipway.v1.WaitReason
+	(*Resources)(nil),                 // 35: slipway.v1.Resources
 }
 var file_slipway_v1_views_proto_depIdxs = []int32{
 	2,  // 0: slipway.v1.SearchLogResponse.matches:type_name -> slipway.v1.LogMatch
-	30, // 1: slipway.v1.GetLogDownloadResponse.expires_at:type_name -> google.protobuf.Timestamp
-	5,  // 2: slipway.v1.GetRunWorkflowResponse.params:type_name -> slipway.v1.ParamSpec
-	8,  // 3: slipway.v1.GetRunWorkflowResponse.overrides:type_name -> slipway.v1.StepOverride
-	25, // 4: slipway.v1.StepOverride.params:type_name -> slipway.v1.StepOverride.ParamsEntry
-	5,  // 5: slipway.v1.InspectWorkflowResponse.params:type_name -> slipway.v1.ParamSpec
-	31, // 6: slipway.v1.InspectWorkflowResponse.problems:type_name -> slipway.v1.Problem
-	11, // 7: slipway.v1.InspectWorkflowResponse.environments:type_name -> slipway.v1.WorkflowEnvironment
-	26, // 8: slipway.v1.WorkflowEnvironment.params:type_name -> slipway.v1.WorkflowEnvironment.ParamsEntry
-	10, // 9: slipway.v1.ListRepoWorkflowsResponse.workflows:type_name -> slipway.v1.InspectWorkflowResponse
-	27, // 10: slipway.v1.RepeatRunRequest.params:type_name -> slipway.v1.RepeatRunRequest.ParamsEntry
-	32, // 11: slipway.v1.RepeatRunResponse.run:type_name -> slipway.v1.Run
-	32, // 12: slipway.v1.GetHomeResponse.mine:type_name -> slipway.v1.Run
-	18, // 13: slipway.v1.GetHomeResponse.broken:type_name -> slipway.v1.BrokenBranch
-	32, // 14: slipway.v1.GetHomeResponse.blocked:type_name -> slipway.v1.Run
-	32, // 15: slipway.v1.BrokenBranch.run:type_name -> slipway.v1.Run
-	30, // 16: slipway.v1.BrokenBranch.since:type_name -> google.protobuf.Timestamp
-	21, // 17: slipway.v1.GetRunStatsResponse.total:type_name -> slipway.v1.RunStats
-	21, // 18: slipway.v1.GetRunStatsResponse.days:type_name -> slipway.v1.RunStats
-	30, // 19: slipway.v1.RunStats.start:type_name -> google.protobuf.Timestamp
-	24, // 20: slipway.v1.ListQueueResponse.steps:type_name -> slipway.v1.QueuedStep
-	28, // 21: slipway.v1.ListQueueResponse.reasons:type_name -> slipway.v1.ListQueueResponse.ReasonsEntry
-	30, // 22: slipway.v1.QueuedStep.queued_at:type_name -> google.protobuf.Timestamp
-	33, // 23: slipway.v1.QueuedStep.reason:type_name -> slipway.v1.WaitReason
-	29, // 24: slipway.v1.QueuedStep.tags:type_name -> slipway.v1.QueuedStep.TagsEntry
-	34, // 25: slipway.v1.QueuedStep.resources:type_name -> slipway.v1.Resources
-	0,  // 26: slipway.v1.LogService.SearchLog:input_type -> slipway.v1.SearchLogRequest
-	3,  // 27: slipway.v1.LogService.GetLogDownload:input_type -> slipway.v1.GetLogDownloadRequest
-	6,  // 28: slipway.v1.WorkflowService.GetRunWorkflow:input_type -> slipway.v1.GetRunWorkflowRequest
-	9,  // 29: slipway.v1.WorkflowService.InspectWorkflow:input_type -> slipway.v1.InspectWorkflowRequest
-	12, // 30: slipway.v1.WorkflowService.ListRepoWorkflows:input_type -> slipway.v1.ListRepoWorkflowsRequest
-	14, // 31: slipway.v1.WorkflowService.RepeatRun:input_type -> slipway.v1.RepeatRunRequest
-	16, // 32: slipway.v1.DashboardService.GetHome:input_type -> slipway.v1.GetHomeRequest
-	19, // 33: slipway.v1.DashboardService.GetRunStats:input_type -> slipway.v1.GetRunStatsRequest
-	22, // 34: slipway.v1.DashboardService.ListQueue:input_type -> slipway.v1.ListQueueRequest
-	1,  // 35: slipway.v1.LogService.SearchLog:output_type -> slipway.v1.SearchLogResponse
-	4,  // 36: slipway.v1.LogService.GetLogDownload:output_type -> slipway.v1.GetLogDownloadResponse
-	7,  // 37: slipway.v1.WorkflowService.GetRunWorkflow:output_type -> slipway.v1.GetRunWorkflowResponse
-	10, // 38: slipway.v1.WorkflowService.InspectWorkflow:output_type -> slipway.v1.InspectWorkflowResponse
-	13, // 39: slipway.v1.WorkflowService.ListRepoWorkflows:output_type -> slipway.v1.ListRepoWorkflowsResponse
-	15, // 40: slipway.v1.WorkflowService.RepeatRun:output_type -> slipway.v1.RepeatRunResponse
-	17, // 41: slipway.v1.DashboardService.GetHome:output_type -> slipway.v1.GetHomeResponse
-	20, // 42: slipway.v1.DashboardService.GetRunStats:output_type -> slipway.v1.GetRunStatsResponse
-	23, // 43: slipway.v1.DashboardService.ListQueue:output_type -> slipway.v1.ListQueueResponse
-	35, // [35:44] is the sub-list for method output_type
-	26, // [26:35] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	30, // 1: slipway.v1.SearchLogResponse.excerpt:type_name -> slipway.v1.LogExcerpt
+	31, // 2: slipway.v1.GetLogDownloadResponse.expires_at:type_name -> google.protobuf.Timestamp
+	5,  // 3: slipway.v1.GetRunWorkflowResponse.params:type_name -> slipway.v1.ParamSpec
+	8,  // 4: slipway.v1.GetRunWorkflowResponse.overrides:type_name -> slipway.v1.StepOverride
+	25, // 5: slipway.v1.StepOverride.params:type_name -> slipway.v1.StepOverride.ParamsEntry
+	5,  // 6: slipway.v1.InspectWorkflowResponse.params:type_name -> slipway.v1.ParamSpec
+	32, // 7: slipway.v1.InspectWorkflowResponse.problems:type_name -> slipway.v1.Problem
+	11, // 8: slipway.v1.InspectWorkflowResponse.environments:type_name -> slipway.v1.WorkflowEnvironment
+	26, // 9: slipway.v1.WorkflowEnvironment.params:type_name -> slipway.v1.WorkflowEnvironment.ParamsEntry
+	10, // 10: slipway.v1.ListRepoWorkflowsResponse.workflows:type_name -> slipway.v1.InspectWorkflowResponse
+	27, // 11: slipway.v1.RepeatRunRequest.params:type_name -> slipway.v1.RepeatRunRequest.ParamsEntry
+	33, // 12: slipway.v1.RepeatRunResponse.run:type_name -> slipway.v1.Run
+	33, // 13: slipway.v1.GetHomeResponse.mine:type_name -> slipway.v1.Run
+	18, // 14: slipway.v1.GetHomeResponse.broken:type_name -> slipway.v1.BrokenBranch
+	33, // 15: slipway.v1.GetHomeResponse.blocked:type_name -> slipway.v1.Run
+	33, // 16: slipway.v1.BrokenBranch.run:type_name -> slipway.v1.Run
+	31, // 17: slipway.v1.BrokenBranch.since:type_name -> google.protobuf.Timestamp
+	21, // 18: slipway.v1.GetRunStatsResponse.total:type_name -> slipway.v1.RunStats
+	21, // 19: slipway.v1.GetRunStatsResponse.days:type_name -> slipway.v1.RunStats
+	31, // 20: slipway.v1.RunStats.start:type_name -> google.protobuf.Timestamp
+	24, // 21: slipway.v1.ListQueueResponse.steps:type_name -> slipway.v1.QueuedStep
+	28, // 22: slipway.v1.ListQueueResponse.reasons:type_name -> slipway.v1.ListQueueResponse.ReasonsEntry
+	31, // 23: slipway.v1.QueuedStep.queued_at:type_name -> google.protobuf.Timestamp
+	34, // 24: slipway.v1.QueuedStep.reason:type_name -> slipway.v1.WaitReason
+	29, // 25: slipway.v1.QueuedStep.tags:type_name -> slipway.v1.QueuedStep.TagsEntry
+	35, // 26: slipway.v1.QueuedStep.resources:type_name -> slipway.v1.Resources
+	0,  // 27: slipway.v1.LogService.SearchLog:input_type -> slipway.v1.SearchLogRequest
+	3,  // 28: slipway.v1.LogService.GetLogDownload:input_type -> slipway.v1.GetLogDownloadRequest
+	6,  // 29: slipway.v1.WorkflowService.GetRunWorkflow:input_type -> slipway.v1.GetRunWorkflowRequest
+	9,  // 30: slipway.v1.WorkflowService.InspectWorkflow:input_type -> slipway.v1.InspectWorkflowRequest
+	12, // 31: slipway.v1.WorkflowService.ListRepoWorkflows:input_type -> slipway.v1.ListRepoWorkflowsRequest
+	14, // 32: slipway.v1.WorkflowService.RepeatRun:input_type -> slipway.v1.RepeatRunRequest
+	16, // 33: slipway.v1.DashboardService.GetHome:input_type -> slipway.v1.GetHomeRequest
+	19, // 34: slipway.v1.DashboardService.GetRunStats:input_type -> slipway.v1.GetRunStatsRequest
+	22, // 35: slipway.v1.DashboardService.ListQueue:input_type -> slipway.v1.ListQueueRequest
+	1,  // 36: slipway.v1.LogService.SearchLog:output_type -> slipway.v1.SearchLogResponse
+	4,  // 37: slipway.v1.LogService.GetLogDownload:output_type -> slipway.v1.GetLogDownloadResponse
+	7,  // 38: slipway.v1.WorkflowService.GetRunWorkflow:output_type -> slipway.v1.GetRunWorkflowResponse
+	10, // 39: slipway.v1.WorkflowService.InspectWorkflow:output_type -> slipway.v1.InspectWorkflowResponse
+	13, // 40: slipway.v1.WorkflowService.ListRepoWorkflows:output_type -> slipway.v1.ListRepoWorkflowsResponse
+	15, // 41: slipway.v1.WorkflowService.RepeatRun:output_type -> slipway.v1.RepeatRunResponse
+	17, // 42: slipway.v1.DashboardService.GetHome:output_type -> slipway.v1.GetHomeResponse
+	20, // 43: slipway.v1.DashboardService.GetRunStats:output_type -> slipway.v1.GetRunStatsResponse
+	23, // 44: slipway.v1.DashboardService.ListQueue:output_type -> slipway.v1.ListQueueResponse
+	36, // [36:45] is the sub-list for method output_type
+	27, // [27:36] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_views_proto_init() }

@@ -1,6 +1,7 @@
 package promotioncmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -124,6 +125,13 @@ func printPromotion(env *cli.Env, p *pb.Promotion) error {
 			text += " (not counted: " + a.GetNotCounted() + ")"
 		}
 		serviceview.Fields(env.Out, "Approved", strings.TrimSuffix(text+": "+a.GetNote(), ": "))
+	}
+	for _, pull := range p.GetPullRequests() {
+		serviceview.Fields(env.Out, "Merged in", pull.GetUrl())
+	}
+	for _, other := range p.GetAwaitedBy() {
+		name := strings.TrimSpace(other.GetService() + " " + other.GetRelease())
+		serviceview.Fields(env.Out, "Awaited by", cmp.Or(name, "a service of another tenant"))
 	}
 	if _, rest, more := strings.Cut(p.GetMessage(), "\n"); more {
 		fmt.Fprintln(env.Out, " ", serviceview.Lines(rest))

@@ -174,7 +174,7 @@ func runLogs(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 	var lacking error
 	if o.log.Follow && env.Output == "table" && !o.raw {
 		var one sync.Mutex
-		err := runview.FollowWith(ctx, env, cl, run, runview.Options{Mode: runview.Logs, Timestamps: o.timestamps, Tail: o.log.Tail, Incomplete: func(err error) {
+		err := runview.FollowWith(ctx, env, cl, run, runview.Options{Mode: runview.Logs, NoExcerpts: true, Timestamps: o.timestamps, Tail: o.log.Tail, Incomplete: func(err error) {
 			one.Lock()
 			defer one.Unlock()
 			lacking = errors.Join(lacking, err)

@@ -102,6 +102,10 @@ func runTable(env *cli.Env, res *pb.ListRunsResponse) error {
 	if withServices {
 		header = slices.Insert(header, serviceColumn, "SERVICE")
 	}
+	withCauses := slices.ContainsFunc(res.GetRuns(), func(r *pb.Run) bool { return runview.Cause(r) != "" })
+	if withCauses {
+		header = append(header, "WHY")
+	}
 	var rows [][]string
 	for _, r := range res.GetRuns() {
 		row := []string{
@@ -110,6 +114,9 @@ func runTable(env *cli.Env, res *pb.ListRunsResponse) error {
 		}
 		if withServices {
 			row = slices.Insert(row, serviceColumn, serviceOf(r))
+		}
+		if withCauses {
+			row = append(row, render.Cell(env.Out, runview.Cause(r), 60))
 		}
 		rows = append(rows, row)
 	}
@@ -128,8 +135,8 @@ func showCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show [RUN]",
 		Short: "Show a run and its steps",
-		Long: `Show a run and its steps, with each step's CPU time and peak memory, and a hint for each
-failure reason. RUN defaults to the newest run.`,
+		Long: `Show a run and its steps, with each step's CPU time and peak memory, the critical path, the error in the
+logs of failed steps, and a hint for each failure reason. RUN defaults to the newest run.`,
 		Example: `  slipway runs show ci#12
   slipway runs show HEAD`,
 		Args: cli.AtMost(1),
@@ -145,7 +152,7 @@ failure reason. RUN defaults to the newest run.`,
 			if err != nil {
 				return err
 			}
-			run, _, err := runview.GetRun(cmd.Context(), cl, name)
+			run, err := runview.Diagnose(cmd.Context(), cl, name)
 			if err != nil {
 				return err
 			}
@@ -160,7 +167,7 @@ func showRun(env *cli.Env, r *pb.Run) error {
 	fmt.Fprintf(env.Out, "run       %s\nworkflow  %s\nstate     %s%s\n",
 		st.Bold(r.GetId()), runview.Name(r), st.State(r.GetState()), runview.Because(r.GetReason(), r.GetMessage()))
 	showChange(env, r)
-	fmt.Fprintf(env.Out, "created   %s by %s\ntook      %s\n", render.Ago(r.GetCreatedAt(), now), r.GetCreatedBy(), runview.Took(r, now))
+	fmt.Fprintf(env.Out, "created   %s by %s\ntook      %s\n", render.Ago(r.GetCreatedAt(), now), r.GetCreatedBy(), runview.TimeSpent(r, now))
 	if r.GetSavedSeconds() > 0 {
 		fmt.Fprintf(env.Out, "saved     %s by reused results\n", runview.Saved(r))
 	}
@@ -199,6 +206,10 @@ func showRun(env *cli.Env, r *pb.Run) error {
 	if err := stepTable(env, r); err != nil {
 		return err
 	}
+	if err := runview.PrintPath(env.Out, r.GetCriticalPath()); err != nil {
+		return err
+	}
+	runview.PrintExcerpts(env.Out, st, r)
 	if all := runview.Hints(r.GetSteps()); len(all) > 0 && !env.Quiet {
 		fmt.Fprintln(env.Out)
 		for _, h := range all {

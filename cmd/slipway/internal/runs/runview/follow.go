@@ -37,6 +37,7 @@ type Options struct {
 	Timestamps bool            // a line's time stands before it
 	Tail       int32           // logs that are there already begin this many lines before their end; 0: at their beginning
 	NoReasons  bool            // the caller prints why a step failed
+	NoExcerpts bool            // do not repeat the errors of failed steps at the end
 	Waits      bool            // print why a step has not started, whatever the reason
 	Incomplete func(error)     // told of a log that lacks lines, perhaps by several at once; nil: it says so itself
 }
@@ -80,6 +81,9 @@ func FollowWith(ctx context.Context, env *cli.Env, cl *slipway.Client, run *pb.R
 	}
 	if last.GetExitCode() != cli.ExitOK {
 		defer PrintLink(ctx, env, cl, last)
+	}
+	if !opt.NoExcerpts {
+		last = withDiagnosis(ctx, cl, last)
 	}
 	return finish(env, last)
 }
@@ -134,12 +138,13 @@ func finish(env *cli.Env, run *pb.Run) error {
 			return err
 		}
 	case !env.Quiet:
+		PrintExcerpts(env.Out, env.Style(env.Out), run)
 		text := fmt.Sprintf("run %s %s", run.GetId(), env.Style(env.Out).State(run.GetState()))
 		if run.GetReason() != "" {
 			text += " (" + run.GetReason() + ")"
 		}
 		if run.GetStartedAt() != nil { // else nothing ran
-			text += " in " + render.Span(run.GetStartedAt(), run.GetFinishedAt(), time.Now())
+			text += " in " + Took(run, time.Now())
 		}
 		if run.GetSavedSeconds() > 0 {
 			text += "; reused results saved " + Saved(run)

@@ -41,13 +41,13 @@ func Commit(r *pb.Run) string {
 	return cmp.Or(strings.TrimSpace(text+" "+render.Text(cmp.Or(r.GetBranch(), r.GetTag()))), "-")
 }
 
-// Took returns how long a run has taken, without the pauses before manual retries.
+// Took returns how long a run has taken since its submission, without the pauses before manual retries.
 func Took(r *pb.Run, now time.Time) string {
-	if r.GetStartedAt() == nil {
+	if r.GetCreatedAt() == nil {
 		return "-"
 	}
 	if r.GetFinishedAt() != nil {
 		now = r.GetFinishedAt().AsTime()
 	}
-	return render.Duration(now.Sub(r.GetStartedAt().AsTime()) - time.Duration(float64(r.GetIdleSeconds())*float64(time.Second)))
+	return render.Duration(now.Sub(r.GetCreatedAt().AsTime()) - time.Duration(float64(r.GetIdleSeconds())*float64(time.Second)))
 }

@@ -100,7 +100,7 @@ func (p *page) waits() {
 			id := runview.ShortID(run.GetId())
 			all = append(all, wait{
 				title:   strings.TrimSuffix(runview.Name(run)+" "+strings.ReplaceAll(run.GetState(), "_", " ")+" on "+run.GetBranch(), " on "),
-				failure: true, commands: []string{"slipway logs " + id, "slipway runs retry " + id},
+				failure: true, details: []string{runview.Cause(run)}, commands: []string{"slipway logs " + id, "slipway runs retry " + id},
 			})
 		}
 	}

@@ -1,0 +1,88 @@
+package excerpt
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+const (
+	maxRawLine = 2048 // bytes of a line that are read, with its escape sequences
+	maxLine    = 400  // bytes of a line that are shown
+)
+
+type line struct {
+	Line
+	system bool
+}
+
+// escapes matches terminal control sequences, also one that is cut off.
+var escapes = lazyregexp.New(`\x1b(?:\[[0-?]*[ -/]*[@-~]?|\][^\x07\x1b]*(?:\x07|\x1b\\)?|[ -/]*[0-~])`)
+
+// labels matches what wrappers put before each line of a tool: an image build, a timestamp, Compose and task runners.
+var labels = lazyregexp.New(`^(?:#\d+ (?:\d+\.\d+ )?|\d{4}-\d\d-\d\dT[\d:.]+Z |[\w.-]+-\d+ +\| |[@a-z][\w/-]*:[a-z][\w:-]*: |\[[a-z0-9][\w /:-]*\] )`)
+
+// content returns the line as its tool printed it, without the indentation.
+func (l line) content() string {
+	label := labels.FindStringSubmatch(l.Text)
+	if label == nil {
+		return strings.TrimSpace(l.Text)
+	}
+	return strings.TrimSpace(l.Text[len(label[0]):])
+}
+
+// plainLines joins the parts of lines, and reduces each line to its visible text.
+func plainLines(records []Record) []line {
+	lines := make([]line, 0, len(records))
+	open := map[int]Record{}
+	for _, r := range records {
+		if start, ok := open[r.Stream]; ok {
+			r.Data = slices.Concat(start.Data, r.Data)
+			delete(open, r.Stream)
+		}
+		r.Data = lastState(r.Data)
+		if r.Partial {
+			open[r.Stream] = r
+			continue
+		}
+		lines = append(lines, plain(r))
+	}
+	for _, r := range open {
+		lines = append(lines, plain(r))
+	}
+	slices.SortFunc(lines, func(a, b line) int { return cmp.Compare(a.Number, b.Number) })
+	return lines
+}
+
+// lastState returns the start of what follows a line's last carriage return, with which a progress bar replaces itself.
+func lastState(data []byte) []byte {
+	start := bytes.LastIndexByte(bytes.TrimRight(data, "\r"), '\r') + 1
+	return data[start:min(len(data), start+maxRawLine)]
+}
+
+func plain(r Record) line {
+	text := string(r.Data)
+	if strings.Contains(text, "\x1b") {
+		text = escapes.ReplaceAllString(text, "")
+	}
+	text = strings.TrimRight(strings.Map(visible, text), " \t")
+	if len(text) > maxLine {
+		text = ci.Cut(text, maxLine) + gapMark
+	}
+	return line{Line: Line{Number: r.Number, Text: text}, system: r.System}
+}
+
+// visible drops the characters that control a terminal, break a line or reorder text.
+func visible(r rune) rune {
+	control := r != '\t' && unicode.IsControl(r)
+	reorders := r > unicode.MaxASCII && unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
+	if control || reorders {
+		return -1
+	}
+	return r
+}
