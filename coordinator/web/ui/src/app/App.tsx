@@ -77,7 +77,7 @@ class CrashBoundary extends Component<{ children: ReactNode }, { crashed: boolea
     if (!this.state.crashed) return this.props.children;
     return (
       <Empty icon={TriangleAlert} title="This page could not be displayed">
-        <p>Slipway may have been upgraded since you opened it.</p>
+        <p>A part of it failed to load or to run. Check your connection, and reload.</p>
         <Button onClick={() => location.reload()}>Reload</Button>
       </Empty>
     );

@@ -1,5 +1,5 @@
 import { ChevronDown, Keyboard, KeyRound, LogOut, MenuIcon, Plus, Settings } from "lucide-react";
-import { useState } from "react";
+import { lazy, Suspense, useId, useState } from "react";
 import { Link, useLocation } from "wouter";
 import { SessionService } from "@proto/signin_pb";
 import { callUnaryMethod } from "@connectrpc/connect-query";
@@ -17,10 +17,15 @@ import { navigation } from "./routes";
 import { useSession } from "./session";
 import { applyTheme, storedTheme, type Theme } from "./theme";
 
+// Without its script, the page works and lacks only the count.
+const ApprovalCount = lazy(() => import("./ApprovalCount").catch(() => ({ default: () => null })));
+
 export function TopBar() {
   const [path, navigate] = useLocation();
   const { tenants, canCreateTenant, clusterRole } = useSession();
   const narrow = useNarrow();
+  const countId = useId();
+  const approvals = tenants.length > 0 && (<Suspense><ApprovalCount id={countId} /></Suspense>);
   const [, section = "", name] = path.split("/");
   return (
     <header className="top-bar">
@@ -33,8 +38,8 @@ export function TopBar() {
           <Menu
             align="start"
             trigger={
-              <Button variant="quiet" icon={MenuIcon}>
-                Menu
+              <Button variant="quiet" icon={MenuIcon} aria-describedby={countId}>
+Menu{approvals}
               </Button>
             }
           >
@@ -47,8 +52,9 @@ export function TopBar() {
           </Menu>
         ) : (
           navigation.map(({ href, title }) => (
-            <Link key={href} href={href} aria-current={href === `/${section}` ? "page" : undefined}>
-              {title}
+            <Link key={href} href={href} aria-current={href === `/${section}` ? "page" : undefined} aria-describedby={href === "/approvals" ? countId : undefined}>
+{title}
+{href === "/approvals" && approvals}
             </Link>
           ))
         )}

@@ -11,6 +11,19 @@ interface DialogProps {
   children?: ReactNode;
 }
 
+/** Focuses an element. If the dialog's action removes it, now or with the next update, the page's content gets the focus. */
+function returnFocus(opener: HTMLElement) {
+  const observer = new MutationObserver(check);
+  function check() {
+    if (opener !== document.body && document.activeElement === opener) return;
+    observer.disconnect();
+    if (document.activeElement === document.body) document.getElementById("content")?.focus({ preventScroll: true });
+  }
+  opener.focus();
+  observer.observe(document.body, { childList: true, subtree: true });
+  check();
+}
+
 /** A modal dialog that is open while it is rendered. */
 export function Dialog({ title, description, onClose, children }: DialogProps) {
   const [opener] = useState(() => {
@@ -20,7 +33,7 @@ export function Dialog({ title, description, onClose, children }: DialogProps) {
   });
   const restoreFocus = (event: Event) => {
     event.preventDefault();
-    if (opener instanceof HTMLElement) opener.focus();
+    if (opener instanceof HTMLElement) returnFocus(opener);
   };
   return (
     <Radix.Root open onOpenChange={onClose}>

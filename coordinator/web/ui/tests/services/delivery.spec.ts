@@ -1,4 +1,5 @@
 import type { Page } from "@playwright/test";
+import { RunService } from "@proto/api_pb";
 import { DeployService } from "@proto/deploy_pb";
 import { EnvironmentService } from "@proto/hosting_pb";
 import { RepoService } from "@proto/repos_pb";
@@ -120,6 +121,10 @@ test("a change goes from a pull request to production and is rolled back", async
     await test.step("the inbox shows what will ship, and a rejected release can be promoted again", async () => {
       await link(page, "Approvals").click();
       await expect(page.getByRole("region", { name: "to prod" })).toContainText(title);
+      await expect(link(page, "Pull request #1")).toHaveAttribute("href", /\/acme\/shop\/pulls\/1$/);
+      await expect(link(page, "Verifying run")).toHaveAttribute("href", /^\/runs\//);
+      await expect(page.getByText("+ env.GREETING")).toBeVisible();
+      await expect(page.getByText("+ commit:")).toBeHidden();
       await check(page, "approvals");
       await link(page, "Services").click();
       await expect(page.getByRole("row", { name: "storefront" })).toContainText("needs approval");
@@ -247,6 +252,10 @@ test("a change goes from a pull request to production and is rolled back", async
       const verified = page.getByRole("list", { name: /^Runs of/ }).filter({ hasText: /smoke#\d+\s*storefront in beta/ });
       await expect(verified.first()).toContainText(/build#\d+\s*storefront/);
       await check(page, "grouped-runs");
+      const pushed = (await fleet.api(RunService).listRuns({ tenant })).runs.find(({ createdBy }) => createdBy.includes("/"));
+      await go(page, `/tenants/${tenant}?author=${pushed?.createdBy.split("/")[1] ?? "none"}`);
+      await expect(verified).toHaveCount(0);
+      await expect(page.locator(`a[href="/runs/${pushed?.id ?? ""}"]`)).toBeVisible();
     });
 
     await test.step("a run shows the promotion of its deploy step", async () => {

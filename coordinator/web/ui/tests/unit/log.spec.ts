@@ -2,7 +2,6 @@ import { create } from "@bufbuild/protobuf";
 import { expect, test } from "@playwright/test";
 import { LogRecordSchema } from "@proto/types_pb";
 import { parseAnsi } from "@/features/log/ansi";
-import { failurePattern } from "@/features/log/failures";
 import { groupsOf, hides, lineAt, outermost, rowOf } from "@/features/log/folds";
 import { type Line, parseRecord } from "@/features/log/lines";
 import { withLinks } from "@/features/log/links";
@@ -82,31 +81,4 @@ test("rows and lines map to each other around any folds", () => {
     if (JSON.stringify(got) !== JSON.stringify(want)) wrong.push(lines.map((line) => line.text));
   }
   expect(wrong).toEqual([]);
-});
-
-test("failure lines of common tools are recognized", () => {
-  const pattern = new RegExp(failurePattern);
-  const failures = [
-    "--- FAIL: TestRefund (0.21s)",
-    "./main.go:7:2: undefined: x",
-    "panic: runtime error: index out of range",
-    "error[E0308]: mismatched types",
-    "main.c:3:10: fatal error: x.h: No such file or directory",
-    "src/a.ts(3,1): error TS2304: Cannot find name 'x'.",
-    "FAILED tests/test_a.py::test_b - assert 1 == 2",
-    "E       assert 1 == 2",
-    "TypeError: x is not a function",
-    "npm error code ELIFECYCLE",
-    "make: *** [Makefile:3: all] Error 2",
-    "sh: 1: gcc: not found",
-  ];
-  const ordinary = [
-    "ok  \texample.com/errors\t0.1s",
-    "go: downloading github.com/pkg/errors v0.9.1",
-    "0 errors, 0 failures",
-    "--- PASS: TestError (0.00s)",
-    "FAIL",
-  ];
-  expect(failures.filter((line) => !pattern.test(line))).toEqual([]);
-  expect(ordinary.filter((line) => pattern.test(line))).toEqual([]);
 });

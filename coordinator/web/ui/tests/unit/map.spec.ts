@@ -34,3 +34,7 @@ test("runs are grouped by commit, unless a client described them", () => {
   const groups = groupByCommit([run("1", "a"), run("2", "b"), run("3", "a", true), run("4", "a"), run("5", ""), run("6", "")]);
   expect(groups.map((group) => group.map(({ id }) => id))).toEqual([["1", "4"], ["2"], ["3"], ["5"], ["6"]]);
 });
+
+test("callers share a peer that is not on the map", () => {
+  expect(graphOf({ web: ["stock"], orders: ["stock"] }).nodes.map(({ name }) => name)).toEqual(["web", "orders", "stock"]);
+});

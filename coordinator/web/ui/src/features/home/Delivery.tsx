@@ -9,7 +9,7 @@ import { useSession } from "@/app/session";
 import { Card } from "@/components/Layout";
 import { OutsideLink } from "@/components/Links";
 import { Loaded } from "@/components/States";
-import { AllClear, StatusIcon } from "@/components/Status";
+import { StatusIcon } from "@/components/Status";
 import { AttentionCard } from "@/features/services/Attention";
 import { paths } from "@/lib/paths";
 
@@ -18,7 +18,7 @@ export function NeedsAttention() {
   const query = useWatch(OverviewService.method.listAttention, {});
   return (
     <Loaded query={query}>
-      {({ items }) => <AttentionCard items={items} showService empty={<AllClear>No service has failed or is waiting.</AllClear>} />}
+      {({ items }) => <AttentionCard items={items} showService />}
     </Loaded>
   );
 }

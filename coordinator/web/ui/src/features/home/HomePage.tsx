@@ -7,7 +7,7 @@ import { live } from "@/api/client";
 import { useSession } from "@/app/session";
 import { Card, Page } from "@/components/Layout";
 import { Empty, Loaded } from "@/components/States";
-import { AllClear, Badge } from "@/components/Status";
+import { Badge } from "@/components/Status";
 import { Ago } from "@/components/Time";
 import { RunList } from "@/features/run/RunList";
 import { actorName } from "@/lib/format";
@@ -96,8 +96,8 @@ function Overview({ home: { mine, broken, blocked } }: { home: GetHomeResponse }
           <RunList runs={blocked} showTenant />
         </Card>
       )}
-      <Card title="Broken default branches">
-        {broken.length > 0 ? (
+{broken.length > 0 && (
+<Card title="Broken default branches">
           <RunList
             runs={broken.flatMap(({ run }) => run ?? [])}
             showTenant
@@ -112,10 +112,7 @@ function Overview({ home: { mine, broken, blocked } }: { home: GetHomeResponse }
               );
             }}
           />
-        ) : (
-          <AllClear>No default branch is failing.</AllClear>
-        )}
-      </Card>
+</Card>)}
       {mine.length > 0 ? (
         <Card title="Your runs">
           <RunList runs={mine} showTenant note={() => null} />

@@ -1,5 +1,7 @@
+import { useQuery } from "@connectrpc/connect-query";
 import { ArrowDownToLine, ArrowUpToLine, Clock, Download, ScrollText, WrapText } from "lucide-react";
 import { useCallback, useEffect, useRef, useState, useSyncExternalStore } from "react";
+import { LogService } from "@proto/views_pb";
 import { report } from "@/api/action";
 import { errorText, isTransient, logClient } from "@/api/client";
 import { Button } from "@/components/Button";
@@ -7,9 +9,8 @@ import { Empty, Failure, Loading } from "@/components/States";
 import { count } from "@/lib/format";
 import { usePreference, useShortcut } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
-import { failurePattern, failureWindow } from "./failures";
+import { Excerpt } from "./Excerpt";
 import { LogRow } from "./LogRow";
-import { type Match, useScan } from "./search";
 import { type Found, SearchBox } from "./SearchBox";
 import { type LogRef, LogSource } from "./source";
 import { useFolds } from "./useFolds";
@@ -45,16 +46,15 @@ export function LogViewer({ log, lines, failed }: Props) {
   const [selected, setSelected] = useState(linkedRange);
   const [found, setFound] = useState<Found>({ line: undefined, highlight: "" });
   const diagnose = failed && ended && !!total;
-  const failures = useScan(source.ref, {
-    query: diagnose ? failurePattern : "",
-    regex: true,
-    caseSensitive: true,
-    from: diagnose ? Math.max(0, total - failureWindow) : 0,
-  });
-  const failureLines = new Set(failures?.matches.map((match) => match.line));
-  // The last lines of a failed step matter even if no pattern matches them.
-  const important = [...(selected ?? []), ...failureLines, ...(diagnose ? [total - 1, total - 2] : [])];
-  const { folds, reveal, toggle } = useFolds(source, failures?.done === false ? undefined : important);
+  const diagnosis = useQuery(LogService.method.searchLog, { ...source.ref, excerpt: true }, { enabled: diagnose, staleTime: Infinity, retry: false });
+  const excerpt = diagnose ? diagnosis.data?.excerpt : undefined;
+  const cause = excerpt?.line ? excerpt.line - 1 : undefined;
+  const searching = diagnose && diagnosis.isPending;
+  const important = [...(selected ?? []), ...(cause === undefined ? [] : [cause])];
+  const { folds, reveal, toggle } = useFolds(source, searching ? undefined : important);
+  useEffect(() => {
+    if (cause !== undefined) viewport.current?.suggest(cause);
+  }, [cause]);
 
   const href = paths.step(log.run, log.step, { attempt: log.attempt });
   const show = useCallback(
@@ -106,7 +106,7 @@ export function LogViewer({ log, lines, failed }: Props) {
   const markOf = (line: number) => {
     if (line === found.line) return "match";
     if (selected && line >= selected[0] && line <= selected[1]) return "selected";
-    return failureLines.has(line) ? "failure" : "";
+    return excerpt?.matched && line === cause ? "failure" : "";
   };
 
   let body;
@@ -143,7 +143,7 @@ export function LogViewer({ log, lines, failed }: Props) {
 
   return (
     <>
-      {failures && failures.matches.length > 0 && <FailureLines matches={failures.matches} onGoTo={goTo} />}
+      {excerpt?.matched && <Excerpt excerpt={excerpt} onGoTo={goTo} />}
       <div className="log">
         <div className="log-toolbar">
           <SearchBox
@@ -175,29 +175,5 @@ export function LogViewer({ log, lines, failed }: Props) {
         {body}
       </div>
     </>
-  );
-}
-
-const shownFailures = 5;
-
-function FailureLines({ matches, onGoTo }: { matches: Match[]; onGoTo: (line: number) => void }) {
-  const [all, setAll] = useState(false);
-  // The first errors are usually the cause, and the rest their consequences.
-  const shown = all ? matches : matches.slice(0, shownFailures);
-  return (
-    <section className="failure-lines" aria-label="Errors in the log">
-      {shown.map(({ line, text }) => (
-        <button key={line} type="button" onClick={() => onGoTo(line)}>
-          <span className="failure-number">{line + 1}</span>
-          <span className="truncate">{text.trim()}</span>
-        </button>
-      ))}
-      {shown.length < matches.length && (
-        <button type="button" onClick={() => setAll(true)}>
-          <span className="failure-number">…</span>
-          <span className="muted">{count(matches.length - shown.length, "more error line")}</span>
-        </button>
-      )}
-    </section>
   );
 }

@@ -9,6 +9,8 @@ export type Position = number | "end";
 
 export interface ViewportHandle {
   goTo(position: Position): void;
+  /** Moves to a line, unless the user or a link has left the end. */
+  suggest(line: number): void;
   /** Stops following the end without moving. */
   hold(): void;
 }
@@ -59,6 +61,11 @@ export function Viewport({ ref, source, total, live, folds, initial, wrap, rende
     goTo(position) {
       jump.current = position === "end" ? undefined : { line: position, settle: true };
       setView({ centre: position });
+    },
+    suggest(line) {
+      if (centre !== "end" || initial !== "end") return;
+      jump.current = { line, settle: true };
+      setView({ centre: line });
     },
     hold: () => setView({ centre: firstVisible()?.line ?? 0 }),
   }));

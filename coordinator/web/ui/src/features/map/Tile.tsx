@@ -33,6 +33,7 @@ export function Tile({ node, href, onPoint, className = "", style }: Props) {
         <StatusIcon state={state} />
         <strong className="truncate">{name}</strong>
         <small className="truncate">{[service.release, healthText(service)].filter(Boolean).join(" · ")}</small>
+<small className="map-tenant truncate">{service.tenant}</small>
       </Link>
     );
   }
@@ -43,7 +44,7 @@ export function Tile({ node, href, onPoint, className = "", style }: Props) {
     <div title={`${name}: ${detail}`} {...shared}>
       <Icon size={16} />
       <strong className="truncate">{environment ? `${name} in ${environment}` : name}</strong>
-      <small className="truncate">{detail}</small>
+      <small>{detail}</small>
     </div>
   );
 }

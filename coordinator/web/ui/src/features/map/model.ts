@@ -34,9 +34,8 @@ export function buildGraph(services: MappedService[], environment: string): Serv
     for (const peer of peers) {
       const name = peer.service || peer.host || peer.name;
       const elsewhere = peer.environment === environment ? "" : peer.environment;
-      // Each caller has its own databases, and its own view of a peer that is not on the map.
-      // Callers share an external host, unless their policies treat it differently.
-      const owner = peer.kind === "external" ? peer.state : from;
+      // Each caller has its own databases. Callers share any other peer, unless it has a different state for them.
+      const owner = peer.kind === "database" ? from : peer.state;
       const onMap = peer.service !== "" && !elsewhere && nodes.has(name);
       const to = onMap ? name : `${peer.kind} ${owner} ${name} ${elsewhere}`;
       if (!nodes.has(to)) nodes.set(to, { id: to, name, kind: peer.kind, state: peer.state, environment: elsewhere });

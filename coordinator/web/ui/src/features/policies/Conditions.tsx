@@ -1,9 +1,11 @@
 import { CircleCheck, CircleMinus, CirclePause, TriangleAlert } from "lucide-react";
+import { Link } from "wouter";
 import type { Condition, Verdict } from "@proto/policy_pb";
-import { OutsideLink } from "@/components/Links";
+import { OutsideLink, RunLink } from "@/components/Links";
 import { WithCode } from "@/components/Status";
-import { ExactTime } from "@/components/Time";
+import { Ago, ExactTime } from "@/components/Time";
 import { sentence, words } from "@/lib/format";
+import { paths } from "@/lib/paths";
 import "./conditions.css";
 
 /** Lists the conditions of a verdict, unmet ones first, with what clears each. */
@@ -42,7 +44,7 @@ function result({ met, waived, warning }: Condition) {
 }
 
 function Row({ condition, sources }: { condition: Condition; sources: string[] }) {
-  const { gate, met, waived, why, remedy, changesAt, links } = condition;
+  const { gate, met, waived, why, remedy, changesAt, links, awaitedServices, verifiedAt, verifyRun, verifyPromotion } = condition;
   const [Icon, tone, label] = result(condition);
   return (
     <li>
@@ -60,8 +62,14 @@ function Row({ condition, sources }: { condition: Condition; sources: string[] }
             To clear it: <WithCode text={remedy} />
           </span>
         )}
-        {links.length > 0 && (
-          <small className="meta">
+        {verifyPromotion && (<small className="meta">
+<Ago at={verifiedAt} />
+<RunLink run={verifyRun}>Verifying run</RunLink>
+<Link href={paths.promotion(verifyPromotion)}>Its promotion</Link>
+</small>)}
+{links.length + awaitedServices.length > 0 && (
+<small className="meta">
+{awaitedServices.map((service) => (<Link key={service} href={paths.service(service)}>Service {service}</Link>))}
             {links.map(({ text, url }) => (
               <OutsideLink key={url} url={url}>
                 {text}

@@ -12,6 +12,7 @@ import { toast } from "@/components/Toasts";
 import { words } from "@/lib/format";
 import { GuardedButton } from "./Guarded";
 import { PromoteDialog } from "./PromoteDialog";
+import { Related, RemainingGates } from "./Related";
 import { Dependents, Shipment } from "./Shipment";
 
 /** Returns a text such as "api r12 to prod". */
@@ -110,7 +111,9 @@ export function ApproveDialog({ promotion, onClose }: Props) {
         act(PromotionService.method.approvePromotion, { id, revision, note: values("note") }).then(() => toast(`Approved ${name}`))
       }
     >
-      <Change change={promotion.change} details />
+<RemainingGates promotion={promotion} />
+<Change change={promotion.change} details />
+<Related promotion={promotion} />
       {promotion.releaseFailure && <Callout tone="danger" title={`${promotion.release} ${promotion.releaseFailure}`} />}
       <Dependents dependents={promotion.dependents} />
       <Shipment verdict={promotion.verdict} changes={promotion.changes} />

@@ -1,7 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Inbox } from "lucide-react";
 import { Link } from "wouter";
-import { PromotionService } from "@proto/promotions_pb";
+import { type Promotion, PromotionService } from "@proto/promotions_pb";
 import { DashboardService } from "@proto/views_pb";
 import { live } from "@/api/client";
 import { useWatch } from "@/api/watch";
@@ -9,6 +9,9 @@ import { Card, Page } from "@/components/Layout";
 import { Empty, Loaded } from "@/components/States";
 import { RunList } from "@/features/run/RunList";
 import { PromotionCard, PromotionList } from "./PromotionCard";
+
+/** Counts the dependencies that a promotion waits for, so that they can be listed before it. */
+const awaited = ({ verdict }: Promotion) => verdict?.conditions.filter(({ gate, met }) => gate === "dependency" && !met).length ?? 0;
 
 export default function ApprovalsPage() {
   const waiting = useWatch(PromotionService.method.listPromotions, { needsApproval: true, limit: 500 });
@@ -18,7 +21,7 @@ export default function ApprovalsPage() {
     <Page title="Approvals" lead="Promotions and runs that wait for a decision.">
       <Loaded query={waiting}>
         {({ promotions }) => {
-          const mine = promotions.filter(({ canApprove }) => canApprove).reverse();
+          const mine = promotions.filter(({ canApprove }) => canApprove).reverse().sort((a, b) => awaited(a) - awaited(b));
           const others = promotions.filter(({ canApprove }) => !canApprove);
           return (
             <>

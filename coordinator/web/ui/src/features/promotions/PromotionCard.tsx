@@ -9,6 +9,7 @@ import { actorName, sentence } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import { toneOf } from "@/lib/states";
 import { needsReview, PromotionActions, promotionName, promotionState } from "./Actions";
+import { Related } from "./Related";
 import { Dependents, Shipment } from "./Shipment";
 
 export function Requested({ promotion: { automatic, requestedBy, createdAt } }: { promotion: Promotion }) {
@@ -32,6 +33,7 @@ export function PromotionSummary({ promotion }: { promotion: Promotion }) {
         {state !== "waiting" && <WithCode text={sentence(message)} />}
       </div>
       <Change change={promotion.change} details />
+<Related promotion={promotion} />
       {promotion.releaseFailure && <Callout tone="danger" title={`${promotion.release} ${promotion.releaseFailure}`} />}
       {breakGlass ? (
         <Callout tone={needsReview(promotion) ? "warning" : "neutral"} title={`Break-glass: ${note}`}>

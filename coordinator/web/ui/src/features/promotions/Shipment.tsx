@@ -1,4 +1,5 @@
 import { useState } from "react";
+import type { ConfigChange } from "@proto/hosting_pb";
 import type { Verdict } from "@proto/policy_pb";
 import type { ShippedChanges, ShippedCommit } from "@proto/promotions_pb";
 import { Button } from "@/components/Button";
@@ -39,6 +40,8 @@ export function Dependents({ dependents }: { dependents: string[] }) {
 /** Shows the commits that a promotion adds and removes, and the settings that it changes. No value is shortened. */
 function Difference({ changes }: { changes: ShippedChanges | undefined }) {
   const { commits = [], fromRelease = "", more = false, unknown = "", removed = [], moreRemoved = false, settings = [] } = changes ?? {};
+const real = settings.filter(({ identifier }) => !identifier);
+const identifiers = settings.filter(({ identifier }) => identifier);
   return (
     <>
       {(commits.length > 0 || removed.length === 0) && (
@@ -62,20 +65,27 @@ function Difference({ changes }: { changes: ShippedChanges | undefined }) {
           {moreRemoved && <p className="muted">The list is incomplete.</p>}
         </>
       )}
-      {settings.length > 0 && (
-        <>
-          <h3>Settings that change</h3>
-          <ul className="setting-changes">
-            {settings.map(({ key, from, to }) => (
-              <li key={key}>
-                {from !== undefined && <del className="tone-danger">{`- ${key}: ${from}`}</del>}
-                {to !== undefined && <ins className="tone-success">{`+ ${key}: ${to}`}</ins>}
-              </li>
-            ))}
-          </ul>
-        </>
+{real.length > 0 && (<><h3>Settings that change</h3><Settings settings={real} /></>)}
+{identifiers.length > 0 && (
+        <details className="identifiers">
+          <summary>{real.length === 0 && "No setting changes. "}Show the release’s identifiers</summary>
+          <Settings settings={identifiers} />
+        </details>
       )}
     </>
+  );
+}
+
+function Settings({ settings }: { settings: ConfigChange[] }) {
+  return (
+    <ul className="setting-changes">
+      {settings.map(({ key, from, to }) => (
+        <li key={key}>
+          {from !== undefined && <del className="tone-danger">{`- ${key}: ${from}`}</del>}
+          {to !== undefined && <ins className="tone-success">{`+ ${key}: ${to}`}</ins>}
+        </li>
+      ))}
+    </ul>
   );
 }
 

@@ -9,13 +9,14 @@ import { Change, ChangeDetails } from "@/components/Change";
 import { useDialog } from "@/components/Dialog";
 import { Menu, MenuItem } from "@/components/Menu";
 import { Badge, StatusBadge, StatusIcon } from "@/components/Status";
-import { Ago, Elapsed } from "@/components/Time";
+import { Ago } from "@/components/Time";
 import { RunDelivery, useRetryRefusal } from "@/features/promotions/RunDelivery";
 import { count, duration, sentence, shortId } from "@/lib/format";
 import { paths, withQuery } from "@/lib/paths";
 import { isFailed, isFinished } from "@/lib/states";
 import { CancelRunDialog, RepeatDialog, RetryDialog } from "./dialogs";
 import { ForgeLink } from "./ForgeLink";
+import { RunDuration } from "./RunCause";
 import { RunSource, startedBy } from "./RunSource";
 import { reusedSteps } from "./StepReuse";
 
@@ -70,12 +71,10 @@ export function RunHeader({ run }: { run: Run }) {
               Started {startedBy(run)}, <Ago at={run.createdAt} />
             </span>
           </span>
-          {run.startedAt && (
-            <span className="inline">
-              <Timer size={14} />
-              <Elapsed of={run} />
-            </span>
-          )}
+<Link className="inline" href={paths.run(run.id, "timeline")} title="Time since submission. Shows where it went.">
+<Timer size={14} />
+<RunDuration run={run} />
+</Link>
           {reusedSteps(run) > 0 && (
             <span className="inline" title="The total duration of the attempts whose results were reused">
               <Recycle size={14} />

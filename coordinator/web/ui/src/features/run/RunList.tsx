@@ -4,9 +4,10 @@ import { Link } from "wouter";
 import type { Run } from "@proto/types_pb";
 import { Change, ChangeDetails, changeTitle } from "@/components/Change";
 import { StatusIcon } from "@/components/Status";
-import { Ago, Elapsed } from "@/components/Time";
+import { Ago } from "@/components/Time";
 import { shortId } from "@/lib/format";
 import { paths } from "@/lib/paths";
+import { RunCause, RunDuration } from "./RunCause";
 import { RunSource, startedBy } from "./RunSource";
 import "./list.css";
 
@@ -37,9 +38,7 @@ export function RunRow({ run, showTenant, href = (run) => paths.run(run.id), not
             <RunTitle run={run} showTenant={showTenant} />
           </strong>
         </span>
-        <span className="run-list-time">
-          <Ago at={run.createdAt} />
-        </span>
+<RunTimes run={run} />
         <span className="meta">
           {changeTitle(run.change) && <RunLabel run={run} showTenant={showTenant} />}
           <RunTarget run={run} />
@@ -47,11 +46,17 @@ export function RunRow({ run, showTenant, href = (run) => paths.run(run.id), not
           <RunSource run={run} />
           <span>{note ? note(run) : startedBy(run)}</span>
         </span>
-        <span className="run-list-time">
-          <Elapsed of={run} />
-        </span>
+<RunCause run={run} />
       </Link>
     </li>
+  );
+}
+
+export function RunTimes({ run }: { run: Run }) {
+  return (
+    <span className="run-list-time">
+      <RunDuration run={run} /> <Ago at={run.createdAt} />
+    </span>
   );
 }
 

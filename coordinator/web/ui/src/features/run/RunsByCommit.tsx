@@ -2,10 +2,10 @@ import { Link } from "wouter";
 import type { Run } from "@proto/types_pb";
 import { Change, ChangeDetails } from "@/components/Change";
 import { StatusIcon } from "@/components/Status";
-import { Ago, Elapsed } from "@/components/Time";
 import { paths } from "@/lib/paths";
 import { groupByCommit } from "./commits";
-import { RunLabel, RunRow, RunTarget } from "./RunList";
+import { RunCause } from "./RunCause";
+import { RunLabel, RunRow, RunTarget, RunTimes } from "./RunList";
 import { RunSource, startedBy } from "./RunSource";
 
 interface Props {
@@ -51,9 +51,8 @@ function GroupedRuns({ runs, showTenant }: Props) {
               <RunTarget run={run} />
               <span>{startedBy(run)}</span>
             </span>
-            <span className="run-list-time">
-              <Elapsed of={run} /> <Ago at={run.createdAt} />
-            </span>
+            <RunTimes run={run} />
+<RunCause run={run} />
           </Link>
         </li>
       ))}

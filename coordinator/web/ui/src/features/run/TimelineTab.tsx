@@ -1,17 +1,32 @@
 import { type Timestamp, timestampMs } from "@bufbuild/protobuf/wkt";
+import { useQuery } from "@connectrpc/connect-query";
+import { useEffect } from "react";
 import { Link } from "wouter";
+import { RunService } from "@proto/api_pb";
 import { StatusIcon } from "@/components/Status";
 import { Elapsed } from "@/components/Time";
 import { duration, words } from "@/lib/format";
 import { useNow } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
 import { isFinished, toneOf } from "@/lib/states";
+import { PathSummary, Segments } from "./CriticalPath";
 import type { RunTabProps } from "./RunPage";
 import { stepInterval, stepName } from "./useRun";
 import { VirtualList } from "./VirtualList";
 
 export function TimelineTab({ run }: RunTabProps) {
-  const now = useNow(isFinished(run.state) ? 0 : 500);
+  const finished = isFinished(run.state);
+  const { data, refetch } = useQuery(
+    RunService.method.getRun,
+    { run: run.id, criticalPath: true },
+    { refetchInterval: ({ state }) => (finished && state.data?.run?.finishedAt ? false : 2000) },
+  );
+  useEffect(() => void refetch({ cancelRefetch: false }), [refetch, finished, run.round]);
+  const path = data?.run?.criticalPath;
+  const onPath = (step: string) => path?.segments.filter((segment) => segment.step === step) ?? [];
+  const clock = useNow(finished ? 0 : 500);
+  // The path ends at the server's time.
+  const now = path && run.createdAt ? timestampMs(run.createdAt) + 1000 * path.totalSeconds : clock;
   const ms = (at: Timestamp | undefined) => (at ? timestampMs(at) : run.finishedAt ? timestampMs(run.finishedAt) : now);
   const start = ms(run.createdAt);
   const length = Math.max(ms(run.finishedAt) - start, 1);
@@ -26,10 +41,9 @@ export function TimelineTab({ run }: RunTabProps) {
   );
   return (
     <div className="timeline">
-      <div className="timeline-row timeline-axis">
-        <small className="inline">
-          <span className="timeline-wait" /> Waiting
-        </small>
+{path && <PathSummary path={path} />}
+<div className="timeline-row timeline-axis">
+<span />
         <div>
           {[0, 1, 2, 3, 4].map((quarter) => (
             <small key={quarter} style={{ left: `${quarter * 25}%` }}>
@@ -38,7 +52,12 @@ export function TimelineTab({ run }: RunTabProps) {
           ))}
         </div>
       </div>
-      <VirtualList items={run.steps} rowHeight={34}>
+{path && (<div className="timeline-row timeline-total">
+<strong>Run</strong>
+<span className="timeline-track"><Segments segments={path.segments} total={length / 1000} /></span>
+<small>{duration(path.totalSeconds)}</small>
+</div>)}
+<VirtualList items={run.steps} rowHeight={34}>
         {(step) => (
           <Link className="timeline-row" href={paths.step(run.id, step.id)}>
             <span className="inline">
@@ -46,8 +65,9 @@ export function TimelineTab({ run }: RunTabProps) {
               <span className="truncate">{stepName(step)}</span>
             </span>
             <span className="timeline-track">
-              {step.attempts.map(({ id, number, state, queuedAt, startedAt, finishedAt }) => (
-                <span key={id}>
+              <Segments segments={onPath(step.id)} total={length / 1000} />
+{step.attempts.filter(({ number }) => !onPath(step.id).some(({ attempt }) => attempt === number)).map(({ id, number, state, queuedAt, startedAt, finishedAt }) => (
+                <span key={id} className={path && "off-path"}>
                   {bar("timeline-wait", `Attempt ${number} waited`, queuedAt, startedAt ?? finishedAt)}
                   {startedAt &&
                     bar(`timeline-work tone-${toneOf(state)}`, `Attempt ${number}, ${words(state).toLowerCase()}`, startedAt, finishedAt)}

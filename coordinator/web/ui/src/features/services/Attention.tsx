@@ -12,6 +12,7 @@ import { Ago, ExactTime } from "@/components/Time";
 import { ApproveDialog, CancelDialog, RejectDialog, ReviewDialog } from "@/features/promotions/Actions";
 import { GuardedButton } from "@/features/promotions/Guarded";
 import { PromoteDialog } from "@/features/promotions/PromoteDialog";
+import { Related } from "@/features/promotions/Related";
 import { count, sentence } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import { CancelRolloutDialog, SetSecretDialog, UnblockDialog } from "./dialogs";
@@ -58,21 +59,16 @@ function control(item: Attention, { kind, release, secret }: AttentionAction, on
 interface Props {
   items: Attention[];
   showService?: boolean;
-  /** Shown without items. By default the card is then left out. */
-  empty?: ReactNode;
 }
 
 /** Lists the failures and waiting states of services, each with the buttons that clear it. */
-export function AttentionCard({ items, showService, empty }: Props) {
+export function AttentionCard({ items, showService }: Props) {
   // The dialog outlives its row, which disappears as soon as the action takes effect.
   const [dialog, open, close] = useDialog();
   return (
     <>
-      {(items.length > 0 || empty) && (
+      {items.length > 0 && (
         <Card title="Needs attention">
-          {items.length === 0 ? (
-            empty
-          ) : (
             <ul className="rows attention">
               {items.map((item) => (
                 <Row
@@ -84,7 +80,6 @@ export function AttentionCard({ items, showService, empty }: Props) {
                 />
               ))}
             </ul>
-          )}
         </Card>
       )}
       {dialog}
@@ -114,8 +109,8 @@ function Row({
   const primary = actions.find(({ recommended, refusal }) => recommended && !refusal);
   const change = item.promotion?.change;
   const commits = item.promotion?.changes?.commits.length ?? 0;
-  // A user who cannot approve cannot reject either, and one reason is enough.
-  const shown = actions.filter((action) => action.kind !== "reject" || !action.refusal);
+  // A user who cannot approve cannot reject either, and one reason is enough. Reject precedes Approve on every page.
+  const shown = actions.filter((action) => action.kind !== "reject" || !action.refusal).sort((a, b) => Number(b.kind === "reject") - Number(a.kind === "reject"));
   const rolloutFailed = kind === "unhealthy" || (kind === "failed" && !run);
   return (
     <li>
@@ -132,7 +127,8 @@ function Row({
           </Link>
         </span>
         <Change change={change} />
-        {detail && (
+{item.promotion && !failure && <Related promotion={item.promotion} />}
+{detail && (
           <small>
             <WithCode text={kind === "hold" ? `Because ${detail}` : sentence(detail)} />
           </small>

@@ -5,7 +5,8 @@ import { Card } from "@/components/Layout";
 import { RunLink } from "@/components/Links";
 import { StatusIcon, WithCode } from "@/components/Status";
 import { Table } from "@/components/Table";
-import { Ago, Elapsed } from "@/components/Time";
+import { Ago } from "@/components/Time";
+import { RunCause, RunDuration } from "@/features/run/RunCause";
 import { paths } from "@/lib/paths";
 
 /** Lists the latest runs of a service's release workflow, each with its release. */
@@ -27,7 +28,7 @@ export function Builds({ service, builds }: { service: string; builds: ServiceBu
               </span>
             ),
           },
-          { title: "Change", cell: ({ run }) => <Change change={run.change} details /> },
+          { title: "Change", cell: ({ run }) => (<><Change change={run.change} details /><RunCause run={run} /></>) },
           {
             title: "Release",
             cell: ({ release, error }) =>
@@ -38,7 +39,7 @@ export function Builds({ service, builds }: { service: string; builds: ServiceBu
               ),
           },
           { title: "Started", cell: ({ run }) => <Ago at={run.createdAt} /> },
-          { title: "Duration", cell: ({ run }) => <Elapsed of={run} /> },
+          { title: "Duration", cell: ({ run }) => <RunDuration run={run} /> },
         ]}
       />
     </Card>

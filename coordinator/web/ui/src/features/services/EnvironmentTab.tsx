@@ -70,7 +70,7 @@ export function EnvironmentTab({ target, pipeline }: { target: ServiceKey; pipel
   const underWay = open.filter(({ state }) => state !== "waiting");
   const promotions = (
     <>
-      {section !== "logs" && <AttentionCard items={items} />}
+      {section === "" && <AttentionCard items={items} />}
       {underWay.length > 0 && (
         <Card>
           <PromotionList promotions={underWay} />
@@ -91,13 +91,13 @@ export function EnvironmentTab({ target, pipeline }: { target: ServiceKey; pipel
       {({ service }) =>
         service && (
           <>
-            <Overview target={target} service={service} overview={overview} brief={section === "logs"} />
-            {promotions}
             <Tabs
               label="Environment"
               tabs={sections.map(({ id, title }) => ({ title, href: paths.environment(target, id), current: id === section }))}
             />
-            {current ? <current.view target={target} service={service} /> : <NotFound what="Page" />}
+            <Overview target={target} service={service} overview={overview} brief={section !== ""} />
+            {promotions}
+{current ? <current.view target={target} service={service} /> : <NotFound what="Page" />}
           </>
         )
       }
@@ -129,7 +129,7 @@ interface ActionsProps extends SectionProps {
   overview: EnvironmentOverview | undefined;
 }
 
-/** A brief overview leaves the screen to the log. */
+/** A brief overview leaves the screen to the chosen section. */
 function Overview({ target, service, overview, brief }: ActionsProps & { brief: boolean }) {
   const { state, message, url, current, latest, commit, image } = service;
   return (

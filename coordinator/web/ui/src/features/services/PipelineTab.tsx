@@ -2,7 +2,7 @@ import { useQuery } from "@connectrpc/connect-query";
 import { ArrowRight, Package, Rocket } from "lucide-react";
 import { Link } from "wouter";
 import { HostingService, type Service } from "@proto/hosting_pb";
-import { OverviewService, type ServiceBuild } from "@proto/overview_pb";
+import { type Attention, OverviewService, type ServiceBuild } from "@proto/overview_pb";
 import { type Pipeline, type PipelineRelease, type PipelineStage, type Promotion, PromotionService } from "@proto/promotions_pb";
 import { SandboxService } from "@proto/sandboxes_pb";
 import type { ChangeSummary } from "@proto/types_pb";
@@ -35,6 +35,10 @@ import { resultColumns } from "./Results";
 import { RollbackButton } from "./RollbackDialog";
 import { SandboxTable } from "./SandboxTable";
 
+function isDecision({ kind, actions }: Attention): boolean {
+  return kind === "approval" && actions.every((action) => ["approve", "reject", "cancel"].includes(action.kind) || action.refusal);
+}
+
 export function PipelineTab({ pipeline, services }: { pipeline: Pipeline; services: Service[] }) {
   const { service, tenant, stages, latest } = pipeline;
   const { operate } = useAccess(tenant);
@@ -47,9 +51,14 @@ export function PipelineTab({ pipeline, services }: { pipeline: Pipeline; servic
   // Each action appears once: what needs attention has its buttons at the top.
   const offered = (environment: string, ...kinds: string[]) =>
     attention.some((item) => item.environment === environment && item.actions.some(({ kind }) => kinds.includes(kind)));
+  // The card of a promotion that only needs a decision replaces its row.
+  const approvals = stages
+    .flatMap(({ open }) => open)
+    .filter(({ id }) => attention.some((item) => item.promotion?.id === id && isDecision(item)));
+  const hasCard = (item: Attention) => isDecision(item) && approvals.some(({ id }) => id === item.promotion?.id);
   return (
     <>
-      <AttentionCard items={attention} />
+      <AttentionCard items={attention.filter((item) => !hasCard(item))} />
       <ol className="pipeline-map" aria-label="Pipeline">
         {latest && <Build release={latest} change={releases.find(({ name }) => name === latest.name)?.change} build={builds[0]} />}
         {stages.map((stage, i) => {
@@ -75,7 +84,7 @@ export function PipelineTab({ pipeline, services }: { pipeline: Pipeline; servic
         </Callout>
       )}
       {stages.flatMap(({ environment, open, next }) => [
-        ...open.map((promotion) => <PromotionCard key={promotion.id} promotion={promotion} readOnly={promotion.state === "waiting"} />),
+        ...open.map((promotion) => <PromotionCard key={promotion.id} promotion={promotion} readOnly={promotion.state === "waiting" && !approvals.includes(promotion)} />),
         next && !offered(environment, "resume", "retry") && (
           <Plan key={environment} tenant={tenant} service={service} environment={environment} release={next.name} />
         ),

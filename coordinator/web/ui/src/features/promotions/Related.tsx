@@ -1,0 +1,41 @@
+import { Link } from "wouter";
+import type { Promotion } from "@proto/promotions_pb";
+import { OutsideLink } from "@/components/Links";
+import { Callout, WithCode } from "@/components/Status";
+import { paths } from "@/lib/paths";
+
+/** Names the gates that an approval does not open. */
+export function RemainingGates({ promotion }: { promotion: Promotion }) {
+  const closed = promotion.verdict?.conditions.filter(({ met, gate }) => !met && gate !== "approvals" && gate !== "break_glass") ?? [];
+  if (closed.length === 0) return null;
+  return (
+    <Callout tone="warning" title={`After your approval, ${promotion.release} will still wait`}>
+      {[...new Set(closed.map(({ why }) => why))].map((why) => (
+        <WithCode key={why} text={why} />
+      ))}
+    </Callout>
+  );
+}
+
+/** Links to the pull requests that a promotion ships, and to the promotions that wait for its service. */
+export function Related({ promotion: { pullRequests, awaitedBy, service, environment } }: { promotion: Promotion }) {
+  return (
+    <>
+      {pullRequests.length > 0 && (
+        <small className="meta">
+          {pullRequests.map(({ text, url }) => (
+            <OutsideLink key={url} url={url}>
+              Pull request {text}
+            </OutsideLink>
+          ))}
+        </small>
+      )}
+      {awaitedBy.map(({ id, ...other }) => (
+        <small key={id} className="awaited-by">
+          {id ? <Link href={paths.promotion(id)}>{`${other.service} ${other.release}`}</Link> : "A service of another tenant"} waits for a
+          change of {service} in {environment}.
+        </small>
+      ))}
+    </>
+  );
+}
