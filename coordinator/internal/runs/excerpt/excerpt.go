@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// MaxLines and MaxBytes bound an excerpt's Text.
-	MaxLines = 30
-	MaxBytes = 2800
+	// maxLines and maxBytes bound an excerpt's Text.
+	maxLines = 30
+	maxBytes = 2800
 
 	linesBefore = 6
 	linesAfter  = 16
@@ -82,14 +82,14 @@ func Pick(records []Record, ending Ending) Excerpt {
 		at, found = findCause(lines)
 	}
 	if found == ordinary {
-		from, to := widen(lines, last, MaxLines-1, 0, MaxBytes)
+		from, to := widen(lines, last, maxLines-1, 0, maxBytes)
 		return Excerpt{Lines: export(lines[from:to]), Line: lines[last].Number}
 	}
 	before, after := linesBefore, linesAfter
 	if found == summary { // what it summarizes precedes it
 		before, after = after, before
 	}
-	from, to := widen(lines, at, before, after, MaxBytes-endBytes-len(gapMark))
+	from, to := widen(lines, at, before, after, maxBytes-endBytes-len(gapMark))
 	from, to = withoutPasses(lines, from, at, to)
 	e := Excerpt{Lines: export(lines[from:to]), Line: lines[at].Number, Matched: true}
 	if found < diagnostic && to <= last {

@@ -36,16 +36,18 @@ func picked(e Excerpt) string {
 func TestOutputOfTools(t *testing.T) {
 	noise := strings.Repeat("cleaning up\n", 150)
 	for name, want := range map[string]struct{ line, nearby string }{
-		"go-test":   {"total = 41, want 42", "--- FAIL: TestTotal/tax"},
-		"go-build":  {"undefined: missing", "# shop/b"},
-		"go-panic":  {"--- FAIL: TestMap", "p_test.go:2"},
-		"node-tap":  {"not ok 3 - adds tax", "41 !== 42"},
-		"node-spec": {"✖ adds tax", "41 !== 42"},
-		"tsc":       {"x.ts:1:7 - error TS2322", "const n"},
-		"eslint":    {"'foo' is not defined", "e.js"},
-		"pytest":    {"E       AssertionError", "T.test_total"},
-		"unittest":  {"FAIL: test_total", "41 != 42"},
-		"make-gcc":  {"m.c:2:19: error", "return total"},
+		"go-test":      {"total = 41, want 42", "--- FAIL: TestTotal/tax"},
+		"go-build":     {"undefined: missing", "# shop/b"},
+		"go-panic":     {"--- FAIL: TestMap", "p_test.go:2"},
+		"node-tap":     {"not ok 3 - adds tax", "41 !== 42"},
+		"node-spec":    {"✖ adds tax", "41 !== 42"},
+		"tsc":          {"x.ts:1:7 - error TS2322", "const n"},
+		"eslint":       {"'foo' is not defined", "e.js"},
+		"pytest":       {"E       AssertionError", "T.test_total"},
+		"unittest":     {"FAIL: test_total", "41 != 42"},
+		"make-gcc":     {"m.c:2:19: error", "return total"},
+		"cargo-test":   {"---- total stdout", "left: 41"},
+		"docker-build": {"frobnicate: not found", "Step 2/2"},
 	} {
 		data, err := os.ReadFile("testdata/" + name + ".txt")
 		if err != nil {
@@ -61,12 +63,14 @@ func TestOutputOfTools(t *testing.T) {
 }
 
 func TestPick(t *testing.T) {
+	const event = `{"Time":"2026-01-02T03:04:05Z","Action":"output","Test":"TestA","Output":"--- FAIL: TestA (0.00s)\n"}`
 	filler := strings.Repeat("working\n", 60)
 	for name, c := range map[string]struct {
 		log, want            string
 		matched, interrupted bool
 	}{
 		"no output":           {},
+		"go test -json":       {log: event + "\n" + filler, want: event, matched: true},
 		"names of tests":      {log: "ok 1 - Error: x\n--- PASS: TestError (0s)\n✓ error: y\n0 errors\nbye", want: "bye"},
 		"an expected error":   {log: "Error: refused\nok 1 - reconnects\ncoverage is too low", want: "coverage is too low"},
 		"a survived error":    {log: "error: retrying\n" + filler + "sh: 1: gcc: not found", want: "sh: 1: gcc: not found", matched: true},
@@ -104,7 +108,7 @@ func FuzzPick(f *testing.F) {
 		e := Pick(recordsOf(strings.Repeat(log, int(times%64))), Ending{Interrupted: interrupted})
 		text := e.Text()
 		hidden := strings.ContainsAny(text, "\x1b\r\x00\u009b\u202e")
-		if len(text) > MaxBytes || strings.Count(text, "\n") >= MaxLines || !utf8.ValidString(text) || hidden {
+		if len(text) > maxBytes || strings.Count(text, "\n") >= maxLines || !utf8.ValidString(text) || hidden {
 			t.Fatalf("the text is %q", text)
 		}
 		ordered := slices.IsSortedFunc(e.Lines, func(a, b Line) int { return int(a.Number - b.Number) })

@@ -24,8 +24,15 @@ type line struct {
 // escapes matches terminal control sequences, also one that is cut off.
 var escapes = lazyregexp.New(`\x1b(?:\[[0-?]*[ -/]*[@-~]?|\][^\x07\x1b]*(?:\x07|\x1b\\)?|[ -/]*[0-~])`)
 
-// labels matches what wrappers put before each line of a tool: an image build, a timestamp, Compose and task runners.
-var labels = lazyregexp.New(`^(?:#\d+ (?:\d+\.\d+ )?|\d{4}-\d\d-\d\dT[\d:.]+Z |[\w.-]+-\d+ +\| |[@a-z][\w/-]*:[a-z][\w:-]*: |\[[a-z0-9][\w /:-]*\] )`)
+// labels matches what wrappers put before each line of a tool.
+var labels = anyOf(
+	`#\d+ (?:\d+\.\d+ )?`,          // an image build
+	`\d{4}-\d\d-\d\dT[\d:.]+Z `,    // a timestamp
+	`[\w.-]+-\d+ +\| `,             // Compose
+	`[@a-z][\w/-]*:[a-z][\w:-]*: `, // Turborepo
+	`\[[a-z0-9][\w /:-]*\] `,       // concurrent commands
+	`\{"Time":.*?"Output":"`,       // go test -json
+)
 
 // content returns the line as its tool printed it, without the indentation.
 func (l line) content() string {

@@ -25,7 +25,11 @@ export function TopBar() {
   const { tenants, canCreateTenant, clusterRole } = useSession();
   const narrow = useNarrow();
   const countId = useId();
-  const approvals = tenants.length > 0 && (<Suspense><ApprovalCount id={countId} /></Suspense>);
+  const approvals = tenants.length > 0 && (
+    <Suspense>
+      <ApprovalCount id={countId} />
+    </Suspense>
+  );
   const [, section = "", name] = path.split("/");
   return (
     <header className="top-bar">
@@ -39,7 +43,7 @@ export function TopBar() {
             align="start"
             trigger={
               <Button variant="quiet" icon={MenuIcon} aria-describedby={countId}>
-Menu{approvals}
+                Menu{approvals}
               </Button>
             }
           >
@@ -52,9 +56,14 @@ Menu{approvals}
           </Menu>
         ) : (
           navigation.map(({ href, title }) => (
-            <Link key={href} href={href} aria-current={href === `/${section}` ? "page" : undefined} aria-describedby={href === "/approvals" ? countId : undefined}>
-{title}
-{href === "/approvals" && approvals}
+            <Link
+              key={href}
+              href={href}
+              aria-current={href === `/${section}` ? "page" : undefined}
+              aria-describedby={href === "/approvals" ? countId : undefined}
+            >
+              {title}
+              {href === "/approvals" && approvals}
             </Link>
           ))
         )}

@@ -19,7 +19,7 @@ test("a list names the cause of a red or waiting run, and the log opens at the f
   const passes = "seq -f 'ok %g - error: handled' 3000";
   const script = `${passes}; echo 'not ok 3001 - adds <b>tax</b>'; echo '  expected 42, got 41'; ${passes}; exit 3`;
   await fleet.finished(await fleet.submit(tenant, { steps: [{ id: "unit", run: script }] }, commit("tax")));
-  await fleet.submit(tenant, { steps: [{ id: "train", run: "true", agents: { gpu: "a100" } }] });
+  await fleet.submit(tenant, { steps: [{ id: "train", run: "true", tags: { gpu: "a100" } }] });
   await signIn("viewer");
   await page.goto("/");
   await expect(page.getByRole("link", { name: /Waiting: .*gpu/ })).toBeVisible();
@@ -54,7 +54,7 @@ test("an approver sees a count, one card and the gates that remain, and keeps th
   await fleet.api(DeployService).deploy({ tenant, environment: prod, serviceYaml, image: `sha256:${"0".repeat(64)}` });
   const policy = join(fleet.directory, `${tenant}.yaml`);
   writeFileSync(policy, `{ policy: staged, applies: { environments: [${prod}] }, promote: { from: [${beta}] } }`);
-  fleet.cli("policy", "apply", "--tenant", tenant, "--yes", policy);
+  fleet.cli("policy", "apply", "--tenant", tenant, "--yes", "-f", policy);
   await signIn("admin");
   await page.goto("/");
   const inbox = page.getByRole("link", { name: "Approvals", exact: true });

@@ -16,11 +16,7 @@ import { paths } from "@/lib/paths";
 /** Lists the failures and waiting states of all services that the user can see. */
 export function NeedsAttention() {
   const query = useWatch(OverviewService.method.listAttention, {});
-  return (
-    <Loaded query={query}>
-      {({ items }) => <AttentionCard items={items} showService />}
-    </Loaded>
-  );
+  return <Loaded query={query}>{({ items }) => <AttentionCard items={items} showService />}</Loaded>;
 }
 
 const listed = 8;

@@ -96,8 +96,8 @@ function Overview({ home: { mine, broken, blocked } }: { home: GetHomeResponse }
           <RunList runs={blocked} showTenant />
         </Card>
       )}
-{broken.length > 0 && (
-<Card title="Broken default branches">
+      {broken.length > 0 && (
+        <Card title="Broken default branches">
           <RunList
             runs={broken.flatMap(({ run }) => run ?? [])}
             showTenant
@@ -112,7 +112,8 @@ function Overview({ home: { mine, broken, blocked } }: { home: GetHomeResponse }
               );
             }}
           />
-</Card>)}
+        </Card>
+      )}
       {mine.length > 0 ? (
         <Card title="Your runs">
           <RunList runs={mine} showTenant note={() => null} />

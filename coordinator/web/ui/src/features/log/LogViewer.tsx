@@ -46,7 +46,11 @@ export function LogViewer({ log, lines, failed }: Props) {
   const [selected, setSelected] = useState(linkedRange);
   const [found, setFound] = useState<Found>({ line: undefined, highlight: "" });
   const diagnose = failed && ended && !!total;
-  const diagnosis = useQuery(LogService.method.searchLog, { ...source.ref, excerpt: true }, { enabled: diagnose, staleTime: Infinity, retry: false });
+  const diagnosis = useQuery(
+    LogService.method.searchLog,
+    { ...source.ref, excerpt: true },
+    { enabled: diagnose, staleTime: Infinity, retry: false },
+  );
   const excerpt = diagnose ? diagnosis.data?.excerpt : undefined;
   const cause = excerpt?.line ? excerpt.line - 1 : undefined;
   const searching = diagnose && diagnosis.isPending;

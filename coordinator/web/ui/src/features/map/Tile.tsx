@@ -33,7 +33,7 @@ export function Tile({ node, href, onPoint, className = "", style }: Props) {
         <StatusIcon state={state} />
         <strong className="truncate">{name}</strong>
         <small className="truncate">{[service.release, healthText(service)].filter(Boolean).join(" · ")}</small>
-<small className="map-tenant truncate">{service.tenant}</small>
+        <small className="map-tenant truncate">{service.tenant}</small>
       </Link>
     );
   }

@@ -62,14 +62,20 @@ function Row({ condition, sources }: { condition: Condition; sources: string[] }
             To clear it: <WithCode text={remedy} />
           </span>
         )}
-        {verifyPromotion && (<small className="meta">
-<Ago at={verifiedAt} />
-<RunLink run={verifyRun}>Verifying run</RunLink>
-<Link href={paths.promotion(verifyPromotion)}>Its promotion</Link>
-</small>)}
-{links.length + awaitedServices.length > 0 && (
-<small className="meta">
-{awaitedServices.map((service) => (<Link key={service} href={paths.service(service)}>Service {service}</Link>))}
+        {verifyPromotion && (
+          <small className="meta">
+            <Ago at={verifiedAt} />
+            <RunLink run={verifyRun}>Verifying run</RunLink>
+            <Link href={paths.promotion(verifyPromotion)}>Its promotion</Link>
+          </small>
+        )}
+        {links.length + awaitedServices.length > 0 && (
+          <small className="meta">
+            {awaitedServices.map((service) => (
+              <Link key={service} href={paths.service(service)}>
+                Service {service}
+              </Link>
+            ))}
             {links.map(({ text, url }) => (
               <OutsideLink key={url} url={url}>
                 {text}

@@ -111,9 +111,9 @@ export function ApproveDialog({ promotion, onClose }: Props) {
         act(PromotionService.method.approvePromotion, { id, revision, note: values("note") }).then(() => toast(`Approved ${name}`))
       }
     >
-<RemainingGates promotion={promotion} />
-<Change change={promotion.change} details />
-<Related promotion={promotion} />
+      <RemainingGates promotion={promotion} />
+      <Change change={promotion.change} details />
+      <Related promotion={promotion} />
       {promotion.releaseFailure && <Callout tone="danger" title={`${promotion.release} ${promotion.releaseFailure}`} />}
       <Dependents dependents={promotion.dependents} />
       <Shipment verdict={promotion.verdict} changes={promotion.changes} />

@@ -21,7 +21,10 @@ export default function ApprovalsPage() {
     <Page title="Approvals" lead="Promotions and runs that wait for a decision.">
       <Loaded query={waiting}>
         {({ promotions }) => {
-          const mine = promotions.filter(({ canApprove }) => canApprove).reverse().sort((a, b) => awaited(a) - awaited(b));
+          const mine = promotions
+            .filter(({ canApprove }) => canApprove)
+            .reverse()
+            .sort((a, b) => awaited(a) - awaited(b));
           const others = promotions.filter(({ canApprove }) => !canApprove);
           return (
             <>

@@ -33,7 +33,7 @@ export function PromotionSummary({ promotion }: { promotion: Promotion }) {
         {state !== "waiting" && <WithCode text={sentence(message)} />}
       </div>
       <Change change={promotion.change} details />
-<Related promotion={promotion} />
+      <Related promotion={promotion} />
       {promotion.releaseFailure && <Callout tone="danger" title={`${promotion.release} ${promotion.releaseFailure}`} />}
       {breakGlass ? (
         <Callout tone={needsReview(promotion) ? "warning" : "neutral"} title={`Break-glass: ${note}`}>

@@ -40,8 +40,8 @@ export function Dependents({ dependents }: { dependents: string[] }) {
 /** Shows the commits that a promotion adds and removes, and the settings that it changes. No value is shortened. */
 function Difference({ changes }: { changes: ShippedChanges | undefined }) {
   const { commits = [], fromRelease = "", more = false, unknown = "", removed = [], moreRemoved = false, settings = [] } = changes ?? {};
-const real = settings.filter(({ identifier }) => !identifier);
-const identifiers = settings.filter(({ identifier }) => identifier);
+  const real = settings.filter(({ identifier }) => !identifier);
+  const identifiers = settings.filter(({ identifier }) => identifier);
   return (
     <>
       {(commits.length > 0 || removed.length === 0) && (
@@ -65,8 +65,13 @@ const identifiers = settings.filter(({ identifier }) => identifier);
           {moreRemoved && <p className="muted">The list is incomplete.</p>}
         </>
       )}
-{real.length > 0 && (<><h3>Settings that change</h3><Settings settings={real} /></>)}
-{identifiers.length > 0 && (
+      {real.length > 0 && (
+        <>
+          <h3>Settings that change</h3>
+          <Settings settings={real} />
+        </>
+      )}
+      {identifiers.length > 0 && (
         <details className="identifiers">
           <summary>{real.length === 0 && "No setting changes. "}Show the release’s identifiers</summary>
           <Settings settings={identifiers} />

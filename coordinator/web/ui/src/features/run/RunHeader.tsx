@@ -71,10 +71,10 @@ export function RunHeader({ run }: { run: Run }) {
               Started {startedBy(run)}, <Ago at={run.createdAt} />
             </span>
           </span>
-<Link className="inline" href={paths.run(run.id, "timeline")} title="Time since submission. Shows where it went.">
-<Timer size={14} />
-<RunDuration run={run} />
-</Link>
+          <Link className="inline" href={paths.run(run.id, "timeline")} title="Time since submission. Shows where it went.">
+            <Timer size={14} />
+            <RunDuration run={run} />
+          </Link>
           {reusedSteps(run) > 0 && (
             <span className="inline" title="The total duration of the attempts whose results were reused">
               <Recycle size={14} />

@@ -38,7 +38,7 @@ export function RunRow({ run, showTenant, href = (run) => paths.run(run.id), not
             <RunTitle run={run} showTenant={showTenant} />
           </strong>
         </span>
-<RunTimes run={run} />
+        <RunTimes run={run} />
         <span className="meta">
           {changeTitle(run.change) && <RunLabel run={run} showTenant={showTenant} />}
           <RunTarget run={run} />
@@ -46,7 +46,7 @@ export function RunRow({ run, showTenant, href = (run) => paths.run(run.id), not
           <RunSource run={run} />
           <span>{note ? note(run) : startedBy(run)}</span>
         </span>
-<RunCause run={run} />
+        <RunCause run={run} />
       </Link>
     </li>
   );

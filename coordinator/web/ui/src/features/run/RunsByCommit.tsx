@@ -52,7 +52,7 @@ function GroupedRuns({ runs, showTenant }: Props) {
               <span>{startedBy(run)}</span>
             </span>
             <RunTimes run={run} />
-<RunCause run={run} />
+            <RunCause run={run} />
           </Link>
         </li>
       ))}

@@ -41,9 +41,9 @@ export function TimelineTab({ run }: RunTabProps) {
   );
   return (
     <div className="timeline">
-{path && <PathSummary path={path} />}
-<div className="timeline-row timeline-axis">
-<span />
+      {path && <PathSummary path={path} />}
+      <div className="timeline-row timeline-axis">
+        <span />
         <div>
           {[0, 1, 2, 3, 4].map((quarter) => (
             <small key={quarter} style={{ left: `${quarter * 25}%` }}>
@@ -52,12 +52,16 @@ export function TimelineTab({ run }: RunTabProps) {
           ))}
         </div>
       </div>
-{path && (<div className="timeline-row timeline-total">
-<strong>Run</strong>
-<span className="timeline-track"><Segments segments={path.segments} total={length / 1000} /></span>
-<small>{duration(path.totalSeconds)}</small>
-</div>)}
-<VirtualList items={run.steps} rowHeight={34}>
+      {path && (
+        <div className="timeline-row timeline-total">
+          <strong>Run</strong>
+          <span className="timeline-track">
+            <Segments segments={path.segments} total={length / 1000} />
+          </span>
+          <small>{duration(path.totalSeconds)}</small>
+        </div>
+      )}
+      <VirtualList items={run.steps} rowHeight={34}>
         {(step) => (
           <Link className="timeline-row" href={paths.step(run.id, step.id)}>
             <span className="inline">
@@ -66,13 +70,15 @@ export function TimelineTab({ run }: RunTabProps) {
             </span>
             <span className="timeline-track">
               <Segments segments={onPath(step.id)} total={length / 1000} />
-{step.attempts.filter(({ number }) => !onPath(step.id).some(({ attempt }) => attempt === number)).map(({ id, number, state, queuedAt, startedAt, finishedAt }) => (
-                <span key={id} className={path && "off-path"}>
-                  {bar("timeline-wait", `Attempt ${number} waited`, queuedAt, startedAt ?? finishedAt)}
-                  {startedAt &&
-                    bar(`timeline-work tone-${toneOf(state)}`, `Attempt ${number}, ${words(state).toLowerCase()}`, startedAt, finishedAt)}
-                </span>
-              ))}
+              {step.attempts
+                .filter(({ number }) => !onPath(step.id).some(({ attempt }) => attempt === number))
+                .map(({ id, number, state, queuedAt, startedAt, finishedAt }) => (
+                  <span key={id} className={path && "off-path"}>
+                    {bar("timeline-wait", `Attempt ${number} waited`, queuedAt, startedAt ?? finishedAt)}
+                    {startedAt &&
+                      bar(`timeline-work tone-${toneOf(state)}`, `Attempt ${number}, ${words(state).toLowerCase()}`, startedAt, finishedAt)}
+                  </span>
+                ))}
             </span>
             <small>
               <Elapsed of={stepInterval(step)} />

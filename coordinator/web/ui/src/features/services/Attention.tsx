@@ -69,17 +69,17 @@ export function AttentionCard({ items, showService }: Props) {
     <>
       {items.length > 0 && (
         <Card title="Needs attention">
-            <ul className="rows attention">
-              {items.map((item) => (
-                <Row
-                  key={[item.service, item.environment, item.kind, item.promotion?.id, item.run].join("/")}
-                  item={item}
-                  showService={showService}
-                  open={open}
-                  close={close}
-                />
-              ))}
-            </ul>
+          <ul className="rows attention">
+            {items.map((item) => (
+              <Row
+                key={[item.service, item.environment, item.kind, item.promotion?.id, item.run].join("/")}
+                item={item}
+                showService={showService}
+                open={open}
+                close={close}
+              />
+            ))}
+          </ul>
         </Card>
       )}
       {dialog}
@@ -110,7 +110,9 @@ function Row({
   const change = item.promotion?.change;
   const commits = item.promotion?.changes?.commits.length ?? 0;
   // A user who cannot approve cannot reject either, and one reason is enough. Reject precedes Approve on every page.
-  const shown = actions.filter((action) => action.kind !== "reject" || !action.refusal).sort((a, b) => Number(b.kind === "reject") - Number(a.kind === "reject"));
+  const shown = actions
+    .filter((action) => action.kind !== "reject" || !action.refusal)
+    .sort((a, b) => Number(b.kind === "reject") - Number(a.kind === "reject"));
   const rolloutFailed = kind === "unhealthy" || (kind === "failed" && !run);
   return (
     <li>
@@ -127,8 +129,8 @@ function Row({
           </Link>
         </span>
         <Change change={change} />
-{item.promotion && !failure && <Related promotion={item.promotion} />}
-{detail && (
+        {item.promotion && !failure && <Related promotion={item.promotion} />}
+        {detail && (
           <small>
             <WithCode text={kind === "hold" ? `Because ${detail}` : sentence(detail)} />
           </small>

@@ -28,7 +28,15 @@ export function Builds({ service, builds }: { service: string; builds: ServiceBu
               </span>
             ),
           },
-          { title: "Change", cell: ({ run }) => (<><Change change={run.change} details /><RunCause run={run} /></>) },
+          {
+            title: "Change",
+            cell: ({ run }) => (
+              <>
+                <Change change={run.change} details />
+                <RunCause run={run} />
+              </>
+            ),
+          },
           {
             title: "Release",
             cell: ({ release, error }) =>

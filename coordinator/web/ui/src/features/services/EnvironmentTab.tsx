@@ -97,7 +97,7 @@ export function EnvironmentTab({ target, pipeline }: { target: ServiceKey; pipel
             />
             <Overview target={target} service={service} overview={overview} brief={section !== ""} />
             {promotions}
-{current ? <current.view target={target} service={service} /> : <NotFound what="Page" />}
+            {current ? <current.view target={target} service={service} /> : <NotFound what="Page" />}
           </>
         )
       }

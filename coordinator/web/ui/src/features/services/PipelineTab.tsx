@@ -84,7 +84,13 @@ export function PipelineTab({ pipeline, services }: { pipeline: Pipeline; servic
         </Callout>
       )}
       {stages.flatMap(({ environment, open, next }) => [
-        ...open.map((promotion) => <PromotionCard key={promotion.id} promotion={promotion} readOnly={promotion.state === "waiting" && !approvals.includes(promotion)} />),
+        ...open.map((promotion) => (
+          <PromotionCard
+            key={promotion.id}
+            promotion={promotion}
+            readOnly={promotion.state === "waiting" && !approvals.includes(promotion)}
+          />
+        )),
         next && !offered(environment, "resume", "retry") && (
           <Plan key={environment} tenant={tenant} service={service} environment={environment} release={next.name} />
         ),

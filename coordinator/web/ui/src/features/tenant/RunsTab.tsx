@@ -62,7 +62,7 @@ export function FilteredRuns({ tenant, suggestions, charts }: Props) {
       ...scope,
       state: filter("state"),
       createdBy: filter("author"),
-forgeLogins: true,
+      forgeLogins: true,
       sha: filter("commit"),
       agent: filter("agent"),
       before: filter("before"),
