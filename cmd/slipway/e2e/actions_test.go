@@ -241,6 +241,10 @@ func actionsResults(t *testing.T, f *actionsFleet) {
 	if !group.MatchString(log) {
 		t.Errorf("the log has no group for the step:\n%s", log)
 	}
+	shown := f.must("runs", "show", r.ID).stdout
+	if !regexp.MustCompile(`> +\d+  Error: src/cart.go:12: wrong total \*\*\*`).MatchString(shown) {
+		t.Errorf("the excerpt does not mark the step's error:\n%s", shown)
+	}
 	res := f.must("annotations", r.ID)
 	for _, want := range []string{"src/cart.go:12", "wrong total *** ***", "## Coverage *** ***"} {
 		if !strings.Contains(res.stdout, want) || res.stderr != "" {

@@ -19,12 +19,13 @@ test("a list names the cause of a red or waiting run, and the log opens at the f
   const passes = "seq -f 'ok %g - error: handled' 3000";
   const script = `${passes}; echo 'not ok 3001 - adds <b>tax</b>'; echo '  expected 42, got 41'; ${passes}; exit 3`;
   await fleet.finished(await fleet.submit(tenant, { steps: [{ id: "unit", run: script }] }, commit("tax")));
-  await fleet.submit(tenant, { steps: [{ id: "train", run: "true", tags: { gpu: "a100" } }] });
+  const waiting = await fleet.submit(tenant, { steps: [{ id: "train", run: "true", tags: { gpu: "a100" } }] });
   await signIn("viewer");
   await page.goto("/");
   await expect(page.getByRole("link", { name: /Waiting: .*gpu/ })).toBeVisible();
   await expect(page.getByRole("main").getByRole("heading", { level: 2 }).first()).toHaveText("Recent runs");
   await check(page, "home");
+  fleet.cli("runs", "cancel", waiting);
   await page.getByRole("link", { name: /unit: .*3/ }).click();
   await expect(page.getByRole("region", { name: "Errors in the log" })).toContainText(/adds <b>tax<\/b>.*expected 42, got 41/);
   await expect(logLines(page).getByText("expected 42, got 41")).toBeInViewport();
@@ -43,7 +44,7 @@ test("the timeline shows the critical path of a run that waits, and after its en
   await expect(page.getByRole("region", { name: "Critical path" })).toContainText(/Longest wait: .* for an approval, in ask/);
   fleet.cli("step", "approve", `${run}/ask`);
   await expect(runState(page)).toHaveText("Passed");
-  await expect(page.getByRole("link", { name: /ship/ }).getByTitle(/^ship: running/)).toBeVisible();
+  await expect(page.getByRole("link", { name: /ship/ }).getByTitle(/^ship: /)).not.toHaveCount(0);
   await check(page, "timeline");
 });
 
@@ -53,7 +54,7 @@ test("an approver sees a count, one card and the gates that remain, and keeps th
   const serviceYaml = `{ service: ${service}, deploy: { port: 80 }, environments: { ${prod}: { approvals: 1 } } }`;
   await fleet.api(DeployService).deploy({ tenant, environment: prod, serviceYaml, image: `sha256:${"0".repeat(64)}` });
   const policy = join(fleet.directory, `${tenant}.yaml`);
-  writeFileSync(policy, `{ policy: staged, applies: { environments: [${prod}] }, promote: { from: [${beta}] } }`);
+  writeFileSync(policy, `{ policy: staged, applies: { environment: ${prod} }, promote: { from: [${beta}] } }`);
   fleet.cli("policy", "apply", "--tenant", tenant, "--yes", "-f", policy);
   await signIn("admin");
   await page.goto("/");

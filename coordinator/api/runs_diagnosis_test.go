@@ -1,0 +1,38 @@
+package api
+
+import (
+	"testing"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+)
+
+func TestDiagnosisOfAnArchivedRun(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	run := b.over()
+	diagnose := func() *pb.Run {
+		res, err := b.runs.GetRun(t.Context(), &pb.GetRunRequest{Run: run, Excerpts: true, CriticalPath: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return res.GetRun()
+	}
+	before := diagnose()
+	b.archive(0)
+	after := diagnose()
+	complete := after.GetFailure().GetStep() == "test" && after.GetSteps()[1].GetExcerpt() != nil && after.GetCriticalPath() != nil
+	if !complete || after.String() != before.String() {
+		t.Errorf("it is shown as\n%v\nand was\n%v", after, before)
+	}
+	req := &pb.SearchLogRequest{Run: run, Step: "build", Excerpt: true}
+	res, err := logService{b.api}.SearchLog(callerContext(t, "ada", ""), req)
+	if err != nil || res.GetExcerpt().GetLine() != 5 {
+		t.Errorf("the excerpt: %v, %v", res, err)
+	}
+	_, err = logService{b.api}.SearchLog(callerContext(t, "eve", "other"), req)
+	if ci.KindOf(err) != ci.NotFound {
+		t.Errorf("another tenant gets %v", err)
+	}
+}
