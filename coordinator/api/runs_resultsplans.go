@@ -24,6 +24,9 @@ func (s resultService) addPlans(ctx context.Context, req *pb.ListTestsRequest, r
 	list := planList{req: req, res: res, budget: testsplit.MaxBytes}
 	wanted := func(def ci.Step) bool { return inStep(&def, req.GetStep()) }
 	for _, r := range runs {
+		if r.Debug != nil { // it has one shard, and no reports
+			continue
+		}
 		for i := range r.Workflow.Steps {
 			v := r.Workflow.Steps[i].Variant
 			if v == nil || v.Shard > 0 || !slices.ContainsFunc(r.Workflow.Steps[i:i+v.Shards], wanted) {

@@ -22,6 +22,9 @@ func verdict(r *ci.Run) (ci.RunState, ci.Reason, string) {
 		return st, c.Reason, c.Note
 	}
 	reason, message := blame(r, blamed)
+	if r.Debug != nil {
+		message = r.Steps[0].Message
+	}
 	unsupported := withReason(r, ci.ReasonUnsupported)
 	leftOut := withReason(r, ci.ReasonLeftOut)
 	switch {

@@ -67,6 +67,9 @@ func shardsOf(r *ci.Run, i int) []*ci.StepRun {
 	if v == nil {
 		return nil
 	}
+	if r.Debug != nil { // it has only one of them
+		return r.Steps
+	}
 	first := i - v.Shard
 	return r.Steps[first : first+v.Shards]
 }

@@ -110,6 +110,8 @@ func step(r *ci.Run, s *ci.StepRun, def *ci.Step, c RunContext) *pb.Step {
 		m.Block, m.ChildRun, m.NoManualRetry = block(s, def.Block), string(s.Child), def.NoManualRetry
 		m.Promotion, m.RunsIn = s.Promotion, string(def.RunsIn)
 		m.Expands = def.Actions != nil && def.Actions.Expands
+		started := s.Last() != nil && !s.Last().StartedAt.IsZero()
+		m.Debuggable = s.State.Failing() && started && def.Build == nil && r.Debug == nil
 		if def.Deploy != nil {
 			m.Deploy = def.Deploy.Environment
 		}

@@ -154,8 +154,13 @@ func TestE2EStepShell(t *testing.T) {
 	t.Run("shard", func(t *testing.T) {
 		f := f.inSubtest(t)
 		r := f.passes(`steps: [{ id: s, executor: process, shards: 2, run: "slipway step split a b c d >share 2>/dev/null; cat share" }]`)
-		ref := r.ID + "/" + r.Steps[1].ID
-		f.inStep(ref, "cat share", f.rawLog(ref))
+		for _, s := range r.Steps {
+			ref := r.ID + "/" + s.ID
+			res := f.inStep(ref, "cat share", f.rawLog(ref))
+			f.must("tests", f.debugRunIn(res.stderr).ID)
+		}
+		unplanned := f.passes(`steps: [{ id: s, executor: process, shards: 2, run: "true" }]`)
+		f.inStep(unplanned.ID+"/s-1", "slipway step split a b | wc -l", "1\n")
 	})
 	t.Run("no shell", func(t *testing.T) {
 		f := f.inSubtest(t)

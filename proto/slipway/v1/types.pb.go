@@ -776,9 +776,10 @@ type Step struct {
 	Deploy        string                 `protobuf:"bytes,51,opt,name=deploy,proto3" json:"deploy,omitempty"`                                      // the environment of a deploy step, as written in the workflow
 	RunsIn        string                 `protobuf:"bytes,52,opt,name=runs_in,json=runsIn,proto3" json:"runs_in,omitempty"`                        // "environment", or empty for a build host
 	Services      []*StepService         `protobuf:"bytes,53,rep,name=services,proto3" json:"services,omitempty"`
-	Expands       bool                   `protobuf:"varint,60,opt,name=expands,proto3" json:"expands,omitempty"` // it runs on no agent, and adds the steps of a job whose matrix is computed
-	Excerpt       *LogExcerpt            `protobuf:"bytes,130,opt,name=excerpt,proto3" json:"excerpt,omitempty"` // only from GetRun, on request
-	Reuse         *StepReuse             `protobuf:"bytes,61,opt,name=reuse,proto3" json:"reuse,omitempty"`      // set for a step with skip_if_passed, once its lookup has ended
+	Expands       bool                   `protobuf:"varint,60,opt,name=expands,proto3" json:"expands,omitempty"`        // it runs on no agent, and adds the steps of a job whose matrix is computed
+	Excerpt       *LogExcerpt            `protobuf:"bytes,130,opt,name=excerpt,proto3" json:"excerpt,omitempty"`        // only from GetRun, on request
+	Reuse         *StepReuse             `protobuf:"bytes,61,opt,name=reuse,proto3" json:"reuse,omitempty"`             // set for a step with skip_if_passed, once its lookup has ended
+	Debuggable    bool                   `protobuf:"varint,120,opt,name=debuggable,proto3" json:"debuggable,omitempty"` // its command has failed, and `slipway step shell` can repeat it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1035,6 +1036,13 @@ func (x *Step) GetReuse() *StepReuse {
 		return x.Reuse
 	}
 	return nil
+}
+
+func (x *Step) GetDebuggable() bool {
+	if x != nil {
+		return x.Debuggable
+	}
+	return false
 }
 
 // StepReuse reports whether a step has reused an earlier result.
@@ -3890,7 +3898,7 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
 	"\x04what\x18\x03 \x01(\tR\x04what\x12\x10\n" +
 	"\x03run\x18\x04 \x01(\tR\x03run\x12*\n" +
-	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xcf\t\n" +
+	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xef\t\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3932,7 +3940,10 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\bservices\x185 \x03(\v2\x17.slipway.v1.StepServiceR\bservices\x12\x18\n" +
 	"\aexpands\x18< \x01(\bR\aexpands\x121\n" +
 	"\aexcerpt\x18\x82\x01 \x01(\v2\x16.slipway.v1.LogExcerptR\aexcerpt\x12+\n" +
-	"\x05reuse\x18= \x01(\v2\x15.slipway.v1.StepReuseR\x05reuse\x1a:\n" +
+	"\x05reuse\x18= \x01(\v2\x15.slipway.v1.StepReuseR\x05reuse\x12\x1e\n" +
+	"\n" +
+	"debuggable\x18x \x01(\bR\n" +
+	"debuggable\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +

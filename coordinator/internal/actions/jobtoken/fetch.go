@@ -92,7 +92,7 @@ func (s *Service) fetch(r *request, m remote, advertise bool) error {
 		body = bytes.NewReader(data)
 		listsRefs = bytes.Contains(data, []byte("command=ls-refs"))
 	}
-	if ref := actions.VirtualRef(r.job.Run); ref != "" && m.own && m.overHTTP() && listsRefs {
+	if ref := actions.VirtualRef(r.job.Run.ForReading()); ref != "" && m.own && m.overHTTP() && listsRefs {
 		return s.forwardRefs(r, m, body, ref)
 	}
 	if m.overHTTP() {

@@ -114,7 +114,7 @@ func asSeenBy(r *ci.Run, at *ci.Attempt) *ci.Run {
 func newRun(r *ci.Run, at *ci.Attempt, req Request) *ci.Run {
 	debug := &ci.DebugRun{Run: r.ID, RunName: ci.RunName(r.Workflow.Name, r.Number), ImageDigest: at.ImageDigest}
 	if t := r.Trigger; t != nil {
-		debug.Link = &ci.Trigger{Repo: t.Repo, Event: ci.OnDispatch, File: t.File, Dir: t.Dir}
+		debug.Link = &ci.Trigger{Repo: t.Repo, Event: t.Event, File: t.File, Dir: t.Dir, PullRequest: t.PullRequest}
 	}
 	split, _ := state.SplitOf(r, req.Step)
 	if split != nil {

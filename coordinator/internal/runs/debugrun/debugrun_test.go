@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/actions"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
 )
@@ -89,6 +90,17 @@ func TestGetsNoMoreThanABranch(t *testing.T) {
 	run, _ = plan(t, r)
 	if run.Trust != ci.TrustUntrusted {
 		t.Errorf("a fork's debug run is %s", run.Trust)
+	}
+}
+
+func TestJobCanFetchTheMergeRef(t *testing.T) {
+	t.Parallel()
+	r := failedRun()
+	r.Trigger = &ci.Trigger{Event: ci.OnPullRequest, PullRequest: 7}
+	r.Actions = &ci.ActionsRun{Event: "pull_request"}
+	run, _ := plan(t, r)
+	if ref := actions.VirtualRef(run.ForReading()); ref != "refs/pull/7/merge" {
+		t.Errorf("got %q", ref)
 	}
 }
 

@@ -174,6 +174,9 @@ func showRun(env *cli.Env, r *pb.Run) error {
 	if r.GetEnvironment() != "" {
 		fmt.Fprintf(env.Out, "env       %s\n", r.GetEnvironment())
 	}
+	for _, lack := range r.GetDebug().GetLacks() {
+		fmt.Fprintf(env.Out, "lacks     %s\n", render.OneLine(lack))
+	}
 	if r.GetNoCache() {
 		fmt.Fprintln(env.Out, "cache     not used by build steps, and no results reused (--no-cache)")
 	}
@@ -215,6 +218,9 @@ func showRun(env *cli.Env, r *pb.Run) error {
 		for _, h := range all {
 			fmt.Fprintf(env.Out, "hint      %s\n", h)
 		}
+	}
+	if command := runview.ShellCommand(r); command != "" && !env.Quiet {
+		fmt.Fprintf(env.Out, "debug     %s\n", command)
 	}
 	return nil
 }

@@ -153,6 +153,9 @@ func finish(env *cli.Env, run *pb.Run) error {
 		for _, h := range Hints(run.GetSteps()) {
 			fmt.Fprintln(env.Out, "hint: "+h)
 		}
+		if command := ShellCommand(run); command != "" {
+			fmt.Fprintln(env.Out, "debug: "+command)
+		}
 	}
 	if code := int(run.GetExitCode()); code != cli.ExitOK {
 		return &cli.ExitError{Code: code}

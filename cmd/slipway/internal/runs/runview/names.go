@@ -20,6 +20,9 @@ func ShortID(id string) string { return id[max(0, len(id)-8):] }
 // In a monorepo, its directory follows.
 func Name(r *pb.Run) string {
 	name := cmp.Or(r.GetName(), r.GetWorkflow())
+	if r.GetDebug() != nil {
+		name = "debug of " + cmp.Or(r.GetDebug().GetRunName(), name)
+	}
 	if r.GetDirectory() != "" {
 		name += " (" + r.GetDirectory() + ")"
 	}

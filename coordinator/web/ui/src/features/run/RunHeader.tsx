@@ -97,7 +97,7 @@ function RunActions({ run, failing }: { run: Run; failing: boolean }) {
   const [dialog, open, close] = useDialog();
   const finished = isFinished(run.state);
   const refusal = useRetryRefusal(run);
-  const retryable = operate && run.state !== "canceling" && (failing || (finished && run.state !== "passed"));
+  const retryable = operate && !run.debug && run.state !== "canceling" && (failing || (finished && run.state !== "passed"));
   return (
     <div className="actions">
       {retryable && (
@@ -122,7 +122,7 @@ function RunActions({ run, failing }: { run: Run; failing: boolean }) {
             Retry with changes…
           </MenuItem>
         )}
-        {operate && run.trust !== "untrusted" && (
+        {operate && !run.debug && run.trust !== "untrusted" && (
           <MenuItem icon={Play} onSelect={() => open(<RepeatDialog run={run} onClose={close} />)}>
             Run again…
           </MenuItem>

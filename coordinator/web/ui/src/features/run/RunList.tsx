@@ -3,7 +3,7 @@ import type { ReactNode } from "react";
 import { Link } from "wouter";
 import type { Run } from "@proto/types_pb";
 import { Change, ChangeDetails, changeTitle } from "@/components/Change";
-import { StatusIcon } from "@/components/Status";
+import { Badge, StatusIcon } from "@/components/Status";
 import { Ago } from "@/components/Time";
 import { shortId } from "@/lib/format";
 import { paths } from "@/lib/paths";
@@ -87,6 +87,7 @@ export function RunLabel({ run, showTenant }: { run: Run; showTenant?: boolean }
         {run.workflow}
       </span>
       {run.number ? <span>#{run.number}</span> : <code className="muted">{shortId(run.id)}</code>}
+      {run.debug && <Badge>Debug</Badge>}
     </span>
   );
 }

@@ -12,6 +12,7 @@ import { type Tone, toneOf } from "@/lib/states";
 import { AnnotationsTab } from "./AnnotationsTab";
 import { ArtifactsTab, runArtifacts } from "./ArtifactsTab";
 import { CompareTab } from "./CompareTab";
+import { DebugNotice } from "./Debug";
 import { GraphTab } from "./GraphTab";
 import { ManualInputs } from "./ManualInputs";
 import { RunHeader } from "./RunHeader";
@@ -62,7 +63,7 @@ export function RunPage() {
       <div className={`run-top tone-${toneOf(run.state)}`}>
         <RunHeader run={run} />
         <RunWarnings warnings={run.warnings} />
-        <ManualInputs inputs={run.manualInputs} />
+        {run.debug ? <DebugNotice run={run} /> : <ManualInputs inputs={run.manualInputs} />}
         {error ? <Stale /> : null}
         <RunTabs run={run} current={current?.id} />
       </div>

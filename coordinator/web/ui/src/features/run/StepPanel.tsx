@@ -30,6 +30,7 @@ import { actorName, count, sentence, shortId, words } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import { isFailed, isFinished, isWaiting, toneOf } from "@/lib/states";
 import { Approval } from "./Approval";
+import { ShellCommand } from "./Debug";
 import { CancelStepDialog, RetryDialog, SkipDialog } from "./dialogs";
 import { StepCommand } from "./StepCommand";
 import { StepDetails } from "./StepDetails";
@@ -104,6 +105,7 @@ export function StepPanel({ run, step }: { run: Run; step: Step }) {
         )}
         {attempt === latest && <StepReuse step={step} />}
         {attempt && !details && (isFailed(attempt.state) || step.state === "soft_failed") && <StepCommand run={run} step={step} />}
+        {attempt === latest && !details && <ShellCommand run={run} step={step} />}
         {attempt?.usage?.warning && (
           <Callout tone="warning">{sentence(attempt.usage.warning)}. Raise resources.memory before the step runs out.</Callout>
         )}
@@ -209,7 +211,7 @@ function StepReason({ run, step }: { run: Run; step: Step }) {
   return (
     <Callout tone={toneOf(step.state)} title={`${words(step.state)}${detail && `: ${detail}`}`}>
       {/* The hint for an exit code points to the log, which is right below. */}
-      {step.hint && step.reason !== "exit_code" && <WithCode text={sentence(step.hint)} />}
+      {step.hint && step.reason !== "exit_code" && !(run.debug && step.state === "canceled") && <WithCode text={sentence(step.hint)} />}
       {step.state === "soft_failed" && <span>This failure does not fail the run.</span>}
       {cause && <Link href={paths.step(run.id, cause.id)}>Show {stepName(cause)}</Link>}
     </Callout>
@@ -220,7 +222,7 @@ function StepActions({ run, step }: { run: Run; step: Step }) {
   const [, navigate] = useLocation();
   const [dialog, open, close] = useDialog();
   const refusal = useRetryRefusal(run);
-  if (!useAccess(run.tenant).operate || run.state === "canceling") return null;
+  if (!useAccess(run.tenant).operate || run.state === "canceling" || run.debug) return null;
   const props = { run, step, onClose: close };
   const finished = isFinished(step.state);
   const forbidden = step.attempts.length > 0 ? step.noManualRetry : "";
