@@ -108,6 +108,7 @@ func TestE2EPoolScales(t *testing.T) {
 	}
 	f.eventually("the used hosts are gone", func() bool { return localHosts(driver) == 0 })
 	shows("alone", "logs", single.ID+"/s2")
+	shows("pool burst", "usage", "--by", "agent")
 	shows("attempt 1 on "+single.step(t, "s2").last(t).Agent, "step", "why", single.ID+"/s2")
 	f.must("pool", "unscale", "burst")
 	f.must("pool", "rm", "burst")

@@ -5,6 +5,7 @@ package e2e
 import (
 	"fmt"
 	"math"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -53,7 +54,10 @@ steps:
 	f.eventually("the next leader archives runs", func() bool { return strings.Contains(f.do("cluster", "log").stdout, "run.archive") })
 	compareUsage(f, runs)
 
-	f.touch("mended")
+	err := os.WriteFile(f.path("mended"), nil, 0o644)
+	if err != nil {
+		t.Fatal(err)
+	}
 	f.must("runs", "retry", runs[0])
 	f.wait(runs[0]).ends(t, 0, "build=passed unit=passed")
 	compareUsage(f, runs)

@@ -16,12 +16,12 @@ import (
 // fill stores 90 days of two tenants with 60 workflows of ten steps, of which a few run most often. A third of
 // the steps run on 30 permanent hosts, a third in three pools that scale, and a third on hosts that something
 // else starts, with a new name after every 50 steps.
-func fill(b *testing.B, stepsPerDay int) (newHistory func() *History) {
+func fill(b *testing.B, bucket objectstore.Bucket, stepsPerDay int) (newHistory func() *History) {
 	f := newFixture(b)
-	bucket, err := objectstore.Open(b.Context(), s3devtest.Start(b))
-	f.check(err)
-	b.Cleanup(bucket.Close)
-	h := f.history(bucket, f.Store.View)
+	newHistory = func() *History {
+		return New(Config{Bucket: bucket, Prefix: fmt.Sprint(prefix, stepsPerDay, "/"), View: f.Store.View})
+	}
+	h := newHistory()
 	random := rand.New(rand.NewPCG(1, 2))
 	popular := rand.NewZipf(random, 1.1, 4, 29)
 	around := func(d time.Duration, spread float64) time.Duration {
@@ -53,13 +53,18 @@ func fill(b *testing.B, stepsPerDay int) (newHistory func() *History) {
 			f.check(h.tenant(tenant).replace(b.Context(), d))
 		}
 	}
-	return func() *History { return f.history(bucket, f.Store.View) }
+	return newHistory
 }
 
 // BenchmarkUsage alternates queries of both sizes against an S3 server on loopback, and reports the medians.
 func BenchmarkUsage(b *testing.B) {
+	bucket, err := objectstore.Open(b.Context(), s3devtest.Start(b))
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(bucket.Close)
 	sizes := []int{1000, 10_000}
-	open := []func() *History{fill(b, sizes[0]), fill(b, sizes[1])}
+	open := []func() *History{fill(b, bucket, sizes[0]), fill(b, bucket, sizes[1])}
 	for _, by := range groupings {
 		b.Run(by, func(b *testing.B) {
 			var times [2][2][]float64

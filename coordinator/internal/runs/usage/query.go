@@ -77,12 +77,19 @@ func (h *History) Usage(ctx context.Context, q Query, by string) (*Report, error
 			rows.at(k.group(by)).addCacheSaved(seconds)
 		}
 	}
+	for i := range report.Days {
+		report.Total.add(&report.Days[i].Figures)
+	}
 	for k, row := range rows {
 		row.Key = k
-		report.Total.add(&row.Figures)
 		report.Rows = append(report.Rows, row)
 	}
-	slices.SortFunc(report.Rows, func(a, b *Row) int { return cmp.Or(cmp.Compare(b.Slot, a.Slot), a.Key.compare(b.Key)) })
+	slices.SortFunc(report.Rows, func(a, b *Row) int {
+		if a.Slot != b.Slot {
+			return cmp.Compare(b.Slot, a.Slot)
+		}
+		return a.Key.compare(b.Key)
+	})
 	return report, nil
 }
 

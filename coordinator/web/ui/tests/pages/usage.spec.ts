@@ -1,4 +1,6 @@
+import { create, toBinary } from "@bufbuild/protobuf";
 import { IdentityService } from "@proto/identity_pb";
+import { GetUsageResponseSchema } from "@proto/usage_pb";
 import { checkAppearance } from "../support/appearance";
 import { expect, test } from "../support/test";
 
@@ -34,7 +36,8 @@ test("usage shows a tenant's own attempts and flaky tests", async ({ page, fleet
   await page.getByLabel("Period").selectOption("7d");
   await expect(page.getByRole("figure").first().getByRole("img")).toHaveCount(7);
 
-  await page.route("**/slipway.v1.UsageService/GetUsage*", (route) => route.fulfill({ json: { warnings: ["cannot read a summary"] } }));
+  const body = Buffer.from(toBinary(GetUsageResponseSchema, create(GetUsageResponseSchema, { warnings: ["cannot read a summary"] })));
+  await page.route("**/slipway.v1.UsageService/GetUsage*", (route) => route.fulfill({ contentType: "application/proto", body }));
   await page.reload();
   await expect(page.getByRole("main").getByRole("alert")).toContainText("Cannot read a summary");
 });

@@ -7,7 +7,7 @@ export function optional(value: number | undefined, format: (n: number) => strin
   return value === undefined ? unknown : format(value);
 }
 
-export const amount = (n: number) => n.toLocaleString("en", n < 1 ? { maximumSignificantDigits: 2 } : { maximumFractionDigits: 1 });
+export const amount = (n: number) => (n > 0 && n < 0.01 ? "<0.01" : n.toLocaleString("en", { maximumFractionDigits: n < 1 ? 2 : 1 }));
 export const hours = (seconds: number) => amount(seconds / 3600);
 export const percent = (share: number) => `${amount(100 * share)}%`;
 
