@@ -3,23 +3,19 @@
 package e2e
 
 import (
-	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
 // examples returns the fenced blocks of one language on a page of the manual.
-func examples(t *testing.T, page, language string) (blocks []string) {
+func examples(t testing.TB, page, language string) (blocks []string) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("../../../docs", page))
 	if err != nil {
@@ -34,31 +30,49 @@ func examples(t *testing.T, page, language string) (blocks []string) {
 	return blocks
 }
 
-// TestE2ELocalClusterDocument runs the commands of docs/start/local-cluster.md in one shell.
-func TestE2ELocalClusterDocument(t *testing.T) {
-	t.Parallel()
-	bin, err := binary()
-	if err != nil {
-		t.Fatal(err)
+// blockResult is what a shell block of a page must do.
+type blockResult struct {
+	output string // a regular expression
+	code   int
+	repeat bool // the page tells the reader to repeat the block
+}
+
+// followPage runs the blocks that follow `slipway dev` on a page, and returns the directory in which the reader ends.
+func (f *fleet) followPage(page string, local *strings.Replacer, results []blockResult) string {
+	t := f.t
+	t.Helper()
+	blocks := examples(t, page, "sh")
+	if blocks[0] != "slipway dev\n" || len(blocks) != len(results)+1 {
+		t.Fatalf("docs/%s has %d blocks and starts with %q; update its test", page, len(blocks), blocks[0])
 	}
-	// The page uses fixed ports, so the test takes a loopback address of its own.
-	address := fmt.Sprintf("127.%d.%d.1", 1+rand.IntN(250), rand.IntN(250))
-	script := strings.ReplaceAll(strings.Join(examples(t, "start/local-cluster.md", "sh"), "\n"), "127.0.0.1", address)
-	f := &fleet{t: t, home: t.TempDir()}
-	t.Cleanup(f.sweep)
-	if err := os.Mkdir(f.path("data"), 0o755); err != nil {
-		t.Fatal(err)
+	dir := f.home
+	for i, block := range blocks[1:] {
+		want := results[i]
+		var r result
+		done := func() bool {
+			r = f.attach(f.readerShell(dir, "trap 'pwd > ~/cwd' EXIT\n"+local.Replace(block))).end()
+			return r.code == want.code && regexp.MustCompile(want.output).MatchString(r.stdout)
+		}
+		if want.repeat {
+			f.eventually(block+"prints "+want.output, done)
+		} else if !done() {
+			t.Fatalf("want exit code %d and %q: %v", want.code, want.output, r)
+		}
+		cwd, err := os.ReadFile(f.path("cwd"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		dir = strings.TrimSpace(string(cwd))
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "sh", "-eu", "-c", script)
-	cmd.Dir, cmd.Env = f.path("data"), f.environ("PATH="+filepath.Dir(bin)+":"+os.Getenv("PATH"))
-	cmd.SysProcAttr, cmd.WaitDelay = &syscall.SysProcAttr{Setpgid: true}, time.Second
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	out, err := cmd.CombinedOutput()
-	if err != nil || strings.Count(string(out), "hello from ") != 2 {
-		t.Fatalf("the commands do not do what docs/start/local-cluster.md says: %v\n%s", err, out)
-	}
+	return dir
+}
+
+// readerShell runs a script as a reader of the manual does: with slipway on the PATH, and without a URL or token.
+func (f *fleet) readerShell(dir, script string) *exec.Cmd {
+	cmd := exec.Command("sh", "-eu", "-c", script)
+	cmd.Dir = dir
+	cmd.Env = f.environ("PATH="+filepath.Dir(f.bin)+":"+os.Getenv("PATH"), "BROWSER=true", "SLIPWAY_TEST_OFFLINE=1")
+	return cmd
 }
 
 // TestE2EStepAPIDocument runs the workflow and the report of docs/ci/step-api.md.

@@ -82,18 +82,25 @@ var tinyGoProject = map[string]string{
 // buildLibrary does not need the runtime compiled.
 const buildLibrary = "go telemetry off; go build -trimpath -o lib.a ./lib; echo output $(sha256sum lib.a); rm lib.a; "
 
-// pushGoImage gives a tenant an image whose user is not root, with as much of Go as a program without imports needs.
-func (f *fleet) pushGoImage(tenant string) string {
-	f.t.Helper()
-	dir := f.t.TempDir()
+// goImageContext returns the build context of an image that can compile Go programs without imports.
+func goImageContext(t testing.TB) string {
+	t.Helper()
+	dir := t.TempDir()
 	pack := exec.Command("sh", "-ec", `cd "$(go env GOROOT)"
 		tar -chf "$0/go.tar" VERSION go.env bin/go pkg/include pkg/tool/*/compile pkg/tool/*/asm pkg/tool/*/link src/go.mod \
 			$(find $(go list -deps -f 'src/{{.ImportPath}}' runtime) src/runtime/cgo -maxdepth 1 -type f ! -name '*_test.go')
 		printf 'FROM `+busybox+`\nADD go.tar /go\nENV PATH=/bin:/go/bin GOROOT=/go HOME=/dev/shm TMPDIR=/dev/shm\nUSER 1000\n' >"$0/Dockerfile"`, dir)
 	out, err := pack.CombinedOutput()
 	if err != nil {
-		f.t.Fatalf("%v: %s", err, out)
+		t.Fatalf("%v: %s", err, out)
 	}
+	return dir
+}
+
+// pushGoImage gives a tenant an image whose user is not root, with as much of Go as a program without imports needs.
+func (f *fleet) pushGoImage(tenant string) string {
+	f.t.Helper()
+	dir := goImageContext(f.t)
 	f.passes(fmt.Sprintf(`steps: [{ executor: process, docker: host, timeout: 5m,
   run: 'image=$SLIPWAY_REGISTRY/go:1; docker build -q -t $image %s; docker --config $SLIPWAY_REGISTRY_CONFIG push -q $image; docker rmi $image' }]`, dir), "--tenant", tenant)
 	return ci.RegistryHost + "/" + tenant + "/go:1"

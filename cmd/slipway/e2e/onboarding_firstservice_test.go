@@ -4,9 +4,6 @@ package e2e
 
 import (
 	"encoding/json"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -14,13 +11,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// tutorialResults says what each block of docs/start/tutorial.md after the first must print.
-// Where the page tells the reader to repeat a command, the test repeats the block.
-var tutorialResults = []struct {
-	output string
-	code   int
-	repeat bool
-}{
+// tutorialResults says what each block of docs/start/first-service.md after the first must print.
+var tutorialResults = []blockResult{
 	{output: `hello r1 is running in dev at http://hello\.dev\.localhost:\d+\nHello, world\n`},
 	{output: `prod`},
 	{output: `ok: 2 files, 0 warnings`},
@@ -39,14 +31,10 @@ var tutorialResults = []struct {
 	{output: `Hello, world\n`},
 }
 
-// TestE2ETutorial runs the commands of docs/start/tutorial.md. Only the base image's name differs.
-func TestE2ETutorial(t *testing.T) {
+// TestE2EFirstService runs the commands of docs/start/first-service.md. Only the base image's name differs.
+func TestE2EFirstService(t *testing.T) {
 	t.Parallel()
 	needs.Program(t, "curl")
-	blocks := examples(t, "start/tutorial.md", "sh")
-	if blocks[0] != "slipway dev\n" || len(blocks) != len(tutorialResults)+1 {
-		t.Fatalf("the tutorial has %d blocks and starts with %q; update tutorialResults", len(blocks), blocks[0])
-	}
 	f := startPageFleet(t) // `slipway dev` on free ports
 	base := f.pushBusybox("default")
 
@@ -67,27 +55,7 @@ func TestE2ETutorial(t *testing.T) {
 	})
 	(&repo{f, f.home}).write(map[string]string{".curlrc": "silent\nconnect-to = \"::127.0.0.1:" + port + "\"\n"})
 
-	dir := f.home
-	for i, block := range blocks[1:] {
-		want := tutorialResults[i]
-		var r result
-		done := func() bool {
-			cmd := exec.Command("sh", "-eu", "-c", "trap 'pwd > ~/cwd' EXIT\n"+strings.ReplaceAll(block, "busybox:1.37", base))
-			cmd.Dir, cmd.Env = dir, f.environ("PATH="+filepath.Dir(f.bin)+":"+os.Getenv("PATH"), "BROWSER=true")
-			r = f.attach(cmd).end()
-			return r.code == want.code && regexp.MustCompile(want.output).MatchString(r.stdout)
-		}
-		if want.repeat {
-			f.eventually(block+"prints "+want.output, done)
-		} else if !done() {
-			t.Fatalf("want exit code %d and %q: %v", want.code, want.output, r)
-		}
-		cwd, err := os.ReadFile(f.path("cwd"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		dir = strings.TrimSpace(string(cwd))
-	}
+	dir := f.followPage("start/first-service.md", strings.NewReplacer("busybox:1.37", base), tutorialResults)
 	tutorialCommands(t, f, dir)
 }
 
