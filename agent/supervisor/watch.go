@@ -293,7 +293,6 @@ func (m *monitor) loop(ctx, wantCtx context.Context) (*Outcome, *runtime.Exit, e
 		case <-poll.C:
 			o := w.shells.Load().verdict(time.Now())
 			if o != nil && ctx.Err() == nil { // a stopping agent closes the shells itself
-				w.log.Say("%s", o.Message)
 				return o, nil, nil
 			}
 			m.pollReports()

@@ -45,6 +45,15 @@ func (a *API) find(ctx context.Context, v *state.View, name string) (*ci.Run, er
 	return nil, ci.FieldErrorf(ci.Invalid, "run", "%q may be any of %s: give more of the id", name, strings.Join(ids, ", "))
 }
 
+// findOriginal is find, but returns the original in place of a debug run.
+func (a *API) findOriginal(ctx context.Context, v *state.View, name string) (*ci.Run, error) {
+	r, err := a.find(ctx, v, name)
+	if err != nil || r.Debug == nil {
+		return r, err
+	}
+	return a.find(ctx, v, string(r.Debug.Run))
+}
+
 // maxNamed bounds how many names a message lists.
 const maxNamed = 20
 

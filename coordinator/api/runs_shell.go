@@ -23,10 +23,7 @@ type shellService struct{ a *API }
 // StartDebugRun creates the debug run of a finished step. That of a debug run is another one of its original.
 func (s shellService) StartDebugRun(ctx context.Context, req *pb.StartDebugRunRequest) (*pb.StartDebugRunResponse, error) {
 	v := s.a.cfg.Store.View()
-	r, err := s.a.find(ctx, v, req.GetRun())
-	if err == nil && r.Debug != nil {
-		r, err = s.a.find(ctx, v, string(r.Debug.Run))
-	}
+	r, err := s.a.findOriginal(ctx, v, req.GetRun())
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,8 @@ type workflowService struct{ a *API }
 
 // GetRunWorkflow returns the stored workflow of a run.
 func (s workflowService) GetRunWorkflow(ctx context.Context, req *pb.GetRunWorkflowRequest) (*pb.GetRunWorkflowResponse, error) {
-	r, err := s.a.find(ctx, s.a.cfg.Store.View(), req.GetRun())
+	// The step of a debug run is rendered, so it can hold the values of a retry's variables.
+	r, err := s.a.findOriginal(ctx, s.a.cfg.Store.View(), req.GetRun())
 	if err != nil {
 		return nil, err
 	}

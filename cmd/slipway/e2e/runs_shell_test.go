@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"os/exec"
 	"strings"
@@ -149,7 +150,14 @@ func TestE2EStepShell(t *testing.T) {
 	t.Run("credentials", func(t *testing.T) {
 		f := f.inSubtest(t)
 		r := f.run(`steps: [{ id: s, executor: process, secrets: [PLAIN], id_tokens: { TOKEN: vault }, run: "true" }]`)
-		f.inStep(r.ID+"/s", "echo $PLAIN$TOKEN", "plain-value\n").ends(t, 0, "lacks ID token TOKEN")
+		f.must("step", "retry", r.ID+"/s", "--env", "GIVEN=given-value", "--follow")
+		res := f.inStep(r.ID+"/s", "echo $PLAIN $GIVEN $TOKEN", "plain-value given-value\n")
+		res.ends(t, 0, "lacks ID token TOKEN")
+		var shown json.RawMessage
+		err := f.api().call("WorkflowService/GetRunWorkflow", map[string]any{"run": f.debugRunIn(res.stderr).ID}, &shown)
+		if err != nil || strings.Contains(string(shown), "given-value") {
+			t.Errorf("the debug run's workflow is %s: %v", shown, err)
+		}
 	})
 	t.Run("shard", func(t *testing.T) {
 		f := f.inSubtest(t)
