@@ -247,7 +247,7 @@ func TestNothingForgotten(t *testing.T) {
 	})
 	// One attempt still reports, modes and expiry times are in the bucket, and a run stores only a warning's place and message.
 	wantAllSet(t, m, "final steps.attempts.artifacts.mode steps.attempts.artifacts.expires_at steps.attempts.artifacts.expired",
-		"steps.excerpt warnings.hint warnings.excerpt failure wait_reason critical_path") // no step has failed, and the API adds the diagnosis
+		"steps.excerpt steps.debuggable warnings.hint warnings.excerpt failure wait_reason critical_path") // no step has failed, and the API adds the diagnosis
 	if a := m.Steps[0].Attempts[0]; a.Agent != "builder" || a.LogPath != "s3://b/p" {
 		t.Errorf("attempt: %v", a)
 	}
