@@ -139,6 +139,9 @@ func finish(env *cli.Env, run *pb.Run) error {
 		}
 	case !env.Quiet:
 		PrintExcerpts(env.Out, env.Style(env.Out), run)
+		if command := ShellCommand(run); command != "" {
+			fmt.Fprintln(env.Out, "debug: "+command)
+		}
 		text := fmt.Sprintf("run %s %s", run.GetId(), env.Style(env.Out).State(run.GetState()))
 		if run.GetReason() != "" {
 			text += " (" + run.GetReason() + ")"
@@ -152,9 +155,6 @@ func finish(env *cli.Env, run *pb.Run) error {
 		fmt.Fprintln(env.Out, text)
 		for _, h := range Hints(run.GetSteps()) {
 			fmt.Fprintln(env.Out, "hint: "+h)
-		}
-		if command := ShellCommand(run); command != "" {
-			fmt.Fprintln(env.Out, "debug: "+command)
 		}
 	}
 	if code := int(run.GetExitCode()); code != cli.ExitOK {
