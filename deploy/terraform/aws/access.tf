@@ -13,8 +13,11 @@ data "aws_iam_policy_document" "assume" {
 
 locals {
   object_actions = ["s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload", "s3:ListMultipartUploadParts"]
+  # A cluster's ID has 26 characters. A "*" would also match slashes, and so the backups of a service named "doctor".
+  cluster_prefix = "fleet/??????????????????????????"
   # Attempts and remote caches. An archived run record is one level above its attempts.
-  agent_prefixes = ["fleet/*/t/*/r/*/*/*", "fleet/*/t/*/cache/*"]
+  agent_prefixes = ["${local.cluster_prefix}/t/*/r/*/*/*", "${local.cluster_prefix}/t/*/cache/*"]
+  probe_prefixes = ["${local.cluster_prefix}/doctor/*", "${local.cluster_prefix}/t/*/doctor/*"]
 }
 
 data "aws_iam_policy_document" "coordinator_bucket" {
@@ -49,13 +52,13 @@ data "aws_iam_policy_document" "agent_bucket" {
   statement {
     sid       = "Objects"
     actions   = local.object_actions
-    resources = [for keys in concat(local.agent_prefixes, ["fleet/*/doctor/*"]) : "${aws_s3_bucket.logs.arn}/${keys}"]
+    resources = [for keys in concat(local.agent_prefixes, local.probe_prefixes) : "${aws_s3_bucket.logs.arn}/${keys}"]
   }
 
   statement {
     sid       = "Sources"
     actions   = ["s3:GetObject"]
-    resources = ["${aws_s3_bucket.logs.arn}/fleet/*/t/*/src/*"]
+    resources = ["${aws_s3_bucket.logs.arn}/${local.cluster_prefix}/t/*/src/*"]
   }
 }
 

@@ -127,12 +127,12 @@ run "nothing_public" {
 run "least_privilege" {
   assert {
     condition = toset(flatten([for s in data.aws_iam_policy_document.agent_bucket.statement : s.resources if s.sid != "List"])) == toset([
-      for keys in ["t/*/r/*/*/*", "t/*/cache/*", "t/*/src/*", "doctor/*"] : "${aws_s3_bucket.logs.arn}/fleet/*/${keys}"
+      for keys in ["t/*/r/*/*/*", "t/*/cache/*", "t/*/src/*", "t/*/doctor/*", "doctor/*"] : "${aws_s3_bucket.logs.arn}/fleet/??????????????????????????/${keys}"
     ])
     error_message = "Agents get to more of the bucket than the runs' objects."
   }
   assert {
-    condition     = toset(flatten([for s in data.aws_iam_policy_document.agent_bucket.statement : one(s.condition).values if s.sid == "List"])) == toset(["fleet/*/t/*/r/*/*/*", "fleet/*/t/*/cache/*"])
+    condition     = toset(flatten([for s in data.aws_iam_policy_document.agent_bucket.statement : one(s.condition).values if s.sid == "List"])) == toset(["fleet/??????????????????????????/t/*/r/*/*/*", "fleet/??????????????????????????/t/*/cache/*"])
     error_message = "Agents can list more than attempts and caches."
   }
   assert {
