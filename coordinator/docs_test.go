@@ -44,6 +44,11 @@ func TestAPIDocument(t *testing.T) {
 	if len(all) < 12 {
 		t.Fatalf("only %d examples found", len(all))
 	}
+	further, err := os.ReadFile("testdata/api-calls.sh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	all = append(all, string(further))
 	f := newFleet(t, s3devtest.Start(t))
 	// No pipefail, as in an interactive shell, because some examples show errors.
 	cmd := exec.CommandContext(t.Context(), "sh", "-eu", "-c", strings.Join(all, "\n"))

@@ -40,6 +40,11 @@ func TestE2EAPIDocument(t *testing.T) {
 	if examples < 10 {
 		t.Fatalf("only %d examples found", examples)
 	}
+	further, err := os.ReadFile("../../../coordinator/testdata/api-calls.sh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	script.Write(further)
 	f := startFleet(t, noDocker())
 	cmd := exec.Command("sh", "-eu", "-c", script.String())
 	cmd.Dir = t.TempDir()
