@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/types.proto.
  */
 export const file_slipway_v1_types: GenFile = /*@__PURE__*/
-  fileDesc("ChZzbGlwd2F5L3YxL3R5cGVzLnByb3RvEgpzbGlwd2F5LnYxIpMICgNSdW4SCgoCaWQYASABKAkSDgoGdGVuYW50GAIgASgJEhAKCHdvcmtmbG93GAMgASgJEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEgwKBHJlcG8YByABKAkSCwoDc2hhGAggASgJEgsKA3JlZhgJIAEoCRIOCgZicmFuY2gYCiABKAkSCwoDdGFnGAsgASgJEg0KBWRpcnR5GAwgASgIEisKBnBhcmFtcxgNIAMoCzIbLnNsaXB3YXkudjEuUnVuLlBhcmFtc0VudHJ5EhIKCmNyZWF0ZWRfYnkYDiABKAkSLgoKY3JlYXRlZF9hdBgPIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBXJvdW5kGBIgASgFEhEKCWV4aXRfY29kZRgTIAEoDRINCgVmaW5hbBgUIAEoCBIfCgVzdGVwcxgVIAMoCzIQLnNsaXB3YXkudjEuU3RlcBITCgtkZXNjcmlwdGlvbhgWIAEoCRIMCgRoaW50GBcgASgJEg0KBXRydXN0GBggASgJEg0KBWV2ZW50GBkgASgJEhQKDHB1bGxfcmVxdWVzdBgaIAEoBRIZChFjb25jdXJyZW5jeV9ncm91cBgbIAEoCRITCgtlbnZpcm9ubWVudBgoIAEoCRIlCgh3YXJuaW5ncxgpIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRIUCgxpZGxlX3NlY29uZHMYRiABKAESLgoNbWFudWFsX2lucHV0cxgtIAMoCzIXLnNsaXB3YXkudjEuTWFudWFsSW5wdXQSDgoGbnVtYmVyGFogASgFEgwKBG5hbWUYWyABKAkSKQoGY2hhbmdlGFwgASgLMhkuc2xpcHdheS52MS5DaGFuZ2VTdW1tYXJ5EicKBHZhcnMYZCADKAsyGS5zbGlwd2F5LnYxLlJ1bi5WYXJzRW50cnkSJwoHYWN0aW9ucxhlIAEoCzIWLnNsaXB3YXkudjEuQWN0aW9uc1J1bhIQCghub19jYWNoZRhmIAEoCBIRCglkaXJlY3RvcnkYZyABKAkSDwoHc2VydmljZRhoIAEoCRIVCg1zYXZlZF9zZWNvbmRzGGkgASgBGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaKwoJVmFyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiQAoKQWN0aW9uc1J1bhINCgVldmVudBgBIAEoCRIjCgRwaW5zGAIgAygLMhUuc2xpcHdheS52MS5BY3Rpb25QaW4iNgoJQWN0aW9uUGluEgwKBHJlcG8YASABKAkSCwoDcmVmGAIgASgJEg4KBmNvbW1pdBgDIAEoCSJ0Cg1DaGFuZ2VTdW1tYXJ5Eg8KB3N1YmplY3QYASABKAkSDgoGYXV0aG9yGAIgASgJEhIKCnJlcG9zaXRvcnkYAyABKAkSGgoScHVsbF9yZXF1ZXN0X3RpdGxlGAQgASgJEhIKCnVudmVyaWZpZWQYBSABKAgiagoLTWFudWFsSW5wdXQSDAoEa2luZBgBIAEoCRIKCgJieRgCIAEoCRIMCgR3aGF0GAMgASgJEgsKA3J1bhgEIAEoCRImCgJhdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAi6AYKBFN0ZXASCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRINCgVzdGF0ZRgDIAEoCRIOCgZyZWFzb24YBCABKAkSDwoHbWVzc2FnZRgFIAEoCRIrCgt3YWl0X3JlYXNvbhgGIAEoCzIWLnNsaXB3YXkudjEuV2FpdFJlYXNvbhISCgpnZW5lcmF0aW9uGAcgASgFEg0KBW5lZWRzGAggAygJEg8KB2ZpbmFsbHkYCSABKAgSLgoHb3V0cHV0cxgKIAMoCzIdLnNsaXB3YXkudjEuU3RlcC5PdXRwdXRzRW50cnkSLgoKc3RhcnRlZF9hdBgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiUKCGF0dGVtcHRzGA0gAygLMhMuc2xpcHdheS52MS5BdHRlbXB0EhIKCnNraXBwZWRfYnkYDiABKAkSEAoIcHJvZ3Jlc3MYDyABKAESDAoEbm90ZRgQIAEoCRIRCgl1cGxvYWRpbmcYESABKAgSDAoEaGludBgSIAEoCRINCgVncm91cBgoIAEoCRIsCgZtYXRyaXgYKSADKAsyHC5zbGlwd2F5LnYxLlN0ZXAuTWF0cml4RW50cnkSEwoLc2hhcmRfaW5kZXgYKiABKAUSEwoLc2hhcmRfY291bnQYKyABKAUSIAoFYmxvY2sYHiABKAsyES5zbGlwd2F5LnYxLkJsb2NrEhEKCWNoaWxkX3J1bhgfIAEoCRIRCglwcm9tb3Rpb24YMiABKAkSFwoPbm9fbWFudWFsX3JldHJ5GCAgASgJEg4KBmRlcGxveRgzIAEoCRIPCgdydW5zX2luGDQgASgJEikKCHNlcnZpY2VzGDUgAygLMhcuc2xpcHdheS52MS5TdGVwU2VydmljZRIPCgdleHBhbmRzGDwgASgIEiQKBXJldXNlGD0gASgLMhUuc2xpcHdheS52MS5TdGVwUmV1c2UaLgoMT3V0cHV0c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLQoLTWF0cml4RW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJVCglTdGVwUmV1c2USJwoEZnJvbRgBIAEoCzIZLnNsaXB3YXkudjEuUmV1c2VkQXR0ZW1wdBIMCgRtaXNzGAIgASgJEhEKCW5vdF9zYXZlZBgDIAEoCSJQCg1SZXVzZWRBdHRlbXB0EgsKA3J1bhgBIAEoCRIQCghydW5fbmFtZRgCIAEoCRIPCgdhdHRlbXB0GAMgASgFEg8KB3NlY29uZHMYBCABKAEiOwoLU3RlcFNlcnZpY2USCgoCaWQYASABKAkSDQoFaW1hZ2UYAiABKAkSEQoJY29uZGl0aW9uGAMgASgJIrIBCgVCbG9jaxImCgZmaWVsZHMYASADKAsyFi5zbGlwd2F5LnYxLkJsb2NrRmllbGQSEAoIcmVxdWlyZWQYAiABKAUSDwoHZ3VhcmRlZBgDIAEoCBINCgV0ZWFtcxgEIAMoCRINCgV1c2VycxgFIAMoCRISCgpub3RfYXV0aG9yGAYgASgIEiwKCWFwcHJvdmFscxgHIAMoCzIZLnNsaXB3YXkudjEuQmxvY2tBcHByb3ZhbCJwCgpCbG9ja0ZpZWxkEgwKBG5hbWUYASABKAkSDAoEdHlwZRgCIAEoCRITCgtkZXNjcmlwdGlvbhgDIAEoCRIUCgdkZWZhdWx0GAQgASgJSACIAQESDwoHb3B0aW9ucxgFIAMoCUIKCghfZGVmYXVsdCK3AQoNQmxvY2tBcHByb3ZhbBIKCgJieRgBIAEoCRImCgJhdBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEbm90ZRgDIAEoCRI1CgZmaWVsZHMYBCADKAsyJS5zbGlwd2F5LnYxLkJsb2NrQXBwcm92YWwuRmllbGRzRW50cnkaLQoLRmllbGRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASLeBAoHQXR0ZW1wdBIKCgJpZBgBIAEoCRIOCgZudW1iZXIYAiABKAUSEgoKZ2VuZXJhdGlvbhgDIAEoBRINCgVzdGF0ZRgEIAEoCRIOCgZyZWFzb24YBSABKAkSDwoHbWVzc2FnZRgGIAEoCRIWCglleGl0X2NvZGUYByABKAVIAIgBARINCgVhZ2VudBgIIAEoCRIQCghhZ2VudF9pZBgJIAEoCRIUCgxpbWFnZV9kaWdlc3QYCiABKAkSEAoIbG9nX3BhdGgYCyABKAkSLQoJcXVldWVkX2F0GAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpzdGFydGVkX2F0GA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgOIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJAoDbG9nGA8gASgLMhcuc2xpcHdheS52MS5Mb2dNYW5pZmVzdBInCglhcnRpZmFjdHMYECADKAsyFC5zbGlwd2F5LnYxLkFydGlmYWN0Eg0KBWZlbmNlGBEgASgBEiAKBXVzYWdlGBIgASgLMhEuc2xpcHdheS52MS5Vc2FnZRIMCgRoaW50GBMgASgJEikKBnJldXNlZBgUIAEoCzIZLnNsaXB3YXkudjEuUmV1c2VkQXR0ZW1wdBIMCgR6b25lGBUgASgJEi0KC3Rvb2xfY2FjaGVzGDsgAygLMhguc2xpcHdheS52MS5Ub29sQ2FjaGVVc2VCDAoKX2V4aXRfY29kZSJ/CgxUb29sQ2FjaGVVc2USDAoEdG9vbBgBIAEoCRIMCgRoaXRzGAIgASgBEg4KBm1pc3NlcxgDIAEoARIRCgloaXRfYnl0ZXMYBCABKAESGAoQZG93bmxvYWRlZF9ieXRlcxgFIAEoARIWCg51cGxvYWRlZF9ieXRlcxgGIAEoASKAAQoFVXNhZ2USEwoLY3B1X3NlY29uZHMYASABKAESEgoKbWF4X21lbW9yeRgCIAEoARIUCgxtZW1vcnlfbGltaXQYAyABKAESEgoKcmVhZF9ieXRlcxgEIAEoARITCgt3cml0ZV9ieXRlcxgFIAEoARIPCgd3YXJuaW5nGAYgASgJIl4KC0xvZ01hbmlmZXN0Eg0KBWxpbmVzGAEgASgBEg0KBWJ5dGVzGAIgASgBEg4KBmNodW5rcxgDIAEoBRIOCgZzaGEyNTYYBCABKAkSEQoJdHJ1bmNhdGVkGAUgASgIIqQBCghBcnRpZmFjdBIMCgRwYXRoGAEgASgJEgwKBHNpemUYAiABKAESDgoGc2hhMjU2GAMgASgJEgwKBHN0ZXAYBCABKAkSDwoHYXR0ZW1wdBgFIAEoBRIMCgRtb2RlGAYgASgNEi4KCmV4cGlyZXNfYXQYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB2V4cGlyZWQYCCABKAgiZgoKV2FpdFJlYXNvbhIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSKQoFc2luY2UYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmRldGFpbBgEIAEoCSLSBAoFQWdlbnQSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRINCgVzdGF0ZRgDIAEoCRIPCgd2ZXJzaW9uGAQgASgJEg4KBnF1ZXVlcxgFIAMoCRIpCgR0YWdzGAYgAygLMhsuc2xpcHdheS52MS5BZ2VudC5UYWdzRW50cnkSJwoIY2FwYWNpdHkYByABKAsyFS5zbGlwd2F5LnYxLlJlc291cmNlcxIjCgR1c2VkGAggASgLMhUuc2xpcHdheS52MS5SZXNvdXJjZXMSDQoFc2xvdHMYCSABKAUSDwoHcnVubmluZxgKIAEoBRIRCglleGVjdXRvcnMYCyADKAkSLQoJam9pbmVkX2F0GAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIrCgdzZWVuX2F0GA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCghhdHRlbXB0cxgOIAMoCRIPCgdyZWZ1c2VzGA8gASgJEiUKBWRyYWluGBAgASgLMhYuc2xpcHdheS52MS5BZ2VudERyYWluEgwKBHBvb2wYESABKAkSDgoGdGVuYW50GBIgASgJEhQKDGNhcGFiaWxpdGllcxgTIAMoCRIRCgl0ZW1wb3JhcnkYGSABKAgSJwoGaGVhbHRoGBogASgLMhcuc2xpcHdheS52MS5BZ2VudEhlYWx0aBIQCgh3YXJuaW5ncxgbIAMoCRorCglUYWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKXAQoLQWdlbnRIZWFsdGgSDgoGc291cmNlGAEgASgJEg0KBWNhdXNlGAIgASgJEg4KBmRldGFpbBgDIAEoCRIpCgVzaW5jZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKbmV4dF9jaGVjaxgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiogEKCkFnZW50RHJhaW4SCgoCYnkYASABKAkSDgoGcmVhc29uGAIgASgJEikKBXNpbmNlGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghkZWFkbGluZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEc3RvcBgFIAEoCBIRCgltb3ZlX2RhdGEYBiABKAgi7wEKB1VwZ3JhZGUSCgoCaWQYASABKAkSDwoHdmVyc2lvbhgCIAEoCRIOCgZzaGEyNTYYAyABKAkSDQoFc3RhdGUYBCABKAkSDgoGcmVhc29uGAUgASgJEhQKDG1heF9wYXJhbGxlbBgGIAEoBRIUCgxtYXhfZmFpbHVyZXMYByABKAUSKAoGYWdlbnRzGAggAygLMhguc2xpcHdheS52MS5BZ2VudFVwZ3JhZGUSEgoKc3RhcnRlZF9ieRgJIAEoCRIuCgpzdGFydGVkX2F0GAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJVCgxBZ2VudFVwZ3JhZGUSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRINCgVzdGF0ZRgDIAEoCRIOCgZyZWFzb24YBCABKAkSDAoEZnJvbRgFIAEoCSKCAQoKRGlza1JlcG9ydBIsCgxmaWxlX3N5c3RlbXMYASADKAsyFi5zbGlwd2F5LnYxLkZpbGVTeXN0ZW0SIwoFa2luZHMYAiADKAsyFC5zbGlwd2F5LnYxLkRpc2tLaW5kEg8KB3JlZnVzZXMYAyABKAkSEAoIcHJvYmxlbXMYBCADKAkizgEKCkZpbGVTeXN0ZW0SDAoEcGF0aBgBIAEoCRIMCgR3aGF0GAIgASgJEgwKBHNpemUYAyABKAESDAoEZnJlZRgEIAEoARIUCgx1c2VkX3BlcmNlbnQYBSABKAESGwoTaW5vZGVzX3VzZWRfcGVyY2VudBgGIAEoARIVCg1zdGFydF9wZXJjZW50GAcgASgBEhQKDGhhcmRfcGVyY2VudBgIIAEoARIWCg5yZWZ1c2VfcGVyY2VudBgJIAEoARIQCghtaW5fZnJlZRgKIAEoASJ7CghEaXNrS2luZBIMCgRraW5kGAEgASgJEg0KBWl0ZW1zGAIgASgFEg0KBWJ5dGVzGAMgASgBEhMKC3JlY2xhaW1hYmxlGAQgASgBEi4KCm9sZGVzdF91c2UYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInkKDERpc2tFdmljdGlvbhIMCgRraW5kGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFYnl0ZXMYAyABKAESLQoJbGFzdF91c2VkGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdwcm9ibGVtGAUgASgJIkQKCVJlc291cmNlcxILCgNjcHUYASABKAESDgoGbWVtb3J5GAIgASgBEgwKBGRpc2sYAyABKAESDAoEcGlkcxgEIAEoASLJAQoKQXVkaXRFbnRyeRINCgVpbmRleBgBIAEoCRImCgJhdBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDQoFYWN0b3IYAyABKAkSDgoGYWN0aW9uGAQgASgJEg4KBnRlbmFudBgFIAEoCRILCgNydW4YBiABKAkSDAoEc3RlcBgHIAEoCRILCgNzaGEYCCABKAkSDgoGcmVhc29uGAkgASgJEg4KBmJlZm9yZRgKIAEoCRINCgVhZnRlchgLIAEoCSJiCglMb2dSZWNvcmQSJgoCYXQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnN0cmVhbRgCIAEoCRIMCgRkYXRhGAMgASgMEg8KB3BhcnRpYWwYBCABKAgiUQoLRXJyb3JEZXRhaWwSDAoEa2luZBgBIAEoCRINCgVmaWVsZBgCIAEoCRIlCghwcm9ibGVtcxgDIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbSKFAQoHUHJvYmxlbRIMCgRmaWxlGAEgASgJEgwKBGxpbmUYAiABKAUSDgoGY29sdW1uGAMgASgFEhAKCHNldmVyaXR5GAQgASgJEgwKBGNvZGUYBSABKAkSDwoHbWVzc2FnZRgGIAEoCRIMCgRoaW50GAcgASgJEg8KB2V4Y2VycHQYCCABKAlCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp]);
+  fileDesc("ChZzbGlwd2F5L3YxL3R5cGVzLnByb3RvEgpzbGlwd2F5LnYxIsIJCgNSdW4SCgoCaWQYASABKAkSDgoGdGVuYW50GAIgASgJEhAKCHdvcmtmbG93GAMgASgJEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEgwKBHJlcG8YByABKAkSCwoDc2hhGAggASgJEgsKA3JlZhgJIAEoCRIOCgZicmFuY2gYCiABKAkSCwoDdGFnGAsgASgJEg0KBWRpcnR5GAwgASgIEisKBnBhcmFtcxgNIAMoCzIbLnNsaXB3YXkudjEuUnVuLlBhcmFtc0VudHJ5EhIKCmNyZWF0ZWRfYnkYDiABKAkSLgoKY3JlYXRlZF9hdBgPIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBXJvdW5kGBIgASgFEhEKCWV4aXRfY29kZRgTIAEoDRINCgVmaW5hbBgUIAEoCBIfCgVzdGVwcxgVIAMoCzIQLnNsaXB3YXkudjEuU3RlcBITCgtkZXNjcmlwdGlvbhgWIAEoCRIMCgRoaW50GBcgASgJEg0KBXRydXN0GBggASgJEg0KBWV2ZW50GBkgASgJEhQKDHB1bGxfcmVxdWVzdBgaIAEoBRIZChFjb25jdXJyZW5jeV9ncm91cBgbIAEoCRITCgtlbnZpcm9ubWVudBgoIAEoCRIlCgh3YXJuaW5ncxgpIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRIUCgxpZGxlX3NlY29uZHMYRiABKAESKAoHZmFpbHVyZRiCASABKAsyFi5zbGlwd2F5LnYxLlJ1bkZhaWx1cmUSLAoLd2FpdF9yZWFzb24YgwEgASgLMhYuc2xpcHdheS52MS5XYWl0UmVhc29uEjAKDWNyaXRpY2FsX3BhdGgYhAEgASgLMhguc2xpcHdheS52MS5Dcml0aWNhbFBhdGgSLgoNbWFudWFsX2lucHV0cxgtIAMoCzIXLnNsaXB3YXkudjEuTWFudWFsSW5wdXQSDgoGbnVtYmVyGFogASgFEgwKBG5hbWUYWyABKAkSKQoGY2hhbmdlGFwgASgLMhkuc2xpcHdheS52MS5DaGFuZ2VTdW1tYXJ5EicKBHZhcnMYZCADKAsyGS5zbGlwd2F5LnYxLlJ1bi5WYXJzRW50cnkSJwoHYWN0aW9ucxhlIAEoCzIWLnNsaXB3YXkudjEuQWN0aW9uc1J1bhIQCghub19jYWNoZRhmIAEoCBIRCglkaXJlY3RvcnkYZyABKAkSDwoHc2VydmljZRhoIAEoCRIVCg1zYXZlZF9zZWNvbmRzGGkgASgBEiMKBWRlYnVnGHggASgLMhQuc2xpcHdheS52MS5EZWJ1Z1J1bhotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGisKCVZhcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIkAKCkFjdGlvbnNSdW4SDQoFZXZlbnQYASABKAkSIwoEcGlucxgCIAMoCzIVLnNsaXB3YXkudjEuQWN0aW9uUGluIjYKCUFjdGlvblBpbhIMCgRyZXBvGAEgASgJEgsKA3JlZhgCIAEoCRIOCgZjb21taXQYAyABKAkidAoNQ2hhbmdlU3VtbWFyeRIPCgdzdWJqZWN0GAEgASgJEg4KBmF1dGhvchgCIAEoCRISCgpyZXBvc2l0b3J5GAMgASgJEhoKEnB1bGxfcmVxdWVzdF90aXRsZRgEIAEoCRISCgp1bnZlcmlmaWVkGAUgASgIIjgKCERlYnVnUnVuEgsKA3J1bhgBIAEoCRIQCghydW5fbmFtZRgCIAEoCRINCgVsYWNrcxgDIAMoCSJqCgtNYW51YWxJbnB1dBIMCgRraW5kGAEgASgJEgoKAmJ5GAIgASgJEgwKBHdoYXQYAyABKAkSCwoDcnVuGAQgASgJEiYKAmF0GAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKmBwoEU3RlcBIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXRlGAMgASgJEg4KBnJlYXNvbhgEIAEoCRIPCgdtZXNzYWdlGAUgASgJEisKC3dhaXRfcmVhc29uGAYgASgLMhYuc2xpcHdheS52MS5XYWl0UmVhc29uEhIKCmdlbmVyYXRpb24YByABKAUSDQoFbmVlZHMYCCADKAkSDwoHZmluYWxseRgJIAEoCBIuCgdvdXRwdXRzGAogAygLMh0uc2xpcHdheS52MS5TdGVwLk91dHB1dHNFbnRyeRIuCgpzdGFydGVkX2F0GAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJQoIYXR0ZW1wdHMYDSADKAsyEy5zbGlwd2F5LnYxLkF0dGVtcHQSEgoKc2tpcHBlZF9ieRgOIAEoCRIQCghwcm9ncmVzcxgPIAEoARIMCgRub3RlGBAgASgJEhEKCXVwbG9hZGluZxgRIAEoCBIMCgRoaW50GBIgASgJEg0KBWdyb3VwGCggASgJEiwKBm1hdHJpeBgpIAMoCzIcLnNsaXB3YXkudjEuU3RlcC5NYXRyaXhFbnRyeRITCgtzaGFyZF9pbmRleBgqIAEoBRITCgtzaGFyZF9jb3VudBgrIAEoBRIgCgVibG9jaxgeIAEoCzIRLnNsaXB3YXkudjEuQmxvY2sSEQoJY2hpbGRfcnVuGB8gASgJEhEKCXByb21vdGlvbhgyIAEoCRIXCg9ub19tYW51YWxfcmV0cnkYICABKAkSDgoGZGVwbG95GDMgASgJEg8KB3J1bnNfaW4YNCABKAkSKQoIc2VydmljZXMYNSADKAsyFy5zbGlwd2F5LnYxLlN0ZXBTZXJ2aWNlEg8KB2V4cGFuZHMYPCABKAgSKAoHZXhjZXJwdBiCASABKAsyFi5zbGlwd2F5LnYxLkxvZ0V4Y2VycHQSJAoFcmV1c2UYPSABKAsyFS5zbGlwd2F5LnYxLlN0ZXBSZXVzZRISCgpkZWJ1Z2dhYmxlGHggASgIGi4KDE91dHB1dHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGi0KC01hdHJpeEVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiVQoJU3RlcFJldXNlEicKBGZyb20YASABKAsyGS5zbGlwd2F5LnYxLlJldXNlZEF0dGVtcHQSDAoEbWlzcxgCIAEoCRIRCglub3Rfc2F2ZWQYAyABKAkiUAoNUmV1c2VkQXR0ZW1wdBILCgNydW4YASABKAkSEAoIcnVuX25hbWUYAiABKAkSDwoHYXR0ZW1wdBgDIAEoBRIPCgdzZWNvbmRzGAQgASgBIjsKC1N0ZXBTZXJ2aWNlEgoKAmlkGAEgASgJEg0KBWltYWdlGAIgASgJEhEKCWNvbmRpdGlvbhgDIAEoCSKyAQoFQmxvY2sSJgoGZmllbGRzGAEgAygLMhYuc2xpcHdheS52MS5CbG9ja0ZpZWxkEhAKCHJlcXVpcmVkGAIgASgFEg8KB2d1YXJkZWQYAyABKAgSDQoFdGVhbXMYBCADKAkSDQoFdXNlcnMYBSADKAkSEgoKbm90X2F1dGhvchgGIAEoCBIsCglhcHByb3ZhbHMYByADKAsyGS5zbGlwd2F5LnYxLkJsb2NrQXBwcm92YWwicAoKQmxvY2tGaWVsZBIMCgRuYW1lGAEgASgJEgwKBHR5cGUYAiABKAkSEwoLZGVzY3JpcHRpb24YAyABKAkSFAoHZGVmYXVsdBgEIAEoCUgAiAEBEg8KB29wdGlvbnMYBSADKAlCCgoIX2RlZmF1bHQitwEKDUJsb2NrQXBwcm92YWwSCgoCYnkYASABKAkSJgoCYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBG5vdGUYAyABKAkSNQoGZmllbGRzGAQgAygLMiUuc2xpcHdheS52MS5CbG9ja0FwcHJvdmFsLkZpZWxkc0VudHJ5Gi0KC0ZpZWxkc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEi3gQKB0F0dGVtcHQSCgoCaWQYASABKAkSDgoGbnVtYmVyGAIgASgFEhIKCmdlbmVyYXRpb24YAyABKAUSDQoFc3RhdGUYBCABKAkSDgoGcmVhc29uGAUgASgJEg8KB21lc3NhZ2UYBiABKAkSFgoJZXhpdF9jb2RlGAcgASgFSACIAQESDQoFYWdlbnQYCCABKAkSEAoIYWdlbnRfaWQYCSABKAkSFAoMaW1hZ2VfZGlnZXN0GAogASgJEhAKCGxvZ19wYXRoGAsgASgJEi0KCXF1ZXVlZF9hdBgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiQKA2xvZxgPIAEoCzIXLnNsaXB3YXkudjEuTG9nTWFuaWZlc3QSJwoJYXJ0aWZhY3RzGBAgAygLMhQuc2xpcHdheS52MS5BcnRpZmFjdBINCgVmZW5jZRgRIAEoARIgCgV1c2FnZRgSIAEoCzIRLnNsaXB3YXkudjEuVXNhZ2USDAoEaGludBgTIAEoCRIpCgZyZXVzZWQYFCABKAsyGS5zbGlwd2F5LnYxLlJldXNlZEF0dGVtcHQSDAoEem9uZRgVIAEoCRItCgt0b29sX2NhY2hlcxg7IAMoCzIYLnNsaXB3YXkudjEuVG9vbENhY2hlVXNlQgwKCl9leGl0X2NvZGUifwoMVG9vbENhY2hlVXNlEgwKBHRvb2wYASABKAkSDAoEaGl0cxgCIAEoARIOCgZtaXNzZXMYAyABKAESEQoJaGl0X2J5dGVzGAQgASgBEhgKEGRvd25sb2FkZWRfYnl0ZXMYBSABKAESFgoOdXBsb2FkZWRfYnl0ZXMYBiABKAEigAEKBVVzYWdlEhMKC2NwdV9zZWNvbmRzGAEgASgBEhIKCm1heF9tZW1vcnkYAiABKAESFAoMbWVtb3J5X2xpbWl0GAMgASgBEhIKCnJlYWRfYnl0ZXMYBCABKAESEwoLd3JpdGVfYnl0ZXMYBSABKAESDwoHd2FybmluZxgGIAEoCSJeCgtMb2dNYW5pZmVzdBINCgVsaW5lcxgBIAEoARINCgVieXRlcxgCIAEoARIOCgZjaHVua3MYAyABKAUSDgoGc2hhMjU2GAQgASgJEhEKCXRydW5jYXRlZBgFIAEoCCKkAQoIQXJ0aWZhY3QSDAoEcGF0aBgBIAEoCRIMCgRzaXplGAIgASgBEg4KBnNoYTI1NhgDIAEoCRIMCgRzdGVwGAQgASgJEg8KB2F0dGVtcHQYBSABKAUSDAoEbW9kZRgGIAEoDRIuCgpleHBpcmVzX2F0GAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdleHBpcmVkGAggASgIImYKCldhaXRSZWFzb24SDAoEY29kZRgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEikKBXNpbmNlGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZkZXRhaWwYBCABKAki0gQKBUFnZW50EgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFc3RhdGUYAyABKAkSDwoHdmVyc2lvbhgEIAEoCRIOCgZxdWV1ZXMYBSADKAkSKQoEdGFncxgGIAMoCzIbLnNsaXB3YXkudjEuQWdlbnQuVGFnc0VudHJ5EicKCGNhcGFjaXR5GAcgASgLMhUuc2xpcHdheS52MS5SZXNvdXJjZXMSIwoEdXNlZBgIIAEoCzIVLnNsaXB3YXkudjEuUmVzb3VyY2VzEg0KBXNsb3RzGAkgASgFEg8KB3J1bm5pbmcYCiABKAUSEQoJZXhlY3V0b3JzGAsgAygJEi0KCWpvaW5lZF9hdBgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKwoHc2Vlbl9hdBgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIYXR0ZW1wdHMYDiADKAkSDwoHcmVmdXNlcxgPIAEoCRIlCgVkcmFpbhgQIAEoCzIWLnNsaXB3YXkudjEuQWdlbnREcmFpbhIMCgRwb29sGBEgASgJEg4KBnRlbmFudBgSIAEoCRIUCgxjYXBhYmlsaXRpZXMYEyADKAkSEQoJdGVtcG9yYXJ5GBkgASgIEicKBmhlYWx0aBgaIAEoCzIXLnNsaXB3YXkudjEuQWdlbnRIZWFsdGgSEAoId2FybmluZ3MYGyADKAkaKwoJVGFnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEilwEKC0FnZW50SGVhbHRoEg4KBnNvdXJjZRgBIAEoCRINCgVjYXVzZRgCIAEoCRIOCgZkZXRhaWwYAyABKAkSKQoFc2luY2UYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi4KCm5leHRfY2hlY2sYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIqIBCgpBZ2VudERyYWluEgoKAmJ5GAEgASgJEg4KBnJlYXNvbhgCIAEoCRIpCgVzaW5jZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZGVhZGxpbmUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBHN0b3AYBSABKAgSEQoJbW92ZV9kYXRhGAYgASgIIu8BCgdVcGdyYWRlEgoKAmlkGAEgASgJEg8KB3ZlcnNpb24YAiABKAkSDgoGc2hhMjU2GAMgASgJEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIUCgxtYXhfcGFyYWxsZWwYBiABKAUSFAoMbWF4X2ZhaWx1cmVzGAcgASgFEigKBmFnZW50cxgIIAMoCzIYLnNsaXB3YXkudjEuQWdlbnRVcGdyYWRlEhIKCnN0YXJ0ZWRfYnkYCSABKAkSLgoKc3RhcnRlZF9hdBgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiVQoMQWdlbnRVcGdyYWRlEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFc3RhdGUYAyABKAkSDgoGcmVhc29uGAQgASgJEgwKBGZyb20YBSABKAkiggEKCkRpc2tSZXBvcnQSLAoMZmlsZV9zeXN0ZW1zGAEgAygLMhYuc2xpcHdheS52MS5GaWxlU3lzdGVtEiMKBWtpbmRzGAIgAygLMhQuc2xpcHdheS52MS5EaXNrS2luZBIPCgdyZWZ1c2VzGAMgASgJEhAKCHByb2JsZW1zGAQgAygJIs4BCgpGaWxlU3lzdGVtEgwKBHBhdGgYASABKAkSDAoEd2hhdBgCIAEoCRIMCgRzaXplGAMgASgBEgwKBGZyZWUYBCABKAESFAoMdXNlZF9wZXJjZW50GAUgASgBEhsKE2lub2Rlc191c2VkX3BlcmNlbnQYBiABKAESFQoNc3RhcnRfcGVyY2VudBgHIAEoARIUCgxoYXJkX3BlcmNlbnQYCCABKAESFgoOcmVmdXNlX3BlcmNlbnQYCSABKAESEAoIbWluX2ZyZWUYCiABKAEiewoIRGlza0tpbmQSDAoEa2luZBgBIAEoCRINCgVpdGVtcxgCIAEoBRINCgVieXRlcxgDIAEoARITCgtyZWNsYWltYWJsZRgEIAEoARIuCgpvbGRlc3RfdXNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJ5CgxEaXNrRXZpY3Rpb24SDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBWJ5dGVzGAMgASgBEi0KCWxhc3RfdXNlZBgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHcHJvYmxlbRgFIAEoCSJECglSZXNvdXJjZXMSCwoDY3B1GAEgASgBEg4KBm1lbW9yeRgCIAEoARIMCgRkaXNrGAMgASgBEgwKBHBpZHMYBCABKAEiyQEKCkF1ZGl0RW50cnkSDQoFaW5kZXgYASABKAkSJgoCYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWFjdG9yGAMgASgJEg4KBmFjdGlvbhgEIAEoCRIOCgZ0ZW5hbnQYBSABKAkSCwoDcnVuGAYgASgJEgwKBHN0ZXAYByABKAkSCwoDc2hhGAggASgJEg4KBnJlYXNvbhgJIAEoCRIOCgZiZWZvcmUYCiABKAkSDQoFYWZ0ZXIYCyABKAkiYgoJTG9nUmVjb3JkEiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZzdHJlYW0YAiABKAkSDAoEZGF0YRgDIAEoDBIPCgdwYXJ0aWFsGAQgASgIIlEKC0Vycm9yRGV0YWlsEgwKBGtpbmQYASABKAkSDQoFZmllbGQYAiABKAkSJQoIcHJvYmxlbXMYAyADKAsyEy5zbGlwd2F5LnYxLlByb2JsZW0ihQEKB1Byb2JsZW0SDAoEZmlsZRgBIAEoCRIMCgRsaW5lGAIgASgFEg4KBmNvbHVtbhgDIAEoBRIQCghzZXZlcml0eRgEIAEoCRIMCgRjb2RlGAUgASgJEg8KB21lc3NhZ2UYBiABKAkSDAoEaGludBgHIAEoCRIPCgdleGNlcnB0GAggASgJIlAKClJ1bkZhaWx1cmUSDAoEc3RlcBgBIAEoCRIOCgZyZWFzb24YAiABKAkSDwoHbWVzc2FnZRgDIAEoCRITCgtvdGhlcl9zdGVwcxgEIAEoBSKTAQoKTG9nRXhjZXJwdBIPCgdhdHRlbXB0GAEgASgFEgwKBGxpbmUYAiABKAESDwoHbWF0Y2hlZBgDIAEoCBImCgVsaW5lcxgEIAMoCzIXLnNsaXB3YXkudjEuRXhjZXJwdExpbmUSGAoQdW5zZWFyY2hlZF9saW5lcxgFIAEoARITCgt1bmF2YWlsYWJsZRgGIAEoCSIpCgtFeGNlcnB0TGluZRIMCgRsaW5lGAEgASgBEgwKBHRleHQYAiABKAkinQEKDENyaXRpY2FsUGF0aBIVCg10b3RhbF9zZWNvbmRzGAEgASgBEhcKD3dhaXRpbmdfc2Vjb25kcxgCIAEoARIZChFwcmVwYXJpbmdfc2Vjb25kcxgDIAEoARIXCg9ydW5uaW5nX3NlY29uZHMYBCABKAESKQoIc2VnbWVudHMYBSADKAsyFy5zbGlwd2F5LnYxLlBhdGhTZWdtZW50InMKC1BhdGhTZWdtZW50EgwKBHN0ZXAYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgVwaGFzZRgDIAEoCRINCgVjYXVzZRgEIAEoCRIWCg5vZmZzZXRfc2Vjb25kcxgFIAEoARIPCgdzZWNvbmRzGAYgASgBQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp]);
 
 /**
  * Run is one run of a workflow.
@@ -196,6 +196,27 @@ export type Run = Message<"slipway.v1.Run"> & {
   idleSeconds: number;
 
   /**
+   * set once a step has failed; also in lists
+   *
+   * @generated from field: slipway.v1.RunFailure failure = 130;
+   */
+  failure?: RunFailure | undefined;
+
+  /**
+   * why a run with no step at work waits for an agent or its group; only in lists, for the first 20 such runs
+   *
+   * @generated from field: slipway.v1.WaitReason wait_reason = 131;
+   */
+  waitReason?: WaitReason | undefined;
+
+  /**
+   * only from GetRun, on request
+   *
+   * @generated from field: slipway.v1.CriticalPath critical_path = 132;
+   */
+  criticalPath?: CriticalPath | undefined;
+
+  /**
    * who supplied what, oldest first; not in lists
    *
    * @generated from field: repeated slipway.v1.ManualInput manual_inputs = 45;
@@ -264,6 +285,13 @@ export type Run = Message<"slipway.v1.Run"> & {
    * @generated from field: double saved_seconds = 105;
    */
   savedSeconds: number;
+
+  /**
+   * set for a run that `slipway step shell` has started
+   *
+   * @generated from field: slipway.v1.DebugRun debug = 120;
+   */
+  debug?: DebugRun | undefined;
 };
 
 /**
@@ -382,6 +410,41 @@ export const ChangeSummarySchema: GenMessage<ChangeSummary> = /*@__PURE__*/
   messageDesc(file_slipway_v1_types, 3);
 
 /**
+ * DebugRun describes a run that repeats one step of another run for a shell. It is never evidence.
+ *
+ * @generated from message slipway.v1.DebugRun
+ */
+export type DebugRun = Message<"slipway.v1.DebugRun"> & {
+  /**
+   * the original
+   *
+   * @generated from field: string run = 1;
+   */
+  run: string;
+
+  /**
+   * such as ci#12
+   *
+   * @generated from field: string run_name = 2;
+   */
+  runName: string;
+
+  /**
+   * what the original had and this run does not get, such as "secret DEPLOY_KEY"
+   *
+   * @generated from field: repeated string lacks = 3;
+   */
+  lacks: string[];
+};
+
+/**
+ * Describes the message slipway.v1.DebugRun.
+ * Use `create(DebugRunSchema)` to create a new message.
+ */
+export const DebugRunSchema: GenMessage<DebugRun> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_types, 4);
+
+/**
  * ManualInput is something that a person supplied to a run, beyond what its workflow file says.
  *
  * @generated from message slipway.v1.ManualInput
@@ -424,7 +487,7 @@ export type ManualInput = Message<"slipway.v1.ManualInput"> & {
  * Use `create(ManualInputSchema)` to create a new message.
  */
 export const ManualInputSchema: GenMessage<ManualInput> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 4);
+  messageDesc(file_slipway_v1_types, 5);
 
 /**
  * Step is a step of a run, in its current generation.
@@ -613,11 +676,25 @@ export type Step = Message<"slipway.v1.Step"> & {
   expands: boolean;
 
   /**
+   * only from GetRun, on request
+   *
+   * @generated from field: slipway.v1.LogExcerpt excerpt = 130;
+   */
+  excerpt?: LogExcerpt | undefined;
+
+  /**
    * set for a step with skip_if_passed, once its lookup has ended
    *
    * @generated from field: slipway.v1.StepReuse reuse = 61;
    */
   reuse?: StepReuse | undefined;
+
+  /**
+   * its command has failed, and `slipway step shell` can repeat it
+   *
+   * @generated from field: bool debuggable = 120;
+   */
+  debuggable: boolean;
 };
 
 /**
@@ -625,7 +702,7 @@ export type Step = Message<"slipway.v1.Step"> & {
  * Use `create(StepSchema)` to create a new message.
  */
 export const StepSchema: GenMessage<Step> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 5);
+  messageDesc(file_slipway_v1_types, 6);
 
 /**
  * StepReuse reports whether a step has reused an earlier result.
@@ -660,7 +737,7 @@ export type StepReuse = Message<"slipway.v1.StepReuse"> & {
  * Use `create(StepReuseSchema)` to create a new message.
  */
 export const StepReuseSchema: GenMessage<StepReuse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 6);
+  messageDesc(file_slipway_v1_types, 7);
 
 /**
  * ReusedAttempt is the attempt that produced a reused result. It belongs to the step with the same id.
@@ -700,7 +777,7 @@ export type ReusedAttempt = Message<"slipway.v1.ReusedAttempt"> & {
  * Use `create(ReusedAttemptSchema)` to create a new message.
  */
 export const ReusedAttemptSchema: GenMessage<ReusedAttempt> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 7);
+  messageDesc(file_slipway_v1_types, 8);
 
 /**
  * StepService is a container that runs alongside a step.
@@ -735,7 +812,7 @@ export type StepService = Message<"slipway.v1.StepService"> & {
  * Use `create(StepServiceSchema)` to create a new message.
  */
 export const StepServiceSchema: GenMessage<StepService> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 8);
+  messageDesc(file_slipway_v1_types, 9);
 
 /**
  * Block is what a block step asks for, and the approvals that it has.
@@ -788,7 +865,7 @@ export type Block = Message<"slipway.v1.Block"> & {
  * Use `create(BlockSchema)` to create a new message.
  */
 export const BlockSchema: GenMessage<Block> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 9);
+  messageDesc(file_slipway_v1_types, 10);
 
 /**
  * @generated from message slipway.v1.BlockField
@@ -829,7 +906,7 @@ export type BlockField = Message<"slipway.v1.BlockField"> & {
  * Use `create(BlockFieldSchema)` to create a new message.
  */
 export const BlockFieldSchema: GenMessage<BlockField> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 10);
+  messageDesc(file_slipway_v1_types, 11);
 
 /**
  * @generated from message slipway.v1.BlockApproval
@@ -861,7 +938,7 @@ export type BlockApproval = Message<"slipway.v1.BlockApproval"> & {
  * Use `create(BlockApprovalSchema)` to create a new message.
  */
 export const BlockApprovalSchema: GenMessage<BlockApproval> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 11);
+  messageDesc(file_slipway_v1_types, 12);
 
 /**
  * Attempt is one execution of a step on one agent.
@@ -999,7 +1076,7 @@ export type Attempt = Message<"slipway.v1.Attempt"> & {
  * Use `create(AttemptSchema)` to create a new message.
  */
 export const AttemptSchema: GenMessage<Attempt> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 12);
+  messageDesc(file_slipway_v1_types, 13);
 
 /**
  * ToolCacheUse counts what an attempt did with the cache of one tool.
@@ -1049,7 +1126,7 @@ export type ToolCacheUse = Message<"slipway.v1.ToolCacheUse"> & {
  * Use `create(ToolCacheUseSchema)` to create a new message.
  */
 export const ToolCacheUseSchema: GenMessage<ToolCacheUse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 13);
+  messageDesc(file_slipway_v1_types, 14);
 
 /**
  * Usage is an attempt's sampled resource usage. Its values never decrease.
@@ -1105,7 +1182,7 @@ export type Usage = Message<"slipway.v1.Usage"> & {
  * Use `create(UsageSchema)` to create a new message.
  */
 export const UsageSchema: GenMessage<Usage> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 14);
+  messageDesc(file_slipway_v1_types, 15);
 
 /**
  * LogManifest summarizes a complete log.
@@ -1144,7 +1221,7 @@ export type LogManifest = Message<"slipway.v1.LogManifest"> & {
  * Use `create(LogManifestSchema)` to create a new message.
  */
 export const LogManifestSchema: GenMessage<LogManifest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 15);
+  messageDesc(file_slipway_v1_types, 16);
 
 /**
  * Artifact is a file saved from an attempt.
@@ -1206,7 +1283,7 @@ export type Artifact = Message<"slipway.v1.Artifact"> & {
  * Use `create(ArtifactSchema)` to create a new message.
  */
 export const ArtifactSchema: GenMessage<Artifact> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 16);
+  messageDesc(file_slipway_v1_types, 17);
 
 /**
  * WaitReason explains why a step is not running yet.
@@ -1242,7 +1319,7 @@ export type WaitReason = Message<"slipway.v1.WaitReason"> & {
  * Use `create(WaitReasonSchema)` to create a new message.
  */
 export const WaitReasonSchema: GenMessage<WaitReason> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 17);
+  messageDesc(file_slipway_v1_types, 18);
 
 /**
  * Agent is a build host.
@@ -1384,7 +1461,7 @@ export type Agent = Message<"slipway.v1.Agent"> & {
  * Use `create(AgentSchema)` to create a new message.
  */
 export const AgentSchema: GenMessage<Agent> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 18);
+  messageDesc(file_slipway_v1_types, 19);
 
 /**
  * AgentHealth explains why a host is unhealthy.
@@ -1431,7 +1508,7 @@ export type AgentHealth = Message<"slipway.v1.AgentHealth"> & {
  * Use `create(AgentHealthSchema)` to create a new message.
  */
 export const AgentHealthSchema: GenMessage<AgentHealth> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 19);
+  messageDesc(file_slipway_v1_types, 20);
 
 /**
  * AgentDrain records who drained an agent, and why.
@@ -1479,7 +1556,7 @@ export type AgentDrain = Message<"slipway.v1.AgentDrain"> & {
  * Use `create(AgentDrainSchema)` to create a new message.
  */
 export const AgentDrainSchema: GenMessage<AgentDrain> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 20);
+  messageDesc(file_slipway_v1_types, 21);
 
 /**
  * Upgrade is a rolling upgrade of agents to a new binary.
@@ -1551,7 +1628,7 @@ export type Upgrade = Message<"slipway.v1.Upgrade"> & {
  * Use `create(UpgradeSchema)` to create a new message.
  */
 export const UpgradeSchema: GenMessage<Upgrade> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 21);
+  messageDesc(file_slipway_v1_types, 22);
 
 /**
  * AgentUpgrade is the upgrade status of one agent.
@@ -1594,7 +1671,7 @@ export type AgentUpgrade = Message<"slipway.v1.AgentUpgrade"> & {
  * Use `create(AgentUpgradeSchema)` to create a new message.
  */
 export const AgentUpgradeSchema: GenMessage<AgentUpgrade> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 22);
+  messageDesc(file_slipway_v1_types, 23);
 
 /**
  * DiskReport describes an agent's disk usage.
@@ -1630,7 +1707,7 @@ export type DiskReport = Message<"slipway.v1.DiskReport"> & {
  * Use `create(DiskReportSchema)` to create a new message.
  */
 export const DiskReportSchema: GenMessage<DiskReport> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 23);
+  messageDesc(file_slipway_v1_types, 24);
 
 /**
  * FileSystem is a disk that holds agent or Docker data.
@@ -1708,7 +1785,7 @@ export type FileSystem = Message<"slipway.v1.FileSystem"> & {
  * Use `create(FileSystemSchema)` to create a new message.
  */
 export const FileSystemSchema: GenMessage<FileSystem> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 24);
+  messageDesc(file_slipway_v1_types, 25);
 
 /**
  * DiskKind totals the items of one kind.
@@ -1749,7 +1826,7 @@ export type DiskKind = Message<"slipway.v1.DiskKind"> & {
  * Use `create(DiskKindSchema)` to create a new message.
  */
 export const DiskKindSchema: GenMessage<DiskKind> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 25);
+  messageDesc(file_slipway_v1_types, 26);
 
 /**
  * DiskEviction is an item that cleanup deleted, or would delete in a dry run.
@@ -1790,7 +1867,7 @@ export type DiskEviction = Message<"slipway.v1.DiskEviction"> & {
  * Use `create(DiskEvictionSchema)` to create a new message.
  */
 export const DiskEvictionSchema: GenMessage<DiskEviction> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 26);
+  messageDesc(file_slipway_v1_types, 27);
 
 /**
  * Resources are amounts of CPU in cores, memory and disk in bytes, and processes.
@@ -1824,7 +1901,7 @@ export type Resources = Message<"slipway.v1.Resources"> & {
  * Use `create(ResourcesSchema)` to create a new message.
  */
 export const ResourcesSchema: GenMessage<Resources> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 27);
+  messageDesc(file_slipway_v1_types, 28);
 
 /**
  * AuditEntry is one change made by a user or a token.
@@ -1893,7 +1970,7 @@ export type AuditEntry = Message<"slipway.v1.AuditEntry"> & {
  * Use `create(AuditEntrySchema)` to create a new message.
  */
 export const AuditEntrySchema: GenMessage<AuditEntry> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 28);
+  messageDesc(file_slipway_v1_types, 29);
 
 /**
  * LogRecord is one line of a log.
@@ -1933,7 +2010,7 @@ export type LogRecord = Message<"slipway.v1.LogRecord"> & {
  * Use `create(LogRecordSchema)` to create a new message.
  */
 export const LogRecordSchema: GenMessage<LogRecord> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 29);
+  messageDesc(file_slipway_v1_types, 30);
 
 /**
  * ErrorDetail is attached to every error.
@@ -1966,7 +2043,7 @@ export type ErrorDetail = Message<"slipway.v1.ErrorDetail"> & {
  * Use `create(ErrorDetailSchema)` to create a new message.
  */
 export const ErrorDetailSchema: GenMessage<ErrorDetail> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 30);
+  messageDesc(file_slipway_v1_types, 31);
 
 /**
  * Problem is an error or warning in a workflow file.
@@ -2024,5 +2101,222 @@ export type Problem = Message<"slipway.v1.Problem"> & {
  * Use `create(ProblemSchema)` to create a new message.
  */
 export const ProblemSchema: GenMessage<Problem> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 31);
+  messageDesc(file_slipway_v1_types, 32);
+
+/**
+ * RunFailure names the step of a run that failed first.
+ *
+ * @generated from message slipway.v1.RunFailure
+ */
+export type RunFailure = Message<"slipway.v1.RunFailure"> & {
+  /**
+   * @generated from field: string step = 1;
+   */
+  step: string;
+
+  /**
+   * @generated from field: string reason = 2;
+   */
+  reason: string;
+
+  /**
+   * one line
+   *
+   * @generated from field: string message = 3;
+   */
+  message: string;
+
+  /**
+   * how many more have failed
+   *
+   * @generated from field: int32 other_steps = 4;
+   */
+  otherSteps: number;
+};
+
+/**
+ * Describes the message slipway.v1.RunFailure.
+ * Use `create(RunFailureSchema)` to create a new message.
+ */
+export const RunFailureSchema: GenMessage<RunFailure> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_types, 33);
+
+/**
+ * LogExcerpt is the part of a log that most likely explains a failure.
+ *
+ * @generated from message slipway.v1.LogExcerpt
+ */
+export type LogExcerpt = Message<"slipway.v1.LogExcerpt"> & {
+  /**
+   * @generated from field: int32 attempt = 1;
+   */
+  attempt: number;
+
+  /**
+   * number of the line with the error, or else of the last line; 0 without lines
+   *
+   * @generated from field: double line = 2;
+   */
+  line: number;
+
+  /**
+   * line is a recognized error; otherwise the excerpt is the end of the output
+   *
+   * @generated from field: bool matched = 3;
+   */
+  matched: boolean;
+
+  /**
+   * at most 30, in order; their numbers may have gaps
+   *
+   * @generated from field: repeated slipway.v1.ExcerptLine lines = 4;
+   */
+  lines: ExcerptLine[];
+
+  /**
+   * how many lines at the start of a long log were not searched
+   *
+   * @generated from field: double unsearched_lines = 5;
+   */
+  unsearchedLines: number;
+
+  /**
+   * why the log cannot be read
+   *
+   * @generated from field: string unavailable = 6;
+   */
+  unavailable: string;
+};
+
+/**
+ * Describes the message slipway.v1.LogExcerpt.
+ * Use `create(LogExcerptSchema)` to create a new message.
+ */
+export const LogExcerptSchema: GenMessage<LogExcerpt> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_types, 34);
+
+/**
+ * ExcerptLine is a line of a log as plain text.
+ *
+ * @generated from message slipway.v1.ExcerptLine
+ */
+export type ExcerptLine = Message<"slipway.v1.ExcerptLine"> & {
+  /**
+   * record number, from 1
+   *
+   * @generated from field: double line = 1;
+   */
+  line: number;
+
+  /**
+   * a long line is shortened
+   *
+   * @generated from field: string text = 2;
+   */
+  text: string;
+};
+
+/**
+ * Describes the message slipway.v1.ExcerptLine.
+ * Use `create(ExcerptLineSchema)` to create a new message.
+ */
+export const ExcerptLineSchema: GenMessage<ExcerptLine> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_types, 35);
+
+/**
+ * CriticalPath is the chain of steps that determined a run's duration. It covers the time from submission to the end, or to now.
+ *
+ * @generated from message slipway.v1.CriticalPath
+ */
+export type CriticalPath = Message<"slipway.v1.CriticalPath"> & {
+  /**
+   * the sum of the next three, and of the segments
+   *
+   * @generated from field: double total_seconds = 1;
+   */
+  totalSeconds: number;
+
+  /**
+   * @generated from field: double waiting_seconds = 2;
+   */
+  waitingSeconds: number;
+
+  /**
+   * @generated from field: double preparing_seconds = 3;
+   */
+  preparingSeconds: number;
+
+  /**
+   * @generated from field: double running_seconds = 4;
+   */
+  runningSeconds: number;
+
+  /**
+   * in order, without gaps
+   *
+   * @generated from field: repeated slipway.v1.PathSegment segments = 5;
+   */
+  segments: PathSegment[];
+};
+
+/**
+ * Describes the message slipway.v1.CriticalPath.
+ * Use `create(CriticalPathSchema)` to create a new message.
+ */
+export const CriticalPathSchema: GenMessage<CriticalPath> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_types, 36);
+
+/**
+ * PathSegment is a part of a critical path.
+ *
+ * @generated from message slipway.v1.PathSegment
+ */
+export type PathSegment = Message<"slipway.v1.PathSegment"> & {
+  /**
+   * empty for time that belongs to no step
+   *
+   * @generated from field: string step = 1;
+   */
+  step: string;
+
+  /**
+   * 0 without one
+   *
+   * @generated from field: int32 attempt = 2;
+   */
+  attempt: number;
+
+  /**
+   * waiting, preparing or running
+   *
+   * @generated from field: string phase = 3;
+   */
+  phase: string;
+
+  /**
+   * For waiting: agent, backoff, approval, concurrency_group, manual_retry or scheduling. For running: child_run, deployment or empty.
+   *
+   * @generated from field: string cause = 4;
+   */
+  cause: string;
+
+  /**
+   * from the run's submission
+   *
+   * @generated from field: double offset_seconds = 5;
+   */
+  offsetSeconds: number;
+
+  /**
+   * @generated from field: double seconds = 6;
+   */
+  seconds: number;
+};
+
+/**
+ * Describes the message slipway.v1.PathSegment.
+ * Use `create(PathSegmentSchema)` to create a new message.
+ */
+export const PathSegmentSchema: GenMessage<PathSegment> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_types, 37);
 

@@ -1,1 +1,0 @@
-import{st as e}from"./index-DBYQDu28.js";import{t}from"./RunsTab-BQ_VrL6p.js";import{Cn as n}from"./vendor-CDVfHZjA.js";var r=n();function i(){return r.jsx(e,{title:`Runs`,lead:`The runs of all your tenants, newest first.`,children:r.jsx(t,{})})}export{i as default};
