@@ -109,6 +109,7 @@ func TestHoldsBackOnlyWhatMayBeSecret(t *testing.T) {
 func FuzzStream(f *testing.F) {
 	f.Add("hunter2", "other", "before ", " after", []byte{1, 3, 0, 7})
 	f.Add("\x16&\x84\x13", "$000", "\xe9", "\n\n\r\r", []byte{5, 60, 2})
+	f.Add("hunter2", "mhu", "\x1b[1mhun\x1b[m", "ter2\x1b]8;;", []byte{0, 2})
 	f.Add("aab", "aabaab", "aaa", "aaab\n", []byte{0})
 	f.Add("-----BEGIN KEY-----\n"+strings.Repeat("QUJD", 16)+"\n-----END KEY-----\n", "BEGIN", "é\xff", "\r\n", []byte{5, 60, 2})
 	f.Add(strings.Repeat("long secret ", 12), "ng se", strings.Repeat("x", 59), "", []byte{76, 0, 0, 1})
@@ -143,7 +144,8 @@ func FuzzStream(f *testing.F) {
 			if err != nil || json.Unmarshal(stored, &st) != nil {
 				t.Fatalf("cannot store %+v: %v", s.State(), err)
 			}
-			if i%3 > 0 {
+			holdsEscapes := len(s.text) > 0 && s.styled() // a restart then masks the rest of the line
+			if i%3 > 0 && !holdsEscapes {
 				s = m.Resume(st)
 			}
 		}

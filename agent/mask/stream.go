@@ -24,8 +24,10 @@ type Stream struct {
 	hidden  []bool      // for each byte of text
 	breaks  []LineBreak // those line breaks, in order
 	pattern int         // index of a pattern that begins with text
+	begun   int         // length of the longest beginning of a pattern in text
+	escape  escapeState // before text
 	run     int         // base64 characters at the end of the input
-	masking bool        // the output ends with Replacement
+	masking bool        // the output ends with Replacement, apart from escape sequences
 	blind   bool        // the beginning of this line is unknown, so its rest may complete a secret
 }
 
@@ -64,16 +66,21 @@ func (s *Stream) Write(out, input []byte) []byte {
 		}
 		s.hide(0, end)
 	}
-	return s.emit(out, s.mark())
+	certain := s.mark()
+	if s.styled() {
+		certain = min(certain, s.markVisible())
+	}
+	return s.emit(out, certain)
 }
 
 // Flush appends what is held back to out, at the end of the input or before a gap in it.
 func (s *Stream) Flush(out []byte) []byte {
-	if len(s.text) >= cutOff {
+	if s.begun >= cutOff {
 		s.hide(0, len(s.text))
 	}
 	out = s.emit(out, len(s.text))
 	s.run, s.masking = 0, false
+	s.escape = inText
 	return out
 }
 
@@ -92,6 +99,7 @@ func (s *Stream) mark() (certain int) {
 			certain, s.pattern = at, longer
 		}
 	}
+	s.begun = len(s.text) - certain
 	return certain
 }
 
@@ -104,6 +112,7 @@ func (s *Stream) hide(from, to int) {
 // emit moves the first n bytes of text to out.
 func (s *Stream) emit(out []byte, n int) []byte {
 	breaks := s.breaks
+	styled := s.styled()
 	for i := 0; ; i++ {
 		for ; len(breaks) > 0 && breaks[0].At == i; breaks = breaks[1:] {
 			out, s.masking = append(out, breaks[0].Char), false
@@ -116,7 +125,10 @@ func (s *Stream) emit(out []byte, n int) []byte {
 		} else if !s.masking {
 			out = append(out, Replacement...)
 		}
-		s.masking = s.hidden[i]
+		visible := !styled || s.escape.advance(s.text[i])
+		if visible || s.hidden[i] {
+			s.masking = s.hidden[i]
+		}
 	}
 	s.text, s.hidden = slices.Delete(s.text, 0, n), slices.Delete(s.hidden, 0, n)
 	s.breaks = append(s.breaks[:0], breaks...)
@@ -132,6 +144,7 @@ type State struct {
 	Run     int  `json:",omitempty"`
 	Masking bool `json:",omitempty"`
 	Blind   bool `json:",omitempty"` // the rest of the line is masked; see Resume
+	Escape  int  `json:",omitempty"` // the position in a terminal escape sequence
 
 	Held     int         `json:",omitempty"` // bytes held back
 	Pattern  int         `json:",omitempty"` // index of the pattern that begins with them
@@ -140,9 +153,13 @@ type State struct {
 	Patterns int         `json:",omitempty"` // size of all patterns, to recognize another Masker
 }
 
-// State returns the stream's position.
+// State returns the stream's position. No pattern describes held text with escape sequences,
+// so a stream that resumes there drops it and masks the rest of its line.
 func (s *Stream) State() State {
-	st := State{Run: min(s.run, wrapWidth), Masking: s.masking, Blind: s.blind, Held: len(s.text)}
+	if len(s.text) > 0 && s.styled() {
+		return State{Masking: s.masking, Blind: true}
+	}
+	st := State{Run: min(s.run, wrapWidth), Masking: s.masking, Blind: s.blind, Escape: int(s.escape), Held: len(s.text)}
 	if st.Held > 0 {
 		st.Pattern, st.Patterns, st.Breaks = s.pattern, s.x.size, slices.Clone(s.breaks)
 		st.Hidden = slices.Index(append(slices.Clip(s.hidden), false), false)
@@ -155,7 +172,7 @@ func (s *Stream) State() State {
 // line is masked.
 func (m *Masker) Resume(st State) *Stream {
 	x := m.all
-	s := &Stream{x: x, run: st.Run, masking: st.Masking, blind: st.Blind}
+	s := &Stream{x: x, run: st.Run, masking: st.Masking, blind: st.Blind, escape: escapeState(st.Escape)}
 	if st.Held <= 0 {
 		return s
 	}
