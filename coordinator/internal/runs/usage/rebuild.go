@@ -102,6 +102,9 @@ func (t *tenant) rewrite(ctx context.Context, day string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	if d.refused != nil {
+		return 0, d.refused
+	}
 	if len(d.warnings) > len(d.damaged) {
 		return 0, ci.Errorf(ci.Conflict, "cannot replace the summary of %s: %w", day, errNewer)
 	}

@@ -130,6 +130,7 @@ type storedDay struct {
 	sequence int
 	merged   []string // the keys of the objects whose entries the ledger has
 	damaged  []string // the keys of those that no version can read
+	refused  error    // why the bucket did not return one
 	warnings []string
 }
 
@@ -151,6 +152,12 @@ func (s *store) union(ctx context.Context, day string, objects []object) (*store
 	d := &storedDay{ledger: newLedger(), day: day}
 	for _, o := range objects {
 		data, err := s.get(ctx, o.name, -1)
+		if err != nil && ci.KindOf(err) == ci.Forbidden {
+			// One object in cold storage, or with a disabled key, must not stop the archiving of all tenants.
+			d.refused = err
+			d.warnings = append(d.warnings, fmt.Sprintf("the bucket refuses to return a summary of tenant %s for %s: %v", s.tenant, day, err))
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}

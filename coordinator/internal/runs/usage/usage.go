@@ -18,6 +18,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/slipway-ci/slipway/coordinator/results"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -107,13 +109,12 @@ func (h *History) Record(ctx context.Context, runs []*ci.Run) error {
 	for _, r := range runs {
 		byTenant[r.Tenant] = append(byTenant[r.Tenant], r)
 	}
+	var g errgroup.Group
+	g.SetLimit(parallel)
 	for name, own := range byTenant {
-		err := h.tenant(name).record(ctx, own, changedRuns)
-		if err != nil {
-			return err
-		}
+		g.Go(func() error { return h.tenant(name).record(ctx, own, changedRuns) })
 	}
-	return nil
+	return g.Wait()
 }
 
 // Run does the leader's work for one term.
