@@ -68,6 +68,8 @@ func classify(content string) kind {
 // often follow from it. Of other errors it takes the start of the last burst, because the command survived earlier ones.
 func findCause(lines []line) (int, kind) {
 	first, latest := map[kind]int{}, map[kind]int{}
+	var failures []int
+	lastPass := map[string]int{}
 	for i, l := range lines {
 		if l.system {
 			continue
@@ -75,6 +77,10 @@ func findCause(lines []line) (int, kind) {
 		k := classify(l.content())
 		if k == passed { // tests of error handling print errors
 			delete(first, message)
+			lastPass[testName(l.content())] = i
+		}
+		if k == verdict {
+			failures = append(failures, i)
 		}
 		_, seen := first[k]
 		newBurst := k <= message && i-latest[k] > linesAfter
@@ -82,6 +88,13 @@ func findCause(lines []line) (int, kind) {
 			first[k] = i
 		}
 		latest[k] = i
+	}
+	for _, at := range failures { // prefer a test that did not pass on a retry
+		name := testName(lines[at].content())
+		if name == "" || lastPass[name] <= at {
+			first[verdict] = at
+			break
+		}
 	}
 	for k := assertion; k >= summary; k-- {
 		at, found := first[k]
@@ -95,6 +108,18 @@ func findCause(lines []line) (int, kind) {
 		return goTestMessage(lines, at), k
 	}
 	return 0, ordinary
+}
+
+// testName returns the name in a test's result, without its number and duration, or "" for an unknown format.
+func testName(content string) string {
+	for _, mark := range []string{"--- PASS: ", "--- FAIL: ", "PASS ", "FAIL ", "ok ", "not ok ", "✓ ", "✔ ", "✗ ", "✕ ", "✘ ", "✖ "} {
+		rest, ok := strings.CutPrefix(content, mark)
+		if ok {
+			name, _, _ := strings.Cut(strings.TrimLeft(rest, "0123456789 -"), " (")
+			return name
+		}
+	}
+	return ""
 }
 
 // maxTrace is how many lines, such as a stack trace, may separate an error from the summary that it caused.

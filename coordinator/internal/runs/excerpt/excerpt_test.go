@@ -74,6 +74,8 @@ func TestPick(t *testing.T) {
 		"names of tests":      {log: "ok 1 - Error: x\n--- PASS: TestError (0s)\n✓ error: y\n0 errors\nbye", want: "bye"},
 		"an expected error":   {log: "Error: refused\nok 1 - reconnects\ncoverage is too low", want: "coverage is too low"},
 		"a survived error":    {log: "error: retrying\n" + filler + "sh: 1: gcc: not found", want: "sh: 1: gcc: not found", matched: true},
+		"a pass on retry":     {log: "--- FAIL: TestA (1s)\n--- PASS: TestA (2s)\n--- FAIL: TestB (1s)", want: "--- FAIL: TestB (1s)", matched: true},
+		"a shared name":       {log: "not ok 1 - works\nok 2 - works", want: "not ok 1 - works", matched: true},
 		"a timeout":           {log: "not ok 1\n" + filler + "waiting for db", want: "waiting for db", interrupted: true},
 		"only a summary":      {log: "odd\nmake: *** [all] Error 2", want: "make: *** [all] Error 2", matched: true},
 		"a progress bar":      {log: "10%\r\\\n50%\r\x1b[31merror\x1b[0m: \x1b]8;;http://x\afull\r", want: "error: full", matched: true},
