@@ -92,9 +92,10 @@ func (a *API) criticalPath(ctx context.Context, v *state.View, r *ci.Run) *pb.Cr
 		found, _ := a.find(ctx, v, string(id)) // without it, the step's time is not divided
 		return found
 	}
+	related := critical.Related{Child: child, Promotion: func(id string) *critical.Promotion { return promotionWait(v, id) }}
 	m := &pb.CriticalPath{}
 	sums := map[critical.Phase]time.Duration{}
-	for _, s := range critical.Path(r, time.Now(), child) {
+	for _, s := range critical.Path(r, time.Now(), related) {
 		sums[s.Phase] += s.To - s.From
 		m.TotalSeconds = s.To.Seconds()
 		m.Segments = append(m.Segments, &pb.PathSegment{
@@ -106,6 +107,23 @@ func (a *API) criticalPath(ctx context.Context, v *state.View, r *ci.Run) *pb.Cr
 	m.PreparingSeconds = sums[critical.Preparing].Seconds()
 	m.RunningSeconds = sums[critical.Running].Seconds()
 	return m
+}
+
+func promotionWait(v *state.View, id string) *critical.Promotion {
+	p := v.Promotion(id)
+	if p == nil {
+		return nil
+	}
+	wait := &critical.Promotion{StartedAt: p.StartedAt}
+	for _, approval := range p.Approvals {
+		if approval.At.After(wait.ApprovedAt) {
+			wait.ApprovedAt = approval.At
+		}
+	}
+	for _, condition := range p.Decision.Verdict.Unmet() {
+		wait.Unapproved = wait.Unapproved || condition.AsksUsers()
+	}
+	return wait
 }
 
 // explainRows says why the runs of a list that make no progress are waiting.

@@ -42,9 +42,21 @@ type Segment struct {
 	From, To time.Duration
 }
 
+// Related finds what the steps of a run have started. Its functions return nil for what no longer exists.
+type Related struct {
+	Child     func(ci.RunID) *ci.Run
+	Promotion func(id string) *Promotion
+}
+
+// Promotion describes how long the promotion of a deploy step waited at its gates.
+type Promotion struct {
+	StartedAt  time.Time // zero if it has not started
+	ApprovedAt time.Time // of the last approval
+	Unapproved bool      // it lacks an approval, or did when it ended
+}
+
 // Path returns segments that cover the time from a run's submission to its end, or to now, without gaps or overlaps.
-// child returns the run that a trigger step has started, or nil.
-func Path(r *ci.Run, now time.Time, child func(ci.RunID) *ci.Run) []Segment {
+func Path(r *ci.Run, now time.Time, related Related) []Segment {
 	end := r.FinishedAt
 	if end.IsZero() {
 		end = now
@@ -55,7 +67,10 @@ func Path(r *ci.Run, now time.Time, child func(ci.RunID) *ci.Run) []Segment {
 	for i, s := range chain {
 		p.extend(Segment{Step: s.step.ID, Phase: Waiting, Cause: g.gapCause(s, i == 0, s.from-p.end), To: s.from})
 		if s.step.Child != "" {
-			p.addChild(r, s, now, child)
+			p.addChild(r, s, now, related)
+		}
+		if g.defs[s.step.ID].Deploy != nil {
+			p.addGates(g, s, related.Promotion(s.step.Promotion))
 		}
 		for _, part := range s.parts {
 			p.extend(part)
@@ -87,19 +102,33 @@ func (p *path) extend(s Segment) {
 }
 
 // addChild divides the time of a trigger step as its child run spent it.
-func (p *path) addChild(parent *ci.Run, s *span, now time.Time, child func(ci.RunID) *ci.Run) {
-	r := child(s.step.Child)
+func (p *path) addChild(parent *ci.Run, s *span, now time.Time, related Related) {
+	r := related.Child(s.step.Child)
 	if r == nil {
 		return
 	}
 	offset := r.CreatedAt.Sub(parent.CreatedAt)
 	p.extend(Segment{Step: s.step.ID, Phase: Waiting, Cause: causeScheduling, To: min(offset, s.to)})
-	for _, part := range Path(r, now, child) {
+	for _, part := range Path(r, now, related) {
 		if part.Phase == Running {
 			part.Cause = causeChild
 		}
 		p.extend(Segment{Step: s.step.ID, Phase: part.Phase, Cause: part.Cause, To: min(offset+part.To, s.to)})
 	}
+}
+
+// addGates counts the time of a deploy step before its promotion started as waiting.
+func (p *path) addGates(g *graph, s *span, promotion *Promotion) {
+	if promotion == nil {
+		return
+	}
+	started := min(g.offset(promotion.StartedAt), s.to)
+	approved := min(promotion.ApprovedAt.Sub(g.run.CreatedAt), started)
+	if promotion.Unapproved {
+		approved = started
+	}
+	p.extend(Segment{Step: s.step.ID, Phase: Waiting, Cause: causeApproval, To: approved})
+	p.extend(Segment{Step: s.step.ID, Phase: Waiting, Cause: causeScheduling, To: started})
 }
 
 // graph holds the spans of a run's steps.

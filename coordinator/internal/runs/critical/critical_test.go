@@ -17,7 +17,8 @@ func cluster(s int) ci.ClusterTime { return ci.ClusterTime(time.Duration(500+s) 
 // builder creates a run whose agents' clocks are ahead by skew seconds.
 type builder struct {
 	ci.Run
-	skew int
+	skew      int
+	promotion *Promotion
 }
 
 func newRun(skew int) *builder {
@@ -56,7 +57,10 @@ func (b *builder) attempt(s *ci.StepRun, queued, assigned, started, ended int) *
 func (b *builder) path() []Segment {
 	child := newRun(b.skew)
 	child.attempt(child.needing("inner"), 0, 20, 21, 30)
-	return Path(&b.Run, wall(100), func(id ci.RunID) *ci.Run { return map[ci.RunID]*ci.Run{"child": &child.Run}[id] })
+	return Path(&b.Run, wall(100), Related{
+		Child:     func(id ci.RunID) *ci.Run { return map[ci.RunID]*ci.Run{"child": &child.Run}[id] },
+		Promotion: func(string) *Promotion { return b.promotion },
+	})
 }
 
 func describe(path []Segment) string {
@@ -81,6 +85,18 @@ func TestPath(t *testing.T) {
 			b.needing("skipped", "a")
 			b.attempt(b.needing("reused", "skipped"), 9, 9, 9, 9).Reused = &ci.ReusedAttempt{}
 			b.attempt(b.step(ci.Step{ID: "z", Finally: true}), 9, 9, 9, 10)
+		}},
+		"approved deployment": {"d approval 40, d scheduling 10, d deployment 10", func(b *builder) {
+			b.open(b.step(ci.Step{ID: "d", Deploy: &ci.DeployStep{}}), 0, 60)
+			b.promotion = &Promotion{ApprovedAt: wall(40), StartedAt: wall(50)}
+		}},
+		"unapproved deployment": {"d approval 60", func(b *builder) {
+			b.open(b.step(ci.Step{ID: "d", Deploy: &ci.DeployStep{}}), 0, 60)
+			b.promotion = &Promotion{Unapproved: true}
+		}},
+		"deployment without gates": {"d deployment 60", func(b *builder) {
+			b.open(b.step(ci.Step{ID: "d", Deploy: &ci.DeployStep{}}), 0, 60)
+			b.promotion = &Promotion{StartedAt: wall(0)}
 		}},
 		"retries": {"a running 5, a backoff 3, a agent 1, a running 4, a manual_retry 47, a running 2", func(b *builder) {
 			s := b.needing("a")
