@@ -128,5 +128,9 @@ func TestE2EFirstFleet(t *testing.T) {
 	if len(steps) < 12 {
 		t.Errorf("%d steps ran; want 6 before the loss of the leader, and 6 after it", len(steps))
 	}
+	_, afterLoss, _ := strings.Cut(out.String(), "no answer")
+	if !strings.Contains(afterLoss, "vote; 3 answer") {
+		t.Error("the page does not wait for the restarted coordinator")
+	}
 	f.eventually("no process of the fleet is left", func() bool { return len(f.allProcesses()) == 0 })
 }
