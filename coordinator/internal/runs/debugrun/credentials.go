@@ -23,6 +23,14 @@ func noteLack(run *ci.Run, what string) {
 	}
 }
 
+// noteOtherCaches reports that the step has other caches than the original had, so that a failure from a cache may not recur.
+func noteOtherCaches(original, run *ci.Run, step *ci.Step) {
+	separate := original.Trust != run.Trust || original.Promotion() != nil
+	if separate && len(step.Caches) > 0 {
+		noteLack(run, "the original's caches (it has those of branches)")
+	}
+}
+
 // withholdOverrides removes the variables of another user's retry from s, because they may hold that user's credentials.
 func withholdOverrides(run *ci.Run, s *ci.StepRun, req Request) {
 	if req.Admin || s.Override.By == req.By {

@@ -57,6 +57,7 @@ func Plan(v *state.View, req Request) (*ci.Run, error) {
 		step.TargetSandbox = at.Target.Sandbox
 	}
 	withholdCredentials(v, r, run, &step)
+	noteOtherCaches(r, run, &step)
 	run.Workflow = &ci.Workflow{Version: r.Workflow.Version, Name: r.Workflow.Name, Actions: r.Workflow.Actions, Steps: []ci.Step{step}}
 	return run, nil
 }

@@ -93,6 +93,20 @@ func TestGetsNoMoreThanABranch(t *testing.T) {
 	}
 }
 
+func TestNamesTheCachesThatItLacks(t *testing.T) {
+	t.Parallel()
+	for trust, want := range map[ci.Trust]bool{ci.TrustProtected: true, ci.TrustMember: false, ci.TrustUntrusted: false} {
+		r := failedRun()
+		r.Trust = trust
+		r.Workflow.Steps[1].Caches = []ci.CacheSpec{{Key: "modules"}}
+		run, _ := plan(t, r)
+		lacks := strings.Join(run.Debug.Lacks, ", ")
+		if strings.Contains(lacks, "caches") != want {
+			t.Errorf("the debug run of a %s run lacks %s", trust, lacks)
+		}
+	}
+}
+
 func TestJobCanFetchTheMergeRef(t *testing.T) {
 	t.Parallel()
 	r := failedRun()
