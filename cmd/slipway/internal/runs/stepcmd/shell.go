@@ -46,8 +46,9 @@ func shellCommand(env *cli.Env) *cobra.Command {
 		Long: `Open a shell, or run a command, with a step's user, directory, variables, limits and network.
 Standard input is passed on, and slipway exits with the command's exit code. The output is not masked.
 
-For a finished step, this starts a debug run with the same image, commit, inputs, caches and services,
-and first runs the step's command. A debug run has no protected secrets, saves nothing, and ends with the shell.
+For a finished step, this starts a debug run with the same image, commit, inputs and services,
+and first runs the step's command. A debug run has only the secrets and caches that a branch would get.
+It saves nothing, and ends with the shell.
 
 A shell in a running step is manual input: the run no longer counts for merges and releases.
 In a protected run it needs the role admin. Every shell is written to the audit log.`,

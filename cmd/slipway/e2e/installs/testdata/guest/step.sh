@@ -1,4 +1,4 @@
-# A step runs, its limits hold after a daemon-reload, and the tenant has no host access.
+# A step runs, its limits hold after a daemon-reload and in a debug run, and the tenant has no host access.
 source "$(dirname "$0")/lib.sh"
 
 workflow 'image: "slipway-test/busybox:latest", resources: { memory: 128Mi, pids: 100 }' <<END
@@ -12,6 +12,7 @@ eventually paused
 systemctl daemon-reload
 resume
 passes_once "$run"
+prints '^dd: 137' slipway step shell "$run/it" --no-run -- sh -c "$eat_memory; echo dd: \$?" </dev/null
 
 workflow 'image: "slipway-test/busybox:latest", docker: host' <<<true
 prints 'host access' slipway run -f workflow.yaml
