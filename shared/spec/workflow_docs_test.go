@@ -10,7 +10,7 @@ import (
 )
 
 // referencePages describe the keys of workflow files.
-var referencePages = words(`reference/workflow.md ci/flow-control.md ci/matrix.md ci/reuse.md ci/step-services.md ci/build.md delivery/sandboxes.md`)
+var referencePages = words(`reference/workflow.md ci/flow-control.md ci/templates.md ci/docker.md ci/build.md delivery/sandboxes.md`)
 
 var yamlBlock = regexp.MustCompile("(?s)```yaml\n(.*?)```")
 

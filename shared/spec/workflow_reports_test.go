@@ -79,7 +79,7 @@ func TestNotify(t *testing.T) {
 
 func TestReportAndNotifyExamples(t *testing.T) {
 	t.Parallel()
-	for _, page := range []string{"ci/test-reports.md", "delivery/notifications.md"} {
+	for _, page := range []string{"ci/tests.md", "delivery/notifications.md"} {
 		if w, problems := Parse([]byte(docExamples(t, page)[0]), Options{}); w == nil || len(problems) > 0 {
 			t.Errorf("%s: %v", page, problems)
 		}
