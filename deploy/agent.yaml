@@ -99,19 +99,19 @@
 # docker_host: unix:///var/run/docker.sock
 
 ## Start a Docker engine per tenant for docker: private and build steps. See
-## docs/operate/private-engines.md.
+## docs/operate/agent.md#private-engines.
 # private_engines: true
 
 ## How long a private engine keeps running after its last step. Its images and build cache stay.
 # private_engine_idle: 10m
 
 ## Directory for sockets and the secrets of running steps. Its path must be short, and it should
-## be in memory. See docs/security/build-hosts.md#where-plaintext-exists. Default: /run/slipway
-## as root, otherwise $XDG_RUNTIME_DIR/slipway.
+## be in memory. See docs/security/secrets.md#where-plaintext-exists. Default: /run/slipway as
+## root, otherwise $XDG_RUNTIME_DIR/slipway.
 # runtime_dir: /run/slipway
 
 ## IPv4 range from which each hosted service gets a /24. See
-## docs/operate/instances.md#containers.
+## docs/delivery/hosting.md#containers.
 # service_subnets: 10.212.0.0/14
 
 # gossip:
@@ -159,8 +159,8 @@
 ## Format of that log: text, or json for one object per line.
 # log_format: text
 
-## Exit after being idle for this long. See docs/operate/agent.md#ephemeral-hosts. Default:
-## unlimited.
+## Exit after being idle for this long. See docs/operate/autoscaling.md#ephemeral-hosts.
+## Default: unlimited.
 # exit_when_idle: 10m
 
 ## Exit after this many steps. Default: unlimited.
@@ -170,7 +170,7 @@
 # max_uptime: 24h
 
 ## Whether the host can be terminated at any time, as a spot instance can. It then gets no new
-## volume. See docs/operate/termination.md.
+## volume. See docs/operate/autoscaling.md#termination-notices.
 # temporary: false
 
 # notice:
@@ -191,7 +191,7 @@
 
 # otlp:
 ##   URL of the OTLP/HTTP receiver of this host's service logs. See
-##   docs/operate/opentelemetry.md.
+##   docs/operate/monitoring.md#opentelemetry.
 #   endpoint: http://collector.internal:4318
 
 ##   HTTP headers for that receiver, such as its credentials.

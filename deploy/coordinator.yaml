@@ -20,7 +20,7 @@
 # public_url: https://ci.example.com
 
 ## Issuer of ID tokens. Set the same value on all coordinators. AWS accepts no port in it. See
-## docs/ci/secrets.md#cloud-access-without-stored-keys. Default: the value of public_url.
+## docs/security/secrets.md#cloud-access-without-stored-keys. Default: the value of public_url.
 # id_token_issuer: https://oidc.ci.example.com
 
 ## Mutual TLS address for agents and other coordinators.
@@ -50,7 +50,7 @@
 # secret_file: /var/lib/slipway/coordinator/cluster.secret
 
 ## The keys that encrypt tenants' secrets. The coordinator creates the file; back it up. See
-## docs/ci/secrets.md#encryption-keys. Default: secrets.keys in the data directory.
+## docs/security/secrets.md#encryption-keys. Default: secrets.keys in the data directory.
 # secrets_key_file: /var/lib/slipway/coordinator/secrets.keys
 
 ## Address of an external image registry, which slipway whoami shows. It does not affect the
@@ -128,11 +128,11 @@
 #   bucket_role: arn:aws:iam::123456789012:role/slipway-buckets
 
 ##   ARN of the IAM role as which CloudFormation creates the resources of services. See
-##   docs/delivery/resource-types.md#setting-up.
+##   docs/delivery/cloud-resources.md#setting-up.
 #   stack_role: arn:aws:iam::123456789012:role/slipway-stacks
 
 ##   Give agents temporary credentials for their pool's tenants instead of the S3 keys. See
-##   docs/security/build-hosts.md#temporary-s3-credentials. Default: false.
+##   docs/security/isolation.md#temporary-s3-credentials. Default: false.
 #   agent_sts: true
 
 ##   ARN of the IAM role for those credentials. Required on AWS. Needs store.agent_sts.
@@ -209,12 +209,12 @@
 
 # notify:
 ##   Private addresses and networks that may receive notifications. See
-##   docs/ci/notifications.md#private-addresses.
+##   docs/delivery/notifications.md#private-addresses.
 #   allow_networks: [10.20.0.0/16]
 
 # otlp:
 ##   URL of the OTLP/HTTP receiver of the traces of runs and promotions. See
-##   docs/operate/opentelemetry.md.
+##   docs/operate/monitoring.md#opentelemetry.
 #   endpoint: http://collector.internal:4318
 
 ##   HTTP headers for that receiver, such as its credentials.

@@ -103,7 +103,7 @@ func (s *Service) StartApp(req AppRequest, key string, now time.Time) (action, m
 	return action + "/settings/apps/new?state=" + signFlow(base64.RawURLEncoding.EncodeToString(payload), key), string(text), nil
 }
 
-// appManifest asks for what docs/start/github.md lists.
+// appManifest asks for what docs/ci/forges.md#github lists.
 func appManifest(public string, f ci.Forge, req AppRequest) map[string]any {
 	permissions := map[string]string{
 		"checks": "write", "contents": "read", "issues": "read", "metadata": "read", "pull_requests": "write",

@@ -130,7 +130,7 @@ func (s meteredService) awaitCounts(requests, errors int64) {
 	})
 }
 
-// TestE2EServiceMetrics follows docs/delivery/service-metrics.md and docs/delivery/autoscaling.md.
+// TestE2EServiceMetrics follows docs/delivery/service-metrics.md and docs/delivery/service-metrics.md#autoscaling.
 func TestE2EServiceMetrics(t *testing.T) {
 	t.Parallel()
 	f := startPageFleet(t)

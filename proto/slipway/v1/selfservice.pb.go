@@ -441,7 +441,7 @@ type TenantTemplate struct {
 	Quota          *Quota                 `protobuf:"bytes,2,opt,name=quota,proto3" json:"quota,omitempty"`
 	TenantsPerUser int32                  `protobuf:"varint,3,opt,name=tenants_per_user,json=tenantsPerUser,proto3" json:"tenants_per_user,omitempty"` // default 3
 	// Lets tenant admins join agents to their tenant's own pool with
-	// IdentityService.CreateJoinToken. See docs/security/self-service.md before enabling it.
+	// IdentityService.CreateJoinToken. See docs/security/identity.md#self-service-tenants before enabling it.
 	OwnAgents       bool  `protobuf:"varint,4,opt,name=own_agents,json=ownAgents,proto3" json:"own_agents,omitempty"`
 	ImageQuotaBytes int64 `protobuf:"varint,5,opt,name=image_quota_bytes,json=imageQuotaBytes,proto3" json:"image_quota_bytes,omitempty"` // in the cluster's registry; 0 is the cluster's default
 	unknownFields   protoimpl.UnknownFields

@@ -123,7 +123,7 @@ func Start(t testing.TB, opts Options) *Server {
 	}
 	for _, login := range []string{forgetest.BotLogin, forgetest.Owner, forgetest.Writer, forgetest.Reader, forgetest.Outsider} {
 		s.Call(t, SiteAdmin, "POST /admin/users", object{"username": login, "password": Password, "email": login + "@example.com", "must_change_password": false}, nil)
-		// These are the scopes that docs/start/gitea.md asks for.
+		// These are the scopes that docs/ci/forges.md#gitea asks for.
 		var token struct{ SHA1 string }
 		s.Call(t, login, "POST /users/"+login+"/tokens", object{"name": "test", "scopes": []string{"write:repository", "write:issue", "read:user", "read:organization"}}, &token)
 		s.tokens[login] = token.SHA1

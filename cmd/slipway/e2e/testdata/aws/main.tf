@@ -60,7 +60,7 @@ module "prod" {
   resource_types       = true
 }
 
-# The role of one service, as docs/operate/aws-accounts.md describes it.
+# The role of one service, as docs/delivery/cloud-resources.md#give-an-environment-an-account describes it.
 resource "aws_iam_role" "reports" {
   provider = aws.prod
   name     = "reports"

@@ -27,7 +27,7 @@ type Settings struct {
 	// Example: https://ci.example.com
 	PublicURL string `key:"public_url"`
 	// Issuer of ID tokens. Set the same value on all coordinators. AWS accepts no port in it.
-	// See docs/ci/secrets.md#cloud-access-without-stored-keys.
+	// See docs/security/secrets.md#cloud-access-without-stored-keys.
 	// Default: the value of `public_url`
 	// Example: https://oidc.ci.example.com
 	IDTokenIssuer string `key:"id_token_issuer"`
@@ -57,7 +57,7 @@ type Settings struct {
 	// Default: `cluster.secret` in the data directory
 	// Example: /var/lib/slipway/coordinator/cluster.secret
 	SecretFile string `key:"secret_file"`
-	// The keys that encrypt tenants' secrets. The coordinator creates the file; back it up. See docs/ci/secrets.md#encryption-keys.
+	// The keys that encrypt tenants' secrets. The coordinator creates the file; back it up. See docs/security/secrets.md#encryption-keys.
 	// Default: `secrets.keys` in the data directory
 	// Example: /var/lib/slipway/coordinator/secrets.keys
 	SecretsKeyFile string `key:"secrets_key_file"`
@@ -133,11 +133,11 @@ type Settings struct {
 		// ARN of the IAM role through which services use their buckets and other resources on AWS. See docs/delivery/cloud-resources.md#setting-up.
 		// Example: arn:aws:iam::123456789012:role/slipway-buckets
 		BucketRole string `key:"bucket_role"`
-		// ARN of the IAM role as which CloudFormation creates the resources of services. See docs/delivery/resource-types.md#setting-up.
+		// ARN of the IAM role as which CloudFormation creates the resources of services. See docs/delivery/cloud-resources.md#setting-up.
 		// Example: arn:aws:iam::123456789012:role/slipway-stacks
 		StackRole string `key:"stack_role"`
 		// Give agents temporary credentials for their pool's tenants instead of the S3 keys.
-		// See docs/security/build-hosts.md#temporary-s3-credentials.
+		// See docs/security/isolation.md#temporary-s3-credentials.
 		// Default: `false`
 		// Example: true
 		AgentSTS bool `key:"agent_sts"`
@@ -220,13 +220,13 @@ type Settings struct {
 	} `key:"agents"`
 
 	Notify struct {
-		// Private addresses and networks that may receive notifications. See docs/ci/notifications.md#private-addresses.
+		// Private addresses and networks that may receive notifications. See docs/delivery/notifications.md#private-addresses.
 		// Example: [10.20.0.0/16]
 		AllowNetworks []string `key:"allow_networks"`
 	} `key:"notify"`
 
 	OTLP struct {
-		// URL of the OTLP/HTTP receiver of the traces of runs and promotions. See docs/operate/opentelemetry.md.
+		// URL of the OTLP/HTTP receiver of the traces of runs and promotions. See docs/operate/monitoring.md#opentelemetry.
 		// Example: http://collector.internal:4318
 		Endpoint string `key:"endpoint"`
 		// HTTP headers for that receiver, such as its credentials.

@@ -113,18 +113,18 @@ type Settings struct {
 	// Default: `DOCKER_HOST`, or the standard socket
 	// Example: unix:///var/run/docker.sock
 	DockerHost string `key:"docker_host"`
-	// Start a Docker engine per tenant for `docker: private` and `build` steps. See docs/operate/private-engines.md.
+	// Start a Docker engine per tenant for `docker: private` and `build` steps. See docs/operate/agent.md#private-engines.
 	// Default: `true`
 	PrivateEngines bool `key:"private_engines"`
 	// How long a private engine keeps running after its last step. Its images and build cache stay.
 	// Default: `10m`
 	PrivateEngineIdle time.Duration `key:"private_engine_idle"`
 	// Directory for sockets and the secrets of running steps. Its path must be short, and it should be in memory.
-	// See docs/security/build-hosts.md#where-plaintext-exists.
+	// See docs/security/secrets.md#where-plaintext-exists.
 	// Default: `/run/slipway` as root, otherwise `$XDG_RUNTIME_DIR/slipway`
 	// Example: /run/slipway
 	RuntimeDir string `key:"runtime_dir"`
-	// IPv4 range from which each hosted service gets a /24. See docs/operate/instances.md#containers.
+	// IPv4 range from which each hosted service gets a /24. See docs/delivery/hosting.md#containers.
 	// Default: `10.212.0.0/14`
 	ServiceSubnets string `key:"service_subnets"`
 
@@ -147,7 +147,7 @@ type Settings struct {
 	// Format of that log: `text`, or `json` for one object per line.
 	// Default: `text`
 	LogFormat string `key:"log_format"`
-	// Exit after being idle for this long. See docs/operate/agent.md#ephemeral-hosts.
+	// Exit after being idle for this long. See docs/operate/autoscaling.md#ephemeral-hosts.
 	// Default: unlimited
 	// Example: 10m
 	ExitWhenIdle time.Duration `key:"exit_when_idle"`
@@ -160,7 +160,7 @@ type Settings struct {
 	// Example: 24h
 	MaxUptime time.Duration `key:"max_uptime"`
 	// Whether the host can be terminated at any time, as a spot instance can. It then gets no new volume.
-	// See docs/operate/termination.md.
+	// See docs/operate/autoscaling.md#termination-notices.
 	// Default: `false`
 	Temporary bool `key:"temporary"`
 
@@ -182,7 +182,7 @@ type Settings struct {
 	} `key:"notice"`
 
 	OTLP struct {
-		// URL of the OTLP/HTTP receiver of this host's service logs. See docs/operate/opentelemetry.md.
+		// URL of the OTLP/HTTP receiver of this host's service logs. See docs/operate/monitoring.md#opentelemetry.
 		// Example: http://collector.internal:4318
 		Endpoint string `key:"endpoint"`
 		// HTTP headers for that receiver, such as its credentials.

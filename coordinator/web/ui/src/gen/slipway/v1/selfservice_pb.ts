@@ -229,7 +229,7 @@ export type TenantTemplate = Message<"slipway.v1.TenantTemplate"> & {
 
   /**
    * Lets tenant admins join agents to their tenant's own pool with
-   * IdentityService.CreateJoinToken. See docs/security/self-service.md before enabling it.
+   * IdentityService.CreateJoinToken. See docs/security/identity.md#self-service-tenants before enabling it.
    *
    * @generated from field: bool own_agents = 4;
    */
