@@ -44,6 +44,10 @@ func TestReference(t *testing.T) {
 		t.Errorf("%d examples", len(blocks))
 	}
 	for i, b := range blocks {
+		if strings.HasPrefix(b[1], "service: ") {
+			mustParseService(t, b[1])
+			continue
+		}
 		w, problems := Parse([]byte(b[1]), Options{File: "workflow.md"})
 		if w == nil || i > 0 && len(problems) > 0 { // the smallest file has no timeout
 			t.Errorf("example %d:\n%s\n%v", i+1, b[1], problems)
