@@ -62,7 +62,7 @@ func TestE2EFirstService(t *testing.T) {
 // tutorialCommands tries names, aliases and completion on what the tutorial has left behind.
 func tutorialCommands(t *testing.T, f *fleet, dir string) {
 	for command, want := range map[string]string{
-		"runs ls --sha HEAD~1":           `(?m)^\w{8}  smoke#\d+ +failed .*Replace the page$`,
+		"runs ls --sha HEAD~1":           `(?m)^\w{8}  smoke#\d+ +failed .*Replace the page +probe: exit code 1$`,
 		"runs show HEAD~1":               `commit +\w{8} main  Replace the page`,
 		"releases ls":                    `r3 .*Replace the page +\S`,
 		"service history prod":           `r4 .*Restore the greeting`,

@@ -6,6 +6,8 @@ set -euo pipefail
 top=$1 root=$1/root
 mkdir -p "$top"/{up,work,root}
 mount -t overlay overlay -o "lowerdir=/,upperdir=$top/up,workdir=$top/work" "$root"
+# The new host has none of this machine's saved contexts.
+chroot "$root" rm -rf /root/.config/slipway
 mount -t proc proc "$root/proc"
 mount -t sysfs sysfs "$root/sys"
 mount --bind /dev "$root/dev"
