@@ -336,7 +336,7 @@ actions-proof: e2e-setup ## act's test workflows and real actions on a fleet, an
 		$(E2ERUN) -v -jobs 1 actions-proof $(ARGS)
 
 .PHONY: cgroup2
-cgroup2: $(EMBED) ## steps as processes on a kernel with control groups of version 2 only (User Mode Linux)
+cgroup2: $(EMBED) test-images ## process steps in a virtual machine that has only cgroup v2 (root)
 	.ci/cgroup2
 
 .PHONY: fuzz
