@@ -31,6 +31,8 @@ func docExamples(t *testing.T, name string) (examples []string) {
 	return examples
 }
 
+func isServiceExample(example string) bool { return strings.HasPrefix(example, "service: ") }
+
 // The reference says the truth: its examples are workflows without a problem,
 // and it names every key, every refusal and every reason.
 func TestReference(t *testing.T) {
@@ -44,7 +46,7 @@ func TestReference(t *testing.T) {
 		t.Errorf("%d examples", len(blocks))
 	}
 	for i, b := range blocks {
-		if strings.HasPrefix(b[1], "service: ") {
+		if isServiceExample(b[1]) {
 			mustParseService(t, b[1])
 			continue
 		}

@@ -141,7 +141,7 @@ func TestSchemaValidatesFiles(t *testing.T) {
 	}
 	var valid []string
 	for _, page := range referencePages {
-		valid = append(valid, docExamples(t, page)...)
+		valid = append(valid, slices.DeleteFunc(docExamples(t, page), isServiceExample)...)
 	}
 	files, _ := filepath.Glob("testdata/*.yaml")
 	for _, name := range files {
