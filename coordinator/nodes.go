@@ -10,6 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/builds/mirror"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
 	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
+	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
@@ -40,6 +41,7 @@ func (c *coordinator) serveNodes(ctx context.Context) error {
 	mux.Handle(keyringPath, c.node.Members(keyring))
 	mux.Handle(c.node.PeerHandler())
 	mux.Handle(c.node.MembershipHandler())
+	mux.Handle("GET "+addressbook.MembersPath, addressbook.MembersHandler(c.memberIDs))
 	mux.Handle(install.ProgramPath, install.Handler(c.cfg.Log)) // the binary, for agent upgrades
 	path, peers := c.dispatch.PeerHandler()
 	mux.Handle(path, c.node.Members(peers))
@@ -54,6 +56,14 @@ func (c *coordinator) serveNodes(ctx context.Context) error {
 		return ci.Errorf(ci.Unavailable, "cannot serve nodes on %s: %w", c.mux.Addr(), err)
 	}
 	return nil
+}
+
+// memberIDs returns the IDs of the Raft members. Without a leader they may be outdated, so it returns none.
+func (c *coordinator) memberIDs() []string {
+	if _, known := c.node.Leader(); !known {
+		return nil
+	}
+	return append(c.node.Others(), c.identity.NodeID)
 }
 
 func (c *coordinator) testLists() shardplan.Lists {

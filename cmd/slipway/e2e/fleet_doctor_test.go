@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -42,5 +43,34 @@ func TestE2EDoctor(t *testing.T) {
 	f.terminate()
 	if all := look(1); all["coordinator "+f.Node].State != "fail" || all["S3"].State != "fail" || all["S3"].Do == "" {
 		t.Errorf("without a fleet: %+v", all)
+	}
+}
+
+// TestE2EDoctorAfterRemoval checks that a stopped coordinator fails the check only while it is a member.
+func TestE2EDoctorAfterRemoval(t *testing.T) {
+	t.Parallel()
+	c := newCouncil(t)
+	first := c.add("z1", 1)
+	first.ready()
+	second := c.add("z2", 0)
+	second.ready()
+	c.agreed(c.seats, 2, 1)
+	dir := filepath.Join(c.home, "agent")
+	token := strings.TrimSpace(c.must(first.URL, "agent", "token", "create", "--quiet"))
+	c.must(first.URL, "agent", "join", first.NodeAddr, "--token", token, "--data", dir)
+	if err := os.WriteFile(filepath.Join(dir, "agent.yaml"), []byte("executors: [process]\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	second.end(syscall.SIGKILL)
+	out, code := c.slipway("", "doctor", "--data", dir)
+	if code != 1 || !strings.Contains(out, second.NodeAddr) {
+		t.Errorf("with a stopped member, the exit code is %d:\n%s", code, out)
+	}
+
+	c.must(first.URL, "cluster", "remove", second.Node, "--yes", "--reason", "replaced")
+	out = c.must("", "doctor", "--data", dir)
+	if !strings.Contains(out, first.NodeAddr) || strings.Contains(out, second.NodeAddr) {
+		t.Errorf("want only the remaining member:\n%s", out)
 	}
 }

@@ -23,7 +23,6 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/coordinatord"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/fleet/agentd"
-	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/join"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -137,27 +136,9 @@ func doctorAgent(ctx context.Context, data string) ([]doctor.Finding, error) {
 		return nil, err
 	}
 	found = append(found, doctor.Certificate(identity.NotBefore(), identity.NotAfter(), time.Now()))
-	for _, address := range coordinatorAddresses(s.DataDir, kit) {
-		found = append(found, doctor.Coordinator(ctx, address, identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP))...)
-	}
+	nodeTLS := identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP)
+	found = append(found, checkCoordinators(ctx, savedCoordinators(s.DataDir, kit), nodeTLS)...)
 	return append(found, checkBucket(ctx, s.DataDir, kit)), nil
-}
-
-// coordinatorAddresses returns where the agent has last seen the coordinators, or else where they
-// were when it got its node credentials.
-func coordinatorAddresses(dir string, kit *join.Kit) (addresses []string) {
-	for _, e := range addressbook.Open(dir, kit.Cluster).Coordinators() {
-		if e.NodeID != "" {
-			addresses = append(addresses, e.Node)
-		}
-	}
-	if len(addresses) > 0 {
-		return addresses
-	}
-	for _, at := range kit.Coordinators {
-		addresses = append(addresses, at.Address)
-	}
-	return addresses
 }
 
 // privateEngines only warns of a missing requirement, because tenants with host access can build
