@@ -5,6 +5,7 @@ package zones
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"testing"
@@ -66,11 +67,12 @@ type crowd struct {
 	begun time.Time
 	rate  time.Duration // between two keys
 
-	mu    sync.Mutex
-	ops   []porcupine.Operation
-	runs  map[string]string // by key
-	takes []take
-	errs  []error
+	mu       sync.Mutex
+	ops      []porcupine.Operation
+	runs     map[string]string // by key
+	canceled map[string]string // the runs with an acknowledged cancel, by key
+	takes    []take
+	errs     []error
 }
 
 // take is a submit that was acknowledged.
@@ -79,7 +81,7 @@ type take struct{ began, acked time.Time }
 // gather starts a crowd that submits 20 runs a second; leave ends it and waits for
 // the answers.
 func (w *world) gather(t testing.TB) (c *crowd, leave func()) {
-	c = &crowd{w: w, begun: time.Now(), rate: contenders * time.Second / 20, runs: map[string]string{}}
+	c = &crowd{w: w, begun: time.Now(), rate: contenders * time.Second / 20, runs: map[string]string{}, canceled: map[string]string{}}
 	tasks := lifecycle.NewTasks(context.Background())
 	ctx, stop := context.WithCancel(t.Context())
 	tasks.Go("crowd", func(context.Context) { c.run(ctx) })
@@ -173,13 +175,22 @@ func (c *crowd) do(who int, in call, make func() (answer, error)) {
 	ended := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	op := porcupine.Operation{
+		ClientId: who, Input: in, Output: out, Call: began.Sub(c.begun).Nanoseconds(), Return: ended.Sub(c.begun).Nanoseconds(),
+	}
 	if err != nil {
 		c.errs = append(c.errs, fmt.Errorf("%s %s: %w", in.kind, in.key, err))
+		// A failed cancel can take effect at any later time, and the other client can then see it.
+		if in.kind == "cancel" {
+			op.Return = math.MaxInt64
+			c.ops = append(c.ops, op)
+		}
 		return
 	}
-	c.ops = append(c.ops, porcupine.Operation{
-		ClientId: who, Input: in, Output: out, Call: began.Sub(c.begun).Nanoseconds(), Return: ended.Sub(c.begun).Nanoseconds(),
-	})
+	c.ops = append(c.ops, op)
+	if in.kind == "cancel" {
+		c.canceled[in.key] = out.run
+	}
 	if in.kind == "submit" {
 		c.runs[in.key] = out.run
 		c.takes = append(c.takes, take{began, ended})
@@ -220,10 +231,10 @@ func (c *crowd) judge(t testing.TB) {
 	if len(listed) != len(c.runs) {
 		t.Errorf("%d keys made %d runs", len(c.runs), len(listed))
 	}
-	// One of the two clients of each key has canceled its run.
+	// One of the two clients of each key has canceled its run, unless it failed above.
 	var all errgroup.Group
 	all.SetLimit(16)
-	for key, id := range c.runs {
+	for key, id := range c.canceled {
 		all.Go(func() error {
 			ctx, cancel := context.WithTimeout(context.Background(), patience)
 			defer cancel()
