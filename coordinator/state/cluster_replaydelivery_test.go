@@ -87,6 +87,7 @@ func (g *logGenerator) changeRepo(v *View) {
 		&RefreshRepo{ID: link.ID, RepoName: oneOf(g, "acme/", "other/") + string(link.Tenant), URL: link.URL, DefaultBranch: "main"},
 		&SetBadge{Repo: link.ID, File: "ci.yaml", ID: g.newID()},
 		&SetDependencies{Link: link.ID, Number: 1 + g.IntN(2), On: oneOf(g, nil, []Dependency{other})},
+		&SetDependencies{Link: link.ID, Number: 1 + g.IntN(2), On: []Dependency{other, {Problem: "no colon", Warning: true}}, Closed: g.oneIn(2)},
 	))
 }
 
@@ -117,6 +118,11 @@ func (g *logGenerator) build(v *View) {
 	}
 	if g.oneIn(8) {
 		run.Manual = slices.Repeat([]ci.ManualInput{{Kind: ci.InputParams, By: user, What: "set p"}}, oneOf(g, 1, maxManualInputs))
+	}
+	if g.level >= scalingLevel && g.oneIn(8) {
+		run.Debug = &ci.DebugRun{Run: "original", Lacks: []string{"secret key"}, Link: run.Trigger}
+		run.Trigger = nil
+		run.Trust = ci.TrustMember
 	}
 	g.playRun(run)
 }
@@ -153,12 +159,19 @@ func (g *logGenerator) passAttempt(run ci.RunID, step string) ci.AttemptID {
 	id := ci.AttemptID(g.newID())
 	agent := oneOf(g, g.store.View().Agents()...)
 	g.propose(&QueueAttempt{Run: run, Step: step, Attempt: id})
-	g.propose(&AssignAttempt{Run: run, Step: step, Attempt: id, Agent: agent.ID})
+	g.propose(&AssignAttempt{Run: run, Step: step, Attempt: id, Agent: agent.ID, AgentName: agent.Name, Zone: "a"})
 	fence := g.store.View().Fence()
 	g.propose(&AcceptAttempt{Run: run, Step: step, Attempt: id, Fence: fence, Agent: agent.ID, Incarnation: agent.Incarnation})
+	if g.oneIn(4) {
+		g.propose(&OpenShell{Run: run, Step: step, Attempt: id, Terminal: g.oneIn(2), Admin: g.oneIn(2)})
+	}
+	var caches []ci.ToolCacheUse
+	if g.level >= scalingLevel {
+		caches = []ci.ToolCacheUse{{Tool: "go", Hits: 2, Misses: 1}}
+	}
 	g.propose(&ReportAttempt{
 		Run: run, Step: step, Attempt: id, Fence: fence, Agent: agent.ID, Incarnation: agent.Incarnation,
-		Phase: PhaseFinal, Outcome: ci.AttemptSucceeded, Exited: true,
+		Phase: PhaseFinal, Outcome: ci.AttemptSucceeded, Exited: true, ToolCaches: caches,
 	})
 	return id
 }

@@ -52,6 +52,12 @@ func generateLogs(t *testing.T) (logs []*recordedLog) {
 			g.transferBeforeReports()
 			g.playPlatform(300)
 		})
+		if level >= scalingLevel {
+			add(fmt.Sprintf("fleet at %d", level), level, func(g *logGenerator) {
+				g.setUpPlatform()
+				g.playFleet(1500)
+			})
+		}
 	}
 	add("rising", hostingLevel, func(g *logGenerator) {
 		g.setUpPlatform()

@@ -133,7 +133,7 @@ func (g *logGenerator) changeHost(v *View) {
 func (g *logGenerator) changeTenant(*View) {
 	tenant := oneOf[ci.TenantID](g, "shop", "shop", "bank")
 	rule := policy.Policy{Name: "p", Tenant: tenant, Applies: policy.Scope{Tiers: []string{"production"}}, Promote: &policy.Promote{Manual: true}}
-	switch g.IntN(5) {
+	switch g.IntN(6) {
 	case 0:
 		g.propose(&ApplyPolicy{Text: "text", Policy: rule})
 	case 1:
@@ -141,6 +141,9 @@ func (g *logGenerator) changeTenant(*View) {
 	case 2:
 		g.setSecret(tenant, oneOf(g, "beta", "prod"), "key")
 		g.propose(&PruneSecrets{})
+	case 3:
+		g.propose(&RemoveCaches{Tenant: tenant, Key: oneOf(g, "tool:go", "npm"), Prefix: g.oneIn(2), Trust: oneOf(g, "", "protected")})
+		g.propose(&SetBackupQuota{Tenant: tenant, Bytes: oneOf[int64](g, 0, 1<<20), Retained: true})
 	default:
 		g.propose(&SetLimits{Tenant: tenant, Quota: ci.Quota{Memory: oneOf[int64](g, 0, 0, 0, 512<<20, 1<<30, 2<<30)}})
 	}
@@ -369,6 +372,7 @@ func (g *logGenerator) reportVolumes(v *View) {
 	if g.oneIn(3) {
 		report.Mark = service.VolumeMark{Generation: oneOf(g, 1, g.stamp().Wall.UnixNano()), Retired: g.oneIn(3)}
 		report.Copied = g.oneIn(3)
+		report.Bytes = oneOf[int64](g, 0, 1<<30)
 	}
 	g.report(oneOf(g, volume.Agent, oneOf(g, simulatedHosts...)), service.Report{Volumes: []service.VolumeReport{report}})
 }
@@ -387,6 +391,7 @@ func (g *logGenerator) changeService(v *View) {
 		&ReleaseOwned{Key: s.Key, Owned: []Owned{oneOf(g, Owned{ownedSecret, "key"}, Owned{ownedHost, "a.test"})}},
 		&RotateDatabasePassword{ID: g.newID(), Key: s.Key, Password: simulatedKey},
 		&StartJob{ID: g.newID(), Key: s.Key, Job: service.OneOff, Deployment: s.Current, Command: []string{"true"}},
+		&RecordMissingDependencies{Key: s.Key, Missing: oneOf(g, nil, []service.MissingDependency{{ID: g.commit(), Of: "a#1", On: "b#2", Service: "web"}})},
 		&DeleteReleases{Releases: []string{release.ID}},
 		&BindService{Service: s.Key.Service, Repo: oneOf(g, simulatedLinks...)},
 	))
