@@ -86,7 +86,8 @@ steps:
       tag=$PARAM_REGISTRY/slipway:$(echo "$SLIPWAY_SHA" | cut -c1-12)
       docker build -q -t "$tag" out
       docker push "$tag"
-      ref=$(docker image inspect -f '{{range .RepoDigests}}{{println .}}{{end}}' "$tag" | grep "^$PARAM_REGISTRY/slipway@" | head -n 1)
+      digests=$(docker image inspect -f '{{range .RepoDigests}}{{println .}}{{end}}' "$tag")
+      ref=$(echo "$digests" | grep -m 1 "^$PARAM_REGISTRY/slipway@")
       docker image rm "$tag" > /dev/null
       echo "pushed $ref"
       echo "ref=$ref" >> "$SLIPWAY_REPORT_DIR/outputs"

@@ -137,11 +137,11 @@ func (t *Starter) note(format string, args ...any) {
 	t.Notes = append(t.Notes, fmt.Sprintf(format, args...))
 }
 
-// run adds the commands that are not empty.
+// run adds the commands that are not empty. Each part of a chain gets a line, because -e ignores a failure before &&.
 func (t *Starter) run(commands ...string) {
 	for _, command := range commands {
 		if command != "" {
-			t.Install = append(t.Install, command)
+			t.Install = append(t.Install, strings.Split(command, " && ")...)
 		}
 	}
 }
@@ -164,9 +164,12 @@ func (t *Starter) assets(s source) {
 	version, _ := nodeVersion(s, pkg)
 	manager := nodeManager(s, pkg)
 	t.run("if ! command -v npm; then",
-		"  release=$(curl -fsS https://nodejs.org/dist/index.tab | grep -o '^v"+version+`\b[0-9.]*' | sed -n 1p)`,
-		`  arch=$(dpkg --print-architecture | sed s/amd64/x64/)`,
-		`  curl -fsS "https://nodejs.org/dist/$release/node-$release-linux-$arch.tar.gz" | tar -xzC /usr/local --strip-components=1`,
+		"  curl -fsSo /tmp/node.tab https://nodejs.org/dist/index.tab",
+		"  release=$(grep -m 1 -o '^v"+version+`\b[0-9.]*' /tmp/node.tab)`,
+		`  arch=$(dpkg --print-architecture)`,
+		`  [ "$arch" != amd64 ] || arch=x64`,
+		`  curl -fsSo /tmp/node.tgz "https://nodejs.org/dist/$release/node-$release-linux-$arch.tar.gz"`,
+		`  tar -xzf /tmp/node.tgz -C /usr/local --strip-components=1`,
 		"fi")
 	t.Env = append(t.Env, manager.env...)
 	t.run(manager.provide, manager.install, manager.name+" run "+pkg.buildScript())
