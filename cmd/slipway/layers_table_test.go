@@ -100,7 +100,7 @@ var libs = []lib{
 	{"go.opentelemetry.io/otel", []string{"agent/internal/hosting/logexport", "coordinator/internal/runs/traces"}, "the official SDK, for the two exporters"},
 	{"go.opentelemetry.io/proto/otlp", []string{"internal/runs/otlp", "agent/internal/hosting/logexport"}, "the messages that the exporters post"},
 	{"google.golang.org/protobuf", []string{"client", "internal/runs/otlp", "internal/cluster/paging", "internal/actions/actionspb", "internal/builds/buildkitpb", "internal/cluster/rpc", "proto/*", "shared/wire", "shared/join", "coordinator/dispatch", "coordinator/join", "coordinator/api", "coordinator/consensus", "coordinator/internal/actions/jobstorage", "agent/session", "agent/gateway/dockerproxy", "cmd/*"}, "the domain is Go; proto is only the wire (dockerproxy reads that of BuildKit, and jobstorage that of GitHub's cache)"},
-	{"mvdan.cc/sh", []string{"shared/spec"}, "finds the && chains of a run list; agents run scripts with a real shell"},
+	{"mvdan.cc/sh", []string{"shared/spec"}, "finds the failures that a script hides; agents run scripts with a real shell"},
 	{"pgregory.net/rapid", nil, "property tests"},
 }
 

@@ -145,12 +145,7 @@ func (r dataReader) backup(n *yaml.Node, name string, kind service.DatabaseType,
 		case database:
 			r.errorf(m.keys[key], codeValue, "remove it", "a database has a built-in %s command", key)
 		default:
-			*command = r.commandLine(v, key)
-			if line := strings.ReplaceAll(quotedPart.ReplaceAllString(v.Value, ""), "||", ""); strings.Contains(line, "|") &&
-				!strings.Contains(line, "pipefail") {
-				r.warnf(v, codeValue, "backups are already compressed; remove the pipe, or start with `set -o pipefail;`",
-					"%s: a pipe hides the failure of its first command", key)
-			}
+			*command = r.commandFor(scriptRole{data: true}, v, key)
 		}
 	}
 	if (len(p.Dump) == 0) != (len(p.Restore) == 0) {

@@ -113,9 +113,21 @@ var (
 	shellQuotes = regexp.MustCompile(`(?s)^(?:[^'"\\]|\\.|'[^']*'|"(?:[^"\\]|\\.)*")*$`)
 )
 
-// commandLine reads a list of arguments, or a string. A string is split into words, so that
+// commandLine reads a command, and warns of the failures that it hides.
+func (r *serviceReader) commandLine(n *yaml.Node, what string) []string {
+	return r.commandFor(scriptRole{}, n, what)
+}
+
+// commandFor is commandLine for a command whose result has a special meaning.
+func (r *serviceReader) commandFor(role scriptRole, n *yaml.Node, what string) []string {
+	args := r.commandWords(n, what)
+	r.lintCommand(n, what, args, role)
+	return args
+}
+
+// commandWords reads a list of arguments, or a string. A string is split into words, so that
 // it works in an image without a shell. One that uses shell syntax runs in /bin/sh.
-func (r *serviceReader) commandLine(n *yaml.Node, what string) (args []string) {
+func (r *serviceReader) commandWords(n *yaml.Node, what string) (args []string) {
 	if n.Kind == yaml.SequenceNode {
 		for i, item := range oneOrMore(n) {
 			arg, ok := r.untemplated(item, what)

@@ -70,7 +70,7 @@ func (r *serviceReader) health(n *yaml.Node, d *draft) {
 		case "image":
 			h.Image, _ = r.boolean(v, key)
 		default:
-			h.Command = r.commandLine(v, key)
+			h.Command = r.commandFor(scriptRole{probe: true}, v, key)
 		}
 	}
 	if v := m.at("port"); v != nil {

@@ -48,6 +48,7 @@ type advice struct {
 	doubted      map[[2]int]bool // by line and column: expressions with a warning from before their matrix was bound
 	triggered    []occasion
 	patternWork  int
+	scriptWork   int
 	fileLister   FileLister
 	files        *[]string // of fileLister, once it has been asked
 	pathFilters  []pathFilter

@@ -16,24 +16,37 @@ var uploadKeys = keySet{what: "an upload", known: words(`defaults steps`)}
 // their ids. They wait for the uploader, and the steps that wait for the uploader
 // also wait for them. It returns w itself when w has this upload already.
 func Extend(w *ci.Workflow, uploader string, src []byte, opt Options) (*ci.Workflow, []string, error) {
+	e, err := ParseUpload(w, uploader, src, opt)
+	return e.Workflow, e.Added, err
+}
+
+// Extension is a workflow with the steps of one upload.
+type Extension struct {
+	Workflow *ci.Workflow
+	Added    []string // the ids of the uploaded steps
+	Warnings Problems
+}
+
+// ParseUpload is Extend, and also returns the warnings of a new upload.
+func ParseUpload(w *ci.Workflow, uploader string, src []byte, opt Options) (Extension, error) {
 	from := w.Step(uploader)
 	if from == nil {
-		return nil, nil, ci.Errorf(ci.NotFound, "the workflow has no step %q", uploader)
+		return Extension{}, ci.Errorf(ci.NotFound, "the workflow has no step %q", uploader)
 	}
 	if w.Actions != nil {
-		return nil, nil, ci.Errorf(ci.Invalid, "a job of a GitHub Actions workflow cannot upload steps; compute a matrix with fromJSON")
+		return Extension{}, ci.Errorf(ci.Invalid, "a job of a GitHub Actions workflow cannot upload steps; compute a matrix with fromJSON")
 	}
 	sum := sha256.Sum256(src)
 	digest := hex.EncodeToString(sum[:])
 	if from.Upload != nil && from.Upload.Digest == digest {
-		return w, from.Upload.Steps, nil
+		return Extension{Workflow: w, Added: from.Upload.Steps}, nil
 	}
 	if from.Upload != nil {
-		return nil, nil, ci.Errorf(ci.Conflict, "an earlier attempt of step %s uploaded other steps, and steps cannot be replaced; start a new run", uploader)
+		return Extension{}, ci.Errorf(ci.Conflict, "an earlier attempt of step %s uploaded other steps, and steps cannot be replaced; start a new run", uploader)
 	}
 	upload, problems := parseWith(src, opt, func(p *parser, root *yaml.Node) { p.upload(root, w, from) })
 	if upload == nil {
-		return nil, nil, ci.Errorf(ci.Invalid, "%s", ci.Cut(problems.Errors().Error(), MaxDescription))
+		return Extension{}, ci.Errorf(ci.Invalid, "%s", ci.Cut(problems.Errors().Error(), MaxDescription))
 	}
 	var added []string
 	for i := range upload.Steps {
@@ -49,11 +62,11 @@ func Extend(w *ci.Workflow, uploader string, src []byte, opt Options) (*ci.Workf
 			s.Needs = slices.Concat(s.Needs, added)
 		}
 		if needs += len(s.Needs); needs > maxNeeds {
-			return nil, nil, ci.Errorf(ci.Invalid, "the steps would wait for each other in more than %d ways", maxNeeds)
+			return Extension{}, ci.Errorf(ci.Invalid, "the steps would wait for each other in more than %d ways", maxNeeds)
 		}
 	}
 	grown.Step(uploader).Upload = &ci.Upload{Digest: digest, Steps: added}
-	return &grown, added, nil
+	return Extension{Workflow: &grown, Added: added, Warnings: problems}, nil
 }
 
 // upload reads a list of steps, or a mapping with steps and defaults, into p.w.

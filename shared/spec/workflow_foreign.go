@@ -21,7 +21,7 @@ const codeForeign = "foreign_syntax"
 const outputHint = "append NAME=VALUE to $SLIPWAY_REPORT_DIR/outputs, and list NAME under outputs"
 
 var (
-	foreignVariable = regexp.MustCompile(`\$\{?((?:GITHUB|BUILDKITE|CIRCLE)_[A-Z0-9_]+)(:?[-+=?])?`)
+	foreignVariable = regexp.MustCompile(`\$\{?((?:GITHUB|BUILDKITE|CIRCLE|CI)_[A-Z0-9_]+)(:?[-+=?])?`)
 	// foreignVariables has a remedy for each variable that only another system sets.
 	foreignVariables = map[string]string{
 		"GITHUB_OUTPUT": outputHint, "GITHUB_ENV": "export the variable; later steps get values through outputs",
@@ -36,6 +36,11 @@ var (
 		"CIRCLE_WORKING_DIRECTORY": "use $SLIPWAY_WORKSPACE", "BUILDKITE_PULL_REQUEST": "use $SLIPWAY_PR",
 		"BUILDKITE_PARALLEL_JOB": "use $SHARD_INDEX", "CIRCLE_NODE_INDEX": "use $SHARD_INDEX",
 		"BUILDKITE_PARALLEL_JOB_COUNT": "use $SHARD_COUNT", "CIRCLE_NODE_TOTAL": "use $SHARD_COUNT",
+		"CI_COMMIT_SHA": "use $SLIPWAY_SHA", "CI_COMMIT_BRANCH": "use $SLIPWAY_BRANCH", "CI_COMMIT_TAG": "use $SLIPWAY_TAG",
+		"CI_COMMIT_REF_NAME": "use $SLIPWAY_BRANCH or $SLIPWAY_TAG", "CI_PIPELINE_SOURCE": "use $SLIPWAY_EVENT",
+		"CI_PROJECT_DIR": "use $SLIPWAY_WORKSPACE", "CI_PIPELINE_ID": "use $SLIPWAY_RUN_ID", "CI_MERGE_REQUEST_IID": "use $SLIPWAY_PR",
+		"CI_MERGE_REQUEST_TARGET_BRANCH_NAME": "use $SLIPWAY_BASE_BRANCH",
+		"CI_NODE_INDEX":                       "use $((SHARD_INDEX + 1))", "CI_NODE_TOTAL": "use $SHARD_COUNT",
 	}
 	unexpanded = regexp.MustCompile(`\{\{.*?\}\}|\$\{?[A-Z][A-Z0-9_]+\}?|\$\(.*?\)`)
 )

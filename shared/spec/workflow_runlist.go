@@ -56,18 +56,24 @@ func (l *runList) itemAt(offset uint) int {
 	return max(0, i-1)
 }
 
-// checkChains makes an item such as "cd web && make" fail the step. The -e of a shell ignores
-// the failure of every command of such a chain but the last.
+// endsItem reports whether the text at next, which follows a statement, is in a later item.
+func (l *runList) endsItem(stmt *syntax.Stmt, next syntax.Pos) bool {
+	return next.IsValid() && int(next.Offset()) <= len(l.script) && l.itemAt(next.Offset()) > l.itemAt(stmt.End().Offset()-1)
+}
+
+// checkChains makes an item such as "cd web && make" or "! grep x" fail the step. The -e of a shell
+// ignores a negated command, and the failure of every command of such a chain but the last.
 func (p *parser) checkChains(run *yaml.Node, s *ci.Step) {
 	exits := slices.ContainsFunc(s.Shell, errexitFlag.MatchString) || setsErrexit.MatchString(s.Run)
-	if !exits || posixShellIndex(s.Shell) < 0 || !strings.Contains(s.Run, "&&") {
+	ignorable := strings.Contains(s.Run, "&&") || strings.Contains(s.Run, "! ") || strings.Contains(s.Run, "!\t")
+	if !exits || posixShellIndex(s.Shell) < 0 || !ignorable {
 		return
 	}
 	l := &runList{script: s.Run}
 	if l.add(run); len(l.items) < 2 {
 		return
 	}
-	const unchecked, remedy = "a failure before && may not stop the step, because ", "write each command as an item of its own"
+	const unchecked, remedy = "a failure before && or after ! may not stop the step, because ", "move the script to a file, and append || exit to such commands"
 	if len(s.Run) > maxCheckedScript {
 		p.warnf(run, codeUncheckedChain, remedy, unchecked+"the run list is longer than %d KiB", maxCheckedScript>>10)
 		return
@@ -130,22 +136,32 @@ func bodyOf(n syntax.Node) (body []*syntax.Stmt, closer syntax.Pos) {
 // checkChain decides whether to check the status of a statement before the text at next.
 func (p *parser) checkChain(l *runList, stmt *syntax.Stmt, next syntax.Pos) {
 	chain := andChain(stmt)
-	if len(chain) < 2 || stmt.Background || !next.IsValid() || int(next.Offset()) > len(l.script) {
+	if len(chain) < 2 && !endsNegated(stmt) {
 		return
 	}
 	// Within an item, the shell's own rules apply.
-	if l.itemAt(next.Offset()) <= l.itemAt(stmt.End().Offset()-1) {
+	if stmt.Background || !l.endsItem(stmt, next) {
 		return
 	}
 	last := chain[len(chain)-1]
+	allNegated := !slices.ContainsFunc(chain, func(operand *syntax.Stmt) bool { return !endsNegated(operand) })
 	switch {
-	case isTest(chain[0]) && !slices.ContainsFunc(chain[:len(chain)-1], isAction), branches(last), readsStatus(l.script[next.Offset():]):
+	case readsStatus(l.script[next.Offset():]):
+	case allNegated:
+		l.checks = append(l.checks, int(next.Offset()))
+	case isAction(last) && !slices.ContainsFunc(chain[:len(chain)-1], isAction), branches(last) && !last.Negated:
 	case slices.ContainsFunc(chain[:len(chain)-1], mayBeTest), isAssignment(last):
 		p.warnf(l.items[l.itemAt(stmt.Pos().Offset())], codeUncheckedChain, "write a condition with if, and other commands as items of their own",
 			"this item looks like a condition, so a failure before its last && does not stop the step")
 	default:
 		l.checks = append(l.checks, int(next.Offset()))
 	}
+}
+
+// endsNegated reports whether ! applies to a statement, or to the last operand of its && and || operators.
+func endsNegated(stmt *syntax.Stmt) bool {
+	cmd, ok := stmt.Cmd.(*syntax.BinaryCmd)
+	return stmt.Negated || (ok && cmd.Y.Negated)
 }
 
 // readsStatus reports whether the first command of a script uses the status of the one before.

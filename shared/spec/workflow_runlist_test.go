@@ -31,8 +31,8 @@ var runLists = []struct {
 	{[]string{"if true; then", "cd missing && echo a", "else", "cd . && echo b", "fi"}, "failed", 0},
 	{[]string{"case a in a)", "cd missing && echo a", ";;", "esac"}, "failed", 0},
 	{[]string{"if cd missing && echo a", "then echo b; fi"}, "end", 0},
-	{[]string{"cd missing && echo a\necho b"}, "b end", 0},
-	{[]string{"cd missing && echo a &", "wait"}, "end", 0},
+	{[]string{"cd missing && echo a\necho b"}, "b end", 1},
+	{[]string{"cd missing && echo a &", "wait"}, "end", 1},
 	{[]string{"cd missing && echo a || echo b"}, "b end", 0},
 	{[]string{"set +e", "cd missing && echo a"}, "end", 0},
 	{[]string{"(exit 3) && echo a", "echo $?"}, "3 end", 0},
@@ -45,6 +45,17 @@ var runLists = []struct {
 	{[]string{"cd missing && echo a", "trap 'echo $?' USR1"}, "failed", 0},
 	{[]string{"[ -d . ] && cd missing && echo a"}, "end", 1},
 	{[]string{"cd missing && found=1"}, "end", 1},
+	{[]string{"! echo a"}, "a failed", 0},
+	{[]string{"! true"}, "failed", 0},
+	{[]string{"! cd missing"}, "end", 0},
+	{[]string{"! echo a | grep a # note"}, "a failed", 0},
+	{[]string{"cd . && ! echo a"}, "a failed", 0},
+	{[]string{"cd missing || ! echo a"}, "a failed", 0},
+	{[]string{"! echo a && ! echo b"}, "a failed", 0},
+	{[]string{"for d in . missing; do", "! cd $d", "done"}, "failed", 0},
+	{[]string{"! echo a", "echo $?"}, "a 1 end", 0},
+	{[]string{"! echo a || true"}, "a end", 0},
+	{[]string{"[ -d . ] && ! echo a"}, "a end", 1},
 }
 
 func TestFailedChainStopsARunList(t *testing.T) {
@@ -80,7 +91,7 @@ func TestFailedChainStopsARunList(t *testing.T) {
 func TestScriptsThatAreNotChecked(t *testing.T) {
 	t.Parallel()
 	for keys, warnings := range map[string]int{
-		`run: "a && b\nc"`:                 0,
+		`run: "a && b\nc"`:                 1,
 		`run: [a, b && c]`:                 0,
 		`shell: node -e, run: [a && b, c]`: 0,
 		`run: [a && b, "c )"]`:             1,

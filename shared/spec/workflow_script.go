@@ -31,6 +31,8 @@ type script struct {
 // scriptFile is a parsed shell script.
 type scriptFile struct {
 	*syntax.File
+	text  string
+	list  *runList // set for the key run
 	shell []string // the command line that executes it
 	at    func(syntax.Pos) position
 }
@@ -76,14 +78,13 @@ func commandLines(list string) (lines []string) {
 	return lines
 }
 
-// scriptWarnings warns of commands whose meaning a pipe or a key for speed changes.
+// scriptWarnings warns of hidden failures, and of commands whose meaning a key for speed changes.
 func (p *parser) scriptWarnings() {
 	if p.errors > 0 {
 		return
 	}
 	var current *script
 	var configs *configIndex
-	work := 0
 	for i := range p.w.Steps {
 		s := &p.w.Steps[i]
 		if p.steps[i].siblings == 0 { // the copies of a matrix share their script
@@ -92,16 +93,21 @@ func (p *parser) scriptWarnings() {
 		text := s.Run + strings.Join(s.Command, " ")
 		changed := s.SkipIfPassed || len(s.Sources) > 0 || s.Checkout.Disabled || s.Checkout.Depth > 0
 		laterShard := s.Variant != nil && s.Variant.Shard > 0
-		if text == "" || laterShard || (!changed && !strings.Contains(text, "step split")) {
+		// The image and the shell of a copy can differ, and decide what hides a failure.
+		repeated := current != nil && s.Image == p.w.Steps[i-1].Image && slices.Equal(s.Shell, p.w.Steps[i-1].Shell)
+		if text == "" || laterShard || (repeated && !changed) {
 			continue
 		}
-		work += len(text)
-		if work > maxScriptWork {
+		if !p.affordScript(text) {
 			return
 		}
-		if current == nil {
+		if !repeated {
 			current = scriptOf(p.steps[i].m, s)
 			p.lintSplits(current)
+			p.lintFailures(current, scriptRole{image: s.Image})
+		}
+		if !changed {
+			continue
 		}
 		p.lintGit(s, p.steps[i].m, current)
 		p.lintReused(i, current)
@@ -110,6 +116,12 @@ func (p *parser) scriptWarnings() {
 		}
 		p.lintHiddenConfigs(s, current, configs)
 	}
+}
+
+// affordScript charges a script to maxScriptWork, and reports whether it may be examined.
+func (p *parser) affordScript(text string) bool {
+	p.scriptWork += len(text)
+	return p.scriptWork <= maxScriptWork
 }
 
 func (p *parser) warnAt(at position, code, hint, format string, args ...any) {
@@ -134,7 +146,11 @@ func scriptOf(m *mapping, s *ci.Step) *script {
 			i := l.itemAt(pos.Offset())
 			return position{node: l.items[i], offset: int(pos.Offset()) - l.starts[i]}
 		}
-		sc.addFile(strings.Join(texts, "\n"), s.Shell, at, 0)
+		l.script = strings.Join(texts, "\n")
+		sc.addFile(l.script, s.Shell, at, 0)
+		if len(sc.files) > 0 {
+			sc.files[0].list = &l
+		}
 	}
 	return sc
 }
@@ -147,7 +163,7 @@ func (sc *script) addFile(text string, shell []string, at func(syntax.Pos) posit
 	if err != nil {
 		return
 	}
-	sc.files = append(sc.files, scriptFile{File: file, shell: shell, at: at})
+	sc.files = append(sc.files, scriptFile{File: file, text: text, shell: shell, at: at})
 	syntax.Walk(file, func(n syntax.Node) bool {
 		command, ok := n.(*syntax.CallExpr)
 		if ok && len(command.Args) > 0 {
@@ -165,10 +181,9 @@ func (sc *script) addCall(args []string, at position, depth int) {
 	splits := c.splits()
 	for i, arg := range c.args {
 		last := i+1 == len(c.args)
-		shortFlags := strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "--")
 		switch {
-		case !last && slices.Contains(posixShells, c.name) && shortFlags && strings.HasSuffix(arg, "c"):
-			sc.addFile(c.args[i+1], c.args[:i], same, depth+1)
+		case !last && slices.Contains(posixShells, c.name) && hasShortFlag(arg, "c"):
+			sc.addFile(c.args[i+1], append([]string{c.name}, c.args[:i+1]...), same, depth+1)
 		case !last && splits && arg == "--list":
 			sc.addFile(c.args[i+1], nil, same, depth+1)
 		case splits && strings.HasPrefix(arg, "--list="):

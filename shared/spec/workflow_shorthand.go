@@ -38,6 +38,7 @@ func (p *parser) scriptText(n *yaml.Node) string {
 		case isNull(item):
 			p.errorf(item, codeValue, "write a command or remove the item", "run has an empty item")
 		default:
+			restoreNegation(item)
 			p.script(item, "run")
 			lines = append(lines, item.Value)
 		}

@@ -155,6 +155,7 @@ func (p *parser) condition(n *yaml.Node, s *ci.Step, index int) {
 		p.errorf(n, codeType, "", "if must be an expression, not %s", kindName(n))
 		return
 	}
+	restoreNegation(n)
 	src, off := expr.Unwrap(n.Value)
 	s.If = strings.TrimSpace(src)
 	if s.If == "" {
@@ -184,6 +185,7 @@ func (p *parser) payload(m *mapping, s *ci.Step) {
 	if run != nil {
 		s.Run = p.scriptText(run)
 		p.errexit(cmp.Or(m.at("shell"), p.defaultShell), s)
+		p.lintShell(cmp.Or(m.at("shell"), p.defaultShell), run, s)
 		p.checkChains(run, s)
 	}
 	if command == nil {
@@ -203,6 +205,7 @@ func (p *parser) payload(m *mapping, s *ci.Step) {
 			p.script(n, "command")
 		}
 	}
+	p.lintArguments(command, "command", s.Command, "use run, with one command line in each item")
 }
 
 // script registers every ${{ of a text that is never templated, to be refused

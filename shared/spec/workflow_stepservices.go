@@ -193,6 +193,9 @@ func (p *parser) readiness(n *yaml.Node, r *ci.Readiness) {
 		}
 		r.Command = []string{"/bin/sh", "-c", script}
 	}
+	if v := m.at("cmd"); v != nil {
+		p.lintCommand(v, "cmd", r.Command, scriptRole{probe: true})
+	}
 	if v := m.at("tcp"); v != nil {
 		r.TCP, _ = p.integer(v, "tcp", 1, 65535)
 	}

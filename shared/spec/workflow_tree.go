@@ -105,6 +105,14 @@ func (w *weigher) checkTag(n *yaml.Node) {
 	w.p.errorf(n, codeSyntax, hint, "the YAML tag %.40q has no meaning here", n.Tag)
 }
 
+// restoreNegation gives an unquoted "! grep x" its ! back, which YAML reads as an empty tag.
+func restoreNegation(n *yaml.Node) {
+	if n.Tag == "!" && n.Style == 0 {
+		n.Tag = "!!str"
+		n.Value = "! " + n.Value
+	}
+}
+
 // deref follows aliases to what they stand for.
 func deref(n *yaml.Node) *yaml.Node {
 	for n.Kind == yaml.AliasNode {
