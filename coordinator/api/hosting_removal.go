@@ -59,8 +59,9 @@ func (s removalService) RetireService(ctx context.Context, req *pb.RetireService
 	if err != nil {
 		return nil, err
 	}
-	plan := renderRemoval(name, state.ServiceDependents(v, name, ""))
-	return plan, s.a.propose(ctx, "", &state.RetireService{Tenant: tenant, Service: name, Note: note, Force: req.GetForce()})
+	op := &state.RetireService{Tenant: tenant, Service: name, Note: note, Force: req.GetForce()}
+	plan := renderRemoval(name, s.a.withGateEffects(ctx, state.ServiceDependents(v, name, ""), op))
+	return plan, s.a.propose(ctx, "", op)
 }
 
 // retired returns the retired services of a tenant, or of all that the caller administers.

@@ -232,6 +232,9 @@ func (r dependencyReader) factsOf(ctx context.Context, d *state.DependentPull) (
 	for _, id := range r.graph.Closure(d.Pull) {
 		for _, on := range r.graph.On(id) {
 			fact := gates.Dependency{Of: r.graph.Name(id), OfURL: r.pullURL(id), Problem: on.Problem, Warning: on.Warning}
+			if len(r.graph.Links(id)) == 0 {
+				fact.Through = r.graph.Name(d.Pull)
+			}
 			if on.Problem == "" {
 				fact.On = r.graph.Name(on.Pull)
 				fact.OnURL = r.pullURL(on.Pull)
@@ -280,6 +283,11 @@ func (r dependencyReader) describe(ctx context.Context, id state.PullID, fact *g
 
 // describeService adds whether one service runs a pull request.
 func (r dependencyReader) describeService(ctx context.Context, t trackedPull, k service.Key, fact *gates.Dependency) error {
+	if state.CheckNotRetired(r.v, t.link.Tenant, k.Service) != nil {
+		fact.Missing = append(fact.Missing, k.Service)
+		fact.Retired = append(fact.Retired, k.Service)
+		return nil
+	}
 	found, err := r.runs(ctx, t, k)
 	if err != nil {
 		return err
@@ -303,8 +311,24 @@ func (r dependencyReader) describeService(ctx context.Context, t trackedPull, k 
 	}
 	if found == presence.Absent {
 		fact.Unreleased = append(fact.Unreleased, k.Service)
+	} else if newest >= 0 && !r.reaches(releases[newest], k) {
+		fact.Unreachable = append(fact.Unreachable, k.Service)
 	}
 	return err
+}
+
+// reaches reports whether a release can still get to a key: it is deployed there by hand, or no stage before it has been removed.
+func (r dependencyReader) reaches(release *service.Release, k service.Key) bool {
+	if !slices.Contains(release.File.Pipeline, k.Environment) {
+		s := r.v.Service(k)
+		return s != nil && !s.Removing
+	}
+	for stage := k.Environment; stage != ""; stage = preceding(&release.File, stage) {
+		if r.v.Environment(stage) == nil {
+			return false
+		}
+	}
+	return true
 }
 
 // describeUnlinked adds the services whose directory has lost its link while other directories of the repository have one.

@@ -248,3 +248,54 @@ func TestDependencyGate(t *testing.T) {
 		})
 	}
 }
+
+func TestDependencyThatCannotArriveNamesAWorkingRemedy(t *testing.T) {
+	t.Parallel()
+	const removeLine = "remove the Depends-On line from acme/teams#2"
+	retire := func(b *teamBed) {
+		b.must(&state.RetireService{Tenant: "shop", Service: "stock"})
+		for _, s := range b.view().Services() {
+			if s.Removing { // as the planner does once the instances have stopped
+				b.must(&state.ReconcileService{Key: s.Key, Version: s.Version, Delete: true})
+			}
+		}
+	}
+	edit := func(b *teamBed) { b.depend(2) }
+	for name, tt := range map[string]struct {
+		cause, clear func(*teamBed)
+		why, remedy  string
+	}{
+		"a retired service": {retire, edit, "changes a retired service", removeLine},
+		"a reinstated service": {retire, func(b *teamBed) {
+			b.must(&state.ReinstateService{Tenant: "shop", Service: "stock"})
+			b.release("stock", b.forge.Push(teamRepo, "main", files{"stock/more": "new"}).After)
+		}, "changes a retired service", "slipway service reinstate stock"},
+		"an unlinked directory": {func(b *teamBed) { b.must(&state.UnlinkRepo{ID: "stock"}) }, edit, "no longer linked", removeLine},
+		"a missing earlier stage": {func(b *teamBed) {
+			file := strings.Replace(teamFile("stock"), "[beta,", "[gone, beta,", 1)
+			b.release("stock", b.forge.Push(teamRepo, "main", files{"stock/" + serviceFile: file}).After)
+		}, edit, "the pipeline of stock no longer leads there", removeLine},
+		"a line in an unlinked repository": {func(b *teamBed) {
+			other := ci.Repo{ID: "other", Tenant: "shop", Forge: "hub", ForgeID: 999, Name: "acme/other", URL: "https://forge.test/acme/other", DefaultBranch: "main"}
+			b.must(&state.LinkRepo{Repo: other})
+			b.must(&state.SetDependencies{Link: other.ID, Number: 7, On: []state.Dependency{{Pull: state.PullOf(b.view().Repo("web"), 1)}}})
+			b.must(&state.SetDependencies{Link: "web", Number: 2, On: []state.Dependency{{Pull: state.PullOf(&other, 7)}}})
+			b.must(&state.UnlinkRepo{ID: other.ID})
+		}, edit, "#7 of an unlinked repository", removeLine},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newTeamBed(t)
+			b.merge(b.open("stock"))
+			b.release("web", b.merge(b.open("web", 1)))
+			tt.cause(b)
+			b.settle()
+			b.wantWaiting(webBeta, tt.why)
+			for _, c := range b.last(webBeta).Decision.Verdict.Unmet() {
+				b.contains(c.Remedy, tt.remedy)
+			}
+			tt.clear(b)
+			b.settle()
+			b.expect(webProd, "r2", "r1 succeeded, r2 succeeded")
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/slipway-ci/slipway/shared/policy"
@@ -21,6 +22,10 @@ type Dependency struct {
 	Running, Missing []string
 	// Reverted and Unreleased name those of Missing that run a revert of On, and those of which no release has it.
 	Reverted, Unreleased []string
+	// Retired names those of Missing that are retired, and Unreachable those whose pipeline no longer leads to the environment.
+	Retired, Unreachable []string
+	// Through is set if Of is in an unlinked repository, where an edit has no effect. It names the promoted pull request that leads to Of.
+	Through string
 	// Warning is set if Problem is about text that only resembles a Depends-On line.
 	Warning bool
 	// Doubt says why On may not run although no service is missing.
@@ -47,10 +52,15 @@ func (d Dependency) withLinks(c policy.Condition) policy.Condition {
 	return c
 }
 
+// editable names the pull request whose description can drop the dependency.
+func (d Dependency) editable() string { return cmp.Or(d.Through, d.Of) }
+
+func (d Dependency) removeLine() string { return "remove the Depends-On line from " + d.editable() }
+
 // unmerged returns the condition of an entry that is not known to be merged.
 func (d Dependency) unmerged() (policy.Condition, bool) {
 	const gate = policy.GateDependency
-	edit := "edit the Depends-On lines in the description of " + d.Of
+	edit := "edit the Depends-On lines in the description of " + d.editable()
 	switch {
 	case d.Cycle != "":
 		return unmet(gate, "remove one of these Depends-On lines", "the dependencies form a cycle: %s", d.Cycle), true
@@ -59,7 +69,11 @@ func (d Dependency) unmerged() (policy.Condition, bool) {
 	case d.Problem != "":
 		return unmet(gate, edit, "%s: %s", d.Of, d.Problem), true
 	case d.Unknown != "":
-		return unmet(gate, restoreAccess, "cannot check the dependencies of %s: %s", d.Of, d.Unknown), true
+		remedy := restoreAccess
+		if d.On != "" {
+			remedy = d.removeLine() + "; or " + restoreAccess
+		}
+		return unmet(gate, remedy, "cannot check the dependencies of %s: %s", d.Of, d.Unknown), true
 	case d.Open:
 		return unmet(gate, "merge "+d.On+" first", "%s depends on %s, which is not merged", d.Of, d.On), true
 	case !d.Merged:
@@ -106,8 +120,14 @@ func (in *Promotion) dependency(d Dependency) policy.Condition {
 	names := func(list []string) string { return strings.Join(list, ", ") }
 	subject := d.Of + " depends on " + d.On
 	waiting := subject + ", which is not yet running and verified in " + in.Environment + ": waiting for " + names(d.Missing)
-	orEdit := ", or remove the Depends-On line from " + d.Of
+	orEdit := ", or " + d.removeLine()
 	switch {
+	case len(d.Retired) > 0:
+		return unmet(gate, d.removeLine()+"; or an admin of its tenant can run `slipway service reinstate "+d.Retired[0]+"`, and promote a release that has it",
+			"%s, which changes a retired service and cannot reach %s: %s", subject, in.Environment, names(d.Retired))
+	case len(d.Unreachable) > 0:
+		return unmet(gate, d.removeLine()+", or correct the pipeline in the service file of "+names(d.Unreachable),
+			"%s; the pipeline of %s no longer leads there", waiting, names(d.Unreachable))
 	case len(d.Reverted) > 0:
 		return unmet(gate, "promote a release of "+names(d.Reverted)+" that restores it"+orEdit,
 			"%s, which is reverted or incomplete in %s: waiting for %s", subject, in.Environment, names(d.Missing))
