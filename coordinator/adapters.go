@@ -104,3 +104,8 @@ func (c *coordinator) keyStatus() (revision uint64, agents []string) {
 func (c *coordinator) appendSteps(ctx context.Context, ref state.AttemptRef, fence uint64, text []byte) ([]string, error) {
 	return c.submit.Append(ctx, ref, fence, text, spec.Options{File: stepupload.FileName, Fencing: c.cfg.Fencing})
 }
+
+// uploadWarnings adapts trigger.Service.UploadWarnings for the submitter, which is created first.
+func (c *coordinator) uploadWarnings(ctx context.Context, r *ci.Run, uploader string, steps []ci.Step) []ci.Warning {
+	return c.repos.triggers.UploadWarnings(ctx, r, uploader, steps)
+}

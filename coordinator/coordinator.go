@@ -345,7 +345,10 @@ func (c *coordinator) wire() {
 	c.archive.Archive.Vault = c.vault
 	issuer := &secrets.Issuer{Vault: c.vault, URL: c.issuerURL}
 	c.releaser = &secrets.Releaser{Vault: c.vault, Issuer: issuer}
-	c.submit = submit.New(submit.Config{Store: c.store, Proposer: c.node, First: c.nextOps, Now: c.node.Now, Uploads: c.bucket, Root: c.root, Seal: c.vault.Seal})
+	c.submit = submit.New(submit.Config{
+		Store: c.store, Proposer: c.node, First: c.nextOps, Now: c.node.Now, Uploads: c.bucket, Root: c.root, Seal: c.vault.Seal,
+		UploadWarnings: c.uploadWarnings,
+	})
 	c.results = results.New(c.bucket, c.root)
 	c.wireUsage()
 	c.wireCertificates()

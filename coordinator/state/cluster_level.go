@@ -8,7 +8,7 @@ import (
 
 // Level is the newest log level that this binary can read, in the log and in
 // snapshots. The first change to the stored schema after a release raises it.
-const Level = 6
+const Level = 7
 
 // levels has the ops that not every release can read.
 var levels = map[string]int{

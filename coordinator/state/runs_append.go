@@ -25,7 +25,11 @@ type AppendSteps struct {
 	To      string
 	// Role becomes the run's if it has none.
 	Role ci.Role `json:",omitempty" level:"4" optional:"true"`
+	// Warnings are added to the run's, until that has maxUploadWarnings.
+	Warnings []ci.Warning `json:",omitempty" level:"7" optional:"true"`
 }
+
+const maxUploadWarnings = 50
 
 // Name returns "step.upload".
 func (*AppendSteps) Name() string { return "step.upload" }
@@ -48,6 +52,11 @@ func (o *AppendSteps) apply(x *tx) error {
 		return err
 	}
 	grown.Role = cmp.Or(r.Role, o.Role)
+	for _, warning := range o.Warnings {
+		if len(grown.Warnings) < maxUploadWarnings && !slices.Contains(grown.Warnings, warning) {
+			grown.Warnings = append(slices.Clip(grown.Warnings), warning)
+		}
+	}
 	x.record(ci.AuditEntry{Tenant: r.Tenant, Run: r.ID, Step: o.Step, SHA: r.Source.SHA, After: strings.Join(added, " ")}, true)
 	return nil
 }

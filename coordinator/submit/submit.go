@@ -46,6 +46,8 @@ type Config struct {
 	Root string // s3://bucket/prefix/<cluster id>
 	// Seal encrypts the login of a repository URL.
 	Seal func(ctx context.Context, tenant ci.TenantID, purpose string, plaintext []byte) (ci.Sealed, error)
+	// UploadWarnings returns the warnings about uploaded steps that need the run's repository. It may be nil.
+	UploadWarnings func(ctx context.Context, r *ci.Run, uploader string, steps []ci.Step) []ci.Warning
 }
 
 // Request describes a run to create.

@@ -55,12 +55,22 @@ func (s *Service) filesAt(ctx context.Context, link *ci.Repo, commit string) (fi
 func (in *includer) project(ctx context.Context, files []decide.File, f *service.File) sources.Project {
 	own := in.revisions[spec.Include{}]
 	p := sources.Project{Dir: in.link.Dir, Service: f, Workflows: map[string]*ci.Workflow{}}
+	p.ChildDir = func(child *ci.ChildRun) string { return childDir(in.cfg.Store.View(), in.link, child) }
+	read := map[string][]byte{} // several workflows and checks ask for the same Dockerfile
 	p.Read = func(file string) ([]byte, error) {
+		text, known := read[file]
+		if known {
+			return text, nil
+		}
 		text, err := own.client.ReadFile(ctx, own.repo, own.commit, file, forge.MaxFileSize)
 		if errors.Is(err, forge.ErrNotFound) || errors.Is(err, forge.ErrTooLarge) || errors.Is(err, forge.ErrInvalid) {
+			read[file] = nil
 			return nil, nil
 		}
-		return append([]byte{}, text...), err
+		if err == nil {
+			read[file] = append([]byte{}, text...)
+		}
+		return read[file], err
 	}
 	for _, file := range files {
 		if file.Workflow != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/links"
+	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -33,7 +34,7 @@ func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, c
 	if earlier, ok := s.cfg.Store.View().Key(tenant, key); ok {
 		return ci.RunID(earlier), nil
 	}
-	r, err := s.childRepo(parent, tenant, child.Repo)
+	r, err := childRepo(s.cfg.Store.View(), parent, tenant, child.Repo)
 	if err != nil {
 		return "", err
 	}
@@ -116,8 +117,7 @@ func parentHead(parent *ci.Run, r *ci.Repo, rev string) *ci.Head {
 
 // childRepo returns the link that a trigger step means: the named one, the parent's own, or
 // the only one. A link that the parent's tenant may not use counts as absent.
-func (s *Service) childRepo(parent *ci.Run, tenant ci.TenantID, name string) (*ci.Repo, error) {
-	v := s.cfg.Store.View()
+func childRepo(v *state.View, parent *ci.Run, tenant ci.TenantID, name string) (*ci.Repo, error) {
 	found := slices.DeleteFunc(v.ReposOf(tenant), func(r *ci.Repo) bool {
 		return tenant != parent.Tenant && !slices.Contains(r.Upstreams, parent.Tenant) ||
 			name != "" && name != string(r.ID) && !links.Matches(v, r, name)

@@ -76,6 +76,7 @@ type fileCache struct {
 	files   []decide.File
 	project sources.Project
 	sources *sources.Set
+	list    func() []string // all files of the commit
 }
 
 func (c *fileCache) clear() { *c = fileCache{} }
@@ -125,7 +126,12 @@ func (w *worker) workflows(ctx context.Context, h *ci.Head) (files []decide.File
 		return nil, err
 	}
 	warnOfSources(files, project, set, in.lister(ctx))
-	w.files = fileCache{commit, trust, files, project, set}
+	read := fileCache{commit, trust, files, project, set, in.lister(ctx).ListFiles}
+	err = read.addInputs()
+	if err != nil {
+		return nil, err
+	}
+	w.files = read
 	return files, nil
 }
 

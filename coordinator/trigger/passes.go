@@ -44,7 +44,7 @@ func (w *worker) addChanges(ctx context.Context, req *submit.Request, changed []
 			continue
 		}
 		for _, id := range sources.Unmatched(req.Workflow, since.Paths) {
-			if covers(id) {
+			if covers(id) && !w.files.changesChild(req.Workflow.Step(id), since.Paths) {
 				req.Passed[id] = pass.Steps[id]
 			}
 		}

@@ -28,6 +28,8 @@ type File struct {
 	ProtectedPushes bool
 	// Unlisted are the events that an invalid file is known not to list. It has no check for them.
 	Unlisted []ci.TriggerEvent
+	// Reads reports whether a path is an input of this workflow alone, beside the sources of its link. It may be nil.
+	Reads func(path string) bool
 }
 
 // Changes lists the paths that an event changed.

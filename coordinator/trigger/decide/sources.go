@@ -26,6 +26,10 @@ func Unaffected(r *ci.Repo, e Event) string {
 
 // unchanged says that an event changes none of the files that a workflow is for, or returns "".
 func unchanged(r *ci.Repo, e Event, f File) string {
+	if f.Reads != nil {
+		ofLink := e
+		e.IsSource = func(file string) bool { return ofLink.isSource(r, file) || f.Reads(file) }
+	}
 	_, paths, _ := filters(f.Workflow, Kind(e.Head))
 	if len(paths) == 0 || e.Changes.Incomplete {
 		return Unaffected(r, e)

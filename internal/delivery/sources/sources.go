@@ -32,7 +32,15 @@ type Project struct {
 	Includes []string
 	// Read returns a regular file, or nil if there is none.
 	Read func(file string) ([]byte, error)
+	// ChildDir returns the linked directory whose workflow a trigger step starts: "." for the root, and ""
+	// for another repository. If it is nil, only a step without `repo` and `tenant` stays in the repository.
+	ChildDir func(*ci.ChildRun) string
 }
+
+const (
+	reasonIgnoreFile   = "its .dockerignore"
+	reasonNoDockerfile = "may be read, because the Dockerfile is missing or a symbolic link"
+)
 
 // Set holds the sources of a project. The nil Set has every file. It is safe for concurrent use.
 type Set struct {
@@ -81,11 +89,23 @@ func Of(p Project) (*Set, error) {
 			return nil, err
 		}
 	}
+	for _, name := range p.Releasing() { // `sources` does not confine the builds of a child
+		err := s.addBuilds(p, p.withChildren(p.Workflows[name].Steps), p.builds())
+		if err != nil {
+			return nil, err
+		}
+	}
 	return s, nil
 }
 
 func (s *Set) add(root, reason string, matches func(string) bool) {
 	s.rules = append(s.rules, rule{path.Clean(root), reason, matches})
+}
+
+func (s *Set) addInputs(inputs Inputs, reason string) {
+	for _, root := range inputs.roots() {
+		s.add(root, reason, func(file string) bool { return inputs.Selects(file) || inputs.Reaches(file) })
+	}
 }
 
 // addStepSources adds the files that the steps of a workflow declare as their inputs.
@@ -101,9 +121,7 @@ func (s *Set) addStepSources(file string, w *ci.Workflow) {
 		where := " of step " + step.ID + " in " + path.Base(file)
 		if len(step.Sources) > 0 {
 			inputs := InputsOf(step.Sources, step.Checkout)
-			for _, root := range inputs.roots() {
-				s.add(root, "a source"+where, func(file string) bool { return inputs.Selects(file) || inputs.Reaches(file) })
-			}
+			s.addInputs(inputs, "a source"+where)
 			s.add(".", "configures the checkout"+where, inputs.Configures)
 		}
 		// A pattern for the whole repository, such as **/*.go, narrows the directory's sources and names no others.
@@ -146,19 +164,24 @@ func (p Project) releasedPaths(file string) []string {
 	return slices.DeleteFunc(slices.Clone(paths), func(pattern string) bool { return strings.HasPrefix(pattern, "!") })
 }
 
-// build is a context from the repository's root, and a Dockerfile relative to it.
-type build struct{ context, dockerfile string }
+// build is a context from the repository's root, a Dockerfile relative to it, and the stage to build.
+type build struct{ context, dockerfile, target string }
+
+// buildOf returns a build whose context is relative to dir.
+func buildOf(dir string, b *ci.Build) build {
+	return build{path.Join(dir, b.Context), b.Dockerfile, b.Target}
+}
 
 func (p Project) builds() (list []build) {
 	if p.Service != nil && p.Service.Build != nil {
-		list = append(list, build{path.Join(p.Dir, p.Service.Build.Context), p.Service.Build.Dockerfile})
+		list = append(list, buildOf(p.Dir, p.Service.Build))
 	}
 	for _, file := range p.Releasing() {
 		for _, step := range p.Workflows[file].Steps {
 			if step.Build == nil {
 				continue
 			}
-			b := build{path.Clean(step.Build.Context), step.Build.Dockerfile}
+			b := buildOf(".", step.Build)
 			if !slices.Contains(list, b) {
 				list = append(list, b)
 			}
@@ -189,11 +212,11 @@ func (s *Set) addBuild(p Project, b build, withContext bool) error {
 	}
 	if text == nil && withContext {
 		// It may be a symbolic link to any file. With `sources`, the builder refuses a link that leaves them.
-		s.add(".", "may be read, because the Dockerfile is missing or a symbolic link", nil)
+		s.add(".", reasonNoDockerfile, nil)
 	}
 	var ignore []byte
 	for _, name := range []string{dockerfile + ".dockerignore", path.Join(b.context, ".dockerignore")} {
-		s.add(name, "its .dockerignore", nil)
+		s.add(name, reasonIgnoreFile, nil)
 		ignore, err = p.Read(name)
 		if err != nil {
 			return err

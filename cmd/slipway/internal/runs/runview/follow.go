@@ -85,7 +85,17 @@ func FollowWith(ctx context.Context, env *cli.Env, cl *slipway.Client, run *pb.R
 	if !opt.NoExcerpts {
 		last = withDiagnosis(ctx, cl, last)
 	}
+	printLaterWarnings(env, run, last)
 	return finish(env, last)
+}
+
+// printLaterWarnings prints the warnings that a run got while it was followed, such as those of uploaded steps.
+func printLaterWarnings(env *cli.Env, first, last *pb.Run) {
+	for i, w := range last.GetWarnings() {
+		if i >= len(first.GetWarnings()) && !env.Quiet {
+			fmt.Fprintln(env.Err, env.Style(env.Err).Paint("33", "warning:"), render.OneLine(w.GetFile()+": "+w.GetMessage()))
+		}
+	}
 }
 
 // Watch prints a run's progress until it ends, and returns its last known state.

@@ -16,6 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/worktree"
 	"github.com/slipway-ci/slipway/internal/delivery/sources"
+	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
@@ -151,6 +152,28 @@ func lintSources(ctx context.Context, file string) (problems spec.Problems) {
 	}
 	for _, mistake := range mistakes {
 		problems = append(problems, spec.Problem{File: file, Line: 1, Col: 1, Severity: spec.Warning, Code: "sources", Msg: mistake})
+	}
+	return problems
+}
+
+// lintFilters warns of the inputs of a workflow's steps that its `paths` or `if_changed` miss. It needs a git work tree. w may be nil.
+func lintFilters(ctx context.Context, file string, w *ci.Workflow) (problems spec.Problems) {
+	if w == nil || !sources.DeclareInputs(w.Steps) {
+		return nil
+	}
+	out, err := worktree.Git(ctx, filepath.Dir(file), "rev-parse", "--show-toplevel", "--show-prefix")
+	if err != nil {
+		return nil
+	}
+	root, prefix, _ := strings.Cut(out, "\n")
+	project, _, err := (&worktree.Tree{Root: root}).Project(ctx, path.Dir(path.Clean(prefix)))
+	if err != nil { // linting the unreadable file reports it
+		return nil
+	}
+	gaps := sources.Gaps{Project: project, List: worktree.Files(ctx, root, "").ListFiles}
+	// The sources can miss only the children in other links, which lint does not know.
+	for _, gap := range gaps.OfFile(w, func(string) bool { return true }) {
+		problems = append(problems, spec.Problem{File: file, Line: 1, Col: 1, Severity: spec.Warning, Code: sources.CodeUnwatched, Msg: gap})
 	}
 	return problems
 }

@@ -132,7 +132,8 @@ func lintFile(ctx context.Context, env *cli.Env, file string) (spec.Problems, er
 	if !env.Quiet {
 		in.Fetching = func(repo, ref string) { fmt.Fprintf(env.Err, "fetching %s at %s\n", repo, ref) }
 	}
-	return in.Parse(ctx, file, text), nil
+	problems := in.Parse(ctx, file, text)
+	return append(problems, lintFilters(ctx, file, in.Workflow)...), nil
 }
 
 func printProblems(env *cli.Env, all spec.Problems, format string) error {
