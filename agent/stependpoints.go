@@ -71,7 +71,7 @@ func (d stepEndpoints) Open(ctx context.Context, a *supervisor.Assignment, e sup
 			// For a process step, this cgroup sets no limits and only identifies the containers' owner.
 			parent = d.engine.CgroupParent(a.Attempt)
 		}
-		want.Docker = &gateway.Docker{Cgroup: parent, Lease: e.Lease, Labels: map[string]string{
+		want.Docker = &gateway.Docker{Cgroup: parent, Lease: e.Lease, Debug: a.Step.Debug != nil, Labels: map[string]string{
 			docker.LabelCluster: d.cluster, docker.LabelAgent: string(d.agent), docker.LabelTenant: string(a.Tenant),
 			docker.LabelRun: string(a.Run), docker.LabelStep: a.Step.ID, docker.LabelAttempt: string(a.Attempt), docker.LabelChild: "1",
 		}}

@@ -24,6 +24,7 @@ type dockerEndpoint struct {
 	proxy     *dockerproxy.Proxy
 	inherited bool // another gateway served it before
 	private   bool // it leads to a private engine
+	debug     bool // it leads a debug run to the host's engine
 	stop      context.CancelFunc
 	done      chan struct{}
 	err       error // result of Serve; set before done is closed
@@ -45,12 +46,37 @@ func (d *dockerEndpoint) close() error {
 	return d.err
 }
 
+// releaseImages removes a debug run's containers, which would keep its images from being deleted.
+func (d *dockerEndpoint) releaseImages(ctx context.Context) {
+	if !d.debug {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
+	defer cancel()
+	_ = d.proxy.End(ctx, 0) // it logs a failure, and the agent removes the containers too
+}
+
+// undoImages reverts what the debug runs among the ended attempts did to the host's images.
+func (s *Server) undoImages(ctx context.Context, ended func(ci.AttemptID) bool) {
+	s.mu.Lock()
+	engine := s.setup.Engine
+	s.mu.Unlock()
+	err := s.undo.Undo(context.WithoutCancel(ctx), engine, ended)
+	if err != nil {
+		s.cfg.Log.Warn("cannot restore the images that a debug run has changed; retrying when the next step ends", "error", err)
+	}
+}
+
 // openDocker serves an attempt's Docker socket, using the listener lent by the agent if there is one. The
 // caller holds mu.
 func (s *Server) openDocker(attempt ci.AttemptID, path string, d Docker) (*dockerEndpoint, error) {
 	inherited := !missing(path) // also true if the agent died too and has no listener to lend
+	var debug ci.AttemptID
+	if d.Debug && d.Private == nil {
+		debug = attempt
+	}
 	p, err := dockerproxy.New(dockerproxy.Config{
-		Host: cmp.Or(d.Engine, s.setup.Engine), Private: d.Private, Job: d.Job,
+		Host: cmp.Or(d.Engine, s.setup.Engine), Private: d.Private, Job: d.Job, Undo: s.undo, Debug: debug,
 		Labels: d.Labels, CgroupParent: d.Cgroup, Socket: path, Log: s.cfg.Log, Interrupted: inherited,
 	})
 	if err != nil {
@@ -68,7 +94,7 @@ func (s *Server) openDocker(attempt ci.AttemptID, path string, d Docker) (*docke
 		Most: maxConns, Type: "application/json", Text: `{"message":"slipway: the step has too many connections to the Docker engine open"}`, Log: s.cfg.Log,
 	}
 	ctx, stop := context.WithCancel(context.Background()) //nolint:forbidigo // the socket outlives this call and closes with its attempt
-	ep := &dockerEndpoint{listener: l, proxy: p, inherited: inherited, private: d.Private != nil, stop: stop, done: make(chan struct{})}
+	ep := &dockerEndpoint{listener: l, proxy: p, inherited: inherited, private: d.Private != nil, debug: debug != "", stop: stop, done: make(chan struct{})}
 	ok := s.tasks.Go("Docker socket "+path, func(taskCtx context.Context) {
 		defer close(ep.done)
 		defer context.AfterFunc(taskCtx, stop)()

@@ -96,6 +96,8 @@ type Docker struct {
 	Private *dockerproxy.Private `json:"private,omitempty"`
 	// Job is set for a GitHub Actions job on the host's engine.
 	Job *dockerproxy.Job `json:"job,omitempty"`
+	// Debug is set for a debug run, whose changes to the host's images are undone when it closes.
+	Debug bool `json:"debug,omitempty"`
 }
 
 // Opened holds the locations of an attempt's endpoints.

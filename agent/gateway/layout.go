@@ -82,6 +82,11 @@ func (f layout) lockPath() string {
 	return filepath.Join(f.owner, "gate-"+filepath.Base(f.home)+".lock")
 }
 
+// undoPath returns the file of the dockerproxy.UndoLog. It is in the agent's data directory, because images survive a reboot.
+func (f layout) undoPath() string {
+	return filepath.Join(f.owner, "gate-"+filepath.Base(f.home)+".undo")
+}
+
 // endpointsPath returns the file that stores the S3 endpoint's addresses.
 func (f layout) endpointsPath() string {
 	if f.isLegacy() {

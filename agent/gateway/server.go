@@ -46,6 +46,7 @@ type Server struct {
 	tasks   *lifecycle.Tasks
 	hints   *hints
 	api     *stepapi.Server
+	undo    *dockerproxy.UndoLog
 	stopped chan struct{} // closed by Stop
 
 	mu        sync.Mutex
@@ -78,6 +79,7 @@ func newServer(cfg Config, f layout) (*Server, error) {
 	s := &Server{
 		cfg: cfg, layout: f, hints: newHints(), stopped: make(chan struct{}),
 		tasks:     lifecycle.NewTasks(context.Background()), //nolint:forbidigo // endpoints stay open until Shutdown
+		undo:      dockerproxy.OpenUndoLog(f.undoPath(), cfg.Log),
 		api:       stepapi.New(cfg.RuntimeDir, cfg.Log),
 		endpoints: map[string]*endpoint{}, attempts: map[ci.AttemptID]*attemptEndpoints{}, lent: map[ci.AttemptID]*net.UnixListener{},
 	}
@@ -203,7 +205,7 @@ func (s *Server) open(d *attemptEndpoints, a Attempt) (o Opened, err error) {
 }
 
 // Close implements Control.
-func (s *Server) Close(_ context.Context, attempt ci.AttemptID) error {
+func (s *Server) Close(ctx context.Context, attempt ci.AttemptID) error {
 	s.mu.Lock()
 	d := s.attempts[attempt]
 	delete(s.attempts, attempt)
@@ -217,7 +219,9 @@ func (s *Server) Close(_ context.Context, attempt ci.AttemptID) error {
 	var err error
 	if d != nil && d.docker != nil {
 		err = d.docker.close()
+		d.docker.releaseImages(ctx)
 	}
+	s.undoImages(ctx, func(id ci.AttemptID) bool { return id == attempt })
 	s.closeToolCaches(d)
 	s.api.Remove(attempt)
 	return errors.Join(err, s.layout.removeAttempt(shortHash(string(attempt))))
@@ -239,6 +243,7 @@ func (s *Server) Keep(ctx context.Context, attempts []ci.AttemptID) error {
 			errs = append(errs, s.Close(ctx, id))
 		}
 	}
+	s.undoImages(ctx, func(id ci.AttemptID) bool { return !wanted[id] })
 	return errors.Join(append(errs, s.layout.removeExcept(wanted))...)
 }
 

@@ -44,6 +44,9 @@ type Config struct {
 	Job *Job
 	// Interrupted is set if an earlier proxy of the step has died, and with it any request in flight.
 	Interrupted bool
+	// Undo, if set, learns of changes to the host's images. Debug is the step's attempt if they must be undone.
+	Undo  *UndoLog
+	Debug ci.AttemptID
 }
 
 // Proxy passes the requests of one step to the engine.
@@ -70,14 +73,18 @@ type Proxy struct {
 	late     atomic.Bool // the engine has used it up
 }
 
+func newClient(host string) (*client.Client, error) {
+	opts := []client.Opt{client.FromEnv, client.WithAPIVersionNegotiation()}
+	if host != "" {
+		opts = append(opts, client.WithHost(host))
+	}
+	return client.NewClientWithOpts(opts...)
+}
+
 // New makes a proxy; it does not speak to the engine yet.
 func New(cfg Config) (*Proxy, error) {
-	opts := []client.Opt{client.FromEnv, client.WithAPIVersionNegotiation()}
-	if cfg.Host != "" {
-		opts = append(opts, client.WithHost(cfg.Host))
-	}
 	// The client knows how DOCKER_HOST and its certificates are meant; for the step it only dials.
-	api, err := client.NewClientWithOpts(opts...)
+	api, err := newClient(cfg.Host)
 	if err != nil {
 		return nil, ci.Errorf(ci.Invalid, "cannot serve the Docker engine at %q: %w", cfg.Host, err)
 	}
@@ -116,6 +123,7 @@ func (p *Proxy) modifyResponse(res *http.Response) error {
 			return err
 		}
 	}
+	watchOf(res.Request.Context()).follow(res)
 	return errors.Join(hideHosted(res), p.noteLoaded(res))
 }
 
@@ -170,10 +178,15 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// An engine may answer while it still reads, and so may we.
 	_ = http.NewResponseController(w).EnableFullDuplex() // HTTP/1.0 has none
 	if p.cfg.Private == nil {                            // a private engine has neither hosted services nor the host's images
-		if err := p.guardHosted(r); err != nil {
+		err := p.guardHosted(r)
+		if err == nil {
+			r, err = p.watchImages(r)
+		}
+		if err != nil {
 			p.refuse(w, r, err)
 			return
 		}
+		defer watchOf(r.Context()).finish(r.Context())
 		p.noteNamed(r)
 	}
 	path := r.URL.Path

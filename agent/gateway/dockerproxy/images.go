@@ -92,6 +92,7 @@ func (p *Proxy) noteMade(ctx context.Context, names ...string) {
 		if name == "" {
 			continue
 		}
+		watchOf(ctx).name(name)
 		if before, err := p.imageID(ctx, name); err == nil {
 			p.images.noteName(name, before)
 		}
@@ -118,27 +119,30 @@ func (p *Proxy) noteNamed(r *http.Request) {
 // noteLoaded has the answer to a load read along.
 func (p *Proxy) noteLoaded(resp *http.Response) error {
 	if loadPath.MatchString(resp.Request.URL.Path) {
-		resp.Body = &loadAnswer{ReadCloser: resp.Body, images: &p.images}
+		resp.Body = &messages{ReadCloser: resp.Body, each: func(message []byte) {
+			name := loaded.FindSubmatch(message)
+			if name != nil {
+				p.images.noteName(string(name[1]), "")
+			}
+		}}
 	}
 	return nil
 }
 
-// loadAnswer notes the images that it names; it is read as it is.
-type loadAnswer struct {
+// messages passes an answer on unchanged, and calls each with the beginning of every line.
+type messages struct {
 	io.ReadCloser
-	images  *images
+	each    func([]byte)
 	message []byte // its beginning; one a line
 }
 
 // Read implements io.Reader.
-func (a *loadAnswer) Read(b []byte) (int, error) {
+func (a *messages) Read(b []byte) (int, error) {
 	n, err := a.ReadCloser.Read(b)
 	for _, c := range b[:n] {
 		switch {
 		case c == '\n':
-			if name := loaded.FindSubmatch(a.message); name != nil {
-				a.images.noteName(string(name[1]), "")
-			}
+			a.each(a.message)
 			a.message = a.message[:0]
 		case len(a.message) < maxLoadMessage:
 			a.message = append(a.message, c)

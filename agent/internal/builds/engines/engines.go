@@ -251,6 +251,16 @@ func (m *Manager) Detach(ctx context.Context, key Key, id ci.AttemptID) error {
 	return os.RemoveAll(m.reservation(id))
 }
 
+// Discard is Detach for the last attempt of a run. If the engine is the run's own, it also stops it and deletes its data.
+func (m *Manager) Discard(ctx context.Context, key Key, id ci.AttemptID) error {
+	p := m.pathsOf(key, id)
+	err := m.Detach(ctx, key, id)
+	if err != nil || key.Run == "" {
+		return err
+	}
+	return unlessInUse(m.stop(ctx, p, true))
+}
+
 func (m *Manager) detach(ctx context.Context, p paths, id ci.AttemptID) error {
 	release, err := m.take(ctx, p)
 	if err != nil {
