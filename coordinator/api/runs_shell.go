@@ -32,11 +32,16 @@ func (s shellService) StartDebugRun(ctx context.Context, req *pb.StartDebugRunRe
 		return nil, err
 	}
 	caller := s.a.cfg.Caller(ctx)
-	planned, err := debugrun.Plan(v, debugrun.Request{
+	planned, decision, err := debugrun.Plan(v, debugrun.Request{
 		Original: r, Step: step.ID, NoRun: req.GetNoRun(), By: caller.Actor, Admin: caller.roleIn(r.Tenant) == ci.RoleAdmin, Root: s.a.cfg.Root,
+		Run: req.GetRunCommand(), Ask: req.GetAsk(), Upstream: s.upstream(ctx, v, r),
 	})
 	if err != nil {
 		return nil, err
+	}
+	res := &pb.StartDebugRunResponse{RunsCommand: new(false), Concerns: decision.Concerns}
+	if decision.Ask {
+		return res, nil
 	}
 	hostPaths := caller.Tenant == "" || state.LinkOf(v, r) != nil
 	created, err := s.a.cfg.Submitter.SubmitDebug(ctx, submit.Request{Actor: caller.Actor, Key: req.GetIdempotencyKey(), HostPaths: hostPaths}, *planned)
@@ -48,7 +53,23 @@ func (s shellService) StartDebugRun(ctx context.Context, req *pb.StartDebugRunRe
 	if err != nil {
 		return nil, err
 	}
-	return &pb.StartDebugRunResponse{Run: s.a.render(ctx, v, run)}, nil
+	res.Run = s.a.render(ctx, v, run)
+	stored := run.Workflow.Steps[0].Debug // a repeated idempotency key returns the earlier run
+	res.RunsCommand = new(stored != nil && !stored.NoRun)
+	return res, nil
+}
+
+// upstream returns the runs that led to r, nearest first, up to the first that the caller cannot read.
+func (s shellService) upstream(ctx context.Context, v *state.View, r *ci.Run) (chain []*ci.Run) {
+	for debugrun.UpstreamOf(r) != "" {
+		parent, err := s.a.find(ctx, v, string(debugrun.UpstreamOf(r)))
+		if err != nil {
+			break // the plan makes that a concern
+		}
+		chain = append(chain, parent)
+		r = parent
+	}
+	return chain
 }
 
 type shellRequest interface {
@@ -113,7 +134,7 @@ func (s shellService) OpenStepShell(ctx context.Context, req *pb.OpenStepShellRe
 	// As in StartExec, the entry has no idempotency key.
 	err = s.a.propose(ctx, "", &state.OpenShell{
 		Run: r.ID, Step: step.ID, Attempt: at.ID, Command: req.GetCommand(), Terminal: req.GetTerminal() != nil,
-		Admin: caller.roleIn(r.Tenant) == ci.RoleAdmin,
+		Admin: caller.roleIn(r.Tenant) == ci.RoleAdmin, AuditRepeat: r.Debug != nil,
 	})
 	if err != nil {
 		return nil, err
@@ -125,7 +146,8 @@ func (s shellService) OpenStepShell(ctx context.Context, req *pb.OpenStepShellRe
 	if err != nil {
 		return nil, err
 	}
-	return &pb.OpenStepShellResponse{Session: string(at.ID) + "." + open.Session, Warnings: debugrun.ImageWarnings(r, probe.ImageDigest)}, nil
+	warnings := slices.Concat(debugrun.CommandWarnings(r), debugrun.ImageWarnings(r, probe.ImageDigest))
+	return &pb.OpenStepShellResponse{Session: string(at.ID) + "." + open.Session, Warnings: warnings}, nil
 }
 
 // waiting says why a step has no host.

@@ -18,6 +18,8 @@ type OpenShell struct {
 	Terminal bool     `json:",omitempty"`
 	// Admin is set if the actor is an admin of the run's tenant.
 	Admin bool `json:",omitempty"`
+	// AuditRepeat makes the audit entry of a debug run say whether the step's command runs before this one.
+	AuditRepeat bool `json:",omitempty" level:"7" optional:"true"`
 }
 
 // Name returns "step.shell".
@@ -62,8 +64,24 @@ func (o *OpenShell) apply(x *tx) error {
 	if r.Debug != nil {
 		entry.Reason = "debug run of " + string(r.Debug.Run)
 	}
+	if o.AuditRepeat {
+		entry.Reason += describeRepeat(r.Workflow.Steps[i].Debug, at)
+	}
 	x.record(entry, true)
 	return nil
+}
+
+// describeRepeat says whether an attempt's next shell runs the step's command, as only the first of a debug run can.
+func describeRepeat(debug *ci.DebugStep, at *ci.Attempt) string {
+	switch {
+	case debug == nil:
+		return ""
+	case debug.NoRun:
+		return "; the step's command did not run"
+	case at.Shell:
+		return "; the step's command ran before an earlier shell"
+	}
+	return "; the step's command ran first"
 }
 
 // CheckShellStep returns why a step of this kind can have no shell, or nil.

@@ -31,11 +31,11 @@ func actionsShell(t *testing.T, f *actionsFleet) {
 
 	const script = `echo $EARLIER $OWN $(cat file) $(pwd | cut -d/ -f2) $ACTIONS_CACHE_MODE $ACTIONS_ID_TOKEN_REQUEST_URL; exit 3`
 	for job, root := range map[string]string{"plain": "home", "boxed": "__w"} {
-		res := f.inStep(r.ID+"/"+job, script, "typed own left "+root+" read\n")
+		res := f.inStep(r.ID+"/"+job, script, "typed own left "+root+" read\n", "--run")
 		res.ends(t, 3, "lacks ID tokens, write access of GITHUB_TOKEN", "exited with code 4")
 		f.debugRunIn(res.stderr)
 	}
-	p := f.inTmux("step", "shell", r.ID+"/boxed")
+	p := f.inTmux("step", "shell", r.ID+"/boxed", "--run")
 	p.await("slipway: the step failed")
 	p.resizeAndExit()
 	f.debugRunIn(p.screen())

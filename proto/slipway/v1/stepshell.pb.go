@@ -29,6 +29,8 @@ type StartDebugRunRequest struct {
 	Step           string                 `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
 	NoRun          bool                   `protobuf:"varint,3,opt,name=no_run,json=noRun,proto3" json:"no_run,omitempty"` // do not execute the step's command before the first shell
 	IdempotencyKey string                 `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	RunCommand     bool                   `protobuf:"varint,5,opt,name=run_command,json=runCommand,proto3" json:"run_command,omitempty"` // execute it despite concerns
+	Ask            bool                   `protobuf:"varint,6,opt,name=ask,proto3" json:"ask,omitempty"`                                 // if there are concerns, or the step has passed, create no run; repeat the call with no_run or run_command
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -91,9 +93,25 @@ func (x *StartDebugRunRequest) GetIdempotencyKey() string {
 	return ""
 }
 
+func (x *StartDebugRunRequest) GetRunCommand() bool {
+	if x != nil {
+		return x.RunCommand
+	}
+	return false
+}
+
+func (x *StartDebugRunRequest) GetAsk() bool {
+	if x != nil {
+		return x.Ask
+	}
+	return false
+}
+
 type StartDebugRunResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Run           *Run                   `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	Run           *Run                   `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`                                           // absent if the user must be asked
+	RunsCommand   *bool                  `protobuf:"varint,2,opt,name=runs_command,json=runsCommand,proto3,oneof" json:"runs_command,omitempty"` // absent up to version 0.5.0, which executes the command unless no_run is set
+	Concerns      []string               `protobuf:"bytes,3,rep,name=concerns,proto3" json:"concerns,omitempty"`                                 // why the command runs only on request, such as "the step has a concurrency group"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -131,6 +149,20 @@ func (*StartDebugRunResponse) Descriptor() ([]byte, []int) {
 func (x *StartDebugRunResponse) GetRun() *Run {
 	if x != nil {
 		return x.Run
+	}
+	return nil
+}
+
+func (x *StartDebugRunResponse) GetRunsCommand() bool {
+	if x != nil && x.RunsCommand != nil {
+		return *x.RunsCommand
+	}
+	return false
+}
+
+func (x *StartDebugRunResponse) GetConcerns() []string {
+	if x != nil {
+		return x.Concerns
 	}
 	return nil
 }
@@ -215,7 +247,7 @@ type OpenStepShellResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       string                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`   // empty until the step runs
 	Waiting       string                 `protobuf:"bytes,2,opt,name=waiting,proto3" json:"waiting,omitempty"`   // why there is no session yet
-	Warnings      []string               `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"` // how a debug run's image differs from the original's
+	Warnings      []string               `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"` // why a debug run leaves out the step's command, and how its image differs from the original's
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -548,14 +580,20 @@ var File_slipway_v1_stepshell_proto protoreflect.FileDescriptor
 const file_slipway_v1_stepshell_proto_rawDesc = "" +
 	"\n" +
 	"\x1aslipway/v1/stepshell.proto\x12\n" +
-	"slipway.v1\x1a\x18slipway/v1/console.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"|\n" +
+	"slipway.v1\x1a\x18slipway/v1/console.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\xaf\x01\n" +
 	"\x14StartDebugRunRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x15\n" +
 	"\x06no_run\x18\x03 \x01(\bR\x05noRun\x12'\n" +
-	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\":\n" +
+	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\x12\x1f\n" +
+	"\vrun_command\x18\x05 \x01(\bR\n" +
+	"runCommand\x12\x10\n" +
+	"\x03ask\x18\x06 \x01(\bR\x03ask\"\x8f\x01\n" +
 	"\x15StartDebugRunResponse\x12!\n" +
-	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\"\xb5\x01\n" +
+	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\x12&\n" +
+	"\fruns_command\x18\x02 \x01(\bH\x00R\vrunsCommand\x88\x01\x01\x12\x1a\n" +
+	"\bconcerns\x18\x03 \x03(\tR\bconcernsB\x0f\n" +
+	"\r_runs_command\"\xb5\x01\n" +
 	"\x14OpenStepShellRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x18\n" +
@@ -651,6 +689,7 @@ func file_slipway_v1_stepshell_proto_init() {
 	file_slipway_v1_console_proto_init()
 	file_slipway_v1_options_proto_init()
 	file_slipway_v1_types_proto_init()
+	file_slipway_v1_stepshell_proto_msgTypes[1].OneofWrappers = []any{}
 	file_slipway_v1_stepshell_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -85,13 +85,7 @@ func withholdCredentials(v *state.View, original, run *ci.Run, step *ci.Step) {
 // withholdFromJob makes GITHUB_TOKEN read-only. It only names the secrets, because a job gets those that its trust level allows.
 func withholdFromJob(v *state.View, original, run *ci.Run, step *ci.Step) {
 	job := step.Actions
-	ofLink := v.Secrets(run.Tenant, ci.LinkSecret(state.LinkOf(v, original).Key()))
-	for _, secret := range slices.Concat(ofLink, v.Secrets(run.Tenant, ci.SecretValue)) {
-		named := slices.Contains(job.Secrets, ci.AllNames) || slices.Contains(job.Secrets, strings.ToUpper(secret.ID.Name))
-		if named && original.Trust.MayRead(secret) && !run.Trust.MayRead(secret) {
-			noteLack(run, "secret "+secret.ID.Name)
-		}
-	}
+	noteJobSecrets(v, original, run, step)
 	environment := original.JobEnvironment(step.ID)
 	if environment != "" {
 		noteLack(run, "the secrets of environment "+environment)
@@ -105,6 +99,35 @@ func withholdFromJob(v *state.View, original, run *ci.Run, step *ci.Step) {
 		if level == "write" {
 			job.Permissions[scope] = "read"
 			noteLack(run, "write access of GITHUB_TOKEN")
+		}
+	}
+}
+
+// noteJobSecrets names the secrets that a job's attempt may have had, and its debug run does not get.
+// Nothing records which ones existed then, so a secret that was never set counts like a deleted one.
+func noteJobSecrets(v *state.View, original, run *ci.Run, step *ci.Step) {
+	at := original.Step(step.ID).Last()
+	if at.Trust == ci.TrustUntrusted {
+		return
+	}
+	names := step.Actions.Secrets
+	exists := map[string]bool{}
+	ofLink := v.Secrets(run.Tenant, ci.LinkSecret(state.LinkOf(v, original).Key()))
+	for _, secret := range slices.Concat(ofLink, v.Secrets(run.Tenant, ci.SecretValue)) {
+		name := strings.ToUpper(secret.ID.Name)
+		exists[name] = true
+		named := slices.Contains(names, ci.AllNames) || slices.Contains(names, name)
+		had := at.Trust.MayRead(secret) || secret.SetAt.After(at.QueuedAt) // it may have been protected since
+		if named && had && !run.Trust.MayRead(secret) {
+			noteLack(run, "secret "+secret.ID.Name)
+		}
+	}
+	for _, name := range names {
+		switch {
+		case name == ci.AllNames:
+			noteLack(run, "any secret that was deleted since (the job can read all)")
+		case !exists[name]:
+			noteLack(run, "secret "+name+" (not set)")
 		}
 	}
 }

@@ -30,17 +30,21 @@ const (
 type Request struct {
 	Original *ci.Run
 	Step     string
-	NoRun    bool
-	By       ci.Actor
-	Admin    bool   // of the original's tenant
-	Root     string // the cluster's place in the bucket
+	// Upstream has the runs that led to Original, nearest first, as far as they can be read.
+	Upstream []*ci.Run
+	// Run and NoRun are the user's choice about the step's command. Ask is set if the user can be asked for one.
+	Run, NoRun, Ask bool
+
+	By    ci.Actor
+	Admin bool   // of the original's tenant
+	Root  string // the cluster's place in the bucket
 }
 
-// Plan returns the debug run with its workflow, but without an ID.
-func Plan(v *state.View, req Request) (*ci.Run, error) {
+// Plan returns the debug run with its workflow, but without an ID, and whether it executes the step's command.
+func Plan(v *state.View, req Request) (*ci.Run, Decision, error) {
 	err := check(req)
 	if err != nil {
-		return nil, err
+		return nil, Decision{}, err
 	}
 	at := req.Original.Step(req.Step).Last()
 	r := asSeenBy(req.Original, at)
@@ -48,7 +52,7 @@ func Plan(v *state.View, req Request) (*ci.Run, error) {
 	withholdOverrides(run, r.Step(req.Step), req)
 	step, err := render(r, at, req)
 	if err != nil {
-		return nil, err
+		return nil, Decision{}, err
 	}
 	if at.Target != nil { // the state authorizes it again, as for a member's run without a deploy step
 		run.Role = ci.RoleMember
@@ -57,9 +61,12 @@ func Plan(v *state.View, req Request) (*ci.Run, error) {
 		step.TargetSandbox = at.Target.Sandbox
 	}
 	withholdCredentials(v, r, run, &step)
+	decision := decide(req, run.Debug.Lacks) // before the caches, which are no credential
+	step.Debug.NoRun = !decision.Runs
+	run.Manual = []ci.ManualInput{decision.input(req.By)}
 	noteOtherCaches(r, run, &step)
 	run.Workflow = &ci.Workflow{Version: r.Workflow.Version, Name: r.Workflow.Name, Actions: r.Workflow.Actions, Steps: []ci.Step{step}}
-	return run, nil
+	return run, decision, nil
 }
 
 func check(req Request) error {
@@ -71,6 +78,8 @@ func check(req Request) error {
 	}
 	deploys := r.Promotion() != nil || s.Environment != ""
 	switch {
+	case req.Run && req.NoRun:
+		return ci.FieldErrorf(ci.Invalid, "run_command", "run_command and no_run exclude each other")
 	case !s.State.Terminal():
 		return ci.Errorf(ci.Conflict, "step %s has not finished; open a shell in the step itself", s.ID)
 	case s.Last() == nil || s.Last().Fence == 0:
@@ -128,11 +137,10 @@ func newRun(r *ci.Run, at *ci.Attempt, req Request) *ci.Run {
 		debug.Placement.SoftFail = false
 		debug.Uploaders = uploaders(r, req.Step)
 	}
-	input := ci.ManualInput{Kind: ci.InputShell, By: req.By, What: "started this debug run", FreeText: true}
 	return &ci.Run{
 		Tenant: r.Tenant, Source: r.Source, RepoLogin: r.RepoLogin, Change: r.Change, Dir: r.Directory(),
 		Params: expr.Params(r, req.Step), Environment: r.Environment, Actions: r.Actions, NoCache: r.NoCache,
-		Trust: trustOf(r), Manual: []ci.ManualInput{input}, Debug: debug,
+		Trust: trustOf(r), Debug: debug,
 	}
 }
 
@@ -173,7 +181,7 @@ func render(r *ci.Run, at *ci.Attempt, req Request) (ci.Step, error) {
 		Caches: s.Caches, ToolCache: s.ToolCache, Services: s.Services,
 		Docker: s.Docker, PrivateEngine: s.PrivateEngine, Network: s.Network, RunsIn: s.RunsIn, S3: s.S3, OnDisconnect: s.OnDisconnect,
 		Completion: ci.CompletionExit, Timeout: maxLifetime, QueueTimeout: maxQueued, CancelSignal: "SIGTERM", CancelGrace: stopGrace,
-		Debug: &ci.DebugStep{NoRun: req.NoRun, Timeout: s.Timeout},
+		Debug: &ci.DebugStep{Timeout: s.Timeout},
 	}
 	if s.Actions == nil {
 		out.Image = pinned(s.Image, at.ImageDigest)

@@ -45,7 +45,7 @@ func failedRun() *ci.Run {
 
 func plan(t *testing.T, r *ci.Run) (*ci.Run, ci.Step) {
 	t.Helper()
-	run, err := Plan(state.New().View(), Request{Original: r, Step: "test", Root: "s3://b/c"})
+	run, _, err := Plan(state.New().View(), Request{Original: r, Step: "test", Root: "s3://b/c"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +131,7 @@ func TestRefusals(t *testing.T) {
 	} {
 		r := failedRun()
 		change(r)
-		_, err := Plan(state.New().View(), Request{Original: r, Step: "test", By: ci.Actor{Name: "bo"}})
+		_, _, err := Plan(state.New().View(), Request{Original: r, Step: "test", By: ci.Actor{Name: "bo"}})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}

@@ -51,7 +51,8 @@ const (
 // StepShellServiceClient is a client for the slipway.v1.StepShellService service.
 type StepShellServiceClient interface {
 	// StartDebugRun prepares a finished step again, in a run of its own. That run ends when its
-	// last shell does, or if none is opened within a minute of the step's start.
+	// last shell does, or if none is opened within a minute of the step's start. The step's command
+	// precedes the first shell, but only on request if the response has concerns.
 	StartDebugRun(context.Context, *v1.StartDebugRunRequest) (*v1.StartDebugRunResponse, error)
 	// OpenStepShell writes an audit entry and starts a command in a running step. Outside a debug
 	// run it is manual input, and needs the role admin if the run is protected. Repeat the call
@@ -148,7 +149,8 @@ func (c *stepShellServiceClient) WriteStepShell(ctx context.Context, req *v1.Wri
 // StepShellServiceHandler is an implementation of the slipway.v1.StepShellService service.
 type StepShellServiceHandler interface {
 	// StartDebugRun prepares a finished step again, in a run of its own. That run ends when its
-	// last shell does, or if none is opened within a minute of the step's start.
+	// last shell does, or if none is opened within a minute of the step's start. The step's command
+	// precedes the first shell, but only on request if the response has concerns.
 	StartDebugRun(context.Context, *v1.StartDebugRunRequest) (*v1.StartDebugRunResponse, error)
 	// OpenStepShell writes an audit entry and starts a command in a running step. Outside a debug
 	// run it is manual input, and needs the role admin if the run is protected. Repeat the call

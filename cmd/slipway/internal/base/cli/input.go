@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -32,6 +34,28 @@ func (env *Env) Confirm(ctx context.Context, what string) error {
 		return &ExitError{Code: ExitCanceled, Err: errors.New("nothing was changed")}
 	}
 	return nil
+}
+
+// Ask asks a question whose default answer is no. Standard input must be a terminal, which delivers one line at a time.
+func (env *Env) Ask(ctx context.Context, question string) (bool, error) {
+	if env.Yes {
+		return true, nil
+	}
+	fmt.Fprintf(env.Err, "%s [y/N] ", question)
+	var line string
+	err := orDone(ctx, func() (err error) {
+		line, err = bufio.NewReader(env.In).ReadString('\n')
+		return err
+	})
+	if errors.Is(err, io.EOF) {
+		fmt.Fprintln(env.Err)
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	answer := strings.ToLower(strings.TrimSpace(line))
+	return answer == "y" || answer == "yes", nil
 }
 
 // ReadWorkflow reads a workflow file, or standard input if path is "-".

@@ -36,10 +36,12 @@ type Command struct {
 }
 
 // Interactive reports whether standard input and output are terminals.
-func Interactive(env *cli.Env) bool {
-	_, in := terminalOf(env.In)
-	_, out := terminalOf(env.Out)
-	return in && out
+func Interactive(env *cli.Env) bool { return IsTerminal(env.In) && IsTerminal(env.Out) }
+
+// IsTerminal reports whether a standard stream is a terminal.
+func IsTerminal(stream any) bool {
+	_, ok := terminalOf(stream)
+	return ok
 }
 
 // terminalOf returns a stream's descriptor, or -1, and whether it is a terminal.

@@ -1,10 +1,8 @@
 package stepcmd
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -36,10 +34,13 @@ type shell struct {
 	run, step, session string
 	// ownsRun is set if run is a debug run that this command has started.
 	ownsRun bool
+	// runCommand and noRun are the user's choice about the step's command, if any.
+	runCommand, noRun bool
 }
 
 func shellCommand(env *cli.Env) *cobra.Command {
-	var noRun, tty bool
+	s := &shell{env: env}
+	var tty bool
 	cmd := &cobra.Command{
 		Use:   "shell RUN/STEP [-- COMMAND [ARG...]]",
 		Short: "Open a shell in a running step, or in a copy of a finished one",
@@ -49,6 +50,10 @@ Standard input is passed on, and slipway exits with the command's exit code. The
 For a finished step, this starts a debug run with the same image, commit, inputs and services,
 and first runs the step's command. A debug run has only the secrets and caches that a branch would get.
 It saves nothing, and ends with the shell.
+
+The step's command needs --run, or a yes on a terminal, if the debug run lacks a secret or ID token,
+or the step has a concurrency group, follows a block or is in finally. Otherwise the shell opens without it.
+On a terminal, a step that passed also asks.
 
 A shell in a running step is manual input: the run no longer counts for merges and releases.
 In a protected run it needs the role admin. Every shell is written to the audit log.`,
@@ -61,24 +66,35 @@ In a protected run it needs the role admin. Every shell is written to the audit 
 			if !cmd.Flags().Changed("tty") {
 				tty = remote.Interactive(env)
 			}
-			s := &shell{env: env}
-			err := s.selectStep(cmd.Context(), args[0], noRun)
-			if err != nil {
-				return err
+			if s.noRun && s.runCommand {
+				return cli.Usagef("--run and --no-run exclude each other")
 			}
-			defer s.leave(cmd.Context())
-			command := &remote.Command{Env: env, TTY: tty, Read: s.read, Write: s.write}
-			err = s.open(cmd.Context(), args[1:], command)
-			if err != nil {
-				return err
-			}
-			return command.Relay(cmd.Context())
+			return remote.UntilHangUp(cmd.Context(), func(ctx context.Context) error { return s.enter(ctx, args[0], args[1:], tty) })
 		},
 	}
-	cmd.Flags().BoolVar(&noRun, "no-run", false, "in a debug run, do not run the step's command first")
+	cmd.Flags().BoolVar(&s.runCommand, "run", false, "in a debug run, run the step's command first without asking")
+	cmd.Flags().BoolVar(&s.noRun, "no-run", false, "in a debug run, do not run the step's command first")
 	cmd.Flags().BoolVar(&tty, "tty", false, "allocate a terminal (default true if standard input and output are terminals)")
 	return cmd
 }
+
+// enter runs a command in the named step, or in its debug run.
+func (s *shell) enter(ctx context.Context, name string, argv []string, tty bool) error {
+	err := s.selectStep(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer s.leave(ctx)
+	command := &remote.Command{Env: s.env, TTY: tty, Read: s.read, Write: s.write}
+	err = s.open(ctx, argv, command)
+	if err != nil {
+		return err
+	}
+	return command.Relay(ctx)
+}
+
+// warn prints even with --quiet, because the shell is not what its user would assume.
+func (s *shell) warn(text string) { fmt.Fprintln(s.env.Err, "warning: "+render.OneLine(text)) }
 
 func (s *shell) note(format string, args ...any) {
 	if !s.env.Quiet {
@@ -87,7 +103,7 @@ func (s *shell) note(format string, args ...any) {
 }
 
 // selectStep finds the step, and starts its debug run if it has finished.
-func (s *shell) selectStep(ctx context.Context, name string, noRun bool) error {
+func (s *shell) selectStep(ctx context.Context, name string) error {
 	ref, err := runview.ParseStepRef(name)
 	if err != nil {
 		return err
@@ -116,26 +132,13 @@ func (s *shell) selectStep(ctx context.Context, name string, noRun bool) error {
 	s.step = step.GetId()
 	switch {
 	case ci.StepState(step.GetState()).Terminal():
-		return s.startDebugRun(ctx, noRun)
-	case noRun:
+		return s.startDebugRun(ctx)
+	case s.runCommand:
+		return cli.Usagef("--run is for a finished step, and step %s is %s", s.step, step.GetState())
+	case s.noRun:
 		return cli.Usagef("--no-run is for a finished step, and step %s is %s", s.step, step.GetState())
 	case run.GetDebug() == nil:
 		s.note("step %s has not finished, so a shell in it is manual input to run %s", s.step, runview.Name(run))
-	}
-	return nil
-}
-
-func (s *shell) startDebugRun(ctx context.Context, noRun bool) error {
-	res, err := s.api.StartDebugRun(ctx, &pb.StartDebugRunRequest{Run: s.run, Step: s.step, NoRun: noRun})
-	if err != nil {
-		return err
-	}
-	s.run = res.GetRun().GetId()
-	s.ownsRun = true
-	debug := res.GetRun().GetDebug()
-	s.note("debug run %s repeats step %s of %s", s.run, s.step, cmp.Or(debug.GetRunName(), debug.GetRun()))
-	if len(debug.GetLacks()) > 0 {
-		s.note("warning: the debug run lacks %s", strings.Join(debug.GetLacks(), ", "))
 	}
 	return nil
 }
@@ -153,7 +156,7 @@ func (s *shell) open(ctx context.Context, argv []string, command *remote.Command
 			return err
 		}
 		for _, warning := range res.GetWarnings() {
-			s.note("warning: %s", warning)
+			s.warn(warning)
 		}
 		s.session = res.GetSession()
 		if s.session != "" {

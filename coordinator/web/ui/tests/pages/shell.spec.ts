@@ -16,12 +16,13 @@ test("a failed step shows its shell command, and the debug run is labeled", asyn
   const command = await page.getByText("slipway step shell").innerText();
   await look("shell-command");
   expect(fleet.cli("runs", "show", run.id)).toContain(command);
-  expect(fleet.cli(...command.split(" ").slice(1), "--", "cat", "file")).toBe("left\n");
+  expect(fleet.cli(...command.split(" ").slice(1), "--run", "--", "cat", "file")).toBe("left\n");
 
   await page.goto(`/runs?tenant=${tenant}`);
   await page.locator(".run-label", { hasText: "Debug" }).click();
   await expect(runState(page)).toHaveText("Canceled");
   await expect(page.getByText("It lacks ID token VAULT_TOKEN")).toBeVisible();
+  await expect(page.getByText("with the step's command, although")).toBeVisible();
   await expect(button(page, "Retry")).toHaveCount(0);
   await look("debug-run");
   await page.getByRole("link", { name: run.name, exact: true }).click();

@@ -20,15 +20,17 @@ export function ShellCommand({ run, step }: { run: Run; step: Step }) {
   );
 }
 
-/** Links a debug run to its original, and names what it lacks. */
-export function DebugNotice({ run: { debug, steps } }: { run: Run }) {
+/** Links a debug run to its original, names what it lacks, and says whether it runs the step's command. */
+export function DebugNotice({ run: { debug, steps, manualInputs } }: { run: Run }) {
   if (!debug) return null;
+  const start = manualInputs[0];
   return (
     <Callout tone="neutral" title="Debug run">
       <span>
         It repeats a step of <Link href={paths.step(debug.run, steps[0]?.id ?? "")}>{debug.runName || shortId(debug.run)}</Link> for a
         shell, saves nothing and counts for no check.
         {debug.lacks.length > 0 && ` It lacks ${debug.lacks.join(", ")}.`}
+        {start && ` Its user ${start.what}.`}
       </span>
     </Callout>
   );
